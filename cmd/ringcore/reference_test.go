@@ -11,13 +11,18 @@ import (
 
 // TestReferenceIsCurrent: docs/ has every command, flag and setting that there is, and no other.
 func TestReferenceIsCurrent(t *testing.T) {
-	for name, want := range referencePages((&app{}).rootCommand()) {
-		have, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(strings.Split(string(have), "\n"), strings.Split(string(want), "\n")); diff != "" {
-			t.Errorf("docs/%s is not what the binary says (run make docs):\n%s", name, diff)
+	have, err := os.ReadFile(filepath.Join("..", "..", "docs", "cli.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := string(cliPage((&app{}).rootCommand()))
+	if diff := cmp.Diff(strings.Split(string(have), "\n"), strings.Split(want, "\n")); diff != "" {
+		t.Errorf("docs/cli.md is out of date (run make docs):\n%s", diff)
+	}
+	// Commands that have subcommands have flags of their own too.
+	for _, flag := range []string{"`--callers", "`--watch"} {
+		if !strings.Contains(want, flag) {
+			t.Errorf("the reference lacks %s", flag)
 		}
 	}
 }

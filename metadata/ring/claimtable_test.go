@@ -13,8 +13,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// claimDoc keeps what TestClaimTable prints.
-const claimDoc = "../../docs/claim.md"
+// claimDoc is the golden file of TestClaimTable.
+const claimDoc = "testdata/claim.md"
 
 // slowest is the longest that a Claim of 1,024 partitions and 100 nodes may take.
 const slowest = 100 * time.Millisecond
@@ -126,7 +126,7 @@ var claimChanges = []struct {
 	{"n - 1", func(s setting, m int) ([]ring.Claimant, int) { return s.members(m), max(1, s.n-1) }},
 }
 
-// TestClaimTable holds docs/claim.md against what Claim does, as far as that is cheap. With
+// TestClaimTable compares the cheaper rows of the golden file with Claim's results. With
 // RINGCORE_CLAIM_TABLE=1 it computes all of it and rewrites the file: `make claim-table`.
 func TestClaimTable(t *testing.T) {
 	all := os.Getenv("RINGCORE_CLAIM_TABLE") != ""
