@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,6 +34,10 @@ type Config struct {
 	// under which nodes put theirs. It is nil, or not sampled, for those that are not traced.
 	Trace func(ctx context.Context) *Trace
 
+	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate
+	// must be valid for the host at which it is dialled. Plain text if nil.
+	TLS *tls.Config
+
 	// Dial connects to a node; TCP if nil.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
@@ -56,6 +61,10 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
+	}
+	if c.TLS != nil && c.TLS.ClientSessionCache == nil {
+		c.TLS = c.TLS.Clone()
+		c.TLS.ClientSessionCache = tls.NewLRUClientSessionCache(0)
 	}
 	if c.Dial == nil {
 		for _, addr := range c.Addrs { // those of another network may be written otherwise

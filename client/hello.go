@@ -7,7 +7,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -25,11 +24,10 @@ func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.Nod
 		ClusterID: cluster, Expect: string(expect), Versions: [2]int{wire.Version, wire.Version},
 		Sent: wire.SentAt(time.Since(c.born)), Caps: []string{wire.CapBatch},
 	}
-	nc, err := c.cfg.Dial(ctx, addr)
+	nc, err := c.cfg.connect(ctx, addr)
 	if err != nil {
 		return nil, wire.Hello{}, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	nc = socket.Direct(nc)
 	hello, err := greet(ctx, nc, say)
 	if err != nil {
 		return nil, hello, fmt.Errorf("greet %s: %w", addr, errors.Join(err, nc.Close()))

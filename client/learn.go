@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -171,6 +172,9 @@ func (c *Client) adopt(f wire.Frame) error {
 func hopeless(err error) bool {
 	each, ok := err.(interface{ Unwrap() []error }) // of an address each
 	return ok && !slices.ContainsFunc(each.Unwrap(), func(err error) bool {
+		if socket.IsUntrusted(err) {
+			return false
+		}
 		e, ok := asError(err)
 		return !errors.Is(err, wire.ErrForeign) && !(ok && (e.Code == wire.WrongCluster || e.Code == wire.NotSupported))
 	})

@@ -37,8 +37,8 @@ type link struct {
 	mute   int           // how often the tender has found callers who wait and no new request; its own
 	told   uint64        // id of the newest request then
 
-	socket *socket.Conn // nc, nil if that is none of the system's
-	traces bool         // the node reads traces
+	socket socket.TryWriter // nc, nil if that is none of the system's
+	traces bool             // the node reads traces
 
 	mu      sync.Mutex  // held to queue a frame or look up a call, never across I/O
 	more    sync.Cond   // due, or the link is broken
@@ -92,7 +92,7 @@ func newCall() *call {
 func newLink(c *Client, p *peer, nc net.Conn) *link {
 	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, queue: new(wire.Queue), spare: new(wire.Queue)}
 	l.more.L = &l.mu
-	l.socket, _ = nc.(*socket.Conn)
+	l.socket, _ = nc.(socket.TryWriter)
 	return l
 }
 

@@ -12,6 +12,9 @@ import (
 // Peek waits for the first byte that the other side sends, and leaves it to be read. It is 0 if c
 // is no connection of the system's. The read deadline of c counts.
 func Peek(c net.Conn) (byte, error) {
+	if a, ok := c.(*acceptedConn); ok {
+		return a.peek()
+	}
 	s, ok := c.(syscall.Conn)
 	if !ok {
 		return 0, nil

@@ -4,5 +4,10 @@ package socket
 
 import "net"
 
-// Peek tells nothing here: it returns 0 at once.
-func Peek(net.Conn) (byte, error) { return 0, nil }
+// Peek tells nothing of a plain connection here: it returns 0 at once.
+func Peek(c net.Conn) (byte, error) {
+	if a, ok := c.(*acceptedConn); ok {
+		return a.peek()
+	}
+	return 0, nil
+}

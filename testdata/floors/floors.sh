@@ -30,7 +30,7 @@ floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
-only 'ringcore/client' "$floor1" 'the client stands on floor 1'
+only 'ringcore/client' "$floor1|ringcore/internal/(certs|document|system)|golang.org/x/sys/.*" 'the client stands on floor 1, and reads certificates'
 only 'ringcore/client/(history|load)' 'nothing' 'histories and loads stand on the standard library alone: any test may use them'
 
 never 'ringcore/metadata' 'ringcore|ringcore/(admin|client|cmd|dataplane|vnodes)' 'metadata, dataplane and vnodes do not know each other'

@@ -1,0 +1,42 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/certs"
+)
+
+// LoadTLS makes a Config.TLS of a directory as ringcore certs writes it: ca.crt and, if they
+// are there, client.crt and client.key (or tls.crt and tls.key). It reads the files once.
+func LoadTLS(certsDir string) (*tls.Config, error) { return certs.ClientConfig(certsDir) }
+
+// connect opens a connection to addr, with TLS if c asks for it.
+func (c *Config) connect(ctx context.Context, addr string) (net.Conn, error) {
+	nc, err := c.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	if c.TLS == nil {
+		return socket.Direct(nc), nil
+	}
+	cfg := c.TLS.Clone()
+	cfg.MinVersion, cfg.DynamicRecordSizingDisabled = tls.VersionTLS13, true
+	cfg.ClientSessionCache = nodeSessions{cfg.ClientSessionCache, addr}
+	if host, _, err := net.SplitHostPort(addr); err == nil && cfg.ServerName == "" {
+		cfg.ServerName = host
+	}
+	return socket.ClientTLS(ctx, nc, cfg)
+}
+
+// nodeSessions keeps TLS sessions by address. crypto/tls keeps them by host, which several
+// nodes may share.
+type nodeSessions struct {
+	cache tls.ClientSessionCache
+	addr  string
+}
+
+func (s nodeSessions) Get(string) (*tls.ClientSessionState, bool)  { return s.cache.Get(s.addr) }
+func (s nodeSessions) Put(_ string, state *tls.ClientSessionState) { s.cache.Put(s.addr, state) }

@@ -1,0 +1,160 @@
+package certs
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// sessionsKept bounds the peers with which a node can resume a TLS session.
+const sessionsKept = 1024
+
+// Node is a node's certificates as they were last read. Its methods may be called from any
+// goroutine, Reload from one at a time.
+type Node struct {
+	dir     string
+	hosts   []string
+	current atomic.Pointer[loaded]
+	failure atomic.Pointer[error] // of the last Reload
+}
+
+// loaded is one version of the files. Each has its own session tickets and cache, so no
+// session outlives the certificates that it was made with.
+type loaded struct {
+	name           string
+	chain, trusted []*x509.Certificate // chain goes from the node to its authority
+	server, dial   *tls.Config
+}
+
+// Load reads the certificates of a node from dir. They must be valid now, and for hosts.
+func Load(dir string, hosts ...string) (*Node, error) {
+	n := &Node{dir: dir, hosts: hosts}
+	if _, err := n.Reload(); err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+// Reload reads the files again. If they are unfit, as in the middle of an update, the
+// certificates in use stay.
+func (n *Node) Reload() (changed bool, err error) {
+	next, err := n.read()
+	n.failure.Store(&err)
+	if err != nil {
+		return false, err
+	}
+	same := func(a, b []*x509.Certificate) bool { return slices.EqualFunc(a, b, (*x509.Certificate).Equal) }
+	if old := n.current.Load(); old != nil && same(old.chain, next.chain) && same(old.trusted, next.trusted) {
+		return false, nil
+	}
+	n.current.Store(next)
+	return true, nil
+}
+
+// Err says why the last Reload did not take the files; nil if it did.
+func (n *Node) Err() error { return *n.failure.Load() }
+
+// Leaf is the node's own certificate.
+func (n *Node) Leaf() *x509.Certificate { return n.current.Load().chain[0] }
+
+// Server is the configuration for the next accepted connection. A caller's certificate is
+// optional, and verified if it is there.
+func (n *Node) Server() *tls.Config { return n.current.Load().server }
+
+// Dial is the configuration for the next connection to a node. It accepts any node of the
+// authority: the caller checks the certificate against the ring.
+func (n *Node) Dial() *tls.Config { return n.current.Load().dial }
+
+func (n *Node) read() (*loaded, error) {
+	trusted, err := readAuthorities(n.dir)
+	if err != nil {
+		return nil, err
+	}
+	if !HasNode(n.dir) {
+		return nil, fmt.Errorf("%s has no node.crt: make one (ringcore certs node --certs-dir %[1]s HOST), or start with --join-token", n.dir)
+	}
+	name, roots := pairName(n.dir, NodeName), pool(trusted)
+	pair, chain, err := readPair(n.dir, name)
+	if err != nil {
+		return nil, err
+	}
+	if chain, err = n.check(chain, roots); err != nil {
+		return nil, fmt.Errorf("%s: %w; make a new one with ringcore certs node", certPath(n.dir, name), err)
+	}
+	pair.Certificate = nil
+	for _, c := range chain { // with the authority, of which a join token has only the hash
+		pair.Certificate = append(pair.Certificate, c.Raw)
+	}
+	l := &loaded{name: name, chain: chain, trusted: trusted, server: baseConfig(), dial: AnyHost(clientConfig(roots, &pair))}
+	l.server.Certificates = []tls.Certificate{pair}
+	l.server.ClientAuth, l.server.ClientCAs = tls.VerifyClientCertIfGiven, roots
+	return l, nil
+}
+
+// check makes the checks that other nodes will make, and returns the chain up to the authority.
+func (n *Node) check(chain []*x509.Certificate, roots *x509.CertPool) ([]*x509.Certificate, error) {
+	if _, err := verifyNode(chain, roots); err != nil {
+		return nil, err
+	}
+	for _, host := range n.hosts {
+		if err := Covers(chain[0], host); err != nil {
+			return nil, fmt.Errorf("%w, by which others reach this node (--advertise)", err)
+		}
+	}
+	return verify(chain, roots, x509.ExtKeyUsageClientAuth)
+}
+
+// Covers returns an error unless c is valid for host.
+func Covers(c *x509.Certificate, host string) error {
+	if c.VerifyHostname(host) != nil {
+		return fmt.Errorf("the certificate is for [%s], not for %s", strings.Join(Hosts(c), " "), host)
+	}
+	return nil
+}
+
+func verifyNode(chain []*x509.Certificate, roots *x509.CertPool) ([]*x509.Certificate, error) {
+	if len(chain) == 0 || !IsNode(chain[0]) {
+		return nil, errors.New("the certificate is not a node's: its subject lacks OU=" + nodeUnit)
+	}
+	return verify(chain, roots, x509.ExtKeyUsageServerAuth)
+}
+
+// verify returns the chain from chain[0] up to one of roots.
+func verify(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([]*x509.Certificate, error) {
+	chains, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: pool(chain[1:]), KeyUsages: []x509.ExtKeyUsage{usage}})
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return nil, fmt.Errorf("the certificate is not signed by an authority in ca.crt, but by %q: it may be of another cluster", chain[0].Issuer.CommonName)
+	}
+	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.IncompatibleUsage {
+		return nil, errors.New("the certificate lacks an extended key usage: clients need clientAuth, nodes serverAuth too")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return chains[0], nil
+}
+
+// Expiry is when the certificate in a file ends.
+type Expiry struct {
+	File string
+	At   time.Time
+	Soon bool // it is time to renew it
+}
+
+// Expiries are those of the node's certificate and of the authority that signed it. Soon is
+// within 30 days and within the last quarter of the lifetime: automatic issuers renew before that.
+func (n *Node) Expiries(now time.Time) []Expiry {
+	l := n.current.Load()
+	of := func(name string, c *x509.Certificate) Expiry {
+		notice := min(30*24*time.Hour, c.NotAfter.Sub(c.NotBefore)/4)
+		return Expiry{name + ".crt", c.NotAfter, c.NotAfter.Sub(now) < notice}
+	}
+	signers := l.chain[min(1, len(l.chain)-1):]
+	first := slices.MinFunc(signers, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	return []Expiry{of(l.name, l.chain[0]), of(AuthorityName, first)}
+}
