@@ -29,6 +29,10 @@ var (
 	// ErrConflict: the condition of a Put does not hold. Nothing was written. It is no
 	// vnode's [ringcore.CodeConflict], which ringcore.ErrConflict matches.
 	ErrConflict error = &Error{Code: wire.Unmet, Message: "the key is not as the condition says"}
+	// ErrUnauthenticated: the cluster is secure, and Config has no valid token or client certificate.
+	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
+	// ErrForbidden: the user's role does not allow the request. It did not run.
+	ErrForbidden error = &Error{Code: wire.Forbidden}
 	// ErrClosed: the Client has been closed.
 	ErrClosed error = &Error{Code: wire.ShuttingDown, Message: "the client is closed"}
 )

@@ -179,7 +179,12 @@ func TestCommandVersions(t *testing.T) {
 			t.Errorf("%s: version %d, and the first version knows it", op, v)
 		}
 	}
-	for _, op := range []string{opUse, "of tomorrow"} {
+	for _, op := range strings.Fields("limits use stage clear commit-plan change") {
+		if v := (&Command{Op: op}).version(); v != 2 {
+			t.Errorf("%s: version %d, and it came with the second", op, v)
+		}
+	}
+	for _, op := range []string{opUserAdd, "of tomorrow"} {
 		if v := (&Command{Op: op}).stamped().Version; v != newestCommand {
 			t.Errorf("%s: version %d, and the first version does not know it", op, v)
 		}

@@ -11,7 +11,7 @@ import (
 // each node must make of it what the others do: see the rules in docs/versions.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
-	newestCommand  = 2 // of those that this version understands, and of State.Format
+	newestCommand  = 3 // of those that this version understands, and of State.Format
 )
 
 // The operations of a Command. They lie in raft's log: append only.
@@ -39,6 +39,10 @@ const (
 	opClear      = "clear"       // forget the plan
 	opCommitPlan = "commit-plan" // the plan takes place
 	opChange     = "change"      // a change takes place at once
+
+	opUserAdd    = "user-add"
+	opUserRotate = "user-rotate"
+	opUserRemove = "user-remove"
 )
 
 // Command is one entry of raft's log. Each compares what it relies on, so a
@@ -72,6 +76,7 @@ type Command struct {
 	At      int64              `json:"at,omitempty"`      // begin, commit, abort: the proposer's wall clock in ms, for people only
 	Records int64              `json:"records,omitempty"` // commit: what was moved, for people only
 	Bytes   int64              `json:"bytes,omitempty"`   // commit
+	User    *UserChange        `json:"user,omitempty"`    // user-add, user-rotate, user-remove
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that
@@ -144,6 +149,8 @@ func (c *Command) version() int {
 	case opBirth, opJoin, opAddress, opLeave, opRebalance, opBegin, opCommit, opAbort,
 		opSettle, opExit, opLeft, opVoters, opDown, opUp, opFloor, opBucket:
 		return CommandVersion
+	case opLimits, opUse, opStage, opClear, opCommitPlan, opChange:
+		return 2
 	}
 	return newestCommand
 }

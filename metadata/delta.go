@@ -40,6 +40,7 @@ const (
 	sameTarget  = "target"
 	sameFloors  = "floors"
 	sameBuckets = "buckets"
+	sameUsers   = "users"
 )
 
 // deltaTo is what makes to's State of s; false if that cannot be told shortly.
@@ -79,6 +80,9 @@ func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 	if reflect.DeepEqual(s.Buckets, next.Buckets) {
 		rest.Buckets, d.Same = nil, append(d.Same, sameBuckets)
 	}
+	if next.Users != nil && reflect.DeepEqual(s.Users, next.Users) {
+		rest.Users, d.Same = nil, append(d.Same, sameUsers)
+	}
 	return d, true
 }
 
@@ -114,6 +118,8 @@ func (s *State) with(d *delta) (*encodedState, error) {
 			next.Floors = s.Floors
 		case sameBuckets:
 			next.Buckets = s.Buckets
+		case sameUsers:
+			next.Users = s.Users
 		}
 	}
 	e := encodingsOf(&next)

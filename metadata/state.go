@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -31,6 +32,7 @@ type State struct {
 	Replicas int      `json:"replicas,omitempty"` // wanted for each partition, while they are fewer than Ring.N; else 0
 
 	Buckets map[string]wire.BucketProps `json:"buckets,omitempty"` // those with properties of their own
+	Users   auth.Users                  `json:"users,omitempty"`   // clients do not get them
 
 	Target     [][]ring.NodeID        `json:"target,omitempty"`      // the lists wanted, by partition; nil when reached
 	Transfers  []Transfer             `json:"transfers,omitempty"`   // open ones, sorted by partition, at most one each
@@ -171,6 +173,7 @@ func (s *State) Encode() ([]byte, error) {
 func (s *State) encodePublic() ([]byte, error) {
 	c := *s
 	c.GossipKey, c.Target, c.Transfers, c.Ended, c.Floors = nil, nil, nil, nil, nil
+	c.Users = nil
 	return c.Encode()
 }
 

@@ -86,6 +86,8 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.limits(c.Node, c.Limits, c.Reset)
 	case opBucket:
 		return s.bucket(c.Bucket, c.Props)
+	case opUserAdd, opUserRotate, opUserRemove:
+		return s.user(c.Op, c.User)
 	case opStage:
 		return s.stage(c)
 	case opClear:

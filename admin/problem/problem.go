@@ -138,6 +138,10 @@ func hint(c wire.Code) string {
 		return "The request may or may not have run. Read before you repeat it."
 	case wire.ShuttingDown:
 		return "This node is stopping. Ask another one."
+	case wire.Unauthenticated:
+		return "Send the header `Authorization: Bearer TOKEN`, or a client certificate. An administrator makes a token with `ringcore user add`."
+	case wire.Forbidden:
+		return "Use the credentials of a user with that role. An administrator sees the roles with `ringcore user list`."
 	case wire.Internal:
 		return "This is a bug of Ringcore; the node's log says more."
 	}
@@ -172,6 +176,9 @@ func Write(w http.ResponseWriter, r *http.Request, err error) {
 	h.Set("Content-Length", strconv.Itoa(len(body)+1)) // the caller may go on sending, and has the answer whole
 	if p.RetryAfter > 0 {
 		h.Set("Retry-After", strconv.Itoa(p.RetryAfter))
+	}
+	if p.Status == http.StatusUnauthorized {
+		h.Set("WWW-Authenticate", `Bearer realm="ringcore"`)
 	}
 	if p.Allow != "" {
 		h.Set("Allow", p.Allow)

@@ -37,7 +37,11 @@ const (
 	DiskFull     Code = 26 // no room on the disk: it surely did not run
 	Unmet        Code = 27 // the condition of a conditional write does not hold: nothing was written
 	DataLoss     Code = 28 // the change would lose data for good, and the caller has not accepted that
-	codesEnd     Code = 29
+
+	Unauthenticated Code = 29 // the caller has no valid token or client certificate
+	Forbidden       Code = 30 // the caller's role does not allow the operation
+
+	codesEnd Code = 31
 )
 
 var codeTable = [codesEnd]struct {
@@ -73,6 +77,9 @@ var codeTable = [codesEnd]struct {
 	DiskFull:     {"disk_full", 507},
 	Unmet:        {"condition_not_met", 412},
 	DataLoss:     {"data_loss", 409},
+
+	Unauthenticated: {"unauthenticated", 401},
+	Forbidden:       {"forbidden", 403},
 }
 
 // String is the code's stable name, as in HTTP problem documents.

@@ -59,6 +59,8 @@ type Hello struct {
 	Sent      uint32   `json:"sent,omitempty"` // as in the headers of the requests that follow
 	// Generation is that of the speaking node's metadata.
 	Generation Generation `json:"generation,omitzero"`
+	// Token authenticates a client.
+	Token string `json:"token,omitempty"`
 }
 
 // Introduction is what nodes tell each other about themselves.
