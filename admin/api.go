@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/admin/console"
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 )
@@ -33,7 +34,7 @@ type api struct {
 	node    Node
 	log     *slog.Logger
 	metrics *metrics
-	streams chan struct{} // one place for each event stream that is open
+	streams *socket.Limiter // of open event streams
 	budget  *memory.Budget
 	index   string
 	console *console.Console
@@ -59,7 +60,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	if log == nil {
 		log = slog.Default()
 	}
-	a := &api{node: n, log: log, kv: kv, metrics: newMetrics(n), streams: make(chan struct{}, maxStreams), console: console.New(), origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer}
+	a := &api{node: n, log: log, kv: kv, metrics: newMetrics(n), streams: newStreamLimiter(), console: console.New(), origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer}
 	routes := a.routes()
 	for i := range routes {
 		if r := &routes[i]; r.path != console.Prefix {

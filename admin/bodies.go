@@ -12,24 +12,23 @@ import (
 // answered. What a slow client has only announced takes up nothing.
 type body struct {
 	io.ReadCloser
-	budget *memory.Budget
-	held   int  // of budget
-	begun  bool // some of it was read
-	ended  bool // it has been read to its end
-	waits  bool // the caller sends it only when he is told to
+	account *memory.Account
+	begun   bool // some of it was read
+	ended   bool // it has been read to its end
+	waits   bool // the caller sends it only when he is told to
 }
 
 func newBody(b *memory.Budget, r *http.Request) *body {
-	return &body{ReadCloser: r.Body, budget: b, waits: r.Header.Get("Expect") != ""}
+	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), waits: r.Header.Get("Expect") != ""}
 }
 
 // admit refuses a body that cannot fit now.
 func (b *body) admit(length int64) error {
 	length = max(length, 0) // -1 if it is not told
-	if !b.budget.Take(int(length)) {
+	if b.account.Grow(int(length)) != nil {
 		return memory.Refusal()
 	}
-	b.budget.Give(int(length))
+	b.release()
 	return nil
 }
 
@@ -37,18 +36,14 @@ func (b *body) admit(length int64) error {
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.begun, b.ended = true, b.ended || err == io.EOF
-	if !b.budget.Take(n) {
+	if b.account.Grow(n) != nil {
 		b.release() // it is refused as a whole
 		return n, memory.Refusal()
 	}
-	b.held += n
 	return n, err
 }
 
-func (b *body) release() {
-	b.budget.Give(b.held)
-	b.held = 0
-}
+func (b *body) release() { b.account.Release() }
 
 // linger takes the rest of a refused body from the connection, for a while: most callers send
 // all of it before they read the answer, and of a connection that closes they would read none.

@@ -4,20 +4,26 @@ import (
 	"context"
 	"io"
 	"iter"
+	"math"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// conns is a listener with a bound of open connections. Who comes when it is reached takes the
-// place of the one that has been idle for longest, or else of the next that is answered.
+// conns is a listener with a limit of open connections. At the limit a new connection replaces
+// the one that has been idle for longest, or else the next that is answered.
 type conns struct {
 	net.Listener
-	slots   chan struct{}           // holds an element for each connection
+	limit   int
+	limiter *socket.Limiter
+	running atomic.Int64            // requests in their handlers
 	stopped <-chan struct{}         // closed when nobody is to be accepted any more
 	closing <-chan struct{}         // closed behind that, when connections are to end
 	last    func() (net.Conn, bool) // who has come already when the server closes
@@ -33,7 +39,7 @@ const maxUnread = 256 << 10
 
 func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
 	last, noMore := iter.Pull(socket.Last(ln))
-	return &conns{Listener: ln, slots: make(chan struct{}, most), stopped: stopped, closing: closing, last: last, noMore: noMore, open: map[net.Conn]time.Time{}}
+	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), stopped: stopped, closing: closing, last: last, noMore: noMore, open: map[net.Conn]time.Time{}}
 }
 
 // Accept waits for a connection, and for a place. When the server closes it returns those that
@@ -50,20 +56,42 @@ func (l *conns) Accept() (net.Conn, error) {
 	case err != nil:
 		return nil, err
 	}
-	select {
-	case l.slots <- struct{}{}:
-		return &limitedConn{Conn: c, slots: l.slots}, nil
-	default:
+	evict := func() { socket.Abort(c) }
+	slot := l.limiter.Admit(socket.HandshakeGrace, evict)
+	if slot == nil {
+		l.crowded.Store(true)
+		slot = l.limiter.Wait(l.stopped, socket.HandshakeGrace, evict)
+		l.crowded.Store(false)
 	}
-	l.crowded.Store(true)
-	defer l.crowded.Store(false)
-	l.closeOldest()
-	select {
-	case l.slots <- struct{}{}:
-		return &limitedConn{Conn: c, slots: l.slots}, nil
-	case <-l.stopped:
-		return &limitedConn{Conn: c}, nil
+	return &limitedConn{Conn: c, slot: slot}, nil
+}
+
+// limitRequests protects a connection from eviction while h serves it. It refuses requests
+// before they occupy all connections, so that operators and probes always get one.
+func (l *conns) limitRequests(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer l.running.Add(-1)
+		if limit := l.requestLimit(r); l.running.Add(1) > int64(limit) {
+			w.Header().Set("Connection", "close")
+			problem.Write(w, r, wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit))
+			return
+		}
+		if slot := r.Context().Value(connKey{}).(*limitedConn).slot; slot.Begin() {
+			defer slot.End(socket.HandshakeGrace)
+			h.ServeHTTP(w, r)
+		}
+	})
+}
+
+// requestLimit is how many requests may be under way, r included.
+func (l *conns) requestLimit(r *http.Request) int {
+	switch path := r.URL.Path; {
+	case (path == "/livez" || path == "/readyz") && r.Body == http.NoBody:
+		return math.MaxInt
+	case strings.HasPrefix(path, kvMount):
+		return l.limit - l.limit/4
 	}
+	return l.limit - l.limit/8
 }
 
 func closed(ch <-chan struct{}) bool {
@@ -98,26 +126,8 @@ func (l *conns) note(c net.Conn, s http.ConnState) {
 		delete(l.open, c)
 	case s == http.StateActive:
 		l.open[c] = time.Time{}
-	case s == http.StateIdle && l.crowded.Load():
-		_ = c.Close()
 	default:
 		l.open[c] = time.Now()
-	}
-}
-
-// closeOldest closes the connection that has been idle for longest.
-func (l *conns) closeOldest() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var oldest net.Conn
-	for c, since := range l.open {
-		if !since.IsZero() && (oldest == nil || since.Before(l.open[oldest])) {
-			oldest = c
-		}
-	}
-	if oldest != nil {
-		delete(l.open, oldest)
-		_ = oldest.Close()
 	}
 }
 
@@ -151,15 +161,15 @@ func (l *conns) closeIdle() int {
 // limitedConn gives its place back when it closes, if it has one.
 type limitedConn struct {
 	net.Conn
-	slots chan struct{}
-	once  sync.Once
+	slot  *socket.Slot
 	asked atomic.Bool // a handler, for the request at hand; see refusal.go
 }
 
+// NetConn returns the connection that c wraps.
+func (c *limitedConn) NetConn() net.Conn { return c.Conn }
+
 func (c *limitedConn) Close() error {
 	err := c.Conn.Close()
-	if c.slots != nil {
-		c.once.Do(func() { <-c.slots })
-	}
+	c.slot.Release()
 	return err
 }

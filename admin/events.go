@@ -1,13 +1,13 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/ringcore/ringcore/admin/problem"
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/dataplane/socket"
 )
 
 // Limits of event streams.
@@ -24,8 +24,8 @@ func (a *api) getEvents(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	defer a.closeStream()
-	events := a.node.Events(r.Context())
+	defer s.close()
+	events := a.node.Events(s.ctx)
 	if s.send("retry: 2000\n\n") != nil {
 		return
 	}
@@ -51,31 +51,45 @@ func (a *api) getEvents(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// openStream begins an event stream, or says that there are too many. If it is ok, closeStream
-// must follow. Of a HEAD the header is the whole answer.
+// newStreamLimiter leaves most HTTP connections to other requests.
+func newStreamLimiter() *socket.Limiter {
+	return socket.NewLimiter(min(maxStreams, socket.ProcessLimits().HTTP/8+1))
+}
+
+// openStream begins an event stream. If it is ok, the stream must be closed. Of a HEAD the
+// header is the whole answer.
+//
+// At the limit the oldest stream ends. A follower that does not read looks like any other
+// until its socket buffers are full, and one that does read reconnects.
 func (a *api) openStream(w http.ResponseWriter, r *http.Request) (s stream, ok bool) {
 	if r.Method == http.MethodHead {
 		w.Header().Set("Content-Type", "text/event-stream")
 		return stream{}, false
 	}
-	select {
-	case a.streams <- struct{}{}:
-	default:
-		problem.Write(w, r, wire.Errorf(wire.Overload, "%d event streams are open already", maxStreams))
-		return stream{}, false
-	}
+	s = stream{w: w, rc: http.NewResponseController(w)}
+	s.ctx, s.cancel = context.WithCancel(r.Context())
+	cancel, rc := s.cancel, s.rc
+	s.slot = a.streams.Admit(0, func() {
+		cancel()
+		_ = rc.SetWriteDeadline(time.Now()) // ends a blocked write
+	})
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
-	return stream{w: w, rc: http.NewResponseController(w)}, true
+	return s, true
 }
-
-// closeStream gives its place back.
-func (a *api) closeStream() { <-a.streams }
 
 // stream writes one event stream.
 type stream struct {
-	w  http.ResponseWriter
-	rc *http.ResponseController
+	w      http.ResponseWriter
+	rc     *http.ResponseController
+	slot   *socket.Slot
+	ctx    context.Context // done when the follower has gone or is evicted
+	cancel context.CancelFunc
+}
+
+func (s stream) close() {
+	s.slot.Release()
+	s.cancel()
 }
 
 func (s stream) event(e Event) error {

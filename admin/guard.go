@@ -48,6 +48,11 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			r.Body = own
 			defer own.linger(rec)
 		}
+		if pattern == kvMount && r.Method == http.MethodGet {
+			rec.fetched = memory.NewAccount(a.budget)
+			defer rec.fetched.Release()
+			r = r.WithContext(memory.WithAccount(r.Context(), rec.fetched))
+		}
 		if a.tracer != nil {
 			traced, end := a.trace(r, pattern)
 			r = traced
@@ -130,11 +135,8 @@ func (a *api) refuse(w http.ResponseWriter, r *http.Request, h http.Handler) {
 
 // probe takes an answer that is not sent.
 type probe struct {
-	header  http.Header
-	request *http.Request
-	status  int
-	begun   bool // the header is out
-	budget  *memory.Budget
+	header http.Header
+	status int
 }
 
 func (p *probe) Header() http.Header         { return p.header }
@@ -150,6 +152,7 @@ type recorder struct {
 	status  int
 	begun   bool // the header is out
 	budget  *memory.Budget
+	fetched *memory.Account // holds the value that a GET has read; nil for other requests
 	rc      *http.ResponseController
 	each    time.Duration
 	until   time.Time // the deadline for writing
@@ -179,7 +182,7 @@ func (r *recorder) WriteHeader(status int) {
 // Write writes a long b in pieces. Its memory counts until the caller has taken it; if there is none the answer says so,
 // or ends, if it has begun.
 func (r *recorder) Write(b []byte) (n int, err error) {
-	if len(b) > wire.LongBody {
+	if len(b) > wire.LongBody && !r.fetched.Charged() {
 		if !r.budget.Take(len(b)) {
 			return 0, r.refuse()
 		}

@@ -22,7 +22,7 @@ func (a *api) getLogs(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	defer a.closeStream()
+	defer s.close()
 	since, _ := strconv.ParseUint(r.Header.Get("Last-Event-ID"), 10, 64) // 0, for all, if it is anything else
 	if err := a.followLogs(r, s, since); err != nil {
 		a.log.Debug("log stream ended", "peer", r.RemoteAddr, "err", err)
@@ -30,7 +30,7 @@ func (a *api) getLogs(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *api) followLogs(r *http.Request, s stream, since uint64) error {
-	kept, more := a.node.Logs(r.Context(), since)
+	kept, more := a.node.Logs(s.ctx, since)
 	if err := s.send("retry: 2000\n\n"); err != nil {
 		return err
 	}

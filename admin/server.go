@@ -17,7 +17,6 @@ import (
 const (
 	readHeaderTimeout = 5 * time.Second
 	idleTimeout       = 2 * time.Minute
-	maxConnections    = 2048                   // or a sixteenth of the files that may be open
 	closeTimeout      = 5 * time.Second        // for requests under way when the server closes
 	lastCall          = 100 * time.Millisecond // how long a connection must have been idle to be closed then
 )
@@ -46,9 +45,9 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 	closing, cancel := context.WithCancel(context.Background())
 	base := context.WithValue(context.Background(), closingKey{}, closing.Done())
 	accepting, stop := context.WithCancel(context.Background())
-	s := &Server{conns: newConns(ln, socket.Share(maxConnections, 1), accepting.Done(), closing.Done()), stop: stop, closing: cancel, done: make(chan struct{}), log: log}
+	s := &Server{conns: newConns(ln, socket.ProcessLimits().HTTP, accepting.Done(), closing.Done()), stop: stop, closing: cancel, done: make(chan struct{}), log: log}
 	s.http = &http.Server{
-		Handler:           s.conns.lastAnswers(h),
+		Handler:           s.conns.lastAnswers(s.conns.limitRequests(h)),
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    request.MaxLine + request.MaxFields,

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // Commands runs several commands of a service at once, in no order, and waits for all
@@ -37,6 +39,9 @@ func (r *Router) together(ctx context.Context, op wire.Op, service string, calls
 	}
 	id, deadline, parent, keys := wire.ServiceID(service), early(end), r.traceOf(ctx), cloneKeys(calls)
 	c := &underWay{left: len(calls), answers: make([]result, len(calls))}
+	if op == wire.OpQuery {
+		c.account = memory.AccountOf(ctx)
+	}
 	several := len(calls) > 1 // what one alone sends goes with what others do, whoever writes first
 	began := time.Now()
 	for i := range calls {
@@ -45,12 +50,14 @@ func (r *Router) together(ctx context.Context, op wire.Op, service string, calls
 		}
 		call := calls[i]
 		call.Key, keys = keys[:len(call.Key):len(call.Key)], keys[len(call.Key):]
-		if a, ended, ok := r.readNow(op, id, &call, 0, began, deadline, true); ok {
+		if c.refused.Load() {
+			c.answered(i, noMemory())
+		} else if a, ended, ok := r.readNow(op, id, &call, 0, began, deadline, true); ok {
 			c.answered(i, a)
 			began = ended
 		} else {
 			r.do(&operation{
-				r: r, op: op, service: id, call: call, deadline: deadline,
+				r: r, op: op, service: id, call: call, deadline: deadline, budget: c.account.Budget(),
 				to: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { c.answered(i, result{code, epoch, body, true}) }),
 			}, parent)
 			began = time.Now()
@@ -94,6 +101,9 @@ func unasked(why error) error {
 
 // underWay is several calls and their answers.
 type underWay struct {
+	account *memory.Account // is charged for the replies to queries; may be nil
+	refused atomic.Bool     // a reply found no memory: further queries are not begun
+
 	mu      sync.Mutex // held for a few instructions
 	left    int
 	answers []result
@@ -101,11 +111,21 @@ type underWay struct {
 	done    chan struct{} // closed when none is left; nil while nobody waits for that
 }
 
+func noMemory() result {
+	return result{code: wire.Overload, body: []byte(memory.Refusal().Message), there: true}
+}
+
 func (c *underWay) answered(i int, a result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
 		return
+	}
+	if c.account.Grow(len(a.body)) != nil {
+		a = noMemory()
+	}
+	if a.code == wire.Overload && c.account != nil && string(a.body) == memory.Refusal().Message {
+		c.refused.Store(true)
 	}
 	c.answers[i] = a
 	if c.left--; c.left == 0 && c.done != nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -26,6 +27,7 @@ type conn struct {
 	check   uint32  // short form of this node's cluster id
 	log     *slog.Logger
 	out     *outbox
+	slot    *socket.Slot    // nil for a peer, which is never evicted
 	ctx     context.Context // done when the connection is gone
 
 	transit     transit // reader only, like the next
@@ -105,6 +107,9 @@ func (c *conn) take(f wire.Frame) error {
 	if f.Kind != wire.KindRequest {
 		return fmt.Errorf("frame of kind %d where a request was expected", f.Kind)
 	}
+	if !c.slot.Begin() {
+		return net.ErrClosed
+	}
 	held, room := c.frames.Held()
 	now, r := time.Now(), c.request(len(f.Body))
 	r.Header, r.Body, r.From, r.conn, r.arrived, r.held = f.Header, f.Body, c.from, c, now, held
@@ -130,7 +135,7 @@ func (c *conn) take(f wire.Frame) error {
 		r.Reply(wire.OK, c.epoch(), nil)
 	case late:
 		r.Reply(wire.Deadline, c.epoch(), []byte("the deadline passed before the request arrived"))
-	case !room:
+	case !room || !c.charge(r, bytes):
 		r.Reply(wire.Overload, c.epoch(), []byte(memory.Refusal().Message))
 	case inFlight > c.maxInFlight || bytes > c.maxBytes:
 		r.Reply(wire.Overload, c.epoch(), []byte("too many requests under way on this connection"))
@@ -138,6 +143,19 @@ func (c *conn) take(f wire.Frame) error {
 		c.handler.Serve(r)
 	}
 	return nil
+}
+
+// charge takes a body of medium length from the budget if the connection has more than its
+// allowance under way. The reader has charged long bodies.
+func (c *conn) charge(r *Request, underWay int64) bool {
+	if r.held > 0 || len(r.Body) <= spareBody || underWay <= memory.Allowance {
+		return true
+	}
+	if !c.budget.Take(len(r.Body)) {
+		return false
+	}
+	r.held = len(r.Body)
+	return true
 }
 
 // Short requests are allocated several at a time: one that lives long keeps all of them, with
@@ -168,6 +186,7 @@ func (c *conn) request(n int) *Request {
 
 // reply queues the one answer to r.
 func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
+	c.slot.End(socket.IdleGrace)
 	c.inFlight.Add(-1)
 	c.bytes.Add(-int64(len(r.Body)))
 	c.budget.Give(r.held)
@@ -178,6 +197,6 @@ func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
 	}
 	if c.out.force(&h, body) == errFull {
 		h.Code = wire.Maybe
-		_ = c.out.force(&h, []byte("the answer was dropped: answers that have not been read take up all the memory that they may")) // short: fails only without a reader
+		_ = c.out.force(&h, []byte("the reply was dropped: unread replies take up all the memory that they may")) // short: fails only without a reader
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -42,7 +43,8 @@ type GossipConfig struct {
 	Key       []byte            // the cluster's, of 32 bytes
 	Self      wire.Introduction // what the others are told of this node
 	Profile   Profile
-	Logger    *slog.Logger // slog.Default() if nil
+	Budget    *memory.Budget // of messages that arrive by TCP; no limit if nil
+	Logger    *slog.Logger   // slog.Default() if nil
 
 	// Known reports whether node is a member; others are ignored. It must neither block
 	// nor call the Gossip. Everybody is known if nil.
@@ -121,7 +123,7 @@ func OpenGossip(cfg GossipConfig) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport, err := listenGossip(mc, &d.tally)
+	transport, err := listenGossip(mc, &d.tally, cfg.Budget)
 	if err != nil {
 		return nil, fmt.Errorf("open gossip on %s: %w", cfg.Bind, err)
 	}

@@ -1,12 +1,15 @@
 package dataplane
 
 import (
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // GossipFigures tell how gossip does on this node. They are counted here and not by go-metrics, to
@@ -76,6 +79,7 @@ type countedTransport struct {
 	*memberlist.NetTransport
 	tally   *gossipTally
 	packets chan *memberlist.Packet // those that have come, counted
+	streams chan net.Conn           // see limitStreams
 	relay   sync.WaitGroup
 
 	once, ended   sync.Once     // of the channels that follow
@@ -83,7 +87,7 @@ type countedTransport struct {
 }
 
 // listenGossip listens as c says. If it has no port, it gets the one that was taken.
-func listenGossip(c *memberlist.Config, tally *gossipTally) (*countedTransport, error) {
+func listenGossip(c *memberlist.Config, tally *gossipTally, budget *memory.Budget) (*countedTransport, error) {
 	tries, rest := 5, 10*time.Millisecond // a child that is just being started may hold the port, which this process has kept free
 	if c.BindPort == 0 {
 		tries, rest = 10, 0 // a port that is free for TCP may be taken for UDP
@@ -104,8 +108,12 @@ func listenGossip(c *memberlist.Config, tally *gossipTally) (*countedTransport, 
 		c.BindPort = inner.GetAutoBindPort()
 		c.AdvertisePort = c.BindPort
 	}
-	t := &countedTransport{NetTransport: inner, tally: tally, packets: make(chan *memberlist.Packet), closing: make(chan struct{}), done: make(chan struct{})}
+	t := &countedTransport{
+		NetTransport: inner, tally: tally, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
+		closing: make(chan struct{}), done: make(chan struct{}),
+	}
 	t.relay.Go(t.count)
+	t.relay.Go(func() { t.limitStreams(budget) })
 	return t, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -39,8 +40,9 @@ type operation struct {
 	deadline time.Time
 	to       wire.Replier
 	part     ring.Partition
-	waited   bool     // as in Request
-	origin   *Request // nil if the caller is in this process
+	waited   bool           // as in Request
+	origin   *Request       // nil if the caller is in this process
+	budget   *memory.Budget // of the listener that the caller came through; nil for none
 	began    time.Time
 	from     ring.NodeID // who passed it on, and that node's ring epoch; empty if a client did
 	epoch    ring.Epoch

@@ -33,7 +33,7 @@ type outbox struct {
 	taken  atomic.Uint64  // how often the queue was taken; raised while mu is held
 	max    int            // bytes in the queue from which on it is full
 	full   atomic.Bool    // the queue is full; a hint, exact under mu
-	budget *memory.Budget // of long frames that are forced into the queue
+	budget *memory.Budget // of frames that are forced into the queue
 	drain  atomic.Bool    // a write has waited until the other side took something; whoever asks sets it back
 
 	mu      sync.Mutex // held to queue a frame, never while writing
@@ -98,11 +98,15 @@ func (o *outbox) force(h *wire.Header, body []byte) error {
 	if len(body) > shortAnswer && !o.closed && o.queue.Len() >= longAnswers*o.max {
 		return errFull
 	}
-	if len(body) > wire.LongBody && !o.closed {
-		if !o.budget.Take(len(body)) {
+	if size := wire.HeaderSize + len(body); o.queue.Len()+len(body) > memory.Allowance && !o.closed {
+		switch {
+		case o.budget.Take(size):
+			o.held += size
+		case len(body) > shortAnswer:
 			return errFull
+		default:
+			o.full.Store(true) // no more requests are read until the queue is taken
 		}
-		o.held += len(body)
 	}
 	return o.append(h, body)
 }
@@ -112,7 +116,9 @@ func (o *outbox) force(h *wire.Header, body []byte) error {
 func (o *outbox) wait(h *wire.Header, body []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.waitLocked(min(o.max, maxChunksQueued))
+	for o.queue.Len() >= min(o.max, maxChunksQueued) && !o.closed {
+		o.room.Wait()
+	}
 	return o.append(h, bytes.Clone(body))
 }
 
@@ -123,11 +129,7 @@ func (o *outbox) waitRoom() {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.waitLocked(o.max)
-}
-
-func (o *outbox) waitLocked(most int) {
-	for o.queue.Len() >= most && !o.closed {
+	for o.full.Load() && !o.closed {
 		o.room.Wait()
 	}
 }

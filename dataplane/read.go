@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -44,6 +45,7 @@ type read struct {
 	code     wire.Code // of the last replica that failed, or of one that is overloaded
 	outdated bool      // a replica knows another ring
 	closed   bool
+	held     int // of the budget, for this node's own reply
 	text     []byte
 	news     ring.Epoch
 	newsFrom ring.NodeID
@@ -218,6 +220,9 @@ func (q *read) askHere() {
 
 // Reply takes the answer of this node's own vnode.
 func (q *read) Reply(code wire.Code, epoch uint64, body []byte) {
+	if q.need > 1 && len(body) > wire.LongBody && !q.hold(len(body)) {
+		return
+	}
 	if code == wire.OK && q.need > 1 && len(body) >= digestFrom {
 		own := own{body, appendDigest(nil, body)}
 		q.mu.Lock()
@@ -225,6 +230,24 @@ func (q *read) Reply(code wire.Code, epoch uint64, body []byte) {
 		q.mu.Unlock()
 	}
 	q.answered(q.me, q.o.r.self, code, epoch, body)
+}
+
+// hold charges this node's own reply while it waits for those of other replicas. If there is
+// no room it refuses the query. It reports whether the attempt goes on.
+func (q *read) hold(n int) bool {
+	q.mu.Lock()
+	switch {
+	case q.closed:
+		q.mu.Unlock()
+		return false
+	case !q.o.budget.Take(n):
+		q.close()
+		q.o.settle(wire.Overload, []byte(memory.Refusal().Message))
+		return false
+	}
+	q.held = n
+	q.mu.Unlock()
+	return true
 }
 
 // answered takes the answer for slot i, of its node or a fallback.
@@ -310,6 +333,7 @@ func (q *read) fail(node ring.NodeID, code wire.Code, epoch ring.Epoch, body []b
 // with mu held, and releases it.
 func (q *read) close() {
 	q.closed = true
+	q.o.budget.Give(q.held)
 	q.mu.Unlock()
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -323,7 +324,7 @@ func (r *Router) wait(ctx context.Context, o *operation, late wire.Code) ([]byte
 	defer cancel()
 	end, _ := ctx.Deadline()
 	answer := make(chan result, 1)
-	o.r, o.deadline = r, early(end)
+	o.r, o.deadline, o.budget = r, early(end), memory.AccountOf(ctx).Budget()
 	o.to = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { answer <- result{code, epoch, body, true} })
 	r.do(o, r.traceOf(ctx))
 	select {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -56,7 +57,9 @@ func (r *Router) serveCall(in inbound) {
 		r.refuse(in.to, errors.New("only nodes of the cluster may restore records"))
 		return
 	}
+	var budget *memory.Budget
 	if in.origin != nil {
+		budget = in.origin.conn.budget
 		if a, _, ok := r.readNow(in.Op, in.Service, &c, in.Flags, in.origin.arrived, in.deadline, in.from == ""); ok {
 			in.to.Reply(a.code, a.epoch, a.body)
 			return
@@ -66,7 +69,7 @@ func (r *Router) serveCall(in inbound) {
 		in.deadline = early(in.deadline)
 	}
 	r.do(&operation{
-		r: r, op: in.Op, service: in.Service, call: c, part: ring.Partition(in.Partition), flags: in.Flags,
+		r: r, op: in.Op, service: in.Service, call: c, part: ring.Partition(in.Partition), flags: in.Flags, budget: budget,
 		deadline: in.deadline, waited: in.waited, origin: in.origin, to: in.to, from: in.from, epoch: ring.Epoch(in.Epoch),
 	}, in.Trace)
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -36,7 +37,7 @@ type ServerConfig struct {
 	Budget  *memory.Budget // of long requests and answers; no limit if nil
 	Logger  *slog.Logger   // slog.Default() if nil
 
-	MaxConns        int           // open connections; 4096 if 0
+	MaxConns        int           // open connections of each kind, within socket.ProcessLimits; 4096 if 0
 	MaxInFlight     int           // requests under way on a client's or stranger's connection; 1024 if 0
 	MaxPeerInFlight int           // requests under way on a peer's connection; 16384 if 0
 	MaxBody         int           // bytes of a request's body; wire.MaxBody if 0
@@ -80,6 +81,7 @@ type Server struct {
 	cfg    ServerConfig
 	log    *slog.Logger
 	conns  connSet
+	limits admission
 	raft   *raftListener
 	ctx    context.Context // done when the Server closes
 	cancel context.CancelFunc
@@ -93,21 +95,25 @@ type Server struct {
 // NewServer returns a Server that is ready for connections.
 func NewServer(cfg ServerConfig) *Server {
 	cfg = cfg.withDefaults()
-	s := &Server{cfg: cfg, log: cfg.Logger, conns: connSet{max: cfg.MaxConns}, raft: newRaftListener(cfg.Identity.Addr)}
+	s := &Server{cfg: cfg, log: cfg.Logger, limits: newAdmission(cfg.MaxConns), raft: newRaftListener(cfg.Identity.Addr)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// ServeConn takes c over and returns at once. A connection too many is closed.
+// ServeConn takes c over. It returns at once, unless too many handshakes are under way: then
+// it waits until one ends or can be evicted.
 func (s *Server) ServeConn(c net.Conn) {
+	slot := s.limits.handshakes.Wait(s.ctx.Done(), socket.HandshakeGrace, func() { socket.Abort(c) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t, ok := s.conns.add(c)
 	if s.closed || !ok {
-		s.log.Debug("connection refused", "peer", c.RemoteAddr(), "err", "the server is full or closed")
+		s.log.Debug("connection refused", "peer", c.RemoteAddr(), "err", "the server is closed")
+		slot.Release()
 		_ = c.Close()
 		return
 	}
+	t.slot.Store(slot)
 	s.goroutines.Go(func() { s.serve(t) })
 }
 
@@ -151,7 +157,7 @@ func (s *Server) serve(c *tracked) {
 }
 
 // welcome reads what the connection is for and its hello, and answers it.
-func (s *Server) welcome(c net.Conn) (kind byte, hello wire.Hello, err error) {
+func (s *Server) welcome(c *tracked) (kind byte, hello wire.Hello, err error) {
 	if err := c.SetDeadline(time.Now().Add(s.cfg.HelloTimeout)); err != nil {
 		return 0, hello, err
 	}
@@ -171,6 +177,9 @@ func (s *Server) welcome(c net.Conn) (kind byte, hello wire.Hello, err error) {
 	refusal := s.cfg.Identity.check(kind, &hello, s.cfg.Member)
 	if refusal == nil && !s.serves(kind) {
 		refusal = wire.Errorf(wire.NotSupported, "this node does not serve connections of kind %c", kind)
+	}
+	if refusal == nil {
+		refusal = s.limits.admit(c, kind)
 	}
 	own := &s.cfg.Identity
 	if kind != wire.ConnClient && kind != wire.ConnStrange && hello.ClusterID == own.ClusterID && hello.Generation != own.Generation && s.cfg.OtherGeneration != nil {
@@ -210,28 +219,28 @@ func (s *Server) serves(kind byte) bool {
 	return true
 }
 
-func (s *Server) serveRequests(nc net.Conn, kind byte, hello *wire.Hello) error {
+func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error {
 	from := ring.NodeID(hello.NodeID)
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	c := &conn{
 		c: nc, kind: kind, from: from, handler: s.cfg.Requests, epoch: s.cfg.Epoch,
 		check: wire.ClusterCheck(s.cfg.Identity.ClusterID), log: s.log, out: newOutbox(nc, s.cfg.Cork, maxQueued), ctx: ctx, budget: s.cfg.Budget,
-		maxInFlight: int64(s.cfg.MaxInFlight), maxBytes: maxRequestBytes, maxBody: s.cfg.MaxBody,
+		maxInFlight: int64(s.cfg.MaxInFlight), maxBytes: maxRequestBytes, maxBody: s.cfg.MaxBody, slot: nc.slot.Load(),
 	}
 	switch kind {
 	case wire.ConnPeer:
 		if s.cfg.SawPeer != nil {
 			s.cfg.SawPeer(from)
 		}
-		c.clocks = s.cfg.Clocks
+		c.clocks, c.budget, c.slot = s.cfg.Clocks, c.budget.ForMembers(), nil
 		c.out.max, c.maxInFlight, c.maxBytes = maxPeerQueued, int64(s.cfg.MaxPeerInFlight), maxPeerRequestBytes
 	case wire.ConnClient:
 		c.from = ""
 	case wire.ConnStrange:
 		c.handler, c.maxBody = s.cfg.Strangers, min(c.maxBody, maxStrangerBody)
 	}
-	c.out.budget = s.cfg.Budget
+	c.out.budget = c.budget
 	c.out.knows(hello.Caps)
 	if now := time.Now(); hello.Sent > 0 {
 		c.transit.age(now, hello.Sent)

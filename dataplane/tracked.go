@@ -3,14 +3,13 @@ package dataplane
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 )
 
 // connSet is the connections that somebody must close in the end.
 type connSet struct {
-	max int // 0: no limit
-
 	mu     sync.Mutex // held to add, remove or list
 	conns  map[*tracked]struct{}
 	closed bool
@@ -20,16 +19,17 @@ type connSet struct {
 type tracked struct {
 	net.Conn
 	set  *connSet
+	slot atomic.Pointer[socket.Slot] // nil if this node has dialled
 	once sync.Once
 	err  error
 }
 
-// add takes c into the set; false if the set is full or closed, c is then the
+// add takes c into the set; false if the set is closed, c is then the
 // caller's to close.
 func (s *connSet) add(c net.Conn) (*tracked, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.max > 0 && len(s.conns) >= s.max {
+	if s.closed {
 		return nil, false
 	}
 	if s.conns == nil {
@@ -52,6 +52,9 @@ func (s *connSet) close() {
 	}
 }
 
+// abort makes all reads and writes fail. Close must follow.
+func (t *tracked) abort() { socket.Abort(t.Conn) }
+
 // Close closes the connection, once.
 func (t *tracked) Close() error {
 	t.once.Do(func() {
@@ -59,6 +62,7 @@ func (t *tracked) Close() error {
 		delete(t.set.conns, t)
 		t.set.mu.Unlock()
 		t.err = t.Conn.Close()
+		t.slot.Load().Release()
 	})
 	return t.err
 }

@@ -1,6 +1,36 @@
 package socket
 
-// Share is how many of its connections a listener may have open: most, or so many sixteenths of the
-// files that the process may have open, if that is less. All listeners together have eight: the rest is for the
-// files of the stores, and for other nodes.
-func Share(most, sixteenths int) int { return min(most, max(Files()/16*sixteenths, 1)) }
+import "github.com/ringcore/ringcore/internal/memory"
+
+// Limits are how many connections of each kind a node keeps open.
+type Limits struct {
+	RESP       int
+	HTTP       int
+	Clients    int // on the node port
+	Handshakes int // on the node port, until their hello is answered
+	Joiners    int // on the node port, of nodes that are not members
+	Gossip     int
+}
+
+// memoryPerConn is the memory that the process must have for each connection of a listener.
+const memoryPerConn = 256 << 10
+
+// LimitsFor returns the limits of a process that may open so many files and use so many bytes.
+// Together they take half of the files. The other half is reserved for stores and members.
+func LimitsFor(files int, bytes int64) Limits {
+	share := func(most, sixtyFourths int) int {
+		return max(min(files/64*sixtyFourths, int(min(bytes/memoryPerConn, int64(most)))), 1)
+	}
+	return Limits{
+		RESP: share(10_000, 10), HTTP: share(2048, 8), Clients: share(4096, 8),
+		Handshakes: share(1024, 4), Joiners: share(128, 1), Gossip: share(128, 1),
+	}
+}
+
+// ProcessLimits returns the limits of this process.
+func ProcessLimits() Limits { return LimitsFor(Files(), memory.Allowed()) }
+
+// Total is the number of files that all these connections take.
+func (l Limits) Total() int {
+	return l.RESP + l.HTTP + l.Clients + l.Handshakes + l.Joiners + l.Gossip
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -145,9 +146,13 @@ func (k *KV) query(ctx context.Context, bucket string, key []byte, q codec.Query
 	}
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
-	return k.cluster.Query(ctx, codec.Service, wire.Call{
+	reply, err := k.cluster.Query(ctx, codec.Service, wire.Call{
 		Bucket: bucket, Key: key, Quorum: o.R, Primary: o.PR, Flags: o.flags(), Body: codec.AppendQuery(nil, q),
 	})
+	if err == nil && q == codec.QueryGet {
+		err = memory.AccountOf(ctx).Grow(len(reply))
+	}
+	return reply, err
 }
 
 // found is r as an Object: ErrNotFound if there is no value.

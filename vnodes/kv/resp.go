@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // RESPConfig says how a RESP server runs. The zero value will do.
@@ -18,7 +19,8 @@ type RESPConfig struct {
 	Version string             // of Ringcore, in INFO and HELLO
 	Info    func() []InfoField // what the node tells about itself in INFO; nothing if nil
 	Logger  *slog.Logger       // slog.Default() if nil
-	Clients int                // connections at once; 10000 if 0
+	Clients int                // connections at once; if 0, what open files and memory allow, up to 10000
+	Budget  *memory.Budget     // of requests and replies, set by a node; no limit if nil
 	now     func() time.Time   // time.Now if nil
 
 	patience time.Duration // for a client to take a piece of an answer, or half of it; respWriteTimeout if 0
@@ -28,7 +30,6 @@ type RESPConfig struct {
 type InfoField struct{ Name, Value string }
 
 const (
-	respClients      = 10_000
 	respInFlight     = 1024 // keys asked for at once, for all clients together
 	respWriteTimeout = 30 * time.Second
 	respStopTimeout  = 5 * time.Second       // for commands under way when the server stops
@@ -44,6 +45,9 @@ type respServer struct {
 	ctx      context.Context // of commands: done when the server has stopped, or does not wait any more
 	stopping chan struct{}   // closed when connections are to end
 
+	limiter  *socket.Limiter // of clients
+	refusals *socket.Limiter // see turnAway
+
 	nextID   atomic.Int64
 	served   atomic.Int64 // commands
 	accepted atomic.Int64
@@ -53,7 +57,7 @@ type respServer struct {
 	mu    sync.Mutex // held only to add or remove a connection
 	conns map[*respConn]struct{}
 
-	goroutines sync.WaitGroup // one for each connection
+	goroutines sync.WaitGroup // watch, and one for each connection
 }
 
 // ServeRESP speaks Redis' protocol with whoever connects to ln, on the default
@@ -64,7 +68,7 @@ func ServeRESP(ctx context.Context, ln net.Listener, kv *KV, cfg RESPConfig) err
 		cfg.Logger = slog.Default()
 	}
 	if cfg.Clients == 0 {
-		cfg.Clients = respClients
+		cfg.Clients = socket.ProcessLimits().RESP
 	}
 	if cfg.now == nil {
 		cfg.now = time.Now
@@ -77,7 +81,9 @@ func ServeRESP(ctx context.Context, ln net.Listener, kv *KV, cfg RESPConfig) err
 	s := &respServer{
 		kv: kv, cfg: cfg, commands: respCommands(), started: cfg.now(), ctx: running, stopping: make(chan struct{}),
 		slots: make(chan struct{}, respInFlight), conns: map[*respConn]struct{}{},
+		limiter: socket.NewLimiter(cfg.Clients), refusals: socket.NewLimiter(respRefusals),
 	}
+	s.goroutines.Go(s.watch)
 	defer context.AfterFunc(ctx, func() { socket.Wake(ln) })()
 	err := s.accept(ctx, ln)
 	for nc := range socket.Last(ln) {
@@ -93,7 +99,7 @@ func (s *respServer) end(cut context.CancelFunc) {
 	s.eachConn(func(c *respConn) { _ = c.nc.SetReadDeadline(time.Now()) }) // wakes its reader
 	late := time.AfterFunc(respStopTimeout, func() {
 		cut()
-		s.eachConn(func(c *respConn) { _ = c.nc.Close() })
+		s.eachConn(func(c *respConn) { socket.Abort(c.nc) })
 	})
 	defer late.Stop()
 	s.goroutines.Wait()
@@ -132,21 +138,17 @@ func (s *respServer) stops() bool {
 
 // take serves nc on a goroutine of its own, or turns it away.
 func (s *respServer) take(nc net.Conn) {
-	last := &respSocket{Conn: socket.Direct(nc), srv: s}
-	c := newRESPConn(s, last)
-	last.of = c
-	s.mu.Lock()
-	full := len(s.conns) >= s.cfg.Clients
-	if !full {
-		s.conns[c] = struct{}{}
-	}
-	s.mu.Unlock()
-	if full {
-		_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
-		_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n")) // it may have gone already
-		_ = nc.Close()
+	slot := s.limiter.Admit(socket.UnusedGrace, func() { socket.Abort(nc) })
+	if slot == nil || !slot.Begin() {
+		s.turnAway(nc)
 		return
 	}
+	last := &respSocket{Conn: socket.Direct(nc), srv: s}
+	c := newRESPConn(s, last)
+	last.of, c.slot = c, slot
+	s.mu.Lock()
+	s.conns[c] = struct{}{}
+	s.mu.Unlock()
 	s.accepted.Add(1)
 	s.goroutines.Go(func() {
 		if err := c.serve(); err != nil {

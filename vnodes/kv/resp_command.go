@@ -141,6 +141,8 @@ func (c *respCall) keys() iter.Seq[[]byte] {
 // problem is what keeps a call from being run whatever there is, in Redis' words; else "".
 func (c *respCall) problem() string {
 	switch {
+	case c.refused != nil:
+		return "OOM " + c.refused.Error() // Redis' word for a command that is refused for lack of memory
 	case c.cmd == nil:
 		return unknownCommand(c.args)
 	case !c.cmd.takes(len(c.args)):

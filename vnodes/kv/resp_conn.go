@@ -9,8 +9,11 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -30,11 +33,16 @@ type respConn struct {
 	nc  net.Conn
 	r   *bufio.Reader
 	id  int64
+	respUsage
+
+	phase     atomic.Uint64 // counts up before and after each read: odd while waiting for input
+	seenPhase uint64        // by the server's watch, which owns it and seenAt
+	seenAt    time.Time
 
 	batch []*respCall // read and not yet answered
 	keys  [][]byte    // getAll's, for use again
 	pairs []Pair      // setAll's, likewise
-	bytes int         // of their arguments
+	bytes int         // charged for batch
 	out   []byte      // answers not yet written
 
 	writeBy time.Time // the deadline for writing: half to one of the server's patience ahead
@@ -59,11 +67,14 @@ type respCall struct {
 	cmd  *respCommand // nil if there is none of that name
 	args [][]byte     // args[0] is its name
 
+	size    int       // bytes charged for it
+	refused error     // why it was skipped instead of read; cmd and args are nil then
 	expires time.Time // isSet's
 }
 
 func newRESPConn(s *respServer, nc net.Conn) *respConn {
 	c := &respConn{srv: s, nc: nc, id: s.nextID.Add(1), proto: 2, bucket: codec.DefaultBucket, atOnce: respBatch}
+	c.respUsage = newRESPUsage(s)
 	c.r = bufio.NewReaderSize(respInput{c}, respMaxInline)
 	return c
 }
@@ -76,7 +87,7 @@ func (in respInput) Read(b []byte) (int, error) {
 	if err := in.c.answer(); err != nil {
 		return 0, err
 	}
-	return in.c.nc.Read(b)
+	return in.c.receive(b)
 }
 
 var (
@@ -92,6 +103,7 @@ func isHTTP(word []byte) bool {
 
 // serve is the connection's goroutine.
 func (c *respConn) serve() error {
+	defer c.release()
 	err := c.read()
 	if broken, ok := errors.AsType[*errRESP](err); ok && c.answer() == nil {
 		r := reply{b: c.out, proto: c.proto}
@@ -107,27 +119,32 @@ func (c *respConn) serve() error {
 }
 
 func (c *respConn) read() error {
+	in := respReader{r: c.r, reserve: c.reserve, release: c.requests.Shrink}
 	for {
 		if _, err := c.r.Peek(1); err != nil {
 			return err
 		}
 		c.begun = true
-		args, err := readRESP(c.r)
+		args, err := in.command()
 		c.begun = false
 		if err != nil {
 			return err
 		}
+		call := &respCall{ctx: c.reads, conn: c, args: args, size: in.size, refused: in.refused}
 		switch {
+		case call.refused != nil:
 		case len(args) == 0:
 			continue
 		case isHTTP(args[0]):
 			return errHTTP
+		default:
+			call.cmd = c.srv.command(args[0])
 		}
-		call := &respCall{ctx: c.srv.ctx, conn: c, args: args, cmd: c.srv.command(args[0])}
+		if call.access()&respWrite != 0 {
+			call.ctx = c.writes
+		}
 		c.batch = append(c.batch, call)
-		for _, a := range args {
-			c.bytes += len(a)
-		}
+		c.bytes += call.size
 		if len(c.batch) >= respBatch || c.bytes >= respBatchBytes {
 			if err := c.answer(); err != nil {
 				return err
@@ -147,11 +164,14 @@ func (c *respConn) answer() error {
 		}
 		n := runnable(rest)
 		c.run(rest[:n])
+		c.flushIfLong()
 		rest = rest[n:]
 	}
 	clear(c.batch)
+	err := c.write()
+	c.requests.Shrink(c.bytes)
 	c.batch, c.bytes = c.batch[:0], 0
-	if err := c.write(); err != nil {
+	if err != nil {
 		return err
 	}
 	if c.quit {
@@ -174,8 +194,10 @@ func (c *respConn) write() error {
 		}
 	}
 	if err != nil {
-		_ = c.nc.Close() // in the middle of an answer nothing can follow
+		socket.Abort(c.nc) // in the middle of an answer nothing can follow
+		c.gone()
 	}
+	c.replies.Release()
 	c.out = c.out[:0]
 	if cap(c.out) > respKeepOutput {
 		c.out = nil
@@ -227,7 +249,7 @@ func (c *respConn) run(calls []*respCall) {
 		call := calls[0]
 		call.reply = reply{b: c.out, proto: c.proto}
 		call.do()
-		c.out = call.b
+		c.out, call.b = call.b, nil
 		return
 	}
 	var wg sync.WaitGroup
@@ -251,7 +273,7 @@ func (c *respConn) run(calls []*respCall) {
 	c.getAll(gets, false)
 	wg.Wait()
 	for _, call := range calls {
-		c.out = append(c.out, call.b...)
+		c.out, call.b = append(c.out, call.b...), nil
 	}
 }
 
@@ -296,8 +318,12 @@ func (c *respConn) getAll(calls []*respCall, direct bool) {
 		for _, call := range calls[:n] {
 			keys = append(keys, call.args[1])
 		}
-		got := 1
-		c.srv.kv.GetAll(c.srv.ctx, c.bucket, keys, Options{}, func(i int, obj Object, err error) {
+		got, told := 1, 0
+		c.srv.kv.GetAll(c.reads, c.bucket, keys, Options{}, func(i int, obj Object, err error) {
+			if told < i || n > 1 && direct && memory.Refused(err) {
+				return // it is asked for again when the replies before it are written
+			}
+			told++
 			got += len(obj.Value)
 			c.tell(calls[i], direct, func(call *respCall) {
 				switch {
@@ -313,11 +339,14 @@ func (c *respConn) getAll(calls []*respCall, direct bool) {
 		c.srv.leave(n)
 		clear(keys)
 		c.keys = keys
-		c.atOnce = min(max(n*respValues/got, 1), respBatch)
-		if direct && len(c.out) > respValues {
+		c.atOnce = min(max(told*respValues/got, 1), respBatch)
+		if told < n {
+			c.atOnce = min(c.atOnce, max(told, 1))
 			_ = c.write() // if it fails the connection is closed, and the next one fails too
+		} else if direct {
+			c.flushIfLong()
 		}
-		calls = calls[n:]
+		calls = calls[told:]
 	}
 }
 
@@ -364,6 +393,6 @@ func (c *respConn) tell(call *respCall, direct bool, answer func(*respCall)) {
 	}
 	answer(call)
 	if direct {
-		c.out = call.b
+		c.out, call.b = call.b, nil
 	}
 }

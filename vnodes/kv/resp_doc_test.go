@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -46,7 +47,7 @@ func TestRESPPage(t *testing.T) {
 		t.Errorf("resp.md has the commands\n%v, and there are\n%v", named, want)
 	}
 	for _, want := range []string{
-		fmt.Sprintf("up to %d at a time", respBatch), fmt.Sprintf("at most %d keys at a time", respInFlight), fmt.Sprintf("%d clients may", respClients),
+		fmt.Sprintf("up to %d at a time", respBatch), fmt.Sprintf("at most %d keys at a time", respInFlight), fmt.Sprintf("%d clients may", socket.LimitsFor(1<<20, 1<<40).RESP),
 		fmt.Sprintf("up to %d keys however", scanMinKeys), fmt.Sprintf("more than %d MiB is refused", respMaxAnswer>>20), "version " + respRedisVersion,
 		fmt.Sprintf("a key may have %d KiB, a value %d MiB, a command %d MiB and %d arguments", codec.MaxKey>>10, codec.MaxValue>>20, respMaxCommand>>20, respMaxArgs),
 		fmt.Sprintf("beyond %d MiB", respMaxBulk>>20), fmt.Sprintf("up to %d of them and %d MiB", respTxCalls, respTxBytes>>20),

@@ -1,8 +1,9 @@
 package kv
 
 import (
-	"bytes"
+	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -14,7 +15,19 @@ import (
 // respMaxAnswer bounds the bytes of an answer to KEYS and MGET.
 const respMaxAnswer = 64 << 20
 
+// respMaxPattern bounds the bytes of a pattern: matching takes up to its length times the key's.
+const respMaxPattern = 1 << 10
+
+// checkPattern replies with an error, and returns false, if pattern is too long.
+func (c *respCall) checkPattern(pattern []byte) bool {
+	if len(pattern) > respMaxPattern {
+		c.fail(wire.Errorf(wire.TooLarge, "the pattern has %d bytes, at most %d are allowed", len(pattern), respMaxPattern))
+	}
+	return len(pattern) <= respMaxPattern
+}
+
 func (c *respCall) del() {
+	c.ctx = c.conn.srv.ctx // without the account: the old values are not kept for the reply
 	seen := make(map[string]bool, len(c.args)-1)
 	var keys [][]byte
 	for _, key := range c.args[1:] {
@@ -87,23 +100,29 @@ func (c *respCall) dbsize() {
 }
 
 func (c *respCall) listKeys() {
-	var keys [][]byte
-	size := 0
+	if !c.checkPattern(c.args[1]) {
+		return
+	}
+	var keys reply
+	n, size := 0, 0
 	err := c.walk(func(key []byte) error {
-		if !globMatch(c.args[1], key) {
-			return nil
+		if err := c.ctx.Err(); err != nil || !globMatch(c.args[1], key) {
+			return err
 		}
 		if size += len(key); size > respMaxAnswer {
 			return wire.Errorf(wire.TooLarge, "more than %d bytes of keys match: use SCAN", respMaxAnswer)
 		}
-		keys = append(keys, bytes.Clone(key))
-		return nil
+		before := len(keys.b)
+		keys.bulk(key)
+		n++
+		return c.conn.replies.Grow(len(keys.b) - before)
 	})
 	if err != nil {
 		c.fail(err)
 		return
 	}
-	c.keyList(keys)
+	c.array(n)
+	c.b = append(c.b, keys.b...)
 }
 
 func (c *respCall) keyList(keys [][]byte) {
@@ -145,20 +164,18 @@ func (c *respCall) scan() {
 			return
 		}
 	}
+	if !c.checkPattern(pattern) {
+		return
+	}
 	keys, next, err := c.kv().Scan(c.ctx, c.conn.bucket, cursor, count, Options{})
-	if err != nil {
+	keys = slices.DeleteFunc(keys, func(key []byte) bool { return !strings || c.ctx.Err() != nil || !globMatch(pattern, key) })
+	if err = cmp.Or(err, c.ctx.Err()); err != nil {
 		c.fail(err)
 		return
 	}
 	c.array(2)
 	c.word(strconv.FormatUint(next, 10))
-	matching := keys[:0]
-	for _, key := range keys {
-		if strings && globMatch(pattern, key) {
-			matching = append(matching, key)
-		}
-	}
-	c.keyList(matching)
+	c.keyList(keys)
 }
 
 // flush is FLUSHDB or FLUSHALL [SYNC|ASYNC]; it always waits.
@@ -174,7 +191,7 @@ func (c *respCall) flush() {
 	var g errgroup.Group
 	for _, bucket := range buckets {
 		g.Go(func() error {
-			res, err := c.kv().Clear(c.ctx, bucket, Options{})
+			res, err := c.kv().Clear(c.conn.srv.ctx, bucket, Options{})
 			if err == nil && !res.Complete {
 				err = wire.Errorf(wire.Unavailable, "%d keys deleted; %d keys could not be, and %d partitions not be reached: %v",
 					res.Deleted, res.Failed, len(res.Missing), res.Missing)

@@ -13,6 +13,7 @@ import (
 type respTx struct {
 	calls   []*respCall
 	bytes   int  // of their arguments
+	charged int  // bytes of the connection's account that calls hold
 	aborted bool // one could not be queued: none is run
 }
 
@@ -37,20 +38,31 @@ func (c *respConn) queue(call *respCall) {
 	} else {
 		if !c.tx.aborted {
 			c.tx.calls = append(c.tx.calls, call)
+			c.tx.charged += call.size
+			c.bytes -= call.size
 		}
 		call.text("QUEUED")
 	}
 	c.out, call.b = call.b, nil // the answer on EXEC is another
 }
 
+// endTx ends the transaction, if there is one. Its memory is released with that of the batch.
+func (c *respConn) endTx() {
+	if c.tx != nil {
+		c.bytes += c.tx.charged
+		c.tx = nil
+	}
+}
+
 // refuse answers a call that cannot be run: a transaction that it belongs to is not run either.
 func (c *respCall) refuse(problem string) {
 	switch tx := c.conn.tx; {
 	case c.cmd != nil && c.cmd.name == "exec":
-		c.conn.tx = nil
+		c.conn.endTx()
 		problem = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(problem, "ERR ")
 	case tx != nil:
-		tx.aborted, tx.calls = true, nil
+		c.conn.endTx()
+		c.conn.tx = &respTx{aborted: true}
 	}
 	c.error(problem)
 }
@@ -69,14 +81,14 @@ func (c *respCall) discard() {
 		c.error("ERR DISCARD without MULTI")
 		return
 	}
-	c.conn.tx = nil
+	c.conn.endTx()
 	c.ok()
 }
 
 func (c *respCall) exec() {
 	conn := c.conn
 	tx := conn.tx
-	conn.tx = nil
+	conn.endTx()
 	switch {
 	case tx == nil:
 		c.error("ERR EXEC without MULTI")
@@ -91,9 +103,7 @@ func (c *respCall) exec() {
 		n := inOrder(rest)
 		conn.run(rest[:n])
 		rest = rest[n:]
-		if len(conn.out) > respValues {
-			_ = conn.write() // if it fails the connection is closed, and the next one fails too
-		}
+		conn.flushIfLong()
 	}
 	c.b = conn.out
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // rawRESP is a connection on which a test writes bytes itself.
@@ -287,8 +288,10 @@ func FuzzRESPReader(f *testing.F) {
 	f.Add([]byte("*1\r\n$9223372036854775807\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bufio.NewReaderSize(bytes.NewReader(b), respMaxInline)
+		account := memory.NewAccount(memory.NewBudget(0))
+		in := respReader{r: r, reserve: account.Grow, release: account.Shrink}
 		for {
-			args, err := readRESP(r)
+			args, err := in.command()
 			if err != nil {
 				return
 			}

@@ -23,55 +23,113 @@ type errRESP struct{ msg string }
 
 func (e *errRESP) Error() string { return "Protocol error: " + e.msg }
 
-// readRESP reads one command in memory of its own. It has no arguments if the
-// line was empty. r's buffer must hold respMaxInline bytes.
-func readRESP(r *bufio.Reader) ([][]byte, error) {
-	line, err := readLine(r)
-	if err != nil {
-		return nil, err
-	}
-	if len(line) == 0 || line[0] != '*' {
-		return splitInline(line)
-	}
-	n, err := parseLength(line[1:], respMaxArgs, "invalid multibulk length")
-	if err != nil || n <= 0 {
-		return nil, err
-	}
-	args, total := make([][]byte, 0, min(n, 16)), 0
-	for range n {
-		arg, err := readBulk(r, respMaxCommand-total)
-		if err != nil {
-			return nil, noEOF(err)
-		}
-		total += len(arg)
-		args = append(args, arg)
-	}
-	return args, nil
+// What a command and each of its arguments take in memory besides their bytes, about.
+const respCallSize, respArgSize = 192, 48
+
+// respReader reads commands, and reserves their memory before it allocates it.
+type respReader struct {
+	r       *bufio.Reader // its buffer must hold respMaxInline bytes
+	reserve func(n int) error
+	release func(n int)
+
+	// Of the last command:
+	args    [][]byte
+	size    int   // bytes that are reserved; the caller releases them
+	refused error // of reserve: the command was skipped, and the next one can be read
 }
 
-func readBulk(r *bufio.Reader, room int) ([]byte, error) {
+// command reads one command into memory of its own. It has no arguments if the line was empty
+// or the command was refused.
+func (in *respReader) command() ([][]byte, error) {
+	in.size, in.refused = 0, nil
+	line, err := readLine(in.r)
+	switch {
+	case err != nil:
+	case len(line) > 0 && line[0] == '*':
+		err = noEOF(in.array(line[1:]))
+	default:
+		if in.args, err = splitInline(line); len(in.args) > 0 {
+			in.grow(respCallSize + len(in.args)*respArgSize + len(line))
+		}
+	}
+	args := in.args
+	in.args = nil
+	return args, err
+}
+
+// grow reserves n more bytes. If that fails, it drops what has been read of the command.
+func (in *respReader) grow(n int) bool {
+	if in.refused == nil {
+		in.refused = in.reserve(n)
+	}
+	if in.refused != nil {
+		in.release(in.size)
+		in.args, in.size = nil, 0
+		return false
+	}
+	in.size += n
+	return true
+}
+
+func (in *respReader) array(length []byte) error {
+	n, err := parseLength(length, respMaxArgs, "invalid multibulk length")
+	if err != nil || n <= 0 {
+		return err
+	}
+	in.args = make([][]byte, 0, min(n, 16))
+	in.grow(respCallSize)
+	for room := respMaxCommand; n > 0; n-- {
+		size, err := bulkLength(in.r, min(respMaxBulk, room))
+		if err != nil {
+			return err
+		}
+		if err := in.bulk(size); err != nil {
+			return err
+		}
+		room -= size
+	}
+	return nil
+}
+
+func bulkLength(r *bufio.Reader, most int) (int, error) {
 	line, err := readLine(r)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	if len(line) == 0 || line[0] != '$' {
-		return nil, &errRESP{fmt.Sprintf("expected '$', got %q", line[:min(len(line), 1)])}
+		return 0, &errRESP{fmt.Sprintf("expected '$', got %q", line[:min(len(line), 1)])}
 	}
-	n, err := parseLength(line[1:], min(respMaxBulk, room), "invalid bulk length")
-	if err != nil {
-		return nil, err
-	}
+	n, err := parseLength(line[1:], most, "invalid bulk length")
 	if n < 0 {
-		return nil, &errRESP{"invalid bulk length"}
+		return 0, &errRESP{"invalid bulk length"}
 	}
-	b := make([]byte, n+2)
-	if _, err := io.ReadFull(r, b); err != nil {
-		return nil, err
+	return n, err
+}
+
+// bulk reads an argument of n bytes. A long one grows as its bytes arrive, so that announcing
+// it reserves little.
+func (in *respReader) bulk(n int) error {
+	var b []byte
+	for total := n + len("\r\n"); len(b) < total; {
+		size := total
+		for size > 2*respMaxInline && size/8 > len(b) {
+			size /= 8
+		}
+		if !in.grow(respArgSize + size - len(b)) {
+			_, err := in.r.Discard(total - len(b))
+			return err
+		}
+		grown := make([]byte, size)
+		if _, err := io.ReadFull(in.r, grown[copy(grown, b):]); err != nil {
+			return err
+		}
+		b = grown
 	}
 	if b[n] != '\r' || b[n+1] != '\n' {
-		return nil, &errRESP{"a bulk string does not end where it says"}
+		return &errRESP{"a bulk string does not end where it says"}
 	}
-	return b[:n:n], nil
+	in.args = append(in.args, b[:n:n])
+	return nil
 }
 
 // readLine reads to the next line feed; the slice is valid until the next read.

@@ -39,7 +39,8 @@ func (c *respCall) bye() {
 // reset is RESET: the connection is as a new one.
 func (c *respCall) reset() {
 	conn := c.conn
-	conn.tx, conn.db, conn.bucket, conn.name = nil, 0, respBuckets[0], ""
+	conn.endTx()
+	conn.db, conn.bucket, conn.name = 0, respBuckets[0], ""
 	conn.proto, c.proto = 2, 2
 	c.text("RESET")
 }

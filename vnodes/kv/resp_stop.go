@@ -29,6 +29,9 @@ type respSocket struct {
 	held  bool      // an answer waits for the end
 }
 
+// NetConn returns the connection that s wraps.
+func (s *respSocket) NetConn() net.Conn { return s.Conn }
+
 // stops reports whether the server has begun to stop.
 func (s *respSocket) stops() bool {
 	if s.since.IsZero() && s.srv.stops() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -89,9 +90,12 @@ func (k *KV) scanStep(ctx context.Context, w *scanWindow, q int, o Options) erro
 		Op: codec.CoverKeys, Bucket: w.bucket, Q: uint16(q),
 		From: w.from << scanShift, To: w.end<<scanShift - 1, // the end of the ring wraps to the largest number
 	}
+	account, charged := memory.AccountOf(ctx), 0
 	cover, err := k.list(ctx, &c, o, func(e *Entry) error {
 		w.add(e.Key)
-		return nil
+		more := max(w.bytes-charged, 0)
+		charged += more
+		return account.Grow(more)
 	})
 	if err == nil && !cover.Complete {
 		err = incomplete(&cover)
@@ -107,6 +111,7 @@ type scanWindow struct {
 	from, end uint64
 	max       int
 	keys      []scanKey
+	bytes     int // of keys
 }
 
 type scanKey struct {
@@ -120,6 +125,7 @@ func (w *scanWindow) add(key []byte) {
 		return
 	}
 	w.keys = append(w.keys, scanKey{x, bytes.Clone(key)})
+	w.bytes += len(key)
 	if len(w.keys) > 2*w.max {
 		w.trim(w.max)
 	}
@@ -134,6 +140,9 @@ func (w *scanWindow) trim(n int) {
 	w.end = w.keys[n-1].position + 1
 	for n < len(w.keys) && w.keys[n].position < w.end {
 		n++
+	}
+	for _, dropped := range w.keys[n:] {
+		w.bytes -= len(dropped.key)
 	}
 	w.keys = w.keys[:n]
 }

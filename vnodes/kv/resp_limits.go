@@ -1,0 +1,115 @@
+package kv
+
+import (
+	"context"
+	"io"
+	"net"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/memory"
+)
+
+const (
+	respWatchEvery = time.Second
+	respRefusals   = 16 // connections that are being told that there are too many
+)
+
+// respUsage is what a connection holds of the server's resources.
+type respUsage struct {
+	slot     *socket.Slot
+	requests *memory.Account // commands that are being read, wait in the batch or are queued for EXEC
+	replies  *memory.Account // values and keys that were fetched and are not written yet
+
+	writes context.Context // of commands that write, which finish even if the client has gone
+	reads  context.Context // of the others
+	gone   context.CancelFunc
+}
+
+func newRESPUsage(s *respServer) respUsage {
+	u := respUsage{requests: memory.NewAccount(s.cfg.Budget), replies: memory.NewAccount(s.cfg.Budget)}
+	u.writes = memory.WithAccount(s.ctx, u.replies)
+	u.reads, u.gone = context.WithCancel(u.writes)
+	return u
+}
+
+func (u *respUsage) release() {
+	u.gone()
+	u.requests.Release()
+	u.replies.Release()
+	u.slot.Release()
+}
+
+// turnAway tells a client that there are too many. That takes a goroutine, because under TLS
+// the first write waits for a handshake.
+func (s *respServer) turnAway(nc net.Conn) {
+	slot := s.refusals.Wait(nil, socket.HandshakeGrace, func() { socket.Abort(nc) })
+	s.goroutines.Go(func() {
+		defer slot.Release()
+		_ = nc.SetDeadline(time.Now().Add(time.Second))
+		_, _ = io.WriteString(nc, "-ERR max number of clients reached\r\n") // it may have gone already
+		_ = nc.Close()
+	})
+}
+
+// watch checks all connections until the server stops. One ticker costs less than a timer for
+// each command.
+func (s *respServer) watch() {
+	ticker := time.NewTicker(min(respWatchEvery, s.cfg.patience))
+	defer ticker.Stop()
+	for {
+		select {
+		case now := <-ticker.C:
+			s.eachConn(func(c *respConn) { c.check(now) })
+		case <-s.stopping:
+			return
+		}
+	}
+}
+
+// check cancels long reads of a client that has gone, and disconnects a client that holds
+// part of the budget and sends nothing more.
+func (c *respConn) check(now time.Time) {
+	switch phase := c.phase.Load(); {
+	case phase != c.seenPhase:
+		c.seenPhase, c.seenAt = phase, now
+	case phase%2 == 0:
+		if socket.HungUp(c.nc) {
+			c.gone()
+		}
+	case c.requests.Charged() && now.Sub(c.seenAt) >= c.srv.cfg.patience:
+		socket.Abort(c.nc)
+	}
+}
+
+// receive waits for input. The connection may be evicted meanwhile.
+func (c *respConn) receive(b []byte) (int, error) {
+	grace := socket.IdleGrace
+	if c.phase.Add(1) == 1 {
+		grace = socket.UnusedGrace
+	}
+	c.slot.End(grace)
+	n, err := c.nc.Read(b)
+	c.phase.Add(1)
+	if !c.slot.Begin() {
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+// reserve charges n bytes of the command that is being read. If there is no room, it first
+// frees what the commands before it hold.
+func (c *respConn) reserve(n int) error {
+	if c.requests.Grow(n) == nil {
+		return nil
+	}
+	_ = c.answer() // if it fails, so does the next read
+	return c.requests.Grow(n)
+}
+
+// flushIfLong writes the replies so far if they count against the budget.
+func (c *respConn) flushIfLong() {
+	if len(c.out) > memory.Allowance || c.replies.Charged() {
+		_ = c.write() // if it fails the connection is closed, and the next one fails too
+	}
+}
