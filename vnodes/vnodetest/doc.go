@@ -20,9 +20,14 @@
 //   - an emit that fails ends Cover with its error;
 //   - Merge is idempotent, commutative, associative and pure, keeps the newer stamp,
 //     and leaves a record as it is when it merges one that a command has replaced by it;
+//   - Merge loses no update: of two commands that run concurrently on two replicas both
+//     show in the merged record, unless one hides the other in a serial order too; if both
+//     orders give the same record, the merge gives that record;
 //   - Resolve does not depend on the order or the repetition of replies;
 //   - replicas that have taken the same effects, in whatever order, answer the same, and
 //     what a coverage query or Resolve makes of two replicas is what the merged one says;
 //   - a command that says that it is blind does the same on an empty vnode;
 //   - a malformed request is answered with a *wire.Error: no panic, no other error.
+//
+// The laws are tried on the given inputs, not proved: include every kind of command.
 package vnodetest

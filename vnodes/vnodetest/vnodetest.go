@@ -19,6 +19,9 @@ type Inputs struct {
 	Commands []wire.Call
 	Queries  []wire.Call // asked when all commands have run
 	Covers   [][]byte    // bodies of coverage queries
+	// MayOverwrite names the commands of a Merger that may by design undo a concurrent
+	// command, or be undone by it. They are not checked for lost updates. None if nil.
+	MayOverwrite func(command wire.Call) bool
 }
 
 // Run checks service and reports what is wrong as failures of t, one subtest for
@@ -63,6 +66,7 @@ func checks() []check {
 		{"Cover", checkCover},
 		{"CoverStops", checkCoverStops},
 		{"Merge", checkMerge},
+		{"Concurrent", checkConcurrent},
 		{"Resolve", checkResolve},
 		{"Replicas", checkReplicas},
 		{"Blind", checkBlind},

@@ -28,7 +28,8 @@ func TestKV(t *testing.T) {
 
 // kvInputs are commands of every kind, with contexts and without.
 func kvInputs() Inputs {
-	var in Inputs
+	// Setting a time to live writes the value again, which may replace a concurrent write.
+	in := Inputs{MayOverwrite: func(c wire.Call) bool { return c.Body[0] == byte(codec.OpExpire) }}
 	// What the first copy has taken in the first seconds of the suite's clock.
 	until := uint64(time.Date(2026, 1, 1, 0, 0, 15, 0, time.UTC).UnixMilli()) << 16
 	seen := codec.Context{Base: wire.Stamp{Time: 1}, Dots: string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, 1), until))}
@@ -113,6 +114,8 @@ func TestWrongVnodes(t *testing.T) {
 		{"Merge", of(3, stamper{}), "not that of the newer one"},
 		{"Merge", of(3, moody{}), "must depend on nothing else"},
 		{"Merge", of(3, reviver{}), "has replaced it by"},
+		{"Concurrent", of(3, maxCount{}), "an update is lost"},
+		{"Concurrent", of(3, newestLog{}), "an update is lost"},
 		{"Replicas", of(3, lateSet{}), "in another order"},
 		{"Replicas", of(3, lastWord{}), "must be a CoverMerger"},
 		{"Replicas", of(3, coverMerger{rule: func(a, _ vnodes.Item) vnodes.Item { return a }}), "order and repetition"},

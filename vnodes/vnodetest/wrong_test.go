@@ -301,3 +301,23 @@ func (uncoded) Command(_ *vnodes.Tx, cmd []byte) ([]byte, error) {
 	}
 	return nil, nil
 }
+
+// maxCount merges counters by their maximum: lawful, but concurrent increments are lost.
+type maxCount struct{ count }
+
+func (maxCount) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
+	return merger{greatest}.Merge(key, have, incoming)
+}
+
+// newestLog appends to a value, and lets the newest version win.
+type newestLog struct{}
+
+func (newestLog) Command(tx *vnodes.Tx, cmd []byte) ([]byte, error) {
+	old, _ := tx.Get(tx.Key())
+	tx.Put(tx.Key(), strconv.AppendUint(append(bytes.Clone(old), cmd...), tx.Actor(), 10))
+	return nil, nil
+}
+
+func (newestLog) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
+	return have.Newer(incoming)
+}
