@@ -27,37 +27,37 @@ type Item[T any] struct {
 // depend on nothing but its arguments, and several may run at a time. Deleted records
 // never reach it. key and r are valid only during the call.
 func (c Cover[A, T]) By(fn func(args A, key []byte, r ringcore.Record) (T, bool, error)) Method {
-	return Method{kind: cover, name: c.Name, cover: func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
-		var args A
-		if err := or(c.Codec).Unmarshal(body, &args); err != nil {
-			return ringcore.Errorf(ringcore.CodeBadRequest, "decode a %T: %v", args, err)
+	return c.each(func(args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
+		v, ok, err := fn(args, it.Key, r)
+		if err != nil || !ok {
+			return it, err
 		}
-		var err error
+		it.Deleted = false
+		it.Value, err = or(c.Codec).Marshal(v)
+		return it, err
+	})
+}
+
+// each emits an item for every record. An item starts out as deleted, which hides older
+// versions on other replicas; fill completes it unless the record is a tombstone.
+func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore.Item, error)) Method {
+	return Method{kind: cover, name: c.Name, cover: func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
+		args, err := arguments[A](c.Codec, body)
+		if err != nil {
+			return err
+		}
 		tx.Ascend(nil, func(key []byte, r ringcore.Record) bool {
-			var it ringcore.Item
-			if it, err = c.item(fn, args, key, r); err == nil {
+			it := ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: true}
+			if !r.Deleted() {
+				it, err = fill(args, it, r)
+			}
+			if err == nil {
 				err = emit(it)
 			}
 			return err == nil
 		})
 		return err
 	}}
-}
-
-// item is what a replica emits of a record: if there is nothing to tell, that, so that
-// another replica's older version of it is not told either.
-func (c Cover[A, T]) item(fn func(A, []byte, ringcore.Record) (T, bool, error), args A, key []byte, r ringcore.Record) (ringcore.Item, error) {
-	it := ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: true}
-	if r.Deleted() {
-		return it, nil
-	}
-	v, ok, err := fn(args, key, r)
-	if err != nil || !ok {
-		return it, err
-	}
-	it.Deleted = false
-	it.Value, err = or(c.Codec).Marshal(v)
-	return it, err
 }
 
 // Body is the query as bytes.

@@ -20,7 +20,14 @@
 // A vnode that does more embeds Methods in a type of its own: it may then be a
 // ringcore.Merger, have hooks and state, as any vnode. With several replicas a query is
 // answered by one of them, which may have missed the newest write, unless the vnode is a
-// ringcore.Resolver too; Query.Resolve does most of that.
+// ringcore.Resolver too: see [Query.ByResolving].
+//
+// Where replicas change the same record concurrently, [Mergeable] takes the merge rule once
+// and applies it to records, replies and coverage items:
+//
+//	var scores = typed.Mergeable[Tally]{Merge: mergeTallies}
+//
+//	return scores.Vnode(add.By(onAdd), score.Of(scores), all.Of(scores, nil))
 //
 // Names are part of the protocol, and so are the fields of arguments and replies: while
 // nodes are upgraded both sides may be of another version. JSON leaves out what it does

@@ -13,6 +13,10 @@ type Method struct {
 	blind      bool
 	run        func(tx *ringcore.Tx, args []byte) ([]byte, error)
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
+
+	// How the answers of replicas are combined; nil if they must agree.
+	resolve    func(replies [][]byte) ([]byte, error)
+	mergeItems func(args []byte, older, newer ringcore.Item) (ringcore.Item, error)
 }
 
 // The kinds of methods, as in error messages.
@@ -91,9 +95,9 @@ func encode(c Codec, name string, args any) ([]byte, error) {
 // by makes a function of bytes of fn.
 func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.Tx, []byte) ([]byte, error) {
 	return func(tx *ringcore.Tx, body []byte) ([]byte, error) {
-		var args A
-		if err := or(c).Unmarshal(body, &args); err != nil {
-			return nil, ringcore.Errorf(ringcore.CodeBadRequest, "decode a %T: %v", args, err)
+		args, err := arguments[A](c, body)
+		if err != nil {
+			return nil, err
 		}
 		reply, err := fn(tx, args)
 		if err != nil {
@@ -101,6 +105,14 @@ func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.T
 		}
 		return or(c).Marshal(reply)
 	}
+}
+
+// arguments decodes the arguments of a method.
+func arguments[A any](c Codec, body []byte) (args A, _ error) {
+	if err := or(c).Unmarshal(body, &args); err != nil {
+		return args, ringcore.Errorf(ringcore.CodeBadRequest, "decode a %T: %v", args, err)
+	}
+	return args, nil
 }
 
 // reply reads what a method has answered; unread is the code of the error if it is no R.

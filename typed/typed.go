@@ -108,21 +108,3 @@ func (q Query[A, R]) Do(ctx context.Context, on Caller, key string, args A) (r R
 	b, err := on.Query(ctx, q.Service, call)
 	return reply[R](q.Codec, q.Name, b, err, wire.Internal)
 }
-
-// Resolve is for a vnode's own Resolve: it makes one reply of those of several replicas,
-// two at a time.
-func (q Query[A, R]) Resolve(replies [][]byte, two func(a, b R) R) ([]byte, error) {
-	var all R
-	for i, b := range replies {
-		r, err := reply[R](q.Codec, q.Name, b, nil, wire.Internal)
-		if err != nil {
-			return nil, err
-		}
-		if i == 0 {
-			all = r
-		} else {
-			all = two(all, r)
-		}
-	}
-	return or(q.Codec).Marshal(all)
-}

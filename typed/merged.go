@@ -1,0 +1,129 @@
+package typed
+
+import (
+	"bytes"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Mergeable are Records that several replicas change concurrently, with the one rule that
+// merges stored versions, replies to queries, and coverage items.
+//
+// All records of the vnode must be of type T, and the codec must encode equal values to
+// equal bytes, as JSON does. Mark deletions inside T: a tombstone does not say what it
+// has deleted, so a merge would bring that back.
+type Mergeable[T any] struct {
+	Records[T]
+	// Merge makes one value of two; it may change and return either. It must be idempotent,
+	// commutative and associative, and keep concurrent updates: vnodetest checks these. The
+	// zero T stands for a missing record.
+	Merge func(a, b T) T
+}
+
+// Vnode is a vnode with these methods whose records merge by s.Merge.
+func (s Mergeable[T]) Vnode(methods ...Method) Merged {
+	return Merged{Methods: methods, values: s.mergeValues}
+}
+
+// mergeValues merges two encoded values; an empty one is a tombstone's.
+func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
+	switch {
+	case len(a) == 0:
+		return b, nil
+	case len(b) == 0 || bytes.Equal(a, b):
+		return a, nil
+	}
+	x, err := s.Parse(a)
+	if err != nil {
+		return nil, err
+	}
+	y, err := s.Parse(b)
+	if err != nil {
+		return nil, err
+	}
+	return or(s.Codec).Marshal(s.Merge(x, y))
+}
+
+// Of implements the query as a read of the record under its key, merged over the replicas
+// that answer. A missing record is the zero R.
+func (q Query[A, R]) Of(s Mergeable[R]) Method {
+	return q.ByResolving(func(tx *ringcore.Tx, _ A) (R, error) {
+		v, _, err := s.Get(tx, tx.Key())
+		return v, err
+	}, s.Merge)
+}
+
+// Of implements the coverage query as a list of the records whose merged value keep accepts;
+// of all records if keep is nil. keep must depend on nothing but its arguments.
+func (c Cover[A, T]) Of(s Mergeable[T], keep func(args A, key []byte, v T) bool) Method {
+	// A rejected item still carries its value: merged with another replica's it may pass.
+	item := func(args A, it ringcore.Item, v T) (_ ringcore.Item, err error) {
+		it.Deleted = keep != nil && !keep(args, it.Key, v)
+		it.Value, err = or(c.Codec).Marshal(v)
+		return it, err
+	}
+	m := c.each(func(args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
+		v, err := s.Parse(r.Value)
+		if err != nil {
+			return it, err
+		}
+		return item(args, it, v)
+	})
+	m.mergeItems = func(body []byte, older, newer ringcore.Item) (ringcore.Item, error) {
+		if len(older.Value) == 0 || len(newer.Value) == 0 {
+			return newer, nil // one is a tombstone
+		}
+		args, err := arguments[A](c.Codec, body)
+		a, err := reply[T](c.Codec, c.Name, older.Value, err, wire.Internal)
+		b, err := reply[T](c.Codec, c.Name, newer.Value, err, wire.Internal)
+		if err != nil {
+			return newer, err
+		}
+		return item(args, newer, s.Merge(a, b))
+	}
+	return m
+}
+
+// Merged is the vnode that [Mergeable.Vnode] makes: a ringcore.Merger, Resolver and
+// CoverMerger. Embed it in a type that does more.
+type Merged struct {
+	Methods
+	values func(a, b []byte) ([]byte, error)
+}
+
+// Merge implements ringcore.Merger. It panics on a value that cannot be decoded: that
+// fails the one call, where choosing a version would lose the other.
+func (m Merged) Merge(_ []byte, have, incoming ringcore.Record) ringcore.Record {
+	value, err := m.values(have.Value, incoming.Value)
+	if err != nil {
+		panic(err)
+	}
+	r := have.Newer(incoming)
+	r.Value = value
+	return r
+}
+
+// Resolve implements ringcore.Resolver.
+func (m Merged) Resolve(q []byte, replies [][]byte) ([]byte, error) {
+	return m.ResolveQuery(q, replies)
+}
+
+// MergeItems implements ringcore.CoverMerger.
+func (m Merged) MergeItems(req []byte, a, b ringcore.Item) (ringcore.Item, error) {
+	if a.Stamp.Compare(b.Stamp) > 0 {
+		a, b = b, a
+	}
+	if a.Deleted == b.Deleted && bytes.Equal(a.Value, b.Value) {
+		return b, nil
+	}
+	f, args, err := m.find(cover, req)
+	if err != nil {
+		return b, err
+	}
+	if f.mergeItems == nil {
+		return b, ringcore.Errorf(wire.Internal,
+			"replicas answer the coverage query %q differently and it has no rule for that: implement it with Of", f.name)
+	}
+	return f.mergeItems(args, a, b)
+}
