@@ -72,7 +72,7 @@ bench-transfers: ## handoff rate and client latency while a fourth node joins an
 		$(GO) test -count=1 -timeout 60m -run '^TestTransfersBench$$' -v ./cmd/ringcore/
 
 bench-overload: ## p99 of other callers while a vnode or node hangs; LENGTH=10s SOFT=1
-	SOFT=$(SOFT) RINGCORE_BENCH_OVERLOAD=$(or $(LENGTH),10s) $(GO) test -count=1 -timeout 10m -run '^Test(Overload|StoppedNode)Bench$$' -v . ./cmd/ringcore/
+	SOFT=$(SOFT) RINGCORE_BENCH_OVERLOAD=$(or $(LENGTH),10s) $(GO) test -count=1 -timeout 10m -run '^Test(Overload|StoppedNode)Bench$$' -v ./internal/node/ ./cmd/ringcore/
 
 bench-peers: ## compare with Redis, NATS, etcd and olric; DURATION=3s CALLERS=1,64,256 ONLY=ringcore,redis,… ROUNDS=5 PROCS=1 JSON=… MARKDOWN=…
 	testdata/bench/peers.sh bench

@@ -1,18 +1,14 @@
 package ringcore
 
 import (
-	"errors"
-	"fmt"
+	"flag"
 	"log/slog"
-	"net"
-	"os"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/metadata"
 )
 
 // Config says how a node runs. Only Dir is required.
@@ -86,191 +82,43 @@ type Config struct {
 
 	// OneMachine shortens the waits for nodes that share a machine: tests and dev clusters.
 	OneMachine bool
-
-	floorAge   time.Duration // of tests: how far floors stay behind the clock; see vnodes.Config
-	sweepEvery time.Duration // of tests: see vnodes.Config
-	stuckAfter time.Duration // for tests: see the constant
 }
 
-const off = "off"
+// Capability is something that nodes of one version can do and those of another cannot,
+// or do otherwise; see Config.Capabilities.
+type Capability = metadata.Capability
 
-// ErrExposed reports an address that other machines reach, without Insecure.
-var ErrExposed = errors.New("reachable from other machines, and nothing that travels there is encrypted yet: " +
-	"listen on 127.0.0.1, or say that the network is yours alone (--insecure)")
+// ErrExposed reports an address that other machines can reach, without Insecure.
+var ErrExposed = node.ErrExposed
 
-// withDefaults fills in what zero stands for and checks the rest.
-func (c Config) withDefaults() (Config, error) {
-	if c.Dir == "" {
-		return c, fmt.Errorf("the data directory is missing: say where the node may keep its files")
-	}
-	if c.Name == "" {
-		host, err := os.Hostname()
-		if err != nil {
-			return c, fmt.Errorf("find the host name, to name the node: %w", err)
-		}
-		c.Name = host
-	}
-	if err := wire.CheckName(c.Name); err != nil {
-		return c, fmt.Errorf("node name (--name) %w", err)
-	}
-	if c.Addr == "" {
-		c.Addr = "127.0.0.1:7400"
-	}
-	c.Join = trimmed(c.Join)
-	if err := c.checkAddrs(); err != nil { // before other ports are counted from that of Addr
-		return c, err
-	}
-	for _, a := range []struct {
-		addr *string
-		off  int
-	}{{&c.GossipAddr, 1}, {&c.HTTPAddr, 2}, {&c.RESPAddr, 3}} {
-		if *a.addr == "" {
-			next, err := portAfter(c.Addr, a.off)
-			if err != nil {
-				return c, err
-			}
-			*a.addr = next
-		}
-	}
-	if c.Partitions == 0 {
-		c.Partitions = ring.DefaultPartitions
-	}
-	if c.Replicas == 0 {
-		c.Replicas = ring.DefaultReplicas
-	}
-	if c.Weight == 0 {
-		c.Weight = 1
-	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
-	return c, c.check()
-}
+// Check returns the error that Open would return for c, without looking at the data
+// directory, the network or the cluster.
+func (c Config) Check() error { return node.Config(c).Check() }
 
-// Check says what Open would refuse of c before it looks at the folder, the network or the cluster.
-func (c Config) Check() error {
-	_, err := c.withDefaults()
-	return err
-}
-
-func (c *Config) check() error {
-	switch {
-	case !ring.ValidPartitions(c.Partitions):
-		return fmt.Errorf("%d partitions: must be a power of two from %d to %d", c.Partitions, ring.MinPartitions, ring.MaxPartitions)
-	case c.Replicas < 1 || c.Replicas > ring.MaxReplicas:
-		return fmt.Errorf("%d replicas: must be 1 to %d", c.Replicas, ring.MaxReplicas)
-	case c.HintBytes < 0:
-		return fmt.Errorf("%d bytes of hints a second: must be more than 0, or 0 for 64 MiB", c.HintBytes)
-	case c.Weight < 1:
-		return fmt.Errorf("weight %d: must be at least 1", c.Weight)
-	case c.Storage != "" && c.Storage != "disk" && c.Storage != "memory":
-		return fmt.Errorf("storage %q: must be disk or memory", c.Storage)
+// Flags adds to fs the flags that most programs with a node in them want, named as those
+// of `ringcore start`: --data-dir, --name, --addr, --join, --advertise, --insecure, --zone,
+// --weight, --storage, --partitions, --replicas and --accept-loss. What c has already is
+// their default.
+func (c *Config) Flags(fs *flag.FlagSet) {
+	fs.StringVar(&c.Dir, "data-dir", c.Dir, "folder for what the node keeps (required)")
+	fs.StringVar(&c.Name, "name", c.Name, "name of the node, unique in the cluster; the host name if empty")
+	addr := c.Addr
+	if addr == "" {
+		addr = "127.0.0.1:7400"
 	}
-	if _, _, err := c.marks(); err != nil {
-		return err
-	}
-	if err := wire.CheckText(c.Zone); err != nil {
-		return fmt.Errorf("zone (--zone) %w", err)
-	}
-	if c.Insecure {
+	fs.StringVar(&c.Addr, "addr", addr, "address for other nodes and Go clients; gossip, HTTP and RESP follow on the next ports")
+	var seeds []string
+	fs.Func("join", "addresses of members of the cluster to join, with commas between", func(s string) error {
+		seeds = append(seeds, strings.Split(s, ",")...)
+		c.Join = seeds
 		return nil
-	}
-	for _, l := range c.listens() {
-		if l.addr != off && !loopback(l.addr) {
-			return fmt.Errorf("%s %s is %w", l.flag, l.addr, ErrExposed)
-		}
-	}
-	return nil
-}
-
-// listens are the addresses to listen on, by the flags that people know them by.
-func (c *Config) listens() []struct{ flag, addr string } {
-	return []struct{ flag, addr string }{{"--addr", c.Addr}, {"--gossip-addr", c.GossipAddr}, {"--http-addr", c.HTTPAddr}, {"--resp-addr", c.RESPAddr}}
-}
-
-// trimmed are the items of a list that somebody has written with commas, as "a, b,".
-func trimmed(items []string) []string {
-	var list []string
-	for _, item := range items {
-		if item = strings.TrimSpace(item); item != "" {
-			list = append(list, item)
-		}
-	}
-	return list
-}
-
-// checkAddrs looks at every address that c has, as it is written.
-func (c *Config) checkAddrs() error {
-	for i, l := range c.listens() {
-		if l.addr == "" || l.addr == off && i >= 2 {
-			continue
-		}
-		if err := wire.CheckListen(l.addr); err != nil {
-			return fmt.Errorf("%s: %w", l.flag, err)
-		}
-	}
-	if c.Advertise != "" {
-		if err := wire.CheckHost(c.Advertise); err != nil {
-			return fmt.Errorf("--advertise: %w", err)
-		}
-	}
-	for _, seed := range c.Join {
-		if err := wire.CheckAddr(seed); err != nil {
-			return fmt.Errorf("--join: %w", err)
-		}
-	}
-	return nil
-}
-
-// marks are DiskLow and DiskCritical.
-func (c *Config) marks() (low, critical vnodes.Mark, err error) {
-	if low, err = vnodes.ParseMark(c.DiskLow); err == nil {
-		critical, err = vnodes.ParseMark(c.DiskCritical)
-	}
-	if err != nil {
-		return low, critical, fmt.Errorf("free room on the disk: %w", err)
-	}
-	return low, critical, nil
-}
-
-func loopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return false
-	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
-// portAfter is addr with its port raised by n; a port of 0, for any free one, stays.
-func portAfter(addr string, n int) (string, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", err
-	}
-	num, err := strconv.Atoi(port)
-	if err != nil || num+n > 65535 {
-		return "", fmt.Errorf("address %q: the port must be a number up to %d", addr, 65535-n)
-	}
-	if num > 0 {
-		num += n
-	}
-	return net.JoinHostPort(host, strconv.Itoa(num)), nil
-}
-
-// advertised is the address under which others reach what listens on addr.
-func (c *Config) advertised(addr string) string {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	switch ip := net.ParseIP(host); {
-	case c.Advertise != "":
-		host = c.Advertise
-	case ip != nil && ip.IsUnspecified():
-		if name, err := os.Hostname(); err == nil {
-			host = name
-		}
-	}
-	return net.JoinHostPort(host, port)
+	})
+	fs.StringVar(&c.Advertise, "advertise", c.Advertise, "host that others dial, if it is not that of --addr")
+	fs.BoolVar(&c.Insecure, "insecure", c.Insecure, "listen on other addresses than loopback, though nothing is encrypted")
+	fs.StringVar(&c.Zone, "zone", c.Zone, "where the node stands; replicas are spread over zones")
+	fs.IntVar(&c.Weight, "weight", c.Weight, "share of the ring relative to other nodes'; 1 if 0")
+	fs.StringVar(&c.Storage, "storage", c.Storage, "disk or memory; disk if empty")
+	fs.IntVar(&c.Partitions, "partitions", c.Partitions, "partitions of a cluster that is born here; 64 if 0")
+	fs.IntVar(&c.Replicas, "replicas", c.Replicas, "replicas of each partition in a cluster that is born here; 3 if 0")
+	fs.BoolVar(&c.AcceptLoss, "accept-loss", c.AcceptLoss, "answer although what other nodes hold for this one may never come")
 }

@@ -1,11 +1,6 @@
 package ringcore
 
 import (
-	"bytes"
-	"context"
-	"slices"
-	"strings"
-
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -44,98 +39,72 @@ type (
 	CoverResult = dataplane.CoverResult
 )
 
-// Command runs a command at the vnode of its key, wherever that is, and returns
-// its reply when its writes are durable on a majority of the key's replicas (or
-// as many as the call asks for). ctx bounds it; 5 s if ctx has no deadline. Errors
-// are an [Error], inside; ErrMaybe and ErrDeadline mean that it may have run, and wrap
-// ctx's error if it has ended.
-func (n *Node) Command(ctx context.Context, service string, call Call) ([]byte, error) {
-	c, err := n.servingTo(service)
-	if err != nil {
-		return nil, err
-	}
-	call.Body = bytes.Clone(call.Body) // the command may outlive ctx
-	return c.router.Command(ctx, service, call)
-}
+// What a vnode may be besides a [Vnode]: each is optional, and found by its methods.
+type (
+	// Querier answers read-only requests, beside commands.
+	Querier = vnodes.Querier
+	// Coverer takes part in coverage queries.
+	Coverer = vnodes.Coverer
+	// Merger makes one record of two versions, where the newest stamp must not just win.
+	Merger = vnodes.Merger
+	// Expirer is a Merger whose records go out of date by themselves.
+	Expirer = vnodes.Expirer
+	// CoverMerger makes one coverage item of those of two replicas, for a Merger.
+	CoverMerger = vnodes.CoverMerger
+	// Resolver makes one reply of those that several replicas give to a query.
+	Resolver = vnodes.Resolver
+	// BlindCommander tells which commands do not read what they replace.
+	BlindCommander = vnodes.BlindCommander
+	// Superseder says when a Merger's record hides what a new write brings.
+	Superseder = vnodes.Superseder
 
-// Query runs a query at the vnode of its key and returns its reply.
-func (n *Node) Query(ctx context.Context, service string, call Call) ([]byte, error) {
-	c, err := n.servingTo(service)
-	if err != nil {
-		return nil, err
-	}
-	call.Body = bytes.Clone(call.Body) // as a command's
-	return c.router.Query(ctx, service, call)
-}
+	// Placer tells where a record belongs whose key is not that of its commands: for backups.
+	Placer = vnodes.Placer
+	// Restorer says what a record of a backup is to say under its new stamp.
+	Restorer = vnodes.Restorer
 
-// Commands runs several commands of a service at once, in no order, and waits for all
-// replies; then it tells each in order, with Command's errors. It costs less than as many
-// calls of Command.
-func (n *Node) Commands(ctx context.Context, service string, calls []Call, each func(i int, reply []byte, err error)) {
-	n.together(service, calls, each, func(c *core, calls []Call) { c.router.Commands(ctx, service, calls, each) })
-}
+	// Opener is a hook: the vnode begins to serve.
+	Opener = vnodes.Opener
+	// HandoffStarter is a hook: the vnode's state is about to move; it may refuse for now.
+	HandoffStarter = vnodes.HandoffStarter
+	// HandoffCanceller is a hook: the move came to nothing.
+	HandoffCanceller = vnodes.HandoffCanceller
+	// HandoffFinisher is a hook: the other node serves now.
+	HandoffFinisher = vnodes.HandoffFinisher
+	// Dropper is a hook: the vnode's records here have been deleted.
+	Dropper = vnodes.Dropper
+	// Closer is a hook: the vnode stops here; its records stay.
+	Closer = vnodes.Closer
+)
 
-// Queries is Commands for queries, with Query's errors.
-func (n *Node) Queries(ctx context.Context, service string, calls []Call, each func(i int, reply []byte, err error)) {
-	n.together(service, calls, each, func(c *core, calls []Call) { c.router.Queries(ctx, service, calls, each) })
-}
+type (
+	// Stamp orders the versions of a record.
+	Stamp = vnodes.Stamp
+	// Quorum says how many replicas must answer: a number, One, Majority or All. The zero
+	// value leaves it to the bucket, and that to the service.
+	Quorum = wire.Quorum
+	// CallFlags modify a Call.
+	CallFlags = wire.CallFlags
+	// BucketProps are the properties of a bucket: what a call to it goes by when it does
+	// not say otherwise.
+	BucketProps = wire.BucketProps
+	// BucketChange is what is to change of them.
+	BucketChange = wire.BucketChange
+)
 
-// together has run run calls of a service, or tells each why it cannot.
-func (n *Node) together(service string, calls []Call, each func(i int, reply []byte, err error), run func(c *core, calls []Call)) {
-	c, err := n.servingTo(service)
-	if err != nil {
-		refuseAll(calls, err, each)
-		return
-	}
-	calls = slices.Clone(calls)
-	for i := range calls {
-		calls[i].Body = bytes.Clone(calls[i].Body) // as a command's
-	}
-	run(c, calls)
-}
+// The symbolic quorums.
+const (
+	One      Quorum = 1
+	Majority        = wire.QuorumMajority
+	All             = wire.QuorumAll
+)
 
-// refuseAll tells each of calls that it has failed with err.
-func refuseAll(calls []Call, err error, each func(i int, reply []byte, err error)) {
-	for i := range calls {
-		each(i, nil, err)
-	}
-}
-
-// Cover asks all vnodes of a service for their part of the answer to body. emit is
-// called from one goroutine at a time; what it gets is valid only during the call.
-func (n *Node) Cover(ctx context.Context, service string, body []byte, opts CoverOptions, emit func(CoverItem) error) (CoverResult, error) {
-	c, err := n.servingTo(service)
-	if err != nil {
-		return CoverResult{}, err
-	}
-	return c.router.Cover(ctx, service, body, opts, emit)
-}
-
-// servingTo is serving for callers of a service, which must be registered here.
-func (n *Node) servingTo(service string) (*core, error) {
-	c, err := n.serving()
-	if err != nil {
-		return nil, err
-	}
-	if _, ok := c.vnodes.Service(wire.ServiceID(service)); !ok {
-		var known []string
-		for _, s := range c.vnodes.Services() {
-			known = append(known, s.Name)
-		}
-		slices.Sort(known)
-		return nil, wire.Errorf(wire.BadRequest, "service %q is not registered on this node, which has %s", service, strings.Join(known, ", "))
-	}
-	return c, nil
-}
-
-// serving is the node's cluster, if it serves one now.
-func (n *Node) serving() (*core, error) {
-	c := n.core.Load()
-	if c == nil {
-		return nil, wire.Errorf(wire.Unavailable, "this node belongs to no cluster yet: %s", n.waitingFor())
-	}
-	if why := n.away(); why != "" {
-		return nil, wire.Errorf(wire.Unavailable, "%s", why)
-	}
-	return c, nil
-}
+// The flags of a Call.
+const (
+	// Blind says that the command does not read what it replaces. The service is asked too.
+	Blind = wire.CallBlind
+	// Sloppy lets nodes count that stand in for one that is down.
+	Sloppy = wire.CallSloppy
+	// Strict lets none count, also with one replica.
+	Strict = wire.CallStrict
+)

@@ -223,3 +223,22 @@ func (s *State) check() error {
 	}
 	return nil
 }
+
+// NameOf returns a member's name, or id if there is no such member.
+func (s *State) NameOf(id ring.NodeID) string {
+	if m, ok := s.Member(id); ok {
+		return m.Name
+	}
+	return string(id)
+}
+
+// Others returns the members besides self that have not left; never nil.
+func (s *State) Others(self ring.NodeID) []ring.NodeID {
+	ids := []ring.NodeID{}
+	for _, m := range s.Members {
+		if m.ID != self && !m.Gone() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}

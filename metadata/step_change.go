@@ -35,7 +35,7 @@ func (s *State) applyAll(changes []Change) error {
 	for i := range changes {
 		if err := s.applyChange(&changes[i], u); err != nil {
 			if e, ok := errors.AsType[*wire.Error](err); ok && len(changes) > 1 {
-				return wire.Errorf(e.Code, "change %d of %d (%s): %s", i+1, len(changes), changes[i].Words(s.nameOf), e.Message)
+				return wire.Errorf(e.Code, "change %d of %d (%s): %s", i+1, len(changes), changes[i].Words(s.NameOf), e.Message)
 			}
 			return err
 		}
@@ -58,13 +58,6 @@ func (s *State) applyAll(changes []Change) error {
 		s.expel(u.lost)
 	}
 	return nil
-}
-
-func (s *State) nameOf(id ring.NodeID) string {
-	if m, ok := s.Member(id); ok {
-		return m.Name
-	}
-	return string(id)
 }
 
 func (s *State) applyChange(c *Change, u *upheaval) error {

@@ -93,7 +93,7 @@ func (s *State) contradiction(c *Command) *wire.Error {
 		for j := range changes {
 			if o := &changes[j]; o.Node == heir && o.removes() {
 				return wire.Errorf(wire.Refused, "%s is to take over from %s, and cannot go with the same plan (%s): commit the one, or clear the plan, before the other",
-					s.nameOf(heir), s.nameOf(changes[i].Node), o.Words(s.nameOf))
+					s.NameOf(heir), s.NameOf(changes[i].Node), o.Words(s.NameOf))
 			}
 		}
 	}

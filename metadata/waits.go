@@ -53,3 +53,19 @@ func (s *State) Moves(p ring.Partition) bool {
 	_, more := s.pending(p)
 	return more
 }
+
+// WaitingSteps counts the steps towards the target that have not begun.
+func (s *State) WaitingSteps() int {
+	if s.Planned != s.Roster {
+		return 1 // at least: what they are is about to be computed
+	}
+	if s.Target == nil {
+		return 0
+	}
+	n := -len(s.Transfers)
+	for p, target := range s.Target {
+		p := ring.Partition(p)
+		n += len(ring.StepsTo(p, s.Ring.Assignments[p].Replicas, target))
+	}
+	return max(n, 0)
+}

@@ -1,0 +1,53 @@
+package ringcore
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/admin"
+)
+
+// Join makes the node a member of the cluster of the node at seed, and returns when that is
+// committed; its share of the data arrives afterwards. The node must be alone in its cluster,
+// and hold no data unless discard allows losing it.
+//
+// Once the other cluster has been asked, the node serves nothing until it has the answer. It
+// resumes the join after a crash.
+func (n *Node) Join(ctx context.Context, seed string, discard bool) error {
+	return n.node.Join(ctx, seed, discard)
+}
+
+// StageJoin is Join, but the node gets no data until the other cluster's plan is committed.
+// If the plan is cleared instead, the node returns to its former cluster, with its data.
+func (n *Node) StageJoin(ctx context.Context, seed string, discard bool) error {
+	return n.node.StageJoin(ctx, seed, discard)
+}
+
+// Leave asks a member, by name or id, to hand off its partitions and leave. It returns when
+// that is committed; the member stops once it holds nothing.
+func (n *Node) Leave(ctx context.Context, node string) error { return n.node.Leave(ctx, node) }
+
+// Drain announces that this node is about to stop, or with on false withdraws that. Other nodes
+// take over leadership and coordination, and the node is not ready. It keeps its data and
+// serves as a replica. A restart ends the drain.
+func (n *Node) Drain(ctx context.Context, on bool) error { return n.Admin().Drain(ctx, on) }
+
+// Bucket returns the properties of a bucket, as this node knows them.
+func (n *Node) Bucket(ctx context.Context, name string) (BucketProps, error) {
+	return n.Admin().Bucket(ctx, name)
+}
+
+// SetBucket changes properties of a bucket for the whole cluster, and returns all of them. It
+// waits up to two seconds for every live member to learn of the change.
+func (n *Node) SetBucket(ctx context.Context, name string, change BucketChange) (BucketProps, error) {
+	return n.Admin().SetBucket(ctx, name, change)
+}
+
+// Capability returns the version of a capability that the cluster uses: the newest that all
+// members support, including those that are down; for a lasting one, the version committed as
+// in use. It is 0 if a member lacks it, or the node belongs to no cluster. It is cheap enough
+// to call for each request; a vnode asks its [Tx].
+func (n *Node) Capability(name string) int { return n.node.Capability(name) }
+
+// Admin offers programs what the HTTP API and the command line offer operators: members, ring,
+// transfers and status; staged changes, plan and commit; readiness, events and metrics.
+func (n *Node) Admin() admin.Node { return n.node.Admin() }

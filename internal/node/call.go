@@ -1,0 +1,118 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Command implements ringcore.Node.Command.
+func (n *Node) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
+	c, err := n.servingTo(service)
+	if err != nil {
+		return nil, err
+	}
+	call.Body = bytes.Clone(call.Body) // the command may outlive ctx
+	return c.router.Command(ctx, service, call)
+}
+
+// Query implements ringcore.Node.Query.
+func (n *Node) Query(ctx context.Context, service string, call wire.Call) ([]byte, error) {
+	c, err := n.servingTo(service)
+	if err != nil {
+		return nil, err
+	}
+	call.Body = bytes.Clone(call.Body) // as a command's
+	return c.router.Query(ctx, service, call)
+}
+
+// Commands implements ringcore.Node.Commands.
+func (n *Node) Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
+	n.together(service, calls, each, func(c *core, calls []wire.Call) { c.router.Commands(ctx, service, calls, each) })
+}
+
+// Queries implements ringcore.Node.Queries.
+func (n *Node) Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
+	n.together(service, calls, each, func(c *core, calls []wire.Call) { c.router.Queries(ctx, service, calls, each) })
+}
+
+// together has run run calls of a service, or tells each why it cannot.
+func (n *Node) together(service string, calls []wire.Call, each func(i int, reply []byte, err error), run func(c *core, calls []wire.Call)) {
+	c, err := n.servingTo(service)
+	if err != nil {
+		refuseAll(calls, err, each)
+		return
+	}
+	calls = slices.Clone(calls)
+	for i := range calls {
+		calls[i].Body = bytes.Clone(calls[i].Body) // as a command's
+	}
+	run(c, calls)
+}
+
+// refuseAll tells each of calls that it has failed with err.
+func refuseAll(calls []wire.Call, err error, each func(i int, reply []byte, err error)) {
+	for i := range calls {
+		each(i, nil, err)
+	}
+}
+
+// Cover implements ringcore.Node.Cover.
+func (n *Node) Cover(ctx context.Context, service string, body []byte, opts dataplane.CoverOptions, emit func(dataplane.CoverItem) error) (dataplane.CoverResult, error) {
+	c, err := n.servingTo(service)
+	if err != nil {
+		return dataplane.CoverResult{}, err
+	}
+	return c.router.Cover(ctx, service, body, opts, emit)
+}
+
+// servingTo is serving for callers of a service, which must be registered here.
+func (n *Node) servingTo(service string) (*core, error) {
+	c, err := n.serving()
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := c.vnodes.Service(wire.ServiceID(service)); !ok {
+		var known []string
+		for _, s := range c.vnodes.Services() {
+			known = append(known, s.Name)
+		}
+		slices.Sort(known)
+		return nil, wire.Errorf(wire.BadRequest, "service %q is not registered on this node, which has %s", service, strings.Join(known, ", "))
+	}
+	return c, nil
+}
+
+// Locate implements ringcore.Node.Locate.
+func (n *Node) Locate(bucket string, key []byte) ring.Partition {
+	c := n.core.Load()
+	if c == nil {
+		return 0
+	}
+	return ring.Locate(ring.HashKey(bucket, key), c.meta.Ring().Q())
+}
+
+// cluster returns the node's core, or an error while it belongs to no cluster.
+func (n *Node) cluster() (*core, error) {
+	if c := n.core.Load(); c != nil {
+		return c, nil
+	}
+	return nil, wire.Errorf(wire.Unavailable, "this node belongs to no cluster yet: %s", n.waitingFor())
+}
+
+// serving is cluster, but also fails while the node refuses commands.
+func (n *Node) serving() (*core, error) {
+	c, err := n.cluster()
+	if err != nil {
+		return nil, err
+	}
+	if why := n.away(); why != "" {
+		return nil, wire.Errorf(wire.Unavailable, "%s", why)
+	}
+	return c, nil
+}

@@ -1,0 +1,152 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// requests answers what comes on peer and client connections.
+type requests struct{ c *core }
+
+// Serve passes r on to the part that answers it.
+func (h requests) Serve(r *dataplane.Request) {
+	c := h.c
+	switch r.Op {
+	case wire.OpCommand, wire.OpQuery, wire.OpCover, wire.OpEffect, wire.OpRead, wire.OpHintStores:
+		why := c.n.away()
+		gone := r.From != "" && !c.isCurrent(r.From)
+		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) {
+			r.From, gone = "", false // it passes on what its callers had asked when it left: as a client
+		}
+		switch {
+		case why != "":
+			r.Reply(wire.Unavailable, c.epoch(), []byte(why))
+		case gone:
+			r.Reply(wire.NotMember, c.epoch(), []byte("the calling node has left the cluster"))
+		default:
+			c.router.Serve(r)
+		}
+	case wire.OpRing:
+		c.serveMeta(r)
+	case wire.OpWatch, wire.OpPropose:
+		c.servePeer(r, c.serveMeta)
+	case wire.OpProgress, wire.OpStatus, wire.OpRepair, wire.OpRepairs, wire.OpSizes, wire.OpLoad, wire.OpCopies:
+		c.servePeer(r, c.serveView)
+	default:
+		r.Reply(wire.NotSupported, c.epoch(), unknownOp(r.Op))
+	}
+}
+
+// unknownOp says that an operation is one of another version.
+func unknownOp(op wire.Op) []byte {
+	return fmt.Appendf(nil, "this node does not know operation %d: the caller is of another version", op)
+}
+
+// serveMeta answers at once: the operation does not wait.
+func (c *core) serveMeta(r *dataplane.Request) {
+	body, err := c.meta.Serve(r.Context(), r.Op, r.From, r.Epoch, r.Body)
+	c.answer(r, body, err)
+}
+
+// serveView answers with this node's share of what an operator has asked another node.
+func (c *core) serveView(r *dataplane.Request) {
+	share, err := c.n.view.Answer(r.Op, r.Body)
+	var body []byte
+	if err == nil && share != nil {
+		body, err = json.Marshal(share)
+	}
+	c.answer(r, body, err)
+}
+
+// servePeer answers a request that only nodes may send. serve runs in a goroutine, so it may block.
+func (c *core) servePeer(r *dataplane.Request, serve func(*dataplane.Request)) {
+	if r.From == "" {
+		r.Reply(wire.Refused, c.epoch(), []byte("only nodes may ask this"))
+	} else if !c.spawn(func() { serve(r) }) {
+		r.Reply(wire.ShuttingDown, c.epoch(), nil)
+	}
+}
+
+// serveJoin lets a node in that answers where it says it is, unless this one is about to
+// leave its cluster behind.
+func (c *core) serveJoin(r *dataplane.Request) {
+	c.n.admitting.RLock()
+	defer c.n.admitting.RUnlock()
+	if c.n.joining.Load() {
+		r.Reply(wire.Conflict, 0, []byte(joiningItself))
+		return
+	}
+	req, err := metadata.ParseJoin(r.Body)
+	if err == nil {
+		err = c.callBack(r.Context(), &req.Member)
+	}
+	var body []byte
+	if err == nil {
+		var reply metadata.JoinReply
+		if reply, err = c.meta.Admit(r.Context(), req); err == nil {
+			body, err = json.Marshal(reply)
+		}
+	}
+	c.answer(r, body, err)
+}
+
+func (c *core) answer(r *dataplane.Request, body []byte, err error) {
+	if err != nil {
+		e := problem(err)
+		r.Reply(e.Code, max(e.Epoch, c.epoch()), []byte(e.Message))
+		return
+	}
+	r.Reply(wire.OK, c.epoch(), body)
+}
+
+// streams answers the bulk conversations of other nodes.
+type streams struct{ c *core }
+
+// ServeStream reads the request that opens s and passes both on.
+func (h streams) ServeStream(ctx context.Context, s *dataplane.Stream) {
+	first, err := s.ReadFrame()
+	if err != nil {
+		return
+	}
+	if h.c.n.outdated.Load() {
+		return
+	}
+	if first.Op == wire.OpCover || first.Op == wire.OpFold {
+		h.c.router.ServeStream(ctx, s, first)
+		return
+	}
+	h.c.vnodes.ServeStream(ctx, s, first)
+}
+
+// strangers answers nodes that are no members.
+type strangers struct{ c *core }
+
+// Serve answers who this node is, and lets others in.
+func (h strangers) Serve(r *dataplane.Request) {
+	c := h.c
+	switch r.Op {
+	case wire.OpIntroduce:
+		var i wire.Introduction
+		if json.Unmarshal(r.Body, &i) == nil && i.ClusterID == c.clusterID {
+			if known, _ := c.resolve(ring.NodeID(i.NodeID)); known != i.Addr || i.Generation != c.generation {
+				c.claimed(ring.NodeID(i.NodeID), i.Addr) // it has been restarted elsewhere
+			}
+		}
+		me := introduced{c.introduction(), c.self.Incarnation}
+		me.Epoch = max(c.epoch(), uint64(c.vnodes.HeldEpoch())) // a recovery elsewhere must not fall behind either
+		body, err := json.Marshal(me)
+		c.answer(r, body, err)
+	case wire.OpJoin:
+		if !c.spawn(func() { c.serveJoin(r) }) {
+			r.Reply(wire.ShuttingDown, 0, nil)
+		}
+	default:
+		r.Reply(wire.NotSupported, 0, unknownOp(r.Op))
+	}
+}

@@ -1,0 +1,11 @@
+// Package node opens, wires and closes the parts of a node. Package ringcore is its public face.
+//
+// A [Node] owns the data directory (identity.go) and the listeners. A core (core.go) is its
+// membership of one cluster: metadata, data plane and vnodes, which do not import each other and
+// meet in adapters.go. A node that joins another cluster closes its core and opens a new one.
+//
+// Calls from this process enter in call.go, requests from the network in dispatch.go. What
+// operators see and ask for is in package view.
+//
+// The Node and the core each wait for their own goroutines when they close.
+package node

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Times of a node that has been started at another address than before.
+const (
+	formerAfter = time.Second      // others are given, to be found without
+	formerFor   = time.Minute      // others have, to be started and to ask
+	lostAfter   = 20 * time.Second // without any other member since the start: longer than the usual period of a probe
+)
+
+// formerListeners are where the others knew this node before it was started at another address.
+// While some of them are missing it listens there too: if all have moved, they ask for each
+// other where nobody is.
+type formerListeners struct {
+	begun time.Time
+	told  bool // that no other member was found
+
+	mu    sync.Mutex // held for a few instructions
+	addrs []string   // to listen at
+	open  map[string]net.Listener
+	wg    sync.WaitGroup // a goroutine for each of open
+}
+
+// rememberFormer finds out where the node was, before it notes where it is.
+func (c *core) rememberFormer() {
+	f := &c.book.former
+	f.mu.Lock()
+	if was, ok := c.book.get(c.self.ID); ok { // perhaps it has never been committed
+		f.addrs = append(f.addrs, was.Addr)
+	}
+	if m, ok := c.meta.State().Member(c.self.ID); ok && !slices.Contains(f.addrs, m.Addr) {
+		f.addrs = append(f.addrs, m.Addr)
+	}
+	f.addrs = slices.DeleteFunc(f.addrs, func(addr string) bool {
+		return addr == c.self.Addr || !c.n.cfg.Insecure && !loopback(addr)
+	})
+	f.mu.Unlock()
+	c.book.put(c.introduction())
+}
+
+// tendFormer opens and closes the former listeners.
+func (c *core) tendFormer(missing bool) {
+	f := &c.book.former
+	switch age := time.Since(f.begun); {
+	case !missing || age > formerFor:
+		f.close()
+	case age > formerAfter:
+		f.mu.Lock()
+		addrs := slices.Clone(f.addrs)
+		f.mu.Unlock()
+		for _, addr := range addrs {
+			c.openFormer(addr)
+		}
+	}
+}
+
+// openFormer listens at addr, if it is still this machine's and nobody else does.
+func (c *core) openFormer(addr string) {
+	f := &c.book.former
+	f.mu.Lock()
+	_, is := f.open[addr]
+	f.mu.Unlock()
+	if is {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, time.Second)
+	defer cancel()
+	var lc net.ListenConfig
+	ln, err := lc.Listen(ctx, "tcp", addr)
+	if err != nil {
+		return
+	}
+	c.n.log.Info("other members are missing: listening where this node was before, too", "addr", addr)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.open[addr] = ln
+	f.wg.Go(func() {
+		for {
+			conn, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			c.server.ServeConn(conn)
+		}
+	})
+}
+
+// vacate gives addr up, for a member that is to listen there itself.
+func (f *formerListeners) vacate(addr string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if ln, ok := f.open[addr]; ok {
+		_ = ln.Close()
+		delete(f.open, addr)
+		f.addrs = slices.DeleteFunc(f.addrs, func(a string) bool { return a == addr })
+	}
+}
+
+// close gives all of them up. It may be called again.
+func (f *formerListeners) close() {
+	f.mu.Lock()
+	for addr, ln := range f.open {
+		_ = ln.Close()
+		delete(f.open, addr)
+	}
+	f.mu.Unlock()
+	f.wg.Wait()
+}
+
+// lost says that this node has not found any other member since it was started; it is empty if
+// it has, if there is none, and for as long as that may take.
+func (c *core) lost() string { return c.lostFor(time.Since(c.book.former.begun)) }
+
+func (c *core) lostFor(age time.Duration) string {
+	others := c.others()
+	if len(others) == 0 || c.book.met.Load() || age < lostAfter {
+		return ""
+	}
+	if slices.ContainsFunc(others, func(id ring.NodeID) bool { return c.live.Up(id) }) {
+		c.book.met.Store(true)
+		return ""
+	}
+	return fmt.Sprintf("none of the %d other members was found since this node was started: start them; "+
+		"if they run, at other addresses than before, start this node again with --join ADDR, the --addr of any of them", len(others))
+}
+
+// tellLost has the log say once that the node is alone.
+func (c *core) tellLost() {
+	if why := c.lost(); why != "" && !c.book.former.told {
+		c.book.former.told = true
+		c.n.log.Warn(why)
+	}
+}

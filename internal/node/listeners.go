@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/vnodes/kv"
+)
+
+// listeners are the HTTP, RESP and gossip ports.
+type listeners struct {
+	httpLn, respLn net.Listener
+	gossipLn       net.Listener // keeps gossip's port until gossip listens itself
+	http           *admin.Server
+	respDone       chan struct{} // closed when the RESP server has stopped; nil if there is none
+}
+
+// listen opens the addresses that cfg asks for, and notes in cfg which they are.
+func (l *listeners) listen(ctx context.Context, cfg *Config) (err error) {
+	if cfg.HTTPAddr != off {
+		if l.httpLn, err = listen(ctx, cfg.HTTPAddr); err != nil {
+			return err
+		}
+		cfg.HTTPAddr = l.httpLn.Addr().String()
+	}
+	if cfg.WithoutKV {
+		cfg.RESPAddr = off
+	}
+	if cfg.RESPAddr != off {
+		if l.respLn, err = listen(ctx, cfg.RESPAddr); err != nil {
+			return err
+		}
+		cfg.RESPAddr = l.respLn.Addr().String()
+	}
+	if l.gossipLn, err = listen(ctx, cfg.GossipAddr); err != nil {
+		return err
+	}
+	cfg.GossipAddr = l.gossipLn.Addr().String()
+	return nil
+}
+
+// freeGossip gives up gossip's port: it is about to listen there. It may be called again.
+func (l *listeners) freeGossip() error {
+	if l.gossipLn == nil {
+		return nil
+	}
+	return ignoreClosed(l.gossipLn.Close())
+}
+
+// serve begins to answer.
+func (l *listeners) serve(n *Node) {
+	store := n.KV()
+	if l.httpLn != nil {
+		var kvHandler http.Handler
+		if store != nil {
+			kvHandler = store.HTTPHandler()
+		}
+		h := admin.Handler(n.view, kvHandler, admin.Options{Pprof: loopback(n.cfg.HTTPAddr), Loopback: loopback(n.cfg.HTTPAddr), Logger: n.log, Tracer: n.cfg.Tracer})
+		l.http = admin.Serve(l.httpLn, h, n.log)
+	}
+	if l.respLn != nil {
+		done := make(chan struct{})
+		l.respDone = done
+		cfg := kv.RESPConfig{Version: Version(), Info: n.respInfo, Logger: n.log}
+		n.tasks.Go(func() {
+			defer close(done)
+			if err := kv.ServeRESP(n.ctx, l.respLn, store, cfg); err != nil {
+				n.log.Error("resp server stopped", "err", err)
+			}
+		})
+	}
+}
+
+// close ends what was opened and waits for it.
+func (l *listeners) close() error {
+	errs := []error{l.freeGossip()}
+	switch {
+	case l.http != nil:
+		errs = append(errs, l.http.Close())
+	case l.httpLn != nil:
+		errs = append(errs, l.httpLn.Close())
+	}
+	switch {
+	case l.respDone != nil:
+		<-l.respDone // the node's context has ended
+	case l.respLn != nil:
+		errs = append(errs, l.respLn.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// respInfo is what INFO tells of the node.
+func (n *Node) respInfo() []kv.InfoField {
+	i := n.Info()
+	fields := []kv.InfoField{{Name: "node_name", Value: i.Name}, {Name: "node_id", Value: string(i.ID)}}
+	if c := n.core.Load(); c != nil {
+		fields = append(fields, kv.InfoField{Name: "cluster_id", Value: c.clusterID})
+	}
+	return fields
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// nodeIDs are what may be the id of a node in a text.
+var nodeIDs = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
+
+// freeKeys are what an attribute is called whose key is taken, by the node that logs or by the
+// time of the entry.
+var freeKeys = map[string]string{"node": "peer", "time": "elapsed"}
+
+// logger is the node's own, for whatever runs in it.
+func (n *Node) logger(to slog.Handler) *slog.Logger {
+	name := func(id string) string {
+		if c := n.core.Load(); c != nil {
+			return c.name(ring.NodeID(id))
+		}
+		return id
+	}
+	return slog.New(newLogHandler(to, name)).With("node", n.cfg.Name)
+}
+
+// logHandler makes entries as operators read them: members have their names in them, and not their
+// ids, and no key is there twice, which JSON's readers make one of.
+type logHandler struct {
+	slog.Handler
+	name  func(id string) string // of a member; the id if it is none
+	taken []slog.Attr            // whose keys are
+}
+
+func newLogHandler(next slog.Handler, name func(id string) string) slog.Handler {
+	return &logHandler{next, name, []slog.Attr{{Key: slog.TimeKey}, {Key: slog.LevelKey}, {Key: slog.MessageKey}, {Key: slog.SourceKey}}}
+}
+
+// Handle implements slog.Handler.
+func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
+	to := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	attrs := make([]slog.Attr, 0, r.NumAttrs())
+	r.Attrs(func(a slog.Attr) bool {
+		attrs = append(attrs, a)
+		return true
+	})
+	to.AddAttrs(h.readable(attrs)...)
+	return h.Handler.Handle(ctx, to)
+}
+
+// WithAttrs implements slog.Handler.
+func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	attrs = h.readable(attrs)
+	return &logHandler{h.Handler.WithAttrs(attrs), h.name, slices.Concat(h.taken, attrs)}
+}
+
+// WithGroup implements slog.Handler. Keys in a group are its own.
+func (h *logHandler) WithGroup(name string) slog.Handler {
+	if name == "" {
+		return h
+	}
+	return &logHandler{h.Handler.WithGroup(name), h.name, nil}
+}
+
+// readable are attrs with names for ids, under keys that are free. What has been said is left out.
+func (h *logHandler) readable(attrs []slog.Attr) []slog.Attr {
+	taken := slices.Clip(h.taken)
+	for _, a := range attrs {
+		a.Value = h.named(a.Value)
+		said := func(x slog.Attr) bool {
+			return x.Key == a.Key && x.Value.Kind() == slog.KindString && a.Value.Kind() == slog.KindString && x.Value.String() == a.Value.String()
+		}
+		if slices.ContainsFunc(taken, said) {
+			continue
+		}
+		has := func(x slog.Attr) bool { return x.Key == a.Key }
+		if other := freeKeys[a.Key]; other != "" && slices.ContainsFunc(taken, has) {
+			a.Key = other
+		}
+		for key, n := a.Key, 2; slices.ContainsFunc(taken, has); n++ {
+			a.Key = fmt.Sprint(key, "_", n)
+		}
+		taken = append(taken, a)
+	}
+	return taken[len(h.taken):]
+}
+
+// named is v, or a text of it if it names members by their ids.
+func (h *logHandler) named(v slog.Value) slog.Value {
+	v = v.Resolve()
+	if v.Kind() != slog.KindString && v.Kind() != slog.KindAny {
+		return v
+	}
+	text := fmt.Sprintf("%+v", v.Any())
+	if with := nodeIDs.ReplaceAllStringFunc(text, h.name); with != text {
+		return slog.StringValue(with)
+	}
+	return v
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// checkSeeds refuses to start a node with the data of one cluster among the
+// members of another. Seeds that do not answer say nothing.
+func (n *Node) checkSeeds(ctx context.Context) error {
+	var wrong error
+	for _, seed := range n.cfg.Join {
+		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		i, err := introduceTo(ctx, seed, dataplane.Identity{NodeID: n.id.NodeID}, wire.Introduction{NodeID: string(n.id.NodeID), Name: n.cfg.Name})
+		cancel()
+		switch {
+		case err != nil || i.ClusterID == "":
+		case i.ClusterID == n.id.ClusterID:
+			return nil
+		default:
+			wrong = fmt.Errorf("the data directory %s belongs to cluster %s, and %s, the node at %s, to cluster %s: start without --join and "+
+				"then ask this node to join (ringcore cluster join %s --commit%s, with --discard if its data may be lost), or start it with an empty data directory",
+				n.dir.path, n.id.ClusterID, i.Name, seed, i.ClusterID, seed, n.endpoint())
+		}
+	}
+	return wrong
+}
+
+// listenHere is listen at the node's own address. Another member may still answer there, for
+// who knew it at that address: it gives way.
+func (n *Node) listenHere(ctx context.Context) (net.Listener, error) {
+	ln, err := listen(ctx, n.cfg.Addr)
+	if !errors.Is(err, syscall.EADDRINUSE) || n.id.ClusterID == "" {
+		return ln, err
+	}
+	ask, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	me := wire.Introduction{ClusterID: n.id.ClusterID, NodeID: string(n.id.NodeID), Name: n.cfg.Name, Addr: n.cfg.Addr}
+	if _, gone := introduceTo(ask, n.cfg.Addr, dataplane.Identity{NodeID: n.id.NodeID}, me); gone != nil {
+		return nil, err
+	}
+	return listen(ctx, n.cfg.Addr)
+}
+
+// endpoint is the flag by which commands reach this node.
+func (n *Node) endpoint() string {
+	if n.cfg.HTTPAddr == off {
+		return ""
+	}
+	return " --endpoint http://" + n.cfg.advertised(n.cfg.HTTPAddr)
+}

@@ -1,0 +1,59 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// Capabilities lists what nodes of different versions may differ in.
+func (v *View) Capabilities(context.Context) ([]admin.CapabilityView, error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil, err
+	}
+	st := c.Meta.State()
+	list := []admin.CapabilityView{}
+	for _, name := range capabilityNames(st, c.Offered) {
+		k := metadata.Capability{Name: name, Lasting: st.Used[name] > 0}
+		if i := slices.IndexFunc(c.Offered, func(o metadata.Capability) bool { return o.Name == name }); i >= 0 {
+			k = c.Offered[i]
+		}
+		cv := admin.CapabilityView{Name: name, InUse: st.InUse(k), Common: st.Common(name), Lasting: k.Lasting, Members: make(map[string]int)}
+		best := 0
+		for i := range st.Members {
+			if m := &st.Members[i]; !m.Gone() {
+				cv.Members[m.Name] = m.Can(name)
+				best = max(best, m.Can(name))
+			}
+		}
+		for name, can := range cv.Members {
+			if can < best {
+				cv.HeldBackBy = append(cv.HeldBackBy, name)
+			}
+		}
+		slices.Sort(cv.HeldBackBy)
+		list = append(list, cv)
+	}
+	return list, nil
+}
+
+// capabilityNames are those that any member, or this node, has a word for.
+func capabilityNames(st *metadata.State, own []metadata.Capability) []string {
+	names := make(map[string]bool)
+	for _, k := range own {
+		names[k.Name] = true
+	}
+	for i := range st.Members {
+		if m := &st.Members[i]; !m.Gone() {
+			for _, name := range m.Names() {
+				names[name] = true
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Keys(names), cmp.Compare)
+}

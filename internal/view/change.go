@@ -1,0 +1,137 @@
+package view
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Join makes the node a member of another cluster, now or with that one's plan.
+func (v *View) Join(ctx context.Context, req admin.JoinRequest) error {
+	if req.Commit {
+		return v.node.Join(ctx, req.Seed, req.Discard)
+	}
+	return v.node.StageJoin(ctx, req.Seed, req.Discard)
+}
+
+// Change stages a change, or has it take place at once.
+func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return "", err
+	}
+	change, err := c.changeOf(ctx, &req)
+	if err != nil {
+		return "", err
+	}
+	if req.Commit && !req.AcceptLoss {
+		if err := c.refuseLoss(ctx, c.Meta.State(), []metadata.Change{change}); err != nil {
+			return "", err
+		}
+	}
+	cmd := metadata.Stage(change)
+	switch {
+	case req.Commit && change.Kind == metadata.ChangeLeave:
+		cmd = metadata.Leave(change.Node) // asking twice is no error
+	case req.Commit:
+		cmd = metadata.Make(change)
+	}
+	if err := c.Meta.Propose(ctx, cmd); err != nil {
+		return "", err
+	}
+	return c.planHash(c.Meta.State()), nil
+}
+
+// changeOf makes the change that is asked for, and refuses what only a node can judge:
+// whether others can be reached, and what the services need.
+func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metadata.Change, error) {
+	if req.Replicas != nil {
+		if err := c.Vnodes.CheckReplicas(*req.Replicas); err != nil {
+			return metadata.Change{}, wire.Errorf(wire.Refused, "%d replicas: %v", *req.Replicas, err)
+		}
+		return metadata.Change{Kind: metadata.ChangeReplicas, Number: *req.Replicas}, nil
+	}
+	name := req.Node
+	if req.Old != "" {
+		name = req.Old
+	}
+	m, err := c.member(name)
+	if err != nil {
+		return metadata.Change{}, err
+	}
+	change := metadata.Change{Kind: metadata.ChangeKind(req.Kind), Node: m.ID}
+	if req.Stopped != nil {
+		change.Stopped = *req.Stopped
+	} else {
+		change.Stopped = change.Forces() && !c.Live.Up(m.ID) && !c.Live.Seen(m.ID)
+	}
+	switch {
+	case req.Weight != nil:
+		change.Kind, change.Number = metadata.ChangeWeight, *req.Weight
+	case req.Zone != nil:
+		change.Kind, change.Zone = metadata.ChangeZone, *req.Zone
+	case req.New != "":
+		successor, err := c.member(req.New)
+		if err != nil {
+			return metadata.Change{}, err
+		}
+		change.New = successor.ID
+	}
+	return c.judge(ctx, change, &m)
+}
+
+// Answers reports whether a member answers now: liveness alone may be a moment old, or
+// older, where there was nothing to ask.
+func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
+	if id == c.Self.ID {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpProgress}, nil)
+	return err == nil
+}
+
+// judge holds a change against whether m, which it is about, can be reached.
+func (c *Cluster) judge(ctx context.Context, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
+	up := false
+	switch change.Kind {
+	case metadata.ChangeDown, metadata.ChangeForceRemove, metadata.ChangeForceReplace, metadata.ChangeReplace:
+		up = c.Answers(ctx, m.ID)
+	}
+	switch change.Kind {
+	case metadata.ChangeDown:
+		if up {
+			return change, wire.Errorf(wire.Refused, "%s answers, so it is not down: stop it first, or let it leave", m.Name)
+		}
+	case metadata.ChangeForceRemove, metadata.ChangeForceReplace:
+		if up {
+			return change, wire.Errorf(wire.Refused, "%s answers: let it leave, or be replaced, so that it hands over what it has; or stop it first", m.Name)
+		}
+	case metadata.ChangeReplace:
+		if !up && !change.Stopped {
+			return change, wire.Errorf(wire.Refused, "%s cannot be reached and cannot hand over: start it; or, if it is lost, say that it is stopped and stays so (--stopped): "+
+				"then what it had is rebuilt from the other replicas, as by force-replace", m.Name)
+		}
+		if !up {
+			change.Kind = metadata.ChangeForceReplace
+		}
+	}
+	if !change.Forces() {
+		change.Stopped = false
+	}
+	return change, nil
+}
+
+// Drain announces that this node is about to stop, or withdraws that.
+func (v *View) Drain(ctx context.Context, on bool) error {
+	c, err := v.node.Serving()
+	if err != nil {
+		return err
+	}
+	return c.Meta.Drain(ctx, on)
+}

@@ -1,0 +1,74 @@
+package view
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Cluster is the open parts of a node in one cluster. Its fields do not change.
+type Cluster struct {
+	Self   metadata.Member
+	Meta   *metadata.Store
+	Vnodes *vnodes.Manager
+	Router *dataplane.Router
+	Peers  *dataplane.Peers
+	Live   *dataplane.Liveness
+	Gossip *dataplane.Gossip
+	Clocks *dataplane.Clocks
+	Log    *slog.Logger
+
+	Offered    []metadata.Capability // by this node
+	Capability func(name string) int // the version that the cluster uses
+}
+
+func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }
+func (c *Cluster) others() []ring.NodeID      { return c.Meta.State().Others(c.Self.ID) }
+func (c *Cluster) epoch() uint64              { return uint64(c.Meta.Ring().Epoch) }
+
+// namesTold is how many members an error names at most.
+const namesTold = 10
+
+// member is the member of that name or id.
+func (c *Cluster) member(name string) (metadata.Member, error) {
+	st := c.Meta.State()
+	m, ok := st.MemberByName(name)
+	if !ok {
+		m, ok = st.Member(ring.NodeID(name))
+	}
+	if !ok {
+		return m, c.noMember(wire.Refused, name)
+	}
+	return m, nil
+}
+
+// noMember says that nobody is called name, and who there is.
+func (c *Cluster) noMember(code wire.Code, name string) error {
+	var names []string
+	for _, m := range c.Meta.State().Members {
+		if !m.Gone() {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	if more := len(names) - namesTold; more > 0 {
+		names = append(names[:namesTold], fmt.Sprintf("and %d more", more))
+	}
+	return wire.Errorf(code, "no member is called %s: there are %s", name, strings.Join(names, ", "))
+}
+
+// namer puts the names of members in place of their ids.
+func (c *Cluster) namer() *strings.Replacer {
+	var pairs []string
+	for _, m := range c.Meta.State().Members {
+		pairs = append(pairs, string(m.ID), m.Name)
+	}
+	return strings.NewReplacer(pairs...)
+}

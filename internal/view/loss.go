@@ -1,0 +1,47 @@
+package view
+
+import (
+	"context"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// lacking asks the members which of their copies are not whole: those that take records
+// from others, and those that are lost. One that is down, or does not answer in a second,
+// has what the ring says.
+func (c *Cluster) lacking(ctx context.Context) func(metadata.Copy) bool {
+	nodes := askOthers[nodeStatus](ctx, c, wire.OpStatus)
+	nodes[c.Self.ID] = nodeStatus{Condition: c.Vnodes.Condition()}
+	lacks := make(map[metadata.Copy]bool)
+	for id, status := range nodes {
+		for _, x := range status.Slots {
+			if !x.Lacks() {
+				continue
+			}
+			for _, p := range x.Partitions {
+				lacks[metadata.Copy{Service: x.Service, Partition: p, Node: id}] = true
+			}
+		}
+	}
+	return func(x metadata.Copy) bool { return lacks[x] }
+}
+
+// refuseLoss refuses changes that lose data: nobody has read a plan that says so.
+func (c *Cluster) refuseLoss(ctx context.Context, st *metadata.State, changes []metadata.Change) error {
+	var forced []string
+	for i := range changes {
+		if changes[i].Forces() {
+			forced = append(forced, changes[i].Words(c.name))
+		}
+	}
+	if len(forced) == 0 {
+		return nil
+	}
+	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: c.Vnodes.Replicas(), Lacks: c.lacking(ctx)})
+	if len(lost) == 0 {
+		return nil
+	}
+	return wire.Errorf(wire.DataLoss, "%s: %s", strings.Join(forced, ", "), strings.Join(lost, "; "))
+}

@@ -1,0 +1,97 @@
+package view
+
+import (
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+func gauge(name, help string, value float64) admin.Metric {
+	return admin.Metric{Name: name, Help: help, Value: value}
+}
+
+func counter(name, help string, value float64) admin.Metric {
+	return admin.Metric{Name: name, Help: help, Value: value, Counter: true}
+}
+
+// oneIf is 1 for yes.
+func oneIf(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// repairMetrics count what reads have found to differ and what was done about it.
+func repairMetrics(c dataplane.RepairCounts) []admin.Metric {
+	return []admin.Metric{
+		counter("read_repairs_total", "Reads whose replicas differed and were compared afterwards.", float64(c.Compared)),
+		counter("read_repairs_dropped_total", "Such reads that found the queue of repairs full.", float64(c.Dropped)),
+		counter("read_repairs_replicas_total", "Replicas that lacked something and got it from the others after a read.", float64(c.Brought)),
+	}
+}
+
+// compareMetrics count what anti-entropy has done.
+func compareMetrics(c vnodes.CompareCounts) []admin.Metric {
+	return []admin.Metric{
+		counter("anti_entropy_exchanges_total", "Partitions compared with all their replicas that were up.", float64(c.Done)),
+		counter("anti_entropy_failed_total", "Comparisons that came to nothing and are made again.", float64(c.Failed)),
+		counter("anti_entropy_records_compared_total", "Records listed because hash trees differed, or for a repair.", float64(c.Compared)),
+		counter("anti_entropy_records_sent_total", "Records sent because another replica lacked them or had them older.", float64(c.Sent)),
+		counter("anti_entropy_records_received_total", "Records received because this node's replica lacked them or had them older.", float64(c.Received)),
+		counter("anti_entropy_records_late_total", "Records refused because they are older than all that replicas have compared.", float64(c.Late)),
+		counter("anti_entropy_floors_raised_total", "Floors of partitions raised: tombstones below the one before are removed.", float64(c.Floors)),
+		gauge("anti_entropy_oldest_seconds", "Since the partition that was compared here longest ago.", c.Oldest.Seconds()),
+	}
+}
+
+// Metrics is a snapshot of the node's gauges.
+func (v *View) Metrics() []admin.Metric {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil
+	}
+	st := c.Meta.State()
+	share := ring.Shares(st.Ring)[c.Self.ID]
+	up := 0
+	for _, id := range c.others() {
+		if c.Live.Up(id) {
+			up++
+		}
+	}
+	metrics := []admin.Metric{
+		gauge("ring_epoch", "Version of the committed metadata that this node knows.", float64(st.Epoch)),
+		gauge("ring_owned_partitions", "Partitions that this node owns.", float64(share.Owned)),
+		gauge("ring_slots", "Places that this node has in all replica lists.", float64(share.Slots)),
+		gauge("members", "Members of the cluster that have not left.", float64(len(c.others())+1)),
+		gauge("clock_offset_seconds", "How far this node's wall clock is ahead of the members' median.", c.Clocks.Offset().Seconds()),
+		gauge("peers_up", "Other members that this node can reach.", float64(up)),
+		gauge("transfers_active", "Transfers under way in the cluster.", float64(len(st.Transfers))),
+		gauge("raft_leader", "1 on the node that leads the raft group.", oneIf(c.Meta.Leading())),
+		gauge("raft_leader_contact_seconds", "Since this node last heard from the leader.", c.Meta.LeaderContact().Seconds()),
+		gauge("slots_catching_up", "Slots of this node that answer no read yet.", float64(c.Vnodes.CatchingUp())),
+		gauge("hint_stores", "Slots of other nodes for which this node keeps hints.", float64(c.Vnodes.Holding())),
+		gauge("transfers_driven", "Transfers, hint deliveries and clean-ups that this node drives.", float64(len(c.Vnodes.Progress()))),
+	}
+	metrics = append(metrics, raftMetrics(new(c.Meta.Figures()))...)
+	metrics = append(metrics, gossipMetrics(new(c.Gossip.Figures()))...)
+	metrics = append(metrics, c.requestMetrics()...)
+	metrics = append(metrics, c.storageMetrics()...)
+	metrics = append(metrics, loadMetrics(new(c.Vnodes.Load()))...)
+	metrics = append(metrics, repairMetrics(c.Router.Repairs())...)
+	metrics = append(metrics, compareMetrics(c.Vnodes.CompareCounts())...)
+	return append(metrics, faultMetrics(c.Vnodes.FaultCounts())...)
+}
+
+// loadMetrics tell how this node's vnodes do.
+func loadMetrics(load *vnodes.Load) []admin.Metric {
+	return []admin.Metric{
+		gauge("vnodes_open", "Vnodes that have been used since the start.", float64(load.Open)),
+		gauge("vnodes_queued", "Requests and tasks that wait for a vnode.", float64(load.Queue)),
+		gauge("vnodes_queued_deepest", "Those that wait for one and the same vnode, at most.", float64(load.Deepest)),
+		gauge("vnodes_busy", "Vnodes that have been with one request for too long.", float64(load.Busy)),
+		gauge("records", "Records of this node's slots whose files are open, tombstones included.", float64(load.Records)),
+		gauge("records_bytes", "Keys and values of these records.", float64(load.Bytes)),
+	}
+}

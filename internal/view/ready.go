@@ -1,0 +1,117 @@
+package view
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Ready says whether this node serves.
+func (v *View) Ready() (bool, []admin.Check) {
+	c, err := v.node.Serving()
+	member := admin.Check{Name: "member", OK: err == nil}
+	leader := admin.Check{Name: "leader"}
+	if err != nil {
+		member.Detail = err.Error()
+	} else {
+		if me, _ := c.Meta.State().Member(c.Self.ID); me.Status == metadata.StatusJoining || me.Status == metadata.StatusLeft {
+			member.OK, member.Detail = false, "this node is "+string(me.Status)
+		}
+		if _, known := c.Meta.Leader(); known && c.Meta.LeaderContact() < 10*time.Second {
+			leader.OK = true
+		} else {
+			leader.Detail = "no leader is known: data is served, the ring cannot change"
+		}
+	}
+	drain := v.drainCheck()
+	checks := []admin.Check{member, drain, leader} // requests do not need the leader, nor do reads need room
+	if c, err := v.node.Cluster(); err == nil {
+		checks = append(checks, c.storageChecks()...)
+		checks = append(checks, faultCheck(c.Vnodes.Faults()))
+	}
+	return member.OK && drain.OK, checks
+}
+
+// drainCheck is not OK while the node is about to stop.
+func (v *View) drainCheck() admin.Check {
+	check := admin.Check{Name: "draining", OK: true}
+	if c, err := v.node.Cluster(); err == nil && c.Meta.Draining() {
+		check.OK, check.Detail = false, "this node is draining: others lead and coordinate in its place (ringcore node resume ends it)"
+	}
+	return check
+}
+
+// storageChecks say how the disk, the commit log and the stores do. A node whose
+// disk has no room is ready all the same: it serves reads, and refuses writes with
+// an error that says why.
+func (c *Cluster) storageChecks() []admin.Check {
+	st, ok := c.Vnodes.Stats()
+	if !ok {
+		return nil
+	}
+	disk := admin.Check{Name: "disk", OK: st.Space.Level == vnodes.Roomy, Detail: spaceDetail(&st.Space)}
+	log := admin.Check{Name: "log", OK: true}
+	if st.LogErr != nil {
+		log.OK, log.Detail = false, "lost: nothing is acknowledged any more, the node stops: "+st.LogErr.Error()
+	} else if err := c.Vnodes.JournalErr(); err != nil {
+		log.OK, log.Detail = false, "the journal is lost: nothing is acknowledged any more, the node stops: "+err.Error()
+	}
+	stores := admin.Check{Name: "stores", OK: len(st.FailedStores) == 0}
+	if !stores.OK {
+		stores.Detail = failedDetail(st.FailedStores)
+	}
+	return []admin.Check{disk, log, stores}
+}
+
+// spaceDetail says how much room there is, and what is refused.
+func spaceDetail(s *vnodes.Space) string {
+	if !s.Known {
+		return "the system does not say how much is free"
+	}
+	mib := func(n int64) int64 { return n >> 20 }
+	text := fmt.Sprintf("%d of %d MiB free; low below %d, critical below %d", mib(s.Free), mib(s.Total), mib(s.Low), mib(s.Critical))
+	switch s.Level {
+	case vnodes.Low:
+		return text + ": partitions that would move here are refused; make room"
+	case vnodes.Critical:
+		return text + ": writes and partitions that would move here are refused, reads go on; make room, or let another node join and take partitions"
+	}
+	return text
+}
+
+// failedDetail names the stores that have failed, the first few of them.
+func failedDetail(failed []vnodes.FailedStore) string {
+	const named = 3
+	var parts []string
+	for _, f := range failed[:min(len(failed), named)] {
+		parts = append(parts, fmt.Sprintf("%s: %v", f.Name, f.Err))
+	}
+	text := fmt.Sprintf("%d take no more writes until the node starts anew: %s", len(failed), strings.Join(parts, "; "))
+	if len(failed) > named {
+		text += "; …"
+	}
+	return text
+}
+
+// faultsTold is how many damaged files a check names; it counts the others.
+const faultsTold = 8
+
+// faultCheck says which stored data is damaged. The node is ready all the same: it
+// serves the rest, and the other replicas serve those partitions too.
+func faultCheck(faults []vnodes.Fault) admin.Check {
+	check := admin.Check{Name: "storage", OK: len(faults) == 0}
+	var told []string
+	for i, f := range faults {
+		if i == faultsTold {
+			told = append(told, fmt.Sprintf("and %d more", len(faults)-i))
+			break
+		}
+		told = append(told, fmt.Sprintf("partition %d of service %s is %s (%s: %s)", f.Partition, f.Service, f.State, f.File, f.Reason))
+	}
+	check.Detail = strings.Join(told, "; ")
+	return check
+}

@@ -1,0 +1,101 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Ring is the ring in force, as this node knows it.
+func (v *View) Ring(context.Context) (admin.RingView, error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return admin.RingView{}, err
+	}
+	st := c.Meta.State()
+	rv := admin.RingView{
+		ClusterID: st.ClusterID, Epoch: uint64(st.Epoch), Partitions: st.Ring.Q(), Replicas: st.Ring.N,
+		Owners: make([][]string, st.Ring.Q()), Gens: make([]uint64, st.Ring.Q()),
+	}
+	for p, a := range st.Ring.Assignments {
+		rv.Gens[p] = uint64(a.Gen)
+		for _, x := range a.Replicas {
+			rv.Owners[p] = append(rv.Owners[p], c.name(x.Node))
+		}
+	}
+	rv.Pending = c.pendingLists(st)
+	return rv, nil
+}
+
+// Members lists the members that have not left.
+func (v *View) Members(context.Context) ([]admin.MemberView, error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil, err
+	}
+	st := c.Meta.State()
+	now := ring.Shares(st.Ring)
+	then := now
+	if st.Target != nil {
+		then = ring.SharesOf(st.Target)
+	}
+	leader, _ := c.Meta.Leader()
+	all := []admin.MemberView{}
+	for _, m := range st.Members {
+		if m.Gone() {
+			continue
+		}
+		all = append(all, admin.MemberView{
+			Name: m.Name, ID: string(m.ID), Status: string(m.Status), Up: c.Live.Up(m.ID),
+			Addr: m.Addr, HTTP: m.HTTPAddr, RESP: m.RESPAddr, Zone: m.Zone, Weight: m.Weight,
+			Owned: now[m.ID].Owned, Slots: now[m.ID].Slots, PendingOwned: then[m.ID].Owned, PendingSlots: then[m.ID].Slots,
+			Voter: m.Voter, Leader: m.ID == leader, Draining: m.Draining, Version: m.Version, Capabilities: append([]string{}, m.Caps...),
+		})
+	}
+	slices.SortFunc(all, func(a, b admin.MemberView) int { return cmp.Compare(a.Name, b.Name) })
+	return all, nil
+}
+
+// Preflist is the preference list of a key.
+func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]admin.PreflistEntry, error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil, err
+	}
+	r := c.Meta.Ring()
+	if n == 0 {
+		n = r.N
+	}
+	list := []admin.PreflistEntry{}
+	for _, t := range r.PreferenceList(ring.HashKey(bucket, key), n, c.Live.Up).Targets {
+		e := admin.PreflistEntry{
+			Partition: int(t.Partition), Index: t.Partition.Index(r.Q()), Slot: t.Slot, Node: c.name(t.Node), Role: admin.RolePrimary,
+		}
+		if t.Fallback {
+			e.Role, e.For = admin.RoleFallback, c.name(t.For)
+		}
+		list = append(list, e)
+	}
+	return list, nil
+}
+
+// pendingLists are the target's lists that differ from the ring's, by names.
+func (c *Cluster) pendingLists(st *metadata.State) map[int][]string {
+	if st.Target == nil {
+		return nil
+	}
+	pending := map[int][]string{}
+	for p, target := range st.Target {
+		if slices.EqualFunc(target, st.Ring.Assignments[p].Replicas, func(id ring.NodeID, x ring.Replica) bool { return id == x.Node }) {
+			continue
+		}
+		for _, id := range target {
+			pending[p] = append(pending[p], c.name(id))
+		}
+	}
+	return pending
+}
