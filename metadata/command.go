@@ -43,6 +43,12 @@ const (
 	opUserAdd    = "user-add"
 	opUserRotate = "user-rotate"
 	opUserRemove = "user-remove"
+
+	opNodeKey    = "node-key"    // a member's certificate
+	opUseToken   = "use-token"   // a join token is spent
+	opGossipAdd  = "gossip-add"  // a new gossip key is accepted
+	opGossipUse  = "gossip-use"  // ... encrypts
+	opGossipDrop = "gossip-drop" // ... is the only one
 )
 
 // Command is one entry of raft's log. Each compares what it relies on, so a
@@ -77,6 +83,9 @@ type Command struct {
 	Records int64              `json:"records,omitempty"` // commit: what was moved, for people only
 	Bytes   int64              `json:"bytes,omitempty"`   // commit
 	User    *UserChange        `json:"user,omitempty"`    // user-add, user-rotate, user-remove
+	KeyID   string             `json:"key_id,omitempty"`  // node-key, of Node
+	Token   *UsedToken         `json:"token,omitempty"`   // use-token, which forgets tokens that expired long before At
+	Key     []byte             `json:"key,omitempty"`     // gossip-add, gossip-use, gossip-drop
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that

@@ -41,6 +41,7 @@ const (
 	sameFloors  = "floors"
 	sameBuckets = "buckets"
 	sameUsers   = "users"
+	sameKeys    = "keys"
 )
 
 // deltaTo is what makes to's State of s; false if that cannot be told shortly.
@@ -83,6 +84,9 @@ func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 	if next.Users != nil && reflect.DeepEqual(s.Users, next.Users) {
 		rest.Users, d.Same = nil, append(d.Same, sameUsers)
 	}
+	if next.Keys.Nodes != nil && reflect.DeepEqual(s.Keys, next.Keys) {
+		rest.Keys, d.Same = Keys{}, append(d.Same, sameKeys)
+	}
 	return d, true
 }
 
@@ -118,6 +122,8 @@ func (s *State) with(d *delta) (*encodedState, error) {
 			next.Floors = s.Floors
 		case sameBuckets:
 			next.Buckets = s.Buckets
+		case sameKeys:
+			next.Keys = s.Keys
 		case sameUsers:
 			next.Users = s.Users
 		}

@@ -159,7 +159,7 @@ func (s *Store) hear(leader ring.NodeID, t time.Time) {
 
 // serveWatch answers OpWatch: when State is newer than the caller's, or after the
 // profile's hold, or at once for a probe.
-func (s *Store) serveWatch(ctx context.Context, epoch ring.Epoch, body []byte) ([]byte, error) {
+func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epoch, body []byte) ([]byte, error) {
 	var c watchCall
 	if len(body) > 0 {
 		if err := json.Unmarshal(body, &c); err != nil {
@@ -172,7 +172,7 @@ func (s *Store) serveWatch(ctx context.Context, epoch ring.Epoch, body []byte) (
 		hold, cancel := context.WithTimeout(ctx, s.waits.hold)
 		defer cancel()
 		if s.WaitEpoch(hold, epoch+1) == nil {
-			b, err := s.changesSince(epoch, c.Delta)
+			b, err := s.stateFor(from, epoch, c.Delta)
 			if err != nil {
 				return nil, wire.Errorf(wire.Internal, "encode state: %v", err)
 			}

@@ -63,6 +63,8 @@ func (s *Store) Propose(ctx context.Context, c Command) error {
 		switch {
 		case s.ctx.Err() != nil:
 			return errClosed()
+		case errors.Is(err, &wire.Error{Code: wire.NotMember}) && !s.State().Current(s.self):
+			return err
 		case time.Since(began) > majorityPatience && s.lostMajority() != "":
 			return wire.Errorf(wire.Unavailable, "%s", s.lostMajority())
 		case ctx.Err() != nil:

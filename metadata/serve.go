@@ -49,7 +49,10 @@ func (s *Store) Serve(ctx context.Context, op wire.Op, from ring.NodeID, epoch u
 			return nil, wire.Errorf(wire.NotMember, "node %q is no member of this cluster, as far as this node knows", from)
 		}
 		if op == wire.OpWatch {
-			return s.serveWatch(ctx, ring.Epoch(epoch), body)
+			return s.serveWatch(ctx, from, ring.Epoch(epoch), body)
+		}
+		if !s.State().Current(from) {
+			return nil, wire.Errorf(wire.NotMember, "node %q has left this cluster", from)
 		}
 		return s.servePropose(ctx, body)
 	}
@@ -71,7 +74,7 @@ func (s *Store) serveRing(from ring.NodeID, epoch ring.Epoch, body []byte) ([]by
 	var b []byte
 	var err error
 	if member {
-		b, err = s.changesSince(epoch, c.Delta)
+		b, err = s.stateFor(from, epoch, c.Delta)
 	} else {
 		b, err = s.encodings().public()
 	}
@@ -112,7 +115,7 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	default:
 		return JoinReply{}, err
 	}
-	b, err := s.encodings().member()
+	b, err := s.stateFor(req.Member.ID, 0, false)
 	if err != nil {
 		return JoinReply{}, wire.Errorf(wire.Internal, "encode state: %v", err)
 	}

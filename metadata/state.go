@@ -33,6 +33,7 @@ type State struct {
 
 	Buckets map[string]wire.BucketProps `json:"buckets,omitempty"` // those with properties of their own
 	Users   auth.Users                  `json:"users,omitempty"`   // clients do not get them
+	Keys    Keys                        `json:"keys,omitzero"`
 
 	Target     [][]ring.NodeID        `json:"target,omitempty"`      // the lists wanted, by partition; nil when reached
 	Transfers  []Transfer             `json:"transfers,omitempty"`   // open ones, sorted by partition, at most one each
@@ -173,7 +174,7 @@ func (s *State) Encode() ([]byte, error) {
 func (s *State) encodePublic() ([]byte, error) {
 	c := *s
 	c.GossipKey, c.Target, c.Transfers, c.Ended, c.Floors = nil, nil, nil, nil, nil
-	c.Users = nil
+	c.Users, c.Keys = nil, Keys{}
 	return c.Encode()
 }
 

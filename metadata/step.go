@@ -88,6 +88,12 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.bucket(c.Bucket, c.Props)
 	case opUserAdd, opUserRotate, opUserRemove:
 		return s.user(c.Op, c.User)
+	case opNodeKey:
+		return s.nodeKey(c.Node, c.KeyID)
+	case opUseToken:
+		return s.useToken(c.Token, c.At)
+	case opGossipAdd, opGossipUse, opGossipDrop:
+		return s.gossipKey(c.Op, c.Key)
 	case opStage:
 		return s.stage(c)
 	case opClear:

@@ -179,6 +179,12 @@ func (s *Store) Learn(encoded []byte) error {
 	if own := s.State().Generation(); st.Generation() != own {
 		return wire.Errorf(wire.WrongCluster, "state of generation %v, this node is in %v", st.Generation(), own)
 	}
+	if st.redacted() { // this node has left, and finishes its callers' requests with the rights that it knows
+		if st.Current(s.self) {
+			return wire.Errorf(wire.BadRequest, "learn: the state is one for a former member")
+		}
+		st.Users, st.Keys = s.State().Users, s.State().Keys
+	}
 	s.publish(st)
 	return nil
 }

@@ -93,6 +93,9 @@ type tlsConn struct {
 	one    [1][]byte
 }
 
+// NetConn is the socket.
+func (c *tlsConn) NetConn() net.Conn { return c.Conn }
+
 func (c *tlsConn) Read(p []byte) (int, error) { return c.session.Read(p) }
 
 func (c *tlsConn) Write(p []byte) (int, error) {

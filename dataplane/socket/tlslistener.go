@@ -72,12 +72,12 @@ type acceptedConn struct {
 	err      error                    // why it did not open
 }
 
-// NetConn is what carries the data; nil before the first Read.
+// NetConn is what carries the data; the bare socket before the first Read.
 func (c *acceptedConn) NetConn() net.Conn {
 	if open := c.open.Load(); open != nil {
 		return *open
 	}
-	return nil
+	return c.Conn
 }
 
 func (c *acceptedConn) Read(p []byte) (int, error) {
@@ -157,14 +157,17 @@ func (c *acceptedConn) linger() {
 }
 
 func (c *acceptedConn) Write(p []byte) (int, error) {
-	if open := c.NetConn(); open != nil {
-		return open.Write(p)
+	if c.open.Load() == nil {
+		return 0, errNoHandshake
 	}
-	return 0, errNoHandshake
+	return c.NetConn().Write(p)
 }
 
 // TryWrite implements TryWriter.
 func (c *acceptedConn) TryWrite(pieces [][]byte) int {
+	if c.open.Load() == nil {
+		return 0
+	}
 	if w, ok := c.NetConn().(TryWriter); ok {
 		return w.TryWrite(pieces)
 	}
@@ -189,9 +192,4 @@ func (c *acceptedConn) CloseWrite() error {
 	return c.Conn.Close()
 }
 
-func (c *acceptedConn) Close() error {
-	if open := c.NetConn(); open != nil {
-		return open.Close()
-	}
-	return c.Conn.Close()
-}
+func (c *acceptedConn) Close() error { return c.NetConn().Close() }
