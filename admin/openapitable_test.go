@@ -180,7 +180,7 @@ func chapters() []chapter {
 			"keys have up to 64 KiB, values up to 8 MiB. What a request leaves out goes by the bucket's properties.", kvOperations()},
 		{"Cluster", "Who is in it, who holds what, and how to change that. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "What moves, how fast, and whether replicas hold the same.", transferOperations()},
-		{"Backup and restore", "What `ringcore backup` and `ringcore restore` are made of. Records travel in blocks, see disk.md.", backupOperations()},
+		{"Backup and restore", "What `ringcore backup` and `ringcore restore` are made of. Records travel in blocks, see formats.md.", backupOperations()},
 		{"Node", "The node that is asked, and what it sees of the others.", nodeOperations()},
 	}
 }

@@ -51,7 +51,8 @@ var (
 
 // Every relative link of a page, and every path of a file in it, leads somewhere.
 func TestDocLinks(t *testing.T) {
-	for page, text := range docPages(t) {
+	pages := docPages(t)
+	for page, text := range pages {
 		dir := filepath.Join("..", "..", filepath.Dir(page))
 		for _, m := range docLink.FindAllStringSubmatch(text, -1) {
 			u, err := url.Parse(m[1])
@@ -59,8 +60,15 @@ func TestDocLinks(t *testing.T) {
 				t.Errorf("%s: link %s: %v", page, m[1], err)
 				continue
 			}
-			if u.Scheme != "" || u.Path == "" {
+			if u.Scheme != "" {
 				continue
+			}
+			target := text
+			if u.Path != "" {
+				target = pages[filepath.Join(filepath.Dir(page), u.Path)]
+			}
+			if u.Fragment != "" && !slices.Contains(anchorsOf(target), u.Fragment) {
+				t.Errorf("%s: link %s names no heading", page, m[1])
 			}
 			if _, err := os.Stat(filepath.Join(dir, u.Path)); err != nil {
 				t.Errorf("%s: link %s leads nowhere", page, m[1])
@@ -74,6 +82,16 @@ func TestDocLinks(t *testing.T) {
 			}
 		}
 	}
+}
+
+// anchorsOf returns the link targets that GitHub derives from a page's headings.
+func anchorsOf(page string) []string {
+	var anchors []string
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, m := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(page, -1) {
+		anchors = append(anchors, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return anchors
 }
 
 // docCommand is a command of ringcore in a page: in a console block, or between backquotes.
@@ -238,15 +256,21 @@ func testsOfCheckout(t *testing.T) map[string]bool {
 	return tests
 }
 
-// Each test that docs/guarantees.md names exists, and each promise names one.
-func TestDocGuarantees(t *testing.T) {
-	text := docPages(t)[filepath.Join("docs", "guarantees.md")]
+// Every test that a page names exists.
+func TestDocTestNames(t *testing.T) {
 	tests := testsOfCheckout(t)
-	for _, m := range regexp.MustCompile("`((?:Test|Fuzz)\\w+)`").FindAllStringSubmatch(text, -1) {
-		if !tests[m[1]] {
-			t.Errorf("guarantees.md names %s, which is no test", m[1])
+	for page, text := range docPages(t) {
+		for _, m := range regexp.MustCompile("`((?:Test|Fuzz)\\w+)`").FindAllStringSubmatch(text, -1) {
+			if !tests[m[1]] {
+				t.Errorf("%s names %s, which does not exist", page, m[1])
+			}
 		}
 	}
+}
+
+// Each promise of docs/guarantees.md names a test.
+func TestDocGuarantees(t *testing.T) {
+	text := docPages(t)[filepath.Join("docs", "guarantees.md")]
 	promises := regexp.MustCompile(`(?m)^\| \d+ \|.*$`).FindAllString(text, -1)
 	if len(promises) < 15 {
 		t.Errorf("guarantees.md has only %d promises", len(promises))

@@ -116,7 +116,7 @@ func (s *source) format(decl *ast.GenDecl, spec *ast.TypeSpec) {
 
 // table has a row for each constant of a type whose name begins with prefix.
 func (s *source) table(kind, prefix string, value func(named) string) string {
-	text := "\n| | | |\n|---|---|---|\n"
+	text := "\n| value | name | meaning |\n|---|---|---|\n"
 	n := 0
 	for _, c := range s.constants {
 		if c.kind == kind && strings.HasPrefix(c.name, prefix) {
@@ -130,7 +130,7 @@ func (s *source) table(kind, prefix string, value func(named) string) string {
 	return text + "\n"
 }
 
-// docs/wire.md has all operations, kinds, flags, codes and formats, as the source has them.
+// docs/formats.md has all operations, kinds, flags and formats, as the source has them.
 func TestWirePage(t *testing.T) {
 	s := readSource(t)
 	number := func(c named) string { return fmt.Sprint(c.value) }
@@ -142,11 +142,8 @@ func TestWirePage(t *testing.T) {
 		"flags":     s.table("Flags", "Flag", bit),
 		"callflags": s.table("CallFlags", "Call", bit),
 		"ops":       s.table("Op", "Op", number),
-		"codes":     s.table("Code", "", func(c named) string { return fmt.Sprintf("%d | `%s`", c.value, Code(c.value)) }),
 	}
-	// A code has its name on the wire beside that in Go.
-	sections["codes"] = strings.Replace(sections["codes"], "| | | |\n|---|---|---|\n", "| | | | |\n|---|---|---|---|\n", 1)
-	file := filepath.Join("..", "..", "docs", "wire.md")
+	file := filepath.Join("..", "..", "docs", "formats.md")
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -166,11 +163,11 @@ func TestWirePage(t *testing.T) {
 		}
 	}
 	if diff := gocmp.Diff(strings.Split(want, "\n"), strings.Split(string(b), "\n")); diff != "" && !write {
-		t.Errorf("docs/wire.md is not what the source says (-want +have); run make docs:\n%s", diff)
+		t.Errorf("docs/formats.md is not what the source says (-want +have); run make docs:\n%s", diff)
 	}
 	for _, fact := range []string{fmt.Sprintf("%d bytes of header", HeaderSize), fmt.Sprintf("at most %d MiB", MaxBody>>20), fmt.Sprintf(`"versions":[%d,%d]`, Version, Version)} {
 		if !strings.Contains(want, fact) {
-			t.Errorf("docs/wire.md does not say %q", fact)
+			t.Errorf("docs/formats.md does not say %q", fact)
 		}
 	}
 }

@@ -273,9 +273,9 @@ func TestPartIsWholeOrNot(t *testing.T) {
 	}
 }
 
-// TestFolderIsDescribed: docs/disk.md has the files of a backup, and no other.
+// TestFolderIsDescribed: docs/formats.md has the files of a backup, and no other.
 func TestFolderIsDescribed(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "disk.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func TestRESPPage(t *testing.T) {
 		fmt.Sprintf("beyond %d MiB", respMaxBulk>>20), fmt.Sprintf("up to %d of them and %d MiB", respTxCalls, respTxBytes>>20),
 		fmt.Sprintf("`%s` to `%s`", respBuckets[1], respBuckets[len(respBuckets)-1]), fmt.Sprintf("is answered within %v s", respOnce.Seconds()),
 	} {
-		if !strings.Contains(strings.ToLower(page), strings.ToLower(want)) {
+		if !strings.Contains(strings.ToLower(strings.Join(strings.Fields(page), " ")), strings.ToLower(want)) {
 			t.Errorf("resp.md does not say %q", want)
 		}
 	}
