@@ -1,18 +1,17 @@
-// Package typed puts Go types in the place of bytes: the commands, queries and coverage
+// Package typed lets a service use Go types instead of bytes: the commands, queries and coverage
 // queries of a service are declared once, as values, and used on both sides.
 //
 //	var enter = typed.Command[Enter, Room]{Service: "chat", Name: "enter"}
 //
-// A vnode implements them with functions or methods of its own, and Methods makes a
-// vnode of these:
+// A vnode implements them with functions, and a list of Methods is a complete vnode:
 //
 //	New: func(ringcore.Partition) ringcore.Vnode { return typed.Methods{enter.By(onEnter), who.By(onWho)} }
 //
-// A caller does them, at a node or through a client, and gets a typed reply:
+// A caller invokes them, on a node or through a client, and gets a typed reply:
 //
 //	room, err := enter.Do(ctx, node, "kitchen", Enter{Name: "ann"})
 //
-// The nouns: a [Command], [Query] or [Cover] is the declaration of a method; a [Method]
+// A [Command], [Query] or [Cover] is the declaration of a method; a [Method]
 // is its implementation; [Methods] are those of one vnode; [Records] are typed values in
 // a vnode's records; a [Caller] is a node, or a client behind [Client]; a [Codec] turns
 // values into bytes, JSON unless a declaration names another.
@@ -30,8 +29,8 @@
 //	return scores.Vnode(add.By(onAdd), score.Of(scores), all.Of(scores, nil))
 //
 // Names are part of the protocol, and so are the fields of arguments and replies: while
-// nodes are upgraded both sides may be of another version. JSON leaves out what it does
-// not know; a method that a node does not have answers "not_supported".
+// nodes are upgraded both sides may be of another version. JSON ignores unknown
+// fields; a method that a node does not have answers "not_supported".
 //
-// The package starts no goroutine and keeps nothing.
+// The package starts no goroutine and keeps no state.
 package typed
