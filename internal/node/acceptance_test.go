@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
-// Acceptance tests of the original that no other test has in full; docs/acceptance.md says
+// Acceptance tests of the original that no other test has in full; docs/coming-from-riak-core.md says
 // which test shows which.
 
 const builtKeys = 1000

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 )
 
-// filePage is the table of files in docs/disk.md.
+// filePage is the table of files in docs/formats.md.
 type filePage struct {
 	paths []string // as the page has them
 	seen  map[string]bool
@@ -21,7 +21,7 @@ type filePage struct {
 
 func readFilePage(t *testing.T) *filePage {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "disk.md"))
+	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func (p *filePage) walk(t *testing.T, dir string) {
 			}
 		}
 		if !known {
-			t.Errorf("docs/disk.md does not have %s", file)
+			t.Errorf("docs/formats.md does not have %s", file)
 		}
 		return err
 	})
@@ -85,7 +85,7 @@ func (p *filePage) saw(suffix string) error {
 }
 
 // TestFilesAreDescribed: nodes that serve, stand in for one that is down and hand partitions over
-// have no file that docs/disk.md does not describe.
+// have no file that docs/formats.md does not describe.
 func TestFilesAreDescribed(t *testing.T) {
 	page := readFilePage(t)
 	nodes := threeNodes(t, Config{Partitions: 8})
@@ -128,7 +128,7 @@ func TestFilesAreDescribed(t *testing.T) {
 	for _, path := range page.paths {
 		rare := strings.Contains(path, "/snapshots/") || strings.HasSuffix(path, ".aside") || strings.HasSuffix(path, ".tmp") || strings.Contains(path, "raft-<n>")
 		if !rare && !page.seen[path] {
-			t.Errorf("docs/disk.md has %s, which was not seen", path)
+			t.Errorf("docs/formats.md has %s, which was not seen", path)
 		}
 	}
 }
