@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // Stamp orders the versions of one record.
@@ -22,15 +23,17 @@ type Record struct {
 	Flags RecordFlags
 	Value []byte
 
-	room []byte // ends with the Value that a store has made; what is before that is nobody's
+	buffer
 }
+
+type buffer = bridge.Buffer
 
 // Behind is head and the record's value behind it, as one piece. It is called once for a
 // record that a Tx has returned: if the value has room before it, it is not copied.
 func (r *Record) Behind(head []byte) []byte {
-	n, spare := len(r.Value), len(r.room)-len(r.Value)
-	if n > 0 && spare >= len(head) && &r.Value[n-1] == &r.room[len(r.room)-1] { // else it has another Value by now
-		whole := r.room[spare-len(head):]
+	n, spare := len(r.Value), len(r.buffer)-len(r.Value)
+	if n > 0 && spare >= len(head) && &r.Value[n-1] == &r.buffer[len(r.buffer)-1] { // else it has another Value by now
+		whole := r.buffer[spare-len(head):]
 		copy(whole, head)
 		return whole
 	}
@@ -53,18 +56,4 @@ func (r Record) Newer(other Record) Record {
 // newer reports whether a replaces b where the newest stamp wins.
 func newer(a, b *Record) bool {
 	return cmp.Or(a.Stamp.Compare(b.Stamp), cmp.Compare(a.Flags, b.Flags), bytes.Compare(a.Value, b.Value)) > 0
-}
-
-// Write is one record under its key: the unit of effects, handoff and hints.
-type Write struct {
-	Key    []byte
-	Record Record
-}
-
-// bytesOf counts the bytes of keys and values.
-func bytesOf(writes []Write) (n int) {
-	for i := range writes {
-		n += len(writes[i].Key) + len(writes[i].Record.Value)
-	}
-	return n
 }

@@ -137,3 +137,22 @@ type (
 	// Closer is told that the vnode stops here; its records stay.
 	Closer interface{ Close() error }
 )
+
+// Placer is a vnode whose records do not lie under the very keys that its commands are
+// addressed to, in no bucket, but under others that tell where they belong. A backup of
+// it can be restored into a cluster with another number of partitions; without it that
+// of a service can only if its commands come without a bucket and write under Tx.Key alone.
+type Placer interface {
+	// Place returns the bucket and key that commands on the record under key are addressed
+	// to. It is a pure function of its argument, and may be asked for any key.
+	Place(key []byte) (bucket string, addressed []byte)
+}
+
+// Restorer is a vnode whose records mean something else under another stamp. A record
+// of a backup is stored under a new one, above that which it had, so that it is not
+// taken for one that arrives late.
+type Restorer interface {
+	// Restored returns the value that says under a newer stamp what r, the record under
+	// key, says under its own. It is a pure function of its arguments; it may return r.Value.
+	Restored(key []byte, r Record) []byte
+}

@@ -1,0 +1,30 @@
+package host
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"testing"
+
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// A slot whose file finds no descriptor is opened by the next call.
+func TestSlotOpensLater(t *testing.T) {
+	const path = "kv/p0001.bolt"
+	st := newMemoryStore(t)
+	scarce := true
+	slot := &slotStore{name: path, open: func() (storage.Store, error) {
+		if scarce {
+			return nil, &os.PathError{Op: "open", Path: path, Err: syscall.EMFILE}
+		}
+		return st, nil
+	}}
+	if err := slot.Check(); !errors.Is(err, syscall.EMFILE) {
+		t.Errorf("%v", err)
+	}
+	scarce = false
+	if err := slot.Check(); err != nil {
+		t.Errorf("with a descriptor: %v", err)
+	}
+}

@@ -1,0 +1,57 @@
+// Package bridge gives packages host and storage access to the private parts of
+// vnodes.Tx and vnodes.Record, so that package vnodes exports nothing for their sake.
+//
+// Package vnodes imports bridge, which therefore cannot name vnodes.Record: the type
+// parameter R stands for it.
+package bridge
+
+import (
+	"errors"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Tx is the underlying type of vnodes.Tx. The host fills in its Call and converts the
+// pointer, which allocates nothing.
+type Tx[R any] struct{ call Call[R] }
+
+// Call returns the state of t. vnodes.Tx does not inherit this method.
+func (t *Tx[R]) Call() *Call[R] { return &t.call }
+
+// Call is the state of one call to a user's vnode.
+type Call[R any] struct {
+	Host      Host[R]
+	Partition ring.Partition
+	Writable  bool // true in commands
+	Bucket    string
+	Key       []byte
+	Err       error // the first failure
+}
+
+// Host implements the methods of vnodes.Tx, which documents them. Actor, NewStamp and
+// Write are called only in commands that have not failed.
+type Host[R any] interface {
+	Record(key []byte) (R, bool, error)
+	Held(key []byte) (R, bool, error)
+	Ascend(from []byte, fn func(key []byte, r R) bool) error
+	Capability(name string) int
+	Settled() uint64
+
+	Actor() (uint64, error)
+	NewStamp(have wire.Stamp) (wire.Stamp, error)
+	// Write stamps r and adds it to the command's writes. It keeps key and r's value.
+	Write(key []byte, r R) error
+}
+
+// ErrReadOnly is the failure of a query or coverage call that tries to write.
+var ErrReadOnly = errors.New("write in a read-only call")
+
+// Buffer is the allocation that ends with a record's value. vnodes.Record embeds it, and
+// Record.Behind writes into the unused bytes before the value.
+type Buffer []byte
+
+func (b *Buffer) set(to []byte) { *b = to }
+
+// SetBuffer sets the Buffer of a *vnodes.Record. It is inlined, so record does not escape.
+func SetBuffer(record interface{ set([]byte) }, b []byte) { record.set(b) }

@@ -1,5 +1,0 @@
-//go:build !race
-
-package vnodes
-
-const raceDetector = false

@@ -1,0 +1,137 @@
+package storage
+
+import (
+	"math"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+)
+
+// What a digest has to count can be counted ahead of it, a part at a time, also while more
+// comes: of a store's file and tables, and of one that was being filled.
+func TestDigestIsCountedAhead(t *testing.T) {
+	d := openDisk(t, t.TempDir(), Options{})
+	filled, err := d.Fill(testID, filledName)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, st := range map[string]Store{"store": createStore(t, d), "filled": filled} {
+		fillWith(t, st, 0, 3*countInTurn)
+		if name == "store" {
+			if err := d.Flush(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := appendSync(st); err != nil { // makes a store of what is filled
+			t.Fatal(err)
+		}
+		fillWith(t, st, 0, 3*countInTurn) // all anew: each replaces one in the file
+		parts := 1
+		for ; st.(Counter).CountSome(); parts++ {
+			fillWith(t, st, 0, 10)
+		}
+		if parts < 3 {
+			t.Errorf("%s: counted in %d parts", name, parts)
+		}
+		inner, ok := st.(*diskStore)
+		if !ok {
+			inner = filled.(*filler).whole.(*diskStore)
+		}
+		inner.mu.RLock()
+		left := inner.active.uncounted
+		inner.mu.RUnlock()
+		if left > 0 {
+			t.Errorf("%s: %d keys are left to count", name, left)
+		}
+		if got := st.Digest().Records; got != 3*countInTurn {
+			t.Errorf("%s: %d records", name, got)
+		}
+	}
+}
+
+// Who counts the records of a store, and comes back when that is being dropped, finds
+// the tables gone, and does not look into them.
+func TestDropWhileCounted(t *testing.T) {
+	st, _ := createDiskStore(t)
+	put(t, st, "a", "v", 1)
+	turns := st.turns
+	if batch, _, _ := st.uncounted(false, turns, 0); len(batch) != 1 {
+		t.Fatalf("%d keys to count", len(batch))
+	}
+	if err := st.Drop(); err != nil {
+		t.Fatal(err)
+	}
+	if st.turns == turns {
+		t.Error("the tables have gone without a word")
+	}
+}
+
+// copyStalled has a store with nothing but a tombstone under key copied, without it, and
+// calls then while the new file is being made.
+func copyStalled(t *testing.T, key string, then func(st *diskStore, release func())) {
+	t.Helper()
+	files := storagetest.NewFaultFS()
+	st := createStore(t, openDisk(t, t.TempDir(), Options{FS: files})).(*diskStore)
+	if err := appendSync(st, Write{Key: []byte(key), Record: vnodes.Record{Flags: vnodes.FlagTombstone, Stamp: vnodes.Stamp{Time: 1}}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := rewriteNow(st, 0); err != nil {
+		t.Fatal(err)
+	}
+	stalled, end := make(chan struct{}), make(chan struct{})
+	var once sync.Once
+	files.Set(func(op, path string) error {
+		if op == "create" && strings.Contains(path, testName) {
+			once.Do(func() { close(stalled) })
+			<-end
+		}
+		return nil
+	})
+	var copied sync.WaitGroup
+	copied.Go(func() {
+		if err := rewriteNow(st, math.MaxUint64); err != nil {
+			t.Error(err)
+		}
+	})
+	release := sync.OnceFunc(func() { close(end) })
+	defer copied.Wait()
+	defer release()
+	<-stalled
+	then(st, release)
+}
+
+// A key that was deleted is written again, and counted, while the file is copied without
+// its tombstone: it replaces nothing then.
+func TestDigestAfterReaping(t *testing.T) {
+	copyStalled(t, "a", func(st *diskStore, release func()) {
+		put(t, st, "a", "again", 2)
+		if n := st.Digest().Records; n != 1 {
+			t.Errorf("%d records before", n)
+		}
+		release()
+		AwaitFlush(st)
+		model := modelStore{"a": write("a", "again", 2).Record}
+		if err := model.miscounts(st); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Who is about to send the records of a store waits for a copy that leaves some out.
+func TestAwaitCopy(t *testing.T) {
+	copyStalled(t, "a", func(st *diskStore, release func()) {
+		left := make(chan int, 1)
+		go func() {
+			AwaitFlush(st)
+			left <- len(collect(t, st, nil))
+		}()
+		storagetest.Until(t, "it waits", func() bool { return st.awaited.Load() > 0 })
+		release()
+		if n := <-left; n != 0 {
+			t.Errorf("%d records are to be sent, which are gone then", n)
+		}
+	})
+}

@@ -1,0 +1,186 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+)
+
+// Journal is a small durable map for a node's own state. Reads come from memory and see
+// only what is durable; concurrent changes share one sync. A change that finds the disk
+// full fails alone; any other failure is permanent. It is safe for concurrent use.
+type Journal struct {
+	file *boltFile // nil: in memory
+
+	mu      sync.Mutex        // held for map operations, never over I/O
+	values  map[string][]byte // what is durable
+	queue   []Change
+	running bool // the committer runs; it ends when nothing waits
+	closed  bool
+	failed  error
+	broken  chan struct{}  // closed when failed is set
+	wg      sync.WaitGroup // the committer
+}
+
+// journalRoom is what a journal has on the disk from the start, so that a full disk
+// does not stop the clock, nor a transfer that would make room.
+const journalRoom = 256 << 10
+
+// journalBucket is the only bucket of the file. Its values carry checksums.
+const journalBucket = "journal"
+
+// Change sets Key to Value, or deletes it if Value is nil.
+type Change struct {
+	Key   string
+	Value []byte
+
+	raise bool         // keep the old value if it is greater
+	done  chan<- error // set on the last change of an Apply
+}
+
+// Raise returns a change that makes the number under key at least n.
+func Raise(key string, n uint64) Change {
+	return Change{Key: key, Value: binary.BigEndian.AppendUint64(nil, n), raise: true}
+}
+
+// OpenJournal opens the journal at path, or makes an empty one if there is none.
+// A journal missing beside files of vnodes is ErrCorrupt: without it nobody
+// knows which of them are whole, nor which times were issued.
+func OpenJournal(path string) (*Journal, error) {
+	f, err := openBolt(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = createJournal(path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open journal: %w", err)
+	}
+	if err := vfs.Reserve(path, journalRoom); err != nil && !vfs.IsDiskFull(err) {
+		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.close()))
+	}
+	j := MemoryJournal()
+	j.file = f
+	if err := f.view(func(r *boltReader) error { return j.load(r.tx) }); err != nil {
+		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.close()))
+	}
+	return j, nil
+}
+
+// ReadJournal returns an in-memory copy of the journal at path, empty if there is none.
+func ReadJournal(path string) (*Journal, error) {
+	j := MemoryJournal()
+	f, err := mapBolt(path, true)
+	if errors.Is(err, fs.ErrNotExist) {
+		return j, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open journal: %w", err)
+	}
+	err = f.view(func(r *boltReader) error { return j.load(r.tx) })
+	if err = errors.Join(err, f.close()); err != nil {
+		return nil, fmt.Errorf("read journal: %w", err)
+	}
+	return j, nil
+}
+
+// MemoryJournal is a journal that nothing outlives: the one for MemoryStorage.
+func MemoryJournal() *Journal {
+	return &Journal{values: make(map[string][]byte), broken: make(chan struct{})}
+}
+
+func createJournal(path string) (*boltFile, error) {
+	orphans, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*", "*.bolt"))
+	if err != nil {
+		return nil, err
+	}
+	if len(orphans) > 0 {
+		return nil, fmt.Errorf("%s is missing and %s is there: %w", filepath.Base(path), filepath.Base(orphans[0]), ErrCorrupt)
+	}
+	return createBolt(vfs.OS{}, path, func(tx *bbolt.Tx) error {
+		_, err := tx.CreateBucket([]byte(journalBucket))
+		return err
+	})
+}
+
+// load reads everything into memory.
+func (j *Journal) load(tx *bbolt.Tx) error {
+	b, err := fileBucket(tx, journalBucket)
+	if err != nil {
+		return err
+	}
+	return b.ForEach(func(k, v []byte) error {
+		key := string(k)
+		value, err := unseal(key, v)
+		if err != nil {
+			return err
+		}
+		j.values[key] = bytes.Clone(value)
+		return nil
+	})
+}
+
+// Get returns the value under key. The caller must not change it.
+func (j *Journal) Get(key string) ([]byte, bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	value, ok := j.values[key]
+	return value, ok
+}
+
+// Uint64 returns the big-endian number under key, 0 if there is none.
+func (j *Journal) Uint64(key string) uint64 {
+	if b, _ := j.Get(key); len(b) == 8 {
+		return binary.BigEndian.Uint64(b)
+	}
+	return 0
+}
+
+// Keys is what follows prefix in the keys that begin with it, sorted.
+func (j *Journal) Keys(prefix string) []string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var names []string
+	for key := range j.values {
+		if name, ok := strings.CutPrefix(key, prefix); ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Failed is closed when no change is made durable any more, until the process
+// starts anew; Err says why.
+func (j *Journal) Failed() <-chan struct{} { return j.broken }
+
+// Err is why all changes fail, nil if they do not.
+func (j *Journal) Err() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.failed
+}
+
+// Close waits for changes under way and gives up the file.
+func (j *Journal) Close() error {
+	j.mu.Lock()
+	if j.closed {
+		j.mu.Unlock()
+		return ErrClosed
+	}
+	j.closed = true
+	j.mu.Unlock()
+	j.wg.Wait()
+	if j.file == nil {
+		return nil
+	}
+	return j.file.close()
+}

@@ -1,0 +1,70 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+)
+
+// 64 goroutines that change it at the same time share commits, and none is lost.
+func TestJournalGroups(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal.bolt")
+	j := openTestJournal(t, path)
+	before := journalTx(t, j)
+	var wg sync.WaitGroup
+	for i := range 64 {
+		wg.Go(func() {
+			for k := range 4 {
+				if err := j.Set(fmt.Sprintf("kv/p%04d.%d.bolt", i, k), []byte{}); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if n := journalTx(t, j) - before; n >= 256 {
+		t.Errorf("%d transactions for 256 changes", n)
+	}
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if n := len(openTestJournal(t, path).Keys("kv/")); n != 256 {
+		t.Errorf("%d of 256 files", n)
+	}
+}
+
+func journalTx(t *testing.T, j *Journal) int {
+	t.Helper()
+	tx, err := j.file.db.Begin(false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = tx.Rollback() }()
+	return tx.ID()
+}
+
+func TestJournalMissing(t *testing.T) {
+	dir := t.TempDir()
+	st, err := openDisk(t, dir, Options{}).Create(Identity{}, "kv/p0001.bolt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := st.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := OpenJournal(filepath.Join(dir, "journal.bolt")); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("a new journal beside old files: %v", err)
+	}
+}
+
+func openTestJournal(t testing.TB, path string) *Journal {
+	t.Helper()
+	j, err := OpenJournal(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = j.Close() })
+	return j
+}

@@ -1,0 +1,162 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// recovery fills the tables of a Disk's stores from the log, when it is opened.
+type recovery struct {
+	disk   *Disk
+	mu     sync.Mutex
+	byFile map[uint64]*diskStore // made before the log is read, then only read
+}
+
+// newRecovery reads which files there are, and what each of them holds already.
+func (d *Disk) newRecovery() (*recovery, error) {
+	if err := d.removeParts(); err != nil {
+		return nil, err
+	}
+	if err := d.settleNames(); err != nil {
+		return nil, err
+	}
+	names, err := d.List()
+	if err != nil {
+		return nil, err
+	}
+	r := &recovery{disk: d, byFile: make(map[uint64]*diskStore)}
+	var readers errgroup.Group
+	readers.SetLimit(8)
+	for _, name := range names {
+		readers.Go(func() error {
+			r.add(name)
+			return nil
+		})
+	}
+	return r, readers.Wait()
+}
+
+// settleNames makes durable which files there are.
+func (d *Disk) settleNames() error {
+	return filepath.WalkDir(d.dir, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() {
+			err = d.fsys.SyncDir(path)
+		}
+		return err
+	})
+}
+
+// settledState is what the file under name says of itself, durably. The log goes by its
+// word, and what a killed process has written may still be on its way to the disk.
+func (d *Disk) settledState(name string) (state fileState, err error) {
+	f, err := d.fsys.Open(d.path(name))
+	if err != nil {
+		return state, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if err := f.Sync(); err != nil {
+		return state, fmt.Errorf("sync: %w", err)
+	}
+	size, err := f.Size()
+	if err != nil {
+		return state, err
+	}
+	sealed, err := lookBolt(f, size, metaBucket, stateKey)
+	if err != nil {
+		return state, err
+	}
+	return decodeFileState(sealed)
+}
+
+// add finds out what the file under name holds.
+func (r *recovery) add(name string) {
+	state, err := r.disk.settledState(name)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return
+	case err != nil:
+		// It may be whole, and readable soon, but without what the log has for it.
+		b := &blocked{err: fmt.Errorf("read its state: %w", err)}
+		if errors.Is(err, ErrCorrupt) && !unread(err) {
+			b.from = nowhere
+		}
+		r.disk.blocked[name] = b
+		r.disk.logger.Error("store not read", "name", name, "err", err)
+		return
+	}
+	if twin := r.byFile[state.file]; twin != nil {
+		r.block(twin, fmt.Errorf("%w: %s is a copy of it", ErrCorrupt, name))
+		r.block(&diskStore{name: name, state: state}, fmt.Errorf("%w: %s is a copy of it", ErrCorrupt, twin.name))
+		return
+	}
+	s := r.disk.newStore(name)
+	s.state = state
+	r.byFile[state.file] = s
+}
+
+// unread reports whether err says that a file could not be read, not what is in it.
+func unread(err error) bool {
+	_, ok := errors.AsType[*fs.PathError](err)
+	return ok
+}
+
+// block lets nobody open s.
+func (r *recovery) block(s *diskStore, err error) {
+	r.disk.blocked[s.name] = &blocked{err: err, from: s.state.covered}
+}
+
+// take puts an entry's records into the table of the store that it is of, if that
+// is still there and has not got them in its file.
+func (r *recovery) take(file uint64, at position, payload []byte) {
+	s := r.byFile[file]
+	if s == nil || at < s.state.covered {
+		return
+	}
+	writes, err := ParseWrites(payload)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil { // its checksum says that this is what was written
+		s.failed = fmt.Errorf("%w: entry %v of the commit log: %w", ErrCorrupt, at, err)
+		return
+	}
+	for i := range writes {
+		s.active.restore(writes[i].Key, &writes[i].Record, at)
+		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
+	}
+}
+
+// finish keeps the stores that have got records back and blocks those that have
+// not got all.
+func (r *recovery) finish(damages []damage) {
+	d := r.disk
+	for file, s := range r.byFile {
+		d.newest = max(d.newest, s.maxTime, s.state.maxTime)
+		err := s.failed
+		for _, lost := range damages {
+			if lost.file == file && lost.from >= s.state.covered || lost.file == 0 && lost.to > s.state.covered {
+				err = fmt.Errorf("%w: commit log at %v", ErrCorrupt, lost.from)
+			}
+		}
+		if err != nil {
+			r.block(s, err)
+		}
+		if d.blocked[s.name] != nil {
+			d.logger.Error("store lacks records that it acknowledged", "name", s.name, "err", d.blocked[s.name].err)
+			continue
+		}
+		if s.active.first != 0 {
+			s.since.Store(time.Now().UnixNano())
+			s.pending.Store(s.active.bytes)
+			d.tables.Add(s.active.bytes)
+			d.stores[s.name] = s
+		}
+	}
+}

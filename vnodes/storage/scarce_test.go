@@ -1,0 +1,54 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+)
+
+// scarceOnce lets the next file that is made under folder find no descriptor.
+func scarceOnce(f *storagetest.FaultFS, folder string) {
+	var met atomic.Bool
+	f.Set(func(op, path string) error {
+		if op != "create" || filepath.Base(filepath.Dir(path)) != folder || met.Swap(true) {
+			return nil
+		}
+		return &os.PathError{Op: "open", Path: path, Err: syscall.EMFILE}
+	})
+}
+
+// A process that has too many files open for a moment goes on afterwards: neither a store
+// nor the log has failed.
+func TestOutOfDescriptors(t *testing.T) {
+	files := storagetest.NewFaultFS()
+	d := openDisk(t, t.TempDir(), Options{FS: files, SegmentBytes: 8 << 10})
+	st := createStore(t, d).(*diskStore)
+	put(t, st, "a", "v", 1)
+	scarceOnce(files, "kv")
+	if err := st.checkpoint(); !errors.Is(err, syscall.EMFILE) {
+		t.Fatalf("a checkpoint: %v", err)
+	}
+	if err := st.checkpoint(); err != nil {
+		t.Errorf("the next one: %v", err)
+	}
+
+	scarceOnce(files, logDir)
+	var refused error
+	for i := 0; refused == nil && i < 100; i++ {
+		refused = appendSync(st, write(fmt.Sprint(i), strings.Repeat("v", 1000), 1))
+	}
+	if !errors.Is(refused, syscall.EMFILE) || d.Err() != nil {
+		t.Fatalf("%v; the log: %v", refused, d.Err())
+	}
+	d.log.mu.Lock()
+	d.log.noRoomAt = d.log.noRoomAt.Add(-retryPause)
+	d.log.mu.Unlock()
+	put(t, st, "later", strings.Repeat("v", 1000), 2)
+}

@@ -1,0 +1,210 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+)
+
+// scrubbed is a disk that notes what damage it tells of.
+func scrubbed(t *testing.T, opts Options) (d *Disk, told func() []error) {
+	t.Helper()
+	var mu sync.Mutex
+	var all []error
+	opts.ScrubBytes = 1 << 40
+	opts.Damaged = func(_ string, still func() bool, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if still() {
+			all = append(all, err)
+		}
+	}
+	return openDisk(t, t.TempDir(), opts), func() []error {
+		mu.Lock()
+		defer mu.Unlock()
+		return all
+	}
+}
+
+// The scrub verifies every record, long values and keys too, of open and idle
+// files, and names the one that is damaged.
+func TestScrubFindsDamage(t *testing.T) {
+	d, told := scrubbed(t, Options{})
+	st := createNamed(t, d, "kv/p0000.bolt")
+	long := strings.Repeat("long value ", 200_000)
+	for _, w := range []Write{write("a", long, 1), write(strings.Repeat("k", 3*keySegment), "of a long key", 1), write("z", "<short>", 1)} {
+		if err := appendSync(st, w); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := d.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	scrubNow(t, d)
+	if errs := told(); len(errs) > 0 || d.scrubs.records.Load() != 3 {
+		t.Fatalf("%d records; %v", d.scrubs.records.Load(), errs)
+	}
+	path := d.path("kv/p0000.bolt")
+	for i, damage := range []struct{ what, key string }{{"of a long key", "kkkk"}, {"<short>", `"z"`}, {long[:1<<20], `"a"`}} {
+		at := bytes.Index(storagetest.ReadFile(t, path), []byte(damage.what)) + len(damage.what) - 1
+		storagetest.FlipBit(t, path, at)
+		scrubNow(t, d)
+		if errs := told(); len(errs) != i+1 || !errors.Is(errs[i], ErrCorrupt) || !strings.Contains(errs[i].Error(), damage.key) || !strings.Contains(errs[i].Error(), "kv/p0000.bolt") {
+			t.Errorf("%.10q: %.200v", damage.what, errs)
+		}
+		storagetest.FlipBit(t, path, at)
+	}
+	at := bytes.Index(storagetest.ReadFile(t, path), []byte(treeKey)) + len(treeKey) + 2*sealHeader
+	storagetest.FlipBit(t, path, at)
+	scrubNow(t, d)
+	if errs := told(); len(errs) != 4 || !errors.Is(errs[3], ErrCorrupt) || !strings.Contains(errs[3].Error(), treeKey) {
+		t.Errorf("the hash tree: %v", errs)
+	}
+	storagetest.FlipBit(t, path, at)
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Files that change while they are read are not taken for damaged ones.
+func TestScrubBesideCheckpoints(t *testing.T) {
+	d, told := scrubbed(t, Options{})
+	st := createNamed(t, d, "kv/p0000.bolt")
+	var ended atomic.Bool
+	var wg sync.WaitGroup
+	var checkpoints atomic.Int64
+	wg.Go(func() {
+		for n := uint64(1); !ended.Load(); n++ {
+			for i := range 300 {
+				key := fmt.Sprintf("k%04d", (i*7+int(n)*13)%2000)
+				st.Append([]Write{write(key, strings.Repeat(fmt.Sprint(n), 50+i), n)}, func(error) {})
+			}
+			if err := d.Flush(); err != nil {
+				t.Error(err)
+				return
+			}
+			checkpoints.Add(1)
+		}
+	})
+	for checkpoints.Load() < 20 {
+		scrubNow(t, d)
+	}
+	ended.Store(true)
+	wg.Wait()
+	if errs := told(); len(errs) > 0 {
+		t.Errorf("%d files are said to be damaged: %v", len(errs), errs[0])
+	}
+	if d.scrubs.records.Load() < 2000 {
+		t.Errorf("%d records were read", d.scrubs.records.Load())
+	}
+}
+
+// A segment of the log that is needed is damaged while the node runs: its records
+// are in memory, and go to their files; the next start does not need the segment.
+func TestScrubOfLog(t *testing.T) {
+	for _, at := range []int{70, segmentHeader + 9, segmentHeader + 3000, -40} {
+		opts := Options{SegmentBytes: 16 << 10}
+		d, told := scrubbed(t, opts)
+		st := createNamed(t, d, "kv/p0000.bolt")
+		model := modelStore{}
+		for i := range 600 {
+			w := write(fmt.Sprintf("k%04d", i), strings.Repeat("v", 100), uint64(i+1))
+			if err := appendSync(st, w); err != nil {
+				t.Fatal(err)
+			}
+			model[string(w.Key)] = w.Record
+		}
+		scrubNow(t, d)
+		before := d.log.segments()
+		if len(before) < 4 || d.scrubs.bytes.Load() < 32<<10 {
+			t.Fatalf("%d segments, %d bytes read", len(before), d.scrubs.bytes.Load())
+		}
+		hurt := before[1]
+		content := storagetest.ReadFile(t, hurt.path)
+		if at < 0 {
+			at += len(bytes.TrimRight(content, "\x00"))
+		}
+		storagetest.FlipBit(t, hurt.path, at)
+		if at == 70 { // the header is there twice
+			storagetest.FlipBit(t, hurt.path, 7)
+		}
+		scrubNow(t, d)
+		if errs := told(); len(errs) > 0 {
+			t.Errorf("byte %d: %v", at, errs)
+		}
+		if d.log.needed(hurt) {
+			t.Errorf("byte %d of %s: the damaged segment is still needed", at, filepath.Base(hurt.path))
+		}
+		dir := killedCopy(t, d.dir)
+		after, err := openDisk(t, dir, opts).Open(testID, "kv/p0000.bolt")
+		if err != nil {
+			t.Fatalf("byte %d: %v", at, err)
+		}
+		if err := model.miscounts(after); err != nil {
+			t.Errorf("byte %d: %v", at, err)
+		}
+	}
+}
+
+// The log has gone on to a file that it used before, and not written to it yet: what lies
+// there is old, not damaged.
+func TestScrubBesideNewSegment(t *testing.T) {
+	files := storagetest.NewFaultFS()
+	d := openDisk(t, t.TempDir(), Options{FS: files, SegmentBytes: 8 << 10})
+	st := createStore(t, d)
+	appendUntil := func(segment uint64, wait bool) {
+		for d.log.position().segment() < segment {
+			storagetest.Until(t, "the next segment is ready", func() bool {
+				d.log.mu.Lock()
+				defer d.log.mu.Unlock()
+				return d.log.next != nil || d.log.offset <= d.log.active.length/2
+			})
+			st.Append([]Write{write("a", strings.Repeat("v", 1000), 1)}, func(error) {})
+			if wait {
+				if err := st.Sync(); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	appendUntil(5, true)
+	if err := errors.Join(d.Flush(), d.trim()); err != nil {
+		t.Fatal(err)
+	}
+	appendUntil(6, true)
+	stalled, release := files.Stall("write")
+	defer release()
+	appendUntil(7, false)
+	<-stalled
+	segments := d.log.segments()
+	header := make([]byte, segmentHeader)
+	if err := d.log.readSegment(segments[len(segments)-1], header, 0, nil); err != nil || bytes.Equal(header, make([]byte, segmentHeader)) {
+		t.Fatalf("the last segment is a new file; %v", err)
+	}
+	scrubbed := make(chan error, 1)
+	go func() { scrubbed <- d.scrubLog(nil) }()
+	select {
+	case err := <-scrubbed:
+		if err != nil {
+			t.Error(err)
+		}
+	case <-time.After(10 * time.Second):
+		t.Error("all stores are written, as if the log were damaged")
+	}
+}
+
+// scrubNow is one pass of the scrub.
+func scrubNow(t testing.TB, d *Disk) {
+	t.Helper()
+	if err := d.Scrub(); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,194 @@
+package vfs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/ringcore/ringcore/internal/system"
+)
+
+// FS is what the log, and the making of files, ask of the disk. Tests
+// put a disk in its place that loses what was not synced, tears writes, fails
+// and stalls. All methods may be called from any goroutine.
+type FS interface {
+	// Create makes a file of size zero bytes, all of which lie on the disk. One of no
+	// size grows as it is written to.
+	Create(path string, size int64) (File, error)
+	Open(path string) (File, error)
+	// List is the names of the files in dir, sorted.
+	List(dir string) ([]string, error)
+	// MakeDir makes dir and the parents that it lacks, durably.
+	MakeDir(dir string) error
+	// Rename and remove are durable after syncDir.
+	Rename(from, to string) error
+	Remove(path string) error
+	SyncDir(dir string) error
+	// Space is the room on the disk of dir, in bytes: free for this process, and in all.
+	Space(dir string) (free, total int64, err error)
+}
+
+// File is one open file of the log.
+type File interface {
+	io.ReaderAt
+	io.WriterAt
+	io.Closer
+	Size() (int64, error)
+	// Sync makes what was written inside the file's size durable.
+	Sync() error
+	// Commit writes b at offset at, inside the file's size, and makes it durable, by u if it
+	// can. After an error neither may have happened.
+	Commit(u *Ring, b []byte, at int64) error
+	// WriteBack begins to do so for a part, and waits for nothing.
+	WriteBack(at, n int64)
+}
+
+// OS is the operating system's fileSystem.
+type OS struct{}
+
+type osFile struct{ *os.File }
+
+func (f osFile) Size() (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+func (f osFile) Sync() error                              { return datasync(f.File) }
+func (f osFile) Commit(u *Ring, b []byte, at int64) error { return u.commit(f.File, b, at) }
+func (f osFile) WriteBack(at, n int64)                    { writeBack(f.File, at, n) }
+
+// WriteThenSync is commit by its two parts.
+func WriteThenSync(f File, b []byte, at int64) error {
+	if _, err := f.WriteAt(b, at); err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	if err := f.Sync(); err != nil {
+		return fmt.Errorf("sync: %w", err)
+	}
+	return nil
+}
+
+// Create writes the zeros: a file that was only given a size would pay for its
+// blocks in every sync.
+func (OS) Create(path string, size int64) (File, error) {
+	f, err := system.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if size == 0 {
+		return osFile{f}, nil
+	}
+	zeros := make([]byte, min(size, 1<<20))
+	for at := int64(0); at < size && err == nil; at += int64(len(zeros)) {
+		_, err = f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close(), os.Remove(path))
+	}
+	return osFile{f}, nil
+}
+
+func (OS) Open(path string) (File, error) {
+	f, err := system.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	return osFile{f}, nil
+}
+
+func (OS) List(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, e := range entries {
+		if e.Type().IsRegular() {
+			names = append(names, e.Name())
+		}
+	}
+	return names, nil
+}
+
+func (o OS) MakeDir(dir string) error {
+	if info, err := os.Stat(dir); err == nil && info.IsDir() {
+		return nil
+	}
+	parent := filepath.Dir(dir)
+	if parent != dir {
+		if err := o.MakeDir(parent); err != nil {
+			return err
+		}
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return o.SyncDir(parent)
+}
+
+func (OS) Rename(from, to string) error { return system.Rename(from, to) }
+func (OS) Remove(path string) error     { return os.Remove(path) }
+func (OS) SyncDir(dir string) error     { return system.SyncDir(dir) }
+
+// RenameDurably renames a file durably.
+func RenameDurably(fsys FS, from, to string) error {
+	if err := fsys.Rename(from, to); err != nil {
+		return err
+	}
+	if err := fsys.SyncDir(filepath.Dir(to)); err != nil {
+		return err
+	}
+	if filepath.Dir(from) == filepath.Dir(to) {
+		return nil
+	}
+	return fsys.SyncDir(filepath.Dir(from))
+}
+
+// RemoveDurably deletes a file durably; it is no error if there is none.
+func RemoveDurably(fsys FS, path string) error {
+	err := fsys.Remove(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return fsys.SyncDir(filepath.Dir(path))
+}
+
+// IsDiskFull reports whether err may go away when there is room on the disk.
+func IsDiskFull(err error) bool {
+	return system.IsDiskFull(err)
+}
+
+// IsExhausted reports whether err may go away by itself: there is no room on the disk, or
+// the system has neither descriptor nor memory for one more open file.
+func IsExhausted(err error) bool {
+	return IsDiskFull(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}
+
+// IsRetryable reports whether err, of a transaction on a bbolt file or of the opening or
+// making of one, means that something was scarce and nothing has been written that
+// counts. The failed sync of a transaction has no path: nobody knows what it has lost.
+func IsRetryable(err error) bool {
+	var path *fs.PathError
+	var unmade *NotCreatedError
+	return IsExhausted(err) && (errors.As(err, &path) || errors.As(err, &unmade))
+}
+
+// NotCreatedError says that a file was not made, and is not there.
+type NotCreatedError struct{ Err error }
+
+func (e *NotCreatedError) Error() string { return e.Err.Error() }
+
+func (e *NotCreatedError) Unwrap() error { return e.Err }
