@@ -32,10 +32,10 @@ linters:
             - pkg: github.com/hashicorp/memberlist
               desc: memberlist is imported in dataplane only
         bolt:
-          files: ["$all", "!**/vnodes/*.go", "!**/vnodes/**/*.go", "!**/metadata/raft.go"]
+          files: ["$all", "!**/vnodes/storage/*.go", "!**/metadata/raft.go"]
           deny:
             - pkg: go.etcd.io/bbolt
-              desc: bbolt is imported in vnodes only; raft's log is opened with its options
+              desc: bbolt is imported in vnodes/storage only; raft's log is opened with its options
         storage:
           files: ["$all", "!**/vnodes/*.go", "!**/vnodes/**/*.go"]
           deny:
@@ -100,7 +100,7 @@ linters:
       - path: _test\.go
         linters: [funlen, errcheck]
       # vnodetest and ringcoretest are imported by tests.
-      - path: (vnodes/vnodetest|ringcoretest)/
+      - path: (vnodes/vnodetest|vnodes/internal/storagetest|ringcoretest)/
         linters: [depguard]
         text: testing
 

@@ -15,8 +15,8 @@ help: ## print this list
 build: ## build bin/ringcore
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ringcore ./cmd/ringcore
 
-# The two packages whose tests take longest begin first, side by side.
-packages = ./cmd/ringcore ./vnodes ./...
+# The packages whose tests take longest begin first, side by side.
+packages = ./cmd/ringcore ./vnodes/storage ./vnodes/host ./...
 
 test: ## run all tests; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 15m $(packages)
@@ -38,7 +38,7 @@ bench: ## puts and gets against three local processes; REPLICAS=3 DURATION=5s CA
 	testdata/bench/three-nodes.sh
 
 soak-outages: ## simulated nodes fail and return in random order; ROUNDS=20
-	RINGCORE_SOAK_OUTAGES=1 $(GO) test -count=$(or $(ROUNDS),20) -timeout 60m -run '^TestRandomOutages$$' ./vnodes/
+	RINGCORE_SOAK_OUTAGES=1 $(GO) test -count=$(or $(ROUNDS),20) -timeout 60m -run '^TestRandomOutages$$' ./vnodes/host/
 
 soak-stalls: ## stall or fill a raft follower's disk for 5 s, then close a node; ROUNDS=10
 	RINGCORE_SOAK_STALLS=$(or $(ROUNDS),10) $(GO) test -count=1 -timeout 30m -run '^TestFollowerWithoutDisk$$' -v ./metadata/
@@ -52,7 +52,7 @@ flips: ## flip a bit in every page of real nodes' files; takes minutes
 
 bench-storage: ## the storage engine against a raw write+sync loop; LENGTH=5s SUSTAINED=60s KEYS=2000000
 	RINGCORE_BENCH_STORAGE=$(or $(LENGTH),5s) RINGCORE_BENCH_SUSTAINED=$(or $(SUSTAINED),60s) RINGCORE_BENCH_KEYS=$(or $(KEYS),2000000) \
-		$(GO) test -count=1 -timeout 30m -run '^Test(Storage|Stall)Bench$$' -v ./vnodes/
+		$(GO) test -count=1 -timeout 30m -run '^Test(Storage|Stall)Bench$$' -v ./vnodes/storage/
 
 bench-start: ## startup time after kill -9, with 1 GB of data, a full log, 1,024 partitions; MB=1200 SOFT=1 DIR=…
 	$(if $(DIR),TMPDIR=$(DIR) )SOFT=$(SOFT) RINGCORE_BENCH_START=$(or $(MB),1200) $(GO) test -count=1 -timeout 30m -run '^TestStartBench$$' -v ./cmd/ringcore/
@@ -87,10 +87,10 @@ bench-growth: ## the cost of 1,024 partitions, ten million records and large val
 	$(if $(DIR),TMPDIR=$(DIR) )SOFT=$(SOFT) RINGCORE_BENCH_GROWTH=$(or $(RECORDS),10000000) RINGCORE_BENCH_ONLY=$(ONLY) $(GO) test -count=1 -timeout 60m -run '^TestGrowthBench$$' -v ./cmd/ringcore/
 
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
-	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/ ./cmd/ringcore/
+	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/ ./cmd/ringcore/
 
 soak-crash: ## kill -9 the storage engine and whole nodes at random moments; ROUNDS=300
-	RINGCORE_SOAK_ROUNDS=$(or $(ROUNDS),300) $(GO) test -count=1 -timeout 60m -run '^TestSoak(Kill|Node)$$' -v ./vnodes/ ./cmd/ringcore/
+	RINGCORE_SOAK_ROUNDS=$(or $(ROUNDS),300) $(GO) test -count=1 -timeout 60m -run '^TestSoak(Kill|Node)$$' -v ./vnodes/storage/ ./cmd/ringcore/
 
 soak-restarts: ## restart one of three nodes repeatedly under load; ROUNDS=10 ONLY=stop,kill
 	RINGCORE_SOAK_RESTARTS=$(or $(ROUNDS),10) RINGCORE_SOAK_ONLY=$(ONLY) $(GO) test -count=1 -timeout 60m -run '^TestSoakRestarts$$' -v ./cmd/ringcore/
@@ -105,7 +105,7 @@ soak-topology: ## random joins and leaves of real nodes, under load and faults; 
 	RINGCORE_SOAK_TOPOLOGY=$(or $(TRANSFERS),1000) $(GO) test -count=1 -timeout 120m -run '^TestTopology$$' -v ./cmd/ringcore/
 
 soak-transfers: ## simulated transfers with crashes, broken streams and lost proposals; TRANSFERS=10000
-	RINGCORE_SOAK_TRANSFERS=$(or $(TRANSFERS),10000) $(GO) test -count=1 -timeout 120m -run '^TestRandomWalk$$' -v ./vnodes/
+	RINGCORE_SOAK_TRANSFERS=$(or $(TRANSFERS),10000) $(GO) test -count=1 -timeout 120m -run '^TestRandomWalk$$' -v ./vnodes/host/
 
 soak-model: ## model-check the handoff protocol with large bounds; four minutes, 1 GB
 	RINGCORE_SOAK_MODEL=1 $(GO) test -count=1 -timeout 60m -run '^TestTransferModel' -v ./metadata/

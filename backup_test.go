@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // ledger is a service of one's own with one replica: a command adds to an account, and
@@ -118,10 +119,10 @@ func TestIncrementalBackupIsOfOneMoment(t *testing.T) {
 	have := map[string]int{}
 	partial := 0
 	for round := range 50 {
-		var tree vnodes.Tree
-		var leaves vnodes.Leaves
+		var tree storage.Tree
+		var leaves storage.Leaves
 		err := c.Node(0).Admin().Fold(ctx, "bank", int(p), known, func(b []byte) error {
-			leaves, _ = vnodes.ParseLeaves(b)
+			leaves, _ = storage.ParseLeaves(b)
 			maps.DeleteFunc(have, func(key string, _ int) bool { return leaves.Holds([]byte(key)) })
 			return nil
 		}, func(it *wire.Item) (err error) {
@@ -132,7 +133,7 @@ func TestIncrementalBackupIsOfOneMoment(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		last, _ := vnodes.ParseTree(known)
+		last, _ := storage.ParseTree(known)
 		last.Take(&tree, &leaves)
 		known = last.Append(nil)
 		sum := 0
@@ -142,7 +143,7 @@ func TestIncrementalBackupIsOfOneMoment(t *testing.T) {
 		if sum != 0 || len(have) != accounts {
 			t.Fatalf("backup %d: %d accounts have %d together", round, len(have), sum)
 		}
-		if leaves != vnodes.AllLeaves() {
+		if leaves != storage.AllLeaves() {
 			partial++
 		}
 	}

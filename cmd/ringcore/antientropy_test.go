@@ -15,7 +15,8 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // comparedRecords is how many records the tests of anti-entropy store:
@@ -188,11 +189,11 @@ func TestWipedReplicaComesBack(t *testing.T) {
 
 // forgetFiles deletes the files of the slots, and their names from the journal.
 func forgetFiles(dir string) error {
-	disk, err := vnodes.OpenDisk(dir, vnodes.DiskOptions{})
+	disk, err := storage.OpenDisk(dir, storage.Options{})
 	if err != nil {
 		return err
 	}
-	journal, err := vnodes.OpenJournal(filepath.Join(dir, "journal.bolt"))
+	journal, err := host.OpenJournal(filepath.Join(dir, "journal.bolt"))
 	if err != nil {
 		return err
 	}

@@ -19,9 +19,9 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // restoreBody is about how many bytes of records go with one request.
@@ -178,7 +178,7 @@ func (f *backupFlags) restored(s *backup.Set, view *admin.BackupView) ([]string,
 // checkEmpty refuses a cluster that holds records of the services.
 func checkEmpty(ctx context.Context, api *apiClient, view *admin.BackupView, services []string) error {
 	errFound := errors.New("there are records")
-	var empty vnodes.Tree
+	var empty storage.Tree
 	for _, service := range services {
 		for part := range view.Partitions {
 			r := request{method: http.MethodPost, path: "/v1/backup/" + segment(service) + "/" + strconv.Itoa(part), body: empty.Append(nil)}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // startSettings are all that start can be told, by flags, environment and file.
@@ -135,7 +135,7 @@ func checkConfig(cfg *ringcore.Config) error {
 		return usagef(fmt.Sprintf("pass 1 to %d", ring.MaxReplicas), "a partition cannot have %d replicas", cfg.Replicas)
 	}
 	for _, m := range []struct{ flag, mark string }{{"disk-low", cfg.DiskLow}, {"disk-critical", cfg.DiskCritical}} {
-		if _, err := vnodes.ParseMark(m.mark); err != nil {
+		if _, err := storage.ParseMark(m.mark); err != nil {
 			return usagef("", "--%s: %w", m.flag, err)
 		}
 	}
@@ -159,7 +159,7 @@ func parseRate(s string) (int64, error) {
 	if s == "" {
 		return 0, nil
 	}
-	m, err := vnodes.ParseMark(s)
+	m, err := storage.ParseMark(s)
 	if err != nil || m.Bytes <= 1 {
 		return 0, fmt.Errorf("%q: write bytes, as 64MiB", s)
 	}

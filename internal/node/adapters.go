@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // The parts do not know each other: each says in an interface of its own what it
@@ -36,7 +36,7 @@ func (k caller) Call(ctx context.Context, node ring.NodeID, op wire.Op, epoch ui
 // dialer opens streams for vnodes.
 type dialer struct{ c *core }
 
-func (d dialer) Dial(ctx context.Context, node ring.NodeID) (vnodes.Stream, error) {
+func (d dialer) Dial(ctx context.Context, node ring.NodeID) (host.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	s, err := d.c.peers.Stream(ctx, node)
@@ -49,17 +49,17 @@ func (d dialer) Dial(ctx context.Context, node ring.NodeID) (vnodes.Stream, erro
 // transfers is the metadata's record of transfers as vnodes see it.
 type transfers struct{ c *core }
 
-func (t transfers) Sessions() []vnodes.Session {
-	var all []vnodes.Session
+func (t transfers) Sessions() []host.Session {
+	var all []host.Session
 	for _, x := range t.c.meta.State().Transfers {
-		all = append(all, vnodes.Session{ID: x.ID, Step: x.Step, Gen: x.Gen})
+		all = append(all, host.Session{ID: x.ID, Step: x.Step, Gen: x.Gen})
 	}
 	return all
 }
 
 func (t transfers) Outcome(id string) (committed, known bool) { return t.c.meta.State().Outcome(id) }
 
-func (t transfers) Commit(ctx context.Context, s vnodes.Session) error {
+func (t transfers) Commit(ctx context.Context, s host.Session) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd := metadata.Commit(&metadata.Transfer{ID: s.ID, Step: s.Step, Gen: s.Gen}, t.c.self.ID)
@@ -78,7 +78,7 @@ func (t transfers) Commit(ctx context.Context, s vnodes.Session) error {
 	return err
 }
 
-func (t transfers) Abort(ctx context.Context, s vnodes.Session, reason string) error {
+func (t transfers) Abort(ctx context.Context, s host.Session, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	return t.c.meta.AbortTransfer(ctx, s.ID, reason)
@@ -114,7 +114,7 @@ func (f floors) Floor(p ring.Partition) (floor, reap uint64) {
 	return x.Time, x.Reap
 }
 
-func (f floors) Raise(ctx context.Context, rises []vnodes.FloorRise, asked []ring.NodeID) error {
+func (f floors) Raise(ctx context.Context, rises []host.FloorRise, asked []ring.NodeID) error {
 	list := make([]metadata.FloorRise, len(rises))
 	for i, r := range rises {
 		list[i] = metadata.FloorRise{Partition: r.Partition, Gen: r.Gen, Time: r.Time}
@@ -201,7 +201,7 @@ func problem(err error) *wire.Error {
 	return wire.Errorf(wire.Internal, "%v", err)
 }
 
-var _ dataplane.Local = (*vnodes.Manager)(nil)
+var _ dataplane.Local = (*host.Manager)(nil)
 
 // rates are the bytes a second that this node may receive and send; less than 1 for
 // as many as it can.

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Config is ringcore.Config, which documents the fields. The root converts one into the
@@ -189,9 +190,9 @@ func (c *Config) checkAddrs() error {
 }
 
 // marks are DiskLow and DiskCritical.
-func (c *Config) marks() (low, critical vnodes.Mark, err error) {
-	if low, err = vnodes.ParseMark(c.DiskLow); err == nil {
-		critical, err = vnodes.ParseMark(c.DiskCritical)
+func (c *Config) marks() (low, critical storage.Mark, err error) {
+	if low, err = storage.ParseMark(c.DiskLow); err == nil {
+		critical, err = storage.ParseMark(c.DiskCritical)
 	}
 	if err != nil {
 		return low, critical, fmt.Errorf("free room on the disk: %w", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -41,7 +42,7 @@ type core struct {
 	router    *dataplane.Router
 	meta      *metadata.Store
 	hasMeta   atomic.Bool // meta is set: for those that may come before
-	vnodes    *vnodes.Manager
+	vnodes    *host.Manager
 	hasVnodes atomic.Bool // the same of vnodes
 	book      *addressBook
 	view      *view.Cluster
@@ -170,7 +171,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 	if err != nil {
 		return err
 	}
-	m, err := vnodes.Open(vnodes.Config{
+	m, err := host.Open(host.Config{
 		ClusterID: c.clusterID, Node: c.self.ID, Dir: dir, Memory: c.n.cfg.Storage == "memory", Fresh: fresh,
 		Services: services, Rings: rings{c}, Transfers: transfers{c}, Dialer: dialer{c}, Up: c.live.MaybeUp, UpChanged: c.live.Changed,
 		Logger: c.n.log, AcceptLoss: c.n.cfg.AcceptLoss, HintBytes: c.n.cfg.HintBytes,

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // cable connects a client to nodes, of which some are cut off from it.
@@ -106,11 +107,11 @@ func (m *many) dispatch(n *Node, r *wire.Request) <-chan wire.Code {
 // newest gives one node a value that no other has, as a coordinator that dies leaves it.
 func (m *many) newest(n *Node, value string) {
 	m.t.Helper()
-	w := vnodes.Write{Key: codec.RecordKey("default", m.key), Record: vnodes.Record{
+	w := storage.Write{Key: codec.RecordKey("default", m.key), Record: vnodes.Record{
 		Stamp: vnodes.Stamp{Time: uint64(time.Now().Add(10*time.Millisecond).UnixMilli()) << 16, Node: 1, ID: 1},
 		Value: codec.AppendEnvelope(nil, &codec.Envelope{Value: []byte(value)}),
 	}}
-	if code := <-m.dispatch(n, &wire.Request{Op: wire.OpEffect, Effect: vnodes.AppendWrites(nil, []vnodes.Write{w})}); code != wire.OK {
+	if code := <-m.dispatch(n, &wire.Request{Op: wire.OpEffect, Effect: storage.AppendWrites(nil, []storage.Write{w})}); code != wire.OK {
 		m.t.Fatal(code)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // register is a service of a user's own, with replicas, that knows nothing of repair: a
@@ -55,13 +56,13 @@ func TestReadRepairOfAnyService(t *testing.T) {
 
 	g := n2.core.Load().meta.Ring()
 	p := ring.Locate(ring.HashKey("b", []byte("k")), g.Q())
-	newer := vnodes.Write{Key: []byte("k"), Record: vnodes.Record{
+	newer := storage.Write{Key: []byte("k"), Record: vnodes.Record{
 		Stamp: vnodes.Stamp{Time: uint64(time.Now().Add(10*time.Millisecond).UnixMilli()) << 16, Node: 1, ID: 1}, Value: []byte("new"),
 	}}
 	taken := make(chan wire.Code, 1)
 	n2.core.Load().vnodes.Dispatch(&wire.Request{
 		Op: wire.OpEffect, Service: wire.ServiceID("register"), Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
-		Effect: vnodes.AppendWrites(nil, []vnodes.Write{newer}), Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, _ []byte) { taken <- code }),
+		Effect: storage.AppendWrites(nil, []storage.Write{newer}), Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, _ []byte) { taken <- code }),
 	})
 	if code := <-taken; code != wire.OK {
 		t.Fatal(code)

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // Survey is what Recover finds and would do.
@@ -67,7 +67,7 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 	if st == nil {
 		return Survey{}, wire.Errorf(wire.Refused, "%s holds no metadata of cluster %s: recover on another node", d.path, id.ClusterID)
 	}
-	held, err := vnodes.HeldEpoch(filepath.Join(folder, "vnodes"))
+	held, err := host.HeldEpoch(filepath.Join(folder, "vnodes"))
 	if err != nil {
 		return Survey{}, err
 	}

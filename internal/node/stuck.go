@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // stuckAfter is for how long nothing may happen with a transfer whose driving node is up and
@@ -60,7 +60,7 @@ type stuck struct {
 
 // look compares the open transfers with what their drivers say at now. One that does not
 // answer is not up, or soon will not be: that is for others to see to.
-func (w *stuckWatch) look(now time.Time, open []metadata.Transfer, said map[ring.NodeID][]vnodes.Progress) (all []stuck) {
+func (w *stuckWatch) look(now time.Time, open []metadata.Transfer, said map[ring.NodeID][]host.Progress) (all []stuck) {
 	idle := make(map[string]time.Time)
 	for _, t := range open {
 		list, answers := said[t.Driver()]

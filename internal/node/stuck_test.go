@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // TestStuckWatch: a transfer is stuck when its driver says so for long, or for long does
@@ -19,14 +19,14 @@ func TestStuckWatch(t *testing.T) {
 	move := metadata.Transfer{ID: "s1", Step: ring.Step{Kind: ring.StepMove, Partition: 3, From: "a", To: "b"}}
 	add := metadata.Transfer{ID: "s2", Step: ring.Step{Kind: ring.StepAdd, Partition: 4, To: "b"}}
 	open := []metadata.Transfer{move, add}
-	says := func(node ring.NodeID, id string, still time.Duration) map[ring.NodeID][]vnodes.Progress {
-		return map[ring.NodeID][]vnodes.Progress{node: {{Session: vnodes.Session{ID: id}, Phase: "fold", Still: still}}}
+	says := func(node ring.NodeID, id string, still time.Duration) map[ring.NodeID][]host.Progress {
+		return map[ring.NodeID][]host.Progress{node: {{Session: host.Session{ID: id}, Phase: "fold", Still: still}}}
 	}
 	begun := time.Now()
 	w := stuckWatch{patience: time.Minute}
 	for i, x := range []struct {
 		after time.Duration
-		said  map[ring.NodeID][]vnodes.Progress
+		said  map[ring.NodeID][]host.Progress
 		want  string
 	}{
 		{0, says("a", "s1", 59*time.Second), ""},

@@ -15,6 +15,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // BackupCapability says that a node can read records for a backup, and take them back.
@@ -71,16 +73,16 @@ func (v *View) Fold(ctx context.Context, service string, partition int, known []
 		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
 	}
 	if len(known) == 0 {
-		return c.foldRecords(ctx, service, p, vnodes.AllLeaves(), nil, begin, emit)
+		return c.foldRecords(ctx, service, p, storage.AllLeaves(), nil, begin, emit)
 	}
-	tree, ok := vnodes.ParseTree(known)
+	tree, ok := storage.ParseTree(known)
 	if !ok {
-		return wire.Errorf(wire.BadRequest, "a hash tree has %d bytes, not %d", vnodes.TreeSize, len(known))
+		return wire.Errorf(wire.BadRequest, "a hash tree has %d bytes, not %d", storage.TreeSize, len(known))
 	}
-	var leaves vnodes.Leaves
+	var leaves storage.Leaves
 	for range leafTries {
-		err := c.Router.Fold(ctx, service, p, vnodes.FoldDiffer(&tree), func(it *wire.Item) error {
-			differ, ok := vnodes.ParseLeaves(it.Value)
+		err := c.Router.Fold(ctx, service, p, host.FoldDiffer(&tree), func(it *wire.Item) error {
+			differ, ok := storage.ParseLeaves(it.Value)
 			if !ok {
 				return wire.ErrBody
 			}
@@ -96,15 +98,15 @@ func (v *View) Fold(ctx context.Context, service string, partition int, known []
 			return err
 		}
 	}
-	return c.foldRecords(ctx, service, p, vnodes.AllLeaves(), nil, begin, emit)
+	return c.foldRecords(ctx, service, p, storage.AllLeaves(), nil, begin, emit)
 }
 
 // foldRecords reads a partition's records in leaves; the others must be as rest says.
-func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partition, leaves vnodes.Leaves, rest *vnodes.Tree,
+func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partition, leaves storage.Leaves, rest *storage.Tree,
 	begin func(leaves []byte) error, emit func(*wire.Item) error,
 ) error {
 	begun := false
-	err := c.Router.Fold(ctx, service, p, vnodes.FoldRecords(&leaves, rest), func(it *wire.Item) error {
+	err := c.Router.Fold(ctx, service, p, host.FoldRecords(&leaves, rest), func(it *wire.Item) error {
 		if !begun { // not before: a refusal can still be told as such
 			begun = true
 			if err := begin(leaves[:]); err != nil {
@@ -130,7 +132,7 @@ type restoring struct {
 
 // restoreWrites gathers the records of one partition.
 type restoreWrites struct {
-	writes []vnodes.Write
+	writes []storage.Write
 	size   int
 }
 
@@ -177,7 +179,7 @@ func (x *restoring) add(it *wire.Item, from ring.Partition, of int) error {
 		b = &restoreWrites{}
 		x.batches[p] = b
 	}
-	w := vnodes.Write{Key: slices.Clone(it.Key), Record: vnodes.Record{Stamp: it.Stamp, Value: slices.Clone(it.Value)}}
+	w := storage.Write{Key: slices.Clone(it.Key), Record: vnodes.Record{Stamp: it.Stamp, Value: slices.Clone(it.Value)}}
 	b.writes = append(b.writes, w)
 	if b.size += len(w.Key) + len(w.Record.Value) + 64; b.size >= restoreBatch {
 		x.flush(p)
@@ -189,7 +191,7 @@ func (x *restoring) add(it *wire.Item, from ring.Partition, of int) error {
 func (x *restoring) flush(p ring.Partition) {
 	b := x.batches[p]
 	delete(x.batches, p)
-	body := vnodes.AppendWrites(nil, b.writes)
+	body := storage.AppendWrites(nil, b.writes)
 	x.group.Go(func() error {
 		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
 		defer cancel()

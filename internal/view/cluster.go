@@ -10,14 +10,14 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // Cluster is the open parts of a node in one cluster. Its fields do not change.
 type Cluster struct {
 	Self   metadata.Member
 	Meta   *metadata.Store
-	Vnodes *vnodes.Manager
+	Vnodes *host.Manager
 	Router *dataplane.Router
 	Peers  *dataplane.Peers
 	Live   *dataplane.Liveness

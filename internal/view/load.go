@@ -13,12 +13,12 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // nodeLoad is the reply to OpLoad. Nodes of other versions may tell less of it, or more.
 type nodeLoad struct {
-	vnodes.Load
+	host.Load
 	Commands   admin.RequestsView `json:"commands"`
 	Queries    admin.RequestsView `json:"queries"`
 	DiskFree   int64              `json:"disk_free"`
@@ -28,7 +28,7 @@ type nodeLoad struct {
 	TableBytes int64              `json:"table_bytes"`
 	CPUSeconds float64            `json:"cpu_seconds"`
 	Memory     int64              `json:"memory"`
-	Vnodes     []vnodes.VnodeInfo `json:"vnodes,omitempty"` // if they were asked for
+	Vnodes     []host.VnodeInfo   `json:"vnodes,omitempty"` // if they were asked for
 }
 
 // askVnodes is the body of an OpLoad that asks for each vnode.
@@ -143,7 +143,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 	return vv, nil
 }
 
-func (c *Cluster) vnodeView(node string, i *vnodes.VnodeInfo, reason string) admin.VnodeView {
+func (c *Cluster) vnodeView(node string, i *host.VnodeInfo, reason string) admin.VnodeView {
 	x := admin.VnodeView{
 		Node: node, Service: i.Service, Partition: int(i.Partition), Slot: i.Slot, State: i.State, Reason: reason,
 		Queue: i.Queue, Busy: i.Busy, Requests: i.Requests, LatencyUS: i.Latency.Microseconds(),

@@ -4,7 +4,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 func gauge(name, help string, value float64) admin.Metric {
@@ -33,7 +33,7 @@ func repairMetrics(c dataplane.RepairCounts) []admin.Metric {
 }
 
 // compareMetrics count what anti-entropy has done.
-func compareMetrics(c vnodes.CompareCounts) []admin.Metric {
+func compareMetrics(c host.CompareCounts) []admin.Metric {
 	return []admin.Metric{
 		counter("anti_entropy_exchanges_total", "Partitions compared with all their replicas that were up.", float64(c.Done)),
 		counter("anti_entropy_failed_total", "Comparisons that came to nothing and are made again.", float64(c.Failed)),
@@ -85,7 +85,7 @@ func (v *View) Metrics() []admin.Metric {
 }
 
 // loadMetrics tell how this node's vnodes do.
-func loadMetrics(load *vnodes.Load) []admin.Metric {
+func loadMetrics(load *host.Load) []admin.Metric {
 	return []admin.Metric{
 		gauge("vnodes_open", "Vnodes that have been used since the start.", float64(load.Open)),
 		gauge("vnodes_queued", "Requests and tasks that wait for a vnode.", float64(load.Queue)),

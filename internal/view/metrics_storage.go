@@ -2,7 +2,7 @@ package view
 
 import (
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // storageMetrics are the storage's gauges and counters.
@@ -38,7 +38,7 @@ func (c *Cluster) storageMetrics() []admin.Metric {
 }
 
 // faultMetrics count damage and what was done about it.
-func faultMetrics(c vnodes.FaultCounts) []admin.Metric {
+func faultMetrics(c host.FaultCounts) []admin.Metric {
 	return []admin.Metric{
 		counter("scrub_records_total", "Stored records whose checksum the scrub has verified.", float64(c.Scrubbed)),
 		counter("scrub_bytes_total", "Bytes of files and log that the scrub has read.", float64(c.ScrubbedBytes)),

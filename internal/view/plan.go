@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // PlanCapability says that a node can commit a plan by State.PlanBasis. One that cannot takes
@@ -152,7 +152,7 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 func percent(share float64) float64 { return math.Round(1000*share) / 10 }
 
 // nodeSizes is the JSON reply of OpSizes: by service and partition.
-type nodeSizes map[string]map[ring.Partition]vnodes.SlotSize
+type nodeSizes map[string]map[ring.Partition]host.SlotSize
 
 // sizes is what the nodes that answered hold.
 type sizes struct {
@@ -183,7 +183,7 @@ func (s *sizes) step(step ring.Step) (metadata.Size, bool) {
 	return sum, true
 }
 
-func (s *sizes) held(service string, n int, step ring.Step) (vnodes.SlotSize, bool) {
+func (s *sizes) held(service string, n int, step ring.Step) (host.SlotSize, bool) {
 	if step.From != "" {
 		size, ok := s.of[step.From][service][step.Partition]
 		return size, ok
@@ -193,5 +193,5 @@ func (s *sizes) held(service string, n int, step ring.Step) (vnodes.SlotSize, bo
 			return size, true
 		}
 	}
-	return vnodes.SlotSize{}, false
+	return host.SlotSize{}, false
 }

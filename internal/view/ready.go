@@ -7,7 +7,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/metadata"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Ready says whether this node serves.
@@ -53,7 +54,7 @@ func (c *Cluster) storageChecks() []admin.Check {
 	if !ok {
 		return nil
 	}
-	disk := admin.Check{Name: "disk", OK: st.Space.Level == vnodes.Roomy, Detail: spaceDetail(&st.Space)}
+	disk := admin.Check{Name: "disk", OK: st.Space.Level == storage.Roomy, Detail: spaceDetail(&st.Space)}
 	log := admin.Check{Name: "log", OK: true}
 	if st.LogErr != nil {
 		log.OK, log.Detail = false, "lost: nothing is acknowledged any more, the node stops: "+st.LogErr.Error()
@@ -68,23 +69,23 @@ func (c *Cluster) storageChecks() []admin.Check {
 }
 
 // spaceDetail says how much room there is, and what is refused.
-func spaceDetail(s *vnodes.Space) string {
+func spaceDetail(s *storage.Space) string {
 	if !s.Known {
 		return "the system does not say how much is free"
 	}
 	mib := func(n int64) int64 { return n >> 20 }
 	text := fmt.Sprintf("%d of %d MiB free; low below %d, critical below %d", mib(s.Free), mib(s.Total), mib(s.Low), mib(s.Critical))
 	switch s.Level {
-	case vnodes.Low:
+	case storage.Low:
 		return text + ": partitions that would move here are refused; make room"
-	case vnodes.Critical:
+	case storage.Critical:
 		return text + ": writes and partitions that would move here are refused, reads go on; make room, or let another node join and take partitions"
 	}
 	return text
 }
 
 // failedDetail names the stores that have failed, the first few of them.
-func failedDetail(failed []vnodes.FailedStore) string {
+func failedDetail(failed []storage.FailedStore) string {
 	const named = 3
 	var parts []string
 	for _, f := range failed[:min(len(failed), named)] {
@@ -102,7 +103,7 @@ const faultsTold = 8
 
 // faultCheck says which stored data is damaged. The node is ready all the same: it
 // serves the rest, and the other replicas serve those partitions too.
-func faultCheck(faults []vnodes.Fault) admin.Check {
+func faultCheck(faults []host.Fault) admin.Check {
 	check := admin.Check{Name: "storage", OK: len(faults) == 0}
 	var told []string
 	for i, f := range faults {

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // repairAsk is the JSON body of OpRepair.
@@ -120,7 +120,7 @@ func (v *View) Repairs(ctx context.Context) (admin.RepairsView, error) {
 		return admin.RepairsView{}, err
 	}
 	var all admin.RepairsView
-	reports := askOthers[vnodes.RepairReport](ctx, c, wire.OpRepairs)
+	reports := askOthers[host.RepairReport](ctx, c, wire.OpRepairs)
 	reports[c.Self.ID] = c.Vnodes.Repairs()
 	for _, report := range reports {
 		for _, run := range report.Runs {
@@ -143,7 +143,7 @@ func (v *View) Repairs(ctx context.Context) (admin.RepairsView, error) {
 	return all, nil
 }
 
-func (c *Cluster) repairView(run *vnodes.RepairRun) admin.RepairView {
+func (c *Cluster) repairView(run *host.RepairRun) admin.RepairView {
 	rv := admin.RepairView{
 		ID: run.ID, Node: c.name(run.Node), Partitions: len(run.Partitions), Done: run.Done, Failed: run.Failed, Started: run.Started,
 		Compared: run.Compared, Sent: run.Sent, Received: run.Received, Errors: run.Errors,

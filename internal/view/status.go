@@ -11,12 +11,12 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // nodeStatus is the reply to OpStatus: how a node does, as it sees itself.
 type nodeStatus struct {
-	vnodes.Condition
+	host.Condition
 	Checks []admin.Check `json:"checks,omitempty"` // those that fail
 }
 

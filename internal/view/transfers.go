@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // endedShown is how many transfers that have ended /v1/transfers tells.
@@ -98,7 +98,7 @@ func (v *View) Transfers(ctx context.Context) (admin.TransfersView, error) {
 	for _, t := range st.Transfers {
 		p, ok := progress[t.ID]
 		if !ok {
-			p = vnodes.Progress{Session: vnodes.Session{ID: t.ID, Step: t.Step, Gen: t.Gen}, Phase: "begun"}
+			p = host.Progress{Session: host.Session{ID: t.ID, Step: t.Step, Gen: t.Gen}, Phase: "begun"}
 			if t.Since > 0 {
 				p.Still = max(time.Since(time.UnixMilli(t.Since)), 0)
 			}
@@ -117,9 +117,9 @@ func (v *View) Transfers(ctx context.Context) (admin.TransfersView, error) {
 }
 
 // progressEverywhere is every transfer that a member which is up drives.
-func (c *Cluster) progressEverywhere(ctx context.Context) map[string]vnodes.Progress {
+func (c *Cluster) progressEverywhere(ctx context.Context) map[string]host.Progress {
 	lists := c.Progress(ctx)
-	all := make(map[string]vnodes.Progress)
+	all := make(map[string]host.Progress)
 	for node, list := range lists {
 		for _, p := range list {
 			all[cmp.Or(p.Session.ID, string(node)+"/"+p.Session.Service+"/"+p.Session.String())] = p
@@ -128,7 +128,7 @@ func (c *Cluster) progressEverywhere(ctx context.Context) map[string]vnodes.Prog
 	return all
 }
 
-func (c *Cluster) transferView(p *vnodes.Progress) admin.TransferView {
+func (c *Cluster) transferView(p *host.Progress) admin.TransferView {
 	s := p.Session
 	tv := admin.TransferView{
 		Session: s.ID, Kind: string(s.Kind), Service: s.Service, Partition: int(s.Partition), Slot: s.Slot, From: c.name(s.From), To: c.name(s.To),
@@ -145,8 +145,8 @@ func (c *Cluster) transferView(p *vnodes.Progress) admin.TransferView {
 }
 
 // Progress is what each member that answers says of the transfers that it drives.
-func (c *Cluster) Progress(ctx context.Context) map[ring.NodeID][]vnodes.Progress {
-	lists := askOthers[[]vnodes.Progress](ctx, c, wire.OpProgress)
+func (c *Cluster) Progress(ctx context.Context) map[ring.NodeID][]host.Progress {
+	lists := askOthers[[]host.Progress](ctx, c, wire.OpProgress)
 	lists[c.Self.ID] = c.Vnodes.Progress()
 	return lists
 }

@@ -36,17 +36,20 @@ only 'ringcore/client/(history|load)' 'nothing' 'histories and loads stand on th
 never 'ringcore/metadata' 'ringcore|ringcore/(admin|client|cmd|dataplane|vnodes)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/dataplane' 'ringcore|ringcore/(admin|client|cmd|metadata|vnodes)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/vnodes(/[^ ]*)?' 'ringcore|ringcore/(admin|client|cmd|dataplane|metadata)' 'metadata, dataplane and vnodes do not know each other'
-never 'ringcore/vnodes' 'ringcore/vnodes/[^ ]*' 'the toolkit knows none of its services'
+only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge" 'what users write does not depend on what runs it'
+never 'ringcore/vnodes/(host|storage[^ ]*)' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
+report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")
+never 'ringcore/vnodes/storage/[^ ]*' 'ringcore/vnodes(/storage)?' 'the log and the file system know no records'
 never 'ringcore/admin' 'ringcore|ringcore/(client|cmd|dataplane|metadata|vnodes)' 'admin sees a node as an interface'
 never 'ringcore' 'ringcore/(client|cmd)[^ ]*' 'a node is no client and no command'
 
 door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog)' 'ringcore/metadata' 'raft has one door, metadata'
 door 'github.com/hashicorp/memberlist' 'ringcore/dataplane' 'memberlist has one door, dataplane'
-door 'go.etcd.io/bbolt' 'ringcore/vnodes' 'bbolt has one door, vnodes'
+door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/prometheus/[^ /]+' 'ringcore/(admin|cmd/[^ ]*)' 'Prometheus is for admin and cmd'
 door 'github.com/(spf13|BurntSushi)/[^ /]+' 'ringcore/cmd/[^ ]*' 'cobra and toml are for cmd'
-door 'testing|pgregory.net/[^ ]+|go.uber.org/goleak|github.com/(redis|google/go-cmp|rogpeppe)/[^ ]+' 'ringcore/(vnodes/vnodetest|ringcoretest)' 'tests are not part of the program'
+door 'testing|pgregory.net/[^ ]+|go.uber.org/goleak|github.com/(redis|google/go-cmp|rogpeppe)/[^ ]+' 'ringcore/(vnodes/vnodetest|vnodes/internal/storagetest|ringcoretest)' 'tests are not part of the program'
 
 [ "$bad" = 0 ] && echo "floors: $(wc -l <<<"$direct") imports, all as they should be"
 exit "$bad"

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // world is the records of a cluster, by partition and key: what a replica would have.
@@ -37,11 +38,11 @@ func (w world) put(p int, key, value string, at uint64) {
 
 // part is what a node answers of partition p to who has the hash tree known.
 func (w world) part(p int, known []byte) io.Reader {
-	leaves := vnodes.AllLeaves()
+	leaves := storage.AllLeaves()
 	if known != nil {
-		leaves = vnodes.Leaves{}
-		have, _ := vnodes.ParseTree(known)
-		var now vnodes.Tree
+		leaves = storage.Leaves{}
+		have, _ := storage.ParseTree(known)
+		var now storage.Tree
 		for key, r := range w[p] {
 			now.Note([]byte(key), &r)
 		}
@@ -242,7 +243,7 @@ func TestPartIsWholeOrNot(t *testing.T) {
 	var broken bytes.Buffer
 	out := wire.NewBlockWriter(&broken)
 	why, _ := json.Marshal(map[string]string{"code": "unavailable", "detail": "a replica died"})
-	_ = out.Block(wire.BlockLeaves, make([]byte, len(vnodes.Leaves{})))
+	_ = out.Block(wire.BlockLeaves, make([]byte, len(storage.Leaves{})))
 	_ = out.Block(wire.BlockError, why)
 	if err := b.Part("kv", 0, &broken, func(int) {}); err == nil || err.Error() != "a replica died" {
 		t.Errorf("got %v", err)

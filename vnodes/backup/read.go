@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // open opens one of the compressed files.
@@ -50,7 +51,7 @@ func (r *reader) close() {
 }
 
 // trees are the hash trees of a service's partitions as of this backup.
-func (s *Set) trees(service string) ([]vnodes.Tree, error) {
+func (s *Set) trees(service string) ([]storage.Tree, error) {
 	name := service + "/" + treesName
 	if err := s.verifySum(name); err != nil {
 		return nil, err
@@ -60,19 +61,19 @@ func (s *Set) trees(service string) ([]vnodes.Tree, error) {
 		return nil, err
 	}
 	defer f.close()
-	trees := make([]vnodes.Tree, s.Partitions)
-	b := make([]byte, vnodes.TreeSize)
+	trees := make([]storage.Tree, s.Partitions)
+	b := make([]byte, storage.TreeSize)
 	for i := range trees {
 		if _, err := io.ReadFull(f, b); err != nil {
 			return nil, damaged("%s: %w", name, err)
 		}
-		trees[i], _ = vnodes.ParseTree(b)
+		trees[i], _ = storage.ParseTree(b)
 	}
 	return trees, nil
 }
 
 // part reads what s itself has of a partition: begin is told in which leaves it lies.
-func (s *Set) part(service string, p int, begin func(vnodes.Leaves), emit func(*wire.Item) error) error {
+func (s *Set) part(service string, p int, begin func(storage.Leaves), emit func(*wire.Item) error) error {
 	name := partName(service, p)
 	f, err := s.open(name)
 	if err != nil {
@@ -82,7 +83,7 @@ func (s *Set) part(service string, p int, begin func(vnodes.Leaves), emit func(*
 	in := wire.NewBlockReader(f)
 	for {
 		it, err := in.Item(func(kind wire.BlockKind, body []byte) error {
-			leaves, ok := vnodes.ParseLeaves(body)
+			leaves, ok := storage.ParseLeaves(body)
 			if kind != wire.BlockLeaves || !ok {
 				return wire.ErrBlocks
 			}
@@ -122,15 +123,15 @@ func (s *Set) has(service string, p int) (something, all bool) {
 // made: those of one backup in key order, then those of the one before. begin is called
 // before each of these rows. An item is valid only during the call.
 func (c Chain) Records(service string, p int, begin func() error, emit func(*wire.Item) error) error {
-	var taken vnodes.Leaves // which newer backups have
+	var taken storage.Leaves // which newer backups have
 	for _, s := range c {
 		something, all := s.has(service, p)
 		if something {
-			var leaves vnodes.Leaves
+			var leaves storage.Leaves
 			if err := begin(); err != nil {
 				return err
 			}
-			err := s.part(service, p, func(l vnodes.Leaves) { leaves = l }, func(it *wire.Item) error {
+			err := s.part(service, p, func(l storage.Leaves) { leaves = l }, func(it *wire.Item) error {
 				if taken.Holds(it.Key) {
 					return nil
 				}
@@ -190,11 +191,11 @@ func (s *Set) verifySum(name string) error {
 }
 
 // verifyPart compares a partition's records with their tree and the manifest.
-func (s *Set) verifyPart(service string, want Part, tree *vnodes.Tree, count func(bytes int) error) error {
+func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, count func(bytes int) error) error {
 	got := Part{Partition: want.Partition}
-	var leaves vnodes.Leaves
-	var own, wanted vnodes.Tree
-	err := s.part(service, want.Partition, func(l vnodes.Leaves) { leaves = l }, func(it *wire.Item) error {
+	var leaves storage.Leaves
+	var own, wanted storage.Tree
+	err := s.part(service, want.Partition, func(l storage.Leaves) { leaves = l }, func(it *wire.Item) error {
 		r := vnodes.Record{Stamp: it.Stamp, Value: it.Value}
 		own.Note(it.Key, &r)
 		got.Records++

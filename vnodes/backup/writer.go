@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // partialMark is part of the names of folders that are being written, or were when
@@ -35,7 +36,7 @@ type Writer struct {
 	mu    sync.Mutex // of what follows; held for map operations, and to remove a file
 	m     Manifest
 	sums  sums
-	trees map[string][]vnodes.Tree // by service
+	trees map[string][]storage.Tree // by service
 }
 
 // Create begins a backup of what m says, to be in dir; it builds on base, if that is not nil.
@@ -43,7 +44,7 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 	if _, err := os.Lstat(dir); err == nil {
 		return nil, fmt.Errorf("%s exists already: a backup makes its folder itself", dir)
 	}
-	w := &Writer{dir: dir, base: base, m: m, sums: sums{}, trees: make(map[string][]vnodes.Tree)}
+	w := &Writer{dir: dir, base: base, m: m, sums: sums{}, trees: make(map[string][]storage.Tree)}
 	w.m.Format, w.m.ID = Format, rand.Text()
 	parent := filepath.Dir(filepath.Clean(dir))
 	if err := os.MkdirAll(parent, 0o777); err != nil {
@@ -66,7 +67,7 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 		if err := os.Mkdir(filepath.Join(w.tmp, s.Name), 0o777); err != nil {
 			return nil, errors.Join(err, w.Abort())
 		}
-		w.trees[s.Name] = make([]vnodes.Tree, m.Partitions)
+		w.trees[s.Name] = make([]storage.Tree, m.Partitions)
 		if base == nil || base.Newest().service(s.Name) == nil {
 			continue
 		}
@@ -148,8 +149,8 @@ func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)
 type partWriter struct {
 	to     *wire.BlockWriter
 	count  func(bytes int)
-	leaves vnodes.Leaves
-	tree   vnodes.Tree
+	leaves storage.Leaves
+	tree   storage.Tree
 	part   Part
 	newest time.Time
 }
@@ -192,7 +193,7 @@ func (t *partWriter) other(kind wire.BlockKind, body []byte) error {
 	switch kind {
 	case wire.BlockLeaves:
 		var ok bool
-		if t.leaves, ok = vnodes.ParseLeaves(body); !ok || t.part.Records > 0 {
+		if t.leaves, ok = storage.ParseLeaves(body); !ok || t.part.Records > 0 {
 			return fmt.Errorf("a set of leaves of %d bytes: %w", len(body), wire.ErrBlocks)
 		}
 		return t.to.Block(kind, body)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // partners is how many commands each command is run concurrently with: itself, and the
@@ -19,7 +20,7 @@ const partners = 4
 type records map[string]vnodes.Record
 
 // with is a copy of r after the writes.
-func (r records) with(writes []vnodes.Write) records {
+func (r records) with(writes []storage.Write) records {
 	next := make(records, len(r))
 	maps.Copy(next, r)
 	for _, w := range writes {
@@ -105,7 +106,7 @@ func (s *suite) runOn(number nodeNumber, have records, i int) (after records, er
 	c := s.in.Commands[i]
 	err = s.withNode(number, func(int) bool { return false }, func(n *node, _ []outcome) error {
 		for key, r := range have {
-			if o := n.take(&c, []vnodes.Write{{Key: []byte(key), Record: r}}); o.code != wire.OK {
+			if o := n.take(&c, []storage.Write{{Key: []byte(key), Record: r}}); o.code != wire.OK {
 				return fmt.Errorf("a replica does not take the record %q: %s", key, &o)
 			}
 		}

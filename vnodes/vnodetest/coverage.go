@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // checkCover asks every coverage query after every command.
@@ -69,7 +70,7 @@ func checkOrder(items []vnodes.Item) error {
 // them are tombstones'.
 type stampSet [partitions]map[vnodes.Stamp]bool
 
-func (s *stampSet) add(p ring.Partition, writes []vnodes.Write) {
+func (s *stampSet) add(p ring.Partition, writes []storage.Write) {
 	if s[p] == nil {
 		s[p] = make(map[vnodes.Stamp]bool)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // replicas is how many nodes run the commands, each on its own and some of them
@@ -187,7 +188,7 @@ func show(r *vnodes.Record) string {
 func showStamp(s vnodes.Stamp) string { return fmt.Sprintf("%d.%x.%d", s.Time>>16, s.Node, s.ID) }
 
 // describe is a command's writes for people.
-func describe(writes []vnodes.Write) string {
+func describe(writes []storage.Write) string {
 	if len(writes) == 0 {
 		return "nothing"
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 const partitions = ring.MinPartitions
@@ -28,10 +30,10 @@ func (n nodeNumber) id() ring.NodeID { return ring.NodeID(fmt.Sprintf("%016x", 0
 // stamps for the same commands, however often they are restarted in between.
 type node struct {
 	s    *suite
-	cfg  vnodes.Config
+	cfg  host.Config
 	info wire.ServiceInfo
 	now  atomic.Int64 // milliseconds since 1970
-	m    *vnodes.Manager
+	m    *host.Manager
 
 	mu     sync.Mutex        // guards actors
 	actors map[uint64]uint64 // a number for each copy of a partition, in the order of their first use
@@ -42,7 +44,7 @@ func (s *suite) open(number nodeNumber, dir string) (*node, error) {
 	n := &node{s: s, actors: map[uint64]uint64{}}
 	n.now.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 	world := &lonely{ring: ring.New(partitions, cmp.Or(s.service.N, ring.DefaultReplicas), number.id())}
-	n.cfg = vnodes.Config{
+	n.cfg = host.Config{
 		ClusterID: "vnodetest", Node: number.id(), Dir: dir, Memory: dir == "", Fresh: true, Services: []vnodes.Service{s.service},
 		Rings: world, Transfers: world, Dialer: world, Up: func(ring.NodeID) bool { return true },
 		Actor: func(id uint64) uint64 { return uint64(number)<<32 + n.actor(id) }, Logger: s.log, Now: func() time.Time { return time.UnixMilli(n.now.Load()) },
@@ -62,7 +64,7 @@ func (n *node) actor(id uint64) uint64 {
 }
 
 func (n *node) start() error {
-	m, err := vnodes.Open(n.cfg)
+	m, err := host.Open(n.cfg)
 	if err != nil {
 		return fmt.Errorf("open the service: %w", err)
 	}
@@ -88,7 +90,7 @@ func (n *node) tick() { n.now.Add(time.Second.Milliseconds()) }
 type outcome struct {
 	code   wire.Code
 	body   []byte
-	effect []vnodes.Write // of a command, in the order of its writes
+	effect []storage.Write // of a command, in the order of its writes
 }
 
 func (o *outcome) String() string {
@@ -103,7 +105,7 @@ func (o *outcome) equal(other *outcome) bool {
 	return o.code == other.code && bytes.Equal(o.body, other.body) && slices.EqualFunc(o.effect, other.effect, sameWrite)
 }
 
-func sameWrite(a, b vnodes.Write) bool {
+func sameWrite(a, b storage.Write) bool {
 	return bytes.Equal(a.Key, b.Key) && sameRecord(&a.Record, &b.Record)
 }
 
@@ -120,7 +122,7 @@ func (n *node) do(op wire.Op, c wire.Call) outcome {
 		Op: op, Service: wire.ServiceID(n.s.service.Name), Partition: uint16(partitionOf(&c)), Gen: 1, Epoch: 1, Call: c,
 		Spreader: wire.SpreadFunc(func(effect, _ []byte) {
 			var err error
-			if o.effect, err = vnodes.ParseWrites(effect); err != nil {
+			if o.effect, err = storage.ParseWrites(effect); err != nil {
 				panic(err) // the toolkit's own encoding
 			}
 		}),
@@ -214,16 +216,16 @@ type lonely struct{ ring *ring.Ring }
 
 var errAlone = errors.New("there is no other node")
 
-func (l *lonely) Ring() *ring.Ring                                         { return l.ring }
-func (l *lonely) Changed() <-chan struct{}                                 { return nil }
-func (l *lonely) Fetch(context.Context, ring.Epoch, ring.NodeID) error     { return nil }
-func (l *lonely) Sessions() []vnodes.Session                               { return nil }
-func (l *lonely) Outcome(string) (committed, known bool)                   { return false, false }
-func (l *lonely) Commit(context.Context, vnodes.Session) error             { return errAlone }
-func (l *lonely) Abort(context.Context, vnodes.Session, string) error      { return errAlone }
-func (l *lonely) LeaderContact() time.Duration                             { return 0 }
-func (l *lonely) Others() []ring.NodeID                                    { return nil }
-func (l *lonely) Keepers() []ring.NodeID                                   { return nil }
-func (l *lonely) Alone() bool                                              { return false }
-func (l *lonely) Leaving() bool                                            { return false }
-func (l *lonely) Dial(context.Context, ring.NodeID) (vnodes.Stream, error) { return nil, errAlone }
+func (l *lonely) Ring() *ring.Ring                                       { return l.ring }
+func (l *lonely) Changed() <-chan struct{}                               { return nil }
+func (l *lonely) Fetch(context.Context, ring.Epoch, ring.NodeID) error   { return nil }
+func (l *lonely) Sessions() []host.Session                               { return nil }
+func (l *lonely) Outcome(string) (committed, known bool)                 { return false, false }
+func (l *lonely) Commit(context.Context, host.Session) error             { return errAlone }
+func (l *lonely) Abort(context.Context, host.Session, string) error      { return errAlone }
+func (l *lonely) LeaderContact() time.Duration                           { return 0 }
+func (l *lonely) Others() []ring.NodeID                                  { return nil }
+func (l *lonely) Keepers() []ring.NodeID                                 { return nil }
+func (l *lonely) Alone() bool                                            { return false }
+func (l *lonely) Leaving() bool                                          { return false }
+func (l *lonely) Dial(context.Context, ring.NodeID) (host.Stream, error) { return nil, errAlone }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // checkReplicas lets two replicas see different commands, then each other's effects,
@@ -91,12 +92,12 @@ func (n *node) takeAll(commands []wire.Call, outcomes []outcome) error {
 }
 
 // take merges one effect.
-func (n *node) take(c *wire.Call, effect []vnodes.Write) outcome {
+func (n *node) take(c *wire.Call, effect []storage.Write) outcome {
 	var o outcome
 	done := make(chan struct{})
 	n.m.Dispatch(&wire.Request{
 		Op: wire.OpEffect, Service: wire.ServiceID(n.s.service.Name), Partition: uint16(partitionOf(c)), Gen: 1, Epoch: 1,
-		Effect: vnodes.AppendWrites(nil, effect),
+		Effect: storage.AppendWrites(nil, effect),
 		Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) {
 			o.code, o.body = code, bytes.Clone(body)
 			close(done)
