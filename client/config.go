@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -37,6 +38,9 @@ type Config struct {
 	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate
 	// must be valid for the host at which it is dialled. Plain text if nil.
 	TLS *tls.Config
+	// Token authenticates the client, instead of a certificate in TLS. "ringcore user add"
+	// prints it. It is sent only over TLS.
+	Token string
 
 	// Dial connects to a node; TCP if nil.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -53,6 +57,7 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("client: Config.Addrs is empty: name the address of a member")
 	}
 	c.Addrs = slices.Clone(c.Addrs)
+	c.Token = strings.TrimSpace(c.Token) // a file's line end
 	if c.Timeout <= 0 {
 		c.Timeout = defaultTimeout
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -27,6 +28,9 @@ func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.Nod
 	nc, err := c.cfg.connect(ctx, addr)
 	if err != nil {
 		return nil, wire.Hello{}, fmt.Errorf("connect to %s: %w", addr, err)
+	}
+	if socket.TLSState(nc) != nil {
+		say.Token = c.cfg.Token
 	}
 	hello, err := greet(ctx, nc, say)
 	if err != nil {

@@ -176,6 +176,6 @@ func hopeless(err error) bool {
 			return false
 		}
 		e, ok := asError(err)
-		return !errors.Is(err, wire.ErrForeign) && !(ok && (e.Code == wire.WrongCluster || e.Code == wire.NotSupported))
+		return !errors.Is(err, wire.ErrForeign) && !(ok && (e.Code == wire.WrongCluster || e.Code == wire.NotSupported || e.Code == wire.Unauthenticated))
 	})
 }

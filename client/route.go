@@ -37,6 +37,7 @@ type route struct {
 	unmet  error // a coordinator that is up reached too few replicas
 	late   bool  // ... and used up its time in waiting for one
 	last   error
+	denied error // a node has refused the credentials
 }
 
 // try is one node that is asked.
@@ -84,6 +85,10 @@ func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error)
 		if to.unmet != nil && !to.late && (p == nil || !p.usable()) {
 			return try{}, to.unmet
 		}
+		if to.denied != nil && (p == nil || !p.usable()) {
+			to.last = to.denied
+			return try{}, c.give(ctx, r, to)
+		}
 		if p == nil { // all have been asked
 			if !c.backoff(ctx, to, r.deadline) {
 				if to.unmet != nil && ctx.Err() == nil {
@@ -104,6 +109,11 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 	switch {
 	case err == nil && f.Code == wire.OK:
 		return true, nil
+	case err == nil && f.Code == wire.Unauthenticated:
+		err, f.Body = &Error{Code: f.Code, Message: string(f.Body)}, nil
+		to.denied = err
+	case errors.Is(err, ErrUnauthenticated): // at the hello: the node may not know a new user yet, so the others are asked
+		to.denied = err
 	case err == nil:
 		err = &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
 		f.Body = nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -29,6 +30,9 @@ type conn struct {
 	out     *outbox
 	slot    *socket.Slot    // nil for a peer, which is never evicted
 	ctx     context.Context // done when the connection is gone
+
+	session *auth.Session // nil for a node, and without security
+	need    func(*Request) (string, auth.Need)
 
 	transit     transit // reader only, like the next
 	lull        lull
@@ -124,9 +128,12 @@ func (c *conn) take(f wire.Frame) error {
 		r.Deadline = now.Add(f.Timeout() - age)
 	}
 	inFlight, bytes := c.inFlight.Add(1), c.bytes.Add(int64(len(r.Body)))
+	denied := c.authorize(r)
 	switch {
 	case c.kind == wire.ConnPeer && f.Cluster != c.check:
 		return fmt.Errorf("frame of cluster check %08x on a connection of %08x", f.Cluster, c.check)
+	case denied != nil && room: // without room the body was skipped
+		r.Reply(denied.Code, 0, []byte(denied.Message))
 	case c.kind == wire.ConnClient && f.Cluster != c.check && f.Cluster != 0:
 		r.Reply(wire.WrongCluster, c.epoch(), []byte("the request is meant for another cluster"))
 	case f.Op == wire.OpPing && c.kind == wire.ConnPeer && c.clocks != nil:

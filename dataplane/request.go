@@ -52,6 +52,9 @@ func (r *Request) Reply(code wire.Code, epoch uint64, body []byte) {
 // blocks while the connection's write queue is full, and fails once the
 // connection is gone. One goroutine at a time; not on the connection's reader.
 func (r *Request) Chunk(body []byte, last bool) error {
+	if err := r.conn.authorize(r); err != nil { // the client's rights have ended since it asked
+		return err
+	}
 	h := r.answer(wire.KindChunk)
 	if last {
 		h.Flags = wire.FlagLast

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -36,6 +37,11 @@ type ServerConfig struct {
 	Cork    *Cork          // that of the node's Peers; one of its own if nil
 	Budget  *memory.Budget // of long requests and answers; no limit if nil
 	Logger  *slog.Logger   // slog.Default() if nil
+
+	// Auth checks clients; all are served if nil. Need, which it requires, names the operation
+	// of a client's request and what that needs.
+	Auth *auth.Guard
+	Need func(*Request) (op string, need auth.Need)
 
 	MaxConns        int           // open connections of each kind, within socket.ProcessLimits; 4096 if 0
 	MaxInFlight     int           // requests under way on a client's or stranger's connection; 1024 if 0
@@ -174,6 +180,11 @@ func (s *Server) welcome(c *tracked) (kind byte, hello wire.Hello, err error) {
 	if hello, err = readHello(c); err != nil {
 		return kind, hello, err
 	}
+	if kind == wire.ConnClient {
+		if err := s.authenticate(c, &hello); err != nil {
+			return kind, hello, err
+		}
+	}
 	refusal := s.cfg.Identity.check(kind, &hello, s.cfg.Member)
 	if refusal == nil && !s.serves(kind) {
 		refusal = wire.Errorf(wire.NotSupported, "this node does not serve connections of kind %c", kind)
@@ -236,7 +247,7 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 		c.clocks, c.budget, c.slot = s.cfg.Clocks, c.budget.ForMembers(), nil
 		c.out.max, c.maxInFlight, c.maxBytes = maxPeerQueued, int64(s.cfg.MaxPeerInFlight), maxPeerRequestBytes
 	case wire.ConnClient:
-		c.from = ""
+		c.from, c.session, c.need = "", s.session(nc, hello), s.cfg.Need
 	case wire.ConnStrange:
 		c.handler, c.maxBody = s.cfg.Strangers, min(c.maxBody, maxStrangerBody)
 	}

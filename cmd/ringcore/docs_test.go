@@ -192,6 +192,10 @@ func TestDocErrors(t *testing.T) {
 			resp = ""
 		case code == wire.NotFound:
 			resp = "nil, or ERR"
+		case code == wire.Unauthenticated:
+			resp = "NOAUTH"
+		case code == wire.Forbidden:
+			resp = "NOPERM"
 		case code == wire.DiskFull:
 			resp = "MISCONF"
 		case code == wire.Maybe || code == wire.Deadline || code == wire.QuorumNotMet:

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -40,22 +39,16 @@ var httpRoutes = map[string]map[string]func(*KV, http.ResponseWriter, *http.Requ
 func (k *KV) serveHTTP(w http.ResponseWriter, r *http.Request) error {
 	path := r.URL.EscapedPath()
 	if path != "/v1/ping" {
-		rest, ok := strings.CutPrefix(path, "/v1/kv/")
-		bucket, key, hasKey := strings.Cut(rest, "/")
-		if !ok || strings.Contains(key, "/") {
-			return wire.Errorf(wire.BadRequest, "%.200s is no path: there are /v1/kv/{bucket}/{key}, /v1/kv/{bucket} and /v1/ping; a key is one segment, its slashes written %%2F", path)
+		p, err := request.ParseKVPath(r)
+		if err != nil {
+			return err
 		}
 		path = "/v1/kv/{bucket}"
-		if hasKey {
+		if p.HasKey {
 			path = "/v1/kv/{bucket}/{key}"
 		}
-		for name, segment := range map[string]string{"bucket": bucket, "key": key} {
-			value, err := url.PathUnescape(segment)
-			if err != nil {
-				return wire.Errorf(wire.BadRequest, "%s: %v", name, err)
-			}
-			r.SetPathValue(name, value)
-		}
+		r.SetPathValue("bucket", p.Bucket)
+		r.SetPathValue("key", p.Key)
 	}
 	method := r.Method
 	if method == http.MethodHead {

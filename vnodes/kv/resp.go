@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
@@ -21,6 +22,7 @@ type RESPConfig struct {
 	Logger  *slog.Logger       // slog.Default() if nil
 	Clients int                // connections at once; if 0, what open files and memory allow, up to 10000
 	Budget  *memory.Budget     // of requests and replies, set by a node; no limit if nil
+	Auth    *auth.Guard        // checks clients, set by a node; everything is allowed if nil
 	now     func() time.Time   // time.Now if nil
 
 	patience time.Duration // for a client to take a piece of an answer, or half of it; respWriteTimeout if 0

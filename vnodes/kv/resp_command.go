@@ -39,6 +39,7 @@ func respCommands() map[string]*respCommand {
 		{"echo", 2, respRead, 0, 0, 0, (*respCall).echo},
 		{"hello", -1, respAlone, 0, 0, 0, (*respCall).hello},
 		{"auth", -2, respAlone, 0, 0, 0, (*respCall).auth},
+		{"acl", -2, respAlone, 0, 0, 0, (*respCall).acl},
 		{"select", 2, respAlone, 0, 0, 0, (*respCall).selectDB},
 		{"client", -2, respAlone, 0, 0, 0, (*respCall).client},
 		{"command", -1, respAlone, 0, 0, 0, (*respCall).command},
@@ -141,6 +142,8 @@ func (c *respCall) keys() iter.Seq[[]byte] {
 // problem is what keeps a call from being run whatever there is, in Redis' words; else "".
 func (c *respCall) problem() string {
 	switch {
+	case c.denied != nil:
+		return respDenial(c.denied)
 	case c.refused != nil:
 		return "OOM " + c.refused.Error() // Redis' word for a command that is refused for lack of memory
 	case c.cmd == nil:

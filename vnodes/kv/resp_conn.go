@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -57,6 +59,9 @@ type respConn struct {
 	name    string  // as proto
 	library string  // as proto
 	quit    bool    // as proto
+
+	session *auth.Session             // as proto: who the client is; nil without security
+	authBy  atomic.Pointer[time.Time] // when it is cut off unless it authenticates; nil if it has
 }
 
 // respCall is one command on its way.
@@ -67,9 +72,10 @@ type respCall struct {
 	cmd  *respCommand // nil if there is none of that name
 	args [][]byte     // args[0] is its name
 
-	size    int       // bytes charged for it
-	refused error     // why it was skipped instead of read; cmd and args are nil then
-	expires time.Time // isSet's
+	size    int         // bytes charged for it
+	refused error       // why it was skipped instead of read; cmd and args are nil then
+	denied  *wire.Error // why the client may not run it
+	expires time.Time   // isSet's
 }
 
 func newRESPConn(s *respServer, nc net.Conn) *respConn {
@@ -124,6 +130,7 @@ func (c *respConn) read() error {
 		if _, err := c.r.Peek(1); err != nil {
 			return err
 		}
+		in.most = c.limitUnauthenticated()
 		c.begun = true
 		args, err := in.command()
 		c.begun = false
@@ -145,7 +152,7 @@ func (c *respConn) read() error {
 		}
 		c.batch = append(c.batch, call)
 		c.bytes += call.size
-		if len(c.batch) >= respBatch || c.bytes >= respBatchBytes {
+		if len(c.batch) >= respBatch || c.bytes >= respBatchBytes || in.most > 0 { // an AUTH lifts the limit of the next command
 			if err := c.answer(); err != nil {
 				return err
 			}
@@ -237,6 +244,9 @@ func runnable(calls []*respCall) int {
 // which a pipeline mostly has, go together; each of the others has a goroutine of its own.
 func (c *respConn) run(calls []*respCall) {
 	c.srv.served.Add(int64(len(calls)))
+	for _, call := range calls {
+		call.authorize(c.bucket)
+	}
 	var gets, sets, others []*respCall
 	switch {
 	case alike(calls, (*respCall).isGet):
@@ -290,13 +300,13 @@ func alike(calls []*respCall, is func(*respCall) bool) bool {
 
 // isGet reports whether the call is a well-formed GET.
 func (c *respCall) isGet() bool {
-	return c.cmd != nil && c.cmd.name == "get" && c.cmd.takes(len(c.args))
+	return c.cmd != nil && c.denied == nil && c.cmd.name == "get" && c.cmd.takes(len(c.args))
 }
 
 // isSet reports whether the call is a well-formed SET without conditions, and this node need
 // not look first at what is there. When the value expires is noted in the call.
 func (c *respCall) isSet() bool {
-	if c.cmd == nil || c.cmd.name != "set" || !c.cmd.takes(len(c.args)) || c.kv().siblings(c.conn.bucket) {
+	if c.cmd == nil || c.denied != nil || c.cmd.name != "set" || !c.cmd.takes(len(c.args)) || c.kv().siblings(c.conn.bucket) {
 		return false
 	}
 	a, problem := c.setArgs()

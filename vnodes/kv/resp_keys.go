@@ -188,6 +188,7 @@ func (c *respCall) flush() {
 	if c.cmd.name == "flushall" {
 		buckets = respBuckets[:]
 	}
+	c.conn.session.Audit(c.cmd.name, "buckets", buckets)
 	var g errgroup.Group
 	for _, bucket := range buckets {
 		g.Go(func() error {

@@ -68,8 +68,11 @@ func (s *respServer) watch() {
 }
 
 // check cancels long reads of a client that has gone, and disconnects a client that holds
-// part of the budget and sends nothing more.
+// part of the budget and sends nothing more, or does not authenticate.
 func (c *respConn) check(now time.Time) {
+	if by := c.authBy.Load(); by != nil && now.After(*by) {
+		socket.Abort(c.nc)
+	}
 	switch phase := c.phase.Load(); {
 	case phase != c.seenPhase:
 		c.seenPhase, c.seenAt = phase, now

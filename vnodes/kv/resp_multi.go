@@ -12,9 +12,10 @@ import (
 // before it.
 type respTx struct {
 	calls   []*respCall
-	bytes   int  // of their arguments
-	charged int  // bytes of the connection's account that calls hold
-	aborted bool // one could not be queued: none is run
+	bytes   int    // of their arguments
+	charged int    // bytes of the connection's account that calls hold
+	bucket  string // that the next command will run on
+	aborted bool   // one could not be queued: none is run
 }
 
 // Bounds of a transaction, which is kept until EXEC.
@@ -29,6 +30,7 @@ func (c *respConn) queue(call *respCall) {
 	for _, a := range call.args {
 		c.tx.bytes += len(a)
 	}
+	c.tx.authorize(call)
 	problem := call.problem()
 	if len(c.tx.calls) == respTxCalls || c.tx.bytes > respTxBytes {
 		problem = fmt.Sprintf("ERR too_large: a transaction may have %d commands and %d MiB: send several", respTxCalls, respTxBytes>>20)
@@ -57,12 +59,12 @@ func (c *respConn) endTx() {
 // refuse answers a call that cannot be run: a transaction that it belongs to is not run either.
 func (c *respCall) refuse(problem string) {
 	switch tx := c.conn.tx; {
-	case c.cmd != nil && c.cmd.name == "exec":
+	case c.cmd != nil && c.cmd.name == "exec" && (tx != nil || c.denied == nil):
 		c.conn.endTx()
 		problem = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(problem, "ERR ")
 	case tx != nil:
 		c.conn.endTx()
-		c.conn.tx = &respTx{aborted: true}
+		c.conn.tx = &respTx{aborted: true, bucket: tx.bucket}
 	}
 	c.error(problem)
 }
@@ -72,7 +74,7 @@ func (c *respCall) multi() {
 		c.error("ERR MULTI calls can not be nested")
 		return
 	}
-	c.conn.tx = &respTx{}
+	c.conn.tx = &respTx{bucket: c.conn.bucket}
 	c.ok()
 }
 

@@ -31,6 +31,7 @@ type respReader struct {
 	r       *bufio.Reader // its buffer must hold respMaxInline bytes
 	reserve func(n int) error
 	release func(n int)
+	most    int // bytes that a command may take while the client has not authenticated; else 0
 
 	// Of the last command:
 	args    [][]byte
@@ -59,6 +60,9 @@ func (in *respReader) command() ([][]byte, error) {
 
 // grow reserves n more bytes. If that fails, it drops what has been read of the command.
 func (in *respReader) grow(n int) bool {
+	if in.most > 0 && in.size+n > in.most {
+		in.refused = errRESPNoAuth
+	}
 	if in.refused == nil {
 		in.refused = in.reserve(n)
 	}

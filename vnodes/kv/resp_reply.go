@@ -69,6 +69,10 @@ func (c *respCall) fail(err error) {
 	status := code.HTTPStatus()
 	word := "ERR "
 	switch {
+	case code == wire.Unauthenticated:
+		word = "NOAUTH "
+	case code == wire.Forbidden:
+		word = "NOPERM "
 	case code == wire.DiskFull:
 		word = "MISCONF " // Redis' word for a server that cannot keep what it is given
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:

@@ -15,9 +15,6 @@ import (
 // commands that are served; some choose what they send by it.
 const respRedisVersion = "7.0.0"
 
-const respNoPassword = "ERR AUTH <password> called without any password configured for the default user. " +
-	"Are you sure your configuration is correct?"
-
 func (c *respCall) ping() {
 	switch len(c.args) {
 	case 1:
@@ -42,6 +39,7 @@ func (c *respCall) reset() {
 	conn.endTx()
 	conn.db, conn.bucket, conn.name = 0, respBuckets[0], ""
 	conn.proto, c.proto = 2, 2
+	conn.session = conn.newSession("", "")
 	c.text("RESET")
 }
 
@@ -66,21 +64,6 @@ func (c *respCall) selectDB() {
 	}
 }
 
-// auth is AUTH [user] password. Nothing is protected here, so only the user
-// "default" exists, with any password, as in a Redis that has none.
-func (c *respCall) auth() {
-	switch {
-	case len(c.args) == 2:
-		c.error(respNoPassword)
-	case len(c.args) > 3:
-		c.error(respSyntax)
-	case string(c.args[1]) != "default":
-		c.error("WRONGPASS invalid username-password pair or user is disabled.")
-	default:
-		c.ok()
-	}
-}
-
 // hello is HELLO [version [AUTH user password] [SETNAME name]].
 func (c *respCall) hello() {
 	proto, name := c.conn.proto, c.conn.name
@@ -96,13 +79,11 @@ func (c *respCall) hello() {
 		}
 		proto = int(n)
 	}
+	var credentials [][]byte
 	for i := 2; i < len(c.args); {
 		switch left := len(c.args) - i - 1; {
 		case c.option(i) == "auth" && left >= 2:
-			if string(c.args[i+1]) != "default" {
-				c.error("WRONGPASS invalid username-password pair or user is disabled.")
-				return
-			}
+			credentials = c.args[i+1 : i+3]
 			i += 3
 		case c.option(i) == "setname" && left >= 1:
 			name = string(c.args[i+1])
@@ -116,14 +97,21 @@ func (c *respCall) hello() {
 		c.error(respBadName)
 		return
 	}
-	c.conn.proto, c.conn.name, c.proto = proto, name, proto
+	if c.helloAuth(credentials) {
+		c.conn.proto, c.conn.name, c.proto = proto, name, proto
+		c.describeServer()
+	}
+}
+
+// describeServer is the reply to HELLO.
+func (c *respCall) describeServer() {
 	c.pairs(7)
 	c.word("server")
 	c.word("ringcore")
 	c.word("version")
 	c.word(respRedisVersion)
 	c.word("proto")
-	c.int(int64(proto))
+	c.int(int64(c.proto))
 	c.word("id")
 	c.int(c.conn.id)
 	c.word("mode")

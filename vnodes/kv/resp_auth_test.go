@@ -1,0 +1,93 @@
+package kv
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/auth"
+)
+
+// serveGuardedRESP serves the user app, who may write database 1.
+func serveGuardedRESP(t *testing.T, patience time.Duration) (addr, token string) {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, hash := auth.NewToken("app")
+	users := auth.Users{"app": {Grant: auth.Grant{Role: auth.Write, Buckets: []string{"redis-1"}}, TokenHash: hash}}
+	guard := &auth.Guard{Users: func() (auth.Users, bool) { return users, true }, Log: slog.New(slog.DiscardHandler)}
+	done := make(chan error, 1)
+	go func() {
+		done <- ServeRESP(t.Context(), ln, newFake(3).kv(), RESPConfig{Auth: guard, patience: patience})
+	}()
+	t.Cleanup(func() {
+		if err := <-done; err != nil {
+			t.Errorf("serve: %v", err)
+		}
+	})
+	return ln.Addr().String(), token
+}
+
+func TestRESPAuth(t *testing.T) {
+	addr, token := serveGuardedRESP(t, 0)
+	long := strings.Repeat("x", respMaxUnauthenticated)
+	script := [][2]string{ // a command, and how the lines of its reply begin
+		{"GET k", "-NOAUTH"},
+		{"NOSUCH", "-NOAUTH"},
+		{"HELLO 3", "-NOAUTH"},
+		{"AUTH app " + long, "-NOAUTH"},
+		{"AUTH app wrong", "-WRONGPASS"},
+		{`AUTH default ""`, "-WRONGPASS"},
+		{"HELLO 2 AUTH other " + token, "-WRONGPASS"},
+		{"AUTH app " + token, "+OK"},
+		{"ECHO " + long, "$ x"},
+		{"AUTH app wrong", "-WRONGPASS"},
+		{"ACL WHOAMI", "$3 app"},
+		{"SET k v", "-NOPERM"},
+		{"GET j", "-NOPERM"},
+		{"SELECT 1", "+OK"},
+		{"SET k v", "+OK"},
+		{"FLUSHALL", "-NOPERM"},
+		{"MULTI\r\nDEL k\r\nSELECT 0\r\nDEL k\r\nEXEC", "+OK +QUEUED +QUEUED -NOPERM -EXECABORT"},
+		{"SELECT 0\r\nMULTI\r\nSELECT 1\r\nGET k\r\nEXEC", "+OK +OK +QUEUED +QUEUED *2 +OK $1 v"},
+		{"RESET\r\nPING", "+RESET -NOAUTH"},
+		{"AUTH " + token + "\r\nPING", "+OK +PONG"},
+	}
+	for _, pipelined := range []bool{false, true} {
+		c, r := rawRESP(t, addr)
+		if pipelined {
+			var all strings.Builder
+			for _, step := range script {
+				fmt.Fprint(&all, step[0], "\r\n")
+			}
+			send(t, c, all.String())
+		}
+		for _, step := range script {
+			if !pipelined {
+				send(t, c, step[0]+"\r\n")
+			}
+			for want := range strings.FieldsSeq(step[1]) {
+				if line, err := r.ReadString('\n'); !strings.HasPrefix(line, want) {
+					t.Fatalf("%.60q (pipelined: %v): %.80q, %v; want %s", step[0], pipelined, line, err, want)
+				}
+			}
+		}
+	}
+}
+
+func TestRESPDisconnectsAClientThatDoesNotAuthenticate(t *testing.T) {
+	addr, _ := serveGuardedRESP(t, 50*time.Millisecond)
+	c, r := rawRESP(t, addr)
+	send(t, c, "PING\r\n")
+	if _, err := io.ReadAll(r); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection stays open")
+	}
+}
