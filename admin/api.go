@@ -5,24 +5,32 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/pprof"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/admin/console"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // Options of a Handler.
 type Options struct {
-	// Pprof serves /debug/pprof. Set it only if the listener is bound to loopback:
-	// profiles show memory and take CPU time.
+	// Auth checks the callers' credentials and rights; everything is allowed if nil.
+	Auth *auth.Guard
+
+	// Pprof serves /debug/pprof without credentials. Set it only if the listener is bound to loopback.
 	Pprof  bool
 	Logger *slog.Logger // slog.Default() if nil
 
 	// Loopback refuses requests for other hosts than this machine. Set it if the listener
 	// is bound to loopback.
 	Loopback bool
+	// Hosts are the names, besides localhost, under which plain HTTP is served. Advertised is
+	// one more, which does not restrict the others by being set.
+	Hosts      []string
+	Advertised string
 
 	Tracer wire.Tracer // is told of requests; nothing is traced if nil
 
@@ -40,9 +48,15 @@ type api struct {
 	console *console.Console
 	kv      http.Handler // nil if there is no key/value service
 
-	origins  *http.CrossOriginProtection
-	loopback bool // see Options, like the next
-	tracer   wire.Tracer
+	origins *http.CrossOriginProtection
+	logins  logins
+
+	// See Options.
+	auth            *auth.Guard
+	loopback, pprof bool
+	hosts           []string
+	advertised      string
+	tracer          wire.Tracer
 }
 
 // route is one line of the routing table.
@@ -60,7 +74,11 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	if log == nil {
 		log = slog.Default()
 	}
-	a := &api{node: n, log: log, kv: kv, metrics: newMetrics(n), streams: newStreamLimiter(), console: console.New(), origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer}
+	a := &api{
+		node: n, log: log, kv: kv, metrics: newMetrics(n), streams: newStreamLimiter(), console: console.New(),
+		origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer,
+		auth: opts.Auth, pprof: opts.Pprof, hosts: opts.Hosts, advertised: opts.Advertised,
+	}
 	routes := a.routes()
 	for i := range routes {
 		if r := &routes[i]; r.path != console.Prefix {
@@ -70,8 +88,11 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	if kv != nil {
 		routes = append(routes, kvRoutes(kv)...)
 	}
-	if opts.Pprof {
-		routes = append(routes, pprofRoutes()...)
+	if opts.Pprof || opts.Auth != nil {
+		for _, r := range pprofRoutes() {
+			r.handle = a.localOrUser(r.handle)
+			routes = append(routes, r)
+		}
 	}
 	mux := http.NewServeMux()
 	for _, r := range routes {
@@ -114,7 +135,7 @@ func (a *api) routes() []route {
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "this node takes part again", a.postDrain(false)},
 	}
-	return append(append(append(routes, a.planRoutes()...), a.insightRoutes()...), a.backupRoutes()...)
+	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.backupRoutes(), a.userRoutes())
 }
 
 // kvMount is where package kv serves keys and buckets.

@@ -25,7 +25,7 @@ func (a *api) getBuckets(w http.ResponseWriter, r *http.Request) {
 
 func (a *api) getBucket(w http.ResponseWriter, r *http.Request) {
 	props, err := a.node.Bucket(r.Context(), r.PathValue("bucket"))
-	answerBucket(w, r, props, err)
+	writeResult(w, r, props, err)
 }
 
 func (a *api) putBucket(w http.ResponseWriter, r *http.Request) {
@@ -37,7 +37,7 @@ func (a *api) putBucket(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("bucket")
 	a.log.Info("change of a bucket asked for", "bucket", name)
 	props, err := a.node.SetBucket(r.Context(), name, change)
-	answerBucket(w, r, props, err)
+	writeResult(w, r, props, err)
 }
 
 // slashBucket is next for the bucket "/", which is %2F in a path: to a http.ServeMux that is the
@@ -51,12 +51,4 @@ func (a *api) slashBucket(next http.HandlerFunc) http.HandlerFunc {
 		r.SetPathValue("bucket", "/")
 		next(w, r)
 	}
-}
-
-func answerBucket(w http.ResponseWriter, r *http.Request, props wire.BucketProps, err error) {
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, props)
 }

@@ -21,6 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fakeNode answers with what a test puts in.
 type fakeNode struct {
+	noUsers
 	admin.Hub
 
 	mu       sync.Mutex // guards what a test changes while the node is asked
@@ -230,3 +231,6 @@ func do(t *testing.T, method, url, body string, header ...string) answer {
 	}
 	return answer{res.StatusCode, res.Header, string(b)}
 }
+
+// noUsers is nil in a fake: users are tested on real nodes.
+type noUsers = admin.Users

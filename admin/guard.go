@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -37,6 +36,9 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		handler, pattern := a.find(mux, r)
 		err := a.admit(r, pattern)
+		if err == nil {
+			handler, err = a.authorize(rec, r, pattern, handler)
+		}
 		if r.Body != http.NoBody {
 			setReadDeadline(w, began.Add(bodyDeadline))
 			own := newBody(a.budget, r)
@@ -82,9 +84,10 @@ func (a *api) find(mux *http.ServeMux, r *http.Request) (http.Handler, string) {
 
 // admit refuses what no route is asked for, whatever it is.
 func (a *api) admit(r *http.Request, pattern string) error {
+	if err := a.checkHost(r); err != nil {
+		return err
+	}
 	switch {
-	case a.loopback && !localHost(r.Host):
-		return &problem.Refusal{Code: problem.Host, Detail: "this node listens on loopback, and is no " + r.Host + ": ask 127.0.0.1 or localhost; a proxy has to pass such a Host on"}
 	case a.origins.Check(r) != nil:
 		return &problem.Refusal{Code: problem.CrossOrigin, Detail: "the request comes from a page of another site"}
 	case request.FieldsTooLong(r):
@@ -107,18 +110,6 @@ func checked(route string, next http.HandlerFunc) http.HandlerFunc {
 		}
 		next(w, r)
 	}
-}
-
-// localHost reports whether a request's Host names no other machine than this. A page of
-// another site may have its own name point to 127.0.0.1, and to the browser is then of the
-// same origin as a node there: its requests tell by that name. Addresses cannot be made to.
-func localHost(host string) bool {
-	name, _, err := net.SplitHostPort(host)
-	if err != nil {
-		name = host
-	}
-	name = strings.ToLower(strings.TrimSuffix(strings.Trim(name, "[]"), "."))
-	return name == "" || name == "localhost" || strings.HasSuffix(name, ".localhost") || net.ParseIP(name) != nil
 }
 
 // refuse answers a request that no route matches. h is the mux's own answer: it
@@ -225,6 +216,7 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 		err = document.Strict(b, v)
 	}
 	if err == nil {
+		callerOf(r).body = v
 		setReadDeadline(w, time.Time{}) // what follows may take longer than the body was given
 		return nil
 	}

@@ -19,6 +19,7 @@ type Node interface {
 	Signals
 	Logs
 	Backups
+	Users
 }
 
 // Views read. They answer from what this node knows, without asking raft.

@@ -148,11 +148,13 @@ func (r *reference) document() jsonObject {
 			"description": "The HTTP API of a node; any node answers for the whole cluster. Answers may have further fields in newer versions.",
 			"license":     jsonObject{"name": "Apache 2.0", "identifier": "Apache-2.0"},
 		},
-		"servers": []any{jsonObject{"url": "http://127.0.0.1:7402", "description": "the first node of ringcore dev"}},
-		"tags":    tags,
-		"paths":   paths,
+		"servers":  []any{jsonObject{"url": "http://127.0.0.1:7402", "description": "the first node of ringcore dev"}},
+		"tags":     tags,
+		"paths":    paths,
+		"security": []any{jsonObject{"token": []any{}}, jsonObject{"certificate": []any{}}, jsonObject{}}, // the last: a node without security
 		"components": jsonObject{
-			"schemas": components,
+			"securitySchemes": jsonObject{"token": jsonObject{"type": "http", "scheme": "bearer"}, "certificate": jsonObject{"type": "mutualTLS"}},
+			"schemas":         components,
 			"responses": jsonObject{"Problem": jsonObject{
 				"description": "It was refused, or has failed: the code says how.",
 				"content":     jsonObject{"application/problem+json": jsonObject{"schema": failure}},

@@ -181,6 +181,7 @@ func chapters() []chapter {
 		{"Cluster", "Who is in it, who holds what, and how to change that. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "What moves, how fast, and whether replicas hold the same.", transferOperations()},
 		{"Backup and restore", "What `ringcore backup` and `ringcore restore` are made of. Records travel in blocks, see formats.md.", backupOperations()},
+		{"Users", "Who may use a secure cluster. A request carries `Authorization: Bearer TOKEN` or a client certificate; security.md has the roles.", userOperations()},
 		{"Node", "The node that is asked, and what it sees of the others.", nodeOperations()},
 	}
 }
@@ -282,6 +283,18 @@ func backupOperations() []operation {
 	}
 }
 
+func userOperations() []operation {
+	return []operation{
+		{route: "GET /v1/users", replies: gives([]UserView{})},
+		{route: "POST /v1/users", body: sends(UserRequest{}), needs: []string{"name", "role"}, replies: gives(UserToken{})},
+		{route: "POST /v1/users/{name}/rotate", replies: gives(UserToken{})},
+		{route: "DELETE /v1/users/{name}", replies: gives(UserRemoved{})},
+		{route: "GET /v1/session", replies: gives(SessionView{})},
+		{route: "POST /v1/session", about: "The cookie is valid at this node for 12 hours, and ends with the token.", replies: gives(SessionView{})},
+		{route: "DELETE /v1/session", replies: []reply{{204, "Logged out.", nil, nil}}},
+	}
+}
+
 func nodeOperations() []operation {
 	return []operation{
 		{
@@ -304,6 +317,6 @@ func nodeOperations() []operation {
 		},
 		{route: "POST /v1/node/drain", body: sends(DrainRequest{}), replies: gives(drained{})},
 		{route: "POST /v1/node/resume", body: sends(DrainRequest{}), replies: gives(drained{})},
-		{route: "GET /debug/pprof/", about: "Only on a node whose HTTP is bound to loopback.", replies: []reply{{200, "A page.", text("text/html"), nil}}},
+		{route: "GET /debug/pprof/", about: "For administrators; without security, only on loopback and not through a proxy.", replies: []reply{{200, "A page.", text("text/html"), nil}}},
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -50,8 +51,14 @@ func (a *api) getLive(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, "ok\n")
 }
 
-func (a *api) getReady(w http.ResponseWriter, _ *http.Request) {
+func (a *api) getReady(w http.ResponseWriter, r *http.Request) {
 	ready, checks := a.node.Ready()
+	if _, err := callerOf(r).session.Grant(); err != nil { // the details name members and files
+		checks = slices.Clone(checks)
+		for i := range checks {
+			checks[i].Detail = ""
+		}
+	}
 	status := http.StatusOK
 	if !ready {
 		status = http.StatusServiceUnavailable

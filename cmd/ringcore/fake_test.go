@@ -23,6 +23,7 @@ import (
 // a key/value store in a map.
 type fakeCluster struct {
 	admin.Hub
+	noUsers
 
 	mu       sync.Mutex
 	down     bool              // n3 cannot be reached
@@ -238,3 +239,6 @@ func (f *fakeCluster) bucket(w http.ResponseWriter, r *http.Request) {
 	}
 	fmt.Fprintln(w, `{"complete":true,"missing":[]}`)
 }
+
+// noUsers is nil in a fake: users are tested on real nodes.
+type noUsers = admin.Users

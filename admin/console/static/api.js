@@ -20,8 +20,8 @@ export class Unreached extends Error {
   }
 }
 
-async function ask(method, path, body) {
-  const init = { method, headers: {}, signal: AbortSignal.timeout(30_000), cache: "no-store" };
+async function ask(method, path, body, headers = {}) {
+  const init = { method, headers, signal: AbortSignal.timeout(30_000), cache: "no-store" };
   if (body !== undefined) {
     init.headers["Content-Type"] = "application/json";
     init.body = JSON.stringify(body);
@@ -32,6 +32,8 @@ async function ask(method, path, body) {
   } catch {
     throw new Unreached();
   }
+  if (res.status === 401 && path !== "/v1/session") location.reload(); // the session has ended: to the log-in form
+  if (res.status === 204) return null;
   const type = res.headers.get("Content-Type") ?? "";
   if (!res.ok && res.status !== 503) await refuse(res, type);
   if (type.startsWith("text/plain")) return res.text();
@@ -53,6 +55,7 @@ export const get = (path) => ask("GET", path);
 export const post = (path, body) => ask("POST", path, body);
 export const put = (path, body) => ask("PUT", path, body);
 export const del = (path) => ask("DELETE", path);
+export const logIn = (token) => ask("POST", "/v1/session", undefined, { Authorization: "Bearer " + token });
 
 /** query writes ?a=b of what is not empty. */
 export function query(params) {

@@ -1,9 +1,10 @@
 // The console: which page is shown, what all pages share, and the frame around them.
 
-import { Source, Stream } from "./api.js";
+import { get, Source, Stream } from "./api.js";
 import { h, render } from "./dom.js";
 import { confirmDialog } from "./dialog.js";
 import { History } from "./history.js";
+import { account, showLogin } from "./login.js";
 import { icon, inWords } from "./parts.js";
 import buckets from "./pages/buckets.js";
 import explain from "./pages/explain.js";
@@ -30,6 +31,7 @@ const app = {
   history: new History(),
   pointer: null,
   source: null,
+  session: null, // who is logged in
 
   update,
   get self() { return app.source.data("ready")?.node ?? ""; },
@@ -134,6 +136,7 @@ function frame() {
       h("a", { class: "brand", href: "#/overview" }, h("img", { src: "/console/icon.svg", alt: "", width: 28, height: 28 }), h("span", null, "Ringcore"), h("small", null, app.self)),
       h("nav", { "aria-label": "Pages" }, h("ul", null, Object.entries(pages).map(([name, p]) => h("li", { key: name },
         h("a", { href: "#/" + name, "aria-current": name === app.page && "page" }, icon(name), h("span", null, p.nav ?? p.title), p.count?.(app) ? h("b", { class: "bubble" }, String(p.count(app))) : null))))),
+      account(app),
       h("div", { class: "side-foot" },
         h("a", { class: "health health-" + state.level, href: "#/overview" }, h("span", { class: "dot" }), state.text),
         themeButton())),
@@ -149,7 +152,7 @@ function frame() {
 /** others are the consoles of the other members, for when this node is gone. */
 function others() {
   const up = (app.source.data("status")?.members ?? []).filter((m) => m.name !== app.self && m.up && m.http);
-  return up.length > 0 && ["Or go on at ", up.map((m, i) => [i > 0 && ", ", h("a", { href: `http://${m.http}/${location.hash}` }, m.name)]), "."];
+  return up.length > 0 && ["Or go on at ", up.map((m, i) => [i > 0 && ", ", h("a", { href: `//${m.http}/${location.hash}` }, m.name)]), "."];
 }
 
 const themes = ["auto", "light", "dark"];
@@ -208,5 +211,8 @@ function soon() {
   }, 300);
 }
 
-begin();
+get("/v1/session").then((session) => {
+  app.session = session;
+  begin();
+}, (error) => (error.status === 401 ? showLogin() : begin()));
 

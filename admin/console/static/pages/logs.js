@@ -11,12 +11,14 @@ const rank = (level) => levels.findIndex((l) => level.startsWith(l));
 
 const tail = { stream: null, entries: [], held: null, lost: false };
 
+const forbidden = ({ session: s }) => s && (s.role !== "admin" || s.buckets.length + s.services.length > 0);
+
 export default {
   title: "Logs",
   about: "What this node writes to its log. It keeps the last thousand lines for this page.",
 
   entered(app) {
-    if (tail.stream) return;
+    if (tail.stream || forbidden(app)) return;
     tail.stream = new Stream("/v1/logs", ["log"], {
       open: () => { tail.lost = false; app.update(); },
       lost: () => { tail.lost = true; app.update(); },
@@ -36,6 +38,7 @@ export default {
   },
 
   view(app) {
+    if (forbidden(app)) return h("section", { class: "card" }, empty("The log is for administrators of the whole cluster."));
     const level = app.params.get("level") ?? "INFO";
     const find = (app.params.get("find") ?? "").toLowerCase();
     const shown = tail.entries.filter((e) => rank(e.level) >= rank(level) && (!find || text(e).includes(find))).slice(-500);

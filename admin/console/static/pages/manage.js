@@ -25,11 +25,11 @@ export function manage(app, m) {
       h("dl", { class: "pairs" },
         h("dt", null, "Id"), h("dd", { class: "mono" }, m.id),
         h("dt", null, "Address"), h("dd", { class: "mono" }, m.addr),
-        h("dt", null, "Console"), h("dd", null, m.http ? h("a", { href: `http://${m.http}/#/members` }, m.http) : "none"),
+        h("dt", null, "Console"), h("dd", null, m.http ? h("a", { href: `//${m.http}/#/members` }, m.http) : "none"),
         h("dt", null, "RESP"), h("dd", { class: "mono" }, m.resp || "none"),
         h("dt", null, "Can do"), h("dd", { class: "mono small" }, m.capabilities.join(" ") || "–")),
       h("ul", { class: "choices" }, choices.map((c) => h("li", { key: c.name }, button(c.text, c.run, c.kind ?? ""), h("span", { class: "muted" }, c.about)))),
-      !here && m.up && m.http && h("p", { class: "muted" }, "To drain it before a stop, open ", h("a", { href: `http://${m.http}/#/members` }, "its own console"), "."),
+      !here && m.up && m.http && h("p", { class: "muted" }, "To drain it before a stop, open ", h("a", { href: `//${m.http}/#/members` }, "its own console"), "."),
     ],
     actions: [{ text: "Close", run: () => true, kind: "quiet" }],
   });

@@ -1,0 +1,177 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+
+	"github.com/ringcore/ringcore/admin/console"
+	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+// need is what a request for the route pattern requires. A route that is not listed
+// is refused to everyone on a secure node.
+func need(r *http.Request, pattern string) auth.Need {
+	switch pattern {
+	case "GET /livez", "GET /readyz", "GET /console/", "DELETE /v1/session":
+		return auth.Public()
+
+	case "GET /{$}":
+		if console.WantsPage(r) { // it shows the log-in form
+			return auth.Public()
+		}
+		return auth.AnyUser()
+
+	case "", // answered 404 or 405
+		"GET /v1/session", "POST /v1/session", "GET /v1/openapi.json", "GET /metrics",
+		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/events",
+		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
+		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
+		"GET /v1/ping", "GET /v1/preflist",
+		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
+		return auth.AnyUser()
+
+	case kvMount:
+		p, err := request.ParseKVPath(r)
+		if err != nil { // answered 400
+			return auth.AnyUser()
+		}
+		if isRead(r) {
+			return auth.Bucket(auth.Read, p.Bucket)
+		}
+		return auth.Bucket(auth.Write, p.Bucket)
+
+	case "GET /v1/explain":
+		return auth.Bucket(auth.Read, cmp.Or(r.URL.Query().Get("bucket"), defaultBucket))
+
+	case "GET /v1/export/{partition}":
+		if bucket := r.URL.Query().Get("bucket"); bucket != "" {
+			return auth.Bucket(auth.Read, bucket)
+		}
+		return auth.Service(auth.Read, codec.Service)
+
+	case "PUT /v1/buckets/{bucket}":
+		bucket, _ := url.PathUnescape(path.Base(r.URL.EscapedPath())) // an escaped path is well-formed
+		return auth.Bucket(auth.Admin, bucket)
+
+	case "PUT /v1/buckets/{$}":
+		return auth.Bucket(auth.Admin, "/")
+
+	case "POST /v1/cluster/join", "POST /v1/cluster/leave", "POST /v1/cluster/down", "POST /v1/cluster/set",
+		"POST /v1/cluster/replace", "POST /v1/cluster/force-remove", "POST /v1/cluster/force-replace",
+		"POST /v1/cluster/commit", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",
+		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair",
+		"GET /v1/backup", "POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
+		"GET /v1/users", "POST /v1/users", "POST /v1/users/{name}/rotate", "DELETE /v1/users/{name}",
+		"GET /v1/logs", "GET /debug/pprof/", "GET /debug/pprof/cmdline", "GET /debug/pprof/profile",
+		"GET /debug/pprof/symbol", "GET /debug/pprof/trace":
+		return auth.ClusterAdmin()
+	}
+	return auth.Need{}
+}
+
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
+// audited reports whether a request belongs in the audit log: all but reads and
+// operations on single keys. Logging in and out changes nothing in the cluster.
+func audited(r *http.Request, pattern string) bool {
+	if pattern == kvMount && r.Method == http.MethodDelete {
+		p, err := request.ParseKVPath(r)
+		return err == nil && !p.HasKey
+	}
+	return !isRead(r) && pattern != "" && pattern != kvMount && !strings.HasSuffix(pattern, " /v1/session")
+}
+
+// caller is who sent a request, in its context.
+type caller struct {
+	session *auth.Session // nil without security
+	body    any           // what readJSON has decoded, for the audit log
+}
+
+type callerKey struct{}
+
+func callerOf(r *http.Request) *caller {
+	if c, ok := r.Context().Value(callerKey{}).(*caller); ok {
+		return c
+	}
+	return &caller{}
+}
+
+// authenticate finds r's credentials: a bearer token, else the console's cookie, else a
+// client certificate.
+func (a *api) authenticate(r *http.Request) *auth.Session {
+	token := bearerToken(r)
+	if s := a.logins.find(r); s != nil && token == "" {
+		return s.From(r.RemoteAddr)
+	}
+	return a.auth.Session(auth.Credentials{Listener: "http", Remote: r.RemoteAddr, Token: token, TLS: r.TLS})
+}
+
+func bearerToken(r *http.Request) string {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return strings.TrimSpace(token)
+	}
+	return ""
+}
+
+// authorize refuses r, before its body is read, or returns the handler that runs next for
+// as long as the caller has the right to. rec is the writer that the handler will get.
+func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next http.Handler) (http.Handler, error) {
+	if a.auth == nil {
+		return next, nil
+	}
+	c, needed, op := &caller{session: a.authenticate(r)}, need(r, pattern), cmp.Or(pattern, "no route")
+	if err := c.session.Allow(op, needed); err != nil {
+		return nil, err
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callerKey{}, c))
+		defer cancel(nil)
+		defer c.session.Watch(op, needed, func(err *wire.Error) { cancel(err) })()
+		r = r.WithContext(ctx)
+		if r.Body != http.NoBody {
+			r.Body = revocableBody{r.Body, func() error { return context.Cause(ctx) }}
+		}
+		if audited(r, pattern) {
+			defer func() { c.audit(r, op, rec.status) }()
+		}
+		next.ServeHTTP(w, r)
+	}), nil
+}
+
+// audit records a change. Of a malformed request only the route is recorded: the rest may
+// be anything, also a token in the wrong place.
+func (c *caller) audit(r *http.Request, route string, status int) {
+	if status == http.StatusBadRequest {
+		c.session.Audit(route, "status", status)
+		return
+	}
+	attrs := []any{"status", status}
+	if body, err := json.Marshal(c.body); c.body != nil && err == nil {
+		attrs = append(attrs, "request", cut(string(body)))
+	}
+	c.session.Audit(r.Method+" "+cut(r.URL.EscapedPath()), attrs...)
+}
+
+// revocableBody fails once the caller's rights have ended, so that a request cannot be
+// begun before a revocation and completed after it.
+type revocableBody struct {
+	io.ReadCloser
+	ended func() error
+}
+
+func (b revocableBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if why := b.ended(); why != nil {
+		return 0, why
+	}
+	return n, err
+}
