@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -26,17 +27,16 @@ type SilentSlots struct {
 	Service    string           `json:"service"`
 	State      string           `json:"state"` // catching up, waiting or lost
 	Reason     string           `json:"reason,omitempty"`
-	Partitions []ring.Partition `json:"partitions"` // ascending
+	Partitions []ring.Partition `json:"partitions"`      // ascending
+	Added      bool             `json:"added,omitempty"` // a transfer is adding them: no read counts on them yet
 }
 
 // Lacks reports whether records may be missing in s: elsewhere they are needed.
 func (s *SilentSlots) Lacks() bool { return s.State == catching.silence() || s.State == lost.silence() }
 
-// Condition looks at all vnodes that are open: one that is not has nothing to tell.
+// Condition reports the hints that this node holds and its slots that answer no reads.
 func (m *Manager) Condition() Condition {
 	hints := make(map[ring.NodeID]HeldHints)
-	type cause struct{ service, state, reason string }
-	silent := make(map[cause][]ring.Partition)
 	for _, v := range m.open() {
 		if node := v.id.fallback; node != "" {
 			h := hints[node]
@@ -46,26 +46,72 @@ func (m *Manager) Condition() Condition {
 				h.Records += v.store.Digest().Records
 			}
 			hints[node] = h
-			continue
-		}
-		g := v.gate.Load()
-		if state := g.phase.silence(); state != "" {
-			at := cause{v.svc.Name, state, g.reason}
-			silent[at] = append(silent[at], v.id.partition)
 		}
 	}
-	var c Condition
+	c := Condition{Slots: m.silentSlots()}
 	for _, node := range slices.Sorted(maps.Keys(hints)) {
 		c.Hints = append(c.Hints, hints[node])
 	}
-	for at, partitions := range silent {
-		slices.Sort(partitions)
-		c.Slots = append(c.Slots, SilentSlots{at.service, at.state, at.reason, partitions})
-	}
-	slices.SortFunc(c.Slots, func(a, b SilentSlots) int {
-		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.State, b.State), cmp.Compare(a.Reason, b.Reason))
-	})
 	return c
+}
+
+// silentSlots covers all slots of this node, including those that no request has opened yet.
+func (m *Manager) silentSlots() (all []SilentSlots) {
+	type cause struct {
+		service, state, reason string
+		added                  bool
+	}
+	silent := make(map[cause][]ring.Partition)
+	r := m.ring()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, svc := range m.services {
+		for i := range r.Assignments {
+			p := ring.Partition(i)
+			g := m.slotGate(svc, r, p)
+			if v := svc.vnodes[p].Load(); v != nil && g.phase != gone && v.gate.Load().phase == lost {
+				g = *v.gate.Load()
+			}
+			if w := m.waiting[vnodeID{service: svc.id, partition: p}]; g.phase == recovering && !w.all && !w.held && w.why == "" {
+				continue // only checking whether there are hints, which takes one round trip
+			}
+			if state := g.phase.silence(); state != "" {
+				at := cause{svc.Name, state, g.reason, r.Assignments[p].Replicas[r.Place(p, m.node)].CatchingUp}
+				silent[at] = append(silent[at], p)
+			}
+		}
+	}
+	for at, partitions := range silent {
+		all = append(all, SilentSlots{at.service, at.state, at.reason, partitions, at.added})
+	}
+	slices.SortFunc(all, func(a, b SilentSlots) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.State, b.State), cmp.Compare(a.Partitions[0], b.Partitions[0]))
+	})
+	return all
+}
+
+// discoveryTime is how long after the start a member that is not up may just not have been reached yet.
+const discoveryTime = 5 * time.Second
+
+// Recovering counts the slots that have not served since this node started, because they
+// wait for hints or copy records from other replicas. Slots that depend on a member that
+// is down are left out: waiting does not help them.
+func (m *Manager) Recovering() (slots int) {
+	r := m.ring()
+	down := func(x ring.Replica) bool { return time.Since(m.born) > discoveryTime && !m.cfg.Up(x.Node) }
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, w := range m.waiting {
+		if _, copies := m.catchUps[id]; !copies && w.all && w.why == "" {
+			slots++
+		}
+	}
+	for id := range m.catchUps {
+		if !slices.ContainsFunc(r.Replicas(id.partition, m.services[id.service].replicas(r)), down) {
+			slots++
+		}
+	}
+	return slots
 }
 
 // silence is why a slot in phase p answers no read, in a word; empty if it does, or does again

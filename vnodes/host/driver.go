@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // driver is the goroutine that carries out one session of which this node is the
@@ -25,51 +24,8 @@ type driver struct {
 	handing *handing     // that goes on from attempt to attempt; the driver's goroutine's alone
 	begun   time.Time
 	beat    atomic.Pointer[time.Time] // when it last got on
+	speed   speedometer
 	cancel  context.CancelFunc
-}
-
-func (d *driver) enter(phase string) {
-	d.phase.Store(&phase)
-	d.getsOn()
-}
-
-func (d *driver) getsOn() {
-	now := time.Now()
-	d.beat.Store(&now)
-}
-
-// moved counts records that d has brought to where they go.
-func (d *driver) moved(writes []storage.Write) {
-	d.records.Add(int64(len(writes)))
-	d.bytes.Add(int64(storage.BytesOf(writes)))
-	d.getsOn()
-}
-
-// Progress is where a transfer stands that this node drives.
-type Progress struct {
-	Session Session   `json:"session"`
-	Phase   string    `json:"phase"`
-	Records int64     `json:"records"`
-	Bytes   int64     `json:"bytes"`
-	Total   int64     `json:"total"` // records expected in all; grows with the data
-	Begun   time.Time `json:"begun"`
-	// Still is for how long nothing has happened with it: no record was sent, no step made, no
-	// attempt begun. Attempts that fail, one after the other, are not still.
-	Still time.Duration `json:"still,omitempty"`
-}
-
-// Progress lists the transfers that this node drives now.
-func (m *Manager) Progress() []Progress {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var all []Progress
-	for _, d := range m.drivers {
-		all = append(all, Progress{
-			Session: d.session, Phase: *d.phase.Load(), Records: d.records.Load(), Bytes: d.bytes.Load(),
-			Total: d.total.Load(), Begun: d.begun, Still: time.Since(*d.beat.Load()),
-		})
-	}
-	return all
 }
 
 // schedule starts a driver for every open session that this node drives and has

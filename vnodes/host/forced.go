@@ -110,7 +110,10 @@ func (m *Manager) fillSlot(ctx context.Context, id vnodeID) error {
 	if r.Epoch == 0 {
 		return errors.New("no ring is in force yet")
 	}
-	d := &driver{session: Session{Step: ring.Step{Kind: kindCatchUp, Partition: p, To: m.node}}, begun: m.now()}
+	d := &driver{session: m.refillSession(id), begun: m.now()}
+	d.enter("fill")
+	m.refilling.Store(d)
+	defer m.refilling.Store(nil)
 	if within(r.Place(p, m.node), svc.replicas(r)) {
 		for _, x := range r.Replicas(p, svc.replicas(r)) {
 			if x.Node == m.node || x.CatchingUp {

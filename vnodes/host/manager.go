@@ -64,6 +64,7 @@ type Manager struct {
 	hintRate  *rate
 	inRate    *throttle // of transfers
 	outRate   *throttle
+	refilling atomic.Pointer[driver] // fills a slot of forced now; else nil
 	bulk      *bulk
 
 	wake      chan struct{} // one slot: a driver has ended, there may be more to drive

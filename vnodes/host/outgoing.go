@@ -94,9 +94,7 @@ func (h *handing) fold(ctx context.Context, x *part) error {
 		return err
 	}
 	var from []byte
-	if x.folded == nil {
-		h.d.total.Add(v.store.Digest().Records)
-	} else {
+	if x.folded != nil {
 		from = append(bytes.Clone(x.folded), 0)
 	}
 	sent := x.folded != nil
@@ -137,8 +135,9 @@ func (h *handing) send(ctx context.Context, v *vnode, o *outgoing) error {
 			return err
 		}
 	}
-	h.d.records.Add(int64(o.records))
-	h.d.bytes.Add(int64(o.bytes))
+	if records, size := o.records, o.bytes; len(h.pipes) > 0 {
+		h.pipes[0].whenHeard(func() { h.d.count(records, size) }) // socket buffers hold megabytes
+	}
 	return nil
 }
 
@@ -150,6 +149,7 @@ func (h *handing) sendTails(ctx context.Context) (int, error) {
 		keys := x.tail.take()
 		maps.Copy(x.taken, keys)
 		total += len(keys)
+		h.d.total.Add(int64(len(keys)))
 		if err := x.v.store.Sync(); err != nil { // then every key's record is durable
 			return 0, err
 		}

@@ -10,8 +10,9 @@ import (
 
 const (
 	pipeWindow  = 16
-	pipeTimeout = 30 * time.Second      // without an answer the stream counts as broken
-	lastWords   = 50 * time.Millisecond // for answers that are here already
+	pipeTimeout = 30 * time.Second       // without an answer the stream counts as broken
+	ackInterval = 500 * time.Millisecond // a slow sender reads answers this old, so that its progress is current
+	lastWords   = 50 * time.Millisecond  // for answers that are here already
 )
 
 // pipe is the sending end of a handoff stream.
@@ -45,8 +46,9 @@ func (p *pipe) close() {
 
 // ackWait is called when the frame id is answered.
 type ackWait struct {
-	id uint64
-	fn func()
+	id    uint64
+	fn    func()
+	since time.Time
 }
 
 // whenHeard calls fn when all that is sent is answered, on the goroutine that sends.
@@ -55,7 +57,7 @@ func (p *pipe) whenHeard(fn func()) {
 		fn()
 		return
 	}
-	p.waits = append(p.waits, ackWait{p.sent, fn})
+	p.waits = append(p.waits, ackWait{p.sent, fn, time.Now()})
 }
 
 // drain waits until everything sent is answered.
@@ -95,7 +97,10 @@ func (p *pipe) chunk(service uint32, body []byte) error {
 }
 
 func (p *pipe) send(h *wire.Header, body []byte) error {
-	for p.sent-p.heard >= pipeWindow {
+	for p.sent-p.heard >= pipeWindow || len(p.waits) > 0 && time.Since(p.waits[0].since) > ackInterval {
+		if err := p.st.SetDeadline(time.Now().Add(pipeTimeout)); err != nil {
+			return err
+		}
 		if _, err := p.hear(); err != nil {
 			return err
 		}

@@ -107,16 +107,15 @@ func (m *Manager) pull(ctx context.Context, d *driver, from ring.NodeID, service
 		if svc == nil {
 			return false, wire.Errorf(wire.BadRequest, "records of service %d were not asked for", f.Service)
 		}
-		n, err := m.mergeChunk(svc, p, f.Body)
+		writes, err := m.mergeChunk(svc, p, f.Body)
 		if err != nil {
 			return false, err
 		}
 		if !m.inRate.pass(ctx, len(f.Body)) {
 			return false, ctx.Err()
 		}
-		got[svc.Name] += int64(n)
-		d.records.Add(int64(n))
-		d.bytes.Add(int64(len(f.Body)))
+		got[svc.Name] += int64(len(writes))
+		d.moved(writes)
 	}
 }
 
@@ -131,22 +130,22 @@ func (m *Manager) pullFrame(st Stream) (wire.Frame, error) {
 	return f, err
 }
 
-func (m *Manager) mergeChunk(svc *service, p ring.Partition, body []byte) (int, error) {
+func (m *Manager) mergeChunk(svc *service, p ring.Partition, body []byte) ([]storage.Write, error) {
 	writes, err := storage.ParseWrites(body)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	for i := range writes {
 		m.clock.ObserveTrusted(writes[i].Record.Stamp.Time)
 	}
 	v, werr := m.openSlot(svc, p, 0)
 	if werr != nil {
-		return 0, werr
+		return nil, werr
 	}
 	if err := m.passed(wire.FillChunk); err != nil {
-		return 0, err
+		return nil, err
 	}
-	return len(writes), errors.Join(v.mergeFrom(replica, writes), m.passed(wire.FillStored))
+	return writes, errors.Join(v.mergeFrom(replica, writes), m.passed(wire.FillStored))
 }
 
 func checkPulled(body []byte, got map[string]int64) (whole bool, err error) {

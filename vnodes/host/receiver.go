@@ -103,10 +103,11 @@ func (m *Manager) receive(ctx context.Context, answer *answerer, first *wire.Fra
 			return // the sender has what it wanted, or tries again
 		}
 		many := f.Kind == wire.KindChunk && f.Flags&wire.FlagSealed == 0 && rc.open.Session.ID != ""
-		if !acks.add(&f, rc.inTurn(ctx, &f, many)) {
+		// Throttle before the acknowledgement, which the sender counts as progress. An empty chunk has one byte.
+		if many && len(f.Body) > 1 && !m.inRate.pass(ctx, len(f.Body)) {
 			return
 		}
-		if many && !m.inRate.pass(ctx, len(f.Body)) {
+		if !acks.add(&f, rc.inTurn(ctx, &f, many)) {
 			return
 		}
 	}

@@ -78,6 +78,11 @@ func (h *handing) attempt(ctx context.Context) error {
 	if err := errors.Join(h.open(ctx), m.passed(wire.SourceOpened)); err != nil {
 		return err
 	}
+	if d.total.Load() == 0 {
+		for _, x := range h.parts {
+			d.total.Add(x.v.store.Digest().Records)
+		}
+	}
 	d.enter("fold")
 	for _, x := range h.parts {
 		if err := h.fold(ctx, x); err != nil {

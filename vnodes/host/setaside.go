@@ -164,7 +164,7 @@ func (m *Manager) salvage(x *repair, d *driver) error {
 			return werr
 		}
 		if refused = v.mergeWait(writes); refused == nil {
-			d.records.Add(int64(len(writes)))
+			d.moved(writes)
 		}
 		return refused
 	})
