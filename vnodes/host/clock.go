@@ -19,15 +19,15 @@ const (
 	reserveEarly  = 150 * time.Millisecond // the next ceiling is fetched when less than this is left
 	maxClockAhead = 500 * time.Millisecond // how far ahead of this clock another node's may be
 
-	// farAhead is how far ahead of its time a clock is ever moved: as a fallback's stamps
-	// are, and some room. A time further ahead comes from a clock that was wrong.
-	farAhead = 2 * standInLead
+	// farAhead is the furthest that a clock is moved ahead of the wall clock: a fallback's lead
+	// plus a margin. A later time comes from a wrong clock.
+	farAhead = 2 * fallbackLead
 )
 
 // ErrClockAhead reports a stamp too far ahead of this node's clock.
 var ErrClockAhead = errors.New("stamp is too far ahead of this node's clock")
 
-// errClockEnd reports that no later time can be written down.
+// errClockEnd reports that the time would overflow.
 var errClockEnd = errors.New("the clock has no time left")
 
 // Reserver keeps a clock's ceiling: a Journal.
@@ -44,24 +44,22 @@ type Reserver interface {
 	Pass(t uint64) error
 }
 
-// Clock is a node's hybrid logical clock. It never issues a time twice nor one
-// below an earlier one, over restarts, crashes and a wall clock set back: it
-// issues only up to a ceiling that it has made durable before, and begins above
-// the ceiling that it finds. A ceiling far ahead of the time is that of a node whose
-// wall clock was wrong: it is given up, because else this node would be ahead, and what
-// it writes would hide what others write, until that time has come. Then times may come
-// twice, so whoever needs them to be unique also needs to know in which life of the
-// clock they were issued; none up to what was passed comes again. All methods may be called from any goroutine.
+// Clock is a node's hybrid logical clock. Its times strictly increase, even across crashes and
+// a wall clock that is set back: it issues times only up to a durable ceiling, and restarts
+// above that. It is safe for concurrent use.
 //
-// A time is milliseconds since 1970 in 1/65,536ths: what is issued within one such
-// step counts on. Nodes whose clocks agree therefore order what one after the other
-// has written, also within a millisecond.
+// A ceiling far ahead of the wall clock stems from a wrong clock and is discarded, or this
+// node's writes would hide other nodes' until that time. The clock then begins a new life, in
+// which times above Passed may repeat.
+//
+// A time counts 1/65,536 ms since 1970, so nodes with synchronized clocks order writes even
+// within a millisecond.
 type Clock struct {
 	node    uint64
 	now     func() time.Time
 	reserve Reserver
 
-	reserved atomic.Uint64 // as ceiling, for those who only look
+	reserved atomic.Uint64 // a copy of ceiling for lock-free reads
 
 	mu       sync.Mutex // never held while a ceiling is made durable
 	last     uint64     // the highest time issued or observed
@@ -194,9 +192,9 @@ func (c *Clock) observe(t, wall uint64) {
 	c.mu.Unlock()
 }
 
-// after is a time later than have and t, which the clock has just issued. Of a record
-// that is far ahead it leaves the clock alone. The low bits of t make it another time in
-// each life of a process, in case a crash takes the record that gets it.
+// after returns a time later than have and no earlier than t, which the clock has just issued,
+// without moving the clock. Adding the low bits of t avoids reusing a time whose record was
+// lost in a crash.
 func after(have, t uint64) (uint64, error) {
 	if t > have {
 		return t, nil

@@ -1,193 +1,200 @@
 package host
 
 import (
-	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// A comparison of one service's records of a partition between two replicas, both at
-// one gen. The driver asks, the other side answers each question in turn:
-//
-//	driver                                    other
-//	request OpCompare  compareOpen (JSON)     OK, or why not
-//	request  'T' | tree                       the leaves that differ
-//	…                                         again, until none does, or some do three times
-//	request  'H' | leaves | key               heads of its records in these leaves behind the key
-//	request  'G' | keys                       those records
-//	chunk    writes                           OK when they are merged, and durable
-//	…
-//
-// So both hold one page of heads and one chunk of records in memory, however many
-// there are. A leaf that differs because a write is under way does not do so three
-// times; if it does, that record is too young to be listed as differing.
-const (
-	askTree    = 'T'
-	askHeads   = 'H'
-	askRecords = 'G'
-)
+// comparer compares this node's replicas with others and merges what differs.
+type comparer struct {
+	*env
+	slots     *slotTable
+	installer ringSync
+	drivers   *drivers
+	rate      *throttle
+	served    atomic.Int32 // running comparisons that other nodes drive
+	counts    compareCounts
 
-const (
-	treeRounds  = 3 // looks at the trees before records are listed
-	treePause   = 50 * time.Millisecond
-	headsAtOnce = 4096    // heads in a page
-	headBytes   = 1 << 20 // about the longest page
-	scanAtOnce  = 1 << 16 // records looked at for one page
-	fetchAtOnce = 512     // records asked for at once
-)
-
-// compareOpen opens a comparison.
-type compareOpen struct {
-	Service string      `json:"service"`
-	From    ring.NodeID `json:"from"` // the driver
+	mu   sync.Mutex
+	busy map[ring.Partition]bool      // this node is driving a comparison of it
+	last map[ring.Partition]time.Time // when it was last compared
 }
 
-// head is a record without its value: enough to tell whether another one is the same.
-type head struct {
-	key   []byte
-	flags vnodes.RecordFlags
-	stamp vnodes.Stamp
-	hash  uint64 // RecordHash
-}
-
-func headOf(key []byte, r *vnodes.Record) head {
-	return head{key: key, flags: r.Flags, stamp: r.Stamp, hash: storage.RecordHash(key, r)}
-}
-
-// append appends the encoding of h to dst.
-//
-//	uvarint len, key | flags u8 | stamp | hash u64
-func (h *head) append(dst []byte) []byte {
-	dst = wire.AppendBytes(dst, h.key)
-	dst = append(dst, byte(h.flags))
-	dst = h.stamp.Append(dst)
-	return binary.BigEndian.AppendUint64(dst, h.hash)
-}
-
-// parse reads the first head of b, whose memory its key shares, and returns what follows.
-func (h *head) parse(b []byte) ([]byte, error) {
-	key, b, ok := wire.CutBytes(b)
-	if !ok || len(key) == 0 || len(b) < 1+wire.StampSize+8 {
-		return nil, wire.ErrBody
+func newComparer(e *env, slots *slotTable, rs ringSync, ds *drivers) *comparer {
+	return &comparer{
+		env: e, slots: slots, installer: rs, drivers: ds, rate: fixedThrottle(e.cfg.CompareBytes),
+		busy: make(map[ring.Partition]bool), last: make(map[ring.Partition]time.Time),
 	}
-	stamp, err := wire.ParseStamp(b[1:])
+}
+
+// compareCounts count since the manager was opened.
+type compareCounts struct {
+	done, failed, compared, sent, received atomic.Int64
+}
+
+func (c *compareCounts) add(t CompareTally) {
+	c.compared.Add(t.Compared)
+	c.sent.Add(t.Sent)
+	c.received.Add(t.Received)
+}
+
+// compareOutcome is the result of comparing a partition.
+type compareOutcome struct {
+	gen     ring.Gen // of the replicas
+	tally   CompareTally
+	young   int64         // differing records that were too recent to judge
+	missed  []ring.NodeID // replicas that are down or catching up
+	settled bool          // the last pass moved nothing
+}
+
+// whole reports whether all replicas were compared and found equal in the end.
+func (o *compareOutcome) whole() bool { return o.settled && len(o.missed) == 0 }
+
+// compare compares p by hash trees, for all services and with every replica that is up.
+func (cp *comparer) compare(p ring.Partition) (o compareOutcome, err error) {
+	leave, err := cp.lock(p)
 	if err != nil {
-		return nil, err
+		return o, err
 	}
-	*h = head{key: key, flags: vnodes.RecordFlags(b[0]), stamp: stamp, hash: binary.BigEndian.Uint64(b[1+wire.StampSize:])}
-	return b[1+wire.StampSize+8:], nil
+	defer leave()
+	r := cp.slots.ring()
+	if o.gen = r.Gen(p); r.Place(p, cp.node) < 0 {
+		return o, nil
+	}
+	d := cp.newDriver(kindCompare, p)
+	defer cp.drivers.hide(d)
+	if err := cp.converge(d, r, p, false, &o); err != nil {
+		cp.counts.failed.Add(1)
+		return o, err
+	}
+	cp.compared(p)
+	o.settled = o.settled && cp.slots.ring().Gen(p) == o.gen
+	return o, nil
 }
 
-func (h *head) deleted() bool { return h.flags&vnodes.FlagTombstone != 0 }
-
-// headPage is an answer to askHeads: all heads behind the key asked from, up to and
-// with next; or all there are, if next is empty.
-//
-//	uvarint len, next | heads
-type headPage struct {
-	next  []byte
-	heads []head
+// compareAll compares every record of p, whatever the hash trees say.
+func (cp *comparer) compareAll(p ring.Partition, o *compareOutcome) error {
+	r := cp.slots.ring()
+	if r.Place(p, cp.node) < 0 {
+		return fmt.Errorf("it has left this node")
+	}
+	leave, err := cp.lock(p)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	d := cp.newDriver(kindRepair, p)
+	d.total.Store(cp.records(r, p))
+	cp.drivers.show(d)
+	defer cp.drivers.hide(d)
+	if err := cp.converge(d, r, p, true, o); err != nil {
+		return err
+	}
+	if len(o.missed) == len(r.Assignments[p].Replicas)-1 && len(o.missed) > 0 {
+		return fmt.Errorf("none of its other replicas can be reached")
+	}
+	cp.compared(p)
+	return nil
 }
 
-func parseHeads(b []byte) (p headPage, err error) {
-	var ok bool
-	if p.next, b, ok = wire.CutBytes(b); !ok {
-		return p, wire.ErrBody
-	}
-	for len(b) > 0 {
-		var h head
-		if b, err = h.parse(b); err != nil {
-			return p, err
+// records is how many records this node has of p.
+func (cp *comparer) records(r *ring.Ring, p ring.Partition) (n int64) {
+	for _, svc := range cp.services {
+		if !svc.placedOn(r, p, cp.node) {
+			continue
 		}
-		p.heads = append(p.heads, h)
-	}
-	return p, nil
-}
-
-// pageOfHeads is the encoded headPage of the store's records in leaves behind from.
-func pageOfHeads(st storage.Store, leaves *storage.Leaves, from []byte) ([]byte, error) {
-	var heads, next []byte
-	count, scanned := 0, 0
-	full := false
-	err := st.Ascend(keyAfter(from), func(key []byte, r vnodes.Record) bool {
-		if full {
-			return false // there is more behind next
+		if v, werr := cp.slots.open(svc, p, 0); werr == nil {
+			n += v.store.Digest().Records
 		}
-		scanned++
-		if leaves.Holds(key) {
-			h := headOf(key, &r)
-			heads = h.append(heads)
-			count++
-		}
-		if full = count == headsAtOnce || scanned == scanAtOnce || len(heads) >= headBytes; full {
-			next = append(next[:0], key...)
-		}
-		return true
-	})
-	if !full {
-		next = nil
 	}
-	return append(wire.AppendBytes(nil, next), heads...), err
+	return n
 }
 
-// keyAfter is the first key behind key; the first of all if key is empty.
-func keyAfter(key []byte) []byte {
-	if len(key) == 0 {
-		return nil
-	}
-	return append(key[:len(key):len(key)], 0)
-}
-
-// appendKeys appends keys to dst, each with its length.
-func appendKeys(dst []byte, keys [][]byte) []byte {
-	for _, k := range keys {
-		dst = wire.AppendBytes(dst, k)
-	}
-	return dst
-}
-
-// parseKeys undoes appendKeys; the keys share b's memory.
-func parseKeys(b []byte) (keys [][]byte, err error) {
-	for len(b) > 0 {
-		key, rest, ok := wire.CutBytes(b)
-		if !ok || len(key) == 0 {
-			return nil, wire.ErrBody
-		}
-		keys, b = append(keys, key), rest
-	}
-	return keys, nil
-}
-
-// recordsOf answers askRecords: the number of keys dealt with, then what is under
-// them, as much as one chunk holds and at least one.
-func recordsOf(st storage.Store, keys [][]byte, limit int) ([]byte, error) {
-	var writes []storage.Write
-	size, done := 0, 0
-	for _, key := range keys {
-		r, ok, err := st.Get(key)
+// converge repeats compareOnce until nothing moves, mergeRounds times at most. With full the
+// first pass reads every record.
+func (cp *comparer) converge(d *driver, r *ring.Ring, p ring.Partition, full bool, o *compareOutcome) error {
+	for round := range mergeRounds {
+		t, missed, err := cp.compareOnce(d, r, p, full && round == 0)
+		o.tally.add(t)
+		o.young, o.missed = t.young, missed
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if size > 0 && size+len(r.Value) > limit {
-			break
+		if o.settled = t.Moved() == 0; o.settled {
+			return nil
 		}
-		if done++; ok {
-			writes = append(writes, storage.Write{Key: key, Record: r})
-			size += len(key) + len(r.Value) + storage.MinWriteSize
-		}
+		cp.log.Info("replicas differed", "partition", p, "sent", t.Sent, "received", t.Received)
 	}
-	return storage.AppendWrites(binary.AppendUvarint(nil, uint64(done)), writes), nil
+	return nil
 }
 
-func parseRecords(b []byte) (done int, writes []storage.Write, err error) {
-	n, width := binary.Uvarint(b)
-	if width <= 0 || n > fetchAtOnce {
-		return 0, nil, wire.ErrBody
+// compareOnce compares p with each other replica, once. missed are those that are
+// down or catching up.
+func (cp *comparer) compareOnce(d *driver, r *ring.Ring, p ring.Partition, full bool) (all CompareTally, missed []ring.NodeID, err error) {
+	for i, x := range r.Assignments[p].Replicas {
+		if x.Node == cp.node {
+			continue
+		}
+		if x.CatchingUp || !cp.cfg.Up(x.Node) {
+			missed = append(missed, x.Node)
+			continue
+		}
+		for _, svc := range cp.services {
+			if n := svc.replicas(r); i >= n || !within(r.Place(p, cp.node), n) {
+				continue
+			}
+			t, failed := cp.compareWith(d, svc, p, x.Node, full)
+			all.add(t)
+			err = errors.Join(err, failed)
+		}
 	}
-	writes, err = storage.ParseWrites(b[width:])
-	return int(n), writes, err
+	return all, missed, err
+}
+
+// lock makes the caller the only one here that drives a comparison of p.
+func (cp *comparer) lock(p ring.Partition) (leave func(), err error) {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	if cp.busy[p] {
+		return nil, fmt.Errorf("partition %d is being compared already", p)
+	}
+	cp.busy[p] = true
+	return func() {
+		cp.mu.Lock()
+		defer cp.mu.Unlock()
+		delete(cp.busy, p)
+	}, nil
+}
+
+// compared notes that p was compared with all that are up.
+func (cp *comparer) compared(p ring.Partition) {
+	cp.counts.done.Add(1)
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	cp.last[p] = cp.now()
+}
+
+// lastCompared is when this node last compared its replica with all others that were up.
+func (cp *comparer) lastCompared() map[ring.Partition]time.Time {
+	r := cp.slots.ring()
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	maps.DeleteFunc(cp.last, func(p ring.Partition, _ time.Time) bool { return r.Place(p, cp.node) < 0 })
+	return maps.Clone(cp.last)
+}
+
+// kindCompare is the kind of a comparison that moves records.
+const kindCompare ring.StepKind = "exchange"
+
+// newDriver makes the driver that shows a comparison's progress.
+func (cp *comparer) newDriver(kind ring.StepKind, p ring.Partition) *driver {
+	d := &driver{session: Session{Step: ring.Step{Kind: kind, Partition: p, From: cp.node}}, begun: cp.now(), cancel: func() {}}
+	d.enter("compare")
+	return d
 }

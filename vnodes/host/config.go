@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -15,7 +16,7 @@ import (
 // Rings tells which ring is in force.
 type Rings interface {
 	Ring() *ring.Ring
-	// Changed is closed when something newer than at the time of the call is in force.
+	// Changed returns a channel that is closed at the next change.
 	Changed() <-chan struct{}
 	// Fetch makes the ring at least epoch, asking from first if it is not empty.
 	Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) error
@@ -26,7 +27,7 @@ type Session struct {
 	ID string `json:"id"`
 	ring.Step
 	Gen     ring.Gen `json:"gen"`               // of the partition since the transfer began
-	Service string   `json:"service,omitempty"` // of hints: the only one that it concerns
+	Service string   `json:"service,omitempty"` // set if the job concerns only one service
 }
 
 // Transfers is the committed record of transfers.
@@ -72,81 +73,70 @@ type Config struct {
 	Node      ring.NodeID
 	Dir       string // folder of the vnodes' files; unused with Memory
 	Memory    bool   // records live in memory only
-	Fresh     bool   // the node has just been born or joined: it is right that it has no files yet
+	Fresh     bool   // the node is new or has just joined, so missing files are expected
 	Services  []vnodes.Service
 	Rings     Rings
 	Transfers Transfers
-	Floors    Floors // none ever rises if nil
+	Floors    Floors // GC watermarks; they never rise if nil
 	Dialer    Dialer
 	Up        func(ring.NodeID) bool
-	UpChanged func() <-chan struct{} // closed when Up next says something else; nil if nobody tells
+	UpChanged func() <-chan struct{} // closed when Up next changes; optional
 	Logger    *slog.Logger           // slog.Default() if nil
 	Now       func() time.Time       // time.Now if nil: the wall clock
-	Cork      storage.Cork           // what answers are written with; none if nil
-	Actor     func(id uint64) uint64 // what Tx.Actor says of a copy; as it is if nil. For tests that compare nodes
+	Cork      storage.Cork           // batches the writing of replies; optional
+	Actor     func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
 
-	DiskLow      storage.Mark // free room below which partitions do not move here; see DiskOptions
+	DiskLow      storage.Mark // free space below which partitions do not move here
 	DiskCritical storage.Mark // free room below which writes are refused
 
 	Capability func(name string) int // what Tx.Capability says; always 0 if nil
 
-	AcceptLoss bool  // slots with one replica do without hints that cannot be had
-	HintBytes  int64 // of hints that the node sends in a second; 64 MiB if zero
+	AcceptLoss bool  // slots with one replica serve without unreachable hints
+	HintBytes  int64 // hint bytes sent per second; 64 MiB if zero
 
-	// Rates are the bytes of transfers that the node may receive and send in a second now;
-	// less than 1 for as many as it can. Nil for no limit.
+	// Rates returns the current limits on transfers, in bytes per second. Nil, or less than 1,
+	// means no limit.
 	Rates func() (in, out int64)
 
-	StallTime   time.Duration // after which attempts that bring nothing end their session; 1 min if zero
+	StallTime   time.Duration // a session without progress is aborted after this; 1 min if zero
 	SealTimeout time.Duration // how long a seal waits for READY; 2 s if zero
 	ChunkBytes  int           // of a handoff chunk; 128 KiB if zero
-	SettleTime  time.Duration // after which no request is under way that a slot has answered; 5 s if zero
-	SweepEvery  time.Duration // between two looks for records that are out of date, and how long they stay at least; 1 min if zero
-	ScrubBytes  int64         // that the scrub of the files reads in a second; 16 MiB if zero
+	SettleTime  time.Duration // how long an acknowledged write may be in flight; 5 s if zero
+	SweepEvery  time.Duration // interval and grace period of the expiry sweep; 1 min if zero
+	ScrubBytes  int64         // scrubbed per second; 16 MiB if zero
 
-	CompareEvery   time.Duration // between two comparisons of all replicas; 10 min if zero, none at all if negative
-	CompareBytes   int64         // that comparisons send and receive in a second; 16 MiB if zero
-	FloorAge       time.Duration // how far behind the clock floors stay, besides the clocks' bound; 1 min if zero
-	RepairPatience time.Duration // how long a repair on request waits for one partition whose replicas cannot be compared; 30 s if zero
+	CompareEvery   time.Duration // interval of anti-entropy; 10 min if zero, off if negative
+	CompareBytes   int64         // exchanged by comparisons per second; 16 MiB if zero
+	FloorAge       time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero
+	RepairPatience time.Duration // how long Repair retries one partition; 30 s if zero
 
-	Tracer wire.Tracer // is told of handoffs; nil if nobody is
+	Tracer wire.Tracer // traces handoffs; optional
 
 	Failpoint func(wire.Failpoint) error // of a test; see there
 	files     vfs.FS                     // of tests; the operating system's if nil
 }
 
-// withDefaults fills in what the Config leaves open, and makes what follows from it.
-func (m *Manager) withDefaults() {
-	if m.log == nil {
-		m.log = slog.Default()
+// withDefaults returns c with its zero fields filled in.
+func (c Config) withDefaults() Config {
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Now == nil {
+		c.Now = time.Now
 	}
-	if m.now == nil {
-		m.now = time.Now
+	if c.Rates == nil {
+		c.Rates = func() (in, out int64) { return 0, 0 }
 	}
-	m.cfg.SealTimeout = defaulted(m.cfg.SealTimeout, 2*time.Second)
-	m.cfg.StallTime = defaulted(m.cfg.StallTime, time.Minute)
-	m.cfg.ChunkBytes = defaulted(m.cfg.ChunkBytes, 128<<10)
-	if m.cfg.Rates == nil {
-		m.cfg.Rates = func() (in, out int64) { return 0, 0 }
+	if c.Floors == nil {
+		c.Floors = noWatermarks{}
 	}
-	m.inRate = &throttle{limit: func() int64 { in, _ := m.cfg.Rates(); return in }}
-	m.outRate = &throttle{limit: func() int64 { _, out := m.cfg.Rates(); return out }}
-	m.hintRate = &rate{perSecond: defaulted(m.cfg.HintBytes, 64<<20)}
-	m.cfg.SettleTime = defaulted(m.cfg.SettleTime, 5*time.Second)
-	m.cfg.SweepEvery = defaulted(m.cfg.SweepEvery, time.Minute)
-	m.cfg.CompareEvery = defaulted(m.cfg.CompareEvery, 10*time.Minute)
-	m.cfg.FloorAge = defaulted(m.cfg.FloorAge, time.Minute)
-	m.cfg.RepairPatience = defaulted(m.cfg.RepairPatience, 30*time.Second)
-	m.compares = newCompares(defaulted(m.cfg.CompareBytes, 16<<20))
-	if m.floors == nil {
-		m.floors = noFloors{}
-	}
-}
-
-func defaulted[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
-	}
-	return v
+	c.SealTimeout = cmp.Or(c.SealTimeout, 2*time.Second)
+	c.StallTime = cmp.Or(c.StallTime, time.Minute)
+	c.ChunkBytes = cmp.Or(c.ChunkBytes, 128<<10)
+	c.HintBytes = cmp.Or(c.HintBytes, 64<<20)
+	c.SettleTime = cmp.Or(c.SettleTime, 5*time.Second)
+	c.SweepEvery = cmp.Or(c.SweepEvery, time.Minute)
+	c.CompareEvery = cmp.Or(c.CompareEvery, 10*time.Minute)
+	c.CompareBytes = cmp.Or(c.CompareBytes, 16<<20)
+	c.FloorAge = cmp.Or(c.FloorAge, time.Minute)
+	c.RepairPatience = cmp.Or(c.RepairPatience, 30*time.Second)
+	return c
 }

@@ -113,7 +113,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	n.mustPut("a", "1")
 	ran := n.command("a", "ran")
 	logPosition := func() uint64 { _, at := m.disk.LogPosition(); return at } // segment<<32 | offset
-	digest, at := m.open()[0].store.Digest(), logPosition()
+	digest, at := m.workers.all()[0].store.Digest(), logPosition()
 
 	w.setFree(room, m, 1<<20)
 	w.until("the level is critical", func() bool { return m.disk.Space().Level == storage.Critical })
@@ -129,10 +129,10 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	if got := n.get("a"); string(got.body) != "1" {
 		t.Errorf("read: %v", got)
 	}
-	if err := m.open()[0].mergeWait([]storage.Write{write("a", "4", 1<<60)}); asError(err).Code != wire.DiskFull {
+	if err := m.workers.all()[0].mergeWait([]storage.Write{write("a", "4", 1<<60)}); asError(err).Code != wire.DiskFull {
 		t.Errorf("chunk: %v", err)
 	}
-	if d, p := m.open()[0].store.Digest(), logPosition(); d != digest || p>>32 == at>>32 && p != at && m.disk.Stats().Checkpoints == 0 {
+	if d, p := m.workers.all()[0].store.Digest(), logPosition(); d != digest || p>>32 == at>>32 && p != at && m.disk.Stats().Checkpoints == 0 {
 		t.Errorf("%+v at %v, was %+v at %v", d, p, digest, at)
 	}
 	if got := m.disk.Stats().Refused; got != 6 {

@@ -1,11 +1,14 @@
 package host
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -19,7 +22,7 @@ type Journal struct {
 
 // Keys of the journal; see journal_*.go for the others.
 const (
-	ceilingKey    = "ceiling"  // u64; with /1 and so on: see journal_ceiling.go
+	ceilingKey    = "ceiling"  // u64; see journal_clock.go
 	sessionPrefix = "session/" // + session: JSON SessionNote
 	filePrefix    = "file/"    // + name: empty
 )
@@ -107,3 +110,64 @@ func (j *Journal) HasFile(name string) bool {
 
 // Files is the names of the files that must exist, sorted.
 func (j *Journal) Files() []string { return j.Keys(filePrefix) }
+
+// epochKey's value, u64, is the newest epoch that this node has acted on.
+const epochKey = "epoch"
+
+// Epoch is the epoch that was last set, 0 if none.
+func (j *Journal) Epoch() ring.Epoch { return ring.Epoch(j.Uint64(epochKey)) }
+
+// SetEpoch returns when the epoch is durably at least e.
+func (j *Journal) SetEpoch(e ring.Epoch) error { return <-j.Apply(epochChange(e)) }
+
+// SetEpochAndMark is SetEpoch and MarkFile in one.
+func (j *Journal) SetEpochAndMark(e ring.Epoch, name string) error {
+	return <-j.Apply(epochChange(e), storage.Change{Key: filePrefix + name, Value: []byte{}})
+}
+
+func epochChange(e ring.Epoch) storage.Change {
+	return storage.Raise(epochKey, uint64(e))
+}
+
+// PinEpoch durably records that this node acts on the ring of epoch e, so that it never
+// serves by an older one, whatever metadata a restart finds. It must precede anything that
+// is right only under that ring: using data that came with it, deleting data that left
+// with it, or telling another node that it is known here.
+func (j *Journal) PinEpoch(e ring.Epoch) error {
+	if e <= j.Epoch() {
+		return nil
+	}
+	if err := j.SetEpoch(e); err != nil {
+		return fmt.Errorf("note the ring's epoch: %w", err)
+	}
+	return nil
+}
+
+const forcedPrefix = "forced/" // + name: u64, the gen
+
+// filledSince is the newest Forced gen up to which the slot under name is filled.
+func (j *Journal) filledSince(name string) ring.Gen {
+	return ring.Gen(j.Uint64(forcedPrefix + name))
+}
+
+func (j *Journal) setFilled(name string, g ring.Gen) error {
+	return j.Set(forcedPrefix+name, binary.BigEndian.AppendUint64(nil, uint64(g)))
+}
+
+// replicasPrefix + service: the N with which it was first registered here, in decimal.
+const replicasPrefix = "replicas/"
+
+// Replicas is the N that the service was first asked for with, which is n if this is the
+// first time.
+func (j *Journal) Replicas(service string, n int) (int, error) {
+	key := replicasPrefix + service
+	b, known := j.Get(key)
+	if !known {
+		return n, j.Set(key, strconv.AppendInt(nil, int64(n), 10))
+	}
+	first, err := strconv.Atoi(string(b))
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", storage.ErrCorrupt, err)
+	}
+	return first, nil
+}

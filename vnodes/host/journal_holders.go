@@ -12,9 +12,9 @@ import (
 // holderPrefix + owner + "/" + holder: JSON holderNote.
 const holderPrefix = "holder/"
 
-// holderNote is what the members must not forget of a node that keeps hints: for
-// which slots of one owner. It names a slot before the first hint for it is
-// acknowledged, and may name it for a while after the last one has gone.
+// holderNote is the durable form of a hint lease: the slots of one owner for which a holder
+// keeps hints. It names a slot before the first hint is acknowledged, and possibly for a while
+// after the last is delivered.
 type holderNote struct {
 	Life  uint64                      `json:"life,omitempty"` // of the holder's clock, which may have been set back since an earlier note
 	ID    uint64                      `json:"id,string"`      // greater than that of every earlier note in that life

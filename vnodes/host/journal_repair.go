@@ -18,11 +18,11 @@ type repairStage string
 
 const (
 	repairFound  repairStage = ""       // not noted: the file is damaged, and the slot serves what it can
-	repairAside  repairStage = "aside"  // the file is on its way out of the way
+	repairAside  repairStage = "aside"  // the file is being quarantined
 	repairFilled repairStage = "filled" // a new file takes effects, and the records of the other replicas
 )
 
-// repairNote is what a node must not forget of a slot that is rebuilt.
+// repairNote is the journal's record of a rebuild.
 type repairNote struct {
 	Stage  repairStage `json:"stage"`
 	Reason string      `json:"reason"`

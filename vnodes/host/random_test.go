@@ -289,7 +289,7 @@ func (r *randomWalk) complete() {
 					continue
 				}
 				r.w.until(fmt.Sprintf("%s confirms partition %d of %s", x.Node, p, name), func() bool {
-					return r.w.node(1).m.Load().confirm(r.w.t.Context(), svc, now, p, x.Node) == nil
+					return r.w.node(1).m.Load().confirmer.ask(r.w.t.Context(), svc, now, p, x.Node) == nil
 				})
 			}
 		}

@@ -2,13 +2,16 @@ package host
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 var serviceName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
@@ -24,7 +27,7 @@ type service struct {
 	items   vnodes.CoverMerger     // nil: of coverage items the newest wins
 	solver  vnodes.Resolver        // nil: a query is answered by one replica
 	expirer vnodes.Expirer         // nil: no record goes out of date
-	proto   vnodes.Vnode           // answers questions of kind; never runs a command
+	proto   vnodes.Vnode           // for the pure methods; never runs a command
 	info    wire.ServiceInfo
 
 	vnodes []atomic.Pointer[vnode] // by partition: the slots' vnodes that are open
@@ -144,4 +147,48 @@ func (s *service) mergeItems(req []byte, a, b *vnodes.Item) (merged vnodes.Item,
 		}
 	}()
 	return s.items.MergeItems(req, *a, *b)
+}
+
+func (s *service) reconcile(records [][]byte) (effects [][]byte, err error) {
+	merged := make(map[string]vnodes.Record)
+	has := make([]map[string]vnodes.Record, len(records))
+	for i, b := range records {
+		writes, err := storage.ParseWrites(b)
+		if err != nil {
+			return nil, fmt.Errorf("records of replica %d: %w", i, err)
+		}
+		has[i] = make(map[string]vnodes.Record, len(writes))
+		for _, w := range writes {
+			r, ok := merged[string(w.Key)]
+			if ok {
+				r = s.merge(w.Key, r, w.Record)
+			} else {
+				r = w.Record
+			}
+			merged[string(w.Key)], has[i][string(w.Key)] = r, w.Record
+		}
+	}
+	keys := slices.Sorted(maps.Keys(merged))
+	effects = make([][]byte, len(records))
+	for i := range records {
+		var lacks []storage.Write
+		for _, key := range keys {
+			want := merged[key]
+			if have, ok := has[i][key]; !ok || !sameRecord(&have, &want) {
+				lacks = append(lacks, storage.Write{Key: []byte(key), Record: want})
+			}
+		}
+		if len(lacks) > 0 {
+			effects[i] = storage.AppendWrites(nil, lacks)
+		}
+	}
+	return effects, nil
+}
+
+// slot names this node's own vnode of p.
+func (s *service) slot(p ring.Partition) vnodeID { return vnodeID{service: s.id, partition: p} }
+
+// placedOn reports whether ring r gives node a slot of p.
+func (s *service) placedOn(r *ring.Ring, p ring.Partition, node ring.NodeID) bool {
+	return within(r.Place(p, node), s.replicas(r))
 }

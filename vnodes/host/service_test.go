@@ -106,15 +106,15 @@ func TestServiceInfo(t *testing.T) {
 
 // Two services have partitions of their own: one that is stuck keeps nobody else waiting.
 func TestServicesApart(t *testing.T) {
-	goOn := make(chan struct{})
+	reopenIfReady := make(chan struct{})
 	w := newWorld(t, 1, 1, func(n *simNode) {
-		n.services = []vnodes.Service{simService("kv", 0), {Name: "stuck", New: func(ring.Partition) vnodes.Vnode { return &blocker{goOn: goOn} }}}
+		n.services = []vnodes.Service{simService("kv", 0), {Name: "stuck", New: func(ring.Partition) vnodes.Vnode { return &blocker{reopenIfReady: reopenIfReady} }}}
 	})
 	n := w.node(1)
 	stuck, _ := n.send(request(wire.OpCommand, w.ring(), "stuck", "a", "wait"))
 	n.mustPut("a", "1")
 	n.mustGet("a", "1")
-	close(goOn)
+	close(reopenIfReady)
 	if got := <-stuck; got.code != wire.OK {
 		t.Error(got)
 	}

@@ -126,9 +126,9 @@ func (v *view) Keepers() []ring.NodeID { return v.Others() }
 func (v *view) Alone() bool            { return len(v.Others()) == 0 }
 func (v *view) Leaving() bool          { return v.n.leaving.Load() }
 
-func (v *view) Floor(p ring.Partition) (floor, reap uint64) {
-	f := v.state().floors[p]
-	return f.floor, f.reap
+func (v *view) Floor(p ring.Partition) (watermark, reap uint64) {
+	f := v.state().watermarks[p]
+	return f.watermark, f.reap
 }
 
 // Raise keeps to the rules that the real metadata has a test of.
@@ -142,8 +142,8 @@ func (v *view) Raise(_ context.Context, rises []FloorRise, asked []ring.NodeID) 
 	err := w.commit(func(s *simState) error {
 		for _, r := range rises {
 			moving := slices.ContainsFunc(s.open, func(o Session) bool { return o.Partition == r.Partition })
-			if f := &s.floors[r.Partition]; !moving && s.ring.Gen(r.Partition) == r.Gen && r.Time > f.floor {
-				*f = simFloor{floor: r.Time, reap: f.floor}
+			if f := &s.watermarks[r.Partition]; !moving && s.ring.Gen(r.Partition) == r.Gen && r.Time > f.watermark {
+				*f = simFloor{watermark: r.Time, reap: f.watermark}
 			}
 		}
 		return nil

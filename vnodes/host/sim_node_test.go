@@ -148,8 +148,11 @@ func (n *simNode) crash() {
 
 // freeze keeps everything from becoming durable until thaw is called.
 func freeze(m *Manager) (thaw func()) {
-	m.installMu.Lock()
-	m.mu.Lock()
+	m.slots.ownership.Lock()
+	locks := []*sync.Mutex{&m.staging.mu, &m.fallbacks.mu, &m.slots.mu}
+	for _, l := range locks {
+		l.Lock()
+	}
 	var undo []func()
 	var stores []storage.Store
 	for _, svc := range m.services {
@@ -159,13 +162,8 @@ func freeze(m *Manager) (thaw func()) {
 			}
 		}
 	}
-	for _, v := range m.hints {
+	for _, v := range m.fallbacks.hints {
 		stores = append(stores, v.store)
-	}
-	for _, a := range m.arrived {
-		for _, st := range a.stores {
-			stores = append(stores, st)
-		}
 	}
 	for _, st := range stores {
 		if s, ok := st.(*slotStore); ok {
@@ -185,8 +183,10 @@ func freeze(m *Manager) (thaw func()) {
 				s.mu.Unlock()
 			}
 		}
-		m.mu.Unlock()
-		m.installMu.Unlock()
+		for _, l := range locks {
+			l.Unlock()
+		}
+		m.slots.ownership.Unlock()
 	}
 }
 

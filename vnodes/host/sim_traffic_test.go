@@ -256,7 +256,7 @@ func (w *world) twoOwners(p ring.Partition) error {
 				continue
 			}
 			for _, svc := range m.services {
-				if svc.replicas(m.ring()) != 1 {
+				if svc.replicas(m.slots.ring()) != 1 {
 					continue
 				}
 				if v := svc.vnodes[p].Load(); v != nil {

@@ -33,11 +33,11 @@ type simState struct {
 	open  []Session
 	ended map[string]bool // committed or not, by session id
 
-	floors [simQ]simFloor
+	watermarks [simQ]simFloor
 }
 
-// simFloor is a partition's floor, and what it was before.
-type simFloor struct{ floor, reap uint64 }
+// simFloor is a partition's watermark, and what it was before.
+type simFloor struct{ watermark, reap uint64 }
 
 // fate is what becomes of a proposal.
 type fate int
@@ -114,7 +114,7 @@ func (w *world) ring() *ring.Ring { return w.state().ring }
 func (w *world) commit(change func(s *simState) error) error {
 	w.mu.Lock()
 	old := w.states[len(w.states)-1]
-	s := &simState{ring: old.ring, open: slices.Clone(old.open), ended: make(map[string]bool), floors: old.floors}
+	s := &simState{ring: old.ring, open: slices.Clone(old.open), ended: make(map[string]bool), watermarks: old.watermarks}
 	for id, c := range old.ended {
 		s.ended[id] = c
 	}
@@ -256,8 +256,8 @@ func (w *world) unsettled() string {
 		if m == nil {
 			return fmt.Sprintf("node %s is down", n.id)
 		}
-		if m.ring().Epoch != st.ring.Epoch {
-			return fmt.Sprintf("node %s has epoch %d of %d", n.id, m.ring().Epoch, st.ring.Epoch)
+		if m.slots.ring().Epoch != st.ring.Epoch {
+			return fmt.Sprintf("node %s has epoch %d of %d", n.id, m.slots.ring().Epoch, st.ring.Epoch)
 		}
 		if p := m.Progress(); len(p) > 0 {
 			return fmt.Sprintf("node %s drives %v: %s", n.id, p[0].Session, p[0].Phase)
@@ -268,9 +268,7 @@ func (w *world) unsettled() string {
 		if held := m.Holding(); held > 0 {
 			return fmt.Sprintf("node %s holds %d hint stores", n.id, held)
 		}
-		m.mu.Lock()
-		waits := len(m.waiting)
-		m.mu.Unlock()
+		waits := len(m.slots.matching(slot.waits))
 		if waits > 0 {
 			return fmt.Sprintf("node %s waits for the hints of %d slots", n.id, waits)
 		}

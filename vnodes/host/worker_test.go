@@ -108,10 +108,10 @@ func TestCatchingSlot(t *testing.T) {
 	const p = 1
 	w.node(1).fill(p, 3)
 	var pulled atomic.Bool
-	goOn := make(chan struct{})
+	reopenIfReady := make(chan struct{})
 	w.net.setHook(func(f *passing) treatment {
 		if f.opened == wire.OpPull && !pulled.Swap(true) {
-			<-goOn
+			<-reopenIfReady
 		}
 		return deliver
 	})
@@ -122,7 +122,7 @@ func TestCatchingSlot(t *testing.T) {
 	if got := w.node(2).effect(keyIn(p, 7), vnodes.Record{Stamp: stamp, Value: []byte("meanwhile")}, wire.FlagFresh); got.code != wire.OK {
 		t.Errorf("an effect: %v", got)
 	}
-	close(goOn)
+	close(reopenIfReady)
 	w.committed(s)
 	w.settled()
 	w.node(2).filled(p, 3)
@@ -315,8 +315,8 @@ func TestPanic(t *testing.T) {
 // blocker's commands wait.
 type blocker struct {
 	simVnode
-	goOn  chan struct{}
-	begun chan struct{} // nil, or told of each that waits
+	reopenIfReady chan struct{}
+	begun         chan struct{} // nil, or told of each that waits
 }
 
 func (b *blocker) Command(tx *vnodes.Tx, cmd []byte) ([]byte, error) {
@@ -324,7 +324,7 @@ func (b *blocker) Command(tx *vnodes.Tx, cmd []byte) ([]byte, error) {
 		if b.begun != nil {
 			b.begun <- struct{}{}
 		}
-		<-b.goOn
+		<-b.reopenIfReady
 		return nil, nil
 	}
 	return b.simVnode.Command(tx, cmd)
@@ -332,8 +332,8 @@ func (b *blocker) Command(tx *vnodes.Tx, cmd []byte) ([]byte, error) {
 
 // A full queue answers OVERLOAD at once; reads go past it.
 func TestInboxOverload(t *testing.T) {
-	goOn := make(chan struct{})
-	w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode { return &blocker{goOn: goOn} })
+	reopenIfReady := make(chan struct{})
+	w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode { return &blocker{reopenIfReady: reopenIfReady} })
 	n.mustPut("a", "1")
 	var pending []<-chan answer
 	over := 0
@@ -352,7 +352,7 @@ func TestInboxOverload(t *testing.T) {
 		t.Errorf("%d refused", over)
 	}
 	n.mustGet("a", "1")
-	close(goOn)
+	close(reopenIfReady)
 	for _, done := range pending {
 		if got := <-done; got.code != wire.OK {
 			t.Fatalf("%v", got)

@@ -1,0 +1,298 @@
+package host
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// exchange is the driver's side of one comparison.
+type exchange struct {
+	comparer *comparer
+	slot     *comparedSlot
+	pipe     *pipe
+	leaves   storage.Leaves
+	young    uint64 // records stamped from here on may be on their way to the other side
+	d        *driver
+	tally    CompareTally
+	want     [][]byte // keys of records to be fetched
+	out      batch    // records to be sent
+}
+
+// CompareTally is what a comparison has found.
+type CompareTally struct {
+	Compared int64 `json:"compared"` // records listed and compared one by one; those in equal leaves are not
+	Sent     int64 `json:"sent"`     // records that the other replica lacked or had older
+	Received int64 `json:"received"` // records that this replica lacked or had older
+	young    int64 // records that differ and are too young to tell
+}
+
+func (t *CompareTally) add(o CompareTally) {
+	t.Compared += o.Compared
+	t.Sent += o.Sent
+	t.Received += o.Received
+	t.young += o.young
+}
+
+// Moved counts the records that went either way.
+func (t *CompareTally) Moved() int64 { return t.Sent + t.Received }
+
+// compareWith compares the records of svc in p with those of node's replica, and
+// merges what differs both ways. With full every record is read and compared,
+// whatever the trees say.
+func (cp *comparer) compareWith(d *driver, svc *service, p ring.Partition, node ring.NodeID, full bool) (CompareTally, error) {
+	gen := cp.slots.ring().Gen(p)
+	if err := cp.journal.PinEpoch(cp.slots.ring().Epoch); err != nil { // pins the ring's GC watermarks
+		return CompareTally{}, err
+	}
+	slot := &comparedSlot{slots: cp.slots, svc: svc, p: p, gen: uint64(gen)}
+	if err := slot.begin(); err != nil {
+		return CompareTally{}, err
+	}
+	body, err := json.Marshal(compareOpen{Service: svc.Name, From: cp.node})
+	if err != nil {
+		return CompareTally{}, err
+	}
+	pp, err := cp.peers.dial(cp.ctx, node, wire.OpCompare, p, gen)
+	if err != nil {
+		return CompareTally{}, fmt.Errorf("reach %s: %w", node, err)
+	}
+	defer pp.close()
+	c := exchange{comparer: cp, slot: slot, pipe: pp, d: d, leaves: storage.AllLeaves(), young: cp.settledBefore()}
+	c.out = batch{limit: cp.cfg.ChunkBytes, flush: c.send}
+	if _, err := pp.ask(0, body, pipeTimeout); err != nil {
+		return c.tally, fmt.Errorf("%s: %w", node, err)
+	}
+	err = c.run(full)
+	cp.counts.add(c.tally)
+	if err != nil {
+		return c.tally, fmt.Errorf("with %s: %w", node, err)
+	}
+	return c.tally, nil
+}
+
+// settledBefore is the stamp time below which no acknowledged write is still in flight. It
+// uses the latest observed time if the wall clock lags.
+func (cp *comparer) settledBefore() uint64 {
+	now := max(clockTime(cp.now()), cp.clock.Latest())
+	return now - min(now, clockSpan(cp.cfg.SettleTime))
+}
+
+func (c *exchange) run(full bool) error {
+	if !full {
+		if err := c.compareTrees(); err != nil || c.leaves.Empty() {
+			return err
+		}
+	}
+	if _, err := c.slot.open(); err != nil {
+		return err
+	}
+	for from, more := []byte(nil), true; more; {
+		b, err := c.ask(append(append([]byte{askHeads}, c.leaves[:]...), from...))
+		if err != nil {
+			return err
+		}
+		page, err := parseHeads(b)
+		if err != nil {
+			return wire.Errorf(wire.BadRequest, "heads: %v", err)
+		}
+		if err := c.comparePage(from, &page); err != nil {
+			return err
+		}
+		from, more = page.next, len(page.next) > 0
+	}
+	if err := c.out.end(); err != nil {
+		return err
+	}
+	if err := c.fetch(); err != nil {
+		return err
+	}
+	return c.pipe.drain()
+}
+
+// ask sends one question, if this side can still be compared.
+func (c *exchange) ask(body []byte) ([]byte, error) {
+	if err := c.slot.still(); err != nil {
+		return nil, err
+	}
+	f, err := c.pipe.ask(0, body, pipeTimeout)
+	c.comparer.rate.pass(c.comparer.ctx, len(body)+len(f.Body))
+	return f.Body, err
+}
+
+// compareTrees narrows c.leaves to those that differ in every round.
+func (c *exchange) compareTrees() error {
+	for round := range treeRounds {
+		if round > 0 && !pause(c.comparer.ctx, min(treePause, c.comparer.cfg.SettleTime)) {
+			return c.comparer.ctx.Err()
+		}
+		own, err := c.slot.tree()
+		if err != nil {
+			return err
+		}
+		b, err := c.ask(own.Append([]byte{askTree}))
+		if err != nil {
+			return err
+		}
+		if len(b) != len(c.leaves) {
+			return wire.Errorf(wire.BadRequest, "leaves: %v", wire.ErrBody)
+		}
+		c.leaves.Intersect((*storage.Leaves)(b))
+		if c.leaves.Empty() {
+			return nil
+		}
+	}
+	return nil
+}
+
+// comparePage merges the other side's page of heads with this side's records in
+// the same range of keys.
+func (c *exchange) comparePage(from []byte, page *headPage) error {
+	heads := page.heads
+	var failed error
+	err := c.slot.v.store.Ascend(keyAfter(from), func(key []byte, r vnodes.Record) bool {
+		if len(page.next) > 0 && bytes.Compare(key, page.next) > 0 {
+			return false
+		}
+		if !c.leaves.Holds(key) {
+			return true
+		}
+		for len(heads) > 0 && bytes.Compare(heads[0].key, key) < 0 && failed == nil {
+			failed = c.theirs(&heads[0])
+			heads = heads[1:]
+		}
+		switch {
+		case failed != nil:
+		case len(heads) > 0 && bytes.Equal(heads[0].key, key):
+			failed = c.both(key, &r, &heads[0])
+			heads = heads[1:]
+		default:
+			failed = c.ours(key, &r)
+		}
+		return failed == nil
+	})
+	if err := errors.Join(failed, err); err != nil {
+		return err
+	}
+	for i := range heads {
+		if err := c.theirs(&heads[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// theirs handles a record that this side lacks. A tombstone is not fetched: it has nothing to
+// delete here.
+func (c *exchange) theirs(h *head) error {
+	c.tally.Compared++
+	if h.deleted() || c.tooRecent(h.stamp) {
+		return nil
+	}
+	return c.wants(h.key)
+}
+
+// ours deals with a record that the other side does not have.
+func (c *exchange) ours(key []byte, r *vnodes.Record) error {
+	c.tally.Compared++
+	if r.Deleted() || c.tooRecent(r.Stamp) {
+		return nil
+	}
+	return c.gives(key, r)
+}
+
+// tooRecent reports and counts a record that may still be in flight. A record stamped far in
+// the future has no known age, and is copied at once.
+func (c *exchange) tooRecent(stamps ...vnodes.Stamp) bool {
+	for _, s := range stamps {
+		if s.Time >= c.young && s.Time-c.young < clockSpan(c.comparer.cfg.SettleTime+farAhead) {
+			c.tally.young++
+			return true
+		}
+	}
+	return false
+}
+
+// both handles a key that both sides have. The newer record is copied; with a Merger, each
+// side gets the other's.
+func (c *exchange) both(key []byte, r *vnodes.Record, h *head) error {
+	c.tally.Compared++
+	own := headOf(key, r)
+	if own.hash == h.hash || own.deleted() && h.deleted() || c.tooRecent(own.stamp, h.stamp) {
+		return nil
+	}
+	order := own.stamp.Compare(h.stamp)
+	merges := c.slot.svc.merger != nil || order == 0
+	if merges || order > 0 {
+		if err := c.gives(key, r); err != nil {
+			return err
+		}
+	}
+	if merges || order < 0 {
+		return c.wants(h.key)
+	}
+	return nil
+}
+
+func (c *exchange) gives(key []byte, r *vnodes.Record) error {
+	c.out.add(key, *r)
+	return c.out.err
+}
+
+// send sends a chunk of this side's records.
+func (c *exchange) send(writes []storage.Write) error {
+	c.moves()
+	if err := c.slot.still(); err != nil {
+		return err
+	}
+	if err := c.pipe.chunk(c.slot.svc.id, storage.AppendWrites(nil, writes)); err != nil {
+		return err
+	}
+	c.tally.Sent += int64(len(writes))
+	c.d.moved(writes)
+	c.comparer.rate.pass(c.comparer.ctx, storage.BytesOf(writes))
+	return nil
+}
+
+func (c *exchange) wants(key []byte) error {
+	if c.want = append(c.want, bytes.Clone(key)); len(c.want) < fetchAtOnce {
+		return nil
+	}
+	return c.fetch()
+}
+
+// fetch merges the records that are wanted here.
+func (c *exchange) fetch() error {
+	for len(c.want) > 0 {
+		c.moves()
+		b, err := c.ask(appendKeys([]byte{askRecords}, c.want))
+		if err != nil {
+			return err
+		}
+		done, writes, err := parseRecords(b)
+		if err != nil || done < 1 || done > len(c.want) {
+			return wire.Errorf(wire.BadRequest, "%d of %d records: %v", done, len(c.want), err)
+		}
+		if err := c.comparer.mergeCompared(c.slot.v, writes); err != nil {
+			return err
+		}
+		c.tally.Received += int64(len(writes))
+		c.d.moved(writes)
+		c.want = c.want[done:]
+	}
+	c.want = nil
+	return nil
+}
+
+// moves lists the comparison among the transfers when its first record moves.
+func (c *exchange) moves() {
+	if c.tally.Moved() == 0 {
+		c.comparer.drivers.show(c.d)
+	}
+}

@@ -1,0 +1,217 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// cleaner deletes the files and session notes of slots that have left this node, once
+// their successors confirm that they serve them.
+type cleaner struct {
+	*env
+	slots     *slotTable
+	drivers   *drivers
+	confirmer *confirmer
+	delivery  *hintDelivery
+
+	pending sync.Map // set of ring.Partition: a session was decided, and its note may remain
+}
+
+// sessionDecided has the next schedule clean up after a handoff of p.
+func (cl *cleaner) sessionDecided(p ring.Partition) { cl.pending.Store(p, true) }
+
+// schedule starts a job for each partition that has leftover files or a decided session.
+func (cl *cleaner) schedule() {
+	r := cl.slots.ring()
+	for p := range r.Assignments {
+		p := ring.Partition(p)
+		left, decided := cl.slots.leftovers(p)
+		_, noted := cl.pending.Load(p)
+		if len(left) > 0 || noted && decided {
+			cl.drivers.start(fmt.Sprintf("clean-%d", p), Session{Step: ring.Step{Kind: kindClean, Partition: p, From: cl.node}}, cl.clean)
+		}
+	}
+}
+
+// clean retries cleanOnce until it succeeds.
+func (cl *cleaner) clean(ctx context.Context, d *driver) {
+	p := d.session.Partition
+	d.enter("confirm")
+	for wait := newBackoff(10*time.Millisecond, time.Second); ; {
+		err := cl.cleanOnce(ctx, p)
+		if err == nil {
+			return
+		}
+		cl.log.Debug("copy kept until its new owner confirms", "partition", p, "err", err)
+		if !wait.sleep(ctx) {
+			return
+		}
+	}
+}
+
+func (cl *cleaner) cleanOnce(ctx context.Context, p ring.Partition) error {
+	r := cl.slots.ring()
+	left, _ := cl.slots.leftovers(p)
+	for _, svc := range left {
+		if err := errors.Join(cl.confirmed(ctx, svc, r, p), cl.failpoint(wire.SourceConfirmed)); err != nil {
+			return err
+		}
+		if err := cl.rescueOnlyCopy(ctx, svc, r, p); err != nil {
+			return err
+		}
+		if err := errors.Join(cl.dropLeftover(svc, r, p), cl.failpoint(wire.SourceDropped)); err != nil {
+			return err
+		}
+	}
+	return cl.deleteNotes(p)
+}
+
+// confirmed asks the replicas of p under ring r whether they serve it. All that are up must
+// say yes, and at least one. This node's successors must be up.
+func (cl *cleaner) confirmed(ctx context.Context, svc *service, r *ring.Ring, p ring.Partition) error {
+	successors, err := cl.successors(svc, r, p)
+	if err != nil {
+		return err
+	}
+	yes := 0
+	for _, x := range r.Replicas(p, svc.replicas(r)) {
+		up := cl.cfg.Up(x.Node)
+		if _, successor := successors[x.Node]; successor && !up {
+			return fmt.Errorf("%s is down, which has taken it over", x.Node)
+		}
+		if x.CatchingUp || !up {
+			continue
+		}
+		if err := cl.confirmer.ask(ctx, svc, r, p, x.Node); err != nil {
+			return fmt.Errorf("%s: %w", x.Node, err)
+		}
+		yes++
+	}
+	if yes == 0 {
+		return errors.New("no node that serves the partition is up")
+	}
+	return nil
+}
+
+// successors are the nodes that this node handed its slot of p to, with the gen at which each
+// session began.
+func (cl *cleaner) successors(svc *service, r *ring.Ring, p ring.Partition) (map[ring.NodeID]ring.Gen, error) {
+	notes, err := cl.journal.Sessions()
+	if err != nil {
+		return nil, err
+	}
+	all := make(map[ring.NodeID]ring.Gen)
+	for _, n := range notes {
+		s := &n.Session
+		if n.State == noteProposed && s.Partition == p && s.Kind != ring.StepDrop && s.moves(svc.replicas(r)) {
+			all[s.To] = s.Gen
+		}
+	}
+	return all, nil
+}
+
+// rescueOnlyCopy merges this node's copy of a slot with one replica into the current owner's,
+// if the successor has lost the slot and a node was forced out since. The successor never
+// confirmed the records, so these may be the only ones.
+func (cl *cleaner) rescueOnlyCopy(ctx context.Context, svc *service, r *ring.Ring, p ring.Partition) error {
+	successors, err := cl.successors(svc, r, p)
+	if err != nil || svc.replicas(r) != 1 {
+		return err
+	}
+	owner := r.Owner(p)
+	if _, ok := successors[owner]; ok {
+		return nil
+	}
+	for _, began := range successors {
+		if r.Assignments[p].Forced <= began {
+			continue
+		}
+		d := &driver{session: Session{Step: ring.Step{Kind: kindClean, Partition: p, From: cl.node, To: owner}}, begun: cl.now()}
+		if err := cl.delivery.deliver(ctx, d, cl.slots.openLeftover(svc, p), modeCopy); err != nil {
+			return fmt.Errorf("merge what may be the only copy into that of %s: %w", owner, err)
+		}
+		cl.log.Warn("copy merged into that of the slot's new owner: the node that it was handed to was forced out. What was written or deleted there since is as it was before",
+			"service", svc.Name, "partition", p, "to", owner, "items", d.records.Load())
+		return nil
+	}
+	return nil
+}
+
+// dropLeftover drops the file of a slot that ring r gives to others, who have
+// confirmed that they serve it.
+func (cl *cleaner) dropLeftover(svc *service, r *ring.Ring, p ring.Partition) error {
+	cl.slots.ownership.Lock()
+	defer cl.slots.ownership.Unlock()
+	if cl.slots.ring().Gen(p) != r.Gen(p) {
+		return errors.New("the ring has changed meanwhile") // the slot may be this node's again
+	}
+	if err := cl.journal.PinEpoch(r.Epoch); err != nil {
+		return err
+	}
+	return cl.slots.drop(svc, p)
+}
+
+// deleteNotes deletes the notes of p's decided sessions. It fails if leftover files remain. An
+// undecided session schedules its own cleanup later.
+func (cl *cleaner) deleteNotes(p ring.Partition) error {
+	cl.pending.Delete(p) // before the notes are read: a session decided from here on gets another job
+	notes, err := cl.decidedNotes(p)
+	if err != nil {
+		return err
+	}
+	switch left, decided := cl.slots.leftovers(p); {
+	case !decided:
+		return nil
+	case len(left) > 0:
+		return errors.New("another transfer has left a copy here")
+	}
+	if len(notes) > 0 {
+		err = cl.journal.PinEpoch(cl.slots.ring().Epoch)
+	}
+	for _, id := range notes {
+		if err == nil {
+			err = cl.journal.DeleteSession(id)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("delete the notes of transfers: %w", err)
+	}
+	return nil
+}
+
+// decidedNotes lists the ended sessions of p whose source was this node.
+func (cl *cleaner) decidedNotes(p ring.Partition) (ids []string, err error) {
+	notes, err := cl.journal.Sessions()
+	if err != nil {
+		return nil, err
+	}
+	for i := range notes {
+		s := &notes[i].Session
+		if notes[i].State != noteProposed || s.Partition != p {
+			continue
+		}
+		if _, over := cl.slots.outcome(s); over && !cl.keepsUnknown(&notes[i]) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids, nil
+}
+
+// keepsUnknown reports whether n's session left a file here whose service is not registered in
+// this run.
+func (cl *cleaner) keepsUnknown(n *SessionNote) bool {
+	for name := range n.Digests {
+		svc := &service{Service: vnodes.Service{Name: name}}
+		if cl.services[wire.ServiceID(name)] == nil && cl.journal.HasFile(slotFile(svc, n.Session.Partition)) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,347 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Before a node keeps hints for a slot it takes a hint lease: the members that are up
+// durably note it as a holder, so that the owner learns of it from any of them. Leases do
+// not expire; they end when the hints are delivered. Concurrent requests share one round.
+//
+// With one replica the hints are the only copy, so the lease is exclusive:
+//
+//   - a majority of the members other than the owner must note it, because a returning
+//     owner asks enough members to meet every such majority;
+//   - neither this node nor those members may reach the owner. It has then been silent for
+//     leaseTimeout, and can tell that it may have been replaced; see hint_doubt.go;
+//   - earlier holders must hand over their hints first; see hint_exclusive.go.
+
+// leaseTimeout is how long the owner and the members have to answer.
+const leaseTimeout = 500 * time.Millisecond
+
+// hintLease is this node's lease on slots of one owner. fallbacks.mu guards it.
+type hintLease struct {
+	held      map[vnodeID]bool           // the leased slots; true if quorums may count their hints
+	sole      map[vnodeID]time.Time      // those leased exclusively, and since when
+	gathering map[vnodeID][]leaseRequest // waiting for earlier holders to hand over
+	wanted    map[vnodeID][]leaseRequest // waiting for the next round
+	running   bool                       // a round is under way
+	shrunk    bool                       // the note names slots that are no longer held
+	changes   int                        // how often a slot was released or requested by another node
+	heard     int                        // how often the owner has asked for its hints
+	told      map[ring.NodeID]uint64     // by member: the id of the note that it has
+}
+
+// leaseRequest is a caller that waits for a lease on one slot.
+type leaseRequest struct {
+	proof  bool // a majority must note it: for handed-over hints of a slot with one replica
+	sole   bool // it must be exclusive
+	counts bool // quorums will count the hints
+	done   func(error)
+}
+
+// errNoLease reports that a lease must be acquired first.
+var errNoLease = errors.New("the slot has no hint lease")
+
+// leaseOf returns the lease on owner's slots, creating an empty one if needed. fb.mu is held.
+func (fb *fallbacks) leaseOf(owner ring.NodeID) *hintLease {
+	c := fb.leases[owner]
+	if c == nil {
+		c = &hintLease{
+			held: make(map[vnodeID]bool), sole: make(map[vnodeID]time.Time), gathering: make(map[vnodeID][]leaseRequest),
+			wanted: make(map[vnodeID][]leaseRequest), told: make(map[ring.NodeID]uint64),
+		}
+		fb.leases[owner] = c
+	}
+	return c
+}
+
+func holdsSlot(c *hintLease, id vnodeID) bool {
+	_, ok := c.held[id]
+	return ok
+}
+
+// counts reports whether the lease on id lets quorums count its hints.
+func (fb *fallbacks) counts(id vnodeID) bool {
+	fb.mu.Lock()
+	defer fb.mu.Unlock()
+	c := fb.leases[id.fallback]
+	return c != nil && c.held[id]
+}
+
+// release gives up a slot that has no hints.
+func (c *hintLease) release(id vnodeID) {
+	delete(c.held, id)
+	delete(c.sole, id)
+	c.changes++
+	c.shrunk = true
+}
+
+// requestLease acquires the lease on id and then calls w.done, once, on any goroutine.
+func (fb *fallbacks) requestLease(id vnodeID, w leaseRequest) {
+	fb.mu.Lock()
+	c := fb.leaseOf(id.fallback)
+	c.wanted[id] = append(c.wanted[id], w)
+	fb.mu.Unlock()
+	fb.startRounds(id.fallback)
+}
+
+// awaitLease acquires the lease for hints that another holder hands over.
+func (fb *fallbacks) awaitLease(id vnodeID) error {
+	done := make(chan error, 1)
+	proof := fb.services[id.service].replicas(fb.rings.Ring()) == 1
+	fb.requestLease(id, leaseRequest{proof: proof, counts: !proof, done: func(err error) { done <- err }})
+	return <-done
+}
+
+// startRounds runs lease rounds in the background until nothing is left to do, unless they run
+// already.
+func (fb *fallbacks) startRounds(owner ring.NodeID) {
+	fb.mu.Lock()
+	c := fb.leases[owner]
+	if c == nil || c.running {
+		fb.mu.Unlock()
+		return
+	}
+	c.running = true
+	fb.mu.Unlock()
+	if fb.tasks.spawn(func() {
+		for fb.round(owner, c) {
+		}
+	}) {
+		return
+	}
+	fb.mu.Lock()
+	wanted := c.wanted
+	c.wanted, c.running = make(map[vnodeID][]leaseRequest), false // Close has begun
+	fb.mu.Unlock()
+	for _, wants := range wanted {
+		answerRequests(wants, wire.Errorf(wire.ShuttingDown, "the node is stopping"))
+	}
+}
+
+func answerRequests(wants []leaseRequest, err error) {
+	for _, w := range wants {
+		w.done(err)
+	}
+}
+
+// round publishes all held and wanted slots and answers the requests; false if there was
+// nothing to do.
+func (fb *fallbacks) round(owner ring.NodeID, c *hintLease) (more bool) {
+	fb.mu.Lock()
+	if len(c.wanted) == 0 && !c.shrunk {
+		c.running = false
+		fb.mu.Unlock()
+		return false
+	}
+	batch, heard, changes := c.wanted, c.heard, c.changes
+	c.wanted, c.shrunk = make(map[vnodeID][]leaseRequest), false
+	named := maps.Clone(c.held)
+	sole := false
+	for id, wants := range batch {
+		named[id] = named[id] || slices.ContainsFunc(wants, func(w leaseRequest) bool { return w.counts })
+		sole = sole || slices.ContainsFunc(wants, func(w leaseRequest) bool { return w.sole })
+	}
+	fb.mu.Unlock()
+
+	said, err := fb.publish(owner, c, named, sole)
+	if len(batch) > 0 && err != nil {
+		fb.log.Warn("hint lease not recorded", "for", owner, "err", err)
+	}
+	need := ring.Majority(fb.othersOf(owner))
+	verdict := func(w leaseRequest) error {
+		switch {
+		case err != nil:
+			return err
+		case w.sole && said.up:
+			return wire.Errorf(wire.OwnerUp, "node %s can be reached: nobody stands in for it", owner)
+		case (w.sole || w.proof) && said.noted < need:
+			return wire.Errorf(wire.Unavailable, "node %s is down, and only %d of %d members could note that this one stands in for it", owner, said.noted, need)
+		}
+		return nil
+	}
+	fb.mu.Lock()
+	said.up = said.up || c.heard != heard
+	for id, wants := range batch {
+		if slices.ContainsFunc(wants, func(w leaseRequest) bool { return verdict(w) == nil }) {
+			c.held[id] = named[id]
+		} else {
+			c.shrunk = true
+		}
+	}
+	fb.mu.Unlock()
+	for id, wants := range batch {
+		var alone []leaseRequest
+		for _, w := range wants {
+			if err := verdict(w); err != nil || !w.sole {
+				w.done(err)
+				continue
+			}
+			alone = append(alone, w)
+		}
+		if len(alone) > 0 {
+			fb.becomeExclusive(id, c, changes, fb.otherHolders(id, said.notes), alone)
+		}
+	}
+	return true
+}
+
+// leaseAnswers is the members' answers to a round.
+type leaseAnswers struct {
+	noted int                           // how many have noted it, this node included
+	up    bool                          // somebody can reach the owner
+	notes map[ring.NodeID][]*holderNote // the known notes about the owner, by holder
+}
+
+func (s *leaseAnswers) add(notes map[ring.NodeID]*holderNote) {
+	for holder, n := range notes {
+		s.notes[holder] = append(s.notes[holder], n)
+	}
+}
+
+// publish records the leased slots here, then with the members that are up. With sole it also
+// asks whether they reach the owner, and which other holders they know.
+func (fb *fallbacks) publish(owner ring.NodeID, c *hintLease, slots map[vnodeID]bool, sole bool) (said leaseAnswers, err error) {
+	id, err := fb.clock.Now()
+	if err != nil {
+		return said, err
+	}
+	n := &holderNote{
+		Life: fb.journal.Life(), ID: id, Epoch: fb.rings.Ring().Epoch,
+		Slots: make(map[string][]ring.Partition), Counted: make(map[string][]ring.Partition),
+	}
+	for s, counts := range slots {
+		name := fb.services[s.service].Name
+		n.Slots[name] = append(n.Slots[name], s.partition)
+		if counts {
+			n.Counted[name] = append(n.Counted[name], s.partition)
+		}
+	}
+	if len(slots) > 0 {
+		err = fb.holders.put(owner, fb.node, n)
+	} else {
+		err = fb.holders.drop(owner, fb.node, n) // members that miss this find out by asking
+	}
+	if err != nil {
+		return said, err
+	}
+	said = leaseAnswers{notes: make(map[ring.NodeID][]*holderNote)}
+	if said.add(fb.holders.of(owner)); !fb.holders.isNewcomer() {
+		said.noted = 1
+	}
+	open := &leaseMessage{Owner: owner, Holder: fb.node, Note: n, Sole: sole}
+	ctx, cancel := context.WithTimeout(fb.ctx, 2*leaseTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for _, node := range fb.transfers.Others() {
+		if node == owner && !sole || node != owner && !fb.cfg.Up(node) {
+			continue
+		}
+		asked.Go(func() {
+			known, err := fb.peers.announceLease(ctx, node, open)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil && node != owner:
+				said.noted++
+				said.add(known)
+				fb.noteTold(c, node, n.ID)
+			case err == nil, asError(err).Code == wire.OwnerUp:
+				said.up = true
+			default:
+				fb.log.Debug("hint lease not announced", "peer", node, "for", owner, "err", err)
+			}
+		})
+	}
+	asked.Wait()
+	return said, nil
+}
+
+func (fb *fallbacks) noteTold(c *hintLease, node ring.NodeID, id uint64) {
+	fb.mu.Lock()
+	defer fb.mu.Unlock()
+	c.told[node] = max(c.told[node], id)
+}
+
+// othersOf counts the members besides owner.
+func (fb *fallbacks) othersOf(owner ring.NodeID) int {
+	n := 1 // this node
+	for _, node := range fb.transfers.Others() {
+		if node != owner {
+			n++
+		}
+	}
+	return n
+}
+
+// heardFrom records that owner has asked for its hints, which fails an exclusive lease that is
+// being acquired.
+func (fb *fallbacks) heardFrom(owner ring.NodeID) {
+	fb.mu.Lock()
+	defer fb.mu.Unlock()
+	if c := fb.leases[owner]; c != nil {
+		c.heard++
+	}
+}
+
+// republish publishes the leases that an earlier run has left.
+func (fb *fallbacks) republish() {
+	fb.mu.Lock()
+	owners := slices.Collect(maps.Keys(fb.leases))
+	for _, c := range fb.leases {
+		c.shrunk = true
+	}
+	fb.mu.Unlock()
+	for _, owner := range owners {
+		fb.startRounds(owner)
+	}
+}
+
+// maintainLease releases slots that have no hints, and informs members that were down during
+// the last round.
+func (fb *fallbacks) maintainLease(owner ring.NodeID) {
+	n := fb.holders.note(owner, fb.node)
+	if n == nil {
+		return
+	}
+	fb.mu.Lock()
+	c := fb.leaseOf(owner)
+	if c.running {
+		fb.mu.Unlock()
+		return
+	}
+	for id := range c.held {
+		if fb.hints[id] == nil && c.gathering[id] == nil {
+			c.release(id)
+		}
+	}
+	if len(c.held) == 0 {
+		c.shrunk = true // also when an earlier run of this node has left the note
+	}
+	shrunk, told := c.shrunk, maps.Clone(c.told)
+	fb.mu.Unlock()
+	if shrunk {
+		fb.startRounds(owner)
+		return
+	}
+	for _, node := range fb.transfers.Others() {
+		if node == owner || told[node] >= n.ID || !fb.cfg.Up(node) {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(fb.ctx, leaseTimeout)
+		if _, err := fb.peers.announceLease(ctx, node, &leaseMessage{Owner: owner, Holder: fb.node, Note: n}); err == nil {
+			fb.noteTold(c, node, n.ID)
+		}
+		cancel()
+	}
+}

@@ -1,0 +1,102 @@
+package host
+
+import (
+	"fmt"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Service says what routing must know of a service; false if it is not registered here.
+func (m *Manager) Service(id uint32) (wire.ServiceInfo, bool) {
+	svc := m.services[id]
+	if svc == nil {
+		return wire.ServiceInfo{}, false
+	}
+	return svc.infoOn(m.rings.Ring()), true
+}
+
+// Services describes all that are registered here.
+func (m *Manager) Services() []wire.ServiceInfo {
+	var all []wire.ServiceInfo
+	for _, svc := range m.services {
+		all = append(all, svc.infoOn(m.rings.Ring()))
+	}
+	return all
+}
+
+// Resolve makes one reply of several replicas' replies to query q.
+func (m *Manager) Resolve(id uint32, p ring.Partition, q []byte, replies [][]byte) ([]byte, error) {
+	svc := m.services[id]
+	if svc == nil {
+		return nil, wire.Errorf(wire.BadRequest, "unknown service")
+	}
+	if svc.solver == nil {
+		return replies[0], nil
+	}
+	return m.guard(svc, p, func() ([]byte, error) { return svc.solver.Resolve(q, replies) })
+}
+
+// Reconcile computes read repair. Given the records that each replica read for a query, it
+// returns for each the effect that brings it up to date, or nil.
+func (m *Manager) Reconcile(service uint32, p ring.Partition, records [][]byte) (effects [][]byte, err error) {
+	svc := m.services[service]
+	if svc == nil {
+		return nil, wire.Errorf(wire.BadRequest, "unknown service")
+	}
+	_, err = m.guard(svc, p, func() ([]byte, error) {
+		effects, err = svc.reconcile(records)
+		return nil, err
+	})
+	return effects, err
+}
+
+// Place finds the partition of a record of a service in a ring of q partitions: that of
+// the record under key in partition from of a ring of fromQ.
+func (m *Manager) Place(service string, key []byte, from ring.Partition, fromQ, q int) (ring.Partition, error) {
+	svc := m.services[wire.ServiceID(service)]
+	if svc == nil {
+		return 0, wire.Errorf(wire.NotFound, "service %s is not registered on this node", service)
+	}
+	if q == fromQ {
+		return from, nil
+	}
+	bucket, addressed := "", key
+	if pl, ok := svc.proto.(vnodes.Placer); ok {
+		if _, err := m.guard(svc, from, func() ([]byte, error) { bucket, addressed = pl.Place(key); return nil, nil }); err != nil {
+			return 0, err
+		}
+	}
+	h := ring.HashKey(bucket, addressed)
+	if ring.Locate(h, fromQ) != from {
+		return 0, wire.Errorf(wire.Refused, "the records of service %s do not tell by their keys to which of %d partitions they belong: "+
+			"restore them into a cluster of %d, as that was which they come from; a service that is a Placer can have any number", service, q, fromQ)
+	}
+	return ring.Locate(h, q), nil
+}
+
+// CheckReplicas fails if a service cannot run with n replicas per partition: it asks for more,
+// or it follows the cluster and cannot handle several.
+func (m *Manager) CheckReplicas(n int) error {
+	for _, svc := range m.services {
+		if svc.N > n {
+			return fmt.Errorf("service %s is registered with %d replicas (N: %d): with %d its data would have fewer copies than it asks for", svc.Name, svc.N, svc.N, n)
+		}
+		if svc.N == 0 {
+			if err := svc.checkReplicas(n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Replicas tells how many replicas each service has asked for; 0: as many as the cluster keeps.
+func (m *Manager) Replicas() map[string]int {
+	all := make(map[string]int, len(m.services))
+	for _, svc := range m.services {
+		all[svc.Name] = svc.N
+	}
+	return all
+}

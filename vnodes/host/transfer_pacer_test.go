@@ -1,0 +1,53 @@
+package host
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Bulk work rests several times as long as it has worked, if requests have come, and until
+// slots that change hands have done so.
+func TestBulkRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newPacer(nil)
+		turn := func(work time.Duration, during func()) (rested time.Duration) {
+			began, ok := b.begin(t.Context())
+			if !ok {
+				t.Fatal("no turn")
+			}
+			time.Sleep(work) // of the bubble
+			during()
+			worked := time.Now()
+			b.end(t.Context(), worked.Sub(began))
+			return time.Since(worked)
+		}
+		if got := turn(5*time.Millisecond, func() {}); got != 0 {
+			t.Errorf("rested for %s though nobody asked", got)
+		}
+		if got := turn(5*time.Millisecond, b.note); got != bulkShare*5*time.Millisecond {
+			t.Errorf("rested for %s beside a request", got)
+		}
+		if got := turn(5*time.Millisecond, func() {}); got != 0 {
+			t.Errorf("rested for %s for a request of before", got)
+		}
+		for range 2 {
+			b.woke(2 * bulkLate)
+		}
+		for want := bulkScarce; want > bulkScarce-3; want-- {
+			if got := turn(5*time.Millisecond, b.note); got != time.Duration(want)*5*time.Millisecond {
+				t.Errorf("rested for %s after two late ends, not %d times as long as it worked", got, want)
+			}
+		}
+		b.share = bulkShare
+		unseal := b.seal(time.Second)
+		time.AfterFunc(45*time.Millisecond, unseal)
+		if got := turn(5*time.Millisecond, b.note); got < 40*time.Millisecond || got > 42*time.Millisecond {
+			t.Errorf("rested for %s beside a seal of 40 ms", got)
+		}
+		b.seal(time.Hour)
+		if got := turn(5*time.Millisecond, b.note); got != bulkShare*5*time.Millisecond+bulkSeal {
+			t.Errorf("rested for %s beside an endless seal", got)
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package host
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Progress is the state of a transfer that this node drives.
+type Progress struct {
+	Session Session   `json:"session"`
+	Phase   string    `json:"phase"`
+	Records int64     `json:"records"` // that have arrived
+	Bytes   int64     `json:"bytes"`   // of their keys and values
+	Total   int64     `json:"total"`   // records expected; grows with the data; 0 if only other nodes know
+	Begun   time.Time `json:"begun"`
+	// Still is the time since the last record, phase change or attempt.
+	Still time.Duration `json:"still,omitempty"`
+	// Speed is in bytes per second, over the last few seconds. Older versions do not send it.
+	Speed int64 `json:"speed,omitempty"`
+}
+
+// Refills reports whether the transfer fills a slot whose previous node was removed by force.
+func (p *Progress) Refills() bool { return p.Session.Kind == kindCatchUp }
+
+// Queued reports whether the transfer has not begun.
+func (p *Progress) Queued() bool { return p.Phase == phaseQueued }
+
+const phaseQueued = "queued"
+
+func (d *driver) progress() Progress {
+	return Progress{
+		Session: d.session, Phase: *d.phase.Load(), Records: d.records.Load(), Bytes: d.bytes.Load(),
+		Total: d.total.Load(), Begun: d.begun, Still: time.Since(*d.beat.Load()), Speed: d.speed.read(time.Now()),
+	}
+}
+
+func (d *driver) enter(phase string) {
+	d.phase.Store(&phase)
+	d.count(0, 0)
+}
+
+// moved counts writes that have arrived.
+func (d *driver) moved(writes []storage.Write) { d.count(len(writes), storage.BytesOf(writes)) }
+
+// count adds to the progress, which also shows that the transfer is not stuck.
+func (d *driver) count(records, bytes int) {
+	now := time.Now()
+	d.records.Add(int64(records))
+	d.bytes.Add(int64(bytes))
+	d.speed.add(now, int64(bytes))
+	d.beat.Store(&now)
+}
+
+const speedPeriod = 5 * time.Second
+
+// speedometer averages bytes per second over the current and the previous speedPeriod.
+type speedometer struct {
+	mu                sync.Mutex
+	previous, current speedSample
+}
+
+type speedSample struct {
+	since time.Time
+	bytes int64
+}
+
+func (s *speedometer) add(now time.Time, bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current.since.IsZero() {
+		s.previous.since, s.current.since = now, now
+	}
+	s.current.bytes += bytes
+	if now.Sub(s.current.since) > speedPeriod {
+		s.previous, s.current = s.current, speedSample{since: now}
+	}
+}
+
+// read divides by at least a second: the first chunk passes any rate limit at once.
+func (s *speedometer) read(now time.Time) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return int64(float64(s.previous.bytes+s.current.bytes) / max(now.Sub(s.previous.since).Seconds(), 1))
+}
+
+// restart resets the progress, because everything is sent again.
+func (d *driver) restart() {
+	d.records.Store(0)
+	d.bytes.Store(0)
+	d.total.Store(0)
+}

@@ -1,0 +1,202 @@
+package host
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// origin says where writes come from that are merged.
+type origin uint8
+
+const (
+	newWrite origin = iota // an effect that is refused if a newer record is here
+	effect                 // any other effect
+	kept                   // hints, and what can be read of a damaged file
+	replica                // records from another replica
+)
+
+// effect merges a coordinator's writes and answers when they are durable here.
+func (v *vnode) effect(r *wire.Request) {
+	if err := v.env.writable("the write was not taken"); err != nil {
+		v.env.failErr(r, err)
+		return
+	}
+	defer clear(v.incoming[:]) // else it keeps the memory that the effect came in
+	writes, err := storage.ParseWritesInto(v.incoming[:0], r.Effect)
+	if err != nil {
+		v.env.fail(r, wire.BadRequest, err.Error())
+		return
+	}
+	fresh := r.Flags&wire.FlagFresh != 0
+	for i := range writes {
+		if err := v.env.clock.Observe(writes[i].Record.Stamp.Time); err != nil && fresh && r.Flags&wire.FlagAhead == 0 {
+			v.env.fail(r, wire.ClockAhead, err.Error())
+			return
+		}
+	}
+	from := effect
+	if fresh {
+		from = newWrite
+	}
+	changed, newer, err := v.reconcile(writes, writes[:0], from)
+	switch {
+	case err != nil:
+		v.env.failErr(r, err)
+	case !newer.IsZero():
+		r.Reply(wire.Superseded, v.env.epoch(), newer.Append(nil))
+	default: // also with nothing to write: what is there may not be durable yet
+		v.append(changed, func(err error) { v.env.reply(r, nil, unwritten(err)) })
+	}
+}
+
+// unwritten wraps a write error; nil stays nil.
+func unwritten(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("write to disk: %w", err)
+}
+
+// mergeWait merges hints or salvaged records through the worker, and waits until they are
+// durable.
+func (v *vnode) mergeWait(writes []storage.Write) error { return v.mergeFrom(kept, writes) }
+
+// mergeFrom is mergeWait for writes of any origin but an effect.
+func (v *vnode) mergeFrom(from origin, writes []storage.Write) error {
+	done := make(chan error, 1)
+	ok := v.post(func(v *vnode) {
+		switch g := v.gate.Load(); g.phase {
+		case gone, proposed:
+			done <- wire.Errorf(wire.Moved, "")
+			return
+		case lost:
+			done <- wire.Errorf(wire.Unavailable, "%s", g.reason)
+			return
+		case sealed: // the handoff would miss these records
+			done <- wire.Errorf(wire.Unavailable, "the partition is about to move")
+			return
+		}
+		if err := v.env.writable("the records were not taken"); err != nil {
+			done <- err
+			return
+		}
+		v.merge(writes, from, func(_ vnodes.Stamp, err error) { done <- err })
+	})
+	if !ok {
+		return storage.ErrClosed
+	}
+	return <-done
+}
+
+// merge merges writes into the store. done is called when the result is durable, or at once
+// with the newer stamp or GC watermark that refuses a new write. Kept records below the
+// watermark are skipped. Worker only.
+func (v *vnode) merge(writes []storage.Write, from origin, done func(newer vnodes.Stamp, err error)) {
+	changed, newer, err := v.reconcile(writes, nil, from)
+	if err != nil || !newer.IsZero() {
+		done(newer, err)
+		return
+	}
+	// Also with nothing to write: what is there may not be durable yet.
+	v.append(changed, func(err error) { done(vnodes.Stamp{}, unwritten(err)) })
+}
+
+// reconcile appends to changed the records that merging writes would change, or returns the
+// newer stamp that refuses them. changed may alias writes. The result is valid until the next
+// call. Worker only.
+func (v *vnode) reconcile(writes, changed []storage.Write, from origin) ([]storage.Write, vnodes.Stamp, error) {
+	watermark := v.tooOld(from)
+	for i := range writes {
+		w := writes[i]
+		have, ok, err := v.latest(w.Key, len(writes) == 1)
+		if err != nil {
+			return nil, vnodes.Stamp{}, err
+		}
+		if !ok && w.Record.Stamp.Time < watermark {
+			v.workers.tooOld.Add(1)
+			if from != kept {
+				return nil, vnodes.Stamp{Time: watermark}, nil
+			}
+			continue
+		}
+		if ok {
+			merged, superseded, err := v.mergeRecord(w.Key, have, w.Record, from == newWrite)
+			switch {
+			case err != nil:
+				return nil, vnodes.Stamp{}, err
+			case superseded:
+				return nil, have.Stamp, nil
+			}
+			if sameRecord(&merged, &have) {
+				continue
+			}
+			w.Record = merged
+		}
+		changed = append(changed, w)
+	}
+	return changed, vnodes.Stamp{}, nil
+}
+
+// tooOld is the time below which v refuses a record under a key that it lacks. All replicas
+// have compared older records, so such a record was deleted and its tombstone collected.
+// Records from another replica are always taken: this one may have lost them.
+func (v *vnode) tooOld(from origin) uint64 {
+	if from == replica || v.id.fallback != "" { // the owner judges hints
+		return 0
+	}
+	watermark, _ := v.env.cfg.Floors.Floor(v.id.partition)
+	return watermark
+}
+
+// latest is the newest record under key. If it is looked at alone its value may lie in
+// the vnode's scratch memory. Worker only.
+func (v *vnode) latest(key []byte, alone bool) (vnodes.Record, bool, error) {
+	if s, ok := v.store.(storage.ScratchStore); ok && alone {
+		return s.LatestIn(key, &v.scratch)
+	}
+	return v.store.Latest(key)
+}
+
+// mergeRecord is the service's merge of two versions, unless incoming is a fresh
+// write and superseded.
+func (v *vnode) mergeRecord(key []byte, have, incoming vnodes.Record, fresh bool) (merged vnodes.Record, superseded bool, err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			merged, superseded, err = vnodes.Record{}, false, v.env.panicked(v.svc, v.id.partition, why)
+		}
+	}()
+	if fresh && v.svc.superseded(key, have, incoming) {
+		return vnodes.Record{}, true, nil
+	}
+	return v.svc.merge(key, have, incoming), false, nil
+}
+
+func sameRecord(a, b *vnodes.Record) bool {
+	return a.Stamp == b.Stamp && a.Flags == b.Flags && bytes.Equal(a.Value, b.Value)
+}
+
+// append is the only way in which a vnode's records change. Tails are updated last: a handoff
+// that starts in between finds the writes in the store when it syncs. Worker only.
+func (v *vnode) append(writes []storage.Write, done func(error)) {
+	if len(v.snapshots) > 0 {
+		v.saveForSnapshots(writes)
+	}
+	v.store.Append(writes, done)
+	if v.svc.expirer != nil {
+		for i := range writes { // behind Append: a sweep that begins in between finds the writes in the store
+			v.expirations.note(v.svc.expires(writes[i].Record))
+		}
+	}
+	v.tailMu.Lock()
+	defer v.tailMu.Unlock()
+	if len(v.tails) == 0 { // to range over an empty map is not free
+		return
+	}
+	for t := range v.tails {
+		t.note(writes)
+	}
+}

@@ -1,0 +1,61 @@
+package host
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// A prompt request runs on the connection's reader goroutine, which saves waking the
+// worker. It does so only if the worker is idle and its inbox empty, which keeps requests
+// in order, and only if it will not wait for a file, for memtable room or for the clock.
+
+// promptSize is the most bytes that a prompt request brings: copying more takes long.
+const promptSize = 32 << 10
+
+// runNow runs r here and now if it is prompt and nothing stands in its way.
+func (v *vnode) runNow(r *wire.Request) bool {
+	if v.queued.Load() != 0 || !v.promptly(r) || !v.turn.TryLock() {
+		return false
+	}
+	defer v.turn.Unlock()
+	if v.queued.Load() != 0 || v.ended {
+		return false
+	}
+	v.begin()
+	v.handle(r)
+	return true
+}
+
+// promptly reports whether r is prompt and would not have to wait.
+func (v *vnode) promptly(r *wire.Request) bool {
+	if v.svc.prompt == nil || v.id.fallback != "" || len(r.Effect)+len(r.Call.Body) > promptSize {
+		return false
+	}
+	s, ok := v.store.(*slotStore)
+	if !ok || s.inner.Load() == nil || !v.begun.Load() || v.env.disk != nil && !v.env.disk.HasHeadroom() {
+		return false
+	}
+	switch r.Op {
+	case wire.OpEffect:
+		return true
+	case wire.OpCommand:
+		return r.Call.Flags&wire.CallRestore == 0 && v.svc.promptly(r.Call.Body) && v.env.clock.prompt()
+	}
+	return false
+}
+
+// promptly reports whether cmd is prompt. One that makes Prompt panic is not.
+func (s *service) promptly(cmd []byte) (prompt bool) {
+	defer func() {
+		if recover() != nil {
+			prompt = false
+		}
+	}()
+	return s.prompt.Prompt(cmd)
+}
+
+// prompt reports whether the clock can issue a time without waiting for the disk.
+func (c *Clock) prompt() bool {
+	return clockTime(c.now())+clockSpan(time.Millisecond) < c.reserved.Load()
+}

@@ -1,0 +1,165 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"hash/fnv"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// txn is the host's side of a vnodes.Tx: it reads the store and collects a command's
+// writes. Its exported methods implement bridge.Host.
+type txn struct {
+	handle   bridge.Tx[vnodes.Record]
+	v        *vnode
+	command  *running     // nil in a query or coverage call
+	stop     func() error // in a coverage call: reports that the caller has gone
+	writes   []storage.Write
+	replaced []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
+	seen     *[]storage.Write // if not nil, collects the records read by key
+}
+
+var errPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallback does not hold this key")
+
+// user returns the Tx to pass to the user's vnode. It is called once.
+func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
+	*t.handle.Call() = bridge.Call[vnodes.Record]{
+		Host: t, Partition: t.v.id.partition, Writable: t.command != nil, Bucket: bucket, Key: key,
+	}
+	return (*vnodes.Tx)(&t.handle)
+}
+
+// err is the first failure of the user's Tx.
+func (t *txn) err() error { return t.handle.Call().Err }
+
+// partial reports whether a key that is missing here may exist on the owner. Coverage
+// calls ask a fallback only for what it holds.
+func (t *txn) partial() bool { return t.v.id.fallback != "" && t.stop == nil }
+
+func (t *txn) Record(key []byte) (vnodes.Record, bool, error) {
+	r, ok, err := t.Held(key)
+	switch {
+	case err != nil:
+	case !ok && t.partial():
+		err = errPartial
+	case ok && t.seen != nil:
+		*t.seen = append(*t.seen, storage.Write{Key: bytes.Clone(key), Record: r})
+	}
+	return r, ok, err
+}
+
+// Held looks at t's own writes, then at the store: as of the last append in a
+// command, as of the last sync in a query.
+func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
+	if w := t.written(key); w != nil {
+		return w.Record, true, nil
+	}
+	if t.command != nil {
+		return t.v.store.Latest(key)
+	}
+	return t.v.store.Get(key)
+}
+
+// written returns t's write under key, nil if there is none.
+func (t *txn) written(key []byte) *storage.Write {
+	for i := range t.writes {
+		if bytes.Equal(t.writes[i].Key, key) {
+			return &t.writes[i]
+		}
+	}
+	return nil
+}
+
+// stopEvery is how many records a coverage call reads between checks that its caller
+// is still there. A call that emits nothing would not notice otherwise.
+const stopEvery = 256
+
+func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if t.stop == nil {
+		return t.v.store.Ascend(from, fn)
+	}
+	var stopped error
+	seen := 0
+	err := t.v.store.Ascend(from, func(key []byte, r vnodes.Record) bool {
+		if seen++; seen%stopEvery == 0 {
+			stopped = t.stop()
+		}
+		return stopped == nil && fn(key, r)
+	})
+	return cmp.Or(stopped, err)
+}
+
+func (t *txn) Capability(name string) int {
+	if t.v.env.cfg.Capability == nil {
+		return 0
+	}
+	return t.v.env.cfg.Capability(name)
+}
+
+func (t *txn) Settled() uint64 {
+	if t.partial() || t.v.env.moving(t.v.id.partition) {
+		return 0
+	}
+	_, reap := t.v.env.cfg.Floors.Floor(t.v.id.partition)
+	return reap
+}
+
+func (t *txn) Actor() (uint64, error) {
+	id := t.v.store.ID()
+	if id == 0 {
+		return 0, wire.Errorf(wire.Unavailable, "the partition's store cannot be opened")
+	}
+	return t.v.env.actor(id), nil
+}
+
+func (t *txn) NewStamp(have vnodes.Stamp) (vnodes.Stamp, error) { return t.command.stamp(have) }
+
+func (t *txn) Write(key []byte, r vnodes.Record) error {
+	// Checked now, before the write is sent to replicas that would refuse it too.
+	if err := storage.CheckWrites([]storage.Write{{Key: key, Record: r}}); err != nil {
+		return err
+	}
+	have, err := t.replaces(key)
+	if err != nil {
+		return err
+	}
+	if r.Stamp, err = t.command.stamp(have); err != nil {
+		return err
+	}
+	if w := t.written(key); w != nil { // only the last write of a key is kept
+		w.Record = r
+		return nil
+	}
+	t.writes = append(t.writes, storage.Write{Key: key, Record: r})
+	t.replaced = append(t.replaced, have)
+	return nil
+}
+
+// replaces is the stamp of the record that a write under key replaces, zero for none.
+func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
+	if s, ok := t.v.store.(storage.ScratchStore); ok && len(t.writes) == 0 {
+		return s.LatestStamp(key)
+	}
+	r, _, err := t.Held(key)
+	return r.Stamp, err
+}
+
+// actor is Tx.Actor for the store id. It changes with each life of the clock, because times
+// may repeat in the next life. It is never 0.
+func (e *env) actor(id uint64) uint64 {
+	if e.cfg.Actor != nil {
+		id = e.cfg.Actor(id)
+	}
+	life := e.journal.Life()
+	if life == 0 {
+		return id
+	}
+	h := fnv.New64a()
+	_ = binary.Write(h, binary.BigEndian, [2]uint64{id, life}) // a hash takes everything
+	return max(h.Sum64(), 1)
+}
