@@ -18,7 +18,7 @@ import (
 // linearizable if no operation shows a stamp below what one that had ended before it
 // began has shown; of all begins the latest counts most, so that a read is one transition.
 
-// modelPhase is that of a gate; see vnodes/host/gate.go.
+// modelPhase is that of a gate; see vnodes/host/worker_gate.go.
 type modelPhase uint8
 
 const (
@@ -29,7 +29,7 @@ const (
 	mLost
 )
 
-// modelStage is how far the source's attempt has come; see vnodes/host/sender.go.
+// modelStage is how far the source's attempt has come; see vnodes/host/handoff_outbound.go.
 type modelStage uint8
 
 const (
