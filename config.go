@@ -23,6 +23,14 @@ type Config struct {
 	Advertise  string // host that others dial, if it is not that of Addr
 	Insecure   bool   // allow other addresses than loopback, without TLS
 
+	// CertsDir holds ca.crt, node.crt and node.key, as `ringcore certs` makes them. With it all
+	// listeners speak TLS 1.3, and nodes and clients must authenticate. The files are reread when they
+	// change. With Insecure too, plain text is still accepted, to secure a running cluster.
+	CertsDir string
+	// JoinToken, from `ringcore certs token`, has Open wait for a certificate from a member in
+	// Join, unless the node has one. CertsDir is Dir/certs then, if empty.
+	JoinToken string
+
 	// Join names the Addr of any members of a cluster. A node that belongs to none yet
 	// joins that one instead of making its own; later they serve to find the others.
 	Join []string
@@ -88,7 +96,7 @@ type Config struct {
 // or do otherwise; see Config.Capabilities.
 type Capability = metadata.Capability
 
-// ErrExposed reports an address that other machines can reach, without Insecure.
+// ErrExposed reports an address that other machines can reach, without CertsDir or Insecure.
 var ErrExposed = node.ErrExposed
 
 // Check returns the error that Open would return for c, without looking at the data
@@ -97,8 +105,8 @@ func (c Config) Check() error { return node.Config(c).Check() }
 
 // Flags adds to fs the flags that most programs with a node in them want, named as those
 // of `ringcore start`: --data-dir, --name, --addr, --join, --advertise, --insecure, --zone,
-// --weight, --storage, --partitions, --replicas and --accept-loss. What c has already is
-// their default.
+// --weight, --storage, --partitions, --replicas, --accept-loss, --certs-dir and --join-token.
+// What c has already is their default.
 func (c *Config) Flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.Dir, "data-dir", c.Dir, "folder for what the node keeps (required)")
 	fs.StringVar(&c.Name, "name", c.Name, "name of the node, unique in the cluster; the host name if empty")
@@ -115,6 +123,11 @@ func (c *Config) Flags(fs *flag.FlagSet) {
 	})
 	fs.StringVar(&c.Advertise, "advertise", c.Advertise, "host that others dial, if it is not that of --addr")
 	fs.BoolVar(&c.Insecure, "insecure", c.Insecure, "listen on other addresses than loopback, though nothing is encrypted")
+	fs.StringVar(&c.CertsDir, "certs-dir", c.CertsDir, "folder with ca.crt, node.crt and node.key: turns on TLS and authentication")
+	fs.Func("join-token", "one-time token that gets this node its certificate from a member in --join", func(s string) error {
+		c.JoinToken = s // not a StringVar, whose default the help would print
+		return nil
+	})
 	fs.StringVar(&c.Zone, "zone", c.Zone, "where the node stands; replicas are spread over zones")
 	fs.IntVar(&c.Weight, "weight", c.Weight, "share of the ring relative to other nodes'; 1 if 0")
 	fs.StringVar(&c.Storage, "storage", c.Storage, "disk or memory; disk if empty")

@@ -29,6 +29,8 @@ type StatusView struct {
 	Checks     []NodeCheck   `json:"checks"` // of the nodes' readiness, that fail
 	Silent     []string      `json:"silent"` // members that are up and did not say how they do
 	Staged     []string      `json:"staged"` // changes of the plan that is not committed
+
+	Warnings []string `json:"warnings,omitempty"` // to see to soon, as certificates that expire; they do not count for health
 }
 
 // MovingView adds up the transfers under way.

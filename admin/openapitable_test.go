@@ -235,6 +235,7 @@ func clusterOperations() []operation {
 		},
 		{route: "GET /v1/capabilities", replies: gives([]CapabilityView{})},
 		{route: "GET /v1/cluster/plan", replies: gives(PlanView{})},
+		{route: "POST /v1/cluster/rotate-gossip-key", body: sends(rotateRequest{}), replies: gives(committed{})},
 		{route: "POST /v1/cluster/commit", body: sends(commitRequest{}), needs: []string{"plan"}, about: "A plan that is not the one with that hash any more is a conflict.", replies: gives(committed{})},
 		{route: "DELETE /v1/cluster/plan", replies: gives(cleared{})},
 		{route: "POST /v1/cluster/join", body: sends(JoinRequest{}), needs: []string{"seed"}, replies: gives(committed{}, staged{})},

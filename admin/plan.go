@@ -117,6 +117,7 @@ func (a *api) planRoutes() []route {
 		{"GET", "/v1/cluster/plan", "what the staged changes would do", a.getPlan},
 		{"DELETE", "/v1/cluster/plan", "forgets the staged changes", a.deletePlan},
 		{"POST", "/v1/cluster/commit", `{"plan":"hash"}: makes the staged changes`, a.postCommit},
+		{"POST", "/v1/cluster/rotate-gossip-key", "{}: replaces the key that encrypts gossip", a.postRotateGossipKey},
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -25,7 +26,9 @@ type connKey struct{}
 func watchAsked(srv *http.Server) {
 	next := srv.Handler
 	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Context().Value(connKey{}).(*limitedConn).asked.Store(true)
+		c := r.Context().Value(connKey{}).(*limitedConn)
+		c.asked.Store(true)
+		r.TLS = socket.TLSState(c) // http.Server knows only a bare *tls.Conn
 		next.ServeHTTP(w, r)
 	})
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
@@ -88,6 +91,16 @@ func refusalOf(b []byte) []byte {
 		}
 		refused = wire.Errorf(wire.BadRequest, "this is no request of HTTP/1.1: %s", why)
 	}
+	return rawProblem(refused)
+}
+
+// PlainRefusal is the whole HTTP response to a request in plain text on a TLS port.
+func PlainRefusal() []byte {
+	return rawProblem(wire.Errorf(wire.BadRequest, "this port needs TLS: use https://, and pass --certs-dir to ringcore or --cacert ca.crt to curl"))
+}
+
+// rawProblem is refused as a whole HTTP response.
+func rawProblem(refused error) []byte {
 	p := problem.From(refused)
 	doc, err := json.Marshal(p)
 	if err != nil {

@@ -100,6 +100,7 @@ type Gossip struct {
 	log      *slog.Logger
 	list     *memberlist.Memberlist
 	delegate *delegate
+	keys     *memberlist.Keyring
 	addr     string
 
 	cancel     context.CancelFunc
@@ -135,7 +136,7 @@ func OpenGossip(cfg GossipConfig) (*Gossip, error) {
 	}
 	host, _, _ := net.SplitHostPort(cfg.Bind) // it has just been listened on
 	g := &Gossip{
-		cfg: cfg, log: cfg.Logger, list: list, delegate: d,
+		cfg: cfg, log: cfg.Logger, list: list, delegate: d, keys: mc.Keyring,
 		addr: net.JoinHostPort(host, strconv.Itoa(mc.BindPort)), // listenGossip notes the free port it took
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -20,6 +20,8 @@ type Identity struct {
 	Addr      string // host:port as others dial it
 	// Generation is that of the cluster's metadata. Nodes of another one are no peers.
 	Generation wire.Generation
+	// Trust proves this identity and checks those of others; plain text if nil.
+	Trust *Trust
 }
 
 // hello is what a node of this identity says first. expect is whom it means to

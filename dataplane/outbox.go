@@ -28,7 +28,7 @@ var (
 // of its own.
 type outbox struct {
 	c      net.Conn
-	socket *socket.Conn // c, nil if that is none of the system's
+	socket socket.TryWriter // c, nil if that is none of the system's
 	cork   *Cork
 	taken  atomic.Uint64  // how often the queue was taken; raised while mu is held
 	max    int            // bytes in the queue from which on it is full
@@ -60,7 +60,7 @@ func newOutbox(c net.Conn, k *Cork, maxBytes int) *outbox {
 	if t, ok := c.(*tracked); ok {
 		c = t.Conn
 	}
-	o.socket, _ = c.(*socket.Conn)
+	o.socket, _ = c.(socket.TryWriter)
 	return o
 }
 

@@ -298,7 +298,7 @@ func (p *Peers) dial(ctx context.Context, node ring.NodeID, conn byte, taken fun
 			return c, err
 		}
 	}
-	c, theirs, err := dialHello(ctx, connect, addr, conn, say)
+	c, theirs, err := p.cfg.Identity.Trust.dialHello(ctx, connect, addr, conn, say)
 	if err != nil {
 		if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.WrongCluster && e.Epoch > 0 {
 			p.cfg.SawEpoch(node, e.Epoch) // of another generation, perhaps a later one

@@ -43,6 +43,9 @@ type ServerConfig struct {
 	Auth *auth.Guard
 	Need func(*Request) (op string, need auth.Need)
 
+	// Enroll answers a join token's request for a certificate, from addr. It may block, and be nil.
+	Enroll func(ctx context.Context, addr string, request []byte) ([]byte, *wire.Error)
+
 	MaxConns        int           // open connections of each kind, within socket.ProcessLimits; 4096 if 0
 	MaxInFlight     int           // requests under way on a client's or stranger's connection; 1024 if 0
 	MaxPeerInFlight int           // requests under way on a peer's connection; 16384 if 0
@@ -146,6 +149,8 @@ func (s *Server) serve(c *tracked) {
 	if err == nil {
 		from := ring.NodeID(hello.NodeID)
 		switch kind {
+		case wire.ConnEnroll:
+			err = s.serveEnroll(c)
 		case wire.ConnRaft:
 			if s.raft.give(c) {
 				return // raft closes it, or Close
@@ -173,6 +178,8 @@ func (s *Server) welcome(c *tracked) (kind byte, hello wire.Hello, err error) {
 	}
 	kind = first[0]
 	switch kind {
+	case wire.ConnEnroll:
+		return kind, hello, nil
 	case wire.ConnRaft, wire.ConnPeer, wire.ConnStream, wire.ConnClient, wire.ConnStrange:
 	default:
 		return kind, hello, errors.New("connection of an unknown kind")
@@ -184,6 +191,9 @@ func (s *Server) welcome(c *tracked) (kind byte, hello wire.Hello, err error) {
 		if err := s.authenticate(c, &hello); err != nil {
 			return kind, hello, err
 		}
+	}
+	if err := s.cfg.Identity.Trust.admit(c, kind, ring.NodeID(hello.NodeID)); err != nil {
+		return kind, hello, err
 	}
 	refusal := s.cfg.Identity.check(kind, &hello, s.cfg.Member)
 	if refusal == nil && !s.serves(kind) {

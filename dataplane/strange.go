@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -17,13 +18,17 @@ func CallStranger(ctx context.Context, addr string, self Identity, op wire.Op, b
 	ctx, cancel := context.WithTimeout(ctx, strangerTimeout)
 	defer cancel()
 	self.ClusterID = ""
-	c, _, err := dialHello(ctx, dialTCP, addr, wire.ConnStrange, self.hello(""))
+	c, theirs, err := self.Trust.dialHello(ctx, dialTCP, addr, wire.ConnStrange, self.hello(""))
 	if err != nil {
 		return wire.Frame{}, fmt.Errorf("connect to %s: %w", addr, err)
 	}
 	f, err := ask(ctx, c, op, body)
 	if err := errors.Join(err, c.Close()); err != nil {
 		return wire.Frame{}, fmt.Errorf("ask %s: %w", addr, err)
+	}
+	var i wire.Introduction
+	if self.Trust != nil && op == wire.OpIntroduce && json.Unmarshal(f.Body, &i) == nil && i.NodeID != theirs.NodeID {
+		return wire.Frame{}, fmt.Errorf("the node at %s introduces itself as another than it has proved to be", addr)
 	}
 	return f, answerError(&f)
 }

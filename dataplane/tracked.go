@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // connSet is the connections that somebody must close in the end.
@@ -20,6 +21,7 @@ type tracked struct {
 	net.Conn
 	set  *connSet
 	slot atomic.Pointer[socket.Slot] // nil if this node has dialled
+	node atomic.Pointer[ring.NodeID] // that the caller claims to be; only with a Trust
 	once sync.Once
 	err  error
 }
@@ -51,6 +53,9 @@ func (s *connSet) close() {
 		_ = t.Close()
 	}
 }
+
+// NetConn is the connection that t wraps.
+func (t *tracked) NetConn() net.Conn { return t.Conn }
 
 // abort makes all reads and writes fail. Close must follow.
 func (t *tracked) abort() { socket.Abort(t.Conn) }

@@ -237,7 +237,11 @@ func (a *app) benchClient(ctx context.Context, f *benchFlags) (*client.Client, e
 			return nil, err
 		}
 	}
-	c, err := client.Open(opening, client.Config{Addrs: addrs, Timeout: benchTimeout})
+	secure, err := a.clientTLS()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Open(opening, client.Config{TLS: secure, Addrs: addrs, Timeout: benchTimeout})
 	if err != nil {
 		return nil, &failure{code: exitUnreachable, err: err, hint: "pass the --addr of a member"}
 	}

@@ -16,7 +16,7 @@ func (a *app) clusterCommand() *cobra.Command {
 	return group("cluster", "Look at the cluster's members and change them",
 		a.clusterStatus(), a.clusterMembers(), a.clusterCapabilities(), a.clusterJoin(), a.clusterLeave(),
 		a.clusterDown(), a.clusterForceRemove(), a.clusterReplace(), a.clusterForceReplace(),
-		a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(),
+		a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
 	)
 }
 
@@ -40,7 +40,7 @@ func (c *apiClient) knowAll(ctx context.Context) error {
 		return err
 	}
 	for _, m := range members {
-		if e := "http://" + m.HTTP; m.Up && m.HTTP != "" && !slices.Contains(c.endpoints, e) {
+		if e := c.secured("http://" + m.HTTP); m.Up && m.HTTP != "" && !slices.Contains(c.endpoints, e) {
 			c.endpoints = append(c.endpoints, e)
 		}
 	}

@@ -132,6 +132,9 @@ func (a *app) configShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if s.cfg.JoinToken != "" {
+				s.cfg.JoinToken = "(hidden)"
+			}
 			all, rows := settingsOf(cmd), [][]string{}
 			for i, name := range startNames {
 				f := cmd.Flags().Lookup(name)

@@ -23,11 +23,12 @@ type devOptions struct {
 	nodes    int
 	dir      string
 	basePort int
+	secure   bool
 	node     ringcore.Config // what all nodes have in common
 }
 
 // devNames are the flags of dev that the file and the environment can set.
-var devNames = []string{"nodes", "data-dir", "base-port", "partitions", "replicas", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
+var devNames = []string{"nodes", "data-dir", "base-port", "secure", "certs-dir", "partitions", "replicas", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
 
 func (a *app) devCommand() *cobra.Command {
 	var o devOptions
@@ -52,6 +53,9 @@ func (a *app) devCommand() *cobra.Command {
 			defer out.Close()
 			var err error
 			if o.node.Logger, err = logger(out, level, format); err != nil {
+				return err
+			}
+			if err := o.prepareCerts(); err != nil {
 				return err
 			}
 			configs, left, err := o.configs()
@@ -84,6 +88,8 @@ func (a *app) devCommand() *cobra.Command {
 	f.IntVar(&o.nodes, "nodes", 3, "how many nodes")
 	f.StringVar(&o.dir, "data-dir", "./ringcore-data", "folder of the nodes' folders")
 	f.IntVar(&o.basePort, "base-port", 7400, "port of n1; n2 has this + 10, and so on")
+	f.BoolVar(&o.secure, "secure", false, "use TLS and authentication, and make the certificates that are missing")
+	f.StringVar(&o.node.CertsDir, "certs-dir", "", "folder of the certificates; implies --secure (certs in the data directory)")
 	addBirthFlags(cmd, &o.node)
 	trace.flags(cmd)
 	addLogFlags(cmd, &level, &format, "warn")
@@ -218,14 +224,20 @@ func (d *devCluster) runNode(ctx context.Context, cfg ringcore.Config) {
 // tips says what to try next.
 func (d *devCluster) tips(first ringcore.Info) {
 	d.app.note("\nTry, in another terminal:")
+	scheme, curl, redis := "http", "curl", "redis-cli"
+	if dir := d.configs[0].CertsDir; dir != "" {
+		const files = ` --cacert "$RINGCORE_CERTS_DIR/ca.crt" --cert "$RINGCORE_CERTS_DIR/client.crt" --key "$RINGCORE_CERTS_DIR/client.key"`
+		scheme, curl, redis = "https", curl+files, redis+" --tls"+files
+		d.app.note("  export RINGCORE_CERTS_DIR=%q", dir)
+	}
 	if first.HTTPAddr != "127.0.0.1:7402" {
-		d.app.note("  export RINGCORE_ENDPOINT=http://%s", first.HTTPAddr)
+		d.app.note("  export RINGCORE_ENDPOINT=%s://%s", scheme, first.HTTPAddr)
 	}
 	d.app.note("  ringcore kv put hello world")
 	d.app.note("  ringcore ring status")
-	d.app.note("  curl http://%s/v1/kv/default/hello", first.HTTPAddr)
+	d.app.note("  %s %s://%s/v1/kv/default/hello", curl, scheme, first.HTTPAddr)
 	if _, port, err := net.SplitHostPort(first.RESPAddr); err == nil {
-		d.app.note("  redis-cli -p %s get hello", port)
+		d.app.note("  %s -p %s get hello", redis, port)
 	}
 	d.app.note("Ctrl-C stops the cluster. Its folder is %s.", d.dir)
 }

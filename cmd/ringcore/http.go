@@ -29,6 +29,7 @@ type apiClient struct {
 	endpoints []string // without a trailing slash
 	timeout   time.Duration
 	http      *http.Client
+	tls       bool // there are certificates
 }
 
 // request is one call of the API. path is escaped already.
@@ -41,7 +42,11 @@ type request struct {
 
 // api makes a client of the global flags.
 func (a *app) api() (*apiClient, error) {
-	c := &apiClient{timeout: a.timeout}
+	secure, err := a.clientTLS()
+	if err != nil {
+		return nil, err
+	}
+	c := &apiClient{timeout: a.timeout, tls: secure != nil}
 	for e := range strings.SplitSeq(a.endpoint, ",") {
 		e = strings.TrimRight(strings.TrimSpace(e), "/")
 		if e == "" {
@@ -56,13 +61,17 @@ func (a *app) api() (*apiClient, error) {
 		if u, err := url.Parse(e); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, usagef("pass for example --endpoint http://127.0.0.1:7402", "%q is no endpoint", e)
 		}
-		c.endpoints = append(c.endpoints, e)
+		c.endpoints = append(c.endpoints, c.secured(e))
 	}
 	if len(c.endpoints) == 0 {
 		return nil, usagef("pass for example --endpoint http://127.0.0.1:7402", "there is no endpoint")
 	}
 	dial := &net.Dialer{Timeout: max(a.timeout/time.Duration(len(c.endpoints)), time.Second)}
-	c.http = &http.Client{Transport: &http.Transport{DialContext: dial.DialContext, DisableKeepAlives: true}}
+	t := &http.Transport{DialContext: dial.DialContext, DisableKeepAlives: true}
+	if c.tls {
+		t.DialTLSContext = dialTLS(dial, secure)
+	}
+	c.http = &http.Client{Transport: t}
 	return c, nil
 }
 
@@ -70,7 +79,7 @@ func (a *app) api() (*apiClient, error) {
 func (c *apiClient) keepConnections(n int) (done func()) {
 	t := &http.Transport{MaxIdleConnsPerHost: n}
 	if own, ok := c.http.Transport.(*http.Transport); ok {
-		t.DialContext = own.DialContext
+		t.DialContext, t.DialTLSContext = own.DialContext, own.DialTLSContext
 	}
 	c.http = &http.Client{Transport: t}
 	return t.CloseIdleConnections
@@ -200,6 +209,9 @@ func (c *apiClient) sendTo(ctx context.Context, endpoint string, r request) (*ht
 	if err != nil {
 		if inner, ok := errors.AsType[*url.Error](err); ok {
 			err = inner.Err
+		}
+		if f := tlsFailure(endpoint, err); f != nil {
+			return nil, f
 		}
 		if notSent(err) && !errors.Is(err, context.Canceled) {
 			return nil, &failure{

@@ -25,6 +25,7 @@ type app struct {
 	ran    bool     // a command has begun: errors are no longer about usage
 
 	endpoint string
+	certsDir string
 	output   string
 	timeout  time.Duration
 }
@@ -68,10 +69,11 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetVersionTemplate("{{.Version}}\n")
 	f := root.PersistentFlags()
 	f.StringVar(&a.endpoint, "endpoint", "http://127.0.0.1:7402", "HTTP address of any node; several, with commas, are tried in turn (RINGCORE_ENDPOINT)")
+	f.StringVar(&a.certsDir, "certs-dir", "", "folder with ca.crt, and client.crt and client.key if any: all endpoints are reached by TLS (RINGCORE_CERTS_DIR)")
 	f.StringVarP(&a.output, "output", "o", "table", "table or json")
 	f.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long a request may take")
 	root.AddCommand(
-		a.startCommand(), a.devCommand(), a.recoverCommand(), a.configCommand(),
+		a.startCommand(), a.devCommand(), a.recoverCommand(), a.configCommand(), a.certsCommand(),
 		a.pingCommand(), a.kvCommand(), a.clusterCommand(), a.ringCommand(), a.nodeCommand(), a.transfersCommand(),
 		a.repairCommand(), a.repairsCommand(),
 		a.backupCommand(), a.restoreCommand(),
@@ -88,6 +90,9 @@ func (a *app) rootCommand() *cobra.Command {
 func (a *app) prepare(cmd *cobra.Command, _ []string) error {
 	if _, err := a.layer(cmd, []string{"endpoint", "output", "timeout"}, ""); err != nil {
 		return err
+	}
+	if !cmd.Flags().Changed("certs-dir") { // not by layer: start and dev have a flag of their own by that name
+		a.certsDir = a.getenv(envOf("certs-dir"))
 	}
 	if a.output != "table" && a.output != "json" {
 		return usagef("pass -o table or -o json", "unknown output format %q", a.output)

@@ -29,7 +29,7 @@ type startSettings struct {
 
 // startNames are the flags of start that the file and the environment can set.
 var startNames = []string{
-	"data-dir", "name", "addr", "gossip-addr", "http-addr", "resp-addr", "join", "advertise", "insecure",
+	"data-dir", "name", "addr", "gossip-addr", "http-addr", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
 	"zone", "weight", "partitions", "replicas", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "compare-every", "voter-patience", "hold",
 	"trace-endpoint", "trace-ratio", "log-level", "log-format",
 }
@@ -45,7 +45,9 @@ func (s *startSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&cfg.RESPAddr, "resp-addr", "", "address for the Redis protocol, or off (port of --addr + 3)")
 	f.StringSliceVar(&cfg.Join, "join", nil, "addresses of members of the cluster to join")
 	f.StringVar(&cfg.Advertise, "advertise", "", "host that others dial, if it is not that of --addr")
-	f.BoolVar(&cfg.Insecure, "insecure", false, "listen on other addresses than loopback without TLS")
+	f.BoolVar(&cfg.Insecure, "insecure", false, "listen on other addresses than loopback without TLS; with --certs-dir, accept plain text too")
+	f.StringVar(&cfg.CertsDir, "certs-dir", "", "folder with ca.crt, node.crt and node.key: turns on TLS and authentication")
+	f.StringVar(&cfg.JoinToken, "join-token", "", "one-time token that gets this node its certificate from a member in --join")
 	f.StringVar(&cfg.Zone, "zone", "", "zone; replicas are spread over zones")
 	f.IntVar(&cfg.Weight, "weight", 1, "share of the ring, against 1 of the others")
 	addBirthFlags(cmd, cfg)

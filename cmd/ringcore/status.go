@@ -114,6 +114,9 @@ func statusLines(s *admin.StatusView) []string {
 	if len(s.Silent) > 0 {
 		add("silent     %s did not say how they do within a second", strings.Join(s.Silent, ", "))
 	}
+	for _, w := range s.Warnings {
+		add("warning    %s", w)
+	}
 	if len(s.Staged) > 0 {
 		add("staged     %s", strings.Join(s.Staged, "; "))
 		add("           ringcore cluster plan shows what that would do; then commit or clear")

@@ -20,10 +20,8 @@ const (
 	tlsHandshakeByte = 0x16 // the first of every TLS connection, and of no other protocol served
 )
 
-var errNoHandshake = errors.New("the connection has no TLS session")
-
-// TLSListener accepts connections that run the TLS handshake in their first Read, so that
-// Accept never waits for a peer. Nothing can be written to them before.
+// TLSListener accepts connections that run the TLS handshake in their first Read or Write,
+// so that Accept never waits for a peer.
 type TLSListener struct {
 	net.Listener
 	Config     func() *tls.Config // asked for each connection
@@ -69,7 +67,9 @@ type acceptedConn struct {
 	listener *TLSListener
 	open     atomic.Pointer[net.Conn] // a *tlsConn, or the socket for plain text; nil before
 	ahead    []byte                   // read, and not yet given to the reader
-	err      error                    // why it did not open
+
+	starting sync.Mutex
+	err      error // why it did not open
 }
 
 // NetConn is what carries the data; the bare socket before the first Read.
@@ -105,7 +105,9 @@ func (c *acceptedConn) peek() (byte, error) {
 
 // start tells TLS from plain text by the first byte, and opens the connection.
 func (c *acceptedConn) start() error {
-	if c.err != nil {
+	c.starting.Lock()
+	defer c.starting.Unlock()
+	if c.err != nil || c.open.Load() != nil {
 		return c.err
 	}
 	l := c.listener
@@ -127,7 +129,7 @@ func (c *acceptedConn) start() error {
 	}
 	if err != nil {
 		c.linger()
-		c.err = fmt.Errorf("%w: %v", errNoHandshake, err) // not wrapped: a reader would retry after a timeout
+		c.err = fmt.Errorf("TLS handshake: %v", err) // not wrapped: a reader would retry after a timeout
 	}
 	return c.err
 }
@@ -158,7 +160,9 @@ func (c *acceptedConn) linger() {
 
 func (c *acceptedConn) Write(p []byte) (int, error) {
 	if c.open.Load() == nil {
-		return 0, errNoHandshake
+		if err := c.start(); err != nil {
+			return 0, err
+		}
 	}
 	return c.NetConn().Write(p)
 }

@@ -27,6 +27,7 @@ const (
 	ConnStream  byte = 'S' // one bulk conversation at a time between nodes: handoff, coverage
 	ConnClient  byte = 'C' // requests of a client, multiplexed
 	ConnStrange byte = 'J' // requests of a node that is no member yet: introduce, join
+	ConnEnroll  byte = 'E' // one request without a hello, in TLS: a join token for a certificate
 )
 
 // Kind is the role of a frame in its conversation.

@@ -206,7 +206,7 @@ func (c *core) seek(missing []ring.NodeID, told map[ring.NodeID]bool) {
 
 // identity is how this node greets those that need not be members.
 func (c *core) identity() dataplane.Identity {
-	return dataplane.Identity{NodeID: c.self.ID, Addr: c.self.Addr}
+	return dataplane.Identity{NodeID: c.self.ID, Addr: c.self.Addr, Trust: c.trust.Trust}
 }
 
 // introduce asks the node at addr who it is.

@@ -81,7 +81,9 @@ const callBackTimeout = 2 * time.Second
 func (c *core) callBack(ctx context.Context, m *metadata.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, callBackTimeout)
 	defer cancel()
-	i, err := introduceTo(ctx, m.Addr, c.identity(), wire.Introduction{})
+	who := c.identity()
+	who.Trust = c.n.tls.trust() // checkJoiner has asked the ring, which may know m as a former member
+	i, err := introduceTo(ctx, m.Addr, who, wire.Introduction{})
 	const see = "see its --advertise, the host that others dial, and its --addr"
 	switch {
 	case err == nil && i.NodeID != string(m.ID):

@@ -28,6 +28,8 @@ type Config struct {
 	RESPAddr      string
 	Advertise     string
 	Insecure      bool
+	CertsDir      string
+	JoinToken     string
 	Join          []string
 	Zone          string
 	Weight        int
@@ -61,9 +63,9 @@ type tuning struct {
 
 const off = "off"
 
-// ErrExposed reports an address that other machines reach, without Insecure.
+// ErrExposed reports an address that other machines reach, without CertsDir or Insecure.
 var ErrExposed = errors.New("reachable from other machines, and nothing that travels there is encrypted yet: " +
-	"listen on 127.0.0.1, or say that the network is yours alone (--insecure)")
+	"use TLS (--certs-dir), listen on 127.0.0.1, or say that the network is yours alone (--insecure)")
 
 // withDefaults fills in what zero stands for and checks the rest.
 func (c Config) withDefaults() (Config, error) {
@@ -111,6 +113,9 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+	if err := c.withJoinToken(); err != nil {
+		return c, err
+	}
 	return c, c.check()
 }
 
@@ -139,7 +144,7 @@ func (c *Config) check() error {
 	if err := wire.CheckText(c.Zone); err != nil {
 		return fmt.Errorf("zone (--zone) %w", err)
 	}
-	if c.Insecure {
+	if c.Insecure || c.CertsDir != "" {
 		return nil
 	}
 	for _, l := range c.listens() {

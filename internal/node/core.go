@@ -44,6 +44,7 @@ type core struct {
 	hasMeta   atomic.Bool // meta is set: for those that may come before
 	vnodes    *host.Manager
 	hasVnodes atomic.Bool // the same of vnodes
+	trust     ringTrust
 	book      *addressBook
 	view      *view.Cluster
 
@@ -83,6 +84,10 @@ func (c *core) open(first *metadata.State) error {
 		c.generation = st.Generation()
 		who.Generation = c.generation
 	}
+	if err := c.openTrust(st); err != nil {
+		return err
+	}
+	who.Trust = c.trust.Trust
 	c.book = openBook(filepath.Join(dir, "peers.json"), c.n.log)
 	c.live = dataplane.NewLiveness(c.self.ID)
 	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
@@ -92,7 +97,7 @@ func (c *core) open(first *metadata.State) error {
 		SawEpoch: c.sawEpoch, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
 	})
 	c.server = dataplane.NewServer(dataplane.ServerConfig{
-		Identity: who, Requests: requests{c}, Streams: streams{c}, Strangers: strangers{c},
+		Identity: who, Requests: requests{c}, Streams: streams{c}, Strangers: strangers{c}, Enroll: c.serveEnroll,
 		Member: c.isMember, Epoch: c.epoch, OtherGeneration: c.otherGeneration, SawPeer: c.peers.Saw, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
 	})
 	timing := metadata.LAN
@@ -128,6 +133,11 @@ func (c *core) open(first *metadata.State) error {
 	c.view = &view.Cluster{
 		Self: c.self, Meta: c.meta, Vnodes: c.vnodes, Router: c.router, Peers: c.peers, Live: c.live, Gossip: c.gossip,
 		Clocks: c.clocks, Log: c.n.log, Offered: c.caps.own, Capability: c.capability,
+	}
+	if c.n.tls != nil {
+		c.view.TLS = c.n.tls.status
+		c.tasks.Go(c.recordKey)
+		c.tasks.Go(c.cutOffRemoved)
 	}
 	c.tasks.Go(c.keepInTouch)
 	c.tasks.Go(c.watchState)

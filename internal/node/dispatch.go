@@ -17,6 +17,9 @@ type requests struct{ c *core }
 // Serve passes r on to the part that answers it.
 func (h requests) Serve(r *dataplane.Request) {
 	c := h.c
+	if c.refuseRemoved(r) {
+		return
+	}
 	switch r.Op {
 	case wire.OpCommand, wire.OpQuery, wire.OpCover, wire.OpEffect, wire.OpRead, wire.OpHintStores:
 		why := c.n.away()
@@ -83,6 +86,9 @@ func (c *core) serveJoin(r *dataplane.Request) {
 		return
 	}
 	req, err := metadata.ParseJoin(r.Body)
+	if err == nil {
+		err = c.checkJoiner(r, &req.Member)
+	}
 	if err == nil {
 		err = c.callBack(r.Context(), &req.Member)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -42,7 +43,7 @@ func (c *core) rememberFormer() {
 		f.addrs = append(f.addrs, m.Addr)
 	}
 	f.addrs = slices.DeleteFunc(f.addrs, func(addr string) bool {
-		return addr == c.self.Addr || !c.n.cfg.Insecure && !loopback(addr)
+		return addr == c.self.Addr || !c.n.cfg.Insecure && c.n.tls == nil && !loopback(addr)
 	})
 	f.mu.Unlock()
 	c.book.put(c.introduction())
@@ -80,6 +81,7 @@ func (c *core) openFormer(addr string) {
 	if err != nil {
 		return
 	}
+	ln = c.n.tls.listener(ln, dataplane.PlainRefusal())
 	c.n.log.Info("other members are missing: listening where this node was before, too", "addr", addr)
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -28,6 +28,7 @@ type identity struct {
 	Incarnation uint64      `json:"incarnation"`          // +1 for each start
 	ClusterID   string      `json:"cluster_id,omitempty"` // empty before birth or join
 	Storage     string      `json:"storage"`
+	CertsDir    string      `json:"certs_dir,omitempty"` // of the last start, if that was with TLS
 	Left        bool        `json:"left,omitempty"`
 	Forced      bool        `json:"forced,omitempty"`   // left because it was removed by force
 	Home        string      `json:"home,omitempty"`     // the cluster to return to if the staged join is cleared

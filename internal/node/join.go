@@ -60,8 +60,10 @@ func (n *Node) mayJoin(ctx context.Context, seed string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	i, err := introduceTo(ctx, seed, dataplane.Identity{NodeID: c.self.ID, Addr: c.self.Addr}, c.introduction())
+	i, err := introduceTo(ctx, seed, c.identity(), c.introduction())
 	switch {
+	case dataplane.IsUntrusted(err):
+		return wire.Errorf(wire.Refused, "%v", err)
 	case err != nil && !reached(err):
 		return wire.Errorf(wire.Unavailable, "no node answers at %s (%v): give the --addr of a running member", seed, err)
 	case err != nil:
@@ -74,7 +76,7 @@ func (n *Node) mayJoin(ctx context.Context, seed string) error {
 	case len(c.others()) > 0:
 		how := "start it with --join " + c.self.Addr
 		if i.HTTPAddr != "" {
-			how = "ringcore cluster join " + c.self.Addr + " --endpoint http://" + i.HTTPAddr
+			how = "ringcore cluster join " + c.self.Addr + " --endpoint " + n.cfg.scheme() + i.HTTPAddr
 		}
 		return wire.Errorf(wire.Refused, "this node is a member of a cluster with %d others, and joins no other one. If %s is to join them, ask that node: %s", len(c.others()), i.Name, how)
 	}
@@ -180,7 +182,7 @@ func (n *Node) join(ctx context.Context) error {
 	slices.Sort(seeds)
 	var errs []error
 	for _, seed := range slices.Compact(seeds) {
-		reply, err := askToJoin(ctx, seed, metadata.JoinRequest{Member: self, Staged: intent.Staged})
+		reply, err := askToJoin(ctx, seed, n.tls.trust(), metadata.JoinRequest{Member: self, Staged: intent.Staged})
 		if err == nil {
 			return n.moveOver(reply)
 		}
@@ -192,7 +194,7 @@ func (n *Node) join(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func askToJoin(ctx context.Context, seed string, req metadata.JoinRequest) (metadata.JoinReply, error) {
+func askToJoin(ctx context.Context, seed string, trust *dataplane.Trust, req metadata.JoinRequest) (metadata.JoinReply, error) {
 	var reply metadata.JoinReply
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -200,7 +202,10 @@ func askToJoin(ctx context.Context, seed string, req metadata.JoinRequest) (meta
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	f, err := dataplane.CallStranger(ctx, seed, dataplane.Identity{NodeID: req.Member.ID, Addr: req.Member.Addr}, wire.OpJoin, body)
+	f, err := dataplane.CallStranger(ctx, seed, dataplane.Identity{NodeID: req.Member.ID, Addr: req.Member.Addr, Trust: trust}, wire.OpJoin, body)
+	if dataplane.IsUntrusted(err) {
+		return reply, wire.Errorf(wire.Refused, "%v", err)
+	}
 	if err != nil {
 		return reply, err
 	}

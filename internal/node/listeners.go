@@ -59,7 +59,7 @@ func (l *listeners) serve(n *Node) {
 			kvHandler = store.HTTPHandler()
 		}
 		h := admin.Handler(n.view, kvHandler, admin.Options{Pprof: loopback(n.cfg.HTTPAddr), Loopback: loopback(n.cfg.HTTPAddr), Logger: n.log, Tracer: n.cfg.Tracer})
-		l.http = admin.Serve(l.httpLn, h, n.log)
+		l.http = admin.Serve(n.tls.listener(l.httpLn, admin.PlainRefusal()), h, n.log)
 	}
 	if l.respLn != nil {
 		done := make(chan struct{})
@@ -67,7 +67,7 @@ func (l *listeners) serve(n *Node) {
 		cfg := kv.RESPConfig{Version: Version(), Info: n.respInfo, Logger: n.log}
 		n.tasks.Go(func() {
 			defer close(done)
-			if err := kv.ServeRESP(n.ctx, l.respLn, store, cfg); err != nil {
+			if err := kv.ServeRESP(n.ctx, n.tls.listener(l.respLn, []byte(respPlainRefusal)), store, cfg); err != nil {
 				n.log.Error("resp server stopped", "err", err)
 			}
 		})

@@ -33,6 +33,7 @@ type Node struct {
 	dir    *dataDir
 
 	caps      []metadata.Capability // what this node can do
+	tls       *nodeTLS              // nil without certificates
 	listener  net.Listener
 	lobby     *dataplane.Server // answers while the node has never had a cluster; nil if it had one when it started
 	listeners listeners
@@ -112,19 +113,22 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.awaitNames(ctx)
+	if err := n.loadTLS(ctx); err != nil {
+		return err
+	}
 	ln, err := n.listenHere(ctx)
 	if err != nil {
 		return err
 	}
-	n.listener = ln
-	n.cfg.Addr = ln.Addr().String()
+	n.listener = n.tls.listener(ln, dataplane.PlainRefusal())
+	n.boundTo(ln.Addr().String())
 	if err := n.listeners.listen(ctx, &n.cfg); err != nil {
 		return err
 	}
 	if n.id.ClusterID == "" {
 		self := n.self()
 		me := introduced{wire.Introduction{NodeID: string(self.ID), Name: self.Name, Addr: self.Addr, GossipAddr: self.GossipAddr, HTTPAddr: self.HTTPAddr, RESPAddr: self.RESPAddr}, self.Incarnation}
-		n.lobby = dataplane.NewServer(dataplane.ServerConfig{Identity: dataplane.Identity{NodeID: self.ID, Addr: self.Addr}, Strangers: lobby{me}, Logger: n.log})
+		n.lobby = dataplane.NewServer(dataplane.ServerConfig{Identity: dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()}, Strangers: lobby{me}, Logger: n.log})
 	}
 	if n.id.ClusterID != "" && n.id.Join == nil {
 		if err := n.checkSeeds(ctx); err != nil {

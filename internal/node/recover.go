@@ -76,7 +76,11 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 		return Survey{}, err
 	}
 	survey := Survey{Name: id.Name, Dir: d.path, ClusterID: id.ClusterID, Generation: next.Generation().N, Epoch: uint64(st.Epoch)}
-	found := askMembers(ctx, st, id.NodeID, openBook(filepath.Join(folder, "peers.json"), slog.New(slog.DiscardHandler)))
+	trust, err := id.lastTrust()
+	if err != nil {
+		return Survey{}, err
+	}
+	found := askMembers(ctx, trust, st, id.NodeID, openBook(filepath.Join(folder, "peers.json"), slog.New(slog.DiscardHandler)))
 	voters, alive := 0, 0
 	var refusal, behind error
 	for _, m := range st.Members {
@@ -115,7 +119,7 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 }
 
 // askMembers asks the other members of st who they are, all at once.
-func askMembers(ctx context.Context, st *metadata.State, self ring.NodeID, book *addressBook) map[ring.NodeID]wire.Introduction {
+func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State, self ring.NodeID, book *addressBook) map[ring.NodeID]wire.Introduction {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	type answer struct {
@@ -133,7 +137,7 @@ func askMembers(ctx context.Context, st *metadata.State, self ring.NodeID, book 
 		if i, ok := book.get(m.ID); ok && i.Addr != m.Addr {
 			addrs = append(addrs, i.Addr)
 		}
-		go func() { answers <- answer{m.ID, introducedAt(ctx, addrs, st.ClusterID, m.ID)} }()
+		go func() { answers <- answer{m.ID, introducedAt(ctx, trust, addrs, st.ClusterID, m.ID)} }()
 	}
 	found := make(map[ring.NodeID]wire.Introduction)
 	for range asked {
@@ -145,12 +149,12 @@ func askMembers(ctx context.Context, st *metadata.State, self ring.NodeID, book 
 }
 
 // introducedAt is what the member id says at the first of addrs where it is.
-func introducedAt(ctx context.Context, addrs []string, cluster string, id ring.NodeID) wire.Introduction {
+func introducedAt(ctx context.Context, trust *dataplane.Trust, addrs []string, cluster string, id ring.NodeID) wire.Introduction {
 	for _, addr := range addrs {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			continue
 		}
-		i, err := introduceTo(ctx, addr, dataplane.Identity{}, wire.Introduction{})
+		i, err := introduceTo(ctx, addr, dataplane.Identity{Trust: trust}, wire.Introduction{})
 		if err == nil && i.ClusterID == cluster && i.NodeID == string(id) {
 			return i.Introduction
 		}

@@ -18,7 +18,7 @@ func (n *Node) checkSeeds(ctx context.Context) error {
 	var wrong error
 	for _, seed := range n.cfg.Join {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		i, err := introduceTo(ctx, seed, dataplane.Identity{NodeID: n.id.NodeID}, wire.Introduction{NodeID: string(n.id.NodeID), Name: n.cfg.Name})
+		i, err := introduceTo(ctx, seed, dataplane.Identity{NodeID: n.id.NodeID, Trust: n.tls.trust()}, wire.Introduction{NodeID: string(n.id.NodeID), Name: n.cfg.Name})
 		cancel()
 		switch {
 		case err != nil || i.ClusterID == "":
@@ -43,7 +43,7 @@ func (n *Node) listenHere(ctx context.Context) (net.Listener, error) {
 	ask, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	me := wire.Introduction{ClusterID: n.id.ClusterID, NodeID: string(n.id.NodeID), Name: n.cfg.Name, Addr: n.cfg.Addr}
-	if _, gone := introduceTo(ask, n.cfg.Addr, dataplane.Identity{NodeID: n.id.NodeID}, me); gone != nil {
+	if _, gone := introduceTo(ask, n.cfg.Addr, dataplane.Identity{NodeID: n.id.NodeID, Trust: n.tls.trust()}, me); gone != nil {
 		return nil, err
 	}
 	return listen(ctx, n.cfg.Addr)
@@ -54,5 +54,5 @@ func (n *Node) endpoint() string {
 	if n.cfg.HTTPAddr == off {
 		return ""
 	}
-	return " --endpoint http://" + n.cfg.advertised(n.cfg.HTTPAddr)
+	return " --endpoint " + n.cfg.scheme() + n.cfg.advertised(n.cfg.HTTPAddr)
 }

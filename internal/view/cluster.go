@@ -27,6 +27,8 @@ type Cluster struct {
 
 	Offered    []metadata.Capability // by this node
 	Capability func(name string) int // the version that the cluster uses
+
+	TLS func() TLS // nil without certificates
 }
 
 func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }

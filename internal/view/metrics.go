@@ -78,6 +78,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, gossipMetrics(new(c.Gossip.Figures()))...)
 	metrics = append(metrics, c.requestMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
+	metrics = append(metrics, c.tlsMetrics()...)
 	metrics = append(metrics, loadMetrics(new(c.Vnodes.Load()))...)
 	metrics = append(metrics, repairMetrics(c.Router.Repairs())...)
 	metrics = append(metrics, compareMetrics(c.Vnodes.CompareCounts())...)

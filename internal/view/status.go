@@ -17,11 +17,15 @@ import (
 // nodeStatus is the reply to OpStatus: how a node does, as it sees itself.
 type nodeStatus struct {
 	host.Condition
-	Checks []admin.Check `json:"checks,omitempty"` // those that fail
+	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
+	Warnings []string      `json:"warnings,omitempty"`
 }
 
 func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s := nodeStatus{Condition: c.Vnodes.Condition()}
+	if c.TLS != nil {
+		s.Warnings = c.TLS().Warnings()
+	}
 	_, checks := v.Ready()
 	for _, check := range checks {
 		if !check.OK {
@@ -123,6 +127,9 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 			}
 			s.Slots = append(s.Slots, sv)
 		}
+		for _, w := range status.Warnings {
+			s.Warnings = append(s.Warnings, name+": "+w)
+		}
 		for _, check := range status.Checks {
 			s.Checks = append(s.Checks, admin.NodeCheck{Node: name, Check: check})
 		}
@@ -140,4 +147,5 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 		}
 	}
 	slices.Sort(s.Silent)
+	slices.Sort(s.Warnings)
 }

@@ -45,7 +45,7 @@ func (s *respSocket) between() bool { return !s.of.begun && s.of.tx == nil }
 
 // Write has answers wait for the end when the server stops.
 func (s *respSocket) Write(b []byte) (int, error) {
-	if c, ok := s.Conn.(*socket.Conn); ok && s.stops() && s.held != s.between() {
+	if c, ok := s.Conn.(socket.HalfCloser); ok && s.stops() && s.held != s.between() {
 		s.held = !s.held
 		c.Hold(s.held)
 	}
@@ -71,7 +71,7 @@ func (s *respSocket) Read(b []byte) (int, error) {
 		case until.IsZero(), time.Now().Before(until): // the server has woken it
 			continue
 		}
-		if c, ok := s.Conn.(*socket.Conn); ok {
+		if c, ok := s.Conn.(socket.HalfCloser); ok {
 			_ = c.CloseWrite() // Close follows
 		}
 		return 0, io.EOF

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/certs"
+)
+
+// clientTLS is the TLS of --certs-dir; nil without it.
+func (a *app) clientTLS() (*tls.Config, error) {
+	if a.certsDir == "" {
+		return nil, nil
+	}
+	cfg, err := certs.ClientConfig(a.certsDir)
+	return cfg, asUsage(err)
+}
+
+// dialTLS connects to HTTPS endpoints. On loopback any node of the authority will do: the default
+// endpoint and forwarded ports then work with certificates that name only the node's real host.
+func dialTLS(dial *net.Dialer, cfg *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		d := tls.Dialer{NetDialer: dial, Config: cfg}
+		if host, _, _ := net.SplitHostPort(addr); host == "localhost" || net.ParseIP(host).IsLoopback() {
+			d.Config = certs.AnyHost(cfg)
+		}
+		c, err := d.DialContext(ctx, network, addr)
+		if err != nil && !notSent(err) {
+			err = &net.OpError{Op: "dial", Net: "tls", Err: err} // the request was not sent
+		}
+		return c, err
+	}
+}
+
+// secured is endpoint with https if there are certificates: with them nothing goes in plain text.
+func (c *apiClient) secured(endpoint string) string {
+	if rest, plain := strings.CutPrefix(endpoint, "http://"); plain && c.tls {
+		return "https://" + rest
+	}
+	return endpoint
+}
+
+// tlsFailure explains err if it is a failure of TLS; else it is nil.
+func tlsFailure(endpoint string, err error) error {
+	f := &failure{code: exitUnreachable, err: fmt.Errorf("no TLS connection to %s: %w", endpoint, err)}
+	switch _, plain := errors.AsType[tls.RecordHeaderError](err); {
+	case plain, errors.Is(err, http.ErrSchemeMismatch):
+		f.hint = "that node runs without TLS: use http://, and leave out --certs-dir and RINGCORE_CERTS_DIR"
+	case socket.IsAlert(err):
+		f.code, f.hint = exitRefused, "the node refuses client.crt: get a new one with ringcore certs client"
+	case socket.IsUntrusted(err):
+		f.hint = "pass a --certs-dir with this cluster's ca.crt, and an --endpoint whose host is in the node's certificate"
+	default:
+		return nil
+	}
+	return f
+}

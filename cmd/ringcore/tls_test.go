@@ -1,0 +1,242 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+func TestSecurityPage(t *testing.T) {
+	if _, err := exec.LookPath("redis-cli"); err != nil {
+		t.Skip(err)
+	}
+	runPage(t, "docs/security.md", nil)
+}
+
+// certsRun runs a verb of ringcore certs with the authority in dir.
+func certsRun(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	var out bytes.Buffer
+	if code := run(t.Context(), slices.Concat([]string{"certs", "--certs-dir", dir}, args), streams{nil, &out, &out}, os.Getenv); code != 0 {
+		t.Fatalf("certs %v: exit %d: %s", args, code, &out)
+	}
+}
+
+// startThree starts a cluster, with TLS unless certsDir is empty.
+func startThree(t *testing.T, certsDir string, args ...string) []*process {
+	args = append(args, "--certs-dir", certsDir)
+	nodes := []*process{startProcess(t, "n1", args...)}
+	for _, name := range []string{"n2", "n3"} {
+		nodes = append(nodes, startProcess(t, name, append(args, "--join", nodes[0].addr)...))
+	}
+	awaitHealthy(t, certsDir, nodes)
+	return nodes
+}
+
+// awaitHealthy waits until each node says that all is well and nothing moves.
+func awaitHealthy(t *testing.T, certsDir string, nodes []*process) {
+	t.Helper()
+	for _, p := range nodes {
+		until(t, p.name+" healthy", func() error {
+			var out bytes.Buffer
+			run(t.Context(), []string{"cluster", "status", "-o", "json", "--endpoint", p.http, "--certs-dir", certsDir}, streams{nil, &out, &out}, os.Getenv)
+			var s admin.StatusView
+			_ = json.Unmarshal(out.Bytes(), &s)
+			unfinished := func(m admin.MemberView) bool { return m.Slots != s.Partitions || !m.Voter }
+			if !s.Healthy || len(s.Members) != len(nodes) || slices.ContainsFunc(s.Members, unfinished) || s.Moving.Active+s.Moving.Waiting+len(s.Slots) > 0 {
+				return errors.New(out.String())
+			}
+			return nil
+		})
+	}
+}
+
+// whileLoaded runs change while a client writes and reads back. Any error fails the test.
+func whileLoaded(t *testing.T, what, certsDir string, nodes []*process, change func()) {
+	t.Helper()
+	secure, err := (&app{certsDir: certsDir}).clientTLS()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.Open(t.Context(), client.Config{Addrs: []string{nodes[0].addr}, TLS: secure, Timeout: 30 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	var callers sync.WaitGroup
+	var done atomic.Int64
+	running, stop := context.WithCancel(t.Context())
+	defer callers.Wait()
+	defer stop()
+	for caller := range 4 {
+		callers.Go(func() {
+			for i, pace := 0, time.Tick(5*time.Millisecond); running.Err() == nil; i++ {
+				key, value := fmt.Append(nil, caller, i%50), fmt.Append(nil, what, i)
+				err := c.Put(t.Context(), "load", key, value, client.WriteOptions{})
+				got, getErr := c.Get(t.Context(), "load", key, client.ReadOptions{})
+				if err = errors.Join(err, getErr); err != nil || !bytes.Equal(got.Value, value) {
+					t.Errorf("%s: read %q after writing %q: %v", what, got.Value, value, err)
+					return
+				}
+				done.Add(1)
+				<-pace
+			}
+		})
+	}
+	change()
+	then := done.Load()
+	until(t, "requests after "+what, func() error {
+		if done.Load() < then+50 && !t.Failed() {
+			return errors.New("too few")
+		}
+		return nil
+	})
+	t.Logf("%s: %d writes and reads", what, done.Load())
+}
+
+// The procedures of docs/security.md, one after the other on one cluster.
+func TestSecuringARunningCluster(t *testing.T) {
+	long(t)
+	nodes := startThree(t, "", "--partitions", "8")
+	ca := t.TempDir()
+	certsRun(t, ca, "init")
+	dirOf := func(p *process) string { return filepath.Join(ca, p.name) }
+	issue := func(p *process) { certsRun(t, ca, "node", "127.0.0.1", "--out", dirOf(p)) }
+	restart := func(p *process, askWith string, args ...string) {
+		p.stop()
+		p.args = append(p.args, args...)
+		p.restart()
+		awaitHealthy(t, askWith, nodes)
+	}
+	reloadEach := func(change func(*process)) {
+		for _, p := range nodes {
+			before := strings.Count(p.said(), "certificates reloaded")
+			change(p)
+			until(t, p.name+" reloads", func() error {
+				if strings.Count(p.said(), "certificates reloaded") == before {
+					return errors.New(p.said())
+				}
+				return nil
+			})
+		}
+	}
+	copyBundle := func(p *process) {
+		b, err := os.ReadFile(filepath.Join(ca, "ca.crt"))
+		if err = errors.Join(err, os.WriteFile(filepath.Join(dirOf(p), "ca.crt"), b, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	whileLoaded(t, "adding TLS", "", nodes, func() {
+		for _, p := range nodes {
+			issue(p)
+			restart(p, "", "--certs-dir", dirOf(p), "--insecure")
+		}
+	})
+	whileLoaded(t, "ending plain text", ca, nodes, func() {
+		for _, p := range nodes {
+			restart(p, ca, "--insecure=false")
+		}
+	})
+	if _, said, _ := nodes[0].ringcore("ping"); !strings.Contains(said, "needs TLS") {
+		t.Errorf("plain text: %s", said)
+	}
+
+	oldKey := savedState(t, nodes[0]).GossipKey
+	whileLoaded(t, "rotating the gossip key", ca, nodes, func() {
+		nodes[2].stop() // it catches up
+		nodes[1].ok("cluster", "rotate-gossip-key", "--certs-dir", ca, "--timeout", "1m")
+		nodes[2].restart()
+		awaitHealthy(t, ca, nodes)
+	})
+	until(t, "only the new gossip key", func() error {
+		if st := savedState(t, nodes[2]); bytes.Equal(st.GossipKey, oldKey) || st.Keys.SpareGossip != nil {
+			return errors.New("the old one is there")
+		}
+		return nil
+	})
+
+	certsRun(t, ca, "rotate")
+	oldClient, _ := client.LoadTLS(ca)
+	whileLoaded(t, "renewing certificates", ca, nodes, func() {
+		reloadEach(copyBundle)
+		reloadEach(issue)
+	})
+	certsRun(t, ca, "client", "admin", "--role", "admin", "--out", ca)
+	whileLoaded(t, "retiring the authority", ca, nodes, func() {
+		certsRun(t, ca, "retire")
+		reloadEach(copyBundle)
+		restart(nodes[0], ca) // new connections in both directions
+	})
+	c, err := tls.Dial("tcp", nodes[1].addr, oldClient)
+	if err == nil {
+		defer c.Close()
+		_, err = c.Read(make([]byte, 1))
+	}
+	if !strings.Contains(fmt.Sprint(err), "unknown certificate authority") {
+		t.Errorf("a client of the old authority: %v", err)
+	}
+}
+
+func savedState(t *testing.T, p *process) *metadata.State {
+	t.Helper()
+	dirs, _ := filepath.Glob(filepath.Join(p.args[slices.Index(p.args, "--data-dir")+1], "clusters", "*"))
+	st, err := metadata.Load(dirs[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return st
+}
+
+// TestTLSBench is make bench-tls: two clusters take turns, so that both meet the same machine.
+func TestTLSBench(t *testing.T) {
+	length := os.Getenv("RINGCORE_BENCH_TLS")
+	if length == "" {
+		t.Skip("make bench-tls runs it")
+	}
+	ca := t.TempDir()
+	certsRun(t, ca, "init")
+	certsRun(t, ca, "node", "127.0.0.1")
+	clusters := map[string][]*process{"": startThree(t, ""), ca: startThree(t, ca)}
+	cpu := func(certsDir, op, callers string) float64 {
+		n := clusters[certsDir]
+		out := n[0].ok("bench", "--json", "--certs-dir", certsDir, "--addr", n[0].addr, "--op", op, "--callers", callers, "--duration", length,
+			"--keys", "10000", "--value-size", "100", "--pids", fmt.Sprintf("%d,%d,%d", n[0].cmd.Process.Pid, n[1].cmd.Process.Pid, n[2].cmd.Process.Pid))
+		var r struct{ Runs []benchRun }
+		if err := json.Unmarshal([]byte(out), &r); err != nil || r.Runs[0].Errors > 0 || r.Runs[0].ServerCPU == 0 {
+			t.Fatalf("%s: %v", out, err)
+		}
+		return r.Runs[0].ServerCPU + r.Runs[0].ClientCPU
+	}
+	fmt.Println("CPU of three nodes and the client, µs per operation, median of 3\nop  callers   plain     TLS  ratio")
+	for _, op := range []string{"put", "get"} {
+		for _, callers := range []string{"1", "64"} {
+			var plain, secure []float64
+			for range 3 {
+				plain, secure = append(plain, cpu("", op, callers)), append(secure, cpu(ca, op, callers))
+			}
+			slices.Sort(plain)
+			slices.Sort(secure)
+			ratio := secure[1] / plain[1]
+			if fmt.Printf("%s %7s %7.1f %7.1f %6.2f\n", op, callers, plain[1], secure[1], ratio); ratio > 1.3 {
+				t.Errorf("%s with %s callers: TLS takes more than 1.3 times the CPU", op, callers)
+			}
+		}
+	}
+}

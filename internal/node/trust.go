@@ -1,0 +1,166 @@
+package node
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// leaveGrace is how long a member that has left in order may finish its callers' requests.
+const leaveGrace = 10 * time.Second
+
+var errRevoked = errors.New("the certificate was that of a member that has been removed: " +
+	"make a new one (ringcore certs node), or use a join token with an empty --certs-dir")
+
+// ringTrust checks the certificates of nodes against the ring.
+type ringTrust struct {
+	*dataplane.Trust          // nil without TLS
+	cutOff           sync.Map // ids of former members whose leaveGrace is over
+}
+
+// openTrust sets c.trust. st is the State that the core opens with, and may be nil.
+func (c *core) openTrust(st *metadata.State) error {
+	if c.trust.Trust = c.n.tls.trust(); c.trust.Trust == nil {
+		return nil
+	}
+	if st == nil {
+		st = new(metadata.State)
+	}
+	c.trust.Check = func(id ring.NodeID, cert *x509.Certificate) error {
+		if c.hasMeta.Load() {
+			return c.trust.check(c.meta.State(), id, cert)
+		}
+		return c.trust.check(st, id, cert)
+	}
+	members := 0
+	for _, m := range st.Members {
+		if m.Gone() {
+			c.trust.cutOff.Store(m.ID, true)
+		} else {
+			members++
+		}
+	}
+	if err := c.trust.check(st, c.self.ID, c.n.tls.files.Leaf()); err != nil && members > 1 && st.Current(c.self.ID) {
+		return fmt.Errorf("the other members would refuse this node: %w", err)
+	}
+	return nil
+}
+
+// check reports why the holder of cert is not node id. A node that st does not know passes
+// unless it is revoked: all that it can do is ask to join.
+func (t *ringTrust) check(st *metadata.State, id ring.NodeID, cert *x509.Certificate) error {
+	m, known := st.Member(id)
+	key := certs.KeyID(cert)
+	switch {
+	case t.removed(st, id):
+		return dataplane.ErrRemoved
+	case m.Gone() && slices.Contains(st.Keys.Nodes[id], key):
+		return nil
+	case st.Revoked(key):
+		return errRevoked
+	case known && !m.Gone():
+		if err := certs.Covers(cert, hostOf(m.Addr)); err != nil {
+			return fmt.Errorf("%w, where the cluster knows this member: to move a node, name both hosts in its certificate", err)
+		}
+	}
+	return nil
+}
+
+// removed reports whether id is a former member that may do nothing but learn of that.
+func (t *ringTrust) removed(st *metadata.State, id ring.NodeID) bool {
+	if st.Current(id) {
+		return false
+	}
+	m, _ := st.Member(id)
+	_, over := t.cutOff.Load(id)
+	return m.Forced || over
+}
+
+// refuseRemoved answers r, and returns true, if it is a removed member's and not for the State.
+func (c *core) refuseRemoved(r *dataplane.Request) bool {
+	if c.trust.Trust == nil || r.From == "" || r.Op == wire.OpRing || r.Op == wire.OpWatch || !c.trust.removed(c.meta.State(), r.From) {
+		return false
+	}
+	r.Reply(wire.NotMember, c.epoch(), []byte(dataplane.ErrRemoved.Error()))
+	return true
+}
+
+// checkJoiner reports why the caller of r may not join as m.
+func (c *core) checkJoiner(r *dataplane.Request, m *metadata.Member) error {
+	cert := r.Certificate()
+	switch {
+	case cert == nil: // the server takes plain text
+		return nil
+	case m.ID != r.From:
+		return wire.Errorf(wire.Refused, "a node can only ask for itself to be admitted")
+	case c.meta.State().Revoked(certs.KeyID(cert)):
+		return wire.Errorf(wire.Refused, "%v", errRevoked)
+	}
+	if err := certs.Covers(cert, hostOf(m.Addr)); err != nil {
+		return wire.Errorf(wire.Refused, "%v", err)
+	}
+	return nil
+}
+
+// eachState calls fn with every new State, and at least every reloadEvery, until the core closes.
+func (c *core) eachState(fn func(*metadata.State)) {
+	for c.ctx.Err() == nil {
+		changed := c.meta.Changed()
+		fn(c.meta.State())
+		select {
+		case <-changed:
+		case <-time.After(reloadEvery):
+		case <-c.ctx.Done():
+		}
+	}
+}
+
+// cutOffRemoved ends the connections of members that are gone.
+func (c *core) cutOffRemoved() {
+	present := make(map[ring.NodeID]time.Time) // when each was last seen as a member
+	c.eachState(func(st *metadata.State) {
+		for _, m := range st.Members {
+			if !m.Gone() {
+				present[m.ID] = time.Now()
+				c.trust.cutOff.Delete(m.ID) // a staged join that was cleared can be repeated
+			} else if m.Forced || time.Since(present[m.ID]) > leaveGrace {
+				if _, was := c.trust.cutOff.Swap(m.ID, true); !was {
+					c.server.Disconnect(m.ID)
+				}
+			}
+		}
+	})
+}
+
+// recordKey keeps the key of this node's certificate in the metadata, so that removing the
+// member revokes it.
+func (c *core) recordKey() {
+	c.eachState(func(st *metadata.State) {
+		key := certs.KeyID(c.n.tls.files.Leaf())
+		if st.NodeKey(c.self.ID) == key || !st.Current(c.self.ID) || st.Common(metadata.MetadataCapability) < metadata.KeysVersion {
+			return
+		}
+		if err := c.meta.Propose(c.ctx, metadata.NodeKey(c.self.ID, key)); err != nil {
+			c.n.log.Debug("certificate not recorded yet", "err", err)
+		}
+	})
+}
+
+// useGossipKeys gives gossip the keys of st.
+func (c *core) useGossipKeys(st *metadata.State) {
+	if !st.Current(c.self.ID) {
+		return // it has none
+	}
+	if err := c.gossip.SetKeys(st.GossipKey, st.Keys.SpareGossip); err != nil {
+		c.n.log.Error("gossip keys not installed", "err", err)
+	}
+}

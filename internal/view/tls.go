@@ -1,0 +1,55 @@
+package view
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/certs"
+)
+
+// TLS is the state of a node's certificates and listeners.
+type TLS struct {
+	AllowPlain bool
+	ReloadErr  error
+	Expiries   []certs.Expiry
+	Handshakes map[string]int64 // accepted ones, by result
+}
+
+// Warnings are what an operator should see to before it stops the node.
+func (t TLS) Warnings() (list []string) {
+	if t.AllowPlain {
+		list = append(list, "plain text is still accepted: restart without --insecure once all nodes and clients use TLS")
+	}
+	if t.ReloadErr != nil {
+		list = append(list, "the certificate files cannot be used, and the next start would fail: "+t.ReloadErr.Error())
+	}
+	for _, e := range t.Expiries {
+		if e.Soon {
+			list = append(list, fmt.Sprintf("%s is valid only until %s: renew it", e.File, e.At.UTC().Format(time.RFC3339)))
+		}
+	}
+	return list
+}
+
+func (c *Cluster) tlsMetrics() []admin.Metric {
+	if c.TLS == nil {
+		return nil
+	}
+	t := c.TLS()
+	list := []admin.Metric{
+		gauge("tls_plain_text_allowed", "1 while the node also accepts connections without TLS.", oneIf(t.AllowPlain)),
+		gauge("tls_reload_failing", "1 while the certificate files cannot be used.", oneIf(t.ReloadErr != nil)),
+	}
+	add := func(m admin.Metric, label, value string) {
+		m.Labels = map[string]string{label: value}
+		list = append(list, m)
+	}
+	for _, e := range t.Expiries {
+		add(gauge("tls_certificate_expiry_timestamp_seconds", "When a certificate in use expires.", float64(e.At.Unix())), "file", e.File)
+	}
+	for result, n := range t.Handshakes {
+		add(counter("tls_handshakes_total", "Handshakes of accepted connections.", float64(n)), "result", result)
+	}
+	return list
+}
