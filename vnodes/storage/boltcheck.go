@@ -237,7 +237,7 @@ func (c *boltChecker) value(key []byte, v boltValue) (err error) {
 	case string(c.path[0]) == metaBucket && string(key) == treeKey && c.verify != nil:
 		var tree []byte
 		if tree, err = v.page.bytes(v.off, v.n); err == nil {
-			_, err = unseal(treeKey, tree)
+			_, err = verifyChecksum(treeKey, tree)
 		}
 	}
 	return err

@@ -36,7 +36,7 @@ func damagedStore(t *testing.T) (st *diskStore, content []byte, model modelStore
 		if err := appendSync(st, writes...); err != nil {
 			t.Fatal(err)
 		}
-		if err := st.checkpoint(); err != nil {
+		if err := st.flush(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestDamagedValue(t *testing.T) {
 	for i := range 100 {
 		put(t, st, fmt.Sprintf("k%04d", i), fmt.Sprintf("<value %04d>", i), 1)
 	}
-	if err := st.checkpoint(); err != nil {
+	if err := st.flush(); err != nil {
 		t.Fatal(err)
 	}
 	patch(t, path, []byte("<value 0050>"), []byte("<value 0051>"))
@@ -124,12 +124,12 @@ func TestDamagedValue(t *testing.T) {
 		t.Errorf("a fold: %v", err)
 	}
 	put(t, st, "k0052", "new", 2)
-	if err := st.checkpoint(); err != nil {
+	if err := st.flush(); err != nil {
 		t.Errorf("beside it: %v", err)
 	}
 	// Nobody can say any more what the file held: it is of no use.
 	put(t, st, "k0050", "new", 2)
-	if err := st.checkpoint(); !errors.Is(err, ErrCorrupt) {
+	if err := st.flush(); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a checkpoint over it: %v", err)
 	}
 	if err := appendSync(st, write("k0053", "new", 2)); !errors.Is(err, ErrCorrupt) {
@@ -145,7 +145,7 @@ func TestDamagedKey(t *testing.T) {
 		for i := range 60 {
 			writes = append(writes, write(fmt.Sprintf("k%04d", i*2), "v", 1))
 		}
-		if err := errors.Join(appendSync(st, writes...), st.checkpoint()); err != nil {
+		if err := errors.Join(appendSync(st, writes...), st.flush()); err != nil {
 			t.Fatal(err)
 		}
 		patch(t, path, []byte("k0050"), []byte(damaged))
@@ -196,7 +196,7 @@ func TestDamagedWhileOpen(t *testing.T) {
 			for i := range 500 {
 				st.Append([]Write{write(fmt.Sprintf("k%04d", i), strings.Repeat("v", 100), 1)}, func(error) {})
 			}
-			if err := st.checkpoint(); err != nil {
+			if err := st.flush(); err != nil {
 				t.Fatal(err)
 			}
 			f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -214,7 +214,7 @@ func TestDamagedWhileOpen(t *testing.T) {
 				t.Errorf("fold: %v", err)
 			}
 			put(t, st, "k0100", "new", 2) // the log has it
-			if err := st.checkpoint(); !errors.Is(err, ErrCorrupt) {
+			if err := st.flush(); !errors.Is(err, ErrCorrupt) {
 				t.Errorf("checkpoint: %v", err)
 			}
 			if err := appendSync(st, write("k0100", "newer", 3)); !errors.Is(err, ErrCorrupt) {
@@ -266,7 +266,7 @@ func TestDamagedMetaAfterCommit(t *testing.T) {
 		st, path := createDiskStore(t)
 		for i := range 2 + page { // so that either page is the newest once
 			put(t, st, "k", fmt.Sprint("version ", i), uint64(i+1))
-			if err := st.checkpoint(); err != nil {
+			if err := st.flush(); err != nil {
 				t.Fatal(err)
 			}
 		}

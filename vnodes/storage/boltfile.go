@@ -58,7 +58,7 @@ func createBolt(fsys vfs.FS, path string, init func(tx *bbolt.Tx) error) (*boltF
 	if err := fsys.MakeDir(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
-	part := path + partSuffix
+	part := path + tempSuffix
 	if err := os.Remove(part); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -165,9 +165,9 @@ func (p *boltPages) seek(path *boltPath, root boltNode, key []byte) (i int, equa
 	}
 }
 
-// vouch reports whatever could have led the search for a key astray that ended at
+// confirmAbsent reports whatever could have led the search for a key astray that ended at
 // element i of the leaf, and did not find it.
-func (p *boltPages) vouch(path *boltPath, i int, prefix []byte, skip int) error {
+func (p *boltPages) confirmAbsent(path *boltPath, i int, prefix []byte, skip int) error {
 	var high []byte
 	for d := range path.depth {
 		s := &path.steps[d]
@@ -190,7 +190,7 @@ func (p *boltPages) vouch(path *boltPath, i int, prefix []byte, skip int) error 
 		}
 	}
 	for _, j := range [...]int{i - 1, i} {
-		if err := path.leaf.vouch(j, prefix, skip); err != nil {
+		if err := path.leaf.verifyNeighbour(j, prefix, skip); err != nil {
 			return err
 		}
 	}
@@ -205,9 +205,9 @@ func (n *boltNode) within(first, high []byte) error {
 	return nil
 }
 
-// vouch verifies the record at element i, if there is one. The checksum of a long
+// verifyNeighbour verifies the record at element i, if there is one. The checksum of a long
 // value is verified when it is read.
-func (n *boltNode) vouch(i int, prefix []byte, skip int) error {
+func (n *boltNode) verifyNeighbour(i int, prefix []byte, skip int) error {
 	const long = 4 << 10
 	if i < 0 || i >= n.n {
 		return nil
@@ -241,7 +241,7 @@ func (p *boltPages) find(key []byte) (record []byte, ok bool, err error) {
 			return nil, false, err
 		}
 		if !equal {
-			return nil, false, p.vouch(&path, i, prefix, skip)
+			return nil, false, p.confirmAbsent(&path, i, prefix, skip)
 		}
 		value, nested := path.leaf.value(i)
 		if !nested || len(segment) < keySegment {

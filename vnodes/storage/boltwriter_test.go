@@ -128,7 +128,7 @@ func TestBoltWriter(t *testing.T) {
 // A checkpoint that brings half of a file's long records copies it: an update in place would
 // leave the pages of the old ones.
 func TestLongRecordsAreCopied(t *testing.T) {
-	d := openDisk(t, t.TempDir(), Options{FS: hastyFiles{}})
+	d := openDisk(t, t.TempDir(), Options{FS: noSyncFS{}})
 	st := createNamed(t, d, testName)
 	const n, size = 20, 100_000
 	for round := range 2 {
@@ -150,7 +150,7 @@ func TestLongRecordsAreCopied(t *testing.T) {
 
 // Two records that are written again and again are not a good part of a file.
 func TestHotKeysCopyNoFile(t *testing.T) {
-	d := openDisk(t, t.TempDir(), Options{FS: hastyFiles{}})
+	d := openDisk(t, t.TempDir(), Options{FS: noSyncFS{}})
 	st := createNamed(t, d, testName)
 	var writes []Write
 	for i := range 500 {
@@ -183,7 +183,7 @@ func TestHotKeysCopyNoFile(t *testing.T) {
 func TestRewriteLikeModel(t *testing.T) {
 	storagetest.Long(t)
 	t.Parallel() // it waits for the disk
-	d := openDisk(t, t.TempDir(), Options{FS: hastyFiles{}})
+	d := openDisk(t, t.TempDir(), Options{FS: noSyncFS{}})
 	run := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		run++
@@ -210,15 +210,15 @@ func TestRewriteLikeModel(t *testing.T) {
 				}
 			},
 			"update": func(rt *rapid.T) {
-				s.checkpointing.Lock() // a keeper may be about to update the file too
+				s.flushMu.Lock() // a keeper may be about to update the file too
 				err := s.file.use(s, func(f *boltFile) error { f.db.NoSync = true; return nil })
-				s.checkpointing.Unlock()
+				s.flushMu.Unlock()
 				if err := errors.Join(err, updateNow(s)); err != nil {
 					rt.Fatal(err)
 				}
 			},
 			"rest": func(rt *rapid.T) {
-				if _, err := s.file.rest(s); err != nil {
+				if _, err := s.file.evict(s); err != nil {
 					rt.Fatal(err)
 				}
 			},
@@ -241,9 +241,9 @@ func TestRewriteLikeModel(t *testing.T) {
 
 // updateNow is a checkpoint that updates the file in place.
 func updateNow(s *diskStore) error {
-	s.checkpointing.Lock()
-	defer s.checkpointing.Unlock()
-	w, err := s.freeze()
+	s.flushMu.Lock()
+	defer s.flushMu.Unlock()
+	w, err := s.rotate()
 	if err != nil || w == nil || w.t == nil {
 		return err
 	}
@@ -253,23 +253,23 @@ func updateNow(s *diskStore) error {
 
 // rewriteNow is a checkpoint that copies the file, whatever it would cost.
 func rewriteNow(s *diskStore, floor uint64) error {
-	s.checkpointing.Lock()
-	defer s.checkpointing.Unlock()
+	s.flushMu.Lock()
+	defer s.flushMu.Unlock()
 	if err := s.load(); err != nil {
 		return err
 	}
-	w, err := s.freeze()
+	w, err := s.rotate()
 	if err != nil {
 		return err
 	}
 	if w == nil {
-		w = &writing{state: s.state}
+		w = &flushJob{state: s.state}
 	}
-	if err := s.disk.log.flush(); err != nil {
+	if err := s.disk.log.Sync(); err != nil {
 		return err
 	}
-	w.wasteful, w.floor = true, floor
-	return s.carryOut(w)
+	w.compact, w.watermark = true, floor
+	return s.runFlush(w)
 }
 
 // An update of several transactions that stops half way leaves a store that counts
@@ -291,7 +291,7 @@ func TestUpdateHalfDone(t *testing.T) {
 		}
 		want, _ := model.digest()
 		halfUpdate(t, st, want)
-		if err := st.checkpoint(); err != nil {
+		if err := st.flush(); err != nil {
 			t.Fatal(err)
 		}
 		st.mu.RLock()
@@ -307,9 +307,9 @@ func TestUpdateHalfDone(t *testing.T) {
 // one runs meanwhile.
 func halfUpdate(t *testing.T, st *diskStore, want Digest) {
 	t.Helper()
-	st.checkpointing.Lock()
-	defer st.checkpointing.Unlock()
-	w, err := st.freeze()
+	st.flushMu.Lock()
+	defer st.flushMu.Unlock()
+	w, err := st.rotate()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,7 +321,7 @@ func halfUpdate(t *testing.T, st *diskStore, want Digest) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	st.halfDone(w, &state)
+	st.installPartial(w, &state)
 	if got := st.Digest(); got != want {
 		t.Fatalf("half done: digest %+v, not %+v", got, want)
 	}
@@ -346,7 +346,7 @@ func TestIdleWhileCopied(t *testing.T) {
 	var renamed atomic.Bool // others sync folders too
 	files.Set(func(op, path string) error {
 		if op == "sync of folder" && filepath.Base(path) == "kv" && !renamed.Swap(true) { // the new file has the name
-			if _, err := st.file.rest(st); err != nil {
+			if _, err := st.file.evict(st); err != nil {
 				t.Error(err)
 			}
 			read.Go(func() {
@@ -457,25 +457,25 @@ func TestRewriteRefusesDamage(t *testing.T) {
 	}
 }
 
-// hastyFiles syncs nothing: for tests that do not ask what survives.
-type hastyFiles struct{ vfs.OS }
+// noSyncFS syncs nothing: for tests that do not ask what survives.
+type noSyncFS struct{ vfs.OS }
 
-type hastyFile struct{ vfs.File }
+type noSyncFile struct{ vfs.File }
 
-func (hastyFiles) Create(path string, size int64) (vfs.File, error) {
+func (noSyncFS) Create(path string, size int64) (vfs.File, error) {
 	f, err := vfs.OS{}.Create(path, 0)
 	if err != nil {
 		return nil, err
 	}
-	return hastyFile{f}, os.Truncate(path, size)
+	return noSyncFile{f}, os.Truncate(path, size)
 }
 
-func (hastyFiles) Open(path string) (vfs.File, error) {
+func (noSyncFS) Open(path string) (vfs.File, error) {
 	f, err := vfs.OS{}.Open(path)
-	return hastyFile{f}, err
+	return noSyncFile{f}, err
 }
 
-func (hastyFiles) SyncDir(string) error { return nil }
-func (hastyFile) Sync() error           { return nil }
+func (noSyncFS) SyncDir(string) error { return nil }
+func (noSyncFile) Sync() error        { return nil }
 
-func (f hastyFile) Commit(_ *vfs.Ring, b []byte, at int64) error { return vfs.WriteThenSync(f, b, at) }
+func (f noSyncFile) Commit(_ *vfs.Ring, b []byte, at int64) error { return vfs.WriteThenSync(f, b, at) }

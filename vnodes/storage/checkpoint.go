@@ -10,29 +10,29 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// checkpoint writes what the store's file lacks, as of now, into it: a new file
+// flush writes what the store's file lacks, as of now, into it: a new file
 // takes its place, or, where little of it changes, its pages are updated. The
 // records stay readable throughout. It does nothing if there is nothing to gain.
-func (s *diskStore) checkpoint() error {
-	s.checkpointing.Lock()
-	defer s.checkpointing.Unlock()
+func (s *diskStore) flush() error {
+	s.flushMu.Lock()
+	defer s.flushMu.Unlock()
 	if err := s.load(); err != nil {
 		return s.fail(err)
 	}
-	w, err := s.freeze()
+	w, err := s.rotate()
 	if w == nil || err != nil {
 		return err
 	}
-	if w.t != nil && !s.disk.log.isDurable(w.t.last) {
-		if err := s.disk.log.flush(); err != nil {
+	if w.t != nil && w.t.last >= s.disk.log.Durable() {
+		if err := s.disk.log.Sync(); err != nil {
 			return err
 		}
 	}
-	return s.carryOut(w)
+	return s.runFlush(w)
 }
 
-// carryOut writes w, or says what that means for the store.
-func (s *diskStore) carryOut(w *writing) error {
+// runFlush writes w, or says what that means for the store.
+func (s *diskStore) runFlush(w *flushJob) error {
 	err := s.nameError("checkpoint", s.write(w))
 	switch {
 	case err == nil:
@@ -40,7 +40,7 @@ func (s *diskStore) carryOut(w *writing) error {
 	case w.t == nil && errors.Is(err, ErrCorrupt):
 		// The file lacks nothing: it stays as long as it is, and serves what is whole.
 		s.mu.Lock()
-		s.use.copied, s.use.floor = s.use.size, w.floor
+		s.use.rewritten, s.use.watermark = s.use.size, w.watermark
 		s.disk.damaged(s, s.name, err)
 		s.mu.Unlock()
 		return err
@@ -48,36 +48,36 @@ func (s *diskStore) carryOut(w *writing) error {
 	return s.fail(err)
 }
 
-// writing is what a checkpoint writes.
-type writing struct {
-	t        *table    // nil: nothing new, but the file is wasteful
-	order    []uint32  // numbers of the table's keys, in the order of the keys
-	state    fileState // of the file, but for the digest, afterwards
-	floor    uint64    // tombstones below it are left out of a new file
-	wasteful bool      // the file is to be copied
-	reaped   bool      // a tombstone was left out
+// flushJob is what a checkpoint writes.
+type flushJob struct {
+	t         *memtable // nil: nothing new, but the file is wasteful
+	order     []uint32  // numbers of the table's keys, in the order of the keys
+	state     fileState // of the file, but for the digest, afterwards
+	watermark uint64    // tombstones below it are left out of a new file
+	compact   bool      // the file is to be copied
+	collected bool      // a tombstone was left out
 }
 
-// freeze is what is to be written, nil for nothing: the table of an attempt that
+// rotate is what is to be written, nil for nothing: the table of an attempt that
 // found no room on the disk, or else what has come since.
-func (s *diskStore) freeze() (*writing, error) {
-	floor := s.disk.floor(s.id) // first: a tombstone that comes later lies above it
+func (s *diskStore) rotate() (*flushJob, error) {
+	floor := s.disk.watermark(s.id) // first: a tombstone that comes later lies above it
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed != nil {
 		return nil, s.failed
 	}
-	if s.frozen == nil && s.active.first != 0 {
-		s.frozen, s.active = s.active, newTable(s.disk.blocks)
-		s.frozen.maxTime = s.maxTime
-		s.turns++
+	if s.immutable == nil && s.active.first != 0 {
+		s.immutable, s.active = s.active, newMemtable(s.disk.blocks)
+		s.immutable.maxTime = s.maxTime
+		s.generation++
 		s.pending.Store(0)
 		s.since.Store(0)
 	}
-	w := &writing{t: s.frozen, state: s.state, floor: floor}
-	w.wasteful = s.use.wasteful(&s.state.digest, func() uint64 { return floor })
+	w := &flushJob{t: s.immutable, state: s.state, watermark: floor}
+	w.compact = s.use.needsCompaction(&s.state.digest, func() uint64 { return floor })
 	if w.t == nil {
-		if !w.wasteful || s.closed {
+		if !w.compact || s.closed {
 			return nil, nil
 		}
 		return w, nil
@@ -87,7 +87,7 @@ func (s *diskStore) freeze() (*writing, error) {
 }
 
 // write puts the records of w into the file.
-func (s *diskStore) write(w *writing) error {
+func (s *diskStore) write(w *flushJob) error {
 	if w.t != nil {
 		w.order = w.t.sorted(0, len(w.t.keys))
 		s.mu.Lock()
@@ -114,40 +114,40 @@ func (s *diskStore) write(w *writing) error {
 	return s.update(w)
 }
 
-// updateAtOnce is how many records go into a file in one transaction, which holds
+// updateBatch is how many records go into a file in one transaction, which holds
 // every page that it touches in memory.
-const updateAtOnce = 8192
+const updateBatch = 8192
 
 // update puts the records into the file, and counts what they replace: in several
 // transactions, of which only the last says that the log's entries are covered.
 // What a crash leaves of them is no harm: all records are put again, over themselves.
-func (s *diskStore) update(w *writing) error {
-	s.landing.Lock()
-	defer s.landing.Unlock()
+func (s *diskStore) update(w *flushJob) error {
+	s.installMu.Lock()
+	defer s.installMu.Unlock()
 	return s.file.use(s, func(f *boltFile) error {
 		state := s.state // only checkpoints change it
 		for rest := w.order; len(rest) > 0; {
 			next := state
-			part := rest[:min(len(rest), updateAtOnce)]
+			part := rest[:min(len(rest), updateBatch)]
 			rest = rest[len(part):]
 			if len(rest) == 0 {
 				next.maxTime, next.covered = w.state.maxTime, w.state.covered
 			}
 			if err := f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) }); err != nil {
-				s.halfDone(w, &state)
+				s.installPartial(w, &state)
 				return err
 			}
 			state = next
 		}
 		use := s.use // only checkpoints change it
 		use.size = fileSize(s.path())
-		s.landed(w, &state, use)
+		s.install(w, &state, use)
 		return nil
 	})
 }
 
 // put puts some records into the file, which state describes.
-func (w *writing) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
+func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
 	records, err := fileBucket(tx, recordsBucket)
 	if err != nil {
 		return err
@@ -178,25 +178,25 @@ func (w *writing) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
 	return errors.Join(writeState(tx, state), writeTree(tx, &tree))
 }
 
-// halfDone notes that the file is in state, with some of w's records: it is to be
+// installPartial notes that the file is in state, with some of w's records: it is to be
 // counted anew what those of the table replace. The caller holds landing.
-func (s *diskStore) halfDone(w *writing, state *fileState) {
+func (s *diskStore) installPartial(w *flushJob, state *fileState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state.digest != state.digest {
 		s.state = *state
-		s.turns++
+		s.generation++
 		w.t.uncount()
 	}
 }
 
-// landed lets the file, which holds what w has brought, count in place of the
+// install lets the file, which holds what w has brought, count in place of the
 // table. The caller holds landing.
-func (s *diskStore) landed(w *writing, state *fileState, use fileUse) {
+func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 	s.mu.Lock()
-	s.frozen, s.state, s.use = nil, *state, use
-	s.turns++
-	if w.reaped {
+	s.immutable, s.state, s.use = nil, *state, use
+	s.generation++
+	if w.collected {
 		s.active.uncount() // as if it replaced what is not there any more
 	}
 	s.mu.Unlock()
@@ -211,8 +211,8 @@ func (s *diskStore) landed(w *writing, state *fileState, use fileUse) {
 // out tombstones that the target gets. Those that begin later do not.
 func AwaitFlush(st Store) {
 	if s, ok := st.(*diskStore); ok {
-		s.lockCheckpoints()
-		s.checkpointing.Unlock()
+		s.lockFlush()
+		s.flushMu.Unlock()
 	}
 }
 
@@ -234,7 +234,7 @@ func (s *diskStore) fail(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed == nil && !errors.Is(err, ErrClosed) {
-		s.disk.tables.Add(-s.countedLocked())
+		s.disk.memtableBytes.Add(-s.memoryLocked())
 		s.failed = err
 		s.disk.logger.Error("store failed and takes no more writes", "partition", s.id.Partition, "err", err)
 		s.disk.damaged(s, s.name, err)
@@ -276,10 +276,10 @@ func (s *diskStore) load() error {
 // checkState refuses a file whose newest records lie in a log that is not here.
 func (d *Disk) checkState(state *fileState) error {
 	switch {
-	case state.log != d.log.id:
+	case state.log != d.log.ID():
 		return fmt.Errorf("%w: the log that its newest records are in is gone", ErrCorrupt)
-	case state.covered > d.log.position():
-		return fmt.Errorf("%w: the log ends at %v, and the file holds what was at %v", ErrCorrupt, d.log.position(), state.covered-1)
+	case state.covered > d.log.End():
+		return fmt.Errorf("%w: the log ends at %v, and the file holds what was at %v", ErrCorrupt, d.log.End(), state.covered-1)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ type chunk struct {
 	last  []byte // key of the last record taken, also if it was left out again
 	more  bool   // the chunk was full before the records ended
 
-	tables [2]page // of a diskStore, to be used again
+	excerpts [2]excerpt // of a diskStore, to be used again
 }
 
 func (c *chunk) reset() {

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // Options say how a Disk runs; zero means default.
@@ -29,7 +28,7 @@ type Options struct {
 	// nobody any more; 0 for none. It is asked from any goroutine. Nil: always 0.
 	GCWatermark func(Identity) uint64
 	ScrubBytes  int64         // that the scrub reads in a second: 16 MiB
-	ScrubRest   time.Duration // least rest between two passes of the scrub: 20 s
+	ScrubPause  time.Duration // least rest between two passes of the scrub: 20 s
 
 	// Damaged is told of a store that was found damaged, by a checkpoint or by the
 	// scrub. The store has to be quarantined while still says that it is the one meant.
@@ -41,6 +40,9 @@ type Options struct {
 	FS vfs.FS // the operating system's if nil
 }
 
+// Cork batches the replies that follow a sync of the log.
+type Cork = wal.Cork
+
 // Disk is a Storage of one bbolt file per store and one log in front of them all.
 // A write is durable when the log is synced, one sync for whatever has come from
 // all stores meanwhile. Then its records are in the store's table, in memory, from
@@ -50,48 +52,45 @@ type Options struct {
 //
 // When it opens it fills the tables from the log again.
 type Disk struct {
-	dir    string
-	opts   Options
-	logger *slog.Logger
-	fsys   vfs.FS
-	log    *commitLog
-	blocks *blockPool   // of the tables
-	clock  atomic.Int64 // rises now and then: says which files were used last
-	open   atomic.Int64 // files that are open
-	tables atomic.Int64 // bytes in all tables
-	newest uint64       // the newest time in a store when the disk was opened
-	space  diskSpace
-	counts diskCounts
+	dir           string
+	opts          Options
+	logger        *slog.Logger
+	fsys          vfs.FS
+	log           *wal.Log
+	blocks        *blockPool   // of the tables
+	clock         atomic.Int64 // rises now and then: says which files were used last
+	open          atomic.Int64 // files that are open
+	memtableBytes atomic.Int64 // bytes in all tables
+	newest        uint64       // the newest time in a store when the disk was opened
+	space         diskSpace
+	counts        flushCounts
 
-	awaited atomic.Int32  // those who wait for a checkpoint of all stores
-	held    atomic.Uint64 // the position from which the log is kept whatever checkpoints do, as due last saw it
-	scrubs  scrubCounts
+	flushWaiters atomic.Int32  // those who wait for a checkpoint of all stores
+	pinnedLog    atomic.Uint64 // the position from which the log is kept whatever checkpoints do, as due last saw it
+	scrubs       scrubCounts
 
-	kick    chan struct{}  // wakes a keeper
-	crowded chan struct{}  // too many files are open
-	stop    chan struct{}  // closed by Close
-	wg      sync.WaitGroup // keepers, ticker, watcher of the room
+	kick        chan struct{}  // wakes a keeper
+	tooManyOpen chan struct{}  // too many files are open
+	stop        chan struct{}  // closed by Close
+	wg          sync.WaitGroup // keepers, ticker, watcher of the room
 
-	roomMu   sync.Mutex
-	room     sync.Cond // on roomMu: tables have shrunk, or nothing more will be taken
-	noRoom   error     // why checkpoints do not get on: there is no room on the disk
-	shutDown bool
+	stallMu     sync.Mutex
+	stall       sync.Cond // on roomMu: tables have shrunk, or nothing more will be taken
+	flushErr    error     // why checkpoints do not get on: there is no room on the disk
+	stallClosed bool
 
 	mu      sync.Mutex            // held for map operations, never over I/O
 	stores  map[string]*diskStore // by name: those that are open, and those with records that are not in their file
 	busy    map[*diskStore]bool   // being written by a keeper
 	blocked map[string]*blocked   // what cannot be opened, by name
-	shut    bool
+	closed  bool
 }
 
 // blocked is a store that lacks some of what it acknowledged.
 type blocked struct {
 	err  error
-	from position // the log is kept from here: it may be asked again
+	from wal.Position // the log is kept from here: it may be asked again
 }
-
-// nowhere is the from of a store for which the log need not be kept.
-const nowhere = position(math.MaxUint64)
 
 // logDir is the folder of the log, beside those of the services.
 const logDir = "log"
@@ -100,12 +99,12 @@ const logDir = "log"
 // reads its log. No other process may use dir.
 func OpenDisk(dir string, opts Options) (*Disk, error) {
 	d := &Disk{
-		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), crowded: make(chan struct{}, 1), stop: make(chan struct{}),
+		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1), stop: make(chan struct{}),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
 	}
 	d.blocks = newBlockPool()
-	d.logger, d.fsys, d.room.L = d.opts.Logger, d.opts.FS, &d.roomMu
-	d.space.look = make(chan struct{}, 1)
+	d.logger, d.fsys, d.stall.L = d.opts.Logger, d.opts.FS, &d.stallMu
+	d.space.check = make(chan struct{}, 1)
 	if err := d.fsys.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
@@ -114,16 +113,17 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
-	limits := logLimits{first: min(1<<20, d.opts.SegmentBytes), segment: d.opts.SegmentBytes, spare: d.opts.LogBytes / 4}
-	replay := &logReplay{visit: r.take, workers: runtime.GOMAXPROCS(0)}
-	if d.log, err = openCommitLog(d.fsys, filepath.Join(dir, logDir), limits, d.logger, replay); err != nil {
+	log, damages, err := wal.Open(filepath.Join(dir, logDir), wal.Options{
+		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4,
+	}, r.replay)
+	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
-	d.log.answerWith(d.opts.Cork)
-	r.finish(replay.damages)
-	d.lookAtSpace()
-	for range keepers {
-		d.wg.Go(d.keep)
+	d.log = log
+	r.finish(damages)
+	d.checkSpace()
+	for range flushers {
+		d.wg.Go(d.runFlusher)
 	}
 	d.wg.Go(d.tick)
 	d.wg.Go(d.watchSpace)
@@ -138,7 +138,7 @@ func (o Options) withDefaults() Options {
 	o.OpenFiles = cmp.Or(o.OpenFiles, 128)
 	o.FlushAge = cmp.Or(o.FlushAge, 30*time.Second)
 	o.ScrubBytes = cmp.Or(o.ScrubBytes, 16<<20)
-	o.ScrubRest = cmp.Or(o.ScrubRest, 20*time.Second)
+	o.ScrubPause = cmp.Or(o.ScrubPause, 20*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
@@ -148,7 +148,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func (d *Disk) floor(id Identity) uint64 {
+func (d *Disk) watermark(id Identity) uint64 {
 	if d.opts.GCWatermark == nil {
 		return 0
 	}
@@ -160,15 +160,15 @@ func (d *Disk) MaxTimeAtOpen() uint64 { return d.newest }
 
 // Failed is closed when the log has failed: nothing more is acknowledged until
 // the process starts anew. Err says why.
-func (d *Disk) Failed() <-chan struct{} { return d.log.broken }
+func (d *Disk) Failed() <-chan struct{} { return d.log.Failed() }
 
 // Err is why the log has failed, nil if it has not.
-func (d *Disk) Err() error { return d.log.err() }
+func (d *Disk) Err() error { return d.log.Err() }
 
 // Flush writes everything that was appended before into the files.
 func (d *Disk) Flush() error {
-	d.awaited.Add(1)
-	defer d.awaited.Add(-1)
+	d.flushWaiters.Add(1)
+	defer d.flushWaiters.Add(-1)
 	d.mu.Lock()
 	stores := make(chan *diskStore, len(d.stores))
 	for _, s := range d.stores {
@@ -178,10 +178,10 @@ func (d *Disk) Flush() error {
 	d.mu.Unlock()
 	errs := make(chan error, cap(stores))
 	var workers sync.WaitGroup
-	for range min(2*keepers, cap(stores)) {
+	for range min(2*flushers, cap(stores)) {
 		workers.Go(func() {
 			for s := range stores {
-				if err := s.checkpoint(); err != nil && !errors.Is(err, ErrClosed) {
+				if err := s.flush(); err != nil && !errors.Is(err, ErrClosed) {
 					errs <- err
 				}
 			}
@@ -200,16 +200,16 @@ func (d *Disk) Flush() error {
 // that are still open fail from then on.
 func (d *Disk) Close() error {
 	d.mu.Lock()
-	if d.shut {
+	if d.closed {
 		d.mu.Unlock()
 		return ErrClosed
 	}
-	d.shut = true
+	d.closed = true
 	d.mu.Unlock()
-	d.roomMu.Lock()
-	d.shutDown = true
-	d.room.Broadcast()
-	d.roomMu.Unlock()
+	d.stallMu.Lock()
+	d.stallClosed = true
+	d.stall.Broadcast()
+	d.stallMu.Unlock()
 	close(d.stop)
 	d.wg.Wait()
 	errs := []error{d.Flush(), d.trim()} // while the tables say what is not in their files
@@ -220,11 +220,11 @@ func (d *Disk) Close() error {
 	}
 	d.mu.Unlock()
 	for _, s := range stores {
-		_ = s.end() // its user may have done so
+		_ = s.markClosed() // its user may have done so
 		errs = append(errs, s.file.close(s))
-		s.forgetTables()
+		s.freeMemtables()
 	}
 	d.blocks.close()
-	errs = append(errs, d.log.close())
+	errs = append(errs, d.log.Close())
 	return errors.Join(errs...)
 }

@@ -290,7 +290,7 @@ func TestCrashWhileCopying(t *testing.T) {
 			what := crashAt(t, crashPlan{
 				seed: nth, work: 100, bulk: true, names: []bool{false, true},
 				at: func(_ int, what string) bool {
-					name := strings.TrimSuffix(what[strings.LastIndexByte(what, ' ')+1:], partSuffix)
+					name := strings.TrimSuffix(what[strings.LastIndexByte(what, ' ')+1:], tempSuffix)
 					if made[name] && strings.HasPrefix(what, kind) {
 						met++
 					}

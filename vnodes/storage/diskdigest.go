@@ -8,8 +8,8 @@ import "math"
 // until somebody asks for one of them, or a checkpoint comes by there.
 
 const (
-	countAtOnce = 256             // for how many records the file is searched between two locks
-	countInTurn = 8 * countAtOnce // some milliseconds of work
+	countBatch = 256            // for how many records the file is searched between two locks
+	countStep  = 8 * countBatch // some milliseconds of work
 )
 
 // Digest counts what has come since it was last asked for, or since the last
@@ -39,14 +39,14 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 		}
 		s.mu.RLock()
 		d, uncounted := s.state.digest, 0
-		tables := [...]*table{s.frozen, s.active}
+		tables := [...]*memtable{s.immutable, s.active}
 		for _, t := range tables {
 			if t != nil {
 				d.sum(t.delta)
 				uncounted += t.uncounted
 			}
 		}
-		if uncounted == 0 && s.turns == turns {
+		if uncounted == 0 && s.generation == turns {
 			for _, t := range tables {
 				if t != nil && tree != nil {
 					tree.sum(t.tree)
@@ -57,9 +57,9 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 		}
 		s.mu.RUnlock()
 		for _, frozen := range []bool{true, false} {
-			s.landing.RLock()
+			s.installMu.RLock()
 			_, err := s.count(frozen, turns, math.MaxInt)
-			s.landing.RUnlock()
+			s.installMu.RUnlock()
 			if err != nil {
 				d.Records += int64(uncounted) // nobody must take it for empty
 				return d, err
@@ -70,14 +70,14 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 
 // CountSome implements counter. It waits for no checkpoint.
 func (s *diskStore) CountSome() (more bool) {
-	if !s.landing.TryRLock() {
+	if !s.installMu.TryRLock() {
 		return false
 	}
-	defer s.landing.RUnlock()
+	defer s.installMu.RUnlock()
 	s.mu.RLock()
-	turns := s.turns
+	turns := s.generation
 	s.mu.RUnlock()
-	left := countInTurn
+	left := countStep
 	for _, frozen := range []bool{true, false} {
 		n, err := s.count(frozen, turns, left)
 		if err != nil {
@@ -95,11 +95,11 @@ func (s *diskStore) CountSome() (more bool) {
 // turn: until the next one it and the tables belong together.
 func (s *diskStore) fileTree(tree *Tree) (turns uint64, err error) {
 	if tree != nil {
-		s.landing.RLock()
-		defer s.landing.RUnlock()
+		s.installMu.RLock()
+		defer s.installMu.RUnlock()
 	}
 	s.mu.RLock()
-	turns, empty := s.turns, s.emptyFileLocked()
+	turns, empty := s.generation, s.emptyFileLocked()
 	s.mu.RUnlock()
 	switch {
 	case tree == nil:
@@ -146,7 +146,7 @@ func (s *diskStore) count(frozen bool, turns uint64, most int) (counted int, err
 		}
 		counted += len(batch)
 		s.mu.Lock()
-		if t := s.table(frozen); s.turns == turns && t != nil {
+		if t := s.memtable(frozen); s.generation == turns && t != nil {
 			for i := range batch {
 				b := &batch[i]
 				// It may be a newer version by now, which replaces the same.
@@ -162,10 +162,10 @@ func (s *diskStore) count(frozen bool, turns uint64, most int) (counted int, err
 	return counted, nil
 }
 
-// table is the frozen table or the active one. The caller holds mu.
-func (s *diskStore) table(frozen bool) *table {
+// memtable is the frozen table or the active one. The caller holds mu.
+func (s *diskStore) memtable(frozen bool) *memtable {
 	if frozen {
-		return s.frozen
+		return s.immutable
 	}
 	return s.active
 }
@@ -174,18 +174,18 @@ func (s *diskStore) table(frozen bool) *table {
 func (s *diskStore) uncounted(frozen bool, turns uint64, from int) (batch []uncounted, next int, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	t := s.table(frozen)
-	if t == nil || s.turns != turns || t.uncounted == 0 {
+	t := s.memtable(frozen)
+	if t == nil || s.generation != turns || t.uncounted == 0 {
 		return nil, 0, false
 	}
-	for next = from; next < len(t.keys) && len(batch) < countAtOnce; next++ {
+	for next = from; next < len(t.keys) && len(batch) < countBatch; next++ {
 		v := t.newest(uint32(next))
 		if v.counted {
 			continue
 		}
 		u := uncounted{number: uint32(next), key: append([]byte(nil), v.key...)}
 		if !frozen {
-			if v, ok := s.frozen.latest(u.key); ok {
+			if v, ok := s.immutable.latest(u.key); ok {
 				u.old, u.known = digestOf(u.key, v.stored), true
 			}
 		}

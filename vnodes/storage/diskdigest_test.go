@@ -19,7 +19,7 @@ func TestDigestIsCountedAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, st := range map[string]Store{"store": createStore(t, d), "filled": filled} {
-		fillWith(t, st, 0, 3*countInTurn)
+		fillWith(t, st, 0, 3*countStep)
 		if name == "store" {
 			if err := d.Flush(); err != nil {
 				t.Fatal(err)
@@ -28,7 +28,7 @@ func TestDigestIsCountedAhead(t *testing.T) {
 		if err := appendSync(st); err != nil { // makes a store of what is filled
 			t.Fatal(err)
 		}
-		fillWith(t, st, 0, 3*countInTurn) // all anew: each replaces one in the file
+		fillWith(t, st, 0, 3*countStep) // all anew: each replaces one in the file
 		parts := 1
 		for ; st.(Counter).CountSome(); parts++ {
 			fillWith(t, st, 0, 10)
@@ -38,7 +38,7 @@ func TestDigestIsCountedAhead(t *testing.T) {
 		}
 		inner, ok := st.(*diskStore)
 		if !ok {
-			inner = filled.(*filler).whole.(*diskStore)
+			inner = filled.(*filler).finished.(*diskStore)
 		}
 		inner.mu.RLock()
 		left := inner.active.uncounted
@@ -46,7 +46,7 @@ func TestDigestIsCountedAhead(t *testing.T) {
 		if left > 0 {
 			t.Errorf("%s: %d keys are left to count", name, left)
 		}
-		if got := st.Digest().Records; got != 3*countInTurn {
+		if got := st.Digest().Records; got != 3*countStep {
 			t.Errorf("%s: %d records", name, got)
 		}
 	}
@@ -57,14 +57,14 @@ func TestDigestIsCountedAhead(t *testing.T) {
 func TestDropWhileCounted(t *testing.T) {
 	st, _ := createDiskStore(t)
 	put(t, st, "a", "v", 1)
-	turns := st.turns
+	turns := st.generation
 	if batch, _, _ := st.uncounted(false, turns, 0); len(batch) != 1 {
 		t.Fatalf("%d keys to count", len(batch))
 	}
 	if err := st.Drop(); err != nil {
 		t.Fatal(err)
 	}
-	if st.turns == turns {
+	if st.generation == turns {
 		t.Error("the tables have gone without a word")
 	}
 }
@@ -128,7 +128,7 @@ func TestAwaitCopy(t *testing.T) {
 			AwaitFlush(st)
 			left <- len(collect(t, st, nil))
 		}()
-		storagetest.Until(t, "it waits", func() bool { return st.awaited.Load() > 0 })
+		storagetest.Until(t, "it waits", func() bool { return st.flushWaiters.Load() > 0 })
 		release()
 		if n := <-left; n != 0 {
 			t.Errorf("%d records are to be sent, which are gone then", n)

@@ -11,7 +11,7 @@ func (s *diskStore) Latest(key []byte) (vnodes.Record, bool, error) {
 	s.mu.RLock()
 	v, ok := s.active.latest(key)
 	if !ok {
-		v, ok = s.frozen.latest(key)
+		v, ok = s.immutable.latest(key)
 	}
 	if ok {
 		defer s.mu.RUnlock()
@@ -27,12 +27,12 @@ func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 	s.mu.RLock()
 	v, ok := s.active.latest(key)
 	if !ok {
-		v, ok = s.frozen.latest(key)
+		v, ok = s.immutable.latest(key)
 	}
 	if ok {
 		defer s.mu.RUnlock()
 		r, err := parseRecord(key, v.stored)
-		if n := len(r.Value); n > keptScratch {
+		if n := len(r.Value); n > maxScratch {
 			r.Value = bytes.Clone(r.Value)
 		} else if n > 0 {
 			*scratch = append((*scratch)[:0], r.Value...)
@@ -50,7 +50,7 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	s.mu.RLock()
 	v, ok := s.active.latest(key)
 	if !ok {
-		v, ok = s.frozen.latest(key)
+		v, ok = s.immutable.latest(key)
 	}
 	newest, empty := s.maxTime, s.emptyFileLocked()
 	if ok {
@@ -75,7 +75,7 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 // stampOf is the stamp of the record under key. All of a record is verified only if it is
 // short, or if its time is not one that its store can have: newest is the latest of those.
 func stampOf(key, stored []byte, newest uint64) (vnodes.Stamp, error) {
-	if len(stored) > recordHeader+keptScratch {
+	if len(stored) > recordHeader+maxScratch {
 		if stamp := recordOf(stored).Stamp; stamp.Time <= newest {
 			return stamp, nil
 		}
@@ -90,10 +90,10 @@ func (s *diskStore) Get(key []byte) (vnodes.Record, bool, error) {
 		s.mu.RUnlock()
 		return vnodes.Record{}, false, ErrClosed
 	}
-	durable := s.disk.log.durableEnd()
+	durable := s.disk.log.Durable()
 	v, ok := s.active.visible(key, durable)
 	if !ok {
-		v, ok = s.frozen.visible(key, durable)
+		v, ok = s.immutable.visible(key, durable)
 	}
 	if ok {
 		defer s.mu.RUnlock()
@@ -112,7 +112,7 @@ func (s *diskStore) emptyFileLocked() bool {
 
 // found is the caller's own copy of v, which is under key.
 func found(key []byte, v version) (vnodes.Record, bool, error) {
-	r, err := ownRecord(key, v.stored)
+	r, err := cloneRecord(key, v.stored)
 	return r, err == nil, err
 }
 
@@ -124,7 +124,7 @@ func (s *diskStore) inFile(key []byte, empty bool) (r vnodes.Record, ok bool, er
 	err = s.view(func(b *boltReader) error {
 		var stored []byte
 		if stored, ok, err = b.pages.find(key); ok {
-			r, err = ownRecord(key, stored)
+			r, err = cloneRecord(key, stored)
 		}
 		return err
 	})
@@ -147,7 +147,7 @@ func (s *diskStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) boo
 // those of the file between them, unless a checkpoint has come in between.
 func (s *diskStore) fill(c *chunk, from []byte) error {
 	for {
-		newer, turns, err := s.newer(from, &c.tables)
+		newer, turns, err := s.readMemtables(from, &c.excerpts)
 		if err != nil {
 			return err
 		}
@@ -155,7 +155,7 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 			return err
 		}
 		s.mu.RLock()
-		again := s.turns != turns
+		again := s.generation != turns
 		s.mu.RUnlock()
 		if !again {
 			return nil
@@ -164,23 +164,23 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 	}
 }
 
-// newer copies the durable records from key on that are in the tables into pages, and
+// readMemtables copies the durable records from key on that are in the tables into pages, and
 // tells at which turn of them.
-func (s *diskStore) newer(from []byte, pages *[2]page) (page, uint64, error) {
+func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt) (excerpt, uint64, error) {
 	s.mu.RLock()
-	for !s.active.ordered() || !s.frozen.ordered() {
+	for !s.active.ordered() || !s.immutable.ordered() {
 		s.mu.RUnlock()
 		s.order()
 		s.mu.RLock()
 	}
 	defer s.mu.RUnlock()
 	if s.closed {
-		return page{}, 0, ErrClosed
+		return excerpt{}, 0, ErrClosed
 	}
-	durable := s.disk.log.durableEnd()
+	durable := s.disk.log.Durable()
 	pages[0].read(s.active, from, durable)
-	pages[1].read(s.frozen, from, durable)
-	return mergePages(&pages[0], &pages[1]), s.turns, nil
+	pages[1].read(s.immutable, from, durable)
+	return mergeExcerpts(&pages[0], &pages[1]), s.generation, nil
 }
 
 // order puts the tables' keys in order.
@@ -188,14 +188,14 @@ func (s *diskStore) order() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active.order()
-	if s.frozen != nil {
-		s.frozen.order()
+	if s.immutable != nil {
+		s.immutable.order()
 	}
 }
 
 // fillFrom copies newer and, between its records, what the file has under other
 // keys from key on, into c until it is full, or newer is cut off.
-func (s *diskStore) fillFrom(c *chunk, from []byte, newer page) error {
+func (s *diskStore) fillFrom(c *chunk, from []byte, newer excerpt) error {
 	m := chunkMerge{c: c, newer: newer}
 	err := s.view(func(r *boltReader) error {
 		return cmp.Or(r.pages.walk(from, m.older), m.err)
@@ -210,7 +210,7 @@ func (s *diskStore) fillFrom(c *chunk, from []byte, newer page) error {
 // chunkMerge merges records of the file into a page of newer ones.
 type chunkMerge struct {
 	c     *chunk
-	newer page
+	newer excerpt
 	full  bool // c takes no more
 	err   error
 }
@@ -229,7 +229,7 @@ func (m *chunkMerge) older(key, stored []byte) bool {
 		}
 		break
 	}
-	if len(m.newer.items) == 0 && m.newer.cut {
+	if len(m.newer.items) == 0 && m.newer.truncated {
 		m.end()
 		return false
 	}
@@ -241,7 +241,7 @@ func (m *chunkMerge) rest() {
 	for m.err == nil && !m.full && len(m.newer.items) > 0 {
 		m.takeNewer()
 	}
-	if m.err == nil && !m.full && m.newer.cut {
+	if m.err == nil && !m.full && m.newer.truncated {
 		m.end()
 	}
 }

@@ -10,15 +10,15 @@ import (
 
 // The marks of a Disk that is told none.
 var (
-	lowDefault      = defaultMark{percent: 10, most: 10 << 30}
-	criticalDefault = defaultMark{percent: 3, most: 2 << 30}
+	lowDefault      = defaultMark{percent: 10, limit: 10 << 30}
+	criticalDefault = defaultMark{percent: 3, limit: 2 << 30}
 )
 
 const (
-	// smallPart of a disk is what the log may take of it, and smallest the least that
+	// logShare of a disk is what the log may take of it, and smallest the least that
 	// it is given, whatever DiskOptions say: a small disk has to hold data too.
-	smallPart = 8
-	smallest  = 1 << 20
+	logShare = 8
+	minSize  = 1 << 20
 
 	// spaceSlack is kept for what nobody counts: folders, the journal, raft's files.
 	spaceSlack = 1 << 20
@@ -31,7 +31,7 @@ const (
 type diskSpace struct {
 	now     atomic.Pointer[Space]
 	seen    atomic.Int64 // bytes in all tables at the last look
-	look    chan struct{}
+	check   chan struct{}
 	refused atomic.Int64 // commands, effects, chunks and sessions
 
 	largest int64     // what the largest file has on the disk, as of listed; the watcher's
@@ -44,9 +44,9 @@ func (o *Options) fitDisk(dir string) {
 	if err != nil || total <= 0 {
 		return
 	}
-	o.LogBytes = min(o.LogBytes, max(total/smallPart, 4*smallest))
-	o.SegmentBytes = min(o.SegmentBytes, max(total/(4*smallPart), smallest))
-	o.MemtableBytes = min(o.MemtableBytes, max(total/(8*smallPart), smallest))
+	o.LogBytes = min(o.LogBytes, max(total/logShare, 4*minSize))
+	o.SegmentBytes = min(o.SegmentBytes, max(total/(4*logShare), minSize))
+	o.MemtableBytes = min(o.MemtableBytes, max(total/(8*logShare), minSize))
 }
 
 // Space is the room on the disk as it was lately.
@@ -65,7 +65,7 @@ func (d *Disk) Writable(doing string) error {
 		return nil
 	}
 	d.space.refused.Add(1)
-	return &SpaceError{Doing: doing, Free: s.Free, Need: s.leave(s.Critical)}
+	return &SpaceError{Doing: doing, Free: s.Free, Need: s.clearAt(s.Critical)}
 }
 
 // Takes refuses records that others would bring, about size bytes of them, if
@@ -77,7 +77,7 @@ func (d *Disk) Takes(doing string, size int64) error {
 	}
 	need := s.Low
 	if s.Level >= Low {
-		need = s.leave(s.Low)
+		need = s.clearAt(s.Low)
 	}
 	if need += 2 * size; s.Free >= need { // twice: in the log, and in the file
 		return nil
@@ -86,18 +86,18 @@ func (d *Disk) Takes(doing string, size int64) error {
 	return &SpaceError{Doing: doing, Free: s.Free, Need: need}
 }
 
-// leave is the room with which the level of a mark ends: a little more than with
+// clearAt is the room with which the level of a mark ends: a little more than with
 // which it begins, so that it does not come and go.
-func (s *Space) leave(mark int64) int64 { return mark + max(mark/8, smallest/2) }
+func (s *Space) clearAt(mark int64) int64 { return mark + max(mark/8, minSize/2) }
 
 // next is the level after one of s's, with the room that s says.
 func (s *Space) next(before Level) Level {
 	switch {
 	case !s.Known:
 		return Roomy
-	case s.Free < s.Critical || before == Critical && s.Free < s.leave(s.Critical):
+	case s.Free < s.Critical || before == Critical && s.Free < s.clearAt(s.Critical):
 		return Critical
-	case s.Free < s.Low || before >= Low && s.Free < s.leave(s.Low):
+	case s.Free < s.Low || before >= Low && s.Free < s.clearAt(s.Low):
 		return Low
 	}
 	return Roomy
@@ -112,24 +112,24 @@ func (d *Disk) watchSpace() {
 		case <-d.stop:
 			return
 		case <-t.C:
-		case <-d.space.look:
+		case <-d.space.check:
 		}
-		d.lookAtSpace()
+		d.checkSpace()
 	}
 }
 
-// lookSoon has the room looked at: much has been written, or has found no room.
-func (d *Disk) lookSoon() {
+// requestSpaceCheck has the room looked at: much has been written, or has found no room.
+func (d *Disk) requestSpaceCheck() {
 	select {
-	case d.space.look <- struct{}{}:
+	case d.space.check <- struct{}{}:
 	default:
 	}
 }
 
-// lookAtSpace finds out how much room there is and acts on it. One goroutine at a time.
-func (d *Disk) lookAtSpace() {
+// checkSpace finds out how much room there is and acts on it. One goroutine at a time.
+func (d *Disk) checkSpace() {
 	before := d.Space()
-	d.space.seen.Store(d.tables.Load())
+	d.space.seen.Store(d.memtableBytes.Load())
 	now := Space{}
 	if free, total, err := d.fsys.Space(d.dir); err == nil {
 		now = Space{Known: true, Free: free, Total: total, Reserve: d.reserve()}
@@ -138,18 +138,18 @@ func (d *Disk) lookAtSpace() {
 	}
 	now.Level = now.next(before.Level)
 	d.space.now.Store(&now)
-	d.log.tellRoom(now.Free-now.Reserve, now.Known, now.Level > Roomy)
+	d.log.SetSpace(now.Free-now.Reserve, now.Known, now.Level > Roomy)
 	if now.Level == before.Level {
 		return
 	}
-	d.tellLevel(&before, &now)
+	d.logLevel(&before, &now)
 	if now.Level == Critical || before.Level == Critical {
-		d.hurry()
+		d.retryFlushes()
 	}
 }
 
-// tellLevel logs a change of the level, once.
-func (d *Disk) tellLevel(before, now *Space) {
+// logLevel logs a change of the level, once.
+func (d *Disk) logLevel(before, now *Space) {
 	const from = "the disk has room again"
 	args := []any{"level", now.Level.String(), "free", now.Free, "low", now.Low, "critical", now.Critical, "total", now.Total}
 	switch {
@@ -164,18 +164,18 @@ func (d *Disk) tellLevel(before, now *Space) {
 	}
 }
 
-// hurry has everything written into the files at once, so that the log can be
+// retryFlushes has everything written into the files at once, so that the log can be
 // shortened: when room is short, and when there is some again.
-func (d *Disk) hurry() {
+func (d *Disk) retryFlushes() {
 	d.mu.Lock()
 	for _, s := range d.stores {
 		s.notBefore.Store(0)
 	}
 	d.mu.Unlock()
-	d.roomMu.Lock()
-	d.noRoom = nil // what it was about is tried again
-	d.room.Broadcast()
-	d.roomMu.Unlock()
+	d.stallMu.Lock()
+	d.flushErr = nil // what it was about is tried again
+	d.stall.Broadcast()
+	d.stallMu.Unlock()
 	d.wake()
 }
 
@@ -185,8 +185,8 @@ func (d *Disk) hurry() {
 // and the segment that the log needs to say that older ones may go. It does not
 // depend on how full the tables are now, or the level would come and go with them.
 func (d *Disk) reserve() int64 {
-	tables := max(d.tables.Load(), d.opts.mostTables())
-	return spaceSlack + 2*tables + d.log.limits.first + d.space.largestFile(d)
+	tables := max(d.memtableBytes.Load(), d.opts.stallBytes())
+	return spaceSlack + 2*tables + d.log.MinSegment() + d.space.largestFile(d)
 }
 
 // largestFile is what the largest store takes of the disk, as of lately.

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// diskCounts count what the keepers have done.
-type diskCounts struct {
+// flushCounts count what the keepers have done.
+type flushCounts struct {
 	done   atomic.Int64
 	failed atomic.Int64
 	took   atomic.Int64 // ns, of both
 }
 
-// checkpoint counts one that ended with err.
-func (c *diskCounts) checkpoint(begun time.Time, err error) {
+// add counts one that ended with err.
+func (c *flushCounts) add(begun time.Time, err error) {
 	if err == nil {
 		c.done.Add(1)
 	} else {
@@ -48,9 +48,9 @@ type FailedStore struct {
 // Stats is how the disk does.
 func (d *Disk) Stats() DiskStats {
 	return DiskStats{
-		Space: d.Space(), Refused: d.space.refused.Load(), LogBytes: d.log.bytes(), LogByRing: d.log.uring != nil, TableBytes: d.tables.Load(), OpenFiles: d.open.Load(),
+		Space: d.Space(), Refused: d.space.refused.Load(), LogBytes: d.log.Size(), LogByRing: d.log.UsesRing(), TableBytes: d.memtableBytes.Load(), OpenFiles: d.open.Load(),
 		Checkpoints: d.counts.done.Load(), CheckpointsFailed: d.counts.failed.Load(), CheckpointTime: time.Duration(d.counts.took.Load()),
-		LogErr: d.log.err(), FailedStores: d.failedStores(),
+		LogErr: d.log.Err(), FailedStores: d.failedStores(),
 	}
 }
 

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,12 +10,13 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 func (d *Disk) path(name string) string { return filepath.Join(d.dir, filepath.FromSlash(name)) }
 
 func (d *Disk) newStore(name string) *diskStore {
-	return &diskStore{disk: d, name: name, active: newTable(d.blocks)}
+	return &diskStore{disk: d, name: name, active: newMemtable(d.blocks)}
 }
 
 // Create implements Storage.
@@ -24,13 +24,13 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	if err := d.log.err(); err != nil {
+	if err := d.log.Err(); err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
 	}
 	s := d.newStore(name)
 	s.id, s.open, s.loaded = id, true, true
 	// Not where the log is in memory: after a kill that may be its place for other entries.
-	s.state = fileState{file: newFileID(), covered: d.log.durableEnd(), log: d.log.id}
+	s.state = fileState{file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	f, err := createStoreFile(d.fsys, d.path(name), id, &s.state)
 	if err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
@@ -46,7 +46,7 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 func (d *Disk) adopt(s *diskStore) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.shut {
+	if d.closed {
 		return false
 	}
 	delete(d.blocked, s.name) // of a file that is not there any more
@@ -59,27 +59,27 @@ func (d *Disk) Open(id Identity, name string) (Store, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	s, err := d.claim(name)
+	s, err := d.acquire(name)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", name, err)
 	}
-	s.lockCheckpoints()
+	s.lockFlush()
 	err = s.load()
-	s.checkpointing.Unlock()
+	s.flushMu.Unlock()
 	if err == nil {
 		err = s.id.check(id)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", name, errors.Join(err, d.unclaim(s)))
+		return nil, fmt.Errorf("open %s: %w", name, errors.Join(err, d.abandon(s)))
 	}
 	return s, nil
 }
 
-// claim takes the store under name for a user.
-func (d *Disk) claim(name string) (*diskStore, error) {
+// acquire takes the store under name for a user.
+func (d *Disk) acquire(name string) (*diskStore, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.shut {
+	if d.closed {
 		return nil, ErrClosed
 	}
 	if b := d.blocked[name]; b != nil {
@@ -100,11 +100,11 @@ func (d *Disk) claim(name string) (*diskStore, error) {
 	return s, nil
 }
 
-// unclaim gives back a store that cannot be used as it was asked for.
-func (d *Disk) unclaim(s *diskStore) error {
+// abandon gives back a store that cannot be used as it was asked for.
+func (d *Disk) abandon(s *diskStore) error {
 	d.mu.Lock()
 	s.open = false
-	_, needs := s.needs()
+	_, needs := s.oldestUnflushed()
 	if !needs {
 		delete(d.stores, s.name)
 	}
@@ -118,15 +118,15 @@ func (d *Disk) unclaim(s *diskStore) error {
 // release forgets a store that was closed. What is not in its file waits in the
 // log for the next start.
 func (d *Disk) release(s *diskStore) error {
-	s.lockCheckpoints() // none looks at the tables any more
-	defer s.checkpointing.Unlock()
-	at, needs := s.needs()
+	s.lockFlush() // none looks at the tables any more
+	defer s.flushMu.Unlock()
+	at, needs := s.oldestUnflushed()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.stores, s.name)
 	if needs {
 		d.blocked[s.name] = &blocked{from: at, err: fmt.Errorf("its newest records are in the log, which is read at the next start: %w", ErrClosed)}
-		d.tables.Add(-s.forgetTables())
+		d.memtableBytes.Add(-s.freeMemtables())
 	}
 	return nil
 }
@@ -156,8 +156,8 @@ func (d *Disk) Rename(st Store, name string) error {
 // rename moves the file while it is not in use. It keeps its id, by which the log
 // knows it.
 func (d *Disk) rename(s *diskStore, name string) error {
-	s.lockCheckpoints()
-	defer s.checkpointing.Unlock()
+	s.lockFlush()
+	defer s.flushMu.Unlock()
 	s.mu.RLock()
 	closed := s.closed
 	s.mu.RUnlock()
@@ -219,11 +219,11 @@ func (d *Disk) files(pick func(name string) (string, bool)) ([]string, error) {
 	return names, nil
 }
 
-// removeParts deletes the files that a crash has left half made, but for what a transfer
+// removeTempFiles deletes the files that a crash has left half made, but for what a transfer
 // has filled: see Refill. The log does so itself.
-func (d *Disk) removeParts() error {
+func (d *Disk) removeTempFiles() error {
 	parts, err := d.files(func(name string) (string, bool) {
-		whole, part := strings.CutSuffix(name, partSuffix)
+		whole, part := strings.CutSuffix(name, tempSuffix)
 		if part && strings.HasSuffix(whole, StagingSuffix) {
 			_, err := os.Lstat(d.path(whole))
 			part = err == nil // of a checkpoint
@@ -256,13 +256,13 @@ func (d *Disk) remove(name string) error {
 	}
 	d.mu.Unlock()
 	if s != nil {
-		if err := s.end(); err != nil {
+		if err := s.markClosed(); err != nil {
 			return err
 		}
 		return s.discard()
 	}
 	if strings.HasSuffix(name, StagingSuffix) {
-		if err := vfs.RemoveDurably(d.fsys, d.path(name)+partSuffix); err != nil {
+		if err := vfs.RemoveDurably(d.fsys, d.path(name)+tempSuffix); err != nil {
 			return err
 		}
 	}
@@ -288,27 +288,27 @@ func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	if err != nil {
 		return t, false // damaged, or empty: who opens it will see
 	}
-	b, err := unseal(treeKey, sealed)
+	b, err := verifyChecksum(treeKey, sealed)
 	return t, err == nil && t.Parse(b)
 }
 
 // LogPosition returns the identity of the log and the position of its next entry.
 func (d *Disk) LogPosition() (log string, at uint64) {
-	return hex.EncodeToString(d.log.id[:]), uint64(d.log.position())
+	return fmt.Sprintf("%x", d.log.ID()), uint64(d.log.End())
 }
 
 // WritesSince calls fn with the writes that the store with the given ID has logged since
 // a LogPosition. It reports false if the log no longer holds all of them.
 func (d *Disk) WritesSince(store, since uint64, fn func([]Write)) (complete bool, err error) {
-	at := position(since)
-	if !d.log.reaches(at) {
+	at := wal.Position(since)
+	if at < d.log.Start() {
 		return false, nil
 	}
-	err = d.log.salvage(store, at, func(p position, writes []Write) error {
-		if p >= at {
+	err = d.log.Scan(store, at, func(p wal.Position, payload []byte) error {
+		if writes, err := ParseWrites(payload); err == nil && p >= at {
 			fn(writes)
 		}
 		return nil
 	})
-	return err == nil && d.log.reaches(at), err
+	return err == nil && at >= d.log.Start(), err
 }

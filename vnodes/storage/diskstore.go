@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // diskStore is a Store of a Disk: a file, written by checkpoints, and in memory
@@ -20,55 +21,58 @@ import (
 // A reader sees a record of a table only when its entry is durable.
 type diskStore struct {
 	// What every read and write looks at comes first, as in vnode.
-	disk    *Disk
-	mu      sync.RWMutex // held for memory operations, also of the log, never over I/O
-	active  *table
-	frozen  *table
-	closed  bool
-	loaded  bool         // id and state are known
-	failed  error        // why no more is taken
-	payload []byte       // the worker's: for use again
-	pending atomic.Int64 // bytes of active: for choosing what to write next
-	since   atomic.Int64 // when active got its first record, in ns; 0 if it is empty
-	maxTime uint64       // with everything appended
-	state   fileState
+	disk      *Disk
+	mu        sync.RWMutex // held for memory operations, also of the log, never over I/O
+	active    *memtable
+	immutable *memtable
+	closed    bool
+	loaded    bool         // id and state are known
+	failed    error        // why no more is taken
+	payload   []byte       // the worker's: for use again
+	pending   atomic.Int64 // bytes of active: for choosing what to write next
+	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
+	maxTime   uint64       // with everything appended
+	state     fileState
 
-	id    Identity
-	name  string
-	open  bool // its user has it
-	use   fileUse
-	turns uint64 // changes of the tables' places: a fold or count that meets one begins anew
+	id         Identity
+	name       string
+	open       bool // its user has it
+	use        fileUse
+	generation uint64 // changes of the tables' places: a fold or count that meets one begins anew
 
 	file storeFile
 
-	checkpointing sync.Mutex   // held by the one checkpoint that runs
-	landing       sync.RWMutex // held while the file and the tables change together, read-held to count a digest
-	awaited       atomic.Int32 // those who wait for checkpointing
-	unwanted      atomic.Bool  // the store is being dropped: a checkpoint is in vain
-	notBefore     atomic.Int64 // when the next checkpoint may be tried, in ns
+	flushMu      sync.Mutex   // held by the one checkpoint that runs
+	installMu    sync.RWMutex // held while the file and the tables change together, read-held to count a digest
+	flushWaiters atomic.Int32 // those who wait for checkpointing
+	dropping     atomic.Bool  // the store is being dropped: a checkpoint is in vain
+	notBefore    atomic.Int64 // when the next checkpoint may be tried, in ns
 }
 
 func (s *diskStore) Append(writes []Write, done func(error)) {
 	log := s.disk.log
 	payload, err := s.prepare(writes)
 	if err != nil || len(writes) == 0 {
-		log.after(err, done)
+		log.After(err, done)
 		return
 	}
-	sum := payloadSum(payload)
+	sum := wal.Checksum(payload)
 	for {
 		err := s.enter(writes, payload, sum, done)
-		if err == errNoSegment { //nolint:errorlint // it is never wrapped
-			if err = log.awaitSegment(len(payload)); err == nil {
+		if err == wal.ErrNoSegment { //nolint:errorlint // it is never wrapped
+			if err = log.AwaitSegment(len(payload)); err == nil {
 				continue
 			}
 		}
 		if err != nil {
-			log.after(err, done)
+			log.After(err, done)
 		}
 		return
 	}
 }
+
+// keptBuffer is the largest encoding buffer that a store reuses.
+const keptBuffer = 4 << 20
 
 // prepare waits until there is room for writes and encodes them for the log.
 func (s *diskStore) prepare(writes []Write) ([]byte, error) {
@@ -78,14 +82,14 @@ func (s *diskStore) prepare(writes []Write) ([]byte, error) {
 	if len(writes) == 0 {
 		return nil, s.usable()
 	}
-	if err := s.disk.awaitRoom(); err != nil {
+	if err := s.disk.awaitMemory(); err != nil {
 		return nil, err
 	}
 	payload := AppendWrites(s.payload[:0], writes)
 	if cap(payload) <= keptBuffer {
 		s.payload = payload
 	}
-	if int64(len(payload)) > maxPayload {
+	if int64(len(payload)) > wal.MaxPayload {
 		return nil, wire.Errorf(wire.TooLarge, "writes of %d bytes at once", len(payload))
 	}
 	return payload, nil
@@ -98,11 +102,11 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 	if err := s.usableLocked(); err != nil {
 		return err
 	}
-	at, err := s.disk.log.append(s.state.file, payload, sum, done)
+	at, err := s.disk.log.Append(s.state.file, payload, sum, done)
 	if err != nil {
 		return err
 	}
-	before, durable := s.active.bytes, s.disk.log.durableEnd()
+	before, durable := s.active.bytes, s.disk.log.Durable()
 	for i := range writes {
 		s.active.set(writes[i].Key, &writes[i].Record, at, durable)
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
@@ -151,26 +155,26 @@ func (s *diskStore) Sync() error {
 	if err := s.usable(); err != nil {
 		return err
 	}
-	return s.disk.log.flush()
+	return s.disk.log.Sync()
 }
 
 // Close also writes what the file does not hold yet. If that does not succeed the
 // records stay in the log, for the next time that the store is opened.
 func (s *diskStore) Close() error {
-	if err := s.end(); err != nil {
+	if err := s.markClosed(); err != nil {
 		return err
 	}
-	err := s.disk.log.flush()
+	err := s.disk.log.Sync()
 	if err == nil {
-		s.awaited.Add(1)
-		err = s.checkpoint()
-		s.awaited.Add(-1)
+		s.flushWaiters.Add(1)
+		err = s.flush()
+		s.flushWaiters.Add(-1)
 	}
 	return errors.Join(err, s.file.close(s), s.disk.release(s))
 }
 
-// end lets nothing more be appended.
-func (s *diskStore) end() error {
+// markClosed lets nothing more be appended.
+func (s *diskStore) markClosed() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -182,79 +186,79 @@ func (s *diskStore) end() error {
 
 // Drop deletes the file first: the log's entries are nobody's from then on.
 func (s *diskStore) Drop() error {
-	if err := s.end(); err != nil {
+	if err := s.markClosed(); err != nil {
 		return err
 	}
 	// What the log has to say of the records no longer matters.
-	_ = s.disk.log.flush()
+	_ = s.disk.log.Sync()
 	return s.discard()
 }
 
 // discard deletes the file of a store that has been ended.
 func (s *diskStore) discard() error {
-	s.unwanted.Store(true)
-	s.lockCheckpoints()
-	defer s.checkpointing.Unlock()
+	s.dropping.Store(true)
+	s.lockFlush()
+	defer s.flushMu.Unlock()
 	err := errors.Join(s.file.close(s), vfs.RemoveDurably(s.disk.fsys, s.path()))
 	if err != nil {
 		return s.nameError("remove", err)
 	}
-	s.disk.freed(s.forgetTables())
+	s.disk.freed(s.freeMemtables())
 	s.disk.forget(s)
 	return nil
 }
 
-// forgetTables gives up what is in memory and returns how many bytes count less.
-func (s *diskStore) forgetTables() int64 {
+// freeMemtables gives up what is in memory and returns how many bytes count less.
+func (s *diskStore) freeMemtables() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	freed := s.countedLocked()
-	if s.frozen != nil {
-		s.frozen.free()
+	freed := s.memoryLocked()
+	if s.immutable != nil {
+		s.immutable.free()
 	}
 	s.active.free()
-	s.frozen = nil
-	s.turns++ // whoever counts them stops
+	s.immutable = nil
+	s.generation++ // whoever counts them stops
 	s.pending.Store(0)
 	s.since.Store(0)
 	return freed
 }
 
-// countedLocked is what the tables count for the disk's limit: nothing after a
+// memoryLocked is what the tables count for the disk's limit: nothing after a
 // failure, because they will not shrink any more. The caller holds mu.
-func (s *diskStore) countedLocked() int64 {
+func (s *diskStore) memoryLocked() int64 {
 	if s.failed != nil {
 		return 0
 	}
 	n := s.active.bytes
-	if s.frozen != nil {
-		n += s.frozen.bytes
+	if s.immutable != nil {
+		n += s.immutable.bytes
 	}
 	return n
 }
 
-// hopeless reports whether no checkpoint will succeed any more.
-func (s *diskStore) hopeless() bool {
+// hasFailed reports whether no checkpoint will succeed any more.
+func (s *diskStore) hasFailed() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.failed != nil
 }
 
-// lockCheckpoints waits for a checkpoint that runs, which makes haste, and lets no
+// lockFlush waits for a checkpoint that runs, which makes haste, and lets no
 // other begin.
-func (s *diskStore) lockCheckpoints() {
-	s.awaited.Add(1)
-	defer s.awaited.Add(-1)
-	s.checkpointing.Lock()
+func (s *diskStore) lockFlush() {
+	s.flushWaiters.Add(1)
+	defer s.flushWaiters.Add(-1)
+	s.flushMu.Lock()
 }
 
-// needs is the position of the oldest entry that is not in the file; false if all are.
-func (s *diskStore) needs() (position, bool) {
+// oldestUnflushed is the position of the oldest entry that is not in the file; false if all are.
+func (s *diskStore) oldestUnflushed() (wal.Position, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	switch {
-	case s.frozen != nil:
-		return s.frozen.first, true
+	case s.immutable != nil:
+		return s.immutable.first, true
 	case s.active.first != 0:
 		return s.active.first, true
 	}

@@ -183,10 +183,9 @@ func TestFullDiskRecovers(t *testing.T) {
 	sim.mu.Lock()
 	full = false
 	sim.mu.Unlock()
-	st.disk.log.mu.Lock()
-	st.disk.log.noRoomAt = st.disk.log.noRoomAt.Add(-retryPause)
-	st.disk.log.mu.Unlock()
-	put(t, st, "later", strings.Repeat("v", 1000), 2)
+	storagetest.Until(t, "the log retries", func() bool {
+		return appendSync(st, write("later", strings.Repeat("v", 1000), 2)) == nil
+	})
 }
 
 // Over its limit the tables' memory holds appends up until a checkpoint is done.
@@ -203,7 +202,7 @@ func TestAppendWaitsForRoom(t *testing.T) {
 			}
 			wg.Done()
 		})
-		highest = max(highest, d.tables.Load())
+		highest = max(highest, d.memtableBytes.Load())
 	}
 	wg.Wait()
 	if highest > 2*d.opts.MemtableBytes+(512<<10) {
@@ -212,7 +211,7 @@ func TestAppendWaitsForRoom(t *testing.T) {
 	if err := d.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if n := d.tables.Load(); n != 0 {
+	if n := d.memtableBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are still counted", n)
 	}
 	if n := st.Digest().Records; n != 5000 {
@@ -235,7 +234,7 @@ func TestLogIsShortened(t *testing.T) {
 			if err := st.Sync(); err != nil {
 				t.Fatal(err)
 			}
-			highest = max(highest, d.log.bytes())
+			highest = max(highest, d.log.Size())
 			d.wake()
 		}
 	}
@@ -243,8 +242,8 @@ func TestLogIsShortened(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A keeper may be about to delete what it has found out to be needed no more.
-	storagetest.Until(t, "the log is short", func() bool { return d.log.bytes() <= 5*opts.SegmentBytes })
-	if number := d.log.position().segment(); number < 20 {
+	storagetest.Until(t, "the log is short", func() bool { return d.log.Size() <= 5*opts.SegmentBytes })
+	if number := d.log.End().Segment(); number < 20 {
 		t.Errorf("only %d segments were used", number)
 	}
 	killed := killedCopy(t, dir)
@@ -300,7 +299,7 @@ func TestThousandStores(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	d.restIdle()
+	d.evictFiles()
 	if n := d.open.Load(); n > limit {
 		t.Errorf("%d files are open", n)
 	}
@@ -378,7 +377,7 @@ func TestReadersBesideCheckpoints(t *testing.T) {
 			t.Fatal(err)
 		}
 		acked.Store(int64(n))
-		d.restIdle()
+		d.evictFiles()
 		if n%4 == 0 {
 			if err := d.Flush(); err != nil {
 				t.Fatal(err)
@@ -405,7 +404,7 @@ func TestDropRemovesFile(t *testing.T) {
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Error(err)
 	}
-	if n := st.disk.tables.Load(); n != 0 {
+	if n := st.disk.memtableBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are still counted", n)
 	}
 	if n := len(collect(t, createStore(t, st.disk), nil)); n != 0 {
@@ -435,7 +434,7 @@ func TestPeekState(t *testing.T) {
 	for i := range 300 {
 		put(t, st, fmt.Sprint(i), "v", uint64(i))
 		if i%100 == 50 {
-			if err := st.checkpoint(); err != nil {
+			if err := st.flush(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -464,7 +463,7 @@ func BenchmarkDiskStoreGet(b *testing.B) {
 				b.Fatal(err)
 			}
 			if where == "file" {
-				if err := st.checkpoint(); err != nil {
+				if err := st.flush(); err != nil {
 					b.Fatal(err)
 				}
 			}

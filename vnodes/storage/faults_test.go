@@ -141,9 +141,9 @@ func TestCheckpointFileErrors(t *testing.T) {
 				if err := rewriteNow(st, 0); !errors.Is(err, cause) && op != "rename" && op != "sync of folder" {
 					t.Errorf("a checkpoint: %v", err)
 				}
-				err := st.checkpoint() // the next one, which says how the first has left the store
+				err := st.flush() // the next one, which says how the first has left the store
 				files.Set(nil)
-				if parts, _ := filepath.Glob(filepath.Join(d.dir, "kv", "*"+partSuffix)); len(parts) > 0 && op != "rename" {
+				if parts, _ := filepath.Glob(filepath.Join(d.dir, "kv", "*"+tempSuffix)); len(parts) > 0 && op != "rename" {
 					t.Errorf("left behind: %v", parts)
 				}
 				again := cause == syscall.ENOSPC && op != "rename" && op != "sync of folder"
@@ -217,7 +217,7 @@ func TestDiskFullToTheLastByte(t *testing.T) {
 			return err == nil
 		})
 	}
-	storagetest.Until(t, "all is in the file", func() bool { return d.tables.Load() == 0 })
+	storagetest.Until(t, "all is in the file", func() bool { return d.memtableBytes.Load() == 0 })
 	if failed := d.Stats().FailedStores; len(failed) > 0 || d.Err() != nil {
 		t.Fatalf("%v, %v", failed, d.Err())
 	}

@@ -10,6 +10,8 @@ import (
 	"os"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // The buckets of a store's file, and the keys in its meta bucket.
@@ -27,9 +29,9 @@ const (
 type fileState struct {
 	digest  Digest // of the records in the file
 	maxTime uint64
-	file    uint64   // names the file in the log; no two files ever have the same
-	covered position // the log's entries before it are in the file, or not for it
-	log     logID
+	file    uint64       // names the file in the log; no two files ever have the same
+	covered wal.Position // the log's entries before it are in the file, or not for it
+	log     wal.ID
 }
 
 const fileStateSize = 7*8 + 16
@@ -48,7 +50,7 @@ func (s *fileState) encode() []byte {
 }
 
 func decodeFileState(sealed []byte) (fileState, error) {
-	b, err := unseal(stateKey, sealed)
+	b, err := verifyChecksum(stateKey, sealed)
 	if err != nil {
 		return fileState{}, err
 	}
@@ -58,7 +60,7 @@ func decodeFileState(sealed []byte) (fileState, error) {
 	u := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 	return fileState{
 		digest:  Digest{Records: int64(u(0)), Live: int64(u(1)), Bytes: int64(u(2)), Sum: u(3)},
-		maxTime: u(4), file: u(5), covered: position(u(6)), log: logID(b[56:]),
+		maxTime: u(4), file: u(5), covered: wal.Position(u(6)), log: wal.ID(b[56:]),
 	}, nil
 }
 
@@ -74,7 +76,7 @@ func readIdentity(tx *bbolt.Tx) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	b, err := unseal(identityKey, meta.Get([]byte(identityKey)))
+	b, err := verifyChecksum(identityKey, meta.Get([]byte(identityKey)))
 	if err != nil {
 		return Identity{}, err
 	}
@@ -90,7 +92,7 @@ func writeState(tx *bbolt.Tx, state *fileState) error {
 	if err != nil {
 		return err
 	}
-	return meta.Put([]byte(stateKey), seal(stateKey, state.encode()))
+	return meta.Put([]byte(stateKey), addChecksum(stateKey, state.encode()))
 }
 
 func readState(tx *bbolt.Tx) (fileState, error) {

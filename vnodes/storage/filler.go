@@ -39,18 +39,18 @@ type filler struct {
 
 	kick chan struct{} // one slot: the syncer need not wait for more
 
-	mu      sync.Mutex // held over writes, but over no sync except the last
-	idle    sync.Cond  // on mu: syncing has become false
-	out     vfs.File
-	w       *boltWriter
-	last    []byte // the last key
-	digest  Digest
-	tree    Tree
-	maxTime uint64
-	waiting []func(error) // Appends that are not synced
-	syncing bool          // the syncer runs
-	whole   Store         // takes the place of all that
-	failed  error         // why nothing more is taken
+	mu       sync.Mutex // held over writes, but over no sync except the last
+	idle     sync.Cond  // on mu: syncing has become false
+	out      vfs.File
+	w        *boltWriter
+	last     []byte // the last key
+	digest   Digest
+	tree     Tree
+	maxTime  uint64
+	waiting  []func(error) // Appends that are not synced
+	syncing  bool          // the syncer runs
+	finished Store         // takes the place of all that
+	failed   error         // why nothing more is taken
 }
 
 // Fill makes an empty store for records that come in the order of their keys, for the
@@ -64,7 +64,7 @@ func (d *Disk) Fill(id Identity, name string) (Store, error) {
 }
 
 func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
-	if err := errors.Join(checkName(name), d.log.err()); err != nil {
+	if err := errors.Join(checkName(name), d.log.Err()); err != nil {
 		return nil, err
 	}
 	path := d.path(name)
@@ -75,7 +75,7 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	if err := d.fsys.MakeDir(dir); err != nil {
 		return nil, err
 	}
-	out, err := d.fsys.Create(path+partSuffix, 0)
+	out, err := d.fsys.Create(path+tempSuffix, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -102,11 +102,11 @@ func (f *filler) count(w *Write) {
 // Append implements Store.
 func (f *filler) Append(writes []Write, done func(error)) {
 	f.mu.Lock()
-	if f.whole == nil && f.failed == nil && len(writes) > 0 && f.rising(writes) {
+	if f.finished == nil && f.failed == nil && len(writes) > 0 && f.ascending(writes) {
 		f.put(writes)
 		f.waiting = append(f.waiting, done)
 		if len(f.waiting) >= fillTogether {
-			nudge(f.kick)
+			signal(f.kick)
 		}
 		if !f.syncing {
 			f.syncing = true
@@ -124,8 +124,8 @@ func (f *filler) Append(writes []Write, done func(error)) {
 	st.Append(writes, done)
 }
 
-// rising reports whether the keys of writes, which a Store can hold, go on in order.
-func (f *filler) rising(writes []Write) bool {
+// ascending reports whether the keys of writes, which a Store can hold, go on in order.
+func (f *filler) ascending(writes []Write) bool {
 	last := f.last
 	for i := range writes {
 		if bytes.Compare(writes[i].Key, last) <= 0 {
@@ -211,35 +211,35 @@ func (f *filler) finishLocked() (Store, error) {
 	waiting := f.waiting // the last sync is theirs too
 	f.waiting = nil
 	f.settle()
-	if f.whole == nil && f.failed == nil {
-		st, err := f.makeWhole()
+	if f.finished == nil && f.failed == nil {
+		st, err := f.finishFile()
 		if err != nil {
 			f.failed = f.nameError(err)
 		} else {
-			f.whole = st
+			f.finished = st
 		}
 	}
 	for _, done := range waiting {
 		done(f.failed)
 	}
-	return f.whole, f.failed
+	return f.finished, f.failed
 }
 
 // settle waits until the syncer has ended. The caller holds mu.
 func (f *filler) settle() {
 	for f.syncing {
-		nudge(f.kick)
+		signal(f.kick)
 		f.idle.Wait()
 	}
 }
 
-func (f *filler) makeWhole() (Store, error) {
+func (f *filler) finishFile() (Store, error) {
 	d := f.disk
 	s := d.newStore(f.name)
 	s.id, s.open, s.loaded, s.maxTime = f.id, true, true, f.maxTime
 	// No entry of the log is of this file yet.
-	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.durableEnd(), log: d.log.id}
-	part := d.path(f.name) + partSuffix
+	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
+	part := d.path(f.name) + tempSuffix
 	if err := errors.Join(f.w.finishStore(f.id, &s.state, &f.tree), f.out.Close()); err != nil {
 		return nil, err
 	}
@@ -251,7 +251,7 @@ func (f *filler) makeWhole() (Store, error) {
 		return nil, errors.Join(err, b.close())
 	}
 	s.use.size = fileSize(d.path(f.name))
-	s.use.copied = s.use.size
+	s.use.rewritten = s.use.size
 	s.file.put(s, b)
 	if !d.adopt(s) {
 		return nil, errors.Join(ErrClosed, s.file.close(s))
@@ -264,8 +264,8 @@ func (f *filler) Sync() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.settle()
-	if f.whole != nil && f.failed == nil {
-		return f.whole.Sync()
+	if f.finished != nil && f.failed == nil {
+		return f.finished.Sync()
 	}
 	return f.failed
 }
@@ -274,8 +274,8 @@ func (f *filler) Sync() error {
 func (f *filler) Digest() Digest {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.whole != nil {
-		return f.whole.Digest()
+	if f.finished != nil {
+		return f.finished.Digest()
 	}
 	return f.digest
 }
@@ -283,7 +283,7 @@ func (f *filler) Digest() Digest {
 // CountSome implements counter.
 func (f *filler) CountSome() (more bool) {
 	f.mu.Lock()
-	c, ok := f.whole.(Counter)
+	c, ok := f.finished.(Counter)
 	f.mu.Unlock()
 	return ok && c.CountSome()
 }
@@ -292,8 +292,8 @@ func (f *filler) CountSome() (more bool) {
 func (f *filler) MaxTime() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.whole != nil {
-		return f.whole.MaxTime()
+	if f.finished != nil {
+		return f.finished.MaxTime()
 	}
 	return f.maxTime
 }
@@ -313,7 +313,7 @@ func (f *filler) Drop() error {
 	if whole != nil {
 		return whole.Drop()
 	}
-	return errors.Join(err, vfs.RemoveDurably(f.disk.fsys, f.disk.path(f.name)+partSuffix))
+	return errors.Join(err, vfs.RemoveDurably(f.disk.fsys, f.disk.path(f.name)+tempSuffix))
 }
 
 // end lets nothing more be appended, and gives up the file if it is not whole.
@@ -321,11 +321,11 @@ func (f *filler) end() (whole Store, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.settle()
-	if f.whole == nil && !errors.Is(f.failed, ErrClosed) {
+	if f.finished == nil && !errors.Is(f.failed, ErrClosed) {
 		err = f.out.Close()
 	}
 	f.failed = ErrClosed
-	return f.whole, err
+	return f.finished, err
 }
 
 // The rest of Store is for a file that is whole.

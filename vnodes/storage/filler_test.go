@@ -63,7 +63,7 @@ func TestFillInOrder(t *testing.T) {
 	if want, _ := model.digest(); st.Digest() != want {
 		t.Errorf("digest %+v, want %+v", st.Digest(), want)
 	}
-	if d.log.position() != d.log.durableEnd() || d.tables.Load() != 0 {
+	if d.log.End() != d.log.Durable() || d.memtableBytes.Load() != 0 {
 		t.Error("records that came in order went to the log")
 	}
 	late := []Write{write("key000007", "newer", 2000), write("key000007x", "between", 2001), write("zz", "behind", 2002)}
@@ -123,7 +123,7 @@ func TestRefill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := killedCopy(t, dir)
-			path := filepath.Join(dir, filledName) + partSuffix
+			path := filepath.Join(dir, filledName) + tempSuffix
 			if err := os.WriteFile(path, damage(storagetest.ReadFile(t, path)), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -166,7 +166,7 @@ func TestRefill(t *testing.T) {
 func TestFillDropped(t *testing.T) {
 	dir := t.TempDir()
 	d := openDisk(t, dir, Options{})
-	part := filepath.Join(dir, filledName) + partSuffix
+	part := filepath.Join(dir, filledName) + tempSuffix
 	gone := func(after string) {
 		t.Helper()
 		if _, err := os.Lstat(part); !errors.Is(err, fs.ErrNotExist) {
@@ -197,7 +197,7 @@ func TestFillDropped(t *testing.T) {
 	if err := os.WriteFile(part, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.removeParts(); err != nil {
+	if err := d.removeTempFiles(); err != nil {
 		t.Fatal(err)
 	}
 	gone("a checkpoint")

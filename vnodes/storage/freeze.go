@@ -5,18 +5,6 @@ import (
 	"slices"
 )
 
-// freezeLog waits until nothing is on its way to the disk and keeps it so.
-func freezeLog(l *commitLog) (thaw func()) {
-	for {
-		l.mu.Lock()
-		if len(l.groups) == 0 && l.durableEnd() == positionOf(l.active.number, l.offset) {
-			return l.mu.Unlock
-		}
-		l.mu.Unlock()
-		_ = l.flush()
-	}
-}
-
 // Freeze stops all flushes and log writes until thaw is called, so that a copy of the
 // directory shows what a crash would leave. It is for crash tests.
 func (d *Disk) Freeze() (thaw func()) {
@@ -24,13 +12,13 @@ func (d *Disk) Freeze() (thaw func()) {
 	stores := slices.Collect(maps.Values(d.stores))
 	d.mu.Unlock()
 	for _, s := range stores {
-		s.checkpointing.Lock()
+		s.flushMu.Lock()
 	}
-	thawLog := freezeLog(d.log)
+	thawLog := d.log.Freeze()
 	return func() {
 		thawLog()
 		for _, s := range stores {
-			s.checkpointing.Unlock()
+			s.flushMu.Unlock()
 		}
 	}
 }

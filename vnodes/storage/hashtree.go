@@ -90,7 +90,7 @@ func writeTree(tx *bbolt.Tx, t *Tree) error {
 	if err != nil {
 		return err
 	}
-	return meta.Put([]byte(treeKey), seal(treeKey, t.Append(nil)))
+	return meta.Put([]byte(treeKey), addChecksum(treeKey, t.Append(nil)))
 }
 
 // readTree reads the tree of the records in a store's file. One that has never had
@@ -109,7 +109,7 @@ func readTree(tx *bbolt.Tx, t *Tree) error {
 		}
 		return err
 	}
-	b, err := unseal(treeKey, sealed)
+	b, err := verifyChecksum(treeKey, sealed)
 	if err == nil && !t.Parse(b) {
 		err = corruptBolt("a hash tree of %d bytes", len(b))
 	}

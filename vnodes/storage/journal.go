@@ -32,9 +32,9 @@ type Journal struct {
 	wg      sync.WaitGroup // the committer
 }
 
-// journalRoom is what a journal has on the disk from the start, so that a full disk
+// journalPages is what a journal has on the disk from the start, so that a full disk
 // does not stop the clock, nor a transfer that would make room.
-const journalRoom = 256 << 10
+const journalPages = 256 << 10
 
 // journalBucket is the only bucket of the file. Its values carry checksums.
 const journalBucket = "journal"
@@ -64,7 +64,7 @@ func OpenJournal(path string) (*Journal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	if err := vfs.Reserve(path, journalRoom); err != nil && !vfs.IsDiskFull(err) {
+	if err := vfs.Reserve(path, journalPages); err != nil && !vfs.IsDiskFull(err) {
 		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.close()))
 	}
 	j := MemoryJournal()
@@ -119,7 +119,7 @@ func (j *Journal) load(tx *bbolt.Tx) error {
 	}
 	return b.ForEach(func(k, v []byte) error {
 		key := string(k)
-		value, err := unseal(key, v)
+		value, err := verifyChecksum(key, v)
 		if err != nil {
 			return err
 		}

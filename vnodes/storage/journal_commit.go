@@ -52,7 +52,7 @@ func (j *Journal) commitAll() {
 				err = fmt.Errorf("write journal: %w", err)
 			}
 		}
-		j.settle(changes, err)
+		j.publish(changes, err)
 		for _, c := range changes {
 			if c.done != nil {
 				c.done <- err
@@ -86,7 +86,7 @@ func (j *Journal) commit(changes []Change) error {
 			if c.Value == nil {
 				err = b.Delete([]byte(c.Key))
 			} else {
-				err = b.Put([]byte(c.Key), seal(c.Key, c.Value))
+				err = b.Put([]byte(c.Key), addChecksum(c.Key, c.Value))
 			}
 			if err != nil {
 				return err
@@ -96,8 +96,8 @@ func (j *Journal) commit(changes []Change) error {
 	})
 }
 
-// settle makes changes visible, or writes down why they came to nothing.
-func (j *Journal) settle(changes []Change, err error) {
+// publish makes changes visible, or writes down why they came to nothing.
+func (j *Journal) publish(changes []Change, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err != nil {

@@ -7,33 +7,37 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// keepers is how many checkpoints run at a time.
-const keepers = 2
+// flushers is how many checkpoints run at a time.
+const flushers = 2
 
-// largeTable is the part of all tables' memory that one table may take before it
+// memtableShare is the part of all tables' memory that one table may take before it
 // is written, so that no transaction becomes very large.
-const largeTable = 4
+const memtableShare = 4
 
-// keep is a keeper: it writes the stores that are due.
-func (d *Disk) keep() {
+// retryPause is the delay before a failed flush is retried.
+const retryPause = time.Second
+
+// runFlusher is a keeper: it writes the stores that are due.
+func (d *Disk) runFlusher() {
 	for {
 		select {
 		case <-d.stop:
 			return
 		case <-d.kick:
 		}
-		for s := d.due(time.Now()); s != nil; s = d.due(time.Now()) {
+		for s := d.nextFlush(time.Now()); s != nil; s = d.nextFlush(time.Now()) {
 			d.wake() // another one may be due too
 			begun := time.Now()
-			err := s.checkpoint()
-			known := d.done(s, err)
-			d.counts.checkpoint(begun, err)
+			err := s.flush()
+			known := d.flushDone(s, err)
+			d.counts.add(begun, err)
 			if err == nil {
 				err = d.trim()
 			}
-			d.lookSoon()
+			d.requestSpaceCheck()
 			if err != nil && !known {
 				d.logger.Warn("checkpoint put off", "partition", s.id.Partition, "err", err)
 			}
@@ -58,22 +62,22 @@ func (d *Disk) tick() {
 		select {
 		case <-d.stop:
 			return
-		case <-d.crowded:
-			d.restIdle()
+		case <-d.tooManyOpen:
+			d.evictFiles()
 		case <-t.C:
 			d.clock.Add(1)
 			d.blocks.shrink()
 			d.wake()
-			d.room.Broadcast() // the log may have failed
+			d.stall.Broadcast() // the log may have failed
 		}
 	}
 }
 
-// due is a store to be written now, nil if none is. It counts as busy until done.
-func (d *Disk) due(now time.Time) *diskStore {
+// nextFlush is a store to be written now, nil if none is. It counts as busy until done.
+func (d *Disk) nextFlush(now time.Time) *diskStore {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.shut || d.log.err() != nil {
+	if d.closed || d.log.Err() != nil {
 		return nil
 	}
 	critical := d.Space().Level == Critical
@@ -82,8 +86,8 @@ func (d *Disk) due(now time.Time) *diskStore {
 	}
 	var largest, oldest, aged, wasteful *diskStore
 	var size int64
-	var from position
-	held := nowhere
+	var from wal.Position
+	held := wal.MaxPosition
 	for _, b := range d.blocked {
 		held = min(held, b.from)
 	}
@@ -91,15 +95,15 @@ func (d *Disk) due(now time.Time) *diskStore {
 		if d.busy[s] {
 			continue
 		}
-		at, needs := s.needs()
-		if s.notBefore.Load() > now.UnixNano() || s.hopeless() {
+		at, needs := s.oldestUnflushed()
+		if s.notBefore.Load() > now.UnixNano() || s.hasFailed() {
 			if needs {
 				held = min(held, at)
 			}
 			continue
 		}
 		if !needs {
-			if s.wasteful() {
+			if s.needsCompaction() {
 				wasteful = s
 			}
 			continue
@@ -115,10 +119,10 @@ func (d *Disk) due(now time.Time) *diskStore {
 			aged = s // also one whose last attempt has failed
 		}
 	}
-	d.held.Store(uint64(held))
+	d.pinnedLog.Store(uint64(held))
 	due := aged
 	switch {
-	case size > d.opts.MemtableBytes/largeTable, largest != nil && d.tables.Load() > d.opts.MemtableBytes:
+	case size > d.opts.MemtableBytes/memtableShare, largest != nil && d.memtableBytes.Load() > d.opts.MemtableBytes:
 		due = largest
 	case d.logTooLong() && oldest != nil:
 		due = oldest
@@ -139,39 +143,39 @@ func (d *Disk) age(name string) time.Duration {
 	return d.opts.FlushAge + time.Duration(float64(d.opts.FlushAge)*float64(h.Sum32())/(1<<32))
 }
 
-// done ends a checkpoint of s, and reports whether err says what is known: that
+// flushDone ends a checkpoint of s, and reports whether err says what is known: that
 // there is no room.
-func (d *Disk) done(s *diskStore, err error) (known bool) {
+func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 	if err != nil {
 		s.notBefore.Store(time.Now().Add(retryPause).UnixNano())
 	}
 	d.mu.Lock()
 	delete(d.busy, s)
 	d.mu.Unlock()
-	d.roomMu.Lock()
-	defer d.roomMu.Unlock()
+	d.stallMu.Lock()
+	defer d.stallMu.Unlock()
 	if err == nil || vfs.IsExhausted(err) {
-		known = err != nil && d.noRoom != nil
-		d.noRoom = err
+		known = err != nil && d.flushErr != nil
+		d.flushErr = err
 	}
-	d.room.Broadcast()
+	d.stall.Broadcast()
 	return known
 }
 
 // trim shortens the log by what all stores have in their files.
 func (d *Disk) trim() error {
-	needed := d.log.position() // looked at first: what comes later is behind it
+	needed := d.log.End() // looked at first: what comes later is behind it
 	d.mu.Lock()
 	for _, b := range d.blocked {
 		needed = min(needed, b.from)
 	}
 	for _, s := range d.stores {
-		if at, ok := s.needs(); ok {
+		if at, ok := s.oldestUnflushed(); ok {
 			needed = min(needed, at)
 		}
 	}
 	d.mu.Unlock()
-	return d.log.trim(needed)
+	return d.log.Trim(needed)
 }
 
 // grown counts n bytes more in the tables, the last of them in that of s.
@@ -179,83 +183,83 @@ func (d *Disk) grown(s *diskStore, n int64) {
 	if n == 0 {
 		return
 	}
-	total := d.tables.Add(n)
+	total := d.memtableBytes.Add(n)
 	if total-d.space.seen.Load() > d.opts.MemtableBytes/8 {
-		d.lookSoon()
+		d.requestSpaceCheck()
 	}
-	if total > d.opts.MemtableBytes || s.pending.Load() > d.opts.MemtableBytes/largeTable {
+	if total > d.opts.MemtableBytes || s.pending.Load() > d.opts.MemtableBytes/memtableShare {
 		d.wake()
 	}
 }
 
 // freed counts n bytes less in the tables.
 func (d *Disk) freed(n int64) {
-	d.tables.Add(-n)
-	d.roomMu.Lock()
-	d.room.Broadcast()
-	d.roomMu.Unlock()
+	d.memtableBytes.Add(-n)
+	d.stallMu.Lock()
+	d.stall.Broadcast()
+	d.stallMu.Unlock()
 }
 
-// hurried reports whether checkpoints must not take their time.
-func (d *Disk) hurried() bool {
-	return d.awaited.Load() > 0 || d.tables.Load() > d.opts.MemtableBytes*9/8 || d.logTooLong()
+// urgent reports whether checkpoints must not take their time.
+func (d *Disk) urgent() bool {
+	return d.flushWaiters.Load() > 0 || d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logTooLong()
 }
 
 // logTooLong reports whether checkpoints have to shorten the log: what it keeps for stores
 // that cannot be written does not count.
 func (d *Disk) logTooLong() bool {
-	return d.log.bytesBefore(position(d.held.Load())) > d.opts.LogBytes
+	return d.log.SizeBefore(wal.Position(d.pinnedLog.Load())) > d.opts.LogBytes
 }
 
-// mostTables is the memory of tables at which Append waits.
-func (o *Options) mostTables() int64 { return o.MemtableBytes * 3 / 2 }
+// stallBytes is the memory of tables at which Append waits.
+func (o *Options) stallBytes() int64 { return o.MemtableBytes * 3 / 2 }
 
-// awaitRoom waits while the tables are over their limit. The error says why that
+// awaitMemory waits while the tables are over their limit. The error says why that
 // would not help.
-func (d *Disk) awaitRoom() error {
-	if d.tables.Load() <= d.opts.mostTables() {
+func (d *Disk) awaitMemory() error {
+	if d.memtableBytes.Load() <= d.opts.stallBytes() {
 		return nil
 	}
-	d.roomMu.Lock()
-	defer d.roomMu.Unlock()
-	for d.tables.Load() > d.opts.mostTables() {
-		switch err := d.log.err(); {
+	d.stallMu.Lock()
+	defer d.stallMu.Unlock()
+	for d.memtableBytes.Load() > d.opts.stallBytes() {
+		switch err := d.log.Err(); {
 		case err != nil:
 			return err
-		case d.shutDown:
+		case d.stallClosed:
 			return ErrClosed
-		case d.noRoom != nil:
-			return d.noRoom
+		case d.flushErr != nil:
+			return d.flushErr
 		}
 		d.wake()
-		d.room.Wait()
+		d.stall.Wait()
 	}
 	return nil
 }
 
-// opened counts the file of s among those that are open.
-func (d *Disk) opened() {
+// fileOpened counts the file of s among those that are open.
+func (d *Disk) fileOpened() {
 	if d.open.Add(1) > int64(d.opts.OpenFiles) {
 		select {
-		case d.crowded <- struct{}{}:
+		case d.tooManyOpen <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// boundOpen lets whoever opens files faster than they are closed do that. The
+// limitOpenFiles lets whoever opens files faster than they are closed do that. The
 // caller holds no lock.
-func (d *Disk) boundOpen() {
+func (d *Disk) limitOpenFiles() {
 	if d.open.Load() > 2*int64(d.opts.OpenFiles) {
-		d.restIdle()
+		d.evictFiles()
 	}
 }
 
-// rested is opened undone.
-func (d *Disk) rested() { d.open.Add(-1) }
+// fileClosed is opened undone.
+func (d *Disk) fileClosed() { d.open.Add(-1) }
 
-// restIdle closes the files that were used least lately while there are too many.
-func (d *Disk) restIdle() {
+// evictFiles closes the files that were used least lately while there are too many.
+func (d *Disk) evictFiles() {
 	crowded := func() bool { return d.open.Load() > int64(d.opts.OpenFiles) } // others may close some meanwhile
 	if !crowded() {
 		return
@@ -271,17 +275,17 @@ func (d *Disk) restIdle() {
 		if !crowded() {
 			return
 		}
-		if _, err := s.file.rest(s); err != nil {
+		if _, err := s.file.evict(s); err != nil {
 			d.logger.Warn("idle file not closed", "partition", s.id.Partition, "err", err)
 		}
 	}
 }
 
 // HasHeadroom reports whether an Append would not wait for room in the tables, nor soon.
-func (d *Disk) HasHeadroom() bool { return d.tables.Load() <= d.opts.MemtableBytes*5/4 }
+func (d *Disk) HasHeadroom() bool { return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 }
 
-// nudge wakes who waits for ch, which has one slot, or will wait.
-func nudge(ch chan struct{}) {
+// signal wakes who waits for ch, which has one slot, or will wait.
+func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default: // it is nudged already

@@ -20,10 +20,10 @@ func TestFailedStoreHurriesNobody(t *testing.T) {
 		put(t, st, fmt.Sprint(i), strings.Repeat("v", 1000), 1)
 		d.wake()
 	}
-	if n := d.log.bytes(); n < 4*opts.LogBytes {
+	if n := d.log.Size(); n < 4*opts.LogBytes {
 		t.Errorf("the log has only %d bytes", n)
 	}
-	if n := d.counts.done.Load(); n > 0 || d.hurried() {
-		t.Errorf("%d checkpoints, hurried %v", n, d.hurried())
+	if n := d.counts.done.Load(); n > 0 || d.urgent() {
+		t.Errorf("%d checkpoints, hurried %v", n, d.urgent())
 	}
 }

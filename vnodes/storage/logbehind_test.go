@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // logBehind opens a disk whose log's syncs hang, so that what was appended fills two
@@ -24,15 +25,7 @@ func logBehind(t *testing.T, then func(dir string, d *Disk)) {
 	stalled, release := files.Stall("write")
 	t.Cleanup(release)
 	var failed atomic.Int64
-	ready := func() {
-		storagetest.Until(t, "the next segment is ready", func() bool {
-			d.log.mu.Lock()
-			defer d.log.mu.Unlock()
-			return d.log.next != nil || d.log.offset < d.log.active.length/2
-		})
-	}
-	for i := 0; d.log.position().segment() < 3; i++ {
-		ready()
+	for i := 0; d.log.End().Segment() < 3; i++ {
 		st.Append([]Write{write(fmt.Sprint(i), strings.Repeat("v", 1000), 1)}, func(err error) {
 			if err != nil {
 				failed.Add(1)
@@ -40,7 +33,6 @@ func logBehind(t *testing.T, then func(dir string, d *Disk)) {
 		})
 	}
 	<-stalled
-	ready()
 	then(dir, d)
 	release()
 	if err := st.Sync(); err != nil || failed.Load() != 0 {
@@ -74,13 +66,13 @@ func TestCreatedWhileLogIsBehind(t *testing.T) {
 func TestKilledWhileRemovingSegments(t *testing.T) {
 	logBehind(t, func(dir string, _ *Disk) {
 		storagetest.Until(t, "three segments", func() bool {
-			found, err := filepath.Glob(filepath.Join(dir, logDir, "*"+segmentSuffix))
+			found, err := filepath.Glob(filepath.Join(dir, logDir, "*"+wal.SegmentSuffix))
 			return err == nil && len(found) >= 3
 		})
 		killed := killedCopy(t, dir)
 		for i := 2; ; i++ { // each of them may be the one that is gone
 			once := killedCopy(t, killed)
-			if err := (vfs.OS{}).Remove(filepath.Join(once, logDir, segmentName(uint64(i)))); err != nil {
+			if err := (vfs.OS{}).Remove(segmentPath(once, i)); err != nil {
 				if i < 4 || !errors.Is(err, fs.ErrNotExist) {
 					t.Errorf("segment %d: %v", i, err)
 				}
@@ -89,4 +81,8 @@ func TestKilledWhileRemovingSegments(t *testing.T) {
 			openStore(t, openDisk(t, once, Options{}))
 		}
 	})
+}
+
+func segmentPath(dir string, number int) string {
+	return filepath.Join(dir, logDir, fmt.Sprintf("%016x%s", number, wal.SegmentSuffix))
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // damagedLog is a killed node's folder: the records of some stores are in its log
@@ -33,7 +34,7 @@ func damagedLog(t *testing.T) (dir string, models []modelStore, segments []strin
 		models[i][string(w.Key)] = w.Record
 	}
 	dir = killedCopy(t, origin)
-	segments, err := filepath.Glob(filepath.Join(dir, logDir, "*"+segmentSuffix))
+	segments, err := filepath.Glob(filepath.Join(dir, logDir, "*"+wal.SegmentSuffix))
 	if err != nil || len(segments) < 4 {
 		t.Fatal(segments, err)
 	}
@@ -125,26 +126,4 @@ func TestMissingPartOfLog(t *testing.T) {
 			t.Errorf("segment %d is damaged and nobody noticed", i)
 		}
 	}
-}
-
-// FuzzLogScan reads segments of any content: never a panic.
-func FuzzLogScan(f *testing.F) {
-	seed := entrySeed(logID{1}, 1)
-	segment := (&segmentInfo{log: logID{1}, number: 1}).append(nil)
-	for i := range 5 {
-		payload := AppendWrites(nil, []Write{write(fmt.Sprint(i), "value", 1)})
-		segment = appendEntry(segment, seed, int64(len(segment)), segmentHeader, uint64(2+i), payload, payloadSum(payload))
-	}
-	f.Add(segment, uint32(200), []byte{1}, true)
-	f.Add(segment, uint32(130), []byte{0, 0, 0, 0, 0xff, 0xff}, false)
-	f.Fuzz(func(t *testing.T, segment []byte, at uint32, patch []byte, known bool) {
-		if len(segment) > 0 {
-			copy(segment[int(at)%len(segment):], patch)
-		}
-		s := segmentScan{number: 1, seed: seed, b: segment, known: known, visit: func(uint64, position, []byte) {}}
-		if end := s.run(); end > max(int64(len(segment)), segmentHeader) {
-			t.Errorf("ends at %d of %d", end, len(segment))
-		}
-		_, _ = parseHeader(segment, 1)
-	})
 }

@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // Quarantined is a damaged store that was put out of the way.
 type Quarantined struct {
-	name string   // that the store had
-	path string   // where its file lies now, if it had one
-	file uint64   // its id in the log, 0 if that is not known
-	from position // the log is kept from here until release
+	name string       // that the store had
+	path string       // where its file lies now, if it had one
+	file uint64       // its id in the log, 0 if that is not known
+	from wal.Position // the log is kept from here until release
 	kept bool
 }
 
@@ -53,24 +54,24 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	a := &Quarantined{name: name, path: d.path(name) + asideSuffix}
+	a := &Quarantined{name: name, path: d.path(name) + quarantineSuffix}
 	s := d.storeNamed(name)
 	if s != nil {
-		_ = s.end()       // its user may have done so
-		_ = d.log.flush() // whoever waits for what was appended is told
-		s.unwanted.Store(true)
-		s.lockCheckpoints()
-		defer s.checkpointing.Unlock()
+		_ = s.markClosed() // its user may have done so
+		_ = d.log.Sync()   // whoever waits for what was appended is told
+		s.dropping.Store(true)
+		s.lockFlush()
+		defer s.flushMu.Unlock()
 		_ = s.file.close(s) // it is damaged
 		a.file = s.ID()
-		a.from, a.kept = s.needs()
+		a.from, a.kept = s.oldestUnflushed()
 	} else if state, err := peekState(d.path(name)); err == nil {
 		a.file = state.file
 	} else {
 		a = d.FindQuarantined(name) // an attempt before has come as far as that
 	}
 	d.mu.Lock()
-	if b := d.blocked[name]; b != nil && b.from != nowhere {
+	if b := d.blocked[name]; b != nil && b.from != wal.MaxPosition {
 		a.from, a.kept = b.from, true
 	}
 	d.mu.Unlock()
@@ -84,18 +85,18 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 		delete(d.stores, name)
 	}
 	if a.kept {
-		d.blocked[name+asideSuffix] = &blocked{err: ErrCorrupt, from: a.from}
+		d.blocked[name+quarantineSuffix] = &blocked{err: ErrCorrupt, from: a.from}
 	}
 	d.mu.Unlock()
 	if s != nil {
-		d.freed(s.forgetTables()) // last: until then they keep the log
+		d.freed(s.freeMemtables()) // last: until then they keep the log
 	}
 	return a, nil
 }
 
 // FindQuarantined is the quarantined store that was called name, of an earlier run.
 func (d *Disk) FindQuarantined(name string) *Quarantined {
-	a := &Quarantined{name: name, path: d.path(name) + asideSuffix}
+	a := &Quarantined{name: name, path: d.path(name) + quarantineSuffix}
 	if state, err := peekState(a.path); err == nil {
 		a.file, a.from = state.file, state.covered
 	}
@@ -105,7 +106,7 @@ func (d *Disk) FindQuarantined(name string) *Quarantined {
 // ReleaseLog lets the log go without the entries of a.
 func (d *Disk) ReleaseLog(a *Quarantined) error {
 	d.mu.Lock()
-	delete(d.blocked, a.name+asideSuffix)
+	delete(d.blocked, a.name+quarantineSuffix)
 	d.mu.Unlock()
 	return d.trim()
 }
@@ -113,12 +114,12 @@ func (d *Disk) ReleaseLog(a *Quarantined) error {
 // RemoveQuarantined deletes the file of the store that was called name and put out of
 // the way; it is no error if there is none.
 func (d *Disk) RemoveQuarantined(name string) error {
-	return vfs.RemoveDurably(d.fsys, d.path(name)+asideSuffix)
+	return vfs.RemoveDurably(d.fsys, d.path(name)+quarantineSuffix)
 }
 
 // ListQuarantined are the names that the stores had whose files are out of the way, sorted.
 func (d *Disk) ListQuarantined() ([]string, error) {
-	return d.files(func(name string) (string, bool) { return strings.CutSuffix(name, asideSuffix) })
+	return d.files(func(name string) (string, bool) { return strings.CutSuffix(name, quarantineSuffix) })
 }
 
 // Has reports whether there is a file under name.

@@ -20,8 +20,8 @@ import (
 // All integers are big endian.
 const recordHeader = 4 + 1 + wire.StampSize
 
-// sealHeader is the checksum that precedes a sealed value.
-const sealHeader = 4
+// checksumSize is the checksum that precedes a sealed value.
+const checksumSize = 4
 
 // checksum is CRC-32C over key and b, so that a value under a wrong key is noticed.
 func checksum(key, b []byte) uint32 {
@@ -35,7 +35,7 @@ func appendRecord(dst, key []byte, r *vnodes.Record) []byte {
 	dst = append(dst, 0, 0, 0, 0, byte(r.Flags))
 	dst = r.Stamp.Append(dst)
 	dst = append(dst, r.Value...)
-	binary.BigEndian.PutUint32(dst[start:], checksum(key, dst[start+sealHeader:]))
+	binary.BigEndian.PutUint32(dst[start:], checksum(key, dst[start+checksumSize:]))
 	return dst
 }
 
@@ -45,14 +45,14 @@ func parseRecord(key, b []byte) (vnodes.Record, error) {
 	if len(b) < recordHeader {
 		return vnodes.Record{}, fmt.Errorf("record %s is %d bytes long: %w", shortKey(key), len(b), ErrCorrupt)
 	}
-	if binary.BigEndian.Uint32(b) != checksum(key, b[sealHeader:]) {
+	if binary.BigEndian.Uint32(b) != checksum(key, b[checksumSize:]) {
 		return vnodes.Record{}, fmt.Errorf("checksum of record %s: %w", shortKey(key), ErrCorrupt)
 	}
 	return recordOf(b), nil
 }
 
-// ownRecord is parseRecord into memory of the caller's own.
-func ownRecord(key, b []byte) (vnodes.Record, error) {
+// cloneRecord is parseRecord into memory of the caller's own.
+func cloneRecord(key, b []byte) (vnodes.Record, error) {
 	r, err := parseRecord(key, b)
 	if len(r.Value) > 0 {
 		own := bytes.Clone(b)
@@ -75,19 +75,19 @@ func recordOf(b []byte) vnodes.Record {
 	return r
 }
 
-// seal is v with a checksum over key and v before it: for what is stored and is
+// addChecksum is v with a checksum over key and v before it: for what is stored and is
 // no record.
-func seal(key string, v []byte) []byte {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, sealHeader+len(v)), checksum([]byte(key), v))
+func addChecksum(key string, v []byte) []byte {
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, checksumSize+len(v)), checksum([]byte(key), v))
 	return append(b, v...)
 }
 
-// unseal undoes seal; the result shares b's memory.
-func unseal(key string, b []byte) ([]byte, error) {
-	if len(b) < sealHeader || binary.BigEndian.Uint32(b) != checksum([]byte(key), b[sealHeader:]) {
+// verifyChecksum undoes seal; the result shares b's memory.
+func verifyChecksum(key string, b []byte) ([]byte, error) {
+	if len(b) < checksumSize || binary.BigEndian.Uint32(b) != checksum([]byte(key), b[checksumSize:]) {
 		return nil, fmt.Errorf("checksum of %q: %w", key, ErrCorrupt)
 	}
-	return b[sealHeader:], nil
+	return b[checksumSize:], nil
 }
 
 // shortKey is the beginning of key as messages show it.

@@ -76,9 +76,9 @@ func TestStampOf(t *testing.T) {
 	}{
 		{"short", 10, -1, true},
 		{"short, its value damaged", 10, recordHeader + 5, false},
-		{"long", 2 * keptScratch, -1, true},
-		{"long, its value damaged", 2 * keptScratch, recordHeader + 5, true},
-		{"long, its time damaged", 2 * keptScratch, 5, false},
+		{"long", 2 * maxScratch, -1, true},
+		{"long, its value damaged", 2 * maxScratch, recordHeader + 5, true},
+		{"long, its time damaged", 2 * maxScratch, 5, false},
 	} {
 		r := vnodes.Record{Stamp: vnodes.Stamp{Time: 7, Node: 8, ID: 9}, Value: make([]byte, c.length)}
 		stored := appendRecord(nil, key, &r)
@@ -133,7 +133,7 @@ func TestBehind(t *testing.T) {
 	kept := appendRecord(nil, key, &vnodes.Record{Stamp: vnodes.Stamp{Time: 1}, Value: value})
 	before := bytes.Clone(kept)
 	for _, head := range []string{"", "head", strings.Repeat("h", recordHeader), strings.Repeat("h", recordHeader+1)} {
-		r, err := ownRecord(key, kept)
+		r, err := cloneRecord(key, kept)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestBehind(t *testing.T) {
 			t.Errorf("%d bytes: shares %v", len(head), shares)
 		}
 	}
-	if n := testing.AllocsPerRun(100, func() { _, _ = ownRecord(key, kept) }); n != 1 {
+	if n := testing.AllocsPerRun(100, func() { _, _ = cloneRecord(key, kept) }); n != 1 {
 		t.Errorf("copying a record takes %v allocations, want 1", n)
 	}
 	if !bytes.Equal(kept, before) {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // recovery fills the tables of a Disk's stores from the log, when it is opened.
@@ -20,10 +22,10 @@ type recovery struct {
 
 // newRecovery reads which files there are, and what each of them holds already.
 func (d *Disk) newRecovery() (*recovery, error) {
-	if err := d.removeParts(); err != nil {
+	if err := d.removeTempFiles(); err != nil {
 		return nil, err
 	}
-	if err := d.settleNames(); err != nil {
+	if err := d.syncDirs(); err != nil {
 		return nil, err
 	}
 	names, err := d.List()
@@ -42,8 +44,8 @@ func (d *Disk) newRecovery() (*recovery, error) {
 	return r, readers.Wait()
 }
 
-// settleNames makes durable which files there are.
-func (d *Disk) settleNames() error {
+// syncDirs makes durable which files there are.
+func (d *Disk) syncDirs() error {
 	return filepath.WalkDir(d.dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
 			err = d.fsys.SyncDir(path)
@@ -52,9 +54,9 @@ func (d *Disk) settleNames() error {
 	})
 }
 
-// settledState is what the file under name says of itself, durably. The log goes by its
+// syncedState is what the file under name says of itself, durably. The log goes by its
 // word, and what a killed process has written may still be on its way to the disk.
-func (d *Disk) settledState(name string) (state fileState, err error) {
+func (d *Disk) syncedState(name string) (state fileState, err error) {
 	f, err := d.fsys.Open(d.path(name))
 	if err != nil {
 		return state, err
@@ -76,7 +78,7 @@ func (d *Disk) settledState(name string) (state fileState, err error) {
 
 // add finds out what the file under name holds.
 func (r *recovery) add(name string) {
-	state, err := r.disk.settledState(name)
+	state, err := r.disk.syncedState(name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -85,8 +87,8 @@ func (r *recovery) add(name string) {
 	case err != nil:
 		// It may be whole, and readable soon, but without what the log has for it.
 		b := &blocked{err: fmt.Errorf("read its state: %w", err)}
-		if errors.Is(err, ErrCorrupt) && !unread(err) {
-			b.from = nowhere
+		if errors.Is(err, ErrCorrupt) && !isIOError(err) {
+			b.from = wal.MaxPosition
 		}
 		r.disk.blocked[name] = b
 		r.disk.logger.Error("store not read", "name", name, "err", err)
@@ -102,8 +104,8 @@ func (r *recovery) add(name string) {
 	r.byFile[state.file] = s
 }
 
-// unread reports whether err says that a file could not be read, not what is in it.
-func unread(err error) bool {
+// isIOError reports whether err says that a file could not be read, not what is in it.
+func isIOError(err error) bool {
 	_, ok := errors.AsType[*fs.PathError](err)
 	return ok
 }
@@ -113,9 +115,9 @@ func (r *recovery) block(s *diskStore, err error) {
 	r.disk.blocked[s.name] = &blocked{err: err, from: s.state.covered}
 }
 
-// take puts an entry's records into the table of the store that it is of, if that
+// replay puts an entry's records into the table of the store that it is of, if that
 // is still there and has not got them in its file.
-func (r *recovery) take(file uint64, at position, payload []byte) {
+func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
 	s := r.byFile[file]
 	if s == nil || at < s.state.covered {
 		return
@@ -128,21 +130,21 @@ func (r *recovery) take(file uint64, at position, payload []byte) {
 		return
 	}
 	for i := range writes {
-		s.active.restore(writes[i].Key, &writes[i].Record, at)
+		s.active.replay(writes[i].Key, &writes[i].Record, at)
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
 	}
 }
 
 // finish keeps the stores that have got records back and blocks those that have
 // not got all.
-func (r *recovery) finish(damages []damage) {
+func (r *recovery) finish(damages []wal.Damage) {
 	d := r.disk
 	for file, s := range r.byFile {
 		d.newest = max(d.newest, s.maxTime, s.state.maxTime)
 		err := s.failed
 		for _, lost := range damages {
-			if lost.file == file && lost.from >= s.state.covered || lost.file == 0 && lost.to > s.state.covered {
-				err = fmt.Errorf("%w: commit log at %v", ErrCorrupt, lost.from)
+			if lost.Stream == file && lost.From >= s.state.covered || lost.Stream == 0 && lost.To > s.state.covered {
+				err = fmt.Errorf("%w: commit log at %v", ErrCorrupt, lost.From)
 			}
 		}
 		if err != nil {
@@ -155,7 +157,7 @@ func (r *recovery) finish(damages []damage) {
 		if s.active.first != 0 {
 			s.since.Store(time.Now().UnixNano())
 			s.pending.Store(s.active.bytes)
-			d.tables.Add(s.active.bytes)
+			d.memtableBytes.Add(s.active.bytes)
 			d.stores[s.name] = s
 		}
 	}

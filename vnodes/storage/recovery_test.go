@@ -126,7 +126,7 @@ func TestStartCannotReadFile(t *testing.T) {
 		}
 		if fault != "" {
 			holds(t, recovered(t, dir), "a", "v")
-		} else if again.log.oldest == 1 {
+		} else if again.log.Start().Segment() == 1 {
 			t.Error("the log is kept for a file of which nobody knows what it lacks")
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // with what is durable of it, and tells its last key. The error wraps fs.ErrNotExist if
 // there is none.
 func (d *Disk) Refill(id Identity, name string) (st Store, last []byte, err error) {
-	out, err := d.fsys.Open(d.path(name) + partSuffix)
+	out, err := d.fsys.Open(d.path(name) + tempSuffix)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open %s: %w", name, err)
 	}
@@ -28,7 +28,7 @@ func (d *Disk) Refill(id Identity, name string) (st Store, last []byte, err erro
 // Unfinished are the names of the stores that were being filled when the process ended.
 func (d *Disk) Unfinished() ([]string, error) {
 	return d.files(func(name string) (string, bool) {
-		name, ok := strings.CutSuffix(name, StagingSuffix+partSuffix)
+		name, ok := strings.CutSuffix(name, StagingSuffix+tempSuffix)
 		return name + StagingSuffix, ok
 	})
 }

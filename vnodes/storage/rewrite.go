@@ -30,8 +30,8 @@ const (
 	rewriteShare = 4
 	// rewriteWaste is how many times its live data a file may hold.
 	rewriteWaste = 2
-	// reapCount is from how many tombstones on a file is copied to be rid of them.
-	reapCount = 1000
+	// gcTombstones is from how many tombstones on a file is copied to be rid of them.
+	gcTombstones = 1000
 	// recordOverhead is what a record costs in a file besides key and value.
 	recordOverhead = recordHeader + boltElement
 	// sampleKeys is from how many places of a table it is judged how far its keys
@@ -39,38 +39,38 @@ const (
 	sampleKeys = 64
 )
 
-// packed is about how long a file with these records is after it was copied.
-func packed(d *Digest) int64 {
+// packedSize is about how long a file with these records is after it was copied.
+func packedSize(d *Digest) int64 {
 	return (d.Bytes + recordOverhead*d.Records) * 16 / boltFill
 }
 
 // fileUse is what is known of a store's file besides what that says itself.
 type fileUse struct {
-	size   int64
-	copied int64  // size when it was last copied; 0 if that was before this start
-	floor  uint64 // at that time
+	size      int64
+	rewritten int64  // size when it was last copied; 0 if that was before this start
+	watermark uint64 // at that time
 }
 
-// wasteful reports whether a file with these records is worth copying for what
+// needsCompaction reports whether a file with these records is worth copying for what
 // would become free: old pages, and tombstones, if the floor has risen above them.
-func (u *fileUse) wasteful(d *Digest, floor func() uint64) bool {
-	if u.size > rewritePages*defaultPageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packed(d), u.copied)/2 {
+func (u *fileUse) needsCompaction(d *Digest, floor func() uint64) bool {
+	if u.size > rewritePages*defaultPageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
 		return true
 	}
-	return d.Records-d.Live > max(d.Live/2, reapCount) && floor() > u.floor
+	return d.Records-d.Live > max(d.Live/2, gcTombstones) && floor() > u.watermark
 }
 
-// wasteful reports whether the store's file is.
-func (s *diskStore) wasteful() bool {
+// needsCompaction reports whether the store's file is.
+func (s *diskStore) needsCompaction() bool {
 	s.mu.RLock()
 	known, id, use, d := s.loaded && !s.closed, s.id, s.use, s.state.digest
 	s.mu.RUnlock()
-	return known && use.wasteful(&d, func() uint64 { return s.disk.floor(id) })
+	return known && use.needsCompaction(&d, func() uint64 { return s.disk.watermark(id) })
 }
 
 // worthRewriting decides how w is written.
-func (s *diskStore) worthRewriting(w *writing) (rewrite bool, err error) {
-	if w.wasteful {
+func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
+	if w.compact {
 		return true, nil
 	}
 	if w.pages() < rewritePages {
@@ -78,7 +78,7 @@ func (s *diskStore) worthRewriting(w *writing) (rewrite bool, err error) {
 	}
 	err = s.view(func(r *boltReader) error {
 		touched, fresh, err := r.pages.estimate(w)
-		rewrite = (touched+fresh)*rewriteShare > float64(packed(&w.state.digest)/defaultPageSize())+fresh
+		rewrite = (touched+fresh)*rewriteShare > float64(packedSize(&w.state.digest)/defaultPageSize())+fresh
 		return err
 	})
 	if errors.Is(err, ErrCorrupt) {
@@ -88,14 +88,16 @@ func (s *diskStore) worthRewriting(w *writing) (rewrite bool, err error) {
 }
 
 // pages is how many pages the file will have, at most.
-func (w *writing) pages() int64 { return (packed(&w.state.digest) + w.t.bytes) / defaultPageSize() }
+func (w *flushJob) pages() int64 {
+	return (packedSize(&w.state.digest) + w.t.bytes) / defaultPageSize()
+}
 
 // estimate says in how many pages of the file the records of w lie, and how many
 // pages those fill that it does not have yet, from a sample: two that are
 // neighbours in the table share a page as far as less than one lies between.
-func (p *boltPages) estimate(w *writing) (touched, fresh float64, err error) {
+func (p *boltPages) estimate(w *flushJob) (touched, fresh float64, err error) {
 	n := len(w.order)
-	perPage := max(int(float64(defaultPageSize())*float64(w.state.digest.Records)/float64(max(packed(&w.state.digest), 1))), 1)
+	perPage := max(int(float64(defaultPageSize())*float64(w.state.digest.Records)/float64(max(packedSize(&w.state.digest), 1))), 1)
 	switch n {
 	case 0:
 		return 0, 0, nil
@@ -133,20 +135,20 @@ func (p *boltPages) estimate(w *writing) (touched, fresh float64, err error) {
 }
 
 // length is about what the record at i of the order takes in a file.
-func (w *writing) length(i int) int {
+func (w *flushJob) length(i int) int {
 	v := w.t.newest(w.order[i])
 	return boltElement + len(v.key) + len(v.stored)
 }
 
 // rewrite writes a new file with the records of the old one and those of w, and
 // puts it in its place.
-func (s *diskStore) rewrite(w *writing) error {
+func (s *diskStore) rewrite(w *flushJob) error {
 	if err := s.file.pin(s); err != nil {
 		return err
 	}
 	defer s.file.unpin()
 	path := s.path()
-	part := path + partSuffix
+	part := path + tempSuffix
 	state, err := s.copyTo(part, w)
 	var f *boltFile
 	if err == nil {
@@ -155,20 +157,20 @@ func (s *diskStore) rewrite(w *writing) error {
 	if err != nil {
 		_ = s.disk.fsys.Remove(part) // if that does not succeed the next start does it
 		if vfs.IsExhausted(err) {
-			err = &vfs.NotCreatedError{err} // also of a sync
+			err = &vfs.NotCreatedError{Err: err} // also of a sync
 		}
 		return err
 	}
-	s.landing.Lock()
+	s.installMu.Lock()
 	if err := vfs.RenameDurably(s.disk.fsys, part, path); err != nil {
-		s.landing.Unlock()
+		s.installMu.Unlock()
 		// Which of the two files has the name is not known: nothing more is tried.
 		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.close()) //nolint:errorlint // see above
 	}
 	old, err := s.file.replace(s, f)
 	size := fileSize(path)
-	s.landed(w, &state, fileUse{size: size, copied: size, floor: w.floor})
-	s.landing.Unlock()
+	s.install(w, &state, fileUse{size: size, rewritten: size, watermark: w.watermark})
+	s.installMu.Unlock()
 	if old != nil {
 		err = errors.Join(err, old.close())
 	}
@@ -184,7 +186,7 @@ func createStoreFile(fsys vfs.FS, path string, id Identity, state *fileState) (*
 	if err := fsys.MakeDir(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
-	part := path + partSuffix
+	part := path + tempSuffix
 	out, err := fsys.Create(part, 0)
 	if err != nil {
 		return nil, err
@@ -208,14 +210,14 @@ func createStoreFile(fsys vfs.FS, path string, id Identity, state *fileState) (*
 }
 
 // copyTo writes the new file to path.
-func (s *diskStore) copyTo(path string, w *writing) (state fileState, err error) {
+func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error) {
 	out, err := s.disk.fsys.Create(path, 0)
 	if err != nil {
 		return state, err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	c := recordCopy{w: newBoltWriter(out), from: w, order: w.order, state: w.state, unwanted: &s.unwanted}
-	c.w.pace = s.pace
+	c := merger{w: newBoltWriter(out), job: w, order: w.order, state: w.state, dropping: &s.dropping}
+	c.w.pace = s.throttle
 	if err := s.view(c.records); err != nil {
 		return state, err
 	}
@@ -233,55 +235,55 @@ func (w *boltWriter) finishStore(id Identity, state *fileState, tree *Tree) erro
 		return err
 	}
 	w.begin(metaBucket)
-	w.put([]byte(identityKey), seal(identityKey, b))
-	w.put([]byte(stateKey), seal(stateKey, state.encode()))
+	w.put([]byte(identityKey), addChecksum(identityKey, b))
+	w.put([]byte(stateKey), addChecksum(stateKey, state.encode()))
 	if tree != nil {
-		w.put([]byte(treeKey), seal(treeKey, tree.Append(nil)))
+		w.put([]byte(treeKey), addChecksum(treeKey, tree.Append(nil)))
 	}
 	return w.finishFile()
 }
 
-// recordCopy merges the records of a file with those of a table.
-type recordCopy struct {
+// merger merges the records of a file with those of a table.
+type merger struct {
 	w     *boltWriter
-	from  *writing
+	job   *flushJob
 	order []uint32  // what of the table is to come
 	state fileState // of the new file
 	tree  Tree      // of the new file
 	err   error
 	y     yielder
 
-	unwanted *atomic.Bool // the store is being dropped
+	dropping *atomic.Bool // the store is being dropped
 }
 
-func (c *recordCopy) records(r *boltReader) error {
+func (c *merger) records(r *boltReader) error {
 	if err := readTree(r.tx, &c.tree); err != nil {
 		return err
 	}
 	c.w.begin(recordsBucket)
-	if err := r.pages.walk(nil, c.old); err != nil {
+	if err := r.pages.walk(nil, c.fromFile); err != nil {
 		return err
 	}
 	for c.err == nil && len(c.order) > 0 {
-		c.newer(nil, nil)
+		c.fromMemtable(nil, nil)
 	}
 	return errors.Join(c.err, c.w.err)
 }
 
-// old takes a record of the old file; false if the copy has failed.
-func (c *recordCopy) old(key, stored []byte) bool {
-	if c.y.yield(len(stored)); c.unwanted.Load() {
+// fromFile takes a record of the old file; false if the copy has failed.
+func (c *merger) fromFile(key, stored []byte) bool {
+	if c.y.yield(len(stored)); c.dropping.Load() {
 		c.err = ErrClosed
 		return false
 	}
 	for len(c.order) > 0 {
-		n := bytes.Compare(c.from.t.key(c.order[0]), key)
+		n := bytes.Compare(c.job.t.key(c.order[0]), key)
 		if n < 0 {
-			c.newer(nil, nil)
+			c.fromMemtable(nil, nil)
 			continue
 		}
 		if n == 0 {
-			c.newer(key, stored)
+			c.fromMemtable(key, stored)
 			return c.err == nil && c.w.err == nil
 		}
 		break
@@ -290,7 +292,7 @@ func (c *recordCopy) old(key, stored []byte) bool {
 	if c.err = err; err != nil {
 		return false
 	}
-	if c.reaps(&r) {
+	if c.collects(&r) {
 		c.count().remove(key, recordDigest(key, &r))
 		return true
 	}
@@ -298,10 +300,10 @@ func (c *recordCopy) old(key, stored []byte) bool {
 	return c.w.err == nil
 }
 
-// newer takes the next record of the table, in place of what is stored under its
+// fromMemtable takes the next record of the table, in place of what is stored under its
 // key in the old file if that is given.
-func (c *recordCopy) newer(key, old []byte) {
-	v := c.from.t.newest(c.order[0])
+func (c *merger) fromMemtable(key, old []byte) {
+	v := c.job.t.newest(c.order[0])
 	c.order = c.order[1:]
 	if key != nil {
 		r, err := parseRecord(key, old)
@@ -312,32 +314,32 @@ func (c *recordCopy) newer(key, old []byte) {
 	} else {
 		key = v.key
 	}
-	if r := recordOf(v.stored); !c.reaps(&r) {
+	if r := recordOf(v.stored); !c.collects(&r) {
 		c.count().add(key, digestOf(key, v.stored))
 		c.w.put(key, v.stored)
 	}
 	c.y.yield(len(v.stored))
 }
 
-func (c *recordCopy) count() tally { return tally{&c.state.digest, &c.tree} }
+func (c *merger) count() tally { return tally{&c.state.digest, &c.tree} }
 
-// reaps reports whether r is a tombstone that is not needed any more, and notes it.
-func (c *recordCopy) reaps(r *vnodes.Record) bool {
-	reaps := r.Deleted() && r.Stamp.Time < c.from.floor
-	c.from.reaped = c.from.reaped || reaps
+// collects reports whether r is a tombstone that is not needed any more, and notes it.
+func (c *merger) collects(r *vnodes.Record) bool {
+	reaps := r.Deleted() && r.Stamp.Time < c.job.watermark
+	c.job.collected = c.job.collected || reaps
 	return reaps
 }
 
-// paceBytes is how many bytes of a new file are written in a second by a checkpoint
+// flushRate is how many bytes of a new file are written in a second by a checkpoint
 // that nobody waits for: the disk is the log's.
-const paceBytes = 64 << 20
+const flushRate = 64 << 20
 
-// pace takes the time that writing n bytes should take.
-func (s *diskStore) pace(n int) {
-	if s.awaited.Load() > 0 || s.disk.hurried() {
+// throttle takes the time that writing n bytes should take.
+func (s *diskStore) throttle(n int) {
+	if s.flushWaiters.Load() > 0 || s.disk.urgent() {
 		return
 	}
-	s.disk.rests(time.Second * time.Duration(n) / paceBytes)
+	s.disk.sleep(time.Second * time.Duration(n) / flushRate)
 }
 
 // yielder lets others run now and then in a long loop: a checkpoint has time, and

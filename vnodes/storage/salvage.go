@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// longestSalvaged is the length of the longest value that is taken from a damaged
+// maxSalvaged is the length of the longest value that is taken from a damaged
 // file; a longer one comes from another replica.
-const longestSalvaged = 16 << 20
+const maxSalvaged = 16 << 20
 
 // Salvage calls take with what can still be read of a quarantined store: the
 // records in pages of its file, and the entries in the log, whose checksums are
@@ -21,7 +23,12 @@ func (d *Disk) Salvage(a *Quarantined, take func([]Write) error) error {
 	if err != nil || a.file == 0 {
 		return err
 	}
-	return d.log.salvage(a.file, a.from, func(_ position, writes []Write) error { return take(writes) })
+	return d.log.Scan(a.file, a.from, func(_ wal.Position, payload []byte) error {
+		if writes, err := ParseWrites(payload); err == nil {
+			return take(writes)
+		}
+		return nil
+	})
 }
 
 // salvageFile reads all leaf pages, whichever tree they are or were in.
@@ -69,7 +76,7 @@ func (p *boltPage) salvage() (writes []Write) {
 		}
 		pos, klen, vlen := uint64(ne.Uint32(e[4:])), uint64(ne.Uint32(e[8:])), uint64(ne.Uint32(e[12:]))
 		key, err := p.bytes(at+pos, klen)
-		if err != nil || klen == 0 || vlen > longestSalvaged || ne.Uint32(e)&boltBucketFlag != 0 {
+		if err != nil || klen == 0 || vlen > maxSalvaged || ne.Uint32(e)&boltBucketFlag != 0 {
 			continue
 		}
 		if k := string(key); k == identityKey || k == stateKey || k == treeKey {
@@ -84,68 +91,4 @@ func (p *boltPage) salvage() (writes []Write) {
 		}
 	}
 	return writes
-}
-
-// salvage calls take with the writes of every whole entry of file in the segments from
-// that of position from on, and where the entry is.
-func (l *commitLog) salvage(file uint64, from position, take func(position, []Write) error) error {
-	var failed error
-	for _, s := range l.segments() {
-		if s.number < from.segment() {
-			continue
-		}
-		b, err := l.content(s)
-		if err != nil {
-			return fmt.Errorf("salvage: %w", err)
-		}
-		scan := segmentScan{number: s.number, seed: entrySeed(l.id, s.number), b: b, known: true}
-		scan.visit = func(of uint64, at position, payload []byte) {
-			if of != file || failed != nil {
-				return
-			}
-			if writes, err := ParseWrites(payload); err == nil {
-				failed = take(at, writes)
-			}
-		}
-		scan.run()
-		if failed != nil {
-			return failed
-		}
-	}
-	return nil
-}
-
-// segments are those that are needed and have been begun, oldest first.
-func (l *commitLog) segments() []segment {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var all []segment
-	for _, s := range l.old {
-		if s.number >= l.oldest {
-			all = append(all, *s)
-		}
-	}
-	return append(all, *l.active)
-}
-
-// content reads a segment.
-func (l *commitLog) content(s segment) (b []byte, err error) {
-	f, err := l.fsys.Open(s.path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	b = make([]byte, s.length)
-	n, err := f.ReadAt(b, 0)
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return b[:n], err
-}
-
-// reaches reports whether the log still has everything from p on.
-func (l *commitLog) reaches(p position) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return p.segment() >= l.oldest
 }

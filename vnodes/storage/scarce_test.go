@@ -32,10 +32,10 @@ func TestOutOfDescriptors(t *testing.T) {
 	st := createStore(t, d).(*diskStore)
 	put(t, st, "a", "v", 1)
 	scarceOnce(files, "kv")
-	if err := st.checkpoint(); !errors.Is(err, syscall.EMFILE) {
+	if err := st.flush(); !errors.Is(err, syscall.EMFILE) {
 		t.Fatalf("a checkpoint: %v", err)
 	}
-	if err := st.checkpoint(); err != nil {
+	if err := st.flush(); err != nil {
 		t.Errorf("the next one: %v", err)
 	}
 
@@ -47,8 +47,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	if !errors.Is(refused, syscall.EMFILE) || d.Err() != nil {
 		t.Fatalf("%v; the log: %v", refused, d.Err())
 	}
-	d.log.mu.Lock()
-	d.log.noRoomAt = d.log.noRoomAt.Add(-retryPause)
-	d.log.mu.Unlock()
-	put(t, st, "later", strings.Repeat("v", 1000), 2)
+	storagetest.Until(t, "the log retries", func() bool {
+		return appendSync(st, write("later", strings.Repeat("v", 1000), 2)) == nil
+	})
 }

@@ -34,18 +34,18 @@ func (d *Disk) Verify(name string) (found, err error) { return d.scrubFile(name,
 // scrub reads all files and the log again and again, at a bounded rate, and tells
 // of what is damaged before anybody needs it.
 func (d *Disk) scrub() {
-	for rest := scrubFirst; d.rests(rest); {
+	for rest := scrubFirst; d.sleep(rest); {
 		began := time.Now()
 		if err := d.Scrub(); err != nil && !errors.Is(err, errStopped) {
 			d.logger.Warn("scrub ended early", "err", err)
 		}
 		d.scrubs.passes.Add(1)
-		rest = max(d.opts.ScrubRest, 4*time.Since(began))
+		rest = max(d.opts.ScrubPause, 4*time.Since(began))
 	}
 }
 
-// rests waits; false if the disk closes.
-func (d *Disk) rests(wait time.Duration) bool {
+// sleep waits; false if the disk closes.
+func (d *Disk) sleep(wait time.Duration) bool {
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
@@ -64,7 +64,7 @@ func (d *Disk) Scrub() error {
 	if err != nil {
 		return err
 	}
-	pace := &pace{disk: d, began: time.Now()}
+	pace := &scrubLimiter{disk: d, began: time.Now()}
 	for _, name := range names {
 		if _, err := d.scrubFile(name, pace); err != nil {
 			return err
@@ -75,7 +75,7 @@ func (d *Disk) Scrub() error {
 
 // scrubFile checks one store's file and tells of damage: to its caller too. The
 // error says that the pass is at its end.
-func (d *Disk) scrubFile(name string, pace *pace) (found, err error) {
+func (d *Disk) scrubFile(name string, pace *scrubLimiter) (found, err error) {
 	for try := 1; ; try++ {
 		found, again, err := d.scrubOnce(name, pace, try == scrubTries)
 		if err != nil || !again {
@@ -88,10 +88,10 @@ func (d *Disk) scrubFile(name string, pace *pace) (found, err error) {
 // transaction, which would keep bbolt from using pages again: what looks damaged in
 // a file that has changed meanwhile may not be. again asks for another try; the last
 // one holds checkpoints up, and reads as fast as it can.
-func (d *Disk) scrubOnce(name string, pace *pace, last bool) (found error, again bool, err error) {
+func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found error, again bool, err error) {
 	if s := d.storeNamed(name); s != nil && last {
-		s.lockCheckpoints()
-		defer s.checkpointing.Unlock()
+		s.lockFlush()
+		defer s.flushMu.Unlock()
 		pace = nil
 	}
 	f, err := os.Open(d.path(name))
@@ -149,35 +149,35 @@ func (d *Disk) verify(key []byte, v boltValue) error {
 	if v.n < recordHeader {
 		return fmt.Errorf("record %s of page %d is %d bytes long: %w", shortKey(key), v.page.id, v.n, ErrCorrupt)
 	}
-	head, err := v.page.bytes(v.off, sealHeader)
+	head, err := v.page.bytes(v.off, checksumSize)
 	if err != nil {
 		return err
 	}
-	want := [sealHeader]byte(head)
+	want := [checksumSize]byte(head)
 	sum := crc32.Checksum(key, castagnoli())
-	for off, end := v.off+sealHeader, v.off+v.n; off < end; off += scrubPiece {
+	for off, end := v.off+checksumSize, v.off+v.n; off < end; off += scrubPiece {
 		b, err := v.page.bytes(off, min(scrubPiece, end-off))
 		if err != nil {
 			return err
 		}
 		sum = crc32.Update(sum, castagnoli(), b)
 	}
-	if [sealHeader]byte{byte(sum >> 24), byte(sum >> 16), byte(sum >> 8), byte(sum)} != want {
+	if [checksumSize]byte{byte(sum >> 24), byte(sum >> 16), byte(sum >> 8), byte(sum)} != want {
 		return fmt.Errorf("checksum of record %s of page %d: %w", shortKey(key), v.page.id, ErrCorrupt)
 	}
 	return nil
 }
 
-// pace keeps the scrub at the disk's rate and lets others go first.
-type pace struct {
+// scrubLimiter keeps the scrub at the disk's rate and lets others go first.
+type scrubLimiter struct {
 	disk  *Disk
 	began time.Time
 	done  int64
 }
 
-// after counts n bytes that were read, and waits for as long as they are ahead of
+// wait counts n bytes that were read, and waits for as long as they are ahead of
 // the rate.
-func (p *pace) after(n int) error {
+func (p *scrubLimiter) wait(n int) error {
 	if p.disk.stopping() {
 		return errStopped
 	}
@@ -185,7 +185,7 @@ func (p *pace) after(n int) error {
 	p.disk.scrubs.bytes.Add(int64(n))
 	runtime.Gosched()
 	due := time.Duration(float64(p.done) / float64(p.disk.opts.ScrubBytes) * float64(time.Second))
-	if ahead := due - time.Since(p.began); ahead > 10*time.Millisecond && !p.disk.rests(ahead) {
+	if ahead := due - time.Since(p.began); ahead > 10*time.Millisecond && !p.disk.sleep(ahead) {
 		return errStopped
 	}
 	return nil
@@ -194,13 +194,27 @@ func (p *pace) after(n int) error {
 // pacedReader reads a file at a pace, or as fast as it can without one.
 type pacedReader struct {
 	r    io.ReaderAt
-	pace *pace
+	pace *scrubLimiter
 }
 
 func (p *pacedReader) ReadAt(b []byte, at int64) (int, error) {
 	n, err := p.r.ReadAt(b, at)
 	if p.pace != nil && err == nil {
-		err = p.pace.after(n)
+		err = p.pace.wait(n)
 	}
 	return n, err
 }
+
+// scrubLog verifies the log. Its records are also in the memtables, so a flush makes a
+// damaged segment unnecessary.
+func (d *Disk) scrubLog(pace *scrubLimiter) error {
+	bad, path, err := d.log.Scrub(pace.wait)
+	if bad == 0 {
+		return err
+	}
+	d.logger.Warn("segment of the commit log is damaged; all stores are written to their files",
+		"position", bad.String(), "file", path)
+	return errors.Join(d.Flush(), d.trim())
+}
+
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }

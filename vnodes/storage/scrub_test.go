@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
@@ -62,7 +61,7 @@ func TestScrubFindsDamage(t *testing.T) {
 		}
 		storagetest.FlipBit(t, path, at)
 	}
-	at := bytes.Index(storagetest.ReadFile(t, path), []byte(treeKey)) + len(treeKey) + 2*sealHeader
+	at := bytes.Index(storagetest.ReadFile(t, path), []byte(treeKey)) + len(treeKey) + 2*checksumSize
 	storagetest.FlipBit(t, path, at)
 	scrubNow(t, d)
 	if errs := told(); len(errs) != 4 || !errors.Is(errs[3], ErrCorrupt) || !strings.Contains(errs[3].Error(), treeKey) {
@@ -110,6 +109,7 @@ func TestScrubBesideCheckpoints(t *testing.T) {
 // A segment of the log that is needed is damaged while the node runs: its records
 // are in memory, and go to their files; the next start does not need the segment.
 func TestScrubOfLog(t *testing.T) {
+	const segmentHeader = 128
 	for _, at := range []int{70, segmentHeader + 9, segmentHeader + 3000, -40} {
 		opts := Options{SegmentBytes: 16 << 10}
 		d, told := scrubbed(t, opts)
@@ -123,25 +123,25 @@ func TestScrubOfLog(t *testing.T) {
 			model[string(w.Key)] = w.Record
 		}
 		scrubNow(t, d)
-		before := d.log.segments()
-		if len(before) < 4 || d.scrubs.bytes.Load() < 32<<10 {
-			t.Fatalf("%d segments, %d bytes read", len(before), d.scrubs.bytes.Load())
+		before := d.log.End().Segment()
+		if before < 4 || d.scrubs.bytes.Load() < 32<<10 {
+			t.Fatalf("%d segments, %d bytes read", before, d.scrubs.bytes.Load())
 		}
-		hurt := before[1]
-		content := storagetest.ReadFile(t, hurt.path)
+		hurt := segmentPath(d.dir, 2)
+		content := storagetest.ReadFile(t, hurt)
 		if at < 0 {
 			at += len(bytes.TrimRight(content, "\x00"))
 		}
-		storagetest.FlipBit(t, hurt.path, at)
+		storagetest.FlipBit(t, hurt, at)
 		if at == 70 { // the header is there twice
-			storagetest.FlipBit(t, hurt.path, 7)
+			storagetest.FlipBit(t, hurt, 7)
 		}
 		scrubNow(t, d)
 		if errs := told(); len(errs) > 0 {
 			t.Errorf("byte %d: %v", at, errs)
 		}
-		if d.log.needed(hurt) {
-			t.Errorf("byte %d of %s: the damaged segment is still needed", at, filepath.Base(hurt.path))
+		if d.log.Start().Segment() <= 2 {
+			t.Errorf("byte %d of %s: the damaged segment is still needed", at, filepath.Base(hurt))
 		}
 		dir := killedCopy(t, d.dir)
 		after, err := openDisk(t, dir, opts).Open(testID, "kv/p0000.bolt")
@@ -151,53 +151,6 @@ func TestScrubOfLog(t *testing.T) {
 		if err := model.miscounts(after); err != nil {
 			t.Errorf("byte %d: %v", at, err)
 		}
-	}
-}
-
-// The log has gone on to a file that it used before, and not written to it yet: what lies
-// there is old, not damaged.
-func TestScrubBesideNewSegment(t *testing.T) {
-	files := storagetest.NewFaultFS()
-	d := openDisk(t, t.TempDir(), Options{FS: files, SegmentBytes: 8 << 10})
-	st := createStore(t, d)
-	appendUntil := func(segment uint64, wait bool) {
-		for d.log.position().segment() < segment {
-			storagetest.Until(t, "the next segment is ready", func() bool {
-				d.log.mu.Lock()
-				defer d.log.mu.Unlock()
-				return d.log.next != nil || d.log.offset <= d.log.active.length/2
-			})
-			st.Append([]Write{write("a", strings.Repeat("v", 1000), 1)}, func(error) {})
-			if wait {
-				if err := st.Sync(); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-	}
-	appendUntil(5, true)
-	if err := errors.Join(d.Flush(), d.trim()); err != nil {
-		t.Fatal(err)
-	}
-	appendUntil(6, true)
-	stalled, release := files.Stall("write")
-	defer release()
-	appendUntil(7, false)
-	<-stalled
-	segments := d.log.segments()
-	header := make([]byte, segmentHeader)
-	if err := d.log.readSegment(segments[len(segments)-1], header, 0, nil); err != nil || bytes.Equal(header, make([]byte, segmentHeader)) {
-		t.Fatalf("the last segment is a new file; %v", err)
-	}
-	scrubbed := make(chan error, 1)
-	go func() { scrubbed <- d.scrubLog(nil) }()
-	select {
-	case err := <-scrubbed:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(10 * time.Second):
-		t.Error("all stores are written, as if the log were damaged")
 	}
 }
 

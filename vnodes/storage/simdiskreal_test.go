@@ -193,7 +193,7 @@ func TestSimDiskReplace(t *testing.T) {
 }
 
 func replaceInSteps(d *simDisk, path string) error {
-	f, err := d.Create(path+partSuffix, 0)
+	f, err := d.Create(path+tempSuffix, 0)
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func replaceInSteps(d *simDisk, path string) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return vfs.RenameDurably(d, path+partSuffix, path)
+	return vfs.RenameDurably(d, path+tempSuffix, path)
 }
 
 // What was not synced is lost, but for the part of the last write that is torn off.

@@ -49,7 +49,7 @@ type Mark struct {
 // a large disk is meant for the same amount of work as of a small one.
 type defaultMark struct {
 	percent float64
-	most    int64
+	limit   int64
 }
 
 // of is the mark in bytes on a disk of total bytes.
@@ -60,7 +60,7 @@ func (m Mark) of(total int64, def defaultMark) int64 {
 	case m.Percent > 0:
 		return int64(float64(total) * m.Percent / 100)
 	}
-	return min(int64(float64(total)*def.percent/100), def.most)
+	return min(int64(float64(total)*def.percent/100), def.limit)
 }
 
 // ParseMark reads a Mark: "10%", "10GiB", "500MB", "4096", or "0" for nothing but

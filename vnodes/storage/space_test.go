@@ -12,7 +12,7 @@ import (
 
 func TestParseMark(t *testing.T) {
 	const total = 1000 << 20
-	def := defaultMark{percent: 10, most: 50 << 20}
+	def := defaultMark{percent: 10, limit: 50 << 20}
 	for text, want := range map[string]int64{
 		"": 50 << 20, "10%": 100 << 20, "0.5%": total / 200, "0": 1, "0%": 1, "4096": 4096, "1.5KiB": 1536, "2 MiB": 2 << 20,
 		"10GiB": 10 << 30, "500MB": 500e6, "3 B": 3, "1kB": 1000, "1TB": 1e12,
@@ -71,31 +71,21 @@ func TestFullDiskShortensLog(t *testing.T) {
 		put(t, st, fmt.Sprint(i), strings.Repeat("v", 10_000), 1)
 	}
 	room.Free.Store(1)
-	storagetest.Until(t, "all is in the files", func() bool { return d.tables.Load() == 0 })
+	storagetest.Until(t, "all is in the files", func() bool { return d.memtableBytes.Load() == 0 })
 	storagetest.Until(t, "no old segment is kept", func() bool {
-		d.log.mu.Lock()
-		defer d.log.mu.Unlock()
-		return len(d.log.old) == 0
+		return d.log.SizeBefore(d.log.End()) == 0
 	})
-	if s := d.Stats(); s.Checkpoints == 0 || s.CheckpointTime == 0 || s.TableBytes != 0 || s.LogBytes != d.log.bytes() {
+	if s := d.Stats(); s.Checkpoints == 0 || s.CheckpointTime == 0 || s.TableBytes != 0 || s.LogBytes != d.log.Size() {
 		t.Errorf("%+v", s)
 	}
 }
 
-// Segments are not made longer than room allows, and a small disk gets a small log.
-func TestSegmentsFitTheRoom(t *testing.T) {
+// A small disk gets a small log.
+func TestSmallDiskLimits(t *testing.T) {
 	room := storagetest.NewSpaceFS(vfs.OS{})
 	d := openDisk(t, t.TempDir(), Options{FS: room})
 	if d.opts.SegmentBytes != storagetest.SpaceTotal/32 || d.opts.MemtableBytes != storagetest.SpaceTotal/64 || d.opts.LogBytes != storagetest.SpaceTotal/8 {
 		t.Errorf("%+v", d.opts)
-	}
-	l := d.log
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for left, want := range map[int64]int64{-1: 2 << 20, 100 << 20: 2 << 20, 12 << 20: 3 << 19, 5 << 20: 1 << 20, 0: 1 << 20} {
-		if l.roomLeft = left; l.nextLength() != want {
-			t.Errorf("with %d left a segment has %d, want %d", left, l.nextLength(), want)
-		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // Storage keeps stores under names: paths of at least two elements, such as
@@ -51,16 +53,16 @@ func (id Identity) check(asked Identity) error {
 	return nil
 }
 
-// partSuffix ends the name of a file that is being made.
-const partSuffix = ".tmp"
+// tempSuffix ends the name of a file that is being made.
+const tempSuffix = ".tmp"
 
-// asideSuffix ends the name of a damaged file that was put out of the way. It
+// quarantineSuffix ends the name of a damaged file that was put out of the way. It
 // is no store's: nobody lists or opens it, and its entries in the log are nobody's.
-const asideSuffix = ".aside"
+const quarantineSuffix = ".aside"
 
 func checkName(name string) error {
 	ok := fs.ValidPath(name) && strings.Contains(name, "/") &&
-		!strings.HasSuffix(name, partSuffix) && !strings.HasSuffix(name, asideSuffix) && !strings.HasSuffix(name, segmentSuffix)
+		!strings.HasSuffix(name, tempSuffix) && !strings.HasSuffix(name, quarantineSuffix) && !strings.HasSuffix(name, wal.SegmentSuffix)
 	for i := range len(name) {
 		c := name[i]
 		ok = ok && (c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || strings.IndexByte("._-/", c) >= 0)

@@ -151,7 +151,7 @@ func TestStorageRename(t *testing.T) {
 // nobody's way.
 func TestCreateAfterCrash(t *testing.T) {
 	dir := t.TempDir()
-	part := filepath.Join(dir, filepath.FromSlash(testName)+partSuffix)
+	part := filepath.Join(dir, filepath.FromSlash(testName)+tempSuffix)
 	if err := os.MkdirAll(filepath.Dir(part), 0o700); err != nil {
 		t.Fatal(err)
 	}

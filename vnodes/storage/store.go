@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // Store holds one vnode's records, tombstones included, ordered by key bytes.
@@ -50,8 +51,8 @@ type Store interface {
 	Drop() error
 }
 
-// keptScratch is the longest value for which memory is kept to be used again, in each vnode.
-const keptScratch = 4 << 10
+// maxScratch is the longest value for which memory is kept to be used again, in each vnode.
+const maxScratch = 4 << 10
 
 // ScratchStore is a Store that copies what is appended before Append returns, so that
 // a record that is only looked at need not be copied, or into memory that is used again.
@@ -72,7 +73,7 @@ type Digest struct {
 }
 
 // ErrClosed is returned by a Store after Close or Drop.
-var ErrClosed = errors.New("store is closed")
+var ErrClosed = wal.ErrClosed
 
 // ErrCorrupt reports a stored record or file whose checksum or identity does not match.
 var ErrCorrupt = errors.New("stored data is corrupt")

@@ -25,7 +25,7 @@ func (f *storeFile) use(s *diskStore, fn func(*boltFile) error) error {
 		if err := f.open(s); err != nil {
 			return err
 		}
-		s.disk.boundOpen()
+		s.disk.limitOpenFiles()
 		f.mu.RLock()
 	}
 	defer f.mu.RUnlock()
@@ -56,7 +56,7 @@ func (f *storeFile) open(s *diskStore) error {
 func (f *storeFile) put(s *diskStore, b *boltFile) {
 	f.bolt = b
 	f.used.Store(s.disk.clock.Add(1)) // the last to be closed
-	s.disk.opened()
+	s.disk.fileOpened()
 }
 
 // pin opens the file and keeps it open until unpin: whoever opened it by its name
@@ -79,14 +79,14 @@ func (f *storeFile) replace(s *diskStore, b *boltFile) (old *boltFile, err error
 		return nil, errors.Join(ErrClosed, b.close())
 	}
 	if old = f.bolt; old != nil {
-		s.disk.rested()
+		s.disk.fileClosed()
 	}
 	f.put(s, b)
 	return old, nil
 }
 
-// rest closes the file, unless it is in use, pinned or broken, and reports whether it did.
-func (f *storeFile) rest(s *diskStore) (bool, error) {
+// evict closes the file, unless it is in use, pinned or broken, and reports whether it did.
+func (f *storeFile) evict(s *diskStore) (bool, error) {
 	if !f.mu.TryLock() {
 		return false, nil
 	}
@@ -96,7 +96,7 @@ func (f *storeFile) rest(s *diskStore) (bool, error) {
 	}
 	err := f.bolt.close()
 	f.bolt = nil
-	s.disk.rested()
+	s.disk.fileClosed()
 	return true, err
 }
 
@@ -110,6 +110,6 @@ func (f *storeFile) close(s *diskStore) error {
 	}
 	err := f.bolt.close()
 	f.bolt = nil
-	s.disk.rested()
+	s.disk.fileClosed()
 	return err
 }

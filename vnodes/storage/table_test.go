@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // A table is like a map of versions, whatever is asked of it in between.
@@ -16,17 +17,17 @@ func TestTableLikeModel(t *testing.T) {
 	pool := newBlockPool()
 	defer pool.close()
 	rapid.Check(t, func(rt *rapid.T) {
-		tab := newTable(pool)
+		tab := newMemtable(pool)
 		defer tab.free()
 		type versions []struct {
-			at position
+			at wal.Position
 			r  vnodes.Record
 		}
 		model := make(map[string]versions)
-		now, durable := position(1), position(1)
-		var p page // used again, as a chunk does
+		now, durable := wal.Position(1), wal.Position(1)
+		var p excerpt // used again, as a chunk does
 		// seen is the newest version before a position, nil if there is none.
-		seen := func(key string, before position) *vnodes.Record {
+		seen := func(key string, before wal.Position) *vnodes.Record {
 			all := model[key]
 			for i := range slices.Backward(all) {
 				if all[i].at < before {
@@ -44,7 +45,7 @@ func TestTableLikeModel(t *testing.T) {
 					}
 					tab.set(key, &r, now, durable)
 					model[string(key)] = append(model[string(key)], struct {
-						at position
+						at wal.Position
 						r  vnodes.Record
 					}{now, r})
 					now++
@@ -53,7 +54,7 @@ func TestTableLikeModel(t *testing.T) {
 			"sync": func(*rapid.T) { durable = now },
 			"find": func(rt *rapid.T) {
 				key := drawStoreKey(rt)
-				for _, before := range []position{durable, now} {
+				for _, before := range []wal.Position{durable, now} {
 					v, ok := tab.visible(key, before)
 					want := seen(string(key), before)
 					if ok != (want != nil) {
@@ -62,7 +63,7 @@ func TestTableLikeModel(t *testing.T) {
 					if !ok {
 						continue
 					}
-					if got, err := ownRecord(key, v.stored); err != nil || !equalRecords(got, *want) {
+					if got, err := cloneRecord(key, v.stored); err != nil || !equalRecords(got, *want) {
 						rt.Fatalf("%s before %v: %+v, %v, not %+v", shortKey(key), before, got, err, want)
 					}
 				}
@@ -79,8 +80,8 @@ func TestTableLikeModel(t *testing.T) {
 					}
 				}
 				p.read(tab, from, durable)
-				if !p.cut && len(p.items) != len(want) || p.cut && len(p.items) == 0 {
-					rt.Fatalf("%d of %d keys, cut %v", len(p.items), len(want), p.cut)
+				if !p.truncated && len(p.items) != len(want) || p.truncated && len(p.items) == 0 {
+					rt.Fatalf("%d of %d keys, cut %v", len(p.items), len(want), p.truncated)
 				}
 				for i, k := range p.items {
 					got, err := parseRecord(k.key, k.stored)
@@ -109,10 +110,10 @@ func TestBlocksComeBack(t *testing.T) {
 	pool := newBlockPool()
 	defer pool.close()
 	for range 10 {
-		tab := newTable(pool)
+		tab := newMemtable(pool)
 		for i := range 2000 {
 			r := vnodes.Record{Value: make([]byte, 1000)}
-			tab.set([]byte{byte(i >> 8), byte(i)}, &r, position(i+1), 0)
+			tab.set([]byte{byte(i >> 8), byte(i)}, &r, wal.Position(i+1), 0)
 		}
 		r := vnodes.Record{Value: make([]byte, 1<<20)}
 		tab.set([]byte("large"), &r, 9999, 0)

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // The order of a table's keys is kept in runs, each sorted. Keys that have come
@@ -13,7 +15,7 @@ import (
 // times, however often somebody looks in between.
 
 // ordered reports whether the runs hold all keys.
-func (t *table) ordered() bool {
+func (t *memtable) ordered() bool {
 	n := 0
 	if t != nil {
 		n = len(t.keys)
@@ -24,12 +26,12 @@ func (t *table) ordered() bool {
 	return n == 0
 }
 
-// orderAtOnce is how many keys are put in order under one lock.
-const orderAtOnce = 8192
+// sortBatch is how many keys are put in order under one lock.
+const sortBatch = 8192
 
 // order brings the keys that have come since the last call into the runs, up to
 // orderAtOnce of them.
-func (t *table) order() {
+func (t *memtable) order() {
 	have := 0
 	for _, r := range t.runs {
 		have += len(r)
@@ -37,7 +39,7 @@ func (t *table) order() {
 	if have == len(t.keys) {
 		return
 	}
-	run := t.sorted(have, min(have+orderAtOnce, len(t.keys)))
+	run := t.sorted(have, min(have+sortBatch, len(t.keys)))
 	for n := len(t.runs); n > 0 && len(t.runs[n-1]) < 2*len(run); n-- {
 		run = t.mergeRuns(t.runs[n-1], run)
 		t.runs = t.runs[:n-1]
@@ -48,7 +50,7 @@ func (t *table) order() {
 // sorted is the numbers from <= number < to in the order of their keys.
 // They are compared by eight bytes behind what all of them begin with, and by the
 // rest only where these are equal: a comparison of two keys misses the cache twice.
-func (t *table) sorted(from, to int) []uint32 {
+func (t *memtable) sorted(from, to int) []uint32 {
 	type item struct {
 		head   uint64
 		number uint32
@@ -72,7 +74,7 @@ func (t *table) sorted(from, to int) []uint32 {
 }
 
 // commonPrefix is how many bytes those keys have in common.
-func (t *table) commonPrefix(from, to int) int {
+func (t *memtable) commonPrefix(from, to int) int {
 	first := t.key(uint32(from))
 	n := len(first)
 	for number := from + 1; number < to && n > 0; number++ {
@@ -96,7 +98,7 @@ func keyHead(key []byte) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-func (t *table) mergeRuns(a, b []uint32) []uint32 {
+func (t *memtable) mergeRuns(a, b []uint32) []uint32 {
 	merged := make([]uint32, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if bytes.Compare(t.key(a[0]), t.key(b[0])) < 0 {
@@ -108,21 +110,21 @@ func (t *table) mergeRuns(a, b []uint32) []uint32 {
 	return append(append(merged, a...), b...)
 }
 
-// keyed is a copy of a version's stored form with its key.
-type keyed struct{ key, stored []byte }
+// storedRecord is a copy of a version's stored form with its key.
+type storedRecord struct{ key, stored []byte }
 
-// page is records of a table in key order, copied: all from a key on or, if cut,
+// excerpt is records of a table in key order, copied: all from a key on or, if cut,
 // those up to the last one here.
-type page struct {
-	items []keyed
-	buf   []byte // what they point to
-	cut   bool
+type excerpt struct {
+	items     []storedRecord
+	buf       []byte // what they point to
+	truncated bool
 }
 
 // read makes p the durable versions of t from key on, as many as fill a chunk. All keys
 // must be ordered. What p was before is overwritten.
-func (p *page) read(t *table, key []byte, durable position) {
-	p.items, p.buf, p.cut = p.items[:0], p.buf[:0], false
+func (p *excerpt) read(t *memtable, key []byte, durable wal.Position) {
+	p.items, p.buf, p.truncated = p.items[:0], p.buf[:0], false
 	if t == nil {
 		return
 	}
@@ -138,23 +140,23 @@ func (p *page) read(t *table, key []byte, durable position) {
 		if !ok {
 			return
 		}
-		v, durably := t.seen(t.newest(number), durable)
+		v, durably := t.durableVersion(t.newest(number), durable)
 		if !durably {
 			continue
 		}
 		if len(p.items) > chunkRecords || len(p.buf) > chunkBytes {
-			p.cut = true
+			p.truncated = true
 			return
 		}
 		start := len(p.buf)
 		p.buf = append(append(p.buf, v.key...), v.stored...)
 		middle := start + len(v.key)
-		p.items = append(p.items, keyed{p.buf[start:middle:middle], p.buf[middle:len(p.buf):len(p.buf)]})
+		p.items = append(p.items, storedRecord{p.buf[start:middle:middle], p.buf[middle:len(p.buf):len(p.buf)]})
 	}
 }
 
 // pop takes the first of all runs' heads, false if they are empty.
-func (t *table) pop(heads [][]uint32) (uint32, bool) {
+func (t *memtable) pop(heads [][]uint32) (uint32, bool) {
 	first := -1
 	for i, h := range heads {
 		if len(h) > 0 && (first < 0 || bytes.Compare(t.key(h[0]), t.key(heads[first][0])) < 0) {
@@ -169,14 +171,14 @@ func (t *table) pop(heads [][]uint32) (uint32, bool) {
 	return number, true
 }
 
-// mergePages is the records of both, in key order, up to where both are known;
+// mergeExcerpts is the records of both, in key order, up to where both are known;
 // where both have a key, newer's. It lies in their memory.
-func mergePages(newer, older *page) page {
+func mergeExcerpts(newer, older *excerpt) excerpt {
 	a, b := newer.upTo(older), older.upTo(newer)
 	if len(b) == 0 {
-		return page{items: a, cut: newer.cut || older.cut}
+		return excerpt{items: a, truncated: newer.truncated || older.truncated}
 	}
-	merged := make([]keyed, 0, len(a)+len(b))
+	merged := make([]storedRecord, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		switch c := bytes.Compare(a[0].key, b[0].key); {
 		case c < 0:
@@ -187,16 +189,16 @@ func mergePages(newer, older *page) page {
 			merged, a, b = append(merged, a[0]), a[1:], b[1:]
 		}
 	}
-	return page{items: append(append(merged, a...), b...), cut: newer.cut || older.cut}
+	return excerpt{items: append(append(merged, a...), b...), truncated: newer.truncated || older.truncated}
 }
 
 // upTo is the records of p that are not behind what other knows.
-func (p *page) upTo(other *page) []keyed {
-	if !other.cut {
+func (p *excerpt) upTo(other *excerpt) []storedRecord {
+	if !other.truncated {
 		return p.items
 	}
 	last := other.items[len(other.items)-1].key
-	i, found := slices.BinarySearchFunc(p.items, last, func(k keyed, last []byte) int { return bytes.Compare(k.key, last) })
+	i, found := slices.BinarySearchFunc(p.items, last, func(k storedRecord, last []byte) int { return bytes.Compare(k.key, last) })
 	if found {
 		i++
 	}

@@ -1,12 +1,14 @@
-package storage
+package wal
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,17 +19,22 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// logReplay is how a commitLog tells what it held when it was opened.
-type logReplay struct {
-	// visit is told of each entry, in no order, from several goroutines; payload is
-	// valid only during the call.
-	visit   func(file uint64, at position, payload []byte)
-	workers int
+// Options configure a Log. Only Cork and SpareBytes may be zero.
+type Options struct {
+	FS           vfs.FS
+	Logger       *slog.Logger
+	Cork         Cork
+	SegmentBytes int64 // segments double in size up to this; a longer entry gets a longer one
+	SpareBytes   int64 // total size of trimmed segments kept for reuse
+}
 
+// replay is the state of reading the log in Open.
+type replay struct {
+	visit   func(stream uint64, at Position, payload []byte)
 	buffers sync.Pool // of *[]byte: what a segment is read into
 
 	mu      sync.Mutex
-	damages []damage // what of it cannot be read, in no order
+	damages []Damage // what of it cannot be read, in no order
 	oldest  uint64   // the first segment that was still needed, as far as entries say
 }
 
@@ -41,34 +48,38 @@ type foundSegment struct {
 	end    int64 // where its entries end; 0 if no other segment says so
 }
 
-// openCommitLog opens the log in dir, or makes a new one. It replays what is there
-// and makes sure that all of it is on the disk; new entries go to a new segment.
-func openCommitLog(fsys vfs.FS, dir string, limits logLimits, logger *slog.Logger, replay *logReplay) (*commitLog, error) {
-	if err := fsys.MakeDir(dir); err != nil {
-		return nil, err
+// Open opens or creates the log in dir and returns the damage found in it, in no order.
+//
+// It calls visit with every entry that may still be needed, in no order and from several
+// goroutines; payload is valid only during the call. What it replays is durable. New
+// entries go to a new segment.
+func Open(dir string, opts Options, visit func(stream uint64, at Position, payload []byte)) (*Log, []Damage, error) {
+	if err := opts.FS.MakeDir(dir); err != nil {
+		return nil, nil, err
 	}
-	found, err := findSegments(fsys, dir)
+	found, err := findSegments(opts.FS, dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	l := &commitLog{fsys: fsys, dir: dir, limits: limits, log: logger, broken: make(chan struct{}), roomLeft: -1}
-	newest := foundSegment{}
+	l := &Log{
+		fsys: opts.FS, dir: dir, segmentBytes: opts.SegmentBytes, spareBytes: opts.SpareBytes,
+		log: opts.Logger, cork: opts.Cork, broken: make(chan struct{}), spaceLeft: -1, oldest: 1,
+	}
 	if i := lastBegun(found); i >= 0 {
-		newest = found[i]
-		l.id, l.oldest = newest.info.log, newest.info.oldest
+		l.id, l.oldest = found[i].info.log, found[i].info.oldest
 	} else {
 		_, _ = rand.Read(l.id[:]) // never fails
-		l.oldest = 1
 	}
-	if err := l.replay(found, replay); err != nil {
-		return nil, err
+	r := &replay{visit: visit}
+	if err := l.replay(found, r); err != nil {
+		return nil, nil, err
 	}
-	l.oldest = max(l.oldest, replay.oldest)
-	if err := l.resume(found, replay); err != nil {
-		return nil, err
+	l.oldest = max(l.oldest, r.oldest)
+	if err := l.resume(found); err != nil {
+		return nil, nil, err
 	}
 	l.start()
-	return l, nil
+	return l, r.damages, nil
 }
 
 // findSegments reads the headers of all segments in dir, in order, and deletes
@@ -81,13 +92,13 @@ func findSegments(fsys vfs.FS, dir string) ([]foundSegment, error) {
 	var found []foundSegment
 	for _, name := range names {
 		path := filepath.Join(dir, name)
-		if strings.HasSuffix(name, partSuffix) {
+		if strings.HasSuffix(name, tempSuffix) {
 			if err := fsys.Remove(path); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		number, err := strconv.ParseUint(strings.TrimSuffix(name, segmentSuffix), 16, 64)
+		number, err := strconv.ParseUint(strings.TrimSuffix(name, SegmentSuffix), 16, 64)
 		if err != nil || segmentName(number) != name {
 			continue // nothing of ours
 		}
@@ -97,7 +108,7 @@ func findSegments(fsys vfs.FS, dir string) ([]foundSegment, error) {
 		}
 		found = append(found, s)
 	}
-	slices.SortFunc(found, func(a, b foundSegment) int { return int(int64(a.number - b.number)) })
+	slices.SortFunc(found, func(a, b foundSegment) int { return cmp.Compare(a.number, b.number) })
 	for i := range found[:max(len(found)-1, 0)] {
 		if next := &found[i+1]; next.begun && next.number == found[i].number+1 {
 			found[i].end = next.info.previousEnd
@@ -133,11 +144,11 @@ func lastBegun(found []foundSegment) int {
 }
 
 // replay reads all segments that may be needed, several at a time.
-func (l *commitLog) replay(found []foundSegment, r *logReplay) error {
+func (l *Log) replay(found []foundSegment, r *replay) error {
 	last := lastBegun(found)
 	expected := l.oldest
 	var readers errgroup.Group
-	readers.SetLimit(max(r.workers, 1))
+	readers.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range found {
 		s := &found[i]
 		if s.number < l.oldest {
@@ -146,7 +157,7 @@ func (l *commitLog) replay(found []foundSegment, r *logReplay) error {
 		// A gap behind the last one that was begun is what a start left that was killed
 		// while it removed the others.
 		if s.number > expected && i <= last {
-			r.lost(damage{from: positionOf(expected, 0), to: positionOf(s.number, 0)})
+			r.lost(Damage{From: positionOf(expected, 0), To: positionOf(s.number, 0)})
 		}
 		before := expected - 1
 		expected = s.number + 1
@@ -158,34 +169,29 @@ func (l *commitLog) replay(found []foundSegment, r *logReplay) error {
 		})
 	}
 	err := readers.Wait()
-	r.settle(found)
+	// Segments that a later entry declared trimmed are not missing.
+	r.damages = slices.DeleteFunc(r.damages, func(d Damage) bool { return d.To <= positionOf(r.oldest, 0) })
 	return err
 }
 
 // buffer is n bytes to read into.
-func (r *logReplay) buffer(n int64) []byte {
+func (r *replay) buffer(n int64) []byte {
 	if b, ok := r.buffers.Get().(*[]byte); ok && int64(cap(*b)) >= n {
 		return (*b)[:n]
 	}
 	return make([]byte, n)
 }
 
-func (r *logReplay) lost(d ...damage) {
+func (r *replay) lost(d ...Damage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.damages = append(r.damages, d...)
 }
 
-// settle forgets missing segments of which a later entry said that they were not
-// needed any more.
-func (r *logReplay) settle(found []foundSegment) {
-	r.damages = slices.DeleteFunc(r.damages, func(d damage) bool { return d.to <= positionOf(r.oldest, 0) })
-}
-
 // read replays one segment; before is the number of the last one found before it.
 // followed says that a later one has been begun, so that everything in this one was
 // durable.
-func (l *commitLog) read(s *foundSegment, before uint64, followed bool, r *logReplay) (err error) {
+func (l *Log) read(s *foundSegment, before uint64, followed bool, r *replay) (err error) {
 	f, err := l.fsys.Open(s.path)
 	if err != nil {
 		return err
@@ -214,7 +220,7 @@ func (l *commitLog) read(s *foundSegment, before uint64, followed bool, r *logRe
 
 // readBlank reads a segment without a valid header: it has not been begun, or its
 // first write was torn, or it is damaged.
-func (l *commitLog) readBlank(s *foundSegment, scan *segmentScan, before uint64, followed bool, r *logReplay) error {
+func (l *Log) readBlank(s *foundSegment, scan *segmentScan, before uint64, followed bool, r *replay) error {
 	if s.length < segmentHeader {
 		return nil
 	}
@@ -227,16 +233,16 @@ func (l *commitLog) readBlank(s *foundSegment, scan *segmentScan, before uint64,
 		return nil
 	}
 	// Nobody says any more where the segment before ends: any file may have lost entries there.
-	r.lost(damage{from: positionOf(before, segmentHeader), to: positionOf(s.number, segmentHeader)})
+	r.lost(Damage{From: positionOf(before, segmentHeader), To: positionOf(s.number, segmentHeader)})
 	s.end = scan.run()
 	r.lost(scan.damages...)
 	return nil
 }
 
 // take handles an entry that was read.
-func (r *logReplay) take(file uint64, at position, payload []byte) {
-	if file != trimFile {
-		r.visit(file, at, payload)
+func (r *replay) take(stream uint64, at Position, payload []byte) {
+	if stream != trimStream {
+		r.visit(stream, at, payload)
 		return
 	}
 	if len(payload) == 8 {
@@ -247,7 +253,7 @@ func (r *logReplay) take(file uint64, at position, payload []byte) {
 }
 
 // resume begins a new segment behind those that were found.
-func (l *commitLog) resume(found []foundSegment, r *logReplay) error {
+func (l *Log) resume(found []foundSegment) error {
 	number, previousEnd := uint64(1), int64(0)
 	last := lastBegun(found)
 	for i := range found {
@@ -264,7 +270,7 @@ func (l *commitLog) resume(found []foundSegment, r *logReplay) error {
 	if err := l.removeSpares(); err != nil {
 		return err
 	}
-	s, err := l.newSegment(number, l.limits.first)
+	s, err := l.newSegment(number, l.MinSegment())
 	if err != nil {
 		return fmt.Errorf("make a segment of the commit log: %w", err)
 	}

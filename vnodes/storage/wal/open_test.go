@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"encoding/binary"
@@ -13,10 +13,10 @@ import (
 // holds what was acknowledged.
 func TestLogOfNewerVersion(t *testing.T) {
 	dir := t.TempDir()
-	d := openDisk(t, dir, Options{})
-	put(t, createStore(t, d), "a", "v", 1)
-	killed := killedCopy(t, dir)
-	segments, err := filepath.Glob(filepath.Join(killed, logDir, "*"+segmentSuffix))
+	l, _, _ := openLog(t, dir, testOptions())
+	add(t, l, testStream, "v")
+	must(t, l.Close())
+	segments, err := filepath.Glob(filepath.Join(dir, "*"+SegmentSuffix))
 	if err != nil || len(segments) == 0 {
 		t.Fatal(segments, err)
 	}
@@ -35,7 +35,7 @@ func TestLogOfNewerVersion(t *testing.T) {
 		}
 		written[path] = string(b)
 	}
-	_, err = OpenDisk(killed, Options{})
+	_, _, err = Open(dir, testOptions(), nil)
 	if err == nil || !strings.Contains(err.Error(), "start the newer version again") {
 		t.Errorf("open: %v", err)
 	}

@@ -1,21 +1,28 @@
-package storage
+package wal
 
 import (
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// segmentSuffix ends the name of a segment's file.
-const segmentSuffix = ".segment"
+// SegmentSuffix ends the name of a segment's file.
+const SegmentSuffix = ".segment"
 
-// awaitSegment waits until an entry with a payload of n bytes may find room. The
+// tempSuffix marks a segment that is being created.
+const tempSuffix = ".tmp"
+
+// MinSegment is the size of the first segment, and of all while disk space is short.
+func (l *Log) MinSegment() int64 { return min(1<<20, l.segmentBytes) }
+
+// AwaitSegment waits until an entry with a payload of n bytes may find room. The
 // error says that there is none on the disk for now, or that the log has ended.
-func (l *commitLog) awaitSegment(n int) error {
+func (l *Log) AwaitSegment(n int) error {
 	size := segmentHeader + entrySize + int64(n)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -25,35 +32,35 @@ func (l *commitLog) awaitSegment(n int) error {
 			return err
 		case l.next != nil && size <= l.next.length:
 			return nil
-		case tried && l.noRoom != nil:
-			return l.noRoom
+		case tried && l.prepareErr != nil:
+			return l.prepareErr
 		case l.next != nil: // too short: the entry needs a segment of its own length
 			l.roll()
 		}
-		l.makeSegment(size)
-		for l.making && l.usable() == nil {
-			l.room.Wait()
+		l.prepareSegment(size)
+		for l.preparing && l.usable() == nil {
+			l.segmentReady.Wait()
 		}
 	}
 }
 
-// makeSegment starts the maker of the next segment, at least size bytes long. The
+// prepareSegment starts the maker of the next segment, at least size bytes long. The
 // caller holds mu.
-func (l *commitLog) makeSegment(size int64) {
-	if l.making || l.next != nil || l.usable() != nil || l.noRoom != nil && time.Since(l.noRoomAt) < retryPause {
+func (l *Log) prepareSegment(size int64) {
+	if l.preparing || l.next != nil || l.usable() != nil || l.prepareErr != nil && time.Since(l.prepareErrAt) < retryPause {
 		return
 	}
-	l.making = true
+	l.preparing = true
 	number := l.active.number + 1
 	length := max(size, l.nextLength())
 	l.wg.Go(func() {
 		s, err := l.newSegment(number, length)
 		l.mu.Lock()
-		l.making, l.next, l.noRoom = false, s, nil
+		l.preparing, l.next, l.prepareErr = false, s, nil
 		if err != nil && vfs.IsExhausted(err) {
-			l.noRoom, l.noRoomAt, err = fmt.Errorf("no room for the commit log: %w", err), time.Now(), nil
+			l.prepareErr, l.prepareErrAt, err = fmt.Errorf("no room for the commit log: %w", err), time.Now(), nil
 		}
-		l.room.Broadcast()
+		l.segmentReady.Broadcast()
 		l.mu.Unlock()
 		if err != nil {
 			_ = l.fail(fmt.Errorf("make a segment of the commit log: %w", err))
@@ -63,29 +70,29 @@ func (l *commitLog) makeSegment(size int64) {
 
 // nextLength is how long the next segment should be: not so long that it takes a
 // large part of what room there is. The caller holds mu.
-func (l *commitLog) nextLength() int64 {
-	length := min(2*l.active.length, l.limits.segment)
-	if l.roomLeft >= 0 {
-		length = min(length, max(l.roomLeft/segmentPart, l.limits.first))
+func (l *Log) nextLength() int64 {
+	length := min(2*l.active.length, l.segmentBytes)
+	if l.spaceLeft >= 0 {
+		length = min(length, max(l.spaceLeft/segmentShare, l.MinSegment()))
 	}
 	return length
 }
 
-// segmentPart of the room on the disk is what a segment may take.
-const segmentPart = 8
+// segmentShare of the room on the disk is what a segment may take.
+const segmentShare = 8
 
-// tellRoom says how much room the disk has for the log, and whether it is short of it.
-func (l *commitLog) tellRoom(left int64, known, short bool) {
+// SetSpace says how much room the disk has for the log, and whether it is short of it.
+func (l *Log) SetSpace(left int64, known, short bool) {
 	l.mu.Lock()
-	l.roomLeft, l.short = -1, short
+	l.spaceLeft, l.lowSpace = -1, short
 	if known {
-		l.roomLeft = max(left, 0)
+		l.spaceLeft = max(left, 0)
 	}
 	l.mu.Unlock()
 }
 
 // newSegment makes a segment's file, from one that is not needed any more if it can.
-func (l *commitLog) newSegment(number uint64, length int64) (*segment, error) {
+func (l *Log) newSegment(number uint64, length int64) (*segment, error) {
 	path := l.segmentPath(number)
 	s := &segment{number: number, path: path, length: length, seed: entrySeed(l.id, number)}
 	if from := l.takeSpare(length); from != nil {
@@ -100,11 +107,11 @@ func (l *commitLog) newSegment(number uint64, length int64) (*segment, error) {
 		s.file = f
 		return s, nil
 	}
-	f, err := l.fsys.Create(path+partSuffix, length)
+	f, err := l.fsys.Create(path+tempSuffix, length)
 	if err != nil {
 		return nil, err
 	}
-	if err := vfs.RenameDurably(l.fsys, path+partSuffix, path); err != nil {
+	if err := vfs.RenameDurably(l.fsys, path+tempSuffix, path); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	s.file = f
@@ -113,11 +120,11 @@ func (l *commitLog) newSegment(number uint64, length int64) (*segment, error) {
 
 // takeSpare takes a segment that is not needed any more and long enough; nil if
 // there is none.
-func (l *commitLog) takeSpare(length int64) *segment {
+func (l *Log) takeSpare(length int64) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, s := range l.spares() {
-		if s.length >= length && s.length <= l.limits.segment {
+		if s.length >= length && s.length <= l.segmentBytes {
 			l.old = append(l.old[:i], l.old[i+1:]...)
 			return s
 		}
@@ -126,7 +133,7 @@ func (l *commitLog) takeSpare(length int64) *segment {
 }
 
 // spares are the old segments that are not needed any more. The caller holds mu.
-func (l *commitLog) spares() []*segment {
+func (l *Log) spares() []*segment {
 	for i, s := range l.old {
 		if s.number >= l.oldest {
 			return l.old[:i]
@@ -135,11 +142,11 @@ func (l *commitLog) spares() []*segment {
 	return l.old
 }
 
-// trim gives up the segments before the one that holds p. First the log says so,
+// Trim gives up the segments before the one that holds p. First the log says so,
 // durably, so that a segment that is missing without that is noticed.
-func (l *commitLog) trim(p position) error {
+func (l *Log) Trim(p Position) error {
 	l.mu.Lock()
-	oldest := min(p.segment(), l.active.number)
+	oldest := min(p.Segment(), l.active.number)
 	before := l.oldest
 	l.mu.Unlock()
 	if oldest <= before {
@@ -147,8 +154,8 @@ func (l *commitLog) trim(p position) error {
 	}
 	payload := binary.BigEndian.AppendUint64(nil, oldest)
 	trimmed := make(chan error, 1)
-	if _, err := l.append(trimFile, payload, payloadSum(payload), func(err error) { trimmed <- err }); err != nil {
-		if errors.Is(err, errNoSegment) {
+	if _, err := l.Append(trimStream, payload, Checksum(payload), func(err error) { trimmed <- err }); err != nil {
+		if errors.Is(err, ErrNoSegment) {
 			return nil // another time
 		}
 		return err
@@ -163,7 +170,7 @@ func (l *commitLog) trim(p position) error {
 }
 
 // removeSpares deletes the old segments that are not worth keeping.
-func (l *commitLog) removeSpares() error {
+func (l *Log) removeSpares() error {
 	removed := false
 	for {
 		l.mu.Lock()
@@ -171,7 +178,7 @@ func (l *commitLog) removeSpares() error {
 		for _, s := range spares {
 			total += s.length
 		}
-		keep := total <= l.limits.spare && !l.short && len(spares) > 0 && spares[0].length == l.limits.segment
+		keep := total <= l.spareBytes && !l.lowSpace && len(spares) > 0 && spares[0].length == l.segmentBytes
 		if len(spares) == 0 || keep {
 			l.mu.Unlock()
 			break
@@ -192,3 +199,9 @@ func (l *commitLog) removeSpares() error {
 
 // retryPause is how long something that found no room is not tried again.
 const retryPause = time.Second
+
+func segmentName(number uint64) string { return fmt.Sprintf("%016x%s", number, SegmentSuffix) }
+
+func (l *Log) segmentPath(number uint64) string {
+	return filepath.Join(l.dir, segmentName(number))
+}

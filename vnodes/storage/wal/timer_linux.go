@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"errors"
@@ -10,22 +10,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// alarm wakes one goroutine to some ten microseconds: the runtime's timers are as late as a
-// millisecond when nothing else runs. It waits as for a connection, see uring. A nil alarm
+// timer wakes one goroutine to some ten microseconds: the runtime's timers are as late as a
+// millisecond when nothing else runs. It waits as for a connection, see uring. A nil timer
 // sleeps in the system, which keeps a thread.
-type alarm struct {
+type timer struct {
 	file *os.File // a timer of the system's: readable when it has struck
 	wait syscall.RawConn
 	rang func(fd uintptr) bool
 }
 
-// openAlarm is nil where there are no such timers.
-func openAlarm() *alarm {
+// newTimer is nil where there are no such timers.
+func newTimer() *timer {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
 		return nil
 	}
-	a := &alarm{file: os.NewFile(uintptr(fd), "timerfd")}
+	a := &timer{file: os.NewFile(uintptr(fd), "timerfd")}
 	a.wait, err = a.file.SyscallConn()
 	if err = errors.Join(err, pollable(a.file)); err != nil {
 		_ = a.close()
@@ -42,15 +42,15 @@ func openAlarm() *alarm {
 // pollable tells whether the runtime's poller takes f; else whoever waits for it does not wait.
 func pollable(f *os.File) error { return f.SetReadDeadline(time.Time{}) }
 
-func (a *alarm) close() error {
+func (a *timer) close() error {
 	if a == nil {
 		return nil
 	}
 	return a.file.Close()
 }
 
-// doze waits for about d.
-func (a *alarm) doze(d time.Duration) {
+// sleep waits for about d.
+func (a *timer) sleep(d time.Duration) {
 	d = max(d, 1) // 0 would set no timer
 	if a != nil {
 		at := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}

@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"testing"
@@ -8,9 +8,9 @@ import (
 
 // Entries that come one after the other are never waited for; of many some are let
 // gather, for about as long as a sync takes, and no longer when they stop to come.
-func TestGathering(t *testing.T) {
+func TestCommitDelay(t *testing.T) {
 	now := time.Unix(1, 0)
-	var g gathering
+	var g commitDelay
 	feed := func(n int, every time.Duration, times int) {
 		for range times {
 			now = now.Add(every)
@@ -35,7 +35,7 @@ func TestGathering(t *testing.T) {
 	}
 	feed(1000, time.Millisecond, 100)
 	g.sync = time.Second
-	if d := g.wait(); d != gatherMost {
+	if d := g.wait(); d != delayMax {
 		t.Errorf("on a slow disk entries wait %v", d)
 	}
 }
@@ -59,24 +59,14 @@ func (c *countingCork) Keep(wake func()) bool {
 func TestLogHeedsTheCork(t *testing.T) { synctest.Test(t, testLogHeedsTheCork) }
 
 func testLogHeedsTheCork(t *testing.T) {
-	d, err := OpenDisk(t.TempDir(), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Close() //nolint:errcheck // the test is over
-	st, err := d.Create(Identity{Service: "kv"}, "kv/p0000.bolt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := d.log.flush(); err != nil {
-		t.Fatal(err)
-	}
+	cork, opts := &countingCork{}, testOptions()
+	opts.Cork = cork
+	l, _, _ := openLog(t, t.TempDir(), opts)
 	synctest.Wait() // the writer sleeps
-	cork := &countingCork{}
-	d.log.answerWith(cork)
 	done := make(chan int, 2)
 	for _, key := range []string{"a", "b"} {
-		st.Append([]Write{{Key: []byte(key)}}, func(error) { done <- cork.held })
+		_, err := l.Append(testStream, []byte(key), Checksum([]byte(key)), func(error) { done <- cork.held })
+		must(t, err)
 	}
 	if cork.kept != 1 || len(done) != 0 {
 		t.Fatalf("kept %d times, %d told", cork.kept, len(done))
@@ -87,15 +77,14 @@ func testLogHeedsTheCork(t *testing.T) {
 			t.Error("those who wait were told without the cork")
 		}
 	}
-	d.log.answerWith(nil)
 }
 
-// A doze lasts as long as it should, whoever does it.
-func TestDoze(t *testing.T) {
-	a := openAlarm()
-	for _, by := range []*alarm{a, a, nil} {
+// A sleep lasts as long as it should, whoever does it.
+func TestTimer(t *testing.T) {
+	a := newTimer()
+	for _, by := range []*timer{a, a, nil} {
 		begun := time.Now()
-		by.doze(2 * time.Millisecond)
+		by.sleep(2 * time.Millisecond)
 		if took := time.Since(begun); took < 2*time.Millisecond {
 			t.Errorf("it took %v", took)
 		}

@@ -1,9 +1,10 @@
-package storage
+package wal
 
 import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 )
 
 // The log is a row of segments, numbered from 1. A segment is a file of fixed
@@ -13,8 +14,8 @@ import (
 //
 //	header: CRC-32C of the rest u32 | version u32 | magic u64 | log id 16 | number u64 | end of the segment before u32 | 0 u32 | oldest u64
 //	entry:  head | payload | foot
-//	head:   CRC-32C u32 | magic u32 | payload's CRC-32C u32 | payload length u32 | group u32 | file u64
-//	foot:   CRC-32C u32 | offset of the head u32 | file u64
+//	head:   CRC-32C u32 | magic u32 | payload's CRC-32C u32 | payload length u32 | group u32 | stream u64
+//	foot:   CRC-32C u32 | offset of the head u32 | stream u64
 //
 // oldest is the number of the first segment that was needed when the segment was
 // begun. group is the offset at which the write began that the entry was part of.
@@ -32,28 +33,32 @@ const (
 	entrySize     = entryHead + entryFoot // of one without payload
 )
 
-// trimFile is the file of entries by which the log says that the segments before
+// trimStream is the file of entries by which the log says that the segments before
 // a number, their payload as u64, are not needed any more.
-const trimFile = 1
+const trimStream = 1
 
-// position is a place in the log: segment number, offset. It orders all entries.
-type position uint64
+// Position is a place in the log: segment number, offset. It orders all entries.
+type Position uint64
 
-func positionOf(segment uint64, offset int64) position {
-	return position(segment<<32 | uint64(offset))
+// MaxPosition is greater than the position of any entry.
+const MaxPosition = Position(math.MaxUint64)
+
+func positionOf(segment uint64, offset int64) Position {
+	return Position(segment<<32 | uint64(offset))
 }
 
-func (p position) segment() uint64 { return uint64(p >> 32) }
-func (p position) offset() int64   { return int64(p & (1<<32 - 1)) }
+// Segment is the number of the segment that holds p.
+func (p Position) Segment() uint64 { return uint64(p >> 32) }
+func (p Position) offset() int64   { return int64(p & (1<<32 - 1)) }
 
-func (p position) String() string { return fmt.Sprintf("%d+%d", p.segment(), p.offset()) }
+func (p Position) String() string { return fmt.Sprintf("%d+%d", p.Segment(), p.offset()) }
 
-// logID tells one log from another.
-type logID [16]byte
+// ID tells one log from another.
+type ID [16]byte
 
 // segmentInfo is a segment's header.
 type segmentInfo struct {
-	log         logID
+	log         ID
 	number      uint64
 	previousEnd int64
 	oldest      uint64
@@ -86,7 +91,7 @@ func parseHeader(b []byte, number uint64) (segmentInfo, bool) {
 			continue
 		}
 		return segmentInfo{
-			log: logID(c[16:32]), number: number,
+			log: ID(c[16:32]), number: number,
 			previousEnd: int64(be.Uint32(c[40:])), oldest: be.Uint64(c[48:]),
 		}, true
 	}
@@ -107,15 +112,15 @@ func newerHeader(b []byte) error {
 }
 
 // entrySeed is what the checksums of a segment's entries begin with.
-func entrySeed(log logID, number uint64) uint32 {
+func entrySeed(log ID, number uint64) uint32 {
 	var b [24]byte
 	copy(b[:], log[:])
 	binary.BigEndian.PutUint64(b[16:], number)
 	return crc32.Checksum(b[:], castagnoli())
 }
 
-// placedSum is the checksum of offset, u32, and b, which lies there.
-func placedSum(seed uint32, offset int64, b []byte) uint32 {
+// checksumAt is the checksum of offset, u32, and b, which lies there.
+func checksumAt(seed uint32, offset int64, b []byte) uint32 {
 	table, sum := castagnoli(), ^seed
 	for shift := 24; shift >= 0; shift -= 8 { // by hand: crc32 would have the four bytes on the heap
 		sum = table[byte(sum)^byte(offset>>shift)] ^ sum>>8
@@ -124,7 +129,7 @@ func placedSum(seed uint32, offset int64, b []byte) uint32 {
 }
 
 // appendEntry appends the entry that lies at offset, in a write that begins at group.
-func appendEntry(dst []byte, seed uint32, offset, group int64, file uint64, payload []byte, payloadSum uint32) []byte {
+func appendEntry(dst []byte, seed uint32, offset, group int64, stream uint64, payload []byte, payloadSum uint32) []byte {
 	be := binary.BigEndian
 	start := len(dst)
 	dst = be.AppendUint32(dst, 0)
@@ -132,49 +137,49 @@ func appendEntry(dst []byte, seed uint32, offset, group int64, file uint64, payl
 	dst = be.AppendUint32(dst, payloadSum)
 	dst = be.AppendUint32(dst, uint32(len(payload)))
 	dst = be.AppendUint32(dst, uint32(group))
-	dst = be.AppendUint64(dst, file)
-	be.PutUint32(dst[start:], placedSum(seed, offset, dst[start+4:]))
+	dst = be.AppendUint64(dst, stream)
+	be.PutUint32(dst[start:], checksumAt(seed, offset, dst[start+4:]))
 	dst = append(dst, payload...)
 	foot := len(dst)
 	dst = be.AppendUint32(dst, 0)
 	dst = be.AppendUint32(dst, uint32(offset))
-	dst = be.AppendUint64(dst, file)
-	be.PutUint32(dst[foot:], placedSum(seed, offset+int64(foot-start), dst[foot+4:]))
+	dst = be.AppendUint64(dst, stream)
+	be.PutUint32(dst[foot:], checksumAt(seed, offset+int64(foot-start), dst[foot+4:]))
 	return dst
 }
 
-// logHead is the head of an entry.
-type logHead struct {
+// head is the head of an entry.
+type head struct {
 	payloadSum uint32
 	length     int64 // of the payload
 	group      int64
-	file       uint64
+	stream     uint64
 }
 
 // parseHead reads the head at offset of a segment; false if there is no valid one.
-func parseHead(segment []byte, seed uint32, offset int64) (logHead, bool) {
+func parseHead(segment []byte, seed uint32, offset int64) (head, bool) {
 	if offset < 0 || offset+entrySize > int64(len(segment)) {
-		return logHead{}, false
+		return head{}, false
 	}
 	h, ok := decodeHead(segment[offset:offset+entryHead], seed, offset)
 	return h, ok && offset+entrySize+h.length <= int64(len(segment))
 }
 
 // decodeHead reads the head that b is, and that lies at offset; false if it is not valid.
-func decodeHead(b []byte, seed uint32, offset int64) (logHead, bool) {
+func decodeHead(b []byte, seed uint32, offset int64) (head, bool) {
 	be := binary.BigEndian
-	if be.Uint32(b[4:]) != entryMagic || be.Uint32(b) != placedSum(seed, offset, b[4:]) {
-		return logHead{}, false
+	if be.Uint32(b[4:]) != entryMagic || be.Uint32(b) != checksumAt(seed, offset, b[4:]) {
+		return head{}, false
 	}
-	return logHead{
+	return head{
 		payloadSum: be.Uint32(b[8:]), length: int64(be.Uint32(b[12:])),
-		group: int64(be.Uint32(b[16:])), file: be.Uint64(b[20:]),
+		group: int64(be.Uint32(b[16:])), stream: be.Uint64(b[20:]),
 	}, true
 }
 
 // parseFoot reads the foot that ends at end of a segment: the offset of its head,
 // and its file; false if there is no valid one.
-func parseFoot(segment []byte, seed uint32, end int64) (start int64, file uint64, ok bool) {
+func parseFoot(segment []byte, seed uint32, end int64) (start int64, stream uint64, ok bool) {
 	at := end - entryFoot
 	if at < segmentHeader || end > int64(len(segment)) {
 		return 0, 0, false
@@ -183,11 +188,14 @@ func parseFoot(segment []byte, seed uint32, end int64) (start int64, file uint64
 }
 
 // decodeFoot reads the foot that b is, and that lies at offset at, likewise.
-func decodeFoot(b []byte, seed uint32, at int64) (start int64, file uint64, ok bool) {
+func decodeFoot(b []byte, seed uint32, at int64) (start int64, stream uint64, ok bool) {
 	be := binary.BigEndian
-	if be.Uint32(b) != placedSum(seed, at, b[4:]) {
+	if be.Uint32(b) != checksumAt(seed, at, b[4:]) {
 		return 0, 0, false
 	}
 	start = int64(be.Uint32(b[4:]))
 	return start, be.Uint64(b[8:]), start >= segmentHeader && start <= at-entryHead
 }
+
+// Checksum is the sum that Append takes. Callers compute it outside their locks.
+func Checksum(payload []byte) uint32 { return crc32.Checksum(payload, castagnoli()) }

@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"bytes"
@@ -6,11 +6,11 @@ import (
 	"hash/crc32"
 )
 
-// damage is a part of the log that cannot be read: entries of a file, or, if that
+// Damage is a part of the log that cannot be read: entries of a file, or, if that
 // is unknown (0), of any.
-type damage struct {
-	from, to position // where the entries began that it held: from <= entry < to
-	file     uint64
+type Damage struct {
+	From, To Position // where the entries began that it held: from <= entry < to
+	Stream   uint64
 }
 
 // segmentScan reads the entries of one segment.
@@ -19,8 +19,8 @@ type segmentScan struct {
 	seed    uint32
 	b       []byte // the segment's bytes, up to its end if that is known
 	known   bool   // the end is known: every byte before it was durable
-	visit   func(file uint64, at position, payload []byte)
-	damages []damage
+	visit   func(stream uint64, at Position, payload []byte)
+	damages []Damage
 }
 
 // run visits all valid entries and returns where they end. A bad entry is a torn
@@ -53,19 +53,19 @@ func (s *segmentScan) entry(at int64) (next int64, ok bool) {
 		return 0, false
 	}
 	next = at + entrySize + h.length
-	s.visit(h.file, positionOf(s.number, at), s.b[at+entryHead:next-entryFoot])
+	s.visit(h.stream, positionOf(s.number, at), s.b[at+entryHead:next-entryFoot])
 	return next, true
 }
 
 // valid reports whether the entry at offset at is whole.
-func (s *segmentScan) valid(at int64) (logHead, bool) {
+func (s *segmentScan) valid(at int64) (head, bool) {
 	h, ok := parseHead(s.b, s.seed, at)
 	if !ok {
 		return h, false
 	}
 	next := at + entrySize + h.length
-	start, file, ok := parseFoot(s.b, s.seed, next)
-	ok = ok && start == at && file == h.file &&
+	start, stream, ok := parseFoot(s.b, s.seed, next)
+	ok = ok && start == at && stream == h.stream &&
 		crc32.Checksum(s.b[at+entryHead:next-entryFoot], castagnoli()) == h.payloadSum
 	return h, ok
 }
@@ -99,17 +99,17 @@ func (s *segmentScan) damaged(at, next int64) int64 {
 			break
 		}
 		if _, ok := s.entry(low); !ok {
-			s.lost(low, low+1, h.file)
+			s.lost(low, low+1, h.stream)
 		}
 		low += entrySize + h.length
 	}
 	for low < high {
-		start, file, ok := parseFoot(s.b, s.seed, high)
+		start, stream, ok := parseFoot(s.b, s.seed, high)
 		if !ok || start < low {
 			break
 		}
 		if _, ok := s.entry(start); !ok {
-			s.lost(start, start+1, file)
+			s.lost(start, start+1, stream)
 		}
 		high = start
 	}
@@ -119,6 +119,6 @@ func (s *segmentScan) damaged(at, next int64) int64 {
 	return next
 }
 
-func (s *segmentScan) lost(from, to int64, file uint64) {
-	s.damages = append(s.damages, damage{positionOf(s.number, from), positionOf(s.number, to), file})
+func (s *segmentScan) lost(from, to int64, stream uint64) {
+	s.damages = append(s.damages, Damage{positionOf(s.number, from), positionOf(s.number, to), stream})
 }

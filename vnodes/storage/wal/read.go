@@ -1,0 +1,149 @@
+package wal
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+)
+
+// Scan calls take with the writes of every whole entry of file in the segments from
+// that of position from on, and where the entry is.
+func (l *Log) Scan(stream uint64, from Position, take func(at Position, payload []byte) error) error {
+	var failed error
+	for _, s := range l.segments() {
+		if s.number < from.Segment() {
+			continue
+		}
+		b, err := l.content(s)
+		if err != nil {
+			return fmt.Errorf("read the commit log: %w", err)
+		}
+		scan := segmentScan{number: s.number, seed: entrySeed(l.id, s.number), b: b, known: true}
+		scan.visit = func(of uint64, at Position, payload []byte) {
+			if of == stream && failed == nil {
+				failed = take(at, payload)
+			}
+		}
+		scan.run()
+		if failed != nil {
+			return failed
+		}
+	}
+	return nil
+}
+
+// segments are those that are needed and have been begun, oldest first.
+func (l *Log) segments() []segment {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var all []segment
+	for _, s := range l.old {
+		if s.number >= l.oldest {
+			all = append(all, *s)
+		}
+	}
+	return append(all, *l.active)
+}
+
+// content reads a segment.
+func (l *Log) content(s segment) (b []byte, err error) {
+	f, err := l.fsys.Open(s.path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	b = make([]byte, s.length)
+	n, err := f.ReadAt(b, 0)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return b[:n], err
+}
+
+// Scrub verifies the full segments that have not been trimmed. It returns the position and
+// file of the first damage, 0 if there is none. It calls pace after reading n bytes, and
+// stops with pace's error.
+func (l *Log) Scrub(pace func(n int) error) (bad Position, path string, err error) {
+	segments := l.segments()
+	for i, s := range segments[:len(segments)-1] {
+		next := segments[i+1]
+		if next.number != s.number+1 {
+			continue // Open has reported the gap
+		}
+		if l.Durable() < positionOf(next.number, segmentHeader) {
+			break // until its first write, a reused file has its old header
+		}
+		if bad, err = l.scrubSegment(s, next, pace); err != nil {
+			return 0, "", err
+		}
+		if bad >= l.Start() { // else there is none, or it was trimmed meanwhile
+			return bad, s.path, nil
+		}
+	}
+	return 0, "", nil
+}
+
+// scrubBuffer is how much of a segment Scrub holds in memory.
+const scrubBuffer = 256 << 10
+
+// scrubSegment returns the first position in s that is damaged or unreadable, 0 for none.
+// The header of next says where the entries of s end.
+func (l *Log) scrubSegment(s, next segment, pace func(n int) error) (Position, error) {
+	header := foundSegment{number: next.number, path: next.path}
+	if header.readHeader(l.fsys) != nil {
+		return 0, nil //nolint:nilerr // trimmed meanwhile, or out of descriptors: the next pass retries
+	}
+	end := header.info.previousEnd
+	if !header.begun || end > s.length {
+		return positionOf(s.number, 0), nil
+	}
+	f, err := l.fsys.Open(s.path)
+	if err != nil {
+		return positionOf(s.number, 0), nil //nolint:nilerr // unreadable counts as damaged
+	}
+	defer f.Close() //nolint:errcheck // read only
+	r := bufio.NewReaderSize(io.NewSectionReader(f, segmentHeader, end-segmentHeader), scrubBuffer)
+	seed, paced := entrySeed(l.id, s.number), int64(0)
+	for at := int64(segmentHeader); at < end; {
+		size, ok := verifyEntry(r, seed, at)
+		if !ok {
+			return positionOf(s.number, at), nil
+		}
+		if at += size; at-paced >= scrubBuffer || at == end {
+			if err := pace(int(at - paced)); err != nil {
+				return 0, err
+			}
+			paced = at
+		}
+	}
+	return 0, nil
+}
+
+// verifyEntry consumes the entry at offset at from r and reports whether it is intact.
+func verifyEntry(r *bufio.Reader, seed uint32, at int64) (size int64, ok bool) {
+	next := func(n int64) ([]byte, bool) {
+		b, err := r.Peek(int(n))
+		_, _ = r.Discard(len(b)) // buffered: cannot fail
+		return b, err == nil
+	}
+	b, ok := next(entryHead)
+	if !ok {
+		return 0, false
+	}
+	h, ok := decodeHead(b, seed, at)
+	sum := uint32(0)
+	for left := h.length; ok && left > 0; left -= scrubBuffer {
+		b, ok = next(min(left, scrubBuffer))
+		sum = crc32.Update(sum, castagnoli(), b)
+	}
+	if !ok || sum != h.payloadSum {
+		return 0, false
+	}
+	if b, ok = next(entryFoot); !ok {
+		return 0, false
+	}
+	start, stream, ok := decodeFoot(b, seed, at+entryHead+h.length)
+	return entrySize + h.length, ok && start == at && stream == h.stream
+}

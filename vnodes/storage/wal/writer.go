@@ -1,0 +1,136 @@
+package wal
+
+import (
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+)
+
+func (l *Log) start() {
+	l.work.L, l.segmentReady.L = &l.mu, &l.mu
+	l.wake = l.work.Signal
+	l.uring, l.timer = vfs.OpenRing(), newTimer()
+	l.wg.Go(l.write)
+}
+
+// write is the writer.
+func (l *Log) write() {
+	var last *segment
+	for groups := l.take(); len(groups) > 0; groups = l.take() {
+		err := l.Err()
+		for _, g := range groups {
+			if last != g.segment && last != nil && err == nil {
+				err = last.file.Close()
+			}
+			last = g.segment
+			if err == nil {
+				err = l.commit(g)
+			}
+			if err != nil {
+				err = l.fail(err)
+			} else if len(g.buf) > 0 {
+				l.durable.Store(uint64(positionOf(g.segment.number, g.offset+int64(len(g.buf)))))
+			}
+			l.acknowledge(g, err)
+			l.recycle(g)
+		}
+	}
+}
+
+// take waits for groups to write; none are left when the log has been closed.
+func (l *Log) take() []*group {
+	// Those who were just answered go first: what they append next comes along.
+	runtime.Gosched()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.groups) == 0 && !l.closed {
+		l.work.Wait()
+	}
+	if d := l.delay.wait(); d > 0 && !l.closed {
+		l.mu.Unlock()
+		l.timer.sleep(d)
+		l.mu.Lock()
+	}
+	groups := l.groups
+	l.groups = nil
+	n := 0
+	for _, g := range groups {
+		n += len(g.acks)
+	}
+	l.delay.took(n, time.Now())
+	return groups
+}
+
+// fastSync is what a sync takes where there is no disk to wait for: a plain call is over
+// before another thread could have made it. One of quickTry is made plainly to see.
+const (
+	fastSync   = 20 * time.Microsecond
+	probeEvery = 1024
+)
+
+// commit makes the group durable.
+func (l *Log) commit(g *group) error {
+	if len(g.buf) == 0 {
+		return nil
+	}
+	by := l.uring
+	if l.commits++; l.blockingTime < fastSync || l.commits%probeEvery == 0 {
+		by = nil
+	}
+	begun := time.Now()
+	defer func() {
+		took := time.Since(begun)
+		if l.delay.synced(took); by == nil {
+			l.blockingTime = took
+		}
+	}()
+	if err := g.segment.file.Commit(by, g.buf, g.offset); err != nil {
+		return fmt.Errorf("commit log: %w", err)
+	}
+	return nil
+}
+
+// fail ends the log, unless it has failed before, and returns the first error.
+func (l *Log) fail(err error) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failed == nil {
+		l.failed = err
+		close(l.broken)
+		l.log.Error("commit log failed: this node acknowledges no more writes", "err", err)
+	}
+	l.segmentReady.Broadcast()
+	return l.failed
+}
+
+// acknowledge tells all who wait for the group that it is durable, or err.
+func (l *Log) acknowledge(g *group, err error) {
+	if l.cork != nil {
+		l.cork.Hold()
+		defer l.cork.Release()
+	}
+	for _, a := range g.acks {
+		if err != nil && a.err == nil {
+			a.err = err
+		}
+		a.done(a.err)
+	}
+}
+
+// keptBuffer is the largest buffer that is kept for use again.
+const keptBuffer = 4 << 20
+
+func (l *Log) recycle(g *group) {
+	clear(g.acks)
+	g.acks, g.buf, g.segment = g.acks[:0], g.buf[:0], nil
+	if cap(g.buf) > keptBuffer {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.freeGroups) < 4 {
+		l.freeGroups = append(l.freeGroups, g)
+	}
+}
