@@ -5,11 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -132,7 +137,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 }
 
 func (o Options) withDefaults() Options {
-	o.MemtableBytes = cmp.Or(o.MemtableBytes, 192<<20)
+	o.MemtableBytes = cmp.Or(o.MemtableBytes, memory.Share(memory.Allowed()).Tables)
 	o.LogBytes = cmp.Or(o.LogBytes, 512<<20)
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, 16<<20)
 	o.OpenFiles = cmp.Or(o.OpenFiles, 128)
@@ -165,35 +170,30 @@ func (d *Disk) Failed() <-chan struct{} { return d.log.Failed() }
 // Err is why the log has failed, nil if it has not.
 func (d *Disk) Err() error { return d.log.Err() }
 
-// Flush writes everything that was appended before into the files.
+// Flush writes everything appended so far to the stores' files.
 func (d *Disk) Flush() error {
 	d.flushWaiters.Add(1)
 	defer d.flushWaiters.Add(-1)
-	d.mu.Lock()
-	stores := make(chan *diskStore, len(d.stores))
-	for _, s := range d.stores {
-		stores <- s
-	}
-	close(stores)
-	d.mu.Unlock()
-	errs := make(chan error, cap(stores))
-	var workers sync.WaitGroup
-	for range min(2*flushers, cap(stores)) {
-		workers.Go(func() {
-			for s := range stores {
-				if err := s.flush(); err != nil && !errors.Is(err, ErrClosed) {
-					errs <- err
-				}
+	stores := d.allStores()
+	errs := make([]error, len(stores))
+	var workers errgroup.Group
+	workers.SetLimit(2 * flushers)
+	for i, s := range stores {
+		workers.Go(func() error {
+			if err := s.flush(); !errors.Is(err, ErrClosed) {
+				errs[i] = err
 			}
+			return nil
 		})
 	}
-	workers.Wait()
-	close(errs)
-	var all []error
-	for err := range errs {
-		all = append(all, err)
-	}
-	return errors.Join(all...)
+	_ = workers.Wait() // errs has all errors, not only the first
+	return errors.Join(errs...)
+}
+
+func (d *Disk) allStores() []*diskStore {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Values(d.stores))
 }
 
 // Close writes everything into the files and gives them and the log up. Stores
@@ -213,12 +213,7 @@ func (d *Disk) Close() error {
 	close(d.stop)
 	d.wg.Wait()
 	errs := []error{d.Flush(), d.trim()} // while the tables say what is not in their files
-	d.mu.Lock()
-	stores := make([]*diskStore, 0, len(d.stores))
-	for _, s := range d.stores {
-		stores = append(stores, s)
-	}
-	d.mu.Unlock()
+	stores := d.allStores()
 	for _, s := range stores {
 		_ = s.markClosed() // its user may have done so
 		errs = append(errs, s.file.close(s))

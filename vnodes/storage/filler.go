@@ -86,7 +86,7 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 }
 
 func fillerOf(d *Disk, id Identity, name string, out vfs.File) *filler {
-	f := &filler{disk: d, id: id, name: name, out: out, w: newBoltWriter(out), kick: make(chan struct{}, 1)}
+	f := &filler{disk: d, id: id, name: name, out: out, w: newBoltWriter(out, defaultPageSize()), kick: make(chan struct{}, 1)}
 	f.idle.L = &f.mu
 	f.w.begin(recordsBucket)
 	return f

@@ -1,16 +1,9 @@
 package storage
 
-import (
-	"maps"
-	"slices"
-)
-
 // Freeze stops all flushes and log writes until thaw is called, so that a copy of the
 // directory shows what a crash would leave. It is for crash tests.
 func (d *Disk) Freeze() (thaw func()) {
-	d.mu.Lock()
-	stores := slices.Collect(maps.Values(d.stores))
-	d.mu.Unlock()
+	stores := d.allStores()
 	for _, s := range stores {
 		s.flushMu.Lock()
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/cespare/xxhash/v2"
-	"go.etcd.io/bbolt"
 
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -84,38 +83,6 @@ func (t tally) remove(key []byte, one Digest) {
 	t.tree.remove(key, one)
 }
 
-// writeTree puts the tree of the records in a store's file into it.
-func writeTree(tx *bbolt.Tx, t *Tree) error {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
-		return err
-	}
-	return meta.Put([]byte(treeKey), addChecksum(treeKey, t.Append(nil)))
-}
-
-// readTree reads the tree of the records in a store's file. One that has never had
-// records has none.
-func readTree(tx *bbolt.Tx, t *Tree) error {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
-		return err
-	}
-	sealed := meta.Get([]byte(treeKey))
-	if sealed == nil {
-		*t = Tree{}
-		state, err := readState(tx)
-		if err == nil && state.digest.Live != 0 {
-			err = corruptBolt("%d live records and no hash tree", state.digest.Live)
-		}
-		return err
-	}
-	b, err := verifyChecksum(treeKey, sealed)
-	if err == nil && !t.Parse(b) {
-		err = corruptBolt("a hash tree of %d bytes", len(b))
-	}
-	return err
-}
-
 // TreeSize is the length of a Tree's encoding in bytes.
 const TreeSize = 8 << treeBits
 
@@ -133,3 +100,52 @@ func (t *Tree) Take(o *Tree, s *Leaves) {
 
 // ParseTree undoes Append.
 func ParseTree(b []byte) (t Tree, ok bool) { return t, t.Parse(b) }
+
+// Leaves is a set of leaves of a Tree.
+type Leaves [1 << treeBits / 8]byte
+
+func (s *Leaves) Has(leaf int) bool { return s[leaf/8]&(1<<(leaf%8)) != 0 }
+
+func (s *Leaves) Set(leaf int) { s[leaf/8] |= 1 << (leaf % 8) }
+
+func (s *Leaves) Empty() bool { return *s == Leaves{} }
+
+// AllLeaves has every leaf.
+func AllLeaves() (s Leaves) {
+	for i := range s {
+		s[i] = 0xff
+	}
+	return s
+}
+
+// Intersect takes what is not in o out of s.
+func (s *Leaves) Intersect(o *Leaves) {
+	for i := range s {
+		s[i] &= o[i]
+	}
+}
+
+// Differing are the leaves in which a and b differ.
+func Differing(a, b *Tree) (s Leaves) {
+	for i := range a {
+		if a[i] != b[i] {
+			s.Set(i)
+		}
+	}
+	return s
+}
+
+// Holds reports whether key falls to one of s.
+func (s *Leaves) Holds(key []byte) bool { return s.Has(LeafOf(key)) }
+
+// Add adds the leaves of o to s.
+func (s *Leaves) Add(o *Leaves) {
+	for i := range s {
+		s[i] |= o[i]
+	}
+}
+
+// ParseLeaves reads a stored set.
+func ParseLeaves(b []byte) (s Leaves, ok bool) {
+	return s, copy(s[:], b) == len(s) && len(b) == len(s)
+}

@@ -2,6 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -158,4 +162,113 @@ func (s *memStore) Drop() error {
 	}
 	s.storage.forget(s.file)
 	return nil
+}
+
+// memoryStorage is MemoryStorage.
+type memoryStorage struct {
+	mu    sync.Mutex // held for map operations only
+	files map[string]*memFile
+	open  map[*memFile]bool
+}
+
+// MemoryStorage keeps stores in memory: they outlive being closed, not the process.
+func MemoryStorage() Storage {
+	return &memoryStorage{files: make(map[string]*memFile), open: make(map[*memFile]bool)}
+}
+
+func (m *memoryStorage) Create(id Identity, name string) (Store, error) {
+	if err := checkName(name); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.files[name] != nil {
+		return nil, fmt.Errorf("create %s: %w", name, fs.ErrExist)
+	}
+	f := &memFile{id: id, number: newFileID()}
+	m.files[name], m.open[f] = f, true
+	return &memStore{file: f, storage: m}, nil
+}
+
+func (m *memoryStorage) Open(id Identity, name string) (Store, error) {
+	if err := checkName(name); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := m.files[name]
+	if f == nil {
+		return nil, fmt.Errorf("open %s: %w", name, fs.ErrNotExist)
+	}
+	if err := f.id.check(id); err != nil {
+		return nil, fmt.Errorf("open %s: %w", name, err)
+	}
+	if m.open[f] {
+		return nil, fmt.Errorf("open %s: %w", name, errOpen)
+	}
+	m.open[f] = true
+	return &memStore{file: f, storage: m}, nil
+}
+
+func (m *memoryStorage) Rename(st Store, name string) error {
+	s, ok := st.(*memStore)
+	if !ok || s.storage != m {
+		return fmt.Errorf("rename to %s: a store of another storage: %w", name, fs.ErrInvalid)
+	}
+	if err := checkName(name); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s.closed.Load() {
+		return fmt.Errorf("rename to %s: %w", name, ErrClosed)
+	}
+	if m.files[name] != nil {
+		return fmt.Errorf("rename to %s: %w", name, fs.ErrExist)
+	}
+	m.removeLocked(s.file)
+	m.files[name] = s.file
+	return nil
+}
+
+func (m *memoryStorage) List() ([]string, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Sorted(maps.Keys(m.files)), nil
+}
+
+func (m *memoryStorage) Remove(name string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if f := m.files[name]; m.open[f] {
+		return fmt.Errorf("remove %s: %w", name, errOpen)
+	}
+	delete(m.files, name)
+	return nil
+}
+
+// release lets f be opened again.
+func (m *memoryStorage) release(f *memFile) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.open, f)
+}
+
+// forget deletes f, whatever its name.
+func (m *memoryStorage) forget(f *memFile) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.open, f)
+	m.removeLocked(f)
+}
+
+func (m *memoryStorage) removeLocked(f *memFile) {
+	for name, g := range m.files {
+		if g == f {
+			delete(m.files, name)
+		}
+	}
 }

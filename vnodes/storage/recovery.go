@@ -69,7 +69,7 @@ func (d *Disk) syncedState(name string) (state fileState, err error) {
 	if err != nil {
 		return state, err
 	}
-	sealed, err := lookBolt(f, size, metaBucket, stateKey)
+	sealed, err := readMetaValue(f, size, stateKey)
 	if err != nil {
 		return state, err
 	}

@@ -36,12 +36,9 @@ func (d *Disk) Unfinished() ([]string, error) {
 // takePage counts the next page of the file as written; false if it is no whole leaf of
 // records, and is written anew.
 func (f *filler) takePage(size int64) bool {
-	b := f.page(defaultPageSize(), size)
-	if b == nil {
-		return false
-	}
-	id := uint64(f.w.at / defaultPageSize())
-	node, err := parseNode(id, b)
+	p := &boltPages{file: f.out, pageSize: defaultPageSize(), count: uint64(size / defaultPageSize())}
+	id := uint64(f.w.at / p.pageSize)
+	node, err := p.node(id)
 	if err != nil || !node.leaf || node.n == 0 || string(node.key(0)) == identityKey { // what the file says of itself is sealed as records are
 		return false
 	}
@@ -60,25 +57,6 @@ func (f *filler) takePage(size int64) bool {
 		f.count(&writes[i])
 	}
 	f.w.trees[0].child(0, writes[0].Key, id)
-	f.w.at += int64(len(b))
+	f.w.at += p.length(&node)
 	return true
-}
-
-// page reads the page at which the writer stands, with its overflow; nil if there is none.
-func (f *filler) page(n, size int64) []byte {
-	if f.w.at+n > size {
-		return nil
-	}
-	b := make([]byte, n)
-	if _, err := f.out.ReadAt(b, f.w.at); err != nil {
-		return nil
-	}
-	id, pages := pageHead(b)
-	switch {
-	case id != uint64(f.w.at/defaultPageSize()):
-		return nil
-	case pages*defaultPageSize() > n:
-		return f.page(pages*defaultPageSize(), size)
-	}
-	return b
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -45,15 +44,13 @@ func salvageFile(path string, take func([]Write) error) (err error) {
 	if err != nil {
 		return fmt.Errorf("salvage: %w", err)
 	}
-	size := defaultPageSize()
-	pages := info.Size() / size
-	for id := int64(2); id < pages; id++ {
-		p := &boltPage{id: uint64(id), head: make([]byte, size), r: f, start: id * size}
-		if _, err := f.ReadAt(p.head, p.start); err != nil && !errors.Is(err, io.EOF) {
-			continue // a bad sector
+	p := salvagePages(f, info.Size())
+	for id := range p.count {
+		n, err := p.page(id)
+		if err != nil || !n.leaf {
+			continue // a bad sector costs only its page
 		}
-		p.size = uint64(size) * (1 + min(uint64(binary.NativeEndian.Uint32(p.head[12:])), uint64(pages-id-1)))
-		if writes := p.salvage(); len(writes) > 0 {
+		if writes := n.salvage(); len(writes) > 0 {
 			if err := take(writes); err != nil {
 				return err
 			}
@@ -62,31 +59,38 @@ func salvageFile(path string, take func([]Write) error) (err error) {
 	return nil
 }
 
-// salvage is the records of a leaf page whose checksums are right.
-func (p *boltPage) salvage() (writes []Write) {
-	ne := binary.NativeEndian
-	if ne.Uint16(p.head[8:]) != boltLeafPage {
-		return nil
+// salvagePages returns a reader for a file whose meta pages may be damaged. Without them,
+// the page size is the one at which a page near the start holds its own id.
+func salvagePages(r io.ReaderAt, size int64) *boltPages {
+	sized := func(pageSize int64) *boltPages {
+		return &boltPages{file: r, pageSize: pageSize, count: uint64(size / pageSize)}
 	}
-	for i := range p.elements() {
-		at := boltPageHeader + i*boltElement
-		e, err := p.bytes(at, boltElement)
-		if err != nil {
-			return writes
+	if m, err := readBoltMeta(r, 0); err == nil {
+		return sized(m.pageSize)
+	}
+	for id := range uint64(256) {
+		for pageSize := int64(minPageSize); pageSize <= maxPageSize; pageSize *= 2 {
+			if _, err := sized(pageSize).node(id); err == nil {
+				return sized(pageSize)
+			}
 		}
-		pos, klen, vlen := uint64(ne.Uint32(e[4:])), uint64(ne.Uint32(e[8:])), uint64(ne.Uint32(e[12:]))
-		key, err := p.bytes(at+pos, klen)
-		if err != nil || klen == 0 || vlen > maxSalvaged || ne.Uint32(e)&boltBucketFlag != 0 {
+	}
+	return sized(defaultPageSize())
+}
+
+// salvage returns the records of a leaf whose checksums match.
+func (n *boltNode) salvage() (writes []Write) {
+	for i := range min(n.n, n.capacity()) {
+		_, keySize := n.keySpan(i)
+		at, size, nested := n.valueSpan(i)
+		if nested || keySize == 0 || keySize > keySegment || size > maxSalvaged {
 			continue
 		}
+		key := n.key(i)
 		if k := string(key); k == identityKey || k == stateKey || k == treeKey {
-			continue // of the file itself: sealed as records are
+			continue // meta values have the same kind of checksum as records
 		}
-		value, err := p.bytes(at+pos+klen, vlen)
-		if err != nil {
-			continue
-		}
-		if r, err := parseRecord(key, value); err == nil {
+		if r, err := parseRecord(key, n.bytes(at, size)); err == nil {
 			writes = append(writes, Write{Key: key, Record: r})
 		}
 	}

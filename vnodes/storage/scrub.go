@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -16,7 +14,6 @@ import (
 const (
 	scrubFirst = 2 * time.Second // after the start, before the first pass
 	scrubTries = 3               // of a file that changes meanwhile; then its checkpoints wait
-	scrubPiece = 256 << 10       // of a long value that is read at a time
 )
 
 // scrubCounts are what the scrub has read.
@@ -106,15 +103,15 @@ func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found erro
 	if err != nil {
 		return nil, false, fmt.Errorf("scrub %s: %w", name, err)
 	}
-	before := metasOf(f)
-	c := boltChecker{r: &pacedReader{f, pace}, verify: d.verify}
-	found = c.check(info.Size())
+	before, _ := currentBoltMeta(f) // checkBolt reports the error
+	found = checkBolt(&pacedReader{f, pace}, info.Size(), d.verify)
+	after, _ := currentBoltMeta(f)
 	switch {
 	case errors.Is(found, errStopped) || d.stopping():
 		return nil, false, errStopped
 	case found == nil:
 		return nil, false, nil
-	case !bytes.Equal(before, metasOf(f)) && !last:
+	case before != after && !last:
 		return found, true, nil
 	}
 	still := func() bool {
@@ -127,13 +124,6 @@ func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found erro
 	return found, false, nil
 }
 
-// metasOf is what tells one state of a bbolt file from another.
-func metasOf(r io.ReaderAt) []byte {
-	b := make([]byte, 2*defaultPageSize())
-	n, _ := r.ReadAt(b, 0) // what cannot be read has been noticed
-	return b[:n]
-}
-
 func (d *Disk) stopping() bool {
 	select {
 	case <-d.stop:
@@ -143,29 +133,11 @@ func (d *Disk) stopping() bool {
 	}
 }
 
-// verify checks the record under key, whose value may be long.
-func (d *Disk) verify(key []byte, v boltValue) error {
+// verify checks and counts one record.
+func (d *Disk) verify(key, stored []byte) error {
 	d.scrubs.records.Add(1)
-	if v.n < recordHeader {
-		return fmt.Errorf("record %s of page %d is %d bytes long: %w", shortKey(key), v.page.id, v.n, ErrCorrupt)
-	}
-	head, err := v.page.bytes(v.off, checksumSize)
-	if err != nil {
-		return err
-	}
-	want := [checksumSize]byte(head)
-	sum := crc32.Checksum(key, castagnoli())
-	for off, end := v.off+checksumSize, v.off+v.n; off < end; off += scrubPiece {
-		b, err := v.page.bytes(off, min(scrubPiece, end-off))
-		if err != nil {
-			return err
-		}
-		sum = crc32.Update(sum, castagnoli(), b)
-	}
-	if [checksumSize]byte{byte(sum >> 24), byte(sum >> 16), byte(sum >> 8), byte(sum)} != want {
-		return fmt.Errorf("checksum of record %s of page %d: %w", shortKey(key), v.page.id, ErrCorrupt)
-	}
-	return nil
+	_, err := parseRecord(key, stored)
+	return err
 }
 
 // scrubLimiter keeps the scrub at the disk's rate and lets others go first.
@@ -216,5 +188,3 @@ func (d *Disk) scrubLog(pace *scrubLimiter) error {
 		"position", bad.String(), "file", path)
 	return errors.Join(d.Flush(), d.trim())
 }
-
-func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }

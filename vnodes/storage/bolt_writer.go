@@ -64,8 +64,8 @@ const (
 var boltBuffers = sync.Pool{New: func() any { b := make([]byte, 0, boltBuffer*9/8); return &b }}
 
 // newBoltWriter begins a file, f, which is empty.
-func newBoltWriter(f vfs.File) *boltWriter {
-	w := &boltWriter{f: f, pageSize: int(defaultPageSize()), buf: *boltBuffers.Get().(*[]byte)}
+func newBoltWriter(f vfs.File, pageSize int64) *boltWriter {
+	w := &boltWriter{f: f, pageSize: int(pageSize), buf: *boltBuffers.Get().(*[]byte)}
 	w.at = int64(3 * w.pageSize) // meta pages and the list of free pages come last
 	w.pushed = w.at
 	return w

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -82,13 +83,6 @@ func createBolt(fsys vfs.FS, path string, init func(tx *bbolt.Tx) error) (*boltF
 // openBolt opens the database at path after checking its structure. The error
 // wraps fs.ErrNotExist or ErrCorrupt.
 func openBolt(path string) (*boltFile, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if info.Size() < 2*defaultPageSize() {
-		return nil, corruptBolt("%d bytes long", info.Size())
-	}
 	if err := inspectBolt(path); err != nil {
 		return nil, err
 	}
@@ -101,13 +95,28 @@ func openBolt(path string) (*boltFile, error) {
 func inspectBolt(path string) error {
 	f, err := mapBolt(path, true)
 	if err != nil {
-		return err
+		return cmp.Or(checkLength(path), err)
 	}
 	info, err := f.file.Stat()
 	if err == nil {
-		err = checkBoltPages(f.file, info.Size())
+		err = checkBolt(f.file, info.Size(), nil)
 	}
 	return errors.Join(err, f.close())
+}
+
+// checkLength reports a file that ends within its meta pages. bbolt refuses such a file with
+// errors that do not identify damage.
+func checkLength(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // read only
+	m, err := readBoltMeta(f, 0)
+	if size := fileSize(path); err == nil && size < 2*m.pageSize {
+		err = corruptBolt("%d bytes long", size)
+	}
+	return err
 }
 
 // mapBolt opens path, or makes it if it may be written and is not there.
@@ -183,7 +192,7 @@ func (f *boltFile) viewAlone(fn func(r *boltReader) error) error {
 	}
 	defer func() { _ = r.tx.Rollback() }()
 	data := f.data
-	if r.tx.Size() > int64(len(data)) { // the update has made it longer
+	if !mappingIsLive || r.tx.Size() > int64(len(data)) { // the update has made it longer
 		if data, err = mapFile(f.file, r.tx.Size()); err != nil {
 			return err
 		}
@@ -218,7 +227,7 @@ func (f *boltFile) share() error {
 
 // mapData maps size bytes of the file. The caller holds sharedMu alone.
 func (f *boltFile) mapData(size int64) (err error) {
-	if size == int64(len(f.data)) {
+	if mappingIsLive && size == int64(len(f.data)) {
 		return nil
 	}
 	if f.data != nil {
@@ -253,12 +262,16 @@ func (f *boltFile) begin() (*boltReader, error) {
 }
 
 // read finds the records of a store's file, which is mapped in data; another file has none.
-func (r *boltReader) read(data []byte) error {
+func (r *boltReader) read(data []byte) (err error) {
 	if r.tx.Bucket([]byte(recordsBucket)) == nil {
 		return nil
 	}
-	r.pages.data = data
-	return r.pages.open(uint64(r.tx.Cursor().Bucket().RootPage()))
+	size := r.tx.DB().Info().PageSize
+	r.pages = boltPages{
+		data: data, pageSize: int64(size), count: uint64(len(data) / size), root: uint64(r.tx.Cursor().Bucket().RootPage()),
+	}
+	r.pages.records, err = r.pages.topBucket(recordsBucket)
+	return err
 }
 
 // update runs fn in a write transaction and commits it durably, unless fn fails.

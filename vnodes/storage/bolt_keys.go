@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"slices"
 
 	"go.etcd.io/bbolt"
 
@@ -13,6 +14,14 @@ import (
 // first keySegment bytes, as a zero byte and the rest, and if that is still
 // too long, the same again. The order of the keys is kept.
 const keySegment = 16 << 10
+
+// fullKey returns the key of the record stored under k in the nested bucket for prefix.
+func fullKey(prefix, k []byte) []byte {
+	if len(prefix) == 0 {
+		return k
+	}
+	return slices.Concat(prefix, k[min(1, len(k)):])
+}
 
 // putKey stores value, which must stay as it is until the commit, under key.
 func putKey(b *bbolt.Bucket, key, value []byte) error {

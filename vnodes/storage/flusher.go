@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"cmp"
 	"hash/fnv"
-	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -47,10 +45,7 @@ func (d *Disk) runFlusher() {
 
 // wake wakes a keeper, if one sleeps.
 func (d *Disk) wake() {
-	select {
-	case d.kick <- struct{}{}:
-	default:
-	}
+	signal(d.kick)
 }
 
 // tick wakes a keeper now and then, for what is due by age, and closes files that
@@ -235,50 +230,6 @@ func (d *Disk) awaitMemory() error {
 		d.stall.Wait()
 	}
 	return nil
-}
-
-// fileOpened counts the file of s among those that are open.
-func (d *Disk) fileOpened() {
-	if d.open.Add(1) > int64(d.opts.OpenFiles) {
-		select {
-		case d.tooManyOpen <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// limitOpenFiles lets whoever opens files faster than they are closed do that. The
-// caller holds no lock.
-func (d *Disk) limitOpenFiles() {
-	if d.open.Load() > 2*int64(d.opts.OpenFiles) {
-		d.evictFiles()
-	}
-}
-
-// fileClosed is opened undone.
-func (d *Disk) fileClosed() { d.open.Add(-1) }
-
-// evictFiles closes the files that were used least lately while there are too many.
-func (d *Disk) evictFiles() {
-	crowded := func() bool { return d.open.Load() > int64(d.opts.OpenFiles) } // others may close some meanwhile
-	if !crowded() {
-		return
-	}
-	d.mu.Lock()
-	all := make([]*diskStore, 0, len(d.stores))
-	for _, s := range d.stores {
-		all = append(all, s)
-	}
-	d.mu.Unlock()
-	slices.SortFunc(all, func(a, b *diskStore) int { return cmp.Compare(a.file.used.Load(), b.file.used.Load()) })
-	for _, s := range all {
-		if !crowded() {
-			return
-		}
-		if _, err := s.file.evict(s); err != nil {
-			d.logger.Warn("idle file not closed", "partition", s.id.Partition, "err", err)
-		}
-	}
 }
 
 // HasHeadroom reports whether an Append would not wait for room in the tables, nor soon.

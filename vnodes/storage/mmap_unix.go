@@ -23,6 +23,9 @@ func unmapMemory(b []byte) { _ = unix.Munmap(b) } // it fails for what was not m
 // emptyMemory gives back what b holds; it may be used again.
 func emptyMemory(b []byte) { _ = unix.Madvise(b, unix.MADV_DONTNEED) } // it would hold it for longer
 
+// mappingIsLive reports that the result of mapFile shows later writes to the file.
+const mappingIsLive = true
+
 // mapFile is the first n bytes of f, as others write them.
 func mapFile(f *os.File, n int64) ([]byte, error) {
 	b, err := unix.Mmap(int(f.Fd()), 0, int(n), unix.PROT_READ, unix.MAP_SHARED)

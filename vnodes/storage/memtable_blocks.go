@@ -2,6 +2,7 @@ package storage
 
 import (
 	"math/bits"
+	"os"
 	"sync"
 )
 
@@ -18,6 +19,9 @@ const regionBlocks = 32
 // Whoever reads a table holds its store's lock, or is the checkpoint that writes
 // it, and copies what is to outlive that: no slice of a block may be kept.
 type blockPool struct {
+	pageSize int          // of the machine
+	release  func([]byte) // emptyMemory; tests simulate other page sizes
+
 	mu      sync.Mutex // held for list operations, and while the system is asked for memory
 	free    [][]byte   // blocks that may hold memory
 	empty   [][]byte   // blocks whose memory was given back; it comes again when it is written to
@@ -28,7 +32,10 @@ type blockPool struct {
 }
 
 func newBlockPool() *blockPool {
-	return &blockPool{large: make(map[*byte][]byte), spare: make(map[int][][]byte)}
+	return &blockPool{
+		pageSize: os.Getpagesize(), release: emptyMemory,
+		large: make(map[*byte][]byte), spare: make(map[int][][]byte),
+	}
 }
 
 // get is a block, with anything in it.
@@ -98,7 +105,10 @@ func (p *blockPool) shrink() {
 	defer p.mu.Unlock()
 	for range (len(p.free) + 31) / 32 {
 		last := len(p.free) - 1
-		emptyMemory(p.free[last])
+		// The system releases whole pages. One of 64 KiB also holds the next block, which may be in use.
+		if p.pageSize <= blockSize {
+			p.release(p.free[last])
+		}
 		p.empty = append(p.empty, p.free[last])
 		p.free = p.free[:last]
 	}

@@ -120,10 +120,7 @@ func (d *Disk) watchSpace() {
 
 // requestSpaceCheck has the room looked at: much has been written, or has found no room.
 func (d *Disk) requestSpaceCheck() {
-	select {
-	case d.space.check <- struct{}{}:
-	default:
-	}
+	signal(d.space.check)
 }
 
 // checkSpace finds out how much room there is and acts on it. One goroutine at a time.

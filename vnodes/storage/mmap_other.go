@@ -10,6 +10,9 @@ func mapMemory(n int) []byte { return make([]byte, n) }
 func unmapMemory([]byte) {}
 func emptyMemory([]byte) {}
 
+// mappingIsLive is false: mapFile must be called again after each update.
+const mappingIsLive = false
+
 // mapFile is a copy of the first n bytes of f.
 func mapFile(f *os.File, n int64) ([]byte, error) {
 	b := make([]byte, n)

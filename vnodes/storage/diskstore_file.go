@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -112,4 +114,40 @@ func (f *storeFile) close(s *diskStore) error {
 	f.bolt = nil
 	s.disk.fileClosed()
 	return err
+}
+
+// fileOpened counts the file of s among those that are open.
+func (d *Disk) fileOpened() {
+	if d.open.Add(1) > int64(d.opts.OpenFiles) {
+		signal(d.tooManyOpen)
+	}
+}
+
+// limitOpenFiles lets whoever opens files faster than they are closed do that. The
+// caller holds no lock.
+func (d *Disk) limitOpenFiles() {
+	if d.open.Load() > 2*int64(d.opts.OpenFiles) {
+		d.evictFiles()
+	}
+}
+
+// fileClosed is opened undone.
+func (d *Disk) fileClosed() { d.open.Add(-1) }
+
+// evictFiles closes the files that were used least lately while there are too many.
+func (d *Disk) evictFiles() {
+	crowded := func() bool { return d.open.Load() > int64(d.opts.OpenFiles) } // others may close some meanwhile
+	if !crowded() {
+		return
+	}
+	all := d.allStores()
+	slices.SortFunc(all, func(a, b *diskStore) int { return cmp.Compare(a.file.used.Load(), b.file.used.Load()) })
+	for _, s := range all {
+		if !crowded() {
+			return
+		}
+		if _, err := s.file.evict(s); err != nil {
+			d.logger.Warn("idle file not closed", "partition", s.id.Partition, "err", err)
+		}
+	}
 }

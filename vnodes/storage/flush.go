@@ -2,10 +2,7 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"os"
-
-	"go.etcd.io/bbolt"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -114,82 +111,6 @@ func (s *diskStore) write(w *flushJob) error {
 	return s.update(w)
 }
 
-// updateBatch is how many records go into a file in one transaction, which holds
-// every page that it touches in memory.
-const updateBatch = 8192
-
-// update puts the records into the file, and counts what they replace: in several
-// transactions, of which only the last says that the log's entries are covered.
-// What a crash leaves of them is no harm: all records are put again, over themselves.
-func (s *diskStore) update(w *flushJob) error {
-	s.installMu.Lock()
-	defer s.installMu.Unlock()
-	return s.file.use(s, func(f *boltFile) error {
-		state := s.state // only checkpoints change it
-		for rest := w.order; len(rest) > 0; {
-			next := state
-			part := rest[:min(len(rest), updateBatch)]
-			rest = rest[len(part):]
-			if len(rest) == 0 {
-				next.maxTime, next.covered = w.state.maxTime, w.state.covered
-			}
-			if err := f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) }); err != nil {
-				s.installPartial(w, &state)
-				return err
-			}
-			state = next
-		}
-		use := s.use // only checkpoints change it
-		use.size = fileSize(s.path())
-		s.install(w, &state, use)
-		return nil
-	})
-}
-
-// put puts some records into the file, which state describes.
-func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
-	records, err := fileBucket(tx, recordsBucket)
-	if err != nil {
-		return err
-	}
-	var tree Tree
-	if err := readTree(tx, &tree); err != nil {
-		return err
-	}
-	count := tally{&state.digest, &tree}
-	c := records.Cursor()
-	var y yielder
-	for _, number := range numbers {
-		v := w.t.newest(number)
-		key := v.key
-		old, had, err := findKey(c, key)
-		if err != nil {
-			return err
-		}
-		if had {
-			count.remove(key, recordDigest(key, &old))
-		}
-		count.add(key, digestOf(key, v.stored))
-		if err := putKey(records, key, v.stored); err != nil {
-			return err
-		}
-		y.yield(len(v.stored))
-	}
-	return errors.Join(writeState(tx, state), writeTree(tx, &tree))
-}
-
-// installPartial notes that the file is in state, with some of w's records: it is to be
-// counted anew what those of the table replace. The caller holds landing.
-func (s *diskStore) installPartial(w *flushJob, state *fileState) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state.digest != state.digest {
-		s.state = *state
-		s.generation++
-		w.t.uncount()
-	}
-}
-
 // install lets the file, which holds what w has brought, count in place of the
 // table. The caller holds landing.
 func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
@@ -240,46 +161,4 @@ func (s *diskStore) fail(err error) error {
 		s.disk.damaged(s, s.name, err)
 	}
 	return err
-}
-
-// load reads what the file says of itself, unless that is done.
-func (s *diskStore) load() error {
-	s.mu.RLock()
-	loaded := s.loaded
-	s.mu.RUnlock()
-	if loaded {
-		return nil
-	}
-	var id Identity
-	var state fileState
-	err := s.view(func(r *boltReader) (err error) {
-		if id, err = readIdentity(r.tx); err != nil {
-			return err
-		}
-		state, err = readState(r.tx)
-		return err
-	})
-	if err != nil {
-		return s.nameError("read", err)
-	}
-	if err := s.disk.checkState(&state); err != nil {
-		return s.nameError("open", err)
-	}
-	size := fileSize(s.path())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.id, s.state, s.use.size, s.loaded = id, state, size, true
-	s.maxTime = max(s.maxTime, state.maxTime)
-	return nil
-}
-
-// checkState refuses a file whose newest records lie in a log that is not here.
-func (d *Disk) checkState(state *fileState) error {
-	switch {
-	case state.log != d.log.ID():
-		return fmt.Errorf("%w: the log that its newest records are in is gone", ErrCorrupt)
-	case state.covered > d.log.End():
-		return fmt.Errorf("%w: the log ends at %v, and the file holds what was at %v", ErrCorrupt, d.log.End(), state.covered-1)
-	}
-	return nil
 }

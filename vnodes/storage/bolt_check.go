@@ -1,0 +1,125 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+)
+
+// checkBolt walks all trees of a file and reports, wrapping ErrCorrupt, anything that would
+// mislead bbolt: bad page headers, pages used twice, elements out of bounds or out of order.
+// In a store's file it also compares the number of records with the stored state.
+//
+// If verify is not nil, it is called with every record, and the hash tree's checksum is
+// checked. Otherwise long values are not read.
+func checkBolt(r io.ReaderAt, size int64, verify func(key, stored []byte) error) error {
+	p, err := readPages(r, size)
+	if err != nil {
+		return err
+	}
+	c := boltChecker{pages: p, used: make([]bool, p.count), verify: verify}
+	root, err := p.node(p.root)
+	if err == nil {
+		err = c.tree(root, bucketScope{}, nil, nil, 0)
+	}
+	if err = cmp.Or(p.readErr, err); err != nil || c.state == nil {
+		return err
+	}
+	state, err := decodeFileState(c.state)
+	if err == nil && state.digest.Records != c.records {
+		err = corruptBolt("it holds %d records of %d", c.records, state.digest.Records)
+	}
+	return err
+}
+
+type boltChecker struct {
+	pages   *boltPages
+	verify  func(key, stored []byte) error
+	used    []bool // by page id
+	records int64
+	state   []byte // the encoded fileState, nil until it is found
+}
+
+// bucketScope says which bucket a tree belongs to.
+type bucketScope struct {
+	top    string // the top-level bucket; empty in the tree that lists those
+	prefix []byte // the key prefix that the nested buckets stand for; see keySegment
+}
+
+// tree checks n and its subtree, whose keys must be in [low, high); nil is no bound.
+func (c *boltChecker) tree(n boltNode, in bucketScope, low, high []byte, depth int) error {
+	if depth > boltMaxDepth {
+		return corruptBolt("page %d lies too deep", n.id)
+	}
+	for id := n.id; id != 0 && id <= n.id+n.overflow(); id++ {
+		if c.used[id] {
+			return corruptBolt("page %d is used twice", id)
+		}
+		c.used[id] = true
+	}
+	for i := range n.n {
+		key := n.key(i)
+		if len(key) == 0 || !ordered(low, key, high, i > 0) {
+			return corruptBolt("element %d of page %d is out of order", i, n.id)
+		}
+		low = key
+		if n.leaf {
+			if err := c.element(&n, i, key, in, depth); err != nil {
+				return err
+			}
+			continue
+		}
+		next := high
+		if i+1 < n.n {
+			next = n.key(i + 1)
+		}
+		child, err := c.pages.node(n.child(i))
+		if err == nil {
+			err = c.tree(child, in, key, next, depth+1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// element checks element i of a leaf.
+func (c *boltChecker) element(n *boltNode, i int, key []byte, in bucketScope, depth int) error {
+	at, size, nested := n.valueSpan(i)
+	switch {
+	case !n.contains(at, size):
+		return corruptBolt("value %d of page %d is out of bounds", i, n.id)
+	case nested:
+		root, err := c.pages.bucket(n.bytes(at, size))
+		if err != nil {
+			return err
+		}
+		if in.top == "" {
+			in.top = string(key)
+		} else {
+			in.prefix = fullKey(in.prefix, key)
+		}
+		return c.tree(root, in, nil, nil, depth+1)
+	case in.top == recordsBucket:
+		if c.records++; c.verify == nil {
+			return nil
+		}
+		if err := c.verify(fullKey(in.prefix, key), n.bytes(at, size)); err != nil {
+			return fmt.Errorf("page %d: %w", n.id, err)
+		}
+	case in.top == metaBucket && string(key) == stateKey:
+		c.state = n.bytes(at, size)
+	case in.top == metaBucket && string(key) == treeKey && c.verify != nil:
+		_, err := verifyChecksum(treeKey, n.bytes(at, size))
+		return err
+	}
+	return nil
+}
+
+// ordered reports whether low <= key < high, with low < key if strict.
+func ordered(low, key, high []byte, strict bool) bool {
+	cmp := bytes.Compare(low, key)
+	return (cmp < 0 || cmp == 0 && !strict) && (high == nil || bytes.Compare(key, high) < 0)
+}

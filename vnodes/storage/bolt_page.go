@@ -1,0 +1,275 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"os"
+)
+
+// A bbolt file (format version 2) is a row of pages, integers in the machine's
+// order. Pages 0 and 1 hold the meta; the valid one with the higher transaction
+// id counts. A tree of branch and leaf pages holds a bucket; a leaf element with
+// the bucket flag holds another tree's root, or, if that is 0, the tree's only
+// page, inline.
+//
+//	page:           id u64 | flags u16 | count u16 | overflow u32 | elements | keys and values
+//	branch element: pos u32 | key length u32 | page id u64
+//	leaf element:   flags u32 | pos u32 | key length u32 | value length u32
+//	meta:           magic, version, page size, flags u32 | root, sequence, free list, page count, txid, FNV-1a u64
+//	bucket:         root u64 | sequence u64 | inline page
+//
+// pos counts from the element's own first byte to its key, which its value follows.
+const (
+	boltMagic      = 0xED0CDAED
+	boltVersion    = 2
+	boltPageHeader = 16
+	boltElement    = 16
+	boltMetaSize   = 64
+	boltBucket     = 16
+	boltBranchPage = 0x01
+	boltLeafPage   = 0x02
+	boltBucketFlag = 0x01
+	boltMaxDepth   = 64
+)
+
+// The page sizes that a damaged file is searched for.
+const (
+	minPageSize = 1 << 10
+	maxPageSize = 64 << 10
+)
+
+// defaultPageSize is the page size of new files. Readers take it from the file, which may
+// come from another machine.
+func defaultPageSize() int64 { return int64(os.Getpagesize()) }
+
+// boltPages is the one reader of bbolt pages: lookups, scans, the check at open, the scrub
+// and salvage all decode pages through it. bbolt's own reader trusts its pages, so that one
+// flipped bit can make it panic or silently miss records.
+//
+// An open store reads from mapped memory, from any number of goroutines. All other uses read
+// from a file, page by page, on one goroutine.
+type boltPages struct {
+	data    []byte      // the mapped file, or nil
+	file    io.ReaderAt // used if data is nil
+	readErr error       // the first failure to read overflow pages from file
+
+	pageSize int64
+	count    uint64   // pages in the file
+	root     uint64   // root page of the tree of top-level buckets
+	records  boltNode // root of the records bucket; set for open stores only
+}
+
+// boltMeta is the content of a meta page.
+type boltMeta struct {
+	pageSize          int64
+	root, count, txid uint64
+}
+
+// readBoltMeta reads the meta page at an offset.
+func readBoltMeta(r io.ReaderAt, at int64) (boltMeta, error) {
+	ne := binary.NativeEndian
+	b := make([]byte, boltMetaSize)
+	if _, err := r.ReadAt(b, at+boltPageHeader); err != nil {
+		return boltMeta{}, corruptBolt("meta page %d: %w", min(at, 1), err)
+	}
+	m := boltMeta{pageSize: int64(ne.Uint32(b[8:])), root: ne.Uint64(b[16:]), count: ne.Uint64(b[40:]), txid: ne.Uint64(b[48:])}
+	h := fnv.New64a()
+	_, _ = h.Write(b[:56]) // never fails
+	if ne.Uint32(b) != boltMagic || ne.Uint32(b[4:]) != boltVersion || ne.Uint64(b[56:]) != h.Sum64() || m.pageSize < minPageSize {
+		return boltMeta{}, corruptBolt("meta page %d is damaged", min(at, 1))
+	}
+	return m, nil
+}
+
+// currentBoltMeta returns the newer of the two meta pages. Both must be valid: a damaged one
+// may have been the newer, and bbolt would silently go back one transaction. A crash cannot
+// tear a meta page, because its content lies in one sector.
+func currentBoltMeta(r io.ReaderAt) (boltMeta, error) {
+	first, err := readBoltMeta(r, 0)
+	if err != nil {
+		return first, err
+	}
+	second, err := readBoltMeta(r, first.pageSize)
+	if err != nil || second.txid > first.txid {
+		return second, err
+	}
+	return first, nil
+}
+
+// readPages returns a reader for a file of size bytes.
+func readPages(r io.ReaderAt, size int64) (*boltPages, error) {
+	m, err := currentBoltMeta(r)
+	if err != nil {
+		return nil, err
+	}
+	if m.count < 4 || m.count > uint64(size/m.pageSize) {
+		return nil, corruptBolt("%d pages of %d bytes in a file of %d", m.count, m.pageSize, size)
+	}
+	return &boltPages{file: r, pageSize: m.pageSize, count: m.count, root: m.root}, nil
+}
+
+// boltNode is one page of a tree with its overflow pages, or the inline page of a bucket.
+type boltNode struct {
+	id   uint64 // 0 if inline
+	b    []byte
+	rest *boltPages // if not nil, b is the first page only and overflow is read on demand
+	n    int        // number of elements
+	leaf bool
+}
+
+// page returns page id without validating its header.
+func (p *boltPages) page(id uint64) (boltNode, error) {
+	if id < 2 || id >= p.count {
+		return boltNode{}, corruptBolt("page %d is beyond the file's %d pages", id, p.count)
+	}
+	n, at := boltNode{id: id}, int64(id)*p.pageSize
+	if p.data != nil {
+		n.b = p.data[at:]
+		n.b = n.b[:p.length(&n)]
+	} else {
+		n.b, n.rest = make([]byte, p.pageSize), p
+		if _, err := p.file.ReadAt(n.b, at); err != nil {
+			return n, corruptBolt("page %d: %w", id, err)
+		}
+	}
+	n.decodeHeader()
+	return n, nil
+}
+
+// length is the size of n with its overflow pages, as far as they are inside the file.
+func (p *boltPages) length(n *boltNode) int64 {
+	return int64(min(1+n.overflow(), p.count-n.id)) * p.pageSize
+}
+
+// node returns page id, which must be a branch or a leaf with a consistent header.
+func (p *boltPages) node(id uint64) (boltNode, error) {
+	n, err := p.page(id)
+	if err != nil {
+		return n, err
+	}
+	if n.storedID() != id || n.overflow() >= p.count-id {
+		return n, corruptBolt("page %d has id %d and %d overflow pages", id, n.storedID(), n.overflow())
+	}
+	return n, n.validate()
+}
+
+func (n *boltNode) storedID() uint64 { return binary.NativeEndian.Uint64(n.b) }
+func (n *boltNode) flags() uint16    { return binary.NativeEndian.Uint16(n.b[8:]) }
+func (n *boltNode) overflow() uint64 { return uint64(binary.NativeEndian.Uint32(n.b[12:])) }
+
+// capacity is the number of elements that can be decoded without leaving b.
+func (n *boltNode) capacity() int { return (len(n.b) - boltPageHeader) / boltElement }
+
+func (n *boltNode) decodeHeader() {
+	n.leaf, n.n = n.flags() == boltLeafPage, int(binary.NativeEndian.Uint16(n.b[10:]))
+}
+
+// validate checks the flags and the element count. The first key directly follows the
+// elements, so its offset confirms the count.
+func (n *boltNode) validate() error {
+	switch {
+	case !n.leaf && n.flags() != boltBranchPage:
+		return corruptBolt("page %d has flags %#x", n.id, n.flags())
+	case n.n == 0 && n.leaf:
+		return nil
+	case n.n == 0 || n.n > n.capacity():
+		return corruptBolt("page %d has %d elements", n.id, n.n)
+	}
+	if at, _ := n.keySpan(0); at != int64(boltPageHeader+n.n*boltElement) {
+		return corruptBolt("page %d has %d elements, but its first key is at %d", n.id, n.n, at)
+	}
+	return nil
+}
+
+// keySpan locates the key of element i in the page.
+func (n *boltNode) keySpan(i int) (at, size int64) {
+	start := boltPageHeader + i*boltElement
+	e := n.b[start:]
+	if n.leaf {
+		e = e[4:]
+	}
+	return int64(start) + int64(binary.NativeEndian.Uint32(e)), int64(binary.NativeEndian.Uint32(e[4:]))
+}
+
+// valueSpan locates the value of element i in a leaf. nested reports that it is a bucket.
+func (n *boltNode) valueSpan(i int) (at, size int64, nested bool) {
+	e := n.b[boltPageHeader+i*boltElement:]
+	at, size = n.keySpan(i)
+	return at + size, int64(binary.NativeEndian.Uint32(e[12:])), binary.NativeEndian.Uint32(e)&boltBucketFlag != 0
+}
+
+// key returns the key of element i, nil if it is out of bounds.
+func (n *boltNode) key(i int) []byte { return n.bytes(n.keySpan(i)) }
+
+// value returns the value of element i of a leaf, nil if it is out of bounds.
+func (n *boltNode) value(i int) (value []byte, nested bool) {
+	at, size, nested := n.valueSpan(i)
+	return n.bytes(at, size), nested
+}
+
+// contains reports whether a span is inside the page or its overflow pages.
+func (n *boltNode) contains(at, size int64) bool {
+	return at+size <= int64(len(n.b)) || n.rest != nil && at+size <= n.rest.length(n)
+}
+
+// bytes returns a span of the page, nil if it is out of bounds or unreadable.
+func (n *boltNode) bytes(at, size int64) []byte {
+	if end := at + size; end <= int64(len(n.b)) {
+		return n.b[at:end:end]
+	}
+	if !n.contains(at, size) {
+		return nil
+	}
+	p, b := n.rest, make([]byte, size)
+	if _, err := p.file.ReadAt(b, int64(n.id)*p.pageSize+at); err != nil {
+		p.readErr = cmp.Or(p.readErr, corruptBolt("page %d: %w", n.id, err))
+		return nil
+	}
+	return b
+}
+
+// child is the page that element i of a branch leads to.
+func (n *boltNode) child(i int) uint64 {
+	return binary.NativeEndian.Uint64(n.b[boltPageHeader+i*boltElement+8:])
+}
+
+// search is the first element whose key is at least key.
+func (n *boltNode) search(key []byte) (i int, equal bool) {
+	low, high := 0, n.n
+	for low < high {
+		middle := (low + high) / 2
+		switch c := bytes.Compare(n.key(middle), key); {
+		case c == 0:
+			return middle, true
+		case c < 0:
+			low = middle + 1
+		default:
+			high = middle
+		}
+	}
+	return low, false
+}
+
+// bucket is the root of the tree of a bucket, of which value is what lies under its name.
+func (p *boltPages) bucket(value []byte) (boltNode, error) {
+	if len(value) < boltBucket {
+		return boltNode{}, corruptBolt("a bucket of %d bytes", len(value))
+	}
+	if root := binary.NativeEndian.Uint64(value); root != 0 {
+		return p.node(root)
+	}
+	if len(value) < boltBucket+boltPageHeader {
+		return boltNode{}, corruptBolt("an inline bucket without a page")
+	}
+	n := boltNode{b: value[boltBucket:]}
+	n.decodeHeader()
+	return n, n.validate()
+}
+
+func corruptBolt(format string, args ...any) error {
+	return fmt.Errorf("%w: bbolt file: %w", ErrCorrupt, fmt.Errorf(format, args...))
+}

@@ -1,0 +1,216 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+)
+
+// boltStep is a branch page and the element by which it was left.
+type boltStep struct {
+	node boltNode
+	i    int
+}
+
+// boltPath leads from a root to a leaf.
+type boltPath struct {
+	steps [boltMaxDepth]boltStep
+	depth int
+	leaf  boltNode
+}
+
+// seek finds the leaf of the tree below root in which key would lie, and where.
+func (p *boltPages) seek(path *boltPath, root boltNode, key []byte) (i int, equal bool, err error) {
+	path.depth = 0
+	for n := root; ; {
+		i, equal := n.search(key)
+		if n.leaf {
+			path.leaf = n
+			return i, equal, nil
+		}
+		if path.depth == boltMaxDepth {
+			return 0, false, corruptBolt("page %d lies too deep", n.id)
+		}
+		if !equal && i > 0 {
+			i--
+		}
+		path.steps[path.depth] = boltStep{n, i}
+		path.depth++
+		if n, err = p.node(n.child(i)); err != nil {
+			return 0, false, err
+		}
+	}
+}
+
+// confirmAbsent reports whatever could have led the search for a key astray that ended at
+// element i of the leaf, and did not find it.
+func (p *boltPages) confirmAbsent(path *boltPath, i int, prefix []byte) error {
+	var high []byte
+	for d := range path.depth {
+		s := &path.steps[d]
+		if s.i+1 < s.node.n {
+			high = s.node.key(s.i + 1)
+			beside, err := p.node(s.node.child(s.i + 1))
+			if err == nil {
+				err = beside.within(high, nil)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		below := &path.leaf
+		if d+1 < path.depth {
+			below = &path.steps[d+1].node
+		}
+		if err := below.within(s.node.key(s.i), high); err != nil {
+			return err
+		}
+	}
+	for _, j := range [...]int{i - 1, i} {
+		if err := path.leaf.verifyNeighbour(j, prefix); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// within checks that the page begins with the key first and ends below high.
+func (n *boltNode) within(first, high []byte) error {
+	if n.n == 0 || first == nil || !bytes.Equal(n.key(0), first) || high != nil && bytes.Compare(n.key(n.n-1), high) >= 0 {
+		return corruptBolt("page %d does not hold the keys that it is known by", n.id)
+	}
+	return nil
+}
+
+// verifyNeighbour verifies the record at element i, if there is one. The checksum of a long
+// value is verified when it is read.
+func (n *boltNode) verifyNeighbour(i int, prefix []byte) error {
+	const long = 4 << 10
+	if i < 0 || i >= n.n {
+		return nil
+	}
+	k := n.key(i)
+	value, nested := n.value(i)
+	if nested && len(k) == keySegment || len(value) > long {
+		return nil
+	}
+	_, err := parseRecord(fullKey(prefix, k), value) // which refuses what lies outside
+	return err
+}
+
+// find is the stored form of the record under key, not verified, in the file's memory.
+func (p *boltPages) find(key []byte) (record []byte, ok bool, err error) {
+	stored, prefix, root := key, []byte(nil), p.records
+	var path boltPath
+	for {
+		segment := stored[:min(len(stored), keySegment)]
+		i, equal, err := p.seek(&path, root, segment)
+		if err != nil {
+			return nil, false, err
+		}
+		if !equal {
+			return nil, false, p.confirmAbsent(&path, i, prefix)
+		}
+		value, nested := path.leaf.value(i)
+		if !nested || len(segment) < keySegment {
+			return value, true, nil
+		}
+		if root, err = p.bucket(value); err != nil {
+			return nil, false, err
+		}
+		prefix = fullKey(prefix, segment)
+		stored = append([]byte{0}, stored[keySegment:]...)
+	}
+}
+
+// lookup returns the value of a key that must exist in the tree under root.
+func (p *boltPages) lookup(root boltNode, key string) ([]byte, error) {
+	var path boltPath
+	i, ok, err := p.seek(&path, root, []byte(key))
+	if !ok {
+		return nil, cmp.Or(p.readErr, err, corruptBolt("%q is missing", key))
+	}
+	value, _ := path.leaf.value(i)
+	return value, p.readErr
+}
+
+// topBucket returns the root of a top-level bucket.
+func (p *boltPages) topBucket(name string) (boltNode, error) {
+	top, err := p.node(p.root)
+	if err != nil {
+		return top, err
+	}
+	value, err := p.lookup(top, name)
+	if err != nil {
+		return top, err
+	}
+	return p.bucket(value)
+}
+
+// walk calls fn with the records from key on, in key order, until it returns false.
+// The error says what is damaged; value is nil where it lies outside.
+func (p *boltPages) walk(from []byte, fn func(key, value []byte) bool) error {
+	w := boltWalk{pages: p, fn: fn}
+	return w.tree(p.records, nil, nil, from, 0)
+}
+
+// boltWalk is a walk under way.
+type boltWalk struct {
+	pages *boltPages
+	fn    func(key, value []byte) bool
+	done  bool
+}
+
+// tree walks the tree below n, which ends below high. Its keys are prefix and what
+// follows the first skip bytes of theirs; those below from are left out.
+func (w *boltWalk) tree(n boltNode, high, prefix []byte, from []byte, depth int) (err error) {
+	if depth > boltMaxDepth {
+		return corruptBolt("page %d lies too deep", n.id)
+	}
+	segment, rest := from, []byte(nil)
+	if len(from) >= keySegment {
+		segment, rest = from[:keySegment], append([]byte{0}, from[keySegment:]...)
+	}
+	i, equal := n.search(segment)
+	if !n.leaf && !equal && i > 0 {
+		i--
+	}
+	for ; i < n.n && !w.done && err == nil; i++ {
+		if n.leaf {
+			if !bytes.Equal(n.key(i), segment) {
+				rest = nil
+			}
+			err = w.element(&n, i, prefix, rest, depth)
+			continue
+		}
+		next := high
+		if i+1 < n.n {
+			next = n.key(i + 1)
+		}
+		var child boltNode
+		if child, err = w.pages.node(n.child(i)); err == nil {
+			err = child.within(n.key(i), next)
+		}
+		if err == nil {
+			err = w.tree(child, next, prefix, from, depth+1)
+		}
+		from = nil
+	}
+	return err
+}
+
+// element visits the record at element i of a leaf, or, if that is a nested bucket,
+// those in it from the stored key from on.
+func (w *boltWalk) element(n *boltNode, i int, prefix []byte, from []byte, depth int) error {
+	k := n.key(i)
+	value, nested := n.value(i)
+	key := fullKey(prefix, k)
+	if !nested || len(k) != keySegment {
+		w.done = !w.fn(key, value)
+		return nil
+	}
+	root, err := w.pages.bucket(value)
+	if err != nil {
+		return err
+	}
+	return w.tree(root, nil, key, from, depth+1)
+}

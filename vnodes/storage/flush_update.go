@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"errors"
+
+	"go.etcd.io/bbolt"
+)
+
+// updateBatch is how many records go into a file in one transaction, which holds
+// every page that it touches in memory.
+const updateBatch = 8192
+
+// update puts the records into the file, and counts what they replace: in several
+// transactions, of which only the last says that the log's entries are covered.
+// What a crash leaves of them is no harm: all records are put again, over themselves.
+func (s *diskStore) update(w *flushJob) error {
+	s.installMu.Lock()
+	defer s.installMu.Unlock()
+	return s.file.use(s, func(f *boltFile) error {
+		state := s.state // only checkpoints change it
+		for rest := w.order; len(rest) > 0; {
+			next := state
+			part := rest[:min(len(rest), updateBatch)]
+			rest = rest[len(part):]
+			if len(rest) == 0 {
+				next.maxTime, next.covered = w.state.maxTime, w.state.covered
+			}
+			if err := f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) }); err != nil {
+				s.installPartial(w, &state)
+				return err
+			}
+			state = next
+		}
+		use := s.use // only checkpoints change it
+		use.size = fileSize(s.path())
+		s.install(w, &state, use)
+		return nil
+	})
+}
+
+// put puts some records into the file, which state describes.
+func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
+	records, err := fileBucket(tx, recordsBucket)
+	if err != nil {
+		return err
+	}
+	var tree Tree
+	if err := readTree(tx, &tree); err != nil {
+		return err
+	}
+	count := tally{&state.digest, &tree}
+	c := records.Cursor()
+	var y yielder
+	for _, number := range numbers {
+		v := w.t.newest(number)
+		key := v.key
+		old, had, err := findKey(c, key)
+		if err != nil {
+			return err
+		}
+		if had {
+			count.remove(key, recordDigest(key, &old))
+		}
+		count.add(key, digestOf(key, v.stored))
+		if err := putKey(records, key, v.stored); err != nil {
+			return err
+		}
+		y.yield(len(v.stored))
+	}
+	return errors.Join(writeState(tx, state), writeTree(tx, &tree))
+}
+
+// installPartial notes that the file is in state, with some of w's records: it is to be
+// counted anew what those of the table replace. The caller holds landing.
+func (s *diskStore) installPartial(w *flushJob, state *fileState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.state.digest != state.digest {
+		s.state = *state
+		s.generation++
+		w.t.uncount()
+	}
+}
