@@ -19,7 +19,7 @@ func slotFile(svc *service, p ring.Partition) string {
 }
 
 func stagingFile(svc *service, p ring.Partition, session string) string {
-	return fmt.Sprintf("%s/p%04d.%s%s", svc.Name, p, session, storage.StagingSuffix)
+	return fmt.Sprintf("%s/p%04d.%s%s", svc.Name, p, session, stagingSuffix)
 }
 
 func hintFile(svc *service, p ring.Partition, fallback ring.NodeID) string {
@@ -171,3 +171,6 @@ func (e *env) hasRoomFor(doing string, size int64) error {
 	}
 	return e.disk.Takes(doing, size)
 }
+
+// stagingSuffix ends the name of a store that a transfer fills.
+const stagingSuffix = ".staging"

@@ -112,8 +112,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	m, room := n.m.Load(), files[n]
 	n.mustPut("a", "1")
 	ran := n.command("a", "ran")
-	logPosition := func() uint64 { _, at := m.disk.LogPosition(); return at } // segment<<32 | offset
-	digest, at := m.workers.all()[0].store.Digest(), logPosition()
+	digest, at := m.workers.all()[0].store.Digest(), m.disk.Stats().LogEnd
 
 	w.setFree(room, m, 1<<20)
 	w.until("the level is critical", func() bool { return m.disk.Space().Level == storage.Critical })
@@ -132,7 +131,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	if err := m.workers.all()[0].mergeWait([]storage.Write{write("a", "4", 1<<60)}); asError(err).Code != wire.DiskFull {
 		t.Errorf("chunk: %v", err)
 	}
-	if d, p := m.workers.all()[0].store.Digest(), logPosition(); d != digest || p>>32 == at>>32 && p != at && m.disk.Stats().Checkpoints == 0 {
+	if d, p := m.workers.all()[0].store.Digest(), m.disk.Stats().LogEnd; d != digest || p.Segment() == at.Segment() && p != at && m.disk.Stats().Checkpoints == 0 {
 		t.Errorf("%+v at %v, was %+v at %v", d, p, digest, at)
 	}
 	if got := m.disk.Stats().Refused; got != 6 {

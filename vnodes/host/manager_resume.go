@@ -3,8 +3,6 @@ package host
 import (
 	"fmt"
 	"strings"
-
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // resume restores what the previous run left behind, then installs the ring unless it is older
@@ -51,13 +49,6 @@ func (m *Manager) resumeFiles() error {
 	if err != nil {
 		return fmt.Errorf("list files: %w", err)
 	}
-	if m.disk != nil {
-		unfinished, err := m.disk.Unfinished()
-		if err != nil {
-			return fmt.Errorf("list files: %w", err)
-		}
-		names = append(names, unfinished...)
-	}
 	for _, name := range names {
 		if err := m.resumeFile(name); err != nil {
 			return fmt.Errorf("file %s of an earlier run: %w", name, err)
@@ -67,7 +58,7 @@ func (m *Manager) resumeFiles() error {
 }
 
 func (m *Manager) resumeFile(name string) error {
-	if stem, ok := strings.CutSuffix(name, storage.StagingSuffix); ok {
+	if stem, ok := strings.CutSuffix(name, stagingSuffix); ok {
 		if _, session, _ := strings.Cut(stem, "."); m.staging.ready(session) != nil {
 			return nil
 		}

@@ -252,17 +252,6 @@ func (w *boltWriter) header(flags uint16, count, size int) (id uint64) {
 	return id
 }
 
-// flushLeaves writes all that was put, in leaves that are shorter for that.
-func (w *boltWriter) flushLeaves() error {
-	for _, t := range w.trees {
-		if len(t.leaf.sizes) > 0 {
-			w.endLeaf(t)
-		}
-	}
-	w.flush()
-	return w.err
-}
-
 func (w *boltWriter) flush() {
 	w.write(w.buf)
 	w.buf = w.buf[:0]

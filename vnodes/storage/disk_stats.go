@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // flushCounts count what the keepers have done.
@@ -28,6 +30,7 @@ func (c *flushCounts) add(begun time.Time, err error) {
 type DiskStats struct {
 	Space             Space
 	Refused           int64 // for want of room: commands, effects, chunks and sessions
+	LogEnd            wal.Position
 	LogBytes          int64
 	LogByRing         bool // io_uring writes the log; else plain calls do, at a third more CPU per write
 	TableBytes        int64
@@ -45,12 +48,13 @@ type FailedStore struct {
 	Err  error
 }
 
-// Stats is how the disk does.
+// Stats returns the current state and counters.
 func (d *Disk) Stats() DiskStats {
 	return DiskStats{
-		Space: d.Space(), Refused: d.space.refused.Load(), LogBytes: d.log.Size(), LogByRing: d.log.UsesRing(), TableBytes: d.memtableBytes.Load(), OpenFiles: d.open.Load(),
-		Checkpoints: d.counts.done.Load(), CheckpointsFailed: d.counts.failed.Load(), CheckpointTime: time.Duration(d.counts.took.Load()),
-		LogErr: d.log.Err(), FailedStores: d.failedStores(),
+		Space: d.Space(), Refused: d.space.refused.Load(), TableBytes: d.memtableBytes.Load(), OpenFiles: d.open.Load(),
+		LogEnd: d.log.End(), LogBytes: d.log.Size(), LogByRing: d.log.UsesRing(), LogErr: d.log.Err(),
+		Checkpoints: d.counts.done.Load(), CheckpointsFailed: d.counts.failed.Load(),
+		CheckpointTime: time.Duration(d.counts.took.Load()), FailedStores: d.failedStores(),
 	}
 }
 

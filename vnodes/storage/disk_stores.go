@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
-	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 func (d *Disk) path(name string) string { return filepath.Join(d.dir, filepath.FromSlash(name)) }
@@ -223,12 +222,7 @@ func (d *Disk) files(pick func(name string) (string, bool)) ([]string, error) {
 // has filled: see Refill. The log does so itself.
 func (d *Disk) removeTempFiles() error {
 	parts, err := d.files(func(name string) (string, bool) {
-		whole, part := strings.CutSuffix(name, tempSuffix)
-		if part && strings.HasSuffix(whole, StagingSuffix) {
-			_, err := os.Lstat(d.path(whole))
-			part = err == nil // of a checkpoint
-		}
-		return name, part && !strings.HasPrefix(name, logDir+"/")
+		return name, strings.HasSuffix(name, tempSuffix) && !strings.HasPrefix(name, logDir+"/")
 	})
 	for _, name := range parts {
 		err = errors.Join(err, d.fsys.Remove(d.path(name)))
@@ -261,11 +255,6 @@ func (d *Disk) remove(name string) error {
 		}
 		return s.discard()
 	}
-	if strings.HasSuffix(name, StagingSuffix) {
-		if err := vfs.RemoveDurably(d.fsys, d.path(name)+tempSuffix); err != nil {
-			return err
-		}
-	}
 	if err := vfs.RemoveDurably(d.fsys, d.path(name)); err != nil {
 		return err
 	}
@@ -290,25 +279,4 @@ func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	}
 	b, err := verifyChecksum(treeKey, sealed)
 	return t, err == nil && t.Parse(b)
-}
-
-// LogPosition returns the identity of the log and the position of its next entry.
-func (d *Disk) LogPosition() (log string, at uint64) {
-	return fmt.Sprintf("%x", d.log.ID()), uint64(d.log.End())
-}
-
-// WritesSince calls fn with the writes that the store with the given ID has logged since
-// a LogPosition. It reports false if the log no longer holds all of them.
-func (d *Disk) WritesSince(store, since uint64, fn func([]Write)) (complete bool, err error) {
-	at := wal.Position(since)
-	if at < d.log.Start() {
-		return false, nil
-	}
-	err = d.log.Scan(store, at, func(p wal.Position, payload []byte) error {
-		if writes, err := ParseWrites(payload); err == nil && p >= at {
-			fn(writes)
-		}
-		return nil
-	})
-	return err == nil && at >= d.log.Start(), err
 }

@@ -79,17 +79,10 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.fsys.SyncDir(dir); err != nil {
-		return nil, errors.Join(err, out.Close())
-	}
-	return fillerOf(d, id, name, out), nil
-}
-
-func fillerOf(d *Disk, id Identity, name string, out vfs.File) *filler {
 	f := &filler{disk: d, id: id, name: name, out: out, w: newBoltWriter(out, defaultPageSize()), kick: make(chan struct{}, 1)}
 	f.idle.L = &f.mu
 	f.w.begin(recordsBucket)
-	return f
+	return f, nil
 }
 
 // count takes w into what the file says of its records.
@@ -167,7 +160,8 @@ func (f *filler) sync() {
 		}
 		err := f.failed
 		if err == nil {
-			err = f.w.flushLeaves()
+			f.w.flush()
+			err = f.w.err
 		}
 		f.mu.Unlock()
 		if err == nil {
@@ -313,7 +307,7 @@ func (f *filler) Drop() error {
 	if whole != nil {
 		return whole.Drop()
 	}
-	return errors.Join(err, vfs.RemoveDurably(f.disk.fsys, f.disk.path(f.name)+tempSuffix))
+	return err
 }
 
 // end lets nothing more be appended, and gives up the file if it is not whole.
@@ -322,7 +316,7 @@ func (f *filler) end() (whole Store, err error) {
 	defer f.mu.Unlock()
 	f.settle()
 	if f.finished == nil && !errors.Is(f.failed, ErrClosed) {
-		err = f.out.Close()
+		err = errors.Join(f.out.Close(), vfs.RemoveDurably(f.disk.fsys, f.disk.path(f.name)+tempSuffix))
 	}
 	f.failed = ErrClosed
 	return f.finished, err

@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
 const filledName = "kv/p0012.s1.staging"
@@ -105,63 +103,6 @@ func TestFillInOrder(t *testing.T) {
 	}
 }
 
-// After a kill a store that was being filled goes on behind what is durable and whole.
-func TestRefill(t *testing.T) {
-	dir := t.TempDir()
-	d := openDisk(t, dir, Options{})
-	st, err := d.Fill(testID, filledName)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := fillWith(t, st, 0, 300)
-	for name, damage := range map[string]func([]byte) []byte{
-		"nothing more":    func(b []byte) []byte { return b },
-		"half a page":     func(b []byte) []byte { return append(b, b[len(b)-int(defaultPageSize()):][:100]...) },
-		"another's page":  func(b []byte) []byte { return append(b, b[len(b)-int(defaultPageSize()):]...) },
-		"a damaged page":  func(b []byte) []byte { b[5*defaultPageSize()+100] ^= 1; return b },
-		"no whole record": func([]byte) []byte { return nil },
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := killedCopy(t, dir)
-			path := filepath.Join(dir, filledName) + tempSuffix
-			if err := os.WriteFile(path, damage(storagetest.ReadFile(t, path)), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			d := openDisk(t, dir, Options{})
-			if names, err := d.Unfinished(); err != nil || len(names) != 1 || names[0] != filledName {
-				t.Fatalf("unfinished %v, %v", names, err)
-			}
-			st, last, err := d.Refill(testID, filledName)
-			if err != nil {
-				t.Fatal(err)
-			}
-			kept := int(st.Digest().Records)
-			if whole := name != "a damaged page" && name != "no whole record"; whole != (kept == len(all)) {
-				t.Errorf("%d records kept of %d", kept, len(all))
-			}
-			if kept > 0 && string(last) != string(all[kept-1].Key) {
-				t.Errorf("last key %q, want %q", last, all[kept-1].Key)
-			}
-			fillWith(t, st, kept, len(all))
-			st, err = FinishFill(st)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i, w := range collect(t, st, nil) {
-				if !equalWrites(w, all[i]) {
-					t.Fatalf("record %d is %v, want %v", i, w, all[i])
-				}
-			}
-			if got := int(st.Digest().Records); got != len(all) {
-				t.Errorf("%d records in the end, want %d", got, len(all))
-			}
-			if err := st.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-}
-
 // Nothing is left of a store that was being filled and is not wanted.
 func TestFillDropped(t *testing.T) {
 	dir := t.TempDir()
@@ -192,13 +133,14 @@ func TestFillDropped(t *testing.T) {
 			t.Errorf("append after %s: %v", end, err)
 		}
 	}
-	// What a checkpoint of a whole one has left is no unfinished one.
-	createNamed(t, d, filledName)
-	if err := os.WriteFile(part, nil, 0o600); err != nil {
+	st, err := d.Fill(testID, filledName)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.removeTempFiles(); err != nil {
-		t.Fatal(err)
-	}
-	gone("a checkpoint")
+	defer st.Close()
+	fillWith(t, st, 0, 20)
+	dir = killedCopy(t, dir)
+	part = filepath.Join(dir, filledName) + tempSuffix
+	openDisk(t, dir, Options{})
+	gone("a restart")
 }

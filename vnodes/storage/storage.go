@@ -70,8 +70,5 @@ func checkName(name string) error {
 	return nil
 }
 
-// StagingSuffix ends the name of a store that a transfer fills.
-const StagingSuffix = ".staging"
-
 // errOpen reports a second opening of one store.
 var errOpen = errors.New("it is open already")
