@@ -225,7 +225,7 @@ func (b *batch) wrote(l *link) {
 // flush writes what was sent.
 func (b *batch) flush() {
 	for i, l := range b.links {
-		l.flush()
+		l.Flush()
 		b.links[i] = nil
 	}
 	b.links = b.links[:0]

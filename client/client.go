@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
 )
 
 // Client speaks with a cluster. It may be used from any goroutine.
@@ -25,7 +27,7 @@ type Client struct {
 	wake    chan struct{}        // of size 1: the learner has something to do
 	calls   sync.Pool            // of *call
 	batches sync.Pool            // of *batch
-	gather  gatherer
+	cork    socket.Cork
 	lengths lengths
 
 	mu     sync.Mutex // held to add or remove a link, and to close

@@ -2,120 +2,32 @@ package client
 
 import (
 	"runtime"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// gatherer decides when what callers have queued is written. A system call for each
-// request, and each wakes a node: that is most of what a small request costs. So
+// Most of the cost of a small request is its system call, so requests are gathered:
 //
-//   - a caller writes its request itself, with what others have queued;
-//   - while answers are handed out, nobody writes: the reader that does so writes, when
-//     the callers that it has woken have queued their next requests;
-//   - a query waits for the next answer of its node if a few are under way to it already.
-//
-// A watch writes what has waited for long: a node that is slow over some requests must
-// not hold up the others.
-type gatherer struct {
-	mu      sync.Mutex // held for a few instructions
-	held    int        // readers that hand out answers
-	waiting []*link    // to be written by whoever of them is ready next
-	spare   []*link
-	lingers []*link // that have something to write, since the watch has looked
-	slow    []*link // the same, since before
-	watch   *time.Timer
-	armed   bool
-}
-
+//   - a caller writes its own request, together with what others have queued;
+//   - a reader holds the client's cork while it delivers answers, and then writes the next
+//     requests of the callers that it has woken;
+//   - a query lingers until its node's next answer if a few are in flight to it already.
 const (
-	gatherFrom  = 4 // queries under way to a node: the next one waits for an answer
+	gatherFrom  = 4 // queries in flight to a node, from which the next one lingers
 	gatherBytes = 64 << 10
-	gatherWatch = 2 * time.Millisecond // what waits waits twice as long, at most
-	gatherMost  = 128                  // answers that are handed out at once
+	gatherMost  = 128 // answers delivered under one hold of the cork
 )
 
-// hold begins to hand out answers.
-func (g *gatherer) hold() {
-	g.mu.Lock()
-	g.held++
-	g.mu.Unlock()
+// uncork ends a delivery of answers, and writes what was queued or has lingered for them.
+func (l *link) uncork() {
+	runtime.Gosched() // the woken callers run first
+	l.client.cork.Release()
+	l.Flush()
 }
 
-// release writes what those who were woken have queued, and what waits for l's answers.
-func (g *gatherer) release(l *link) {
-	runtime.Gosched() // they run first
-	g.mu.Lock()
-	g.held--
-	list := g.waiting
-	g.waiting, g.spare = g.spare, nil
-	g.mu.Unlock()
-	for i, x := range list {
-		x.flush()
-		list[i] = nil
-	}
-	l.flush()
-	g.mu.Lock()
-	if g.spare == nil {
-		g.spare = list[:0]
-	}
-	g.mu.Unlock()
-}
-
-// keep leaves it to a reader to write l; false if none is about to.
-func (g *gatherer) keep(l *link) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.held == 0 {
-		return false
-	}
-	g.waiting = append(g.waiting, l)
-	g.late(l)
-	return true
-}
-
-// linger leaves it to the reader of l, or the watch.
-func (g *gatherer) linger(l *link) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.late(l)
-}
-
-// late has the watch see to l. mu is held.
-func (g *gatherer) late(l *link) {
-	if slices.Contains(g.lingers, l) {
-		return
-	}
-	g.lingers = append(g.lingers, l)
-	switch {
-	case g.armed:
-	case g.watch == nil:
-		g.watch = time.AfterFunc(gatherWatch, g.look)
-	default:
-		g.watch.Reset(gatherWatch)
-	}
-	g.armed = true
-}
-
-// look is the watch's.
-func (g *gatherer) look() {
-	g.mu.Lock()
-	late := g.slow
-	g.slow, g.lingers = g.lingers, nil
-	if g.armed = len(g.slow) > 0; g.armed {
-		g.watch.Reset(gatherWatch)
-	}
-	g.mu.Unlock()
-	for _, l := range late {
-		l.wakeWriter()
-	}
-}
-
-// flush writes what is queued as far as the kernel takes it at once; the writer's
+// Flush writes what is queued as far as the kernel takes it at once; the writer's
 // goroutine does the rest, and all of it where the connection is none of the system's.
-func (l *link) flush() {
+func (l *link) Flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -169,7 +81,8 @@ func (l *link) dueLocked() {
 	l.more.Signal()
 }
 
-func (l *link) wakeWriter() {
+// Wake implements socket.Output.
+func (l *link) Wake() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.queue.Len() > 0 {

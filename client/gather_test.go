@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -60,14 +61,14 @@ func TestQueriesGather(t *testing.T) {
 		wrote(4)
 		send(wire.OpQuery, 2)
 		wrote()
-		c.gather.hold()
+		c.cork.Hold()
 		send(wire.OpCommand, 1)
 		wrote()
-		c.gather.release(l)
+		l.uncork()
 		wrote(3)
 		send(wire.OpQuery, 2)
 		wrote()
-		time.Sleep(2 * gatherWatch)
+		time.Sleep(2 * socket.CorkTick)
 		wrote(2)
 		for id := range l.last {
 			l.hand(id+1, answer{})

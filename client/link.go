@@ -25,7 +25,7 @@ const (
 )
 
 // link is a connection to one node, shared by all callers: one of them writes whatever
-// has gathered in one system call, see gatherer, or the writer's goroutine does what
+// has gathered in one system call, see gather.go, or the writer's goroutine does what
 // would block; another goroutine reads and hands out the answers.
 type link struct {
 	nc     net.Conn
@@ -187,7 +187,7 @@ func (l *link) send(h *wire.Header, c *call) (id uint64, err error) {
 	}
 	l.mu.Unlock()
 	if write {
-		l.flush()
+		l.Flush()
 	}
 	return h.ID, nil
 }
@@ -204,10 +204,10 @@ func (l *link) enqueue(h *wire.Header, body []byte, linger bool) (write, shared 
 	case l.kept:
 	case linger && l.queue.Len() < gatherBytes:
 		if first {
-			l.client.gather.linger(l)
+			l.client.cork.Linger(l)
 		}
 	default:
-		l.kept = l.client.gather.keep(l)
+		l.kept = l.client.cork.Defer(l)
 		write = !l.kept
 	}
 	return write, shared
@@ -365,7 +365,7 @@ func (l *link) read() {
 	end := func() {
 		if n > 0 {
 			n = 0
-			l.client.gather.release(l)
+			l.uncork()
 		}
 	}
 	defer end()
@@ -382,7 +382,7 @@ func (l *link) read() {
 			return
 		}
 		if n++; n == 1 {
-			l.client.gather.hold()
+			l.client.cork.Hold()
 		}
 		l.client.noteEpoch(f.Epoch)
 		l.hand(f.ID, answer{frame: f})

@@ -13,10 +13,10 @@ import (
 
 // corked runs f in a bubble with an outbox whose frames arrive on a channel, those of one
 // write together.
-func corked(t *testing.T, f func(k *Cork, o *outbox, writes chan int)) {
+func corked(t *testing.T, f func(k *socket.Cork, o *outbox, writes chan int)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, other := net.Pipe()
-		k := NewCork()
+		k := new(socket.Cork)
 		o := newOutbox(c, k, 1<<20)
 		writes := make(chan int, 100)
 		var both sync.WaitGroup
@@ -63,7 +63,7 @@ func expect(t *testing.T, writes chan int, frames ...int) {
 
 // What is queued while the cork is held goes in one write; without it, at once.
 func TestCork(t *testing.T) {
-	corked(t, func(k *Cork, o *outbox, writes chan int) {
+	corked(t, func(k *socket.Cork, o *outbox, writes chan int) {
 		queue(t, o, 1)
 		expect(t, writes, 1)
 		k.Hold()
@@ -83,13 +83,13 @@ func TestCork(t *testing.T) {
 
 // Whoever holds the cork for long holds up nobody for longer than two looks of the watch.
 func TestCorkIsHeldForLong(t *testing.T) {
-	corked(t, func(k *Cork, o *outbox, writes chan int) {
+	corked(t, func(k *socket.Cork, o *outbox, writes chan int) {
 		k.Hold()
 		defer k.Release()
 		for range 3 {
 			queue(t, o, 2)
 			expect(t, writes)
-			time.Sleep(2 * corkWatch)
+			time.Sleep(2 * socket.CorkTick)
 			expect(t, writes, 2)
 			time.Sleep(time.Second)
 		}
@@ -99,18 +99,18 @@ func TestCorkIsHeldForLong(t *testing.T) {
 // A frame that lingers goes with the next one that does not, by flush, or after a while.
 func TestLinger(t *testing.T) {
 	linger := func(o *outbox) { _ = o.offer(&wire.Header{Kind: wire.KindRequest}, nil, true) }
-	corked(t, func(k *Cork, o *outbox, writes chan int) {
+	corked(t, func(k *socket.Cork, o *outbox, writes chan int) {
 		linger(o)
 		linger(o)
 		expect(t, writes)
 		queue(t, o, 1)
 		expect(t, writes, 3)
 		linger(o)
-		o.flush()
+		o.Flush()
 		expect(t, writes, 1)
 		linger(o)
 		expect(t, writes)
-		time.Sleep(3 * corkWatch)
+		time.Sleep(3 * socket.CorkTick)
 		expect(t, writes, 1)
 		for range maxLinger/wire.HeaderSize + 1 {
 			linger(o)
@@ -137,7 +137,7 @@ func TestReleaseWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close() //nolint:errcheck // as above
-	k := NewCork()
+	k := new(socket.Cork)
 	o := newOutbox(socket.Direct(c), k, 1<<30)
 	body, id := make([]byte, 100_000), uint64(0)
 	send := func(frames int) {

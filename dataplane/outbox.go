@@ -29,7 +29,7 @@ var (
 type outbox struct {
 	c      net.Conn
 	socket socket.TryWriter // c, nil if that is none of the system's
-	cork   *Cork
+	cork   *socket.Cork
 	taken  atomic.Uint64  // how often the queue was taken; raised while mu is held
 	max    int            // bytes in the queue from which on it is full
 	full   atomic.Bool    // the queue is full; a hint, exact under mu
@@ -51,9 +51,9 @@ type outbox struct {
 }
 
 // newOutbox is for c; k may be nil.
-func newOutbox(c net.Conn, k *Cork, maxBytes int) *outbox {
+func newOutbox(c net.Conn, k *socket.Cork, maxBytes int) *outbox {
 	if k == nil {
-		k = NewCork()
+		k = new(socket.Cork)
 	}
 	o := &outbox{c: c, cork: k, max: maxBytes, queue: new(wire.Queue), spare: new(wire.Queue)}
 	o.more.L, o.room.L = &o.mu, &o.mu
@@ -83,7 +83,7 @@ func (o *outbox) offer(h *wire.Header, body []byte, linger bool) error {
 		first := o.queue.Len() == 0
 		o.queue.Share(h, body)
 		if first {
-			o.cork.linger(o)
+			o.cork.Linger(o)
 		}
 		return nil
 	}
@@ -144,15 +144,15 @@ func (o *outbox) append(h *wire.Header, body []byte) error {
 		o.full.Store(true)
 	}
 	if !o.kept {
-		if o.kept = o.cork.keep(o); !o.kept {
+		if o.kept = o.cork.Defer(o); !o.kept {
 			o.dueLocked()
 		}
 	}
 	return nil
 }
 
-// wake has run write what there is.
-func (o *outbox) wake() {
+// Wake has run write what there is.
+func (o *outbox) Wake() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.dueLocked()
@@ -163,9 +163,9 @@ func (o *outbox) dueLocked() {
 	o.more.Signal()
 }
 
-// flush writes what is queued as far as the kernel takes it at once; run does the rest, and
+// Flush writes what is queued as far as the kernel takes it at once; run does the rest, and
 // all of what is long: whoever flushes has others to write for.
-func (o *outbox) flush() {
+func (o *outbox) Flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {

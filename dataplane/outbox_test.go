@@ -109,7 +109,7 @@ func TestFlushLeavesLongOnes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := NewCork()
+		k := new(socket.Cork)
 		o := newOutbox(socket.Direct(c), k, 1<<30)
 		k.Hold()
 		if err := o.force(&wire.Header{Kind: wire.KindReply}, make([]byte, n)); err != nil {

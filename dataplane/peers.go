@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -28,7 +29,7 @@ type PeersConfig struct {
 	Epoch   func() uint64 // of this node's ring, for headers that bring none
 	// SawEpoch is told the epoch of every answer, on the connection's reader: it must be cheap.
 	SawEpoch func(from ring.NodeID, epoch uint64)
-	Cork     *Cork        // that of the node's Server; one of its own if nil
+	Cork     *socket.Cork // that of the node's Server; one of its own if nil
 	Logger   *slog.Logger // slog.Default() if nil
 
 	DialTimeout time.Duration // for connecting and the hello together; 1s if 0
@@ -54,7 +55,7 @@ func (c PeersConfig) withDefaults() PeersConfig {
 		c.Logger = slog.Default()
 	}
 	if c.Cork == nil {
-		c.Cork = NewCork()
+		c.Cork = new(socket.Cork)
 	}
 	if c.Connect == nil {
 		c.Connect = dialTCP

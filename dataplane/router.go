@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -53,7 +54,7 @@ type RouterConfig struct {
 	Draining func(node ring.NodeID) bool
 	// Buckets tells the properties of a bucket, as Up may be called; nil if none has any.
 	Buckets        func(bucket string) wire.BucketProps
-	Cork           *Cork         // that of the node's connections; one of its own if nil
+	Cork           *socket.Cork  // that of the node's connections; one of its own if nil
 	Logger         *slog.Logger  // slog.Default() if nil
 	Tracer         wire.Tracer   // nothing is traced if nil
 	DefaultTimeout time.Duration // of requests without a deadline; 5 s if zero
@@ -80,7 +81,7 @@ type Router struct {
 	members func() []ring.NodeID
 	drain   func(node ring.NodeID) bool
 	buckets func(bucket string) wire.BucketProps
-	cork    *Cork
+	cork    *socket.Cork
 	log     *slog.Logger
 	tracer  wire.Tracer // nil: nothing is traced
 	timeout time.Duration
@@ -112,7 +113,7 @@ func NewRouter(c RouterConfig) *Router {
 		c.DefaultTimeout = defaultTimeout
 	}
 	if c.Cork == nil {
-		c.Cork = NewCork()
+		c.Cork = new(socket.Cork)
 	}
 	if c.Held == nil {
 		c.Held = func(ring.NodeID, uint32, ring.Partition) bool { return false }

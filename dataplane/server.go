@@ -34,7 +34,7 @@ type ServerConfig struct {
 	// SawPeer is told of each node that has connected as a peer, on the connection's
 	// goroutine: it must not block. May be nil.
 	SawPeer func(ring.NodeID)
-	Cork    *Cork          // that of the node's Peers; one of its own if nil
+	Cork    *socket.Cork   // that of the node's Peers; one of its own if nil
 	Budget  *memory.Budget // of long requests and answers; no limit if nil
 	Logger  *slog.Logger   // slog.Default() if nil
 
@@ -64,7 +64,7 @@ func (c ServerConfig) withDefaults() ServerConfig {
 		c.Logger = slog.Default()
 	}
 	if c.Cork == nil {
-		c.Cork = NewCork()
+		c.Cork = new(socket.Cork)
 	}
 	c.MaxConns = orDefault(c.MaxConns, defaultMaxConns)
 	c.MaxInFlight = orDefault(c.MaxInFlight, defaultMaxInFlight)

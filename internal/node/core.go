@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -37,7 +38,7 @@ type core struct {
 	server    *dataplane.Server
 	peers     *dataplane.Peers
 	clocks    *dataplane.Clocks
-	cork      *dataplane.Cork
+	cork      *socket.Cork
 	gossip    *dataplane.Gossip
 	router    *dataplane.Router
 	meta      *metadata.Store
@@ -91,7 +92,7 @@ func (c *core) open(first *metadata.State) error {
 	c.book = openBook(filepath.Join(dir, "peers.json"), c.n.log)
 	c.live = dataplane.NewLiveness(c.self.ID)
 	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
-	c.cork = dataplane.NewCork()
+	c.cork = new(socket.Cork)
 	c.peers = dataplane.NewPeers(dataplane.PeersConfig{
 		Identity: who, Resolve: c.resolve, Liveness: c.live, Members: c.others, Epoch: c.epoch,
 		SawEpoch: c.sawEpoch, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,

@@ -1,4 +1,4 @@
-package dataplane
+package socket
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 // is kept waiting for a cork that nobody holds.
 func TestCorkKeeps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := NewCork()
+		k := new(Cork)
 		woken := make(chan struct{}, 3)
 		wake := func() { woken <- struct{}{} }
 		if k.Keep(wake) {
@@ -32,7 +32,7 @@ func TestCorkKeeps(t *testing.T) {
 		<-woken
 		<-woken
 		<-woken
-		if waited := time.Since(begun); waited > 2*corkWatch {
+		if waited := time.Since(begun); waited > 2*CorkTick {
 			t.Errorf("woken after %v", waited)
 		}
 		k.Release()

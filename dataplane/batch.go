@@ -1,0 +1,43 @@
+package dataplane
+
+import (
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// batch reads a connection's frames and holds the cork over those that came together.
+type batch struct {
+	cork   *socket.Cork
+	frames *wire.Reader
+	also   *outbox // written too when a batch ends, if not nil
+	n      int     // frames of the present batch; 0 if the cork is not held
+}
+
+// batchFrames is how many frames are handled before what they bring is written, at most.
+const batchFrames = 128
+
+// next returns the next frame. The one before has been handled.
+func (b *batch) next() (wire.Frame, error) {
+	if b.n == batchFrames || !b.frames.Ready() {
+		b.end()
+	}
+	f, err := b.frames.Read()
+	if err == nil {
+		if b.n == 0 {
+			b.cork.Hold()
+		}
+		b.n++
+	}
+	return f, err
+}
+
+// end lets go of the cork, if it is held.
+func (b *batch) end() {
+	if b.n > 0 {
+		b.n = 0
+		b.cork.Release()
+		if b.also != nil {
+			b.also.Flush()
+		}
+	}
+}
