@@ -1,6 +1,9 @@
 package admin
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Cause is one thing that an operator should see to.
 type Cause struct {
@@ -10,14 +13,15 @@ type Cause struct {
 	About    string `json:"about"`          // in words
 }
 
-// The severities of a Cause.
+// The levels of a StatusView. The last two are also the severities of a Cause.
 const (
+	Healthy     = "healthy"
 	Degraded    = "degraded"
 	Unavailable = "unavailable"
 )
 
-// wrong lists what an operator should see to.
-func (s *StatusView) wrong(leader bool) []Cause {
+// clusterCauses are the causes that follow from membership and the ring.
+func (s *StatusView) clusterCauses(leader bool) []Cause {
 	causes := []Cause{}
 	add := func(kind, severity, node, format string, args ...any) {
 		causes = append(causes, Cause{kind, severity, node, fmt.Sprintf(format, args...)})
@@ -43,15 +47,50 @@ func (s *StatusView) wrong(leader bool) []Cause {
 	if s.Live.Short > 0 {
 		add("partition", Degraded, "", "too few replicas live of %s", counted(s.Live.Short, "partition"))
 	}
+	if c := s.Transfers.Change; s.Live.Filling > 0 && c != nil && c.TotalBytes > 0 { // empty replicas are added in a moment
+		add("transfer", Degraded, "", "replicas are still being added to %s", counted(s.Live.Filling, "partition"))
+	}
+	return causes
+}
+
+// nodeCauses are the causes that nodes which are up report, or fail to.
+func (s *StatusView) nodeCauses() (causes []Cause) {
+	add := func(kind, node, format string, args ...any) {
+		causes = append(causes, Cause{kind, Degraded, node, fmt.Sprintf(format, args...)})
+	}
+	type group struct{ node, service, state string }
+	var groups []group
+	partitions := make(map[group]int)
 	for _, x := range s.Slots {
-		if x.State == "lost" || x.Reason != "" {
-			add("vnode", Degraded, x.Node, "%s of service %s on %s cannot be read there", counted(len(x.Partitions), "partition"), x.Service, x.Node)
+		g := group{x.Node, x.Service, "still catching up"}
+		switch {
+		case x.State == "lost" || x.Reason != "":
+			g.state = "cannot be read there"
+		case x.Added:
+			continue
+		case x.State == "waiting":
+			g.state = "still waiting for hints"
+		}
+		if partitions[g] == 0 {
+			groups = append(groups, g)
+		}
+		partitions[g] += len(x.Partitions)
+	}
+	for _, g := range groups {
+		add("vnode", g.node, "%s of service %s on %s %s", counted(partitions[g], "partition"), g.service, g.node, g.state)
+	}
+	for _, h := range s.Hints {
+		if h.Records > 0 && s.up(h.For) {
+			add("transfer", h.For, "hints are still on their way to %s", h.For)
 		}
 	}
 	for _, c := range s.Checks {
-		if c.Name != "leader" && c.Name != "member" { // told above, for the whole cluster
-			add("check", Degraded, c.Node, "check %s of %s fails", c.Name, c.Node)
+		if !slices.Contains([]string{"leader", "member", "peers", "slots"}, c.Name) { // these have causes of their own
+			add("check", c.Node, "check %s of %s fails", c.Name, c.Node)
 		}
+	}
+	for _, name := range s.Silent {
+		add("member", name, "%s did not report its state", name)
 	}
 	return causes
 }

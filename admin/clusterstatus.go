@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -12,8 +11,9 @@ import (
 
 // StatusView is the answer to GET /v1/cluster/status: one look at the whole, as one node sees it.
 type StatusView struct {
-	Healthy    bool          `json:"healthy"`
-	Reasons    []string      `json:"reasons"` // why not
+	Healthy    bool          `json:"healthy"` // level is healthy: the next node of a rolling restart may be stopped
+	Level      string        `json:"level"`   // healthy, degraded (all data is served) or unavailable (some is not)
+	Reasons    []string      `json:"reasons"` // why it is not healthy
 	Causes     []Cause       `json:"causes"`  // the same, for programs
 	ClusterID  string        `json:"cluster_id"`
 	Epoch      uint64        `json:"epoch"`
@@ -25,21 +25,24 @@ type StatusView struct {
 	Waiting    []WaitView    `json:"waiting"`
 	Hints      []HintsView   `json:"hints"`
 	Live       LiveView      `json:"live"`
-	Slots      []SlotsView   `json:"slots"`  // that answer no read, though their node is up
-	Checks     []NodeCheck   `json:"checks"` // of the nodes' readiness, that fail
-	Silent     []string      `json:"silent"` // members that are up and did not say how they do
-	Staged     []string      `json:"staged"` // changes of the plan that is not committed
+	Slots      []SlotsView   `json:"slots"`              // that answer no read, though their node is up
+	Checks     []NodeCheck   `json:"checks"`             // of the nodes' readiness, that fail
+	Silent     []string      `json:"silent"`             // members that are up and did not say how they do
+	Staged     []string      `json:"staged"`             // changes of the plan that is not committed
+	Node       string        `json:"node,omitempty"`     // the node that answers
+	DataDir    string        `json:"data_dir,omitempty"` // its data directory, while there is no leader
 
 	Warnings []string `json:"warnings,omitempty"` // to see to soon, as certificates that expire; they do not count for health
 }
 
 // MovingView adds up the transfers under way.
 type MovingView struct {
-	Active     int   `json:"active"`
-	Waiting    int   `json:"waiting"` // steps that have not begun
-	RecordsPer int64 `json:"records_per_s"`
-	BytesPerS  int64 `json:"bytes_per_s"`
-	ETAS       int64 `json:"eta_s"` // seconds until the last one under way is done; 0 if not known, or if more are to begin
+	Active     int     `json:"active"`
+	Waiting    int     `json:"waiting"` // steps that have not begun
+	RecordsPer int64   `json:"records_per_s"`
+	BytesPerS  int64   `json:"bytes_per_s"`
+	ETAS       int64   `json:"eta_s"`             // seconds until all are done; 0 if not known
+	Percent    float64 `json:"percent,omitempty"` // of the whole change of the ring
 }
 
 // WaitView is what waits for one node, and what helps.
@@ -60,9 +63,10 @@ type HintsView struct {
 
 // LiveView says of how many partitions the replicas live: are on a node that is up, and readable.
 type LiveView struct {
-	Short      int   `json:"short"`      // fewer replicas live than wanted, because a node is not up or no transfer is to add one
-	Minority   []int `json:"minority"`   // no majority lives: requests of a majority fail
-	Unreadable []int `json:"unreadable"` // none lives
+	Short      int   `json:"short"`             // fewer replicas live than wanted, because a node is not up or no transfer is to add one
+	Minority   []int `json:"minority"`          // no majority lives: requests of a majority fail
+	Unreadable []int `json:"unreadable"`        // none lives
+	Filling    int   `json:"filling,omitempty"` // a replica is being added, and until then the majority needs all others
 }
 
 // SlotsView are slots of one node that answer no read for one reason.
@@ -72,6 +76,7 @@ type SlotsView struct {
 	State      string `json:"state"` // catching up, waiting or lost
 	Reason     string `json:"reason"`
 	Partitions []int  `json:"partitions"`
+	Added      bool   `json:"added,omitempty"` // a transfer is adding them: no read counts on them yet
 }
 
 // NodeCheck is a check of one node's readiness.
@@ -90,63 +95,50 @@ func (a *api) getStatus(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, s)
 }
 
-// Assess adds up what moves, and says what is wrong and what helps. Partitions on the move are
-// not wrong, nor are hints on their way, nor what is staged.
+// Assess derives the health, its causes and the advice from the other fields. It may be called again.
 func (s *StatusView) Assess() {
 	s.fillEmpty()
-	s.Moving = MovingView{Active: len(s.Transfers.Active), Waiting: s.Transfers.Waiting}
-	for i := range s.Transfers.Active {
-		t := &s.Transfers.Active[i]
-		s.Moving.BytesPerS += t.BytesPerS
-		if t.Bytes > 0 {
-			s.Moving.RecordsPer += int64(float64(t.Records) * float64(t.BytesPerS) / float64(t.Bytes))
-		}
-		if s.Moving.Waiting == 0 {
-			s.Moving.ETAS = max(s.Moving.ETAS, t.ETAS)
-		}
-	}
+	s.Moving = s.Transfers.moving()
+	s.Waiting = slices.DeleteFunc(s.Waiting, func(w WaitView) bool { return w.Help != "" && (w.For == "" || s.up(w.For)) })
 	leader := slices.ContainsFunc(s.Members, func(m MemberView) bool { return m.Leader })
 	if !leader {
 		s.waitForLeader()
 	}
-	s.Causes = s.wrong(leader)
+	s.Causes = append(s.clusterCauses(leader), s.nodeCauses()...)
 	s.waitForStuck()
-	s.Reasons = []string{}
+	s.waitForMembers()
+	s.Level, s.Reasons = Healthy, []string{}
 	for _, c := range s.Causes {
 		s.Reasons = append(s.Reasons, c.About)
+		if s.Level != Unavailable {
+			s.Level = c.Severity
+		}
 	}
-	s.Healthy = len(s.Causes) == 0
-	s.waitForMembers()
+	s.Healthy = s.Level == Healthy
 }
 
-// waitForMembers says what waits for each member that cannot be reached.
-func (s *StatusView) waitForMembers() {
-	for _, m := range s.Members {
-		if m.Up || m.Status == "left" {
-			continue
-		}
-		i := slices.IndexFunc(s.Waiting, func(w WaitView) bool { return w.For == m.Name })
-		if i < 0 {
-			i = len(s.Waiting)
-			s.Waiting = append(s.Waiting, WaitView{For: m.Name})
-		}
-		w := &s.Waiting[i]
-		about := []string{}
-		if w.Partitions > 0 {
-			about = append(about, counted(w.Partitions, "partition")+" cannot move on without it")
-		}
-		if m.Status == "leaving" {
-			about = append(about, "its leave waits for itself")
-		}
-		if m.Slots > 0 {
-			about = append(about, counted(m.Slots, "replica")+" away until it is back")
-		}
-		if len(about) == 0 {
-			about = append(about, "nothing else waits for it")
-		}
-		w.About = strings.Join(about, "; ")
-		w.Help = fmt.Sprintf("start %s again; if it is lost for good: ringcore cluster force-replace %s NEW, or ringcore cluster force-remove %s", m.Name, m.Name, m.Name)
+func (s *StatusView) up(name string) bool {
+	return slices.ContainsFunc(s.Members, func(m MemberView) bool { return m.Name == name && m.Up })
+}
+
+// moving has the figures of the change under way, else the sum of the active transfers.
+func (v *TransfersView) moving() MovingView {
+	m := MovingView{Active: len(v.Active), Waiting: v.Waiting}
+	if c := v.Change; c != nil {
+		m.Percent, m.RecordsPer, m.BytesPerS, m.ETAS = c.Percent, c.RecordsPerS, c.BytesPerS, c.ETAS
+		return m
 	}
+	for i := range v.Active {
+		t := &v.Active[i]
+		m.BytesPerS += t.BytesPerS
+		if t.Bytes > 0 {
+			m.RecordsPer += int64(float64(t.Records) * float64(t.BytesPerS) / float64(t.Bytes))
+		}
+		if m.Waiting == 0 {
+			m.ETAS = max(m.ETAS, t.ETAS)
+		}
+	}
+	return m
 }
 
 // fillEmpty makes absent lists [] in JSON.
@@ -155,24 +147,6 @@ func (s *StatusView) fillEmpty() {
 	s.Waiting, s.Hints, s.Slots, s.Checks = orEmpty(s.Waiting), orEmpty(s.Hints), orEmpty(s.Slots), orEmpty(s.Checks)
 	s.Silent, s.Staged = orEmpty(s.Silent), orEmpty(s.Staged)
 	s.Live.Minority, s.Live.Unreadable = orEmpty(s.Live.Minority), orEmpty(s.Live.Unreadable)
-}
-
-// waitForLeader says what every change of the ring waits for, when nobody leads.
-func (s *StatusView) waitForLeader() {
-	var voters, away []string
-	for _, m := range s.Members {
-		if m.Voter {
-			voters = append(voters, m.Name)
-			if !m.Up {
-				away = append(away, m.Name)
-			}
-		}
-	}
-	w := WaitView{About: "every change of the ring waits for a leader", Help: "one is elected within seconds while most of the voters are up: " + strings.Join(voters, ", ")}
-	if 2*len(away) >= len(voters) && len(away) > 0 {
-		w.Help = fmt.Sprintf("most of the voters (%s) must be up: start %s again; if they are lost for good: ringcore recover", strings.Join(voters, ", "), strings.Join(away, ", "))
-	}
-	s.Waiting = append([]WaitView{w}, s.Waiting...)
 }
 
 // counted is a number with its noun.

@@ -24,12 +24,25 @@ func TestAssess(t *testing.T) {
 		help    string // of all that is waited for
 	}{
 		"all is well": {make: func(*admin.StatusView) {}},
-		"partitions move, hints are on their way, changes are staged, a slot catches up": {make: func(s *admin.StatusView) {
+		"partitions move, changes are staged, a slot is added": {make: func(s *admin.StatusView) {
 			s.Transfers = admin.TransfersView{Waiting: 5, Active: []admin.TransferView{{Kind: "add"}}}
-			s.Hints = []admin.HintsView{{For: "n2", Records: 5}}
-			s.Staged, s.Silent = []string{"join n4"}, []string{"n2"}
-			s.Slots = []admin.SlotsView{{Node: "n1", Service: "kv", State: "catching up", Partitions: []int{1}}}
+			s.Staged = []string{"join n4"}
+			s.Slots = []admin.SlotsView{{Node: "n1", Service: "kv", State: "catching up", Partitions: []int{1}, Added: true}}
 		}},
+		"all are up, and none may be stopped": {
+			make: func(s *admin.StatusView) {
+				s.Live.Filling, s.Transfers.Change = 4, &admin.ChangeProgress{TotalBytes: 1}
+				s.Hints, s.Silent = []admin.HintsView{{For: "n2", Records: 5}}, []string{"n3"}
+				s.Slots = []admin.SlotsView{
+					{Node: "n1", Service: "kv", State: "catching up", Partitions: []int{1}},
+					{Node: "n2", Service: "kv", State: "waiting", Partitions: []int{2, 3}},
+				}
+			},
+			reasons: []string{
+				"replicas are still being added to 4 partitions", "1 partition of service kv on n1 still catching up",
+				"2 partitions of service kv on n2 still waiting for hints", "hints are still on their way to n2", "n3 did not report its state",
+			},
+		},
 		"one joins": {make: func(s *admin.StatusView) {
 			s.Members = append(s.Members, admin.MemberView{Name: "n4", Status: "joining", Up: true})
 			s.Checks = []admin.NodeCheck{{Node: "n4", Check: admin.Check{Name: "member", Detail: "this node is joining"}}}
@@ -44,7 +57,7 @@ func TestAssess(t *testing.T) {
 			},
 			reasons: []string{"n3 cannot be reached"},
 			help: "1 partition cannot move on without it; its leave waits for itself; 8 replicas away until it is back: " +
-				"start n3 again; if it is lost for good: ringcore cluster force-replace n3 NEW, or ringcore cluster force-remove n3",
+				"start n3 again; if it is lost for good: ringcore cluster force-remove n3 --stopped; then review and commit: ringcore cluster plan",
 		},
 		"the majority of the voters is down": {
 			make: func(s *admin.StatusView) {
@@ -53,9 +66,10 @@ func TestAssess(t *testing.T) {
 				}
 			},
 			reasons: []string{"n2 cannot be reached", "n3 cannot be reached", "no leader is known: nothing can be changed"},
-			help: "every change of the ring waits for a leader: most of the voters (n1, n2, n3) must be up: start n2, n3 again; if they are lost for good: ringcore recover\n" +
-				"nothing else waits for it: start n2 again; if it is lost for good: ringcore cluster force-replace n2 NEW, or ringcore cluster force-remove n2\n" +
-				"nothing else waits for it: start n3 again; if it is lost for good: ringcore cluster force-replace n3 NEW, or ringcore cluster force-remove n3",
+			help: "every change of the ring waits for a leader: most of the voters (n1, n2, n3) must be up: start n2, n3 again; " +
+				"if they run, check the network between them and n1; " +
+				"only if they are lost for good, stop n1 and run on its machine: ringcore recover --data-dir '/my data' --yes\n" +
+				"nothing else waits for it: start n2 again\nnothing else waits for it: start n3 again",
 		},
 		"an election": {
 			make:    func(s *admin.StatusView) { s.Members[0].Leader = false },
@@ -88,9 +102,13 @@ func TestAssess(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := admin.StatusView{Members: threeMembers()}
+			s := admin.StatusView{Members: threeMembers(), Node: "n1", DataDir: "/my data"}
 			c.make(&s)
 			s.Assess()
+			s.Assess() // changes nothing
+			if (s.Level == admin.Healthy) != s.Healthy || (s.Level == admin.Unavailable) != (name == "data is away") {
+				t.Errorf("level %q", s.Level)
+			}
 			if want := append([]string{}, c.reasons...); s.Healthy != (len(want) == 0) || !cmp.Equal(want, s.Reasons) {
 				t.Errorf("healthy: %v; %s", s.Healthy, cmp.Diff(want, s.Reasons))
 			}

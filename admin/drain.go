@@ -14,7 +14,8 @@ type DrainRequest struct {
 
 // drained is the answer.
 type drained struct {
-	Draining bool `json:"draining"`
+	Draining bool   `json:"draining"`
+	Node     string `json:"node"` // its name
 }
 
 // postDrain drains this node, or ends that. Another one has to be asked itself.
@@ -34,6 +35,6 @@ func (a *api) postDrain(on bool) http.HandlerFunc {
 			problem.Write(w, r, err)
 			return
 		}
-		writeJSON(w, http.StatusOK, drained{on})
+		writeJSON(w, http.StatusOK, drained{on, a.node.Name()})
 	}
 }

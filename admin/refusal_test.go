@@ -132,7 +132,7 @@ func TestUnknownParameters(t *testing.T) {
 				continue
 			}
 			got := do(t, strings.ToUpper(method), base+strings.NewReplacer("{", "", "}", "").Replace(path)+"?nonsense=1", "{}")
-			if got.status != 400 || !strings.Contains(got.body, "nonsense") {
+			if probe := path == "/livez" || path == "/readyz"; probe && got.status != 200 || !probe && (got.status != 400 || !strings.Contains(got.body, "nonsense")) {
 				t.Errorf("%s %s: %d %s", method, path, got.status, got.body)
 			}
 		}
@@ -168,7 +168,7 @@ func TestBodiesAsSaved(t *testing.T) {
 	if got := do(t, "POST", base+"/v1/repair", "\ufeff{}\r\n"); got.status != 202 {
 		t.Errorf("with a byte order mark: %d %s", got.status, got.body)
 	}
-	for body, says := range map[string]string{"": "empty", `{"node":"n1",}`: "comma", `{"partition":"1"}`: "must be a number", "\x1f\x8b\x08": "gunzip"} {
+	for body, says := range map[string]string{"": "empty", `{"node":"n1",}`: "comma", `{"partition":"1"}`: "must be a whole number", "\x1f\x8b\x08": "gunzip"} {
 		if got := do(t, "POST", base+"/v1/repair", body); got.status != 400 || !strings.Contains(got.body, says) {
 			t.Errorf("%q: %d %s, want %s", body, got.status, got.body, says)
 		}

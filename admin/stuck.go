@@ -29,8 +29,7 @@ func (s *StatusView) waitForStuck() {
 	for i := range s.Transfers.Active {
 		t := &s.Transfers.Active[i]
 		node := t.driver()
-		up := slices.ContainsFunc(s.Members, func(m MemberView) bool { return m.Name == node && m.Up })
-		if t.StillS < stuckSeconds || !up {
+		if t.StillS < stuckSeconds || !s.up(node) {
 			continue
 		}
 		if partitions[node] == 0 {

@@ -38,10 +38,21 @@ type MemberView struct {
 
 // TransfersView is the answer to GET /v1/transfers.
 type TransfersView struct {
-	Active  []TransferView `json:"active"`
-	Waiting int            `json:"waiting"` // steps towards the target that have not begun
-	Ended   []EndedView    `json:"ended"`   // newest first, a hundred at most
-	Limits  LimitsView     `json:"limits"`
+	Active  []TransferView  `json:"active"`
+	Waiting int             `json:"waiting"` // steps towards the target that have not begun
+	Ended   []EndedView     `json:"ended"`   // newest first, a hundred at most
+	Limits  LimitsView      `json:"limits"`
+	Change  *ChangeProgress `json:"change,omitempty"` // absent when the ring is settled
+}
+
+// ChangeProgress is the progress of all transfers that the latest change of the ring needs.
+type ChangeProgress struct {
+	Percent     float64 `json:"percent"`     // 0 to 100: of the bytes, or of the transfers if there is no data
+	Bytes       int64   `json:"bytes"`       // of keys and values that have arrived
+	TotalBytes  int64   `json:"total_bytes"` // estimated from the sizes of the partitions
+	BytesPerS   int64   `json:"bytes_per_s"` // over the last ten seconds
+	RecordsPerS int64   `json:"records_per_s"`
+	ETAS        int64   `json:"eta_s"` // seconds left; 0 if not known
 }
 
 // TransferView is one transfer under way.

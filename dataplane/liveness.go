@@ -21,6 +21,7 @@ import (
 type Liveness struct {
 	self ring.NodeID
 	up   atomic.Pointer[map[ring.NodeID]bool] // the nodes heard of, and whether they are up; never changed once stored
+	met  atomic.Bool                          // another node has been up
 
 	mu      sync.Mutex // held for a few instructions
 	nodes   map[ring.NodeID]evidence
@@ -45,6 +46,9 @@ func NewLiveness(self ring.NodeID) *Liveness {
 
 // Up reports whether node is up; this node always is.
 func (l *Liveness) Up(node ring.NodeID) bool { return (*l.up.Load())[node] }
+
+// Met reports whether any other node has ever been up.
+func (l *Liveness) Met() bool { return l.met.Load() }
 
 // MaybeUp reports whether node is worth a request: it is up, or nothing at all is
 // known of it yet, as of one that has just joined.
@@ -142,7 +146,9 @@ func (l *Liveness) update(node ring.NodeID, note func(*evidence)) {
 		return
 	}
 	up := maps.Clone(*l.up.Load())
-	up[node] = e.up()
+	if up[node] = e.up(); up[node] {
+		l.met.Store(true)
+	}
 	l.up.Store(&up)
 	if e.up() != was {
 		close(l.changed)

@@ -8,7 +8,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: Start it again; other replicas serve its data meanwhile. If it is lost for good, ringcore cluster force-replace.
+          description: Start it again; other replicas serve its data meanwhile. If it is lost for good, ringcore cluster status prints the command.
       - alert: RingcorePeerUnreachable
         expr: ringcore_peers_up < ringcore_members - 1
         for: 2m
@@ -22,7 +22,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node leads the raft group
-          description: Data is served on, but the ring cannot change. Start the voters again; if most are lost for good, ringcore recover.
+          description: Data is served on, but the ring cannot change. Start the voters again; if most are lost for good, ringcore cluster status says how to recover.
       - alert: RingcoreLeaderUnknown
         expr: ringcore_raft_leader_known == 0
         for: 2m

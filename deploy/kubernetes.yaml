@@ -75,7 +75,8 @@ spec:
   serviceName: ringcore
   replicas: 3
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {type: RollingUpdate} # waits for /readyz: a restarted pod is ready once its slots answer reads
+  minReadySeconds: 10 # for the other nodes and clients to see that it is back
   selector:
     matchLabels: {app.kubernetes.io/name: ringcore}
   template:

@@ -53,7 +53,7 @@ func (s *State) nameFree(m *Member) error {
 	case other.Addr == m.Addr:
 		return wire.Errorf(wire.Refused,
 			"the name %q belongs to node %s, which was at this address, and this is another node: its data directory is new. Start it with "+
-				"another --name and let it take that one's place (ringcore cluster force-replace %s NEW --stopped), or let that one be removed first",
+				"the old directory or another --name; if the old one is lost for good, first ask a member: ringcore cluster force-remove %s --stopped --commit",
 			m.Name, other.ID, m.Name)
 	default:
 		return wire.Errorf(wire.Refused,

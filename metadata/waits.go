@@ -59,13 +59,18 @@ func (s *State) WaitingSteps() int {
 	if s.Planned != s.Roster {
 		return 1 // at least: what they are is about to be computed
 	}
-	if s.Target == nil {
-		return 0
+	return len(s.PendingSteps())
+}
+
+// PendingSteps lists the steps towards the target that have not begun.
+func (s *State) PendingSteps() (all []ring.Step) {
+	for i, target := range s.Target {
+		p := ring.Partition(i)
+		steps := ring.StepsTo(p, s.Ring.Assignments[p].Replicas, target)
+		if t, open := s.Transfer(p); open && len(steps) > 0 && steps[0] == t.Step {
+			steps = steps[1:]
+		}
+		all = append(all, steps...)
 	}
-	n := -len(s.Transfers)
-	for p, target := range s.Target {
-		p := ring.Partition(p)
-		n += len(ring.StepsTo(p, s.Ring.Assignments[p].Replicas, target))
-	}
-	return max(n, 0)
+	return all
 }

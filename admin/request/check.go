@@ -12,6 +12,9 @@ import (
 
 // Check refuses what r carries and its route, written as in the routing table, does not take.
 func Check(r *http.Request, route string) error {
+	if route == "GET /livez" || route == "GET /readyz" {
+		return nil // probes add parameters of their own, and take a 400 for a dead node
+	}
 	query, err := url.ParseQuery(r.URL.RawQuery) // r.URL.Query() leaves out what it cannot read
 	if err != nil {
 		return wire.Errorf(wire.BadRequest, "the query cannot be read: %v; what is no letter or digit is percent-encoded, and an ampersand stands between two parameters", err)

@@ -111,7 +111,11 @@ func (l *Load) Run(ctx context.Context) *Result {
 	watching.Wait()
 	sum.add(r.take())
 	sum.Elapsed = time.Since(r.begun)
-	if due := int64(math.Ceil(l.Rate * l.Duration.Seconds())); due > r.sent.Load() && l.Rate > 0 {
+	ran := l.Duration
+	if ctx.Err() != nil { // interrupted: nothing was due afterwards
+		ran = min(ran, sum.Elapsed)
+	}
+	if due := int64(math.Ceil(l.Rate * ran.Seconds())); due > r.sent.Load() && l.Rate > 0 {
 		sum.Unsent = uint64(due - r.sent.Load())
 	}
 	return sum

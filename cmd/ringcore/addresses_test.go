@@ -15,6 +15,8 @@ func TestAddressesAreChecked(t *testing.T) {
 		"join = ['10.0.0.1']":                      "10.0.0.1:7400",
 		"join = ['http://127.0.0.1:7400']":         "as 127.0.0.1:7400",
 		"join = ['127.0.0.1:7400', '127.0.0.1:0']": "--join",
+		"http_addr = '127.0.0.1:7400'":             "--addr and --http-addr",
+		"http_addr = '127.0.0.1:7403'":             "--http-addr and --resp-addr",
 		"gossip_addr = 'off'":                      "--gossip-addr",
 		"resp_addr = '127.0.0.1:redis'":            "--resp-addr",
 		"zone = \"a\\u001b[2J\"":                   "--zone",
@@ -40,5 +42,19 @@ func TestStateDirectory(t *testing.T) {
 	}
 	if cfg, got := startWith(t, env, "--config", writeConfig(t, "data_dir = 'mine'")); got.code != exitOK || cfg.Dir != "mine" {
 		t.Errorf("%q, %+v", cfg.Dir, got)
+	}
+}
+
+func TestConfigErrorsNameTheCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"name = 'a'\rzone = 'b'\r": "CR alone",
+		"```toml\nname = 'a'\n```": "code fence",
+		"name =\u00a0'a'":          "no-break",
+		"name = “a”":               "typographic",
+		"partitions = ''":          "ringcore config describe",
+	} {
+		if got := cli(t.Context(), nil, "config", "check", writeConfig(t, text)); got.code != exitUsage || !strings.Contains(got.err, want) {
+			t.Errorf("%q: %+v, want %s", text, got, want)
+		}
 	}
 }

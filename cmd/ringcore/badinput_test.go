@@ -71,7 +71,7 @@ func TestBadStart(t *testing.T) {
 				break
 			}
 		}
-		says(t, said, "wiped", "data directory is new", "--name", "force-replace wiped NEW")
+		says(t, said, "wiped", "data directory is new", "--name", "force-remove wiped --stopped --commit")
 		startProcess(t, "fresh", "--join", m1.addr) // under another name it is a new member
 		var members []struct{ Name, ID string }
 		if err := m1.get("/v1/members", &members); err != nil || len(members) != 3 || members[0].ID == members[2].ID {

@@ -18,7 +18,7 @@ func TestInterruptedBenchTellsWhatItHas(t *testing.T) {
 	var out, errOut strings.Builder
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, []string{"bench", "--json", "--duration", "10m", "--callers", "4", "--keys", "100"}, streams{out: &out, err: &errOut}, getenv)
+		ended <- run(ctx, []string{"bench", "--json", "--duration", "10m", "--callers", "4", "--keys", "100", "--rate", "2000"}, streams{out: &out, err: &errOut}, getenv)
 	}()
 	until(t, "every key is written", func() error {
 		if n := strings.Count(n1.ok("kv", "keys", "-b", "bench"), "\n"); n < 100 {
@@ -29,7 +29,8 @@ func TestInterruptedBenchTellsWhatItHas(t *testing.T) {
 	interrupt()
 	code := <-ended
 	var got benchResult
-	if err := json.Unmarshal([]byte(out.String()), &got); err != nil || code != exitInterrupted || len(got.Runs) != 1 || got.Runs[0].Ops < 100 || got.Runs[0].Errors > 0 {
+	if err := json.Unmarshal([]byte(out.String()), &got); err != nil || code != exitInterrupted || len(got.Runs) != 1 || got.Runs[0].Ops < 100 || got.Runs[0].Errors > 0 ||
+		got.Runs[0].Unsent > 2000*120 { // the rest of the ten minutes was never due
 		t.Errorf("exit %d, %v: %s%s", code, err, out.String(), errOut.String())
 	}
 }

@@ -135,7 +135,7 @@ func (b *bundleWriter) add(name string, body []byte) {
 	if b.err != nil {
 		return
 	}
-	h := &tar.Header{Name: b.folder + "/" + name, Mode: 0o600, Size: int64(len(body)), ModTime: b.now}
+	h := &tar.Header{Name: b.folder + path.Clean("/"+name), Mode: 0o600, Size: int64(len(body)), ModTime: b.now} // names come from the cluster
 	if b.err = b.tar.WriteHeader(h); b.err == nil {
 		_, b.err = b.tar.Write(body)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -45,26 +44,6 @@ func (c *apiClient) knowAll(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// waitForTransfers returns when nothing is on the move any more.
-func waitForTransfers(ctx context.Context, api *apiClient) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		var view admin.TransfersView
-		if err := api.get(ctx, "/v1/transfers", nil, &view); err != nil {
-			return err
-		}
-		if len(view.Active)+view.Waiting == 0 {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
 }
 
 func (a *app) clusterMembers() *cobra.Command {

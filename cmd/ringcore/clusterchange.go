@@ -24,7 +24,7 @@ func (a *app) clusterJoin() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Seed = args[0]
 			err := a.postStaged(cmd.Context(), "/v1/cluster/join", req, req.Commit, "joined the cluster of "+args[0])
-			return hinted(err, wire.Unavailable, "ADDR is the addr= of a member's ready line; ringcore cluster members shows it, at an endpoint of that cluster")
+			return hinted(err, wire.Unavailable, "ADDR is the addr= of a member's ready line, also shown in that cluster's list of members")
 		},
 	}
 	cmd.Flags().BoolVar(&req.Commit, "commit", false, "at once, without a plan")
@@ -49,7 +49,8 @@ func (a *app) postStaged(ctx context.Context, path string, body any, commit bool
 	if err := api.post(ctx, path, body, &answer); err != nil {
 		return err
 	}
-	a.note("nothing has changed yet: ringcore cluster plan shows what would, ringcore cluster commit makes it so, clear forgets it")
+	next := "nothing has changed yet: ringcore cluster plan shows what would, ringcore cluster commit makes it so, clear forgets it"
+	a.note("%s", a.addressed(next))
 	return a.done("staged", answer)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,7 +54,7 @@ func (a *app) printPlan(p *admin.PlanView) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(a.out, "\nringcore cluster commit --plan %s\n", p.Plan)
+	_, err := fmt.Fprintln(a.out, a.addressed("\nringcore cluster commit --plan "+p.Plan))
 	return err
 }
 
@@ -127,7 +126,7 @@ func (a *app) clusterCommit() *cobra.Command {
 				return err
 			}
 			if wait {
-				if err := waitSettled(cmd.Context(), api, limit); err != nil {
+				if err := a.waitSettled(cmd.Context(), api, limit); err != nil {
 					return err
 				}
 			}
@@ -136,7 +135,7 @@ func (a *app) clusterCommit() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&plan, "plan", "", "hash of the plan that was read")
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "without --plan: also if data is lost for good")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all transfers are done")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all transfers are done, with progress on stderr")
 	cmd.Flags().DurationVar(&limit, "wait-timeout", time.Hour, "how long --wait waits")
 	return cmd
 }
@@ -173,17 +172,6 @@ func (a *app) commitPlan(ctx context.Context, api *apiClient, hash string, accep
 			return hinted(hinted(err, wire.Conflict, hint), wire.DataLoss, hint)
 		}
 	}
-}
-
-// waitSettled returns when nothing is on the move any more.
-func waitSettled(ctx context.Context, api *apiClient, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	err := waitForTransfers(ctx, api)
-	if err != nil && ctx.Err() != nil && strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
-		return &failure{code: exitTimeout, err: fmt.Errorf("committed, and partitions still move after %s", limit), hint: "see ringcore transfers"}
-	}
-	return err
 }
 
 func (a *app) clusterClear() *cobra.Command {

@@ -39,7 +39,7 @@ func (a *app) layer(cmd *cobra.Command, names []string, file string) (from map[s
 			from[name] = env
 		} else if value, ok := settings[key]; ok {
 			if err := flags.Set(name, value); err != nil {
-				return nil, usagef("see "+cmd.CommandPath()+" --help", "config file %s: %s: %w", file, key, err)
+				return nil, usagef("ringcore config describe explains every key", "config file %s: %s: %w", file, key, err)
 			}
 			from[name] = file
 		}
@@ -87,7 +87,7 @@ func readConfig(file string, names []string) (map[string]string, error) {
 	}
 	var doc map[string]any
 	if _, err := toml.Decode(string(text), &doc); err != nil {
-		return nil, usagef("a line is key = value, text in quotes; ringcore config describe prints a file that is right", "config file %s: %w", file, err)
+		return nil, usagef(syntaxHint(string(text)), "config file %s: %w", file, err)
 	}
 	known := make([]string, len(names))
 	for i, name := range names {
@@ -103,6 +103,19 @@ func readConfig(file string, names []string) (map[string]string, error) {
 		}
 	}
 	return settings, nil
+}
+
+// syntaxHint names what editors and copying from a page do to a TOML file.
+func syntaxHint(text string) string {
+	switch {
+	case strings.Contains(text, "\r") && !strings.Contains(text, "\n"):
+		return "the lines end with CR alone: save the file with LF or CRLF"
+	case strings.Contains("\n"+text, "\n```"):
+		return "remove the Markdown code fence (```)"
+	case strings.ContainsAny(text, "\u00a0“”"):
+		return "the file has no-break spaces or typographic quotes: use plain ones"
+	}
+	return "a line is key = value, text in quotes; ringcore config describe prints a file that is right"
 }
 
 // settingText is a TOML value as it would stand on the command line.

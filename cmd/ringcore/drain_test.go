@@ -67,7 +67,12 @@ func TestDrain(t *testing.T) {
 	}
 	drained.ok("node", "resume")
 	draining(drained, false)
-	drained.ok("node", "drain")
+	if _, _, code := other.ringcore("node", "drain", "--endpoint", "http://"+freeAddr(t)+",http://"+other.http); code != exitUnreachable {
+		t.Errorf("the node to drain is gone, and the next endpoint is another node: exit %d", code)
+	}
+	if out := drained.ok("node", "drain"); !strings.HasPrefix(out, leader+" is draining") {
+		t.Errorf("drain without a name: %s", out)
+	}
 	draining(drained, true)
 	drained.stop()
 	drained.again()

@@ -66,9 +66,9 @@ func (a *app) report(err error, cmd *cobra.Command) int {
 		f = &failure{code: exitUsage, hint: a.argumentHint(cmd) + "usage: " + cmd.UseLine() + "; see " + cmd.CommandPath() + " --help"}
 	}
 	if !f.quiet {
-		a.note("ringcore: %v", err)
+		a.note("ringcore: %s", a.addressed(err.Error()))
 		if f.hint != "" {
-			a.note("hint: %s", f.hint)
+			a.note("hint: %s", a.addressed(f.hint))
 		}
 	}
 	return f.code

@@ -79,7 +79,7 @@ func (f *fakeCluster) Status(ctx context.Context) (admin.StatusView, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.down {
-		s.Slots = []admin.SlotsView{{Node: "n2", Service: "kv", State: "catching up", Partitions: []int{3, 4, 5, 9}}}
+		s.Slots = []admin.SlotsView{{Node: "n2", Service: "kv", State: "catching up", Partitions: []int{3, 4, 5, 9}, Added: true}}
 		return s, nil
 	}
 	s.Waiting = []admin.WaitView{{For: "n3", Partitions: 2}}

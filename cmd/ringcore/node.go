@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -21,12 +22,12 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 	return &cobra.Command{
 		Use:   verb + " [NODE]",
 		Short: short,
+		Long:  short + ".\n\nWithout NODE it is the node at --endpoint, the first one if there are several.",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req, who := admin.DrainRequest{}, "the node"
+			var req admin.DrainRequest
 			if len(args) == 1 {
-				who = args[0]
-				name, endpoint, err := a.httpOf(cmd.Context(), who)
+				name, endpoint, err := a.httpOf(cmd.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -36,10 +37,14 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := api.post(cmd.Context(), "/v1/node/"+verb, req, nil); err != nil {
+			api.endpoints = api.endpoints[:1] // the next one is another node
+			var answer struct{ Node string }
+			if err := api.post(cmd.Context(), "/v1/node/"+verb, req, &answer); err != nil {
 				return err
 			}
-			return a.done(who+" "+said, map[string]bool{"draining": verb == "drain"})
+			name := cmp.Or(answer.Node, req.Node) // older versions do not send theirs
+			who := cmp.Or(name, "the node at "+api.endpoints[0])
+			return a.done(who+" "+said, map[string]any{"draining": verb == "drain", "node": name})
 		},
 	}
 }

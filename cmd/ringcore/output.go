@@ -72,7 +72,7 @@ func (a *app) done(what string, result any) error {
 	if a.json() {
 		return a.printJSON(result)
 	}
-	_, err := fmt.Fprintln(a.out, what)
+	_, err := fmt.Fprintln(a.out, a.addressed(what))
 	return err
 }
 

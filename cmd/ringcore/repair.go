@@ -90,7 +90,9 @@ func (a *app) repair(ctx context.Context, req admin.RepairRequest, wait bool) er
 func (a *app) awaitRepair(ctx context.Context, api *apiClient, started *admin.RepairStarted) ([]admin.RepairView, error) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	heard := time.Now()
+	tell, every := a.teller()
+	defer redraw(a.err, "")
+	heard, told := time.Now(), time.Now()
 	for {
 		var view admin.RepairsView
 		if err := api.get(ctx, "/v1/repairs", nil, &view); err != nil {
@@ -102,6 +104,14 @@ func (a *app) awaitRepair(ctx context.Context, api *apiClient, started *admin.Re
 			if !slices.ContainsFunc(runs, func(r admin.RepairView) bool { return r.Ended == nil }) {
 				return runs, nil
 			}
+		}
+		if time.Since(told) >= every {
+			done := 0
+			for _, r := range runs {
+				done += r.Done
+			}
+			tell(fmt.Sprintf("%d of %d partitions repaired", done, started.Partitions))
+			told = time.Now()
 		}
 		if time.Since(heard) > repairPatience {
 			return nil, fmt.Errorf("of the nodes that repair (%s) not all tell how far they are: one of them may be down; ringcore cluster members shows it",

@@ -23,6 +23,8 @@ type app struct {
 	open   opener
 	args   []string // as given
 	ran    bool     // a command has begun: errors are no longer about usage
+	root   *cobra.Command
+	target [][2]string // flags, with their values, that recommended commands repeat
 
 	endpoint string
 	certsDir string
@@ -88,6 +90,7 @@ func (a *app) rootCommand() *cobra.Command {
 
 // prepare runs before every command: global flags from the environment, and checked.
 func (a *app) prepare(cmd *cobra.Command, _ []string) error {
+	a.noteTarget(cmd)
 	if _, err := a.layer(cmd, []string{"endpoint", "output", "timeout"}, ""); err != nil {
 		return err
 	}

@@ -20,8 +20,10 @@ func (a *app) clusterStatus() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "One look at the whole; exit code 3 if something is wrong",
-		Long: "One look at the whole: whether all is well, who is a member and holds how much, what moves, what waits for\n" +
-			"whom, and what helps. Exit code 3 if something is wrong; partitions on the move are not.",
+		Long: "Show the cluster's health, members and transfers, what waits for whom, and what to do. The first word is the level:\n\n" +
+			"  healthy      the next node of a rolling restart may be stopped; exit code 0\n" +
+			"  degraded     all data is served, but a node is down, catches up or fails a check; exit code 3\n" +
+			"  unavailable  some partitions have no majority of readable replicas; exit code 3",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := a.api()
@@ -46,9 +48,9 @@ func (a *app) clusterStatus() *cobra.Command {
 }
 
 func (a *app) printStatus(s *admin.StatusView) error {
-	verdict := "healthy"
+	verdict := levelOf(s.Level, s.Healthy)
 	if !s.Healthy {
-		verdict = "unhealthy: " + strings.Join(s.Reasons, "; ")
+		verdict += ": " + strings.Join(s.Reasons, "; ")
 	}
 	fmt.Fprintf(a.out, "%s\n\ncluster    %s\nepoch      %d\npartitions %d with %d replicas\ntransfers  %s\n\n",
 		verdict, s.ClusterID, s.Epoch, s.Partitions, s.Replicas, movingLine(&s.Moving))
@@ -56,14 +58,25 @@ func (a *app) printStatus(s *admin.StatusView) error {
 		return err
 	}
 	if lines := statusLines(s); len(lines) > 0 {
-		fmt.Fprintf(a.out, "\n%s\n", strings.Join(lines, "\n"))
+		fmt.Fprintf(a.out, "\n%s\n", a.addressed(strings.Join(lines, "\n")))
 	}
 	return nil
+}
+
+// levelOf is the level of health, which nodes of older versions do not send.
+func levelOf(level string, healthy bool) string {
+	if healthy {
+		return admin.Healthy
+	}
+	return cmp.Or(level, "unhealthy")
 }
 
 // movingLine is what moves, and how fast.
 func movingLine(m *admin.MovingView) string {
 	line := fmt.Sprintf("%d active, %d waiting", m.Active, m.Waiting)
+	if m.Percent > 0 {
+		line += fmt.Sprintf("; %.1f%% done", m.Percent)
+	}
 	if m.BytesPerS > 0 {
 		line += fmt.Sprintf("; %d records/s, %s/s", m.RecordsPer, size(m.BytesPerS))
 	}
@@ -90,7 +103,9 @@ func statusLines(s *admin.StatusView) []string {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	for _, w := range s.Waiting {
 		add("waiting    for %s: %s", cmp.Or(w.For, "a leader"), w.About)
-		add("           %s", w.Help)
+		for clause := range strings.SplitSeq(w.Help, "; ") {
+			add("           %s", clause)
+		}
 	}
 	for _, h := range s.Hints {
 		add("hints      for %s: %d records in %d stores, kept by %s; delivered when it is up", h.For, h.Records, h.Slots, strings.Join(h.Holders, ", "))
@@ -119,7 +134,7 @@ func statusLines(s *admin.StatusView) []string {
 	}
 	if len(s.Staged) > 0 {
 		add("staged     %s", strings.Join(s.Staged, "; "))
-		add("           ringcore cluster plan shows what that would do; then commit or clear")
+		add("           review, then commit or clear: ringcore cluster plan")
 	}
 	return lines
 }

@@ -111,10 +111,7 @@ func (v *topView) head() []string {
 		failed += max(valueOf(n.Failed), 0)
 		p99 = max(p99, valueOf(n.P99))
 	}
-	health := "healthy"
-	if !v.Healthy {
-		health = "unhealthy"
-	}
+	health := levelOf(v.Level, v.Healthy)
 	lines := []string{
 		fmt.Sprintf("ringcore top: %s, %d of %d nodes are up; %s requests/s, %s failed/s, p99 %s", health, up, len(v.Nodes), perSecond(&requests), perSecond(&failed), micros(&p99)),
 	}

@@ -20,6 +20,7 @@ type topLook struct {
 type topView struct {
 	At        time.Time         `json:"at"`
 	Healthy   bool              `json:"healthy"`
+	Level     string            `json:"level"`
 	Reasons   []string          `json:"reasons"`
 	Nodes     []topNode         `json:"nodes"` // by name
 	Vnodes    []topVnode        `json:"vnodes,omitempty"`
@@ -68,7 +69,7 @@ type topTransfer struct {
 // between is what happened from one look to the next.
 func between(a, b *topLook) *topView {
 	s := &b.status
-	v := &topView{At: b.load.At, Healthy: s.Healthy, Reasons: s.Reasons, Moving: s.Moving, Hints: s.Hints, Nodes: []topNode{}, Transfers: []topTransfer{}}
+	v := &topView{At: b.load.At, Healthy: s.Healthy, Level: s.Level, Reasons: s.Reasons, Moving: s.Moving, Hints: s.Hints, Nodes: []topNode{}, Transfers: []topTransfer{}}
 	for _, m := range s.Members {
 		n := topNode{Node: m.Name, Status: m.Status}
 		if !m.Up {

@@ -97,8 +97,17 @@ func (a *app) printTransfers(v admin.TransfersView) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(a.out, "%d active, %d waiting\n", len(v.Active), v.Waiting)
+	_, err := fmt.Fprintln(a.out, transfersLine(&v))
 	return err
+}
+
+// transfersLine sums the transfers up, with the progress of the whole change if there is one.
+func transfersLine(v *admin.TransfersView) string {
+	m := admin.MovingView{Active: len(v.Active), Waiting: v.Waiting}
+	if c := v.Change; c != nil {
+		m.Percent, m.RecordsPer, m.BytesPerS, m.ETAS = c.Percent, c.RecordsPerS, c.BytesPerS, c.ETAS
+	}
+	return movingLine(&m)
 }
 
 func transferRows(active []admin.TransferView) [][]string {

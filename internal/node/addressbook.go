@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
@@ -28,7 +27,6 @@ type addressBook struct {
 	mu      sync.Mutex // held for a map operation, and to write the small file when something is new
 	entries map[ring.NodeID]wire.Introduction
 	former  formerListeners
-	met     atomic.Bool            // another member was up since the node was started
 	claims  map[ring.NodeID]string // the latest address that each member is said to be at; a goroutine looks there
 }
 

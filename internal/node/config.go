@@ -141,6 +141,9 @@ func (c *Config) check() error {
 	if _, _, err := c.marks(); err != nil {
 		return err
 	}
+	if err := c.checkDistinct(); err != nil {
+		return err
+	}
 	if err := wire.CheckText(c.Zone); err != nil {
 		return fmt.Errorf("zone (--zone) %w", err)
 	}
@@ -151,6 +154,18 @@ func (c *Config) check() error {
 		if l.addr != off && !loopback(l.addr) {
 			return fmt.Errorf("%s %s is %w", l.flag, l.addr, ErrExposed)
 		}
+	}
+	return nil
+}
+
+// checkDistinct refuses two listeners on one address.
+func (c *Config) checkDistinct() error {
+	flags := make(map[string]string)
+	for _, l := range c.listens() {
+		if other, taken := flags[l.addr]; taken && l.addr != off && !strings.HasSuffix(l.addr, ":0") {
+			return fmt.Errorf("%s and %s are both %s: give each a port of its own", other, l.flag, l.addr)
+		}
+		flags[l.addr] = l.flag
 	}
 	return nil
 }

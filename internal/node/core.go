@@ -133,6 +133,7 @@ func (c *core) open(first *metadata.State) error {
 	})
 	c.view = &view.Cluster{
 		Self: c.self, Meta: c.meta, Vnodes: c.vnodes, Router: c.router, Peers: c.peers, Live: c.live, Gossip: c.gossip,
+		Dir: c.n.dir.path, Spawn: func(fn func(context.Context)) { c.spawn(func() { fn(c.ctx) }) },
 		Clocks: c.clocks, Log: c.n.log, Offered: c.caps.own, Capability: c.capability,
 	}
 	if c.n.tls != nil {

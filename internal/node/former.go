@@ -2,21 +2,19 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Times of a node that has been started at another address than before.
 const (
 	formerAfter = time.Second      // others are given, to be found without
 	formerFor   = time.Minute      // others have, to be started and to ask
-	lostAfter   = 20 * time.Second // without any other member since the start: longer than the usual period of a probe
+	lostAfter   = 20 * time.Second // until the log says that no other member was found
 )
 
 // formerListeners are where the others knew this node before it was started at another address.
@@ -119,26 +117,9 @@ func (f *formerListeners) close() {
 	f.wg.Wait()
 }
 
-// lost says that this node has not found any other member since it was started; it is empty if
-// it has, if there is none, and for as long as that may take.
-func (c *core) lost() string { return c.lostFor(time.Since(c.book.former.begun)) }
-
-func (c *core) lostFor(age time.Duration) string {
-	others := c.others()
-	if len(others) == 0 || c.book.met.Load() || age < lostAfter {
-		return ""
-	}
-	if slices.ContainsFunc(others, func(id ring.NodeID) bool { return c.live.Up(id) }) {
-		c.book.met.Store(true)
-		return ""
-	}
-	return fmt.Sprintf("none of the %d other members was found since this node was started: start them; "+
-		"if they run, at other addresses than before, start this node again with --join ADDR, the --addr of any of them", len(others))
-}
-
 // tellLost has the log say once that the node is alone.
 func (c *core) tellLost() {
-	if why := c.lost(); why != "" && !c.book.former.told {
+	if why := c.view.Isolated(); why != "" && time.Since(c.book.former.begun) > lostAfter && !c.book.former.told {
 		c.book.former.told = true
 		c.n.log.Warn(why)
 	}

@@ -11,7 +11,7 @@ func TestLostNodeSaysSo(t *testing.T) {
 	n1 := testNode(t, Config{Name: "n1", Partitions: 8, Replicas: 2})
 	n2 := testNode(t, Config{Name: "n2", Dir: dir, Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2)
-	if why := n2.core.Load().lostFor(lostAfter); why != "" {
+	if why := n2.core.Load().view.Isolated(); why != "" {
 		t.Errorf("n2 has n1: %s", why)
 	}
 	for _, n := range []*Node{n1, n2} {
@@ -20,10 +20,7 @@ func TestLostNodeSaysSo(t *testing.T) {
 		}
 	}
 	c := testNode(t, Config{Name: "n2", Dir: dir}).core.Load()
-	if why := c.lostFor(0); why != "" {
-		t.Errorf("it has just been started: %s", why)
-	}
-	if why := c.lostFor(lostAfter); !strings.Contains(why, "--join ADDR") {
+	if why := c.view.Isolated(); !strings.Contains(why, "--join ADDR") {
 		t.Errorf("nobody is there: %q", why)
 	}
 }

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -13,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// Cluster is the open parts of a node in one cluster. Its fields do not change.
+// Cluster is the open parts of a node in one cluster. Its exported fields do not change.
 type Cluster struct {
 	Self   metadata.Member
 	Meta   *metadata.Store
@@ -24,11 +25,15 @@ type Cluster struct {
 	Gossip *dataplane.Gossip
 	Clocks *dataplane.Clocks
 	Log    *slog.Logger
+	Dir    string // the data directory
 
 	Offered    []metadata.Capability // by this node
 	Capability func(name string) int // the version that the cluster uses
 
-	TLS func() TLS // nil without certificates
+	TLS   func() TLS                  // nil without certificates
+	Spawn func(func(context.Context)) // runs a goroutine that the node cancels and waits for
+
+	change changeTracker
 }
 
 func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }

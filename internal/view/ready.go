@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// Ready says whether this node serves.
+// Ready says whether this node serves. Another node's failure never makes a ready node unready.
 func (v *View) Ready() (bool, []admin.Check) {
 	c, err := v.node.Serving()
 	member := admin.Check{Name: "member", OK: err == nil}
@@ -30,18 +31,43 @@ func (v *View) Ready() (bool, []admin.Check) {
 	}
 	drain := v.drainCheck()
 	checks := []admin.Check{member, drain, leader} // requests do not need the leader, nor do reads need room
+	ready := member.OK && drain.OK
 	if c, err := v.node.Cluster(); err == nil {
+		peers, slots := c.startChecks()
+		ready = ready && peers.OK && slots.OK
 		checks = append(checks, c.storageChecks()...)
 		checks = append(checks, faultCheck(c.Vnodes.Faults()))
+		checks = append(checks, peers, slots)
 	}
-	return member.OK && drain.OK, checks
+	return ready, checks
+}
+
+// startChecks fail from a restart until the node has found its cluster and has what it missed.
+func (c *Cluster) startChecks() (peers, slots admin.Check) {
+	why := c.Isolated()
+	peers, slots = admin.Check{Name: "peers", OK: why == "", Detail: why}, admin.Check{Name: "slots", OK: true}
+	if n := c.Vnodes.Recovering(); n > 0 {
+		slots.OK, slots.Detail = false, fmt.Sprintf("%d slots answer no reads yet: they are getting the writes that this node missed", n)
+	}
+	return peers, slots
+}
+
+// Isolated is the advice for a node that has reached no other member since its start, though
+// some hold data. Otherwise it is empty.
+func (c *Cluster) Isolated() string {
+	st := c.Meta.State()
+	if c.Live.Met() || !slices.ContainsFunc(st.Members, func(m metadata.Member) bool { return m.ID != c.Self.ID && st.Holds(m.ID) > 0 }) {
+		return ""
+	}
+	return "no other member was found since this node started: start them; " +
+		"if they run at new addresses, restart this node with --join ADDR, the --addr of any of them"
 }
 
 // drainCheck is not OK while the node is about to stop.
 func (v *View) drainCheck() admin.Check {
 	check := admin.Check{Name: "draining", OK: true}
 	if c, err := v.node.Cluster(); err == nil && c.Meta.Draining() {
-		check.OK, check.Detail = false, "this node is draining: others lead and coordinate in its place (ringcore node resume ends it)"
+		check.OK, check.Detail = false, "this node is draining: others lead and coordinate in its place; to end that: ringcore node resume "+v.name
 	}
 	return check
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -43,7 +44,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 		return admin.StatusView{}, err
 	}
 	st := c.Meta.State()
-	s := admin.StatusView{ClusterID: st.ClusterID, Epoch: uint64(st.Epoch), Partitions: st.Ring.Q(), Replicas: st.Ring.N}
+	s := admin.StatusView{ClusterID: st.ClusterID, Epoch: uint64(st.Epoch), Partitions: st.Ring.Q(), Replicas: st.Ring.N, Node: v.name}
 	for i := range st.Plan {
 		s.Staged = append(s.Staged, st.Plan[i].Words(c.name))
 	}
@@ -63,13 +64,39 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	for _, w := range waits {
 		s.Waiting = append(s.Waiting, admin.WaitView{For: c.name(w.Node), Partitions: len(w.Partitions)})
 	}
-	s.Live = c.alive(st, waits)
+	s.Live = c.alive(st, waits, c.unreadable(st, nodes))
 	c.addNodes(&s, nodes)
+	if !slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Leader }) {
+		s.DataDir, _ = filepath.Abs(c.Dir) // on an error the advice has a placeholder
+	}
+	s.Assess()
 	return s, nil
 }
 
+// replica is a node's copy of a partition.
+type replica struct {
+	node      ring.NodeID
+	partition ring.Partition
+}
+
+// unreadable are the replicas that answer no reads of a fully replicated service, though their node is up.
+func (c *Cluster) unreadable(st *metadata.State, nodes map[ring.NodeID]nodeStatus) map[replica]bool {
+	all, replicas := make(map[replica]bool), c.Vnodes.Replicas()
+	for id, status := range nodes {
+		for _, x := range status.Slots {
+			if x.Added || cmp.Or(replicas[x.Service], st.Ring.N) < st.Ring.N {
+				continue
+			}
+			for _, p := range x.Partitions {
+				all[replica{id, p}] = true
+			}
+		}
+	}
+	return all
+}
+
 // alive counts the partitions whose replicas do not all live.
-func (c *Cluster) alive(st *metadata.State, waits []metadata.Wait) admin.LiveView {
+func (c *Cluster) alive(st *metadata.State, waits []metadata.Wait, unreadable map[replica]bool) admin.LiveView {
 	stay := 0
 	for i := range st.Members {
 		if st.Members[i].Stays() {
@@ -94,12 +121,15 @@ func (c *Cluster) alive(st *metadata.State, waits []metadata.Wait) admin.LiveVie
 			}
 			if !x.CatchingUp {
 				a.Readable++
-				if up {
+				if up && !unreadable[replica{x.Node, p}] {
 					a.Live++
 				}
 			}
 		}
 		all.Count(i, a)
+		if a.Moving && a.Readable < a.Wanted && a.Live <= ring.Majority(a.Readable) {
+			all.Filling++
+		}
 	}
 	return all
 }
@@ -121,7 +151,7 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 			x.Records += h.Records
 		}
 		for _, x := range status.Slots {
-			sv := admin.SlotsView{Node: name, Service: x.Service, State: x.State, Reason: names.Replace(x.Reason)}
+			sv := admin.SlotsView{Node: name, Service: x.Service, State: x.State, Reason: names.Replace(x.Reason), Added: x.Added}
 			for _, p := range x.Partitions {
 				sv.Partitions = append(sv.Partitions, int(p))
 			}

@@ -85,45 +85,54 @@ func (c *Cluster) endedTransfers() []admin.EndedView {
 	return all
 }
 
-// Transfers are the transfers under way in the whole cluster, and what each node
-// that is up says of its own.
+// Transfers lists the transfers of the whole cluster, as the nodes that drive them report them.
 func (v *View) Transfers(ctx context.Context) (admin.TransfersView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
 		return admin.TransfersView{}, err
 	}
-	st := c.Meta.State()
-	progress := c.progressEverywhere(ctx)
-	tv := admin.TransfersView{Active: []admin.TransferView{}}
-	for _, t := range st.Transfers {
-		p, ok := progress[t.ID]
-		if !ok {
-			p = host.Progress{Session: host.Session{ID: t.ID, Step: t.Step, Gen: t.Gen}, Phase: "begun"}
-			if t.Since > 0 {
-				p.Still = max(time.Since(time.UnixMilli(t.Since)), 0)
-			}
-		}
-		delete(progress, t.ID)
-		tv.Active = append(tv.Active, c.transferView(&p))
+	reports := c.Progress(ctx)
+	st := c.Meta.State() // after the reports: a transfer that ended in between counts as done
+	all := mergeProgress(st, reports)
+	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: c.endedTransfers(), Limits: c.limits()}
+	if !st.Settled() || slices.ContainsFunc(all, func(p host.Progress) bool { return p.Refills() }) {
+		c.refreshSizes(ctx, st)
+		tv.Change = c.change.progress(st, all, time.Now())
 	}
-	for _, p := range progress { // hints and clean-ups, which raft does not know
-		tv.Active = append(tv.Active, c.transferView(&p))
+	for i := range all {
+		if all[i].Queued() {
+			tv.Waiting++
+			continue
+		}
+		tv.Active = append(tv.Active, c.transferView(&all[i]))
 	}
 	slices.SortFunc(tv.Active, func(a, b admin.TransferView) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Session, b.Session))
 	})
-	tv.Waiting, tv.Ended, tv.Limits = st.WaitingSteps(), c.endedTransfers(), c.limits()
 	return tv, nil
 }
 
-// progressEverywhere is every transfer that a member which is up drives.
-func (c *Cluster) progressEverywhere(ctx context.Context) map[string]host.Progress {
-	lists := c.Progress(ctx)
-	all := make(map[string]host.Progress)
-	for node, list := range lists {
+// mergeProgress is what the nodes report, plus the open transfers that none of them does.
+func mergeProgress(st *metadata.State, reports map[ring.NodeID][]host.Progress) (all []host.Progress) {
+	reported := make(map[string]bool)
+	for _, list := range reports {
 		for _, p := range list {
-			all[cmp.Or(p.Session.ID, string(node)+"/"+p.Session.Service+"/"+p.Session.String())] = p
+			if p.Speed == 0 && p.Still < time.Second { // from an older version
+				p.Speed = int64(float64(p.Bytes) / max(time.Since(p.Begun).Seconds(), 1))
+			}
+			reported[p.Session.ID] = true
+			all = append(all, p)
 		}
+	}
+	for _, t := range st.Transfers {
+		if reported[t.ID] {
+			continue
+		}
+		p := host.Progress{Session: host.Session{ID: t.ID, Step: t.Step, Gen: t.Gen}, Phase: "begun"}
+		if t.Since > 0 {
+			p.Still = max(time.Since(time.UnixMilli(t.Since)), 0)
+		}
+		all = append(all, p)
 	}
 	return all
 }
@@ -132,16 +141,24 @@ func (c *Cluster) transferView(p *host.Progress) admin.TransferView {
 	s := p.Session
 	tv := admin.TransferView{
 		Session: s.ID, Kind: string(s.Kind), Service: s.Service, Partition: int(s.Partition), Slot: s.Slot, From: c.name(s.From), To: c.name(s.To),
-		Phase: p.Phase, Records: p.Records, Bytes: p.Bytes, StillS: int64(p.Still.Seconds()),
+		Phase: p.Phase, Records: p.Records, Bytes: p.Bytes, BytesPerS: p.Speed, StillS: int64(p.Still.Seconds()),
 	}
-	if p.Total > 0 {
-		tv.Percent = math.Min(100, math.Round(1000*float64(p.Records)/float64(p.Total))/10)
-	}
-	if took := time.Since(p.Begun).Seconds(); took > 0 && p.Records > 0 && !p.Begun.IsZero() {
-		tv.BytesPerS = int64(float64(p.Bytes) / took)
-		tv.ETAS = int64(math.Ceil(took * float64(max(p.Total-p.Records, 0)) / float64(p.Records)))
+	if p.Total > 0 && p.Records > 0 {
+		done := min(float64(p.Records)/float64(p.Total), 1)
+		tv.Percent, tv.ETAS = percentDone(done), secondsFor(int64(float64(p.Bytes)*(1-done)/done), p.Speed)
 	}
 	return tv
+}
+
+// percentDone rounds down, so that 100 means done.
+func percentDone(share float64) float64 { return math.Floor(1000*share) / 10 }
+
+// secondsFor is how long bytes take at speed; 0 if that is not known.
+func secondsFor(bytes, speed int64) int64 {
+	if speed <= 0 {
+		return 0
+	}
+	return (bytes + speed - 1) / speed
 }
 
 // Progress is what each member that answers says of the transfers that it drives.

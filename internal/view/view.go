@@ -2,7 +2,7 @@
 // show of a cluster, and the changes they ask for.
 //
 // A [View] reads the parts of a running node through a [Cluster], and asks the other members
-// for their share of an answer (peers.go). It keeps no state, and no goroutine outlives a call.
+// for their share of an answer (peers.go). Its only state is the estimate in progress.go.
 package view
 
 import (

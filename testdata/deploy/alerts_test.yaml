@@ -16,7 +16,7 @@ tests:
           - exp_labels: {severity: warning, job: kubernetes-pods, instance: "n1:7402"}
             exp_annotations:
               summary: n1:7402 does not answer
-              description: Start it again; other replicas serve its data meanwhile. If it is lost for good, ringcore cluster force-replace.
+              description: Start it again; other replicas serve its data meanwhile. If it is lost for good, ringcore cluster status prints the command.
   # Two clusters are told apart by their job: one without a leader alerts though the other has one.
   - interval: 1m
     input_series:
@@ -29,4 +29,4 @@ tests:
           - exp_labels: {severity: critical, job: a}
             exp_annotations:
               summary: No node leads the raft group
-              description: Data is served on, but the ring cannot change. Start the voters again; if most are lost for good, ringcore recover.
+              description: Data is served on, but the ring cannot change. Start the voters again; if most are lost for good, ringcore cluster status says how to recover.

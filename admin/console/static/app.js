@@ -123,7 +123,7 @@ function cluster() {
   if (!s) return { level: "none", text: "Loading" };
   if (app.connected === false) return { level: "none", text: "Not connected" };
   if (s.healthy) return { level: "ok", text: s.moving.active + s.moving.waiting > 0 ? "Well, moving" : "All is well" };
-  return s.causes.some((c) => c.severity === "unavailable") ? { level: "bad", text: "Data unavailable" } : { level: "warn", text: "Degraded" };
+  return s.level === "unavailable" ? { level: "bad", text: "Data unavailable" } : { level: "warn", text: "Degraded" };
 }
 
 function frame() {

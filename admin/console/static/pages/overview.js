@@ -30,18 +30,24 @@ export default {
 };
 
 function health(app, s) {
-  const bad = s.causes.some((c) => c.severity === "unavailable");
+  const bad = s.level === "unavailable";
   const known = app.connected !== false;
   const level = !known ? "none" : s.healthy ? "ok" : bad ? "bad" : "warn";
   const sentence = !known ? `How it is now is not known. When ${app.self || "this node"} last answered, ` + (s.healthy ? "all was well." : "something should have been seen to.")
-    : s.healthy ? well(s) : bad ? "Some data cannot be served as asked." : `All data is served, but ${plural(s.causes.length, "thing")} should be seen to.`;
+    : s.healthy ? well(s) : bad ? "Some data cannot be served as asked." : `All data is served, but ${plural(s.causes.length, "thing")} should be seen to before a node is stopped.`;
   return h("section", { class: "card hero hero-" + level, role: "status", "aria-label": "Health" }, icon(known ? level : "warn"),
     h("div", null,
       h("p", { class: "hero-sentence" }, sentence),
       s.causes.length > 0 && h("ul", { class: "reasons" }, s.causes.map((c) => h("li", { key: c.about }, c.about + ". ",
         h("a", { href: link(about[c.kind]?.[0] ?? "members", c.kind === "vnode" ? { node: c.node } : {}) }, about[c.kind]?.[1] ?? "See members")))),
-      s.waiting.map((w) => h("p", { key: w.for, class: "muted" }, (w.for ? w.for + ": " : "") + w.about + ". " + w.help[0].toUpperCase() + w.help.slice(1) + ".")),
-      s.silent.length > 0 && h("p", { class: "muted" }, listed(s.silent) + " did not say how " + (s.silent.length > 1 ? "they do." : "it does."))));
+      s.waiting.map((w) => h("p", { key: w.for, class: "muted" }, (w.for ? w.for + ": " : "") + w.about + ".", w.help.split("; ").map(advice)))));
+}
+
+// One clause of advice on its own line. A command is addressed to this cluster, ready to be copied.
+function advice(clause) {
+  const [text, command] = clause.split(/(?<=: )(?=ringcore )/);
+  const target = command?.startsWith("ringcore cluster ") ? " --endpoint " + location.origin : "";
+  return h("span", { key: clause }, h("br"), text[0].toUpperCase() + text.slice(1), command ? h("code", { class: "mono" }, command + target) : ".");
 }
 
 function well(s) {
@@ -109,7 +115,7 @@ function moving(app, s) {
   return h("section", { class: "card" },
     h("div", { class: "card-head" }, h("h2", null, "Transfers"), h("a", { href: "#/transfers" }, "All transfers")),
     active.length === 0 ? h("p", { class: "muted" }, s.moving.waiting > 0 ? `${plural(s.moving.waiting, "step")} about to begin.` : "Nothing is on the move.")
-      : [h("p", { class: "muted" }, `${plural(active.length, "transfer")} under way, ${s.moving.waiting} to follow, ${bytes(s.moving.bytes_per_s)}/s` + (s.moving.eta_s ? `, done in about ${seconds(s.moving.eta_s)}.` : ".")),
+      : [h("p", { class: "muted" }, (s.transfers.change ? `${s.transfers.change.percent.toFixed(1)} % done: ` : "") + `${plural(active.length, "transfer")} under way, ${s.moving.waiting} to follow, ${bytes(s.moving.bytes_per_s)}/s` + (s.moving.eta_s ? `, done in about ${seconds(s.moving.eta_s)}.` : ".")),
         h("ul", { class: "move-list" }, active.slice(0, 5).map((t) => h("li", { key: t.session + t.service },
           h("a", { href: link("ring", { p: t.partition }), class: "num" }, "P" + t.partition), nodeTag(app, t.from), icon("arrow"), nodeTag(app, t.to),
           bar(t.percent / 100, `partition ${t.partition}: ${t.percent} %`, app.color(t.to)))))]);

@@ -22,12 +22,13 @@ export default {
 };
 
 function summary(app, t) {
-  const speed = t.active.reduce((a, x) => a + x.bytes_per_s, 0);
-  const eta = Math.max(0, ...t.active.map((x) => x.eta_s));
+  const speed = t.change?.bytes_per_s ?? t.active.reduce((a, x) => a + x.bytes_per_s, 0);
+  const eta = t.change?.eta_s ?? Math.max(0, ...t.active.map((x) => x.eta_s));
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   return h("div", { class: "halves halves-wide" },
     h("dl", { class: "card facts facts-card" }, fact("Under way", count(t.active.length)), fact("To follow", count(t.waiting)), fact("Together", bytes(speed) + "/s"),
-      fact("These are done in", t.active.length === 0 ? "–" : eta ? "about " + seconds(eta) : "not known")),
+      t.change && fact("Whole change", `${t.change.percent.toFixed(1)} % of ${bytes(t.change.total_bytes)}`),
+      fact("Time left", t.active.length === 0 ? "–" : eta ? "about " + seconds(eta) : "not known")),
     chart([{ name: "all transfers", color: "var(--accent)", points: app.history.moved }], {
       id: "moved", title: "Bytes a second", about: "Of all transfers under way.", unit: (n) => bytes(n), atLeast: 1000, pointer: app.pointer, onPointer: (p) => { app.pointer = p; app.update(); },
     }));

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcore/ringcore/admin"
+)
+
+func (p *process) readyz() error { return p.get("/readyz", new(json.RawMessage)) }
+
+func (p *process) mustBeUnready(why string) {
+	p.t.Helper()
+	if err := p.readyz(); err == nil || !strings.Contains(err.Error(), why) {
+		p.t.Errorf("/readyz of %s: %v, want 503 with %q", p.name, err, why)
+	}
+}
+
+// putValues writes count values of size bytes.
+func putValues(p *process, count, size int) {
+	p.t.Helper()
+	for i := range count {
+		if status, body, err := kvRequest(p, "PUT", fmt.Sprint("key-", i), strings.Repeat("v", size)); err != nil || status/100 != 2 {
+			p.t.Fatalf("put: %d %s %v", status, body, err)
+		}
+	}
+}
+
+// A restarted node is not ready, and the cluster not healthy, until its slots answer reads.
+// The other nodes stay ready throughout.
+func TestRollingRestartWaitsForSlots(t *testing.T) {
+	t.Parallel()
+	for storage, state := range map[string]string{"disk": "still waiting for hints", "memory": "still catching up"} {
+		t.Run(storage, func(t *testing.T) {
+			t.Parallel()
+			start := func(name string, args ...string) *process {
+				return startProcess(t, name, append(args, "--storage", storage)...)
+			}
+			n1 := start("n1", "--partitions", "8")
+			n2, n3 := start("n2", "--join", n1.addr), start("n3", "--join", n1.addr)
+			settle(t, n1, n2, n3)
+			throttle := func(rate string) {
+				if storage == "memory" {
+					n1.ok("transfers", "set", "--rate-out", rate)
+					return
+				}
+				for _, p := range []*process{n1, n2} {
+					p.stop()
+					p.args = append(p.args, "--hint-rate", rate)
+					p.restart()
+					until(t, p.name+" is ready", p.readyz)
+				}
+			}
+			throttle("256KiB")
+			n3.stop()
+			awaitLevel(n1, admin.Degraded)
+			putValues(n1, 32, 512<<10)
+			if err := n1.readyz(); err != nil {
+				t.Errorf("n3 is down, and n1 is not ready: %v", err)
+			}
+
+			n3.restart()
+			awaitStatus(n1, "n3 is up, and behind", func(s *admin.StatusView) bool {
+				return s.Level == admin.Degraded && s.Members[2].Up
+			}, "on n3 "+state)
+			n3.mustBeUnready("answer no reads yet")
+			if err := n2.readyz(); err != nil {
+				t.Errorf("n3 is behind, and n2 is not ready: %v", err)
+			}
+
+			throttle("64MiB")
+			until(t, "n3 is ready", n3.readyz)
+			awaitLevel(n1, admin.Healthy)
+			n2.stop()
+			for i := range 32 {
+				if status, _, err := kvRequest(n1, "GET", fmt.Sprint("key-", i), ""); status != 200 {
+					t.Fatalf("quorum read after the next node was stopped: %d %v", status, err)
+				}
+			}
+		})
+	}
+}
+
+// A node that has found no member since its start is not ready; one that has lost them is.
+func TestNodeThatFindsNobodyIsNotReady(t *testing.T) {
+	t.Parallel()
+	nodes := recoverable(t, 3)
+	saved(t, nodes...)
+	n1 := nodes[0]
+	nodes[1].kill()
+	nodes[2].kill()
+	awaitLevel(n1, admin.Unavailable)
+	if err := n1.readyz(); err != nil {
+		t.Errorf("the others have died: %v", err)
+	}
+	n1.stop()
+	n1.restart()
+	n1.mustBeUnready("--join")
+	if out, _, _ := n1.ringcore("cluster", "status"); !strings.Contains(out, "restart n1 with --join") || strings.Contains(out, "force-re") {
+		t.Errorf("status:\n%s", out)
+	}
+	nodes[1].restart()
+	until(t, "n1 is ready while n3 is still down", n1.readyz)
+}
+
+func TestJSONLogNamesPeers(t *testing.T) {
+	t.Parallel()
+	n1 := startProcess(t, "n1", "--partitions", "8", "--log-format", "json")
+	n2 := startProcess(t, "n2", "--join", n1.addr)
+	settle(t, n1, n2)
+	n1.ok("node", "resume")
+	n1.stop()
+	for line := range strings.Lines(n1.said()) {
+		if !json.Valid([]byte(line)) || strings.Count(line, `"node":`) > 1 || strings.Count(line, `"time":`) > 1 {
+			t.Errorf("not JSON with distinct keys: %s", line)
+		}
+	}
+	if !strings.Contains(n1.said(), `"to":"n2"`) {
+		t.Errorf("no handoff to n2 by name:\n%s", n1.said())
+	}
+}

@@ -1,0 +1,195 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+const (
+	speedWindow = 10 * time.Second // over which the speed of a change is averaged
+	sizesMaxAge = 10 * time.Second // measuring opens every slot of every node
+)
+
+// changeTracker estimates the progress of the latest change of the ring. Raft has the
+// transfers that are done and those to come; the tracker adds how large partitions are.
+type changeTracker struct {
+	mu       sync.Mutex
+	roster   ring.Epoch // identifies the change
+	replicas map[string]int
+	sizes    map[servicePartition]host.SlotSize
+	asked    time.Time                   // for sizes
+	measured chan struct{}               // closed when the first sizes for this change are here
+	refills  map[host.Session]refillSpan // raft has no record of these
+}
+
+type servicePartition struct {
+	service   string
+	partition ring.Partition
+}
+
+// refillSpan is when a refill was last seen queued (or first seen), and first seen done.
+type refillSpan struct{ from, until time.Time }
+
+// refreshSizes has the partitions measured in the background, so that a disk that hangs does not
+// block the caller. It waits briefly for the first result of each change.
+func (c *Cluster) refreshSizes(ctx context.Context, st *metadata.State) {
+	t := &c.change
+	t.mu.Lock()
+	first := t.measured == nil || t.roster < st.Roster
+	if first {
+		t.roster, t.replicas, t.measured = st.Roster, c.Vnodes.Replicas(), make(chan struct{})
+		t.sizes, t.refills = make(map[servicePartition]host.SlotSize), make(map[host.Session]refillSpan)
+	}
+	measured, due := t.measured, first || time.Since(t.asked) > sizesMaxAge
+	if due {
+		t.asked = time.Now()
+	}
+	deadline := t.asked.Add(time.Second)
+	t.mu.Unlock()
+	if due {
+		c.Spawn(func(ctx context.Context) {
+			nodes := askOthers[nodeSizes](ctx, c, wire.OpSizes)
+			nodes[c.Self.ID] = c.Vnodes.Sizes()
+			t.setSizes(nodes)
+			if first {
+				close(measured)
+			}
+		})
+	}
+	select {
+	case <-measured:
+	case <-time.After(time.Until(deadline)):
+	case <-ctx.Done():
+	}
+}
+
+// setSizes keeps the size of each partition's largest replica.
+func (t *changeTracker) setSizes(nodes map[ring.NodeID]nodeSizes) {
+	largest := make(map[servicePartition]host.SlotSize)
+	for _, services := range nodes {
+		for service, partitions := range services {
+			for p, size := range partitions {
+				if key := (servicePartition{service, p}); size.Bytes >= largest[key].Bytes {
+					largest[key] = size
+				}
+			}
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.Copy(t.sizes, largest)
+}
+
+// expected is how much s transfers in all. t.mu is held.
+func (t *changeTracker) expected(r *ring.Ring, s host.Session) (sum host.SlotSize) {
+	for service, n := range t.replicas {
+		n = cmp.Or(n, ring.MaxReplicas)
+		copies := 1 // a new replica reads all the others
+		switch {
+		case s.Service == service:
+			copies = min(n, len(r.Assignments[s.Partition].Replicas)) - 1
+		case s.Service != "" || s.Slot >= n || s.Kind == ring.StepSwap && s.Other < n:
+			continue
+		case s.Kind == ring.StepAdd:
+			copies = s.Slot
+		}
+		size := t.sizes[servicePartition{service, s.Partition}]
+		sum.Records += int64(copies) * size.Records
+		sum.Bytes += int64(copies) * size.Bytes
+	}
+	return sum
+}
+
+// progress sums up the change. It sets the Total of those in active whose drivers cannot know it.
+func (t *changeTracker) progress(st *metadata.State, active []host.Progress, now time.Time) *admin.ChangeProgress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	sum := progressSum{now: now}
+	for _, e := range st.Ended {
+		if e.Committed && e.Epoch > st.Roster {
+			sum.addDone(host.SlotSize{Records: e.Records, Bytes: e.Bytes}, time.UnixMilli(e.Since), time.UnixMilli(e.Until))
+		}
+	}
+	for _, step := range st.PendingSteps() {
+		sum.addOpen(&host.Progress{}, t.expected(st.Ring, host.Session{Step: step}))
+	}
+	for i := range active {
+		p := &active[i]
+		if open, ok := st.Transfer(p.Session.Partition); p.Refills() {
+			t.refills[p.Session] = refillSpan{from: cmp.Or(p.Begun, now)}
+		} else if !ok || open.ID != p.Session.ID {
+			continue // hints, repairs, or just ended
+		}
+		size := t.expected(st.Ring, p.Session)
+		p.Total = cmp.Or(p.Total, size.Records)
+		sum.addOpen(p, size)
+	}
+	for s, span := range t.refills {
+		if !slices.ContainsFunc(active, func(p host.Progress) bool { return p.Session == s }) {
+			span.until = cmp.Or(span.until, now)
+			t.refills[s] = span
+			sum.addDone(t.expected(st.Ring, s), span.from, span.until)
+		}
+	}
+	return sum.view()
+}
+
+// progressSum adds up the transfers of a change.
+type progressSum struct {
+	now                  time.Time
+	done, open           int // transfers
+	records, bytes, left int64
+	recent               float64       // bytes that arrived within window
+	window               time.Duration // since the first transfer began; at most speedWindow
+}
+
+// age is how much of the speed window lies after t.
+func (s *progressSum) age(t time.Time) time.Duration { return min(max(s.now.Sub(t), 0), speedWindow) }
+
+func (s *progressSum) addDone(size host.SlotSize, from, until time.Time) {
+	s.done++
+	s.records += size.Records
+	s.bytes += size.Bytes
+	s.window = max(s.window, s.age(from))
+	if inside := speedWindow - s.age(until); inside > 0 {
+		s.recent += float64(size.Bytes) * inside.Seconds() / max(until.Sub(from), inside).Seconds()
+	}
+}
+
+func (s *progressSum) addOpen(p *host.Progress, size host.SlotSize) {
+	s.open++
+	s.records += p.Records
+	s.bytes += p.Bytes
+	s.left += max(size.Bytes-p.Bytes, 0)
+	if p.Bytes == 0 {
+		return
+	}
+	s.window = max(s.window, s.age(p.Begun))
+	if s.age(p.Begun) < speedWindow {
+		s.recent += float64(p.Bytes)
+	} else if p.Still < speedWindow {
+		s.recent += float64(p.Speed) * speedWindow.Seconds()
+	}
+}
+
+func (s *progressSum) view() *admin.ChangeProgress {
+	v := &admin.ChangeProgress{Bytes: s.bytes, TotalBytes: s.bytes + s.left, BytesPerS: int64(s.recent / max(s.window.Seconds(), 1))}
+	share := float64(s.done) / float64(max(s.done+s.open, 1))
+	if v.TotalBytes > 0 {
+		share = float64(v.Bytes) / float64(v.TotalBytes)
+	}
+	v.Percent = min(percentDone(share), 99.9) // something is still open
+	v.RecordsPerS = int64(float64(s.records) * float64(v.BytesPerS) / float64(max(s.bytes, 1)))
+	v.ETAS = secondsFor(s.left, v.BytesPerS)
+	return v
+}
