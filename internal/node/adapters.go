@@ -106,15 +106,15 @@ func (t transfers) Keepers() []ring.NodeID {
 
 func (t transfers) Leaving() bool { return t.c.status() == metadata.StatusLeaving }
 
-// floors is the metadata's record of floors as vnodes see it.
-type floors struct{ c *core }
+// watermarks is the metadata's record of floors as vnodes see it.
+type watermarks struct{ c *core }
 
-func (f floors) Floor(p ring.Partition) (floor, reap uint64) {
+func (f watermarks) Watermark(p ring.Partition) (floor, reap uint64) {
 	x := f.c.meta.State().Floor(p)
 	return x.Time, x.Reap
 }
 
-func (f floors) Raise(ctx context.Context, rises []host.FloorRise, asked []ring.NodeID) error {
+func (f watermarks) Raise(ctx context.Context, rises []host.WatermarkRise, asked []ring.NodeID) error {
 	list := make([]metadata.FloorRise, len(rises))
 	for i, r := range rises {
 		list[i] = metadata.FloorRise{Partition: r.Partition, Gen: r.Gen, Time: r.Time}

@@ -187,7 +187,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		ClusterID: c.clusterID, Node: c.self.ID, Dir: dir, Memory: c.n.cfg.Storage == "memory", Fresh: fresh,
 		Services: services, Rings: rings{c}, Transfers: transfers{c}, Dialer: dialer{c}, Up: c.live.MaybeUp, UpChanged: c.live.Changed,
 		Logger: c.n.log, AcceptLoss: c.n.cfg.AcceptLoss, HintBytes: c.n.cfg.HintBytes,
-		Now: c.clocks.Now, DiskLow: low, DiskCritical: critical, Floors: floors{c}, Capability: c.capability, CompareEvery: c.n.cfg.CompareEvery, FloorAge: c.n.tuning.floorAge, SweepEvery: c.n.tuning.sweepEvery,
+		Now: c.clocks.Now, DiskLow: low, DiskCritical: critical, GCWatermarks: watermarks{c}, Capability: c.capability, CompareEvery: c.n.cfg.CompareEvery, WatermarkLag: c.n.tuning.floorAge, SweepEvery: c.n.tuning.sweepEvery,
 		Failpoint: c.n.cfg.Failpoint, Rates: c.rates, Cork: c.cork, Tracer: c.n.cfg.Tracer,
 	})
 	if err != nil {

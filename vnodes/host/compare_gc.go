@@ -15,28 +15,28 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// Floors is the committed record of each partition's tombstone GC watermark.
-type Floors interface {
-	// Floor returns two stamp times for p. A replica refuses a record older than watermark under a
+// GCWatermarks is the committed record of each partition's tombstone GC watermark.
+type GCWatermarks interface {
+	// Watermark returns two stamp times for p. A replica refuses a record older than watermark under a
 	// key that it lacks, and may collect tombstones older than reap.
-	Floor(p ring.Partition) (watermark, reap uint64)
+	Watermark(p ring.Partition) (watermark, reap uint64)
 	// Raise asks to raise watermarks. asked are the members that keep nothing older.
-	Raise(ctx context.Context, rises []FloorRise, asked []ring.NodeID) error
+	Raise(ctx context.Context, rises []WatermarkRise, asked []ring.NodeID) error
 }
 
-// FloorRise is one watermark to be raised.
-type FloorRise struct {
+// WatermarkRise is one watermark to be raised.
+type WatermarkRise struct {
 	Partition ring.Partition
 	Gen       ring.Gen // of the replicas that have compared
 	Time      uint64
 }
 
-// noWatermarks is the Floors of a manager that is given none.
+// noWatermarks is the GCWatermarks of a manager that is given none.
 type noWatermarks struct{}
 
-func (noWatermarks) Floor(ring.Partition) (watermark, reap uint64) { return 0, 0 }
+func (noWatermarks) Watermark(ring.Partition) (watermark, reap uint64) { return 0, 0 }
 
-func (noWatermarks) Raise(context.Context, []FloorRise, []ring.NodeID) error { return nil }
+func (noWatermarks) Raise(context.Context, []WatermarkRise, []ring.NodeID) error { return nil }
 
 // tombstoneGC raises the watermarks below which tombstones may be collected.
 type tombstoneGC struct {
@@ -63,7 +63,7 @@ type watermarkRound struct {
 	time  uint64 // 0 if a member did not answer
 	kept  map[ring.Partition]bool
 	asked []ring.NodeID
-	rises []FloorRise
+	rises []WatermarkRise
 }
 
 // keepsAsk is the body of OpKeeps, keepsAnswer the reply's.
@@ -77,7 +77,7 @@ type keepsAnswer struct {
 
 // beginRound does step 1.
 func (gc *tombstoneGC) beginRound(ctx context.Context) *watermarkRound {
-	now, behind := clockTime(gc.now()), clockSpan(maxClockAhead+gc.cfg.FloorAge)
+	now, behind := clockTime(gc.now()), clockSpan(maxClockAhead+gc.cfg.WatermarkLag)
 	f := &watermarkRound{gc: gc, kept: make(map[ring.Partition]bool), asked: append(gc.transfers.Others(), gc.node)}
 	if now <= behind {
 		return f
@@ -169,8 +169,8 @@ func (gc *tombstoneGC) keeps(t uint64) ([]ring.Partition, error) {
 
 // add notes that all replicas of p have compared since the round began.
 func (f *watermarkRound) add(p ring.Partition, gen ring.Gen) {
-	if watermark, _ := f.gc.cfg.Floors.Floor(p); f.time > watermark && !f.kept[p] {
-		f.rises = append(f.rises, FloorRise{Partition: p, Gen: gen, Time: f.time})
+	if watermark, _ := f.gc.cfg.GCWatermarks.Watermark(p); f.time > watermark && !f.kept[p] {
+		f.rises = append(f.rises, WatermarkRise{Partition: p, Gen: gen, Time: f.time})
 	}
 }
 
@@ -181,7 +181,7 @@ func (f *watermarkRound) raise(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := f.gc.cfg.Floors.Raise(ctx, f.rises, f.asked); err != nil {
+	if err := f.gc.cfg.GCWatermarks.Raise(ctx, f.rises, f.asked); err != nil {
 		f.gc.log.Info("GC watermarks not raised", "items", len(f.rises), "err", err)
 		return
 	}
@@ -217,6 +217,6 @@ func (e *env) collectBelow(id storage.Identity) uint64 {
 	case e.transfers.Alone():
 		return e.clock.Latest() + 1
 	}
-	_, reap := e.cfg.Floors.Floor(ring.Partition(id.Partition))
+	_, reap := e.cfg.GCWatermarks.Watermark(ring.Partition(id.Partition))
 	return reap
 }

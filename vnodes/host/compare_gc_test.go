@@ -387,7 +387,7 @@ func TestNothingResurrects(t *testing.T) {
 	clock.Store(time.Now().UnixMilli())
 	w := newWorld(t, 3, 3, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) {
-			c.FloorAge = time.Second
+			c.WatermarkLag = time.Second
 			c.Now = func() time.Time { return time.UnixMilli(clock.Load()) }
 		})
 	})

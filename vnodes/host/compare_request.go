@@ -104,7 +104,7 @@ func (ae *antiEntropy) report() RepairReport {
 	report := RepairReport{Runs: []RepairRun{}, Compared: []ComparedPlace{}}
 	for p, at := range ae.comparer.lastCompared() {
 		place := ComparedPlace{Partition: p, Node: ae.node, At: at}
-		if watermark, _ := ae.cfg.Floors.Floor(p); watermark > 0 {
+		if watermark, _ := ae.cfg.GCWatermarks.Watermark(p); watermark > 0 {
 			place.Floor = time.UnixMilli(int64(watermark >> 16))
 		}
 		report.Compared = append(report.Compared, place)

@@ -24,7 +24,7 @@ const compareP = 3
 // under way.
 func quickCompares(n *simNode) {
 	n.tune = func(c *Config) {
-		c.ChunkBytes, c.SettleTime, c.FloorAge = 1<<10, time.Millisecond, time.Millisecond
+		c.ChunkBytes, c.SettleTime, c.WatermarkLag = 1<<10, time.Millisecond, time.Millisecond
 		c.CompareBytes, c.RepairPatience = 1<<40, 2*time.Second
 	}
 }

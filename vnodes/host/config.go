@@ -69,22 +69,22 @@ type Dialer interface {
 
 // Config says how a Manager runs. Only Logger, Now and the tuning may be zero.
 type Config struct {
-	ClusterID string
-	Node      ring.NodeID
-	Dir       string // folder of the vnodes' files; unused with Memory
-	Memory    bool   // records live in memory only
-	Fresh     bool   // the node is new or has just joined, so missing files are expected
-	Services  []vnodes.Service
-	Rings     Rings
-	Transfers Transfers
-	Floors    Floors // GC watermarks; they never rise if nil
-	Dialer    Dialer
-	Up        func(ring.NodeID) bool
-	UpChanged func() <-chan struct{} // closed when Up next changes; optional
-	Logger    *slog.Logger           // slog.Default() if nil
-	Now       func() time.Time       // time.Now if nil: the wall clock
-	Cork      storage.Cork           // batches the writing of replies; optional
-	Actor     func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
+	ClusterID    string
+	Node         ring.NodeID
+	Dir          string // folder of the vnodes' files; unused with Memory
+	Memory       bool   // records live in memory only
+	Fresh        bool   // the node is new or has just joined, so missing files are expected
+	Services     []vnodes.Service
+	Rings        Rings
+	Transfers    Transfers
+	GCWatermarks GCWatermarks // GC watermarks; they never rise if nil
+	Dialer       Dialer
+	Up           func(ring.NodeID) bool
+	UpChanged    func() <-chan struct{} // closed when Up next changes; optional
+	Logger       *slog.Logger           // slog.Default() if nil
+	Now          func() time.Time       // time.Now if nil: the wall clock
+	Cork         storage.Cork           // batches the writing of replies; optional
+	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
 
 	DiskLow      storage.Mark // free space below which partitions do not move here
 	DiskCritical storage.Mark // free room below which writes are refused
@@ -107,7 +107,7 @@ type Config struct {
 
 	CompareEvery   time.Duration // interval of anti-entropy; 10 min if zero, off if negative
 	CompareBytes   int64         // exchanged by comparisons per second; 16 MiB if zero
-	FloorAge       time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero
+	WatermarkLag   time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero
 	RepairPatience time.Duration // how long Repair retries one partition; 30 s if zero
 
 	Tracer wire.Tracer // traces handoffs; optional
@@ -125,8 +125,8 @@ func (c Config) withDefaults() Config {
 	if c.Rates == nil {
 		c.Rates = func() (in, out int64) { return 0, 0 }
 	}
-	if c.Floors == nil {
-		c.Floors = noWatermarks{}
+	if c.GCWatermarks == nil {
+		c.GCWatermarks = noWatermarks{}
 	}
 	c.SealTimeout = cmp.Or(c.SealTimeout, 2*time.Second)
 	c.StallTime = cmp.Or(c.StallTime, time.Minute)
@@ -136,7 +136,7 @@ func (c Config) withDefaults() Config {
 	c.SweepEvery = cmp.Or(c.SweepEvery, time.Minute)
 	c.CompareEvery = cmp.Or(c.CompareEvery, 10*time.Minute)
 	c.CompareBytes = cmp.Or(c.CompareBytes, 16<<20)
-	c.FloorAge = cmp.Or(c.FloorAge, time.Minute)
+	c.WatermarkLag = cmp.Or(c.WatermarkLag, time.Minute)
 	c.RepairPatience = cmp.Or(c.RepairPatience, 30*time.Second)
 	return c
 }

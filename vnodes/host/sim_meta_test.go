@@ -126,13 +126,13 @@ func (v *view) Keepers() []ring.NodeID { return v.Others() }
 func (v *view) Alone() bool            { return len(v.Others()) == 0 }
 func (v *view) Leaving() bool          { return v.n.leaving.Load() }
 
-func (v *view) Floor(p ring.Partition) (watermark, reap uint64) {
+func (v *view) Watermark(p ring.Partition) (watermark, reap uint64) {
 	f := v.state().watermarks[p]
 	return f.watermark, f.reap
 }
 
 // Raise keeps to the rules that the real metadata has a test of.
-func (v *view) Raise(_ context.Context, rises []FloorRise, asked []ring.NodeID) error {
+func (v *view) Raise(_ context.Context, rises []WatermarkRise, asked []ring.NodeID) error {
 	w := v.n.w
 	for id := range w.nodes {
 		if !slices.Contains(asked, id) {

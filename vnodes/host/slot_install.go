@@ -131,7 +131,7 @@ func (in *installer) switchRing() (pending []*staged) {
 func (in *installer) passWatermarks(r *ring.Ring) {
 	highest := uint64(0)
 	for p := range r.Assignments {
-		watermark, _ := in.cfg.Floors.Floor(ring.Partition(p))
+		watermark, _ := in.cfg.GCWatermarks.Watermark(ring.Partition(p))
 		highest = max(highest, watermark)
 	}
 	in.clock.ObserveTrusted(highest)

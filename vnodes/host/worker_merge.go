@@ -148,7 +148,7 @@ func (v *vnode) tooOld(from origin) uint64 {
 	if from == replica || v.id.fallback != "" { // the owner judges hints
 		return 0
 	}
-	watermark, _ := v.env.cfg.Floors.Floor(v.id.partition)
+	watermark, _ := v.env.cfg.GCWatermarks.Watermark(v.id.partition)
 	return watermark
 }
 

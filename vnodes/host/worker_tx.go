@@ -105,7 +105,7 @@ func (t *txn) Settled() uint64 {
 	if t.partial() || t.v.env.moving(t.v.id.partition) {
 		return 0
 	}
-	_, reap := t.v.env.cfg.Floors.Floor(t.v.id.partition)
+	_, reap := t.v.env.cfg.GCWatermarks.Watermark(t.v.id.partition)
 	return reap
 }
 
