@@ -156,7 +156,7 @@ type Set struct {
 // Open reads what the backup in dir says of itself, and checks that. The other files are
 // Verify's business.
 func Open(dir string) (*Set, error) {
-	b, err := os.ReadFile(filepath.Join(dir, sumsName))
+	b, err := readIndexFile(filepath.Join(dir, sumsName))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(dir); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrNoBackup, err)
@@ -170,7 +170,7 @@ func Open(dir string) (*Set, error) {
 	if s.sums, err = parseSums(b); err != nil {
 		return nil, err
 	}
-	b, err = os.ReadFile(filepath.Join(dir, manifestName))
+	b, err = readIndexFile(filepath.Join(dir, manifestName))
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
@@ -182,6 +182,9 @@ func Open(dir string) (*Set, error) {
 	}
 	if s.Format > Format {
 		return nil, fmt.Errorf("%w that this version knows: %s is of format %d, this version reads up to %d: use a newer one", ErrNoBackup, dir, s.Format, Format)
+	}
+	if err := s.check(); err != nil {
+		return nil, damaged("%s: %w", manifestName, err)
 	}
 	if names := s.files(); !slices.Equal(names, sortedKeys(s.sums)) {
 		return nil, damaged("%s and %s do not name the same files", manifestName, sumsName)
@@ -206,13 +209,19 @@ func OpenChain(dir string) (Chain, error) {
 		if err != nil {
 			return nil, err
 		}
-		if n := len(chain); n > 0 {
-			if last := chain[n-1]; s.ID != last.Base.ID {
-				return nil, damaged("%s builds on backup %s, and in %s is another one, %s", last.Dir, last.Base.ID, dir, s.ID)
-			}
+		if slices.ContainsFunc(chain, func(newer *Set) bool { return newer.ID == s.ID }) {
+			return nil, damaged("backup %s in %s builds on itself", s.ID, dir)
 		}
-		chain = append(chain, s)
-		if s.Base == nil {
+		if n := len(chain); n > 0 {
+			err = chain[n-1].checkBase(s)
+		}
+		if err == nil && s.Base == nil {
+			err = s.checkBase(nil)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if chain = append(chain, s); s.Base == nil {
 			return chain, nil
 		}
 		dir = filepath.Join(s.Dir, s.Base.Dir)

@@ -18,12 +18,12 @@ import (
 
 // open opens one of the compressed files.
 func (s *Set) open(name string) (*reader, error) {
-	f, err := os.Open(filepath.Join(s.Dir, name))
+	f, err := openRegular(filepath.Join(s.Dir, name))
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
 	r := &reader{name: name, f: f}
-	if r.z, err = zstd.NewReader(bufio.NewReaderSize(f, 256<<10), zstd.WithDecoderConcurrency(1)); err != nil {
+	if r.z, err = zstd.NewReader(bufio.NewReaderSize(f, 256<<10), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow)); err != nil {
 		return nil, errors.Join(damaged("%s: %w", name, err), f.Close())
 	}
 	return r, nil
@@ -68,6 +68,9 @@ func (s *Set) trees(service string) ([]storage.Tree, error) {
 			return nil, damaged("%s: %w", name, err)
 		}
 		trees[i], _ = storage.ParseTree(b)
+	}
+	if n, _ := io.ReadFull(f, b); n > 0 {
+		return nil, damaged("%s has more than %d partitions", name, s.Partitions)
 	}
 	return trees, nil
 }
@@ -163,6 +166,11 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 		if err != nil {
 			return err
 		}
+		for p := range trees {
+			if listed, full := s.has(sv.Name, p); full && !listed && trees[p] != (vnodes.Tree{}) {
+				return damaged("%s lacks partition %d of service %s", manifestName, p, sv.Name)
+			}
+		}
 		for _, want := range sv.Parts {
 			if err := s.verifyPart(sv.Name, want, &trees[want.Partition], count); err != nil {
 				return err
@@ -175,7 +183,7 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 
 // verifySum compares a file with its checksum.
 func (s *Set) verifySum(name string) error {
-	f, err := os.Open(filepath.Join(s.Dir, name))
+	f, err := openRegular(filepath.Join(s.Dir, name))
 	if err != nil {
 		return damaged("%w", err)
 	}

@@ -46,6 +46,9 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 	}
 	w := &Writer{dir: dir, base: base, m: m, sums: sums{}, trees: make(map[string][]storage.Tree)}
 	w.m.Format, w.m.ID = Format, rand.Text()
+	if err := w.m.check(); err != nil {
+		return nil, fmt.Errorf("the node's description of its cluster is invalid: %w", err)
+	}
 	parent := filepath.Dir(filepath.Clean(dir))
 	if err := os.MkdirAll(parent, 0o777); err != nil {
 		return nil, err
