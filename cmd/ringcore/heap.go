@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	gometrics "runtime/metrics"
 	"sync"
+
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // heapRoom is how many bytes a node may allocate between two garbage collections, or as
@@ -18,7 +20,8 @@ const leastHeap = 4 << 20
 
 // roomyHeap is told of the end of each garbage collection, and says when the next is due.
 type roomyHeap struct {
-	was int // percent, before
+	was      int // percent, before
+	wasLimit int64
 
 	mu      sync.Mutex
 	percent int
@@ -35,6 +38,8 @@ func giveHeapRoom(getenv func(string) string) (end func()) {
 		return func() {}
 	}
 	h := &roomyHeap{was: debug.SetGCPercent(100), percent: 100}
+	allowed := memory.Allowed() // Go does not know of a container's limit
+	h.wasLimit = debug.SetMemoryLimit(memory.Share(allowed).Heap(allowed))
 	h.collected()
 	return h.end
 }
@@ -60,4 +65,5 @@ func (h *roomyHeap) end() {
 	defer h.mu.Unlock()
 	h.over = true
 	debug.SetGCPercent(h.was)
+	debug.SetMemoryLimit(h.wasLimit)
 }

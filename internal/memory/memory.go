@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Shares are the parts that a node may use. With 2 GiB or more each has its full size.
@@ -33,11 +34,13 @@ func Share(allowed int64) Shares {
 }
 
 // Heap is what is left for Go's heap.
-func (s Shares) Heap(allowed int64) int64 { return allowed - s.Tables*3/2 - allowed/16 }
+func (s Shares) Heap(allowed int64) int64 { return max(allowed-s.Tables*3/2-allowed/16, allowed/2) }
 
-// Allowed is what this process may use: the least of what GOMEMLIMIT, its control groups and the machine have. It is very
-// much where nothing tells.
-func Allowed() int64 { return min(debug.SetMemoryLimit(-1), limitIn(os.DirFS("/"))) }
+// Allowed is what this process may use: the least of GOMEMLIMIT, its control groups' limits and
+// the machine's memory, or math.MaxInt64 if none is known. It is read once.
+func Allowed() int64 { return allowed() }
+
+var allowed = sync.OnceValue(func() int64 { return min(debug.SetMemoryLimit(-1), limitIn(os.DirFS("/"))) })
 
 // limitIn reads the limits that Linux tells in files: those of a container are its control group's, or of one above it.
 func limitIn(root fs.FS) int64 {

@@ -98,7 +98,7 @@ func (c *core) open(first *metadata.State) error {
 		SawEpoch: c.sawEpoch, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
 	})
 	c.server = dataplane.NewServer(dataplane.ServerConfig{
-		Identity: who, Requests: requests{c}, Streams: streams{c}, Strangers: strangers{c}, Enroll: c.serveEnroll,
+		Identity: who, Requests: requests{c}, Streams: streams{c}, Strangers: strangers{c}, Enroll: c.serveEnroll, Budget: c.n.budget,
 		Member: c.isMember, Epoch: c.epoch, OtherGeneration: c.otherGeneration, SawPeer: c.peers.Saw, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
 	})
 	timing := metadata.LAN
@@ -179,6 +179,9 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 	if !c.n.cfg.WithoutKV {
 		services = append([]vnodes.Service{kv.Service(0, c.self.ID, c.siblings)}, services...)
 	}
+	if c.n.cfg.Storage != "memory" {
+		c.n.checkFileReserve(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions
+	}
 	low, critical, err := c.n.cfg.marks()
 	if err != nil {
 		return err
@@ -208,7 +211,7 @@ func (c *core) openGossip(who dataplane.Identity) error {
 	}
 	g, err := dataplane.OpenGossip(dataplane.GossipConfig{
 		Identity: who, Bind: c.n.cfg.GossipAddr, Advertise: c.n.cfg.Advertise, Key: c.meta.State().GossipKey,
-		Self: c.introduction(), Known: c.isCurrent, OnNode: c.heardOf, OnEpoch: c.sawEpoch, Profile: profile, Logger: c.n.log,
+		Self: c.introduction(), Known: c.isCurrent, OnNode: c.heardOf, OnEpoch: c.sawEpoch, Profile: profile, Budget: c.n.budget, Logger: c.n.log,
 	})
 	if err != nil {
 		return fmt.Errorf("open gossip on %s: %w", c.n.cfg.GossipAddr, err)

@@ -27,6 +27,8 @@ import (
 // Node is one member of a cluster, running. Its methods may be called from any
 // goroutine.
 type Node struct {
+	resources
+
 	cfg    Config
 	tuning tuning
 	log    *slog.Logger
@@ -112,6 +114,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.loadIdentity(); err != nil {
 		return err
 	}
+	n.setLimits()
 	n.awaitNames(ctx)
 	if err := n.loadTLS(ctx); err != nil {
 		return err
@@ -128,7 +131,7 @@ func (n *Node) start(ctx context.Context) error {
 	if n.id.ClusterID == "" {
 		self := n.self()
 		me := introduced{wire.Introduction{NodeID: string(self.ID), Name: self.Name, Addr: self.Addr, GossipAddr: self.GossipAddr, HTTPAddr: self.HTTPAddr, RESPAddr: self.RESPAddr}, self.Incarnation}
-		n.lobby = dataplane.NewServer(dataplane.ServerConfig{Identity: dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()}, Strangers: lobby{me}, Logger: n.log})
+		n.lobby = dataplane.NewServer(dataplane.ServerConfig{Identity: dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()}, Strangers: lobby{me}, Budget: n.budget, Logger: n.log})
 	}
 	if n.id.ClusterID != "" && n.id.Join == nil {
 		if err := n.checkSeeds(ctx); err != nil {
@@ -365,7 +368,7 @@ func (n *Node) accept() {
 			c.server.ServeConn(conn)
 			continue
 		}
-		if !n.spawn(func() { n.park(conn) }) {
+		if !n.tryPark(conn) {
 			_ = conn.Close()
 		}
 	}

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"net"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/memory"
+)
+
+// otherFiles is about how many files a node needs besides those of its stores and clients:
+// logs, metadata, listeners and connections to members.
+const otherFiles = 128
+
+// resources bound what callers can make a node hold.
+type resources struct {
+	budget *memory.Budget  // of requests and replies, on all listeners
+	parked *socket.Limiter // of connections that wait until the node has a cluster
+}
+
+// setLimits sizes the node's resources by what the process may use, and logs the result.
+func (n *Node) setLimits() {
+	shares, conns := memory.Share(memory.Allowed()), socket.ProcessLimits()
+	n.resources = resources{budget: memory.NewBudget(shares.Messages), parked: socket.NewLimiter(conns.Handshakes)}
+	n.log.Info("limits", "open_files", socket.Files(),
+		"resp_clients", conns.RESP, "http_clients", conns.HTTP, "node_clients", conns.Clients, "request_memory_mib", shares.Messages>>20)
+}
+
+// checkFileReserve warns if the files that clients leave free may not do for so many stores.
+func (n *Node) checkFileReserve(stores int) {
+	if need := stores + otherFiles; need > socket.Files()-socket.ProcessLimits().Total() {
+		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",
+			"open_files", socket.Files(), "needed", 2*need)
+	}
+}
+
+// tryPark parks conn if there is room, and reports whether it did.
+func (n *Node) tryPark(conn net.Conn) bool {
+	slot := n.parked.Wait(n.ctx.Done(), socket.HandshakeGrace, func() { socket.Abort(conn) })
+	return slot != nil && n.spawn(func() {
+		defer slot.Release()
+		n.park(conn)
+	})
+}
