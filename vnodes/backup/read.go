@@ -167,7 +167,7 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 			return err
 		}
 		for p := range trees {
-			if listed, full := s.has(sv.Name, p); full && !listed && trees[p] != (vnodes.Tree{}) {
+			if listed, full := s.has(sv.Name, p); full && !listed && trees[p] != (storage.Tree{}) {
 				return damaged("%s lacks partition %d of service %s", manifestName, p, sv.Name)
 			}
 		}
