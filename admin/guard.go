@@ -50,7 +50,7 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			r.Body = own
 			defer own.linger(rec)
 		}
-		if pattern == kvMount && r.Method == http.MethodGet {
+		if pattern == kvMount {
 			rec.fetched = memory.NewAccount(a.budget)
 			defer rec.fetched.Release()
 			r = r.WithContext(memory.WithAccount(r.Context(), rec.fetched))
@@ -143,7 +143,7 @@ type recorder struct {
 	status  int
 	begun   bool // the header is out
 	budget  *memory.Budget
-	fetched *memory.Account // holds the value that a GET has read; nil for other requests
+	fetched *memory.Account // holds the value that a key/value request has read; else nil
 	rc      *http.ResponseController
 	each    time.Duration
 	until   time.Time // the deadline for writing
@@ -195,8 +195,12 @@ func (r *recorder) refuse() error {
 		panic(http.ErrAbortHandler)
 	}
 	clear(r.Header())
-	problem.Write(r, r.request, memory.Refusal())
-	return memory.Refusal()
+	err := memory.Refusal()
+	if r.request.Method != http.MethodGet && r.request.Method != http.MethodHead {
+		err.Code = wire.Maybe // Overload would promise that nothing has changed
+	}
+	problem.Write(r, r.request, err)
+	return err
 }
 
 // Unwrap lets http.ResponseController reach the connection.

@@ -106,6 +106,7 @@ func TestIdleClientsUnderAFileLimit(t *testing.T) {
 func TestListenersShareOneBudget(t *testing.T) {
 	t.Parallel()
 	p := startLimited(t, "export GOMEMLIMIT=256MiB") // 32 MiB for requests and replies
+	settle(t, p, startProcess(t, "replica", "--join", p.addr))
 	value := strings.Repeat("x", 4<<20)
 	if err := setKeys(t, p, 1, value); err != nil {
 		t.Fatal(err)
@@ -126,7 +127,9 @@ func TestListenersShareOneBudget(t *testing.T) {
 	}
 	expect(p.resp, get, "-TRYAGAIN overload")
 	expect(p.resp, "SET short v\r\nGET short\r\n", "+OK", "$1")
-	expect(p.http, fmt.Sprintf("GET /v1/kv/default/%032d HTTP/1.0\r\n\r\n", 0), "HTTP/1.0 503")
+	for _, method := range []string{"DELETE", "GET"} { // a refused DELETE leaves the key
+		expect(p.http, fmt.Sprintf("%s /v1/kv/default/%032d HTTP/1.0\r\n\r\n", method, 0), "HTTP/1.0 503")
+	}
 	request := wire.AppendFrame(nil, &wire.Header{Kind: wire.KindRequest, Op: wire.OpCommand}, []byte(value))
 	c := stalledClients(t, p.addr, 1, rawClientHello(t)+string(request))[0]
 	for _, want := range []wire.Code{wire.OK, wire.Overload} {

@@ -3,8 +3,7 @@ package socket
 import (
 	"net"
 	"syscall"
-
-	"golang.org/x/sys/unix"
+	"unsafe"
 )
 
 // HungUp reports whether the other side has closed c, or its sending half. It neither reads
@@ -18,9 +17,15 @@ func HungUp(c net.Conn) bool {
 	if err != nil {
 		return true
 	}
-	ready := 0
+	const pollRDHUP = 0x2000
+	poll := struct {
+		fd              int32
+		events, revents int16
+	}{events: pollRDHUP}
 	err = raw.Control(func(fd uintptr) {
-		ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0) // -1 if interrupted
+		poll.fd = int32(fd)
+		var noWait syscall.Timespec
+		_, _, _ = syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
 	})
-	return err != nil || ready > 0
+	return err != nil || poll.revents != 0
 }

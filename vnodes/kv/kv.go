@@ -223,6 +223,11 @@ func (k *KV) Replace(ctx context.Context, bucket string, key, value []byte, o Op
 // returns what there was: ErrNotFound if nothing. Where the last write wins it
 // removes everything. With several replicas, two Deletes at once may both return the same value.
 func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (Object, error) {
+	return k.take(ctx, bucket, key, codec.QueryGet, o)
+}
+
+// take is Delete. With QueryStat it need not fetch the old value.
+func (k *KV) take(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o Options) (Object, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
@@ -241,7 +246,7 @@ func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (
 			return Object{}, err
 		}
 	}
-	old, err := k.Get(ctx, bucket, key, o)
+	old, err := k.read(ctx, bucket, key, q, o)
 	if err != nil {
 		return Object{}, err
 	}

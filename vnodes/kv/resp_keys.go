@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // respMaxAnswer bounds the bytes of an answer to KEYS and MGET.
@@ -27,7 +28,6 @@ func (c *respCall) checkPattern(pattern []byte) bool {
 }
 
 func (c *respCall) del() {
-	c.ctx = c.conn.srv.ctx // without the account: the old values are not kept for the reply
 	seen := make(map[string]bool, len(c.args)-1)
 	var keys [][]byte
 	for _, key := range c.args[1:] {
@@ -37,7 +37,7 @@ func (c *respCall) del() {
 		}
 	}
 	c.count(keys, func(ctx context.Context, key []byte) (bool, error) {
-		_, err := c.kv().Delete(ctx, c.conn.bucket, key, Options{})
+		_, err := c.kv().take(ctx, c.conn.bucket, key, codec.QueryStat, Options{})
 		if noValue(key, err) {
 			return false, nil
 		}
@@ -192,7 +192,7 @@ func (c *respCall) flush() {
 	var g errgroup.Group
 	for _, bucket := range buckets {
 		g.Go(func() error {
-			res, err := c.kv().Clear(c.conn.srv.ctx, bucket, Options{})
+			res, err := c.kv().Clear(c.ctx, bucket, Options{})
 			if err == nil && !res.Complete {
 				err = wire.Errorf(wire.Unavailable, "%d keys deleted; %d keys could not be, and %d partitions not be reached: %v",
 					res.Deleted, res.Failed, len(res.Missing), res.Missing)

@@ -68,6 +68,8 @@ func TestRESPBudget(t *testing.T) {
 	}
 	send(t, c, longSet(200<<10)+"SET a 1\r\nMULTI\r\nSET a 2\r\n"+longSet(200<<10)+"EXEC\r\nGET a\r\n")
 	wantPrefixes(t, r, "-OOM overload", "+OK", "+OK", "+QUEUED", "-OOM overload", "-EXECABORT", "$1", "1")
+	send(t, c, "DEL long\r\n")
+	wantPrefixes(t, r, ":1")
 
 	for _, end := range []string{"DISCARD", "RESET"} {
 		send(t, holder, end+"\r\nMULTI\r\n"+longSet(1<<20))
