@@ -259,7 +259,7 @@ func TestPartIsWholeOrNot(t *testing.T) {
 			t.Errorf("a backup that is not finished, at %s: %v", dir, err)
 		}
 	}
-	second, err := Create(name, Manifest{}, nil)
+	second, err := Create(name, Manifest{Partitions: 8}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
