@@ -1,13 +1,20 @@
-// Package vnodes runs a node's vnodes: it defines the behaviour that users
-// write, keeps its records, and moves them between nodes.
+// Package vnodes defines what you write to get a distributed service.
 //
-// The nouns: a [Service] is a kind of vnode; a [Vnode] serves one partition of a
-// service on one node; a [Record] is what it holds under a key, ordered among
-// its versions by a [Stamp]; a [Store] keeps records; the [Manager] owns all
-// vnodes of a node, hands them requests and moves their state when the ring says so.
+// A [Service] has a [Vnode] for each partition. A vnode handles commands one at a time, and
+// reads and writes [Record] values through a [Tx]. The toolkit stores and replicates the
+// records, and moves them when nodes join or leave.
 //
-// Each vnode has one worker goroutine, owned by the Manager, which runs its
-// commands one after another. Queries run beside it on snapshots.
+// A vnode opts into more by implementing further interfaces:
 //
-// The package never decides ownership, and imports neither metadata nor dataplane.
+//   - reads: [Querier], and [Resolver] to combine the replies of replicas
+//   - queries over all partitions: [Coverer], [CoverMerger]
+//   - more than one replica: [BlindCommander] for last-write-wins, or [Merger] for a rule of
+//     your own, with [Superseder] and [Expirer]
+//   - lower latency: [PromptCommander]
+//   - restoring backups: [Placer], [Restorer]
+//   - lifecycle: [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
+//     [HandoffCanceller]
+//
+// Package vnodetest checks a vnode against these contracts, and package kv is a complete
+// service. Packages host and storage run vnodes; they are not a stable API.
 package vnodes

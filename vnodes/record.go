@@ -14,7 +14,7 @@ type Stamp = wire.Stamp
 // RecordFlags say what a record is.
 type RecordFlags uint8
 
-// FlagTombstone marks a record that stands for a deleted one.
+// FlagTombstone marks a deletion.
 const FlagTombstone RecordFlags = 1 << 0
 
 // Record is one version of what a vnode holds under a key.
@@ -28,11 +28,11 @@ type Record struct {
 
 type buffer = bridge.Buffer
 
-// Behind is head and the record's value behind it, as one piece. It is called once for a
-// record that a Tx has returned: if the value has room before it, it is not copied.
+// Behind returns head followed by the record's value. For a record from a Tx it usually avoids
+// copying the value, by writing head into spare bytes before it. Call it at most once per record.
 func (r *Record) Behind(head []byte) []byte {
 	n, spare := len(r.Value), len(r.buffer)-len(r.Value)
-	if n > 0 && spare >= len(head) && &r.Value[n-1] == &r.buffer[len(r.buffer)-1] { // else it has another Value by now
+	if n > 0 && spare >= len(head) && &r.Value[n-1] == &r.buffer[len(r.buffer)-1] { // else Value was replaced
 		whole := r.buffer[spare-len(head):]
 		copy(whole, head)
 		return whole
@@ -43,9 +43,8 @@ func (r *Record) Behind(head []byte) []byte {
 // Deleted reports whether r is a tombstone.
 func (r *Record) Deleted() bool { return r.Flags&FlagTombstone != 0 }
 
-// Newer is the one of two versions that has the newer stamp: the rule of services
-// without a Merger, and where the stamp of a merged record comes from. Two records of
-// one stamp differ only by a fault; all replicas choose the same of them.
+// Newer returns the version with the newer stamp. This is the rule for services without a Merger,
+// and gives a merged record its stamp. Ties are broken the same way on all replicas.
 func (r Record) Newer(other Record) Record {
 	if newer(&other, &r) {
 		return other
@@ -53,7 +52,7 @@ func (r Record) Newer(other Record) Record {
 	return r
 }
 
-// newer reports whether a replaces b where the newest stamp wins.
+// newer reports whether a replaces b under last-write-wins.
 func newer(a, b *Record) bool {
 	return cmp.Or(a.Stamp.Compare(b.Stamp), cmp.Compare(a.Flags, b.Flags), bytes.Compare(a.Value, b.Value)) > 0
 }

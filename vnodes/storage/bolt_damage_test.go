@@ -130,7 +130,7 @@ func TestDamagedValue(t *testing.T) {
 	// Nobody can say any more what the file held: it is of no use.
 	put(t, st, "k0050", "new", 2)
 	if err := st.flush(); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a checkpoint over it: %v", err)
+		t.Errorf("a flush over it: %v", err)
 	}
 	if err := appendSync(st, write("k0053", "new", 2)); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a write after that: %v", err)

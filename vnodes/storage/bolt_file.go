@@ -19,39 +19,38 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// growBytes is how much longer a file gets at a time.
+// growBytes is the step in which bbolt extends a file.
 const growBytes = 256 << 10
 
-// lockTimeout is how long opening a file waits for whoever has it open.
+// lockTimeout is how long opening a file waits for its lock.
 const lockTimeout = time.Second
 
-// boltFile is an open bbolt database whose damage is an error, never a panic:
-// bbolt trusts what it reads, so damage shows as a panic or a fault in its mapped
-// memory. After the first one the database is not touched again.
+// boltFile is an open bbolt database that reports damage as an error. bbolt trusts what it reads,
+// so damage shows as a panic or a memory fault. After the first one the database is not touched
+// again.
 //
-// All readers share one read transaction, which bbolt can bear as long as nobody
-// writes: to begin one, and to find the bucket in it, costs more than to find a key.
-// During an update, which may have to map the file anew, they begin their own.
+// Readers share one read transaction, because beginning one costs more than a lookup. During an
+// update, which may have to remap the file, each begins its own.
 type boltFile struct {
 	db     *bbolt.DB
 	file   *os.File              // bbolt's own handle
 	broken atomic.Pointer[error] // set once: what bbolt panicked with
-	newest newestTx              // seen: bbolt must not go back behind it
+	newest newestTx
 
 	sharedMu sync.RWMutex // read-held while shared, or data, is in use
 	data     []byte       // the file, mapped for reading
-	shared   *boltReader  // nil: none has been begun since the last update
+	shared   *boltReader  // nil until the first read after an update
 	updating bool
 }
 
 // boltReader is a read transaction.
 type boltReader struct {
 	tx    *bbolt.Tx
-	pages boltPages // empty for a file that is no store's
+	pages boltPages // empty for the journal
 }
 
-// createBolt makes a database at path, filled by init, durably: the file appears
-// under its name only when it is whole.
+// createBolt durably creates a database at path, filled by init. The file gets its name only when
+// it is complete.
 func createBolt(fsys vfs.FS, path string, init func(tx *bbolt.Tx) error) (*boltFile, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return nil, fs.ErrExist
@@ -89,9 +88,8 @@ func openBolt(path string) (*boltFile, error) {
 	return mapBolt(path, false)
 }
 
-// inspectBolt checks the file's structure under a shared lock. bbolt itself
-// looks for free pages in a goroutine of its own when it opens a file for
-// writing, where nobody could catch its panic.
+// inspectBolt checks the file's structure under a shared lock. When bbolt opens a file for
+// writing it scans it in a goroutine of its own, whose panic could not be recovered.
 func inspectBolt(path string) error {
 	f, err := mapBolt(path, true)
 	if err != nil {
@@ -119,7 +117,7 @@ func checkLength(path string) error {
 	return err
 }
 
-// mapBolt opens path, or makes it if it may be written and is not there.
+// mapBolt opens path without checking it. Unless readOnly, a missing file is created.
 func mapBolt(path string, readOnly bool) (*boltFile, error) {
 	f := new(boltFile)
 	err := f.open(path, readOnly)
@@ -160,7 +158,7 @@ func (f *boltFile) open(path string, readOnly bool) (err error) {
 	return err
 }
 
-// view runs fn in a read transaction. Nothing of it may be kept.
+// view runs fn in a read transaction. fn must copy what it keeps.
 func (f *boltFile) view(fn func(r *boltReader) error) (err error) {
 	if e := f.broken.Load(); e != nil {
 		return *e
@@ -192,7 +190,7 @@ func (f *boltFile) viewAlone(fn func(r *boltReader) error) error {
 	}
 	defer func() { _ = r.tx.Rollback() }()
 	data := f.data
-	if !mappingIsLive || r.tx.Size() > int64(len(data)) { // the update has made it longer
+	if !mappingIsLive || r.tx.Size() > int64(len(data)) { // the update has outdated the mapping
 		if data, err = mapFile(f.file, r.tx.Size()); err != nil {
 			return err
 		}
@@ -225,7 +223,7 @@ func (f *boltFile) share() error {
 	return nil
 }
 
-// mapData maps size bytes of the file. The caller holds sharedMu alone.
+// mapData maps size bytes of the file. The caller write-locks sharedMu.
 func (f *boltFile) mapData(size int64) (err error) {
 	if mappingIsLive && size == int64(len(f.data)) {
 		return nil
@@ -238,8 +236,7 @@ func (f *boltFile) mapData(size int64) (err error) {
 	return err
 }
 
-// unshare ends the readers' transaction: once with updating, for an update, and
-// once without, when that has ended.
+// unshare ends the shared transaction and records whether an update is running.
 func (f *boltFile) unshare(updating bool) {
 	f.sharedMu.Lock()
 	defer f.sharedMu.Unlock()
@@ -261,7 +258,7 @@ func (f *boltFile) begin() (*boltReader, error) {
 	return &boltReader{tx: tx}, nil
 }
 
-// read finds the records of a store's file, which is mapped in data; another file has none.
+// read sets up r.pages on the mapping data, if the file has a records bucket.
 func (r *boltReader) read(data []byte) (err error) {
 	if r.tx.Bucket([]byte(recordsBucket)) == nil {
 		return nil
@@ -274,9 +271,9 @@ func (r *boltReader) read(data []byte) (err error) {
 	return err
 }
 
-// update runs fn in a write transaction and commits it durably, unless fn fails.
-// After a failed commit nobody knows what is durable: the caller must not try again.
-// There is one update at a time.
+// update runs fn in a write transaction and commits it durably, unless fn fails. After a failed
+// commit the state on disk is unknown, and the caller must not retry. Only one update may run at
+// a time.
 func (f *boltFile) update(fn func(tx *bbolt.Tx) error) (err error) {
 	if e := f.broken.Load(); e != nil {
 		return *e
@@ -300,7 +297,7 @@ func (f *boltFile) update(fn func(tx *bbolt.Tx) error) (err error) {
 	if err := tx.Commit(); err != nil {
 		return err
 	}
-	f.newest.raise(int64(id)) // also if nobody reads it before a meta page is damaged
+	f.newest.raise(int64(id)) // a meta page may be damaged before the next read
 	return nil
 }
 
@@ -314,7 +311,7 @@ func (f *boltFile) catch(err *error) {
 	f.broken.CompareAndSwap(nil, err)
 }
 
-// closedError is err, or ErrClosed if that is what bbolt means.
+// closedError translates bbolt's error for a closed database to ErrClosed.
 func closedError(err error) error {
 	if errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 		return ErrClosed
@@ -322,8 +319,8 @@ func closedError(err error) error {
 	return err
 }
 
-// close waits for transactions and gives up the file. A broken database may hold
-// its own locks for ever: only its handle is closed, and its mapping stays.
+// close waits for transactions and closes the file. After a panic bbolt may still hold its locks,
+// so only the handle is closed and the mapping leaks.
 func (f *boltFile) close() error {
 	if f.broken.Load() != nil {
 		return errors.Join(unlock(f.file), f.file.Close())

@@ -9,10 +9,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// keySegment is the length of the longest key that lies in a file as it is, +1;
-// bbolt's own limit is 32 KiB. A longer key lies in a nested bucket named by its
-// first keySegment bytes, as a zero byte and the rest, and if that is still
-// too long, the same again. The order of the keys is kept.
+// keySegment is the length from which a key is split, because bbolt limits keys to 32 KiB. The
+// first keySegment bytes name a nested bucket, in which the key is a zero byte followed by the
+// rest, split again if necessary. This preserves key order.
 const keySegment = 16 << 10
 
 // fullKey returns the key of the record stored under k in the nested bucket for prefix.
@@ -23,7 +22,7 @@ func fullKey(prefix, k []byte) []byte {
 	return slices.Concat(prefix, k[min(1, len(k)):])
 }
 
-// putKey stores value, which must stay as it is until the commit, under key.
+// putKey stores value under key. value must not change until the commit.
 func putKey(b *bbolt.Bucket, key, value []byte) error {
 	for len(key) >= keySegment {
 		nested, err := b.CreateBucketIfNotExists(key[:keySegment])
@@ -35,8 +34,8 @@ func putKey(b *bbolt.Bucket, key, value []byte) error {
 	return b.Put(key, value)
 }
 
-// findKey is the record under key in the bucket that c is a cursor of, as a write
-// transaction has it, sharing its memory.
+// findKey looks key up through a cursor of a write transaction, whose changes are not in the
+// file's pages yet. The record shares the transaction's memory.
 func findKey(c *bbolt.Cursor, key []byte) (vnodes.Record, bool, error) {
 	stored := key
 	for {
@@ -46,7 +45,7 @@ func findKey(c *bbolt.Cursor, key []byte) (vnodes.Record, bool, error) {
 			return vnodes.Record{}, false, nil
 		}
 		if v != nil || len(segment) < keySegment {
-			r, err := parseRecord(key, v) // which refuses a bucket, without a value
+			r, err := parseRecord(key, v) // fails for a bucket, whose value is nil
 			return r, err == nil, err
 		}
 		c, stored = c.Bucket().Bucket(segment).Cursor(), append([]byte{0}, stored[keySegment:]...)

@@ -4,5 +4,5 @@ package storage
 
 import "os"
 
-// unlock leaves bbolt's lock on f to f's closing.
+// unlock does nothing: closing f releases bbolt's lock.
 func unlock(*os.File) error { return nil }

@@ -5,7 +5,7 @@ import (
 	"cmp"
 )
 
-// boltStep is a branch page and the element by which it was left.
+// boltStep is a branch page and the element that a search followed.
 type boltStep struct {
 	node boltNode
 	i    int
@@ -18,7 +18,7 @@ type boltPath struct {
 	leaf  boltNode
 }
 
-// seek finds the leaf of the tree below root in which key would lie, and where.
+// seek finds the leaf under root in which key belongs, and its index there.
 func (p *boltPages) seek(path *boltPath, root boltNode, key []byte) (i int, equal bool, err error) {
 	path.depth = 0
 	for n := root; ; {
@@ -41,8 +41,10 @@ func (p *boltPages) seek(path *boltPath, root boltNode, key []byte) (i int, equa
 	}
 }
 
-// confirmAbsent reports whatever could have led the search for a key astray that ended at
-// element i of the leaf, and did not find it.
+// confirmAbsent checks that damage did not mislead a search that ended at element i of a leaf
+// without a match. Each page on the path, and its right sibling, must begin with the key that its
+// parent lists (records are never deleted in place), and both neighbouring records must have
+// valid checksums.
 func (p *boltPages) confirmAbsent(path *boltPath, i int, prefix []byte) error {
 	var high []byte
 	for d := range path.depth {
@@ -93,11 +95,11 @@ func (n *boltNode) verifyNeighbour(i int, prefix []byte) error {
 	if nested && len(k) == keySegment || len(value) > long {
 		return nil
 	}
-	_, err := parseRecord(fullKey(prefix, k), value) // which refuses what lies outside
+	_, err := parseRecord(fullKey(prefix, k), value) // also fails if out of bounds
 	return err
 }
 
-// find is the stored form of the record under key, not verified, in the file's memory.
+// find returns the stored form of the record under key, unverified and not copied.
 func (p *boltPages) find(key []byte) (record []byte, ok bool, err error) {
 	stored, prefix, root := key, []byte(nil), p.records
 	var path boltPath
@@ -146,22 +148,22 @@ func (p *boltPages) topBucket(name string) (boltNode, error) {
 	return p.bucket(value)
 }
 
-// walk calls fn with the records from key on, in key order, until it returns false.
-// The error says what is damaged; value is nil where it lies outside.
+// walk calls fn with the records whose keys are at least from, in key order, until it returns
+// false. A value that is out of bounds is passed as nil.
 func (p *boltPages) walk(from []byte, fn func(key, value []byte) bool) error {
 	w := boltWalk{pages: p, fn: fn}
 	return w.tree(p.records, nil, nil, from, 0)
 }
 
-// boltWalk is a walk under way.
+// boltWalk is the state of a walk.
 type boltWalk struct {
 	pages *boltPages
 	fn    func(key, value []byte) bool
 	done  bool
 }
 
-// tree walks the tree below n, which ends below high. Its keys are prefix and what
-// follows the first skip bytes of theirs; those below from are left out.
+// tree walks the subtree of n, starting at the stored key from. Its keys must be below high.
+// prefix is that of the nested bucket; see keySegment.
 func (w *boltWalk) tree(n boltNode, high, prefix []byte, from []byte, depth int) (err error) {
 	if depth > boltMaxDepth {
 		return corruptBolt("page %d lies too deep", n.id)
@@ -198,8 +200,7 @@ func (w *boltWalk) tree(n boltNode, high, prefix []byte, from []byte, depth int)
 	return err
 }
 
-// element visits the record at element i of a leaf, or, if that is a nested bucket,
-// those in it from the stored key from on.
+// element visits element i of a leaf: a record, or a nested bucket starting at the key from.
 func (w *boltWalk) element(n *boltNode, i int, prefix []byte, from []byte, depth int) error {
 	k := n.key(i)
 	value, nested := n.value(i)

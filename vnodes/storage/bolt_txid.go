@@ -2,12 +2,11 @@ package storage
 
 import "sync/atomic"
 
-// newestTx is the newest transaction that was seen in an open database. A meta
-// page that is damaged while the database is open makes bbolt fall back to the
-// other one, and so to what the file held before: that must not be served.
+// newestTx is the highest transaction id seen in an open database. If a meta page is damaged
+// while it is open, bbolt falls back to the older one, whose stale data must not be served.
 type newestTx struct{ id atomic.Int64 }
 
-// seen is to be asked before a transaction begins.
+// seen returns the id to pass to check. Call it before beginning the transaction.
 func (n *newestTx) seen() int64 { return n.id.Load() }
 
 // check reports, wrapping ErrCorrupt, a database whose newest transaction is id

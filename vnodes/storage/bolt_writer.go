@@ -11,26 +11,25 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// boltWriter writes a bbolt file from its records in key order, front to back, in
-// a few large writes: about what copying costs. The format is drawn in
-// boltcheck.go. The leaves come as their records do, the branches above them when
-// a tree ends, the meta pages last.
+// boltWriter writes a new bbolt file sequentially from sorted records, at about the cost of a
+// copy. Leaves are written as records arrive, branches when their tree ends, and the meta pages
+// last. bolt_page.go describes the format.
 type boltWriter struct {
 	f        vfs.File
-	pace     func(n int) // called for n bytes written; nil for nothing
+	pace     func(n int) // if not nil, called after n bytes are written
 	pageSize int
 	buf      []byte      // pages that are not written yet
 	at       int64       // where buf goes
-	pushed   int64       // up to there the system brings to the disk what was written
-	trees    []*boltTree // those that are being written: a bucket, the one nested in it, and so on
-	buckets  []boltChild // the top-level ones that are written: name, root
+	pushed   int64       // writeback has been started up to this offset
+	trees    []*boltTree // the open bucket and those nested in it
+	buckets  []boltChild // name and root of each finished top-level bucket
 	err      error       // the first failure; nothing is written after it
 }
 
 // boltTree is the tree of one bucket, being written.
 type boltTree struct {
-	name   []byte        // by which the bucket lies in the one above
-	leaf   boltElements  // the leaf that grows
+	name   []byte        // its key in the parent bucket
+	leaf   boltElements  // the current leaf
 	levels [][]boltChild // finished pages by level, from the leaves up, with their first keys
 }
 
@@ -41,29 +40,28 @@ type boltChild struct {
 
 // boltElements is the elements of a page that is not finished.
 type boltElements struct {
-	heads []byte // without the place of key and value
+	heads []byte // encoded elements; page fills in their pos
 	sizes []int  // of each element's key and value
 	data  []byte // keys and values
 	first []byte // key
 }
 
 const (
-	// boltFill is how full a page gets before the next one is begun, in parts of
-	// 16: the rest is for what updates in place add.
+	// boltFill is the fill factor of pages, in sixteenths. The rest is left for updates in place.
 	boltFill = 15
-	// boltBuffer is how much is written at a time, about.
+	// boltBuffer is the approximate size of one write.
 	boltBuffer = 256 << 10
-	// boltLong is how long a value must be to be written from where it lies.
+	// boltLong is the size from which a value is written directly, bypassing the buffer.
 	boltLong       = 32 << 10
 	boltFreePage   = 0x10
 	boltMetaPage   = 0x04
 	boltFreeListID = 2
 )
 
-// boltBuffers are buffers of files that are finished, for the next ones: *[]byte.
+// boltBuffers recycles the writers' buffers.
 var boltBuffers = sync.Pool{New: func() any { b := make([]byte, 0, boltBuffer*9/8); return &b }}
 
-// newBoltWriter begins a file, f, which is empty.
+// newBoltWriter returns a writer for the empty file f.
 func newBoltWriter(f vfs.File, pageSize int64) *boltWriter {
 	w := &boltWriter{f: f, pageSize: int(pageSize), buf: *boltBuffers.Get().(*[]byte)}
 	w.at = int64(3 * w.pageSize) // meta pages and the list of free pages come last
@@ -71,13 +69,13 @@ func newBoltWriter(f vfs.File, pageSize int64) *boltWriter {
 	return w
 }
 
-// begin begins a top-level bucket, into which put puts until the next one begins.
+// begin ends the current top-level bucket and starts another.
 func (w *boltWriter) begin(bucket string) {
 	w.close(0)
 	w.open([]byte(bucket))
 }
 
-// put adds a record; keys come in their order. The slices are copied.
+// put adds a record. Keys must ascend. The slices are copied.
 func (w *boltWriter) put(key, value []byte) {
 	depth := 1 // the bucket is open
 	for len(key) >= keySegment {
@@ -120,7 +118,7 @@ func (w *boltWriter) addBucket(t *boltTree, name []byte, root uint64) {
 	w.add(t, boltBucketFlag, name, bucket[:])
 }
 
-// add adds an element to the leaf of t that grows.
+// add adds an element to the current leaf of t.
 func (w *boltWriter) add(t *boltTree, flags uint32, key, value []byte) {
 	long := len(value) >= boltLong
 	if t.leaf.full(w.pageSize, len(key)+len(value)) || long && len(t.leaf.sizes) > 0 {
@@ -171,7 +169,7 @@ func (e *boltElements) add(head func([]byte) []byte, key, value []byte) {
 
 func (e *boltElements) reset() { e.heads, e.data, e.sizes = e.heads[:0], e.data[:0], e.sizes[:0] }
 
-// endLeaf writes the leaf of t that grows.
+// endLeaf writes the current leaf of t.
 func (w *boltWriter) endLeaf(t *boltTree) {
 	id := w.page(boltLeafPage, &t.leaf, 4)
 	t.child(0, t.leaf.first, id)
@@ -213,8 +211,7 @@ func (w *boltWriter) finish(t *boltTree) uint64 {
 	}
 }
 
-// page writes a page of elements, in whose heads the place of key and value lies
-// at offset, and returns its id.
+// page writes a page and returns its id. offset locates the pos field within an element.
 func (w *boltWriter) page(flags uint16, e *boltElements, offset int) uint64 {
 	pos := len(e.heads) // from the first element to the first key
 	for i, n := range e.sizes {
@@ -248,7 +245,7 @@ func (w *boltWriter) header(flags uint16, count, size int) (id uint64) {
 	w.buf = ne.AppendUint64(w.buf, id)
 	w.buf = ne.AppendUint16(w.buf, flags)
 	w.buf = ne.AppendUint16(w.buf, uint16(count))
-	w.buf = ne.AppendUint32(w.buf, uint32((size-1)/w.pageSize)) // its overflow
+	w.buf = ne.AppendUint32(w.buf, uint32((size-1)/w.pageSize)) // overflow pages
 	return id
 }
 
@@ -257,7 +254,7 @@ func (w *boltWriter) flush() {
 	w.buf = w.buf[:0]
 }
 
-// write writes b behind what was written before.
+// write appends b to the file.
 func (w *boltWriter) write(b []byte) {
 	for len(b) > 0 {
 		part := b[:min(len(b), 4*boltBuffer)]
@@ -270,8 +267,8 @@ func (w *boltWriter) write(b []byte) {
 	}
 }
 
-// push has the system begin to bring whole pages to the disk, if there are as many bytes, so
-// that there is little left for the sync, which others wait for too.
+// push starts writeback of complete pages once least bytes have accumulated. This keeps the final
+// sync short, which would otherwise delay the log's syncs.
 func (w *boltWriter) push(least int64) {
 	n := w.at&^int64(w.pageSize-1) - w.pushed
 	if w.err != nil || n < least {

@@ -9,15 +9,14 @@ const (
 	chunkBytes   = 256 << 10
 )
 
-// chunk is a copy of consecutive records, made under a lock or in a transaction
-// and handed out after it.
+// chunk is a copy of consecutive records, so that a scan's callback runs without locks.
 type chunk struct {
 	buf   []byte // what the items' slices point to
 	items []Write
-	last  []byte // key of the last record taken, also if it was left out again
+	last  []byte // key of the last record
 	more  bool   // the chunk was full before the records ended
 
-	excerpts [2]excerpt // of a diskStore, to be used again
+	excerpts [2]excerpt // buffers for a diskStore's memtables
 }
 
 func (c *chunk) reset() {
@@ -38,7 +37,7 @@ func (c *chunk) add(key []byte, r *vnodes.Record) bool {
 	return true
 }
 
-// copy is b in c's memory; slices made earlier stay valid when buf moves.
+// copy copies b into c. Earlier slices stay valid when buf grows.
 func (c *chunk) copy(b []byte) []byte {
 	if len(b) == 0 {
 		return nil
@@ -48,8 +47,7 @@ func (c *chunk) copy(b []byte) []byte {
 	return c.buf[start:len(c.buf):len(c.buf)]
 }
 
-// ascend is Store.Ascend on top of fill, which puts the records from a key on
-// into an empty chunk until it is full. fn runs between the calls of fill.
+// ascend implements Store.Ascend with fill, which fills an empty chunk starting at a key.
 func ascend(from []byte, fill func(c *chunk, from []byte) error, fn func(key []byte, r vnodes.Record) bool) error {
 	var c chunk
 	var next []byte
@@ -58,7 +56,7 @@ func ascend(from []byte, fill func(c *chunk, from []byte) error, fn func(key []b
 		if err := fill(&c, from); err != nil {
 			return err
 		}
-		// Written down first: fn may do with the slices what it likes.
+		// Computed first, because fn may change the slices.
 		next = append(append(next[:0], c.last...), 0)
 		for i := range c.items {
 			if !fn(c.items[i].Key, c.items[i].Record) {

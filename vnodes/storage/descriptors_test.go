@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
-// scarceOnce lets the next file that is made under folder find no descriptor.
+// scarceOnce lets the next file that is made under directory find no descriptor.
 func scarceOnce(f *storagetest.FaultFS, folder string) {
 	var met atomic.Bool
 	f.Set(func(op, path string) error {
@@ -33,7 +33,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	put(t, st, "a", "v", 1)
 	scarceOnce(files, "kv")
 	if err := st.flush(); !errors.Is(err, syscall.EMFILE) {
-		t.Fatalf("a checkpoint: %v", err)
+		t.Fatalf("a flush: %v", err)
 	}
 	if err := st.flush(); err != nil {
 		t.Errorf("the next one: %v", err)

@@ -19,28 +19,27 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// Options say how a Disk runs; zero means default.
+// Options configure a Disk. Zero means the default.
 type Options struct {
 	Logger        *slog.Logger  // slog.Default() if nil
-	MemtableBytes int64         // memory of records that are not in their files yet: 192 MiB; at half as much again Append waits
-	LogBytes      int64         // of the log, beyond which it is shortened: 512 MiB
-	SegmentBytes  int64         // of the log's segments: 16 MiB
+	MemtableBytes int64         // total size that triggers a flush; at 1.5 times that Append blocks: a share of the allowed memory
+	LogBytes      int64         // log size that triggers a flush: 512 MiB
+	SegmentBytes  int64         // size of a log segment: 16 MiB
 	OpenFiles     int           // how many files stay open: 128
-	FlushAge      time.Duration // after which, or up to twice as long, records are in their file: 30 s
-	Low           Mark          // free room below which partitions do not move here: 10 % of the disk, at most 10 GiB
-	Critical      Mark          // free room below which writes are refused: 3 % of the disk, at most 2 GiB
-	// GCWatermark is the time of the stamps below which a store's tombstones are needed by
-	// nobody any more; 0 for none. It is asked from any goroutine. Nil: always 0.
+	FlushAge      time.Duration // a memtable is flushed at one to two times this age: 30 s
+	Low           Mark          // free space below which partitions do not move here: 10 % of the disk, at most 10 GiB
+	Critical      Mark          // free space below which writes are refused: 3 % of the disk, at most 2 GiB
+	// GCWatermark returns the stamp time below which a store's tombstones may be collected, 0 for
+	// none. It is called from any goroutine, and may be nil.
 	GCWatermark func(Identity) uint64
-	ScrubBytes  int64         // that the scrub reads in a second: 16 MiB
-	ScrubPause  time.Duration // least rest between two passes of the scrub: 20 s
+	ScrubBytes  int64         // read rate of the scrub, per second: 16 MiB
+	ScrubPause  time.Duration // minimum pause between scrub passes: 20 s
 
-	// Damaged is told of a store that was found damaged, by a checkpoint or by the
-	// scrub. The store has to be quarantined while still says that it is the one meant.
-	// It must not block, nor call the Disk.
+	// Damaged is called when a flush or the scrub finds a store damaged. still reports whether name
+	// still refers to that store. Damaged must not block or call the Disk.
 	Damaged func(name string, still func() bool, err error)
 
-	Cork Cork // of who answers what the log has made durable; none if nil
+	Cork Cork // may be nil
 
 	FS vfs.FS // the operating system's if nil
 }
@@ -48,60 +47,58 @@ type Options struct {
 // Cork batches the replies that follow a sync of the log.
 type Cork = wal.Cork
 
-// Disk is a Storage of one bbolt file per store and one log in front of them all.
-// A write is durable when the log is synced, one sync for whatever has come from
-// all stores meanwhile. Then its records are in the store's table, in memory, from
-// which checkpoints write them into the file, after which the log can be shortened:
+// Disk is a Storage with one bbolt file and one memtable per store, and one commit log for all. A
+// write is durable once the log is synced. Flushers later move it from the memtable to the file,
+// after which the log can be trimmed:
 //
 //	Append → log, table → done → checkpoint → file → log trimmed
 //
-// When it opens it fills the tables from the log again.
+// OpenDisk rebuilds the memtables from the log.
 type Disk struct {
 	dir           string
 	opts          Options
 	logger        *slog.Logger
 	fsys          vfs.FS
 	log           *wal.Log
-	blocks        *blockPool   // of the tables
-	clock         atomic.Int64 // rises now and then: says which files were used last
+	blocks        *blockPool   // of the memtables
+	clock         atomic.Int64 // logical time, for evicting the least recently used files
 	open          atomic.Int64 // files that are open
-	memtableBytes atomic.Int64 // bytes in all tables
+	memtableBytes atomic.Int64 // bytes in all memtables
 	newest        uint64       // the newest time in a store when the disk was opened
 	space         diskSpace
 	counts        flushCounts
 
-	flushWaiters atomic.Int32  // those who wait for a checkpoint of all stores
-	pinnedLog    atomic.Uint64 // the position from which the log is kept whatever checkpoints do, as due last saw it
+	flushWaiters atomic.Int32  // callers of Flush
+	pinnedLog    atomic.Uint64 // position from which failed or blocked stores pin the log; set by nextFlush
 	scrubs       scrubCounts
 
-	kick        chan struct{}  // wakes a keeper
-	tooManyOpen chan struct{}  // too many files are open
+	kick        chan struct{}  // wakes a flusher
+	tooManyOpen chan struct{}  // wakes tick to evict files
 	stop        chan struct{}  // closed by Close
-	wg          sync.WaitGroup // keepers, ticker, watcher of the room
+	wg          sync.WaitGroup // flushers, tick, watchSpace, scrub
 
 	stallMu     sync.Mutex
-	stall       sync.Cond // on roomMu: tables have shrunk, or nothing more will be taken
-	flushErr    error     // why checkpoints do not get on: there is no room on the disk
+	stall       sync.Cond // on stallMu: memtables have shrunk, or waiting has become pointless
+	flushErr    error     // the lack of disk space or descriptors that stops flushes
 	stallClosed bool
 
 	mu      sync.Mutex            // held for map operations, never over I/O
-	stores  map[string]*diskStore // by name: those that are open, and those with records that are not in their file
-	busy    map[*diskStore]bool   // being written by a keeper
+	stores  map[string]*diskStore // by name: open stores, and those with unflushed records
+	busy    map[*diskStore]bool   // being written by a flusher
 	blocked map[string]*blocked   // what cannot be opened, by name
 	closed  bool
 }
 
-// blocked is a store that lacks some of what it acknowledged.
+// blocked is a store that cannot be opened because acknowledged writes would be missing.
 type blocked struct {
 	err  error
-	from wal.Position // the log is kept from here: it may be asked again
+	from wal.Position // the log is kept from here for a later replay; MaxPosition if not
 }
 
-// logDir is the folder of the log, beside those of the services.
+// logDir is the directory of the log, beside those of the services.
 const logDir = "log"
 
-// OpenDisk opens the storage under dir, which is made if it is not there, and
-// reads its log. No other process may use dir.
+// OpenDisk opens or creates the storage in dir and replays its log. No other process may use dir.
 func OpenDisk(dir string, opts Options) (*Disk, error) {
 	d := &Disk{
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1), stop: make(chan struct{}),
@@ -163,8 +160,7 @@ func (d *Disk) watermark(id Identity) uint64 {
 // MaxTimeAtOpen is the newest stamp time in any store when the disk was opened.
 func (d *Disk) MaxTimeAtOpen() uint64 { return d.newest }
 
-// Failed is closed when the log has failed: nothing more is acknowledged until
-// the process starts anew. Err says why.
+// Failed is closed when the log has failed. No write is acknowledged until a restart.
 func (d *Disk) Failed() <-chan struct{} { return d.log.Failed() }
 
 // Err is why the log has failed, nil if it has not.
@@ -196,8 +192,8 @@ func (d *Disk) allStores() []*diskStore {
 	return slices.Collect(maps.Values(d.stores))
 }
 
-// Close writes everything into the files and gives them and the log up. Stores
-// that are still open fail from then on.
+// Close flushes all stores and closes their files and the log. Stores that are still open fail
+// from then on.
 func (d *Disk) Close() error {
 	d.mu.Lock()
 	if d.closed {
@@ -212,7 +208,7 @@ func (d *Disk) Close() error {
 	d.stallMu.Unlock()
 	close(d.stop)
 	d.wg.Wait()
-	errs := []error{d.Flush(), d.trim()} // while the tables say what is not in their files
+	errs := []error{d.Flush(), d.trim()} // before the memtables are freed: trim consults them
 	stores := d.allStores()
 	for _, s := range stores {
 		_ = s.markClosed() // its user may have done so

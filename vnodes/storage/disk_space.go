@@ -8,37 +8,37 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// The marks of a Disk that is told none.
+// Defaults of Options.Low and Options.Critical.
 var (
 	lowDefault      = defaultMark{percent: 10, limit: 10 << 30}
 	criticalDefault = defaultMark{percent: 3, limit: 2 << 30}
 )
 
 const (
-	// logShare of a disk is what the log may take of it, and smallest the least that
-	// it is given, whatever DiskOptions say: a small disk has to hold data too.
+	// The log takes at most 1/logShare of a small disk, whatever Options say. fitDisk lowers no size
+	// below minSize.
 	logShare = 8
 	minSize  = 1 << 20
 
-	// spaceSlack is kept for what nobody counts: folders, the journal, raft's files.
+	// spaceSlack covers what is not accounted for: directories, the journal, raft's files.
 	spaceSlack = 1 << 20
 
-	listEvery = 2 * time.Second        // how often the sizes of files are looked at
-	spaceTick = 500 * time.Millisecond // how often the disk is asked for its free room, at least
+	listEvery = 2 * time.Second        // interval for reading file sizes
+	spaceTick = 500 * time.Millisecond // longest interval between checks of free space
 )
 
-// diskSpace watches the room on the disk.
+// diskSpace is the state of the free space monitor.
 type diskSpace struct {
 	now     atomic.Pointer[Space]
-	seen    atomic.Int64 // bytes in all tables at the last look
+	seen    atomic.Int64 // total memtable size at the last check
 	check   chan struct{}
 	refused atomic.Int64 // commands, effects, chunks and sessions
 
-	largest int64     // what the largest file has on the disk, as of listed; the watcher's
-	listed  time.Time // likewise
+	largest int64     // disk usage of the largest file; used by checkSpace only
+	listed  time.Time // when largest was measured
 }
 
-// fitDisk makes the sizes in o right for a small disk.
+// fitDisk scales the sizes in o down for a small disk.
 func (o *Options) fitDisk(dir string) {
 	_, total, err := o.FS.Space(dir)
 	if err != nil || total <= 0 {
@@ -49,7 +49,7 @@ func (o *Options) fitDisk(dir string) {
 	o.MemtableBytes = min(o.MemtableBytes, max(total/(8*logShare), minSize))
 }
 
-// Space is the room on the disk as it was lately.
+// Space returns the result of the last check of free space.
 func (d *Disk) Space() Space {
 	if s := d.space.now.Load(); s != nil {
 		return *s
@@ -57,8 +57,7 @@ func (d *Disk) Space() Space {
 	return Space{}
 }
 
-// Writable refuses what would make the records grow while the room on the disk is
-// critical. doing is for people.
+// Writable returns a *SpaceError while free space is critical. doing begins its message.
 func (d *Disk) Writable(doing string) error {
 	s := d.space.now.Load()
 	if s == nil || s.Level < Critical {
@@ -68,8 +67,8 @@ func (d *Disk) Writable(doing string) error {
 	return &SpaceError{Doing: doing, Free: s.Free, Need: s.clearAt(s.Critical)}
 }
 
-// Takes refuses records that others would bring, about size bytes of them, if
-// that would leave less room than the low mark.
+// Takes returns a *SpaceError if receiving size bytes of records would leave less free space than
+// the low mark.
 func (d *Disk) Takes(doing string, size int64) error {
 	s := d.space.now.Load()
 	if s == nil || !s.Known {
@@ -86,11 +85,10 @@ func (d *Disk) Takes(doing string, size int64) error {
 	return &SpaceError{Doing: doing, Free: s.Free, Need: need}
 }
 
-// clearAt is the room with which the level of a mark ends: a little more than with
-// which it begins, so that it does not come and go.
+// clearAt is the free space at which a mark's level ends. The hysteresis prevents flapping.
 func (s *Space) clearAt(mark int64) int64 { return mark + max(mark/8, minSize/2) }
 
-// next is the level after one of s's, with the room that s says.
+// next returns the level for s, given the previous one.
 func (s *Space) next(before Level) Level {
 	switch {
 	case !s.Known:
@@ -103,7 +101,7 @@ func (s *Space) next(before Level) Level {
 	return Roomy
 }
 
-// watchSpace looks after the room until Close.
+// watchSpace checks free space until Close.
 func (d *Disk) watchSpace() {
 	t := time.NewTicker(min(spaceTick, d.opts.FlushAge))
 	defer t.Stop()
@@ -118,12 +116,12 @@ func (d *Disk) watchSpace() {
 	}
 }
 
-// requestSpaceCheck has the room looked at: much has been written, or has found no room.
+// requestSpaceCheck makes watchSpace check now.
 func (d *Disk) requestSpaceCheck() {
 	signal(d.space.check)
 }
 
-// checkSpace finds out how much room there is and acts on it. One goroutine at a time.
+// checkSpace measures free space and acts on a change of level. It must not run concurrently.
 func (d *Disk) checkSpace() {
 	before := d.Space()
 	d.space.seen.Store(d.memtableBytes.Load())
@@ -147,7 +145,6 @@ func (d *Disk) checkSpace() {
 
 // logLevel logs a change of the level, once.
 func (d *Disk) logLevel(before, now *Space) {
-	const from = "the disk has room again"
 	args := []any{"level", now.Level.String(), "free", now.Free, "low", now.Low, "critical", now.Critical, "total", now.Total}
 	switch {
 	case now.Level == Critical:
@@ -157,12 +154,11 @@ func (d *Disk) logLevel(before, now *Space) {
 	case now.Level == Low:
 		d.logger.Warn("disk is getting full: partitions that would move here are refused", args...)
 	default:
-		d.logger.Info(from, args...)
+		d.logger.Info("the disk has room again", args...)
 	}
 }
 
-// retryFlushes has everything written into the files at once, so that the log can be
-// shortened: when room is short, and when there is some again.
+// retryFlushes cancels the delays after failed flushes and wakes the flushers.
 func (d *Disk) retryFlushes() {
 	d.mu.Lock()
 	for _, s := range d.stores {
@@ -170,23 +166,21 @@ func (d *Disk) retryFlushes() {
 	}
 	d.mu.Unlock()
 	d.stallMu.Lock()
-	d.flushErr = nil // what it was about is tried again
+	d.flushErr = nil
 	d.stall.Broadcast()
 	d.stallMu.Unlock()
 	d.wake()
 }
 
-// reserve is the room that must be left so that everything that was acknowledged
-// can be written into the files and the log be shortened: what the tables become in
-// files, the copy that a checkpoint may make of what the largest file holds already,
-// and the segment that the log needs to say that older ones may go. It does not
-// depend on how full the tables are now, or the level would come and go with them.
+// reserve is the free space needed to flush all acknowledged writes and trim the log: the
+// memtables, a rewrite of the largest file, and a segment for the trim entry. It assumes full
+// memtables, so that the level does not fluctuate with them.
 func (d *Disk) reserve() int64 {
 	tables := max(d.memtableBytes.Load(), d.opts.stallBytes())
 	return spaceSlack + 2*tables + d.log.MinSegment() + d.space.largestFile(d)
 }
 
-// largestFile is what the largest store takes of the disk, as of lately.
+// largestFile returns the disk usage of the largest store, cached for listEvery.
 func (w *diskSpace) largestFile(d *Disk) int64 {
 	if time.Since(w.listed) < listEvery {
 		return w.largest

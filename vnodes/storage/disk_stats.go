@@ -9,14 +9,14 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// flushCounts count what the keepers have done.
+// flushCounts counts background flushes.
 type flushCounts struct {
 	done   atomic.Int64
 	failed atomic.Int64
-	took   atomic.Int64 // ns, of both
+	took   atomic.Int64 // total duration in ns
 }
 
-// add counts one that ended with err.
+// add counts a flush that ended with err.
 func (c *flushCounts) add(begun time.Time, err error) {
 	if err == nil {
 		c.done.Add(1)
@@ -29,17 +29,17 @@ func (c *flushCounts) add(begun time.Time, err error) {
 // DiskStats are a Disk's state and counters.
 type DiskStats struct {
 	Space             Space
-	Refused           int64 // for want of room: commands, effects, chunks and sessions
+	Refused           int64 // requests refused for lack of space
 	LogEnd            wal.Position
 	LogBytes          int64
-	LogByRing         bool // io_uring writes the log; else plain calls do, at a third more CPU per write
+	LogByRing         bool // the log is written through io_uring
 	TableBytes        int64
 	OpenFiles         int64
-	Checkpoints       int64 // by the keepers, that succeeded
+	Checkpoints       int64 // successful background flushes
 	CheckpointsFailed int64
-	CheckpointTime    time.Duration // spent in both
-	LogErr            error         // why the log is lost, nil if it is not
-	FailedStores      []FailedStore // those that take no more writes, by name
+	CheckpointTime    time.Duration // total duration of background flushes
+	LogErr            error         // why the log has failed, nil if it has not
+	FailedStores      []FailedStore // sorted by name
 }
 
 // FailedStore is a store that takes no more writes.
@@ -58,7 +58,7 @@ func (d *Disk) Stats() DiskStats {
 	}
 }
 
-// failedStores are those that take no more writes.
+// failedStores lists the stores that accept no more writes.
 func (d *Disk) failedStores() []FailedStore {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -28,7 +28,7 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	}
 	s := d.newStore(name)
 	s.id, s.open, s.loaded = id, true, true
-	// Not where the log is in memory: after a kill that may be its place for other entries.
+	// Durable, not End: after a crash, positions that were not durable are used again.
 	s.state = fileState{file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	f, err := createStoreFile(d.fsys, d.path(name), id, &s.state)
 	if err != nil {
@@ -41,14 +41,14 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	return s, nil
 }
 
-// adopt makes a new store one of the disk's; false if that has been closed.
+// adopt registers a new store; false if the disk is closed.
 func (d *Disk) adopt(s *diskStore) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return false
 	}
-	delete(d.blocked, s.name) // of a file that is not there any more
+	delete(d.blocked, s.name) // it referred to a deleted file
 	d.stores[s.name] = s
 	return true
 }
@@ -74,7 +74,7 @@ func (d *Disk) Open(id Identity, name string) (Store, error) {
 	return s, nil
 }
 
-// acquire takes the store under name for a user.
+// acquire marks the store under name as open.
 func (d *Disk) acquire(name string) (*diskStore, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -99,7 +99,7 @@ func (d *Disk) acquire(name string) (*diskStore, error) {
 	return s, nil
 }
 
-// abandon gives back a store that cannot be used as it was asked for.
+// abandon undoes acquire after a failed Open.
 func (d *Disk) abandon(s *diskStore) error {
 	d.mu.Lock()
 	s.open = false
@@ -114,10 +114,9 @@ func (d *Disk) abandon(s *diskStore) error {
 	return s.file.close(s)
 }
 
-// release forgets a store that was closed. What is not in its file waits in the
-// log for the next start.
+// release unregisters a closed store. Unflushed records stay in the log for the next start.
 func (d *Disk) release(s *diskStore) error {
-	s.lockFlush() // none looks at the tables any more
+	s.lockFlush() // no flush may be reading the memtables
 	defer s.flushMu.Unlock()
 	at, needs := s.oldestUnflushed()
 	d.mu.Lock()
@@ -163,7 +162,7 @@ func (d *Disk) rename(s *diskStore, name string) error {
 	if closed {
 		return ErrClosed
 	}
-	s.file.mu.Lock() // nobody opens it meanwhile
+	s.file.mu.Lock() // prevents reopening by the old name
 	defer s.file.mu.Unlock()
 	path := d.path(name)
 	if _, err := os.Lstat(path); err == nil {
@@ -191,8 +190,7 @@ func (d *Disk) List() ([]string, error) {
 	return d.files(func(name string) (string, bool) { return name, checkName(name) == nil })
 }
 
-// files is what pick makes of the names of the files under the disk's folder, of
-// those that it picks, sorted.
+// files maps the names of all files through pick and returns those it accepts, sorted.
 func (d *Disk) files(pick func(name string) (string, bool)) ([]string, error) {
 	var names []string
 	err := filepath.WalkDir(d.dir, func(path string, e fs.DirEntry, err error) error {
@@ -218,8 +216,7 @@ func (d *Disk) files(pick func(name string) (string, bool)) ([]string, error) {
 	return names, nil
 }
 
-// removeTempFiles deletes the files that a crash has left half made, but for what a transfer
-// has filled: see Refill. The log does so itself.
+// removeTempFiles deletes incomplete files left by a crash. The log cleans its own directory.
 func (d *Disk) removeTempFiles() error {
 	parts, err := d.files(func(name string) (string, bool) {
 		return name, strings.HasSuffix(name, tempSuffix) && !strings.HasPrefix(name, logDir+"/")
@@ -264,8 +261,7 @@ func (d *Disk) remove(name string) error {
 	return nil
 }
 
-// IdleTree reads the tree of a store of which all records are in its file, and which
-// is not open, with a few small reads.
+// IdleTree reads the hash tree of a closed, fully flushed store without opening it.
 func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	d.mu.Lock()
 	used := d.stores[name] != nil || d.blocked[name] != nil
@@ -273,10 +269,10 @@ func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	if used {
 		return t, false
 	}
-	sealed, err := peekMeta(d.path(name), treeKey)
+	stored, err := peekMeta(d.path(name), treeKey)
 	if err != nil {
-		return t, false // damaged, or empty: who opens it will see
+		return t, false // damaged or empty: Open will tell which
 	}
-	b, err := verifyChecksum(treeKey, sealed)
+	b, err := verifyChecksum(treeKey, stored)
 	return t, err == nil && t.Parse(b)
 }

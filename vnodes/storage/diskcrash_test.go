@@ -35,7 +35,7 @@ type crashRun struct {
 	bulk   bool // the stores are large enough to be copied, and lose their tombstones then
 }
 
-// options let checkpoints, new segments and trims go on all the time.
+// options let flushes, new segments and trims go on all the time.
 func (c *crashRun) options() Options {
 	opts := Options{SegmentBytes: 4 << 10, LogBytes: 12 << 10}
 	if c.bulk {

@@ -13,40 +13,39 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// diskStore is a Store of a Disk: a file, written by checkpoints, and in memory
-// what the log holds beyond it. What is newest counts:
+// diskStore is a Store of a Disk. Reads search from newest to oldest:
 //
-//	active table → frozen table, while it is being written → file
+//	active table → immutable table, while it is being written → file
 //
-// A reader sees a record of a table only when its entry is durable.
+// Get and Ascend see a record in a memtable only once its log entry is durable.
 type diskStore struct {
-	// What every read and write looks at comes first, as in vnode.
+	// Fields used by every read and write come first, to share cache lines.
 	disk      *Disk
-	mu        sync.RWMutex // held for memory operations, also of the log, never over I/O
+	mu        sync.RWMutex // taken before the log's lock; never held over I/O
 	active    *memtable
 	immutable *memtable
 	closed    bool
 	loaded    bool         // id and state are known
-	failed    error        // why no more is taken
-	payload   []byte       // the worker's: for use again
-	pending   atomic.Int64 // bytes of active: for choosing what to write next
+	failed    error        // why writes are refused
+	payload   []byte       // Append's encoding buffer
+	pending   atomic.Int64 // size of active, for nextFlush
 	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
-	maxTime   uint64       // with everything appended
+	maxTime   uint64       // newest stamp time appended
 	state     fileState
 
 	id         Identity
 	name       string
-	open       bool // its user has it
+	open       bool // held by a caller of Open or Create; guarded by Disk.mu
 	use        fileUse
-	generation uint64 // changes of the tables' places: a fold or count that meets one begins anew
+	generation uint64 // rises when a memtable is rotated or flushed; scans and digests then retry
 
 	file storeFile
 
-	flushMu      sync.Mutex   // held by the one checkpoint that runs
-	installMu    sync.RWMutex // held while the file and the tables change together, read-held to count a digest
-	flushWaiters atomic.Int32 // those who wait for checkpointing
-	dropping     atomic.Bool  // the store is being dropped: a checkpoint is in vain
-	notBefore    atomic.Int64 // when the next checkpoint may be tried, in ns
+	flushMu      sync.Mutex   // held for a whole flush
+	installMu    sync.RWMutex // held while file and memtables change together; read-locked to compute a digest
+	flushWaiters atomic.Int32 // if positive, the flush is not throttled
+	dropping     atomic.Bool  // aborts a running rewrite
+	notBefore    atomic.Int64 // when the next flush may be tried, in ns
 }
 
 func (s *diskStore) Append(writes []Write, done func(error)) {
@@ -74,7 +73,7 @@ func (s *diskStore) Append(writes []Write, done func(error)) {
 // keptBuffer is the largest encoding buffer that a store reuses.
 const keptBuffer = 4 << 20
 
-// prepare waits until there is room for writes and encodes them for the log.
+// prepare waits for memtable memory and encodes writes for the log.
 func (s *diskStore) prepare(writes []Write) ([]byte, error) {
 	if err := CheckWrites(writes); err != nil {
 		return nil, err
@@ -95,7 +94,7 @@ func (s *diskStore) prepare(writes []Write) ([]byte, error) {
 	return payload, nil
 }
 
-// enter appends writes to the log and puts them into the active table, in one step.
+// enter appends writes to the log and puts them into the active memtable, in one step.
 func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,8 +114,7 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 	return nil
 }
 
-// grown counts what the active table has grown by since it had before bytes. The
-// caller holds mu.
+// grown accounts for the active memtable's growth from before bytes. The caller holds mu.
 func (s *diskStore) grown(before int64) {
 	if s.since.Load() == 0 {
 		s.since.Store(time.Now().UnixNano())
@@ -125,7 +123,7 @@ func (s *diskStore) grown(before int64) {
 	s.disk.grown(s, s.active.bytes-before)
 }
 
-// usable says why the store takes nothing more.
+// usable returns an error if the store is closed or has failed.
 func (s *diskStore) usable() error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -158,8 +156,7 @@ func (s *diskStore) Sync() error {
 	return s.disk.log.Sync()
 }
 
-// Close also writes what the file does not hold yet. If that does not succeed the
-// records stay in the log, for the next time that the store is opened.
+// Close flushes the store. If that fails, the records stay in the log for the next start.
 func (s *diskStore) Close() error {
 	if err := s.markClosed(); err != nil {
 		return err
@@ -173,7 +170,7 @@ func (s *diskStore) Close() error {
 	return errors.Join(err, s.file.close(s), s.disk.release(s))
 }
 
-// markClosed lets nothing more be appended.
+// markClosed makes further appends fail.
 func (s *diskStore) markClosed() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,17 +181,17 @@ func (s *diskStore) markClosed() error {
 	return nil
 }
 
-// Drop deletes the file first: the log's entries are nobody's from then on.
+// Drop deletes the file. Replay ignores log entries without a file.
 func (s *diskStore) Drop() error {
 	if err := s.markClosed(); err != nil {
 		return err
 	}
-	// What the log has to say of the records no longer matters.
+	// Run pending callbacks. A failure no longer matters.
 	_ = s.disk.log.Sync()
 	return s.discard()
 }
 
-// discard deletes the file of a store that has been ended.
+// discard deletes the file of a closed store.
 func (s *diskStore) discard() error {
 	s.dropping.Store(true)
 	s.lockFlush()
@@ -208,7 +205,7 @@ func (s *diskStore) discard() error {
 	return nil
 }
 
-// freeMemtables gives up what is in memory and returns how many bytes count less.
+// freeMemtables frees both memtables and returns the bytes to deduct from the disk's total.
 func (s *diskStore) freeMemtables() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,14 +215,14 @@ func (s *diskStore) freeMemtables() int64 {
 	}
 	s.active.free()
 	s.immutable = nil
-	s.generation++ // whoever counts them stops
+	s.generation++ // stops a running digest
 	s.pending.Store(0)
 	s.since.Store(0)
 	return freed
 }
 
-// memoryLocked is what the tables count for the disk's limit: nothing after a
-// failure, because they will not shrink any more. The caller holds mu.
+// memoryLocked is the store's part of Disk.memtableBytes. A failed store counts as 0: it is never
+// flushed and must not stall the others. The caller holds mu.
 func (s *diskStore) memoryLocked() int64 {
 	if s.failed != nil {
 		return 0
@@ -237,15 +234,14 @@ func (s *diskStore) memoryLocked() int64 {
 	return n
 }
 
-// hasFailed reports whether no checkpoint will succeed any more.
+// hasFailed reports whether the store has failed permanently.
 func (s *diskStore) hasFailed() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.failed != nil
 }
 
-// lockFlush waits for a checkpoint that runs, which makes haste, and lets no
-// other begin.
+// lockFlush locks flushMu. A running flush is unthrottled meanwhile.
 func (s *diskStore) lockFlush() {
 	s.flushWaiters.Add(1)
 	defer s.flushWaiters.Add(-1)
@@ -265,7 +261,7 @@ func (s *diskStore) oldestUnflushed() (wal.Position, bool) {
 	return 0, false
 }
 
-// path is where the file lies now.
+// path is the current path of the file.
 func (s *diskStore) path() string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -2,18 +2,16 @@ package storage
 
 import "math"
 
-// The digest, and the hash tree, are kept as those of the file and what each table
-// changes in them; the tree of the file stays in the file. To
-// know what a new record replaces costs a search in the file, so nobody looks
-// until somebody asks for one of them, or a checkpoint comes by there.
+// A store's digest and hash tree are those of its file plus a delta for each memtable. To count a
+// new record, the one it replaces must be looked up in the file. That is deferred until Digest or
+// Tree is called, or until the flush, so that writes do not pay for it.
 
 const (
-	countBatch = 256            // for how many records the file is searched between two locks
+	countBatch = 256            // lookups per acquisition of the lock
 	countStep  = 8 * countBatch // some milliseconds of work
 )
 
-// Digest counts what has come since it was last asked for, or since the last
-// checkpoint. If the file is damaged the store fails.
+// Digest first counts the uncounted records. If the file is damaged the store fails.
 func (s *diskStore) Digest() Digest {
 	d, err := s.sums(nil)
 	if err != nil {
@@ -30,10 +28,10 @@ func (s *diskStore) Tree() (t Tree, err error) {
 	return t, err
 }
 
-// sums is the digest, and sets tree, if that is not nil, as of one moment.
+// sums returns the digest and, if tree is not nil, the hash tree of the same snapshot.
 func (s *diskStore) sums(tree *Tree) (Digest, error) {
 	for {
-		turns, err := s.fileTree(tree)
+		generation, err := s.fileTree(tree)
 		if err != nil {
 			return Digest{}, err
 		}
@@ -46,7 +44,7 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 				uncounted += t.uncounted
 			}
 		}
-		if uncounted == 0 && s.generation == turns {
+		if uncounted == 0 && s.generation == generation {
 			for _, t := range tables {
 				if t != nil && tree != nil {
 					tree.sum(t.tree)
@@ -56,30 +54,30 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 			return d, nil
 		}
 		s.mu.RUnlock()
-		for _, frozen := range []bool{true, false} {
+		for _, immutable := range []bool{true, false} {
 			s.installMu.RLock()
-			_, err := s.count(frozen, turns, math.MaxInt)
+			_, err := s.count(immutable, generation, math.MaxInt)
 			s.installMu.RUnlock()
 			if err != nil {
-				d.Records += int64(uncounted) // nobody must take it for empty
+				d.Records += int64(uncounted) // the store must not look empty
 				return d, err
 			}
 		}
 	}
 }
 
-// CountSome implements counter. It waits for no checkpoint.
+// CountSome implements Counter. It does not wait for a flush.
 func (s *diskStore) CountSome() (more bool) {
 	if !s.installMu.TryRLock() {
 		return false
 	}
 	defer s.installMu.RUnlock()
 	s.mu.RLock()
-	turns := s.generation
+	generation := s.generation
 	s.mu.RUnlock()
 	left := countStep
-	for _, frozen := range []bool{true, false} {
-		n, err := s.count(frozen, turns, left)
+	for _, immutable := range []bool{true, false} {
+		n, err := s.count(immutable, generation, left)
 		if err != nil {
 			_ = s.fail(err)
 			return false
@@ -91,42 +89,41 @@ func (s *diskStore) CountSome() (more bool) {
 	return false
 }
 
-// fileTree sets tree, if that is not nil, to the one of the file, and tells at which
-// turn: until the next one it and the tables belong together.
-func (s *diskStore) fileTree(tree *Tree) (turns uint64, err error) {
+// fileTree reads the file's hash tree, if tree is not nil, and returns the generation for which
+// it is valid.
+func (s *diskStore) fileTree(tree *Tree) (generation uint64, err error) {
 	if tree != nil {
 		s.installMu.RLock()
 		defer s.installMu.RUnlock()
 	}
 	s.mu.RLock()
-	turns, empty := s.generation, s.emptyFileLocked()
+	generation, empty := s.generation, s.emptyFileLocked()
 	s.mu.RUnlock()
 	switch {
 	case tree == nil:
-		return turns, nil
+		return generation, nil
 	case empty:
 		*tree = Tree{}
-		return turns, nil
+		return generation, nil
 	}
 	err = s.view(func(r *boltReader) error { return readTree(r.tx, tree) })
-	return turns, s.nameError("read", err)
+	return generation, s.nameError("read", err)
 }
 
-// uncounted is a key whose newest version is not in its table's delta, and what it
-// lies over if that is not in the file.
+// uncounted is a key whose newest version is not in its memtable's delta yet.
 type uncounted struct {
 	number uint32
 	key    []byte
 	old    Digest
-	known  bool // old is
+	known  bool // old, the replaced record, was found in the immutable memtable
 }
 
-// count counts the records of the frozen or the active table, most of them or a few more,
-// unless there has been a change of places since. The caller read-holds landing.
-func (s *diskStore) count(frozen bool, turns uint64, most int) (counted int, err error) {
-	for from, more := 0, true; more && counted < most; {
+// count counts about limit records of one memtable. It stops if the generation has changed. The
+// caller read-locks installMu.
+func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted int, err error) {
+	for from, more := 0, true; more && counted < limit; {
 		var batch []uncounted
-		batch, from, more = s.uncounted(frozen, turns, from)
+		batch, from, more = s.uncounted(immutable, generation, from)
 		if len(batch) == 0 {
 			continue
 		}
@@ -146,10 +143,10 @@ func (s *diskStore) count(frozen bool, turns uint64, most int) (counted int, err
 		}
 		counted += len(batch)
 		s.mu.Lock()
-		if t := s.memtable(frozen); s.generation == turns && t != nil {
+		if t := s.memtable(immutable); s.generation == generation && t != nil {
 			for i := range batch {
 				b := &batch[i]
-				// It may be a newer version by now, which replaces the same.
+				// The key may have a newer version by now, which replaces the same record.
 				if p := t.keys[b.number]; !t.version(p).counted {
 					t.count(b.key, p, b.old)
 				}
@@ -162,20 +159,20 @@ func (s *diskStore) count(frozen bool, turns uint64, most int) (counted int, err
 	return counted, nil
 }
 
-// memtable is the frozen table or the active one. The caller holds mu.
-func (s *diskStore) memtable(frozen bool) *memtable {
-	if frozen {
+// memtable is the immutable memtable or the active one. The caller holds mu.
+func (s *diskStore) memtable(immutable bool) *memtable {
+	if immutable {
 		return s.immutable
 	}
 	return s.active
 }
 
-// uncounted is up to countAtOnce keys with numbers from on, and where to go on.
-func (s *diskStore) uncounted(frozen bool, turns uint64, from int) (batch []uncounted, next int, more bool) {
+// uncounted returns up to countBatch uncounted keys, starting at key number from.
+func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batch []uncounted, next int, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	t := s.memtable(frozen)
-	if t == nil || s.generation != turns || t.uncounted == 0 {
+	t := s.memtable(immutable)
+	if t == nil || s.generation != generation || t.uncounted == 0 {
 		return nil, 0, false
 	}
 	for next = from; next < len(t.keys) && len(batch) < countBatch; next++ {
@@ -184,7 +181,7 @@ func (s *diskStore) uncounted(frozen bool, turns uint64, from int) (batch []unco
 			continue
 		}
 		u := uncounted{number: uint32(next), key: append([]byte(nil), v.key...)}
-		if !frozen {
+		if !immutable {
 			if v, ok := s.immutable.latest(u.key); ok {
 				u.old, u.known = digestOf(u.key, v.stored), true
 			}
@@ -194,7 +191,7 @@ func (s *diskStore) uncounted(frozen bool, turns uint64, from int) (batch []unco
 	return batch, next, next < len(t.keys)
 }
 
-// digest is the digest of the record under key in a file, of none if there is none.
+// digest returns the digest of the file's record under key, zero if there is none.
 func (r *boltReader) digest(key []byte) (d Digest, err error) {
 	stored, had, err := r.pages.find(key)
 	if !had {

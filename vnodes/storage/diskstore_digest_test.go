@@ -11,7 +11,7 @@ import (
 )
 
 // What a digest has to count can be counted ahead of it, a part at a time, also while more
-// comes: of a store's file and tables, and of one that was being filled.
+// comes: of a store's file and memtables, and of one that was being filled.
 func TestDigestIsCountedAhead(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{})
 	filled, err := d.Fill(testID, filledName)
@@ -53,18 +53,18 @@ func TestDigestIsCountedAhead(t *testing.T) {
 }
 
 // Who counts the records of a store, and comes back when that is being dropped, finds
-// the tables gone, and does not look into them.
+// the memtables gone, and does not look into them.
 func TestDropWhileCounted(t *testing.T) {
 	st, _ := createDiskStore(t)
 	put(t, st, "a", "v", 1)
-	turns := st.generation
-	if batch, _, _ := st.uncounted(false, turns, 0); len(batch) != 1 {
+	generation := st.generation
+	if batch, _, _ := st.uncounted(false, generation, 0); len(batch) != 1 {
 		t.Fatalf("%d keys to count", len(batch))
 	}
 	if err := st.Drop(); err != nil {
 		t.Fatal(err)
 	}
-	if st.generation == turns {
+	if st.generation == generation {
 		t.Error("the tables have gone without a word")
 	}
 }

@@ -8,11 +8,10 @@ import (
 	"sync/atomic"
 )
 
-// storeFile is a store's bbolt file, which is open only while it is in use or
-// has been lately.
+// storeFile is a store's bbolt file. It is opened on demand and evicted when idle.
 type storeFile struct {
 	used   atomic.Int64 // the disk's clock at the last use
-	pinned atomic.Bool  // it stays open: another one is about to take its name
+	pinned atomic.Bool  // not to be evicted; see pin
 
 	mu     sync.RWMutex // read-held while the file is in use
 	bolt   *boltFile    // nil: not open
@@ -54,15 +53,15 @@ func (f *storeFile) open(s *diskStore) error {
 	return nil
 }
 
-// put makes b the open file. The caller holds mu, or is the only one to know f.
+// put makes b the open file. The caller holds mu, or has not shared f yet.
 func (f *storeFile) put(s *diskStore, b *boltFile) {
 	f.bolt = b
-	f.used.Store(s.disk.clock.Add(1)) // the last to be closed
+	f.used.Store(s.disk.clock.Add(1)) // most recently used
 	s.disk.fileOpened()
 }
 
-// pin opens the file and keeps it open until unpin: whoever opened it by its name
-// meanwhile would meet the one that is to replace it. One goroutine at a time.
+// pin keeps the file open until unpin. During a rewrite, reopening it by name could find its
+// replacement, which is locked. The caller holds flushMu.
 func (f *storeFile) pin(s *diskStore) error {
 	return f.use(s, func(*boltFile) error {
 		f.pinned.Store(true)
@@ -72,8 +71,8 @@ func (f *storeFile) pin(s *diskStore) error {
 
 func (f *storeFile) unpin() { f.pinned.Store(false) }
 
-// replace makes b the open file, when those who use the old one have ended, and
-// returns that one, if it was open, for the caller to close: nobody waits for it.
+// replace waits for readers and makes b the open file. It returns the old one, if it was open,
+// for the caller to close outside the lock.
 func (f *storeFile) replace(s *diskStore, b *boltFile) (old *boltFile, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,7 +101,7 @@ func (f *storeFile) evict(s *diskStore) (bool, error) {
 	return true, err
 }
 
-// close gives up the file for good.
+// close closes the file permanently.
 func (f *storeFile) close(s *diskStore) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -116,25 +115,25 @@ func (f *storeFile) close(s *diskStore) error {
 	return err
 }
 
-// fileOpened counts the file of s among those that are open.
+// fileOpened counts an open file, and requests eviction if there are too many.
 func (d *Disk) fileOpened() {
 	if d.open.Add(1) > int64(d.opts.OpenFiles) {
 		signal(d.tooManyOpen)
 	}
 }
 
-// limitOpenFiles lets whoever opens files faster than they are closed do that. The
-// caller holds no lock.
+// limitOpenFiles makes the caller evict files if background eviction falls behind. The caller
+// holds no lock.
 func (d *Disk) limitOpenFiles() {
 	if d.open.Load() > 2*int64(d.opts.OpenFiles) {
 		d.evictFiles()
 	}
 }
 
-// fileClosed is opened undone.
+// fileClosed undoes fileOpened.
 func (d *Disk) fileClosed() { d.open.Add(-1) }
 
-// evictFiles closes the files that were used least lately while there are too many.
+// evictFiles closes the least recently used files while too many are open.
 func (d *Disk) evictFiles() {
 	crowded := func() bool { return d.open.Load() > int64(d.opts.OpenFiles) } // others may close some meanwhile
 	if !crowded() {

@@ -26,7 +26,7 @@ func (s *diskStore) latestLocked(key []byte) (version, bool) {
 	return s.immutable.latest(key)
 }
 
-// LatestIn implements scratchStore.
+// LatestIn implements ScratchStore.
 func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, error) {
 	s.mu.RLock()
 	v, ok := s.latestLocked(key)
@@ -46,14 +46,14 @@ func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 	return s.inFile(key, empty)
 }
 
-// LatestStamp implements scratchStore.
+// LatestStamp implements ScratchStore.
 func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	s.mu.RLock()
 	v, ok := s.latestLocked(key)
 	newest, empty := s.maxTime, s.emptyFileLocked()
 	if ok {
 		defer s.mu.RUnlock()
-		return recordOf(v.stored).Stamp, nil // the disk has had no part in it
+		return recordOf(v.stored).Stamp, nil // not verified: it has never left memory
 	}
 	s.mu.RUnlock()
 	if empty {
@@ -70,8 +70,8 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	return stamp, s.nameError("read", err)
 }
 
-// stampOf is the stamp of the record under key. All of a record is verified only if it is
-// short, or if its time is not one that its store can have: newest is the latest of those.
+// stampOf returns the stamp of a stored record. It skips the checksum of a long record whose time
+// is plausible, that is, not after newest.
 func stampOf(key, stored []byte, newest uint64) (vnodes.Stamp, error) {
 	if len(stored) > recordHeader+maxScratch {
 		if stamp := recordOf(stored).Stamp; stamp.Time <= newest {
@@ -102,19 +102,19 @@ func (s *diskStore) Get(key []byte) (vnodes.Record, bool, error) {
 	return s.inFile(key, empty)
 }
 
-// emptyFileLocked reports whether the file surely has no records: it is not opened
-// to find nothing, since a new node has many such. The caller holds mu.
+// emptyFileLocked reports whether the file is known to be empty, so that a read need not open it.
+// The caller holds mu.
 func (s *diskStore) emptyFileLocked() bool {
 	return s.loaded && !s.closed && s.state.digest.Records == 0
 }
 
-// found is the caller's own copy of v, which is under key.
+// found returns a verified copy of v.
 func found(key []byte, v version) (vnodes.Record, bool, error) {
 	r, err := cloneRecord(key, v.stored)
 	return r, err == nil, err
 }
 
-// inFile is what the file holds under key, unless it is empty.
+// inFile looks key up in the file, unless that is empty.
 func (s *diskStore) inFile(key []byte, empty bool) (r vnodes.Record, ok bool, err error) {
 	if empty {
 		return vnodes.Record{}, false, nil

@@ -11,11 +11,11 @@ func (s *diskStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) boo
 	return ascend(from, s.fill, fn)
 }
 
-// fill copies the durable records from key on into c: those of the tables, then
-// those of the file between them, unless a checkpoint has come in between.
+// fill fills c with durable records starting at from, merging memtables and file. It retries if a
+// flush intervenes.
 func (s *diskStore) fill(c *chunk, from []byte) error {
 	for {
-		newer, turns, err := s.readMemtables(from, &c.excerpts)
+		newer, generation, err := s.readMemtables(from, &c.excerpts)
 		if err != nil {
 			return err
 		}
@@ -23,7 +23,7 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 			return err
 		}
 		s.mu.RLock()
-		again := s.generation != turns
+		again := s.generation != generation
 		s.mu.RUnlock()
 		if !again {
 			return nil
@@ -32,8 +32,8 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 	}
 }
 
-// readMemtables copies the durable records from key on that are in the tables into pages, and
-// tells at which turn of them.
+// readMemtables copies durable records of both memtables, starting at from, and returns them
+// merged, with the generation.
 func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt) (excerpt, uint64, error) {
 	s.mu.RLock()
 	for !s.active.ordered() || !s.immutable.ordered() {
@@ -51,7 +51,7 @@ func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt) (excerpt, uint
 	return mergeExcerpts(&pages[0], &pages[1]), s.generation, nil
 }
 
-// order puts the tables' keys in order.
+// order sorts the next batch of each memtable's keys.
 func (s *diskStore) order() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,8 +61,8 @@ func (s *diskStore) order() {
 	}
 }
 
-// fillFrom copies newer and, between its records, what the file has under other
-// keys from key on, into c until it is full, or newer is cut off.
+// fillFrom merges newer with the file's records into c, until c is full or a truncated newer
+// ends.
 func (s *diskStore) fillFrom(c *chunk, from []byte, newer excerpt) error {
 	m := chunkMerge{c: c, newer: newer}
 	err := s.view(func(r *boltReader) error {
@@ -75,7 +75,7 @@ func (s *diskStore) fillFrom(c *chunk, from []byte, newer excerpt) error {
 	return m.err
 }
 
-// chunkMerge merges records of the file into a page of newer ones.
+// chunkMerge merges the file's records with an excerpt of the memtables.
 type chunkMerge struct {
 	c     *chunk
 	newer excerpt
@@ -104,7 +104,7 @@ func (m *chunkMerge) older(key, stored []byte) bool {
 	return m.take(key, stored)
 }
 
-// rest takes what is newer than everything in the file.
+// rest takes the memtable records after the file's last key.
 func (m *chunkMerge) rest() {
 	for m.err == nil && !m.full && len(m.newer.items) > 0 {
 		m.takeNewer()
@@ -129,5 +129,5 @@ func (m *chunkMerge) take(key, stored []byte) bool {
 	return !m.full
 }
 
-// end ends the chunk at the last record taken: nobody knows yet what follows it.
+// end ends the chunk where the truncated excerpt ends.
 func (m *chunkMerge) end() { m.full, m.c.more = true, true }

@@ -157,7 +157,7 @@ func TestFailedLogPoisons(t *testing.T) {
 	}
 }
 
-// A full disk refuses what finds no room, and nothing else; with room, all goes on.
+// A full disk refuses what finds no space, and nothing else; with space, all goes on.
 func TestFullDiskRecovers(t *testing.T) {
 	st, sim := createSim(t, Options{SegmentBytes: 8 << 10})
 	full := true
@@ -188,7 +188,7 @@ func TestFullDiskRecovers(t *testing.T) {
 	})
 }
 
-// Over its limit the tables' memory holds appends up until a checkpoint is done.
+// Over its limit the memtables' memory holds appends up until a flush is done.
 func TestAppendWaitsForRoom(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{MemtableBytes: 256 << 10})
 	st := createStore(t, d)
@@ -219,7 +219,7 @@ func TestAppendWaitsForRoom(t *testing.T) {
 	}
 }
 
-// The log is shortened as checkpoints go on, its files are used again, and what is
+// The log is shortened as flushes go on, its files are used again, and what is
 // left is enough after a kill.
 func TestLogIsShortened(t *testing.T) {
 	dir := t.TempDir()
@@ -241,7 +241,7 @@ func TestLogIsShortened(t *testing.T) {
 	if err := errors.Join(d.Flush(), d.trim()); err != nil {
 		t.Fatal(err)
 	}
-	// A keeper may be about to delete what it has found out to be needed no more.
+	// A flusher may be about to delete what it has found out to be needed no more.
 	storagetest.Until(t, "the log is short", func() bool { return d.log.Size() <= 5*opts.SegmentBytes })
 	if number := d.log.End().Segment(); number < 20 {
 		t.Errorf("only %d segments were used", number)
@@ -324,7 +324,7 @@ func TestThousandStores(t *testing.T) {
 }
 
 // Readers see each batch whole or not at all, while records go from the log's
-// table to the file and files are closed and opened again.
+// memtable to the file and files are closed and opened again.
 func TestReadersBesideCheckpoints(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{MemtableBytes: 128 << 10, OpenFiles: 1})
 	createNamed(t, d, "kv/other.bolt")

@@ -121,8 +121,8 @@ func TestLogErrors(t *testing.T) {
 	}
 }
 
-// A new file of a checkpoint that cannot be made leaves the old one and the log. For
-// want of room it is tried again; any other error ends its store, and no other.
+// A new file of a flush that cannot be made leaves the old one and the log. For
+// want of space it is tried again; any other error ends its store, and no other.
 func TestCheckpointFileErrors(t *testing.T) {
 	for _, op := range []string{"create", "write", "sync", "rename", "sync of folder"} {
 		for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
@@ -139,7 +139,7 @@ func TestCheckpointFileErrors(t *testing.T) {
 					return nil
 				})
 				if err := rewriteNow(st, 0); !errors.Is(err, cause) && op != "rename" && op != "sync of folder" {
-					t.Errorf("a checkpoint: %v", err)
+					t.Errorf("a flush: %v", err)
 				}
 				err := st.flush() // the next one, which says how the first has left the store
 				files.Set(nil)
@@ -170,8 +170,8 @@ func TestCheckpointFileErrors(t *testing.T) {
 	}
 }
 
-// A disk that is full to the last byte refuses writes and loses nothing; with room
-// all goes on, checkpoints too, and every acknowledged record is there.
+// A disk that is full to the last byte refuses writes and loses nothing; with space
+// all goes on, flushes too, and every acknowledged record is there.
 func TestDiskFullToTheLastByte(t *testing.T) {
 	dir := storagetest.SmallDisk(t, 48<<10)
 	data := filepath.Join(dir, "data")

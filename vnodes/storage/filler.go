@@ -15,29 +15,25 @@ import (
 )
 
 const (
-	// fillTogether is how many Appends are made durable with one sync, if they come
-	// within fillWait: half of what a source sends ahead.
+	// A filler syncs after fillTogether appends, half of a sender's window, or after fillWait. The
+	// syncs limit a transfer to the speed of the disk and bound its dirty pages.
 	fillTogether = 8
 	fillWait     = 20 * time.Millisecond
 )
 
-// filler is the store of a transfer's records while they come in the order of their
-// keys, as a source folds them: a bbolt file that is written front to back. They pass
-// neither the log, where other stores' writes would wait behind them, nor a table, and
-// no checkpoint follows.
+// filler bulk-loads a store from sorted records by writing its bbolt file sequentially. It
+// bypasses the log, where it would delay other stores' writes, and the memtable.
 //
-//	Append, keys rising → pages → fdatasync → done
-//	Append of nothing, or of another key; or whoever asks for more → the file is whole, a diskStore goes on
+//	Append, keys ascending → pages → fdatasync → done
+//	empty or unordered Append, a read, FinishFill → the file is finished; a diskStore takes over
 //
-// Until then the file has the name of one that is being made, and Refill reads what a
-// crash has left of it. Nothing of this has to be right for a transfer to be: its end
-// compares all records.
+// Until it is finished the file has a temporary name, and a restart deletes it.
 type filler struct {
 	disk *Disk
 	id   Identity
 	name string
 
-	kick chan struct{} // one slot: the syncer need not wait for more
+	kick chan struct{} // makes the syncer sync now
 
 	mu       sync.Mutex // held over writes, but over no sync except the last
 	idle     sync.Cond  // on mu: syncing has become false
@@ -49,12 +45,12 @@ type filler struct {
 	maxTime  uint64
 	waiting  []func(error) // Appends that are not synced
 	syncing  bool          // the syncer runs
-	finished Store         // takes the place of all that
-	failed   error         // why nothing more is taken
+	finished Store         // once set, all calls go to it
+	failed   error         // why appends are refused
 }
 
-// Fill makes an empty store for records that come in the order of their keys, for the
-// most part. It is on the disk when the first of them is.
+// Fill creates a store for bulk loading. It is fastest while keys ascend, and becomes an ordinary
+// store otherwise. Its records survive Close or a crash only after FinishFill.
 func (d *Disk) Fill(id Identity, name string) (Store, error) {
 	f, err := d.newFiller(id, name)
 	if err != nil {
@@ -85,7 +81,7 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	return f, nil
 }
 
-// count takes w into what the file says of its records.
+// count adds w to the file's digest and hash tree.
 func (f *filler) count(w *Write) {
 	tally{&f.digest, &f.tree}.add(w.Key, recordDigest(w.Key, &w.Record))
 	f.maxTime = max(f.maxTime, w.Record.Stamp.Time)
@@ -117,7 +113,7 @@ func (f *filler) Append(writes []Write, done func(error)) {
 	st.Append(writes, done)
 }
 
-// ascending reports whether the keys of writes, which a Store can hold, go on in order.
+// ascending reports whether writes are valid and continue in key order.
 func (f *filler) ascending(writes []Write) bool {
 	last := f.last
 	for i := range writes {
@@ -139,7 +135,7 @@ func (f *filler) put(writes []Write) {
 	}
 }
 
-// sync is the syncer: it makes durable what was appended, until nobody waits.
+// sync is the syncer goroutine. It ends when no append is waiting.
 func (f *filler) sync() {
 	patience := time.NewTimer(fillWait)
 	defer patience.Stop()
@@ -186,7 +182,8 @@ func (f *filler) fail(err error) {
 
 func (f *filler) nameError(err error) error { return fmt.Errorf("fill %s: %w", f.name, err) }
 
-// FinishFill is st, or what goes on for it if it is a filler.
+// FinishFill makes a store from Fill durable and returns an ordinary store that replaces it. Any
+// other store is returned unchanged.
 func FinishFill(st Store) (Store, error) {
 	if f, ok := st.(*filler); ok {
 		return f.finish()
@@ -194,7 +191,7 @@ func FinishFill(st Store) (Store, error) {
 	return st, nil
 }
 
-// finish makes the file whole and returns the store that goes on.
+// finish completes the file and returns its diskStore.
 func (f *filler) finish() (Store, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -202,7 +199,7 @@ func (f *filler) finish() (Store, error) {
 }
 
 func (f *filler) finishLocked() (Store, error) {
-	waiting := f.waiting // the last sync is theirs too
+	waiting := f.waiting // the final sync covers them
 	f.waiting = nil
 	f.settle()
 	if f.finished == nil && f.failed == nil {
@@ -231,7 +228,7 @@ func (f *filler) finishFile() (Store, error) {
 	d := f.disk
 	s := d.newStore(f.name)
 	s.id, s.open, s.loaded, s.maxTime = f.id, true, true, f.maxTime
-	// No entry of the log is of this file yet.
+	// The log has no entries for this file yet.
 	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	part := d.path(f.name) + tempSuffix
 	if err := errors.Join(f.w.finishStore(f.id, &s.state, &f.tree), f.out.Close()); err != nil {
@@ -253,7 +250,7 @@ func (f *filler) finishFile() (Store, error) {
 	return s, nil
 }
 
-// Sync implements Store. What was appended in order is durable when its sync has ended.
+// Sync waits for pending appends. It does not finish the file.
 func (f *filler) Sync() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -274,7 +271,7 @@ func (f *filler) Digest() Digest {
 	return f.digest
 }
 
-// CountSome implements counter.
+// CountSome implements Counter.
 func (f *filler) CountSome() (more bool) {
 	f.mu.Lock()
 	c, ok := f.finished.(Counter)
@@ -292,7 +289,7 @@ func (f *filler) MaxTime() uint64 {
 	return f.maxTime
 }
 
-// Close implements Store. A file that is not whole stays for Refill.
+// Close implements Store. An unfinished file is deleted.
 func (f *filler) Close() error {
 	whole, err := f.end()
 	if whole != nil {
@@ -310,7 +307,7 @@ func (f *filler) Drop() error {
 	return err
 }
 
-// end lets nothing more be appended, and gives up the file if it is not whole.
+// end makes further appends fail, and deletes the file if it is unfinished.
 func (f *filler) end() (whole Store, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -322,7 +319,7 @@ func (f *filler) end() (whole Store, err error) {
 	return f.finished, err
 }
 
-// The rest of Store is for a file that is whole.
+// The remaining methods finish the file first.
 
 // Latest implements Store.
 func (f *filler) Latest(key []byte) (vnodes.Record, bool, error) {

@@ -7,9 +7,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// flush writes what the store's file lacks, as of now, into it: a new file
-// takes its place, or, where little of it changes, its pages are updated. The
-// records stay readable throughout. It does nothing if there is nothing to gain.
+// flush writes the memtable to the file, or compacts the file if that is due. The records stay
+// readable throughout.
 func (s *diskStore) flush() error {
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
@@ -28,14 +27,14 @@ func (s *diskStore) flush() error {
 	return s.runFlush(w)
 }
 
-// runFlush writes w, or says what that means for the store.
+// runFlush writes w and decides whether an error fails the store.
 func (s *diskStore) runFlush(w *flushJob) error {
 	err := s.nameError("checkpoint", s.write(w))
 	switch {
 	case err == nil:
 		return nil
 	case w.t == nil && errors.Is(err, ErrCorrupt):
-		// The file lacks nothing: it stays as long as it is, and serves what is whole.
+		// Only a compaction failed. Keep serving the intact records, and do not try again.
 		s.mu.Lock()
 		s.use.rewritten, s.use.watermark = s.use.size, w.watermark
 		s.disk.damaged(s, s.name, err)
@@ -45,20 +44,20 @@ func (s *diskStore) runFlush(w *flushJob) error {
 	return s.fail(err)
 }
 
-// flushJob is what a checkpoint writes.
+// flushJob describes one flush.
 type flushJob struct {
-	t         *memtable // nil: nothing new, but the file is wasteful
-	order     []uint32  // numbers of the table's keys, in the order of the keys
-	state     fileState // of the file, but for the digest, afterwards
+	t         *memtable // nil for a compaction alone
+	order     []uint32  // t's key numbers, sorted by key
+	state     fileState // the file's state afterwards, but with the old digest
 	watermark uint64    // tombstones below it are left out of a new file
-	compact   bool      // the file is to be copied
+	compact   bool      // the file must be rewritten
 	collected bool      // a tombstone was left out
 }
 
-// rotate is what is to be written, nil for nothing: the table of an attempt that
-// found no room on the disk, or else what has come since.
+// rotate makes the active memtable immutable, unless a failed flush has left one, and returns the
+// job; nil if there is nothing to do.
 func (s *diskStore) rotate() (*flushJob, error) {
-	floor := s.disk.watermark(s.id) // first: a tombstone that comes later lies above it
+	watermark := s.disk.watermark(s.id) // read first: later tombstones are above it
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed != nil {
@@ -71,8 +70,8 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		s.pending.Store(0)
 		s.since.Store(0)
 	}
-	w := &flushJob{t: s.immutable, state: s.state, watermark: floor}
-	w.compact = s.use.needsCompaction(&s.state.digest, func() uint64 { return floor })
+	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
+	w.compact = s.use.needsCompaction(&s.state.digest, func() uint64 { return watermark })
 	if w.t == nil {
 		if !w.compact || s.closed {
 			return nil, nil
@@ -100,7 +99,7 @@ func (s *diskStore) write(w *flushJob) error {
 		if !errors.Is(err, ErrCorrupt) || w.t == nil {
 			return err
 		}
-		// Damage stays where it is, and is told of; what is beside it can still be updated.
+		// Report the damage and fall back to an update, which may not touch it.
 		s.mu.RLock()
 		s.disk.damaged(s, s.name, err)
 		s.mu.RUnlock()
@@ -111,25 +110,25 @@ func (s *diskStore) write(w *flushJob) error {
 	return s.update(w)
 }
 
-// install lets the file, which holds what w has brought, count in place of the
-// table. The caller holds landing.
+// install publishes the flushed file and frees the immutable memtable. The caller holds
+// installMu.
 func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 	s.mu.Lock()
 	s.immutable, s.state, s.use = nil, *state, use
 	s.generation++
 	if w.collected {
-		s.active.uncount() // as if it replaced what is not there any more
+		s.active.uncount() // its delta may refer to a collected tombstone
 	}
 	s.mu.Unlock()
 	if w.t != nil {
 		freed := w.t.bytes
-		w.t.free() // everybody else who looks at it holds mu
+		w.t.free() // readers hold mu, so none is left
 		s.disk.freed(freed)
 	}
 }
 
-// AwaitFlush waits for a checkpoint of st that runs: begun before a transfer, it may leave
-// out tombstones that the target gets. Those that begin later do not.
+// AwaitFlush waits for a running flush of st. A handoff calls it first: that flush uses an
+// earlier GCWatermark, and could collect tombstones after they were sent.
 func AwaitFlush(st Store) {
 	if s, ok := st.(*diskStore); ok {
 		s.lockFlush()
@@ -137,7 +136,7 @@ func AwaitFlush(st Store) {
 	}
 }
 
-// fileSize is how long the file at path is; 0 if nobody knows.
+// fileSize returns the size of the file at path, 0 on error.
 func fileSize(path string) int64 {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -146,8 +145,7 @@ func fileSize(path string) int64 {
 	return info.Size()
 }
 
-// fail lets the store take no more after err, unless that may go away: there is no
-// room on the disk, or for one more open file, and nothing has been written.
+// fail makes the store refuse all further writes, unless err is retryable.
 func (s *diskStore) fail(err error) error {
 	if vfs.IsRetryable(err) {
 		return err

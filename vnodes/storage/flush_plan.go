@@ -5,51 +5,47 @@ import (
 	"errors"
 )
 
-// A checkpoint that touches much of a file copies it: a new one, with the old
-// records and the new ones merged, written front to back, takes its name. That
-// costs about what the disk needs for the bytes, while an update in place pays for
-// each page on its own, leaves as much again as free pages, and pages half full.
-// A file that holds more than twice its live data is copied for that alone.
+// A flush either rewrites the file sequentially (flush_rewrite.go) or updates it in place
+// (flush_update.go). A rewrite costs in proportion to the file, and also compacts it. An update
+// costs in proportion to the pages it touches, but more for each, and leaves free and half-full
+// pages. This file chooses between them.
 
 const (
-	// rewritePages is how many pages a file must have to be worth a look at what an
-	// update would touch: below that it is copied.
+	// Files with fewer than rewritePages pages are always rewritten.
 	rewritePages = 64
-	// rewriteShare is the part of a file's pages of which an update must touch one.
+	// A flush that touches over 1/rewriteShare of the pages rewrites the file.
 	rewriteShare = 4
-	// rewriteWaste is how many times its live data a file may hold.
+	// A file over rewriteWaste times the size of its data is compacted.
 	rewriteWaste = 2
-	// gcTombstones is from how many tombstones on a file is copied to be rid of them.
+	// gcTombstones is the least number of tombstones that justifies a compaction.
 	gcTombstones = 1000
 	// recordOverhead is what a record costs in a file besides key and value.
 	recordOverhead = recordHeader + boltElement
-	// sampleKeys is from how many places of a table it is judged how far its keys
-	// lie apart in the file.
+	// sampleKeys is the sample size of estimate.
 	sampleKeys = 64
 )
 
-// packedSize is about how long a file with these records is after it was copied.
+// packedSize estimates the size of a file with these records after a rewrite.
 func packedSize(d *Digest) int64 {
 	return (d.Bytes + recordOverhead*d.Records) * 16 / boltFill
 }
 
-// fileUse is what is known of a store's file besides what that says itself.
+// fileUse is the in-memory state for deciding when to compact a file.
 type fileUse struct {
 	size      int64
-	rewritten int64  // size when it was last copied; 0 if that was before this start
-	watermark uint64 // at that time
+	rewritten int64  // size after the last rewrite; 0 if there was none since the start
+	watermark uint64 // used by that rewrite
 }
 
-// needsCompaction reports whether a file with these records is worth copying for what
-// would become free: old pages, and tombstones, if the floor has risen above them.
-func (u *fileUse) needsCompaction(d *Digest, floor func() uint64) bool {
+// needsCompaction reports whether a rewrite would free enough pages or tombstones.
+func (u *fileUse) needsCompaction(d *Digest, watermark func() uint64) bool {
 	if u.size > rewritePages*defaultPageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
 		return true
 	}
-	return d.Records-d.Live > max(d.Live/2, gcTombstones) && floor() > u.watermark
+	return d.Records-d.Live > max(d.Live/2, gcTombstones) && watermark() > u.watermark
 }
 
-// needsCompaction reports whether the store's file is.
+// needsCompaction reports whether the store's file is due for compaction.
 func (s *diskStore) needsCompaction() bool {
 	s.mu.RLock()
 	known, id, use, d := s.loaded && !s.closed, s.id, s.use, s.state.digest
@@ -71,7 +67,7 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 		return err
 	})
 	if errors.Is(err, ErrCorrupt) {
-		return true, nil // the copy will say where
+		return true, nil // the rewrite will locate the damage
 	}
 	return rewrite, err
 }
@@ -81,9 +77,8 @@ func (w *flushJob) pages() int64 {
 	return (packedSize(&w.state.digest) + w.t.bytes) / defaultPageSize()
 }
 
-// estimate says in how many pages of the file the records of w lie, and how many
-// pages those fill that it does not have yet, from a sample: two that are
-// neighbours in the table share a page as far as less than one lies between.
+// estimate returns how many existing pages an update would touch, and how many it would add. It
+// samples pairs of adjacent memtable keys and counts the file's records between them.
 func (p *boltPages) estimate(w *flushJob) (touched, fresh float64, err error) {
 	n := len(w.order)
 	perPage := max(int(float64(p.pageSize)*float64(w.state.digest.Records)/float64(max(packedSize(&w.state.digest), 1))), 1)
@@ -123,7 +118,7 @@ func (p *boltPages) estimate(w *flushJob) (touched, fresh float64, err error) {
 	return max(touched, brings-fresh), fresh, nil // a long record has many pages
 }
 
-// length is about what the record at i of the order takes in a file.
+// length estimates the size in a file of record i in key order.
 func (w *flushJob) length(i int) int {
 	v := w.t.newest(w.order[i])
 	return boltElement + len(v.key) + len(v.stored)

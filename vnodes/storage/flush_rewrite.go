@@ -27,16 +27,16 @@ func (s *diskStore) rewrite(w *flushJob) error {
 		f, err = mapBolt(part, false)
 	}
 	if err != nil {
-		_ = s.disk.fsys.Remove(part) // if that does not succeed the next start does it
+		_ = s.disk.fsys.Remove(part) // or the next start does
 		if vfs.IsExhausted(err) {
-			err = &vfs.NotCreatedError{Err: err} // also of a sync
+			err = &vfs.NotCreatedError{Err: err} // makes a failed sync retryable too
 		}
 		return err
 	}
 	s.installMu.Lock()
 	if err := vfs.RenameDurably(s.disk.fsys, part, path); err != nil {
 		s.installMu.Unlock()
-		// Which of the two files has the name is not known: nothing more is tried.
+		// Either file may have the name now. Not wrapping err makes the failure permanent.
 		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.close()) //nolint:errorlint // see above
 	}
 	old, err := s.file.replace(s, f)
@@ -67,11 +67,11 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 	return c.state, nil
 }
 
-// merger merges the records of a file with those of a table.
+// merger merges the records of a file with those of a memtable.
 type merger struct {
 	w     *boltWriter
 	job   *flushJob
-	order []uint32  // what of the table is to come
+	order []uint32  // the memtable's remaining keys
 	state fileState // of the new file
 	tree  Tree      // of the new file
 	err   error
@@ -124,8 +124,7 @@ func (c *merger) fromFile(key, stored []byte) bool {
 	return c.w.err == nil
 }
 
-// fromMemtable takes the next record of the table, in place of what is stored under its
-// key in the old file if that is given.
+// fromMemtable takes the memtable's next record. If key is not nil, it replaces old.
 func (c *merger) fromMemtable(key, old []byte) {
 	v := c.job.t.newest(c.order[0])
 	c.order = c.order[1:]
@@ -147,18 +146,17 @@ func (c *merger) fromMemtable(key, old []byte) {
 
 func (c *merger) count() tally { return tally{&c.state.digest, &c.tree} }
 
-// collects reports whether r is a tombstone that is not needed any more, and notes it.
+// collects reports whether r is a tombstone below the watermark, and notes that in the job.
 func (c *merger) collects(r *vnodes.Record) bool {
-	reaps := r.Deleted() && r.Stamp.Time < c.job.watermark
-	c.job.collected = c.job.collected || reaps
-	return reaps
+	collect := r.Deleted() && r.Stamp.Time < c.job.watermark
+	c.job.collected = c.job.collected || collect
+	return collect
 }
 
-// flushRate is how many bytes of a new file are written in a second by a checkpoint
-// that nobody waits for: the disk is the log's.
+// flushRate limits a background rewrite, in bytes per second, to keep the log's syncs fast.
 const flushRate = 64 << 20
 
-// throttle takes the time that writing n bytes should take.
+// throttle sleeps for n bytes at flushRate, unless the flush is urgent or awaited.
 func (s *diskStore) throttle(n int) {
 	if s.flushWaiters.Load() > 0 || s.disk.urgent() {
 		return
@@ -166,17 +164,16 @@ func (s *diskStore) throttle(n int) {
 	s.disk.sleep(time.Second * time.Duration(n) / flushRate)
 }
 
-// yielder lets others run now and then in a long loop: a checkpoint has time, and
-// the log's writer, which shares its processor, has not.
+// yielder makes a flush yield the processor regularly, so that it does not delay requests.
 type yielder int
 
-// yieldBytes is after how much work that is, a record's own included.
+// A flush yields every yieldBytes. Each record counts yieldRecord bytes extra.
 const (
 	yieldBytes  = 64 << 10
 	yieldRecord = 256
 )
 
-// yield is told of a record with n bytes that was dealt with.
+// yield accounts for a record of n bytes.
 func (y *yielder) yield(n int) {
 	if *y += yielder(n + yieldRecord); *y >= yieldBytes {
 		*y = 0

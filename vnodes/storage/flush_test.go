@@ -20,7 +20,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// A checkpoint that brings half of a file's long records copies it: an update in place would
+// A flush that brings half of a file's long records copies it: an update in place would
 // leave the pages of the old ones.
 func TestLongRecordsAreCopied(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{FS: noSyncFS{}})
@@ -74,7 +74,7 @@ func TestHotKeysCopyNoFile(t *testing.T) {
 	}
 }
 
-// What a checkpoint writes anew is the same however it is looked at.
+// What a flush writes anew is the same however it is looked at.
 func TestRewriteLikeModel(t *testing.T) {
 	storagetest.Long(t)
 	t.Parallel() // it waits for the disk
@@ -105,7 +105,7 @@ func TestRewriteLikeModel(t *testing.T) {
 				}
 			},
 			"update": func(rt *rapid.T) {
-				s.flushMu.Lock() // a keeper may be about to update the file too
+				s.flushMu.Lock() // a flusher may be about to update the file too
 				err := s.file.use(s, func(f *boltFile) error { f.db.NoSync = true; return nil })
 				s.flushMu.Unlock()
 				if err := errors.Join(err, updateNow(s)); err != nil {
@@ -134,7 +134,7 @@ func TestRewriteLikeModel(t *testing.T) {
 	})
 }
 
-// updateNow is a checkpoint that updates the file in place.
+// updateNow is a flush that updates the file in place.
 func updateNow(s *diskStore) error {
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
@@ -146,8 +146,8 @@ func updateNow(s *diskStore) error {
 	return s.update(w)
 }
 
-// rewriteNow is a checkpoint that copies the file, whatever it would cost.
-func rewriteNow(s *diskStore, floor uint64) error {
+// rewriteNow is a flush that copies the file, whatever it would cost.
+func rewriteNow(s *diskStore, watermark uint64) error {
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
 	if err := s.load(); err != nil {
@@ -163,7 +163,7 @@ func rewriteNow(s *diskStore, floor uint64) error {
 	if err := s.disk.log.Sync(); err != nil {
 		return err
 	}
-	w.compact, w.watermark = true, floor
+	w.compact, w.watermark = true, watermark
 	return s.runFlush(w)
 }
 
@@ -198,7 +198,7 @@ func TestUpdateHalfDone(t *testing.T) {
 	}
 }
 
-// halfUpdate begins a checkpoint, writes some of its records, and stops. No other
+// halfUpdate begins a flush, writes some of its records, and stops. No other
 // one runs meanwhile.
 func halfUpdate(t *testing.T, st *diskStore, want Digest) {
 	t.Helper()
@@ -264,8 +264,8 @@ func TestIdleWhileCopied(t *testing.T) {
 // A file that lost most of its records becomes small by itself, when nobody needs
 // their tombstones any more.
 func TestFilesShrink(t *testing.T) {
-	var floor atomic.Uint64 // the disk looks at it at any time
-	d := openDisk(t, t.TempDir(), Options{GCWatermark: func(Identity) uint64 { return floor.Load() }})
+	var watermark atomic.Uint64 // the disk looks at it at any time
+	d := openDisk(t, t.TempDir(), Options{GCWatermark: func(Identity) uint64 { return watermark.Load() }})
 	st := createNamed(t, d, testName)
 	const n = 20_000
 	for _, deleted := range []bool{false, true} {
@@ -288,16 +288,16 @@ func TestFilesShrink(t *testing.T) {
 		}
 	}
 	if got := st.Digest(); got.Records != n || got.Live != n/10 {
-		t.Fatalf("%+v: tombstones go only below the floor", got)
+		t.Fatalf("%+v: tombstones go only below the watermark", got)
 	}
-	floor.Store(2) // not above the tombstones
+	watermark.Store(2) // not above the tombstones
 	if err := d.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	if got := st.Digest(); got.Records != n {
-		t.Errorf("%+v: tombstones went that lie on the floor", got)
+		t.Errorf("%+v: tombstones went that lie on the watermark", got)
 	}
-	floor.Store(3)
+	watermark.Store(3)
 	if err := d.Flush(); err != nil {
 		t.Fatal(err)
 	}

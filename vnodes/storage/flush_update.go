@@ -10,14 +10,13 @@ import (
 // every page that it touches in memory.
 const updateBatch = 8192
 
-// update puts the records into the file, and counts what they replace: in several
-// transactions, of which only the last says that the log's entries are covered.
-// What a crash leaves of them is no harm: all records are put again, over themselves.
+// update writes the records in place, in several transactions. Only the last advances the covered
+// log position, so after a crash all records are replayed, which is idempotent.
 func (s *diskStore) update(w *flushJob) error {
 	s.installMu.Lock()
 	defer s.installMu.Unlock()
 	return s.file.use(s, func(f *boltFile) error {
-		state := s.state // only checkpoints change it
+		state := s.state // only flushes change it
 		for rest := w.order; len(rest) > 0; {
 			next := state
 			part := rest[:min(len(rest), updateBatch)]
@@ -31,14 +30,14 @@ func (s *diskStore) update(w *flushJob) error {
 			}
 			state = next
 		}
-		use := s.use // only checkpoints change it
+		use := s.use // only flushes change it
 		use.size = fileSize(s.path())
 		s.install(w, &state, use)
 		return nil
 	})
 }
 
-// put puts some records into the file, which state describes.
+// put writes some records and updates state and the hash tree.
 func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
 	records, err := fileBucket(tx, recordsBucket)
 	if err != nil {
@@ -70,8 +69,8 @@ func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
 	return errors.Join(writeState(tx, state), writeTree(tx, &tree))
 }
 
-// installPartial notes that the file is in state, with some of w's records: it is to be
-// counted anew what those of the table replace. The caller holds landing.
+// installPartial publishes the state after an incomplete update. The memtable's delta was
+// relative to the old file and is discarded. The caller holds installMu.
 func (s *diskStore) installPartial(w *flushJob, state *fileState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,17 +8,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// flushers is how many checkpoints run at a time.
+// flushers is how many flushes run at a time.
 const flushers = 2
 
-// memtableShare is the part of all tables' memory that one table may take before it
-// is written, so that no transaction becomes very large.
+// A memtable is flushed when it alone exceeds 1/memtableShare of Options.MemtableBytes.
 const memtableShare = 4
 
 // retryPause is the delay before a failed flush is retried.
 const retryPause = time.Second
 
-// runFlusher is a keeper: it writes the stores that are due.
+// runFlusher flushes the stores that are due, until Close.
 func (d *Disk) runFlusher() {
 	for {
 		select {
@@ -43,13 +42,13 @@ func (d *Disk) runFlusher() {
 	}
 }
 
-// wake wakes a keeper, if one sleeps.
+// wake wakes a flusher, if one sleeps.
 func (d *Disk) wake() {
 	signal(d.kick)
 }
 
-// tick wakes a keeper now and then, for what is due by age, and closes files that
-// are idle when too many are open.
+// tick does periodic work: it wakes a flusher for old memtables, releases memory and evicts
+// files.
 func (d *Disk) tick() {
 	t := time.NewTicker(min(time.Second, d.opts.FlushAge))
 	defer t.Stop()
@@ -68,7 +67,9 @@ func (d *Disk) tick() {
 	}
 }
 
-// nextFlush is a store to be written now, nil if none is. It counts as busy until done.
+// nextFlush picks a store and marks it busy until flushDone; nil if none is due. In order of
+// priority: the largest memtable under memory pressure, the oldest if the log is too long, one
+// past its age, a file that needs compaction.
 func (d *Disk) nextFlush(now time.Time) *diskStore {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -77,9 +78,9 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 	}
 	critical := d.Space().Level == Critical
 	if critical && len(d.busy) > 0 {
-		return nil // one at a time: each may need room of its own for a while
+		return nil // one at a time: each may need temporary space
 	}
-	var largest, oldest, aged, wasteful *diskStore
+	var largest, oldest, aged, compact *diskStore
 	var size int64
 	var from wal.Position
 	held := wal.MaxPosition
@@ -99,7 +100,7 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		}
 		if !needs {
 			if s.needsCompaction() {
-				wasteful = s
+				compact = s
 			}
 			continue
 		}
@@ -109,7 +110,7 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		if oldest == nil || at < from {
 			oldest, from = s, at
 		}
-		since := s.since.Load() // read after needs: an Append sets it before it lets needs see its records
+		since := s.since.Load() // after oldestUnflushed: Append sets both under one lock
 		if since == 0 || critical || now.Sub(time.Unix(0, since)) > d.age(s.name) {
 			aged = s // also one whose last attempt has failed
 		}
@@ -123,7 +124,7 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		due = oldest
 	}
 	if due == nil {
-		due = wasteful
+		due = compact
 	}
 	if due != nil {
 		d.busy[due] = true
@@ -131,15 +132,15 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 	return due
 }
 
-// age spreads the checkpoints of stores that are written to at the same time.
+// age is FlushAge with a jitter per store, so that stores are not all flushed at once.
 func (d *Disk) age(name string) time.Duration {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name)) // never fails
 	return d.opts.FlushAge + time.Duration(float64(d.opts.FlushAge)*float64(h.Sum32())/(1<<32))
 }
 
-// flushDone ends a checkpoint of s, and reports whether err says what is known: that
-// there is no room.
+// flushDone records the result of a flush. known reports a repeated lack of resources, which need
+// not be logged again.
 func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 	if err != nil {
 		s.notBefore.Store(time.Now().Add(retryPause).UnixNano())
@@ -157,9 +158,9 @@ func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 	return known
 }
 
-// trim shortens the log by what all stores have in their files.
+// trim discards the part of the log that all stores have flushed.
 func (d *Disk) trim() error {
-	needed := d.log.End() // looked at first: what comes later is behind it
+	needed := d.log.End() // read first: later appends are after it
 	d.mu.Lock()
 	for _, b := range d.blocked {
 		needed = min(needed, b.from)
@@ -173,7 +174,7 @@ func (d *Disk) trim() error {
 	return d.log.Trim(needed)
 }
 
-// grown counts n bytes more in the tables, the last of them in that of s.
+// grown accounts for n more bytes in the memtable of s, and triggers a flush if needed.
 func (d *Disk) grown(s *diskStore, n int64) {
 	if n == 0 {
 		return
@@ -187,7 +188,7 @@ func (d *Disk) grown(s *diskStore, n int64) {
 	}
 }
 
-// freed counts n bytes less in the tables.
+// freed accounts for n freed bytes and wakes stalled appends.
 func (d *Disk) freed(n int64) {
 	d.memtableBytes.Add(-n)
 	d.stallMu.Lock()
@@ -195,22 +196,21 @@ func (d *Disk) freed(n int64) {
 	d.stallMu.Unlock()
 }
 
-// urgent reports whether checkpoints must not take their time.
+// urgent reports whether flushes should run unthrottled.
 func (d *Disk) urgent() bool {
 	return d.flushWaiters.Load() > 0 || d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logTooLong()
 }
 
-// logTooLong reports whether checkpoints have to shorten the log: what it keeps for stores
-// that cannot be written does not count.
+// logTooLong reports whether the log exceeds LogBytes, not counting the pinned part, which no
+// flush can free.
 func (d *Disk) logTooLong() bool {
 	return d.log.SizeBefore(wal.Position(d.pinnedLog.Load())) > d.opts.LogBytes
 }
 
-// stallBytes is the memory of tables at which Append waits.
+// stallBytes is the total memtable size at which Append blocks.
 func (o *Options) stallBytes() int64 { return o.MemtableBytes * 3 / 2 }
 
-// awaitMemory waits while the tables are over their limit. The error says why that
-// would not help.
+// awaitMemory blocks while the memtables exceed stallBytes. It fails if they cannot be flushed.
 func (d *Disk) awaitMemory() error {
 	if d.memtableBytes.Load() <= d.opts.stallBytes() {
 		return nil
@@ -232,13 +232,13 @@ func (d *Disk) awaitMemory() error {
 	return nil
 }
 
-// HasHeadroom reports whether an Append would not wait for room in the tables, nor soon.
+// HasHeadroom reports whether the memtables are well below the size at which Append blocks.
 func (d *Disk) HasHeadroom() bool { return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 }
 
-// signal wakes who waits for ch, which has one slot, or will wait.
+// signal sends to ch, which has a buffer of one, without blocking.
 func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
-	default: // it is nudged already
+	default: // already signalled
 	}
 }

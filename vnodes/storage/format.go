@@ -18,29 +18,30 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// The buckets of a store's file, and the keys in its meta bucket.
+// The buckets of a store's file, and the keys in its meta bucket. See addChecksum for their
+// values.
 const (
 	recordsBucket = "records"
 	metaBucket    = "meta"
-	identityKey   = "identity" // sealed JSON Identity
-	stateKey      = "state"    // sealed fileState
-	treeKey       = "tree"     // sealed Tree; behind the state, which a start reads
+	identityKey   = "identity" // Identity as JSON
+	stateKey      = "state"    // fileState
+	treeKey       = "tree"     // Tree; sorts last, so that startup need not read it
 )
 
-// fileState is what a store's file says of itself, written with every checkpoint.
+// fileState describes a store's file. Every flush writes it.
 //
 //	records, live, bytes, sum, highest time, file id, covered u64 | log id 16
 type fileState struct {
 	digest  Digest // of the records in the file
 	maxTime uint64
-	file    uint64       // names the file in the log; no two files ever have the same
-	covered wal.Position // the log's entries before it are in the file, or not for it
+	file    uint64       // the store's stream in the log; never reused
+	covered wal.Position // the store's log entries before this position are in the file
 	log     wal.ID
 }
 
 const fileStateSize = 7*8 + 16
 
-// newFileID draws the id of a new file.
+// newFileID returns a random id. The log reserves 0 and 1.
 func newFileID() uint64 { return 2 + rand.Uint64N(math.MaxUint64-2) }
 
 func (s *fileState) encode() []byte {
@@ -53,8 +54,8 @@ func (s *fileState) encode() []byte {
 	return append(b, s.log[:]...)
 }
 
-func decodeFileState(sealed []byte) (fileState, error) {
-	b, err := verifyChecksum(stateKey, sealed)
+func decodeFileState(stored []byte) (fileState, error) {
+	b, err := verifyChecksum(stateKey, stored)
 	if err != nil {
 		return fileState{}, err
 	}
@@ -107,18 +108,17 @@ func readState(tx *bbolt.Tx) (fileState, error) {
 	return decodeFileState(meta.Get([]byte(stateKey)))
 }
 
-// peekState reads the state from the file at path without opening it as a
-// database, in a few small reads: a node has a thousand files when it starts.
+// peekState reads the state of the file at path in a few small reads, without bbolt.
 func peekState(path string) (fileState, error) {
-	sealed, err := peekMeta(path, stateKey)
+	stored, err := peekMeta(path, stateKey)
 	if err != nil {
 		return fileState{}, err
 	}
-	return decodeFileState(sealed)
+	return decodeFileState(stored)
 }
 
-// peekMeta reads, so, what lies sealed under key.
-func peekMeta(path, key string) (sealed []byte, err error) {
+// peekMeta is readMetaValue for the file at path.
+func peekMeta(path, key string) (stored []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func readMetaValue(r io.ReaderAt, size int64, key string) ([]byte, error) {
 	return p.lookup(meta, key)
 }
 
-// load reads what the file says of itself, unless that is done.
+// load reads the file's identity and state, once.
 func (s *diskStore) load() error {
 	s.mu.RLock()
 	loaded := s.loaded
@@ -175,7 +175,7 @@ func (s *diskStore) load() error {
 	return nil
 }
 
-// checkState refuses a file whose newest records lie in a log that is not here.
+// checkState refuses a file that belongs to another log, or is ahead of this one.
 func (d *Disk) checkState(state *fileState) error {
 	switch {
 	case state.log != d.log.ID():
@@ -186,8 +186,8 @@ func (d *Disk) checkState(state *fileState) error {
 	return nil
 }
 
-// createStoreFile makes the file of an empty store, durably: it appears under its
-// name only when it is whole.
+// createStoreFile durably creates the file of an empty store. It gets its name only when it is
+// complete.
 func createStoreFile(fsys vfs.FS, path string, id Identity, state *fileState) (*boltFile, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return nil, fs.ErrExist
@@ -208,18 +208,17 @@ func createStoreFile(fsys vfs.FS, path string, id Identity, state *fileState) (*
 		f, err = mapBolt(part, false)
 	}
 	if err != nil {
-		_ = fsys.Remove(part) // if that does not succeed the next start does it
+		_ = fsys.Remove(part) // or the next start does
 		return nil, err
 	}
 	if err := vfs.RenameDurably(fsys, part, path); err != nil {
-		_ = fsys.Remove(path) // it is empty, and the next try makes it anew
+		_ = fsys.Remove(path) // it is empty; a retry creates it again
 		return nil, errors.Join(err, f.close())
 	}
 	return f, nil
 }
 
-// finishStore writes what a store's file says of itself, and ends it. An empty one
-// has no tree.
+// finishStore writes the meta bucket and completes the file. tree is nil for a new store.
 func (w *boltWriter) finishStore(id Identity, state *fileState, tree *Tree) error {
 	b, err := json.Marshal(id)
 	if err != nil {
@@ -234,7 +233,7 @@ func (w *boltWriter) finishStore(id Identity, state *fileState, tree *Tree) erro
 	return w.finishFile()
 }
 
-// writeTree puts the tree of the records in a store's file into it.
+// writeTree stores the file's hash tree.
 func writeTree(tx *bbolt.Tx, t *Tree) error {
 	meta, err := fileBucket(tx, metaBucket)
 	if err != nil {
@@ -243,15 +242,14 @@ func writeTree(tx *bbolt.Tx, t *Tree) error {
 	return meta.Put([]byte(treeKey), addChecksum(treeKey, t.Append(nil)))
 }
 
-// readTree reads the tree of the records in a store's file. One that has never had
-// records has none.
+// readTree reads the file's hash tree. A file that has never been flushed has none.
 func readTree(tx *bbolt.Tx, t *Tree) error {
 	meta, err := fileBucket(tx, metaBucket)
 	if err != nil {
 		return err
 	}
-	sealed := meta.Get([]byte(treeKey))
-	if sealed == nil {
+	stored := meta.Get([]byte(treeKey))
+	if stored == nil {
 		*t = Tree{}
 		state, err := readState(tx)
 		if err == nil && state.digest.Live != 0 {
@@ -259,7 +257,7 @@ func readTree(tx *bbolt.Tx, t *Tree) error {
 		}
 		return err
 	}
-	b, err := verifyChecksum(treeKey, sealed)
+	b, err := verifyChecksum(treeKey, stored)
 	if err == nil && !t.Parse(b) {
 		err = corruptBolt("a hash tree of %d bytes", len(b))
 	}

@@ -8,23 +8,19 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// treeBits says how many leaves a Tree has. A thousand fit into one frame of 8 KiB,
-// so that one question and one answer say where two replicas differ, and of a
-// partition of a million records one lost record makes a thousand be listed. More
-// levels would save bytes only where one frame is too many.
+// treeBits gives a Tree 1,024 leaves. They fit in 8 KiB, so one round trip shows where two
+// replicas differ, and further levels are unnecessary.
 const treeBits = 10
 
-// Tree is the hash tree of a store: one level of leaves, each the sum of RecordHash
-// over the live records whose keys fall to it. Two replicas with equal leaves hold
-// the same live records there. Tombstones are left out, so that reaping them makes
-// no trees differ; one that stands against a live record of another replica shows
-// in that record's leaf.
+// Tree is the hash tree of a store: one level of leaves, each the sum of RecordHash over the live
+// records whose keys hash to it. Tombstones are left out, so that collecting them does not make
+// trees differ. A missed deletion still shows, as the other replica's live record.
 type Tree [1 << treeBits]uint64
 
-// LeafOf is the leaf that key falls to, the same on every node.
+// LeafOf returns the leaf of key. It is the same on every node.
 func LeafOf(key []byte) int { return int(xxhash.Sum64(key) >> (64 - treeBits)) }
 
-// add counts the record under key whose digest is one; nothing if that is of none.
+// add adds the digest of one record, unless that is absent or a tombstone.
 func (t *Tree) add(key []byte, one Digest) {
 	if one.Live != 0 {
 		t[LeafOf(key)] += one.Sum
@@ -38,7 +34,7 @@ func (t *Tree) remove(key []byte, one Digest) {
 	}
 }
 
-// sum makes t the tree of what it and o, which may be nil, describe.
+// sum adds o, which may be nil, to t.
 func (t *Tree) sum(o *Tree) {
 	if o == nil {
 		return
@@ -56,7 +52,7 @@ func (t *Tree) Append(dst []byte) []byte {
 	return dst
 }
 
-// Parse reads what append made; false if b is nothing of the kind.
+// Parse decodes what Append wrote; false if b has the wrong length.
 func (t *Tree) Parse(b []byte) bool {
 	if len(b) != 8*len(t) {
 		return false
@@ -67,7 +63,7 @@ func (t *Tree) Parse(b []byte) bool {
 	return true
 }
 
-// tally keeps a digest and a tree while single records come and go.
+// tally updates a digest and a hash tree together.
 type tally struct {
 	digest *Digest
 	tree   *Tree
@@ -89,10 +85,10 @@ const TreeSize = 8 << treeBits
 // Note counts the live record under key.
 func (t *Tree) Note(key []byte, r *vnodes.Record) { t.add(key, recordDigest(key, r)) }
 
-// Take makes the leaves in s those of o.
+// Take copies the leaves in s from o.
 func (t *Tree) Take(o *Tree, s *Leaves) {
 	for i := range t {
-		if s.Has(i) {
+		if s.has(i) {
 			t[i] = o[i]
 		}
 	}
@@ -104,10 +100,12 @@ func ParseTree(b []byte) (t Tree, ok bool) { return t, t.Parse(b) }
 // Leaves is a set of leaves of a Tree.
 type Leaves [1 << treeBits / 8]byte
 
-func (s *Leaves) Has(leaf int) bool { return s[leaf/8]&(1<<(leaf%8)) != 0 }
+func (s *Leaves) has(leaf int) bool { return s[leaf/8]&(1<<(leaf%8)) != 0 }
 
+// Set adds leaf to s.
 func (s *Leaves) Set(leaf int) { s[leaf/8] |= 1 << (leaf % 8) }
 
+// Empty reports whether s has no leaf.
 func (s *Leaves) Empty() bool { return *s == Leaves{} }
 
 // AllLeaves has every leaf.
@@ -118,7 +116,7 @@ func AllLeaves() (s Leaves) {
 	return s
 }
 
-// Intersect takes what is not in o out of s.
+// Intersect removes from s the leaves that are not in o.
 func (s *Leaves) Intersect(o *Leaves) {
 	for i := range s {
 		s[i] &= o[i]
@@ -135,8 +133,8 @@ func Differing(a, b *Tree) (s Leaves) {
 	return s
 }
 
-// Holds reports whether key falls to one of s.
-func (s *Leaves) Holds(key []byte) bool { return s.Has(LeafOf(key)) }
+// Holds reports whether the leaf of key is in s.
+func (s *Leaves) Holds(key []byte) bool { return s.has(LeafOf(key)) }
 
 // Add adds the leaves of o to s.
 func (s *Leaves) Add(o *Leaves) {

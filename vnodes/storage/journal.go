@@ -32,8 +32,8 @@ type Journal struct {
 	wg      sync.WaitGroup // the committer
 }
 
-// journalPages is what a journal has on the disk from the start, so that a full disk
-// does not stop the clock, nor a transfer that would make room.
+// journalPages are preallocated, so that a full disk stops neither the clock nor a handoff that
+// would free space.
 const journalPages = 64
 
 // journalBucket is the only bucket of the file. Its values carry checksums.
@@ -53,9 +53,8 @@ func Raise(key string, n uint64) Change {
 	return Change{Key: key, Value: binary.BigEndian.AppendUint64(nil, n), raise: true}
 }
 
-// OpenJournal opens the journal at path, or makes an empty one if there is none.
-// A journal missing beside files of vnodes is ErrCorrupt: without it nobody
-// knows which of them are whole, nor which times were issued.
+// OpenJournal opens or creates the journal at path. A journal that is missing next to store files
+// is ErrCorrupt: only it records which files are complete and which times were issued.
 func OpenJournal(path string) (*Journal, error) {
 	f, err := openBolt(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -92,7 +91,7 @@ func ReadJournal(path string) (*Journal, error) {
 	return j, nil
 }
 
-// MemoryJournal is a journal that nothing outlives: the one for MemoryStorage.
+// MemoryJournal returns a journal without a file, for use with MemoryStorage.
 func MemoryJournal() *Journal {
 	return &Journal{values: make(map[string][]byte), broken: make(chan struct{})}
 }
@@ -144,7 +143,7 @@ func (j *Journal) Uint64(key string) uint64 {
 	return 0
 }
 
-// Keys is what follows prefix in the keys that begin with it, sorted.
+// Keys returns the keys that begin with prefix, sorted and with prefix removed.
 func (j *Journal) Keys(prefix string) []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -158,8 +157,7 @@ func (j *Journal) Keys(prefix string) []string {
 	return names
 }
 
-// Failed is closed when no change is made durable any more, until the process
-// starts anew; Err says why.
+// Failed is closed when the journal has failed permanently. Err says why.
 func (j *Journal) Failed() <-chan struct{} { return j.broken }
 
 // Err is why all changes fail, nil if they do not.
@@ -169,7 +167,7 @@ func (j *Journal) Err() error {
 	return j.failed
 }
 
-// Close waits for changes under way and gives up the file.
+// Close waits for changes under way and releases the file.
 func (j *Journal) Close() error {
 	j.mu.Lock()
 	if j.closed {
@@ -185,16 +183,16 @@ func (j *Journal) Close() error {
 	return j.file.close()
 }
 
-// Set returns when key durably has value.
+// Set durably sets key, or deletes it if value is nil.
 func (j *Journal) Set(key string, value []byte) error {
 	return <-j.Apply(Change{Key: key, Value: value})
 }
 
-// Apply changes several keys, which become durable together, and not before what was
-// changed by earlier calls. What it returns tells when, and how it went.
+// Apply makes one or more changes durable, atomically and in call order. The channel receives the
+// result.
 func (j *Journal) Apply(changes ...Change) <-chan error {
 	done := make(chan error, 1)
-	changes[len(changes)-1].done = done // one transaction takes all that waits
+	changes[len(changes)-1].done = done // the whole queue goes into one transaction
 	j.mu.Lock()
 	if j.closed {
 		j.mu.Unlock()
@@ -210,7 +208,7 @@ func (j *Journal) Apply(changes ...Change) <-chan error {
 	return done
 }
 
-// commitAll is the committer: what arrives during one transaction is the next one.
+// commitAll is the committer goroutine. Changes queued during one transaction form the next.
 func (j *Journal) commitAll() {
 	for {
 		j.mu.Lock()
@@ -271,7 +269,7 @@ func (j *Journal) commit(changes []Change) error {
 	})
 }
 
-// publish makes changes visible, or writes down why they came to nothing.
+// publish makes committed changes visible, or records a permanent failure.
 func (j *Journal) publish(changes []Change, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

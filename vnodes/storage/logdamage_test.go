@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// damagedLog is a killed node's folder: the records of some stores are in its log
+// damagedLog is a killed node's directory: the records of some stores are in its log
 // only. Returned are what each store must hold, and the log's segments in order.
 func damagedLog(t *testing.T) (dir string, models []modelStore, segments []string) {
 	t.Helper()
@@ -43,7 +43,7 @@ func damagedLog(t *testing.T) (dir string, models []modelStore, segments []strin
 
 func logStoreName(i int) string { return fmt.Sprintf("kv/p%04d.bolt", i) }
 
-// checkLog opens a folder with a damaged log: a store holds all, or is refused as
+// checkLog opens a directory with a damaged log: a store holds all, or is refused as
 // corrupt. It returns how many are refused.
 func checkLog(t *testing.T, what, dir string, models []modelStore) (refused int) {
 	t.Helper()

@@ -20,15 +20,14 @@ type memFile struct {
 	id     Identity
 	number uint64 // Store.ID
 
-	mu      sync.RWMutex // held for one batch, one record or one chunk, and to reap
+	mu      sync.RWMutex // held for one batch, record or chunk, and by CollectTombstones
 	records btree.Map[string, vnodes.Record]
 	digest  Digest
 	tree    Tree
 	maxTime uint64
 }
 
-// memStore is a Store in memory. Appended is durable at once: done is called by
-// Append itself, with no lock held.
+// memStore is a Store in memory. Append calls done itself, with no lock held.
 type memStore struct {
 	file    *memFile
 	storage *memoryStorage
@@ -171,7 +170,7 @@ type memoryStorage struct {
 	open  map[*memFile]bool
 }
 
-// MemoryStorage keeps stores in memory: they outlive being closed, not the process.
+// MemoryStorage keeps stores in memory. They can be reopened until the process ends.
 func MemoryStorage() Storage {
 	return &memoryStorage{files: make(map[string]*memFile), open: make(map[*memFile]bool)}
 }

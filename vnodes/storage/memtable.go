@@ -10,76 +10,70 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// memtable holds a store's records that are newer than its file: one goroutine at a
-// time may change it, or several read it, by the store's lock. A hash finds a key;
-// the order of the keys is made when somebody wants it (see tableorder.go), which
-// most tables see once, when they are written. All of it lies in blocks of a pool
-// and in slices without pointers, so that the garbage collector has nothing to
-// look at, and a table goes as a whole.
+// memtable holds a store's unflushed records, guarded by the store's lock. It is an
+// open-addressing hash table. Keys are sorted on demand (memtable_sort.go), usually only for the
+// flush. Its data is in pooled blocks and pointer-free slices, which the garbage collector need
+// not scan.
 //
-// A key is numbered when it first comes. Its versions hang one behind the other,
-// the newest first. Each has the key beside it, so that whoever looks for the record meets
-// memory that is not in the caches twice, in the hash and there. In blocks, integers in
-// little endian:
+// Keys are numbered in order of arrival. The versions of a key form a list, newest first. Each
+// repeats the key, so that a lookup has only two cache misses. A version is, in little endian:
 //
-//	position u64 | the version before, place u32 | length of the stored form, and in the top bit: counted, u32 |
+//	position u64 | previous version, ref u32 | length of the stored form, and in the top bit: counted, u32 |
 //	number of the key u32 | its length u32 | key | stored form
 type memtable struct {
-	slots  []uint64 // the hash: upper half of a key's hash | its newest version; 0 is free. A power of two of them
+	slots  []uint64 // upper half of a key's hash | ref of its newest version; 0 is free. The length is a power of two
 	blocks [][]byte
-	small  int // number of the block that takes the next small thing
-	used   int // of that one
+	small  int // the block for small allocations
+	used   int // bytes used in that block
 
 	keys []ref      // by number: the newest version
-	runs [][]uint32 // numbers of the first keys, in the order of the keys, in runs of falling length
+	runs [][]uint32 // sorted runs of key numbers, longest first
 
 	first wal.Position // of the oldest entry, 0 if empty
 	last  wal.Position // of the newest one
-	bytes int64        // memory in use, about
+	bytes int64        // approximate memory use
 	pool  *blockPool
 
-	// What the records in the table change in the digest of what lies below them, the
-	// uncounted ones left out: for those nobody has looked yet what they replace.
+	// delta is what the counted records change in the store's digest; see diskstore_digest.go.
 	delta     Digest
-	tree      *Tree // the same of the hash tree; nil while nothing is counted
+	tree      *Tree // delta of the hash tree; nil while nothing is counted
 	uncounted int
-	maxTime   uint64 // of the store, when the table was frozen
+	maxTime   uint64 // the store's maxTime at rotation
 }
 
-// ref is where something lies in a table's blocks: number of the block, offset.
+// ref locates a version: block number, offset.
 type ref uint32
 
 const (
 	blockBits     = 15 // blockSize is 1 << blockBits
 	versionHeader = 24
-	countedByte   = 15 // of a version: has the top bit of the length
+	countedByte   = 15 // offset of the byte that holds countedBit
 	countedBit    = 1 << 31
-	// keyOverhead is about what a key costs besides what lies in blocks.
+	// keyOverhead is the approximate memory of a key outside the blocks.
 	keyOverhead = 4 + 2*8 + 4
 )
 
 // version is a record as of one entry of the log.
 type version struct {
 	at      wal.Position
-	before  ref  // what it replaced: what a reader may see until at is durable; 0 if that is not in the table
-	counted bool // it is in the table's delta
+	before  ref  // the previous version, which readers see until at is durable; 0 for none
+	counted bool // it is in the memtable's delta
 	key     []byte
 	stored  []byte
 }
 
-// hashSeed is the same for all tables of the process.
+// hashSeed is the same for all memtables of the process.
 var hashSeed = maphash.MakeSeed()
 
 func newMemtable(pool *blockPool) *memtable { return &memtable{pool: pool} }
 
-// free gives the table's memory back. Nobody may look at it any more.
+// free returns the blocks to the pool. No reader may be left.
 func (t *memtable) free() {
 	t.pool.put(t.blocks)
 	*t = memtable{pool: t.pool}
 }
 
-// replay is set for an entry of the log that is read again, after newer ones
-// perhaps: it does nothing if the table has one of those.
+// replay is set for log replay, where entries arrive in any order: it keeps a later version.
 func (t *memtable) replay(key []byte, r *vnodes.Record, at wal.Position) {
 	hash := maphash.Bytes(hashSeed, key)
 	slot, had := t.find(key, hash)
@@ -110,7 +104,7 @@ func (t *memtable) put(key []byte, hash uint64, slot int, had bool, r *vnodes.Re
 			t.mark(p)
 		}
 		if old.at < durable {
-			t.cut(before) // nobody looks behind it any more
+			t.cut(before) // no reader needs older versions
 		}
 		t.setBefore(p, before)
 		t.keys[number], t.slots[slot] = p, slotOf(hash, p)
@@ -124,8 +118,7 @@ func (t *memtable) put(key []byte, hash uint64, slot int, had bool, r *vnodes.Re
 	t.last = max(t.last, at)
 }
 
-// count takes the version at p, which is under key and not counted yet, and
-// replaces old, into the table's delta.
+// count adds to the delta the uncounted version at p, which replaces a record with digest old.
 func (t *memtable) count(key []byte, p ref, old Digest) {
 	count := t.tally()
 	count.add(key, digestOf(key, t.version(p).stored))
@@ -134,7 +127,7 @@ func (t *memtable) count(key []byte, p ref, old Digest) {
 	t.uncounted--
 }
 
-// tally is what counts the table's records.
+// tally returns a tally of the delta.
 func (t *memtable) tally() tally {
 	if t.tree == nil {
 		t.tree = new(Tree)
@@ -142,7 +135,7 @@ func (t *memtable) tally() tally {
 	return tally{&t.delta, t.tree}
 }
 
-// uncount takes everything out of the table's delta again.
+// uncount discards the delta and marks all keys uncounted.
 func (t *memtable) uncount() {
 	if t.tree == nil {
 		return // nothing is in it
@@ -191,7 +184,7 @@ func (t *memtable) growSlots() {
 	}
 }
 
-// slotOf is what the slot of a key with that hash has when p is the newest version.
+// slotOf encodes a slot.
 func slotOf(hash uint64, p ref) uint64 { return hash&^(1<<32-1) | uint64(p) }
 
 // enter puts s into the first free slot.
@@ -204,13 +197,13 @@ func (t *memtable) enter(s uint64) {
 	t.slots[i] = s
 }
 
-// alloc is n bytes of the table's memory.
+// alloc allocates n bytes.
 func (t *memtable) alloc(n int) (ref, []byte) {
 	if n > blockSize/4 {
 		t.blocks = append(t.blocks, t.pool.getLarge(n))
 		t.bytes += int64(n)
 		if len(t.blocks) == 1 {
-			t.used = blockSize // it is no block for small things
+			t.used = blockSize // block 0 must not take small allocations
 		}
 		return t.makeRef(len(t.blocks)-1, 0), t.blocks[len(t.blocks)-1]
 	}
@@ -224,7 +217,7 @@ func (t *memtable) alloc(n int) (ref, []byte) {
 	return t.makeRef(t.small, at), t.blocks[t.small][at : at+n : at+n]
 }
 
-// makeRef leaves 0 to mean nowhere.
+// makeRef never returns 0, which means none.
 func (t *memtable) makeRef(block, offset int) ref { return ref((block+1)<<blockBits | offset) }
 
 func (t *memtable) at(p ref) []byte { return t.blocks[p>>blockBits-1][p&(blockSize-1):] }
@@ -239,13 +232,13 @@ func (t *memtable) keyAt(p ref) []byte {
 	return b[versionHeader:end:end]
 }
 
-// number is that of the key of the version at p.
+// number returns the key number of the version at p.
 func (t *memtable) number(p ref) uint32 { return binary.LittleEndian.Uint32(t.at(p)[16:]) }
 
 // newest is the newest version under the key with a number.
 func (t *memtable) newest(number uint32) version { return t.version(t.keys[number]) }
 
-// allocVersion makes a version of r under key, which has a number, and returns its place and stored form.
+// allocVersion stores a version of r and returns its ref and stored form.
 func (t *memtable) allocVersion(key []byte, number uint32, r *vnodes.Record, at wal.Position) (ref, []byte) {
 	n, before := recordHeader+len(r.Value), versionHeader+len(key)
 	p, b := t.alloc(before + n)
@@ -297,7 +290,7 @@ func (t *memtable) visible(key []byte, durable wal.Position) (version, bool) {
 	return t.durableVersion(v, durable)
 }
 
-// durableVersion is the newest of v and what it replaced that is durable, false if none is.
+// durableVersion follows the list from v to the first durable version; false if there is none.
 func (t *memtable) durableVersion(v version, durable wal.Position) (version, bool) {
 	for v.at >= durable {
 		if v.before == 0 {

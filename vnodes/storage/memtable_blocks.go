@@ -6,28 +6,26 @@ import (
 	"sync"
 )
 
-// blockSize is the memory that a table takes at a time, in bytes.
+// blockSize is the unit in which memtables allocate.
 const blockSize = 32 << 10
 
-// regionBlocks is how many blocks are asked of the system at a time.
+// regionBlocks is how many blocks are mapped at a time.
 const regionBlocks = 32
 
-// blockPool gives tables their memory. It lies outside the garbage collector's
-// heap, which would grow to twice what the tables hold before it is looked at
-// again, and a table's blocks come back at a known moment, all at once.
+// blockPool allocates memtable memory outside the Go heap. On the heap it would count twice,
+// through the garbage collector's target, although its lifetime is known exactly.
 //
-// Whoever reads a table holds its store's lock, or is the checkpoint that writes
-// it, and copies what is to outlive that: no slice of a block may be kept.
+// A reader must hold the store's lock or be its flush, and must copy what it keeps.
 type blockPool struct {
 	pageSize int          // of the machine
 	release  func([]byte) // emptyMemory; tests simulate other page sizes
 
-	mu      sync.Mutex // held for list operations, and while the system is asked for memory
-	free    [][]byte   // blocks that may hold memory
-	empty   [][]byte   // blocks whose memory was given back; it comes again when it is written to
-	regions [][]byte   // what blocks are parts of
+	mu      sync.Mutex
+	free    [][]byte // unused, possibly resident
+	empty   [][]byte // unused, released to the system
+	regions [][]byte // the mappings that blocks are cut from
 
-	large map[*byte][]byte // in use, by where it begins
+	large map[*byte][]byte // in use, by address
 	spare map[int][][]byte // not in use, by length
 }
 
@@ -38,7 +36,7 @@ func newBlockPool() *blockPool {
 	}
 }
 
-// get is a block, with anything in it.
+// get returns a block, not zeroed.
 func (p *blockPool) get() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,8 +57,7 @@ func (p *blockPool) get() []byte {
 	return b
 }
 
-// getLarge is memory for something of n bytes that needs a place of its own, with
-// anything in it.
+// getLarge returns a separate mapping of n bytes, not zeroed.
 func (p *blockPool) getLarge(n int) []byte {
 	size := largeSize(n)
 	p.mu.Lock()
@@ -76,9 +73,8 @@ func (p *blockPool) getLarge(n int) []byte {
 	return b[:n:n]
 }
 
-// largeSize is n rounded up, by less than a page or a quarter, so that much of what comes back
-// fits again.
-// The rest of a page that nothing has written to takes no memory.
+// largeSize rounds n up to a size class, by less than 4 KiB or a quarter, so that mappings can be
+// reused. Untouched pages take no memory.
 func largeSize(n int) int {
 	step := 1 << max(bits.Len(uint(n-1))-3, 12)
 	return (n + step - 1) &^ (step - 1)
@@ -98,8 +94,7 @@ func (p *blockPool) put(blocks [][]byte) {
 	}
 }
 
-// shrink gives back the memory of some of the blocks that nobody uses. Called now
-// and then, it leaves those that are soon used again.
+// shrink releases 1/32 of the unused memory. It is called periodically.
 func (p *blockPool) shrink() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -124,7 +119,7 @@ func (p *blockPool) shrink() {
 	}
 }
 
-// close gives all memory back. No table may be in use any more.
+// close gives all memory back. No memtable may be in use any more.
 func (p *blockPool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

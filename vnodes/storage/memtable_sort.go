@@ -9,10 +9,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// The order of a table's keys is kept in runs, each sorted. Keys that have come
-// since are sorted into a run of their own, which is merged with the one before
-// while that is less than twice as long: a key is merged a logarithmic number of
-// times, however often somebody looks in between.
+// A memtable's key order is kept in sorted runs. New keys form a new run, which is merged with
+// the previous one while that is less than twice as long. Each key is thus merged O(log n) times,
+// however often the memtable is scanned.
 
 // ordered reports whether the runs hold all keys.
 func (t *memtable) ordered() bool {
@@ -29,8 +28,7 @@ func (t *memtable) ordered() bool {
 // sortBatch is how many keys are put in order under one lock.
 const sortBatch = 8192
 
-// order brings the keys that have come since the last call into the runs, up to
-// orderAtOnce of them.
+// order adds up to sortBatch new keys to the runs.
 func (t *memtable) order() {
 	have := 0
 	for _, r := range t.runs {
@@ -47,9 +45,8 @@ func (t *memtable) order() {
 	t.runs = append(t.runs, run)
 }
 
-// sorted is the numbers from <= number < to in the order of their keys.
-// They are compared by eight bytes behind what all of them begin with, and by the
-// rest only where these are equal: a comparison of two keys misses the cache twice.
+// sorted returns the key numbers in [from, to), sorted by key. To avoid cache misses it first
+// compares a copy of the eight bytes after the common prefix.
 func (t *memtable) sorted(from, to int) []uint32 {
 	type item struct {
 		head   uint64
@@ -73,7 +70,7 @@ func (t *memtable) sorted(from, to int) []uint32 {
 	return run
 }
 
-// commonPrefix is how many bytes those keys have in common.
+// commonPrefix returns the length of the prefix shared by the keys numbered [from, to).
 func (t *memtable) commonPrefix(from, to int) int {
 	first := t.key(uint32(from))
 	n := len(first)
@@ -87,8 +84,7 @@ func (t *memtable) commonPrefix(from, to int) int {
 	return n
 }
 
-// keyHead is the first eight bytes of key, zeros behind its end: in the order of
-// the keys, as far as it goes.
+// keyHead returns the first eight bytes of key, padded with zeros.
 func keyHead(key []byte) uint64 {
 	if len(key) >= 8 {
 		return binary.BigEndian.Uint64(key)
@@ -113,16 +109,14 @@ func (t *memtable) mergeRuns(a, b []uint32) []uint32 {
 // storedRecord is a copy of a version's stored form with its key.
 type storedRecord struct{ key, stored []byte }
 
-// excerpt is records of a table in key order, copied: all from a key on or, if cut,
-// those up to the last one here.
+// excerpt is a sorted copy of a range of a memtable. If it is truncated, more records follow.
 type excerpt struct {
 	items     []storedRecord
-	buf       []byte // what they point to
+	buf       []byte // backs items
 	truncated bool
 }
 
-// read makes p the durable versions of t from key on, as many as fill a chunk. All keys
-// must be ordered. What p was before is overwritten.
+// read replaces p with about a chunk of t's durable versions, starting at key. t must be ordered.
 func (p *excerpt) read(t *memtable, key []byte, durable wal.Position) {
 	p.items, p.buf, p.truncated = p.items[:0], p.buf[:0], false
 	if t == nil {
@@ -155,7 +149,7 @@ func (p *excerpt) read(t *memtable, key []byte, durable wal.Position) {
 	}
 }
 
-// pop takes the first of all runs' heads, false if they are empty.
+// pop removes the smallest key from the runs; false if they are empty.
 func (t *memtable) pop(heads [][]uint32) (uint32, bool) {
 	first := -1
 	for i, h := range heads {
@@ -171,8 +165,8 @@ func (t *memtable) pop(heads [][]uint32) (uint32, bool) {
 	return number, true
 }
 
-// mergeExcerpts is the records of both, in key order, up to where both are known;
-// where both have a key, newer's. It lies in their memory.
+// mergeExcerpts merges both up to the first truncation; newer wins on equal keys. The result
+// shares their memory.
 func mergeExcerpts(newer, older *excerpt) excerpt {
 	a, b := newer.upTo(older), older.upTo(newer)
 	if len(b) == 0 {
@@ -192,7 +186,7 @@ func mergeExcerpts(newer, older *excerpt) excerpt {
 	return excerpt{items: append(append(merged, a...), b...), truncated: newer.truncated || older.truncated}
 }
 
-// upTo is the records of p that are not behind what other knows.
+// upTo returns the records of p up to where other is truncated.
 func (p *excerpt) upTo(other *excerpt) []storedRecord {
 	if !other.truncated {
 		return p.items

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// A table is like a map of versions, whatever is asked of it in between.
+// A memtable is like a map of versions, whatever is asked of it in between.
 func TestTableLikeModel(t *testing.T) {
 	pool := newBlockPool()
 	defer pool.close()
@@ -105,7 +105,7 @@ func TestTableLikeModel(t *testing.T) {
 	})
 }
 
-// Memory of tables is used again, and goes when it is not needed.
+// Memory of memtables is used again, and goes when it is not needed.
 func TestBlocksComeBack(t *testing.T) {
 	pool := newBlockPool()
 	defer pool.close()

@@ -4,7 +4,7 @@ package storage
 
 import "os"
 
-// mapMemory is n bytes.
+// mapMemory allocates n bytes on the heap.
 func mapMemory(n int) []byte { return make([]byte, n) }
 
 func unmapMemory([]byte) {}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mapMemory is n bytes outside the heap. Like make, it panics when there are none.
+// mapMemory allocates n bytes outside the heap. Like make, it panics if memory is exhausted.
 func mapMemory(n int) []byte {
 	b, err := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
@@ -18,15 +18,15 @@ func mapMemory(n int) []byte {
 	return b
 }
 
-func unmapMemory(b []byte) { _ = unix.Munmap(b) } // it fails for what was not mapped only
+func unmapMemory(b []byte) { _ = unix.Munmap(b) } // fails only if b is not mapped
 
-// emptyMemory gives back what b holds; it may be used again.
-func emptyMemory(b []byte) { _ = unix.Madvise(b, unix.MADV_DONTNEED) } // it would hold it for longer
+// emptyMemory releases the pages of b, which stays usable.
+func emptyMemory(b []byte) { _ = unix.Madvise(b, unix.MADV_DONTNEED) } // only advice
 
 // mappingIsLive reports that the result of mapFile shows later writes to the file.
 const mappingIsLive = true
 
-// mapFile is the first n bytes of f, as others write them.
+// mapFile maps the first n bytes of f for reading.
 func mapFile(f *os.File, n int64) ([]byte, error) {
 	b, err := unix.Mmap(int(f.Fd()), 0, int(n), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// Quarantined is a damaged store that was put out of the way.
+// Quarantined is a damaged store whose file was set aside for Salvage.
 type Quarantined struct {
-	name string       // that the store had
-	path string       // where its file lies now, if it had one
+	name string       // the store's former name
+	path string       // the file's current path
 	file uint64       // its id in the log, 0 if that is not known
-	from wal.Position // the log is kept from here until release
+	from wal.Position // if kept, the log is pinned here until ReleaseLog
 	kept bool
 }
 
-// damaged tells the user that the open store s, under name, is damaged.
+// damaged reports s to Options.Damaged.
 func (d *Disk) damaged(s *diskStore, name string, err error) {
 	if d.opts.Damaged != nil {
 		d.opts.Damaged(name, func() bool { return d.storeNamed(name) == s }, err)
@@ -34,7 +34,7 @@ func (d *Disk) storeNamed(name string) *diskStore {
 	return d.stores[name]
 }
 
-// Corrupt lists the stores that cannot be opened because of damage, with why.
+// Corrupt returns the errors of the stores that cannot be opened because of damage.
 func (d *Disk) Corrupt() map[string]error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -47,9 +47,9 @@ func (d *Disk) Corrupt() map[string]error {
 	return all
 }
 
-// Quarantine ends the store under name, open or not, and puts its file out of the
-// way, durably, in place of one that went there before. What the log has of it is
-// kept until release; after a restart, until the log is shortened.
+// Quarantine closes the store under name and durably renames its file, replacing an earlier
+// quarantined one. Its log entries are kept until ReleaseLog; after a restart, until the next
+// trim.
 func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	s := d.storeNamed(name)
 	if s != nil {
 		_ = s.markClosed() // its user may have done so
-		_ = d.log.Sync()   // whoever waits for what was appended is told
+		_ = d.log.Sync()   // runs pending callbacks
 		s.dropping.Store(true)
 		s.lockFlush()
 		defer s.flushMu.Unlock()
@@ -68,7 +68,7 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	} else if state, err := peekState(d.path(name)); err == nil {
 		a.file = state.file
 	} else {
-		a = d.FindQuarantined(name) // an attempt before has come as far as that
+		a = d.FindQuarantined(name) // an earlier attempt may have renamed it
 	}
 	d.mu.Lock()
 	if b := d.blocked[name]; b != nil && b.from != wal.MaxPosition {
@@ -89,12 +89,12 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	}
 	d.mu.Unlock()
 	if s != nil {
-		d.freed(s.freeMemtables()) // last: until then they keep the log
+		d.freed(s.freeMemtables()) // last: until now they pinned the log
 	}
 	return a, nil
 }
 
-// FindQuarantined is the quarantined store that was called name, of an earlier run.
+// FindQuarantined returns the store that was quarantined under name before a restart.
 func (d *Disk) FindQuarantined(name string) *Quarantined {
 	a := &Quarantined{name: name, path: d.path(name) + quarantineSuffix}
 	if state, err := peekState(a.path); err == nil {
@@ -103,7 +103,7 @@ func (d *Disk) FindQuarantined(name string) *Quarantined {
 	return a
 }
 
-// ReleaseLog lets the log go without the entries of a.
+// ReleaseLog allows the log entries of a to be trimmed.
 func (d *Disk) ReleaseLog(a *Quarantined) error {
 	d.mu.Lock()
 	delete(d.blocked, a.name+quarantineSuffix)
@@ -111,13 +111,12 @@ func (d *Disk) ReleaseLog(a *Quarantined) error {
 	return d.trim()
 }
 
-// RemoveQuarantined deletes the file of the store that was called name and put out of
-// the way; it is no error if there is none.
+// RemoveQuarantined deletes the quarantined file of name, if there is one.
 func (d *Disk) RemoveQuarantined(name string) error {
 	return vfs.RemoveDurably(d.fsys, d.path(name)+quarantineSuffix)
 }
 
-// ListQuarantined are the names that the stores had whose files are out of the way, sorted.
+// ListQuarantined returns the former names of the quarantined files, sorted.
 func (d *Disk) ListQuarantined() ([]string, error) {
 	return d.files(func(name string) (string, bool) { return strings.CutSuffix(name, quarantineSuffix) })
 }

@@ -20,7 +20,7 @@ import (
 // All integers are big endian.
 const recordHeader = 4 + 1 + wire.StampSize
 
-// checksumSize is the checksum that precedes a sealed value.
+// checksumSize is the size of the checksum that precedes every stored value.
 const checksumSize = 4
 
 // checksum is CRC-32C over key and b, so that a value under a wrong key is noticed.
@@ -51,7 +51,7 @@ func parseRecord(key, b []byte) (vnodes.Record, error) {
 	return recordOf(b), nil
 }
 
-// cloneRecord is parseRecord into memory of the caller's own.
+// cloneRecord is parseRecord with a copy of the value.
 func cloneRecord(key, b []byte) (vnodes.Record, error) {
 	r, err := parseRecord(key, b)
 	if len(r.Value) > 0 {
@@ -62,7 +62,7 @@ func cloneRecord(key, b []byte) (vnodes.Record, error) {
 	return r, err
 }
 
-// recordOf reads a stored form that is known to be whole, as parseRecord does.
+// recordOf is parseRecord without verification.
 func recordOf(b []byte) vnodes.Record {
 	be := binary.BigEndian
 	r := vnodes.Record{
@@ -75,14 +75,13 @@ func recordOf(b []byte) vnodes.Record {
 	return r
 }
 
-// addChecksum is v with a checksum over key and v before it: for what is stored and is
-// no record.
+// addChecksum prefixes v with a checksum of key and v. It is for values other than records.
 func addChecksum(key string, v []byte) []byte {
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, checksumSize+len(v)), checksum([]byte(key), v))
 	return append(b, v...)
 }
 
-// verifyChecksum undoes seal; the result shares b's memory.
+// verifyChecksum undoes addChecksum. The result shares b's memory.
 func verifyChecksum(key string, b []byte) ([]byte, error) {
 	if len(b) < checksumSize || binary.BigEndian.Uint32(b) != checksum([]byte(key), b[checksumSize:]) {
 		return nil, fmt.Errorf("checksum of %q: %w", key, ErrCorrupt)
@@ -124,7 +123,7 @@ func recordDigest(key []byte, r *vnodes.Record) Digest {
 	return d
 }
 
-// sum makes d the digest of what it and o describe.
+// sum adds o to d.
 func (d *Digest) sum(o Digest) {
 	d.Records += o.Records
 	d.Live += o.Live
@@ -140,13 +139,13 @@ func (d *Digest) subtract(o Digest) {
 	d.Sum -= o.Sum
 }
 
-// digestOf is the digest of one record, which lies under key in its stored form.
+// digestOf is recordDigest for a stored form.
 func digestOf(key, stored []byte) Digest {
 	r := recordOf(stored)
 	return recordDigest(key, &r)
 }
 
-// Bounds of what a Store takes. Both leave room above what the doors let in.
+// Limits of a Store. Both are above those of the client protocols.
 const (
 	MaxKeySize   = 128 << 10
 	maxValueSize = 1 << 30

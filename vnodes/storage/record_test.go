@@ -127,7 +127,7 @@ func TestShortKey(t *testing.T) {
 	}
 }
 
-// A head comes before the value, in the room that a store has left there or in a copy.
+// A head comes before the value, in the space that a store has left there or in a copy.
 func TestBehind(t *testing.T) {
 	key, value := []byte("k"), []byte("value")
 	kept := appendRecord(nil, key, &vnodes.Record{Stamp: vnodes.Stamp{Time: 1}, Value: value})

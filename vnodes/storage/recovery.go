@@ -13,14 +13,14 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
-// recovery fills the tables of a Disk's stores from the log, when it is opened.
+// recovery fills the memtables of a Disk's stores from the log, when it is opened.
 type recovery struct {
 	disk   *Disk
 	mu     sync.Mutex
 	byFile map[uint64]*diskStore // made before the log is read, then only read
 }
 
-// newRecovery reads which files there are, and what each of them holds already.
+// newRecovery reads the state of every store file.
 func (d *Disk) newRecovery() (*recovery, error) {
 	if err := d.removeTempFiles(); err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (d *Disk) newRecovery() (*recovery, error) {
 	return r, readers.Wait()
 }
 
-// syncDirs makes durable which files there are.
+// syncDirs syncs all directories.
 func (d *Disk) syncDirs() error {
 	return filepath.WalkDir(d.dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
@@ -54,8 +54,8 @@ func (d *Disk) syncDirs() error {
 	})
 }
 
-// syncedState is what the file under name says of itself, durably. The log goes by its
-// word, and what a killed process has written may still be on its way to the disk.
+// syncedState syncs a file and reads its state. A killed process may have left unsynced writes,
+// and the log must not be trimmed on the strength of those.
 func (d *Disk) syncedState(name string) (state fileState, err error) {
 	f, err := d.fsys.Open(d.path(name))
 	if err != nil {
@@ -69,14 +69,14 @@ func (d *Disk) syncedState(name string) (state fileState, err error) {
 	if err != nil {
 		return state, err
 	}
-	sealed, err := readMetaValue(f, size, stateKey)
+	stored, err := readMetaValue(f, size, stateKey)
 	if err != nil {
 		return state, err
 	}
-	return decodeFileState(sealed)
+	return decodeFileState(stored)
 }
 
-// add finds out what the file under name holds.
+// add registers the file under name for replay.
 func (r *recovery) add(name string) {
 	state, err := r.disk.syncedState(name)
 	r.mu.Lock()
@@ -85,7 +85,7 @@ func (r *recovery) add(name string) {
 	case errors.Is(err, fs.ErrNotExist):
 		return
 	case err != nil:
-		// It may be whole, and readable soon, but without what the log has for it.
+		// Block it: it may become readable later, but will have missed the replay.
 		b := &blocked{err: fmt.Errorf("read its state: %w", err)}
 		if errors.Is(err, ErrCorrupt) && !isIOError(err) {
 			b.from = wal.MaxPosition
@@ -104,19 +104,18 @@ func (r *recovery) add(name string) {
 	r.byFile[state.file] = s
 }
 
-// isIOError reports whether err says that a file could not be read, not what is in it.
+// isIOError tells a failed read from bad content.
 func isIOError(err error) bool {
 	_, ok := errors.AsType[*fs.PathError](err)
 	return ok
 }
 
-// block lets nobody open s.
+// block makes Open fail for s.
 func (r *recovery) block(s *diskStore, err error) {
 	r.disk.blocked[s.name] = &blocked{err: err, from: s.state.covered}
 }
 
-// replay puts an entry's records into the table of the store that it is of, if that
-// is still there and has not got them in its file.
+// replay applies a log entry, unless its store was dropped or has flushed it.
 func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
 	s := r.byFile[file]
 	if s == nil || at < s.state.covered {
@@ -125,7 +124,7 @@ func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
 	writes, err := ParseWrites(payload)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil { // its checksum says that this is what was written
+	if err != nil { // despite a valid checksum
 		s.failed = fmt.Errorf("%w: entry %v of the commit log: %w", ErrCorrupt, at, err)
 		return
 	}
@@ -135,8 +134,7 @@ func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
 	}
 }
 
-// finish keeps the stores that have got records back and blocks those that have
-// not got all.
+// finish registers the stores with replayed records, and blocks those that lost entries.
 func (r *recovery) finish(damages []wal.Damage) {
 	d := r.disk
 	for file, s := range r.byFile {

@@ -26,7 +26,7 @@ func holds(t *testing.T, st Store, key, value string) {
 	}
 }
 
-// What a start has read from the log, and a clean stop finds no room for, stays there:
+// What a start has read from the log, and a clean stop finds no space for, stays there:
 // nobody has opened the store.
 func TestStopWithoutRoomKeepsLog(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{})

@@ -13,10 +13,9 @@ import (
 // file; a longer one comes from another replica.
 const maxSalvaged = 16 << 20
 
-// Salvage calls take with what can still be read of a quarantined store: the
-// records in pages of its file, and the entries in the log, whose checksums are
-// right. They are in no order, and some are old versions: they have to be merged
-// by their stamps. Not among them are records whose keys are longer than keySegment.
+// Salvage calls take with the records of a quarantined store whose checksums match, from its file
+// and from the log. They come in no order and include old versions, so the caller must merge
+// them. The file's records with keys of 16 KiB or more are not found.
 func (d *Disk) Salvage(a *Quarantined, take func([]Write) error) error {
 	err := salvageFile(a.path, take)
 	if err != nil || a.file == 0 {
@@ -30,7 +29,7 @@ func (d *Disk) Salvage(a *Quarantined, take func([]Write) error) error {
 	})
 }
 
-// salvageFile reads all leaf pages, whichever tree they are or were in.
+// salvageFile reads all leaf pages, including freed ones.
 func salvageFile(path string, take func([]Write) error) (err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

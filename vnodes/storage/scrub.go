@@ -13,7 +13,7 @@ import (
 
 const (
 	scrubFirst = 2 * time.Second // after the start, before the first pass
-	scrubTries = 3               // of a file that changes meanwhile; then its checkpoints wait
+	scrubTries = 3               // attempts at a changing file; the last one blocks its flushes
 )
 
 // scrubCounts are what the scrub has read.
@@ -28,8 +28,7 @@ func (d *Disk) Scrubbed() (records, size, passes int64) {
 // reported to Options.Damaged; err means that the check could not be made.
 func (d *Disk) Verify(name string) (found, err error) { return d.scrubFile(name, nil) }
 
-// scrub reads all files and the log again and again, at a bounded rate, and tells
-// of what is damaged before anybody needs it.
+// scrub verifies all files and the log repeatedly, at a limited rate, until Close.
 func (d *Disk) scrub() {
 	for rest := scrubFirst; d.sleep(rest); {
 		began := time.Now()
@@ -55,7 +54,7 @@ func (d *Disk) sleep(wait time.Duration) bool {
 
 var errStopped = errors.New("the disk is closing")
 
-// Scrub is one pass.
+// Scrub verifies all files and the log once. Damage is reported to Options.Damaged.
 func (d *Disk) Scrub() error {
 	names, err := d.List()
 	if err != nil {
@@ -70,8 +69,7 @@ func (d *Disk) Scrub() error {
 	return d.scrubLog(pace)
 }
 
-// scrubFile checks one store's file and tells of damage: to its caller too. The
-// error says that the pass is at its end.
+// scrubFile verifies one file. It reports and returns damage as found; err ends the pass.
 func (d *Disk) scrubFile(name string, pace *scrubLimiter) (found, err error) {
 	for try := 1; ; try++ {
 		found, again, err := d.scrubOnce(name, pace, try == scrubTries)
@@ -81,10 +79,9 @@ func (d *Disk) scrubFile(name string, pace *scrubLimiter) (found, err error) {
 	}
 }
 
-// scrubOnce reads the file from one end to the other. It is read without a
-// transaction, which would keep bbolt from using pages again: what looks damaged in
-// a file that has changed meanwhile may not be. again asks for another try; the last
-// one holds checkpoints up, and reads as fast as it can.
+// scrubOnce reads the file without a transaction, which would keep bbolt from reusing pages. A
+// concurrent update can therefore look like damage, in which case again is true. The last attempt
+// blocks flushes and runs at full speed.
 func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found error, again bool, err error) {
 	if s := d.storeNamed(name); s != nil && last {
 		s.lockFlush()
@@ -140,15 +137,14 @@ func (d *Disk) verify(key, stored []byte) error {
 	return err
 }
 
-// scrubLimiter keeps the scrub at the disk's rate and lets others go first.
+// scrubLimiter limits one pass to Options.ScrubBytes.
 type scrubLimiter struct {
 	disk  *Disk
 	began time.Time
 	done  int64
 }
 
-// wait counts n bytes that were read, and waits for as long as they are ahead of
-// the rate.
+// wait accounts for n bytes read, and sleeps if the pass is ahead of its rate.
 func (p *scrubLimiter) wait(n int) error {
 	if p.disk.stopping() {
 		return errStopped
@@ -163,7 +159,7 @@ func (p *scrubLimiter) wait(n int) error {
 	return nil
 }
 
-// pacedReader reads a file at a pace, or as fast as it can without one.
+// pacedReader limits reads by pace, unless that is nil.
 type pacedReader struct {
 	r    io.ReaderAt
 	pace *scrubLimiter

@@ -21,13 +21,13 @@ var errCrashed = errors.New("the machine is off")
 // of them would not survive a power cut:
 //
 //   - the bytes that were written through a logFile since its last sync
-//   - the names that were made, changed or removed since the last syncDir of their folder
+//   - the names that were made, changed or removed since the last syncDir of their directory
 //
 // What bbolt writes itself counts as synced, and folders survive at once. Every
 // sync, rename, removal and creation is a step: hook runs before and after each.
 type simDisk struct {
 	vfs.OS
-	root string // the Disk's folder
+	root string // the Disk's directory
 	dir  string // the log's
 
 	mu      sync.Mutex

@@ -155,7 +155,7 @@ func replaceFile(path string, content []byte) error {
 	return os.WriteFile(path, content, 0o600)
 }
 
-// A new file replaces one, as a checkpoint does it. At whatever step the power is
+// A new file replaces one, as a flush does it. At whatever step the power is
 // cut, the old content or the whole new one is there, and after the last the new one.
 func TestSimDiskReplace(t *testing.T) {
 	outcomes := map[string]int{}

@@ -115,7 +115,7 @@ func (b *notebook) await(t *testing.T, acked int64) {
 }
 
 // Nothing acknowledged is lost, no batch is half there, nothing deleted is back,
-// whenever the process dies: while it writes, checkpoints, makes and drops stores,
+// whenever the process dies: while it writes, flushes, makes and drops stores,
 // and while it starts.
 func TestSoakKill(t *testing.T) {
 	rounds := soakRounds

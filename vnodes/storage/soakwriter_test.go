@@ -288,7 +288,7 @@ func (w *soakWriter) settle() {
 	}
 }
 
-// soakFailed ends the process: nothing may fail while the disk is whole.
+// soakFailed ends the process: nothing may fail while the disk is intact.
 func soakFailed(err error) {
 	fmt.Fprintln(os.Stderr, "the writer failed:", err)
 	os.Exit(1)
@@ -344,7 +344,7 @@ func (w *soakWriter) reopen() (err error) {
 }
 
 // TestSoakWriter is the process that TestSoakKill kills. Small limits let
-// checkpoints, new segments and trims go on all the time.
+// flushes, new segments and trims go on all the time.
 func TestSoakWriter(t *testing.T) {
 	dir := os.Getenv("RINGCORE_SOAK_WRITER")
 	if dir == "" {

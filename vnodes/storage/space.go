@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Level says how short of room a disk is.
+// Level classifies the free space of a disk.
 type Level int
 
-// The levels. At each one all that the one before refuses is refused too.
+// Each level includes the restrictions of the one before.
 const (
 	Roomy    Level = iota
-	Low            // partitions that would move here, and slots that would be filled, are refused
-	Critical       // commands, effects, hints and chunks are refused; reads go on
+	Low            // incoming handoffs and backfills are refused
+	Critical       // all writes are refused; reads continue
 )
 
 func (l Level) String() string {
@@ -27,26 +27,25 @@ func (l Level) String() string {
 	return "ok"
 }
 
-// Space is the room on the disk of the data directory as it was lately.
+// Space describes the free space of the data directory's disk.
 type Space struct {
-	Known    bool  // false: the system does not say; then nothing is refused until a write fails
+	Known    bool  // if false, nothing is refused until a write fails
 	Free     int64 // bytes that this process may use
 	Total    int64
-	Low      int64 // with less free than this the level is Low
-	Critical int64 // and with less than this Critical; never less than Reserve
-	Reserve  int64 // to write what is in memory into the files, and to shorten the log
+	Low      int64 // threshold of level Low
+	Critical int64 // threshold of level Critical; at least Reserve
+	Reserve  int64 // needed to flush all memtables and trim the log
 	Level    Level
 }
 
-// Mark is an amount of room: bytes, or a percentage of the disk. Zero means the
-// default of whatever it is for.
+// Mark is a threshold of free space, in bytes or as a percentage of the disk. Zero means the
+// default.
 type Mark struct {
 	Bytes   int64
 	Percent float64
 }
 
-// defaultMark is a part of the disk, but not more than most: what is kept free of
-// a large disk is meant for the same amount of work as of a small one.
+// defaultMark is a percentage of the disk, capped at limit bytes.
 type defaultMark struct {
 	percent float64
 	limit   int64
@@ -111,12 +110,11 @@ func ParseMark(s string) (Mark, error) {
 	return Mark{Bytes: max(int64(n*float64(unit)), 1)}, nil
 }
 
-// SpaceError refuses work for which there is no room on the disk. It surely has
-// not been done, and may be tried again when there is room.
+// SpaceError reports work that was refused for lack of disk space. It is safe to retry.
 type SpaceError struct {
 	Doing string // what was refused
 	Free  int64
-	Need  int64 // free bytes with which it would be done
+	Need  int64 // free bytes required
 }
 
 func (e *SpaceError) Error() string {
@@ -127,10 +125,10 @@ func (e *SpaceError) Error() string {
 // Is makes a SpaceError match ErrDiskFull.
 func (e *SpaceError) Is(target error) bool { return target == ErrDiskFull }
 
-// ErrDiskFull reports that something was not done for want of room on the disk.
+// ErrDiskFull matches every *SpaceError.
 var ErrDiskFull = errors.New("the disk is full")
 
-// sizeText is a number of bytes for people.
+// sizeText formats a size for messages.
 func sizeText(n int64) string {
 	switch {
 	case n < 10<<10:

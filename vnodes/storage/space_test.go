@@ -60,7 +60,7 @@ func TestLevels(t *testing.T) {
 	}
 }
 
-// While room is short everything in memory goes to the files, the log shrinks, and
+// While space is short everything in memory goes to the files, the log shrinks, and
 // old segments are given back.
 func TestFullDiskShortensLog(t *testing.T) {
 	dir := t.TempDir()
@@ -89,13 +89,13 @@ func TestSmallDiskLimits(t *testing.T) {
 	}
 }
 
-// The room that is kept is enough for full tables and a copy of the largest file.
+// The space that is kept is enough for full memtables and a copy of the largest file.
 func TestReserve(t *testing.T) {
 	room := storagetest.NewSpaceFS(vfs.OS{})
 	d := openDisk(t, t.TempDir(), Options{FS: room, MemtableBytes: 1 << 20, Critical: Mark{Bytes: 1}, Low: Mark{Bytes: 1}})
 	st := createStore(t, d)
 	least := d.Space().Reserve
-	if least < 5<<20 { // twice the tables at their most, a segment, and what nobody counts
+	if least < 5<<20 { // twice the memtables at their most, a segment, and what nobody counts
 		t.Errorf("%d", least)
 	}
 	for i := range 4 {
@@ -110,7 +110,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// The sender says how much it brings: what would leave too little room is refused
+// The sender says how much it brings: what would leave too little space is refused
 // before it comes.
 func TestHandoffNeedsRoom(t *testing.T) {
 	room := storagetest.NewSpaceFS(vfs.OS{})

@@ -30,7 +30,7 @@ type Storage interface {
 	Remove(name string) error
 }
 
-// IdentityOf is what st, made by a Storage, was created with.
+// IdentityOf returns the identity that st was created with.
 func IdentityOf(st Store) Identity {
 	switch st := st.(type) {
 	case *diskStore:
@@ -50,11 +50,10 @@ func (id Identity) check(asked Identity) error {
 	return nil
 }
 
-// tempSuffix ends the name of a file that is being made.
+// tempSuffix marks an incomplete file.
 const tempSuffix = ".tmp"
 
-// quarantineSuffix ends the name of a damaged file that was put out of the way. It
-// is no store's: nobody lists or opens it, and its entries in the log are nobody's.
+// quarantineSuffix marks a quarantined file, which List, Open and replay ignore.
 const quarantineSuffix = ".aside"
 
 func checkName(name string) error {

@@ -32,7 +32,7 @@ import (
 //
 // RINGCORE_BENCH_STORAGE is how long each measurement takes ("3s"); empty skips
 // it. RINGCORE_BENCH_SUSTAINED is how long (b) is measured with 64 callers at the
-// end, so that checkpoints run throughout. RINGCORE_BENCH_KEYS, _CALLERS, _SUBJECTS
+// end, so that flushes run throughout. RINGCORE_BENCH_KEYS, _CALLERS, _SUBJECTS
 // and _DIR change the rest.
 
 const (

@@ -9,58 +9,53 @@ import (
 
 // Store holds one vnode's records, tombstones included, ordered by key bytes.
 //
-// Append and Latest belong to the vnode's worker, one goroutine at a time; every
-// other method may be called from any goroutine beside them. Byte slices that a
-// Store returns are the caller's; those passed to it must not change afterwards.
+// Append and Latest must be called by one goroutine at a time; all other methods are safe for
+// concurrent use. Returned slices belong to the caller; slices passed in must not change
+// afterwards.
 type Store interface {
-	// Append enters writes, all or none, after everything appended before, and
-	// returns at once; it blocks only for back-pressure. done is called once, in
-	// append order, when they are durable (nil) or the store has failed. It runs on
-	// the store's goroutine, or in Append itself where there is nothing to wait for
-	// (in memory, after Close), and must not block. The writes replace what is
-	// there: merging was the caller's work. Refused, entering nothing, are keys that
-	// are empty or over 128 KiB and values over 1 GiB.
+	// Append applies writes atomically and in call order. They replace existing records: merging is
+	// up to the caller. It blocks only for back-pressure. done is called once, in append order, when
+	// the writes are durable or have failed, as they do if CheckWrites rejects them. It may run on
+	// another goroutine or inside Append, and must not block.
 	Append(writes []Write, done func(error))
-	// Latest is the newest record under key, also one that is appended and not yet durable.
+	// Latest returns the newest record under key, even if it is not durable yet.
 	Latest(key []byte) (vnodes.Record, bool, error)
 
 	// Get is the durable record under key.
 	Get(key []byte) (vnodes.Record, bool, error)
-	// Ascend calls fn with every durable record from key on, in key order, on one
-	// consistent snapshot per chunk: it holds no snapshot while fn runs for longer
-	// than one chunk. A record that is there throughout is seen once. It stops when fn
-	// returns false. The slices are valid only during the call.
+	// Ascend calls fn with every durable record whose key is at least from, in key order, until fn
+	// returns false. It reads in chunks, each a consistent snapshot. A record that exists throughout
+	// is seen exactly once. The slices are valid only during the call.
 	Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error
 
 	// Digest describes the appended state: number of records, tombstones included,
 	// and the sum over them of RecordHash. Two stores with equal digests hold the same.
 	Digest() Digest
-	// Tree is the hash tree of the appended state, exact as of one moment of the call.
+	// Tree returns the hash tree of a snapshot of the appended state.
 	Tree() (Tree, error)
-	// ID names these data, from when the store was made until it is dropped: no other
-	// store has ever had it, so that whoever has lost its data comes back with another.
-	// It is 0 once a store that was never written to is closed, or cannot be opened.
+	// ID is unique to this store from its creation until it is dropped, so a replica that loses its
+	// data gets a new one. It is 0 if the store has no file and cannot open or create one.
 	ID() uint64
 	// MaxTime is at least every stamp's time in the store.
 	MaxTime() uint64
 	// Sync waits until everything appended before is durable.
 	Sync() error
-	// Close waits for what was appended, then gives up the file. Later calls fail with ErrClosed.
+	// Close waits for what was appended, then releases the file. Later calls fail with ErrClosed.
 	Close() error
 	// Drop is Close, and deletes the file.
 	Drop() error
 }
 
-// maxScratch is the longest value for which memory is kept to be used again, in each vnode.
+// maxScratch is the longest value that LatestIn copies into scratch.
 const maxScratch = 4 << 10
 
-// ScratchStore is a Store that copies what is appended before Append returns, so that
-// a record that is only looked at need not be copied, or into memory that is used again.
+// ScratchStore is a Store with reads that avoid allocation. Its Append must copy the writes
+// before it returns, because they may point into scratch.
 type ScratchStore interface {
 	// LatestIn is Latest, but the value may be in scratch, which grows as needed.
 	LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, error)
-	// LatestStamp is the stamp of what Latest returns, zero for none. It does not notice
-	// damage in memory, nor behind the head of a record that is longer than keptScratch.
+	// LatestStamp returns the stamp of Latest's record, zero for none. It skips the checksums of
+	// records in memory and of long values.
 	LatestStamp(key []byte) (vnodes.Stamp, error)
 }
 
@@ -84,12 +79,12 @@ type Identity struct {
 	NodeID    string `json:"node_id"`
 	Service   string `json:"service"`
 	Partition int    `json:"partition"`
-	For       string `json:"for,omitempty"`     // a hint store's: the node whose slot it stands in for
-	Session   string `json:"session,omitempty"` // the transfer that filled it; empty for one born here
+	For       string `json:"for,omitempty"`     // for a hint store, the node that the hints are for
+	Session   string `json:"session,omitempty"` // the transfer that filled it; empty if it was created here
 }
 
-// Counter is a Store whose Digest may have much to count.
+// Counter is a Store that computes its Digest lazily and can do so in steps.
 type Counter interface {
-	// CountSome counts a part of that; false if nothing is left.
+	// CountSome does a few milliseconds of that work; false if none is left.
 	CountSome() (more bool)
 }

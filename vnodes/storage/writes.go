@@ -23,7 +23,7 @@ func AppendWrites(dst []byte, writes []Write) []byte {
 	return dst
 }
 
-// MaxEncodedSize is at least the length of what AppendWrites makes of writes.
+// MaxEncodedSize is an upper bound on the bytes that AppendWrites appends.
 func MaxEncodedSize(writes []Write) int {
 	return binary.MaxVarintLen32 + len(writes)*(2*binary.MaxVarintLen32+1+wire.StampSize) + BytesOf(writes)
 }
@@ -40,7 +40,7 @@ func AppendWrite(dst, key []byte, r *vnodes.Record) []byte {
 // empty value is nil.
 func ParseWrites(b []byte) ([]Write, error) { return ParseWritesInto([]Write{}, b) }
 
-// ParseWritesInto is ParseWrites, into the memory of writes if that is enough.
+// ParseWritesInto is ParseWrites, reusing the capacity of writes.
 func ParseWritesInto(writes []Write, b []byte) ([]Write, error) {
 	n, width := binary.Uvarint(b)
 	if width <= 0 {

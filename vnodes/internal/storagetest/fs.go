@@ -8,16 +8,18 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// FaultFS is a fileSystem of which a test lets operations fail, or stall: the
-// fault is asked before each operation, without any lock, and may block.
+// FaultFS calls a fault function before each operation, without a lock. The function may
+// fail the operation or block.
 type FaultFS struct {
 	vfs.FS
 	mu    sync.Mutex
 	fault func(op, path string) error
 }
 
+// NewFaultFS wraps the real file system.
 func NewFaultFS() *FaultFS { return &FaultFS{FS: vfs.OS{}} }
 
+// Set installs the fault function; nil removes it.
 func (f *FaultFS) Set(fault func(op, path string) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -34,6 +36,7 @@ func (f *FaultFS) ask(op, path string) error {
 	return fault(op, path)
 }
 
+// Create implements vfs.FS.
 func (f *FaultFS) Create(path string, size int64) (vfs.File, error) {
 	if err := f.ask("create", path); err != nil {
 		return nil, err
@@ -42,6 +45,7 @@ func (f *FaultFS) Create(path string, size int64) (vfs.File, error) {
 	return &faultFile{File: file, files: f, path: path}, err
 }
 
+// Open implements vfs.FS.
 func (f *FaultFS) Open(path string) (vfs.File, error) {
 	if err := f.ask("open", path); err != nil {
 		return nil, err
@@ -50,6 +54,7 @@ func (f *FaultFS) Open(path string) (vfs.File, error) {
 	return &faultFile{File: file, files: f, path: path}, err
 }
 
+// Rename implements vfs.FS.
 func (f *FaultFS) Rename(from, to string) error {
 	if err := f.ask("rename", to); err != nil {
 		return err
@@ -57,6 +62,7 @@ func (f *FaultFS) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
+// Remove implements vfs.FS.
 func (f *FaultFS) Remove(path string) error {
 	if err := f.ask("remove", path); err != nil {
 		return err
@@ -64,6 +70,7 @@ func (f *FaultFS) Remove(path string) error {
 	return f.FS.Remove(path)
 }
 
+// SyncDir implements vfs.FS.
 func (f *FaultFS) SyncDir(dir string) error {
 	if err := f.ask("sync of folder", dir); err != nil {
 		return err
@@ -71,7 +78,7 @@ func (f *FaultFS) SyncDir(dir string) error {
 	return f.FS.SyncDir(dir)
 }
 
-// faultFile is a file of faultFiles.
+// faultFile is a file of a FaultFS.
 type faultFile struct {
 	vfs.File
 	files *FaultFS
@@ -117,20 +124,23 @@ func (f *FaultFS) Stall(op string) (stalled <-chan struct{}, release func()) {
 	return begun, sync.OnceFunc(func() { close(end) })
 }
 
-// SpaceFS is a fileSystem on a disk of 100 MiB of which a test says how much is free.
+// SpaceFS reports the free space that the test sets.
 type SpaceFS struct {
 	vfs.FS
 	Free atomic.Int64
 }
 
+// SpaceTotal is the size of a SpaceFS.
 const SpaceTotal = 100 << 20
 
+// NewSpaceFS wraps under, with all space free.
 func NewSpaceFS(under vfs.FS) *SpaceFS {
 	f := &SpaceFS{FS: under}
 	f.Free.Store(SpaceTotal)
 	return f
 }
 
+// Space implements vfs.FS.
 func (f *SpaceFS) Space(string) (free, total int64, err error) {
 	return f.Free.Load(), SpaceTotal, nil
 }

@@ -71,6 +71,7 @@ func FlipBit(t testing.TB, path string, at int) {
 	}
 }
 
+// ReadFile returns the content of a file or fails the test.
 func ReadFile(t testing.TB, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(path)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// datasync is fdatasync, again if a signal came first.
+// datasync calls fdatasync, retrying on EINTR.
 func datasync(f *os.File) error {
 	for {
 		err := syscall.Fdatasync(int(f.Fd()))
@@ -19,11 +19,11 @@ func datasync(f *os.File) error {
 	}
 }
 
-// oneCallFails is set when the system, or the file system, has refused writeSynced's one call.
+// oneCallFails is set once pwritev2 with RWF_DSYNC has been refused.
 var oneCallFails atomic.Bool
 
-// writeSynced writes b at offset at of f and syncs that part: one call of the system where
-// it can be (Linux 4.7), since each has the Go scheduler look for another thread.
+// writeSynced writes and syncs b in one system call where possible (Linux 4.7), because each
+// blocking call makes the Go scheduler hand over to another thread.
 func writeSynced(f *os.File, b []byte, at int64) error {
 	fd := int(f.Fd())
 	for len(b) > 0 && !oneCallFails.Load() {
@@ -44,8 +44,7 @@ func writeSynced(f *os.File, b []byte, at int64) error {
 	return WriteThenSync(osFile{f}, b, at)
 }
 
-// writeBack has the system begin to write n bytes at offset at of f to the disk. It
-// is a hint: what was refused is left to datasync.
+// writeBack starts writeback of a range. Errors are left for datasync to report.
 func writeBack(f *os.File, at, n int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), at, n, unix.SYNC_FILE_RANGE_WRITE)
 }

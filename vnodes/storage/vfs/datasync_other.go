@@ -10,6 +10,5 @@ func datasync(f *os.File) error { return f.Sync() }
 // writeSynced writes b at offset at of f and syncs it.
 func writeSynced(f *os.File, b []byte, at int64) error { return WriteThenSync(osFile{f}, b, at) }
 
-// writeBack has the system begin to write n bytes at offset at of f to the disk,
-// where it can be asked to.
+// writeBack is not available on this platform.
 func writeBack(*os.File, int64, int64) {}

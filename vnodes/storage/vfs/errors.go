@@ -8,27 +8,26 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 )
 
-// IsDiskFull reports whether err may go away when there is room on the disk.
+// IsDiskFull reports whether err means a lack of disk space.
 func IsDiskFull(err error) bool {
 	return system.IsDiskFull(err)
 }
 
-// IsExhausted reports whether err may go away by itself: there is no room on the disk, or
-// the system has neither descriptor nor memory for one more open file.
+// IsExhausted reports whether err means a lack of disk space, descriptors or memory.
 func IsExhausted(err error) bool {
 	return IsDiskFull(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// IsRetryable reports whether err, of a transaction on a bbolt file or of the opening or
-// making of one, means that something was scarce and nothing has been written that
-// counts. The failed sync of a transaction has no path: nobody knows what it has lost.
+// IsRetryable reports whether opening, creating or updating a bbolt file failed for lack of
+// resources and changed nothing. A transaction's failed sync is not retryable, as it may have
+// lost data; bbolt returns it without a path.
 func IsRetryable(err error) bool {
 	var path *fs.PathError
 	var unmade *NotCreatedError
 	return IsExhausted(err) && (errors.As(err, &path) || errors.As(err, &unmade))
 }
 
-// NotCreatedError says that a file was not made, and is not there.
+// NotCreatedError wraps a failure that left no file behind.
 type NotCreatedError struct{ Err error }
 
 func (e *NotCreatedError) Error() string { return e.Err.Error() }

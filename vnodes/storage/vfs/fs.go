@@ -11,42 +11,40 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 )
 
-// FS is what the log, and the making of files, ask of the disk. Tests
-// put a disk in its place that loses what was not synced, tears writes, fails
-// and stalls. All methods may be called from any goroutine.
+// FS is a file system. It is safe for concurrent use.
 type FS interface {
-	// Create makes a file of size zero bytes, all of which lie on the disk. One of no
-	// size grows as it is written to.
+	// Create creates a file with size bytes of zeros allocated. With size 0 it grows as it is
+	// written.
 	Create(path string, size int64) (File, error)
 	Open(path string) (File, error)
 	// List is the names of the files in dir, sorted.
 	List(dir string) ([]string, error)
 	// MakeDir makes dir and the parents that it lacks, durably.
 	MakeDir(dir string) error
-	// Rename and remove are durable after syncDir.
+	// Rename and Remove are durable after SyncDir.
 	Rename(from, to string) error
 	Remove(path string) error
 	SyncDir(dir string) error
-	// Space is the room on the disk of dir, in bytes: free for this process, and in all.
+	// Space returns the bytes available to this process on the disk of dir, and the total.
 	Space(dir string) (free, total int64, err error)
 }
 
-// File is one open file of the log.
+// File is an open file.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
 	Size() (int64, error)
-	// Sync makes what was written inside the file's size durable.
+	// Sync makes earlier writes durable.
 	Sync() error
-	// Commit writes b at offset at, inside the file's size, and makes it durable, by u if it
-	// can. After an error neither may have happened.
+	// Commit writes b within the file's size and syncs it, through u if that is not nil. After an
+	// error the content of that range is unknown.
 	Commit(u *Ring, b []byte, at int64) error
-	// WriteBack begins to do so for a part, and waits for nothing.
+	// WriteBack starts writing a range to the disk and does not wait.
 	WriteBack(at, n int64)
 }
 
-// OS is the operating system's fileSystem.
+// OS is the operating system's FS.
 type OS struct{}
 
 type osFile struct{ *os.File }
@@ -63,7 +61,7 @@ func (f osFile) Sync() error                              { return datasync(f.Fi
 func (f osFile) Commit(u *Ring, b []byte, at int64) error { return u.commit(f.File, b, at) }
 func (f osFile) WriteBack(at, n int64)                    { writeBack(f.File, at, n) }
 
-// WriteThenSync is commit by its two parts.
+// WriteThenSync implements Commit with two calls.
 func WriteThenSync(f File, b []byte, at int64) error {
 	if _, err := f.WriteAt(b, at); err != nil {
 		return fmt.Errorf("write: %w", err)
@@ -74,8 +72,7 @@ func WriteThenSync(f File, b []byte, at int64) error {
 	return nil
 }
 
-// Create writes the zeros: a file that was only given a size would pay for its
-// blocks in every sync.
+// Create writes the zeros: a sparse file would allocate blocks during every sync.
 func (OS) Create(path string, size int64) (File, error) {
 	f, err := system.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -97,6 +94,7 @@ func (OS) Create(path string, size int64) (File, error) {
 	return osFile{f}, nil
 }
 
+// Open implements FS.
 func (OS) Open(path string) (File, error) {
 	f, err := system.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -105,6 +103,7 @@ func (OS) Open(path string) (File, error) {
 	return osFile{f}, nil
 }
 
+// List implements FS.
 func (OS) List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -119,6 +118,7 @@ func (OS) List(dir string) ([]string, error) {
 	return names, nil
 }
 
+// MakeDir implements FS.
 func (o OS) MakeDir(dir string) error {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
 		return nil
@@ -135,9 +135,14 @@ func (o OS) MakeDir(dir string) error {
 	return o.SyncDir(parent)
 }
 
+// Rename implements FS.
 func (OS) Rename(from, to string) error { return system.Rename(from, to) }
-func (OS) Remove(path string) error     { return os.Remove(path) }
-func (OS) SyncDir(dir string) error     { return system.SyncDir(dir) }
+
+// Remove implements FS.
+func (OS) Remove(path string) error { return os.Remove(path) }
+
+// SyncDir implements FS.
+func (OS) SyncDir(dir string) error { return system.SyncDir(dir) }
 
 // RenameDurably renames a file durably.
 func RenameDurably(fsys FS, from, to string) error {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Space is what the file system of dir has free for this process, and in all.
+// Space implements FS.
 func (OS) Space(dir string) (free, total int64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
@@ -17,7 +17,7 @@ func (OS) Space(dir string) (free, total int64, err error) {
 	return int64(st.Bavail) * block, int64(st.Blocks) * block, nil //nolint:unconvert // likewise
 }
 
-// Allocated is what a file takes of the disk, its holes not counted.
+// Allocated returns the disk usage of a file, excluding holes.
 func Allocated(info os.FileInfo) int64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return int64(st.Blocks) * 512 //nolint:unconvert // its type differs between systems

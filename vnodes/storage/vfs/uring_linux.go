@@ -13,27 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ring has the system do what takes long (Linux's io_uring) while its caller waits as for
-// a connection. A call that blocks would keep a thread, which Go's scheduler must replace,
-// and wake its watchdog (sysmon), which then looks every few ten microseconds whether the
-// call is over: a fourth of the CPU of small writes.
+// Ring writes through io_uring and waits in Go's network poller. A blocking system call would
+// instead occupy a thread, which the scheduler must replace, and keep sysmon polling. That
+// overhead is a large part of the CPU time of small writes.
 //
-// One goroutine at a time uses it. A nil Ring makes the plain calls.
+// It is not safe for concurrent use. A nil Ring makes blocking calls.
 //
 //	request → entries[tail] ─enter→ the system … done → results[head] → the poller wakes the caller
 type Ring struct {
 	file    *os.File // the ring itself: readable when there is a result
 	wait    syscall.RawConn
-	rings   []byte // both, shared with the system
+	rings   []byte // submission and completion rings, shared with the kernel
 	entries []byte // of uringEntry
 	at      uringSetup
 	number  uint64 // of the last request
-	result  int32  // its
+	result  int32  // of the last request
 	arrived func(uintptr) bool
-	refused bool // the kind of write that is needed: this system does not know it
+	refused bool // the kernel does not support synced writes on a ring
 }
 
-// uringSetup is struct io_uring_params: where things lie in the memory of the rings.
+// uringSetup is struct io_uring_params.
 type uringSetup struct {
 	entries, resultEntries, flags, threadCPU, threadIdle, features, workers uint32
 	_                                                                       [3]uint32
@@ -59,7 +58,7 @@ type uringEntry struct {
 // uringResult is struct io_uring_cqe.
 type uringResult struct {
 	number uint64
-	value  int32 // a negative one is an error's
+	value  int32 // -errno on failure
 	_      uint32
 }
 
@@ -72,8 +71,7 @@ const (
 	uringEntriesAt  = 0x10000000
 )
 
-// OpenRing is nil where the system has none, or does not let this process use it, as
-// in many containers.
+// OpenRing returns nil if io_uring is missing or forbidden, as in many containers.
 func OpenRing() *Ring {
 	u := new(Ring)
 	fd, _, errno := syscall.Syscall(unix.SYS_IO_URING_SETUP, 1, uintptr(unsafe.Pointer(&u.at)), 0)
@@ -109,11 +107,11 @@ func (u *Ring) open(fd int) error {
 	if err = errors.Join(err, u.file.SetReadDeadline(time.Time{})); err != nil { // fails unless the poller took the file
 		return err
 	}
-	_, err = u.do(uringEntry{op: uringNothing}) // some rules let a process set up a ring and not use it
+	_, err = u.do(uringEntry{op: uringNothing}) // a seccomp filter may allow setup but not enter
 	return err
 }
 
-// Close gives it up; no request may be under way.
+// Close releases the ring. No request may be in flight.
 func (u *Ring) Close() error {
 	if u == nil {
 		return nil
@@ -129,8 +127,7 @@ func (u *Ring) Close() error {
 
 func (u *Ring) word(at uint32) *uint32 { return (*uint32)(unsafe.Pointer(&u.rings[at])) }
 
-// do has the system serve a request, and returns the result. What e points to must not be on
-// a stack.
+// do submits a request and waits for its result. e must not point into a goroutine's stack.
 func (u *Ring) do(e uringEntry) (int32, error) {
 	u.number++
 	e.number = u.number
@@ -140,7 +137,7 @@ func (u *Ring) do(e uringEntry) (int32, error) {
 	*u.word(u.at.sq.array + 4*i) = i
 	atomic.StoreUint32(tail, *tail+1)
 	for {
-		taken, _, errno := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, u.file.Fd(), 1, 0, 0, 0, 0) // it waits for nobody
+		taken, _, errno := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, u.file.Fd(), 1, 0, 0, 0, 0) // does not block
 		if errno == 0 && taken == 1 {
 			break
 		}
@@ -182,7 +179,7 @@ func (u *Ring) commit(f *os.File, b []byte, at int64) error {
 		case err != nil:
 			return fmt.Errorf("write and sync: %w", err)
 		case errno == syscall.EINTR, errno == syscall.EAGAIN:
-		case errno == syscall.ECANCELED: // the thread that asked has ended, or the system may start none that writes
+		case errno == syscall.ECANCELED: // the submitting thread exited, or the kernel cannot start a worker
 			return writeSynced(f, b, at)
 		case errno == syscall.EINVAL, errno == syscall.EOPNOTSUPP:
 			u.refused = true

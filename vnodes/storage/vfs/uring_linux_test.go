@@ -51,7 +51,7 @@ func TestCommitOfAGroup(t *testing.T) {
 	}
 }
 
-// The system gives up what a thread has asked for when that ends, as one does whose goroutine
+// The system releases what a thread has asked for when that ends, as one does whose goroutine
 // had it to itself: the group is written all the same.
 func TestCommitOutlivesItsThread(t *testing.T) {
 	u := OpenRing()

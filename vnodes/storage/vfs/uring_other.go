@@ -4,11 +4,13 @@ package vfs
 
 import "os"
 
-// Ring is nothing here: it makes the plain calls.
+// Ring is a placeholder on platforms without io_uring.
 type Ring struct{}
 
+// OpenRing returns nil.
 func OpenRing() *Ring { return nil }
 
+// Close does nothing.
 func (*Ring) Close() error { return nil }
 
 // commit writes b at offset at of f and syncs it.

@@ -2,21 +2,19 @@ package wal
 
 import "time"
 
-// A sync costs about the same for one entry as for a hundred, and so does waking all
-// those whose entries it brings. So when many entries come the writer lets some gather
-// before it begins: for about as long as a sync takes, which makes an entry wait half as
-// long again at most, and syncs half as many. When few come it begins at once: a lone
-// caller would wait for nobody.
+// A sync costs about the same for one entry as for a hundred. Under load the writer therefore
+// waits about one sync time for more entries, which halves the number of syncs and adds at most
+// half to the latency. A lone caller never waits.
 const (
-	delayMinEntries = 2                       // entries that must be likely to come, or the writer does not wait
+	delayMinEntries = 2                       // wait only if this many entries are expected meanwhile
 	delayMax        = 1600 * time.Microsecond // the longest wait
-	delayWindow     = 5 * time.Millisecond    // for how long what was seen lately counts
+	delayWindow     = 5 * time.Millisecond    // time constant of the arrival rate's average
 )
 
-// commitDelay is what the writer has seen of its entries lately. The writer alone uses it.
+// commitDelay computes that wait from moving averages. Only the writer uses it.
 type commitDelay struct {
 	rate  float64       // entries per second
-	sync  time.Duration // that a write and sync take
+	sync  time.Duration // duration of a write and sync
 	taken time.Time     // when entries were taken last
 }
 

@@ -7,21 +7,20 @@ import (
 	"math"
 )
 
-// The log is a row of segments, numbered from 1. A segment is a file of fixed
-// size: its header, twice, and entries one behind the other. What follows the
-// last entry, or the end that the next segment's header states, is garbage:
-// zeros, a torn write, or what the file held when it was another segment.
+// The log is a sequence of segments, numbered from 1. A segment is a file of fixed size with two
+// copies of its header, followed by entries. Anything after the last entry, or after the end
+// recorded in the next segment's header, is garbage: zeros, a torn write, or old content of a
+// reused file.
 //
 //	header: CRC-32C of the rest u32 | version u32 | magic u64 | log id 16 | number u64 | end of the segment before u32 | 0 u32 | oldest u64
 //	entry:  head | payload | foot
 //	head:   CRC-32C u32 | magic u32 | payload's CRC-32C u32 | payload length u32 | group u32 | stream u64
 //	foot:   CRC-32C u32 | offset of the head u32 | stream u64
 //
-// oldest is the number of the first segment that was needed when the segment was
-// begun. group is the offset at which the write began that the entry was part of.
-// Head and foot name the file, so that either tells whose entry is damaged. Their
-// checksums cover the log's id, the segment's number and their own offset too: no
-// entry is valid in another place. All integers are big endian.
+// oldest is the first untrimmed segment when this one was begun. group is the offset of the write
+// that included the entry. Head and foot both name the stream, so that either identifies a
+// damaged entry. Their checksums also cover the log id, the segment number and their offset, so
+// an entry is valid in one place only. Integers are big endian.
 const (
 	logMagic      = 0x52696e67434c6f67
 	logVersion    = 1
@@ -30,11 +29,10 @@ const (
 	entryMagic    = 0xa17e52c1
 	entryHead     = 28
 	entryFoot     = 16
-	entrySize     = entryHead + entryFoot // of one without payload
+	entrySize     = entryHead + entryFoot // overhead per entry
 )
 
-// trimStream is the file of entries by which the log says that the segments before
-// a number, their payload as u64, are not needed any more.
+// trimStream holds the log's own entries. Their payload, a u64, is the first untrimmed segment.
 const trimStream = 1
 
 // Position is a place in the log: segment number, offset. It orders all entries.
@@ -53,7 +51,7 @@ func (p Position) offset() int64   { return int64(p & (1<<32 - 1)) }
 
 func (p Position) String() string { return fmt.Sprintf("%d+%d", p.Segment(), p.offset()) }
 
-// ID tells one log from another.
+// ID identifies a log.
 type ID [16]byte
 
 // segmentInfo is a segment's header.
@@ -98,8 +96,7 @@ func parseHeader(b []byte, number uint64) (segmentInfo, bool) {
 	return segmentInfo{}, false
 }
 
-// newerHeader refuses a header that a newer version has written: taken for garbage, the
-// segment would be replaced, and what it holds lost.
+// newerHeader rejects a header of a newer format. Treating it as garbage would lose the segment.
 func newerHeader(b []byte) error {
 	be := binary.BigEndian
 	for ; len(b) >= headerCopy; b = b[headerCopy:] {
@@ -111,7 +108,7 @@ func newerHeader(b []byte) error {
 	return nil
 }
 
-// entrySeed is what the checksums of a segment's entries begin with.
+// entrySeed is the initial value of the checksums in a segment's heads and feet.
 func entrySeed(log ID, number uint64) uint32 {
 	var b [24]byte
 	copy(b[:], log[:])
@@ -119,10 +116,10 @@ func entrySeed(log ID, number uint64) uint32 {
 	return crc32.Checksum(b[:], castagnoli())
 }
 
-// checksumAt is the checksum of offset, u32, and b, which lies there.
+// checksumAt returns the checksum of offset, as u32, followed by b.
 func checksumAt(seed uint32, offset int64, b []byte) uint32 {
 	table, sum := castagnoli(), ^seed
-	for shift := 24; shift >= 0; shift -= 8 { // by hand: crc32 would have the four bytes on the heap
+	for shift := 24; shift >= 0; shift -= 8 { // by hand: a slice passed to crc32 would escape
 		sum = table[byte(sum)^byte(offset>>shift)] ^ sum>>8
 	}
 	return crc32.Update(^sum, table, b)
@@ -165,7 +162,7 @@ func parseHead(segment []byte, seed uint32, offset int64) (head, bool) {
 	return h, ok && offset+entrySize+h.length <= int64(len(segment))
 }
 
-// decodeHead reads the head that b is, and that lies at offset; false if it is not valid.
+// decodeHead decodes b, which was read at offset; false if it is invalid.
 func decodeHead(b []byte, seed uint32, offset int64) (head, bool) {
 	be := binary.BigEndian
 	if be.Uint32(b[4:]) != entryMagic || be.Uint32(b) != checksumAt(seed, offset, b[4:]) {
@@ -177,8 +174,7 @@ func decodeHead(b []byte, seed uint32, offset int64) (head, bool) {
 	}, true
 }
 
-// parseFoot reads the foot that ends at end of a segment: the offset of its head,
-// and its file; false if there is no valid one.
+// parseFoot reads the foot that ends at end and returns its entry's offset and stream.
 func parseFoot(segment []byte, seed uint32, end int64) (start int64, stream uint64, ok bool) {
 	at := end - entryFoot
 	if at < segmentHeader || end > int64(len(segment)) {
@@ -187,7 +183,7 @@ func parseFoot(segment []byte, seed uint32, end int64) (start int64, stream uint
 	return decodeFoot(segment[at:end], seed, at)
 }
 
-// decodeFoot reads the foot that b is, and that lies at offset at, likewise.
+// decodeFoot decodes b, which was read at offset at; false if it is invalid.
 func decodeFoot(b []byte, seed uint32, at int64) (start int64, stream uint64, ok bool) {
 	be := binary.BigEndian
 	if be.Uint32(b) != checksumAt(seed, at, b[4:]) {

@@ -11,14 +11,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// Log is the node's log. Everything that is appended while one write and
-// its sync are under way is the next write:
+// Log is a commit log. It is safe for concurrent use. Everything appended during one sync goes
+// into the next:
 //
 //	append → group → writer: pwrite, fdatasync, done callbacks
 //
-// Entries get their positions when they are appended, in segments that lie ready
-// on the disk. After the first failed write or sync nothing is tried again: all
-// that waits, and all that comes, ends with that error.
+// Entries get their positions when they are appended, in preallocated segments. A failed write or
+// sync is never retried: all pending and later appends fail with its error.
 type Log struct {
 	fsys                     vfs.FS
 	dir                      string
@@ -28,33 +27,33 @@ type Log struct {
 	cork                     Cork   // may be nil
 	wake                     func() // wakes the writer
 
-	durable      atomic.Uint64 // durableEnd
-	delay        commitDelay   // the writer's
-	uring        *vfs.Ring     // likewise; nil if there is none, as the next
+	durable      atomic.Uint64 // see Durable
+	delay        commitDelay   // this field and the next four belong to the writer
+	uring        *vfs.Ring     // nil if unavailable, as is timer
 	timer        *timer
-	commits      uint          // likewise, as the next
-	blockingTime time.Duration // what the last plain call took
+	commits      uint
+	blockingTime time.Duration // duration of the last commit without the ring
 
 	mu           sync.Mutex // held for memory operations only, never over I/O
 	work         sync.Cond  // the writer waits for groups, or for the end
 	segmentReady sync.Cond  // appenders wait for a segment
 	groups       []*group   // not taken by the writer; the last one grows
-	freeGroups   []*group   // for use again
+	freeGroups   []*group   // for reuse
 	active       *segment   // takes entries
 	offset       int64      // in active: of the next entry
 	next         *segment   // ready to be the active one, nil if there is none
 	old          []*segment // full or ended, oldest first
-	oldest       uint64     // number of the first segment that is needed, as far as the log says
-	preparing    bool       // the maker runs
-	prepareErr   error      // why it could not make the last one, at noRoomAt
+	oldest       uint64     // number of the first untrimmed segment
+	preparing    bool       // next is being created
+	prepareErr   error      // the lack of resources that prevented that
 	prepareErrAt time.Time
-	spaceLeft    int64 // on the disk, beyond what must be left; unknown if negative
-	lowSpace     bool  // the disk is: old segments are not kept
+	spaceLeft    int64 // disk space available to the log; negative if unknown
+	lowSpace     bool  // keep no spare segments
 	failed       error
 	closed       bool
 
 	broken chan struct{}  // closed when failed is set
-	wg     sync.WaitGroup // writer, maker
+	wg     sync.WaitGroup // the writer and prepareSegment
 }
 
 // segment is a file of the log.
@@ -74,25 +73,25 @@ type group struct {
 	acks    []ack
 }
 
-// ack is a caller who waits for a group; err is what he gets if that is durable.
+// ack is a callback that waits for a group. If err is set, it replaces the group's result.
 type ack struct {
 	done func(error)
 	err  error
 }
 
-// MaxPayload leaves an entry's end inside what a position can tell.
+// MaxPayload keeps an entry's end within the 32-bit offset of a Position.
 const MaxPayload = math.MaxUint32 - 1<<20
 
 // ErrClosed is returned after Close.
 var ErrClosed = errors.New("store is closed")
 
-// ErrNoSegment asks the caller of append to wait by awaitSegment.
+// ErrNoSegment tells the caller of Append to release its locks, call AwaitSegment and retry.
 var ErrNoSegment = errors.New("no segment is ready")
 
-// Append enters an entry with payload, whose checksum is sum, and returns its
-// position. done is called, in the order of all calls of append and after, when
-// it is durable or has failed. The error errNoSegment asks for awaitSegment and
-// another try; after any error nothing is entered and done is not called.
+// Append adds an entry without blocking and returns its position. stream must be at least 2, and
+// sum is Checksum(payload). done is called when the entry is durable or has failed, in the order
+// of all Append and After calls, and must not block. If Append returns an error, such as
+// ErrNoSegment, nothing was added and done is not called.
 func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)) (Position, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -117,8 +116,8 @@ func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)
 	return at, nil
 }
 
-// After calls done, with err if the log has not failed, after the callbacks of
-// everything appended before. After close it calls it at once.
+// After calls done after the callbacks of all earlier appends, with err or else the log's
+// failure. On a closed log it calls done at once.
 func (l *Log) After(err error, done func(error)) {
 	l.mu.Lock()
 	if l.closed {
@@ -141,7 +140,7 @@ func (l *Log) Sync() error {
 	return <-flushed
 }
 
-// usable says why nothing can be appended. The caller holds mu.
+// usable returns an error if the log is closed or has failed. The caller holds mu.
 func (l *Log) usable() error {
 	if l.closed {
 		return ErrClosed
@@ -149,7 +148,7 @@ func (l *Log) usable() error {
 	return l.failed
 }
 
-// group is the one that grows; if there is none the writer is woken. The caller holds mu.
+// group returns the open group, or starts one and wakes the writer. The caller holds mu.
 func (l *Log) group() *group {
 	if n := len(l.groups); n > 0 && l.groups[n-1].segment == l.active {
 		return l.groups[n-1]
@@ -229,7 +228,7 @@ func (l *Log) SizeBefore(p Position) (total int64) {
 	return total
 }
 
-// Close waits for what was appended, then gives up the files.
+// Close waits for what was appended, then releases the files.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -244,18 +243,18 @@ func (l *Log) Close() error {
 	return errors.Join(errs...)
 }
 
-// Cork gathers what a node has to say while somebody works through a batch of requests.
-// All methods may be called from any goroutine, and none blocks.
+// Cork lets the log batch its work with the network's. Its methods are safe for concurrent use
+// and do not block.
 type Cork interface {
-	// Hold has what is said written only at Release.
+	// Hold buffers replies until Release.
 	Hold()
 	Release()
-	// Keep has wake called when all batches under way have come to an end, or soon; false
-	// if there is none.
+	// Keep arranges for wake to be called when the request batches being read have ended, or after a
+	// short time. It returns false if none is being read.
 	Keep(wake func()) bool
 }
 
-// Freeze waits until nothing is on its way to the disk and keeps it so.
+// Freeze waits until everything is durable, and blocks appends until thaw. It is for crash tests.
 func (l *Log) Freeze() (thaw func()) {
 	for {
 		l.mu.Lock()

@@ -31,11 +31,11 @@ type Options struct {
 // replay is the state of reading the log in Open.
 type replay struct {
 	visit   func(stream uint64, at Position, payload []byte)
-	buffers sync.Pool // of *[]byte: what a segment is read into
+	buffers sync.Pool // of *[]byte, each for a whole segment
 
 	mu      sync.Mutex
-	damages []Damage // what of it cannot be read, in no order
-	oldest  uint64   // the first segment that was still needed, as far as entries say
+	damages []Damage // in no order
+	oldest  uint64   // the highest value of any trim entry
 }
 
 // foundSegment is a segment's file at start.
@@ -82,8 +82,7 @@ func Open(dir string, opts Options, visit func(stream uint64, at Position, paylo
 	return l, r.damages, nil
 }
 
-// findSegments reads the headers of all segments in dir, in order, and deletes
-// what a crash has left half made.
+// findSegments reads the headers of all segments in dir, in order, and deletes temporary files.
 func findSegments(fsys vfs.FS, dir string) ([]foundSegment, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -100,7 +99,7 @@ func findSegments(fsys vfs.FS, dir string) ([]foundSegment, error) {
 		}
 		number, err := strconv.ParseUint(strings.TrimSuffix(name, SegmentSuffix), 16, 64)
 		if err != nil || segmentName(number) != name {
-			continue // nothing of ours
+			continue // not a segment
 		}
 		s := foundSegment{number: number, path: path}
 		if err := s.readHeader(fsys); err != nil {
@@ -154,8 +153,8 @@ func (l *Log) replay(found []foundSegment, r *replay) error {
 		if s.number < l.oldest {
 			continue
 		}
-		// A gap behind the last one that was begun is what a start left that was killed
-		// while it removed the others.
+		// A gap after the last begun segment is harmless: an earlier Open crashed while removing unused
+		// segments.
 		if s.number > expected && i <= last {
 			r.lost(Damage{From: positionOf(expected, 0), To: positionOf(s.number, 0)})
 		}
@@ -174,7 +173,7 @@ func (l *Log) replay(found []foundSegment, r *replay) error {
 	return err
 }
 
-// buffer is n bytes to read into.
+// buffer returns a buffer of n bytes.
 func (r *replay) buffer(n int64) []byte {
 	if b, ok := r.buffers.Get().(*[]byte); ok && int64(cap(*b)) >= n {
 		return (*b)[:n]
@@ -197,7 +196,7 @@ func (l *Log) read(s *foundSegment, before uint64, followed bool, r *replay) (er
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	// What a killed process has written may still be on its way to the disk.
+	// A killed process may have left unsynced writes.
 	if err := f.Sync(); err != nil {
 		return err
 	}
@@ -232,7 +231,7 @@ func (l *Log) readBlank(s *foundSegment, scan *segmentScan, before uint64, follo
 		s.end = 0
 		return nil
 	}
-	// Nobody says any more where the segment before ends: any file may have lost entries there.
+	// The end of the previous segment is unknown now, so any stream may have lost entries there.
 	r.lost(Damage{From: positionOf(before, segmentHeader), To: positionOf(s.number, segmentHeader)})
 	s.end = scan.run()
 	r.lost(scan.damages...)
@@ -252,13 +251,13 @@ func (r *replay) take(stream uint64, at Position, payload []byte) {
 	}
 }
 
-// resume begins a new segment behind those that were found.
+// resume begins a new segment after those that were found.
 func (l *Log) resume(found []foundSegment) error {
 	number, previousEnd := uint64(1), int64(0)
 	last := lastBegun(found)
 	for i := range found {
 		s := &found[i]
-		if i <= last || s.end > 0 { // the latter: damaged
+		if i <= last || s.end > 0 { // begun, or has entries after a damaged header
 			l.old = append(l.old, &segment{number: s.number, path: s.path, length: s.length})
 			number, previousEnd = s.number+1, s.end
 			continue

@@ -8,8 +8,7 @@ import (
 	"io"
 )
 
-// Scan calls take with the writes of every whole entry of file in the segments from
-// that of position from on, and where the entry is.
+// Scan calls take with every intact entry of a stream, starting with the segment that holds from.
 func (l *Log) Scan(stream uint64, from Position, take func(at Position, payload []byte) error) error {
 	var failed error
 	for _, s := range l.segments() {
@@ -34,7 +33,7 @@ func (l *Log) Scan(stream uint64, from Position, take func(at Position, payload 
 	return nil
 }
 
-// segments are those that are needed and have been begun, oldest first.
+// segments returns the untrimmed segments, oldest first.
 func (l *Log) segments() []segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,10 +6,9 @@ import (
 	"hash/crc32"
 )
 
-// Damage is a part of the log that cannot be read: entries of a file, or, if that
-// is unknown (0), of any.
+// Damage is a range of lost entries. Stream is 0 if they could belong to any stream.
 type Damage struct {
-	From, To Position // where the entries began that it held: from <= entry < to
+	From, To Position // their positions are in [From, To)
 	Stream   uint64
 }
 
@@ -23,9 +22,9 @@ type segmentScan struct {
 	damages []Damage
 }
 
-// run visits all valid entries and returns where they end. A bad entry is a torn
-// write, and the end, if no valid entry follows that was written after it; else,
-// and wherever the end is known, it is damage.
+// run visits all valid entries and returns where they end. An invalid entry is damage if it is
+// known to have been durable: it is before a known end, or an entry of a later write follows.
+// Otherwise it is a torn tail.
 func (s *segmentScan) run() (end int64) {
 	end = int64(len(s.b))
 	at := int64(segmentHeader)
@@ -57,7 +56,7 @@ func (s *segmentScan) entry(at int64) (next int64, ok bool) {
 	return next, true
 }
 
-// valid reports whether the entry at offset at is whole.
+// valid reports whether the entry at offset at is intact.
 func (s *segmentScan) valid(at int64) (head, bool) {
 	h, ok := parseHead(s.b, s.seed, at)
 	if !ok {
@@ -88,9 +87,8 @@ func (s *segmentScan) nextAfter(bad int64) int64 {
 	}
 }
 
-// damaged notes what is lost between the bad entry at offset at and the valid one
-// at next, or the end, and returns where reading goes on. From both sides it finds
-// as many whole heads and feet as there are.
+// damaged records the loss between the invalid entry at offset at and offset next, and returns
+// next. It follows intact heads forwards and intact feet backwards to identify the streams.
 func (s *segmentScan) damaged(at, next int64) int64 {
 	low, high := at, next
 	for low < high {

@@ -20,8 +20,8 @@ const tempSuffix = ".tmp"
 // MinSegment is the size of the first segment, and of all while disk space is short.
 func (l *Log) MinSegment() int64 { return min(1<<20, l.segmentBytes) }
 
-// AwaitSegment waits until an entry with a payload of n bytes may find room. The
-// error says that there is none on the disk for now, or that the log has ended.
+// AwaitSegment waits until a segment is ready for a payload of n bytes. It fails if the disk is
+// full for now, or if the log is closed or has failed.
 func (l *Log) AwaitSegment(n int) error {
 	size := segmentHeader + entrySize + int64(n)
 	l.mu.Lock()
@@ -44,8 +44,7 @@ func (l *Log) AwaitSegment(n int) error {
 	}
 }
 
-// prepareSegment starts the maker of the next segment, at least size bytes long. The
-// caller holds mu.
+// prepareSegment starts creating the next segment, of at least size bytes. The caller holds mu.
 func (l *Log) prepareSegment(size int64) {
 	if l.preparing || l.next != nil || l.usable() != nil || l.prepareErr != nil && time.Since(l.prepareErrAt) < retryPause {
 		return
@@ -68,8 +67,7 @@ func (l *Log) prepareSegment(size int64) {
 	})
 }
 
-// nextLength is how long the next segment should be: not so long that it takes a
-// large part of what room there is. The caller holds mu.
+// nextLength is twice the active segment's length, limited by free space. The caller holds mu.
 func (l *Log) nextLength() int64 {
 	length := min(2*l.active.length, l.segmentBytes)
 	if l.spaceLeft >= 0 {
@@ -78,10 +76,10 @@ func (l *Log) nextLength() int64 {
 	return length
 }
 
-// segmentShare of the room on the disk is what a segment may take.
+// A segment takes at most 1/segmentShare of the free space.
 const segmentShare = 8
 
-// SetSpace says how much room the disk has for the log, and whether it is short of it.
+// SetSpace tells the log how much disk space it may use. While short, it keeps no spare segments.
 func (l *Log) SetSpace(left int64, known, short bool) {
 	l.mu.Lock()
 	l.spaceLeft, l.lowSpace = -1, short
@@ -91,7 +89,7 @@ func (l *Log) SetSpace(left int64, known, short bool) {
 	l.mu.Unlock()
 }
 
-// newSegment makes a segment's file, from one that is not needed any more if it can.
+// newSegment creates a segment's file, reusing a spare if possible.
 func (l *Log) newSegment(number uint64, length int64) (*segment, error) {
 	path := l.segmentPath(number)
 	s := &segment{number: number, path: path, length: length, seed: entrySeed(l.id, number)}
@@ -118,8 +116,7 @@ func (l *Log) newSegment(number uint64, length int64) (*segment, error) {
 	return s, nil
 }
 
-// takeSpare takes a segment that is not needed any more and long enough; nil if
-// there is none.
+// takeSpare removes and returns a spare of at least length bytes; nil if there is none.
 func (l *Log) takeSpare(length int64) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +129,7 @@ func (l *Log) takeSpare(length int64) *segment {
 	return nil
 }
 
-// spares are the old segments that are not needed any more. The caller holds mu.
+// spares returns the trimmed segments that still have files. The caller holds mu.
 func (l *Log) spares() []*segment {
 	for i, s := range l.old {
 		if s.number >= l.oldest {
@@ -142,8 +139,8 @@ func (l *Log) spares() []*segment {
 	return l.old
 }
 
-// Trim gives up the segments before the one that holds p. First the log says so,
-// durably, so that a segment that is missing without that is noticed.
+// Trim discards the segments before the one that holds p. It first logs that durably, so that
+// Open can tell a trimmed segment from a lost one.
 func (l *Log) Trim(p Position) error {
 	l.mu.Lock()
 	oldest := min(p.Segment(), l.active.number)
@@ -156,7 +153,7 @@ func (l *Log) Trim(p Position) error {
 	trimmed := make(chan error, 1)
 	if _, err := l.Append(trimStream, payload, Checksum(payload), func(err error) { trimmed <- err }); err != nil {
 		if errors.Is(err, ErrNoSegment) {
-			return nil // another time
+			return nil // the next Trim retries
 		}
 		return err
 	}
@@ -197,7 +194,7 @@ func (l *Log) removeSpares() error {
 	return l.fsys.SyncDir(l.dir)
 }
 
-// retryPause is how long something that found no room is not tried again.
+// retryPause is the delay before creating a segment is retried.
 const retryPause = time.Second
 
 func segmentName(number uint64) string { return fmt.Sprintf("%016x%s", number, SegmentSuffix) }

@@ -10,16 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timer wakes one goroutine to some ten microseconds: the runtime's timers are as late as a
-// millisecond when nothing else runs. It waits as for a connection, see uring. A nil timer
-// sleeps in the system, which keeps a thread.
+// timer sleeps on a timerfd, through Go's network poller. The runtime's timers can be a
+// millisecond late in an idle process, which is longer than most syncs. A nil timer blocks a
+// thread in nanosleep.
 type timer struct {
-	file *os.File // a timer of the system's: readable when it has struck
+	file *os.File // readable once it has expired
 	wait syscall.RawConn
 	rang func(fd uintptr) bool
 }
 
-// newTimer is nil where there are no such timers.
+// newTimer returns nil if timerfd is unavailable.
 func newTimer() *timer {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
@@ -34,12 +34,12 @@ func newTimer() *timer {
 	var strikes uint64
 	a.rang = func(fd uintptr) bool {
 		_, _, errno := syscall.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&strikes)), unsafe.Sizeof(strikes))
-		return errno != syscall.EAGAIN // any other outcome ends the wait: nobody would wake it again
+		return errno != syscall.EAGAIN // any other result ends the wait
 	}
 	return a
 }
 
-// pollable tells whether the runtime's poller takes f; else whoever waits for it does not wait.
+// pollable returns an error unless f is registered with the poller.
 func pollable(f *os.File) error { return f.SetReadDeadline(time.Time{}) }
 
 func (a *timer) close() error {

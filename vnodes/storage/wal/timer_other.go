@@ -4,7 +4,7 @@ package wal
 
 import "time"
 
-// timer is nothing here.
+// timer uses the runtime's timers on this platform.
 type timer struct{}
 
 func newTimer() *timer { return nil }

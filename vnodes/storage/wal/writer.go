@@ -15,7 +15,7 @@ func (l *Log) start() {
 	l.wg.Go(l.write)
 }
 
-// write is the writer.
+// write is the writer goroutine: it commits groups and runs their callbacks.
 func (l *Log) write() {
 	var last *segment
 	for groups := l.take(); len(groups) > 0; groups = l.take() {
@@ -39,9 +39,9 @@ func (l *Log) write() {
 	}
 }
 
-// take waits for groups to write; none are left when the log has been closed.
+// take waits for groups to write. It returns none once the log is closed and drained.
 func (l *Log) take() []*group {
-	// Those who were just answered go first: what they append next comes along.
+	// Let the callers just acknowledged run first, so that their next entries join this group.
 	runtime.Gosched()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,8 +63,8 @@ func (l *Log) take() []*group {
 	return groups
 }
 
-// fastSync is what a sync takes where there is no disk to wait for: a plain call is over
-// before another thread could have made it. One of quickTry is made plainly to see.
+// If a blocking commit takes less than fastSync, as on tmpfs, it is cheaper than the ring. One
+// commit in probeEvery blocks, to measure that.
 const (
 	fastSync   = 20 * time.Microsecond
 	probeEvery = 1024
@@ -105,7 +105,7 @@ func (l *Log) fail(err error) error {
 	return l.failed
 }
 
-// acknowledge tells all who wait for the group that it is durable, or err.
+// acknowledge runs the group's callbacks.
 func (l *Log) acknowledge(g *group, err error) {
 	if l.cork != nil {
 		l.cork.Hold()
@@ -119,7 +119,7 @@ func (l *Log) acknowledge(g *group, err error) {
 	}
 }
 
-// keptBuffer is the largest buffer that is kept for use again.
+// keptBuffer is the largest group buffer that is reused.
 const keptBuffer = 4 << 20
 
 func (l *Log) recycle(g *group) {
