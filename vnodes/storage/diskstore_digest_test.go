@@ -105,7 +105,7 @@ func copyStalled(t *testing.T, key string, then func(st *diskStore, release func
 
 // A key that was deleted is written again, and counted, while the file is copied without
 // its tombstone: it replaces nothing then.
-func TestDigestAfterReaping(t *testing.T) {
+func TestDigestAfterTombstoneGC(t *testing.T) {
 	copyStalled(t, "a", func(st *diskStore, release func()) {
 		put(t, st, "a", "again", 2)
 		if n := st.Digest().Records; n != 1 {

@@ -325,7 +325,7 @@ func TestThousandStores(t *testing.T) {
 
 // Readers see each batch whole or not at all, while records go from the log's
 // memtable to the file and files are closed and opened again.
-func TestReadersBesideCheckpoints(t *testing.T) {
+func TestReadersBesideFlushes(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{MemtableBytes: 128 << 10, OpenFiles: 1})
 	createNamed(t, d, "kv/other.bolt")
 	st := createStore(t, d)

@@ -123,7 +123,7 @@ func TestLogErrors(t *testing.T) {
 
 // A new file of a flush that cannot be made leaves the old one and the log. For
 // want of space it is tried again; any other error ends its store, and no other.
-func TestCheckpointFileErrors(t *testing.T) {
+func TestFlushFileErrors(t *testing.T) {
 	for _, op := range []string{"create", "write", "sync", "rename", "sync of folder"} {
 		for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
 			t.Run(op+", "+cause.Error(), func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 // A store that cannot be written keeps the log from its oldest record on. To write the
 // others again and again would not make that shorter.
-func TestFailedStoreHurriesNobody(t *testing.T) {
+func TestFailedStoreForcesNoFlushes(t *testing.T) {
 	opts := Options{SegmentBytes: 16 << 10, LogBytes: 64 << 10, FlushAge: time.Hour}
 	d := openDisk(t, t.TempDir(), opts)
 	failed, st := createStore(t, d).(*diskStore), createNamed(t, d, "kv/p0009.bolt")

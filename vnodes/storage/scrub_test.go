@@ -74,7 +74,7 @@ func TestScrubFindsDamage(t *testing.T) {
 }
 
 // Files that change while they are read are not taken for damaged ones.
-func TestScrubBesideCheckpoints(t *testing.T) {
+func TestScrubBesideFlushes(t *testing.T) {
 	d, told := scrubbed(t, Options{})
 	st := createNamed(t, d, "kv/p0000.bolt")
 	var ended atomic.Bool

@@ -56,9 +56,9 @@ func (c *countingCork) Keep(wake func()) bool {
 
 // While a batch is being read the log's writer sleeps; it is woken when the batch is over,
 // and holds the cork while it tells those who wait.
-func TestLogHeedsTheCork(t *testing.T) { synctest.Test(t, testLogHeedsTheCork) }
+func TestLogUsesCork(t *testing.T) { synctest.Test(t, testLogUsesCork) }
 
-func testLogHeedsTheCork(t *testing.T) {
+func testLogUsesCork(t *testing.T) {
 	cork, opts := &countingCork{}, testOptions()
 	opts.Cork = cork
 	l, _, _ := openLog(t, t.TempDir(), opts)
