@@ -28,6 +28,7 @@ func MaxEncodedSize(writes []Write) int {
 	return binary.MaxVarintLen32 + len(writes)*(2*binary.MaxVarintLen32+1+wire.StampSize) + BytesOf(writes)
 }
 
+// AppendWrite appends one write of that encoding, without the count.
 func AppendWrite(dst, key []byte, r *vnodes.Record) []byte {
 	dst = wire.AppendBytes(dst, key)
 	dst = append(dst, byte(r.Flags))
