@@ -33,6 +33,9 @@ func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.Nod
 		say.Token = c.cfg.Token
 	}
 	hello, err := greet(ctx, nc, say)
+	if socket.IsAlert(err) {
+		err = wire.Errorf(wire.Unauthenticated, "the node refuses the client certificate: %v", err)
+	}
 	if err != nil {
 		return nil, hello, fmt.Errorf("greet %s: %w", addr, errors.Join(err, nc.Close()))
 	}

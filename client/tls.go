@@ -10,7 +10,8 @@ import (
 )
 
 // LoadTLS makes a Config.TLS of a directory as ringcore certs writes it: ca.crt and, if they
-// are there, client.crt and client.key (or tls.crt and tls.key). It reads the files once.
+// are there, client.crt and client.key (or tls.crt and tls.key). A renewed client
+// certificate is picked up; ca.crt is read once.
 func LoadTLS(certsDir string) (*tls.Config, error) { return certs.ClientConfig(certsDir) }
 
 // connect opens a connection to addr, with TLS if c asks for it.

@@ -135,3 +135,6 @@ func (s *Server) Disconnect(node ring.NodeID) {
 		_ = c.Close()
 	}
 }
+
+// Disconnect closes the connection for requests to node, whose answers are not to be believed any more.
+func (p *Peers) Disconnect(node ring.NodeID) { p.peer(node).stop() }

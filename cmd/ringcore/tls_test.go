@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -172,8 +171,10 @@ func TestSecuringARunningCluster(t *testing.T) {
 		return nil
 	})
 
+	old := &process{name: "old client"}
+	certsRun(t, ca, "client", "old", "--role", "read", "--out", dirOf(old))
 	certsRun(t, ca, "rotate")
-	oldClient, _ := client.LoadTLS(ca)
+	copyBundle(old)
 	whileLoaded(t, "renewing certificates", ca, nodes, func() {
 		reloadEach(copyBundle)
 		reloadEach(issue)
@@ -184,14 +185,17 @@ func TestSecuringARunningCluster(t *testing.T) {
 		reloadEach(copyBundle)
 		restart(nodes[0], ca) // new connections in both directions
 	})
-	c, err := tls.Dial("tcp", nodes[1].addr, oldClient)
-	if err == nil {
-		defer c.Close()
-		_, err = c.Read(make([]byte, 1))
-	}
-	if !strings.Contains(fmt.Sprint(err), "unknown certificate authority") {
+	cfg := client.Config{Addrs: []string{nodes[1].addr}}
+	cfg.TLS, _ = client.LoadTLS(dirOf(old))
+	if _, err := client.Open(t.Context(), cfg); !errors.Is(err, client.ErrUnauthenticated) {
 		t.Errorf("a client of the old authority: %v", err)
 	}
+	certsRun(t, ca, "client", "old", "--role", "read", "--out", dirOf(old))
+	c, err := client.Open(t.Context(), cfg)
+	if err != nil {
+		t.Fatalf("the same client with renewed files: %v", err)
+	}
+	c.Close()
 }
 
 func savedState(t *testing.T, p *process) *metadata.State {
@@ -227,16 +231,18 @@ func TestTLSBench(t *testing.T) {
 	fmt.Println("CPU of three nodes and the client, µs per operation, median of 3\nop  callers   plain     TLS  ratio")
 	for _, op := range []string{"put", "get"} {
 		for _, callers := range []string{"1", "64"} {
-			var plain, secure []float64
-			for range 3 {
-				plain, secure = append(plain, cpu("", op, callers)), append(secure, cpu(ca, op, callers))
-			}
-			slices.Sort(plain)
-			slices.Sort(secure)
-			ratio := secure[1] / plain[1]
-			if fmt.Printf("%s %7s %7.1f %7.1f %6.2f\n", op, callers, plain[1], secure[1], ratio); ratio > 1.3 {
-				t.Errorf("%s with %s callers: TLS takes more than 1.3 times the CPU", op, callers)
-			}
+			t.Run(op+callers, func(t *testing.T) {
+				var plain, secure []float64
+				for range 3 {
+					plain, secure = append(plain, cpu("", op, callers)), append(secure, cpu(ca, op, callers))
+				}
+				slices.Sort(plain)
+				slices.Sort(secure)
+				ratio := secure[1] / plain[1]
+				if fmt.Printf("%s %7s %7.1f %7.1f %6.2f\n", op, callers, plain[1], secure[1], ratio); ratio > 1.3 {
+					t.Errorf("%s with %s callers: TLS takes more than 1.3 times the CPU", op, callers)
+				}
+			})
 		}
 	}
 }

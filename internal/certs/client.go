@@ -7,6 +7,7 @@ import (
 )
 
 // ClientConfig trusts the authorities in dir, and presents its client certificate if it has one.
+// That is read again for each full handshake, so it can be renewed.
 func ClientConfig(dir string) (*tls.Config, error) {
 	cfg, err := AnonymousConfig(dir)
 	name := pairName(dir, ClientName)
@@ -23,7 +24,13 @@ func ClientConfig(dir string) (*tls.Config, error) {
 	if _, err := verify(chain, cfg.RootCAs, x509.ExtKeyUsageClientAuth); err != nil {
 		return nil, fmt.Errorf("%s: %w; make a new one with ringcore certs client", certPath(dir, name), err)
 	}
-	return clientConfig(cfg.RootCAs, &pair), nil
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if renewed, _, err := readPair(dir, name); err == nil {
+			return &renewed, nil
+		}
+		return &pair, nil // the files are being replaced
+	}
+	return cfg, nil
 }
 
 // AnonymousConfig trusts the authorities in dir and presents no certificate.
@@ -32,7 +39,7 @@ func AnonymousConfig(dir string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return clientConfig(pool(trusted), nil), nil
+	return clientConfig(pool(trusted)), nil
 }
 
 // AnyHost is cfg accepting any node of its authorities, whatever host was dialled.
@@ -48,13 +55,9 @@ func AnyHost(cfg *tls.Config) *tls.Config {
 	return cfg
 }
 
-func clientConfig(roots *x509.CertPool, pair *tls.Certificate) *tls.Config {
+func clientConfig(roots *x509.CertPool) *tls.Config {
 	cfg := baseConfig()
 	cfg.RootCAs, cfg.ClientSessionCache = roots, tls.NewLRUClientSessionCache(sessionsKept)
-	if pair != nil {
-		// Presented even to a server that asks for another authority: its alert then names the cause.
-		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair, nil }
-	}
 	return cfg
 }
 

@@ -90,7 +90,9 @@ func (n *Node) read() (*loaded, error) {
 	for _, c := range chain { // with the authority, of which a join token has only the hash
 		pair.Certificate = append(pair.Certificate, c.Raw)
 	}
-	l := &loaded{name: name, chain: chain, trusted: trusted, server: baseConfig(), dial: AnyHost(clientConfig(roots, &pair))}
+	l := &loaded{name: name, chain: chain, trusted: trusted, server: baseConfig(), dial: AnyHost(clientConfig(roots))}
+	// Presented even to a server that asks for another authority: its alert then names the cause.
+	l.dial.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	l.server.Certificates = []tls.Certificate{pair}
 	l.server.ClientAuth, l.server.ClientCAs = tls.VerifyClientCertIfGiven, roots
 	return l, nil
@@ -130,10 +132,13 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUs
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return nil, fmt.Errorf("the certificate is not signed by an authority in ca.crt, but by %q: it may be of another cluster", chain[0].Issuer.CommonName)
 	}
-	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.IncompatibleUsage {
+	switch e, invalid := errors.AsType[x509.CertificateInvalidError](err); {
+	case invalid && e.Reason == x509.Expired: // without the current time, so that the warning is logged once
+		return nil, fmt.Errorf("the certificate of %q has expired, or this machine's clock is wrong: it is valid from %s to %s",
+			e.Cert.Subject.CommonName, e.Cert.NotBefore.Format(time.RFC3339), e.Cert.NotAfter.Format(time.RFC3339))
+	case invalid && e.Reason == x509.IncompatibleUsage:
 		return nil, errors.New("the certificate lacks an extended key usage: clients need clientAuth, nodes serverAuth too")
-	}
-	if err != nil {
+	case err != nil:
 		return nil, err
 	}
 	return chains[0], nil

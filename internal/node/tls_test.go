@@ -8,7 +8,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -116,8 +118,12 @@ func TestWrongCertificatesAreRefused(t *testing.T) {
 		t.Error("its raft connection stays open")
 	}
 	for _, op := range []wire.Op{wire.OpQuery, wire.OpCommand, wire.OpEffect, wire.OpPropose, wire.OpCopies, wire.OpRepair} {
-		_, err := former.Call(t.Context(), id1, wire.Header{Op: op}, nil)
-		errorSays(t, err, "was removed")
+		eventually(t, "a refusal", func() error { // the first connection may still be cut off with the old ones
+			if _, err := former.Call(t.Context(), id1, wire.Header{Op: op}, nil); !errors.Is(err, &wire.Error{Code: wire.NotMember}) {
+				return fmt.Errorf("operation %d: %v", op, err)
+			}
+			return nil
+		})
 	}
 	for _, kind := range []byte{wire.ConnRaft, wire.ConnStream} {
 		_, err := former.Dial(t.Context(), id1, kind)
@@ -276,4 +282,78 @@ func TestGossipTakesOnlyTheRotatedKey(t *testing.T) {
 	if gossipWith(before) == nil {
 		t.Error("the old key still works")
 	}
+}
+
+// A removed member could answer with forged metadata on a connection that the cluster has opened.
+func TestRemovedMemberIsNotAskedAnyMore(t *testing.T) {
+	t.Parallel()
+	n1 := testNode(t, tlsConfig(t, "n1", newAuthority(t)))
+	c := n1.core.Load()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	noError(t, err)
+	m := c.self
+	m.ID, m.Name, m.Addr = "0123456789abcdef", "stays", ln.Addr().String()
+	stays := dataplane.NewServer(dataplane.ServerConfig{
+		Identity: dataplane.Identity{ClusterID: c.clusterID, NodeID: m.ID}, Requests: lobby{}, Member: func(ring.NodeID) bool { return true },
+	})
+	var accepting sync.WaitGroup
+	t.Cleanup(func() { ln.Close(); accepting.Wait(); stays.Close() })
+	accepting.Go(func() {
+		secure := n1.tls.listener(ln, nil)
+		for conn, err := secure.Accept(); err == nil; conn, err = secure.Accept() {
+			stays.ServeConn(conn)
+		}
+	})
+	ping := func() error {
+		_, err := c.peers.Call(t.Context(), m.ID, wire.Header{Op: wire.OpPing}, nil)
+		return err
+	}
+	noError(t, c.meta.Propose(t.Context(), metadata.Join(m)))
+	eventually(t, "an answer", ping)
+	noError(t, c.meta.Propose(t.Context(), metadata.Command{Op: "change", Changes: []metadata.Change{{Kind: metadata.ChangeForceRemove, Node: m.ID}}}))
+	eventually(t, "no answer", func() error {
+		if ping() == nil {
+			return errors.New("it is still asked")
+		}
+		return nil
+	})
+}
+
+func TestClearedJoinCanBeRepeatedWithItsCertificate(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t)
+	n1 := testNode(t, tlsConfig(t, "n1", ca))
+	n2 := testNode(t, tlsConfig(t, "n2", issueNode(t, ca, "localhost", 0)))
+	noError(t, n2.StageJoin(t.Context(), n1.Info().Addr, false))
+	keysRecorded(t, n1, n2)
+	noError(t, n1.core.Load().meta.Propose(t.Context(), metadata.Command{Op: "clear"}))
+	eventually(t, "the second join", func() error { return n2.Join(t.Context(), n1.Info().Addr, false) })
+	settled(t, n1, n2)
+	mustPut(t, n2, "k", "v")
+}
+
+func TestMovingNeedsACertificateForBothHosts(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("needs a second loopback address")
+	}
+	ca := newAuthority(t)
+	n1 := testNode(t, tlsConfig(t, "n1", ca))
+	cfg := tlsConfig(t, "n2", issueNode(t, ca, "LOCALHOST", 0), n1) // in capitals it stands for no IP address
+	cfg.Addr = "localhost:0"
+	n2 := testNode(t, cfg)
+	settled(t, n1, n2)
+	noError(t, n2.Close())
+
+	cfg.Addr, cfg.CertsDir = "127.0.0.2:0", issueNode(t, ca, "127.0.0.2", 0)
+	_, err := openTestNode(t, cfg)
+	errorSays(t, err, "not for localhost, where the cluster knows this member")
+	noError(t, certs.IssueNode(ca, cfg.CertsDir, []string{"127.0.0.2", "localhost"}, 0))
+	n2 = testNode(t, cfg)
+	eventually(t, "the new address", func() error {
+		if m, _ := n1.core.Load().meta.State().MemberByName("n2"); m.Addr != n2.Info().Addr {
+			return errors.New(m.Addr)
+		}
+		return nil
+	})
 }

@@ -135,6 +135,7 @@ func (c *core) cutOffRemoved() {
 			} else if m.Forced || time.Since(present[m.ID]) > leaveGrace {
 				if _, was := c.trust.cutOff.Swap(m.ID, true); !was {
 					c.server.Disconnect(m.ID)
+					c.peers.Disconnect(m.ID)
 				}
 			}
 		}
