@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"time"
 )
@@ -51,6 +52,9 @@ func ClientTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (net.Conn, erro
 		return t, nil
 	}
 	_ = c.Close()
+	if errors.Is(err, context.DeadlineExceeded) { // as a silent server fails a read in plain text
+		return nil, fmt.Errorf("TLS handshake: %w", os.ErrDeadlineExceeded)
+	}
 	if _, foreign := errors.AsType[tls.RecordHeaderError](err); foreign || r.received == 0 && ctx.Err() == nil {
 		return nil, fmt.Errorf("%w (%w)", ErrPlain, err)
 	}

@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"path/filepath"
@@ -114,7 +116,9 @@ func (t *nodeTLS) count(peer net.Addr, state *tls.ConnectionState, err error) {
 	switch {
 	case err != nil:
 		t.failed.Add(1)
-		t.refused(peer.String(), err)
+		if !errors.Is(err, io.EOF) { // else the caller has given up
+			t.refused(peer.String(), err)
+		}
 	case state.DidResume:
 		t.resumed.Add(1)
 	default:

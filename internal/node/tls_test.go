@@ -310,13 +310,28 @@ func TestRemovedMemberIsNotAskedAnyMore(t *testing.T) {
 	}
 	noError(t, c.meta.Propose(t.Context(), metadata.Join(m)))
 	eventually(t, "an answer", ping)
-	noError(t, c.meta.Propose(t.Context(), metadata.Command{Op: "change", Changes: []metadata.Change{{Kind: metadata.ChangeForceRemove, Node: m.ID}}}))
+	noError(t, c.meta.Propose(t.Context(), metadata.Command{Op: "change", Changes: []metadata.Change{{Kind: metadata.ChangeForceRemove, Node: m.ID, Stopped: true}}}))
 	eventually(t, "no answer", func() error {
 		if ping() == nil {
 			return errors.New("it is still asked")
 		}
 		return nil
 	})
+}
+
+// A node that crashed on its way from its own cluster to another does not answer the call back.
+func TestJoinOverTLSResumesAfterACrash(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t)
+	n1 := testNode(t, tlsConfig(t, "n1", ca))
+	cfg := tlsConfig(t, "n2", ca)
+	n2 := testNode(t, cfg)
+	noError(t, n2.Close())
+	n2.id.Join = &joinIntent{Seeds: []string{n1.Info().Addr}}
+	noError(t, n2.dir.save(n2.id))
+	if n2 = testNode(t, cfg); n2.core.Load().clusterID != n1.core.Load().clusterID {
+		t.Error("n2 has given the join up")
+	}
 }
 
 func TestClearedJoinCanBeRepeatedWithItsCertificate(t *testing.T) {
