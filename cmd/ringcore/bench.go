@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -241,7 +242,14 @@ func (a *app) benchClient(ctx context.Context, f *benchFlags) (*client.Client, e
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.Open(opening, client.Config{TLS: secure, Addrs: addrs, Timeout: benchTimeout})
+	token, err := a.userToken()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Open(opening, client.Config{Addrs: addrs, Timeout: benchTimeout, TLS: secure, Token: token})
+	if errors.Is(err, client.ErrUnauthenticated) {
+		return nil, &failure{code: exitRefused, err: err, hint: credentialsHint}
+	}
 	if err != nil {
 		return nil, &failure{code: exitUnreachable, err: err, hint: "pass the --addr of a member"}
 	}

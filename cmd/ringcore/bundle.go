@@ -94,7 +94,7 @@ func (a *app) bundle(ctx context.Context, file string, profile time.Duration) er
 			b.fail(m.Name, errors.New("it has no HTTP address"))
 			continue
 		}
-		node := &apiClient{endpoints: []string{api.secured("http://" + m.HTTP)}, timeout: a.timeout + profile, http: api.http}
+		node := &apiClient{endpoints: []string{api.secured("http://" + m.HTTP)}, timeout: a.timeout + profile, http: api.http, token: api.token}
 		a.note("%s", m.Name)
 		for _, from := range bundleOfNode {
 			b.fetch(ctx, node, m.Name+"/"+from.file, from.path)

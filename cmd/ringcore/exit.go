@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/internal/auth"
 )
 
 // The exit codes.
@@ -66,9 +68,9 @@ func (a *app) report(err error, cmd *cobra.Command) int {
 		f = &failure{code: exitUsage, hint: a.argumentHint(cmd) + "usage: " + cmd.UseLine() + "; see " + cmd.CommandPath() + " --help"}
 	}
 	if !f.quiet {
-		a.note("ringcore: %s", a.addressed(err.Error()))
+		a.note("ringcore: %s", auth.Redact(a.addressed(err.Error())))
 		if f.hint != "" {
-			a.note("hint: %s", a.addressed(f.hint))
+			a.note("hint: %s", auth.Redact(a.addressed(f.hint)))
 		}
 	}
 	return f.code

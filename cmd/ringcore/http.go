@@ -28,6 +28,7 @@ const defaultPort = "7402"
 type apiClient struct {
 	endpoints []string // without a trailing slash
 	timeout   time.Duration
+	token     string // sent only over TLS, which has verified the node
 	http      *http.Client
 	tls       bool // there are certificates
 }
@@ -46,7 +47,11 @@ func (a *app) api() (*apiClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &apiClient{timeout: a.timeout, tls: secure != nil}
+	token, err := a.userToken()
+	if err != nil {
+		return nil, err
+	}
+	c := &apiClient{timeout: a.timeout, tls: secure != nil, token: token}
 	for e := range strings.SplitSeq(a.endpoint, ",") {
 		e = strings.TrimRight(strings.TrimSpace(e), "/")
 		if e == "" {
@@ -202,6 +207,9 @@ func (c *apiClient) sendTo(ctx context.Context, endpoint string, r request) (*ht
 		return nil, fmt.Errorf("make the request: %w", err)
 	}
 	maps.Copy(req.Header, r.header)
+	if c.token != "" && req.URL.Scheme == "https" {
+		req.Header.Set("Authorization", "Bearer "+c.token)
+	}
 	if len(r.body) > 0 && r.method == http.MethodPost && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}

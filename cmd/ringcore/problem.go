@@ -44,7 +44,7 @@ func refusal(res *http.Response, body []byte) error {
 		p.detail = doc.Title
 	}
 	hint := doc.Hint
-	if hint == "" {
+	if hint == "" || doc.Code == wire.Unauthenticated.String() { // the node's hint is about HTTP headers
 		hint = hintFor(doc.Code)
 	}
 	return &failure{code: exitCodeOf(doc.Code), err: p, hint: hint}
@@ -56,7 +56,8 @@ func exitCodeOf(code string) int {
 	case wire.BadRequest.String():
 		return exitUsage
 	case wire.Refused.String(), wire.Conflict.String(), wire.NotSupported.String(), wire.NotMember.String(),
-		wire.WrongCluster.String(), wire.WrongNode.String(), wire.Unmet.String(), wire.DataLoss.String(), "cross_origin":
+		wire.WrongCluster.String(), wire.WrongNode.String(), wire.Unmet.String(), wire.DataLoss.String(), "cross_origin",
+		wire.Unauthenticated.String(), wire.Forbidden.String():
 		return exitRefused
 	case wire.Deadline.String(), wire.Maybe.String():
 		return exitTimeout
@@ -69,6 +70,8 @@ func exitCodeOf(code string) int {
 // hintFor is what to do about a code when the node gave no hint of its own.
 func hintFor(code string) string {
 	switch code {
+	case wire.Unauthenticated.String():
+		return credentialsHint
 	case wire.NotSupported.String():
 		return "ringcore version says what runs here; ringcore --help says what there is"
 	case wire.NotLeader.String():

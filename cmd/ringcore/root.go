@@ -28,6 +28,7 @@ type app struct {
 
 	endpoint string
 	certsDir string
+	token    string // see userToken
 	output   string
 	timeout  time.Duration
 }
@@ -72,6 +73,7 @@ func (a *app) rootCommand() *cobra.Command {
 	f := root.PersistentFlags()
 	f.StringVar(&a.endpoint, "endpoint", "http://127.0.0.1:7402", "HTTP address of any node; several, with commas, are tried in turn (RINGCORE_ENDPOINT)")
 	f.StringVar(&a.certsDir, "certs-dir", "", "folder with ca.crt, and client.crt and client.key if any: all endpoints are reached by TLS (RINGCORE_CERTS_DIR)")
+	f.StringVar(&a.token, "token", "", "a user's token; other users of this machine can see flags, so prefer RINGCORE_TOKEN or RINGCORE_TOKEN_FILE")
 	f.StringVarP(&a.output, "output", "o", "table", "table or json")
 	f.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long a request may take")
 	root.AddCommand(
@@ -80,7 +82,7 @@ func (a *app) rootCommand() *cobra.Command {
 		a.repairCommand(), a.repairsCommand(),
 		a.backupCommand(), a.restoreCommand(),
 		a.checkCommand(), a.debugCommand(),
-		a.bucketCommand(), a.topCommand(),
+		a.bucketCommand(), a.userCommand(), a.topCommand(),
 		a.benchCommand(), a.versionCommand(), a.docsCommand(),
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "The exit codes:\n\n" + exitCodesHelp},
 	)

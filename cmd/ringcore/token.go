@@ -1,0 +1,41 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/ringcore/ringcore/internal/document"
+)
+
+const (
+	tokenHint       = "a token is the one word that ringcore user add prints"
+	credentialsHint = "set RINGCORE_TOKEN or RINGCORE_TOKEN_FILE to a valid token, or pass a --certs-dir with a client.crt; a token counts first"
+)
+
+// userToken is the token of --token, else of RINGCORE_TOKEN, else of the file that
+// RINGCORE_TOKEN_FILE names; empty if there is none. Errors never repeat it.
+func (a *app) userToken() (string, error) {
+	token, from := cmp.Or(a.token, a.getenv("RINGCORE_TOKEN")), "--token or RINGCORE_TOKEN"
+	if token == "" {
+		file := a.getenv("RINGCORE_TOKEN_FILE")
+		if file == "" {
+			return "", nil
+		}
+		text, err := os.ReadFile(file)
+		if err == nil {
+			text, err = document.Text(text)
+		}
+		if err != nil {
+			return "", usagef("it names a file; RINGCORE_TOKEN takes the token itself", "RINGCORE_TOKEN_FILE: %w", err)
+		}
+		token, from = string(text), file
+	}
+	if token = strings.TrimSpace(token); !oneWord.MatchString(token) {
+		return "", usagef(tokenHint, "%s holds no token", from)
+	}
+	return token, nil
+}
+
+var oneWord = regexp.MustCompile(`^[!-~]{1,256}$`)
