@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint floors outside upgrade bench vuln bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench vuln bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -26,6 +26,9 @@ race: ## run the tests under the race detector; LONG=1 includes the slow ones
 
 lint: ## run golangci-lint
 	$(GOLANGCI_LINT) run ./...
+
+vuln: ## look for known vulnerabilities; needs to reach vuln.go.dev, or VULNDB=<url>
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db $(VULNDB)) ./...
 
 floors: ## check the import rules, and that an external module builds
 	testdata/floors/floors.sh
@@ -124,7 +127,7 @@ soak-nodes: ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle
 
 browser: ## test the web console in headless Chromium, installing it if possible; SHOTS=<dir> saves screenshots
 	admin/console/testdata/chromium.sh
-	RINGCORE_BROWSER=1 RINGCORE_SHOTS=$(abspath $(SHOTS)) $(GO) test -count=1 -timeout 20m -run '^TestConsole$$' -v ./admin/console/
+	RINGCORE_BROWSER=1 RINGCORE_SHOTS=$(abspath $(SHOTS)) $(GO) test -count=1 -timeout 20m -run '^TestConsole(Login)?$$' -v ./admin/console/
 
 newcomer: ## time the README's steps from a fresh clone; CACHE=cold,build,warm
 	CACHE=$(CACHE) testdata/newcomer/newcomer.sh

@@ -23,6 +23,10 @@ type Config struct {
 	Advertise  string // host that others dial, if it is not that of Addr
 	Insecure   bool   // allow other addresses than loopback, without TLS
 
+	// HTTPHosts are the only names, besides localhost and the advertised one, under which plain
+	// HTTP is served. If empty, a node beyond loopback refuses other public names to browsers only.
+	HTTPHosts []string
+
 	// CertsDir holds ca.crt, node.crt and node.key, as `ringcore certs` makes them. With it all
 	// listeners speak TLS 1.3, and nodes and clients must authenticate. The files are reread when they
 	// change. With Insecure too, plain text is still accepted, to secure a running cluster.

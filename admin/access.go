@@ -35,7 +35,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/events",
 		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
 		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
-		"GET /v1/ping", "GET /v1/preflist",
+		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // the last has no records; an export begins with it
 		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
 		return auth.AnyUser()
 
@@ -69,7 +69,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/cluster/replace", "POST /v1/cluster/force-remove", "POST /v1/cluster/force-replace",
 		"POST /v1/cluster/commit", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
-		"GET /v1/backup", "POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
+		"POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/users", "POST /v1/users", "POST /v1/users/{name}/rotate", "DELETE /v1/users/{name}",
 		"GET /v1/logs", "GET /debug/pprof/", "GET /debug/pprof/cmdline", "GET /debug/pprof/profile",
 		"GET /debug/pprof/symbol", "GET /debug/pprof/trace":

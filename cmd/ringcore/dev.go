@@ -193,6 +193,9 @@ func (d *devCluster) run(ctx context.Context) error {
 		}
 		if pending == 0 && serving > 0 && !announced && ctx.Err() == nil {
 			announced = true
+			if err := d.writeAdminToken(ctx, first.HTTPAddr); err != nil {
+				d.app.note("note: %s was not written: %v", devTokenFile, err)
+			}
 			fmt.Fprintf(d.app.out, "ready cluster nodes=%d\n", serving)
 			d.tips(first)
 		}
@@ -238,6 +241,9 @@ func (d *devCluster) tips(first ringcore.Info) {
 	d.app.note("  %s %s://%s/v1/kv/default/hello", curl, scheme, first.HTTPAddr)
 	if _, port, err := net.SplitHostPort(first.RESPAddr); err == nil {
 		d.app.note("  %s -p %s get hello", redis, port)
+	}
+	if dir := d.configs[0].CertsDir; dir != "" {
+		d.app.note("The token of the user %s, also for the console at https://%s, is in %s.", devAdmin, first.HTTPAddr, filepath.Join(dir, devTokenFile))
 	}
 	d.app.note("Ctrl-C stops the cluster. Its folder is %s.", d.dir)
 }

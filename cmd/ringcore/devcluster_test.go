@@ -17,9 +17,10 @@ import (
 )
 
 // runDev runs `ringcore dev` until stop is called, which sends SIGINT.
-func runDev(t *testing.T, dir string, base int) (stop func()) {
+func runDev(t *testing.T, dir string, base int, flags ...string) (stop func()) {
 	t.Helper()
 	cmd := exec.Command("ringcore", "dev", "--data-dir", dir, "--base-port", strconv.Itoa(base))
+	cmd.Args = append(cmd.Args, flags...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ type startSettings struct {
 
 // startNames are the flags of start that the file and the environment can set.
 var startNames = []string{
-	"data-dir", "name", "addr", "gossip-addr", "http-addr", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
+	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
 	"zone", "weight", "partitions", "replicas", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "compare-every", "voter-patience", "hold",
 	"trace-endpoint", "trace-ratio", "log-level", "log-format",
 }
@@ -42,6 +42,7 @@ func (s *startSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&cfg.Addr, "addr", "127.0.0.1:7400", "address for nodes and clients")
 	f.StringVar(&cfg.GossipAddr, "gossip-addr", "", "address for gossip (port of --addr + 1)")
 	f.StringVar(&cfg.HTTPAddr, "http-addr", "", "address for HTTP (port of --addr + 2)")
+	f.StringSliceVar(&cfg.HTTPHosts, "http-hosts", nil, "host names under which HTTP without TLS is served, such as a proxy's")
 	f.StringVar(&cfg.RESPAddr, "resp-addr", "", "address for the Redis protocol, or off (port of --addr + 3)")
 	f.StringSliceVar(&cfg.Join, "join", nil, "addresses of members of the cluster to join")
 	f.StringVar(&cfg.Advertise, "advertise", "", "host that others dial, if it is not that of --addr")

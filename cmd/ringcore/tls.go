@@ -18,7 +18,11 @@ func (a *app) clientTLS() (*tls.Config, error) {
 	if a.certsDir == "" {
 		return nil, nil
 	}
-	cfg, err := certs.ClientConfig(a.certsDir)
+	load := certs.ClientConfig
+	if token, _ := a.userToken(); token != "" { // it counts first, so an unusable client.crt must not matter
+		load = certs.AnonymousConfig
+	}
+	cfg, err := load(a.certsDir)
 	return cfg, asUsage(err)
 }
 

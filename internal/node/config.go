@@ -28,6 +28,7 @@ type Config struct {
 	RESPAddr      string
 	Advertise     string
 	Insecure      bool
+	HTTPHosts     []string
 	CertsDir      string
 	JoinToken     string
 	Join          []string
@@ -85,7 +86,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Addr == "" {
 		c.Addr = "127.0.0.1:7400"
 	}
-	c.Join = trimmed(c.Join)
+	c.Join, c.HTTPHosts = trimmed(c.Join), trimmed(c.HTTPHosts)
 	if err := c.checkAddrs(); err != nil { // before other ports are counted from that of Addr
 		return c, err
 	}
@@ -199,6 +200,11 @@ func (c *Config) checkAddrs() error {
 	if c.Advertise != "" {
 		if err := wire.CheckHost(c.Advertise); err != nil {
 			return fmt.Errorf("--advertise: %w", err)
+		}
+	}
+	for _, host := range c.HTTPHosts {
+		if err := wire.CheckHost(host); err != nil {
+			return fmt.Errorf("--http-hosts: %w", err)
 		}
 	}
 	for _, seed := range c.Join {

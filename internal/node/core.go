@@ -99,6 +99,7 @@ func (c *core) open(first *metadata.State) error {
 	})
 	c.server = dataplane.NewServer(dataplane.ServerConfig{
 		Identity: who, Requests: requests{c}, Streams: streams{c}, Strangers: strangers{c}, Enroll: c.serveEnroll, Budget: c.n.budget,
+		Auth: c.n.guard, Need: c.clientNeed,
 		Member: c.isMember, Epoch: c.epoch, OtherGeneration: c.otherGeneration, SawPeer: c.peers.Saw, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
 	})
 	timing := metadata.LAN
@@ -134,7 +135,7 @@ func (c *core) open(first *metadata.State) error {
 	c.view = &view.Cluster{
 		Self: c.self, Meta: c.meta, Vnodes: c.vnodes, Router: c.router, Peers: c.peers, Live: c.live, Gossip: c.gossip,
 		Dir: c.n.dir.path, Spawn: func(fn func(context.Context)) { c.spawn(func() { fn(c.ctx) }) },
-		Clocks: c.clocks, Log: c.n.log, Offered: c.caps.own, Capability: c.capability,
+		Clocks: c.clocks, Log: c.n.log, Guard: c.n.guard, Offered: c.caps.own, Capability: c.capability,
 	}
 	if c.n.tls != nil {
 		c.view.TLS = c.n.tls.status

@@ -58,13 +58,16 @@ func (l *listeners) serve(n *Node) {
 		if store != nil {
 			kvHandler = store.HTTPHandler()
 		}
-		h := admin.Handler(n.view, kvHandler, admin.Options{Pprof: loopback(n.cfg.HTTPAddr), Loopback: loopback(n.cfg.HTTPAddr), Logger: n.log, Tracer: n.cfg.Tracer, Budget: n.budget})
+		h := admin.Handler(n.view, kvHandler, admin.Options{
+			Pprof: loopback(n.cfg.HTTPAddr), Loopback: loopback(n.cfg.HTTPAddr), Logger: n.log, Tracer: n.cfg.Tracer, Budget: n.budget,
+			Auth: n.guard, Hosts: n.cfg.HTTPHosts, Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
+		})
 		l.http = admin.Serve(n.tls.listener(l.httpLn, admin.PlainRefusal()), h, n.log)
 	}
 	if l.respLn != nil {
 		done := make(chan struct{})
 		l.respDone = done
-		cfg := kv.RESPConfig{Version: Version(), Info: n.respInfo, Budget: n.budget, Logger: n.log}
+		cfg := kv.RESPConfig{Version: Version(), Info: n.respInfo, Auth: n.guard, Budget: n.budget, Logger: n.log}
 		n.tasks.Go(func() {
 			defer close(done)
 			if err := kv.ServeRESP(n.ctx, n.tls.listener(l.respLn, []byte(respPlainRefusal)), store, cfg); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -41,6 +42,7 @@ type Node struct {
 	listeners listeners
 	hub       admin.Hub
 	view      *view.View
+	guard     *auth.Guard // nil without security
 
 	ctx    context.Context // ends at Close
 	cancel context.CancelFunc
@@ -100,6 +102,7 @@ func open(ctx context.Context, cfg Config, tune tuning) (*Node, error) {
 		changed: make(chan struct{}), newer: make(chan newerGeneration, 1), done: make(chan struct{}), started: make(chan struct{}),
 	}
 	n.log = n.logger(tail.Handler(cfg.Logger.Handler()))
+	n.guard = n.newGuard()
 	n.view = view.New(viewed{n}, cfg.Name, &n.hub, tail)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	err = n.start(ctx)
@@ -131,7 +134,7 @@ func (n *Node) start(ctx context.Context) error {
 	if n.id.ClusterID == "" {
 		self := n.self()
 		me := introduced{wire.Introduction{NodeID: string(self.ID), Name: self.Name, Addr: self.Addr, GossipAddr: self.GossipAddr, HTTPAddr: self.HTTPAddr, RESPAddr: self.RESPAddr}, self.Incarnation}
-		n.lobby = dataplane.NewServer(dataplane.ServerConfig{Identity: dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()}, Strangers: lobby{me}, Budget: n.budget, Logger: n.log})
+		n.lobby = dataplane.NewServer(dataplane.ServerConfig{Identity: dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()}, Strangers: lobby{me}, Auth: n.guard, Budget: n.budget, Logger: n.log})
 	}
 	if n.id.ClusterID != "" && n.id.Join == nil {
 		if err := n.checkSeeds(ctx); err != nil {

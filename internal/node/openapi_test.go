@@ -145,6 +145,7 @@ func apiKeys(n *Node) []apiCall {
 		call("POST", "/v1/session", "", 200),
 		call("DELETE", "/v1/session", "", 204),
 		call("POST", "/v1/backup/kv/0", "", 200),
+		call("GET", "/v1/export/0", "", 200),
 		call("POST", "/v1/restore/kv/0?of=8", noRecords.String(), 200),
 		call("POST", "/v1/restore/kv/0", "", 400),
 	}

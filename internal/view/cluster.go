@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -31,6 +32,7 @@ type Cluster struct {
 	Capability func(name string) int // the version that the cluster uses
 
 	TLS   func() TLS                  // nil without certificates
+	Guard *auth.Guard                 // likewise
 	Spawn func(func(context.Context)) // runs a goroutine that the node cancels and waits for
 
 	change changeTracker

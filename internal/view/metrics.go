@@ -76,6 +76,7 @@ func (v *View) Metrics() []admin.Metric {
 	}
 	metrics = append(metrics, raftMetrics(new(c.Meta.Figures()))...)
 	metrics = append(metrics, gossipMetrics(new(c.Gossip.Figures()))...)
+	metrics = append(metrics, c.authMetrics()...)
 	metrics = append(metrics, c.requestMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
 	metrics = append(metrics, c.tlsMetrics()...)

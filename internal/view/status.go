@@ -25,7 +25,7 @@ type nodeStatus struct {
 func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s := nodeStatus{Condition: c.Vnodes.Condition()}
 	if c.TLS != nil {
-		s.Warnings = c.TLS().Warnings()
+		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
 	_, checks := v.Ready()
 	for _, check := range checks {

@@ -85,3 +85,22 @@ func (v *View) changeUser(ctx context.Context, cmd metadata.Command) error {
 	c.everywhere(ctx, c.epoch())
 	return nil
 }
+
+// usersStaleAfter is the silence of the leader after which a node may have missed a revocation.
+const usersStaleAfter = 2 * time.Second
+
+// userWarnings say when this node checks credentials against users that may be out of date.
+func (c *Cluster) userWarnings() []string {
+	if c.Guard == nil || c.Meta.LeaderContact() <= usersStaleAfter {
+		return nil
+	}
+	return []string{"its users may be stale: it does not hear the leader, so credentials revoked since then still work there"}
+}
+
+func (c *Cluster) authMetrics() []admin.Metric {
+	unauthenticated, forbidden := c.Guard.Refused()
+	return []admin.Metric{
+		counter("auth_forbidden_total", "Operations refused because of the user's role.", float64(forbidden)),
+		counter("auth_unauthenticated_total", "Operations refused for missing or invalid credentials.", float64(unauthenticated)),
+	}
+}

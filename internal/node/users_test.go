@@ -1,0 +1,202 @@
+package node
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/client"
+)
+
+// A change at one node holds at another when it returns, on connections that were open before.
+func TestRevocationReachesOpenConnections(t *testing.T) {
+	t.Parallel()
+	c, ctx := newUserCluster(t, 2), t.Context()
+	for _, who := range []*testCaller{
+		c.user(admin.UserRequest{Name: "rotated", Role: "write"}), c.user(admin.UserRequest{Name: "removed", Role: "write"}), c.certified("certified", "write"),
+	} {
+		cl, conn, events := who.client(), who.redis(), who.request("GET", "/v1/events", nil)
+		noError(t, cl.Put(ctx, "default", []byte("k"), []byte("v"), client.WriteOptions{}))
+		noError(t, conn.Get(ctx, "k").Err())
+		if who.name == "rotated" {
+			made, err := c.admin().RotateUser(ctx, who.name)
+			noError(t, err)
+			noError(t, c.caller(who.name, made.Token).redis().Get(ctx, "k").Err())
+		} else {
+			_, err := c.admin().RemoveUser(ctx, who.name)
+			noError(t, err)
+		}
+		if err := cl.Put(ctx, "default", []byte("k"), nil, client.WriteOptions{}); !errors.Is(err, client.ErrUnauthenticated) {
+			t.Errorf("%s, Go client: %v", who.name, err)
+		}
+		if err := conn.Get(ctx, "k").Err(); !redis.HasErrorPrefix(err, "NOAUTH") {
+			t.Errorf("%s, RESP: %v", who.name, err)
+		}
+		if status := who.status("GET", "/v1/kv/default/k"); status != http.StatusUnauthorized {
+			t.Errorf("%s, HTTP: %d", who.name, status)
+		}
+		if _, err := io.ReadAll(events.Body); err != nil || events.StatusCode != http.StatusOK {
+			t.Errorf("%s: the event stream (%d) did not end by itself: %v", who.name, events.StatusCode, err)
+		}
+	}
+
+	reader := c.user(admin.UserRequest{Name: "reader", Role: "read"})
+	noError(t, c.nodes[0].Close())
+	eventually(t, "a node without a leader serves its users and says that they may be stale", func() error {
+		body, err := io.ReadAll(reader.request("GET", "/v1/cluster/status", nil).Body)
+		if !bytes.Contains(body, []byte("may be stale")) {
+			return fmt.Errorf("status: %s, %v", body, err)
+		}
+		return nil
+	})
+}
+
+func TestRevocationEndsACoverageQuery(t *testing.T) {
+	t.Parallel()
+	c, ctx := newUserCluster(t, 1), t.Context()
+	cl := c.user(admin.UserRequest{Name: "app", Role: "write"}).client()
+	value := make([]byte, 1<<20)
+	for i := range 64 { // more than queues and sockets hold
+		noError(t, cl.Put(ctx, "b", []byte{byte(i)}, value, client.WriteOptions{}))
+	}
+	remove := sync.OnceValues(func() (admin.UserRemoved, error) { return c.admin().RemoveUser(ctx, "app") })
+	_, err := cl.Values(ctx, "b", client.CoverOptions{}, func(*client.Item) error {
+		_, err := remove()
+		return err
+	})
+	if !errors.Is(err, client.ErrUnauthenticated) {
+		t.Errorf("the query ended with %v", err)
+	}
+}
+
+func TestTheBucketCheckedIsTheOneTouched(t *testing.T) {
+	t.Parallel()
+	c := newUserCluster(t, 1)
+	who := c.user(admin.UserRequest{Name: "app", Role: "admin", Buckets: []string{"mine", "a/b"}})
+	mustPut(t, c.nodes[0], "k", "theirs")
+	for route, want := range map[string]int{
+		"PUT /v1/kv/%6Dine/k":                         204,
+		"PUT /v1/kv/a%2Fb/k":                          204,
+		"PUT /v1/kv/a/b":                              403,
+		"GET /v1/kv/mine%2F..%2Fdefault/k":            403,
+		"GET /v1/kv/mine/../default/k":                400,
+		"GET /v1/%6Bv/default/k":                      400,
+		"GET /v1/kv/default/k?bucket=mine":            403,
+		"HEAD /v1/kv/default/k":                       403,
+		"GET /v1/export/0?bucket=":                    403,
+		"GET /v1/export/0?bucket=mine&bucket=default": 400,
+		"GET /v1/explain?key=k&bucket=&bucket=mine":   403,
+		"PUT /v1/buckets/default%2Fmine":              403,
+		"PUT /v1/buckets/%2F":                         403,
+		"PUT /v1/buckets/a%2Fb":                       400, // it has no body
+	} {
+		if method, path, _ := strings.Cut(route, " "); who.status(method, path) != want {
+			t.Errorf("%s: %d, want %d", route, who.status(method, path), want)
+		}
+	}
+	cl := who.client()
+	var wg sync.WaitGroup
+	for i := range 200 { // at once, so that requests for both buckets share frames
+		wg.Go(func() {
+			bucket, want := "mine", error(nil)
+			if i%2 == 0 {
+				bucket, want = "default", client.ErrForbidden
+			}
+			if err := cl.Put(t.Context(), bucket, []byte("k"), nil, client.WriteOptions{}); !errors.Is(err, want) {
+				t.Errorf("put to %s: %v", bucket, err)
+			}
+		})
+	}
+	wg.Wait()
+	mustGet(t, c.nodes[0], "k", "theirs")
+}
+
+func TestConsoleCookie(t *testing.T) {
+	t.Parallel()
+	c := newUserCluster(t, 1)
+	who, browser := c.user(admin.UserRequest{Name: "ops", Role: "admin"}), c.caller("browser", "")
+	logIn := func() string {
+		cookie := who.request("POST", "/v1/session", nil).Cookies()[0]
+		if !cookie.Secure || !cookie.HttpOnly || cookie.SameSite != http.SameSiteStrictMode || cookie.Value == who.token {
+			t.Errorf("the cookie is %v", cookie)
+		}
+		return cookie.Name + "=" + cookie.Value
+	}
+	expect := func(want int, method, path, cookie string, headers ...string) {
+		t.Helper()
+		if got := browser.status(method, path, append(headers, "Cookie", cookie)...); got != want {
+			t.Errorf("%s %s %v: %d, want %d", method, path, headers, got, want)
+		}
+	}
+	first, second := logIn(), logIn()
+	expect(200, "GET", "/", "", "Accept", "text/html")
+	expect(200, "GET", "/v1/events", first)
+	expect(401, "GET", "/v1/events", first+"X")
+	expect(200, "DELETE", "/v1/cluster/plan", first, "Sec-Fetch-Site", "same-origin")
+	expect(403, "DELETE", "/v1/cluster/plan", first, "Sec-Fetch-Site", "same-site")
+	expect(403, "DELETE", "/v1/cluster/plan", first, "Origin", "https://other.example")
+	if more := browser.request("POST", "/v1/session", nil, "Cookie", first).Cookies(); len(more) > 0 {
+		t.Errorf("a cookie got another: %v", more)
+	}
+	expect(204, "DELETE", "/v1/session", first)
+	expect(401, "GET", "/v1/ring", first)
+	expect(200, "POST", "/v1/users/ops/rotate", second)
+	expect(401, "GET", "/v1/ring", second)
+}
+
+func TestAuditLogAndSecrets(t *testing.T) {
+	t.Parallel()
+	c := newUserCluster(t, 1)
+	ops := c.certified("ops", "admin")
+	var made admin.UserToken
+	noError(t, json.NewDecoder(ops.request("POST", "/v1/users", strings.NewReader(`{"name":"app","role":"write"}`)).Body).Decode(&made))
+	app := c.caller("app", made.Token)
+	ops.request("PUT", "/v1/buckets/b", strings.NewReader(`{"siblings":true}`))
+	ops.request("POST", "/v1/cluster/set", strings.NewReader(`{"node":"n1","weight":2}`))
+	ops.status("DELETE", "/v1/users/"+made.Token) // a token in the place of a name
+	c.caller(made.Token, "app").redis()           // likewise
+	app.status("DELETE", "/v1/kv/b")
+	app.status("POST", "/v1/cluster/leave")
+	noError(t, app.redis().FlushDB(t.Context()).Err())
+	for _, want := range []string{
+		`change.* user=ops listener=http remote=127.* op="POST /v1/users" status=200 request=.*app.*write`,
+		`change.* user=ops .* op="PUT /v1/buckets/b" status=200 request=.*siblings`,
+		`change.* user=ops .* op="POST /v1/cluster/set" status=200 request=.*weight`,
+		`change.* user=app .* op="DELETE /v1/kv/b"`,
+		`change.* user=app listener=resp .* op=flushdb`,
+		`refused.* user=app .* op="POST /v1/cluster/leave" err="forbidden`,
+		`refused.* listener=resp .* op=auth err="unauthenticated`,
+	} {
+		if !regexp.MustCompile("audit: " + want).MatchString(c.logged()) {
+			t.Errorf("the log lacks %s", want)
+		}
+	}
+	secret := made.Token[strings.LastIndex(made.Token, "_"):]
+	if strings.Contains(c.logged(), secret) {
+		t.Error("the token is in the log")
+	}
+	noError(t, c.nodes[0].Close())
+	noError(t, filepath.WalkDir(c.nodes[0].cfg.Dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		if bytes.Contains(content, []byte(secret)) {
+			t.Errorf("the token is in %s", path)
+		}
+		return err
+	}))
+}
