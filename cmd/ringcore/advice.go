@@ -9,7 +9,7 @@ import (
 )
 
 // targetFlags choose the cluster that a command goes to. None of them holds a secret.
-var targetFlags = []string{"endpoint", "certs-dir", "token-file"}
+var targetFlags = []string{"endpoint", "certs-dir"}
 
 // localCommands do not talk to a cluster.
 var localCommands = []string{"start", "dev", "recover", "config", "certs", "version"}
@@ -44,7 +44,8 @@ func (a *app) addressed(text string) string {
 	return mention.ReplaceAllStringFunc(text, func(found string) string {
 		words := strings.Fields(found)
 		cmd, end := commandIn(a.root, words)
-		if !cmd.HasParent() || slices.Contains(localCommands, words[1]) || slices.Contains(words, "--help") {
+		isGroup := cmd.HasSubCommands() && cmd.Args == nil
+		if isGroup || !cmd.HasParent() || slices.Contains(localCommands, words[1]) || slices.Contains(words, "--help") {
 			return found
 		}
 		for _, flag := range slices.Backward(a.target) {

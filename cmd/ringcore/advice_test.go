@@ -119,6 +119,8 @@ func TestAdviceRepeatsTheEndpoint(t *testing.T) {
 	a.root = a.rootCommand()
 	for _, text := range []string{
 		"ringcore cluster plan@ shows what would, ringcore cluster commit --plan 5a@ does it.",
+		`unknown command "lave" for "ringcore cluster"`,
+		"see ringcore transfers@",
 		"see `ringcore cluster status@`.",
 		"ringcore cluster force-remove db-1.example --stopped@ removes it",
 		"ringcore cluster join 10.0.0.1:7400 --endpoint http://other:7402",
