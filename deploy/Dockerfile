@@ -10,10 +10,11 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags=-s -o /ringcore ./cmd/ringcore && 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /ringcore /usr/bin/ringcore
 COPY --from=build --chown=nonroot:nonroot /data /data
+COPY --from=build --chown=nonroot:nonroot /data /certs
 VOLUME /data
 # nodes and clients, gossip (TCP and UDP), HTTP, Redis protocol
 EXPOSE 7400 7401/tcp 7401/udp 7402 7403
 ENV RINGCORE_DATA_DIR=/data RINGCORE_ADDR=0.0.0.0:7400
-# There is no TLS yet: say RINGCORE_INSECURE=true, on a network that is yours alone.
+# Mount certificates at /certs and set RINGCORE_CERTS_DIR=/certs; without them the node refuses to start.
 ENTRYPOINT ["/usr/bin/ringcore"]
 CMD ["start"]

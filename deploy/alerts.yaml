@@ -133,3 +133,16 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value }} s"
           description: Let the nodes keep time by NTP. From half a second on it coordinates no writes.
+      - alert: RingcoreCertificateExpires
+        expr: ringcore_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 # lower it for short-lived certificates
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within two weeks"
+          description: Write a renewed certificate over the old one. The node needs no restart.
+      - alert: RingcoreCertificateUnusable
+        expr: ringcore_tls_reload_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its certificate files, and would not start with them"
+          description: ringcore cluster status names the cause.

@@ -1,11 +1,23 @@
-# Three nodes on one machine:
-#   docker compose -f deploy/compose.yaml up --build
-#   curl -X PUT -d world http://127.0.0.1:7402/v1/kv/default/hello
-# The network between them is theirs alone; HTTP and the Redis protocol of each are published on
-# loopback.
-x-node: &node
-  image: ringcore:local # n1 builds it, for all
+# Three nodes on one machine, with TLS and authentication. In this directory:
+#   docker compose up --build -d
+#   docker compose run --rm admin kv put hello world
+# HTTP and the Redis protocol are published on loopback. A client needs a token and the authority's certificate:
+#   docker compose run --rm admin user add app --role write
+#   docker compose cp n1:/certs/ca.crt .
+#   curl --cacert ca.crt -H "Authorization: Bearer $TOKEN" https://localhost:7402/v1/kv/default/hello
+# Every "up" renews the nodes' certificates for a year. The nodes never see the authority's key.
+x-image: &image
+  image: ringcore:local # built once, by the service "authority"
   pull_policy: never
+
+x-admin: &admin
+  <<: *image
+  environment: {RINGCORE_CERTS_DIR: /data, RINGCORE_ENDPOINT: "https://n1:7402,https://n2:7402,https://n3:7402"}
+  volumes: ["authority:/data", "certs:/certs"]
+
+x-node: &node
+  <<: *image
+  depends_on: {probe-cert: {condition: service_completed_successfully}}
   restart: on-failure
   stop_grace_period: 60s
   healthcheck:
@@ -15,27 +27,41 @@ x-node: &node
     retries: 12
 
 services:
-  n1:
-    <<: *node
+  authority:
+    <<: *admin
     pull_policy: build
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+    entrypoint: ["/usr/bin/ringcore", "certs", "init", "--if-missing"]
+  node-cert:
+    <<: *admin
+    depends_on: {authority: {condition: service_completed_successfully}}
+    entrypoint: ["/usr/bin/ringcore", "certs", "node", "--out", "/certs", "n1", "n2", "n3", "localhost"]
+  probe-cert: # for the health check
+    <<: *admin
+    depends_on: {node-cert: {condition: service_completed_successfully}}
+    entrypoint: ["/usr/bin/ringcore", "certs", "client", "--out", "/certs", "probe", "--role", "read"]
+  admin:
+    <<: *admin
+    profiles: [tools]
+  n1:
+    <<: *node
     hostname: n1
-    environment: {RINGCORE_NAME: n1, RINGCORE_ADVERTISE: n1, RINGCORE_INSECURE: "true"}
+    environment: {RINGCORE_NAME: n1, RINGCORE_ADVERTISE: n1, RINGCORE_CERTS_DIR: /certs}
     ports: ["127.0.0.1:7402:7402", "127.0.0.1:7403:7403"]
-    volumes: ["n1:/data"]
+    volumes: ["n1:/data", "certs:/certs:ro"]
   n2:
     <<: *node
     hostname: n2
-    environment: {RINGCORE_NAME: n2, RINGCORE_ADVERTISE: n2, RINGCORE_INSECURE: "true", RINGCORE_JOIN: "n1:7400"}
+    environment: {RINGCORE_NAME: n2, RINGCORE_ADVERTISE: n2, RINGCORE_CERTS_DIR: /certs, RINGCORE_JOIN: "n1:7400"}
     ports: ["127.0.0.1:7412:7402", "127.0.0.1:7413:7403"]
-    volumes: ["n2:/data"]
+    volumes: ["n2:/data", "certs:/certs:ro"]
   n3:
     <<: *node
     hostname: n3
-    environment: {RINGCORE_NAME: n3, RINGCORE_ADVERTISE: n3, RINGCORE_INSECURE: "true", RINGCORE_JOIN: "n1:7400,n2:7400"}
+    environment: {RINGCORE_NAME: n3, RINGCORE_ADVERTISE: n3, RINGCORE_CERTS_DIR: /certs, RINGCORE_JOIN: "n1:7400,n2:7400"}
     ports: ["127.0.0.1:7422:7402", "127.0.0.1:7423:7403"]
-    volumes: ["n3:/data"]
+    volumes: ["n3:/data", "certs:/certs:ro"]
 
-volumes: {n1: {}, n2: {}, n3: {}}
+volumes: {authority: {}, certs: {}, n1: {}, n2: {}, n3: {}}

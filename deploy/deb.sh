@@ -12,7 +12,8 @@ rm -rf "$package"
 mkdir -p "$package/man"
 
 GOOS=linux GOARCH=$ARCH CGO_ENABLED=0 go build -trimpath -ldflags=-s -o "$package/ringcore" ./cmd/ringcore
-go run ./cmd/ringcore config describe >"$package/ringcore.toml"
+go run ./cmd/ringcore config describe | sed 's|^# *certs_dir =.*|certs_dir = "/etc/ringcore/certs"|' >"$package/ringcore.toml"
+grep -q '^certs_dir' "$package/ringcore.toml"
 go run ./cmd/ringcore docs man "$package/man" >/dev/null
 go run ./cmd/ringcore completion bash >"$package/completion.bash"
 $nfpm package --config deploy/nfpm.yaml --packager deb --target dist

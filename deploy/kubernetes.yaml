@@ -1,11 +1,19 @@
 # A cluster of three nodes. Its image comes from a registry of yours, whose name goes into "image:" below, or from the nodes
 # of the cluster themselves:
 #   docker build -f deploy/Dockerfile -t ringcore:local . && kind load docker-image ringcore:local
+#   ringcore certs init --certs-dir certs
+#   ringcore certs node --certs-dir certs --out node '*.ringcore' ringcore-client
+#   kubectl create secret generic ringcore-tls --from-file=node
 #   kubectl apply -f deploy/kubernetes.yaml
+#   kubectl port-forward ringcore-0 7402 & ringcore --certs-dir certs cluster status
+# Add the names by which other namespaces reach the service, such as ringcore-client.default.svc. A cert-manager secret
+# works too; docs/security.md says what the certificate must be. Nodes use a renewed secret without a restart.
+#
 # Pod 0 makes the cluster if the others know of none, and they join it. To grow, raise replicas. To shrink, let the
 # last node leave first (ringcore cluster leave ringcore-3 --commit), wait until it has, then lower
 # replicas. Data stays on the volumes; pods may come back with other addresses.
-# There is no TLS yet: the NetworkPolicy is what keeps others out, if your network enforces it. It lets in pods of any namespace
+#
+# Every port needs TLS and credentials. In addition, the NetworkPolicy lets in only pods of any namespace
 # with the label ringcore-client: "true", and Prometheus to the port of its metrics.
 apiVersion: v1
 kind: Service
@@ -82,7 +90,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: ringcore}
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7402"}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7402", prometheus.io/scheme: https}
     spec:
       terminationGracePeriodSeconds: 90
       securityContext:
@@ -98,6 +106,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: ringcore}
       volumes:
         - {name: config, emptyDir: {}}
+        - {name: certs, secret: {secretName: ringcore-tls, defaultMode: 0440}}
       initContainers:
         - name: seeds # whom to join: nobody for pod 0, unless there is a cluster already
           image: busybox:1.37
@@ -106,7 +115,8 @@ spec:
             - -ec
             - |
               first=true
-              for n in 1 2; do wget -qO- -T 2 "http://ringcore-$n.ringcore:7402/v1/members" >/dev/null 2>&1 && first=false; done
+              # The service ringcore-client leads to ready pods only.
+              for try in 1 2 3; do nc -z -w 2 ringcore-client 7400 && first=false && break; sleep 1; done
               [ "$HOSTNAME" = ringcore-0 ] && [ $first = true ] && exec touch /config/ringcore.toml
               echo 'join = ["ringcore-0.ringcore:7400", "ringcore-1.ringcore:7400", "ringcore-2.ringcore:7400"]' >/config/ringcore.toml
           securityContext:
@@ -125,7 +135,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: RINGCORE_ADVERTISE, value: $(RINGCORE_NAME).ringcore}
             - {name: RINGCORE_CONFIG, value: /config/ringcore.toml}
-            - {name: RINGCORE_INSECURE, value: "true"}
+            - {name: RINGCORE_CERTS_DIR, value: /certs}
+            - {name: RINGCORE_DRAIN_TIMEOUT, value: 15s}
             - {name: RINGCORE_LOG_FORMAT, value: json}
           ports:
             - {name: node, containerPort: 7400}
@@ -134,20 +145,16 @@ spec:
             - {name: http, containerPort: 7402}
             - {name: resp, containerPort: 7403}
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 150 # a large folder is read after a crash
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
-          lifecycle:
-            preStop:
-              exec:
-                command: ["/usr/bin/ringcore", "node", "drain", "--timeout", "15s"]
           resources:
             requests: {cpu: "1", memory: 1Gi}
             limits: {memory: 2Gi}
@@ -157,6 +164,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: certs, mountPath: /certs, readOnly: true}
             - {name: config, mountPath: /config}
   volumeClaimTemplates:
     - metadata:

@@ -11,7 +11,7 @@ section: database
 contents:
   - {src: dist/package/ringcore, dst: /usr/bin/ringcore, file_info: {mode: 0755}}
   - {src: deploy/ringcore.service, dst: /usr/lib/systemd/system/ringcore.service}
-  - {src: dist/package/ringcore.toml, dst: /etc/ringcore/ringcore.toml, type: config|noreplace}
+  - {src: dist/package/ringcore.toml, dst: /usr/share/ringcore/ringcore.toml}
   - {src: dist/package/man/, dst: /usr/share/man/man1/, type: tree}
   - {src: dist/package/completion.bash, dst: /usr/share/bash-completion/completions/ringcore}
   - {src: LICENSE, dst: /usr/share/doc/ringcore/copyright}

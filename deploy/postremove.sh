@@ -1,5 +1,5 @@
 #!/bin/sh
-# What the node has stored stays in /var/lib/ringcore, also when the package is purged.
+# Data in /var/lib/ringcore, and settings and keys in /etc/ringcore, stay, also when the package is purged.
 set -e
 if command -v systemctl >/dev/null; then
 	systemctl daemon-reload || true

@@ -40,13 +40,17 @@ func (a *app) wrote(dir string, files ...string) error {
 }
 
 func (a *app) certsInit() *cobra.Command {
-	return &cobra.Command{
+	var ifMissing bool
+	cmd := &cobra.Command{
 		Use:   "init --certs-dir DIR",
 		Short: "Make a certificate authority, and a client certificate for the user admin",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			err := certs.Init(a.certsDir)
 			if errors.Is(err, certs.ErrExists) {
+				if ifMissing {
+					return a.done(err.Error(), map[string][]string{"files": {}})
+				}
 				return &failure{code: exitRefused, err: err, hint: "ringcore certs rotate replaces it"}
 			}
 			if err != nil {
@@ -55,6 +59,8 @@ func (a *app) certsInit() *cobra.Command {
 			return a.wrote(a.certsDir, "ca.crt", "ca.key", "client.crt", "client.key")
 		},
 	}
+	cmd.Flags().BoolVar(&ifMissing, "if-missing", false, "succeed without a change if there is an authority already")
+	return cmd
 }
 
 // issueFlags are those of the commands that sign a certificate.

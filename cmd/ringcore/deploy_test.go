@@ -35,6 +35,9 @@ func TestDeployNamesWhatThereIs(t *testing.T) {
 			if !slices.Contains(variables, v) {
 				t.Errorf("%s sets %s, which is no setting", file, v)
 			}
+			if v == envOf("insecure") {
+				t.Errorf("%s allows plain text", file)
+			}
 		}
 		calls := strings.NewReplacer(`", "`, " ", `"]`, "", `"`, "").Replace(string(text)) // as JSON lists have them
 		for _, call := range command.FindAllStringSubmatch(calls, -1) {
@@ -95,4 +98,55 @@ func TestStopSignalMayComeTwice(t *testing.T) {
 		}
 	}
 	p.awaitExit(0)
+}
+
+// TestComposeCertificates runs the commands of compose.yaml without containers, with a directory
+// for each volume, and a node with the certificates that they make.
+func TestComposeCertificates(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "compose.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var file struct {
+		Services map[string]struct {
+			Entrypoint, Volumes []string
+			Environment         map[string]string
+			Healthcheck         struct{ Test []string }
+		}
+	}
+	if err := yaml.Unmarshal(text, &file); err != nil {
+		t.Fatal(err)
+	}
+	volumes := t.TempDir()
+	in := func(service string, args ...string) []string {
+		s := file.Services[service]
+		args = append(slices.Clone(args), "--certs-dir", s.Environment[envOf("certs-dir")])
+		for _, v := range s.Volumes {
+			mount := strings.Split(v, ":")
+			if i := slices.Index(args, mount[1]); i >= 0 {
+				args[i] = filepath.Join(volumes, mount[0])
+			}
+		}
+		return args
+	}
+	for range 2 { // every "up" runs them
+		for _, name := range []string{"authority", "node-cert", "probe-cert"} {
+			(&process{t: t, http: freeAddr(t)}).ok(in(name, file.Services[name].Entrypoint[1:]...)...)
+		}
+	}
+	n1 := startProcess(t, "n1", in("n1", "--partitions", "8")...)
+	n1.ok(in("n1", file.Services["n1"].Healthcheck.Test[2:]...)...)
+	n1.ok(in("admin", "user", "add", "app", "--role", "write")...)
+}
+
+// With --drain-timeout, SIGTERM is enough for the others to learn that a node is stopping.
+func TestStopSignalDrains(t *testing.T) {
+	t.Parallel()
+	n1 := startProcess(t, "n1", "--partitions", "8")
+	n2 := startProcess(t, "n2", "--join", n1.addr, "--drain-timeout", "15s")
+	n2.stop()
+	if members := n1.ok("cluster", "members"); !strings.Contains(members, "draining") {
+		t.Errorf("n2 stopped without a drain:\n%s", members)
+	}
 }

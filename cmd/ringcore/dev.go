@@ -217,7 +217,7 @@ func (d *devCluster) ended(e devEvent) error {
 // runNode starts one node and waits until it ends.
 func (d *devCluster) runNode(ctx context.Context, cfg ringcore.Config) {
 	e := devEvent{name: cfg.Name}
-	e.left, e.err = d.app.serve(ctx, cfg, func(i ringcore.Info) {
+	e.left, e.err = d.app.serve(ctx, cfg, 0, func(i ringcore.Info) {
 		e.served = true
 		d.events <- devEvent{name: cfg.Name, ready: true, info: i}
 	})

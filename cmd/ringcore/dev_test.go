@@ -39,9 +39,10 @@ func (n *fakeNode) stop(err error) {
 	})
 }
 
-func (n *fakeNode) Ready(context.Context) error { return nil }
-func (n *fakeNode) Done() <-chan struct{}       { return n.done }
-func (n *fakeNode) Err() error                  { return n.err }
+func (n *fakeNode) Ready(context.Context) error       { return nil }
+func (n *fakeNode) Done() <-chan struct{}             { return n.done }
+func (n *fakeNode) Drain(context.Context, bool) error { return nil }
+func (n *fakeNode) Err() error                        { return n.err }
 
 func (n *fakeNode) Info() ringcore.Info {
 	return ringcore.Info{Name: n.cfg.Name, ID: "00000000000000a1", Addr: n.cfg.Addr, HTTPAddr: "127.0.0.1:1", RESPAddr: ""}

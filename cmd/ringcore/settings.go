@@ -21,6 +21,7 @@ import (
 type startSettings struct {
 	cfg           ringcore.Config
 	hintRate      string
+	drainTimeout  time.Duration
 	hold          []string
 	trace         traceSettings
 	level, format string // of the log
@@ -31,7 +32,7 @@ type startSettings struct {
 var startNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
 	"zone", "weight", "partitions", "replicas", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "compare-every", "voter-patience", "hold",
-	"trace-endpoint", "trace-ratio", "log-level", "log-format",
+	"drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format",
 }
 
 // flags gives cmd a flag for each setting.
@@ -58,6 +59,7 @@ func (s *startSettings) flags(cmd *cobra.Command) {
 	f.DurationVar(&cfg.CompareEvery, "compare-every", 10*time.Minute, "how often replicas are compared, besides when a node comes back; negative for never")
 	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION of capabilities that this node is not to go beyond, so that the version before can come back")
 	f.DurationVar(&cfg.VoterPatience, "voter-patience", 30*time.Second, "how long one of raft's voters may be silent before another member votes in its place; negative for ever")
+	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, drain for at most this long before stopping; 0 does not drain")
 	s.trace.flags(cmd)
 	addLogFlags(cmd, &s.level, &s.format, "info")
 	f.StringVar(&s.file, "config", "", "TOML file with settings (RINGCORE_CONFIG)")
@@ -83,6 +85,9 @@ func (s *startSettings) check() (err error) {
 	}
 	if s.cfg.HintBytes, err = parseRate(s.hintRate); err != nil {
 		return usagef("", "--hint-rate: %w", err)
+	}
+	if s.drainTimeout < 0 {
+		return usagef("pass for example 15s, or 0", "--drain-timeout is %s", s.drainTimeout)
 	}
 	if s.cfg.Hold, err = parseHold(s.hold); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ type runningNode interface {
 	Info() ringcore.Info
 	Done() <-chan struct{}
 	Err() error
+	Drain(ctx context.Context, on bool) error
 	Close() error
 }
 
@@ -74,7 +76,7 @@ func (a *app) startCommand() *cobra.Command {
 			defer giveHeapRoom(a.getenv)()
 			ctx, done := a.standing(cmd.Context(), cfg.Logger)
 			defer done()
-			return a.start(ctx, cfg)
+			return a.start(ctx, cfg, s.drainTimeout)
 		},
 	}
 	s.flags(cmd)
@@ -82,8 +84,8 @@ func (a *app) startCommand() *cobra.Command {
 }
 
 // start runs one node until ctx ends or it has left.
-func (a *app) start(ctx context.Context, cfg ringcore.Config) error {
-	left, err := a.serve(ctx, cfg, func(i ringcore.Info) { fmt.Fprintln(a.out, readyLine(i)) })
+func (a *app) start(ctx context.Context, cfg ringcore.Config, drainTimeout time.Duration) error {
+	left, err := a.serve(ctx, cfg, drainTimeout, func(i ringcore.Info) { fmt.Fprintln(a.out, readyLine(i)) })
 	if left {
 		a.note("this node has left its cluster")
 	}
@@ -92,7 +94,7 @@ func (a *app) start(ctx context.Context, cfg ringcore.Config) error {
 
 // serve runs one node until ctx ends or the node stops by itself. It calls ready
 // when the node serves. left reports that the node has left its cluster now.
-func (a *app) serve(ctx context.Context, cfg ringcore.Config, ready func(ringcore.Info)) (left bool, err error) {
+func (a *app) serve(ctx context.Context, cfg ringcore.Config, drainTimeout time.Duration, ready func(ringcore.Info)) (left bool, err error) {
 	n, err := a.open(ctx, cfg)
 	if err != nil {
 		return false, openFailure(ctx, &cfg, err)
@@ -105,6 +107,9 @@ func (a *app) serve(ctx context.Context, cfg ringcore.Config, ready func(ringcor
 	select {
 	case <-ctx.Done():
 		cfg.Logger.Info("stopping", "node", n.Info().Name)
+		if drainTimeout > 0 {
+			drainBeforeStop(n, drainTimeout, cfg.Logger)
+		}
 	case <-n.Done():
 		if err := n.Err(); err != nil {
 			_ = n.Close() // what fails after that is the consequence, and logged
@@ -116,6 +121,15 @@ func (a *app) serve(ctx context.Context, cfg ringcore.Config, ready func(ringcor
 		return left, fmt.Errorf("close node %s: %w", n.Info().Name, err)
 	}
 	return left, nil
+}
+
+// drainBeforeStop hands over leadership and coordination. The node stops even if that fails.
+func drainBeforeStop(n runningNode, timeout time.Duration, log *slog.Logger) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	if err := n.Drain(ctx, true); err != nil {
+		log.Warn("stopping without a drain", "node", n.Info().Name, "err", err)
+	}
 }
 
 // ended reports whether the node has stopped by itself.

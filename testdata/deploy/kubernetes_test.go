@@ -55,6 +55,9 @@ func TestKubernetes(t *testing.T) {
 			if p != nil && !slices.ContainsFunc(c.Ports, func(port core.ContainerPort) bool { return port.Name == p.HTTPGet.Port.StrVal }) {
 				t.Errorf("a probe of %s asks port %s, which there is not", c.Name, &p.HTTPGet.Port)
 			}
+			if p != nil && p.HTTPGet.Scheme != core.URISchemeHTTPS {
+				t.Errorf("a probe of %s speaks plain text to a port that needs TLS", c.Name)
+			}
 		}
 	}
 }
