@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -9,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -55,7 +55,7 @@ func parseRecord(key, b []byte) (vnodes.Record, error) {
 func cloneRecord(key, b []byte) (vnodes.Record, error) {
 	r, err := parseRecord(key, b)
 	if len(r.Value) > 0 {
-		own := bytes.Clone(b)
+		own := memory.Clone(b)
 		bridge.SetBuffer(&r, own)
 		r.Value = own[recordHeader:]
 	}
