@@ -69,7 +69,7 @@ func awaitHealthy(t *testing.T, certsDir string, nodes []*process) {
 // whileLoaded runs change while a client writes and reads back. Any error fails the test.
 func whileLoaded(t *testing.T, what, certsDir string, nodes []*process, change func()) {
 	t.Helper()
-	secure, err := (&app{certsDir: certsDir}).clientTLS()
+	secure, err := (&app{certsDir: certsDir, getenv: os.Getenv}).clientTLS()
 	if err != nil {
 		t.Fatal(err)
 	}
