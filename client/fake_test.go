@@ -58,6 +58,7 @@ type node struct {
 	mute    bool                    // takes requests and answers none
 	slow    time.Duration           // until it answers a command or query; others are answered meanwhile
 	far     time.Duration           // likewise, pings too
+	goAway  bool                    // a command gets a go-away, and does not run
 	drop    bool                    // runs the next command and breaks the connection instead of answering
 	behind  map[string]codec.Result // what its own copy has, if that is not what the cluster has
 	wg      sync.WaitGroup
@@ -254,11 +255,15 @@ func (n *node) answer(nc net.Conn, f *wire.Frame) bool {
 	n.mu.Lock()
 	n.seen[f.Op]++
 	mute, drop := n.mute, n.drop && f.Op == wire.OpCommand
-	slow, far := n.slow, n.far
+	slow, far, goAway := n.slow, n.far, n.goAway && f.Op == wire.OpCommand
 	if drop {
 		n.drop = false
 	}
 	n.mu.Unlock()
+	if goAway {
+		_, err := nc.Write(wire.AppendFrame(nil, &wire.Header{Kind: wire.KindReply, Flags: wire.FlagLast, Code: wire.ShuttingDown, ID: 1<<64 - 1}, nil))
+		return err == nil
+	}
 	if mute {
 		return true
 	}

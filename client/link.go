@@ -80,6 +80,7 @@ type answer struct {
 var (
 	errUnsent = errors.New("the request was not sent")
 	errLost   = errors.New("the connection broke with the request under way")
+	errGoAway = errors.New("the node shuts down") // and has run no request that it has not answered
 	errLate   = errors.New("no answer in time")
 )
 
@@ -281,8 +282,12 @@ func (l *link) fail(err error) {
 	l.peer.unmeasured()
 	l.client.learnSoon() // also if nobody asks for anything: when all nodes have been replaced it is too late
 	_ = l.nc.Close()     // wakes reader and writer
+	outcome := errLost
+	if errors.Is(err, errGoAway) {
+		outcome = errUnsent
+	}
 	for _, c := range calls {
-		c.done <- answer{err: fmt.Errorf("%w: %w", errLost, err), item: c.item}
+		c.done <- answer{err: fmt.Errorf("%w: %w", outcome, err), item: c.item}
 	}
 }
 
@@ -376,6 +381,9 @@ func (l *link) read() {
 		f, err := frames.Read()
 		if err == nil && f.Kind != wire.KindReply {
 			err = fmt.Errorf("a frame of kind %d where a reply was expected", f.Kind)
+		}
+		if err == nil && f.Code == wire.ShuttingDown && f.Flags&wire.FlagLast != 0 {
+			err = errGoAway
 		}
 		if err != nil {
 			l.fail(fmt.Errorf("read from %s: %w", l.peer.name, err))

@@ -45,6 +45,7 @@ type conn struct {
 	maxBody     int
 	inFlight    atomic.Int64 // requests without an answer yet
 	bytes       atomic.Int64 // of their bodies
+	goAway      goAway
 }
 
 // serve reads requests until the connection ends, and says why it did. It owns
@@ -128,6 +129,7 @@ func (c *conn) take(f wire.Frame) error {
 		r.Deadline = now.Add(f.Timeout() - age)
 	}
 	inFlight, bytes := c.inFlight.Add(1), c.bytes.Add(int64(len(r.Body)))
+	c.goAway.unanswered.Add(1)
 	denied := c.authorize(r)
 	switch {
 	case c.kind == wire.ConnPeer && f.Cluster != c.check:
@@ -140,6 +142,8 @@ func (c *conn) take(f wire.Frame) error {
 		r.Reply(wire.OK, c.epoch(), c.clocks.tell())
 	case f.Op == wire.OpPing && c.kind != wire.ConnStrange:
 		r.Reply(wire.OK, c.epoch(), nil)
+	case c.goAway.refusing.Load():
+		r.Reply(wire.ShuttingDown, c.epoch(), []byte(errGoAway.Error()))
 	case late:
 		r.Reply(wire.Deadline, c.epoch(), []byte("the deadline passed before the request arrived"))
 	case !room || !c.charge(r, bytes):
@@ -193,6 +197,7 @@ func (c *conn) request(n int) *Request {
 
 // reply queues the one answer to r.
 func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
+	defer c.goAway.unanswered.Add(-1)
 	c.slot.End(socket.IdleGrace)
 	c.inFlight.Add(-1)
 	c.bytes.Add(-int64(len(r.Body)))

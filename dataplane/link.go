@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -150,6 +151,9 @@ func (l *link) read() error {
 		if f.Kind != wire.KindReply {
 			return fmt.Errorf("frame of kind %d where an answer was expected", f.Kind)
 		}
+		if f.Code == wire.ShuttingDown && f.Flags&wire.FlagLast != 0 {
+			return errGoAway
+		}
 		l.saw(l.node, f.Epoch)
 		if c, ok := l.remove(f.ID); ok { // else its deadline has passed
 			c.done(f, nil)
@@ -166,9 +170,9 @@ func (l *link) fail(cause error) {
 	l.mu.Unlock()
 	taken := l.out.taken.Load()
 	maybe := wire.Errorf(wire.Maybe, "the connection to node %s broke: %v", l.node, cause)
-	unsent := wire.Errorf(wire.Unavailable, "the connection to node %s broke before the request was written: %v", l.node, cause)
+	unsent := wire.Errorf(wire.Unavailable, "the connection to node %s ended before the request was accepted: %v", l.node, cause)
 	for _, c := range pending {
-		if c.taken == taken {
+		if c.taken == taken || errors.Is(cause, errGoAway) {
 			c.done(wire.Frame{}, unsent)
 		} else {
 			c.done(wire.Frame{}, maybe)

@@ -95,8 +95,9 @@ type Server struct {
 	ctx    context.Context // done when the Server closes
 	cancel context.CancelFunc
 
-	mu     sync.Mutex // orders goroutines.Go before goroutines.Wait
-	closed bool
+	mu      sync.Mutex // orders goroutines.Go before goroutines.Wait
+	closed  bool
+	callers map[*conn]struct{} // connections of clients and peers
 
 	goroutines sync.WaitGroup // one for each connection that is not raft's
 }
@@ -105,6 +106,7 @@ type Server struct {
 func NewServer(cfg ServerConfig) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{cfg: cfg, log: cfg.Logger, limits: newAdmission(cfg.MaxConns), raft: newRaftListener(cfg.Identity.Addr)}
+	s.callers = map[*conn]struct{}{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -266,6 +268,9 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 	if now := time.Now(); hello.Sent > 0 {
 		c.transit.age(now, hello.Sent)
 		c.lull.begin(now)
+	}
+	if kind != wire.ConnStrange {
+		defer s.addCaller(c)()
 	}
 	return c.serve(cancel)
 }
