@@ -243,6 +243,7 @@ func (c *core) close() error {
 		c.router.Idle(time.Second) // so that nobody has to guess whether his write took place
 	}
 	if c.server != nil {
+		c.server.GoAway(500 * time.Millisecond)
 		errs = append(errs, c.server.Close())
 	}
 	if c.router != nil {
