@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench vuln bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -165,9 +165,6 @@ cover: ## write test coverage by function to dist/cover.txt
 	$(GO) test -timeout 15m -coverpkg=./... -coverprofile=dist/cover.out ./...
 	$(GO) tool cover -func=dist/cover.out >dist/cover.txt
 	@tail -1 dist/cover.txt
-
-vuln: ## look for known vulnerabilities; needs access to vuln.go.dev
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./...
 
 fuzz: ## run each fuzz test; FUZZTIME=10s
 	@set -e; for pkg in $$($(GO) list ./...); do \
