@@ -152,6 +152,12 @@ func TestConsole(t *testing.T) {
 	t.Run("stale plan", func(t *testing.T) { stale(t, p, n2) })
 	t.Run("leave", func(t *testing.T) { leave(t, p, n3) })
 	t.Run("gone", func(t *testing.T) { gone(t, b, n2) })
+	t.Run("degraded", func(t *testing.T) {
+		p := b.open(t, url(n1))
+		p.shows("Degraded")
+		p.shows("ringcore cluster force-remove n2 --stopped --endpoint http://" + n1.Info().HTTPAddr)
+		p.quiet("overview without n2")
+	})
 }
 
 // everyPage goes through the pages by their links. None complains, and none is wider than a phone.
