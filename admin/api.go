@@ -107,23 +107,23 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 // routes is the table of everything that does not depend on an option.
 func (a *api) routes() []route {
 	routes := []route{
-		{"GET", "/{$}", "the web console; this list for those who want no HTML", a.getIndex},
+		{"GET", "/{$}", "the web console; a list of routes for clients that do not accept HTML", a.getIndex},
 		{"GET", console.Prefix, "", a.getConsole},
 		{"GET", "/livez", "200 while the process answers", a.getLive},
 		{"GET", "/readyz", "200 if this node serves, else 503 with the reasons", a.getReady},
 		{"GET", "/metrics", "Prometheus metrics", a.metrics.handler(a.log).ServeHTTP},
-		{"GET", "/v1/openapi.json", "this list for programs: OpenAPI 3.1, with all that goes in and comes out", a.getOpenAPI},
+		{"GET", "/v1/openapi.json", "the description of this API", a.getOpenAPI},
 		{"GET", "/v1/ring", "who holds which partition; the ETag is the epoch", a.getRing},
 		{"GET", "/v1/members", "the cluster's members", a.getMembers},
-		{"GET", "/v1/capabilities", "what members of different versions can do, and who holds the others back", a.getCapabilities},
+		{"GET", "/v1/capabilities", "the capabilities in use, and which members hold them back", a.getCapabilities},
 		{"GET", "/v1/transfers", "partitions on the move, what waits, what has ended", a.getTransfers},
-		{"GET", "/v1/transfers/limits", "how many at a time, and how fast", a.getLimits},
+		{"GET", "/v1/transfers/limits", "concurrency and rate limits", a.getLimits},
 		{"POST", "/v1/transfers/limits", `{"in":4,"out":4,"pair":2,"bytes_in":-1,"bytes_out":20000000,"node":"n2"}: changes those that are named`, a.postLimits},
-		{"POST", "/v1/transfers/abort", `{"session":"…"}: gives one up; it is begun anew`, a.postAbort},
-		{"GET", "/v1/cluster/status", "whether all is well, what moves, what waits for whom", a.getStatus},
+		{"POST", "/v1/transfers/abort", `{"session":"…"}: aborts a transfer, which is then retried`, a.postAbort},
+		{"GET", "/v1/cluster/status", "health, transfers and what is blocked", a.getStatus},
 		{"POST", "/v1/repair", `{"partition":12}, {"node":"n2"} or {}: every record is compared on all replicas`, a.postRepair},
 		{"GET", "/v1/repairs", "what repairs have found, and when partitions were compared", a.getRepairs},
-		{"GET", "/v1/preflist", "?bucket=B&key=K&n=3: the places of a key", a.getPreflist},
+		{"GET", "/v1/preflist", "?bucket=B&key=K&n=3: the preference list of a key", a.getPreflist},
 		{"GET", "/v1/events", "server-sent events: ring, member, transfer", a.getEvents},
 		{"GET", "/v1/logs", "server-sent events: this node's log, the latest entries first", a.getLogs},
 		{"GET", "/v1/buckets", "the buckets with properties of their own", a.getBuckets},
@@ -133,7 +133,7 @@ func (a *api) routes() []route {
 		{"PUT", "/v1/buckets/{$}", "", a.slashBucket(a.putBucket)},
 		{"POST", "/v1/cluster/join", `{"seed":"host:port"}: this node joins that cluster; staged, unless "commit":true`, a.postJoin},
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, before a stop", a.postDrain(true)},
-		{"POST", "/v1/node/resume", "this node takes part again", a.postDrain(false)},
+		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},
 	}
 	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.backupRoutes(), a.userRoutes())
 }
@@ -148,7 +148,7 @@ func kvRoutes(kv http.Handler) []route {
 		{"GET", "/v1/ping", "?key=K: which vnode answers", kv.ServeHTTP},
 		{"PUT", "/v1/kv/{bucket}/{key}", "the body is the value", nil},
 		{"GET", "/v1/kv/{bucket}/{key}", "the value; 404 when missing", nil},
-		{"DELETE", "/v1/kv/{bucket}/{key}", "answers with the old value", nil},
+		{"DELETE", "/v1/kv/{bucket}/{key}", "deletes the key and returns the old value", nil},
 		{"GET", "/v1/kv/{bucket}?list=keys", "every key, or list=values, a line each", nil},
 		{"DELETE", "/v1/kv/{bucket}", "clears the bucket", nil},
 	}

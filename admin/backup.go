@@ -65,7 +65,7 @@ type Backups interface {
 
 func (a *api) backupRoutes() []route {
 	return []route{
-		{"GET", "/v1/backup", "what a backup is made of", a.getBackup},
+		{"GET", "/v1/backup", "the services, buckets and ring size that a backup covers", a.getBackup},
 		{"POST", "/v1/backup/{service}/{partition}", "the partition's records, for a backup; the body is the hash tree of those it has, or nothing", a.postBackup},
 		{"GET", "/v1/export/{partition}", "?bucket=B: the partition's keys and what they hold, a line of JSON each; of all buckets if none is named", a.getExport},
 		{"POST", "/v1/restore/{service}/{partition}", "?of=64: stores the records of a partition of a ring of 64, 16 MiB at most", a.postRestore},

@@ -1,13 +1,10 @@
-// Package admin is a node's HTTP API: health, metrics, the ring, members,
-// transfers, membership changes, an event stream and the log, beside the key/value API
-// that it mounts, and the web console of package console, which stands on all that.
+// Package admin is a node's HTTP API: health, metrics, ring, members, transfers, cluster changes, events
+// and logs. It also mounts the key/value API and the web console.
 //
-// The nouns: a [Node] is what the API shows and changes, stated as an interface;
-// the views ([RingView], [MemberView], [TransfersView], [PreflistEntry]) are the JSON
-// documents; [Handler] makes the routes; a [Server] serves them on a listener; a
-// [Hub] spreads events to the open streams; a [LogTail] keeps the latest lines of the log.
+// [Node] is the interface through which the API sees a node, and the views, such as [RingView] and
+// [MemberView], are its JSON documents. [Handler] builds the routes and a [Server] serves them. A [Hub]
+// broadcasts events to open streams; a [LogTail] keeps the latest log lines.
 //
-// A Server owns the goroutine that accepts, and ends every event stream when it
-// closes. The package decides nothing about the ring and keeps no state of its own
-// but counters. Prometheus is imported here and in cmd only.
+// A Server owns its accept goroutine and ends all event streams when it closes. The package makes no
+// decisions about the ring. Only this package and cmd import Prometheus.
 package admin

@@ -92,7 +92,7 @@ type VnodeView struct {
 // insightRoutes are those of Insights.
 func (a *api) insightRoutes() []route {
 	return []route{
-		{"GET", "/v1/load", "requests, latencies, queues, records and room of each node", a.getLoad},
+		{"GET", "/v1/load", "requests, latencies, queues, records and disk space of each node", a.getLoad},
 		{"GET", "/v1/vnodes", "?node=N&service=S&partition=P: state, queue, latency and size of vnodes", a.getVnodes},
 		{"GET", "/v1/explain", "?bucket=B&key=K: where a key belongs, and what each node holds of it", a.getExplain},
 	}

@@ -29,7 +29,7 @@ func newMetrics(n Node) *metrics {
 			Namespace: namespace, Name: "http_requests_total", Help: "HTTP requests answered, by route and status.",
 		}, []string{"route", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: namespace, Name: "http_request_seconds", Help: "From a request's header to the end of its answer, by route.",
+			Namespace: namespace, Name: "http_request_seconds", Help: "Latency of HTTP requests, by route.",
 			Buckets: prometheus.ExponentialBuckets(0.000256, 4, 9),
 		}, []string{"route"}),
 	}

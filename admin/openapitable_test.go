@@ -177,10 +177,10 @@ func object(about string) []reply {
 func chapters() []chapter {
 	return []chapter{
 		{"Keys and buckets", "The key/value store. A bucket and a key are one segment of the path each and may hold any bytes, percent-encoded, slashes too (`%2F`); " +
-			"keys have up to 64 KiB, values up to 8 MiB. What a request leaves out goes by the bucket's properties.", kvOperations()},
-		{"Cluster", "Who is in it, who holds what, and how to change that. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
-		{"Transfers and repair", "What moves, how fast, and whether replicas hold the same.", transferOperations()},
-		{"Backup and restore", "What `ringcore backup` and `ringcore restore` are made of. Records travel in blocks, see formats.md.", backupOperations()},
+			"keys have up to 64 KiB, values up to 8 MiB. Defaults come from the bucket's properties.", kvOperations()},
+		{"Cluster", "Members, ownership and topology changes. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
+		{"Transfers and repair", "Handoff progress and limits, and repair on demand.", transferOperations()},
+		{"Backup and restore", "The routes behind `ringcore backup` and `ringcore restore`. Records travel in blocks, see formats.md.", backupOperations()},
 		{"Users", "Who may use a secure cluster. A request carries `Authorization: Bearer TOKEN` or a client certificate; security.md has the roles.", userOperations()},
 		{"Node", "The node that is asked, and what it sees of the others.", nodeOperations()},
 	}
@@ -196,14 +196,14 @@ func kvOperations() []operation {
 		{
 			route: "PUT /v1/kv/{bucket}/{key}", body: text("application/octet-stream"),
 			params: []param{
-				causal("of the read that this write follows: what that has seen is replaced"),
+				causal("causal context of a read; its values are replaced"),
 				header("If-None-Match", "`*`: only if there is no value; ETags: only if it is none of these"), header("If-Match", "`*`: only if there is a value; ETags: only if it is still one of these"),
 			},
 			replies: []reply{{204, "Written. A condition that does not hold is 412 with the code condition_not_met.", nil, nil}},
 		},
 		{
 			route: "DELETE /v1/kv/{bucket}/{key}", params: []param{
-				causal("of a read: only what that has seen is deleted"),
+				causal("causal context of a read; only its values are deleted"),
 				header("If-None-Match", "as for PUT"), header("If-Match", "as for PUT"),
 			},
 			replies: object("The value that was deleted."),
@@ -236,7 +236,7 @@ func clusterOperations() []operation {
 		{route: "GET /v1/capabilities", replies: gives([]CapabilityView{})},
 		{route: "GET /v1/cluster/plan", replies: gives(PlanView{})},
 		{route: "POST /v1/cluster/rotate-gossip-key", body: sends(rotateRequest{}), replies: gives(committed{})},
-		{route: "POST /v1/cluster/commit", body: sends(commitRequest{}), needs: []string{"plan"}, about: "A plan that is not the one with that hash any more is a conflict.", replies: gives(committed{})},
+		{route: "POST /v1/cluster/commit", body: sends(commitRequest{}), needs: []string{"plan"}, about: "A stale hash is a conflict.", replies: gives(committed{})},
 		{route: "DELETE /v1/cluster/plan", replies: gives(cleared{})},
 		{route: "POST /v1/cluster/join", body: sends(JoinRequest{}), needs: []string{"seed"}, replies: gives(committed{}, staged{})},
 		{route: "POST /v1/cluster/leave", body: sends(ChangeRequest{}), needs: []string{"node"}, replies: gives(committed{}, staged{})},
@@ -246,7 +246,7 @@ func clusterOperations() []operation {
 		{route: "POST /v1/cluster/force-replace", body: sends(ChangeRequest{}), needs: []string{"old", "new"}, replies: gives(committed{}, staged{})},
 		{route: "POST /v1/cluster/set", body: sends(ChangeRequest{}), about: "One of: a node's weight or zone, the cluster's replicas.", replies: gives(committed{}, staged{})},
 		{
-			route: "GET /v1/events", about: "Whoever lags is cut off, and should read the views again when he comes back.",
+			route: "GET /v1/events", about: "A slow reader is disconnected, and should reload its state when it reconnects.",
 			replies: []reply{{200, "An event's name is ring, member or transfer, its data one line of JSON.", streams("text/event-stream", RingEvent{}, MemberEvent{}, TransferEvent{}), nil}},
 		},
 	}

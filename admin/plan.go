@@ -25,8 +25,8 @@ type Plans interface {
 type ChangeRequest struct {
 	Kind     string  `json:"-"`                  // the last part of the path: leave, down, replace, set …
 	Node     string  `json:"node,omitempty"`     // name or id, like those that follow
-	Old      string  `json:"old,omitempty"`      // of replace and force-replace: who goes
-	New      string  `json:"new,omitempty"`      // of those two: who gets its places
+	Old      string  `json:"old,omitempty"`      // replace, force-replace: the node that leaves
+	New      string  `json:"new,omitempty"`      // replace, force-replace: its successor
 	Weight   *int    `json:"weight,omitempty"`   // of set, which takes one of these three
 	Zone     *string `json:"zone,omitempty"`     // of set
 	Replicas *int    `json:"replicas,omitempty"` // of set: of the whole cluster
@@ -34,7 +34,7 @@ type ChangeRequest struct {
 	Partitions *int `json:"partitions,omitempty"` // always refused, with the reason
 	Commit     bool `json:"commit"`               // at once, not staged; a staged plan stays as it is
 
-	Stopped    *bool `json:"stopped,omitempty"`     // the operator's word that the node which is forced out is stopped; unsaid: it is taken to be if no member sees it
+	Stopped    *bool `json:"stopped,omitempty"`     // asserts that the node being forced out is stopped; if omitted, assumed when no member reaches it
 	AcceptLoss bool  `json:"accept_loss,omitempty"` // of a forced change with Commit: also if data is lost for good
 }
 
@@ -110,12 +110,12 @@ func (a *api) planRoutes() []route {
 	return []route{
 		{"POST", "/v1/cluster/leave", `{"node":"n2"}: a member hands off and leaves; staged, unless "commit":true`, a.postChange("leave")},
 		{"POST", "/v1/cluster/down", `{"node":"n2"}: a member cannot be reached`, a.postChange("down")},
-		{"POST", "/v1/cluster/replace", `{"old":"n2","new":"n4"}: n4 gets n2's places, and n2 leaves`, a.postChange("replace")},
-		{"POST", "/v1/cluster/force-remove", `{"node":"n2","stopped":true}: a lost member goes without handing off; "accept_loss":true if data goes with it`, a.postChange("force-remove")},
-		{"POST", "/v1/cluster/force-replace", `{"old":"n2","new":"n4","stopped":true}: likewise, and n4 gets its places`, a.postChange("force-replace")},
-		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"} or {"replicas":3}: sets one of these`, a.postChange("set")},
+		{"POST", "/v1/cluster/replace", `{"old":"n2","new":"n4"}: hands off the slots of old to new, and removes old`, a.postChange("replace")},
+		{"POST", "/v1/cluster/force-remove", `{"node":"n2","stopped":true}: removes a lost member without handoff; "accept_loss":true if that loses data`, a.postChange("force-remove")},
+		{"POST", "/v1/cluster/force-replace", `{"old":"n2","new":"n4","stopped":true}: removes a lost member and gives its slots to new`, a.postChange("force-replace")},
+		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"} or {"replicas":3}: changes one setting`, a.postChange("set")},
 		{"GET", "/v1/cluster/plan", "what the staged changes would do", a.getPlan},
-		{"DELETE", "/v1/cluster/plan", "forgets the staged changes", a.deletePlan},
+		{"DELETE", "/v1/cluster/plan", "discards the staged changes", a.deletePlan},
 		{"POST", "/v1/cluster/commit", `{"plan":"hash"}: makes the staged changes`, a.postCommit},
 		{"POST", "/v1/cluster/rotate-gossip-key", "{}: replaces the key that encrypts gossip", a.postRotateGossipKey},
 	}

@@ -31,7 +31,7 @@ type Limits struct {
 // LimitsRequest is the body of POST /v1/transfers/limits.
 type LimitsRequest struct {
 	Node   string `json:"node"`  // name or id; empty: the cluster's, which hold for nodes without their own
-	Reset  bool   `json:"reset"` // forget what was said before
+	Reset  bool   `json:"reset"` // return to the defaults
 	Limits        // what is to change
 }
 

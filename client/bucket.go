@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Keys hands every key of a bucket to emit; see Cover.
+// Keys calls emit for every key of a bucket; see [Client.Cover].
 func (c *Client) Keys(ctx context.Context, bucket string, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	return c.list(ctx, codec.CoverKeys, bucket, o, func(it *Item) error {
 		it.Value = nil // of a key with siblings it says what has been seen of it
@@ -16,8 +16,7 @@ func (c *Client) Keys(ctx context.Context, bucket string, o CoverOptions, emit f
 	})
 }
 
-// Values is Keys with the values: a key of several values comes once with each, the
-// newest first.
+// Values is like Keys, with the values. A key with siblings is emitted once for each, newest first.
 func (c *Client) Values(ctx context.Context, bucket string, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	return c.list(ctx, codec.CoverValues, bucket, o, func(it *Item) error {
 		values, err := codec.ListedValues(it.Value)
@@ -41,19 +40,18 @@ const (
 	clearMaxFailed = 100 // failed keys that are named; the others are counted
 )
 
-// Cleared is what a Clear came to.
+// Cleared is the result of a Clear.
 type Cleared struct {
-	Coverage          // of the keys; Complete only if also every delete went through
-	Deleted  int      // keys
+	Coverage          // of the key listing; Complete also requires that every delete succeeded
+	Deleted  int      // number of keys deleted
 	Failed   int      // keys that could not be deleted
-	Keys     [][]byte // the first of those that failed
+	Keys     [][]byte // the first few keys that failed
 	Err      error    // why the first of them failed
 }
 
-// Clear deletes every key that a bucket has when it is asked, each through the
-// quorum. It goes on past what cannot be reached and says what that was. The
-// Timeout of o is that of each delete; the whole takes as long as ctx allows, a
-// minute if it has no deadline.
+// Clear lists the keys of a bucket and deletes each with a quorum write. It skips and reports what it
+// cannot reach. o.Timeout applies to each delete. The whole call runs until ctx ends, or for a minute if
+// ctx has no deadline.
 func (c *Client) Clear(ctx context.Context, bucket string, o WriteOptions) (Cleared, error) {
 	var (
 		mu      sync.Mutex // guards out while deletes run; held for a few instructions

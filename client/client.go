@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 )
 
-// Client speaks with a cluster. It may be used from any goroutine.
+// Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
 	log    *slog.Logger
@@ -37,9 +37,8 @@ type Client struct {
 	goroutines sync.WaitGroup // the learner, the tender, two for each link, one for each probe or hedge
 }
 
-// Open finds the cluster through any of the addresses and learns its ring. It
-// tries all of them until one answers or ctx ends, for the configured Timeout if
-// ctx has no deadline. Whoever opens a Client must Close it.
+// Open connects to the cluster and fetches its ring. It tries all addresses until one answers or ctx ends;
+// if ctx has no deadline, Config.Timeout applies. The caller must Close the Client.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -84,8 +83,8 @@ func (c *Client) find(ctx context.Context) error {
 	}
 }
 
-// Close ends all connections; requests under way fail. It waits for the Client's
-// goroutines. It may be called again.
+// Close closes all connections, fails the requests in flight and waits for the Client's goroutines. It is
+// idempotent.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true

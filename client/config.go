@@ -24,15 +24,15 @@ func ParseTrace(traceparent string) *Trace { return wire.ParseTrace(traceparent)
 type Config struct {
 	Addrs       []string      // host:port of the --addr of any members, one is enough
 	ClusterID   string        // refuse any other cluster; that of the first node reached if empty
-	Timeout     time.Duration // of a request without a deadline of its own; 5 s if zero
-	DialTimeout time.Duration // to connect and greet; 1 s if zero
+	Timeout     time.Duration // default timeout of a request; 5 s if zero
+	DialTimeout time.Duration // for connecting and the handshake; 1 s if zero
 	Logger      *slog.Logger  // slog.Default() if nil
-	// NoBackoff returns ErrOverload at once. Else a request that a full queue refuses is tried
-	// again until its deadline, after waits that double and have a random part.
+	// NoBackoff returns ErrOverload at once. By default an overloaded request is retried until its deadline,
+	// with exponential backoff and jitter.
 	NoBackoff bool
 
-	// Trace tells of what a request is a part, by the context that it is made with: the span
-	// under which nodes put theirs. It is nil, or not sampled, for those that are not traced.
+	// Trace returns the parent span of a request, given its context. A request is not traced if the result is
+	// nil or not sampled.
 	Trace func(ctx context.Context) *Trace
 
 	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate

@@ -12,8 +12,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Item is one piece of a coverage answer. Its slices are valid only during the
-// call that hands it over.
+// Item is one result of a coverage query. Its slices are valid only during the call to emit.
 type Item struct {
 	Partition ring.Partition
 	Node      string // the name of the node that it came from
@@ -21,23 +20,22 @@ type Item struct {
 	Value     []byte
 }
 
-// Coverage says whether an answer is whole.
+// Coverage reports whether the result of a coverage query is complete.
 type Coverage struct {
 	Complete bool
-	Missing  []ring.Partition // those of which items may be missing; never nil
-	Reduced  bool             // fewer replicas were read than meet every write
+	Missing  []ring.Partition // partitions whose items may be missing; never nil
+	Reduced  bool             // too few replicas were read to see every acknowledged write
 }
 
-// CoverOptions say how a coverage query runs.
+// CoverOptions configure a coverage query.
 type CoverOptions struct {
-	R       Quorum        // replicas of each partition to read; enough to meet every write of a majority by default
+	R       Quorum        // replicas to read per partition; by default enough to overlap every majority write
 	Timeout time.Duration // a minute if zero and the context has no deadline
 }
 
-// Cover runs a coverage query of a service over the whole cluster, and hands each
-// item to emit, one at a time, each partition's in key order. It stops when emit
-// fails and returns that error, and is ErrDeadline if the time is over first. It uses a
-// connection of its own, so that a slow emit holds up nobody else.
+// Cover runs a service's coverage query on all partitions. It calls emit serially, in key order within
+// each partition. It stops at the first error of emit and returns it, or returns ErrDeadline on timeout.
+// It uses a separate connection, so a slow emit does not delay other requests.
 func (c *Client) Cover(ctx context.Context, service string, body []byte, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	if _, ok := ctx.Deadline(); !ok || o.Timeout > 0 {
 		if o.Timeout <= 0 {

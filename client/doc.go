@@ -1,33 +1,27 @@
-// Package client is the Go client of a Ringcore cluster. It knows the ring, so
-// that a request goes straight to a node that holds its key.
+// Package client is the Go client for a Ringcore cluster. It caches the ring and sends each request
+// straight to a replica of its key.
 //
 //	c, err := client.Open(ctx, client.Config{Addrs: []string{"127.0.0.1:7400"}})
+//	defer c.Close()
 //	err = c.Put(ctx, "bucket", []byte("key"), value, client.WriteOptions{})
 //	obj, err := c.Get(ctx, "bucket", []byte("key"), client.ReadOptions{})
-//	defer c.Close()
 //
-// A [Client] keeps one connection to each node that it talks to, shared by all
-// callers, and another one for values of 64 KiB and more once there are any. It
-// learns members and ring from any node, again whenever an answer names a newer
-// ring. Get, Put, Delete, Keys, Values, Clear and Ping speak to the key/value
-// service; Command, Query and Cover to any service of your own.
+// Get, Put, Delete, Keys, Values, Clear and Ping use the key/value service, and GetMany and PutMany batch
+// its requests. Command, Query and Cover call your own services. A [Session] adds read-your-writes and
+// monotonic reads.
 //
-// GetMany and PutMany are many requests at once, for a fraction of the cost. A [Session]
-// reads its own writes, whatever replica answers.
+// # Connections
 //
-// # Trying again
+// A [Client] multiplexes all callers over one connection per node, plus a second one for values of 64 KiB
+// or more. It refreshes the ring whenever a reply names a newer epoch. Close waits for its background
+// goroutines.
 //
-// A request that surely did not run is tried again until its deadline, at other
-// nodes if need be. So is one that may have run, if running it twice does no
-// harm: queries, and blind writes, which carry the same id in every try. Any
-// other ends with ErrMaybe.
+// # Retries
 //
-// A query that a node takes long for is sent to another one as well, and the first answer
-// counts. A node of which nothing is heard for most of a second is given up, and asked
-// again when it answers.
+// A request that certainly did not run is retried until its deadline, on other nodes if necessary. So are
+// queries and blind writes, which are idempotent. Any other command that may have run fails with
+// [ErrMaybe].
 //
-// The goroutines of a Client, one that learns, one that tends the connections, two for
-// each of these, and one for each probe or second try, end in Close; those of a batch, for
-// keys that its first tries have not settled, end with it. The package stands on the pure floor: it shares no code with the node but
-// the ring, the frames and the key/value service's encoding.
+// A slow query is hedged: it is also sent to another node, and the first reply wins. A node that is silent
+// for about a second is avoided until it answers a probe.
 package client

@@ -2,32 +2,31 @@ package client
 
 import "github.com/ringcore/ringcore/dataplane/wire"
 
-// Error is a refusal or failure with its code; find it with errors.As. errors.Is
-// matches any two of one code, so the variables below serve for all that the
-// cluster answers.
+// Error is a failure with a code; use errors.As to get it. errors.Is compares codes, so the variables
+// below match the errors that the cluster returns.
 type Error = wire.Error
 
-// The errors that callers tell apart.
+// Errors to test for with errors.Is. After ErrQuorum, ErrMaybe or ErrDeadline a command may have run:
+// repeat it only if it is idempotent.
 var (
-	// ErrNotFound: enough replicas know that the key has no value.
+	// ErrNotFound: a read quorum agrees that the key has no value.
 	ErrNotFound error = &Error{Code: wire.NotFound, Message: "the key has no value"}
 	// ErrUnavailable: the data may exist and cannot be reached now.
 	ErrUnavailable error = &Error{Code: wire.Unavailable}
 	// ErrQuorum: fewer replicas answered than asked. A write may survive on those that did.
 	ErrQuorum error = &Error{Code: wire.QuorumNotMet}
-	// ErrMaybe: the command may or may not have run; errors.Is finds ErrDeadline besides if
-	// the time was over.
+	// ErrMaybe: the command may or may not have run. After a timeout it also matches ErrDeadline.
 	ErrMaybe error = &Error{Code: wire.Maybe}
 	// ErrOverload: queues stayed full until the deadline, or were full with Config.NoBackoff.
 	ErrOverload error = &Error{Code: wire.Overload}
 	// ErrDiskFull: no node that could run the command has room on its disk. It did not run.
 	ErrDiskFull error = &Error{Code: wire.DiskFull}
-	// ErrDeadline: the time was over before the work was done.
+	// ErrDeadline: the request timed out.
 	ErrDeadline error = &Error{Code: wire.Deadline}
 	// ErrTooLarge: bucket, key or value are over the limit.
 	ErrTooLarge error = &Error{Code: wire.TooLarge}
-	// ErrConflict: the condition of a Put does not hold. Nothing was written. It is no
-	// vnode's [ringcore.CodeConflict], which ringcore.ErrConflict matches.
+	// ErrConflict: the condition of a Put failed, and nothing was written. It is distinct from
+	// ringcore.ErrConflict, which vnodes return.
 	ErrConflict error = &Error{Code: wire.Unmet, Message: "the key is not as the condition says"}
 	// ErrUnauthenticated: the cluster is secure, and Config has no valid token or client certificate.
 	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}

@@ -13,14 +13,14 @@ import (
 
 var kvService = wire.ServiceID(codec.Service)
 
-// Object is what was read of a key.
+// Object is the result of reading a key.
 type Object struct {
 	Value   []byte    // the newest, if there are several
 	Expires time.Time // zero for never
-	Context Context   // what has been seen by this read: for the write that follows
+	Context Context   // causal context of this read; pass it to the next write
 
-	// Siblings are all values, Value too, the newest first, if there are several that
-	// were written without knowing of each other. To leave one, Put it with Context.
+	// Siblings lists all concurrent values, newest first and including Value, if there are several. To resolve
+	// them, Put one value with Context.
 	Siblings []Sibling
 }
 
@@ -30,7 +30,7 @@ type Sibling struct {
 	Expires time.Time // zero for never
 }
 
-// Get reads a key of the key/value service: ErrNotFound if it has no value.
+// Get reads a key. It returns ErrNotFound if the key has no value.
 func (c *Client) Get(ctx context.Context, bucket string, key []byte, o ReadOptions) (Object, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
@@ -81,8 +81,8 @@ func (c *Client) command(ctx context.Context, bucket string, key []byte, cmd *co
 	return c.do(ctx, &r)
 }
 
-// Put stores value under key: in the place of whatever is there or, in a bucket that
-// keeps siblings, of what o.Context has seen.
+// Put stores value under key. In a bucket with siblings it replaces only the values that o.Context has
+// seen.
 func (c *Client) Put(ctx context.Context, bucket string, key, value []byte, o WriteOptions) error {
 	if err := checkPut(bucket, key, value); err != nil {
 		return err
@@ -128,9 +128,9 @@ func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec
 	return err
 }
 
-// Delete removes what o.Context has seen or, without one, what is there, and returns
-// what there was: ErrNotFound if nothing. With one replica that is exact; with several
-// it is a read followed by a write, and two Deletes at once may both return the same value.
+// Delete removes the values that o.Context has seen, or all current values if there is no context. It
+// returns the old object, or ErrNotFound. It is atomic with one replica. With several it is a read and
+// then a write, so two concurrent Deletes may return the same value.
 func (c *Client) Delete(ctx context.Context, bucket string, key []byte, o WriteOptions) (Object, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
@@ -168,11 +168,10 @@ func blindOnly(err error) bool {
 // Pong says who answered a Ping.
 type Pong struct {
 	Partition ring.Partition
-	Node      string // its name
+	Node      string // the node's name
 }
 
-// Ping asks the vnode of key in the bucket "default" to answer; that of a random
-// key if key is empty.
+// Ping contacts the vnode of key in the bucket "default". An empty key picks a random vnode.
 func (c *Client) Ping(ctx context.Context, key []byte) (Pong, error) {
 	if len(key) == 0 {
 		key = []byte(rand.Text())

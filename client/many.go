@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Result is what GetMany has found of one key: its Object, or why there is none.
+// Result is the outcome of GetMany for one key: an Object or an error.
 type Result struct {
 	Object
 	Err error // ErrNotFound if the key has no value
@@ -26,18 +26,18 @@ func (o *Result) set(r *codec.Result, err error) {
 type Write struct {
 	Key     []byte
 	Value   []byte
-	Delete  bool    // instead of a put: without a Context, of all that was written before
+	Delete  bool    // delete the key; without a Context, all earlier values
 	Context Context // as in WriteOptions, for this key
 }
 
-// BatchError says that some keys of a batch failed. Through it errors.Is and errors.As
-// find what any of them failed with.
+// BatchError reports that some keys of a batch failed. errors.Is and errors.As look at the errors of all
+// keys.
 type BatchError struct {
-	Errs   []error // one for each key, in their order; nil for those that went well
+	Errs   []error // one per key, in order; nil on success
 	Failed int     // how many are not nil
 }
 
-// Error names the first key that failed, by its place.
+// Error describes the first failure and its index.
 func (e *BatchError) Error() string {
 	for i, err := range e.Errs {
 		if err != nil {
@@ -75,13 +75,13 @@ func (f *failures) asError() error {
 	return f.err
 }
 
-// GetMany reads many keys, for much less than as many Gets cost. The results are in the
-// order of keys. The error is nil if all were read, found or not, else a *BatchError; the
-// results of those that were read are good all the same.
+// GetMany reads many keys, at a lower cost than separate Gets. Results are in the order of keys. If any
+// read fails, other than with ErrNotFound, the error is a *BatchError and the other results are still
+// valid.
 //
-// Each key is read by itself, with the Timeout of o from when it is asked for: what a batch
-// shows is not of one moment. The whole takes as long as ctx allows, a minute if that has no
-// deadline. A few hundred keys are under way at a time, so there may be any number of them.
+// The batch is not a snapshot. o.Timeout applies to each key from when it is sent. The whole call runs
+// until ctx ends, or for a minute if ctx has no deadline. At most 256 keys are in flight, so a batch may
+// be of any length.
 func (c *Client) GetMany(ctx context.Context, bucket string, keys [][]byte, o ReadOptions) ([]Result, error) {
 	results, failed := make([]Result, len(keys)), failures{n: len(keys)}
 	at := func(i int) ([]byte, *ReadOptions) { return keys[i], &o }
@@ -92,12 +92,11 @@ func (c *Client) GetMany(ctx context.Context, bucket string, keys [][]byte, o Re
 	return results, failed.asError()
 }
 
-// PutMany makes many writes, for much less than as many Puts cost. The error is nil if all
-// were made, else a *BatchError: its Errs are in the order of the writes.
+// PutMany performs many writes, at a lower cost than separate Puts. If any fails, the error is a
+// *BatchError whose Errs are in the order of the writes.
 //
-// Each write is one by itself, and may be done when others fail: a batch is no transaction.
-// Of two to the same key either may win. Timeout, and how long the whole takes, are as in
-// GetMany. The Context is each write's own, and there are no conditions: o may have neither.
+// The batch is not a transaction: some writes may succeed while others fail, and of two writes to one key
+// either may win. Timeouts are as in GetMany. o must have no Context (set it per Write) and no condition.
 func (c *Client) PutMany(ctx context.Context, bucket string, writes []Write, o WriteOptions) error {
 	failed := failures{n: len(writes)}
 	c.writeMany(ctx, bucket, writes, &o, func(i int, _ uint64, err error) { failed.add(i, err) })

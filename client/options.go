@@ -20,49 +20,46 @@ const (
 	All             = wire.QuorumAll
 )
 
-// ReadOptions say how sure a read must be.
+// ReadOptions set the quorum and timeout of a read.
 type ReadOptions struct {
 	R       Quorum        // replicas that must answer
-	PR      Quorum        // of these, how many that hold the key by the ring
-	Sloppy  bool          // fallbacks count
-	Strict  bool          // none does, whatever the bucket says
-	Timeout time.Duration // the Client's if zero; a deadline of the context counts too
+	PR      Quorum        // how many of them must be primaries
+	Sloppy  bool          // count fallbacks towards the quorum
+	Strict  bool          // do not count fallbacks, even if the bucket does
+	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 }
 
-// WriteOptions say how sure a write must be.
+// WriteOptions set the quorum, timeout and conditions of a write.
 type WriteOptions struct {
 	W       Quorum        // replicas that must have stored it durably
-	PW      Quorum        // of these, how many that hold the key by the ring
-	Sloppy  bool          // fallbacks count
-	Strict  bool          // none does, whatever the bucket says
-	Timeout time.Duration // the Client's if zero; a deadline of the context counts too
+	PW      Quorum        // how many of them must be primaries
+	Sloppy  bool          // count fallbacks towards the quorum
+	Strict  bool          // do not count fallbacks, even if the bucket does
+	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 
-	// Context is that of the Object which the write is made from. In a bucket that keeps
-	// siblings the write takes the place of what that Object showed, and stands beside
-	// what has been written since; a Delete without one removes what is there now.
-	// Elsewhere the newest write wins, with or without it.
+	// Context is the causal context of the read that this write is based on. In a bucket with siblings, the
+	// write replaces the values of that read and becomes a sibling of later ones; a Delete without a context
+	// removes all current values. In other buckets the newest write wins.
 	Context Context
-	Expires time.Time // Put: when the value goes away; never if zero
+	Expires time.Time // Put only: when the value expires; never if zero
 
-	// Put is refused with ErrConflict unless the key has no value (IfAbsent), or has
-	// not been written since it was read with Context (IfUnchanged). With one replica that
-	// is exact. With several it is a read followed by a write that looks again at one
-	// replica: of two writes at the same time, at different replicas, both may be done.
+	// IfAbsent makes Put fail with ErrConflict if the key has a value; IfUnchanged, if it was written since
+	// the read that returned Context. Both are exact with one replica. With several, two concurrent
+	// conditional writes may both succeed.
 	IfAbsent    bool
 	IfUnchanged bool
 }
 
-// Context is the causal context of a read: hand it back with the write that follows.
-// Contexts can be compared.
+// Context is the causal context of a read, to be passed to the next write. It is comparable.
 type Context struct{ seen codec.Context }
 
 // String is c as text, as in HTTP's X-Ringcore-Context; empty for the zero Context.
 func (c Context) String() string { return c.seen.String() }
 
-// IsZero reports whether c is the zero Context, that of no read.
+// IsZero reports whether c is the zero Context.
 func (c Context) IsZero() bool { return c.seen.IsZero() }
 
-// ParseContext undoes a Context's String.
+// ParseContext parses the result of [Context.String].
 func ParseContext(s string) (Context, error) {
 	c, err := codec.ParseContext(s)
 	return Context{c}, err

@@ -7,17 +7,17 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Call is a command or query for a service of the user's own.
+// Call is a command or query for a custom service.
 type Call struct {
-	Bucket  string // with Key, says which partition is asked
+	Bucket  string // with Key, selects the partition
 	Key     []byte
-	Body    []byte        // the service's own
+	Body    []byte        // passed to the vnode unchanged
 	Quorum  Quorum        // W of a command, R of a query
 	Primary Quorum        // PW or PR
-	Sloppy  bool          // fallbacks count
-	Strict  bool          // none does, whatever the bucket says
-	Blind   bool          // of a command: it does not read what it replaces, and may be tried again
-	Timeout time.Duration // the Client's if zero; a deadline of the context counts too
+	Sloppy  bool          // count fallbacks towards the quorum
+	Strict  bool          // do not count fallbacks, even if the bucket does
+	Blind   bool          // the command does not read what it replaces, so it may be retried
+	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 }
 
 // Command runs a command of a service and returns the service's reply. One that

@@ -10,24 +10,18 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Session is a Client that reads what it has written, and never reads a key older than it
-// has read it before: also with R: One, and when the node that it asked last is gone. What
-// others write, through other Sessions, it sees as any Client does. It may be used from any
-// goroutine, and need not be closed.
+// Session adds read-your-writes and monotonic reads to a Client, even with R: One and across node
+// failures. It is safe for concurrent use and needs no Close.
 //
-// A Session remembers for each key what it has seen (a causal context, not the value), and
-// which of its writes no read has shown yet. A read asks as its options say. If the answer
-// shows the write, or all that was seen, that is the result, at no further cost. Else it asks
-// a majority of the key's replicas; and if those know less than was seen, all replicas.
-// Their word counts. If so many cannot be reached, the read fails, with ErrQuorum for example.
+// For each key it remembers the causal context seen so far, and its own writes that no read has returned
+// yet. A read first uses the quorum of its options. If the reply is older than that record, the Session
+// asks a majority, and if that is still older, all replicas, whose answer is final. If they cannot be
+// reached, the read fails, for example with ErrQuorum.
 //
-// For that to be exact a write waits for a majority of the replicas, whatever its options and
-// the bucket say: its PW is at least Majority. With one replica there is nothing to add, and
-// a Session is just its Client.
+// Writes always wait for a majority of primaries. With one replica a Session behaves like its Client.
 //
-// It remembers up to a mebibyte of keys, some thousands. When that is full it forgets those
-// that were used longest ago, and from then on asks a majority for every key that it does not
-// remember.
+// A Session remembers up to 1 MiB, a few thousand keys. It then evicts the least recently used, and from
+// then on reads all unknown keys from a majority.
 type Session struct {
 	client *Client
 	most   int // bytes of each half of what is remembered
@@ -54,7 +48,7 @@ type memory struct {
 	id    uint64        // that write's; 0 if it is not known, or there are several
 }
 
-// Session begins a Session. It costs nothing before it is used.
+// Session returns a new Session. It is cheap to create.
 func (c *Client) Session() *Session {
 	return &Session{client: c, most: sessionBytes, writes: 1, young: map[ring.Hash]memory{}}
 }
@@ -78,7 +72,7 @@ type sessionRead struct {
 	o     ReadOptions // for that strength
 }
 
-// Get is Client.Get, in the Session.
+// Get is [Client.Get] with the Session's guarantees.
 func (s *Session) Get(ctx context.Context, bucket string, key []byte, o ReadOptions) (Object, error) {
 	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, s.client.cfg.Timeout))
 	defer cancel()
@@ -87,8 +81,8 @@ func (s *Session) Get(ctx context.Context, bucket string, key []byte, o ReadOpti
 	return got.Object, got.Err
 }
 
-// GetMany is Client.GetMany, in the Session. Keys that have to be asked for again are a
-// batch of their own, with as much time again.
+// GetMany is [Client.GetMany] with the Session's guarantees. Keys that must be read again form another
+// batch, with a new timeout.
 func (s *Session) GetMany(ctx context.Context, bucket string, keys [][]byte, o ReadOptions) ([]Result, error) {
 	results, failed := make([]Result, len(keys)), failures{n: len(keys)}
 	s.read(ctx, bucket, keys, &o, func(i int, r *codec.Result, err error) {

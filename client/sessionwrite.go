@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Put is Client.Put, in the Session: it waits for a majority at least.
+// Put is like [Client.Put], but waits for at least a majority.
 func (s *Session) Put(ctx context.Context, bucket string, key, value []byte, o WriteOptions) error {
 	s.strengthen(&o)
 	if o.cond() != 0 {
@@ -23,8 +23,7 @@ func (s *Session) Put(ctx context.Context, bucket string, key, value []byte, o W
 	return s.write(ctx, bucket, key, &codec.Command{Op: codec.OpPut, Context: o.Context.seen, Expires: codec.Expiry(o.Expires), Value: value}, &o)
 }
 
-// Delete is Client.Delete, in the Session: what there was is read as by Get, and it waits for
-// a majority at least.
+// Delete is like [Client.Delete], but reads as [Session.Get] does and waits for at least a majority.
 func (s *Session) Delete(ctx context.Context, bucket string, key []byte, o WriteOptions) (Object, error) {
 	if s.client.view.Load().ring.N == 1 {
 		return s.client.Delete(ctx, bucket, key, o)
@@ -43,7 +42,7 @@ func (s *Session) Delete(ctx context.Context, bucket string, key []byte, o Write
 	return old, s.write(ctx, bucket, key, &codec.Command{Op: codec.OpDelete, Context: seen.seen}, &o)
 }
 
-// PutMany is Client.PutMany, in the Session: each write waits for a majority at least.
+// PutMany is like [Client.PutMany], but each write waits for at least a majority.
 func (s *Session) PutMany(ctx context.Context, bucket string, writes []Write, o WriteOptions) error {
 	s.strengthen(&o)
 	failed := failures{n: len(writes)}

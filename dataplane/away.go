@@ -10,19 +10,17 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A node that is not up may be back without this node having noticed, so who needs it is
-// kept waiting for a moment. Not so when it is known to be away. Its system answers the
-// dials, which go on all the time, and it does not: they are refused, since no process is
-// there, or taken and left without an answer, since the process hangs. Either way this node
-// will hear from it at once when that ends: a process that starts makes itself known to the
-// others before it serves, one that goes on answers what it finds.
+// A node that is not up may have returned unnoticed, so requests that need it wait briefly. They do not
+// wait if the node is away: its host refuses our dials (no process), or accepts them without an answer (a
+// hung process). In both cases its return is noticed at once, because a starting process introduces itself
+// before it serves, and a resumed one answers the pending dial.
 
-// awayAfter is for how long a node must not have answered: those that need it at first are
-// kept waiting while others get ready to stand in for it.
+// awayAfter is how long a node must be absent to count as away. Until then requests wait, while fallbacks
+// get ready.
 const awayAfter = time.Second
 
-// Absent tells for how long the system of a node that is not up has answered for it; 0 if
-// it does not. It may be called from any goroutine and does not block.
+// Absent returns how long a down node's host has been refusing dials or accepting them without an answer;
+// 0 if it has not. It is safe for concurrent use and does not block.
 func (p *Peers) Absent(node ring.NodeID) time.Duration {
 	p.mu.RLock()
 	x := p.peers[node]
@@ -41,8 +39,8 @@ func (p *Peers) Absent(node ring.NodeID) time.Duration {
 // away reports whether node is known to be away.
 func (r *Router) away(node ring.NodeID) bool { return r.absent(node) >= awayAfter }
 
-// dial connects, and notes whether the node is absent. A dial that nobody has taken, as
-// behind a cut link, says nothing of the node; what a node says itself shows that it is there.
+// dial connects, and records whether the node is absent. A dial that does not reach the host proves
+// nothing; any reply from the node proves it present.
 func (p *peer) dial() (net.Conn, wire.Hello, error) {
 	taken := 0
 	c, theirs, err := p.own.dial(p.own.ctx, p.node, wire.ConnPeer, func() {
@@ -72,8 +70,8 @@ func (p *peer) notAnswered() {
 	}
 }
 
-// hopeless reports whether every node that has a slot is away.
-func (o *operation) hopeless() bool {
+// allReplicasDown reports whether every node that has a slot is away.
+func (o *operation) allReplicasDown() bool {
 	for i := range o.slots {
 		if node := o.slots[i].Node; node == o.r.self || o.r.up(node) || !o.r.away(node) {
 			return false
@@ -82,9 +80,8 @@ func (o *operation) hopeless() bool {
 	return true
 }
 
-// vain reports whether there is no use in asking a fallback: the owner has been away for
-// long enough that who holds something for it has told everybody, and nobody does. A
-// thousand callers that want what is not there need not trouble two nodes each.
-func (o *operation) vain() bool {
-	return o.op == wire.OpQuery && o.info.N == 1 && !o.noHop() && o.hopeless() && !o.r.held(o.slots[0].Node, o.service, o.part)
+// ownerDownNoHints reports whether asking a fallback is pointless: the owner has been away long enough for
+// any hint lease to be known, and there is none.
+func (o *operation) ownerDownNoHints() bool {
+	return o.op == wire.OpQuery && o.info.N == 1 && !o.noHop() && o.allReplicasDown() && !o.r.held(o.slots[0].Node, o.service, o.part)
 }

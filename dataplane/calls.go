@@ -109,8 +109,8 @@ func (r *Router) together(ctx context.Context, op wire.Op, service string, calls
 	}
 }
 
-// cloneKeys is the calls' keys, one behind the other: an operation may outlive its caller, who
-// is free to use his again.
+// cloneKeys copies the calls' keys into one buffer. An operation may outlive its caller, which may then
+// reuse its memory.
 func cloneKeys(calls []wire.Call) []byte {
 	size := 0
 	for i := range calls {

@@ -23,26 +23,22 @@ const (
 	clockTold = 16 // bytes of what a node tells of its time
 )
 
-// Clocks is the time that the members of a cluster agree on. It follows the median of
-// their wall clocks, so that one that is wrong, by an hour or by a century, moves
-// nobody: neither the others nor its own node. Nodes tell each other with every ping:
+// Clocks keeps the cluster time. It follows the median of the members' wall clocks, so one wrong clock
+// affects no node, not even its own. Every ping reply carries:
 //
 //	wall u64 | agreed u64, 0 while unsure: microseconds since 1970
 //
-// The time runs by the monotonic clock, so setting the wall clock does not move it.
-// Twenty times a second it is looked at anew:
+// Cluster time runs on the monotonic clock and is adjusted twenty times a second:
 //
 //	unsure ─a sure peer was heard→ sure: takes the time of the sure ones
 //	   └──more than half of all members were heard→ sure: takes the median of the wall clocks
 //
-// From then on it approaches that median by an eighth of the time that passes, as the
-// others do, and what they issue stays within each other's bounds meanwhile. Only a
-// node that most of the others find far off jumps to them: its machine has slept. It
-// stays sure, since it remembers the clocks of those that it cannot reach any more.
+// From then on it slews towards the median by an eighth of elapsed time, which keeps all nodes within each
+// other's bounds. A node jumps only if it is far from most others, as after a suspend. It stays sure,
+// because it remembers the clocks of unreachable members.
 //
-// Of an even number the earlier of the two in the middle counts: a time that is behind
-// is caught up with, one that is ahead may take a century. So two nodes that do not
-// agree both follow the one that is behind; a node that is alone follows its own.
+// Of two middle clocks the earlier counts: stamps from the future would hide later writes, while stamps
+// from the past are harmless. A lone node follows its own clock.
 type Clocks struct {
 	wall func() time.Time
 	born time.Time
@@ -139,7 +135,7 @@ func (s *sighting) better(now *sighting) bool {
 	return within < now.within && distance(s.wall, now.wall) <= within+now.within
 }
 
-// adjust looks at the time anew. members are the others.
+// adjust updates the cluster time. members excludes this node.
 func (c *Clocks) adjust(members []ring.NodeID) {
 	passed := time.Since(c.born)
 	c.mu.Lock()

@@ -5,11 +5,9 @@ import "time"
 // noticeWithin is within what time of its return a node is known to be back.
 const noticeWithin = redialWait + 2*tendEvery
 
-// A write that too few slots have taken has missed some because their nodes were down when
-// it was spread. They may be up by the time that this is known: one node is started anew,
-// and another, which would have done in its place, hangs and is given up after a second only.
-// So before its caller hears of it the effect goes to those that are up, and for a while to
-// those that are noticed to be. It is the same effect: what has been written since is newer.
+// A write can miss its quorum because a replica was down when the effect was sent, and that replica may be
+// back by the time the failure is known. So before the write fails, its effect is resent to the replicas
+// that are up now or come up shortly. It keeps its stamp, so it cannot replace later writes.
 
 // await keeps the caller waiting if slots that could not be reached may yet make up what
 // got slots and spare fallbacks fall short by. It is called with mu held.
@@ -32,9 +30,8 @@ func (w *write) await(got, spare int) bool {
 	return w.waits
 }
 
-// inTouch reports whether this node reaches most of the others, or at least their systems:
-// one that has just been started may not be noticed yet. A node that does not is cut off
-// itself: who asks it had better ask another node, soon.
+// inTouch reports whether this node reaches most other members, or at least their hosts. If not, it is
+// probably the one that is cut off, and should fail fast so that callers try another node.
 func (r *Router) inTouch() bool {
 	members := r.members()
 	up := 0
@@ -57,7 +54,7 @@ func (w *write) retry() {
 	}
 	w.mu.Lock()
 	w.waits = false
-	w.weigh()
+	w.checkQuorum()
 }
 
 // sendAgain sends the effect to the slots that are away and whose nodes are up; false if

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// conn is one accepted multiplexed connection: peer, client or stranger.
+// conn is an accepted multiplexed connection from a peer, a client or a non-member node.
 type conn struct {
 	c       net.Conn
 	kind    byte
@@ -100,7 +100,7 @@ func (c *conn) read() error {
 			c.budget.Give(held)
 			return err
 		}
-		if c.out.full.Load() { // who does not read its answers may not ask more
+		if c.out.full.Load() { // back-pressure: the caller is not reading its replies
 			batch.end()
 			c.out.waitRoom()
 		}

@@ -13,11 +13,11 @@ import (
 const (
 	maxSuperseded   = 20                    // times that a blind command runs again because a replica holds something newer
 	hastySuperseded = 3                     // of these, without a pause
-	farAway         = 50 * time.Millisecond // from the plan of an attempt to a replica's answer, if that is far away, or busy
+	farAway         = 50 * time.Millisecond // a replica that takes this long to answer counts as distant
 	maxRedirects    = 4                     // times that one slot's effect is sent again because the slot moved
 
-	// countFor is how long a caller whose quorum cannot be met any more is kept waiting
-	// for the answers under way, so that it is told how many replicas have the write.
+	// countFor is how long a failed write waits for outstanding replies, so that its error can say how many
+	// replicas have it.
 	countFor = 20 * time.Millisecond
 )
 
@@ -51,7 +51,7 @@ type write struct {
 	sloppy bool
 	fresh  wire.Header // of an effect, but for its slot
 	until  time.Time
-	req    wire.Request // this node's own share; the vnode's until it has replied
+	req    wire.Request // the request to the local vnode, which owns it until it replies
 
 	mu         sync.Mutex // held for arithmetic only
 	effect     []byte     // nil until the command has run; immutable then
@@ -59,12 +59,12 @@ type write struct {
 	written    wire.Written                  // the vnode's; may be nil
 	nodes      [ring.MaxReplicas]ring.NodeID // of the slots; one that moves meanwhile changes
 	state      [ring.MaxReplicas]slotState
-	keeper     [ring.MaxReplicas]ring.NodeID // who keeps the slot's hint: distinct nodes, empty for nobody or this one
+	keeper     [ring.MaxReplicas]ring.NodeID // the fallback for each slot, all distinct; empty for none or this node
 	redirects  [ring.MaxReplicas]uint8
 	clockAhead bool                   // a replica's clock and this node's are too far apart
-	full       []byte                 // what a replica without room says, on its disk or in its queue
+	full       []byte                 // the message of a replica whose disk or queue is full
 	away       [ring.MaxReplicas]bool // slots whose nodes could not be reached, see comeback.go
-	waits      bool                   // for these
+	waits      bool                   // waiting for those nodes to return
 	waited     bool
 	counting   *time.Timer
 	counted    bool // the answers that are still to come were waited for
@@ -96,7 +96,7 @@ func (o *operation) write(me int) {
 		Flags: wire.FlagFresh, Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
 	}
 	if o.call.Flags&wire.CallRestore != 0 {
-		w.fresh.Flags = 0 // what a replica has that is newer is no reason to stamp them again: it merges
+		w.fresh.Flags = 0 // replicas merge these records, so a newer stamp does not supersede them
 	}
 	w.req = wire.Request{
 		Op: wire.OpCommand, Service: o.service, Partition: uint16(o.part), Gen: w.fresh.Gen, Epoch: w.fresh.Epoch,
@@ -155,7 +155,7 @@ func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 		w.o.settle(wire.OK, body)
 	case code == wire.OK:
 		w.state[w.me] = acked
-		w.weigh()
+		w.checkQuorum()
 	case ran:
 		w.closed = true
 		w.mu.Unlock()
@@ -178,7 +178,7 @@ func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64
 	case wire.Moved, wire.Stale, wire.Behind:
 		w.moved(i, node, code, ring.Epoch(epoch))
 	case wire.ClockAhead:
-		w.tellsOtherTime(i)
+		w.clockSkewed(i)
 	case wire.DiskFull, wire.Overload:
 		w.mu.Lock()
 		w.full = fmt.Appendf(nil, "; node %s: %s", node, body)
@@ -189,28 +189,27 @@ func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64
 	}
 }
 
-// mark puts slot i into state s and weighs the write anew.
+// mark sets the state of slot i and re-evaluates the quorum.
 func (w *write) mark(i int, s slotState) {
 	w.mu.Lock()
 	w.state[i] = s
-	w.weigh()
+	w.checkQuorum()
 }
 
-// tellsOtherTime gives slot i up: its clock and this node's are too far apart.
-func (w *write) tellsOtherTime(i int) {
+// clockSkewed fails slot i because its clock is too far from this node's.
+func (w *write) clockSkewed(i int) {
 	w.mu.Lock()
 	w.clockAhead, w.state[i] = true, failed
-	w.weigh()
+	w.checkQuorum()
 }
 
-// weigh answers the caller as soon as the outcome is certain. It is called with mu
-// held, and releases it.
+// checkQuorum answers the caller as soon as the outcome is certain. It is called with mu held, and
+// releases it.
 //
-// This node's slot counts like any other. But a command that is not blind has built on
-// this copy: if it came back from a crash without what others have been told, the next
-// one would build on the same again, and the two would count as one. So its own disk is
-// waited for. A blind command has read nothing, and its stamp is never given again.
-func (w *write) weigh() {
+// A command that is not blind also waits for the local disk. It read the local copy; if a crash lost its
+// write here, the next command would read the same old value and the two would count as one. A blind
+// command read nothing, and its stamp is never reissued.
+func (w *write) checkQuorum() {
 	if w.closed {
 		w.mu.Unlock()
 		return
@@ -235,7 +234,7 @@ func (w *write) weigh() {
 		ahead, full := w.clockAhead, w.full
 		w.mu.Unlock()
 		if ahead && w.written != nil {
-			w.written.Retract() // else it would hide what is written elsewhere until that time has come
+			w.written.Retract() // its future stamp would hide later writes
 		}
 		w.fallShort(w.notMet(got, spare), ahead, full)
 	default:
@@ -266,14 +265,14 @@ func (w *write) count() (got, open, spare, spareOpen int) {
 	return got, open, spare, spareOpen
 }
 
-// countEnds gives the caller the count as it stands.
+// countEnds stops waiting for replies and reports the current count.
 func (w *write) countEnds() {
 	w.mu.Lock()
 	w.counted = true
-	w.weigh()
+	w.checkQuorum()
 }
 
-// notMet says which quorum got slots, and spare fallbacks if they count, fall short of.
+// notMet describes which quorum is not met by got slots and, if they count, spare fallbacks.
 func (w *write) notMet(got, spare int) []byte {
 	if got < w.needPW {
 		return notMet("pw", got, w.needPW, w.k)
@@ -281,10 +280,9 @@ func (w *write) notMet(got, spare int) []byte {
 	return notMet("w", got+spare, w.need, w.k)
 }
 
-// fallShort ends an attempt that too few slots took. When it is this node's clock
-// that they refused, a blind command gets another coordinator. full is what a
-// replica without room says, if there is one: that is no Overload, which would promise
-// that nothing ran.
+// fallShort ends an attempt that missed its quorum. If replicas rejected this node's clock, a blind
+// command goes to another coordinator. full is the message of a full replica, if any. The code is never
+// Overload, which would promise that nothing ran.
 func (w *write) fallShort(why []byte, clockAhead bool, full []byte) {
 	switch {
 	case clockAhead && w.o.blind:
@@ -293,15 +291,15 @@ func (w *write) fallShort(why []byte, clockAhead bool, full []byte) {
 		return
 	case w.o.Forsaken(): // this node has not waited for those that may be back: another one will
 		w.o.ran = true
-		w.o.forsake()
+		w.o.endAbandoned()
 		return
 	}
 	w.o.settle(wire.QuorumNotMet, append(why, full...))
 }
 
-// superseded runs a blind command again, with a stamp above the newer one that slot
-// i holds, or has i's node do so if that is far away; any other has failed. Once the
-// caller has been answered the newer record stands.
+// superseded handles a newer stamp at slot i. A blind command runs again above that stamp, here or, if i
+// is distant, on its node. Any other command fails. If the caller was already answered, the newer record
+// stays.
 func (w *write) superseded(i int, body []byte) {
 	stamp, err := wire.ParseStamp(body)
 	switch {
@@ -317,7 +315,7 @@ func (w *write) superseded(i int, body []byte) {
 			w.o.nearby, w.o.left = true, true
 			w.o.pass(i)
 		case w.o.superseded > hastySuperseded:
-			w.o.again() // many write this key: not all of them at once
+			w.o.again() // the key is contended: back off
 		default:
 			w.o.plan()
 		}
@@ -396,8 +394,8 @@ func (w *write) follow(i int, node ring.NodeID) bool {
 // slotOf is the slot of node, -1 if it has none. It is called with mu held.
 func (w *write) slotOf(node ring.NodeID) int { return slices.Index(w.nodes[:w.k], node) }
 
-// missed has the effect for slot i kept by a fallback for its node, or by this
-// node if there is no other. away says that the node could not be reached.
+// missed stores the effect for slot i as a hint, on a fallback or else on this node. away means that the
+// slot's node was unreachable.
 func (w *write) missed(i int, away bool) {
 	w.mu.Lock()
 	if w.abandoned {
@@ -414,7 +412,7 @@ func (w *write) missed(i int, away bool) {
 	}
 	// A strict quorum may be lost already.
 	w.mu.Lock()
-	w.weigh()
+	w.checkQuorum()
 }
 
 // keeperFor is the fallback for slot i's node: one that keeps nothing of this write
@@ -422,7 +420,7 @@ func (w *write) missed(i int, away bool) {
 func (w *write) keeperFor(i int) ring.NodeID {
 	return fallbackFor(w.ring, w.part, w.k, w.nodes[i], func(n ring.NodeID) bool {
 		if w.slotOf(n) >= 0 {
-			return n != w.nodes[i] // whatever its state, a slot's node stands in for nobody
+			return n != w.nodes[i] // a primary is never a fallback
 		}
 		return !slices.Contains(w.keeper[:w.k], n) && w.r.up(n)
 	})

@@ -57,7 +57,7 @@ type coverage struct {
 	hints   map[ring.Partition][]coverPart                        // kept when the query began
 	silent  []ring.NodeID                                         // did not say what they keep
 
-	turn chan struct{} // of one: who has put something in may call emit, which is the query's pace
+	turn chan struct{} // semaphore of one around emit; a slow emit slows the query
 	emit func(CoverItem) error
 
 	mu       sync.Mutex // held for a few instructions

@@ -22,7 +22,7 @@ func (r *Router) hintStores(ctx context.Context, service uint32) (found map[ring
 		body     []byte
 	}
 	nodes := r.members()
-	lists := make(chan list, len(nodes)) // whoever answers late finds room
+	lists := make(chan list, len(nodes)) // buffered, so late replies do not block
 	asked := 0
 	for _, node := range nodes {
 		if node != r.self && !r.up(node) {

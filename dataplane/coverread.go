@@ -17,13 +17,11 @@ type coverPart struct {
 	hintsFor ring.NodeID // empty: a replica
 }
 
-// coverRead is the reading of one partition: enough of its slots, and all hints for
-// it, whoever keeps them. In the common case there are none. Hints hold what slots do
-// not have yet: all writes of an owner that is down, and those that a fallback counted
-// for. Their reading has begun before that of the slots does: hints that are delivered
-// meanwhile either come themselves, or with a slot that is read after they have come there.
+// coverRead reads one partition: enough of its slots, and all its hint stores on any node. Hints hold
+// writes that the slots may lack. They are opened before the slots, so a hint that is delivered meanwhile
+// is seen in one or the other.
 //
-// It belongs to one goroutine.
+// One goroutine owns it.
 type coverRead struct {
 	c     *coverage
 	p     ring.Partition

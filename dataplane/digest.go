@@ -10,11 +10,11 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A quorum's replicas mostly have the same. So whoever has a long reply of one does not ask the
-// next for all of it: a digest comes with the question, and who would say the same says only that.
+// Replicas usually agree. A coordinator that has one long reply sends its digest with the next read, and a
+// replica with the same reply only confirms it.
 //
 //	body of an OpRead with FlagDigest: xxHash64 u64 | length u32 | call
-//	answer, if it is OK: nothing, for the same; else 1 u8 | reply
+//	answer, if it is OK: empty if the digest matches; else 1 u8 | reply
 const (
 	digestFrom = 1 << 10 // bytes of the shortest reply for which that is worth a digest at both ends
 	digestSize = 12
@@ -63,7 +63,7 @@ type comparer struct {
 	digest [digestSize]byte
 }
 
-// cutDigest takes the digest off body, and returns who is to get the reply.
+// cutDigest strips the digest from body, and returns the receiver for the reply.
 func cutDigest(to wire.Replier, body []byte) (wire.Replier, []byte, error) {
 	if len(body) < digestSize {
 		return to, nil, wire.ErrBody

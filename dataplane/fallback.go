@@ -60,8 +60,7 @@ func (o *operation) askFallback() bool {
 	return true
 }
 
-// standInAsked runs an operation for which another router takes this node for the
-// owner's fallback.
+// standInAsked handles an operation sent to this node as the owner's fallback.
 func (o *operation) standInAsked() {
 	owner := ring.NodeID(o.call.For)
 	switch {

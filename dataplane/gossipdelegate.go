@@ -75,8 +75,8 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 // NotifyMsg implements memberlist.Delegate: an epoch has come.
 func (d *delegate) NotifyMsg(b []byte) { d.heardEpoch(b) }
 
-// LocalState implements memberlist.Delegate: the highest epoch goes with each
-// full exchange, so that who was cut off learns it.
+// LocalState implements memberlist.Delegate. Each full exchange carries the highest epoch, so a node that
+// was cut off learns it.
 func (d *delegate) LocalState(bool) []byte {
 	d.tally.exchanges.Add(1)
 	d.mu.Lock()

@@ -31,7 +31,7 @@ func (w *write) hintEnds(i int, s slotState, keeper ring.NodeID) {
 	if w.state[i] == hinting {
 		w.state[i], w.keeper[i] = s, keeper
 	}
-	w.weigh()
+	w.checkQuorum()
 }
 
 // hintDeadline outlasts the caller's: a hint is for the slot, not for the caller.

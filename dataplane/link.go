@@ -25,8 +25,8 @@ type call struct {
 // what it answers wakes this node once.
 const lingerFrom = 4
 
-// link is a live connection to a peer: requests out, answers in. An entry of
-// pending is removed by whoever calls its done, so that this happens once.
+// link is a live outbound connection to a peer. The goroutine that removes an entry from pending calls its
+// done, so done runs exactly once.
 type link struct {
 	node  ring.NodeID
 	c     net.Conn
@@ -85,7 +85,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 		return nil
 	}
 	if _, mine := l.remove(h.ID); !mine {
-		return nil // whoever removed it has called done
+		return nil // already removed, and done was called
 	}
 	if err == errFull {
 		return wire.Errorf(wire.Overload, "%d bytes wait to be written to node %s", maxPeerQueued, l.node)
@@ -205,7 +205,7 @@ type pulse struct {
 	silence time.Duration // of the peer
 	hung    bool          // it should have been heard
 	wanted  bool          // somebody waits for an answer
-	mute    bool          // ... and has sent nothing for so long that the peer may take him for gone, see lull
+	mute    bool          // ... and we have been silent so long that the peer may consider us gone; see lull
 }
 
 // tick is to be called every tendEvery.

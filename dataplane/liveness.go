@@ -30,7 +30,7 @@ type Liveness struct {
 
 // evidence is what is known of one node.
 type evidence struct {
-	alive  bool // gossip's last word
+	alive  bool // according to the latest gossip
 	failed bool // a request failed since one last worked
 	worked bool // a request worked since it last failed or gossip said dead
 }
@@ -57,8 +57,7 @@ func (l *Liveness) MaybeUp(node ring.NodeID) bool {
 	return up || !heard
 }
 
-// Seen reports whether any node sees node, as far as gossip knows: it asks by others too
-// where this one gets no answer.
+// Seen reports whether any node reaches node, according to gossip's direct and indirect probes.
 func (l *Liveness) Seen(node ring.NodeID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,8 +77,8 @@ func (l *Liveness) Down() []ring.NodeID {
 	return down
 }
 
-// Unsure lists the nodes that are up by a request alone, without gossip's word, in no
-// order. That request may have been their last: nobody notices when they go but by asking.
+// Unsure lists, in no order, the nodes that count as up only because of a request. Gossip would not report
+// their failure, so they must be probed.
 func (l *Liveness) Unsure() []ring.NodeID {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,9 +6,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// load counts the operations that a node has under way, from whichever door, and
-// refuses those beyond its bounds. It is larger than what waits for any one vnode or
-// peer may be, so that one that hangs does not take the node's whole room.
+// load counts a node's operations in flight, from all listeners, and rejects those over its bounds. The
+// bounds exceed those of any one vnode or peer, so a hung one cannot use them up.
 type load struct {
 	operations atomic.Int64
 	bytes      atomic.Int64 // of their keys and bodies

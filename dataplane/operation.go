@@ -10,8 +10,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Waiting before another try: the first wait, doubled by each try up to the
-// longest, and a random part of it. Seals and commits last milliseconds.
+// Retry backoff: exponential, with jitter. It starts low because a handoff pauses writes for only
+// milliseconds.
 const (
 	firstWait   = 2 * time.Millisecond
 	longestWait = 100 * time.Millisecond
@@ -20,15 +20,14 @@ const (
 // patience is longer than it takes to notice that a node is back.
 const patience = 600 * time.Millisecond
 
-// operation is one command or query on its way to being answered.
+// operation is one command or query in flight.
 //
 //	plan ─this node coordinates→ write or read ─→ settle
 //	  │  └another node does→ forward ─next candidate→ … ─→ settle
 //	  └──←─ again: fetch the ring, wait a little ←── any of them
 //
-// One attempt drives it at a time: whoever concludes an attempt (a write or read
-// that closes, a reply to what was forwarded) is the only one to touch it, so it
-// needs no lock.
+// It needs no lock: one attempt runs at a time, and only the goroutine that completes it continues the
+// operation.
 type operation struct {
 	r        *Router
 	op       wire.Op // OpCommand or OpQuery
@@ -44,7 +43,7 @@ type operation struct {
 	origin   *Request       // nil if the caller is in this process
 	budget   *memory.Budget // of the listener that the caller came through; nil for none
 	began    time.Time
-	from     ring.NodeID // who passed it on, and that node's ring epoch; empty if a client did
+	from     ring.NodeID // the forwarding node and its epoch; empty for a client's request
 	epoch    ring.Epoch
 	span     wire.Span // nil unless it is traced
 
@@ -54,7 +53,7 @@ type operation struct {
 	slots    []ring.Replica
 	tried    uint8     // bit i: the node in slot i
 	stoodIn  bool      // the fallback was asked
-	lastCode wire.Code // why the last try came to nothing, for the caller
+	lastCode wire.Code // why the last attempt failed, for the caller
 	lastText []byte
 	encoded  []byte
 
@@ -64,10 +63,10 @@ type operation struct {
 	superseded int    // times that a replica had a newer stamp
 	above      uint64 // the newest of their times
 	tries      int
-	nearby     bool        // it was left to a nearer node, once
-	left       bool        // this node, which could coordinate, has left the command to the others: if they cannot, it is its turn again
-	late       atomic.Bool // since the last round began some node that is up used up its time
-	patience   time.Time   // until then nobody being reachable is not the last word; zero before it first happens
+	nearby     bool        // already forwarded to a nearer node
+	left       bool        // this node deferred to other coordinators, and takes over if they fail
+	late       atomic.Bool // a live node timed out in this round
+	patience   time.Time   // retry until then if no node is reachable; zero until that first happens
 	news       ring.Epoch  // the newest epoch heard of, and from whom
 	newsFrom   ring.NodeID
 }
@@ -100,7 +99,7 @@ func (o *operation) plan() {
 		return
 	}
 	if o.Forsaken() {
-		o.forsake()
+		o.endAbandoned()
 		return
 	}
 	o.ring = o.r.rings.Ring()
@@ -123,8 +122,8 @@ func (o *operation) plan() {
 	}
 }
 
-// handsOver reports whether this node, which is about to stop, leaves the operation to
-// another one. It does so once: if nobody has taken it, it coordinates after all.
+// handsOver reports whether this draining node should forward the operation. It does so once; if no other
+// node takes it, this one coordinates.
 func (o *operation) handsOver() bool {
 	if o.tries > 0 || o.noHop() || !o.r.drain(o.r.self) {
 		return false
@@ -133,16 +132,16 @@ func (o *operation) handsOver() bool {
 	return i >= 0 && !o.r.drain(o.slots[i].Node)
 }
 
-// Forsaken reports whether a blind command must not be tried, or tried once more: its
-// caller is gone, will hear next that this node stops, or may have given it up while this
-// process or the link to him stood still. He asks another node then, and others may have written since: a try
-// from here would replace that by a newer stamp. Any goroutine may ask.
+// Forsaken reports whether a blind command is abandoned and must not be run or retried: its caller is
+// gone, this node is stopping, or the process or link stalled long enough for the caller to give up. The
+// caller then retries elsewhere, and a late run here would overwrite newer writes with a fresh stamp. It
+// is safe for concurrent use.
 func (o *operation) Forsaken() bool {
 	return o.blind && (o.r.last.Load() || o.origin != nil && (o.origin.gone(o.began) || o.r.pauses.since(o.began)))
 }
 
-// forsake ends an operation that is forsaken.
-func (o *operation) forsake() {
+// endAbandoned ends an operation that its caller has abandoned.
+func (o *operation) endAbandoned() {
 	switch {
 	case o.r.last.Load():
 		o.giveUp()
@@ -162,8 +161,8 @@ func (o *operation) coordinate(me int) {
 	o.write(me)
 }
 
-// decline answers a router that took this node for a coordinator, after a look at
-// the ring that it knows.
+// decline rejects a forwarded operation that this node cannot coordinate, after checking the sender's
+// ring.
 func (o *operation) decline(me int) {
 	switch {
 	case o.epoch > o.ring.Epoch && o.tries == 0:
@@ -181,7 +180,7 @@ func (o *operation) decline(me int) {
 // forward passes the operation to the next node that can coordinate it.
 func (o *operation) forward() {
 	if o.Forsaken() {
-		o.forsake()
+		o.endAbandoned()
 		return
 	}
 	i := o.candidate()
@@ -192,13 +191,12 @@ func (o *operation) forward() {
 			return
 		}
 		if o.late.Load() {
-			o.again() // who is there and silent waits for the outcome of a transfer, or for a leader: that ends
+			o.again() // a live but silent replica is waiting for a transfer or an election, which will end
 			return
 		}
-		// An owner without room, on its disk or in its queue, is there: nobody may stand in
-		// for it, and whoever asks again at once makes it worse. And who has heard from
-		// each coordinator that too few replicas can be reached has waited for them.
-		if o.full() || o.lastCode == wire.QuorumNotMet || o.vain() || !o.askFallback() && (o.hopeless() || !o.bePatient()) {
+		// An owner with a full disk or queue is up, so no fallback may replace it, and an immediate retry would
+		// add load. If every coordinator reported too few replicas, they have already waited.
+		if o.full() || o.lastCode == wire.QuorumNotMet || o.ownerDownNoHints() || !o.askFallback() && (o.allReplicasDown() || !o.bePatient()) {
 			o.expire()
 		}
 		return
@@ -219,18 +217,18 @@ func (o *operation) pass(i int) {
 	o.send(o.slots[i].Node, 0, o.encoded, o.answered)
 }
 
-// nearer reports whether a blind command that slot i has superseded is better coordinated
-// there: it took so long to get there that by the next time others may have written again.
+// nearer reports whether a blind command that slot i superseded should be forwarded there, because the
+// round trip is so slow that a retry from here would probably be superseded again.
 func (o *operation) nearer(i int) bool {
 	x := o.slots[i]
 	return !o.nearby && time.Since(o.planned) >= farAway && !o.noHop() && !o.Forsaken() && !x.CatchingUp && o.r.up(x.Node) && !o.r.drain(x.Node)
 }
 
-// full reports whether a replica that is there had no room for the operation.
+// full reports whether a live replica rejected the operation for lack of disk or queue space.
 func (o *operation) full() bool { return o.lastCode == wire.DiskFull || o.lastCode == wire.Overload }
 
-// bePatient tries again for a while before the caller hears that nobody could be
-// reached: a node that has just come, or come back, may not have been noticed yet.
+// bePatient retries briefly before reporting that no node is reachable, since a node may have joined or
+// returned unnoticed.
 func (o *operation) bePatient() bool {
 	now := time.Now()
 	if o.patience.IsZero() {
@@ -243,9 +241,9 @@ func (o *operation) bePatient() bool {
 	return true
 }
 
-// candidate is a slot whose node is readable, up and not yet tried; -1 if there is
-// none left. For queries equal slots take turns. Commands go to the first, whoever passes them
-// on: two coordinators of one key would supersede each other. Nodes that are about to stop come last.
+// candidate returns a readable slot whose node is up and untried, or -1. Queries rotate among equal slots.
+// Commands always go to the first, because two coordinators of one key would supersede each other.
+// Draining nodes come last.
 func (o *operation) candidate() int {
 	last := -1
 	k := len(o.slots)
@@ -266,8 +264,7 @@ func (o *operation) candidate() int {
 	return last
 }
 
-// send passes the operation to node, which may not pass it on. answered is told what
-// comes of it.
+// send forwards the operation to node, which must not forward it again. answered receives the result.
 func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answered func(ring.NodeID, wire.Code, uint64, []byte)) {
 	flags |= wire.FlagNoHop
 	if o.info.N == 1 && flags&wire.FlagFallback == 0 && o.r.held(node, o.service, o.part) {
@@ -300,7 +297,7 @@ func (o *operation) tryDeadline() time.Time {
 // answered takes the answer of a coordinator, another node or this one.
 func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
 	v := judge(code)
-	if v != final && o.lastCode != wire.QuorumNotMet && !(code == wire.Unavailable && o.full()) { // of several reasons, the one that says what to do
+	if v != final && o.lastCode != wire.QuorumNotMet && !(code == wire.Unavailable && o.full()) { // keep the most actionable reason
 		o.lastCode, o.lastText = code, body
 	}
 	switch {
@@ -352,8 +349,7 @@ func (o *operation) expire() {
 	}
 }
 
-// again begins another round, after it has fetched the ring that was heard of. A
-// round with no newer ring than the last one waits a little.
+// again starts another round, after fetching any newer ring. Without one, it backs off first.
 func (o *operation) again() {
 	last := o.ring.Epoch
 	started := o.r.spawn(func() {

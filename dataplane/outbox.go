@@ -21,11 +21,10 @@ var (
 	errClosed = errors.New("the connection is closed")
 )
 
-// outbox is what waits to be written to one connection. Any goroutine may queue
-// frames; one at a time writes all that has gathered in one call and then swaps the two
-// queues. Who writes is whoever lets go of the cork, as far as the kernel takes it at once;
-// what is left, and what is queued while nobody holds the cork, run writes on a goroutine
-// of its own.
+// outbox is the write queue of one connection. Any goroutine may queue frames; one at a time writes them
+// all in one call and swaps the two queues. The goroutine that releases the cork writes what the kernel
+// accepts without blocking. The run goroutine writes the rest, and frames queued while the cork is not
+// held.
 type outbox struct {
 	c      net.Conn
 	socket socket.TryWriter // c, nil if that is none of the system's
@@ -34,7 +33,7 @@ type outbox struct {
 	max    int            // bytes in the queue from which on it is full
 	full   atomic.Bool    // the queue is full; a hint, exact under mu
 	budget *memory.Budget // of frames that are forced into the queue
-	drain  atomic.Bool    // a write has waited until the other side took something; whoever asks sets it back
+	drain  atomic.Bool    // a blocked write made progress; cleared when read
 
 	mu      sync.Mutex // held to queue a frame, never while writing
 	more    sync.Cond  // due, or closed
@@ -285,8 +284,7 @@ func (o *outbox) take() (*wire.Queue, bool) {
 		case o.queue.Len() == 0:
 			o.kept, o.due = false, false
 		case waited:
-			// Whoever else is ready to send gets its turn before the system call: with
-			// many callers this makes one write of what would be many.
+			// Yield before the system call, so that other ready senders share this write.
 			waited = false
 			o.mu.Unlock()
 			runtime.Gosched()

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// pauses tells when this process last stood still: it was stopped, or its machine was. Its
-// connections and clocks went on, and others may have given it up meanwhile.
+// pauses detects that this process or its machine was suspended. Other nodes may have given up on it
+// meanwhile.
 type pauses struct {
 	born time.Time
 	seen atomic.Int64 // nanoseconds since born: when it was last seen running
 	over atomic.Int64 // ... and when the last pause was over
 }
 
-// pauseLook is how often a process that does nothing else looks at the time.
+// pauseLook is the polling interval of the pause detector.
 const pauseLook = 50 * time.Millisecond
 
 // watch looks at the time until ctx ends.
@@ -31,13 +31,13 @@ func (p *pauses) watch(ctx context.Context) {
 	}
 }
 
-// untilTick is the time until the next multiple of d. What looks at something every now and
-// then does so at such moments, and an idle process is woken once for all of it.
+// untilTick returns the time until the next multiple of d. Periodic tasks align to it, so an idle process
+// wakes once for all of them.
 func untilTick(d time.Duration) time.Duration {
 	return d - time.Duration(time.Now().UnixNano()%int64(d))
 }
 
-// look takes down a pause that is just over. Any goroutine may be the first to run then.
+// look records a pause that has just ended. Any goroutine may be the first to run after one.
 func (p *pauses) look() {
 	now := int64(time.Since(p.born))
 	seen := p.seen.Load()
@@ -49,7 +49,7 @@ func (p *pauses) look() {
 	}
 }
 
-// since reports whether there was one since t.
+// since reports whether there has been a pause since t.
 func (p *pauses) since(t time.Time) bool {
 	p.look()
 	over := p.over.Load()

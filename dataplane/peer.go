@@ -192,8 +192,7 @@ func (p *peer) seen() {
 	}
 }
 
-// reach dials anew to a peer that has come up by itself during a dial, so that nobody has to
-// wait for what becomes of that.
+// reach redials a peer that came up while a dial was pending, so requests need not wait for that dial.
 func (p *peer) reach() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

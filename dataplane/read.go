@@ -26,8 +26,8 @@ type read struct {
 	slots   []ring.Replica
 	me      int
 	need    int
-	needPR  int           // of these, slots
-	standIn []ring.NodeID // by slot, who is asked in its node's place; empty for nobody, nil if none is
+	needPR  int           // how many of them must be primaries
+	standIn []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
 	head    wire.Header   // of an OpRead, but for its slot
 	body    []byte        // the encoded call; nil until a peer is asked
 	own     own           // guarded by mu
@@ -110,12 +110,12 @@ func (q *read) choose() (readable int) {
 	return readable
 }
 
-// addFallbacks has those asked last who may hold something for slots that are down.
+// addFallbacks appends the fallbacks of the slots that are down to the read order.
 func (q *read) addFallbacks() {
 	o := q.o
 	for _, t := range o.ring.PreferencesOf(o.part, len(q.slots), o.r.up).Targets {
 		i := placeOf(q.slots, t.For)
-		// Who was up a moment ago may be down now.
+		// A node may have gone down since the read was planned.
 		if t.Fallback && !q.slots[i].CatchingUp && !slices.Contains(q.order[:q.n], uint8(i)) {
 			if q.standIn == nil {
 				q.standIn = make([]ring.NodeID, len(q.slots))
@@ -127,7 +127,7 @@ func (q *read) addFallbacks() {
 	}
 }
 
-// pump asks replicas until as many answers are there or under way as are wanted.
+// pump asks more replicas until enough replies have arrived or are pending.
 func (q *read) pump() {
 	for {
 		q.mu.Lock()
@@ -169,8 +169,8 @@ func (q *read) ask(i int) {
 	q.o.r.peers.Send(node, h, body, q.o.deadline, done)
 }
 
-// encoded is the call as it goes to peers: as it came, if it did. What was filled in since
-// is for the coordinator alone.
+// encoded returns the call to send to peers, reusing the received bytes if there are any. Defaults filled
+// in since then concern only the coordinator.
 func (q *read) encoded() []byte {
 	if from := q.o.origin; from != nil && q.o.call.For == "" {
 		return from.Body
@@ -190,7 +190,7 @@ func (q *read) waits() bool {
 	return !q.closed && q.next < q.n
 }
 
-// slow has one more replica asked, unless there is no need or none left.
+// slow hedges the read by asking one more replica, if one is needed and left.
 func (q *read) slow() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -300,7 +300,7 @@ func (q *read) counts(i int) {
 	}
 }
 
-// differing is the repair that the answers call for; nil if they are the same.
+// differing returns the read repair that the replies require, or nil if they agree.
 func (q *read) differing() *repair {
 	if len(q.replies) == 0 {
 		return nil
@@ -329,15 +329,14 @@ func (q *read) fail(node ring.NodeID, code wire.Code, epoch ring.Epoch, body []b
 	}
 }
 
-// close ends the attempt: whoever calls it goes on with the operation. It is called
-// with mu held, and releases it.
+// close ends the attempt; its caller continues the operation. It is called with mu held, and releases it.
 func (q *read) close() {
 	q.closed = true
 	q.o.budget.Give(q.held)
 	q.mu.Unlock()
 }
 
-// resolve answers the caller with what the service makes of the replies.
+// resolve has the service combine the replies, and answers the caller.
 func (q *read) resolve() {
 	o := q.o
 	defer o.r.repairs.add(q.differing())
@@ -371,7 +370,7 @@ func (q *read) fallShort(why []byte) {
 	}
 }
 
-// notMet says which quorum so many answers, and those of slots among them, fall short of.
+// notMet describes which quorum, R or PR, the replies do not meet.
 func (q *read) notMet(answers, slotted int) []byte {
 	if slotted < q.needPR {
 		return notMet("pr", slotted, q.needPR, len(q.slots))

@@ -42,7 +42,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 	}
 	code, reply, ok := r.local.ReadNow(wire.Request{
 		Op: wire.OpRead, Service: service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
-		Call: c, // no deadline: whoever has begun ends it
+		Call: c, // no deadline: the read completes within this call
 	})
 	if !ok || judge(code) != final || replicaFails(code) && len(slots) > 1 {
 		return a, ended, false

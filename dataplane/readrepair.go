@@ -198,7 +198,7 @@ func (x *readRepair) exchange(p *repair, with []share) {
 		code  wire.Code
 		reply []byte
 	}
-	answers := make(chan answer, len(with)) // whoever answers late finds room, and nobody who reads it
+	answers := make(chan answer, len(with)) // buffered, so late replies do not block
 	open := 0
 	for i := range with {
 		with[i].code, with[i].reply = wire.Maybe, nil

@@ -11,17 +11,16 @@ import (
 
 // Handler answers the requests of multiplexed connections.
 type Handler interface {
-	// Serve is called on the connection's reader, in the order of arrival: it must not
-	// block. It, or whoever it passes r on to, calls r.Reply exactly once, at any time.
+	// Serve is called on the connection's reader, in arrival order, and must not block. r.Reply must be called
+	// exactly once, possibly later.
 	Serve(r *Request)
 }
 
-// Request is one request on a peer, client or stranger connection. Body belongs
-// to the handler.
+// Request is one request from a peer, a client or a non-member node. Body belongs to the handler.
 type Request struct {
 	wire.Header
 	Body     []byte
-	From     ring.NodeID // "" for a client; on a stranger connection what the caller says of itself
+	From     ring.NodeID // "" for a client; unverified for a non-member
 	Deadline time.Time   // from the header's timeout, counted from arrival; zero if none
 
 	conn    *conn

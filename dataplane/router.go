@@ -361,7 +361,7 @@ func (a *result) reply() ([]byte, error) {
 	return a.body, nil
 }
 
-// early is a little before end: what is known then reaches a caller who waits until end.
+// early returns a time shortly before end, so that a reply sent then arrives before the deadline.
 func early(end time.Time) time.Time { return end.Add(-min(time.Until(end)/10, answerTime)) }
 
 // bounded gives ctx a deadline if it has none.

@@ -47,7 +47,7 @@ type ServerConfig struct {
 	Enroll func(ctx context.Context, addr string, request []byte) ([]byte, *wire.Error)
 
 	MaxConns        int           // open connections of each kind, within socket.ProcessLimits; 4096 if 0
-	MaxInFlight     int           // requests under way on a client's or stranger's connection; 1024 if 0
+	MaxInFlight     int           // requests in flight per client or non-member connection; 1024 if 0
 	MaxPeerInFlight int           // requests under way on a peer's connection; 16384 if 0
 	MaxBody         int           // bytes of a request's body; wire.MaxBody if 0
 	HelloTimeout    time.Duration // from accept to the end of the hello; 5s if 0
@@ -83,9 +83,8 @@ func orDefault[T comparable](v, def T) T {
 	return v
 }
 
-// Server answers the connections of one TCP port. It has no accept loop: whoever
-// listens hands it each connection, so that a node may change its cluster, and
-// with it its Server, under one listener.
+// Server serves the connections of one TCP port. The listener's owner accepts them and passes them in, so
+// a node can replace its Server, when it changes clusters, without closing the listener.
 type Server struct {
 	cfg    ServerConfig
 	log    *slog.Logger

@@ -81,6 +81,6 @@ func (s *Stream) Flush() error {
 // SetDeadline bounds all reads and writes, also those under way; zero lifts it.
 func (s *Stream) SetDeadline(t time.Time) error { return s.c.SetDeadline(t) }
 
-// Close closes the connection, unflushed frames are lost. It wakes whoever reads
-// or writes, and may be called again.
+// Close closes the connection and discards unflushed frames. It unblocks readers and writers, and is
+// idempotent.
 func (s *Stream) Close() error { return s.c.Close() }

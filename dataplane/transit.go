@@ -9,14 +9,12 @@ import (
 // that works: it has given up the connection by then.
 const longTransit = time.Second
 
-// transit tells how long the requests of one connection were on their way, in the
-// queues and buffers of both sides and on the wire. A process that is stopped, or a link
-// that is cut, keeps them there for any length of time; whoever sent them has asked
-// another node since, and a write that ran now would replace a newer one.
+// transit estimates how long a connection's requests spent in queues, buffers and the network. A paused
+// process or a cut link can delay them indefinitely. By then the sender has retried elsewhere, and running
+// the write would replace a newer one.
 //
-// The two ends' clocks have nothing in common, so what counts is by how much the time
-// from departure to arrival exceeds the least that was seen on the connection. Clocks
-// drift: that least time is taken to grow by a thousandth of the time since it was seen.
+// The two clocks are unrelated, so the delay is arrival minus departure, less the minimum of that
+// difference on this connection. To allow for drift, the minimum grows by a thousandth of its age.
 type transit struct {
 	born  time.Time // when the first request came; zero before
 	least uint32    // ms from departure to arrival, each on its own clock; wraps around
@@ -44,13 +42,12 @@ func (t *transit) age(now time.Time, sent uint32) time.Duration {
 
 const (
 	longLull  = 500 * time.Millisecond // shorter than any silence for which a sender gives a connection up (hungAfter)
-	lullSlack = 20 * time.Millisecond  // what a request may be delayed by behind a lull without having waited for its end
+	lullSlack = 20 * time.Millisecond  // delay after a lull that is still considered normal
 )
 
-// lull finds the requests of one connection that were under way while not a byte came on it,
-// although who waits for an answer says at least every pingAfter that he is there: the
-// process was stopped, or the link cut. Their sender may have given the connection up meanwhile,
-// also just after it sent the last of them, long before their deadline.
+// lull detects requests that were in flight while their connection received nothing. A waiting caller
+// sends something at least every pingAfter, so silence means a paused process or a cut link. The sender
+// may then have abandoned its requests long before their deadlines.
 type lull struct {
 	born  time.Time    // just before the hello
 	heard atomic.Int64 // when the last bytes came, in nanoseconds since born; 0 if the sender does not tell when it sends
@@ -79,14 +76,13 @@ func (l *lull) hear(now time.Time) {
 	}
 }
 
-// outlasted reports whether a frame that has arrived now, delayed by age, set out before
-// the last lull was over.
+// outlasted reports whether a frame that arrives now, delayed by age, was sent before the last lull ended.
 func (l *lull) outlasted(now time.Time, age time.Duration) bool {
 	over := l.over.Load()
 	return over > 0 && int64(now.Sub(l.born)+lullSlack-age) < over
 }
 
-// since reports whether there was a lull since t, or is one now. Any goroutine may ask.
+// since reports whether the connection has been silent at any time since t. It is safe for concurrent use.
 func (l *lull) since(t time.Time) bool {
 	heard := l.heard.Load() // before over, which is written first
 	if heard == 0 {

@@ -14,16 +14,16 @@ func (s *Store) announce() {
 	defer s.wg.Done()
 	for try := 0; s.ctx.Err() == nil; try++ {
 		known, member := s.State().Member(s.self)
-		face := s.face()
+		profile := s.profile()
 		switch {
 		case !member: // the State of a joiner has it; else this node is behind and will see
 			s.sleep(s.ctx, s.waits.tick)
 			continue
-		case known.Gone(), sameFace(&known, &face):
+		case known.Gone(), sameProfile(&known, &profile):
 			return
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)
-		err := s.Propose(ctx, Address(face))
+		err := s.Propose(ctx, Address(profile))
 		cancel()
 		if errors.Is(err, &wire.Error{Code: wire.NotSupported}) {
 			s.fail(err)

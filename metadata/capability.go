@@ -96,7 +96,7 @@ func (m *Member) Can(name string) int {
 	return 0
 }
 
-// Names are the capabilities that m has a word for.
+// Names returns the capabilities that m declares.
 func (m *Member) Names() []string {
 	var names []string
 	for _, claim := range m.Caps {

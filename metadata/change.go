@@ -9,35 +9,35 @@ import (
 // ChangeKind says what a Change changes.
 type ChangeKind string
 
-// The kinds of changes. They lie in raft's log: append only.
+// The kinds of changes. They are stored in raft's log, so never rename or remove one.
 const (
 	ChangeJoin         ChangeKind = "join"          // Node, which is staged, gets a share
-	ChangeLeave        ChangeKind = "leave"         // Node hands over what it owns, and goes
-	ChangeReplace      ChangeKind = "replace"       // New gets the very places of Node, which hands them over and goes
-	ChangeForceRemove  ChangeKind = "force-remove"  // Node, which is stopped for good, goes without handing over
-	ChangeForceReplace ChangeKind = "force-replace" // likewise, and New gets its places
+	ChangeLeave        ChangeKind = "leave"         // Node hands off its slots and leaves
+	ChangeReplace      ChangeKind = "replace"       // Node hands off exactly its slots to New and leaves
+	ChangeForceRemove  ChangeKind = "force-remove"  // Node, stopped for good, is removed without handoff
+	ChangeForceReplace ChangeKind = "force-replace" // likewise, and New takes its slots
 	ChangeDown         ChangeKind = "down"          // Node cannot be reached
-	ChangeWeight       ChangeKind = "weight"        // Node's is Number
-	ChangeZone         ChangeKind = "zone"          // Node's is Zone
-	ChangeReplicas     ChangeKind = "replicas"      // the cluster keeps Number of each partition
+	ChangeWeight       ChangeKind = "weight"        // set Node's weight to Number
+	ChangeZone         ChangeKind = "zone"          // set Node's zone to Zone
+	ChangeReplicas     ChangeKind = "replicas"      // set the cluster's replica count to Number
 )
 
-// Change is one change of who should own what.
+// Change is one topology change. State.applyChange applies it.
 type Change struct {
 	Kind   ChangeKind  `json:"kind"`
-	Node   ring.NodeID `json:"node,omitempty"` // the one that it is about; that goes, of a replacement
-	New    ring.NodeID `json:"new,omitempty"`  // of a replacement
+	Node   ring.NodeID `json:"node,omitempty"` // the subject; in a replacement, the node that leaves
+	New    ring.NodeID `json:"new,omitempty"`  // the successor in a replacement
 	Number int         `json:"number,omitempty"`
 	Zone   string      `json:"zone,omitempty"`
-	// Stopped is the operator's word that Node is stopped and will not be started again:
-	// force-remove and force-replace need it, as a node that runs on serves what it has.
+	// Stopped is the operator's assertion that Node is stopped for good. Forced changes require it, because a
+	// running node would keep serving its data.
 	Stopped bool `json:"stopped,omitempty"`
 }
 
-// String is c in words, with ids.
+// String describes c, with node ids.
 func (c *Change) String() string { return c.Words(func(id ring.NodeID) string { return string(id) }) }
 
-// Words is c in words; name tells a node's name.
+// Words describes c, with the node names that name returns.
 func (c *Change) Words(name func(ring.NodeID) string) string {
 	switch c.Kind {
 	case ChangeReplace, ChangeForceReplace:
@@ -60,31 +60,30 @@ func (c *Change) sameSubject(o *Change) bool {
 	return c.Kind == ChangeWeight || c.Kind == ChangeZone || c.Kind == ChangeReplicas
 }
 
-// Forces reports whether a member goes by c without handing over.
+// Forces reports whether c removes a member without handoff.
 func (c *Change) Forces() bool { return c.Kind == ChangeForceRemove || c.Kind == ChangeForceReplace }
 
-// removes reports whether a member goes by c, with or without handing over.
+// removes reports whether c removes a member, with or without handoff.
 func (c *Change) removes() bool {
 	return c.Kind == ChangeLeave || c.Kind == ChangeReplace || c.Forces()
 }
 
-// Stage adds c to the staged plan, of which nothing takes place before CommitPlan. It is
-// Refused if c does not fit the State as the staged changes before it would make it.
-// Staging the same twice changes nothing.
+// Stage adds c to the staged plan, which has no effect until CommitPlan. It is Refused if c is invalid
+// after the changes staged before it. It is idempotent.
 func Stage(c Change) Command { return Command{Op: opStage, Changes: []Change{c}} }
 
-// StageJoin admits m as a member that gets nothing before its join is committed; when the
-// plan is cleared it is none any more, and may come again.
+// StageJoin admits m as a member without slots until its join is committed. If the plan is cleared, m is
+// removed and may join again.
 func StageJoin(m Member) Command {
 	return Command{Op: opStage, Member: &m, Changes: []Change{{Kind: ChangeJoin, Node: m.ID}}}
 }
 
-// Make has c take place at once. What is staged stays staged.
+// Make applies c at once. It leaves the staged plan alone.
 func Make(c Change) Command { return Command{Op: opChange, Changes: []Change{c}} }
 
 // ClearPlan forgets what is staged.
 func ClearPlan() Command { return Command{Op: opClear} }
 
-// CommitPlan has the staged plan take place, all of it or nothing. hash is State.PlanHash
-// of the State that its reader saw: it is a Conflict if what that covers has changed.
+// CommitPlan applies the staged plan, all or nothing. It is a Conflict unless hash equals the current
+// State.PlanHash.
 func CommitPlan(hash string) Command { return Command{Op: opCommitPlan, Plan: hash} }

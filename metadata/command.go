@@ -70,7 +70,7 @@ type Command struct {
 	Reason  string             `json:"reason,omitempty"`  // abort: for people
 	Voters  []ring.NodeID      `json:"voters,omitempty"`  // voters
 	Floors  []FloorRise        `json:"floors,omitempty"`  // floor
-	Asked   []ring.NodeID      `json:"asked,omitempty"`   // floor: who has said that it keeps nothing older
+	Asked   []ring.NodeID      `json:"asked,omitempty"`   // floor: the members that confirmed they hold nothing older
 	Bucket  string             `json:"bucket,omitempty"`  // bucket: its name
 	Props   *wire.BucketChange `json:"props,omitempty"`   // bucket: what is to change
 	Changes []Change           `json:"changes,omitempty"` // stage, change: one; stage: Member too, of a join
@@ -126,9 +126,9 @@ func Abort(t *Transfer, reason string) Command {
 	return Command{Op: opAbort, Session: t.ID, From: t.From, To: t.To, Reason: reason}
 }
 
-// RaiseFloors says that all replicas of some partitions have compared since certain
-// times, and that the members asked, by their own word, keep nothing older for them
-// and issue no older stamps any more.
+// RaiseFloors raises the tombstone GC watermarks of some partitions. All their replicas have been
+// compared, and the members asked have confirmed that they hold no older writes and will issue no older
+// stamps.
 func RaiseFloors(rises []FloorRise, asked []ring.NodeID) Command {
 	return Command{Op: opFloor, Floors: rises, Asked: asked}
 }

@@ -72,7 +72,7 @@ const (
 
 // waits are the durations of a profile.
 type waits struct {
-	heartbeat time.Duration // without word from the leader until a voter stands for election
+	heartbeat time.Duration // leader silence after which a voter starts an election
 	lease     time.Duration // a leader without a quorum steps down
 	commit    time.Duration // a follower learns of a commit at the latest
 	rpc       time.Duration // for one answer of another node

@@ -12,13 +12,13 @@ import (
 // The next start of the node ends it too.
 func (s *Store) Drain(ctx context.Context, on bool) error {
 	was := s.draining.Swap(on)
-	if err := s.Propose(ctx, Address(s.face())); err != nil {
+	if err := s.Propose(ctx, Address(s.profile())); err != nil {
 		s.draining.Store(was)
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	for on && s.raft().leads() && s.heir() != "" {
+	for on && s.raft().leads() && s.successor() != "" {
 		changed := s.Changed()
 		if err := s.Yield(); err == nil {
 			return nil
@@ -44,21 +44,20 @@ func (s *State) Draining(id ring.NodeID) bool {
 	return ok && s.Members[i].Draining
 }
 
-// face is how this node is reached now, with what else it says of itself. That it drains
-// is nothing that members of metadata's first version know: while there are some, only this
-// node goes by it.
-func (s *Store) face() Member {
-	face := s.cfg.Self
-	face.Draining = s.draining.Load() && s.State().Common(MetadataCapability) >= 2
-	if face.Incarnation == 0 { // its owner does not count starts
+// profile returns this node's current addresses and self-reported attributes. Metadata version 1 has no
+// draining flag, so while such members exist a drain stays local.
+func (s *Store) profile() Member {
+	profile := s.cfg.Self
+	profile.Draining = s.draining.Load() && s.State().Common(MetadataCapability) >= 2
+	if profile.Incarnation == 0 { // its owner does not count starts
 		known, _ := s.State().Member(s.self)
-		face.Incarnation = known.Incarnation
+		profile.Incarnation = known.Incarnation
 	}
-	return face
+	return profile
 }
 
-// heir is another voter that is up and not about to stop itself; empty if there is none.
-func (s *Store) heir() ring.NodeID {
+// successor returns another voter that is up and not draining, or "".
+func (s *Store) successor() ring.NodeID {
 	for _, m := range s.State().Members {
 		if m.Voter && m.ID != s.self && !m.Draining && s.cfg.Up(m.ID) {
 			return m.ID

@@ -24,7 +24,7 @@ type watchReply struct {
 	State   json.RawMessage `json:"state,omitempty"` // or a delta; only if newer than the caller's
 	Leader  ring.NodeID     `json:"leader,omitempty"`
 	HeldMS  int64           `json:"held_ms"`    // from the request's arrival to the answer
-	Contact int64           `json:"contact_ms"` // age of the last word from the leader at the answer
+	Contact int64           `json:"contact_ms"` // milliseconds since the last leader contact, at the time of the reply
 	Applied uint64          `json:"applied"`    // raft's log index that the answering node has applied
 }
 

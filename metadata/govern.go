@@ -19,7 +19,7 @@ func (s *Store) govern() {
 	quiet := silence{patience: s.cfg.VoterPatience}
 	for {
 		if !s.raft().leads() {
-			quiet.since = nil // a new leader counts anew
+			quiet.since = nil // a new leader restarts the timers
 		} else if s.raft().fsm.state.Load() != nil {
 			if err := s.governOnce(&quiet); err != nil && s.ctx.Err() == nil {
 				s.log.Warn("voters not changed", "err", err)
@@ -52,7 +52,7 @@ func (s *Store) governOnce(quiet *silence) error {
 			act.kind = stay
 		}
 	case dismiss:
-		// Who is not told by the log that it does not vote would stand for election for ever.
+		// A node that never learns of its demotion from the log would start elections forever.
 		staying := func(id ring.NodeID) bool { m, ok := st.Member(id); return ok && m.Status != StatusExiting && !m.Gone() }
 		if !s.allCaughtUp(slices.DeleteFunc(slices.Clone(act.nodes), func(id ring.NodeID) bool { return !staying(id) }), s.raft().LastIndex()) {
 			act.kind = stay
@@ -113,9 +113,8 @@ func (s *Store) change(act action) error {
 	return nil
 }
 
-// relieve lets each of act.nodes vote in place of one of act.dead, one after the
-// other: the number of voters is even only in between. Whoever leads after a failure
-// there finds listeners that are wanted as voters, and goes on.
+// relieve replaces the voters act.dead by act.nodes, one at a time, so the number of voters is even only
+// briefly. If the leader fails halfway, the next one completes the promotions.
 func (n *raftNode) relieve(ctx context.Context, act action) error {
 	var version uint64 // of raft's configuration; 0 for any
 	for i, id := range act.dead {

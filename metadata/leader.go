@@ -70,8 +70,8 @@ func (s *Store) takeOver(run *raftNode) bool {
 	return born
 }
 
-// proposeAll proposes all of cs at once, so that raft may sync them together, and
-// waits for them. A refusal means that State has changed: the next look decides anew.
+// proposeAll proposes cs concurrently, so that raft can batch them, and waits for all. A refusal means
+// that State has changed; the next round decides again.
 func (s *Store) proposeAll(cs []Command) {
 	var wg sync.WaitGroup
 	for _, c := range cs {

@@ -122,5 +122,5 @@ func (s *State) limits(node ring.NodeID, change *Limits, reset bool) (bool, erro
 	return true, nil
 }
 
-// millis is t in the State: wall clocks of whoever proposed, for people only.
+// millis converts t for the State. Such times are the proposer's wall clock, and only informational.
 func millis(t time.Time) int64 { return t.UnixMilli() }

@@ -38,13 +38,13 @@ type Member struct {
 	Incarnation uint64       `json:"incarnation"` // counts the node's starts: older addresses never replace newer ones
 	Voter       bool         `json:"voter,omitempty"`
 	Version     string       `json:"version,omitempty"`  // of its software, for people
-	Caps        []string     `json:"caps,omitempty"`     // what it can do: Claims
+	Caps        []string     `json:"caps,omitempty"`     // supported capability ranges; see Claims
 	Draining    bool         `json:"draining,omitempty"` // about to stop: others lead and coordinate in its place
 
-	Staged bool        `json:"staged,omitempty"` // joining, when the plan is committed: it gets nothing before
-	Home   bool        `json:"home,omitempty"`   // left, because the plan was cleared: it never had anything, and may come again
+	Staged bool        `json:"staged,omitempty"` // its join is staged; it gets no slots until the commit
+	Home   bool        `json:"home,omitempty"`   // its staged join was cleared; the id may join again
 	Forced bool        `json:"forced,omitempty"` // left without handing over
-	Heir   ring.NodeID `json:"heir,omitempty"`   // leaving: who gets its places
+	Heir   ring.NodeID `json:"heir,omitempty"`   // leaving: the successor that takes its slots
 }
 
 // Stays reports whether the member is to own a share of the ring.
@@ -52,14 +52,14 @@ func (m *Member) Stays() bool {
 	return m.Status == StatusJoining && !m.Staged || m.Status == StatusValid || m.Status == StatusDown
 }
 
-// Gone reports whether the member is none any more.
+// Gone reports whether the member has left.
 func (m *Member) Gone() bool { return m.Status == StatusLeft }
 
 // maxClaims is how many capabilities a member may claim: some dozens are ever known at a time.
 const maxClaims = 1000
 
-// Check says what is wrong with what a node that wants to join tells of itself. It is asked before
-// anything is committed, never when that is applied: nodes of all versions must apply the same.
+// Check validates what a joining node reports about itself. It runs before proposing, never in step,
+// because nodes of all versions must apply a command identically.
 func (m *Member) Check() error {
 	for _, s := range []struct{ what, name string }{{"id", string(m.ID)}, {"name", m.Name}} {
 		if err := wire.CheckName(s.name); err != nil {
@@ -80,15 +80,15 @@ func (m *Member) Check() error {
 	return wire.CheckAddrs(m.GossipAddr, m.HTTPAddr, m.RESPAddr)
 }
 
-// sameFace reports whether a and b tell the world the same about how to reach the node.
-func sameFace(a, b *Member) bool {
+// sameProfile reports whether a and b have the same addresses and self-reported attributes.
+func sameProfile(a, b *Member) bool {
 	return a.Name == b.Name && a.Addr == b.Addr && a.GossipAddr == b.GossipAddr &&
 		a.HTTPAddr == b.HTTPAddr && a.RESPAddr == b.RESPAddr &&
 		a.Version == b.Version && slices.Equal(a.Caps, b.Caps) && a.Draining == b.Draining
 }
 
-// wear copies from b what sameFace compares.
-func (m *Member) wear(b *Member) {
+// setProfile copies from b the fields that sameProfile compares.
+func (m *Member) setProfile(b *Member) {
 	m.Name, m.Addr, m.GossipAddr, m.HTTPAddr, m.RESPAddr = b.Name, b.Addr, b.GossipAddr, b.HTTPAddr, b.RESPAddr
 	m.Version, m.Caps, m.Incarnation = b.Version, slices.Clone(b.Caps), b.Incarnation
 	m.Draining = b.Draining

@@ -98,7 +98,7 @@ func (s *Store) persist() {
 	written := s.loaded
 	for more := true; more; {
 		select {
-		case <-s.prod:
+		case <-s.wake:
 		case <-s.ctx.Done():
 			more = false
 		}
@@ -110,7 +110,7 @@ func (s *Store) persist() {
 		if err := saveState(s.cfg.Dir, e); err != nil {
 			s.log.Error("state not saved", "epoch", e.state.Epoch, "err", err)
 			pause = persistRetry
-			s.prodPersist()
+			s.wakePersist()
 		} else {
 			written = e.state.Epoch
 		}
@@ -118,10 +118,10 @@ func (s *Store) persist() {
 	}
 }
 
-// prodPersist tells persist that there is something to write.
-func (s *Store) prodPersist() {
+// wakePersist tells persist that there is something to write.
+func (s *Store) wakePersist() {
 	select {
-	case s.prod <- struct{}{}:
-	default: // prodded already; it will read the newest State
+	case s.wake <- struct{}{}:
+	default: // woken already; it will read the newest State
 	}
 }

@@ -58,10 +58,10 @@ func (y *story) commitPlan() {
 	y.must(CommitPlan(y.s.PlanHash()))
 }
 
-func force(kind ChangeKind, node, heir string) Change {
+func force(kind ChangeKind, node, successor string) Change {
 	c := Change{Kind: kind, Node: nodeID(node), Stopped: true}
-	if heir != "" {
-		c.New = nodeID(heir)
+	if successor != "" {
+		c.New = nodeID(successor)
 	}
 	return c
 }

@@ -31,20 +31,19 @@ const (
 	cachedLogs        = 8 // entries that are not read again: a leader looks at the last one all the time
 )
 
-// raftHome is what the runs of raft on this node have in common: what a process would find
-// again when it is started anew, and its place among the others.
+// raftHome is the state that survives a restart of raft within this process.
 type raftHome struct {
 	cfg   *Config
 	waits waits
 	log   *slog.Logger
 	ctx   context.Context // of all runs
 
-	bolt  *raftboltdb.BoltStore
-	disk  raftDisk // that, as tests have it
-	snaps raft.SnapshotStore
-	door  *door
-	pulse *pulse
-	tally *tally
+	bolt     *raftboltdb.BoltStore
+	disk     raftDisk // that, as tests have it
+	snaps    raft.SnapshotStore
+	acceptor *acceptor
+	pulse    *pulse
+	tally    *tally
 }
 
 // raftNode is one run of raft. Server ids and addresses are both node ids. A node that
@@ -107,7 +106,7 @@ func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Lo
 			return nil, err
 		}
 	}
-	h.door = openDoor(cfg.Listener)
+	h.acceptor = newAcceptor(cfg.Listener)
 	return h, nil
 }
 
@@ -118,7 +117,7 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 	n := &raftNode{home: h, disk: newRunDisk(ctx, h.ctx, h.disk, h.waits.hung, h.log), fsm: f, stop: stop, ended: make(chan struct{})}
 	n.wire = &raftWire{ctx: ctx, pulse: h.pulse, tick: h.waits.tick, log: h.log}
 	n.wire.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: newStreamLayer(h.cfg, h.door), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
+		Stream: newStreamLayer(h.cfg, h.acceptor), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
 	})
 	defer func() {
 		if err != nil {
@@ -134,16 +133,15 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 	}
 	n.wire.raft.Store(n.Raft)
 	n.RegisterObserver(raft.NewObserver(nil, false, h.tally.observe))
-	if err := n.hasten(h.cfg.Self.ID); err != nil {
+	if err := n.electNow(h.cfg.Self.ID); err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
 	return n, nil
 }
 
-// hasten lets the only server stand for election now, and not when it has heard of no
-// leader for a heartbeat's time: there is none to hear of. Raft looks at its timer anew
-// when its configuration is reloaded with a shorter time.
-func (n *raftNode) hasten(self ring.NodeID) error {
+// electNow starts an election at once on the only server, instead of after a heartbeat timeout. Raft
+// resets its timer when the configuration is reloaded with a shorter timeout.
+func (n *raftNode) electNow(self ring.NodeID) error {
 	voters, listeners, err := n.servers()
 	if err != nil || len(listeners) > 0 || len(voters) != 1 || voters[0] != self {
 		return err
@@ -198,7 +196,7 @@ func (n *raftNode) close() error {
 }
 
 // close ends what the runs had in common. None is left.
-func (h *raftHome) close() error { return errors.Join(h.door.close(), h.bolt.Close()) }
+func (h *raftHome) close() error { return errors.Join(h.acceptor.close(), h.bolt.Close()) }
 
 // leads reports whether this node believes to be the leader; it may learn up to a
 // lease later that it is not.

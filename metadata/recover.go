@@ -8,8 +8,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Recovery is one time that the cluster was made anew because the majority of raft's
-// voters was lost.
+// Recovery records one recovery from the loss of a majority of voters.
 type Recovery struct {
 	ID   string      `json:"id"`   // drawn at random: two recoveries of the same generation are two clusters
 	By   ring.NodeID `json:"by"`   // whose State the cluster goes on from, and the first voter
@@ -25,9 +24,8 @@ func (s *State) Generation() wire.Generation {
 	return wire.Generation{N: uint64(n), ID: s.Recoveries[n-1].ID}
 }
 
-// Recovered is the first State of the next generation: all that s has, with self as
-// the only voter. Members and data stay. Transfers that were open are given up: their
-// sources hold what they had, and the leader begins them anew.
+// Recovered returns the first State of the next generation: s with self as the only voter. Open transfers
+// are aborted; their sources still have the data, and the leader restarts them.
 func Recovered(s *State, self ring.NodeID) (*State, error) {
 	m, ok := s.Member(self)
 	switch {
@@ -79,6 +77,6 @@ func (s *State) Follows(next *State, held ring.Epoch) error {
 // Load reads the State that a closed Store has left in dir; nil if there is none.
 func Load(dir string) (*State, error) { return loadState(dir) }
 
-// Found makes s, of Recovered, what the next Open of dir goes on from. It is durable
-// when Found returns. Raft begins anew in a folder of that generation.
+// Found durably stores s, a result of Recovered, for the next Open of dir. Raft then starts with an empty
+// log in that generation's directory.
 func Found(dir string, s *State) error { return saveState(dir, encodingsOf(s)) }

@@ -25,23 +25,21 @@ var (
 	errRunOver  = errors.New("raft writes nothing more until it begins anew")
 )
 
-// runDisk is where one run of raft writes. Raft changes its memory and the disk, and leaves
-// the one as it is when the other has failed: a leader then counts voters whose vote was never
-// written down, a follower believes to have entries that it has just deleted. So the first
-// write of the log that fails is the last one of the run. Whoever looks after raft hears of it
-// through over, closes the run, and begins another from what is on the disk, as after a crash.
+// runDisk is the storage of one run of raft. Raft does not roll back its memory when a disk write fails: a
+// leader then counts voters that were never stored, and a follower believes that it still has entries that
+// it deleted. So the first failed log write ends the run. keepRaft learns of it through over and restarts
+// raft from the disk, as after a crash.
 //
-// A write that takes longer than the limit has failed too. Raft writes its log on the goroutine
-// that leads and sends heartbeats from others: a leader whose disk hangs would stay leader for
-// as long. That write goes on, and so does one that found no room, until there is some. The next
-// run does not begin before it has ended.
+// A write that exceeds the time limit fails too. Raft sends heartbeats from other goroutines, so a leader
+// with a hung disk would otherwise stay leader. The slow write, or one that lacks space, continues in the
+// background, and the next run waits for it.
 type runDisk struct {
 	raftDisk
 	limit time.Duration
 	log   *slog.Logger
 	ctx   context.Context // of the run
 	home  context.Context // of all runs
-	turn  chan struct{}   // of one: whoever holds it writes to the log, also when nobody waits for that any more
+	turn  chan struct{}   // semaphore of one around log writes, including those that timed out
 
 	writes sync.WaitGroup
 	once   sync.Once
@@ -149,7 +147,7 @@ func (d *runDisk) settle(write func() error) error {
 		err = write()
 	}
 	if err != nil {
-		_ = d.fail(err) // whoever looks after the run hears of it
+		_ = d.fail(err) // reported through over
 	}
 	if d.isOver() {
 		<-d.ctx.Done()

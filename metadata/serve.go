@@ -59,8 +59,8 @@ func (s *Store) Serve(ctx context.Context, op wire.Op, from ring.NodeID, epoch u
 	return nil, wire.Errorf(wire.BadRequest, "operation %d is not metadata's", op)
 }
 
-// serveRing answers OpRing: the State if it is newer than the caller's. Whoever is
-// no member gets it without the gossip key.
+// serveRing answers OpRing with the State, if it is newer than the caller's. Non-members do not get the
+// gossip key.
 func (s *Store) serveRing(from ring.NodeID, epoch ring.Epoch, body []byte) ([]byte, error) {
 	var c watchCall
 	if len(body) > 0 && json.Unmarshal(body, &c) != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// State is all that raft has committed up to one epoch. Nobody changes a State or
-// anything that it points to; step makes a new one that shares what stayed.
+// State is everything that raft has committed up to one epoch. It and all it points to are immutable; step
+// makes a new one that shares the unchanged parts.
 type State struct {
 	Format    int        `json:"format"`               // the newest version of a Command that went into it
 	ClusterID string     `json:"cluster_id"`           // 32 hexadecimal digits
@@ -23,13 +23,13 @@ type State struct {
 	Ring      *ring.Ring `json:"ring"`
 	Members   []Member   `json:"members"` // sorted by ID
 
-	// Roster is the epoch at which it last changed who should own a share; Planned
-	// is the Roster that Target was computed for. They differ while a plan is due.
+	// Roster is the epoch of the last change to who should own a share. Planned is the Roster for which Target
+	// was computed. They differ while a rebalance is due.
 	Roster  ring.Epoch `json:"roster"`
 	Planned ring.Epoch `json:"planned"`
 
-	Plan     []Change `json:"plan,omitempty"`     // staged, in order; nothing of it has taken place
-	Replicas int      `json:"replicas,omitempty"` // wanted for each partition, while they are fewer than Ring.N; else 0
+	Plan     []Change `json:"plan,omitempty"`     // staged changes, in order
+	Replicas int      `json:"replicas,omitempty"` // the wanted replica count while it is being lowered; else 0
 
 	Buckets map[string]wire.BucketProps `json:"buckets,omitempty"` // those with properties of their own
 	Users   auth.Users                  `json:"users,omitempty"`   // clients do not get them
@@ -40,7 +40,7 @@ type State struct {
 	Ended      []Ended                `json:"ended,omitempty"`       // newest last, at most endedKept(Q)
 	Limits     *Limits                `json:"limits,omitempty"`      // of transfers; nil while nobody has set any
 	NodeLimits map[ring.NodeID]Limits `json:"node_limits,omitempty"` // ... of nodes that have their own
-	Floors     []Floor                `json:"floors,omitempty"`      // by partition; nil while none has risen
+	Floors     []Floor                `json:"floors,omitempty"`      // tombstone GC watermarks by partition; nil until one is raised
 	Recoveries []Recovery             `json:"recoveries,omitempty"`  // oldest first; their number is the generation of Epoch
 	Used       map[string]int         `json:"used,omitempty"`        // lasting capabilities in use, by name: their versions
 
@@ -56,8 +56,8 @@ type Transfer struct {
 	Since int64      `json:"since,omitempty"` // by the leader's wall clock, in ms: for people
 }
 
-// Driver is the node that works the transfer and alone may commit it: the source,
-// except for an add, which has no single one.
+// Driver returns the node that runs the transfer and alone may commit it: the source, or the target of an
+// add.
 func (t *Transfer) Driver() ring.NodeID {
 	if t.Kind == ring.StepAdd {
 		return t.To
@@ -65,7 +65,7 @@ func (t *Transfer) Driver() ring.NodeID {
 	return t.From
 }
 
-// Ended is what became of a transfer.
+// Ended is the outcome of a finished transfer.
 type Ended struct {
 	ID string `json:"id"`
 	ring.Step
@@ -74,7 +74,7 @@ type Ended struct {
 	Epoch     ring.Epoch `json:"epoch"`            // that ended it
 	Since     int64      `json:"since,omitempty"`  // when it was begun and ended, by wall clocks, in ms: for people
 	Until     int64      `json:"until,omitempty"`
-	Records   int64      `json:"records,omitempty"` // that its driver has moved, of a commit
+	Records   int64      `json:"records,omitempty"` // moved by the driver; set on commit
 	Bytes     int64      `json:"bytes,omitempty"`
 }
 
@@ -99,8 +99,8 @@ func (s *State) Current(id ring.NodeID) bool {
 	return ok && !s.Members[i].Gone()
 }
 
-// find is where the member with that id is, or would be. It is asked for each request, and
-// copies no Member.
+// find returns the index at which the member with that id is, or would be inserted. It is on the request
+// path and copies no Member.
 func (s *State) find(id ring.NodeID) (int, bool) {
 	return sort.Find(len(s.Members), func(i int) int { return cmp.Compare(id, s.Members[i].ID) })
 }
@@ -194,7 +194,7 @@ func Decode(b []byte) (*State, error) {
 // understand.
 var ErrNewer = errors.New("made by a newer version")
 
-// check reports what makes s unfit to be served from.
+// check validates the invariants of s.
 func (s *State) check() error {
 	switch {
 	case s.Format > newestCommand:

@@ -14,22 +14,22 @@ import (
 // maxZone bounds a zone's name, in bytes.
 const maxZone = 63
 
-// upheaval is what changes that take place together mean for the ring.
-type upheaval struct {
-	claims bool                 // shares are to be computed anew
-	heirs  map[ring.NodeID]bool // who gets the very places of another
-	lost   map[ring.NodeID]bool // who is out without handing over
+// ringImpact is the combined effect of a set of changes on the ring.
+type ringImpact struct {
+	claims     bool                 // shares must be recomputed
+	successors map[ring.NodeID]bool // nodes that take over exactly the slots of another
+	lost       map[ring.NodeID]bool // nodes removed without handoff
 }
 
-// applyAll makes all changes on s, a fresh copy that is thrown away if there is an error.
+// applyAll applies all changes to s, a fresh copy that is discarded on error.
 //
-// Who gets shares anew is for Claim to say, so a rebalance is due afterwards; if all that
-// happens to places is that they are inherited, nothing else moves and the target is set here.
+// If shares change, a rebalance is due afterwards. If slots only pass to successors, the target is set
+// here and nothing else moves.
 func (s *State) applyAll(changes []Change) error {
-	u := &upheaval{heirs: make(map[ring.NodeID]bool), lost: make(map[ring.NodeID]bool)}
+	u := &ringImpact{successors: make(map[ring.NodeID]bool), lost: make(map[ring.NodeID]bool)}
 	for i := range changes {
 		if changes[i].New != "" {
-			u.heirs[changes[i].New] = true
+			u.successors[changes[i].New] = true
 		}
 	}
 	for i := range changes {
@@ -40,7 +40,7 @@ func (s *State) applyAll(changes []Change) error {
 			return err
 		}
 	}
-	switch inherits := len(u.heirs) > 0; {
+	switch inherits := len(u.successors) > 0; {
 	case inherits && !u.claims && s.Planned == s.Roster:
 		lists := s.Target
 		if lists == nil {
@@ -60,7 +60,7 @@ func (s *State) applyAll(changes []Change) error {
 	return nil
 }
 
-func (s *State) applyChange(c *Change, u *upheaval) error {
+func (s *State) applyChange(c *Change, u *ringImpact) error {
 	if c.Kind == ChangeReplicas {
 		return s.setReplicas(c.Number, u)
 	}
@@ -79,7 +79,7 @@ func (s *State) applyChange(c *Change, u *upheaval) error {
 			return wire.Errorf(wire.Refused, "%s is a member already", m.Name)
 		}
 		s.setMember(m)
-		u.claims = u.claims || !u.heirs[m.ID]
+		u.claims = u.claims || !u.successors[m.ID]
 	case ChangeLeave:
 		return s.plannedLeave(&m, u)
 	case ChangeReplace:
@@ -100,7 +100,7 @@ func (s *State) applyChange(c *Change, u *upheaval) error {
 }
 
 // plannedLeave is leave, but for refusing one who leaves already.
-func (s *State) plannedLeave(m *Member, u *upheaval) error {
+func (s *State) plannedLeave(m *Member, u *ringImpact) error {
 	if !m.Stays() {
 		return wire.Errorf(wire.Refused, "%s is %s already", m.Name, m.Status)
 	}
@@ -110,14 +110,14 @@ func (s *State) plannedLeave(m *Member, u *upheaval) error {
 }
 
 // replace has id get the places of m, which leaves.
-func (s *State) replace(m *Member, id ring.NodeID, u *upheaval) error {
+func (s *State) replace(m *Member, id ring.NodeID, u *ringImpact) error {
 	switch {
 	case !m.Stays():
 		return wire.Errorf(wire.Refused, "%s is %s already", m.Name, m.Status)
 	case m.Status == StatusDown:
 		return wire.Errorf(wire.Refused, "%s is marked as down and cannot hand over: start it, or replace it by force, if it is lost", m.Name)
 	}
-	if err := s.appointHeir(m, id); err != nil {
+	if err := s.appointSuccessor(m, id); err != nil {
 		return err
 	}
 	m.Status, m.Heir = StatusLeaving, id
@@ -125,26 +125,26 @@ func (s *State) replace(m *Member, id ring.NodeID, u *upheaval) error {
 	return nil
 }
 
-// appointHeir checks that id can take over from m, and makes it a full member.
-func (s *State) appointHeir(m *Member, id ring.NodeID) error {
-	heir, err := s.known(id)
+// appointSuccessor checks that id can take over from m, and makes it a full member.
+func (s *State) appointSuccessor(m *Member, id ring.NodeID) error {
+	successor, err := s.known(id)
 	switch {
 	case err != nil:
 		return err
 	case id == m.ID:
 		return wire.Errorf(wire.Refused, "%s cannot replace itself", m.Name)
-	case heir.Staged:
-		return stagedOnly(&heir)
-	case heir.Status != StatusJoining && heir.Status != StatusValid:
-		return wire.Errorf(wire.Refused, "%s is %s and cannot replace %s: let a new node join for that", heir.Name, heir.Status, m.Name)
+	case successor.Staged:
+		return stagedOnly(&successor)
+	case successor.Status != StatusJoining && successor.Status != StatusValid:
+		return wire.Errorf(wire.Refused, "%s is %s and cannot replace %s: let a new node join for that", successor.Name, successor.Status, m.Name)
 	case s.Holds(id) > 0 || s.targeted(id):
 		return wire.Errorf(wire.Refused, "%s has places of its own, or is to get some, and cannot take those of %s: let a new node join for that (staged), or let %s leave",
-			heir.Name, m.Name, m.Name)
+			successor.Name, m.Name, m.Name)
 	case slices.ContainsFunc(s.Members, func(o Member) bool { return o.Heir == id }):
-		return wire.Errorf(wire.Refused, "%s replaces another node already", heir.Name)
+		return wire.Errorf(wire.Refused, "%s replaces another node already", successor.Name)
 	}
-	heir.Status = StatusValid
-	s.setMember(heir)
+	successor.Status = StatusValid
+	s.setMember(successor)
 	return nil
 }
 
@@ -154,12 +154,12 @@ func (s *State) targeted(id ring.NodeID) bool {
 }
 
 // force ends the membership of m, which hands nothing over.
-func (s *State) force(c *Change, m *Member, u *upheaval) error {
+func (s *State) force(c *Change, m *Member, u *ringImpact) error {
 	if !c.Stopped {
 		return wire.Errorf(wire.Refused, "%s of %s: say that it is stopped and stays so (--stopped): while it runs it serves what it has to those who reach it", c.Kind, m.Name)
 	}
 	if c.Kind == ChangeForceReplace {
-		if err := s.appointHeir(m, c.New); err != nil {
+		if err := s.appointSuccessor(m, c.New); err != nil {
 			return err
 		}
 	} else {
@@ -178,7 +178,7 @@ func (s *State) force(c *Change, m *Member, u *upheaval) error {
 // expel takes lost out of every list, and gives up the transfers that this upsets.
 func (s *State) expel(lost map[ring.NodeID]bool) {
 	was := s.Ring
-	s.Ring = s.Ring.Expel(func(id ring.NodeID) bool { return lost[id] }, func(p ring.Partition) ring.NodeID { return s.heirOf(was, p) })
+	s.Ring = s.Ring.Expel(func(id ring.NodeID) bool { return lost[id] }, func(p ring.Partition) ring.NodeID { return s.successorOf(was, p) })
 	var open []Transfer
 	for i := range s.Transfers {
 		t := &s.Transfers[i]
@@ -192,9 +192,9 @@ func (s *State) expel(lost map[ring.NodeID]bool) {
 	s.Transfers = open
 }
 
-// heirOf is who gets p, of which nobody is left: the heir of one who had it, else who
-// would have stood in, the next clockwise.
-func (s *State) heirOf(was *ring.Ring, p ring.Partition) ring.NodeID {
+// successorOf returns the new owner of p after all its replicas are lost: the successor of one of them, or
+// else the next node clockwise, which was its fallback.
+func (s *State) successorOf(was *ring.Ring, p ring.Partition) ring.NodeID {
 	for _, x := range was.Assignments[p].Replicas {
 		if m, ok := s.Member(x.Node); ok && m.Heir != "" {
 			return m.Heir
@@ -211,29 +211,29 @@ func (s *State) heirOf(was *ring.Ring, p ring.Partition) ring.NodeID {
 	return s.Members[i].ID // force has made sure of one
 }
 
-// inherited is lists with the heirs of those that go in their places.
+// inherited returns lists with departing nodes replaced by their successors.
 func (s *State) inherited(lists [][]ring.NodeID) [][]ring.NodeID {
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.Heir == "" {
 			continue
 		}
-		heir, ok := s.Member(m.Heir)
-		if !ok || !heir.Stays() {
+		successor, ok := s.Member(m.Heir)
+		if !ok || !successor.Stays() {
 			continue
 		}
 		lists = slices.Clone(lists)
 		for p, list := range lists {
-			if at := slices.Index(list, m.ID); at >= 0 && !slices.Contains(list, heir.ID) {
+			if at := slices.Index(list, m.ID); at >= 0 && !slices.Contains(list, successor.ID) {
 				lists[p] = slices.Clone(list)
-				lists[p][at] = heir.ID
+				lists[p][at] = successor.ID
 			}
 		}
 	}
 	return lists
 }
 
-func (s *State) setWeight(m *Member, weight int, u *upheaval) error {
+func (s *State) setWeight(m *Member, weight int, u *ringImpact) error {
 	switch {
 	case !m.Stays():
 		return wire.Errorf(wire.Refused, "%s is %s: its weight counts no more", m.Name, m.Status)
@@ -246,7 +246,7 @@ func (s *State) setWeight(m *Member, weight int, u *upheaval) error {
 	return nil
 }
 
-func (s *State) setZone(m *Member, zone string, u *upheaval) error {
+func (s *State) setZone(m *Member, zone string, u *ringImpact) error {
 	switch {
 	case !m.Stays():
 		return wire.Errorf(wire.Refused, "%s is %s: its zone counts no more", m.Name, m.Status)
@@ -269,7 +269,7 @@ func number(q wire.Quorum) int {
 
 // setReplicas has the cluster keep n replicas. More are wanted at once; of fewer, the
 // ring knows when no list is longer any more, because services use Ring.N places.
-func (s *State) setReplicas(n int, u *upheaval) error {
+func (s *State) setReplicas(n int, u *ringImpact) error {
 	if n < 1 || n > ring.MaxReplicas {
 		return wire.Errorf(wire.BadRequest, "%d replicas: must be 1 to %d", n, ring.MaxReplicas)
 	}

@@ -59,9 +59,8 @@ func (s *State) raiseFloors(rises []FloorRise, asked []ring.NodeID) (bool, error
 	return true, nil
 }
 
-// allAsked refuses a word of members that is not everybody's: one that was not asked
-// may keep something, and one that leaves, or has left since, has handed what it kept
-// to another, who may have answered before.
+// allAsked fails unless every member confirmed the watermark. A member that was not asked may hold older
+// hints, and a leaving one may have passed its hints to a member that had already answered.
 func (s *State) allAsked(asked []ring.NodeID) error {
 	for i := range s.Members {
 		m := &s.Members[i]

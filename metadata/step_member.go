@@ -82,13 +82,13 @@ func (s *State) address(m *Member) (bool, error) {
 	if why := s.fits(m); why != "" {
 		return false, wire.Errorf(wire.NotSupported, "%s", why)
 	}
-	if sameFace(&old, m) && m.Incarnation == old.Incarnation {
+	if sameProfile(&old, m) && m.Incarnation == old.Incarnation {
 		return false, nil
 	}
 	if err := s.nameFree(m); err != nil {
 		return false, err
 	}
-	old.wear(m)
+	old.setProfile(m)
 	s.setMember(old)
 	return true, nil
 }

@@ -74,9 +74,9 @@ func (s *State) tryOut(changes []Change) error {
 	return next.applyAll(changes)
 }
 
-// contradiction refuses to have somebody go who is to take over from another with the same
-// plan: what only they had would go to him, and the ring wait for him for ever. The leader asks
-// before it proposes c, and step does not: versions before this one would decide otherwise.
+// contradiction rejects removing a node that is another's successor in the same plan, since the ring would
+// wait for it forever. The leader checks this before proposing c. step does not, because older versions
+// would decide differently.
 func (s *State) contradiction(c *Command) *wire.Error {
 	var changes []Change
 	switch {
@@ -86,14 +86,14 @@ func (s *State) contradiction(c *Command) *wire.Error {
 		changes = s.Plan
 	}
 	for i := range changes {
-		heir := changes[i].New
-		if heir == "" {
+		successor := changes[i].New
+		if successor == "" {
 			continue
 		}
 		for j := range changes {
-			if o := &changes[j]; o.Node == heir && o.removes() {
+			if o := &changes[j]; o.Node == successor && o.removes() {
 				return wire.Errorf(wire.Refused, "%s is to take over from %s, and cannot go with the same plan (%s): commit the one, or clear the plan, before the other",
-					s.NameOf(heir), s.NameOf(changes[i].Node), o.Words(s.NameOf))
+					s.NameOf(successor), s.NameOf(changes[i].Node), o.Words(s.NameOf))
 			}
 		}
 	}
@@ -137,8 +137,8 @@ func (s *State) change(c *Command) (bool, error) {
 	return true, s.applyAll(c.Changes)
 }
 
-// face is what a plan takes into account of a member.
-type face struct {
+// profile is the part of a member that a plan depends on.
+type profile struct {
 	ID     ring.NodeID
 	Status MemberStatus
 	Zone   string
@@ -147,7 +147,9 @@ type face struct {
 	Heir   ring.NodeID
 }
 
-func (m *Member) face() face { return face{m.ID, m.Status, m.Zone, m.Weight, m.Staged, m.Heir} }
+func (m *Member) profile() profile {
+	return profile{m.ID, m.Status, m.Zone, m.Weight, m.Staged, m.Heir}
+}
 
 // PlanHash stands for all that a plan is computed from: what is staged, the roster and the
 // ring. CommitPlan takes it, so that nothing comes between a look at the State and the commit.
@@ -161,11 +163,11 @@ func (s *State) PlanHash() string {
 		Plan        []Change
 		Roster      ring.Epoch
 		N, Replicas int
-		Members     []face
+		Members     []profile
 		Gens        []ring.Gen // with the partition, each determines a list
 	}{Cluster: s.ClusterID, Plan: s.Plan, Roster: s.Roster, N: s.Ring.N, Replicas: s.Replicas}
 	for i := range s.Members {
-		basis.Members = append(basis.Members, s.Members[i].face())
+		basis.Members = append(basis.Members, s.Members[i].profile())
 	}
 	for p := range s.Ring.Assignments {
 		basis.Gens = append(basis.Gens, s.Ring.Gen(ring.Partition(p)))
@@ -173,10 +175,9 @@ func (s *State) PlanHash() string {
 	return hashOf(basis)
 }
 
-// PlanBasis stands for what the reader of a plan relies on: what is staged, who is to own a
-// share, how many replicas are wanted, who is marked as down, and of how many partitions a
-// change by force takes the last copy. Partitions that move as was committed before do not
-// change it, nor does a member that has come, or gone, with the last of them.
+// PlanBasis is a hash of what the reader of a plan relies on: the staged changes, the members with a
+// share, the replica count, the members marked down, and the partitions that a forced change loses.
+// Progress of already committed transfers does not change it, even when that completes a join or leave.
 func (s *State) PlanBasis() string {
 	if len(s.Plan) == 0 {
 		return ""
@@ -186,11 +187,11 @@ func (s *State) PlanBasis() string {
 		Plan    []Change
 		Roster  ring.Epoch
 		Wanted  int
-		Members []face
+		Members []profile
 		Lost    []int // by how many of the replicas a service has
 	}{Cluster: s.ClusterID, Plan: s.Plan, Roster: s.Roster, Wanted: s.Wanted()}
 	for i := range s.Members {
-		m := s.Members[i].face()
+		m := s.Members[i].profile()
 		switch {
 		case m.Staged:
 		case !s.Members[i].Stays(): // since the epoch of the roster

@@ -16,8 +16,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Store is one node's copy of the metadata and its door to the leader. Its methods
-// may be called from any goroutine.
+// Store is a node's copy of the metadata. It forwards proposals to the leader and is safe for concurrent
+// use.
 type Store struct {
 	cfg    Config
 	waits  waits
@@ -26,7 +26,7 @@ type Store struct {
 	home   *raftHome
 	run    atomic.Pointer[raftNode] // of raft; see there
 	loaded ring.Epoch               // of the state.json found when opened
-	prod   chan struct{}            // one slot: there is a newer State to persist
+	wake   chan struct{}            // one slot: there is a newer State to persist
 	failpoints
 
 	current  atomic.Pointer[State] // newest seen; written under mu
@@ -66,7 +66,7 @@ func Open(cfg Config, first *State) (*Store, error) {
 	}
 	s := &Store{
 		cfg: cfg, waits: cfg.Timing.waits(), self: cfg.Self.ID, log: cfg.Logger.With("component", "metadata"),
-		loaded: loaded, prod: make(chan struct{}, 1), changed: make(chan struct{}), fetching: make(chan struct{}, 1), failed: make(chan struct{}),
+		loaded: loaded, wake: make(chan struct{}, 1), changed: make(chan struct{}), fetching: make(chan struct{}, 1), failed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.current.Store(st)
@@ -159,7 +159,7 @@ func (s *Store) publish(st *State) bool {
 	s.remember(st)
 	close(s.changed)
 	s.changed = make(chan struct{})
-	s.prodPersist()
+	s.wakePersist()
 	return true
 }
 
@@ -265,8 +265,8 @@ func (s *Store) Yield() error {
 	if err != nil {
 		return err
 	}
-	if heir := s.heir(); heir != "" {
-		voters = append([]ring.NodeID{heir}, voters...)
+	if successor := s.successor(); successor != "" {
+		voters = append([]ring.NodeID{successor}, voters...)
 	}
 	for _, to := range voters {
 		if to == s.self || !r.reaches(to) {

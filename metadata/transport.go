@@ -12,9 +12,9 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// door lets raft's connections in. The listener outlives a run of raft; a connection
-// that comes between two of them waits for the next.
-type door struct {
+// acceptor accepts raft's connections. It outlives a run of raft; a connection that arrives between runs
+// waits for the next.
+type acceptor struct {
 	listener net.Listener
 	arrivals chan arrival
 	closed   chan struct{}
@@ -27,17 +27,17 @@ type arrival struct {
 	err  error
 }
 
-func openDoor(l net.Listener) *door {
-	d := &door{listener: l, arrivals: make(chan arrival), closed: make(chan struct{})}
+func newAcceptor(l net.Listener) *acceptor {
+	d := &acceptor{listener: l, arrivals: make(chan arrival), closed: make(chan struct{})}
 	d.accepts.Go(d.accept)
 	return d
 }
 
-func (d *door) accept() {
+func (d *acceptor) accept() {
 	for {
 		c, err := d.listener.Accept()
 		select {
-		case d.arrivals <- arrival{c, err}: // whoever runs waits after an error
+		case d.arrivals <- arrival{c, err}: // raft backs off after an error
 		case <-d.closed:
 			if err == nil {
 				_ = c.Close() // never used
@@ -47,7 +47,7 @@ func (d *door) accept() {
 	}
 }
 
-func (d *door) close() (err error) {
+func (d *acceptor) close() (err error) {
 	d.once.Do(func() {
 		close(d.closed)
 		err = d.listener.Close()
@@ -56,15 +56,14 @@ func (d *door) close() (err error) {
 	return err
 }
 
-// streamLayer gives a run of raft its connections. Raft's addresses are node ids; whoever
-// dials resolves them. It remembers every connection, because raft leaves those
-// that it accepted open when it shuts down.
+// streamLayer provides the connections of one run of raft. Raft's addresses are node ids, resolved when
+// dialling. It tracks all connections, because raft leaves accepted ones open when it shuts down.
 type streamLayer struct {
-	door   *door
-	dial   func(ctx context.Context, node ring.NodeID) (net.Conn, error)
-	self   nodeAddr
-	ctx    context.Context // of all dialling; ended by Close
-	cancel context.CancelFunc
+	acceptor *acceptor
+	dial     func(ctx context.Context, node ring.NodeID) (net.Conn, error)
+	self     nodeAddr
+	ctx      context.Context // of all dialling; ended by Close
+	cancel   context.CancelFunc
 
 	mu     sync.Mutex // held only to read or change the fields below
 	conns  map[*raftConn]struct{}
@@ -93,10 +92,10 @@ func (c *raftConn) Close() error {
 	return c.Conn.Close()
 }
 
-func newStreamLayer(cfg *Config, d *door) *streamLayer {
+func newStreamLayer(cfg *Config, d *acceptor) *streamLayer {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &streamLayer{
-		door: d, dial: cfg.Dial, self: nodeAddr(cfg.Self.ID),
+		acceptor: d, dial: cfg.Dial, self: nodeAddr(cfg.Self.ID),
 		ctx: ctx, cancel: cancel, conns: make(map[*raftConn]struct{}),
 	}
 }
@@ -104,7 +103,7 @@ func newStreamLayer(cfg *Config, d *door) *streamLayer {
 // Accept implements net.Listener.
 func (l *streamLayer) Accept() (net.Conn, error) {
 	select {
-	case a := <-l.door.arrivals:
+	case a := <-l.acceptor.arrivals:
 		if a.err != nil {
 			return nil, a.err
 		}
@@ -141,7 +140,7 @@ func (l *streamLayer) track(c net.Conn) (net.Conn, error) {
 // Addr implements net.Listener.
 func (l *streamLayer) Addr() net.Addr { return l.self }
 
-// Close implements net.Listener: it closes every connection, and leaves the door open.
+// Close implements net.Listener. It closes every connection, but not the acceptor.
 func (l *streamLayer) Close() error {
 	l.cancel()
 	l.mu.Lock()

@@ -12,19 +12,19 @@ type actionKind string
 
 const (
 	stay    actionKind = "stay"
-	enlist  actionKind = "enlist"  // make listeners, which receive the log and do not vote
+	enlist  actionKind = "enlist"  // add listeners (raft's non-voters), which receive the log
 	promote actionKind = "promote" // make listeners voters, all of them together
-	demote  actionKind = "demote"  // make voters listeners
+	demote  actionKind = "demote"  // turn voters into listeners
 	dismiss actionKind = "dismiss" // take listeners out of raft
 	yield   actionKind = "yield"   // hand leadership to nodes[0]
-	relieve actionKind = "relieve" // make voters listeners that have long been silent, and listeners voters in their places
+	relieve actionKind = "relieve" // replace long-silent voters by listeners
 )
 
 // action is one change of raft's configuration.
 type action struct {
 	kind  actionKind
 	nodes []ring.NodeID
-	dead  []ring.NodeID // relieve: whose votes nodes take over, as many as those
+	dead  []ring.NodeID // relieve: the voters to replace, one for each of nodes
 }
 
 // electorate is what the leader knows when it decides who votes.
@@ -47,11 +47,10 @@ func votersFor(n int) int {
 	return 1
 }
 
-// nextElectorate is the next change on the way to the voters that the members call
-// for. The order is what keeps a majority of live voters at every point: new ones
-// receive the log before any of them votes, they begin to vote before others stop,
-// and the leader goes last, after another one leads. Only a dead voter stops before
-// its successor begins: four voters of which two live have no majority, two of two have.
+// nextElectorate returns the next step towards the wanted set of voters. The order keeps a live majority
+// throughout: new voters catch up before they vote, they vote before old ones are demoted, and the leader
+// goes last, after transferring leadership. Only a dead voter is demoted before its successor is promoted:
+// two live voters are a majority of two, but not of four.
 func nextElectorate(e electorate) action {
 	want := wantedVoters(e)
 	lack, surplus := without(want, e.voters), without(e.voters, want)
@@ -66,7 +65,7 @@ func nextElectorate(e electorate) action {
 		return action{kind: promote, nodes: lack}
 	}
 	if len(surplus) > 0 {
-		// Who cannot agree to anything goes first: without a live one before it, too few might be left.
+		// Demote unreachable voters first; demoting a live one before them could lose the majority.
 		slices.SortStableFunc(surplus, func(a, b ring.NodeID) int { return cmp.Compare(e.usable(a), e.usable(b)) })
 		if !slices.Contains(surplus, e.self) {
 			return action{kind: demote, nodes: surplus}
@@ -80,16 +79,16 @@ func nextElectorate(e electorate) action {
 		return action{kind: dismiss, nodes: idle}
 	}
 	if e.draining(e.self) {
-		heir := func(id ring.NodeID) bool { return id != e.self && e.up(id) && !e.draining(id) }
-		if i := slices.IndexFunc(want, heir); i >= 0 {
+		successor := func(id ring.NodeID) bool { return id != e.self && e.up(id) && !e.draining(id) }
+		if i := slices.IndexFunc(want, successor); i >= 0 {
 			return action{kind: yield, nodes: want[i : i+1]}
 		}
 	}
 	return action{kind: stay}
 }
 
-// dead are those of some voters that have long been silent, if the voters that are
-// up are a majority: nobody's vote goes while it may be the one that decides.
+// dead returns the given voters that have long been silent, but only if the live voters are a majority
+// without them.
 func (e *electorate) dead(of []ring.NodeID) []ring.NodeID {
 	up := 0
 	for _, id := range e.voters {
@@ -108,8 +107,8 @@ func (e *electorate) draining(id ring.NodeID) bool {
 	return slices.ContainsFunc(e.members, func(m Member) bool { return m.ID == id && m.Draining })
 }
 
-// idle are the listeners that may go. One that is away stays until it is back, or is
-// to leave: it may have voted, and learns from the log that it does no longer.
+// idle returns the listeners that can be removed. One that is down stays until it returns or leaves: it
+// may be a former voter, which must learn of its demotion from the log.
 func (e *electorate) idle(want []ring.NodeID) []ring.NodeID {
 	return slices.DeleteFunc(without(e.listeners, want), func(id ring.NodeID) bool {
 		return !e.up(id) && slices.ContainsFunc(e.members, func(m Member) bool {

@@ -1,19 +1,19 @@
-// Package ringcoretest runs clusters of several nodes in the process of a test: real nodes
-// with real sockets on free ports of 127.0.0.1, their data in the test's own folders.
+// Package ringcoretest runs a cluster inside a test: real nodes, on free ports of 127.0.0.1, with their
+// data in temporary directories.
 //
 //	func TestMine(t *testing.T) {
 //		c := ringcoretest.Start(t, 3, ringcore.Config{Services: []ringcore.Service{mine}})
 //		reply, err := c.Node(0).Command(t.Context(), "mine", ringcore.Call{Key: []byte("k")})
 //		…
-//		c.Stop(c.Node(2)) // a node is down
-//		c.Join()          // another one comes
-//		c.Settle()        // what has to move has moved
+//		c.Stop(c.Node(2)) // take a node down
+//		c.Join()          // add another
+//		c.Settle()        // wait for the transfers
 //	}
 //
-// A node that is stopped here has closed; to see one die of kill -9 a test must run nodes
-// as processes of their own. Package vnodetest checks a vnode without any cluster.
+// Stop is a clean shutdown; to test kill -9, run nodes as separate processes. Package vnodetest checks a
+// vnode without a cluster.
 //
-// The nodes' goroutines end when the test does, and every helper fails the test itself.
+// Nodes are closed when the test ends. The helpers fail the test instead of returning errors.
 package ringcoretest
 
 import (
@@ -32,8 +32,8 @@ import (
 // patience is how long a helper waits for what it waits for.
 const patience = time.Minute
 
-// Cluster is some nodes in one process. Its methods may be called from any goroutine in
-// which the test may fail.
+// Cluster is a set of nodes in the test's process. Call its methods from any goroutine that may fail the
+// test.
 type Cluster struct {
 	t   testing.TB
 	cfg ringcore.Config
@@ -44,9 +44,9 @@ type Cluster struct {
 	made  int               // nodes so far, for names
 }
 
-// Start opens n nodes as one cluster and returns when it is at rest. cfg is that of every
-// node: its Name, Dir, Join and addresses are chosen here, and it logs nothing unless it
-// has a Logger. Without Partitions there are 16.
+// Start opens a cluster of n nodes and waits until it has settled. All nodes use cfg, except that Start
+// sets Name, Dir, Join and the addresses. Partitions defaults to 16, and nothing is logged without a
+// Logger.
 func Start(t testing.TB, n int, cfg ringcore.Config) *Cluster {
 	t.Helper()
 	if cfg.Partitions == 0 {
@@ -65,18 +65,17 @@ func Start(t testing.TB, n int, cfg ringcore.Config) *Cluster {
 	return c
 }
 
-// Nodes are those that run, the oldest first.
+// Nodes returns the running nodes, oldest first.
 func (c *Cluster) Nodes() []*ringcore.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.nodes)
 }
 
-// Node is the i-th of Nodes.
+// Node returns Nodes()[i].
 func (c *Cluster) Node(i int) *ringcore.Node { return c.Nodes()[i] }
 
-// Join opens one node more and returns when it is a member; its share of the data
-// arrives meanwhile, see Settle.
+// Join adds a node and returns once it is a member. Its data arrives in the background; see Settle.
 func (c *Cluster) Join() *ringcore.Node {
 	c.t.Helper()
 	dir := c.t.TempDir()
@@ -97,13 +96,13 @@ func (c *Cluster) Stop(n *ringcore.Node) {
 	}
 }
 
-// Restart opens a node that was stopped again, with its data, on other ports.
+// Restart reopens a stopped node with its data, on new ports.
 func (c *Cluster) Restart(n *ringcore.Node) *ringcore.Node {
 	c.t.Helper()
 	return c.open(n.Info().Name)
 }
 
-// Leave has a node hand over what it holds and go for good, and returns when it has.
+// Leave removes a node from the cluster and waits until it has handed off its data.
 func (c *Cluster) Leave(n *ringcore.Node) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
@@ -157,8 +156,8 @@ func (c *Cluster) open(name string) *ringcore.Node {
 	return n
 }
 
-// Settle waits until all nodes that run know of the same members and ring, reach each
-// other, and nothing moves any more that could: what needs a node that is down waits.
+// Settle waits until the running nodes agree on members and ring, reach each other, and have finished all
+// transfers that do not need a stopped node.
 func (c *Cluster) Settle() {
 	c.t.Helper()
 	nodes := c.Nodes()
@@ -198,8 +197,7 @@ func atRest(ctx context.Context, n *ringcore.Node, running int) error {
 	return nil
 }
 
-// Eventually waits until ok returns nil, and fails the test after a minute with what ok
-// said last.
+// Eventually polls ok until it returns nil. After a minute it fails the test with the last error.
 func Eventually(t testing.TB, what string, ok func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

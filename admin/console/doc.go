@@ -1,7 +1,7 @@
-// Package console is the web console that every node serves at / of its HTTP address: a
-// page, its style and its modules, as they are written, with nothing from elsewhere.
+// Package console is the web console that every node serves at /: embedded HTML, CSS and JavaScript
+// modules, with no build step and no external resources.
 //
-// The noun: a [Console], which answers for its files. What the page shows and does goes
-// through the HTTP API of package admin, like everybody else's requests. The package
+// A [Console] serves the files. The page uses only the public HTTP API of package admin. It runs under
+// default-src 'self' and Trusted Types, and renders all data as text nodes, never as markup. The package
 // keeps no state and starts no goroutine.
 package console

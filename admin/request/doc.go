@@ -1,7 +1,6 @@
-// Package request knows what a request to a node's HTTP may carry: which
-// parameters, how long a body, and the conditions of RFC 9110. All of a node's
-// routes ask it, and docs/http.md is made from its table.
+// Package request validates HTTP requests: query parameters, body sizes and the preconditions of RFC 9110.
+// All routes use it, and docs/http.md is generated from its table.
 //
-// [Check] refuses what a route does not take, [ConditionsOf] reads If-Match and
-// If-None-Match. The package keeps no state.
+// [Check] rejects what a route does not accept. [ConditionsOf] parses If-Match and If-None-Match. The
+// package keeps no state.
 package request

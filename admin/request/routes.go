@@ -49,7 +49,7 @@ var (
 var routes = map[string]route{
 	"GET /v1/kv/{bucket}/{key}": {params: []Param{quorumR, primaryR, sloppy, timeout}},
 	"PUT /v1/kv/{bucket}/{key}": {body: codec.MaxValue, params: []Param{quorumW, primaryW, sloppy, timeout, {
-		Name: "expires", About: "when the value ends, as in 2027-01-01T00:00:00Z", Alike: []string{"ttl", "ex", "px", "exat", "pxat", "expiry", "max_age"},
+		Name: "expires", About: "when the value expires, as in 2027-01-01T00:00:00Z", Alike: []string{"ttl", "ex", "px", "exat", "pxat", "expiry", "max_age"},
 	}}},
 	"DELETE /v1/kv/{bucket}/{key}": {params: []Param{quorumW, primaryW, sloppy, timeout}},
 	"GET /v1/kv/{bucket}": {params: []Param{
@@ -58,7 +58,7 @@ var routes = map[string]route{
 	"DELETE /v1/kv/{bucket}": {params: []Param{quorumW, primaryW, sloppy, timeout}},
 	"GET /v1/ping":           {params: []Param{{Name: "key", About: "the empty key if there is none"}, bucket, timeout}},
 	"GET /v1/preflist": {params: []Param{key, bucket, {
-		Name: "n", About: "places, 1 to 7; the cluster's replicas, if it is not given", Of: 0, Alike: []string{"n_val", "replicas"},
+		Name: "n", About: "length of the list, 1 to 7; the cluster's replica count by default", Of: 0, Alike: []string{"n_val", "replicas"},
 	}}},
 	"GET /v1/explain":            {params: []Param{key, bucket}},
 	"GET /v1/vnodes":             {params: []Param{{Name: "node", About: "name"}, {Name: "service", About: "name"}, {Name: "partition", Of: 0}}},

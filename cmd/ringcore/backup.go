@@ -47,11 +47,12 @@ func (a *app) backupCommand() *cobra.Command {
 	f := &backupFlags{}
 	cmd := &cobra.Command{
 		Use:   "backup DIR",
-		Short: "Copy the records of the running cluster into a new folder",
-		Long: "Copy the records of all services, and the properties of buckets, into a folder that this command makes.\n" +
-			"Everything that was acknowledged before it began is in it; each partition is as it was at one moment. The\n" +
-			"folder gets its name when it is whole. With --base it has only what has changed since that backup, which\n" +
-			"is needed too when it is restored: keep the folders side by side.",
+		Short: "Back up the running cluster into a new directory",
+		Long: `Back up the records of all services, and the bucket properties, into a new directory. The backup has
+every write acknowledged before it began, and each partition is a snapshot. The directory gets its
+final name only when it is complete.
+
+With --base the backup is incremental. A restore then needs the base too, so keep them side by side.`,
 		Example: "  ringcore backup /backups/monday\n  ringcore backup /backups/tuesday --base /backups/monday\n  ringcore restore /backups/tuesday --verify",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -62,7 +63,7 @@ func (a *app) backupCommand() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&f.base, "base", "", "the folder of an earlier backup of this cluster: only what has changed since")
+	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
 	return cmd
 }
 

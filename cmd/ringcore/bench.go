@@ -39,15 +39,17 @@ func (a *app) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Put load on a cluster and measure it",
-		Long: "Put load on a cluster through the Go client, and measure it.\n\n" +
-			"Each caller sends its next request when it has the answer to the one before. With --rate operations are due at equal distances instead, whatever\n" +
-			"becomes of those before: any caller that is free sends the next, and the latency of one that found none free counts from when it was due.\n" +
-			"What was never sent is told. Reads are preceded by writing every key once, unless --no-fill says that this was done.\n\n" +
-			"With --check every write has a value of its own, on keys that no other run uses; a mix has deletes too.\n" +
-			"Every answer is recorded. In the end every key is read with a majority and all are listed, and answers\n" +
-			"that no correct cluster gives are told: acknowledged writes that are lost, values that are stale, came back\n" +
-			"or were never written, wrong \"not found\", keys that a list has twice or lacks. If there are any, or if\n" +
-			"something cannot be read within --timeout, the exit code is 1. An interrupt ends the load and not the check.",
+		Long: `Put load on a cluster through the Go client, and measure it.
+
+By default each caller waits for a reply before its next request. With --rate, operations are due at
+fixed intervals, latency includes the wait for a free caller, and unsent operations are reported.
+Before reads, every key is written once, unless --no-fill is given.
+
+With --check, writes have unique values on fresh keys, a mix includes deletes, and every answer is
+recorded. At the end all keys are read with a majority and listed. The report shows lost writes;
+stale, resurrected and phantom values; false "not found"; and keys that a listing repeats or omits.
+The exit code is 1 if there are any, or if a key cannot be read within --timeout. An interrupt ends
+the load, and the check still runs.`,
 		Example: "  ringcore bench --op mix --reads 95 --keys-dist zipf --callers 64\n  ringcore bench --op put --callers 256 --rate 50000 --ramp 5 --histogram\n  ringcore bench --op get --read-quorum one --pids $(pgrep -d, ringcore)\n" +
 			"  ringcore bench --check --callers 64 --duration 30s\n" +
 			"  ringcore bench --json >after.json && ringcore bench compare before.json after.json",
@@ -63,24 +65,24 @@ func (a *app) benchCommand() *cobra.Command {
 	}
 	cmd.AddCommand(a.benchCompare())
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.addrs, "addr", []string{"127.0.0.1:7400"}, "addresses (--addr) of members; those that --endpoint names if only that is given")
+	fl.StringSliceVar(&f.addrs, "addr", []string{"127.0.0.1:7400"}, "--addr of any members; discovered from --endpoint if only that is set")
 	fl.StringVarP(&f.bucket, "bucket", "b", "bench", "bucket")
 	fl.StringVar(&f.load.Op, "op", "put", "put, get or mix")
 	fl.IntVar(&f.load.Reads, "reads", 50, "percent of a mix that are reads")
-	fl.IntSliceVar(&f.callers, "callers", []int{1, 16, 64, 256}, "requests under way at a time, one run for each number")
-	fl.DurationVar(&f.load.Duration, "duration", 5*time.Second, "of one run")
-	fl.Float64SliceVar(&f.rates, "rate", nil, "operations per second of all callers together, one run for each; latency counts from when one was due")
-	fl.IntVar(&f.ramp, "ramp", 1, "reach each number of callers, or each --rate, in so many equal steps, a run each")
+	fl.IntSliceVar(&f.callers, "callers", []int{1, 16, 64, 256}, "concurrent callers; one run per value")
+	fl.DurationVar(&f.load.Duration, "duration", 5*time.Second, "length of each run")
+	fl.Float64SliceVar(&f.rates, "rate", nil, "open loop at this total of operations per second; one run per value")
+	fl.IntVar(&f.ramp, "ramp", 1, "approach each --callers or --rate value in this many runs")
 	fl.IntVar(&f.load.Keys, "keys", 100_000, "how many keys")
-	fl.StringVar(&f.dist, "keys-dist", "uniform", "how they are asked for: uniform or zipf")
-	fl.Float64Var(&f.zipf, "zipf", 0.99, "exponent of --keys-dist zipf: above 0; the greater, the hotter a few keys")
-	fl.StringVar(&f.sizes, "value-size", "100", "bytes of a value: a number, a range, or a list of those to choose from, such as 100-1000 or 100,16KiB,1MiB")
+	fl.StringVar(&f.dist, "keys-dist", "uniform", "key distribution: uniform or zipf")
+	fl.Float64Var(&f.zipf, "zipf", 0.99, "exponent of the zipf distribution, above 0; higher is more skewed")
+	fl.StringVar(&f.sizes, "value-size", "100", "value size in bytes: a number, a range (100-1000) or a list (100,16KiB,1MiB)")
 	fl.StringVar(&f.r, "read-quorum", "", "replicas that answer a read: a number, one, quorum or all")
 	fl.StringVar(&f.w, "write-quorum", "", "replicas that store a write: a number, one, quorum or all")
-	fl.IntSliceVar(&f.pids, "pids", nil, "processes of the nodes: adds their CPU time")
+	fl.IntSliceVar(&f.pids, "pids", nil, "process ids of the nodes, to report their CPU time")
 	fl.BoolVar(&f.noFill, "no-fill", false, "do not write the keys before reading")
 	fl.BoolVar(&f.check, "check", false, "record every answer and find wrong ones; by default a mix on 1,000 keys")
-	fl.BoolVar(&f.histogram, "histogram", false, "show how latencies are spread; in JSON as buckets")
+	fl.BoolVar(&f.histogram, "histogram", false, "print the latency histogram")
 	fl.BoolVar(&f.json, "json", false, "as -o json")
 	return cmd
 }

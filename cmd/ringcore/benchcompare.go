@@ -48,8 +48,10 @@ func (a *app) benchCompare() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare BEFORE.json AFTER.json",
 		Short: "Compare two results of bench --json",
-		Long: "Compare two results of bench --json: every figure of AFTER divided by that of BEFORE, a line for each run that both have.\n\n" +
-			"The exit code is 3 if a figure is worse by more than --worse, or more of AFTER's operations failed, and 2 if a file is no result.",
+		Long: `Compare two results of bench --json. For each run in both, print the ratio of AFTER to BEFORE.
+
+The exit code is 3 if a figure regressed by more than --worse or more operations failed, and 2 if a
+file is not a bench result.`,
 		Example: "  ringcore bench compare before.json after.json --worse 10% --judge client-cpu,server-cpu",
 		Args:    cobra.ExactArgs(2),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.compare(f, args[0], args[1]) },
@@ -58,8 +60,8 @@ func (a *app) benchCompare() *cobra.Command {
 	for _, c := range columns() {
 		names = append(names, c.name)
 	}
-	cmd.Flags().StringVar(&f.worse, "worse", "15%", "by how much a figure may be worse")
-	cmd.Flags().StringSliceVar(&f.judge, "judge", names, "figures that may not be worse")
+	cmd.Flags().StringVar(&f.worse, "worse", "15%", "largest regression to tolerate")
+	cmd.Flags().StringSliceVar(&f.judge, "judge", names, "figures to check for regressions")
 	return cmd
 }
 

@@ -27,17 +27,16 @@ var foreignProps = map[string]string{
 }
 
 func (a *app) bucketCommand() *cobra.Command {
-	return group("bucket", "Properties of buckets: how many replicas answer, whether concurrent values are kept",
+	return group("bucket", "Manage bucket properties: quorums and siblings",
 		a.bucketList(), a.bucketGet(), a.bucketSet())
 }
 
 func (a *app) bucketList() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List the buckets with properties of their own",
-		Long: "List the buckets with properties of their own. Any other name is a bucket too, as soon as a key is written\n" +
-			"to it, and has the defaults.",
-		Args: cobra.NoArgs,
+		Short: "List the buckets with custom properties",
+		Long:  `List the buckets with custom properties. Buckets need not be created; all others use the defaults.`,
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd.Context(), a, "/v1/buckets", func(buckets []admin.BucketView) error {
 				var rows [][]string
@@ -66,15 +65,14 @@ func (a *app) bucketSet() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "set BUCKET NAME=VALUE ...",
-		Short: "Change properties of a bucket; those that are not named stay",
-		Long: `Change properties of a bucket; those that are not named stay. It holds for what is asked from then on, and
-for what does not say otherwise.
+		Short: "Change the given properties of a bucket",
+		Long: `Change the given properties of a bucket. They apply to later requests that do not override them.
 
-  r, w, pr, pw  how many replicas answer a read or have stored a write, and how many of them are
-                primaries: a number, one, quorum, all or default
-  sloppy        whether fallbacks count: true, false or default
-  siblings      true: concurrent values are kept; false: the last write wins, and the next write to a
-                key takes the place of all its values`,
+  r, w      replicas that a read or write waits for: a number, one, quorum, all or default
+  pr, pw    how many of them must be primaries
+  sloppy    whether fallbacks count: true, false or default
+  siblings  true: keep concurrent values; false: the last write wins, and the next write to a key
+            replaces all its siblings`,
 		Example:           "  ringcore bucket set carts siblings=true w=all\n  ringcore bucket set carts w=default",
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: a.completeBucket,
@@ -86,7 +84,7 @@ for what does not say otherwise.
 			return a.setBucket(cmd.Context(), args[0], change, yes)
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before siblings are given up")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before turning siblings off")
 	return cmd
 }
 

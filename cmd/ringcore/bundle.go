@@ -42,7 +42,7 @@ var bundleOfNode = []struct{ file, path string }{
 }
 
 func (a *app) debugCommand() *cobra.Command {
-	return group("debug", "Gather what helps to find a fault", a.debugBundle())
+	return group("debug", "Collect diagnostics", a.debugBundle())
 }
 
 func (a *app) debugBundle() *cobra.Command {
@@ -50,10 +50,10 @@ func (a *app) debugBundle() *cobra.Command {
 	var profile time.Duration
 	cmd := &cobra.Command{
 		Use:   "bundle",
-		Short: "Write what all nodes tell of themselves to one .tar.gz",
-		Long: "Write what all nodes tell of themselves to one .tar.gz: status, members, ring, transfers, metrics, goroutines,\n" +
-			"memory. It holds names and addresses of nodes and names of services, and no key or value of any bucket. What\n" +
-			"cannot be had, of a node that is down or that serves no profiles, is named in errors.txt.",
+		Short: "Save the diagnostics of all nodes in one .tar.gz",
+		Long: `Save the diagnostics of all nodes in one .tar.gz: status, members, ring, transfers, metrics,
+goroutines and memory profiles. It contains node names, addresses and service names, but no keys or
+values. errors.txt lists what could not be collected.`,
 		Example: "  ringcore debug bundle\n  ringcore debug bundle --file fault.tar.gz --profile 5s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -61,7 +61,7 @@ func (a *app) debugBundle() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&file, "file", "", "the file to write, which must not exist (ringcore-DATE-TIME.tar.gz)")
-	cmd.Flags().DurationVar(&profile, "profile", 0, "take a CPU profile of each node for so long")
+	cmd.Flags().DurationVar(&profile, "profile", 0, "also take a CPU profile of this length on each node")
 	return cmd
 }
 

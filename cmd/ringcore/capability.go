@@ -75,7 +75,7 @@ func softwareVersion(b build) string {
 func (a *app) clusterCapabilities() *cobra.Command {
 	return &cobra.Command{
 		Use:   "capabilities",
-		Short: "Show what members of different versions can do, and who holds the others back",
+		Short: "Show the capabilities in use, and which members hold them back",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd.Context(), a, "/v1/capabilities", func(list []admin.CapabilityView) error {

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	return group("cluster", "Look at the cluster's members and change them",
+	return group("cluster", "Inspect and change the cluster's membership",
 		a.clusterStatus(), a.clusterMembers(), a.clusterCapabilities(), a.clusterJoin(), a.clusterLeave(),
 		a.clusterDown(), a.clusterForceRemove(), a.clusterReplace(), a.clusterForceReplace(),
 		a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),

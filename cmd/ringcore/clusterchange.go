@@ -15,10 +15,11 @@ func (a *app) clusterJoin() *cobra.Command {
 	req := admin.JoinRequest{}
 	cmd := &cobra.Command{
 		Use:   "join ADDR",
-		Short: "Make the node at --endpoint a member of the cluster that ADDR belongs to",
-		Long: "Make the node at --endpoint a member of the cluster that ADDR belongs to.\n\n" +
-			"Without --commit it is staged: the node shows up there as joining, and gets its share when the plan is\n" +
-			"committed. If that is cleared, it goes back to its own cluster, with its data.",
+		Short: "Join the node at --endpoint to the cluster of ADDR",
+		Long: `Join the node at --endpoint to the cluster of ADDR.
+
+Without --commit the join is staged: the node is listed as joining and gets its share when the plan
+is committed. If the plan is cleared, the node returns to its own cluster with its data.`,
 		Example: "  ringcore cluster join 127.0.0.1:7400 --commit --endpoint http://127.0.0.1:7412",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -27,7 +28,7 @@ func (a *app) clusterJoin() *cobra.Command {
 			return hinted(err, wire.Unavailable, "ADDR is the addr= of a member's ready line, also shown in that cluster's list of members")
 		},
 	}
-	cmd.Flags().BoolVar(&req.Commit, "commit", false, "at once, without a plan")
+	cmd.Flags().BoolVar(&req.Commit, "commit", false, "apply at once instead of staging")
 	cmd.Flags().BoolVar(&req.Discard, "discard", false, "join even if this node holds data, and lose it")
 	return cmd
 }
@@ -70,12 +71,12 @@ func (a *app) changing(use, short, long, path string, fill func(req *admin.Chang
 	if long != "" {
 		cmd.Long = short + ".\n\n" + long
 	}
-	cmd.Flags().BoolVar(&req.Commit, "commit", false, "at once, without a plan; what is staged stays staged")
+	cmd.Flags().BoolVar(&req.Commit, "commit", false, "apply at once; other staged changes stay staged")
 	return cmd, req
 }
 
 func (a *app) clusterLeave() *cobra.Command {
-	cmd, _ := a.changing("leave NODE", "Let a member hand off what it owns, and go", "", "/v1/cluster/leave",
+	cmd, _ := a.changing("leave NODE", "Hand off a member's slots and remove it", "", "/v1/cluster/leave",
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			req.Node = args[0]
 			return args[0] + " is leaving; ringcore transfers shows how it goes", nil
@@ -96,9 +97,9 @@ func (a *app) clusterDown() *cobra.Command {
 const stoppedHelp = "the node is stopped, and will not be started again on its data"
 
 func (a *app) clusterForceRemove() *cobra.Command {
-	cmd, req := a.changing("force-remove NODE", "Remove a member that is lost, without its help",
-		"It is out of the ring at once. Others get its places and fill them from the replicas that are left; what\n"+
-			"has no other replica is lost: with --commit that takes --accept-loss. A node that runs on would serve what it has to those who reach it.", "/v1/cluster/force-remove",
+	cmd, req := a.changing("force-remove NODE", "Remove a lost member without handoff",
+		"Other nodes take its slots and fill them from the remaining replicas. Data that\n"+
+			"has no other replica is lost: with --commit that requires --accept-loss.\nThe node must be stopped, or it would keep serving stale data.", "/v1/cluster/force-remove",
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			req.Node = args[0]
 			return args[0] + " is removed; ringcore transfers shows how its places are filled", nil
@@ -112,12 +113,12 @@ func (a *app) clusterForceRemove() *cobra.Command {
 func forcing(cmd *cobra.Command, req *admin.ChangeRequest) {
 	req.Stopped = new(bool)
 	cmd.Flags().BoolVar(req.Stopped, "stopped", false, stoppedHelp)
-	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "with --commit: also if data is lost for good")
+	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "with --commit: proceed even if data is lost permanently")
 }
 
 func (a *app) clusterReplace() *cobra.Command {
-	cmd, req := a.changing("replace OLD NEW", "Hand all places of one member to another, and let it go",
-		"NEW is a member that has no places yet: one whose join is staged. Nothing else moves. If OLD cannot be\n"+
+	cmd, req := a.changing("replace OLD NEW", "Hand off all slots of OLD to NEW, and remove OLD",
+		"NEW is a member that has no slots yet: one whose join is staged. Nothing else moves. If OLD cannot be\n"+
 			"reached, --stopped makes it a force-replace.", "/v1/cluster/replace",
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			req.Old, req.New = args[0], args[1]
@@ -128,8 +129,8 @@ func (a *app) clusterReplace() *cobra.Command {
 }
 
 func (a *app) clusterForceReplace() *cobra.Command {
-	cmd, req := a.changing("force-replace OLD NEW", "Give the places of a member that is lost to another",
-		"As force-remove, but that NEW, which has no places yet, gets them all, and nothing else moves.", "/v1/cluster/force-replace",
+	cmd, req := a.changing("force-replace OLD NEW", "Give the slots of a lost member to another",
+		"Like force-remove, but NEW, which has no slots yet, takes them all, and nothing else moves.", "/v1/cluster/force-replace",
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			req.Old, req.New = args[0], args[1]
 			return args[1] + " has the places of " + args[0] + "; ringcore transfers shows how they are filled", nil
@@ -140,24 +141,24 @@ func (a *app) clusterForceReplace() *cobra.Command {
 
 func (a *app) clusterSet() *cobra.Command {
 	const path = "/v1/cluster/set"
-	replicas, _ := a.changing("replicas N", "How many replicas each partition has", "", path,
+	replicas, _ := a.changing("replicas N", "Set the number of replicas", "", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			n, err := number("replicas", args[0])
 			req.Replicas = &n
 			return "the cluster keeps " + args[0] + " replicas of each partition", err
 		})
-	weight, _ := a.changing("weight NODE W", "A member's share of the ring, against 1 of the others", "", path,
+	weight, _ := a.changing("weight NODE W", "Set a member's relative share of the ring", "", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			w, err := number("weight", args[1])
 			req.Node, req.Weight = args[0], &w
 			return args[0] + " has the weight " + args[1], err
 		})
-	zone, _ := a.changing("zone NODE ZONE", "The zone that a member stands in", "", path,
+	zone, _ := a.changing("zone NODE ZONE", "Set a member's zone", "", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			req.Node, req.Zone = args[0], &args[1]
 			return args[0] + " stands in zone " + args[1], nil
 		})
-	partitions, _ := a.changing("partitions N", "Refused: the number is fixed when a cluster is born", "", path,
+	partitions, _ := a.changing("partitions N", "Not supported: the number is fixed when the cluster is created", "", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			n, err := number("partitions", args[0])
 			req.Partitions = &n

@@ -106,11 +106,12 @@ func (a *app) clusterCommit() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "commit",
-		Short: "Make the staged changes",
-		Long: "Make the staged changes, all of them or none.\n\n" +
-			"With --plan it is refused if anything has changed since the plan with that hash was shown; without,\n" +
-			"the plan is taken as it is now, and its warnings are printed. If it loses data for good, it takes\n" +
-			"--plan, by which you say that you have read it, or --accept-loss.",
+		Short: "Apply the staged changes",
+		Long: `Apply the staged changes, all or none.
+
+With --plan the commit is refused if the plan has changed since that hash was shown. Without it, the
+current plan is applied and its warnings are printed. A plan that loses data requires --plan or
+--accept-loss.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := a.api()
@@ -133,8 +134,8 @@ func (a *app) clusterCommit() *cobra.Command {
 			return a.done("committed", map[string]bool{"committed": true})
 		},
 	}
-	cmd.Flags().StringVar(&plan, "plan", "", "hash of the plan that was read")
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "without --plan: also if data is lost for good")
+	cmd.Flags().StringVar(&plan, "plan", "", "hash of the plan that you reviewed")
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "without --plan: proceed even if data is lost permanently")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all transfers are done, with progress on stderr")
 	cmd.Flags().DurationVar(&limit, "wait-timeout", time.Hour, "how long --wait waits")
 	return cmd
@@ -177,7 +178,7 @@ func (a *app) commitPlan(ctx context.Context, api *apiClient, hash string, accep
 func (a *app) clusterClear() *cobra.Command {
 	return &cobra.Command{
 		Use:   "clear",
-		Short: "Forget the staged changes; nodes whose join is staged go back to their own clusters",
+		Short: "Discard the staged changes; staged joiners return to their own clusters",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := a.api()

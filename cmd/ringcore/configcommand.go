@@ -11,7 +11,7 @@ import (
 )
 
 func (a *app) configCommand() *cobra.Command {
-	return group("config", "Look at the settings of a node before it starts", a.configCheck(), a.configShow(), a.configDescribe())
+	return group("config", "Inspect and validate node settings", a.configCheck(), a.configShow(), a.configDescribe())
 }
 
 // settingLine is one line of config show and config describe.
@@ -72,7 +72,7 @@ func tomlOf(f *pflag.Flag, text string) string {
 func (a *app) configDescribe() *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe",
-		Short: "Print a TOML file with every setting, what it means and its default",
+		Short: "Print a commented TOML file with all settings and their defaults",
 		Long: "Print a TOML file with every setting of start, what it means, its environment variable and its default.\n" +
 			"All are commented out: the file as it is changes nothing.",
 		Example: "  ringcore config describe >ringcore.toml",
@@ -97,9 +97,9 @@ func (a *app) configDescribe() *cobra.Command {
 func (a *app) configCheck() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check FILE",
-		Short: "Say whether start would take this file; exit code 2 if not",
-		Long: "Say whether start would take this file, together with the environment. It looks at what is written, not at\n" +
-			"whether addresses are free or folders can be written.",
+		Short: "Validate a settings file; exit code 2 if it is invalid",
+		Long: `Validate a settings file together with the environment. This does not check whether ports are free
+or directories are writable.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			s, of := &startSettings{}, &cobra.Command{Use: "start"}
@@ -122,9 +122,10 @@ func (a *app) configCheck() *cobra.Command {
 func (a *app) configShow() *cobra.Command {
 	s := &startSettings{}
 	cmd := &cobra.Command{
-		Use:     "show",
-		Short:   "Print what start would take, and where each setting comes from",
-		Long:    "Print what start would take with the same flags, environment and file, and where each setting comes from.",
+		Use:   "show",
+		Short: "Print the effective settings and their sources",
+		Long: `Print the settings that start would use with the same flags, environment and file, and their
+sources.`,
 		Example: "  ringcore config show --config ringcore.toml\n  RINGCORE_ZONE=a ringcore config show --data-dir n1 -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -86,7 +86,7 @@ func (a *app) devCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "how many nodes")
-	f.StringVar(&o.dir, "data-dir", "./ringcore-data", "folder of the nodes' folders")
+	f.StringVar(&o.dir, "data-dir", "./ringcore-data", "parent of the nodes' data directories")
 	f.IntVar(&o.basePort, "base-port", 7400, "port of n1; n2 has this + 10, and so on")
 	f.BoolVar(&o.secure, "secure", false, "use TLS and authentication, and make the certificates that are missing")
 	f.StringVar(&o.node.CertsDir, "certs-dir", "", "folder of the certificates; implies --secure (certs in the data directory)")

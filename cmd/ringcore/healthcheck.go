@@ -28,7 +28,7 @@ func (a *app) checkCommand() *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Say in one line whether the cluster is well, for monitoring",
+		Short: "Report the cluster's health in one line, for monitoring",
 		Long: "Say in one line whether the cluster is well, and why not. Something is critical if data cannot be read or\n" +
 			"written with a majority, or if nobody leads; it is a warning if a node or replicas are missing.\n\n" +
 			"The exit code is 0 if all is well, else 3, or 4 if no node can be reached. With --format nagios it is that of\n" +

@@ -51,7 +51,7 @@ func (f *kvFlags) addWrite(cmd *cobra.Command) {
 }
 
 func (f *kvFlags) addSloppy(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.sloppy, "sloppy", "", "let fallbacks count; --sloppy=false: not even if the bucket does")
+	cmd.Flags().StringVar(&f.sloppy, "sloppy", "", "count fallbacks towards the quorum; --sloppy=false overrides the bucket")
 	cmd.Flags().Lookup("sloppy").NoOptDefVal = "true"
 }
 
@@ -163,7 +163,7 @@ func (a *app) kvGet(f *kvFlags) *cobra.Command {
 func (a *app) kvDelete(f *kvFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete KEY",
-		Short: "Remove a key and print the value that it had",
+		Short: "Delete a key and print its old value",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			res, body, err := a.kv(cmd, f, "DELETE", args[0], nil)

@@ -29,9 +29,9 @@ func (a *app) kvExport(f *kvFlags) *cobra.Command {
 	var all, yes bool
 	cmd := &cobra.Command{
 		Use:   "export [FILE]",
-		Short: "Write the keys and values of a bucket, or of all, as lines of JSON",
-		Long: "Write the keys and values of a bucket, or of all, as lines of JSON: siblings and times of expiry too, bytes that are\n" +
-			"no text in base64. Without FILE they go to stdout; FILE gets its name when it is whole.",
+		Short: "Export one bucket, or all, as JSON lines",
+		Long: `Export one bucket, or all, as JSON lines, with siblings and expiry times. Binary data is
+base64-encoded. Output goes to stdout, or to FILE, which appears only when it is complete.`,
 		Example: "  ringcore kv export --bucket carts >carts.jsonl\n  ringcore kv export --all everything.jsonl",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,7 +53,7 @@ func (a *app) kvExport(f *kvFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "all buckets")
-	cmd.Flags().BoolVar(&yes, "yes", false, "replace FILE if it is there")
+	cmd.Flags().BoolVar(&yes, "yes", false, "overwrite FILE if it exists")
 	return cmd
 }
 

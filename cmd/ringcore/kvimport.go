@@ -27,10 +27,12 @@ func (a *app) kvImport(f *kvFlags) *cobra.Command {
 	parallel, from := 32, 1
 	cmd := &cobra.Command{
 		Use:   "import [FILE]",
-		Short: "Put keys and values that kv export has written",
-		Long: "Put the keys and values of lines of JSON, as kv export writes them, from FILE or stdin. Each takes the place of what is\n" +
-			"there under its key, so it can be run again; what has expired is left out. They go to the buckets that the lines name,\n" +
-			"or all to that of --bucket, which a line then need not name. Properties of buckets are not part of an export: set them before.",
+		Short: "Import the JSON lines of kv export",
+		Long: `Import JSON lines, as kv export writes them, from FILE or stdin. Existing keys are overwritten, so
+an import can be repeated. Expired values are skipped.
+
+Keys go to the bucket that each line names, or all to --bucket. An export has no bucket properties:
+set them first.`,
 		Example: "  ringcore kv import everything.jsonl\n  ringcore kv import --bucket copy <carts.jsonl",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +70,7 @@ func (a *app) kvImport(f *kvFlags) *cobra.Command {
 	}
 	f.addWrite(cmd)
 	cmd.Flags().IntVar(&parallel, "parallel", parallel, "keys at a time")
-	cmd.Flags().IntVar(&from, "from-line", from, "leave out the lines before this one: where an import stopped, it says how to go on")
+	cmd.Flags().IntVar(&from, "from-line", from, "start at this line, to resume an interrupted import")
 	return cmd
 }
 

@@ -12,8 +12,8 @@ import (
 
 func (a *app) nodeCommand() *cobra.Command {
 	return group("node", "Prepare a node for a stop",
-		a.nodeChange("drain", "Hand leadership and coordination over; the data stays", "is draining: it is not ready, and may be stopped"),
-		a.nodeChange("resume", "Take part again after a drain", "takes part again"),
+		a.nodeChange("drain", "Move leadership and coordination off a node; its data stays", "is draining: it is not ready, and may be stopped"),
+		a.nodeChange("resume", "End a drain", "takes part again"),
 	)
 }
 

@@ -18,7 +18,7 @@ type pong struct {
 func (a *app) pingCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "ping [KEY]",
-		Short:   "Ask the vnode of KEY, or of a random key, for a sign of life",
+		Short:   "Ping the vnode of KEY, or of a random key",
 		Example: "  ringcore ping\n  ringcore ping k1",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

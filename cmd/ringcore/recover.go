@@ -17,18 +17,20 @@ func (a *app) recoverCommand() *cobra.Command {
 	var yes, acceptLoss bool
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir DIR [--yes]",
-		Short: "Make the cluster of a stopped node anew after most of raft's voters were lost",
-		Long: "When a majority of raft's voters is lost for good the data is served on, and the ring cannot change any\n" +
-			"more. This command, run on one node that is left and is stopped, makes that node the only voter. It keeps\n" +
-			"all members, their shares of the ring and all data. Start the node then: the others that are left follow it\n" +
-			"by themselves, and new voters are chosen. Remove or replace the lost nodes afterwards.\n\n" +
-			"Do not start the lost nodes where they cannot reach this one. They would still be a majority of the\n" +
-			"former voters, and serve what they know; nothing can stop them before they meet a node that has followed.\n" +
-			"Then they serve nothing until they have followed too, or stop if the ring has changed on their side.\n\n" +
-			"If a node that is left knows newer metadata, recover there: partitions have moved since. If none has\n" +
-			"metadata as new as its records, because all have lost power, --accept-loss goes on from what is here:\n" +
-			"what has moved meanwhile is lost, and nodes that have taken part in it stop, with their data.\n\n" +
-			"Without --yes it only says what it has found and would do.",
+		Short: "Recover the cluster from a stopped node after losing most raft voters",
+		Long: `When a majority of raft voters is lost for good, data is still served but the ring cannot change.
+Stop one surviving node and run this command on it. It becomes the only voter; members, ring and
+data are kept. Then start it: the other survivors follow automatically, and new voters are chosen.
+Finally remove or replace the lost nodes.
+
+Do not start the lost nodes where they cannot reach a survivor. They would form their old majority
+and serve as a second cluster. On first contact they rejoin, or stop if their ring has changed.
+
+If another survivor has newer metadata, recover there. If no node has metadata as new as its
+records, as after a power failure, --accept-loss continues from this node's. Partitions that moved
+since are then lost, and the nodes involved stop and keep their files.
+
+Without --yes this is a dry run.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
@@ -51,9 +53,9 @@ func (a *app) recoverCommand() *cobra.Command {
 			return recoverFailure(err, yes)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "folder of the stopped node (required)")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do it")
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "also if newer metadata is, or was, known")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of the stopped node (required)")
+	cmd.Flags().BoolVar(&yes, "yes", false, "recover; without it, only show what would happen")
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "proceed even if newer metadata exists or existed")
 	return cmd
 }
 

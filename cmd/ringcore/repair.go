@@ -24,12 +24,13 @@ func (a *app) repairCommand() *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "repair",
-		Short: "Compare every record on all replicas, and give each what it lacks",
-		Long: "Compare every record of one partition, of a node's partitions, or of all, on all replicas that are up,\n" +
-			"and merge what differs. Nodes do this by themselves for what their hash trees show; a repair reads every\n" +
-			"record. It runs on the nodes: ringcore repairs tells how far it is, also when this command was stopped.\n" +
-			"What was written in the last seconds may still be on its way, and is compared some seconds later,\n" +
-			"unless comparing is off (start --compare-every).",
+		Short: "Compare every record on all replicas, and merge the differences",
+		Long: `Compare every record on all live replicas and merge the differences: for one partition, one node's
+partitions, or all. Unlike background anti-entropy, a repair does not rely on hash trees.
+
+It runs on the nodes and continues if this command ends; ringcore repairs shows its progress. Writes
+of the last few seconds are compared shortly afterwards, unless --compare-every disables
+anti-entropy.`,
 		Example: "  ringcore repair --wait\n  ringcore repair --partition 12\n  ringcore repair --node n2 --wait",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,14 +43,14 @@ func (a *app) repairCommand() *cobra.Command {
 	}
 	cmd.Flags().IntVar(&partition, "partition", 0, "this partition only")
 	cmd.Flags().StringVar(&node, "node", "", "the partitions of this node only")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it is done, and tell what it has found")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the repair and print its findings")
 	return cmd
 }
 
 func (a *app) repairsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "repairs",
-		Short: "List repairs, those that have ended too",
+		Short: "List running and finished repairs",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd.Context(), a, "/v1/repairs", func(view admin.RepairsView) error { return a.printRepairs(view.Repairs) })

@@ -31,10 +31,10 @@ func (a *app) restoreCommand() *cobra.Command {
 	f := &backupFlags{}
 	cmd := &cobra.Command{
 		Use:   "restore DIR",
-		Short: "Put a backup's records into the running cluster",
-		Long: "Put the records of a backup, and the properties of its buckets, into the running cluster, which may have other\n" +
-			"nodes, replicas and partitions than the one that the backup is of. The backup is verified first; a damaged or\n" +
-			"incomplete one is refused, and so is a cluster that holds records already, unless --merge says otherwise.",
+		Short: "Restore a backup into the running cluster",
+		Long: `Restore the records and bucket properties of a backup into the running cluster, which may have other
+numbers of nodes, replicas and partitions. The backup is verified first, and refused if it is
+damaged or incomplete. A cluster that already holds records requires --merge.`,
 		Example: "  ringcore restore /backups/tuesday --verify\n  ringcore restore /backups/tuesday",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -52,8 +52,8 @@ func (a *app) restoreCommand() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&f.verify, "verify", false, "only check the backup, and those it builds on: no cluster is needed")
-	cmd.Flags().BoolVar(&f.merge, "merge", false, "also into a cluster that holds records: the backup's take the place of those under the same keys, or stand beside them as siblings")
+	cmd.Flags().BoolVar(&f.verify, "verify", false, "only verify the backup and its bases; needs no cluster")
+	cmd.Flags().BoolVar(&f.merge, "merge", false, "allow a non-empty cluster: restored records replace existing ones or become their siblings")
 	return cmd
 }
 

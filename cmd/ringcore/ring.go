@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) ringCommand() *cobra.Command {
-	return group("ring", "Look at the ring", a.ringStatus(), a.ringPreflist(), a.ringSimulate())
+	return group("ring", "Inspect the ring", a.ringStatus(), a.ringPreflist(), a.ringSimulate())
 }
 
 func (a *app) ringStatus() *cobra.Command {
@@ -58,7 +58,7 @@ func (a *app) ringPreflist() *cobra.Command {
 	var n int
 	cmd := &cobra.Command{
 		Use:     "preflist KEY",
-		Short:   "Say where a key lives",
+		Short:   "Print the preference list of a key",
 		Example: "  ringcore ring preflist k1 -n 3",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -85,7 +85,7 @@ func (a *app) ringPreflist() *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&bucket, "bucket", "b", "default", "bucket")
 	a.completeBucketFlag(cmd)
-	cmd.Flags().IntVarP(&n, "n", "n", 0, "how many places (as many as the cluster has replicas)")
+	cmd.Flags().IntVarP(&n, "n", "n", 0, "length of the list (the cluster's replica count)")
 	return cmd
 }
 

@@ -54,7 +54,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:                        "ringcore",
-		Short:                      "A ring of virtual nodes: run a node, speak to a cluster",
+		Short:                      "Run a Ringcore node, or manage a cluster",
 		Version:                    thisBuild().String(),
 		SilenceErrors:              true,
 		SilenceUsage:               true,
@@ -71,7 +71,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(a.flagError)
 	root.SetVersionTemplate("{{.Version}}\n")
 	f := root.PersistentFlags()
-	f.StringVar(&a.endpoint, "endpoint", "http://127.0.0.1:7402", "HTTP address of any node; several, with commas, are tried in turn (RINGCORE_ENDPOINT)")
+	f.StringVar(&a.endpoint, "endpoint", "http://127.0.0.1:7402", "HTTP address of any node, or a comma-separated list to try in turn (RINGCORE_ENDPOINT)")
 	f.StringVar(&a.certsDir, "certs-dir", "", "folder with ca.crt, and client.crt and client.key if any: all endpoints are reached by TLS (RINGCORE_CERTS_DIR)")
 	f.StringVar(&a.token, "token", "", "a user's token; other users of this machine can see flags, so prefer RINGCORE_TOKEN or RINGCORE_TOKEN_FILE")
 	f.StringVarP(&a.output, "output", "o", "table", "table or json")

@@ -38,7 +38,7 @@ var startNames = []string{
 // flags gives cmd a flag for each setting.
 func (s *startSettings) flags(cmd *cobra.Command) {
 	f, cfg := cmd.Flags(), &s.cfg
-	f.StringVar(&cfg.Dir, "data-dir", "", "folder for everything that the node keeps (required; $STATE_DIRECTORY, as systemd sets it, if nothing else names one)")
+	f.StringVar(&cfg.Dir, "data-dir", "", "data directory (required, unless systemd sets $STATE_DIRECTORY)")
 	f.StringVar(&cfg.Name, "name", "", "name, unique in the cluster (host name)")
 	f.StringVar(&cfg.Addr, "addr", "127.0.0.1:7400", "address for nodes and clients")
 	f.StringVar(&cfg.GossipAddr, "gossip-addr", "", "address for gossip (port of --addr + 1)")
@@ -51,14 +51,14 @@ func (s *startSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&cfg.CertsDir, "certs-dir", "", "folder with ca.crt, node.crt and node.key: turns on TLS and authentication")
 	f.StringVar(&cfg.JoinToken, "join-token", "", "one-time token that gets this node its certificate from a member in --join")
 	f.StringVar(&cfg.Zone, "zone", "", "zone; replicas are spread over zones")
-	f.IntVar(&cfg.Weight, "weight", 1, "share of the ring, against 1 of the others")
+	f.IntVar(&cfg.Weight, "weight", 1, "relative share of the ring")
 	addBirthFlags(cmd, cfg)
 	addDiskFlags(cmd, cfg)
-	f.StringVar(&s.hintRate, "hint-rate", "", "bytes of hints sent to their owners in a second (64MiB)")
-	f.BoolVar(&cfg.AcceptLoss, "accept-loss", false, "with one replica, answer although a node that may have taken writes cannot be reached")
-	f.DurationVar(&cfg.CompareEvery, "compare-every", 10*time.Minute, "how often replicas are compared, besides when a node comes back; negative for never")
-	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION of capabilities that this node is not to go beyond, so that the version before can come back")
-	f.DurationVar(&cfg.VoterPatience, "voter-patience", 30*time.Second, "how long one of raft's voters may be silent before another member votes in its place; negative for ever")
+	f.StringVar(&s.hintRate, "hint-rate", "", "bytes per second for hinted handoff (64MiB)")
+	f.BoolVar(&cfg.AcceptLoss, "accept-loss", false, "with one replica, serve even if a fallback that may hold newer writes is unreachable")
+	f.DurationVar(&cfg.CompareEvery, "compare-every", 10*time.Minute, "anti-entropy interval; negative disables it")
+	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability, to keep rollback possible")
+	f.DurationVar(&cfg.VoterPatience, "voter-patience", 30*time.Second, "how long a raft voter may be down before it is replaced; negative for never")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, drain for at most this long before stopping; 0 does not drain")
 	s.trace.flags(cmd)
 	addLogFlags(cmd, &s.level, &s.format, "info")
@@ -116,16 +116,16 @@ func parseHold(hold []string) (map[string]int, error) {
 // addBirthFlags are those that start and dev share.
 func addBirthFlags(cmd *cobra.Command, cfg *ringcore.Config) {
 	f := cmd.Flags()
-	f.IntVar(&cfg.Partitions, "partitions", 64, "partitions of the ring, a power of two; counts when a cluster is born")
-	f.IntVar(&cfg.Replicas, "replicas", 3, "replicas of each partition; counts when a cluster is born")
+	f.IntVar(&cfg.Partitions, "partitions", 64, "number of partitions, a power of two; used only when creating a cluster")
+	f.IntVar(&cfg.Replicas, "replicas", 3, "replicas per partition; used only when creating a cluster")
 	f.StringVar(&cfg.Storage, "storage", "disk", "disk or memory")
 }
 
 // addDiskFlags are those about the room on the disk.
 func addDiskFlags(cmd *cobra.Command, cfg *ringcore.Config) {
 	f := cmd.Flags()
-	f.StringVar(&cfg.DiskLow, "disk-low", "", "free room, as 10GiB or 10%, below which no partitions move here (10%, at most 10GiB)")
-	f.StringVar(&cfg.DiskCritical, "disk-critical", "", "free room below which writes are refused (3%, at most 2GiB)")
+	f.StringVar(&cfg.DiskLow, "disk-low", "", "free space, as 10GiB or 10%, below which no partitions move here (10%, at most 10GiB)")
+	f.StringVar(&cfg.DiskCritical, "disk-critical", "", "free space below which writes are refused (3%, at most 2GiB)")
 }
 
 // checkConfig refuses what the node would refuse too, with a hint about flags.

@@ -56,12 +56,13 @@ func (a *app) ringSimulate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "simulate",
 		Short: "Show what changes would do, without a cluster",
-		Long: "Show what changes would do, without a cluster: who would hold how much, what would move, and whether replicas\n" +
-			"would be on distinct nodes and zones.\n\n" +
-			"The cluster is one of --nodes, called n1, n2 ..., that have joined one after another; or a real one, saved\n" +
-			"with \"ringcore ring status -o json\" and \"ringcore cluster members -o json\". Changes are made in the order in\n" +
-			"which they are given, each when the one before is done, or with --together all in one commit. Without any, it\n" +
-			"shows what is left to be done for the members as they are.",
+		Long: `Show what changes would do, without a cluster: each node's share, what would move, and whether
+replicas would be on distinct nodes and zones.
+
+The starting point is --nodes nodes (n1, n2, ...) that joined one by one, or a real cluster saved
+with "ringcore ring status -o json" and "ringcore cluster members -o json". Changes apply one after
+another, or in one commit with --together. Without changes, it shows the moves that are still
+pending.`,
 		Example: "  ringcore ring simulate --nodes 5 --zones a,a,b,b,c --weights 1,1,2,1,1 --join 1 --leave n3\n" +
 			"  ringcore ring simulate --ring ring.json --members members.json --replace n2:n6 --replicas 5",
 		Args: cobra.NoArgs,
@@ -69,11 +70,11 @@ func (a *app) ringSimulate() *cobra.Command {
 	}
 	fl := cmd.Flags()
 	fl.IntVar(&f.nodes, "nodes", 3, "how many nodes")
-	fl.StringSliceVar(&f.zones, "zones", nil, "their zones, one each")
-	fl.IntSliceVar(&f.weights, "weights", nil, "their weights, one each")
+	fl.StringSliceVar(&f.zones, "zones", nil, "zone of each node")
+	fl.IntSliceVar(&f.weights, "weights", nil, "weight of each node")
 	fl.IntVar(&f.partitions, "partitions", ring.DefaultPartitions, "how many partitions")
-	fl.StringVar(&f.ringFile, "ring", "", "file with the answer to GET /v1/ring, in place of --nodes and what belongs to it")
-	fl.StringVar(&f.membersFile, "members", "", "file with the answer to GET /v1/members, for --ring: ids, zones and weights")
+	fl.StringVar(&f.ringFile, "ring", "", "start from this saved ring (GET /v1/ring) instead of --nodes")
+	fl.StringVar(&f.membersFile, "members", "", "with --ring: saved members (GET /v1/members), for ids, zones and weights")
 	for _, c := range []struct{ kind, usage string }{
 		{"join", "N nodes join, or one: NAME[:ZONE[:WEIGHT]]"},
 		{"leave", "NAME leaves"},

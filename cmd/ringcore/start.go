@@ -38,11 +38,14 @@ func (a *app) startCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start --data-dir DIR",
 		Short: "Run one node",
-		Long: "Run one node until SIGINT or SIGTERM, or until it has left its cluster.\n\n" +
-			"With an empty data directory it makes a cluster of its own, or joins one with --join. When it serves\n" +
-			"it prints a line that begins with \"ready\". Every flag can be set by an environment variable, as\n" +
-			"RINGCORE_DATA_DIR, and in a TOML file, as data_dir; the command line counts before the environment,\n" +
-			"and that before the file. ringcore config describe prints such a file.",
+		Long: `Run one node until SIGINT or SIGTERM, or until it has left its cluster.
+
+On an empty data directory the node creates a cluster, or joins one with --join. Once it serves, it
+prints a line that begins with "ready".
+
+Every flag is also an environment variable (RINGCORE_DATA_DIR) and a key in a TOML file (data_dir).
+Flags override the environment, which overrides the file. ringcore config describe prints such a
+file.`,
 		Example: "  ringcore start --data-dir n1\n  ringcore start --data-dir n2 --name n2 --addr 127.0.0.1:7410 --join 127.0.0.1:7400",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

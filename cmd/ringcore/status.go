@@ -19,7 +19,7 @@ const statusNamed = 16
 func (a *app) clusterStatus() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "One look at the whole; exit code 3 if something is wrong",
+		Short: "Show the cluster's health; exit code 3 if something is wrong",
 		Long: "Show the cluster's health, members and transfers, what waits for whom, and what to do. The first word is the level:\n\n" +
 			"  healthy      the next node of a rolling restart may be stopped; exit code 0\n" +
 			"  degraded     all data is served, but a node is down, catches up or fails a check; exit code 3\n" +

@@ -26,12 +26,14 @@ func (a *app) topCommand() *cobra.Command {
 	f := &topFlags{}
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "Watch the nodes at work: requests, latencies, queues, CPU, memory, transfers, hints",
-		Long: "Watch the nodes at work. Requests, failures and latencies are of what came from outside the cluster since\n" +
-			"the look before; CPU and memory are of the node's process. q ends it, < and > choose the column to sort\n" +
-			"by, r turns the order round, v shows vnodes in the place of nodes.\n\n" +
-			"When stdout is no terminal it prints one table, of one interval, as with --once. In JSON it prints a\n" +
-			"document a line until it is interrupted, or one with --once.",
+		Short: "Show live requests, latencies, queues, CPU, memory, transfers and hints",
+		Long: `Show the nodes' load, live. Requests, failures and latencies count client requests since the last
+refresh; CPU and memory are per process.
+
+Keys: q quits, < and > choose the sort column, r reverses the order, v switches to vnodes.
+
+If stdout is not a terminal, it prints one table, as with --once. In JSON it prints one document per
+line until interrupted.`,
 		Example: "  ringcore top\n  ringcore top --once\n  ringcore top --json --interval 10s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -44,10 +46,10 @@ func (a *app) topCommand() *cobra.Command {
 			return a.top(cmd.Context(), f)
 		},
 	}
-	cmd.Flags().DurationVar(&f.every, "interval", time.Second, "how often it looks")
-	cmd.Flags().BoolVar(&f.once, "once", false, "look for one interval, print, and end")
+	cmd.Flags().DurationVar(&f.every, "interval", time.Second, "refresh interval")
+	cmd.Flags().BoolVar(&f.once, "once", false, "measure one interval, print and exit")
 	cmd.Flags().BoolVar(&f.json, "json", false, "as -o json")
-	cmd.Flags().BoolVar(&f.vnodes, "vnodes", false, "begin with vnodes: the busiest first")
+	cmd.Flags().BoolVar(&f.vnodes, "vnodes", false, "start in the vnode view, busiest first")
 	return cmd
 }
 

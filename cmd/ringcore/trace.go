@@ -18,7 +18,7 @@ type traceSettings struct {
 func (s *traceSettings) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&s.endpoint, "trace-endpoint", "", "OpenTelemetry collector that spans are sent to by OTLP over HTTP, as http://127.0.0.1:4318 ("+otelEndpoint+"; nothing is traced)")
-	f.Float64Var(&s.ratio, "trace-ratio", 0, "part of the requests, from 0 to 1, that begin a trace if their caller has none; those whose caller's is sampled are always traced")
+	f.Float64Var(&s.ratio, "trace-ratio", 0, "fraction (0 to 1) of untraced requests that start a trace")
 }
 
 // target is where to send, as --trace-endpoint says, or else the variables that OpenTelemetry defines for all

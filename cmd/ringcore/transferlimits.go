@@ -23,9 +23,9 @@ func (a *app) transfersSetCommand() *cobra.Command {
 	f := &limitFlags{}
 	cmd := &cobra.Command{
 		Use:   "set",
-		Short: "Change how many transfers run at a time, and how fast; without flags, show it",
-		Long: "Change how many transfers run at a time, and how fast, in the whole cluster or at one node, at once and\n" +
-			"for good: the limits are kept with the ring. What is under way goes on, at the new speed.",
+		Short: "Set the concurrency and rate limits of transfers; without flags, show them",
+		Long: `Set the concurrency and rate limits of transfers, for the cluster or one node. The limits persist in
+the cluster's metadata. Running transfers continue at the new rate.`,
 		Example: "  ringcore transfers set --in 4 --out 4\n  ringcore transfers set --rate-out 20MiB --node n2\n  ringcore transfers set --rate-in none\n  ringcore transfers set --node n2 --reset",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -49,13 +49,13 @@ func (a *app) transfersSetCommand() *cobra.Command {
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.req.Node, "node", "", "of this node only, in place of the cluster's")
+	fl.StringVar(&f.req.Node, "node", "", "override the cluster's limits for this node")
 	fl.IntVar(&f.req.In, "in", 0, "transfers that a node receives at a time")
 	fl.IntVar(&f.req.Out, "out", 0, "transfers that a node sends at a time")
 	fl.IntVar(&f.req.Pair, "pair", 0, "transfers from one node to one other at a time")
 	fl.StringVar(&f.rateIn, "rate-in", "", "bytes that a node receives in a second, as 20MiB, or none for no limit")
 	fl.StringVar(&f.rateOut, "rate-out", "", "bytes that a node sends in a second")
-	fl.BoolVar(&f.req.Reset, "reset", false, "forget what was said before; the defaults, or the cluster's limits, hold again")
+	fl.BoolVar(&f.req.Reset, "reset", false, "return to the defaults or, with --node, to the cluster's limits")
 	return cmd
 }
 
@@ -127,7 +127,7 @@ func (a *app) transfersAbortCommand() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "abort SESSION",
-		Short: "Give a transfer up; what it was for is begun anew",
+		Short: "Abort a transfer; it is retried automatically",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			api, err := a.api()
@@ -142,7 +142,7 @@ func (a *app) transfersAbortCommand() *cobra.Command {
 			return a.done(fmt.Sprintf("transfer %s is aborted", args[0]), result)
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "for the history")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the transfer history")
 	return cmd
 }
 

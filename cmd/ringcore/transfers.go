@@ -19,7 +19,7 @@ func (a *app) transfersCommand() *cobra.Command {
 	var watch, ended bool
 	cmd := &cobra.Command{
 		Use:   "transfers",
-		Short: "List the partitions that are on the move",
+		Short: "List the running transfers",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := a.api()
@@ -42,8 +42,8 @@ func (a *app) transfersCommand() *cobra.Command {
 			return a.printTransfers(view)
 		},
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "look again every second, until interrupted")
-	cmd.Flags().BoolVar(&ended, "ended", false, "those that have ended, with how long they took and why they were given up")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second until interrupted")
+	cmd.Flags().BoolVar(&ended, "ended", false, "list finished transfers, with durations and reasons for aborts")
 	cmd.AddCommand(a.transfersSetCommand(), a.transfersAbortCommand())
 	return cmd
 }

@@ -1,10 +1,8 @@
 //go:build !windows
 
-// Package socket reads and writes connections of the system without telling Go's
-// scheduler. The calls never wait, so it need not hear of them; but each call that it
-// hears of while nothing else runs wakes its watchdog (sysmon), which then looks every
-// few ten microseconds whether a call takes long. In a process that is woken some
-// thousand times a second, for a few microseconds each, that was a third of all CPU.
+// Package socket reads and writes non-blocking sockets with raw system calls, bypassing Go's scheduler. An
+// ordinary system call in an idle process wakes the runtime's monitor thread (sysmon), which then polls
+// for a while. In a process that wakes thousands of times a second, that costs a third of the CPU.
 package socket
 
 import (

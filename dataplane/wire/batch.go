@@ -20,9 +20,8 @@ const (
 // ErrBatch says that the frames in a batch do not fill its body.
 var ErrBatch = errors.New("batch of frames does not parse")
 
-// batch is a frame whose body is a row of short ones, which so share a header, its checksum and, where they are read, an allocation.
-// The header has what is the same for all of them: their kind, in place of the op, the cluster, service and epoch.
-// It is at most 8,728 bytes long. What each has besides is, integers big endian:
+// batch is a frame of at most 8,728 bytes that holds several short frames. They share its checksum and its
+// header's cluster, service and epoch; its op field holds their kind. Each one is:
 //
 //	 0 op u8 | 1 code u8 | 2 flags u8 | 3 slot u8
 //	 4 partition u16 | 6 body length u16
@@ -30,7 +29,7 @@ var ErrBatch = errors.New("batch of frames does not parse")
 //	12 sent ms u32 | 16 timeout ms u32 | 20 gen u32
 //	24 body
 //
-// This is the one at the end of a Queue, which takes more frames.
+// A value of this type is the last batch of a Queue, which can still grow.
 type batch struct {
 	open bool
 	at   int // of Queue.short, where its header goes

@@ -1,7 +1,6 @@
-// Package wire is what travels between nodes and from clients: frames, their
-// header, operations, message bodies and error codes. It does no I/O beyond
-// reading and writing one frame, starts no goroutine and asks no clock.
+// Package wire defines the protocol of the node port: frames, operations, message bodies and error codes.
+// It starts no goroutine, reads no clock, and does no I/O beyond reading and writing a frame.
 //
-// The nouns: a [Frame] is a fixed [Header] and an opaque body; an [Op] says what
-// a request asks for; a [Code] says how it ended.
+// A [Frame] is a fixed [Header] and an opaque body. An [Op] names the requested operation, and a [Code]
+// its outcome.
 package wire

@@ -39,7 +39,7 @@ const (
 	KindReply   Kind = 2
 	KindChunk   Kind = 3 // one piece of a stream; more follow
 	KindHello   Kind = 4 // first frame in each direction; JSON body, see Hello
-	KindBatch   Kind = 5 // several short frames in one, see CapBatch; a Reader hands out those
+	KindBatch   Kind = 5 // several short frames in one; see CapBatch
 )
 
 // Flags modify an operation.
@@ -49,15 +49,15 @@ type Flags uint8
 const (
 	FlagFallback Flags = 1 << 0 // asked as a fallback for the node named in the body's For
 	FlagFresh    Flags = 1 << 1 // an effect of a new write: may be answered Superseded
-	FlagDigest   Flags = 1 << 1 // with OpRead: a digest precedes the call; who would reply just that says only so, see CapDigest
-	FlagBusy     Flags = 1 << 1 // of a chunk of a handoff: requests come to who sends it, and the receiver too leaves them room
+	FlagDigest   Flags = 1 << 1 // with OpRead: a digest precedes the call, and a matching reply is omitted
+	FlagBusy     Flags = 1 << 1 // handoff chunk: the sender has client load, so the receiver should throttle too
 	FlagNoHop    Flags = 1 << 2 // the receiver must coordinate itself, not pass it on
 	FlagLast     Flags = 1 << 3 // this chunk is the stream's last
 	FlagCounts   Flags = 1 << 3 // of an effect with FlagFallback: a quorum may count it
-	FlagHeld     Flags = 1 << 4 // the sender knows that another node may hold writes for the slot: its owner asks before it answers
-	FlagAhead    Flags = 1 << 6 // with FlagFresh: the times count on from newer ones, whatever the clock says
+	FlagHeld     Flags = 1 << 4 // a fallback may hold hints for the slot; the owner must check before it answers
+	FlagAhead    Flags = 1 << 6 // with FlagFresh: the stamps follow an existing record that is ahead of the clock
 	FlagRecords  Flags = 1 << 5 // with OpRead: answer with the records that the query reads, as an effect
-	FlagSealed   Flags = 1 << 7 // a chunk of a handoff for which writers wait: no limit of speed holds it up
+	FlagSealed   Flags = 1 << 7 // handoff chunk sent while writes are paused; exempt from rate limits
 )
 
 // Header precedes every body. It is drawn here as it lies in the 64 bytes, all

@@ -28,22 +28,22 @@ const (
 	OpStatus      Op = 23 // this node's own status: reply body JSON
 	OpGossipHello Op = 24 // addresses and epoch of the calling node: body JSON Introduction, reply the same
 	OpHintCheck   Op = 25 // newest hint records held for a key: reserved
-	OpHintStores  Op = 26 // which hints of a service does this node hold, for whomever: reply body a row of HintStores
+	OpHintStores  Op = 26 // list this node's hint stores of a service: reply body HintStores
 	OpSizes       Op = 29 // what this node's slots hold: reply body JSON
 	OpRepair      Op = 30 // compare every record of some partitions with their other replicas: body JSON; reply body empty
 	OpRepairs     Op = 31 // what this node has compared: reply body JSON
-	OpLoad        Op = 44 // how this node and its vnodes do: body "vnodes" for each of them too; reply body JSON
+	OpLoad        Op = 44 // load of this node, per vnode if the body is "vnodes": reply body JSON
 	OpCopies      Op = 45 // what this node holds under a key: body and reply body JSON
 
 	// Stream connections.
 	OpHandoff Op = 32 // body JSON, then chunks; see vnodes
 	OpPull    Op = 33 // ask a replica to send its records of a partition; see vnodes
-	OpHolds   Op = 34 // a node keeps hints for another one: body JSON; see vnodes
+	OpHolds   Op = 34 // record a hint lease: body JSON
 	OpFold    Op = 42 // as OpCover, but the vnode's records as they are, whatever its service; see vnodes
 	OpCompare Op = 40 // compare a partition's records of one service with another replica's; see vnodes
-	OpKeeps   Op = 41 // for which partitions does this node keep writes of others that are on their way: body and reply JSON
+	OpKeeps   Op = 41 // list partitions with undelivered writes here, before raising GC watermarks: JSON
 
-	// Stranger connections.
+	// Connections of non-members.
 	OpIntroduce Op = 48 // who are you: body and reply JSON Introduction
 	OpJoin      Op = 49 // admit me: body JSON, reply JSON
 )
@@ -100,8 +100,7 @@ const (
 	CallSloppy CallFlags = 1 << 1 // fallbacks count
 	CallStrict CallFlags = 1 << 2 // only slots count
 
-	// CallRestore says that the body is records of a backup, and that the request's
-	// partition is theirs, whatever bucket and key say. Only nodes may ask for that.
+	// CallRestore marks backup records for the request's partition. Only nodes may send it.
 	CallRestore CallFlags = 1 << 7
 )
 

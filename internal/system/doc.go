@@ -1,4 +1,4 @@
-// Package system is what the engine asks of the operating system and each gives in its own
-// way. Windows is for development: it gives the same answers by what its documentation
-// promises, but for SyncDir.
+// Package system hides differences between operating systems in file locking, replacement, syncing and
+// errors. Windows is supported for development only: by its documentation it gives the same guarantees,
+// except for SyncDir.
 package system

@@ -27,7 +27,7 @@ func oneIf(yes bool) float64 {
 func repairMetrics(c dataplane.RepairCounts) []admin.Metric {
 	return []admin.Metric{
 		counter("read_repairs_total", "Reads whose replicas differed and were compared afterwards.", float64(c.Compared)),
-		counter("read_repairs_dropped_total", "Such reads that found the queue of repairs full.", float64(c.Dropped)),
+		counter("read_repairs_dropped_total", "Read repairs dropped because the queue was full.", float64(c.Dropped)),
 		counter("read_repairs_replicas_total", "Replicas that lacked something and got it from the others after a read.", float64(c.Brought)),
 	}
 }
@@ -36,13 +36,13 @@ func repairMetrics(c dataplane.RepairCounts) []admin.Metric {
 func compareMetrics(c host.CompareCounts) []admin.Metric {
 	return []admin.Metric{
 		counter("anti_entropy_exchanges_total", "Partitions compared with all their replicas that were up.", float64(c.Done)),
-		counter("anti_entropy_failed_total", "Comparisons that came to nothing and are made again.", float64(c.Failed)),
+		counter("anti_entropy_failed_total", "Comparisons that failed and will be retried.", float64(c.Failed)),
 		counter("anti_entropy_records_compared_total", "Records listed because hash trees differed, or for a repair.", float64(c.Compared)),
 		counter("anti_entropy_records_sent_total", "Records sent because another replica lacked them or had them older.", float64(c.Sent)),
 		counter("anti_entropy_records_received_total", "Records received because this node's replica lacked them or had them older.", float64(c.Received)),
-		counter("anti_entropy_records_late_total", "Records refused because they are older than all that replicas have compared.", float64(c.Late)),
-		counter("anti_entropy_floors_raised_total", "Floors of partitions raised: tombstones below the one before are removed.", float64(c.Floors)),
-		gauge("anti_entropy_oldest_seconds", "Since the partition that was compared here longest ago.", c.Oldest.Seconds()),
+		counter("anti_entropy_records_late_total", "Records rejected as older than the tombstone GC watermark.", float64(c.Late)),
+		counter("anti_entropy_floors_raised_total", "Tombstone GC watermarks raised.", float64(c.Floors)),
+		gauge("anti_entropy_oldest_seconds", "Time since the least recently compared partition was compared.", c.Oldest.Seconds()),
 	}
 }
 
@@ -63,13 +63,13 @@ func (v *View) Metrics() []admin.Metric {
 	metrics := []admin.Metric{
 		gauge("ring_epoch", "Version of the committed metadata that this node knows.", float64(st.Epoch)),
 		gauge("ring_owned_partitions", "Partitions that this node owns.", float64(share.Owned)),
-		gauge("ring_slots", "Places that this node has in all replica lists.", float64(share.Slots)),
+		gauge("ring_slots", "Replica slots that this node holds.", float64(share.Slots)),
 		gauge("members", "Members of the cluster that have not left.", float64(len(c.others())+1)),
 		gauge("clock_offset_seconds", "How far this node's wall clock is ahead of the members' median.", c.Clocks.Offset().Seconds()),
 		gauge("peers_up", "Other members that this node can reach.", float64(up)),
 		gauge("transfers_active", "Transfers under way in the cluster.", float64(len(st.Transfers))),
 		gauge("raft_leader", "1 on the node that leads the raft group.", oneIf(c.Meta.Leading())),
-		gauge("raft_leader_contact_seconds", "Since this node last heard from the leader.", c.Meta.LeaderContact().Seconds()),
+		gauge("raft_leader_contact_seconds", "Time since this node last heard from the leader.", c.Meta.LeaderContact().Seconds()),
 		gauge("slots_catching_up", "Slots of this node that answer no read yet.", float64(c.Vnodes.CatchingUp())),
 		gauge("hint_stores", "Slots of other nodes for which this node keeps hints.", float64(c.Vnodes.Holding())),
 		gauge("transfers_driven", "Transfers, hint deliveries and clean-ups that this node drives.", float64(len(c.Vnodes.Progress()))),
@@ -91,8 +91,8 @@ func loadMetrics(load *host.Load) []admin.Metric {
 	return []admin.Metric{
 		gauge("vnodes_open", "Vnodes that have been used since the start.", float64(load.Open)),
 		gauge("vnodes_queued", "Requests and tasks that wait for a vnode.", float64(load.Queue)),
-		gauge("vnodes_queued_deepest", "Those that wait for one and the same vnode, at most.", float64(load.Deepest)),
-		gauge("vnodes_busy", "Vnodes that have been with one request for too long.", float64(load.Busy)),
+		gauge("vnodes_queued_deepest", "Length of the longest vnode queue.", float64(load.Deepest)),
+		gauge("vnodes_busy", "Vnodes stuck in one request.", float64(load.Busy)),
 		gauge("records", "Records of this node's slots whose files are open, tombstones included.", float64(load.Records)),
 		gauge("records_bytes", "Keys and values of these records.", float64(load.Bytes)),
 	}

@@ -44,17 +44,17 @@ func timesMetric(name, help string, t *metadata.Times) admin.Metric {
 func gossipMetrics(f *dataplane.GossipFigures) []admin.Metric {
 	all := []admin.Metric{
 		gauge("gossip_nodes", "Nodes that gossip takes for alive, this one included.", float64(f.Alive)),
-		gauge("gossip_health", "0: this node answers gossip in time; the more, the later, up to 7.", float64(f.Health)),
-		gauge("gossip_queued", "News of the ring that are still to be spread.", float64(f.Queued)),
+		gauge("gossip_health", "Local health score, from 0 (answers in time) to 7.", float64(f.Health)),
+		gauge("gossip_queued", "Ring announcements waiting to be broadcast.", float64(f.Queued)),
 		counter("gossip_nodes_gone_total", "Nodes that have left, or were taken for dead.", float64(f.Gone)),
-		counter("gossip_probes_failed_total", "Probes of another node that were not answered, by no way: it is suspected.", float64(f.Failed)),
+		counter("gossip_probes_failed_total", "Probes that got no direct or indirect answer.", float64(f.Failed)),
 		counter("gossip_probes_tcp_only_total", "Probes answered by TCP and not by UDP.", float64(f.TCPOnly)),
 		counter("gossip_suspected_total", "Times that others took this node for dead, or were about to.", float64(f.Suspected)),
-		counter("gossip_exchanges_total", "Exchanges of all that is known with another node.", float64(f.Exchanges)),
+		counter("gossip_exchanges_total", "Full state exchanges with other nodes.", float64(f.Exchanges)),
 	}
 	for direction, n := range map[string][2]uint64{"in": {f.PacketsIn, f.BytesIn}, "out": {f.PacketsOut, f.BytesOut}} {
 		packets := counter("gossip_packets_total", "UDP packets of gossip, by direction.", float64(n[0]))
-		bytes := counter("gossip_bytes_total", "Bytes of these packets.", float64(n[1]))
+		bytes := counter("gossip_bytes_total", "Bytes of gossip UDP packets, by direction.", float64(n[1]))
 		packets.Labels = map[string]string{"direction": direction}
 		bytes.Labels = packets.Labels
 		all = append(all, packets, bytes)

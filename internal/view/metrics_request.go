@@ -12,7 +12,7 @@ func (c *Cluster) requestMetrics() []admin.Metric {
 	operations, bytes := c.Router.UnderWay()
 	all := []admin.Metric{
 		gauge("requests_active", "Commands and queries that this node coordinates now.", float64(operations)),
-		gauge("requests_active_bytes", "Bytes of their keys and bodies.", float64(bytes)),
+		gauge("requests_active_bytes", "Bytes of the keys and bodies of active requests.", float64(bytes)),
 	}
 	for _, r := range c.Router.Requests() {
 		kind := "command"
@@ -20,11 +20,11 @@ func (c *Cluster) requestMetrics() []admin.Metric {
 			kind = "query"
 		}
 		for code, n := range r.Codes {
-			m := counter("requests_total", "Commands and queries from outside the cluster that this node has answered, by how they ended.", float64(n))
+			m := counter("requests_total", "Client commands and queries answered, by result code.", float64(n))
 			m.Labels = map[string]string{"service": r.Service, "kind": kind, "code": code.String()}
 			all = append(all, m)
 		}
-		m := gauge("request_seconds", "From the arrival of such a command or query to its answer.", r.Seconds)
+		m := gauge("request_seconds", "Latency of client commands and queries.", r.Seconds)
 		m.Labels = map[string]string{"service": r.Service, "kind": kind}
 		m.Steps = make(map[float64]uint64)
 		for i, n := range r.Buckets {

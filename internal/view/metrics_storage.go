@@ -12,16 +12,16 @@ func (c *Cluster) storageMetrics() []admin.Metric {
 		return nil
 	}
 	all := []admin.Metric{
-		gauge("disk_free_bytes", "Room on the disk of the data directory.", float64(st.Space.Free)),
+		gauge("disk_free_bytes", "Free space on the disk of the data directory.", float64(st.Space.Free)),
 		gauge("disk_total_bytes", "Size of the disk of the data directory.", float64(st.Space.Total)),
-		gauge("disk_low_bytes", "Free room below which no partitions move here.", float64(st.Space.Low)),
-		gauge("disk_critical_bytes", "Free room below which writes are refused.", float64(st.Space.Critical)),
+		gauge("disk_low_bytes", "Free space below which no partitions move here.", float64(st.Space.Low)),
+		gauge("disk_critical_bytes", "Free space below which writes are refused.", float64(st.Space.Critical)),
 		gauge("disk_level", "0: there is room, 1: low, 2: critical.", float64(st.Space.Level)),
-		counter("disk_refused_total", "Commands, effects, chunks and sessions refused for want of room on the disk.", float64(st.Refused)),
+		counter("disk_refused_total", "Commands, effects, chunks and sessions refused for lack of disk space.", float64(st.Refused)),
 		gauge("log_bytes", "Size of the commit log's segments.", float64(st.LogBytes)),
 		gauge("log_io_uring", "1 if the commit log is written by io_uring, 0 if by plain calls, which cost more CPU: many containers allow no other.", oneIf(st.LogByRing)),
 		gauge("log_failed", "1 if the commit log or the journal is lost.", oneIf(st.LogErr != nil || c.Vnodes.JournalErr() != nil)),
-		gauge("table_bytes", "Memory of records that are not in their files yet.", float64(st.TableBytes)),
+		gauge("table_bytes", "Memory used by memtables.", float64(st.TableBytes)),
 		gauge("store_files_open", "Files of stores that are open.", float64(st.OpenFiles)),
 		counter("checkpoints_total", "Checkpoints that succeeded.", float64(st.Checkpoints)),
 		counter("checkpoints_failed_total", "Checkpoints that failed.", float64(st.CheckpointsFailed)),
@@ -45,8 +45,8 @@ func faultMetrics(c host.FaultCounts) []admin.Metric {
 		counter("scrub_passes_total", "Passes of the scrub over all files.", float64(c.Passes)),
 		counter("storage_damage_found_total", "Files that were found damaged.", float64(c.Found)),
 		counter("storage_repairs_done_total", "Slots that were rebuilt from other replicas after damage.", float64(c.Rebuilt)),
-		counter("storage_repairs_failed_total", "Attempts to rebuild a damaged slot that came to nothing and are made again.", float64(c.Failed)),
+		counter("storage_repairs_failed_total", "Attempts to rebuild a damaged slot that failed and will be retried.", float64(c.Failed)),
 		gauge("storage_slots_rebuilding", "Slots that are being rebuilt and do not answer here.", float64(c.Rebuilding)),
-		gauge("storage_quarantined_files", "Damaged files that lie out of the way until their slot is rebuilt.", float64(c.Quarantined)),
+		gauge("storage_quarantined_files", "Damaged files quarantined until their slot is rebuilt.", float64(c.Quarantined)),
 	}
 }

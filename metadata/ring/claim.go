@@ -13,31 +13,24 @@ const MaxWeight = 1 << 20
 // Claimant is a member that may hold partitions.
 type Claimant struct {
 	Node   NodeID
-	Weight int    // its share relative to the others'; taken as 1 if less, as MaxWeight if more
+	Weight int    // relative share; clamped to the range 1 to MaxWeight
 	Zone   string // members of one zone may fail together; "" is a zone like any other
 }
 
-// Claim computes who should hold what: for each of q partitions a list of
-// min(n, members) nodes in slot order. current are the lists of now; it may be
-// nil, hold nodes that are no members any more, and be of any length. Claim is a
-// pure function of its arguments, whatever the order of members. It gives, in
-// this order:
+// Claim computes a placement: for each of q partitions, a list of min(n, members) nodes in slot order.
+// current is the present placement; it may be nil, of any length, and name former members. The result does
+// not depend on the order of members. Its goals, by priority:
 //
-//  1. distinct nodes in every list;
-//  2. distinct zones in every list if there are that many, else the most even
-//     spread: no list has two more of one zone than of another that has nodes left;
-//  3. to every node its weighted share of owned partitions and of all places, one of
-//     the two whole numbers next to it; where a weight asks for more than 1 and 2 allow
-//     or for less than 2 demands, the rest is shared out among the others by weight;
-//  4. few moves: a node gives away only what it has above its share, save where 1 and 2
-//     force an exchange; then few changes of owner, as these move the data of services with
-//     one replica, and of the places behind.
+//  1. Distinct nodes in every list.
+//  2. Distinct zones in every list or, with too few zones, the most even spread.
+//  3. Each node gets its weighted share of owned partitions and of slots, rounded up
+//     or down. What goals 1 and 2 take from or add to a share is spread by weight.
+//  4. Few moves: a node gives up only what exceeds its share, unless goals 1 and 2 force
+//     an exchange. Then few changes of owner, which move the data of single-replica
+//     services, and few changes of the later slots.
 //
-// How: keep what may stay; set each node's number of places; fill what is empty
-// and hand over what is too much, first with what moves nothing, then directly, then along
-// the cheapest chains of exchanges; last, order each list. Sets of nodes are a flow from nodes
-// through (zone, partition) to partitions; the fraction weight x partition is one, so that
-// a whole one exists, and shortest augmenting paths find it.
+// Placement is a minimum-cost flow from nodes through (zone, partition) to partitions. A fractional
+// solution exists, so an integral one does, and shortest augmenting paths find it.
 func Claim(members []Claimant, q, n int, current [][]NodeID) [][]NodeID {
 	b := newBoard(members, q, n)
 	b.share()

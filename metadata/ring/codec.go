@@ -27,8 +27,7 @@ type encoded struct {
 	Catching [][2]int `json:"catching,omitempty"`
 }
 
-// MarshalJSON is r in a compact form, the same bytes for equal rings. A ring that
-// Validate refuses is not written.
+// MarshalJSON encodes r compactly and deterministically. It fails if Validate does.
 func (r Ring) MarshalJSON() ([]byte, error) {
 	if err := r.Validate(); err != nil {
 		return nil, fmt.Errorf("encode ring: %w", err)
@@ -113,9 +112,8 @@ func (e *encoded) ring() (*Ring, error) {
 	return r, r.Validate()
 }
 
-// Validate says what of r no ring may be: a number of partitions or replicas out
-// of bounds, a list that is empty, too long or names a node twice, or gens that
-// contradict each other.
+// Validate checks r's invariants: partition and replica counts in range, no list that is empty, too long
+// or has a node twice, and consistent gens.
 func (r *Ring) Validate() error {
 	if !ValidPartitions(r.Q()) {
 		return fmt.Errorf("%d partitions: not a power of two from %d to %d", r.Q(), MinPartitions, MaxPartitions)
@@ -142,7 +140,7 @@ func (r *Ring) Validate() error {
 	return nil
 }
 
-// Nodes are all nodes that hold a place, sorted.
+// Nodes returns the nodes that hold a slot, sorted.
 func (r *Ring) Nodes() []NodeID {
 	seen := make(map[NodeID]bool)
 	for _, a := range r.Assignments {

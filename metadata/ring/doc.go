@@ -1,21 +1,15 @@
-// Package ring holds the ownership map as a value, and the functions that read,
-// plan and change it. It does no I/O, starts no goroutine and asks no clock: every
-// function is pure, and may be called from any goroutine.
+// Package ring is the ownership map as an immutable value, with the functions that read, plan and change
+// it. All functions are pure and safe for concurrent use.
 //
-// The nouns:
-//
-//   - A [Hash] is a key's place on the circle of 2^160; [Locate] finds its
-//     [Partition], one of Q equal parts.
-//   - A [Ring] is one immutable version of the map: for each partition an
-//     [Assignment], the ordered list of [Replica]s on distinct nodes. A place in the
-//     list is a slot; slot 0 is the owner.
-//   - [Preferences] say which nodes serve a key now: the primaries that are up, and
-//     fallbacks for those that are down.
-//   - [Claim] computes who should hold what: a target, one list for each partition.
-//   - A [Step] is the smallest change of one list. [NextStep] leads from a list to its
+//   - A [Hash] is a key's 160-bit position. [Locate] finds its [Partition], one of Q equal parts.
+//   - A [Ring] has an [Assignment] per partition: an ordered list of replicas on distinct
+//     nodes. A position in the list is a slot, and slot 0 is the owner.
+//   - [Preferences] are the nodes that serve a key now: live primaries, then fallbacks.
+//   - [Claim] computes a target placement.
+//   - A [Step] is the smallest change of one list. [NextStep] finds the next one towards the
 //     target, and [Ring.Begin], [Ring.Commit] and [Ring.Abort] apply it.
-//   - [Diff], [Share] and [Warnings] describe a target to an operator, and [Figure] draws the ring.
+//   - [Diff], [Share] and [Warnings] describe a target to an operator; [Figure] draws the ring.
 //
-// A Ring is never changed in place: what changes it returns another that shares
-// all that stayed. It says nothing about addresses, liveness or membership.
+// A change returns a new Ring that shares the unchanged parts. A Ring knows nothing about addresses,
+// liveness or membership.
 package ring

@@ -2,11 +2,9 @@ package ring
 
 import "slices"
 
-// Expel is r without the nodes that lost names, whose data nobody hands over: they
-// go out of every list at once, and those behind them move up. What was being added to
-// such a list goes too, because it needed them. A list that would be empty goes to
-// heir(p), which has none of its data. Plans older than the new gens are stale. The
-// epoch stays: the caller sets it.
+// Expel returns r without the lost nodes, which hand nothing off. Later slots move up, and pending adds to
+// the affected lists are cancelled. A list that would be empty goes to heir(p), which has none of its
+// data. Requests planned with older gens become stale. The caller sets the new epoch.
 func (r *Ring) Expel(lost func(NodeID) bool, heir func(Partition) NodeID) *Ring {
 	c := *r
 	c.Assignments = slices.Clone(r.Assignments)

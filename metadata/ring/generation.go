@@ -16,8 +16,8 @@ func (e Epoch) Generation() uint64 { return uint64(e) >> generationShift }
 // FirstEpoch is the first epoch of a generation.
 func FirstEpoch(generation uint64) Epoch { return Epoch(generation<<generationShift | 1) }
 
-// InGeneration is r as a later generation begins with it: the same lists, under an
-// epoch and gens that no earlier generation can have reached.
+// InGeneration returns r at the start of a later generation: the same lists, with an epoch and gens above
+// any of an earlier generation.
 func (r *Ring) InGeneration(generation uint64) *Ring {
 	c := r.WithEpoch(FirstEpoch(generation))
 	c.Assignments = make([]Assignment, len(r.Assignments))

@@ -9,7 +9,7 @@ import (
 	"math/bits"
 )
 
-// Hash is a place on the circle: 160 bits, big-endian.
+// Hash is a position on the ring: 160 bits, big-endian.
 type Hash [sha1.Size]byte
 
 // hashBits is the length of a Hash in bits.

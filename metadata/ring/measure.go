@@ -1,13 +1,12 @@
 package ring
 
-// Violations count lists that fall short of what the members allow.
+// Violations counts the lists that could be spread better.
 type Violations struct {
 	Nodes int `json:"nodes"` // lists on fewer distinct members than there could be
 	Zones int `json:"zones"` // lists not spread over zones as evenly as they could be
 }
 
-// ViolationsOf counts the violations of lists when members are to hold n replicas. Nodes that are
-// no members count for nothing.
+// ViolationsOf counts the violations in lists, for n replicas. It ignores nodes that are not members.
 func ViolationsOf(lists [][]NodeID, members []Claimant, n int) Violations {
 	b := newBoard(members, len(lists), n)
 	zone := make(map[NodeID]int, len(b.nodes))
@@ -36,9 +35,9 @@ func ViolationsOf(lists [][]NodeID, members []Claimant, n int) Violations {
 	return v
 }
 
-// Due is the exact share of each member in all places of q lists with n replicas, by weight, as far as
-// distinct nodes and zones allow. Divided by min(n, members) it is the share in owned partitions.
-// What Claim gives is one of the two whole numbers next to each.
+// Due returns each member's exact weighted share of the slots of q lists with n replicas, as far as
+// distinct nodes and zones allow. Divide by min(n, members) for its share of owned partitions. Claim
+// rounds each share up or down.
 func Due(members []Claimant, q, n int) map[NodeID]float64 {
 	b := newBoard(members, q, n)
 	b.share()
@@ -49,8 +48,8 @@ func Due(members []Claimant, q, n int) map[NodeID]float64 {
 	return due
 }
 
-// Deficits is how many places the nodes of target lack in current, all together: no way from one
-// to the other takes fewer moves and adds.
+// Deficits returns the total number of slots that nodes must gain to get from current to target. It is a
+// lower bound on moves and adds.
 func Deficits(current, target [][]NodeID) int {
 	now, sum := SharesOf(current), 0
 	for node, then := range SharesOf(target) {

@@ -8,12 +8,12 @@ import (
 
 // Share is what one node holds.
 type Share struct {
-	Owned int `json:"owned"` // partitions whose slot 0 it is
-	Slots int `json:"slots"` // places in all lists
+	Owned int `json:"owned"` // partitions in which it has slot 0
+	Slots int `json:"slots"` // slots in all lists
 }
 
-// Lists are the nodes of every partition in slot order, catching up or not: what
-// Claim takes as current.
+// Lists returns each partition's nodes in slot order, including those catching up. It is the current
+// argument of Claim.
 func (r *Ring) Lists() [][]NodeID {
 	lists := make([][]NodeID, r.Q())
 	for p, a := range r.Assignments {
@@ -52,18 +52,18 @@ type Transfer struct {
 	Partitions int      `json:"partitions"`
 }
 
-// Diff is what lies between a ring and a target.
+// Diff counts the steps from a ring to a target.
 type Diff struct {
 	Moves int `json:"moves"`
 	Adds  int `json:"adds"`
-	Swaps int `json:"swaps"` // these move data only of services with fewer replicas than the list has places
+	Swaps int `json:"swaps"` // these move data only for services with fewer replicas than the ring
 	Drops int `json:"drops"`
 	// Transfers add up to the counts above, ordered by From, To and Kind.
 	Transfers []Transfer `json:"transfers"`
 }
 
-// DiffOf counts the steps by which r reaches target, as if every place were
-// readable. Partitions beyond target's end are left alone.
+// DiffOf counts the steps from r to target, treating all slots as readable. It ignores partitions beyond
+// the end of target.
 func DiffOf(r *Ring, target [][]NodeID) Diff {
 	var d Diff
 	pairs := make(map[Transfer]int)
@@ -93,16 +93,14 @@ func DiffOf(r *Ring, target [][]NodeID) Diff {
 	return d
 }
 
-// Transfers are those of DiffOf that bring a node data which it does not hold:
-// moves and adds.
+// Transfers returns the part of DiffOf that copies data to a new node: moves and adds.
 func Transfers(r *Ring, target [][]NodeID) []Transfer {
 	return slices.DeleteFunc(DiffOf(r, target).Transfers, func(t Transfer) bool {
 		return t.Kind != StepMove && t.Kind != StepAdd
 	})
 }
 
-// StepsTo are all steps by which list becomes target, in order, as if every
-// place were readable.
+// StepsTo returns the steps from list to target, in order, treating all slots as readable.
 func StepsTo(p Partition, list []Replica, target []NodeID) []Step {
 	list = slices.Clone(list)
 	for i := range list {
@@ -128,9 +126,8 @@ func StepsTo(p Partition, list []Replica, target []NodeID) []Step {
 	}
 }
 
-// Warnings say in sentences what lists fall short of, when n replicas are wanted:
-// lists on fewer than n nodes, and on fewer than n zones. zone gives a node's
-// zone; where all nodes are in one, zones are not in use and nothing is said of them.
+// Warnings describes the lists that span fewer than n nodes or zones. zone returns a node's zone. If all
+// nodes share one zone, there are no zone warnings.
 func Warnings(lists [][]NodeID, n int, zone func(NodeID) string) []string {
 	var fewNodes, fewZones int
 	all := make(map[string]bool)

@@ -12,7 +12,7 @@ type Target struct {
 	CatchingUp bool   // a primary that takes effects and never counts for a read
 }
 
-// Preferences say whom to ask about one partition, and in which order.
+// Preferences is the preference list of a partition: the nodes to ask, in order.
 type Preferences struct {
 	Partition Partition
 	Gen       Gen
@@ -27,15 +27,14 @@ type Preferences struct {
 	Wanted int
 }
 
-// PreferenceList is PreferencesOf the partition of h.
+// PreferenceList returns PreferencesOf for the partition of h.
 func (r *Ring) PreferenceList(h Hash, n int, up func(NodeID) bool) Preferences {
 	return r.PreferencesOf(Locate(h, r.Q()), n, up)
 }
 
-// PreferencesOf lists the first n places of p: the primaries that are up, then
-// for each that is down the next owner clockwise which is up and not in the list
-// yet. up may be nil: then all are. riak_core does not compare a fallback's node
-// with the list, so that two replicas may fall on one machine; here never.
+// PreferencesOf returns the targets for the first n slots of p: the live primaries, then, for each one
+// that is down, the next live owner clockwise that is not yet in the list. A nil up means that all nodes
+// are up. Unlike in riak_core, a node never appears twice.
 func (r *Ring) PreferencesOf(p Partition, n int, up func(NodeID) bool) Preferences {
 	l := Preferences{Partition: p, Gen: r.Gen(p), Wanted: n}
 	primaries := r.Replicas(p, n)

@@ -2,8 +2,8 @@ package ring
 
 import "slices"
 
-// NodeID names a node for ever: 16 lower-case hexadecimal digits, drawn at
-// random when its data directory is made. Names and addresses may change.
+// NodeID is a node's permanent identity: 16 random lower-case hex digits, chosen when its data directory
+// is created. Names and addresses may change.
 type NodeID string
 
 // Partition is one of the ring's Q equal parts, 0 to Q-1.
@@ -25,7 +25,7 @@ const (
 	DefaultReplicas   = 3
 )
 
-// Replica is one place, a slot, in a partition's list.
+// Replica is one slot of a partition's list.
 type Replica struct {
 	Node       NodeID `json:"node"`
 	CatchingUp bool   `json:"catching_up,omitempty"` // takes effects, never counts for a read
@@ -37,14 +37,14 @@ type Assignment struct {
 	// Rebuilt is the gen at which the list last grew, shrank or was rebuilt. A
 	// request planned before it may miss its quorum and is answered STALE.
 	Rebuilt Gen `json:"rebuilt,omitempty"`
-	// Forced is the gen at which a node last went out of the list without handing over
-	// what it had: who moved up then fetches from the others what it has not.
+	// Forced is the gen at which a node was last removed without handoff. Replicas that moved up then must
+	// fetch what they lack from the others.
 	Forced   Gen       `json:"forced,omitempty"`
 	Replicas []Replica `json:"replicas"` // slot order; Replicas[0] is the owner; distinct nodes
 }
 
-// Ring is one immutable version of the ownership map. Nobody changes a Ring or
-// anything that it points to; changes make a new one that shares what stayed.
+// Ring is one version of the ownership map. It and everything it points to are immutable; a change makes a
+// new Ring that shares the unchanged parts.
 type Ring struct {
 	Epoch       Epoch
 	N           int          // replicas wanted for each partition
@@ -75,8 +75,7 @@ func (r *Ring) Owner(p Partition) NodeID { return r.Assignments[p].Replicas[0].N
 // Gen is the version of p's list.
 func (r *Ring) Gen(p Partition) Gen { return r.Assignments[p].Gen }
 
-// Replicas is p's list in slot order, at most the first n places. The caller
-// must not change it.
+// Replicas returns at most the first n slots of p. The caller must not modify the result.
 func (r *Ring) Replicas(p Partition, n int) []Replica {
 	l := r.Assignments[p].Replicas
 	return l[:min(n, len(l))]
@@ -87,8 +86,7 @@ func (r *Ring) Place(p Partition, node NodeID) int {
 	return slices.IndexFunc(r.Assignments[p].Replicas, func(x Replica) bool { return x.Node == node })
 }
 
-// FirstUp is the node of the first readable place of p that up says is up; empty if
-// there is none.
+// FirstUp returns the node of p's first readable slot for which up is true, or "" if there is none.
 func (r *Ring) FirstUp(p Partition, up func(NodeID) bool) NodeID {
 	for _, x := range r.Assignments[p].Replicas {
 		if !x.CatchingUp && up(x.Node) {
@@ -98,10 +96,10 @@ func (r *Ring) FirstUp(p Partition, up func(NodeID) bool) NodeID {
 	return ""
 }
 
-// Majority is the smallest number of n that meets any other such number of them.
+// Majority returns the smallest majority of n.
 func Majority(n int) int { return n/2 + 1 }
 
-// WithEpoch is r under another epoch.
+// WithEpoch returns a copy of r with the given epoch.
 func (r *Ring) WithEpoch(e Epoch) *Ring {
 	c := *r
 	c.Epoch = e

@@ -11,9 +11,9 @@ type StepKind string
 // The kinds of steps.
 const (
 	StepMove StepKind = "move" // Slot goes from From to To, which is not in the list
-	StepSwap StepKind = "swap" // From in Slot and To in Other, Slot < Other, change places
+	StepSwap StepKind = "swap" // From in Slot and To in Other trade slots; Slot < Other
 	StepAdd  StepKind = "add"  // To is appended at Slot; it catches up until the step is committed
-	StepDrop StepKind = "drop" // From in the last place, Slot, goes away
+	StepDrop StepKind = "drop" // From is removed from Slot, the last one
 )
 
 // Step is the smallest change of one partition's list. A list changes by one
@@ -27,7 +27,7 @@ type Step struct {
 	To        NodeID    `json:"to,omitempty"`    // empty for drop
 }
 
-// String is s in words, for logs and error messages.
+// String describes s for logs and error messages.
 func (s Step) String() string {
 	switch s.Kind {
 	case StepMove:
@@ -115,9 +115,9 @@ func swapStep(p Partition, list []Replica, target []NodeID) (Step, bool) {
 	return Step{}, false
 }
 
-// Begin is r with s under way. Only an add changes the list: its node is appended,
-// catching up, and plans older than the new gen are stale. For the other kinds it
-// is r itself, if s fits. The epoch stays: the caller sets it.
+// Begin returns r with s in progress. Only an add changes the list: its node is appended as catching up,
+// and requests planned with older gens become stale. Other kinds are only validated. The caller sets the
+// new epoch.
 func (r *Ring) Begin(s Step) (*Ring, error) {
 	if err := r.fits(s); err != nil {
 		return nil, fmt.Errorf("begin %v: %w", s, err)
@@ -129,8 +129,8 @@ func (r *Ring) Begin(s Step) (*Ring, error) {
 	return r.with(s.Partition, list, true), nil
 }
 
-// Commit is r after s, which Begin accepted. Each kind makes a new gen; a drop
-// also makes older plans stale, as the quorums are others from then on.
+// Commit returns r after s, which Begin accepted. Every kind raises the gen. A drop changes the quorums,
+// so it also makes older requests stale.
 func (r *Ring) Commit(s Step) (*Ring, error) {
 	check := r.fits
 	if s.Kind == StepAdd {
@@ -153,8 +153,8 @@ func (r *Ring) Commit(s Step) (*Ring, error) {
 	return r.with(s.Partition, list, s.Kind == StepDrop), nil
 }
 
-// Abort is r without s, which Begin accepted: the place that an add began goes
-// away again, under a gen that makes older plans stale. For the other kinds it is r itself.
+// Abort undoes Begin. It removes the slot of an add, with a gen that makes older requests stale. For other
+// kinds it returns r.
 func (r *Ring) Abort(s Step) (*Ring, error) {
 	if s.Kind != StepAdd {
 		return r, nil

@@ -12,30 +12,28 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Entry is one item of a listing. Its slices are valid only during the call that
-// hands it over.
+// Entry is one item of a listing. Its slices are valid only during the call to emit.
 type Entry struct {
 	Partition ring.Partition
-	Node      ring.NodeID // which answered for the partition
+	Node      ring.NodeID // the node that answered for the partition
 	Key       []byte
-	Value     []byte // of Values
+	Value     []byte // set by Values only
 }
 
-// Coverage says whether a listing is whole.
+// Coverage reports whether a listing is complete.
 type Coverage struct {
 	Complete bool
-	Missing  []ring.Partition // those that could not be reached; never nil
+	Missing  []ring.Partition // partitions that could not be reached; never nil
 }
 
-// Keys hands every key of a bucket to emit, each partition's in order, one call at
-// a time. It stops when emit fails and returns that error. If the time is over first, the
-// error has the code deadline, and the Coverage says what is missing.
+// Keys calls emit for every key of a bucket, serially and in key order within each partition. It stops at
+// the first error of emit and returns it. On timeout the error has the code deadline, and the Coverage
+// lists the missing partitions.
 func (k *KV) Keys(ctx context.Context, bucket string, o Options, emit func(*Entry) error) (Coverage, error) {
 	return k.list(ctx, &codec.Cover{Op: codec.CoverKeys, Bucket: bucket}, o, emit)
 }
 
-// Values is Keys with the values: a key of several values comes once with each, the
-// newest first.
+// Values is like Keys, with the values. A key with siblings is emitted once for each, newest first.
 func (k *KV) Values(ctx context.Context, bucket string, o Options, emit func(*Entry) error) (Coverage, error) {
 	return k.list(ctx, &codec.Cover{Op: codec.CoverValues, Bucket: bucket}, o, emit)
 }
@@ -80,17 +78,17 @@ const (
 	clearMaxFailed = 100 // failed keys that are named; the others are counted
 )
 
-// Cleared is what a Clear came to.
+// Cleared is the result of a Clear.
 type Cleared struct {
-	Coverage          // of the keys; Complete only if also every delete went through
-	Deleted  int      // keys
+	Coverage          // of the key listing; Complete also requires that every delete succeeded
+	Deleted  int      // number of keys deleted
 	Failed   int      // keys that could not be deleted
-	Keys     [][]byte // the first of those that failed
+	Keys     [][]byte // the first few keys that failed
 	Err      error    // why the first of them failed
 }
 
-// Clear deletes every key that a bucket has when it is asked, through the quorum
-// like any delete. It goes on past what cannot be reached and says what that was.
+// Clear lists the keys of a bucket and deletes each with a quorum write. It skips and reports what it
+// cannot reach.
 func (k *KV) Clear(ctx context.Context, bucket string, o Options) (Cleared, error) {
 	ctx, cancel := o.bound(ctx, defaultCoverTimeout)
 	defer cancel()

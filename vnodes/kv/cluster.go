@@ -16,8 +16,8 @@ type Cluster interface {
 	Command(ctx context.Context, service string, call wire.Call) ([]byte, error)
 	// Query routes a query, which may be answered by several replicas and resolved.
 	Query(ctx context.Context, service string, call wire.Call) ([]byte, error)
-	// Commands runs several commands at once and waits for all, in ctx's time or the node's
-	// own; then it tells each in order. The calls' bodies must never change.
+	// Commands runs several commands concurrently, waits for all of them, and reports the results in order.
+	// Without a deadline in ctx, the node's timeout applies. The calls' bodies must never be modified.
 	Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error))
 	// Queries is the same for queries.
 	Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error))
@@ -29,6 +29,6 @@ type Cluster interface {
 		emit func(p ring.Partition, node ring.NodeID, it *wire.Item) error) (complete bool, missing []ring.Partition, err error)
 	// Ring is the newest ring that the node knows.
 	Ring() *ring.Ring
-	// NodeName is the name of a node for people; its id if it is not known.
+	// NodeName returns a node's name, or its id if the name is unknown.
 	NodeName(ring.NodeID) string
 }

@@ -9,18 +9,17 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// ErrUnmet is for who has no use for an Outcome: the condition of a write does not hold.
+// ErrUnmet reports that the condition of a write failed, where an error is wanted instead of an Outcome.
 var ErrUnmet error = &wire.Error{Code: wire.Unmet, Message: "the key is not as the condition says: read it, and decide anew"}
 
-// Outcome is what a conditional write came to.
+// Outcome is the result of a conditional write.
 type Outcome struct {
 	Applied bool
-	Old     *Object // what was there before; nil if nothing
+	Old     *Object // the previous object; nil if there was none
 }
 
-// PutIf stores value under key, in the place of all that is there, if cond holds,
-// and returns what was there. It is exact with one replica; with several, of two
-// writes at the same time at different replicas both may be done.
+// PutIf replaces all values of key if cond holds, and returns the previous object. It is exact with one
+// replica. With several, two concurrent conditional writes may both succeed.
 func (k *KV) PutIf(ctx context.Context, bucket string, key, value []byte, cond codec.Cond, o Options) (Outcome, error) {
 	if err := errors.Join(codec.CheckKey(bucket, key), codec.CheckValue(value)); err != nil {
 		return Outcome{}, err
@@ -53,9 +52,8 @@ func (k *KV) putIf(ctx context.Context, bucket string, key []byte, c codec.Comma
 	return outcomeOf(done, &old), nil
 }
 
-// Expire sets the time at which the newest value under key goes away, and leaves no
-// other; never if at is zero. Applied is false if there is no value, or none that
-// would ever have expired to begin with. Exact as PutIf.
+// Expire sets the expiry of key's newest value and drops its siblings. A zero at removes the expiry.
+// Applied is false if there is no value, or no expiry to remove. It is as exact as PutIf.
 func (k *KV) Expire(ctx context.Context, bucket string, key []byte, at time.Time, o Options) (Outcome, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Outcome{}, err

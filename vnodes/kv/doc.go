@@ -1,14 +1,12 @@
-// Package kv is the key/value service: a vnode like any user's, and the doors
-// through which HTTP and Redis clients reach it. Nothing in the toolkit knows of it.
+// Package kv is the key/value service: an ordinary vnode, plus its HTTP and Redis-protocol servers. The
+// toolkit does not depend on it.
 //
-// The nouns: [Service] is what a node registers; a [KV] puts, gets, deletes and
-// lists through a [Cluster], which is what it needs of a node; [KV.HTTPHandler]
-// and [RESP] are the doors. What travels and what is stored lies in package codec.
+// A node registers [Service]. A [KV] puts, gets, deletes and lists through a [Cluster], the interface that
+// it needs from the node. [KV.HTTPHandler] and [ServeRESP] serve clients. Package codec has the
+// encodings of commands and records.
 //
-// Last write wins: of two writes to one key the one with the newest stamp stays.
-// With one replica a conditional command is exact, because one vnode runs it alone;
-// with more it is a read followed by a write, and two of them may both succeed.
+// The write with the newest stamp wins, unless the bucket keeps siblings. Conditional writes are exact
+// with one replica. With several they are a read and then a write, and two may both succeed.
 //
-// KV starts goroutines only within a call and waits for them. A RESP server owns
-// one goroutine per connection and waits for them in Serve.
+// No goroutine outlives the call that started it. ServeRESP runs one per connection.
 package kv

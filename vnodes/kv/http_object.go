@@ -12,9 +12,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// ContextHeader carries a causal context both ways: with a value that of its read,
-// with a PUT or DELETE that of the read which it follows. The ETag is the same,
-// in quotes.
+// ContextHeader carries the causal context: in a response that of the read, in a PUT or DELETE that of the
+// read it is based on. The ETag is the same value in quotes.
 const ContextHeader = "X-Ringcore-Context"
 
 // httpOptions reads a request's query parameters, and its context.

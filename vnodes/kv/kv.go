@@ -12,17 +12,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// ErrNotFound is returned for a key that has no value, by enough replicas that know.
+// ErrNotFound is returned when a read quorum agrees that a key has no value.
 var ErrNotFound error = &wire.Error{Code: wire.NotFound, Message: "the key has no value"}
 
-// Object is what was read of a key.
+// Object is the result of reading a key.
 type Object struct {
 	Value   []byte        // the newest, if there are several
 	Expires time.Time     // zero for never
-	Context codec.Context // what the reader has seen now: for the write that follows
+	Context codec.Context // causal context of this read; pass it to the next write
 
-	// Siblings are all values, Value too, the newest first, if there are several that
-	// were written without knowing of each other.
+	// Siblings lists all concurrent values, newest first and including Value, if there are several.
 	Siblings []Sibling
 }
 
@@ -32,16 +31,15 @@ type Sibling struct {
 	Expires time.Time // zero for never
 }
 
-// KV does what its callers ask with the key/value service of a cluster. It may be
-// used from any goroutine.
+// KV is the in-process API of the key/value service. It is safe for concurrent use.
 type KV struct {
 	cluster  Cluster
 	n        func() int               // replicas of the service
 	siblings func(bucket string) bool // whether concurrent values are kept
 }
 
-// New returns a KV over c. n tells how many replicas the service has, siblings in
-// which buckets concurrent values are kept.
+// New returns a KV over c. n returns the service's replica count, and siblings reports whether a bucket
+// keeps concurrent values.
 func New(c Cluster, n func() int, siblings func(bucket string) bool) *KV {
 	return &KV{cluster: c, n: n, siblings: siblings}
 }
@@ -51,8 +49,7 @@ func (k *KV) Get(ctx context.Context, bucket string, key []byte, o Options) (Obj
 	return k.read(ctx, bucket, key, codec.QueryGet, o)
 }
 
-// GetAll reads several keys at once, for which it costs less than as many Gets. each is
-// told of them in order.
+// GetAll reads several keys, at a lower cost than separate Gets. It calls each with the results, in order.
 func (k *KV) GetAll(ctx context.Context, bucket string, keys [][]byte, o Options, each func(i int, obj Object, err error)) {
 	body := codec.AppendQuery(nil, codec.QueryGet)
 	call := func(i int) (wire.Call, error) {
@@ -70,14 +67,14 @@ func (k *KV) GetAll(ctx context.Context, bucket string, keys [][]byte, o Options
 	})
 }
 
-// Pair is a key and the value that it is to have.
+// Pair is one write of a PutAll.
 type Pair struct {
 	Key, Value []byte
 	Expires    time.Time // zero for never
 }
 
-// PutAll is Put for several keys at once, for which it costs less than as many Puts. each is
-// told of them in order.
+// PutAll writes several keys, at a lower cost than separate Puts. It calls each with the results, in
+// order.
 func (k *KV) PutAll(ctx context.Context, bucket string, pairs []Pair, o Options, each func(i int, err error)) {
 	call := func(i int) (wire.Call, error) {
 		p := &pairs[i]
@@ -187,8 +184,8 @@ func commandCall(bucket string, key []byte, c *codec.Command, o *Options) wire.C
 	return wire.Call{Bucket: bucket, Key: key, Quorum: o.W, Primary: o.PW, Flags: flags, Body: body}
 }
 
-// Put stores value under key: in the place of whatever is there or, in a bucket that
-// keeps siblings, of what o.Context has seen.
+// Put stores value under key. In a bucket with siblings it replaces only the values that o.Context has
+// seen.
 func (k *KV) Put(ctx context.Context, bucket string, key, value []byte, o Options) error {
 	if err := errors.Join(codec.CheckKey(bucket, key), codec.CheckValue(value)); err != nil {
 		return err
@@ -199,8 +196,8 @@ func (k *KV) Put(ctx context.Context, bucket string, key, value []byte, o Option
 	return err
 }
 
-// Replace is Put for callers who know of one value only: in a bucket that keeps
-// siblings it is in the place of all that a reader sees now.
+// Replace is Put for callers without a context. In a bucket with siblings it replaces all values that a
+// read returns now.
 func (k *KV) Replace(ctx context.Context, bucket string, key, value []byte, o Options) error {
 	if !k.siblings(bucket) {
 		return k.Put(ctx, bucket, key, value, o)
@@ -219,9 +216,9 @@ func (k *KV) Replace(ctx context.Context, bucket string, key, value []byte, o Op
 	return k.Put(ctx, bucket, key, value, o)
 }
 
-// Delete removes what o.Context has seen or, without one, what a reader sees now, and
-// returns what there was: ErrNotFound if nothing. Where the last write wins it
-// removes everything. With several replicas, two Deletes at once may both return the same value.
+// Delete removes a key and returns the old object, or ErrNotFound. In a bucket with siblings it removes
+// the values that o.Context has seen, or those that a read returns now. With several replicas, two
+// concurrent Deletes may return the same value.
 func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (Object, error) {
 	return k.take(ctx, bucket, key, codec.QueryGet, o)
 }
@@ -278,10 +275,10 @@ func ownerAway(err error) bool {
 type Pong struct {
 	Partition ring.Partition
 	Node      ring.NodeID
-	Name      string // the node's
+	Name      string // the node's name
 }
 
-// Ping asks the vnode of key in bucket to answer; that of a random key if key is empty.
+// Ping contacts the vnode of key in bucket. An empty key picks a random vnode.
 func (k *KV) Ping(ctx context.Context, bucket string, key []byte, o Options) (Pong, error) {
 	if len(key) == 0 {
 		key = []byte(rand.Text())

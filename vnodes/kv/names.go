@@ -2,11 +2,11 @@ package kv
 
 import "github.com/ringcore/ringcore/vnodes/kv/codec"
 
-// What callers of a KV write, under its roof.
+// Aliases, so that callers need not import package codec.
 type (
 	// Cond says when PutIf stores, and how.
 	Cond = codec.Cond
-	// Context is what a reader of a key has seen.
+	// Context is the causal context of a read.
 	Context = codec.Context
 )
 

@@ -9,23 +9,22 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Time that a call may take if neither its context nor its options say so.
+// Default timeouts, used when neither the context nor the options set one.
 const (
 	defaultTimeout      = 5 * time.Second
 	defaultCoverTimeout = time.Minute
 )
 
-// Options say how sure a read or write must be. The zero value means the
-// service's defaults.
+// Options set the quorum and timeout of a request. The zero value means the service's defaults.
 type Options struct {
 	R, W    wire.Quorum   // replicas that must answer
-	PR, PW  wire.Quorum   // of these, how many that hold the key by the ring
-	Sloppy  bool          // fallbacks count
-	Strict  bool          // only slots count, also with one replica
+	PR, PW  wire.Quorum   // how many of them must be primaries
+	Sloppy  bool          // count fallbacks towards the quorum
+	Strict  bool          // do not count fallbacks, even with one replica
 	Timeout time.Duration // 5 s for a key and a minute for a bucket if zero and the context has no deadline
 
-	Expires time.Time     // Put, PutIf: when the value goes away; never if zero
-	Context codec.Context // of the read that the write follows
+	Expires time.Time     // Put, PutIf: when the value expires; never if zero
+	Context codec.Context // causal context of the read that the write is based on
 }
 
 // bound gives ctx the call's deadline.

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
-// RESPConfig says how a RESP server runs. The zero value will do.
+// RESPConfig configures a RESP server. The zero value is valid.
 type RESPConfig struct {
 	Version string             // of Ringcore, in INFO and HELLO
 	Info    func() []InfoField // what the node tells about itself in INFO; nothing if nil
@@ -62,9 +62,8 @@ type respServer struct {
 	goroutines sync.WaitGroup // watch, and one for each connection
 }
 
-// ServeRESP speaks Redis' protocol with whoever connects to ln, on the default
-// bucket, until ctx ends, and returns when all connections have: each when what its client has
-// asked is answered. It closes ln. It returns an error only if ln fails by itself.
+// ServeRESP serves the Redis protocol on ln until ctx ends. It then closes ln, answers the pending
+// commands and waits for all connections to end. It returns an error only if ln fails.
 func ServeRESP(ctx context.Context, ln net.Listener, kv *KV, cfg RESPConfig) error {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

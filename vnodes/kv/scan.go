@@ -12,15 +12,14 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// A scan goes once round the ring, in the order of the keys' hashes. Its cursor
-// is all that there is of it: the position from which on keys are still to come,
-// and how wide a part of the ring the last step looked at, so that nodes keep
-// nothing, may change, and a key that is there throughout is seen exactly once.
+// A scan walks the ring once, in hash order. Its whole state is in the cursor: the next position, and the
+// width of the range that the last step read. So any node can continue it, and a key that exists
+// throughout is returned exactly once.
 //
 //	bits 6 to 49: position, of 2^44 | bits 0 to 5: log2 of the width
 //
-// A cursor has at most 50 bits, so that it is exact also in clients that keep
-// numbers as floating point. 0 is the start, and the end.
+// A cursor has at most 50 bits, so it survives clients that store numbers as floats. 0 is both the start
+// and the end.
 const (
 	scanBits     = 44
 	scanEnd      = uint64(1) << scanBits
@@ -53,8 +52,8 @@ func (s scanCursor) encode() uint64 {
 	return s.position<<scanExpBits | s.exp
 }
 
-// Scan returns some keys of a bucket, about count or more, and the cursor with
-// which to go on; 0 begins, and says that there are no more.
+// Scan returns about count or more keys of a bucket, and the next cursor. Start with cursor 0; a returned
+// 0 means that the scan is done.
 func (k *KV) Scan(ctx context.Context, bucket string, cursor uint64, count int, o Options) (keys [][]byte, next uint64, err error) {
 	q := k.cluster.Ring().Q()
 	s, err := parseScanCursor(cursor, q)

@@ -9,9 +9,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Service is the key/value service with n replicas, the cluster's if 0. self is
-// the node that registers it, whose id answers to pings. siblings tells in which
-// buckets concurrent values are kept; in none if it is nil.
+// Service returns the key/value service with n replicas, or the cluster's number if n is 0. self is the
+// registering node, whose id appears in ping replies. siblings reports whether a bucket keeps concurrent
+// values; nil means that none does.
 func Service(n int, self ring.NodeID, siblings func(bucket string) bool) vnodes.Service {
 	if siblings == nil {
 		siblings = func(string) bool { return false }

@@ -1,13 +1,12 @@
-// Package codec is how the key/value service writes down its commands, queries,
-// replies and records. It does no I/O, starts no goroutine and asks no clock, so
-// that clients share it with the vnodes.
+// Package codec encodes the commands, queries, replies and records of the key/value service. It is pure,
+// so the client shares it with the vnodes.
 //
-// The nouns: a [Command] changes one key; a [QueryOp] asks about one; a [Result]
-// is what a replica knows of a key; an [Envelope] is a stored value with its time
-// of expiry; an [Object] is several of them, with what has been seen of the writes
-// behind them, and a [Context] is that for who has read them; a [Stored] is a record,
-// of either form; a [Cover] asks every vnode for the keys or values of a bucket.
+//   - A [Command] changes a key, a [QueryOp] reads one, and a [Result] is a replica's reply.
+//   - An [Envelope] is a value with its expiry.
+//   - An [Object] is a set of siblings with a version vector; a [Context] is a reader's causal context.
+//   - A [Stored] is a record of either form.
+//   - A [Cover] asks each vnode for the keys or values of a bucket.
 //
-// Every decoder returns a *wire.Error: BadRequest for what a caller sent,
-// Corrupt for what was stored or answered. Decoded slices share the input's memory.
+// Decoders return a *wire.Error: BadRequest for a caller's input, Corrupt for stored data and replies.
+// Decoded slices alias the input.
 package codec
