@@ -13,7 +13,7 @@ import (
 //
 // If verify is not nil, it is called with every record, and the hash tree's checksum is
 // checked. Otherwise long values are not read.
-func checkBolt(r io.ReaderAt, size int64, verify func(key, stored []byte) error) error {
+func checkBolt(r io.ReaderAt, size int64, verify func(key []byte, leaf *boltNode, i int) error) error {
 	p, err := readPages(r, size)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func checkBolt(r io.ReaderAt, size int64, verify func(key, stored []byte) error)
 
 type boltChecker struct {
 	pages   *boltPages
-	verify  func(key, stored []byte) error
+	verify  func(key []byte, leaf *boltNode, i int) error
 	used    []bool // by page id
 	records int64
 	state   []byte // the encoded fileState, nil until it is found
@@ -106,7 +106,7 @@ func (c *boltChecker) element(n *boltNode, i int, key []byte, in bucketScope, de
 		if c.records++; c.verify == nil {
 			return nil
 		}
-		if err := c.verify(fullKey(in.prefix, key), n.bytes(at, size)); err != nil {
+		if err := c.verify(fullKey(in.prefix, key), n, i); err != nil {
 			return fmt.Errorf("page %d: %w", n.id, err)
 		}
 	case in.top == metaBucket && string(key) == stateKey:

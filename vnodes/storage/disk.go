@@ -51,7 +51,7 @@ type Cork = wal.Cork
 // write is durable once the log is synced. Flushers later move it from the memtable to the file,
 // after which the log can be trimmed:
 //
-//	Append → log, table → done → checkpoint → file → log trimmed
+//	Append → log, memtable → done → flush → file → log trimmed
 //
 // OpenDisk rebuilds the memtables from the log.
 type Disk struct {

@@ -15,7 +15,7 @@ import (
 
 // diskStore is a Store of a Disk. Reads search from newest to oldest:
 //
-//	active table → immutable table, while it is being written → file
+//	active memtable → immutable memtable, while it is being flushed → file
 //
 // Get and Ascend see a record in a memtable only once its log entry is durable.
 type diskStore struct {

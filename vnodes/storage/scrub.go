@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -14,6 +16,7 @@ import (
 const (
 	scrubFirst = 2 * time.Second // after the start, before the first pass
 	scrubTries = 3               // attempts at a changing file; the last one blocks its flushes
+	scrubPiece = 256 << 10       // bytes of a long value that are read at a time
 )
 
 // scrubCounts are what the scrub has read.
@@ -96,19 +99,16 @@ func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found erro
 		return nil, false, fmt.Errorf("scrub %s: %w", name, err)
 	}
 	defer f.Close() //nolint:errcheck // it was only read
-	info, err := f.Stat()
+	info, changed, found, err := d.checkLive(f, pace)
 	if err != nil {
 		return nil, false, fmt.Errorf("scrub %s: %w", name, err)
 	}
-	before, _ := currentBoltMeta(f) // checkBolt reports the error
-	found = checkBolt(&pacedReader{f, pace}, info.Size(), d.verify)
-	after, _ := currentBoltMeta(f)
 	switch {
 	case errors.Is(found, errStopped) || d.stopping():
 		return nil, false, errStopped
 	case found == nil:
 		return nil, false, nil
-	case before != after && !last:
+	case changed && !last:
 		return found, true, nil
 	}
 	still := func() bool {
@@ -121,6 +121,24 @@ func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found erro
 	return found, false, nil
 }
 
+// liveFile is a store's file, which a flush may update at any moment.
+type liveFile interface {
+	io.ReaderAt
+	Stat() (fs.FileInfo, error)
+}
+
+// checkLive verifies f. If an update was committed meanwhile, changed is true and found proves nothing.
+func (d *Disk) checkLive(f liveFile, pace *scrubLimiter) (info fs.FileInfo, changed bool, found, err error) {
+	// The meta page comes first: a size from before its commit would make the file look truncated.
+	before, _ := currentBoltMeta(f) // checkBolt reports the error
+	if info, err = f.Stat(); err != nil {
+		return nil, false, nil, err
+	}
+	found = checkBolt(&pacedReader{f, pace}, info.Size(), d.verify)
+	after, _ := currentBoltMeta(f)
+	return info, before != after, found, nil
+}
+
 func (d *Disk) stopping() bool {
 	select {
 	case <-d.stop:
@@ -130,11 +148,23 @@ func (d *Disk) stopping() bool {
 	}
 }
 
-// verify checks and counts one record.
-func (d *Disk) verify(key, stored []byte) error {
+// verify checks and counts the record at element i of a leaf.
+func (d *Disk) verify(key []byte, leaf *boltNode, i int) error {
 	d.scrubs.records.Add(1)
-	_, err := parseRecord(key, stored)
-	return err
+	at, size, _ := leaf.valueSpan(i)
+	first := leaf.bytes(at, min(size, scrubPiece))
+	if len(first) < scrubPiece {
+		_, err := parseRecord(key, first)
+		return err
+	}
+	sum := checksum(key, first[checksumSize:])
+	for done := int64(scrubPiece); done < size; done += scrubPiece {
+		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), leaf.bytes(at+done, min(size-done, scrubPiece)))
+	}
+	if sum != binary.BigEndian.Uint32(first) {
+		return fmt.Errorf("checksum of record %s: %w", shortKey(key), ErrCorrupt)
+	}
+	return nil
 }
 
 // scrubLimiter limits one pass to Options.ScrubBytes.

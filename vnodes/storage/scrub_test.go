@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -159,5 +161,63 @@ func scrubNow(t testing.TB, d *Disk) {
 	t.Helper()
 	if err := d.Scrub(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// watchedFile records the longest read, and calls afterStat once its size has been taken.
+type watchedFile struct {
+	*os.File
+	afterStat func()
+	longest   int
+}
+
+func watchFile(t *testing.T, path string, afterStat func()) *watchedFile {
+	t.Helper()
+	f, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = f.Close() })
+	return &watchedFile{File: f, afterStat: afterStat}
+}
+
+func (f *watchedFile) Stat() (fs.FileInfo, error) {
+	defer f.afterStat()
+	return f.File.Stat()
+}
+
+func (f *watchedFile) ReadAt(b []byte, at int64) (int, error) {
+	f.longest = max(f.longest, len(b))
+	return f.File.ReadAt(b, at)
+}
+
+// A file that a flush extends just as the scrub begins must not be taken for a truncated one.
+func TestScrubOfGrowingFile(t *testing.T) {
+	t.Parallel()
+	d, _ := scrubbed(t, Options{})
+	st := createNamed(t, d, "kv/p0000.bolt")
+	flush := func(key string, size int) {
+		if err := errors.Join(appendSync(st, write(key, strings.Repeat("v", size), 1)), d.Flush()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush("a", 4<<20) // large enough for the next flush to update in place
+	f := watchFile(t, d.path("kv/p0000.bolt"), func() { flush("b", 1) })
+	if _, changed, found, err := d.checkLive(f, nil); !changed || err != nil {
+		t.Errorf("the update was not noticed: found %v, error %v", found, err)
+	}
+}
+
+// Values can be larger than the memory that a background task may take.
+func TestScrubReadsLongValuesInPieces(t *testing.T) {
+	t.Parallel()
+	d, _ := scrubbed(t, Options{})
+	st := createNamed(t, d, "kv/p0000.bolt")
+	if err := errors.Join(appendSync(st, write("a", strings.Repeat("v", 2<<20), 1)), d.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	f := watchFile(t, d.path("kv/p0000.bolt"), func() {})
+	if _, _, found, err := d.checkLive(f, nil); found != nil || err != nil || f.longest > 256<<10 {
+		t.Errorf("read %d bytes at once: found %v, error %v", f.longest, found, err)
 	}
 }
