@@ -133,12 +133,12 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 		return nil, err
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callerKey{}, c))
-		defer cancel(nil)
-		defer c.session.Watch(op, needed, func(err *wire.Error) { cancel(err) })()
+		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), callerKey{}, c))
+		defer cancel()
+		defer c.session.Watch(op, needed, cancel)()
 		r = r.WithContext(ctx)
 		if r.Body != http.NoBody {
-			r.Body = revocableBody{r.Body, func() error { return context.Cause(ctx) }}
+			r.Body = revocableBody{r.Body, func() *wire.Error { return c.session.Allow(op, needed) }}
 		}
 		if audited(r, pattern) {
 			defer func() { c.audit(r, op, rec.status) }()
@@ -165,7 +165,7 @@ func (c *caller) audit(r *http.Request, route string, status int) {
 // begun before a revocation and completed after it.
 type revocableBody struct {
 	io.ReadCloser
-	ended func() error
+	ended func() *wire.Error
 }
 
 func (b revocableBody) Read(p []byte) (int, error) {

@@ -108,7 +108,7 @@ func TestWatchEndsWithinASecond(t *testing.T) {
 		token := users.Load().add("app", Grant{Role: Read})
 		g := &Guard{Users: func() (Users, bool) { return *users.Load(), true }, Log: slog.New(slog.DiscardHandler)}
 		revoked := make(chan time.Time, 1)
-		defer g.Session(Credentials{Token: token}).Watch("op", AnyUser(), func(*wire.Error) { revoked <- time.Now() })()
+		defer g.Session(Credentials{Token: token}).Watch("op", AnyUser(), func() { revoked <- time.Now() })()
 		removed := <-time.After(time.Minute + time.Millisecond)
 		users.Store(&Users{})
 		if took := (<-revoked).Sub(removed); took < 0 || took > time.Second/2 {

@@ -178,7 +178,7 @@ const recheck = 250 * time.Millisecond
 
 // Watch calls revoked if the caller loses the right n before stop is called. It is for
 // operations that outlast a call of Allow, such as streams. stop waits for revoked.
-func (s *Session) Watch(op string, n Need, revoked func(*wire.Error)) (stop func()) {
+func (s *Session) Watch(op string, n Need, revoked func()) (stop func()) {
 	if s.Anonymous() {
 		return func() {}
 	}
@@ -188,7 +188,7 @@ func (s *Session) Watch(op string, n Need, revoked func(*wire.Error)) (stop func
 		defer close(done)
 		for ctx.Err() == nil {
 			if err := s.Allow(op, n); err != nil && err != errNoUsers {
-				revoked(err)
+				revoked()
 				return
 			}
 			select {

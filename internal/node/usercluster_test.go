@@ -82,7 +82,7 @@ func (c *userCluster) certified(name, role string) *testCaller {
 
 func (c *userCluster) callerWith(name, token string, cfg *tls.Config) *testCaller {
 	cfg.CurvePreferences = []tls.CurveID{tls.X25519} // the cheapest: the table takes a thousand handshakes
-	transport := &http.Transport{TLSClientConfig: cfg}
+	transport := &http.Transport{TLSClientConfig: cfg, ExpectContinueTimeout: time.Minute}
 	c.t.Cleanup(transport.CloseIdleConnections)
 	return &testCaller{c.t, name, token, cfg, &http.Client{Transport: transport, Timeout: time.Minute}, c.nodes[len(c.nodes)-1].Info()}
 }

@@ -200,3 +200,28 @@ func TestAuditLogAndSecrets(t *testing.T) {
 		return err
 	}))
 }
+
+// lateBody calls before when the server first asks for it.
+type lateBody struct {
+	io.Reader
+	before func()
+}
+
+func (b lateBody) Read(p []byte) (int, error) {
+	b.before()
+	return b.Reader.Read(p)
+}
+
+func TestRevocationEndsARequestThatHasBegun(t *testing.T) {
+	t.Parallel()
+	c := newUserCluster(t, 1)
+	who := c.user(admin.UserRequest{Name: "ops", Role: "admin"})
+	body := lateBody{strings.NewReader(`{"name":"another","role":"admin"}`), sync.OnceFunc(func() {
+		if _, err := c.admin().RemoveUser(t.Context(), "ops"); err != nil {
+			t.Error(err)
+		}
+	})}
+	if res := who.request("POST", "/v1/users", body, "Expect", "100-continue"); res.StatusCode != http.StatusUnauthorized {
+		t.Errorf("status %d", res.StatusCode)
+	}
+}

@@ -1,10 +1,11 @@
 package kv
 
 import (
+	"time"
+
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
-	"time"
 )
 
 // Errors in Redis' words, which clients compare.
