@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -103,12 +102,6 @@ func (c *Clock) lead() time.Duration {
 		return time.Duration((c.last-wall)>>16+1) * time.Millisecond
 	}
 	return 0
-}
-
-// Stamp is a new stamp for the write id.
-func (c *Clock) Stamp(id uint64) (vnodes.Stamp, error) {
-	t, err := c.Now()
-	return vnodes.Stamp{Time: t, Node: c.node, ID: id}, err
 }
 
 // Now issues a time. It waits for the disk only if the ceiling is reached: on

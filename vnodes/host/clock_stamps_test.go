@@ -149,9 +149,9 @@ func TestRestartAfterAWrongClock(t *testing.T) {
 	}
 }
 
-// What counts on from something far ahead is taken and moves no clock; what comes of a
-// clock far ahead is refused.
-func TestStampsThatCountOn(t *testing.T) {
+// A write that replaces a record from the future is accepted and moves no clock. One from a clock
+// that is far ahead is refused.
+func TestFutureStampsNeedFlagAhead(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	n := w.node(1)
 	n.mustPut("b", "1") // opens the vnodes
@@ -183,7 +183,7 @@ func TestStampsThatCountOn(t *testing.T) {
 // The other replicas refuse this node's clock: what it wrote stays, just newer than what
 // it replaced, and hides nothing of what they write. The same write of another
 // coordinator takes its place; one that has replaced it meanwhile is left alone.
-func TestWritesThatAreRefusedAreStampedAnew(t *testing.T) {
+func TestRefusedWritesAreRestamped(t *testing.T) {
 	var ahead atomic.Int64
 	w := newWorld(t, 1, 1, func(n *simNode) {
 		n.tunedBy(func(c *Config) {
@@ -227,8 +227,8 @@ func TestWritesThatAreRefusedAreStampedAnew(t *testing.T) {
 	}
 }
 
-// Whoever takes a write back may be the log's writer, for which a busy vnode waits: it does
-// not wait for room in the vnode's inbox.
+// Retract must not block on the vnode's inbox: its caller may be the log's writer, which a busy
+// vnode waits for.
 func TestRetractDoesNotWaitForTheVnode(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	w.node(1).mustPut("a", "here")

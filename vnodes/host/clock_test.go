@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -211,7 +212,7 @@ func TestClockWithoutDisk(t *testing.T) {
 	disk.mu.Lock()
 	disk.err = nil
 	disk.mu.Unlock()
-	if s, err := c.Stamp(7); err != nil || s.Node != 0xff || s.ID != 7 {
+	if s, err := (&stamper{clock: c}).replicated(vnodes.Stamp{}, 7); err != nil || s.Node != 0xff || s.ID != 7 {
 		t.Fatal(s, err)
 	}
 }

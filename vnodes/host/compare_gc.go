@@ -195,11 +195,7 @@ func (gc *tombstoneGC) collectInMemory() {
 		return
 	}
 	for _, v := range gc.slots.all() {
-		s, ok := v.store.(*slotStore)
-		if !ok {
-			continue
-		}
-		if st := s.inner.Load(); st != nil {
+		if st := v.store.inner.Load(); st != nil {
 			storage.CollectTombstones(*st, gc.collectBelow(gc.identity(v.svc, v.id.partition, "")))
 		}
 	}

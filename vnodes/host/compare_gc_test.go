@@ -59,7 +59,7 @@ func TestTombstonesGoWhenAllHaveCompared(t *testing.T) {
 	}
 	w.node(1).compact(p, 3)
 	if f := w.state().watermarks[p]; f.watermark > 0 || w.node(1).tombstones(p) != 1 {
-		t.Fatalf("while a replica was down: floor %+v, %d tombstones", f, w.node(1).tombstones(p))
+		t.Fatalf("while a replica was down: watermark %+v, %d tombstones", f, w.node(1).tombstones(p))
 	}
 	w.node(3).start()
 	w.node(3).mustGet(key, "old")
@@ -68,7 +68,7 @@ func TestTombstonesGoWhenAllHaveCompared(t *testing.T) {
 	w.node(3).mustGet(key, "")
 	first := w.state().watermarks[p]
 	if first.watermark == 0 || first.reap != 0 {
-		t.Fatalf("floor %+v after the first round", first)
+		t.Fatalf("watermark %+v after the first round", first)
 	}
 	w.node(1).compact(p, 4)
 	if got := w.node(1).tombstones(p); got != 1 {
@@ -77,7 +77,7 @@ func TestTombstonesGoWhenAllHaveCompared(t *testing.T) {
 	pause(t.Context(), 2*time.Millisecond) // the next watermark has a later time
 	w.node(1).round()
 	if f := w.state().watermarks[p]; f.reap != first.watermark {
-		t.Fatalf("floor %+v after %+v", f, first)
+		t.Fatalf("watermark %+v after %+v", f, first)
 	}
 	for i := 1; i <= 3; i++ {
 		w.node(i).compact(p, 5)
@@ -131,14 +131,14 @@ func TestTombstonesInMemoryGo(t *testing.T) {
 	}
 }
 
-// What is below the watermark and lost is taken from another replica all the same.
-func TestFloorDoesNotKeepLostRecordsOut(t *testing.T) {
+// A lost record is restored from another replica even if it is below the GC watermark.
+func TestLostRecordsBelowWatermarkAreRestored(t *testing.T) {
 	w := newWorld(t, 3, 3, quickCompares)
 	key := keyIn(compareP, 0)
 	w.node(1).has(compareP, old(key, 1, "v"))
 	w.node(1).round()
 	if w.state().watermarks[compareP].watermark == 0 {
-		t.Fatal("the floor has not risen")
+		t.Fatal("the watermark has not risen")
 	}
 	b := w.node(2)
 	b.stop()
@@ -176,9 +176,9 @@ func forgetSlot(t *testing.T, n *simNode, p ring.Partition) {
 	}
 }
 
-// A watermark does not rise while somebody keeps hints, while a member cannot be asked, or
-// its clock says that the watermark lies ahead.
-func TestFloorWaits(t *testing.T) {
+// The GC watermark does not rise while a member keeps hints, is unreachable, or has a clock behind
+// it.
+func TestWatermarkWaits(t *testing.T) {
 	var behind atomic.Int64
 	w := newWorld(t, 4, 3, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) {
@@ -191,13 +191,13 @@ func TestFloorWaits(t *testing.T) {
 	behind.Store(int64(time.Hour))
 	w.node(1).round()
 	if watermark(0) > 0 {
-		t.Error("a floor rose above a member's clock")
+		t.Error("a watermark rose above a member's clock")
 	}
 	behind.Store(0)
 	w.node(4).stop() // it has no slot
 	w.node(1).round()
 	if watermark(0) > 0 {
-		t.Error("a floor rose while a member was down")
+		t.Error("a watermark rose while a member was down")
 	}
 	w.node(4).start()
 	w.node(2).stop()
@@ -214,19 +214,18 @@ func TestFloorWaits(t *testing.T) {
 	w.until("node 2 is recovering", func() bool { return w.node(2).phase(0) == serving || w.node(2).phase(0) == gone })
 	w.node(1).round()
 	if watermark(0) == 0 || watermark(compareP) > 0 {
-		t.Errorf("floors %+v while hints are kept for partition %d", w.state().watermarks, compareP)
+		t.Errorf("watermarks %+v while hints are kept for partition %d", w.state().watermarks, compareP)
 	}
 	w.net.setHook(nil)
 	w.settled()
 	w.node(1).round()
 	if watermark(compareP) == 0 {
-		t.Error("the floor has not risen when the hints were delivered")
+		t.Error("the watermark has not risen when the hints were delivered")
 	}
 }
 
-// No member stamps anything below a watermark, after a restart with its clock set back
-// neither.
-func TestFloorBindsClocks(t *testing.T) {
+// No member stamps below a GC watermark, even after a restart with its clock set back.
+func TestNoStampBelowWatermark(t *testing.T) {
 	var behind atomic.Int64
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) {
@@ -380,7 +379,7 @@ func (x *resurrection) end() {
 	x.w.node(1).compare(compareP)
 }
 
-// Whatever is lost or late on its way, however often tombstones are reaped: each key
+// Whatever is lost or late on its way, however often tombstones are collected: each key
 // ends as its newest write has left it, on every replica.
 func TestNothingResurrects(t *testing.T) {
 	var clock atomic.Int64

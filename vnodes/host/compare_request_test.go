@@ -68,7 +68,7 @@ func TestRepairReadsEveryRecord(t *testing.T) {
 		w.node(i).has(compareP, old("a", 1, "v"), old("b", 1, "v"))
 	}
 	w.node(1).has(compareP, old("b", 2, "newer"))
-	slot := w.node(2).storeOf(compareP).(*slotStore)
+	slot := w.node(2).storeOf(compareP)
 	honest := slot.inner.Load()
 	slot.inner.Store(new(storage.Store(wrongTree{*honest, w.node(1).storeOf(compareP)})))
 	if _, moved := w.node(1).compare(compareP); moved.Moved() > 0 {

@@ -30,7 +30,7 @@ func quickCompares(n *simNode) {
 }
 
 // storeOf is the store of the node's slot of p.
-func (n *simNode) storeOf(p ring.Partition) storage.Store {
+func (n *simNode) storeOf(p ring.Partition) *slotStore {
 	n.w.t.Helper()
 	m := n.m.Load()
 	v, werr := m.slots.open(m.services[wire.ServiceID("kv")], p, 0)
@@ -177,8 +177,8 @@ func TestCompareInPages(t *testing.T) {
 	w.alike(compareP, 1, 2)
 }
 
-// What is under way is left alone, and does not count as a difference.
-func TestCompareLeavesYoungRecordsAlone(t *testing.T) {
+// Writes that may be in flight do not count as differences.
+func TestCompareSkipsRecentRecords(t *testing.T) {
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) { c.SettleTime = time.Hour })
 	})
@@ -188,9 +188,8 @@ func TestCompareLeavesYoungRecordsAlone(t *testing.T) {
 	}
 }
 
-// What was missed a moment before a node came back, or somebody knew of it, is
-// compared when it is old enough.
-func TestCompareComesAgainForYoungRecords(t *testing.T) {
+// A write missed just before an urgent comparison is compared again once it is old enough.
+func TestCompareRetriesRecentRecords(t *testing.T) {
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) { c.SettleTime, c.CompareEvery = time.Second, time.Hour })
 	})
@@ -208,8 +207,8 @@ func TestCompareComesAgainForYoungRecords(t *testing.T) {
 	w.until("what is suspected is compared", func() bool { return string(b.get(suspected).body) == "v" })
 }
 
-// A repair leaves alone what may still be on its way, and has it compared later.
-func TestRepairComesAgainForYoungRecords(t *testing.T) {
+// A repair skips writes that may be in flight, and compares them later.
+func TestRepairRetriesRecentRecords(t *testing.T) {
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) { c.SettleTime, c.CompareEvery = time.Second, time.Hour })
 	})

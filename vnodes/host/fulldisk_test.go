@@ -177,8 +177,8 @@ func TestLowDiskRefusesHandoff(t *testing.T) {
 	}
 }
 
-// A node whose disk is full hands partitions on: that makes room.
-func TestFullDiskHandsOn(t *testing.T) {
+// A node whose disk is full can hand off partitions, which frees space.
+func TestFullDiskHandsOff(t *testing.T) {
 	files := make(map[*simNode]*storagetest.SpaceFS)
 	w := newWorld(t, 2, 1, withRoom(files))
 	a, b := w.node(1), w.node(2)

@@ -37,7 +37,7 @@ func TestSourceKeepsCopyUntilTargetConfirms(t *testing.T) {
 
 // The target is forced out before it has confirmed: the source's copy is the only one, and goes
 // to the node that has the slot now before it is dropped.
-func TestSourceBringsCopyToHeirOfLostTarget(t *testing.T) {
+func TestSourceRescuesOnlyCopy(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
 		t.Run(fmt.Sprint("restarted ", restarted), func(t *testing.T) {
 			w := newWorld(t, 3, 1, smallChunks)
@@ -53,7 +53,7 @@ func TestSourceBringsCopyToHeirOfLostTarget(t *testing.T) {
 				a.crash()
 			}
 			w.expel(3, 2)
-			w.until("the heir serves", func() bool { return w.node(2).put(keyIn(p, 50), "value50").code == wire.OK })
+			w.until("the successor serves", func() bool { return w.node(2).put(keyIn(p, 50), "value50").code == wire.OK })
 			if restarted {
 				a.start()
 			}

@@ -139,7 +139,7 @@ func TestTargetCrashesInActivation(t *testing.T) {
 
 // The target serves before the note of the session has gone: a crash in between leaves
 // what was written since where it is, also with metadata of before.
-func TestTargetCrashesBeforeItForgets(t *testing.T) {
+func TestTargetCrashesBeforeNoteIsDeleted(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprint("old metadata ", old), func(t *testing.T) {
 			w, _, b := crashWorld(t)
@@ -166,7 +166,7 @@ func TestTargetCrashesBeforeItForgets(t *testing.T) {
 
 // An empty slot would be made empty again by the next start: its note has gone before
 // the gate opens.
-func TestEmptyArrivalIsForgottenFirst(t *testing.T) {
+func TestEmptyHandoffDeletesNoteFirst(t *testing.T) {
 	for records, want := range map[int64]bool{0: true, 1: false} {
 		n := SessionNote{Digests: map[string]storage.Digest{"kv": {Records: records}, "other": {Records: 7}}}
 		if got := n.bringsEmpty(); got != want {
@@ -244,7 +244,7 @@ func TestTargetCrashesAfterActivation(t *testing.T) {
 
 // A session was aborted while its ready target was down, and another one moved the
 // partition to the same node: what the first one staged stays out.
-func TestAbortedArrivalStaysOut(t *testing.T) {
+func TestAbortedStagingIsNotInstalled(t *testing.T) {
 	for _, forgotten := range []bool{false, true} {
 		t.Run(fmt.Sprint("forgotten ", forgotten), func(t *testing.T) {
 			w, a, b := crashWorld(t)

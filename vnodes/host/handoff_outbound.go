@@ -137,7 +137,7 @@ func (h *outbound) open(ctx context.Context) error {
 				h.forget()
 				return werr
 			}
-			awaitFlush(v.store)
+			v.store.awaitFlush()
 			h.source.pacer.count(ctx, v.store)
 			h.parts = append(h.parts, &part{v: v, tail: v.follow(), taken: make(map[string]struct{})})
 		}

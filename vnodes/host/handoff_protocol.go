@@ -10,7 +10,7 @@ import (
 //
 //	sender                                  receiver
 //	request OpHandoff  handoffOpen (JSON)   OK, or why not
-//	chunk   OpHandoff  writes of a service  OK when they are durable
+//	chunk   OpHandoff  writes of a service  OK when they are durable; if staged, when written
 //	…
 //	request OpHandoff  handoffEnd (JSON), FlagLast
 //	                                        OK (READY) when all is verified and noted durably

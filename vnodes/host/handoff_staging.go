@@ -26,7 +26,7 @@ type staged struct {
 	noteDeleted <-chan error // otherwise: yields when the note is deleted
 
 	mu     sync.Mutex
-	keys   map[string][]byte // the highest durable key, by service
+	keys   map[string][]byte // the highest key written, by service
 	failed error             // of a write; the session cannot resume then
 }
 
@@ -34,7 +34,7 @@ func newStaged(s Session) *staged {
 	return &staged{session: s, stores: make(map[string]storage.Store), keys: make(map[string][]byte), unseal: func() {}}
 }
 
-// wrote records that the records up to key are durable, or that writing them failed.
+// wrote records that the records up to key are written, or that writing them failed.
 func (s *staged) wrote(service string, key []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,7 +58,7 @@ func (s *staged) finish() error {
 	return s.sync()
 }
 
-// sync waits until all that was appended is durable.
+// sync waits for pending appends. They survive a restart only after finish.
 func (s *staged) sync() error {
 	var errs []error
 	for _, st := range s.stores {

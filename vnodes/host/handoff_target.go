@@ -37,7 +37,7 @@ type receiver struct {
 // receive serves a handoff stream.
 func (ht *handoffTarget) receive(ctx context.Context, answer *answerer, first *wire.Frame) {
 	rc := &receiver{target: ht, p: ring.Partition(first.Partition), services: make(map[uint32]*service)}
-	if err := rc.begin(ctx, answer.st, first); err != nil {
+	if err := rc.begin(ctx, first); err != nil {
 		answer.fail(first, err)
 		return
 	}
@@ -82,7 +82,7 @@ func (ht *handoffTarget) receive(ctx context.Context, answer *answerer, first *w
 }
 
 // begin reads and checks what the stream is for.
-func (rc *receiver) begin(ctx context.Context, st Stream, first *wire.Frame) error {
+func (rc *receiver) begin(ctx context.Context, first *wire.Frame) error {
 	if err := json.Unmarshal(first.Body, &rc.open); err != nil {
 		return wire.Errorf(wire.BadRequest, "handoff: %v", err)
 	}
@@ -236,12 +236,6 @@ func (rc *receiver) records(f *wire.Frame) (*service, []storage.Write, error) {
 		rc.target.stamps.observe(svc, writes[i].Record.Stamp.Time)
 	}
 	return svc, writes, rc.passed(wire.TargetChunk)
-}
-
-func appendWait(st storage.Store, writes []storage.Write) error {
-	done := make(chan error, 1)
-	st.Append(writes, func(err error) { done <- err })
-	return <-done
 }
 
 // merge merges a chunk into this node's own slot, or its hint store for another.

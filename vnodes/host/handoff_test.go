@@ -341,7 +341,7 @@ func TestTailBegunDuringAppend(t *testing.T) {
 	}
 	v := &vnode{svc: new(service), tails: make(map[*tail]struct{})}
 	followed := &followedStore{Store: st, v: v}
-	v.store = followed
+	v.store = openSlotStore(followed)
 	v.append([]storage.Write{{Key: []byte("k"), Record: vnodes.Record{Stamp: vnodes.Stamp{Time: 1}}}}, func(error) {})
 	if _, ok := followed.tail.take()["k"]; !ok {
 		t.Error("the tail has missed the record")

@@ -16,7 +16,7 @@ func (n *simNode) insist(op wire.Op, key, body string, owner int) (value string)
 	n.w.t.Helper()
 	var got answer
 	n.w.until(fmt.Sprintf("node %s stands in for %d", n.id, owner), func() bool {
-		got = n.standIn(op, key, body, owner)
+		got = n.asFallback(op, key, body, owner)
 		return got.code == wire.OK
 	})
 	return string(got.body[min(8, len(got.body)):])
@@ -39,7 +39,7 @@ func twoFallbacks(t *testing.T, change ...func(*simNode)) (w *world, key string)
 func TestSecondFallbackAsksTheFirst(t *testing.T) {
 	w, key := twoFallbacks(t)
 	for _, op := range []wire.Op{wire.OpCommand, wire.OpRead} {
-		got := w.node(3).standIn(op, key, "put second", 1)
+		got := w.node(3).asFallback(op, key, "put second", 1)
 		if text := string(got.body); got.code != wire.Unavailable || !strings.Contains(text, string(nodeID(2))) || !strings.Contains(text, "--accept-loss") {
 			t.Errorf("operation %d while node 2 is down: %v", op, got)
 		}
@@ -77,10 +77,10 @@ func TestSecondFallbackStampsAboveTheFirst(t *testing.T) {
 	w.node(1).mustGet(key, "second")
 }
 
-// A node that is to do without what others may hold stands in without asking twice.
+// With AcceptLoss a fallback serves although an earlier holder is unreachable.
 func TestSecondFallbackAcceptsLoss(t *testing.T) {
 	w, key := twoFallbacks(t, func(n *simNode) { n.tune = func(c *Config) { c.AcceptLoss = n.id == nodeID(3) } })
-	if got := w.node(3).standIn(wire.OpCommand, key, "put second", 1); got.code != wire.OK {
+	if got := w.node(3).asFallback(wire.OpCommand, key, "put second", 1); got.code != wire.OK {
 		t.Error(got)
 	}
 	w.node(2).start()
@@ -95,7 +95,7 @@ func TestRestartedFallbackAsksAgain(t *testing.T) {
 	w.node(3).stop()
 	w.node(4).stop()
 	w.node(2).start()
-	if got := w.node(2).standIn(wire.OpRead, key, "", 1); got.code != wire.Unavailable {
+	if got := w.node(2).asFallback(wire.OpRead, key, "", 1); got.code != wire.Unavailable {
 		t.Errorf("with nobody to ask: %v", got)
 	}
 	w.node(3).start()
@@ -155,7 +155,7 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 		readers.Go(func() {
 			for pause(t.Context(), time.Millisecond) && !over.Load() {
 				before := acked.Load()
-				got := w.node(n).standIn(wire.OpRead, key, "", 1)
+				got := w.node(n).asFallback(wire.OpRead, key, "", 1)
 				var version int64
 				if got.code != wire.OK {
 					continue
@@ -169,7 +169,7 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 	version, turns := int64(0), 0
 	w.until("each has had five turns", func() bool {
 		version++
-		if got := w.node(2+turns%2).standIn(wire.OpCommand, key, fmt.Sprint("put ", version), 1); got.code == wire.OK {
+		if got := w.node(2+turns%2).asFallback(wire.OpCommand, key, fmt.Sprint("put ", version), 1); got.code == wire.OK {
 			acked.Store(version)
 			turns++
 		}
@@ -182,9 +182,9 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 	w.node(1).mustGet(key, fmt.Sprint(acked.Load()))
 }
 
-// What fallbacks have stamped ahead of all clocks moves nobody's: not that of the next
-// fallback, nor the owner's, nor that of a fallback that restarts.
-func TestStandInStampsMoveNoClock(t *testing.T) {
+// A fallback's stamps, which are ahead, move no clock: not the next fallback's, the owner's, or its
+// own after a restart.
+func TestFallbackStampsMoveNoClock(t *testing.T) {
 	w, key := twoFallbacks(t)
 	check := func(when string) {
 		t.Helper()
@@ -212,9 +212,9 @@ func TestStandInStampsMoveNoClock(t *testing.T) {
 	w.node(4).mustGet(key, "third")
 }
 
-// An owner goes on when the clocks have nearly overtaken what fallbacks have stamped,
-// also when it restarts meanwhile: what it writes above that, the next one stamps above.
-func TestOwnerGoesOnWhenClocksHaveOvertaken(t *testing.T) {
+// An owner serves only when the clocks have nearly reached its fallbacks' stamps, even across a
+// restart, so that the next fallback stamps above the owner's writes.
+func TestOwnerWaitsOutFallbackStamps(t *testing.T) {
 	w, key := twoFallbacks(t)
 	w.node(2).start()
 	w.node(2).insist(wire.OpCommand, key, "put again", 1)

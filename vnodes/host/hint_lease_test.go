@@ -12,8 +12,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// standIn asks the node for an operation as the fallback of owner.
-func (n *simNode) standIn(op wire.Op, key, body string, owner int) answer {
+// asFallback asks the node for an operation as the fallback of owner.
+func (n *simNode) asFallback(op wire.Op, key, body string, owner int) answer {
 	r := request(op, n.w.ring(), "kv", key, body)
 	r.Flags, r.For = wire.FlagFallback, string(nodeID(owner))
 	return n.ask(r)
@@ -40,26 +40,25 @@ func cutOffWorld(t *testing.T, n int) (w *world, cut *atomic.Bool) {
 	return w, cut
 }
 
-// stoodInWorld is a cutOffWorld of three in which node 1, which is cut off, has "old"
+// fallbackWorld is a cutOffWorld of three in which node 1, which is cut off, has "old"
 // under key and node 2 has taken "new" in its place.
-func stoodInWorld(t *testing.T) (w *world, cut *atomic.Bool, key string) {
+func fallbackWorld(t *testing.T) (w *world, cut *atomic.Bool, key string) {
 	t.Helper()
 	w, cut = cutOffWorld(t, 3)
 	key = keyIn(1, 0)
 	w.node(1).mustPut(key, "old")
 	cut.Store(true)
-	if got := w.node(2).standIn(wire.OpCommand, key, "put new", 1); got.code != wire.OK {
+	if got := w.node(2).asFallback(wire.OpCommand, key, "put new", 1); got.code != wire.OK {
 		t.Fatal(got)
 	}
 	return w, cut, key
 }
 
-// Nobody stands in for an owner that answers: neither to the fallback nor to any
-// member that is asked to note it.
-func TestNobodyStandsInForWhoAnswers(t *testing.T) {
+// An exclusive lease is refused if the fallback or any member that it asks can reach the owner.
+func TestNoLeaseWhileOwnerAnswers(t *testing.T) {
 	const p = 1
 	w, cut := cutOffWorld(t, 3)
-	if got := w.node(2).standIn(wire.OpCommand, keyIn(p, 0), "put x", 1); got.code != wire.OwnerUp {
+	if got := w.node(2).asFallback(wire.OpCommand, keyIn(p, 0), "put x", 1); got.code != wire.OwnerUp {
 		t.Errorf("the fallback reaches the owner: %v", got)
 	}
 	w.net.setHook(func(f *passing) treatment {
@@ -68,7 +67,7 @@ func TestNobodyStandsInForWhoAnswers(t *testing.T) {
 		}
 		return deliver
 	})
-	if got := w.node(2).standIn(wire.OpCommand, keyIn(p, 0), "put x", 1); got.code != wire.OwnerUp || !strings.Contains(string(got.body), string(nodeID(1))) {
+	if got := w.node(2).asFallback(wire.OpCommand, keyIn(p, 0), "put x", 1); got.code != wire.OwnerUp || !strings.Contains(string(got.body), string(nodeID(1))) {
 		t.Errorf("another member reaches the owner: %v", got)
 	}
 	w.net.setHook(nil)
@@ -78,26 +77,25 @@ func TestNobodyStandsInForWhoAnswers(t *testing.T) {
 
 // With one replica a fallback takes nothing unless a majority of the other members
 // has noted it: the owner could not find out.
-func TestStandInNeedsAMajority(t *testing.T) {
+func TestExclusiveLeaseNeedsAMajority(t *testing.T) {
 	const p = 1
 	w := newWorld(t, 3, 1)
 	w.node(1).stop()
 	w.node(3).stop()
-	if got := w.node(2).standIn(wire.OpCommand, keyIn(p, 0), "put x", 1); got.code != wire.Unavailable || !strings.Contains(string(got.body), "1 of 2") {
+	if got := w.node(2).asFallback(wire.OpCommand, keyIn(p, 0), "put x", 1); got.code != wire.Unavailable || !strings.Contains(string(got.body), "1 of 2") {
 		t.Errorf("%v", got)
 	}
 	w.node(3).start()
 	w.until("the third node has noted it", func() bool {
-		return w.node(2).standIn(wire.OpCommand, keyIn(p, 0), "put x", 1).code == wire.OK
+		return w.node(2).asFallback(wire.OpCommand, keyIn(p, 0), "put x", 1).code == wire.OK
 	})
 	w.node(1).start()
 	w.settled()
 	w.node(1).mustGet(keyIn(p, 0), "x")
 }
 
-// A holder's clock was an hour ahead when it noted its first lease, and is right now: the
-// others take what it notes since for newer.
-func TestClaimsOfHolderWhoseClockWasSetBack(t *testing.T) {
+// A holder took its first lease with a clock an hour ahead. Its later leases still count as newer.
+func TestLeaseAfterClockIsSetBack(t *testing.T) {
 	var ahead atomic.Int64
 	w := newWorld(t, 3, 1, func(n *simNode) {
 		n.tune = func(c *Config) {
@@ -124,8 +122,8 @@ func TestClaimsOfHolderWhoseClockWasSetBack(t *testing.T) {
 	w.node(1).mustGet(keyIn(1, 0), "kept")
 }
 
-// All nodes restart and the holder does not come back: the others know of it, and the
-// owner says so instead of what it had. Told to do without, it answers that.
+// All nodes but the holder restart. The owner learns of the lease and is unavailable rather than
+// stale, unless it runs with AcceptLoss.
 func TestAllRestartWithoutTheHolder(t *testing.T) {
 	const p = 1
 	accept := false
@@ -135,7 +133,7 @@ func TestAllRestartWithoutTheHolder(t *testing.T) {
 	key := keyIn(p, 0)
 	w.node(1).mustPut(key, "old")
 	w.node(1).stop()
-	if got := w.node(2).standIn(wire.OpCommand, key, "put new", 1); got.code != wire.OK {
+	if got := w.node(2).asFallback(wire.OpCommand, key, "put new", 1); got.code != wire.OK {
 		t.Fatal(got)
 	}
 	if !w.node(3).m.Load().Held(nodeID(1), wire.ServiceID("kv"), p) {
@@ -168,10 +166,10 @@ func TestAllRestartWithoutTheHolder(t *testing.T) {
 	w.node(1).mustGet(key, "new")
 }
 
-// An owner that was cut off and has not noticed asks before it answers what a member
-// passes on that knows of a holder, however late the holder itself comes.
+// An owner that was cut off polls for hints before it answers a request forwarded by a member that
+// knows of a lease.
 func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
-	w, cut, key := stoodInWorld(t)
+	w, cut, key := fallbackWorld(t)
 	w.net.setHook(func(f *passing) treatment { // its questions pass, nothing else does
 		if (f.from == nodeID(1) || f.to == nodeID(1)) && (f.opened != wire.OpHintsFor || f.from != nodeID(1)) {
 			return sever
@@ -196,7 +194,7 @@ func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
 
 // A holder tells the owner of itself when it reaches it again, before it delivers.
 func TestOwnerHearsOfHolderWhenItIsBack(t *testing.T) {
-	w, cut, key := stoodInWorld(t)
+	w, cut, key := fallbackWorld(t)
 	w.net.setHook(func(f *passing) treatment {
 		if f.opened == wire.OpHandoff {
 			return sever
@@ -213,9 +211,8 @@ func TestOwnerHearsOfHolderWhenItIsBack(t *testing.T) {
 	w.node(1).mustGet(key, "new")
 }
 
-// A node that has not run for a while asks the others before it answers anything for
-// a slot with one replica.
-func TestOwnerThatDidNotRunAsks(t *testing.T) {
+// After a pause a node polls the members before it answers for a slot with one replica.
+func TestPausedOwnerPollsForHints(t *testing.T) {
 	const p = 1
 	w := newWorld(t, 2, 1)
 	w.node(1).mustPut(keyIn(p, 0), "old")
@@ -252,7 +249,7 @@ func TestFallbackStampsAboveTheOwner(t *testing.T) {
 	w.node(1).mustPut(key, "old")
 	w.node(1).stop()
 	for _, value := range []string{"new", "newer", "newest"} {
-		if got := w.node(2).standIn(wire.OpCommand, key, "put "+value, 1); got.code != wire.OK {
+		if got := w.node(2).asFallback(wire.OpCommand, key, "put "+value, 1); got.code != wire.OK {
 			t.Fatal(got)
 		}
 	}
@@ -282,16 +279,15 @@ func TestHolderThatHasLeftIsForgotten(t *testing.T) {
 	w.node(1).mustGet(keyIn(p, 0), "")
 }
 
-// An owner that is told again and again of a holder which takes requests and answers
-// none says so, or serves if it is to do without.
-func TestDoubtsWithoutEnd(t *testing.T) {
+// An owner that keeps being told of a hung holder is unavailable, or serves with AcceptLoss.
+func TestRepeatedLeaseOfHungHolder(t *testing.T) {
 	for _, accept := range []bool{false, true} {
 		t.Run(fmt.Sprint("accept loss ", accept), func(t *testing.T) {
 			w := newWorld(t, 3, 1, func(n *simNode) { n.tunedBy(func(c *Config) { c.AcceptLoss = accept }) })
 			key := keyIn(1, 0)
 			w.node(1).mustPut(key, "old")
 			w.node(1).stop()
-			if got := w.node(2).standIn(wire.OpCommand, key, "put new", 1); got.code != wire.OK {
+			if got := w.node(2).asFallback(wire.OpCommand, key, "put new", 1); got.code != wire.OK {
 				t.Fatal(got)
 			}
 			w.net.setHook(func(f *passing) treatment {
@@ -314,9 +310,8 @@ func TestDoubtsWithoutEnd(t *testing.T) {
 	}
 }
 
-// A node that has not run, and finds nobody when it does again, does not take that for
-// having asked.
-func TestOwnerThatDidNotRunAndReachesNobody(t *testing.T) {
+// After a pause, a poll that reaches no member does not release the slots.
+func TestPausedOwnerReachesNoMember(t *testing.T) {
 	var alone atomic.Bool
 	w := newWorld(t, 3, 1, func(n *simNode) {
 		n.tune = func(c *Config) {
@@ -343,22 +338,22 @@ func TestOwnerThatDidNotRunAndReachesNobody(t *testing.T) {
 	w.until("it answers when it has asked", func() bool { return w.node(1).get(key).code == wire.OK })
 }
 
-// Who comes when the node closes is told so, however many they are.
-func TestClaimsWhileClosing(t *testing.T) {
+// Every lease request to a closed node is refused.
+func TestLeasesWhileClosing(t *testing.T) {
 	w := newWorld(t, 2, 1)
 	m := w.node(1).m.Load()
 	id := vnodeID{service: wire.ServiceID("kv"), partition: 1, fallback: nodeID(2)}
 	w.node(1).stop()
 	for range 3 {
 		if err := m.fallbacks.awaitLease(id); !errors.Is(err, &wire.Error{Code: wire.ShuttingDown}) {
-			t.Errorf("a claim of a node that is closed: %v", err)
+			t.Errorf("a lease of a node that is closed: %v", err)
 		}
 	}
 }
 
-// While the gate of a slot that has come into doubt is made anew, reads wait for that: the
-// gate of before would let them see what the slot had.
-func TestReadsWaitForTheGateOfADoubt(t *testing.T) {
+// Once hints may exist for a slot, reads wait for its new gate: the old one would admit stale
+// reads.
+func TestReadsWaitForGateRefresh(t *testing.T) {
 	w := newWorld(t, 2, 1)
 	n, key := w.node(1), keyIn(1, 0)
 	n.mustPut(key, "old")

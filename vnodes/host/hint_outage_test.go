@@ -143,9 +143,9 @@ func TestRandomOutages(t *testing.T) {
 	w.settled()
 	one.end()
 	all.end()
-	if one.stoodIn.Load() == 0 {
+	if one.fallbackWrites.Load() == 0 {
 		t.Error("no fallback has taken a write")
 	}
 	t.Logf("%d times all nodes were down; %d and %d writes, %d of them by fallbacks, %d and %d reads", o.all,
-		one.writes.Load(), all.writes.Load(), one.stoodIn.Load(), one.reads.Load(), all.reads.Load())
+		one.writes.Load(), all.writes.Load(), one.fallbackWrites.Load(), one.reads.Load(), all.reads.Load())
 }

@@ -41,10 +41,9 @@ func (n *simNode) takesNewest(key string, release func()) {
 	n.mustGet(key, "newest")
 }
 
-// The source dies with its proposal noted, and another node stands in for it. What that has
-// taken comes before the new owner answers; or before the source hands the slot over, if
-// nothing has come of the proposal.
-func TestStandInForSourceThatHasProposed(t *testing.T) {
+// The source crashes with its proposal journaled, and a fallback takes writes. They arrive before
+// the new owner answers or, if the proposal was lost, before the source hands off.
+func TestFallbackForSourceThatHasProposed(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		t.Run(fmt.Sprint("committed ", committed), func(t *testing.T) {
 			w, a, owner := crashWorld(t)
@@ -75,7 +74,7 @@ func TestStandInForSourceThatHasProposed(t *testing.T) {
 // taken for it meanwhile, also if that is with the new owner itself.
 func TestForcedSlotWaitsForFormerOwnersHints(t *testing.T) {
 	for _, successor := range []int{2, 3} {
-		t.Run(fmt.Sprint("heir ", successor), func(t *testing.T) {
+		t.Run(fmt.Sprint("successor ", successor), func(t *testing.T) {
 			w := newWorld(t, 3, 1)
 			key := keyIn(1, 0)
 			w.node(1).mustPut(key, "old")

@@ -195,8 +195,8 @@ func TestReplicaDoesNotWaitForSilentHolder(t *testing.T) {
 	a.mustGet(keyIn(p, 0), "newer")
 }
 
-// Who keeps hints that a quorum has counted is known to all, for as long as it does: also
-// when it is down, has been started again, or has handed them on.
+// All members know a holder of hints that a quorum has counted, also while it is down, after its
+// restart, and after it hands them over.
 func TestCountedHintsAreNoted(t *testing.T) {
 	w := newWorld(t, 3, 2)
 	const p = 1
@@ -254,7 +254,7 @@ func TestLeaverHandsHintsOver(t *testing.T) {
 
 // The first node that a leaver offers its hints to does not take them: it has not got the
 // service. The next one does.
-func TestLeaverFindsAnotherKeeper(t *testing.T) {
+func TestLeaverFindsAnotherHolder(t *testing.T) {
 	w := newWorld(t, 4, 1, func(n *simNode) {
 		if n.id == nodeID(3) {
 			n.services = []vnodes.Service{simService("other", 0)}

@@ -28,9 +28,8 @@ func (w *world) join(i int) {
 	w.node(i).start()
 }
 
-// Nodes that join after a lease was told learn of it from whoever has noted it, and an
-// owner that meets nobody else hears of it from them.
-func TestNewcomersLearnWhoHolds(t *testing.T) {
+// Nodes that join later copy the existing leases, and report them to the owner.
+func TestNewcomersLearnLeases(t *testing.T) {
 	w, key := joiningWorld(t)
 	w.net.setHook(func(f *passing) treatment {
 		if f.opened == wire.OpHolds {
@@ -73,7 +72,7 @@ func TestNewcomersDoNotCount(t *testing.T) {
 	w.join(5)
 	w.node(2).stop()
 	w.node(3).stop()
-	if got := w.node(4).standIn(wire.OpCommand, key, "put second", 1); got.code != wire.Unavailable {
+	if got := w.node(4).asFallback(wire.OpCommand, key, "put second", 1); got.code != wire.Unavailable {
 		t.Errorf("a newcomer stands in with another newcomer: %v", got)
 	}
 	w.node(1).start()
@@ -104,7 +103,7 @@ func TestNewcomersDoNotCount(t *testing.T) {
 	w.until("it has them again", func() bool { return !w.node(3).m.Load().holders.isNewcomer() })
 }
 
-// What is learned does not take the place of what is newer, nor of this node's own.
+// A copied lease replaces neither a newer one nor this node's own.
 func TestLearnedNotes(t *testing.T) {
 	h, err := newHolders(MemoryJournal())
 	if err != nil {

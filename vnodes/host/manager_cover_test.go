@@ -62,7 +62,7 @@ func TestCover(t *testing.T) {
 	}
 }
 
-// Whose part cannot be had, and why.
+// The errors of a coverage call that a vnode cannot answer.
 func TestCoverRefused(t *testing.T) {
 	w := newWorld(t, 2, 1, func(n *simNode) {
 		n.services = append(n.services, vnodes.Service{Name: "plain", New: func(ring.Partition) vnodes.Vnode { return plain{} }})

@@ -55,7 +55,7 @@ func TestKillDuringRepair(t *testing.T) {
 		t.Run(string(step), func(t *testing.T) {
 			w := repairWorld(t, 3)
 			n := w.node(2)
-			places := boltPlaces(t, n.checkpointed())
+			places := boltPlaces(t, n.flushed())
 			stop := w.readers()
 			n.stop()
 			quick := n.tune
@@ -85,7 +85,7 @@ func TestKillDuringRepair(t *testing.T) {
 func TestEffectsDuringRepair(t *testing.T) {
 	w := repairWorld(t, 3)
 	n := w.node(2)
-	places := boltPlaces(t, n.checkpointed())
+	places := boltPlaces(t, n.flushed())
 	n.stop()
 	quick := n.tune
 	reached := n.killAt(wire.RepairSalvaged)
@@ -116,7 +116,7 @@ func TestTwoCopiesDamaged(t *testing.T) {
 	}
 	for _, i := range []int{2, 3} {
 		n := w.node(i)
-		places := boltPlaces(t, n.checkpointed())
+		places := boltPlaces(t, n.flushed())
 		n.stop()
 		storagetest.FlipBit(t, n.slotPath(repairP), places["value"])
 	}
@@ -140,7 +140,7 @@ func TestAllCopiesDamaged(t *testing.T) {
 	w := repairWorld(t, 3)
 	for i := 1; i <= 3; i++ {
 		n := w.node(i)
-		places := boltPlaces(t, n.checkpointed())
+		places := boltPlaces(t, n.flushed())
 		n.stop()
 		storagetest.FlipBit(t, n.slotPath(repairP), places["meta"])
 	}
@@ -177,7 +177,7 @@ func TestRingChangesDuringRepair(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			w := repairWorld(t, 4)
 			n := w.node(2)
-			places := boltPlaces(t, n.checkpointed())
+			places := boltPlaces(t, n.flushed())
 			stop := w.readers()
 			var once atomic.Bool
 			begun := make(chan struct{})
@@ -215,7 +215,7 @@ func TestReplicaGoesDuringRepair(t *testing.T) {
 	w := newWorld(t, 3, 2, quickRepairs)
 	w.replicate(repairP, repairRecords)
 	n := w.node(1)
-	places := boltPlaces(t, n.checkpointed())
+	places := boltPlaces(t, n.flushed())
 	var blocked atomic.Bool
 	blocked.Store(true)
 	begun := make(chan struct{})
@@ -243,12 +243,12 @@ func TestReplicaGoesDuringRepair(t *testing.T) {
 	n.heals(1)
 }
 
-// Damage that nobody has noticed is, before the other replica goes.
+// Dropping a replica first detects unnoticed damage in the one that remains.
 func TestReplicaGoesFromDamagedOne(t *testing.T) {
 	w := newWorld(t, 3, 2, quickRepairs)
 	w.replicate(repairP, repairRecords)
 	n := w.node(1)
-	places := boltPlaces(t, n.checkpointed())
+	places := boltPlaces(t, n.flushed())
 	w.replicate(repairP, repairRecords) // newer versions are in the tables: nobody reads the file
 	storagetest.FlipBit(t, n.slotPath(repairP), places["value"])
 	w.do(drop(repairP, 1, 2))

@@ -79,7 +79,7 @@ func (f *faults) reporter(current func() *vnode) func(*slotStore, error) {
 	return func(st *slotStore, err error) {
 		f.report(report{name: st.name, err: err, still: func() bool {
 			v := current()
-			return v != nil && v.store == storage.Store(st)
+			return v != nil && v.store == st
 		}})
 	}
 }

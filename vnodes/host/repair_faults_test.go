@@ -9,13 +9,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// Damage that the scrub has found is told as soon as its pass has ended, also while
-// what was found before is being seen to.
-func TestFaultIsToldBeforeItIsSeenTo(t *testing.T) {
+// Damage is listed as soon as the scrub pass ends, even while earlier reports are being handled.
+func TestFaultIsListedBeforeItIsHandled(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	n := w.node(1)
 	n.fill(repairP, 20)
-	places := boltPlaces(t, n.checkpointed())
+	places := boltPlaces(t, n.flushed())
 	m := n.m.Load()
 	seeing, reopenIfReady := make(chan struct{}), make(chan struct{})
 	var asked atomic.Bool

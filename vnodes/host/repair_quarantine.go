@@ -28,9 +28,7 @@ func (rb *rebuilder) quarantine(x *rebuild) (gone bool, err error) {
 	}
 	if v != nil {
 		v.stop()
-		if st, ok := v.store.(*slotStore); ok {
-			st.retire()
-		}
+		v.store.retire()
 	}
 	if err := errors.Join(rb.journalStage(x, repairAside), rb.failpoint(wire.RepairNoted)); err != nil {
 		return false, err

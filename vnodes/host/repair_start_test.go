@@ -98,7 +98,7 @@ func TestOneReplicaIsDamaged(t *testing.T) {
 		n.mustPut(keyIn(repairP, i), repairValue(i))
 	}
 	n.mustPut(keyIn(repairP+1, 0), "beside")
-	places := boltPlaces(t, n.checkpointed())
+	places := boltPlaces(t, n.flushed())
 	storagetest.FlipBit(t, n.slotPath(repairP), places["value"])
 	scrubNow(t, n.m.Load().disk)
 	w.until("it is known", func() bool { return len(n.m.Load().Faults()) == 1 })

@@ -143,9 +143,9 @@ func boltPlaces(t *testing.T, content []byte) map[string]int {
 	return places
 }
 
-// checkpointed writes the records of a node to its files, in two steps, so that
+// flushed writes the records of a node to its files, in two steps, so that
 // the two metas differ in what they lead to.
-func (n *simNode) checkpointed() []byte {
+func (n *simNode) flushed() []byte {
 	n.w.t.Helper()
 	if err := n.m.Load().disk.Flush(); err != nil {
 		n.w.t.Fatal(err)
@@ -159,11 +159,11 @@ func TestFlippedBitInFileHeals(t *testing.T) {
 	for _, running := range []bool{false, true} {
 		w := repairWorld(t, 3)
 		n := w.node(2)
-		n.checkpointed()
+		n.flushed()
 		w.replicate(repairP, repairRecords/2) // once more: pages become free
-		places := boltPlaces(t, n.checkpointed())
+		places := boltPlaces(t, n.flushed())
 		for what := range places {
-			at, was := boltPlaces(t, n.checkpointed())[what], n.m.Load().FaultCounts().Rebuilt
+			at, was := boltPlaces(t, n.flushed())[what], n.m.Load().FaultCounts().Rebuilt
 			t.Logf("%s at %d, running %v", what, at, running)
 			hurts := int64(1)
 			if what == "free page" {

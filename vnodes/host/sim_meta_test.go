@@ -143,7 +143,7 @@ func (v *view) Raise(_ context.Context, rises []WatermarkRise, asked []ring.Node
 		for _, r := range rises {
 			moving := slices.ContainsFunc(s.open, func(o Session) bool { return o.Partition == r.Partition })
 			if f := &s.watermarks[r.Partition]; !moving && s.ring.Gen(r.Partition) == r.Gen && r.Time > f.watermark {
-				*f = simFloor{watermark: r.Time, reap: f.watermark}
+				*f = simWatermark{watermark: r.Time, reap: f.watermark}
 			}
 		}
 		return nil

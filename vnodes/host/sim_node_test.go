@@ -154,7 +154,7 @@ func freeze(m *Manager) (thaw func()) {
 		l.Lock()
 	}
 	var undo []func()
-	var stores []storage.Store
+	var stores []*slotStore
 	for _, svc := range m.services {
 		for p := range svc.vnodes {
 			if v := svc.vnodes[p].Load(); v != nil {
@@ -166,9 +166,7 @@ func freeze(m *Manager) (thaw func()) {
 		stores = append(stores, v.store)
 	}
 	for _, st := range stores {
-		if s, ok := st.(*slotStore); ok {
-			s.mu.Lock() // no file is made meanwhile
-		}
+		st.mu.Lock() // no file is made meanwhile
 	}
 	if m.disk != nil {
 		undo = append(undo, m.disk.Freeze())
@@ -179,9 +177,7 @@ func freeze(m *Manager) (thaw func()) {
 			u()
 		}
 		for _, st := range stores {
-			if s, ok := st.(*slotStore); ok {
-				s.mu.Unlock()
-			}
+			st.mu.Unlock()
 		}
 		for _, l := range locks {
 			l.Unlock()

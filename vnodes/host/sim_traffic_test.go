@@ -17,17 +17,17 @@ import (
 // traffic writes and reads keys without pause, as a router would, and notes what
 // must never happen: an acknowledged write that is not read afterwards.
 type traffic struct {
-	w       *world
-	service string
-	n       int
-	hints   bool // as a router does when a node is down: hints are kept, and a fallback stands in for a single replica
-	keys    []string
-	acked   []atomic.Int64 // by key: the newest version acknowledged
-	writes  atomic.Int64
-	reads   atomic.Int64
-	stoodIn atomic.Int64 // writes that a fallback has taken
-	stop    context.CancelFunc
-	running sync.WaitGroup
+	w              *world
+	service        string
+	n              int
+	hints          bool // as a router does when a node is down: hints are kept, and a fallback stands in for a single replica
+	keys           []string
+	acked          []atomic.Int64 // by key: the newest version acknowledged
+	writes         atomic.Int64
+	reads          atomic.Int64
+	fallbackWrites atomic.Int64 // writes that a fallback has taken
+	stop           context.CancelFunc
+	running        sync.WaitGroup
 
 	mu    sync.Mutex
 	wrong []string
@@ -131,7 +131,7 @@ func (tr *traffic) tryPut(k int, version int64, id uint64) bool {
 		return false
 	}
 	if req.For != "" {
-		tr.stoodIn.Add(1)
+		tr.fallbackWrites.Add(1)
 	}
 	got := 1
 	for i, s := range slots {

@@ -33,11 +33,11 @@ type simState struct {
 	open  []Session
 	ended map[string]bool // committed or not, by session id
 
-	watermarks [simQ]simFloor
+	watermarks [simQ]simWatermark
 }
 
-// simFloor is a partition's watermark, and what it was before.
-type simFloor struct{ watermark, reap uint64 }
+// simWatermark is a partition's watermark, and what it was before.
+type simWatermark struct{ watermark, reap uint64 }
 
 // fate is what becomes of a proposal.
 type fate int

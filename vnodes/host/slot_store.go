@@ -117,7 +117,7 @@ func (s *slotStore) Latest(key []byte) (vnodes.Record, bool, error) {
 	return r, ok, s.notice(err)
 }
 
-// LatestIn implements scratchStore.
+// LatestIn implements storage.ScratchStore.
 func (s *slotStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, error) {
 	st, err := s.get()
 	if st == nil {
@@ -131,7 +131,7 @@ func (s *slotStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 	return r, ok, s.notice(err)
 }
 
-// LatestStamp implements scratchStore.
+// LatestStamp implements storage.ScratchStore.
 func (s *slotStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	st, err := s.get()
 	if st == nil {
@@ -166,14 +166,14 @@ func (s *slotStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) boo
 
 // Digest implements Store.
 func (s *slotStore) Digest() storage.Digest {
-	st, _ := s.get() // Check tells of an error
+	st, _ := s.get() // vnode.check reports an error
 	if st == nil {
 		return storage.Digest{}
 	}
 	return st.Digest()
 }
 
-// CountSome implements counter.
+// CountSome implements storage.Counter.
 func (s *slotStore) CountSome() (more bool) {
 	st, _ := s.get()
 	c, ok := st.(storage.Counter)
@@ -207,12 +207,6 @@ func (s *slotStore) MaxTime() uint64 {
 		return 0
 	}
 	return st.MaxTime()
-}
-
-// Check opens the file, if there is one, and says whether it can be used.
-func (s *slotStore) Check() error {
-	_, err := s.get()
-	return err
 }
 
 // Sync implements Store.
@@ -258,10 +252,8 @@ func (s *slotStore) Drop() error {
 	return errors.Join(err, s.Close())
 }
 
-// awaitFlush is storage.AwaitFlush for a store that may be a slotStore.
-func awaitFlush(st storage.Store) {
-	if slot, ok := st.(*slotStore); ok {
-		st, _ = slot.get() // the next read reports an error
-	}
+// awaitFlush waits for a running flush of the file; see storage.AwaitFlush.
+func (s *slotStore) awaitFlush() {
+	st, _ := s.get() // the next read reports an error
 	storage.AwaitFlush(st)
 }

@@ -20,11 +20,11 @@ func TestSlotOpensLater(t *testing.T) {
 		}
 		return st, nil
 	}}
-	if err := slot.Check(); !errors.Is(err, syscall.EMFILE) {
+	if _, err := slot.get(); !errors.Is(err, syscall.EMFILE) {
 		t.Errorf("%v", err)
 	}
 	scarce = false
-	if err := slot.Check(); err != nil {
+	if _, err := slot.get(); err != nil {
 		t.Errorf("with a descriptor: %v", err)
 	}
 }

@@ -100,10 +100,8 @@ func (v *vnode) info(r *ring.Ring) VnodeInfo {
 	if place := r.Place(v.id.partition, v.env.node); v.id.fallback == "" && within(place, v.svc.replicas(r)) {
 		i.Slot = place
 	}
-	if s, ok := v.store.(*slotStore); !ok || s.opened() {
-		if v.check() == nil {
-			i.Digest = new(v.store.Digest())
-		}
+	if v.store.opened() && v.check() == nil {
+		i.Digest = new(v.store.Digest())
 	}
 	return i
 }

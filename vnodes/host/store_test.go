@@ -13,6 +13,19 @@ func write(key, value string, time uint64) storage.Write {
 	return storage.Write{Key: []byte(key), Record: vnodes.Record{Stamp: vnodes.Stamp{Time: time}, Value: []byte(value)}}
 }
 
+func appendWait(st storage.Store, writes []storage.Write) error {
+	done := make(chan error, 1)
+	st.Append(writes, func(err error) { done <- err })
+	return <-done
+}
+
+// openSlotStore wraps a store that is open already.
+func openSlotStore(st storage.Store) *slotStore {
+	s := new(slotStore)
+	s.inner.Store(&st)
+	return s
+}
+
 // collect is every record of st from key on.
 func collect(t testing.TB, st storage.Store, from []byte) []storage.Write {
 	t.Helper()

@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// However many share a rate, no more passes in a second; and nobody waits who comes
-// after a pause.
-func TestRate(t *testing.T) {
+// A throttle limits all its callers together, and admits at once after an idle period.
+func TestSharedThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := fixedThrottle(1000)
 		begun := time.Now()

@@ -33,7 +33,7 @@ type vnode struct {
 	svc     *service
 	env     *env
 	workers *workerPool
-	store   storage.Store
+	store   *slotStore
 	gate    atomic.Pointer[gate]
 	user    atomic.Pointer[vnodes.Vnode] // swapped by the worker after a panic
 	meter   meter
@@ -121,17 +121,12 @@ func (v *vnode) renew() {
 }
 
 // opened reports whether a read needs to wait for nothing: no file, no hook.
-func (v *vnode) opened() bool {
-	s, ok := v.store.(*slotStore)
-	return v.begun.Load() && (!ok || s.opened())
-}
+func (v *vnode) opened() bool { return v.begun.Load() && v.store.opened() }
 
 // check reports whether the vnode's records can be read.
 func (v *vnode) check() error {
-	if s, ok := v.store.(*slotStore); ok {
-		return s.Check()
-	}
-	return nil
+	_, err := v.store.get()
+	return err
 }
 
 // unmade stands in for a user's vnode that could not be made.

@@ -12,9 +12,9 @@ type forsaken struct{}
 
 func (forsaken) Forsaken() bool { return true }
 
-// A blind command whose caller has given it up while it ran writes nothing. Any other
-// does: nobody has had it done elsewhere.
-func TestForsakenCommandWritesNothing(t *testing.T) {
+// A blind command that its caller abandoned writes nothing. Other commands do write, because they
+// are never retried.
+func TestAbandonedCommandWritesNothing(t *testing.T) {
 	w, n := oneNode(t, 1, func(p ring.Partition) vnodes.Vnode { return &simVnode{p: p} })
 	n.mustPut("a", "1")
 	for command, want := range map[string]wire.Code{"put late": wire.Deadline, "append +": wire.OK} {

@@ -50,7 +50,7 @@ func (n *simNode) folded(p ring.Partition, body []byte, each func(it *wire.Item)
 
 // A fold sees all records as they were when it began, whatever commands do meanwhile
 // before and behind it, and the commands do not wait for it.
-func TestFoldIsOfOneMoment(t *testing.T) {
+func TestFoldReadsASnapshot(t *testing.T) {
 	_, n := oneNode(t, 0, func(ring.Partition) vnodes.Vnode { return pairs{} })
 	const p = 3
 	at := keyIn(p, 0)
@@ -102,8 +102,8 @@ func TestFoldIsOfOneMoment(t *testing.T) {
 	}
 }
 
-// What is kept for folds is bounded: one that cannot see its moment any more says so.
-func TestFoldKeepsNoMoreThanItMay(t *testing.T) {
+// A fold fails when its snapshot would exceed the memory limit.
+func TestSnapshotMemoryIsBounded(t *testing.T) {
 	_, n := oneNode(t, 0, func(ring.Partition) vnodes.Vnode { return pairs{} })
 	const p, others = 3, maxSnapshotBytes - 4<<10 // what other folds keep
 	at, keys, value := keyIn(p, 0), "", strings.Repeat("v", 100)

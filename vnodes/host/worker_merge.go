@@ -155,8 +155,8 @@ func (v *vnode) tooOld(from origin) uint64 {
 // latest is the newest record under key. If it is looked at alone its value may lie in
 // the vnode's scratch memory. Worker only.
 func (v *vnode) latest(key []byte, alone bool) (vnodes.Record, bool, error) {
-	if s, ok := v.store.(storage.ScratchStore); ok && alone {
-		return s.LatestIn(key, &v.scratch)
+	if alone {
+		return v.store.LatestIn(key, &v.scratch)
 	}
 	return v.store.Latest(key)
 }

@@ -132,7 +132,7 @@ func TestFullQueue(t *testing.T) {
 	}
 }
 
-// Nobody who brings a request waits for one who waits to stop the vnode.
+// Dispatch does not block while another goroutine waits to stop the vnode.
 func TestRequestWhileAStuckVnodeIsStopped(t *testing.T) {
 	s := newSticky()
 	w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode { return s })

@@ -32,8 +32,7 @@ func (v *vnode) promptly(r *wire.Request) bool {
 	if v.svc.prompt == nil || v.id.fallback != "" || len(r.Effect)+len(r.Call.Body) > promptSize {
 		return false
 	}
-	s, ok := v.store.(*slotStore)
-	if !ok || s.inner.Load() == nil || !v.begun.Load() || v.env.disk != nil && !v.env.disk.HasHeadroom() {
+	if v.store.inner.Load() == nil || !v.begun.Load() || v.env.disk != nil && !v.env.disk.HasHeadroom() {
 		return false
 	}
 	switch r.Op {

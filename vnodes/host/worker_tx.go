@@ -142,8 +142,8 @@ func (t *txn) Write(key []byte, r vnodes.Record) error {
 
 // replaces is the stamp of the record that a write under key replaces, zero for none.
 func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
-	if s, ok := t.v.store.(storage.ScratchStore); ok && len(t.writes) == 0 {
-		return s.LatestStamp(key)
+	if len(t.writes) == 0 {
+		return t.v.store.LatestStamp(key)
 	}
 	r, _, err := t.Held(key)
 	return r.Stamp, err

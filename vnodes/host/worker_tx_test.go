@@ -75,8 +75,7 @@ func TestTxSeesItsWrites(t *testing.T) {
 	})
 }
 
-// A tombstone may say what it stands for; on a fallback, what is not held is no failure
-// for who asks what is.
+// A tombstone can carry a value. On a fallback, Held reports a missing key without failing.
 func TestTxBuryAndHeld(t *testing.T) {
 	n, s := scriptedNode(t)
 	got := n.run(s, func(tx *vnodes.Tx) ([]byte, error) {
@@ -94,7 +93,7 @@ func TestTxBuryAndHeld(t *testing.T) {
 		t.Errorf("effect %+v, %v", writes, err)
 	}
 	store := newMemoryStore(t)
-	fallback := &vnode{env: n.m.Load().env, id: vnodeID{fallback: nodeID(2)}, store: store}
+	fallback := &vnode{env: n.m.Load().env, id: vnodeID{fallback: nodeID(2)}, store: openSlotStore(store)}
 	tx := (&txn{v: fallback, command: &running{v: fallback}}).user("", nil)
 	if _, ok := tx.Held([]byte("none")); ok || tx.Err() != nil {
 		t.Errorf("held by a fallback: %v, %v", ok, tx.Err())
@@ -194,8 +193,8 @@ func TestTxOfQueryIsReadOnly(t *testing.T) {
 	}
 }
 
-// Commands can name their vnode's copy and moments of it.
-func TestTxNames(t *testing.T) {
+// Commands can get their replica's actor id and unique stamps.
+func TestTxActorAndNewStamp(t *testing.T) {
 	n, s := scriptedNode(t)
 	var actors []uint64
 	var stamps []vnodes.Stamp
