@@ -129,7 +129,15 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 		return next, nil
 	}
 	c, needed, op := &caller{session: a.authenticate(r)}, need(r, pattern), cmp.Or(pattern, "no route")
+	if conn, ok := r.Context().Value(connKey{}).(*limitedConn); ok {
+		if _, err := c.session.Grant(); err != nil {
+			conn.yield() // else anybody could take all places by stalling
+		}
+	}
 	if err := c.session.Allow(op, needed); err != nil {
+		if c.session.Expired() {
+			rec.Header().Set("Connection", "close") // the next one may bring a renewed certificate
+		}
 		return nil, err
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -70,17 +70,28 @@ func (l *conns) Accept() (net.Conn, error) {
 // before they occupy all connections, so that operators and probes always get one.
 func (l *conns) limitRequests(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer l.running.Add(-1)
+		c := r.Context().Value(connKey{}).(*limitedConn)
+		if !c.slot.Begin() {
+			return
+		}
+		c.counted = &l.running
+		defer c.yield()
 		if limit := l.requestLimit(r); l.running.Add(1) > int64(limit) {
 			w.Header().Set("Connection", "close")
 			problem.Write(w, r, wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit))
 			return
 		}
-		if slot := r.Context().Value(connKey{}).(*limitedConn).slot; slot.Begin() {
-			defer slot.End(socket.HandshakeGrace)
-			h.ServeHTTP(w, r)
-		}
+		h.ServeHTTP(w, r)
 	})
+}
+
+// yield stops counting the request under way and lets c be evicted. It may be called again.
+func (c *limitedConn) yield() {
+	if c.counted != nil {
+		c.counted.Add(-1)
+		c.counted = nil
+		c.slot.End(socket.HandshakeGrace)
+	}
 }
 
 // requestLimit is how many requests may be under way, r included.
@@ -163,6 +174,8 @@ type limitedConn struct {
 	net.Conn
 	slot  *socket.Slot
 	asked atomic.Bool // a handler, for the request at hand; see refusal.go
+
+	counted *atomic.Int64 // that counts the request under way, or nil; owned by its handler
 }
 
 // NetConn returns the connection that c wraps.

@@ -53,6 +53,9 @@ func conclusive(code wire.Code) bool {
 
 // hand gives the answer to request id to whoever waits for it; if nobody does it is lost.
 func (l *link) hand(id uint64, a answer) {
+	if a.frame.Code == wire.Unauthenticated {
+		l.replace(errCredentials)
+	}
 	l.mu.Lock()
 	c := l.takeCall(id)
 	trip, pinged := l.pinged(id)

@@ -36,6 +36,9 @@ func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.Nod
 	if socket.IsAlert(err) {
 		err = wire.Errorf(wire.Unauthenticated, "the node refuses the client certificate: %v", err)
 	}
+	if c.cfg.TLS != nil && errors.Is(err, ErrUnauthenticated) {
+		c.cfg.TLS.ClientSessionCache.Put(addr, nil) // a resumed session would keep the refused certificate
+	}
 	if err != nil {
 		return nil, hello, fmt.Errorf("greet %s: %w", addr, errors.Join(err, nc.Close()))
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -59,6 +60,16 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 	}
 	n.link.Store(l)
 	return l, nil
+}
+
+// errCredentials is no ErrUnauthenticated: that is final, and a new connection may succeed.
+var errCredentials = errors.New("the connection's credentials are no longer valid")
+
+// replace has further requests use a new connection, and ends l when it has its answers.
+func (l *link) replace(why error) {
+	l.peer.short.link.CompareAndSwap(l, nil)
+	l.peer.long.link.CompareAndSwap(l, nil)
+	l.retire(why)
 }
 
 // longBytes make a request long, or the answers to one, on the average of the last few.

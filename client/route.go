@@ -109,9 +109,8 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 	switch {
 	case err == nil && f.Code == wire.OK:
 		return true, nil
-	case err == nil && f.Code == wire.Unauthenticated:
+	case err == nil && f.Code == wire.Unauthenticated: // the next connection may present a renewed certificate
 		err, f.Body = &Error{Code: f.Code, Message: string(f.Body)}, nil
-		to.denied = err
 	case errors.Is(err, ErrUnauthenticated): // at the hello: the node may not know a new user yet, so the others are asked
 		to.denied = err
 	case err == nil:

@@ -92,6 +92,9 @@ func (s *Session) From(remote string) *Session {
 // Anonymous reports whether the caller has presented no credentials that count.
 func (s *Session) Anonymous() bool { return s == nil || s.hash == nil && s.cert == nil }
 
+// Expired reports whether the caller's certificate has expired since the handshake.
+func (s *Session) Expired() bool { return s.cert != nil && time.Now().After(s.cert.NotAfter) }
+
 // Name is the user's name. It is proven only if Grant or Allow succeeds.
 func (s *Session) Name() string {
 	if s.Anonymous() {
@@ -104,10 +107,11 @@ func (s *Session) Name() string {
 var (
 	errNoCredentials = wire.Errorf(wire.Unauthenticated, "this cluster requires a token or a client certificate")
 	errToken         = wire.Errorf(wire.Unauthenticated, "the token is wrong, or was rotated or revoked")
-	errNoUser        = wire.Errorf(wire.Unauthenticated, "the certificate names no user and role: make one with ringcore certs client")
-	errExpired       = wire.Errorf(wire.Unauthenticated, "the client certificate has expired")
-	errRevoked       = wire.Errorf(wire.Unauthenticated, "the certificate's user was removed: only a certificate that is valid from a later time is accepted")
-	errNoUsers       = wire.Errorf(wire.Unavailable, "this node cannot check credentials while it starts, joins or stops: try again")
+	errNoUser        = wire.Errorf(wire.Unauthenticated, "the certificate names no user and role: "+
+		"its CN must be 1 to 64 letters, digits and . _ @ -, and its OU read, write or admin; ringcore certs client makes one")
+	errExpired = wire.Errorf(wire.Unauthenticated, "the client certificate has expired")
+	errRevoked = wire.Errorf(wire.Unauthenticated, "the certificate's user was removed: only a certificate that is valid from a later time is accepted")
+	errNoUsers = wire.Errorf(wire.Unavailable, "this node cannot check credentials while it starts, joins or stops: try again")
 )
 
 // noHash stands in for the hash of a user that does not exist, so that the
@@ -146,7 +150,7 @@ func (s *Session) certGrant(user *User) (Grant, *wire.Error) {
 		return Grant{}, errNoUser
 	case user.Removed != 0 && s.cert.NotBefore.UnixMilli() <= user.Removed:
 		return Grant{}, errRevoked
-	case time.Now().After(s.cert.NotAfter):
+	case s.Expired():
 		return Grant{}, errExpired
 	}
 	grant := user.Grant

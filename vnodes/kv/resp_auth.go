@@ -103,6 +103,9 @@ func (c *respConn) limitUnauthenticated() int {
 	if _, err := c.session.Grant(); err == nil || err.Code != wire.Unauthenticated {
 		return 0
 	}
+	if c.session.Expired() {
+		c.quit = true // a pool reconnects with its renewed certificate, but would keep a connection that says NOAUTH
+	}
 	c.authBy.CompareAndSwap(nil, new(time.Now().Add(c.srv.cfg.patience)))
 	return respMaxUnauthenticated
 }

@@ -91,3 +91,20 @@ func TestRESPDisconnectsAClientThatDoesNotAuthenticate(t *testing.T) {
 		t.Error("the connection stays open")
 	}
 }
+
+// Sending commands does not keep the place of a client that has not authenticated.
+func TestRESPUnauthenticatedClientYields(t *testing.T) {
+	t.Parallel()
+	guard := &auth.Guard{Log: slog.New(slog.DiscardHandler)}
+	addr := serveLimited(t, newFake(3).kv(), RESPConfig{Auth: guard, Clients: 1, patience: time.Hour})
+	first, r := rawRESP(t, addr)
+	for range time.Tick(100 * time.Millisecond) { // until the deadline of first
+		send(t, first, "PING\r\n")
+		wantPrefixes(t, r, "-NOAUTH")
+		next, reply := rawRESP(t, addr)
+		_, _ = io.WriteString(next, "PING\r\n") // it may be turned away already
+		if line, _ := reply.ReadString('\n'); strings.HasPrefix(line, "-NOAUTH") {
+			return
+		}
+	}
+}

@@ -90,6 +90,8 @@ func (c *respConn) receive(b []byte) (int, error) {
 	grace := socket.IdleGrace
 	if c.phase.Add(1) == 1 {
 		grace = socket.UnusedGrace
+	} else if by := c.authBy.Load(); by != nil { // counted from the first command without credentials
+		grace = time.Until(by.Add(socket.UnusedGrace - c.srv.cfg.patience))
 	}
 	c.slot.End(grace)
 	n, err := c.nc.Read(b)
