@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -80,7 +81,7 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 	if err != nil {
 		return Survey{}, err
 	}
-	found := askMembers(ctx, trust, st, id.NodeID, openBook(filepath.Join(folder, "peers.json"), slog.New(slog.DiscardHandler)))
+	found, untrusted := askMembers(ctx, trust, st, id.NodeID, openBook(filepath.Join(folder, "peers.json"), slog.New(slog.DiscardHandler)))
 	voters, alive := 0, 0
 	var refusal, behind error
 	for _, m := range st.Members {
@@ -110,7 +111,7 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 		refusal = wire.Errorf(wire.Refused, "%d of %d voters are there, this one counted: that is a majority, and nothing is lost; start this node", alive, voters)
 	}
 	if refusal == nil && !acceptLoss {
-		refusal = behind
+		refusal = cmp.Or(behind, untrusted)
 	}
 	if refusal != nil || !commit {
 		return survey, refusal
@@ -118,13 +119,15 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 	return survey, metadata.Found(folder, next)
 }
 
-// askMembers asks the other members of st who they are, all at once.
-func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State, self ring.NodeID, book *addressBook) map[ring.NodeID]wire.Introduction {
+// askMembers asks the other members of st who they are, all at once. The error names one that
+// could not be asked because of a certificate: that is no sign that it is lost.
+func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State, self ring.NodeID, book *addressBook) (found map[ring.NodeID]wire.Introduction, untrusted error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	type answer struct {
-		id ring.NodeID
-		i  wire.Introduction
+		m   metadata.Member
+		i   wire.Introduction
+		err error
 	}
 	answers := make(chan answer)
 	asked := 0
@@ -137,27 +140,36 @@ func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State,
 		if i, ok := book.get(m.ID); ok && i.Addr != m.Addr {
 			addrs = append(addrs, i.Addr)
 		}
-		go func() { answers <- answer{m.ID, introducedAt(ctx, trust, addrs, st.ClusterID, m.ID)} }()
+		go func() {
+			i, err := introducedAt(ctx, trust, addrs, st.ClusterID, m.ID)
+			answers <- answer{m, i, err}
+		}()
 	}
-	found := make(map[ring.NodeID]wire.Introduction)
+	found = make(map[ring.NodeID]wire.Introduction)
 	for range asked {
 		if a := <-answers; a.i.NodeID != "" {
-			found[a.id] = a.i
+			found[a.m.ID] = a.i
+		} else if a.err != nil {
+			untrusted = wire.Errorf(wire.DataLoss, "%s may be running, and a recovery would then split the cluster: "+
+				"give this node the cluster's current certificates and start it (%v)", a.m.Name, a.err)
 		}
 	}
-	return found
+	return found, untrusted
 }
 
 // introducedAt is what the member id says at the first of addrs where it is.
-func introducedAt(ctx context.Context, trust *dataplane.Trust, addrs []string, cluster string, id ring.NodeID) wire.Introduction {
+func introducedAt(ctx context.Context, trust *dataplane.Trust, addrs []string, cluster string, id ring.NodeID) (_ wire.Introduction, untrusted error) {
 	for _, addr := range addrs {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			continue
 		}
 		i, err := introduceTo(ctx, addr, dataplane.Identity{Trust: trust}, wire.Introduction{})
 		if err == nil && i.ClusterID == cluster && i.NodeID == string(id) {
-			return i.Introduction
+			return i.Introduction, nil
+		}
+		if dataplane.IsUntrusted(err) {
+			untrusted = err
 		}
 	}
-	return wire.Introduction{}
+	return wire.Introduction{}, untrusted
 }

@@ -372,3 +372,20 @@ func TestMovingNeedsACertificateForBothHosts(t *testing.T) {
 		return nil
 	})
 }
+
+// A node that has missed a change of the authority must not take the running majority for lost.
+func TestRecoverStopsAtUntrustedMembers(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t)
+	n1 := testNode(t, tlsConfig(t, "n1", ca))
+	cfg := tlsConfig(t, "n2", issueNode(t, ca, "localhost", 0), n1)
+	n2 := testNode(t, cfg)
+	settled(t, n1, n2)
+	noError(t, n2.Close())
+	noError(t, os.RemoveAll(cfg.CertsDir))
+	noError(t, certs.IssueNode(newAuthority(t), cfg.CertsDir, []string{"localhost"}, 0))
+	_, err := Recover(t.Context(), cfg.Dir, false, false)
+	errorSays(t, err, "n1 may be running")
+	_, err = Recover(t.Context(), cfg.Dir, false, true) // another cluster's node may have got the address
+	noError(t, err)
+}
