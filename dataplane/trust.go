@@ -121,6 +121,9 @@ func certificate(c net.Conn) *x509.Certificate {
 // Certificate is the caller's verified certificate; nil if it has none.
 func (r *Request) Certificate() *x509.Certificate { return certificate(r.conn.c) }
 
+// RemoteAddr is where the caller has connected from.
+func (r *Request) RemoteAddr() string { return r.conn.c.RemoteAddr().String() }
+
 // Disconnect closes the connections that node has opened to a Server with a Trust.
 func (s *Server) Disconnect(node ring.NodeID) {
 	var theirs []*tracked

@@ -69,7 +69,8 @@ func tokenUser(token string) string {
 	return ""
 }
 
-var tokenPattern = regexp.MustCompile(tokenPrefix + `[A-Za-z0-9._@-]+_[A-Z2-7]{26,}`)
+// tokenPattern matches users' tokens, and the join tokens of package certs.
+var tokenPattern = regexp.MustCompile(tokenPrefix + `[A-Za-z0-9._@-]+_[A-Z2-7]{26,}|rcjoin1_[\w-]+`)
 
 // Redact replaces the tokens in text, which may repeat what somebody typed in the wrong place.
 func Redact(text string) string { return tokenPattern.ReplaceAllLiteralString(text, "TOKEN") }

@@ -99,6 +99,7 @@ func (c *core) serveJoin(r *dataplane.Request) {
 			body, err = json.Marshal(reply)
 		}
 	}
+	c.auditJoin(r, &req, err)
 	c.answer(r, body, err)
 }
 

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -89,14 +90,14 @@ func (h *logHandler) readable(attrs []slog.Attr) []slog.Attr {
 	return taken[len(h.taken):]
 }
 
-// named is v, or a text of it if it names members by their ids.
+// named is v, or a text of it if it names members by their ids or has a token in it.
 func (h *logHandler) named(v slog.Value) slog.Value {
 	v = v.Resolve()
 	if v.Kind() != slog.KindString && v.Kind() != slog.KindAny {
 		return v
 	}
 	text := fmt.Sprintf("%+v", v.Any())
-	if with := nodeIDs.ReplaceAllStringFunc(text, h.name); with != text {
+	if with := nodeIDs.ReplaceAllStringFunc(auth.Redact(text), h.name); with != text {
 		return slog.StringValue(with)
 	}
 	return v

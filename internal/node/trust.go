@@ -111,6 +111,23 @@ func (c *core) checkJoiner(r *dataplane.Request, m *metadata.Member) error {
 	return nil
 }
 
+// auditJoin records a join at a secure node. It has no user: the joiner's key stands for one.
+func (c *core) auditJoin(r *dataplane.Request, req *metadata.JoinRequest, err error) {
+	if c.n.tls == nil || req.Follow || err != nil && !c.n.tls.logRate.Allow() {
+		return
+	}
+	key := "none"
+	if cert := r.Certificate(); cert != nil {
+		key = certs.KeyID(cert)
+	}
+	log := c.n.log.With("listener", "node", "remote", r.RemoteAddr(), "op", "join", "name", fmt.Sprintf("%.128s", req.Member.Name), "key", key)
+	if err != nil {
+		log.Warn("audit: refused", "err", fmt.Sprintf("%.500s", err))
+		return
+	}
+	log.Info("audit: change", "staged", req.Staged)
+}
+
 // eachState calls fn with every new State, and at least every reloadEvery, until the core closes.
 func (c *core) eachState(fn func(*metadata.State)) {
 	for c.ctx.Err() == nil {

@@ -14,11 +14,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // A change at one node holds at another when it returns, on connections that were open before.
@@ -61,6 +63,41 @@ func TestRevocationReachesOpenConnections(t *testing.T) {
 			return fmt.Errorf("status: %s, %v", body, err)
 		}
 		return nil
+	})
+}
+
+// Clients that keep their connections go on with a renewed certificate when the old one expires.
+func TestRenewedClientCertificateIsUsed(t *testing.T) {
+	t.Parallel()
+	c, dir, ctx := newUserCluster(t, 1), t.TempDir(), t.Context()
+	noError(t, certs.IssueClient(c.authority, dir, "app", "write", 6*time.Second))
+	cfg, err := certs.ClientConfig(dir)
+	noError(t, err)
+	app := c.callerWith("app", "", cfg)
+	cl, pool := app.client(), redis.NewClient(&redis.Options{Addr: app.at.RESPAddr, TLSConfig: cfg, ReadTimeout: time.Minute})
+	defer pool.Close()
+	use := func() error {
+		return errors.Join(cl.Put(ctx, "default", []byte("k"), []byte("v"), client.WriteOptions{}), pool.Get(ctx, "k").Err())
+	}
+	noError(t, use())
+	app.status("GET", "/v1/session")
+	noError(t, certs.IssueClient(c.authority, dir, "app", "write", 0))
+	eventually(t, "the first certificate expires", func() error {
+		if status := app.status("GET", "/v1/session"); status != http.StatusUnauthorized {
+			return fmt.Errorf("status %d", status)
+		}
+		return nil
+	})
+	if status := app.status("GET", "/v1/session"); status != http.StatusOK {
+		t.Errorf("the next HTTP request: %d", status)
+	}
+	noError(t, use())
+
+	noError(t, certs.IssueClient(c.authority, dir, "successor", "write", 0))
+	_, err = c.admin().RemoveUser(ctx, "app")
+	noError(t, err)
+	eventually(t, "the Go client gives up the session of a revoked certificate", func() error {
+		return cl.Put(ctx, "default", []byte("k"), nil, client.WriteOptions{})
 	})
 }
 
@@ -168,6 +205,7 @@ func TestAuditLogAndSecrets(t *testing.T) {
 	ops.request("POST", "/v1/cluster/set", strings.NewReader(`{"node":"n1","weight":2}`))
 	ops.status("DELETE", "/v1/users/"+made.Token) // a token in the place of a name
 	c.caller(made.Token, "app").redis()           // likewise
+	ops.request("POST", "/v1/cluster/leave", strings.NewReader(`{"node":"`+made.Token+`"}`))
 	app.status("DELETE", "/v1/kv/b")
 	app.status("POST", "/v1/cluster/leave")
 	noError(t, app.redis().FlushDB(t.Context()).Err())
@@ -223,5 +261,12 @@ func TestRevocationEndsARequestThatHasBegun(t *testing.T) {
 	})}
 	if res := who.request("POST", "/v1/users", body, "Expect", "100-continue"); res.StatusCode != http.StatusUnauthorized {
 		t.Errorf("status %d", res.StatusCode)
+	}
+}
+
+func TestJoinsAreAudited(t *testing.T) {
+	t.Parallel()
+	if log := newUserCluster(t, 2).logged(); !regexp.MustCompile(`audit: change.* listener=node remote=127.* op=join name=n2 key=\w+`).MatchString(log) {
+		t.Errorf("the log lacks the join:\n%s", log)
 	}
 }
