@@ -179,6 +179,9 @@ func unfinished(what string, err error, hint string) error {
 	code := exitFailed
 	if f, ok := errors.AsType[*failure](err); ok {
 		code = f.code
+		if p, ok := errors.AsType[*problemError](err); ok && (p.status == http.StatusUnauthorized || p.status == http.StatusForbidden) {
+			hint = f.hint // trying again does not help
+		}
 	}
 	return &failure{code: code, err: fmt.Errorf("%s: %w", what, err), hint: hint}
 }

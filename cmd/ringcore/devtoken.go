@@ -21,7 +21,7 @@ func (d *devCluster) writeAdminToken(ctx context.Context, httpAddr string) error
 	if dir == "" {
 		return nil
 	}
-	own := &app{endpoint: httpAddr, certsDir: dir, timeout: d.app.timeout, getenv: func(string) string { return "" }}
+	own := &app{streams: d.app.streams, endpoint: httpAddr, certsDir: dir, timeout: d.app.timeout, getenv: func(string) string { return "" }}
 	api, err := own.api()
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func (a *app) httpOf(ctx context.Context, node string) (name, endpoint string, e
 		case m.HTTP == "":
 			return "", "", &failure{code: exitRefused, err: fmt.Errorf("%s has no HTTP address: it cannot be asked", m.Name)}
 		default:
-			return m.Name, "http://" + m.HTTP, nil
+			return m.Name, api.secured("http://" + m.HTTP), nil
 		}
 	}
 	return "", "", &failure{code: exitFailed, err: fmt.Errorf("no member is called %s", node), hint: "ringcore cluster members shows who there is"}

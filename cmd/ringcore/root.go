@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,6 +32,8 @@ type app struct {
 	token    string // see userToken
 	output   string
 	timeout  time.Duration
+
+	expiryNote sync.Once // see clientTLS
 }
 
 // run executes the command line args and returns the exit code. getenv looks up

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/certs"
@@ -21,6 +22,10 @@ func (a *app) clientTLS() (*tls.Config, error) {
 	load := certs.ClientConfig
 	if token, _ := a.userToken(); token != "" { // it counts first, so an unusable client.crt must not matter
 		load = certs.AnonymousConfig
+	} else if e := certs.ClientExpiry(a.certsDir, time.Now()); e.Soon && time.Now().Before(e.At) {
+		a.expiryNote.Do(func() {
+			a.note("note: the client certificate in %s expires at %s: renew it with ringcore certs client", a.certsDir, e.At.Format(time.RFC3339))
+		})
 	}
 	cfg, err := load(a.certsDir)
 	return cfg, asUsage(err)
@@ -42,9 +47,11 @@ func dialTLS(dial *net.Dialer, cfg *tls.Config) func(ctx context.Context, networ
 	}
 }
 
-// secured is endpoint with https if there are certificates: with them nothing goes in plain text.
+// secured is endpoint with https if there are certificates, or a token for an https endpoint:
+// then nothing goes in plain text. Without either, https may be a proxy's before plain nodes.
 func (c *apiClient) secured(endpoint string) string {
-	if rest, plain := strings.CutPrefix(endpoint, "http://"); plain && c.tls {
+	secure := c.tls || c.token != "" && len(c.endpoints) > 0 && strings.HasPrefix(c.endpoints[0], "https://")
+	if rest, plain := strings.CutPrefix(endpoint, "http://"); plain && secure {
 		return "https://" + rest
 	}
 	return endpoint

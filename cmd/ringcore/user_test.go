@@ -214,3 +214,21 @@ func TestTokenGoesOnlyToVerifiedNodes(t *testing.T) {
 	d.cli(t, "", exitUnreachable, append(bundle, foreign.URL)...)
 	d.cli(t, "RINGCORE_CERTS_DIR=", exitOK, append(bundle, plain.URL)...)
 }
+
+// With an authority that the system trusts there is no --certs-dir.
+func TestMembersAreReachedLikeTheEndpoint(t *testing.T) {
+	api, err := (&app{endpoint: "https://127.0.0.1:1", token: "secret", getenv: func(string) string { return "" }}).api()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := api.secured("http://127.0.0.1:2"); got != "https://127.0.0.1:2" {
+		t.Errorf("a member is reached at %s", got)
+	}
+}
+
+func TestUnfinishedKeepsTheHintOfARefusedUser(t *testing.T) {
+	refused := refusal(&http.Response{StatusCode: http.StatusForbidden}, []byte(`{"code":"forbidden","detail":"no","hint":"ask an administrator"}`))
+	if f, _ := errors.AsType[*failure](unfinished("no backup was made", refused, "try again")); f.hint != "ask an administrator" {
+		t.Errorf("the hint is %q", f.hint)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"time"
 )
 
 // ClientConfig trusts the authorities in dir, and presents its client certificate if it has one.
@@ -31,6 +32,16 @@ func ClientConfig(dir string) (*tls.Config, error) {
 		return &pair, nil // the files are being replaced
 	}
 	return cfg, nil
+}
+
+// ClientExpiry is that of the client certificate in dir; zero if there is none.
+func ClientExpiry(dir string, now time.Time) Expiry {
+	name := pairName(dir, ClientName)
+	chain, err := readCerts(certPath(dir, name))
+	if err != nil || IsNode(chain[0]) {
+		return Expiry{}
+	}
+	return expiry(name, chain[0], now)
 }
 
 // AnonymousConfig trusts the authorities in dir and presents no certificate.

@@ -130,7 +130,7 @@ func verifyNode(chain []*x509.Certificate, roots *x509.CertPool) ([]*x509.Certif
 func verify(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([]*x509.Certificate, error) {
 	chains, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: pool(chain[1:]), KeyUsages: []x509.ExtKeyUsage{usage}})
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return nil, fmt.Errorf("the certificate is not signed by an authority in ca.crt, but by %q: it may be of another cluster", chain[0].Issuer.CommonName)
+		return nil, fmt.Errorf("the certificate is not signed by an authority in ca.crt, but by %q: it may be of another cluster, or lack its intermediates", chain[0].Issuer.CommonName)
 	}
 	switch e, invalid := errors.AsType[x509.CertificateInvalidError](err); {
 	case invalid && e.Reason == x509.Expired: // without the current time, so that the warning is logged once
@@ -155,11 +155,12 @@ type Expiry struct {
 // within 30 days and within the last quarter of the lifetime: automatic issuers renew before that.
 func (n *Node) Expiries(now time.Time) []Expiry {
 	l := n.current.Load()
-	of := func(name string, c *x509.Certificate) Expiry {
-		notice := min(30*24*time.Hour, c.NotAfter.Sub(c.NotBefore)/4)
-		return Expiry{name + ".crt", c.NotAfter, c.NotAfter.Sub(now) < notice}
-	}
 	signers := l.chain[min(1, len(l.chain)-1):]
 	first := slices.MinFunc(signers, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-	return []Expiry{of(l.name, l.chain[0]), of(AuthorityName, first)}
+	return []Expiry{expiry(l.name, l.chain[0], now), expiry(AuthorityName, first, now)}
+}
+
+func expiry(name string, c *x509.Certificate, now time.Time) Expiry {
+	notice := min(30*24*time.Hour, c.NotAfter.Sub(c.NotBefore)/4)
+	return Expiry{name + ".crt", c.NotAfter, c.NotAfter.Sub(now) < notice}
 }
