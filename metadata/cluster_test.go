@@ -8,6 +8,7 @@ import (
 	"net"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ type cluster struct {
 
 	mu    sync.Mutex // guards nodes
 	nodes map[ring.NodeID]*node
+
+	inTransit atomic.Pointer[func(context.Context, wire.Op)] // if set, runs before each reply is delivered
 }
 
 // node is one Store and what stands in for the rest of a real node.
@@ -160,6 +163,9 @@ func (n *node) Call(ctx context.Context, to ring.NodeID, op wire.Op, epoch uint6
 		return nil, errors.New("nobody there")
 	}
 	reply, err := other.store.Serve(ctx, op, n.id, epoch, body)
+	if f := n.c.inTransit.Load(); f != nil {
+		(*f)(ctx, op)
+	}
 	if n.c.sent != nil {
 		n.c.sent.messages.Add(2)
 		n.c.sent.bytes.Add(int64(len(body) + len(reply)))

@@ -241,7 +241,7 @@ func (s *Store) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) e
 		if s.State().Epoch >= epoch || ctx.Err() != nil {
 			break
 		}
-		if err := s.fetchFrom(ctx, id); err != nil {
+		if err := s.fetchFrom(ctx, id, s.wantsDelta()); err != nil {
 			last = err
 		}
 	}
@@ -253,10 +253,10 @@ func (s *Store) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) e
 }
 
 // fetchFrom learns what one member has, if it is newer.
-func (s *Store) fetchFrom(ctx context.Context, id ring.NodeID) error {
+func (s *Store) fetchFrom(ctx context.Context, id ring.NodeID, delta bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.waits.rpc)
 	defer cancel()
-	body, err := json.Marshal(watchCall{Delta: s.wantsDelta()})
+	body, err := json.Marshal(watchCall{Delta: delta})
 	if err != nil {
 		return err
 	}
@@ -264,5 +264,8 @@ func (s *Store) fetchFrom(ctx context.Context, id ring.NodeID) error {
 	if err != nil || len(b) == 0 {
 		return err
 	}
-	return s.learn(b)
+	if err = s.learn(b); err != nil && delta { // another update may have overtaken the delta
+		return s.fetchFrom(ctx, id, false)
+	}
+	return err
 }
