@@ -11,93 +11,93 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// Config says how a node runs. Only Dir is required.
+// Config configures a node. Only Dir is required.
 type Config struct {
-	Dir  string // data directory, of one node at a time
+	Dir  string // data directory; only one node can use it at a time
 	Name string // unique in the cluster; the host name if empty
 
 	Addr       string // raft, commands, handoff and clients; 127.0.0.1:7400 if empty
 	GossipAddr string // Addr's port + 1 if empty
-	HTTPAddr   string // + 2 if empty; "off" for none
-	RESPAddr   string // + 3 if empty; "off" for none
-	Advertise  string // host that others dial, if it is not that of Addr
-	Insecure   bool   // allow other addresses than loopback, without TLS
+	HTTPAddr   string // Addr's port + 2 if empty; "off" for none
+	RESPAddr   string // Addr's port + 3 if empty; "off" for none
+	Advertise  string // host that other nodes dial, if it differs from Addr's
+	Insecure   bool   // allow non-loopback addresses without TLS
 
-	// HTTPHosts are the only names, besides localhost and the advertised one, under which plain
-	// HTTP is served. If empty, a node beyond loopback refuses other public names to browsers only.
+	// HTTPHosts lists the host names that plain HTTP requests may use, besides localhost and the
+	// advertised name. If it is empty, a node on a non-loopback address rejects other public names
+	// only in requests from browsers.
 	HTTPHosts []string
 
 	// CertsDir holds ca.crt, node.crt and node.key, as `ringcore certs` makes them. With it all
 	// listeners speak TLS 1.3, and nodes and clients must authenticate. The files are reread when they
 	// change. With Insecure too, plain text is still accepted, to secure a running cluster.
 	CertsDir string
-	// JoinToken, from `ringcore certs token`, has Open wait for a certificate from a member in
-	// Join, unless the node has one. CertsDir is Dir/certs then, if empty.
+	// JoinToken is a token from `ringcore certs token`. If the node has no certificate yet, Open
+	// waits until a member in Join has issued one. With a token, CertsDir defaults to Dir/certs.
 	JoinToken string
 
-	// Join names the Addr of any members of a cluster. A node that belongs to none yet
-	// joins that one instead of making its own; later they serve to find the others.
+	// Join lists seeds: the Addr of one or more members of a cluster. A new node joins that cluster
+	// instead of creating its own. A member uses the seeds to find the other members.
 	Join []string
 
-	Zone       string // where the node stands; replicas are spread over zones
+	Zone       string // failure domain, such as a rack; replicas are spread over zones
 	Weight     int    // share of the ring relative to other nodes'; 1 if 0
-	Partitions int    // of a cluster that is born here, a power of two from 8 to 4096; 64 if 0
-	Replicas   int    // of each partition in a cluster that is born here; 3 if 0
-	Storage    string // "disk", also if empty, or "memory"
+	Partitions int    // ring size, if this node creates the cluster: a power of two, 8 to 4096; 64 if 0
+	Replicas   int    // replicas per partition, if this node creates the cluster; 3 if 0
+	Storage    string // "disk" or "memory"; "disk" if empty
 
-	// Free room on the disk of Dir: "10GiB", "10%", or "0" for nothing but what the
-	// node needs to finish its work. With less than DiskLow (10 % and at most 10 GiB
-	// if empty) no partitions move here; with less than DiskCritical (3 % and at most
-	// 2 GiB) commands and what other replicas send are refused, and reads go on.
+	// DiskLow and DiskCritical are thresholds for the free space on Dir's disk: "10GiB", "10%", or
+	// "0" to reserve only what the node needs to finish its work. Below DiskLow (default 10%, at
+	// most 10 GiB) no partitions move here. Below DiskCritical (default 3%, at most 2 GiB) the node
+	// refuses commands and writes from other replicas, but still serves reads.
 	DiskLow      string
 	DiskCritical string
 
-	// AcceptLoss lets slots with one replica answer although a node that has taken writes
-	// for them, or may have, cannot be reached: what it holds is missing until it is back.
+	// AcceptLoss lets partitions with a single replica answer even though a node that may have
+	// accepted writes for them is unreachable. Those writes are missing until that node returns.
 	AcceptLoss bool
-	HintBytes  int64 // of hints that the node sends to their owners in a second; 64 MiB if 0
+	HintBytes  int64 // rate limit of hinted handoff, in bytes per second; 64 MiB if 0
 
-	// CompareEvery is how often the replicas of each partition are compared, besides
-	// when a node comes back; 10 minutes if 0, never if negative. Deleted records take up
-	// room until all replicas have been compared twice.
+	// CompareEvery is the anti-entropy interval: how often the replicas of each partition are
+	// compared; 10 minutes if 0, never if negative. They are also compared when a node returns.
+	// Tombstones use space until all replicas have been compared twice.
 	CompareEvery time.Duration
 
-	// VoterPatience is for how long one of raft's voters may be silent before another member
-	// votes in its place; 30 s if 0, for ever if negative. It stays a member, with its data.
+	// VoterPatience is how long a raft voter may be unreachable before another member replaces it
+	// as a voter; 30 s if 0, forever if negative. It remains a member and keeps its data.
 	VoterPatience time.Duration
 
-	// Capabilities are what the program's services can do in this version that other
-	// versions may not: Node.Capability and Tx.Capability say what all members can. Names
-	// that the core does not use; those of services begin with the service's by custom.
+	// Capabilities declares the versioned features of the program's services, for rolling upgrades.
+	// Node.Capability and Tx.Capability report the version that all members support. Names must
+	// differ from the built-in ones, and by convention begin with the service's name.
 	Capabilities []Capability
-	// Hold keeps capabilities, the core's too, at a version below the newest: the node
-	// offers no more than that, so no member uses more, and the one before can come back.
+	// Hold caps capabilities, including built-in ones, below their newest version. The node offers
+	// nothing newer, so no member uses anything newer, and a rollback remains possible.
 	Hold map[string]int
-	// Version is that of the program, for people; this module's if empty.
+	// Version is the program's version, shown to operators; this module's version if empty.
 	Version string
 
-	Services  []Service    // besides the key/value service, the same on every node
-	WithoutKV bool         // leaves out the key/value service and its doors
+	Services  []Service    // run in addition to the key/value service; must be the same on every node
+	WithoutKV bool         // disables the key/value service, its HTTP routes and RESP
 	Logger    *slog.Logger // slog.Default() if nil
 
-	// Tracer is told what the node does for requests that are traced, and of handoffs. A trace
-	// comes in by the header traceparent of HTTP, with a Go client's request, or by WithTrace, and
-	// goes on to all nodes that take part. Nothing is traced, at no cost, if nil.
+	// Tracer receives the spans of traced requests and of handoffs. A trace enters through the HTTP
+	// traceparent header, a Go client's request or WithTrace, and propagates to every node
+	// involved. If Tracer is nil, tracing is off and costs nothing.
 	Tracer Tracer
 
-	// Now is the wall clock from which stamps are made; time.Now if nil. For tests: a node
-	// whose clock is wrong must do no harm.
+	// Now is the wall clock used for stamps; time.Now if nil. Tests set it to simulate clock skew.
 	Now func() time.Time
 
-	// Failpoint is told of the steps of transfers; see wire.Failpoint. For tests only.
+	// Failpoint is called at the steps of a transfer; see wire.Failpoint. For tests only.
 	Failpoint func(wire.Failpoint) error
 
-	// OneMachine shortens the waits for nodes that share a machine: tests and dev clusters.
+	// OneMachine shortens timeouts for nodes that share a machine, as in tests and dev clusters.
 	OneMachine bool
 }
 
-// Capability is something that nodes of one version can do and those of another cannot,
-// or do otherwise; see Config.Capabilities.
+// Capability is a versioned feature whose support differs between releases; see
+// Config.Capabilities.
 type Capability = metadata.Capability
 
 // ErrExposed reports an address that other machines can reach, without CertsDir or Insecure.
@@ -107,10 +107,10 @@ var ErrExposed = node.ErrExposed
 // directory, the network or the cluster.
 func (c Config) Check() error { return node.Config(c).Check() }
 
-// Flags adds to fs the flags that most programs with a node in them want, named as those
-// of `ringcore start`: --data-dir, --name, --addr, --join, --advertise, --insecure, --zone,
-// --weight, --storage, --partitions, --replicas, --accept-loss, --certs-dir and --join-token.
-// What c has already is their default.
+// Flags registers on fs the flags that most programs embedding a node need, named as in `ringcore
+// start`: --data-dir, --name, --addr, --join, --advertise, --insecure, --zone, --weight, --storage,
+// --partitions, --replicas, --accept-loss, --certs-dir and --join-token. The current values of c
+// are the defaults.
 func (c *Config) Flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.Dir, "data-dir", c.Dir, "folder for what the node keeps (required)")
 	fs.StringVar(&c.Name, "name", c.Name, "name of the node, unique in the cluster; the host name if empty")

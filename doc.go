@@ -6,29 +6,29 @@
 // partition, records are kept durably and replicated, and they move along when
 // nodes join, leave, fail and return.
 //
-// The nouns: a [Node] is one member of a cluster, with a data directory; a
-// [Service] is a kind of vnode; a [Vnode] answers the commands of one partition
-// through a [Tx], its access to its records; a [Call] is addressed to a key.
+// A [Node] is one member of a cluster, with its own data directory. A [Service] is a named kind of
+// vnode. A [Vnode] handles the commands of one partition, and reads and writes its records through
+// a [Tx]. A [Call] is a command or query addressed to a key.
 //
-// # What a vnode can be
+// # Writing a vnode
 //
-// A Vnode has one method, Command. Everything else is optional and found by the methods
-// that its type has: a [Querier] answers queries, a [Coverer] its part of what is asked of
-// the whole ring, a [Merger] brings versions of a record together, a [Resolver] replies of
-// several replicas; a [BlindCommander] says what may run on any copy; [Opener],
-// [HandoffStarter] and the others are hooks. Package typed makes a vnode of functions with
-// Go arguments and replies; package vnodetest checks that a vnode keeps its laws.
+// A Vnode needs only one method, Command. Optional interfaces add the rest: a [Querier] answers
+// read-only queries, a [Coverer] takes part in queries over the whole ring, a [Merger] merges
+// versions of a record, a [Resolver] combines the replies of several replicas, and a
+// [BlindCommander] marks commands that may run on any replica. [Opener], [HandoffStarter] and
+// others are lifecycle hooks. Package typed builds a vnode from functions with typed arguments and
+// replies; package vnodetest checks that a vnode meets its contract.
 //
-// # Calling it
+// # Calling a service
 //
-// [Node.Command], [Node.Query] and [Node.Cover] reach any service from any node; package
-// client does the same from programs that are no nodes. [Node.KV] is the key/value service
-// that every node brings. [Node.Admin] is the cluster's operation.
+// [Node.Command], [Node.Query] and [Node.Cover] reach any service from any node; package client
+// does the same from outside the cluster. [Node.KV] is the built-in key/value service. [Node.Admin]
+// inspects and changes the cluster.
 //
 // # Errors
 //
-// What a call fails with is an *[Error] with a [Code]; errors.Is with [ErrUnavailable],
-// [ErrMaybe] and the other variables tells what to do. docs/errors.md has all codes.
+// A failed call returns an *[Error] with a [Code]. Use errors.Is with [ErrUnavailable], [ErrMaybe]
+// and the other sentinels to decide what to do. docs/errors.md lists all codes.
 //
 // A Node owns every goroutine that it starts, and Close waits for them.
 package ringcore

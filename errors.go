@@ -2,46 +2,46 @@ package ringcore
 
 import "github.com/ringcore/ringcore/dataplane/wire"
 
-// Code says how a request ended, the same on the wire, in HTTP problems and in an
-// [Error]. docs/errors.md says of each what it means and what to do.
+// Code is the result of a request. The wire protocol, HTTP problem documents and [Error] use the
+// same codes. docs/errors.md explains each code and how to handle it.
 type Code = wire.Code
 
-// The codes with which a vnode may refuse a request of its own accord; see [Errorf].
-// The others are the toolkit's.
+// Codes that a vnode may return; see [Errorf]. The other codes are reserved for the toolkit.
 const (
-	CodeNotFound    = wire.NotFound    // there is no such thing
+	CodeNotFound    = wire.NotFound    // the requested item does not exist
 	CodeBadRequest  = wire.BadRequest  // the request is malformed
-	CodeTooLarge    = wire.TooLarge    // it is over a limit
+	CodeTooLarge    = wire.TooLarge    // the request exceeds a size limit
 	CodeRefused     = wire.Refused     // a rule forbids it; the message says which
-	CodeConflict    = wire.Conflict    // what the request relies on has changed: read and try anew
-	CodeCorrupt     = wire.Corrupt     // what is stored makes no sense
-	CodeUnavailable = wire.Unavailable // what is needed for the answer cannot be reached now
+	CodeConflict    = wire.Conflict    // the state that the request relies on has changed: reread and retry
+	CodeCorrupt     = wire.Corrupt     // stored data is invalid
+	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
 )
 
-// Errorf makes an Error. A vnode that returns one gives its caller just that code and
-// message; of any other error only the code "internal" and the text arrive.
+// Errorf returns an Error with code c. If a vnode returns it, the caller receives that code and
+// message. Any other error reaches the caller as its text, with the code "internal".
 func Errorf(c Code, format string, args ...any) *Error { return wire.Errorf(c, format, args...) }
 
-// The errors that a caller tells apart, with errors.Is; they match any Error of their
-// code. Of all but ErrQuorum, ErrMaybe and ErrDeadline a command surely did nothing.
+// Sentinels for errors.Is; each matches any Error with its code. After ErrQuorum, ErrMaybe or
+// ErrDeadline a command may have taken effect; after the others it has not.
 var (
-	// ErrNotFound is the vnode's word: there is no such thing.
+	// ErrNotFound is returned by a vnode when the requested item does not exist.
 	ErrNotFound error = &Error{Code: wire.NotFound}
-	// ErrUnavailable: what was asked for may exist, and cannot be reached now. Try again.
+	// ErrUnavailable means that the data may exist but is unreachable now. Retry.
 	ErrUnavailable error = &Error{Code: wire.Unavailable}
-	// ErrOverload: a queue is full. Try again, later and less.
+	// ErrOverload means that a queue is full. Back off, then retry.
 	ErrOverload error = &Error{Code: wire.Overload}
-	// ErrDiskFull: the nodes that could run the command have no room.
+	// ErrDiskFull means that the nodes that could run the command are out of disk space.
 	ErrDiskFull error = &Error{Code: wire.DiskFull}
-	// ErrRefused: a rule forbids it, and trying again does not help.
+	// ErrRefused means that a rule forbids the request. Retrying does not help.
 	ErrRefused error = &Error{Code: wire.Refused}
-	// ErrConflict is the vnode's word: what the request relies on has changed. Read and try anew.
+	// ErrConflict is returned by a vnode when the state that the request relies on has changed.
+	// Reread and retry.
 	ErrConflict error = &Error{Code: wire.Conflict}
-	// ErrQuorum: fewer replicas than asked have answered. Those that have may keep the write.
+	// ErrQuorum means that too few replicas answered. Those that did may keep the write.
 	ErrQuorum error = &Error{Code: wire.QuorumNotMet}
-	// ErrMaybe: the command may or may not have run. Read what is there, or run it again if
-	// twice does no harm.
+	// ErrMaybe means that the command may or may not have run. Read to find out, or retry if the
+	// command is idempotent.
 	ErrMaybe error = &Error{Code: wire.Maybe}
-	// ErrDeadline: the time was over before there was an answer; the command may have run.
+	// ErrDeadline means that the deadline passed without a reply. The command may have run.
 	ErrDeadline error = &Error{Code: wire.Deadline}
 )

@@ -58,10 +58,10 @@ func (n *Node) Query(ctx context.Context, service string, call Call) ([]byte, er
 	return n.node.Query(ctx, service, call)
 }
 
-// Commands runs many commands concurrently, in no particular order, for less than as many
-// calls of Command cost. It calls each once for every call, in order, with what Command would
-// have returned. There may be any number of calls: a few hundred run at a time. If ctx has no
-// deadline, none is started after a minute.
+// Commands runs many commands concurrently, in no particular order, more cheaply than separate
+// calls of Command. It invokes each once per call, in order, with what Command would have returned.
+// There may be any number of calls: a few hundred run at a time. If ctx has no deadline, none is
+// started after a minute.
 func (n *Node) Commands(ctx context.Context, service string, calls []Call, each func(i int, reply []byte, err error)) {
 	n.node.Commands(ctx, service, calls, each)
 }

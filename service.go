@@ -7,12 +7,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// What a service's author needs, under one roof.
+// Aliases of the types needed to write a service, so that one import is enough.
 type (
 	// Service is a kind of vnode, registered under a name.
 	Service = vnodes.Service
-	// Vnode answers the commands of one partition. See package vnodes for the
-	// interfaces that it may have besides.
+	// Vnode handles the commands of one partition. Package vnodes documents its optional
+	// interfaces.
 	Vnode = vnodes.Vnode
 	// Tx is a vnode's access to its records during one call.
 	Tx = vnodes.Tx
@@ -28,7 +28,7 @@ type (
 
 	// Partition is one of the ring's equal parts.
 	Partition = ring.Partition
-	// NodeID names a node for ever.
+	// NodeID is a node's permanent identifier.
 	NodeID = ring.NodeID
 
 	// CoverItem is one item of a coverage answer and where it was found.
@@ -39,56 +39,55 @@ type (
 	CoverResult = dataplane.CoverResult
 )
 
-// What a vnode may be besides a [Vnode]: each is optional, and found by its methods.
+// Optional interfaces that a [Vnode] may implement.
 type (
-	// Querier answers read-only requests, beside commands.
+	// Querier answers read-only requests, concurrently with commands.
 	Querier = vnodes.Querier
 	// Coverer takes part in coverage queries.
 	Coverer = vnodes.Coverer
-	// Merger makes one record of two versions, where the newest stamp must not just win.
+	// Merger merges two versions of a record, replacing the default of last-write-wins.
 	Merger = vnodes.Merger
-	// Expirer is a Merger whose records go out of date by themselves.
+	// Expirer is a Merger whose records expire.
 	Expirer = vnodes.Expirer
-	// CoverMerger makes one coverage item of those of two replicas, for a Merger.
+	// CoverMerger merges the coverage items of two replicas, for a vnode that is a Merger.
 	CoverMerger = vnodes.CoverMerger
-	// Resolver makes one reply of those that several replicas give to a query.
+	// Resolver combines the replies of several replicas to a query.
 	Resolver = vnodes.Resolver
 	// BlindCommander tells which commands do not read what they replace.
 	BlindCommander = vnodes.BlindCommander
-	// Superseder says when a Merger's record hides what a new write brings.
+	// Superseder is a Merger that reports when a stored record would hide a new write.
 	Superseder = vnodes.Superseder
 
-	// Placer tells where a record belongs whose key is not that of its commands: for backups.
+	// Placer locates a record whose key differs from its commands' key, for restoring backups.
 	Placer = vnodes.Placer
-	// Restorer says what a record of a backup is to say under its new stamp.
+	// Restorer rewrites a record restored from a backup to match its new stamp.
 	Restorer = vnodes.Restorer
 
-	// Opener is a hook: the vnode begins to serve.
+	// Opener is called when the vnode starts serving.
 	Opener = vnodes.Opener
-	// HandoffStarter is a hook: the vnode's state is about to move; it may refuse for now.
+	// HandoffStarter is called before a handoff, and may postpone it.
 	HandoffStarter = vnodes.HandoffStarter
-	// HandoffCanceller is a hook: the move came to nothing.
+	// HandoffCanceller is called when a handoff is aborted.
 	HandoffCanceller = vnodes.HandoffCanceller
-	// HandoffFinisher is a hook: the other node serves now.
+	// HandoffFinisher is called when the receiving node has taken over.
 	HandoffFinisher = vnodes.HandoffFinisher
-	// Dropper is a hook: the vnode's records here have been deleted.
+	// Dropper is called after the vnode's records on this node have been deleted.
 	Dropper = vnodes.Dropper
-	// Closer is a hook: the vnode stops here; its records stay.
+	// Closer is called when the vnode stops on this node and keeps its records.
 	Closer = vnodes.Closer
 )
 
 type (
 	// Stamp orders the versions of a record.
 	Stamp = vnodes.Stamp
-	// Quorum says how many replicas must answer: a number, One, Majority or All. The zero
-	// value leaves it to the bucket, and that to the service.
+	// Quorum is how many replicas must answer: a number, One, Majority or All. Zero selects the
+	// bucket's default, or else the service's.
 	Quorum = wire.Quorum
 	// CallFlags modify a Call.
 	CallFlags = wire.CallFlags
-	// BucketProps are the properties of a bucket: what a call to it goes by when it does
-	// not say otherwise.
+	// BucketProps are the properties of a bucket, which are the defaults for calls to it.
 	BucketProps = wire.BucketProps
-	// BucketChange is what is to change of them.
+	// BucketChange is a partial update of BucketProps.
 	BucketChange = wire.BucketChange
 )
 
@@ -101,10 +100,11 @@ const (
 
 // The flags of a Call.
 const (
-	// Blind says that the command does not read what it replaces. The service is asked too.
+	// Blind declares that the command does not read what it replaces. The service checks that too;
+	// see [BlindCommander].
 	Blind = wire.CallBlind
-	// Sloppy lets nodes count that stand in for one that is down.
+	// Sloppy counts fallbacks, which stand in for nodes that are down, toward the quorum.
 	Sloppy = wire.CallSloppy
-	// Strict lets none count, also with one replica.
+	// Strict never counts fallbacks, even with a single replica.
 	Strict = wire.CallStrict
 )

@@ -6,17 +6,17 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// What a program needs that traces its requests, in whatever system: the toolkit itself has none.
+// Types for connecting a tracing system. The toolkit does not include one.
 type (
-	// Tracer is told what a node does for requests that are traced; see Config.Tracer.
+	// Tracer receives the spans of traced requests; see Config.Tracer.
 	Tracer = wire.Tracer
-	// Span is something that takes time, in a trace.
+	// Span is one timed operation in a trace.
 	Span = wire.Span
-	// SpanInfo is what a span is about.
+	// SpanInfo holds the attributes of a span.
 	SpanInfo = wire.SpanInfo
-	// SpanKind says on which side of a conversation a span is.
+	// SpanKind distinguishes client, server and internal spans.
 	SpanKind = wire.SpanKind
-	// Trace names a span as W3C trace context does.
+	// Trace identifies a span, as in W3C Trace Context.
 	Trace = wire.Trace
 )
 
@@ -27,7 +27,7 @@ const (
 	SpanClient = wire.SpanClient
 )
 
-// WithTrace has what is called with the context be a part of t.
+// WithTrace returns a context whose calls are traced as part of t.
 func WithTrace(ctx context.Context, t *Trace) context.Context {
 	return context.WithValue(ctx, wire.TraceKey{}, t)
 }

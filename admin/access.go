@@ -35,7 +35,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/events",
 		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
 		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
-		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // the last has no records; an export begins with it
+		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // /v1/backup has no records, and exports need it
 		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
 		return auth.AnyUser()
 
@@ -131,7 +131,7 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 	c, needed, op := &caller{session: a.authenticate(r)}, need(r, pattern), cmp.Or(pattern, "no route")
 	if conn, ok := r.Context().Value(connKey{}).(*limitedConn); ok {
 		if _, err := c.session.Grant(); err != nil {
-			conn.yield() // else anybody could take all places by stalling
+			conn.yield() // stalled unauthenticated requests must not fill the connection limit
 		}
 	}
 	if err := c.session.Allow(op, needed); err != nil {

@@ -24,25 +24,25 @@ type Options struct {
 	Pprof  bool
 	Logger *slog.Logger // slog.Default() if nil
 
-	// Loopback refuses requests for other hosts than this machine. Set it if the listener
-	// is bound to loopback.
+	// Loopback rejects requests whose Host is not this machine. Set it if the listener is bound to
+	// loopback.
 	Loopback bool
-	// Hosts are the names, besides localhost, under which plain HTTP is served. Advertised is
-	// one more, which does not restrict the others by being set.
+	// Hosts lists the host names allowed for plain HTTP, besides localhost. Advertised is allowed
+	// too, but setting it does not exclude other names.
 	Hosts      []string
 	Advertised string
 
-	Tracer wire.Tracer // is told of requests; nothing is traced if nil
+	Tracer wire.Tracer // traces requests; none if nil
 
-	Budget *memory.Budget // of the requests' bodies and of long answers; no limit if nil
+	Budget *memory.Budget // memory for request bodies and large responses; no limit if nil
 }
 
-// api answers the requests. It has no state but counters and the event streams' places.
+// api holds the handlers. Its only mutable state is metrics, log-ins and the stream limiter.
 type api struct {
 	node    Node
 	log     *slog.Logger
 	metrics *metrics
-	streams *socket.Limiter // of open event streams
+	streams *socket.Limiter // limits open event streams
 	budget  *memory.Budget
 	index   string
 	console *console.Console
@@ -154,7 +154,7 @@ func kvRoutes(kv http.Handler) []route {
 	}
 }
 
-// pprofRoutes are the profiles. Those other than the four are served by Index.
+// pprofRoutes returns the profiling routes. pprof.Index serves the profiles not listed here.
 func pprofRoutes() []route {
 	return []route{
 		{"GET", "/debug/pprof/", "profiles", pprof.Index},
@@ -165,7 +165,7 @@ func pprofRoutes() []route {
 	}
 }
 
-// indexPage lists the routes that have something to say about themselves.
+// indexPage lists the routes that have a description.
 func indexPage(node string, routes []route) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "ringcore node %s\n\n", node)

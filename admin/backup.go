@@ -14,20 +14,19 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// RecordBlocks is the content type of a row of blocks; see wire.BlockWriter.
+// RecordBlocks is the content type of a stream of record blocks; see wire.BlockWriter.
 const RecordBlocks = "application/vnd.ringcore.records"
 
-// Bounds of what backup and restore carry.
+// Body size limits for backup and restore.
 const (
 	MaxRestoreBody = request.MaxRecords // bytes of records in a POST /v1/restore/{service}/{partition}
 	maxKnown       = 64 << 10           // bytes of a hash tree
 )
 
-// BackupView is the answer to GET /v1/backup: what a backup is made of, and must know of
-// the cluster.
+// BackupView is the answer to GET /v1/backup: the cluster metadata that a backup needs.
 type BackupView struct {
 	ClusterID  string                      `json:"cluster_id"`
-	Time       time.Time                   `json:"time"` // what was acknowledged before is in a backup that begins now
+	Time       time.Time                   `json:"time"` // a backup started now has all writes acknowledged before this time
 	Version    string                      `json:"version"`
 	Epoch      uint64                      `json:"epoch"`
 	Partitions int                         `json:"partitions"`
@@ -47,19 +46,19 @@ type Restored struct {
 	Records int64 `json:"records"`
 }
 
-// Backups reads the records of all services for a backup, and takes them back.
+// Backups backs up, exports and restores records.
 type Backups interface {
 	Backup(ctx context.Context) (BackupView, error)
-	// Fold reads a partition's records for a backup that has the hash tree known already,
-	// nothing if that is empty. begin is told in which leaves of it they lie, then emit of
-	// each, in key order. What either is given is valid only during the call.
+	// Fold reads the records of a partition in the leaves that differ from the hash tree known; all
+	// records if known is empty. It calls begin with those leaves, then emit for each record in key
+	// order. Their arguments are valid only during the call.
 	Fold(ctx context.Context, service string, partition int, known []byte, begin func(leaves []byte) error, emit func(*wire.Item) error) error
-	// Export reads what the keys of a partition hold, of one bucket or, if that is empty, of all.
-	// emit is given a line of JSON for each, and nothing for what is passed over.
+	// Export reads a partition's keys and values in bucket, or in all buckets if that is empty. It
+	// calls emit with a JSON line for each key, and with nil for each skipped record.
 	Export(ctx context.Context, partition int, bucket string, emit func(line []byte) error) error
-	// Restore stores the records that next returns until io.EOF, from that partition of a
-	// ring of so many, in the order of their keys, and returns when all are durable on a
-	// majority of their replicas. An item is valid until the next one.
+	// Restore stores the records that next returns, in key order, until io.EOF. They come from
+	// partition in a ring whose size is of. It returns when all are durable on a majority of their
+	// replicas. An item is valid until the next call of next.
 	Restore(ctx context.Context, service string, partition, of int, next func() (wire.Item, error)) (Restored, error)
 }
 
@@ -127,7 +126,7 @@ func (a *api) postRestore(w http.ResponseWriter, r *http.Request) {
 	done, err := a.node.Restore(r.Context(), r.PathValue("service"), p, of, func() (wire.Item, error) {
 		it, err := in.Item(nil)
 		if err == io.EOF {
-			setReadDeadline(w, time.Time{}) // what follows may take longer than the body was given
+			setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body
 		}
 		return it, err
 	})

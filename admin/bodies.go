@@ -8,14 +8,14 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
-// body is that of a request, whose bytes count against the budget from their arrival until the request is
-// answered. What a slow client has only announced takes up nothing.
+// body is a request body whose bytes are charged to the memory budget from arrival until the
+// response. Bytes that are announced but not yet sent cost nothing.
 type body struct {
 	io.ReadCloser
 	account *memory.Account
 	begun   bool // some of it was read
 	ended   bool // it has been read to its end
-	waits   bool // the caller sends it only when he is told to
+	waits   bool // the client waits for 100 Continue
 }
 
 func newBody(b *memory.Budget, r *http.Request) *body {
@@ -24,7 +24,7 @@ func newBody(b *memory.Budget, r *http.Request) *body {
 
 // admit refuses a body that cannot fit now.
 func (b *body) admit(length int64) error {
-	length = max(length, 0) // -1 if it is not told
+	length = max(length, 0) // -1 if unknown
 	if b.account.Grow(int(length)) != nil {
 		return memory.Refusal()
 	}
@@ -45,12 +45,12 @@ func (b *body) Read(p []byte) (int, error) {
 
 func (b *body) release() { b.account.Release() }
 
-// linger takes the rest of a refused body from the connection, for a while: most callers send
-// all of it before they read the answer, and of a connection that closes they would read none.
+// linger drains a rejected body for a limited time. Most clients send the whole body before they
+// read, and would miss the response if the connection closed.
 func (b *body) linger(rec *recorder) {
 	if rec.status < http.StatusBadRequest || b.ended || b.waits && !b.begun || rec.rc.Flush() != nil {
 		return
 	}
 	setReadDeadline(rec.ResponseWriter, time.Now().Add(lingerTime))
-	_, _ = io.Copy(io.Discard, b.ReadCloser) // whoever stops sending has read the answer
+	_, _ = io.Copy(io.Discard, b.ReadCloser) // a client that stops sending has read the response
 }

@@ -40,8 +40,8 @@ func (a *api) putBucket(w http.ResponseWriter, r *http.Request) {
 	writeResult(w, r, props, err)
 }
 
-// slashBucket is next for the bucket "/", which is %2F in a path: to a http.ServeMux that is the
-// slash at a path's end.
+// slashBucket calls next for the bucket named "/". http.ServeMux treats its escaped form, %2F, as a
+// trailing slash.
 func (a *api) slashBucket(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasSuffix(strings.ToUpper(r.URL.EscapedPath()), "%2F") {

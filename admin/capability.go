@@ -6,14 +6,14 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 )
 
-// CapabilityView is one entry of the answer to GET /v1/capabilities: something that
-// nodes of different versions may differ in. Version 0 stands for not at all.
+// CapabilityView is one entry of the answer to GET /v1/capabilities: a versioned feature. Version 0
+// means unsupported.
 type CapabilityView struct {
 	Name       string         `json:"name"`
-	InUse      int            `json:"in_use"`  // the version that the cluster goes by
-	Common     int            `json:"common"`  // the newest that all members can do
-	Lasting    bool           `json:"lasting"` // what is in use stays in use
-	Members    map[string]int `json:"members"` // the newest that each can do, by name
+	InUse      int            `json:"in_use"`  // the version that the cluster uses
+	Common     int            `json:"common"`  // the newest version that all members support
+	Lasting    bool           `json:"lasting"` // cannot be rolled back once in use
+	Members    map[string]int `json:"members"` // newest supported version, by member name
 	HeldBackBy []string       `json:"held_back_by,omitempty"`
 }
 

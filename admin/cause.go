@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Cause is one thing that an operator should see to.
+// Cause is one reason why the cluster is not healthy.
 type Cause struct {
 	Kind     string `json:"kind"`           // member, leader, partition, vnode, transfer or check: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
-	Node     string `json:"node,omitempty"` // the one that it is about, if it is one
-	About    string `json:"about"`          // in words
+	Node     string `json:"node,omitempty"` // the affected node, if any
+	About    string `json:"about"`          // human-readable description
 }
 
 // The levels of a StatusView. The last two are also the severities of a Cause.
@@ -53,7 +53,7 @@ func (s *StatusView) clusterCauses(leader bool) []Cause {
 	return causes
 }
 
-// nodeCauses are the causes that nodes which are up report, or fail to.
+// nodeCauses derives causes from the reports of live nodes, and from missing reports.
 func (s *StatusView) nodeCauses() (causes []Cause) {
 	add := func(kind, node, format string, args ...any) {
 		causes = append(causes, Cause{kind, Degraded, node, fmt.Sprintf(format, args...)})

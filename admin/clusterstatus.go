@@ -9,12 +9,13 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// StatusView is the answer to GET /v1/cluster/status: one look at the whole, as one node sees it.
+// StatusView is the answer to GET /v1/cluster/status: the state of the cluster, as one node sees
+// it.
 type StatusView struct {
 	Healthy    bool          `json:"healthy"` // level is healthy: the next node of a rolling restart may be stopped
 	Level      string        `json:"level"`   // healthy, degraded (all data is served) or unavailable (some is not)
 	Reasons    []string      `json:"reasons"` // why it is not healthy
-	Causes     []Cause       `json:"causes"`  // the same, for programs
+	Causes     []Cause       `json:"causes"`  // the reasons in structured form
 	ClusterID  string        `json:"cluster_id"`
 	Epoch      uint64        `json:"epoch"`
 	Partitions int           `json:"partitions"`
@@ -25,14 +26,14 @@ type StatusView struct {
 	Waiting    []WaitView    `json:"waiting"`
 	Hints      []HintsView   `json:"hints"`
 	Live       LiveView      `json:"live"`
-	Slots      []SlotsView   `json:"slots"`              // that answer no read, though their node is up
-	Checks     []NodeCheck   `json:"checks"`             // of the nodes' readiness, that fail
-	Silent     []string      `json:"silent"`             // members that are up and did not say how they do
-	Staged     []string      `json:"staged"`             // changes of the plan that is not committed
+	Slots      []SlotsView   `json:"slots"`              // slots that serve no reads although their node is up
+	Checks     []NodeCheck   `json:"checks"`             // failing readiness checks
+	Silent     []string      `json:"silent"`             // members that are up but did not report
+	Staged     []string      `json:"staged"`             // staged, uncommitted changes
 	Node       string        `json:"node,omitempty"`     // the node that answers
 	DataDir    string        `json:"data_dir,omitempty"` // its data directory, while there is no leader
 
-	Warnings []string `json:"warnings,omitempty"` // to see to soon, as certificates that expire; they do not count for health
+	Warnings []string `json:"warnings,omitempty"` // problems that do not affect health yet, such as expiring certificates
 }
 
 // MovingView adds up the transfers under way.
@@ -42,13 +43,13 @@ type MovingView struct {
 	RecordsPer int64   `json:"records_per_s"`
 	BytesPerS  int64   `json:"bytes_per_s"`
 	ETAS       int64   `json:"eta_s"`             // seconds until all are done; 0 if not known
-	Percent    float64 `json:"percent,omitempty"` // of the whole change of the ring
+	Percent    float64 `json:"percent,omitempty"` // progress of the whole ring change
 }
 
-// WaitView is what waits for one node, and what helps.
+// WaitView describes the work that is blocked on one node, with advice.
 type WaitView struct {
 	For        string `json:"for"`        // node name; empty for the leader
-	Partitions int    `json:"partitions"` // that cannot move on without it
+	Partitions int    `json:"partitions"` // partitions whose transfers are blocked
 	About      string `json:"about"`
 	Help       string `json:"help"`
 }
@@ -57,19 +58,20 @@ type WaitView struct {
 type HintsView struct {
 	For     string   `json:"for"`
 	Holders []string `json:"holders"`
-	Slots   int      `json:"slots"` // stores of hints, of all holders
+	Slots   int      `json:"slots"` // hint stores, summed over all holders
 	Records int64    `json:"records"`
 }
 
-// LiveView says of how many partitions the replicas live: are on a node that is up, and readable.
+// LiveView summarizes the partitions that lack live replicas. A replica is live if it is readable
+// and its node is up.
 type LiveView struct {
-	Short      int   `json:"short"`             // fewer replicas live than wanted, because a node is not up or no transfer is to add one
-	Minority   []int `json:"minority"`          // no majority lives: requests of a majority fail
-	Unreadable []int `json:"unreadable"`        // none lives
-	Filling    int   `json:"filling,omitempty"` // a replica is being added, and until then the majority needs all others
+	Short      int   `json:"short"`             // partitions with too few live replicas, because a node is down or no transfer will add one
+	Minority   []int `json:"minority"`          // partitions without a live majority: majority requests fail
+	Unreadable []int `json:"unreadable"`        // partitions without a live replica
+	Filling    int   `json:"filling,omitempty"` // partitions that need all live replicas for a majority until a new one is filled
 }
 
-// SlotsView are slots of one node that answer no read for one reason.
+// SlotsView groups the slots of one node that serve no reads for the same reason.
 type SlotsView struct {
 	Node       string `json:"node"`
 	Service    string `json:"service"`
@@ -149,7 +151,7 @@ func (s *StatusView) fillEmpty() {
 	s.Live.Minority, s.Live.Unreadable = orEmpty(s.Live.Minority), orEmpty(s.Live.Unreadable)
 }
 
-// counted is a number with its noun.
+// counted formats n with noun, in the plural if needed.
 func counted(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
@@ -157,10 +159,10 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// Alive says how one partition's replicas do.
+// Alive holds the replica counts of one partition.
 type Alive struct {
-	Wanted, List, Readable int  // replicas wanted; places in the list; those that are not catching up
-	Up, Live               int  // of List, of Readable: those whose node is up
+	Wanted, List, Readable int  // replicas wanted, assigned, and not catching up
+	Up, Live               int  // replicas on nodes that are up, among List and among Readable
 	Moving                 bool // a transfer is to change the list, and all nodes that it needs are up
 }
 

@@ -17,39 +17,39 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// conns is a listener with a limit of open connections. At the limit a new connection replaces
-// the one that has been idle for longest, or else the next that is answered.
+// conns is a listener that limits open connections. At the limit, a new connection replaces the
+// longest-idle one, or else the next one to finish a request.
 type conns struct {
 	net.Listener
-	limit   int
-	limiter *socket.Limiter
-	running atomic.Int64            // requests in their handlers
-	stopped <-chan struct{}         // closed when nobody is to be accepted any more
-	closing <-chan struct{}         // closed behind that, when connections are to end
-	last    func() (net.Conn, bool) // who has come already when the server closes
-	noMore  func()                  // must follow last
-	crowded atomic.Bool             // somebody waits for a place
+	limit       int
+	limiter     *socket.Limiter
+	running     atomic.Int64            // requests in their handlers
+	stopped     <-chan struct{}         // closed to stop accepting
+	closing     <-chan struct{}         // closed after stopped, to end open connections
+	nextBacklog func() (net.Conn, bool) // returns the connections still queued at shutdown
+	stopBacklog func()                  // releases the nextBacklog iterator
+	crowded     atomic.Bool             // a new connection is waiting for a slot
 
-	mu   sync.Mutex             // held to note a state
+	mu   sync.Mutex             // guards open
 	open map[net.Conn]time.Time // since when each is idle; zero if a request is under way
 }
 
-// maxUnread is how much of a request that its handler has not read is read behind the last answer.
+// maxUnread limits how much unread request body is drained after a connection's last response.
 const maxUnread = 256 << 10
 
 func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
 	last, noMore := iter.Pull(socket.Last(ln))
-	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), stopped: stopped, closing: closing, last: last, noMore: noMore, open: map[net.Conn]time.Time{}}
+	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), stopped: stopped, closing: closing, nextBacklog: last, stopBacklog: noMore, open: map[net.Conn]time.Time{}}
 }
 
-// Accept waits for a connection, and for a place. When the server closes it returns those that
-// have come already, and then net.ErrClosed.
+// Accept waits for a connection and a free slot. At shutdown it returns the connections in the
+// backlog, then net.ErrClosed.
 func (l *conns) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	switch {
 	case err != nil && closed(l.stopped):
 		var ok bool
-		if c, ok = l.last(); !ok {
+		if c, ok = l.nextBacklog(); !ok {
 			return nil, net.ErrClosed
 		}
 		return &limitedConn{Conn: c}, nil
@@ -114,9 +114,9 @@ func closed(ch <-chan struct{}) bool {
 	}
 }
 
-// lastAnswers has h's answers end their connections when the server closes, or others wait for
-// a place: whoever gets one knows that he must not ask there again.
-func (l *conns) lastAnswers(h http.Handler) http.Handler {
+// limitKeepAlive adds "Connection: close" to responses during shutdown and while new connections
+// wait for a slot, so that clients do not reuse the connection.
+func (l *conns) limitKeepAlive(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !l.crowded.Load() && !closed(l.closing) {
 			h.ServeHTTP(w, r)
@@ -124,12 +124,12 @@ func (l *conns) lastAnswers(h http.Handler) http.Handler {
 		}
 		w.Header().Set("Connection", "close")
 		h.ServeHTTP(w, r)
-		_, _ = io.CopyN(io.Discard, r.Body, maxUnread) // what nobody has read would break the connection before the answer is there
+		_, _ = io.CopyN(io.Discard, r.Body, maxUnread) // closing with unread data would reset the connection and lose the response
 	})
 }
 
-// note follows the state of each connection.
-func (l *conns) note(c net.Conn, s http.ConnState) {
+// trackState records the state of each connection.
+func (l *conns) trackState(c net.Conn, s http.ConnState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -142,10 +142,10 @@ func (l *conns) note(c net.Conn, s http.ConnState) {
 	}
 }
 
-// end returns when all connections have ended, or ctx has. One that is idle is closed when it has
-// been so for a moment: its client's next request may be on the way.
-func (l *conns) end(ctx context.Context) {
-	look := time.NewTicker(lastCall / 20)
+// drain waits until all connections have closed or ctx ends. Idle connections get a grace period,
+// since the next request may be in transit.
+func (l *conns) drain(ctx context.Context) {
+	look := time.NewTicker(idleGrace / 20)
 	defer look.Stop()
 	for l.closeIdle() > 0 {
 		select {
@@ -156,12 +156,12 @@ func (l *conns) end(ctx context.Context) {
 	}
 }
 
-// closeIdle closes those that have been idle for lastCall, and returns how many are left.
+// closeIdle closes the connections idle for idleGrace, and returns how many remain.
 func (l *conns) closeIdle() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c, since := range l.open {
-		if !since.IsZero() && time.Since(since) >= lastCall {
+		if !since.IsZero() && time.Since(since) >= idleGrace {
 			delete(l.open, c)
 			_ = c.Close()
 		}
@@ -169,13 +169,13 @@ func (l *conns) closeIdle() int {
 	return len(l.open)
 }
 
-// limitedConn gives its place back when it closes, if it has one.
+// limitedConn releases its limiter slot, if it has one, when it closes.
 type limitedConn struct {
 	net.Conn
-	slot  *socket.Slot
-	asked atomic.Bool // a handler, for the request at hand; see refusal.go
+	slot       *socket.Slot
+	dispatched atomic.Bool // the current request has reached a handler; see refusal.go
 
-	counted *atomic.Int64 // that counts the request under way, or nil; owned by its handler
+	counted *atomic.Int64 // the counter that includes the current request, or nil; owned by its handler
 }
 
 // NetConn returns the connection that c wraps.

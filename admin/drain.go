@@ -9,16 +9,16 @@ import (
 
 // DrainRequest is the body of POST /v1/node/drain and /v1/node/resume.
 type DrainRequest struct {
-	Node string `json:"node"` // this node's name or id, if given
+	Node string `json:"node"` // optional; must be this node's name
 }
 
-// drained is the answer.
+// drained is the answer to a drain or resume request.
 type drained struct {
 	Draining bool   `json:"draining"`
-	Node     string `json:"node"` // its name
+	Node     string `json:"node"` // node name
 }
 
-// postDrain drains this node, or ends that. Another one has to be asked itself.
+// postDrain starts or ends this node's drain. It refuses requests that name another node.
 func (a *api) postDrain(on bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var req DrainRequest

@@ -13,12 +13,11 @@ import (
 // Limits of event streams.
 const (
 	maxStreams = 64
-	streamBeat = 15 * time.Second // a comment, so that a dead connection is noticed
+	streamBeat = 15 * time.Second // interval of the heartbeat comments that detect dead connections
 )
 
-// getEvents streams events until the other end goes, the server closes or the
-// node ends the subscription. A client that lags is cut off and comes back by itself,
-// as server-sent events do; it should then read the views again.
+// getEvents streams events until the client disconnects, the server closes or the subscription
+// ends. A lagging client is disconnected; after it reconnects it should reload the views.
 func (a *api) getEvents(w http.ResponseWriter, r *http.Request) {
 	s, ok := a.openStream(w, r)
 	if !ok {
@@ -56,11 +55,11 @@ func newStreamLimiter() *socket.Limiter {
 	return socket.NewLimiter(min(maxStreams, socket.ProcessLimits().HTTP/8+1))
 }
 
-// openStream begins an event stream. If it is ok, the stream must be closed. Of a HEAD the
-// header is the whole answer.
+// openStream starts an event stream, which the caller must close if ok. For HEAD it only sets the
+// header.
 //
-// At the limit the oldest stream ends. A follower that does not read looks like any other
-// until its socket buffers are full, and one that does read reconnects.
+// At the limit the oldest stream is evicted: a stalled client cannot be detected until its socket
+// buffers fill, and a healthy one reconnects.
 func (a *api) openStream(w http.ResponseWriter, r *http.Request) (s stream, ok bool) {
 	if r.Method == http.MethodHead {
 		w.Header().Set("Content-Type", "text/event-stream")

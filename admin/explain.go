@@ -19,34 +19,34 @@ type ExplainView struct {
 	Index     string           `json:"index"`
 	Gen       uint64           `json:"gen"`
 	Preflist  []PreflistEntry  `json:"preflist"`
-	Props     wire.BucketProps `json:"props"` // of the bucket
+	Props     wire.BucketProps `json:"props"` // the bucket's properties
 	Copies    []CopyView       `json:"copies"`
-	Agree     bool             `json:"agree"`   // all slots answered, and hold the same
-	Verdict   string           `json:"verdict"` // in a sentence
+	Agree     bool             `json:"agree"`   // all replicas answered with the same version
+	Verdict   string           `json:"verdict"` // human-readable summary
 }
 
 // CopyView is what one node holds of a key, in its slot or as a hint for another node.
 type CopyView struct {
 	Node    string      `json:"node"`
 	Slot    int         `json:"slot"`          // -1: no slot of the ring
-	For     string      `json:"for,omitempty"` // of a hint: whose slot it is for
-	State   string      `json:"state"`         // of the vnode; empty if it is not known
-	Found   bool        `json:"found"`         // there is a record, be it a tombstone
+	For     string      `json:"for,omitempty"` // for a hint, the node that it is kept for
+	State   string      `json:"state"`         // the vnode's state; empty if unknown
+	Found   bool        `json:"found"`         // a record or a tombstone exists
 	Deleted bool        `json:"deleted"`       // the record is a tombstone
 	Version string      `json:"version,omitempty"`
-	Written *time.Time  `json:"written,omitempty"` // as its stamp says
+	Written *time.Time  `json:"written,omitempty"` // time of the record's stamp
 	By      string      `json:"by,omitempty"`      // the node that stamped it
-	Bytes   int         `json:"bytes"`             // of the record's value
+	Bytes   int         `json:"bytes"`             // size of the record's value
 	Values  []ValueView `json:"values"`            // one, or siblings, the newest first
-	Error   string      `json:"error,omitempty"`   // why it is not known what it holds
+	Error   string      `json:"error,omitempty"`   // why the copy could not be read
 }
 
 // ValueView is one value of a key.
 type ValueView struct {
 	Bytes   int        `json:"bytes"`
-	Preview string     `json:"preview"`           // its beginning
-	Text    bool       `json:"text"`              // else the preview is hexadecimal
-	Cut     bool       `json:"cut,omitempty"`     // there is more
+	Preview string     `json:"preview"`           // the start of the value
+	Text    bool       `json:"text"`              // the preview is text, not hexadecimal
+	Cut     bool       `json:"cut,omitempty"`     // the preview is truncated
 	Expires *time.Time `json:"expires"`           // null: never
 	Expired bool       `json:"expired,omitempty"` // it reads as absent
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// exportSilence is how long an export that passes everything over writes nothing. Then comes a
-// blank line, so that its reader knows that it goes on.
+// exportSilence is how long an export may skip records without output. It then sends a blank line
+// as a keep-alive.
 const exportSilence = 5 * time.Second
 
-// ExportEnd is the last line of an export: without it something is missing.
+// ExportEnd is the last line of an export. An export without it is truncated.
 type ExportEnd struct {
 	Complete bool             `json:"complete"`
 	Error    *problem.Problem `json:"error,omitempty"` // why it is not complete

@@ -22,13 +22,12 @@ import (
 const (
 	bodyDeadline = time.Minute      // for a request's body to arrive
 	lingerTime   = 10 * time.Second // for the rest of a body that is refused
-	writeTimeout = time.Minute      // for the caller to take a piece of the answer, or half of it
+	writeTimeout = time.Minute      // for the client to read one writePiece; at least half of it is granted
 	writePiece   = 128 << 10
 )
 
-// guard stands before mux: it counts, refuses writes that a browser sends from another site
-// and bodies that are too long, limits the time that a body may take, and answers unknown
-// paths and methods as problem documents.
+// guard wraps mux. It records metrics, checks access, rejects cross-origin writes and oversized
+// bodies, sets the body deadline, and answers unknown paths and methods with problem documents.
 func (a *api) guard(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
@@ -46,7 +45,7 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			if err == nil && pattern != "" {
 				err = own.admit(r.ContentLength)
 			}
-			r = r.WithContext(r.Context()) // the server goes by the body of its own
+			r = r.WithContext(r.Context()) // copy r: http.Server relies on the original Body
 			r.Body = own
 			defer own.linger(rec)
 		}
@@ -65,14 +64,14 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 		} else {
 			handler.ServeHTTP(rec, r)
 		}
-		rec.wait() // for what is still to be written
+		rec.extendDeadline() // for output that is still buffered
 		a.metrics.count(cmp.Or(pattern, "none"), rec.status, time.Since(began))
 	})
 }
 
-// find is what answers r, and the pattern that r matches; empty if there is none.
+// find returns the handler for r and the matching pattern, which is empty if no route matches.
 func (a *api) find(mux *http.ServeMux, r *http.Request) (http.Handler, string) {
-	if a.kv != nil && strings.HasPrefix(r.URL.Path, kvMount) { // to the mux the key "." is no segment: it would send the caller to the bucket
+	if a.kv != nil && strings.HasPrefix(r.URL.Path, kvMount) { // bypass the mux, which would redirect the key "." to its bucket
 		return a.kv, kvMount
 	}
 	h, pattern := mux.Handler(r)
@@ -82,7 +81,7 @@ func (a *api) find(mux *http.ServeMux, r *http.Request) (http.Handler, string) {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { a.refuse(w, r, h) }), ""
 }
 
-// admit refuses what no route is asked for, whatever it is.
+// admit applies the checks common to all routes: host, origin, header size and body size.
 func (a *api) admit(r *http.Request, pattern string) error {
 	if err := a.checkHost(r); err != nil {
 		return err
@@ -100,8 +99,8 @@ func (a *api) admit(r *http.Request, pattern string) error {
 	return request.CheckBody(r, request.MaxBody(pattern))
 }
 
-// checked is next for requests that carry no more than the route takes. A page of the console
-// takes any parameters: what leads to it may add its own.
+// checked validates a request against its route before calling next. The console page accepts any
+// parameters, since links to it may add their own.
 func checked(route string, next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := request.Check(r, strings.TrimSuffix(route, "{$}")); err != nil && !(r.URL.Path == "/" && console.WantsPage(r)) {
@@ -124,7 +123,7 @@ func (a *api) refuse(w http.ResponseWriter, r *http.Request, h http.Handler) {
 	a.missing(w, r)
 }
 
-// probe takes an answer that is not sent.
+// probe is a ResponseWriter that captures the status and header, and sends nothing.
 type probe struct {
 	header http.Header
 	status int
@@ -134,9 +133,9 @@ func (p *probe) Header() http.Header         { return p.header }
 func (p *probe) Write(b []byte) (int, error) { return len(b), nil }
 func (p *probe) WriteHeader(status int)      { p.status = status }
 
-// recorder notes the status of an answer on its way, and gives each piece of it some time of
-// its own: a long answer may take long, and a caller who reads nothing may not. A deadline
-// outlives its request, so every request needs one.
+// recorder records a response's status and extends the write deadline for each chunk, so that long
+// responses succeed and stalled clients time out. Deadlines persist on the connection, so every
+// request must set one.
 type recorder struct {
 	http.ResponseWriter
 	request *http.Request
@@ -153,11 +152,11 @@ func newRecorder(w http.ResponseWriter, r *http.Request, each time.Duration, b *
 	return &recorder{ResponseWriter: w, request: r, status: http.StatusOK, rc: http.NewResponseController(w), each: each, budget: b}
 }
 
-// wait gives the next piece its time.
-func (r *recorder) wait() {
+// extendDeadline renews the write deadline once half of it has passed.
+func (r *recorder) extendDeadline() {
 	if now := time.Now(); r.until.Sub(now) < r.each/2 {
 		r.until = now.Add(r.each)
-		_ = r.rc.SetWriteDeadline(r.until) // only a ResponseWriter that is not a connection's has none to set
+		_ = r.rc.SetWriteDeadline(r.until) // fails only for writers without a connection
 	}
 }
 
@@ -166,12 +165,12 @@ func (r *recorder) WriteHeader(status int) {
 	if status >= http.StatusBadRequest {
 		_ = r.rc.EnableFullDuplex() // the answer comes before the rest of the body: see linger
 	}
-	r.wait()
+	r.extendDeadline()
 	r.ResponseWriter.WriteHeader(status)
 }
 
-// Write writes a long b in pieces. Its memory counts until the caller has taken it; if there is none the answer says so,
-// or ends, if it has begun.
+// Write sends b in chunks. A large b is charged to the memory budget until it is sent. If the
+// budget is exhausted, the response becomes an error, or is aborted if it has begun.
 func (r *recorder) Write(b []byte) (n int, err error) {
 	if len(b) > wire.LongBody && !r.fetched.Charged() {
 		if !r.budget.Take(len(b)) {
@@ -182,7 +181,7 @@ func (r *recorder) Write(b []byte) (n int, err error) {
 	r.begun = true
 	for {
 		piece := b[n:min(len(b), n+writePiece)]
-		r.wait()
+		r.extendDeadline()
 		m, err := r.ResponseWriter.Write(piece)
 		if n += m; err != nil || n == len(b) {
 			return n, err
@@ -206,8 +205,8 @@ func (r *recorder) refuse() error {
 // Unwrap lets http.ResponseController reach the connection.
 func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// setReadDeadline limits reading from the connection; the zero time takes the
-// limit away. Only a ResponseWriter that is not a connection's has none to set.
+// setReadDeadline sets the connection's read deadline; the zero time clears it. It does nothing for
+// writers without a connection.
 func setReadDeadline(w http.ResponseWriter, t time.Time) {
 	_ = http.NewResponseController(w).SetReadDeadline(t)
 }
@@ -221,7 +220,7 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	}
 	if err == nil {
 		callerOf(r).body = v
-		setReadDeadline(w, time.Time{}) // what follows may take longer than the body was given
+		setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body
 		return nil
 	}
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
@@ -238,5 +237,5 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // what fails here is the connection
+	_ = json.NewEncoder(w).Encode(v) // an error means that the client has gone
 }

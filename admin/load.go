@@ -10,26 +10,26 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Insights look into nodes. They ask every member that is up, and name those that did not
-// answer within a second or, being of an older version, cannot.
+// Insights collects diagnostics from all live members. The results name those that did not answer
+// within a second or are too old to support the request.
 type Insights interface {
-	// Load is how each node does, in sum.
+	// Load returns a summary of each node's load.
 	Load(ctx context.Context) (LoadView, error)
-	// Vnodes are the vnodes that q asks for, by service, partition and slot.
+	// Vnodes returns the vnodes that match q, sorted by service, partition and slot.
 	Vnodes(ctx context.Context, q VnodesQuery) (VnodesView, error)
-	// Explain tells of a key where it belongs, and what each node holds of it now.
+	// Explain reports a key's placement and each node's copy of it.
 	Explain(ctx context.Context, bucket string, key []byte) (ExplainView, error)
 }
 
-// LoadView is the answer to GET /v1/load. What counts up does so since a node's start.
+// LoadView is the answer to GET /v1/load. Counters start at zero when a node starts.
 type LoadView struct {
 	At       time.Time  `json:"at"`        // by the clock of the node that answers
 	Nodes    []NodeLoad `json:"nodes"`     // by name
-	BucketUS []float64  `json:"bucket_us"` // the upper ends of the requests' buckets, in microseconds; the last one has none
-	Silent   []string   `json:"silent"`    // members that are up and did not say
+	BucketUS []float64  `json:"bucket_us"` // upper bounds of the latency buckets, in microseconds; the last bucket is unbounded
+	Silent   []string   `json:"silent"`    // members that are up but did not report
 }
 
-// NodeLoad is how one node does.
+// NodeLoad is the load of one node.
 type NodeLoad struct {
 	Node       string       `json:"node"`
 	Commands   RequestsView `json:"commands"`
@@ -37,28 +37,28 @@ type NodeLoad struct {
 	Open       int          `json:"open"`     // vnodes that have been used since the start
 	Unopened   int          `json:"unopened"` // slots whose files are not open: their records are not counted
 	Queue      int          `json:"queue"`    // requests and tasks that wait for a vnode
-	Deepest    int          `json:"deepest"`  // that wait for one and the same vnode, at most
-	Busy       int          `json:"busy"`     // vnodes that have been with one request for too long
+	Deepest    int          `json:"deepest"`  // length of the longest vnode queue
+	Busy       int          `json:"busy"`     // vnodes stuck in one request
 	Records    int64        `json:"records"`  // tombstones included
-	Bytes      int64        `json:"bytes"`    // of their keys and values
+	Bytes      int64        `json:"bytes"`    // size of the records' keys and values
 	DiskFree   int64        `json:"disk_free"`
 	DiskTotal  int64        `json:"disk_total"` // 0: not known
 	DiskLevel  int          `json:"disk_level"` // 0: there is room, 1: low, 2: critical
 	LogBytes   int64        `json:"log_bytes"`
-	TableBytes int64        `json:"table_bytes"` // records in memory that are not in their files yet
-	CPUSeconds float64      `json:"cpu_seconds"` // of the node's process
-	Memory     int64        `json:"memory"`      // that its process has from the system; 0: not known
+	TableBytes int64        `json:"table_bytes"` // size of the memtables
+	CPUSeconds float64      `json:"cpu_seconds"` // CPU time of the node's process
+	Memory     int64        `json:"memory"`      // bytes that the process holds from the OS; 0 if unknown
 }
 
-// RequestsView are requests that came to a node from outside the cluster.
+// RequestsView has the statistics of the client requests that a node received.
 type RequestsView struct {
 	Count   uint64   `json:"count"`
 	Failed  uint64   `json:"failed"`
-	Seconds float64  `json:"seconds"` // that they took together
-	Buckets []uint64 `json:"buckets"` // of Count, by LoadView.BucketUS; what is missing at the end is 0
+	Seconds float64  `json:"seconds"` // sum of the latencies
+	Buckets []uint64 `json:"buckets"` // requests per bucket of LoadView.BucketUS; trailing zeros are omitted
 }
 
-// VnodesQuery selects vnodes; what is empty selects all.
+// VnodesQuery filters vnodes. Empty fields match all.
 type VnodesQuery struct {
 	Node      string // name
 	Service   string
@@ -68,7 +68,7 @@ type VnodesQuery struct {
 // VnodesView is the answer to GET /v1/vnodes.
 type VnodesView struct {
 	Vnodes []VnodeView `json:"vnodes"`
-	Silent []string    `json:"silent"` // members that are up and did not say
+	Silent []string    `json:"silent"` // members that are up but did not report
 }
 
 // VnodeView is one vnode.
@@ -76,20 +76,20 @@ type VnodeView struct {
 	Node      string `json:"node"`
 	Service   string `json:"service"`
 	Partition int    `json:"partition"`
-	Slot      int    `json:"slot"`          // -1: a fallback, or one that is to go
-	For       string `json:"for,omitempty"` // a fallback's: the node that it stands in for
+	Slot      int    `json:"slot"`          // -1 for a fallback or a vnode awaiting removal
+	For       string `json:"for,omitempty"` // for a fallback, the node that it stands in for
 	State     string `json:"state"`         // serving, switching, catching up, waiting, lost, gone or idle
 	Reason    string `json:"reason,omitempty"`
 	Queue     int    `json:"queue"`
 	Busy      bool   `json:"busy,omitempty"`
 	Requests  uint64 `json:"requests"`   // since it was opened
-	LatencyUS int64  `json:"latency_us"` // of the latest that were timed, one of 16; 0: none was
+	LatencyUS int64  `json:"latency_us"` // recent latency, sampled from 1 request in 16; 0 without samples
 	Records   *int64 `json:"records"`    // tombstones included; null: its file is not open, or cannot be read
 	Live      *int64 `json:"live"`       // without tombstones
 	Bytes     *int64 `json:"bytes"`
 }
 
-// insightRoutes are those of Insights.
+// insightRoutes returns the routes served by Insights.
 func (a *api) insightRoutes() []route {
 	return []route{
 		{"GET", "/v1/load", "requests, latencies, queues, records and disk space of each node", a.getLoad},

@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// Logs let the node's log be followed.
+// Logs streams the node's log.
 type Logs interface {
 	// Logs is LogTail.Follow of the node's log.
 	Logs(ctx context.Context, since uint64) ([]LogEntry, <-chan LogEntry)
 }
 
-// getLogs streams the entries that are kept, then each new one, as server-sent events. A
-// client that comes back says in Last-Event-ID what it has.
+// getLogs streams the retained entries, then new ones, as server-sent events. A reconnecting client
+// resumes with Last-Event-ID.
 func (a *api) getLogs(w http.ResponseWriter, r *http.Request) {
 	s, ok := a.openStream(w, r)
 	if !ok {
 		return
 	}
 	defer s.close()
-	since, _ := strconv.ParseUint(r.Header.Get("Last-Event-ID"), 10, 64) // 0, for all, if it is anything else
+	since, _ := strconv.ParseUint(r.Header.Get("Last-Event-ID"), 10, 64) // missing or malformed: 0, for all entries
 	if err := a.followLogs(r, s, since); err != nil {
 		a.log.Debug("log stream ended", "peer", r.RemoteAddr, "err", err)
 	}

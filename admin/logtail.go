@@ -12,7 +12,7 @@ import (
 const (
 	tailEntries  = 1000
 	tailText     = 4 << 10 // bytes of one attribute's value, or a message: the rest is cut off
-	tailAttrs    = 32      // of one entry
+	tailAttrs    = 32      // attributes per entry
 	tailLag      = 256     // entries that a reader may be behind
 	cutOff       = "…"
 	tailMinLevel = slog.LevelInfo
@@ -33,8 +33,8 @@ type LogAttr struct {
 	Value string `json:"value"`
 }
 
-// LogTail keeps the latest entries of a log for those who look at it from afar. It starts
-// no goroutine that outlives its reader's context.
+// LogTail keeps the latest log entries for remote readers. It starts no goroutine that outlives its
+// reader's context.
 type LogTail struct {
 	mu   sync.Mutex // held to add an entry or a reader, never while anything is written
 	ring []LogEntry // the latest; entry Seq is at (Seq - 1) % tailEntries
@@ -42,8 +42,8 @@ type LogTail struct {
 	subs map[chan LogEntry]struct{}
 }
 
-// Handler passes everything on to next, and keeps what is of level Info or above, or
-// what next takes.
+// Handler wraps next. It keeps the entries at level Info or above, and any others that next
+// enables.
 func (t *LogTail) Handler(next slog.Handler) slog.Handler { return &tailHandler{tail: t, next: next} }
 
 // Follow returns the entries after since that are still kept, and a channel of those that
@@ -54,7 +54,7 @@ func (t *LogTail) Follow(ctx context.Context, since uint64) ([]LogEntry, <-chan 
 	defer t.mu.Unlock()
 	var kept []LogEntry
 	if since > t.last {
-		since = 0 // of an earlier life of the node
+		since = 0 // the number is from before a restart
 	}
 	first := max(since, t.last-uint64(len(t.ring))) + 1
 	for seq := first; seq <= t.last; seq++ {
@@ -99,7 +99,7 @@ func (t *LogTail) add(e LogEntry) {
 	}
 }
 
-// tailHandler is one logger's way into a LogTail.
+// tailHandler is the slog.Handler that feeds a LogTail.
 type tailHandler struct {
 	tail  *LogTail
 	next  slog.Handler

@@ -14,8 +14,7 @@ import (
 // namespace is the prefix of every metric of ours.
 const namespace = "ringcore"
 
-// metrics is a registry of its own with the process, the Go runtime, the node
-// and the API's own requests in it.
+// metrics is a private registry with the process, Go runtime, node and HTTP metrics.
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
@@ -42,8 +41,8 @@ func newMetrics(n Node) *metrics {
 	return m
 }
 
-// handler answers scrapes. A metric that does not hold together is left out and
-// logged; it does not fail the scrape.
+// handler serves scrapes. An inconsistent metric is logged and omitted; it does not fail the
+// scrape.
 func (m *metrics) handler(log *slog.Logger) http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 8,

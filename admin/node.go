@@ -6,9 +6,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Node is what the API needs of the node that it speaks for. All methods may be
-// called from any goroutine. Errors that are *wire.Error keep their code on the
-// way to the caller; any other is answered as an internal one.
+// Node is the backend of the API. Its methods must be safe for concurrent use. A *wire.Error
+// reaches the client with its code; other errors are reported as internal.
 type Node interface {
 	Views
 	Changes
@@ -22,18 +21,18 @@ type Node interface {
 	Users
 }
 
-// Views read. They answer from what this node knows, without asking raft.
+// Views are the read-only operations. They use this node's metadata, without a raft round trip.
 type Views interface {
 	Ring(ctx context.Context) (RingView, error)
 	Members(ctx context.Context) ([]MemberView, error) // ordered by name
 	Transfers(ctx context.Context) (TransfersView, error)
-	// Status is one look at the whole, not yet assessed.
+	// Status returns the state of the cluster. The caller runs Assess on it.
 	Status(ctx context.Context) (StatusView, error)
 	// Preflist is the preference list of a key: n places, primaries in slot order, then
 	// fallbacks. It is shorter than n if there are not so many nodes. n = 0 means
 	// as many as the cluster has replicas.
 	Preflist(ctx context.Context, bucket string, key []byte, n int) ([]PreflistEntry, error)
-	// Capabilities are what members of different versions differ in, ordered by name.
+	// Capabilities lists the capabilities and the members' support for them, ordered by name.
 	Capabilities(ctx context.Context) ([]CapabilityView, error)
 	// Repairs is the history of repairs on the members that are up.
 	Repairs(ctx context.Context) (RepairsView, error)
@@ -42,30 +41,29 @@ type Views interface {
 // Changes act on the cluster. They return when the change is committed, or with
 // wire.Maybe or wire.Deadline if ctx ends while it may still happen.
 type Changes interface {
-	// Join makes this node a member of the cluster that the seed belongs to, at once or,
-	// if the request says so, with that cluster's plan.
+	// Join joins the seed's cluster: at once with req.Commit, else staged in that cluster's plan.
 	Join(ctx context.Context, req JoinRequest) error
-	// Drain makes this node one that is about to stop, or, with on false, ends that. It
-	// returns when the cluster knows it and another voter leads, if there is one.
+	// Drain announces that this node is about to stop, or with on false withdraws that. It returns
+	// when that is committed and another voter leads, if there is one.
 	Drain(ctx context.Context, on bool) error
 	// Repair begins to compare every record of the partitions asked for on all their
 	// replicas, and returns at once.
 	Repair(ctx context.Context, req RepairRequest) (RepairStarted, error)
 }
 
-// Buckets tell the properties of buckets and change them.
+// Buckets reads and changes bucket properties.
 type Buckets interface {
-	// Buckets are those with properties of their own, ordered by name.
+	// Buckets lists the buckets with custom properties, ordered by name.
 	Buckets(ctx context.Context) ([]BucketView, error)
 	Bucket(ctx context.Context, name string) (wire.BucketProps, error)
-	// SetBucket changes what change names, and returns all properties.
+	// SetBucket applies the fields set in change, and returns all properties.
 	SetBucket(ctx context.Context, name string, change wire.BucketChange) (wire.BucketProps, error)
 }
 
-// Signals tell how this node fares.
+// Signals reports this node's readiness, events and metrics.
 type Signals interface {
 	Name() string
-	// Ready reports whether this node serves, and what it looked at.
+	// Ready reports whether this node serves, with the individual checks.
 	Ready() (bool, []Check)
 	// Events subscribes to what happens from now on. The channel is closed when ctx
 	// ends, when the node closes, or when the subscriber has fallen behind; see Hub.

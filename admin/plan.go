@@ -11,11 +11,11 @@ import (
 // Plans stage changes of the cluster and commit them. All but Plan return when that is
 // committed by raft, or with wire.Maybe or wire.Deadline if ctx ends while it may happen.
 type Plans interface {
-	// Change stages a change, or makes it at once, and returns the hash of the plan then.
+	// Change stages a change, or commits it at once, and returns the resulting plan hash.
 	Change(ctx context.Context, req ChangeRequest) (hash string, err error)
 	// Plan tells what the staged changes would do.
 	Plan(ctx context.Context) (PlanView, error)
-	// CommitPlan makes the staged changes, if the plan is still the one with that hash.
+	// CommitPlan commits the staged changes if the plan still matches hash.
 	CommitPlan(ctx context.Context, hash string) error
 	// ClearPlan forgets the staged changes.
 	ClearPlan(ctx context.Context) error
@@ -24,18 +24,18 @@ type Plans interface {
 // ChangeRequest is the body of POST /v1/cluster/… for all changes but join.
 type ChangeRequest struct {
 	Kind     string  `json:"-"`                  // the last part of the path: leave, down, replace, set …
-	Node     string  `json:"node,omitempty"`     // name or id, like those that follow
+	Node     string  `json:"node,omitempty"`     // name or id, as are old and new
 	Old      string  `json:"old,omitempty"`      // replace, force-replace: the node that leaves
 	New      string  `json:"new,omitempty"`      // replace, force-replace: its successor
-	Weight   *int    `json:"weight,omitempty"`   // of set, which takes one of these three
-	Zone     *string `json:"zone,omitempty"`     // of set
-	Replicas *int    `json:"replicas,omitempty"` // of set: of the whole cluster
+	Weight   *int    `json:"weight,omitempty"`   // set: the node's weight; give only one of weight, zone and replicas
+	Zone     *string `json:"zone,omitempty"`     // set: the node's zone
+	Replicas *int    `json:"replicas,omitempty"` // set: the cluster's replica count
 
 	Partitions *int `json:"partitions,omitempty"` // always refused, with the reason
 	Commit     bool `json:"commit"`               // at once, not staged; a staged plan stays as it is
 
 	Stopped    *bool `json:"stopped,omitempty"`     // asserts that the node being forced out is stopped; if omitted, assumed when no member reaches it
-	AcceptLoss bool  `json:"accept_loss,omitempty"` // of a forced change with Commit: also if data is lost for good
+	AcceptLoss bool  `json:"accept_loss,omitempty"` // commit a forced change even if it loses data permanently
 }
 
 // PlanView is the answer to GET /v1/cluster/plan.
@@ -45,7 +45,7 @@ type PlanView struct {
 	Members   []PlanMember      `json:"members"`
 	Warnings  []string          `json:"warnings"`
 	Transfers []PlannedTransfer `json:"transfers"`
-	LosesData bool              `json:"loses_data,omitempty"` // for good, as the warnings say
+	LosesData bool              `json:"loses_data,omitempty"` // the plan loses data permanently; see the warnings
 }
 
 // PlanChange is a staged change.
@@ -56,7 +56,7 @@ type PlanChange struct {
 	Weight   int    `json:"weight,omitempty"`
 	Zone     string `json:"zone,omitempty"`
 	Replicas int    `json:"replicas,omitempty"`
-	About    string `json:"about"` // all of that in words
+	About    string `json:"about"` // human-readable description
 }
 
 // PlanMember is a member now, and when all transfers of the plan are done.
@@ -68,23 +68,23 @@ type PlanMember struct {
 	Then PlanSide `json:"then"`
 }
 
-// PlanSide is one of the two.
+// PlanSide is a member's state before or after the plan.
 type PlanSide struct {
 	Status string  `json:"status"`
 	Zone   string  `json:"zone"`
 	Weight int     `json:"weight"`
 	Owned  int     `json:"owned"`
 	Slots  int     `json:"slots"`
-	Share  float64 `json:"share"` // of all slots, in percent
+	Share  float64 `json:"share"` // percentage of all slots
 }
 
-// PlannedTransfer are the steps of one kind between two nodes.
+// PlannedTransfer sums up the steps of one kind between two nodes.
 type PlannedTransfer struct {
 	Kind       string `json:"kind"` // move, add, swap or drop
 	From       string `json:"from"` // empty for add, which takes from all other replicas
 	To         string `json:"to"`   // empty for drop
 	Partitions int    `json:"partitions"`
-	Records    *int64 `json:"records"` // null: not known, a node that holds them did not tell
+	Records    *int64 `json:"records"` // null if a node that holds the records did not report
 	Bytes      *int64 `json:"bytes"`
 }
 
@@ -105,7 +105,7 @@ type staged struct {
 	Plan      string `json:"plan"`
 }
 
-// planRoutes are those of Plans.
+// planRoutes returns the routes for cluster changes.
 func (a *api) planRoutes() []route {
 	return []route{
 		{"POST", "/v1/cluster/leave", `{"node":"n2"}: a member hands off and leaves; staged, unless "commit":true`, a.postChange("leave")},

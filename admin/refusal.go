@@ -16,18 +16,18 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Until a handler has been asked for the request at hand, what is written to the connection is
-// http.Server's own refusal of something that it does not take for a request, in plain text.
-// It goes out as a problem document.
+// connKey is the context key of a request's *limitedConn.
 
 type connKey struct{}
 
-// watchAsked has srv, whose connections are all limitedConns, tell them when a handler is asked.
-func watchAsked(srv *http.Server) {
+// trackDispatch makes srv, whose connections must be limitedConns, record when a request reaches a
+// handler. Anything written earlier is http.Server's own plain-text rejection of a malformed
+// request, which limitedConn.Write turns into a problem document.
+func trackDispatch(srv *http.Server) {
 	next := srv.Handler
 	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(*limitedConn)
-		c.asked.Store(true)
+		c.dispatched.Store(true)
 		r.TLS = socket.TLSState(c) // http.Server knows only a bare *tls.Conn
 		next.ServeHTTP(w, r)
 	})
@@ -36,13 +36,13 @@ func watchAsked(srv *http.Server) {
 	}
 	srv.ConnState = func(c net.Conn, s http.ConnState) {
 		if s == http.StateIdle { // the answer is out
-			c.(*limitedConn).asked.Store(false)
+			c.(*limitedConn).dispatched.Store(false)
 		}
 	}
 }
 
 func (c *limitedConn) Write(b []byte) (int, error) {
-	if !c.asked.Load() {
+	if !c.dispatched.Load() {
 		if refusal := refusalOf(b); refusal != nil {
 			_, err := c.Conn.Write(refusal)
 			return len(b), err
@@ -51,8 +51,8 @@ func (c *limitedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// CloseWrite lets http.Server say that nothing more comes, so that the caller reads the
-// refusal before the connection is closed.
+// CloseWrite lets http.Server half-close the connection, so that the client can read a rejection
+// before the full close.
 func (c *limitedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -64,7 +64,8 @@ func errFields() error {
 	return &problem.Refusal{Code: problem.HeaderTooLarge, Detail: fmt.Sprintf("the request line has more than %d bytes, or the header more than %d", request.MaxLine, request.MaxFields)}
 }
 
-// refusalOf is the answer b of http.Server as a problem document; nil if it refuses nothing.
+// refusalOf converts http.Server's error response b to a problem document; nil if b is not an
+// error.
 func refusalOf(b []byte) []byte {
 	head, text, _ := bytes.Cut(b, []byte("\r\n\r\n"))
 	if len(head) < len("HTTP/1.1 400") {
@@ -99,7 +100,7 @@ func PlainRefusal() []byte {
 	return rawProblem(wire.Errorf(wire.BadRequest, "this port needs TLS: use https://, and pass --certs-dir to ringcore or --cacert ca.crt to curl"))
 }
 
-// rawProblem is refused as a whole HTTP response.
+// rawProblem formats an error as a complete HTTP response.
 func rawProblem(refused error) []byte {
 	p := problem.From(refused)
 	doc, err := json.Marshal(p)

@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 )
 
-// RepairRequest is the body of POST /v1/repair: one partition, all of a node's, or,
-// with neither, all.
+// RepairRequest is the body of POST /v1/repair. It selects one partition, the partitions of one
+// node, or all partitions if it is empty.
 type RepairRequest struct {
 	Partition *int   `json:"partition,omitempty"`
 	Node      string `json:"node,omitempty"` // name or id
@@ -17,8 +17,8 @@ type RepairRequest struct {
 // RepairStarted is the answer to POST /v1/repair.
 type RepairStarted struct {
 	ID         string   `json:"id"`
-	Partitions int      `json:"partitions"` // that are being repaired
-	Nodes      []string `json:"nodes"`      // that do so, each a part of them
+	Partitions int      `json:"partitions"` // number of partitions being repaired
+	Nodes      []string `json:"nodes"`      // the nodes that share the work
 	Skipped    []int    `json:"skipped"`    // partitions of which no replica could be reached
 }
 
@@ -32,14 +32,14 @@ type RepairsView struct {
 type RepairView struct {
 	ID         string     `json:"id"`
 	Node       string     `json:"node"`
-	Partitions int        `json:"partitions"` // its part
-	Done       int        `json:"done"`       // of those
-	Failed     int        `json:"failed"`     // of those done: not compared with every replica that was up
+	Partitions int        `json:"partitions"` // partitions assigned to this node
+	Done       int        `json:"done"`       // partitions finished
+	Failed     int        `json:"failed"`     // finished partitions that were not compared with every live replica
 	Started    time.Time  `json:"started"`
 	Ended      *time.Time `json:"ended"`     // null while it runs
-	Compared   int64      `json:"compared"`  // records
-	Sent       int64      `json:"sent"`      // records that another replica lacked or had older
-	Received   int64      `json:"received"`  // records that this node's replica did
+	Compared   int64      `json:"compared"`  // records compared
+	Sent       int64      `json:"sent"`      // records that were missing or stale on another replica
+	Received   int64      `json:"received"`  // records that were missing or stale on this node
 	Unreached  []string   `json:"unreached"` // nodes whose replicas were down or catching up
 	Errors     []string   `json:"errors"`    // the first few
 }
@@ -50,7 +50,7 @@ type ComparedView struct {
 	Partition int        `json:"partition"`
 	Node      string     `json:"node"`
 	At        time.Time  `json:"at"`
-	Floor     *time.Time `json:"floor"` // up to which all replicas have had the same; null if that is not known
+	Floor     *time.Time `json:"floor"` // tombstone GC watermark: the time up to which all replicas agreed; null if unknown
 }
 
 func (a *api) postRepair(w http.ResponseWriter, r *http.Request) {

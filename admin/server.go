@@ -18,7 +18,7 @@ const (
 	readHeaderTimeout = 5 * time.Second
 	idleTimeout       = 2 * time.Minute
 	closeTimeout      = 5 * time.Second        // for requests under way when the server closes
-	lastCall          = 100 * time.Millisecond // how long a connection must have been idle to be closed then
+	idleGrace         = 100 * time.Millisecond // idle time after which shutdown closes a connection
 )
 
 // Server serves a handler on one listener.
@@ -47,18 +47,18 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 	accepting, stop := context.WithCancel(context.Background())
 	s := &Server{conns: newConns(ln, socket.ProcessLimits().HTTP, accepting.Done(), closing.Done()), stop: stop, closing: cancel, done: make(chan struct{}), log: log}
 	s.http = &http.Server{
-		Handler:           s.conns.lastAnswers(s.conns.limitRequests(h)),
+		Handler:           s.conns.limitKeepAlive(s.conns.limitRequests(h)),
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    request.MaxLine + request.MaxFields,
 		BaseContext:       func(net.Listener) context.Context { return base },
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	watchAsked(s.http)
+	trackDispatch(s.http)
 	asked := s.http.ConnState
 	s.http.ConnState = func(c net.Conn, state http.ConnState) {
 		asked(c, state)
-		s.conns.note(c, state)
+		s.conns.trackState(c, state)
 	}
 	go s.accept(accepting)
 	return s
@@ -67,14 +67,14 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 // accept runs the HTTP server; Close waits for it.
 func (s *Server) accept(accepting context.Context) {
 	defer close(s.done)
-	defer s.conns.noMore()
+	defer s.conns.stopBacklog()
 	if err := s.http.Serve(s.conns); accepting.Err() == nil {
 		s.log.Error("http server stopped", "err", err)
 	}
 }
 
-// Close stops accepting, ends event streams, gives requests under way, and those that are on
-// their way, a few seconds and cuts those that are still there.
+// Close stops accepting and ends event streams. Requests in progress or in transit get a few
+// seconds to finish; then their connections are closed.
 func (s *Server) Close() error {
 	s.once.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
@@ -82,8 +82,8 @@ func (s *Server) Close() error {
 		s.stop()
 		socket.Wake(s.conns.Listener)
 		<-s.done
-		s.closing() // not before: whose connection ends must not find this server once more
-		s.conns.end(ctx)
+		s.closing() // after accepting has stopped, so that clients cannot reconnect
+		s.conns.drain(ctx)
 		if s.err = s.http.Shutdown(ctx); errors.Is(s.err, context.DeadlineExceeded) {
 			s.err = s.http.Close()
 		}
@@ -91,8 +91,8 @@ func (s *Server) Close() error {
 	return s.err
 }
 
-// closing is closed when the server that r came through begins to close; nil,
-// which is never ready, without one.
+// closing returns a channel that is closed when r's Server starts to shut down; nil if r did not
+// come through a Server.
 func closing(r *http.Request) <-chan struct{} {
 	ch, _ := r.Context().Value(closingKey{}).(<-chan struct{})
 	return ch

@@ -32,8 +32,7 @@ func (a *api) getConsole(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// missing says that there is nothing at r's path: to programs by a problem document, to
-// people at a browser by a page, unless they ask the API.
+// missing answers 404: with an HTML page for browsers outside /v1/, else with a problem document.
 func (a *api) missing(w http.ResponseWriter, r *http.Request) {
 	if console.WantsPage(r) && !strings.HasPrefix(r.URL.Path, "/v1/") {
 		a.console.ServeMissing(w, r)
@@ -66,7 +65,7 @@ func (a *api) getReady(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, status, readiness{Ready: ready, Node: a.node.Name(), Checks: orEmpty(checks)})
 }
 
-// getRing answers 304 to one who already knows the epoch.
+// getRing uses the epoch as the ETag, and answers 304 if it matches.
 func (a *api) getRing(w http.ResponseWriter, r *http.Request) {
 	view, err := a.node.Ring(r.Context())
 	if err != nil {

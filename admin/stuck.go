@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// stuckSeconds is after how long a transfer with which nothing happens is told as stuck.
-// The leader gives it up later.
+// stuckSeconds is how long a transfer may make no progress before it is reported as stuck. The
+// leader aborts it later.
 const stuckSeconds = 30
 
 // driver is the node that carries the transfer out; empty if that is not one of the ring's steps.
@@ -22,7 +22,7 @@ func (t *TransferView) driver() string {
 	return ""
 }
 
-// waitForStuck says which nodes, though they are up, do not get on with their transfers.
+// waitForStuck adds causes and advice for live nodes whose transfers are stuck.
 func (s *StatusView) waitForStuck() {
 	partitions, longest := map[string]int{}, map[string]int64{}
 	var nodes []string

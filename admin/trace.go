@@ -7,9 +7,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// trace begins the span of a request, if it is traced: because its header traceparent says so, or, if
-// it is for a key, because the tracer wants to see it. What the request asks of the node is a part
-// of that. end takes the answer's status.
+// trace starts a span if r has a traceparent header, or is a key/value request that the tracer
+// samples. The node's work for the request joins that trace. Call end with the response status.
 func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end func(status int)) {
 	parent := wire.ParseTrace(r.Header.Get("Traceparent"))
 	if parent == nil && pattern != kvMount {
@@ -22,12 +21,12 @@ func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end 
 		end = func(status int) { span.End(codeOf(status)) }
 	}
 	if parent == nil {
-		parent = &wire.Trace{} // the tracer has been asked: not once more further in
+		parent = &wire.Trace{} // not sampled: keep lower layers from sampling again
 	}
 	return r.WithContext(context.WithValue(r.Context(), wire.TraceKey{}, parent)), end
 }
 
-// codeOf is what an answer's status says of its request. What the caller has done wrong is no failure.
+// codeOf maps an HTTP status to a span's result. Client errors do not count as failures.
 func codeOf(status int) wire.Code {
 	switch {
 	case status < http.StatusInternalServerError:

@@ -10,41 +10,41 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Transferring bounds transfers and gives them up.
+// Transferring limits and aborts transfers.
 type Transferring interface {
-	// SetLimits changes what the request names, and returns all limits.
+	// SetLimits applies the limits set in req, and returns all limits.
 	SetLimits(ctx context.Context, req LimitsRequest) (LimitsView, error)
-	// AbortTransfer gives an open session up; what it was for is begun anew.
+	// AbortTransfer aborts an open transfer, which is then retried.
 	AbortTransfer(ctx context.Context, req AbortRequest) error
 }
 
-// Limits are what transfers may take from a node. In a request, what is 0 stays as it
-// is. A rate of -1 is no limit.
+// Limits bound the concurrency and rate of a node's transfers. In a request, an unset field is left
+// unchanged. A rate of -1 means unlimited.
 type Limits struct {
 	In       int   `json:"in,omitempty"`        // transfers that a node receives at a time
 	Out      int   `json:"out,omitempty"`       // transfers that a node sends at a time
 	Pair     int   `json:"pair,omitempty"`      // transfers at a time between the same two nodes
-	BytesIn  int64 `json:"bytes_in,omitempty"`  // that a node receives in a second
-	BytesOut int64 `json:"bytes_out,omitempty"` // that a node sends in a second
+	BytesIn  int64 `json:"bytes_in,omitempty"`  // bytes per second that a node receives
+	BytesOut int64 `json:"bytes_out,omitempty"` // bytes per second that a node sends
 }
 
 // LimitsRequest is the body of POST /v1/transfers/limits.
 type LimitsRequest struct {
-	Node   string `json:"node"`  // name or id; empty: the cluster's, which hold for nodes without their own
+	Node   string `json:"node"`  // name or id; empty for the cluster-wide defaults
 	Reset  bool   `json:"reset"` // return to the defaults
 	Limits        // what is to change
 }
 
 // LimitsView is the limits in force.
 type LimitsView struct {
-	Limits                   // the cluster's
-	Nodes  map[string]Limits `json:"nodes,omitempty"` // by name: of the nodes that have their own
+	Limits                   // cluster-wide defaults
+	Nodes  map[string]Limits `json:"nodes,omitempty"` // overrides, by node name
 }
 
 // AbortRequest is the body of POST /v1/transfers/abort.
 type AbortRequest struct {
 	Session string `json:"session"`
-	Reason  string `json:"reason"` // for people
+	Reason  string `json:"reason"` // free text, shown in the history
 }
 
 // EndedView is a transfer that has ended.
@@ -56,10 +56,10 @@ type EndedView struct {
 	From      string    `json:"from"`
 	To        string    `json:"to"`
 	Outcome   string    `json:"outcome"`          // committed or aborted
-	Reason    string    `json:"reason,omitempty"` // of an abort
+	Reason    string    `json:"reason,omitempty"` // why it was aborted
 	Records   int64     `json:"records"`
 	Bytes     int64     `json:"bytes"`
-	Started   time.Time `json:"started,omitzero"` // by the clocks of those who began and ended it
+	Started   time.Time `json:"started,omitzero"` // started and ended may come from different nodes' clocks
 	Ended     time.Time `json:"ended,omitzero"`
 	Seconds   float64   `json:"seconds"`
 }
@@ -80,9 +80,8 @@ func (a *api) postLimits(w http.ResponseWriter, r *http.Request) {
 	answerLimits(w, r, view, err)
 }
 
-// readLimits reads a LimitsRequest. A limit of 0, which stands for one that is not named,
-// may not be named: it would change nothing, and whoever means to hold transfers up by it
-// must hear that.
+// readLimits decodes a LimitsRequest. It rejects an explicit 0, which would silently change nothing
+// although the caller may have meant to pause transfers.
 func readLimits(w http.ResponseWriter, r *http.Request) (LimitsRequest, error) {
 	var body struct {
 		Node     string `json:"node"`
@@ -98,12 +97,12 @@ func readLimits(w http.ResponseWriter, r *http.Request) (LimitsRequest, error) {
 	}
 	req := LimitsRequest{Node: body.Node, Reset: body.Reset}
 	return req, errors.Join(
-		named("in", body.In, &req.In), named("out", body.Out, &req.Out), named("pair", body.Pair, &req.Pair),
-		named("bytes_in", body.BytesIn, &req.BytesIn), named("bytes_out", body.BytesOut, &req.BytesOut))
+		copyLimit("in", body.In, &req.In), copyLimit("out", body.Out, &req.Out), copyLimit("pair", body.Pair, &req.Pair),
+		copyLimit("bytes_in", body.BytesIn, &req.BytesIn), copyLimit("bytes_out", body.BytesOut, &req.BytesOut))
 }
 
-// named takes a limit over if it is named.
-func named[T int | int64](name string, from, to *T) error {
+// copyLimit copies a limit that is present in the request, and rejects 0.
+func copyLimit[T int | int64](name string, from, to *T) error {
 	switch {
 	case from == nil:
 		return nil

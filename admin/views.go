@@ -6,7 +6,7 @@ type RingView struct {
 	ClusterID  string     `json:"cluster_id"`
 	Epoch      uint64     `json:"epoch"`
 	Partitions int        `json:"partitions"`
-	Replicas   int        `json:"replicas"` // wanted for each partition
+	Replicas   int        `json:"replicas"` // target number of replicas per partition
 	Owners     [][]string `json:"owners"`   // node names in slot order; the first is the owner
 	Gens       []uint64   `json:"gens"`
 
@@ -25,15 +25,15 @@ type MemberView struct {
 	Zone         string `json:"zone"`
 	Weight       int    `json:"weight"`
 	Owned        int    `json:"owned"`         // partitions whose first slot it holds
-	Slots        int    `json:"slots"`         // places in all lists
-	PendingOwned int    `json:"pending_owned"` // the same when all transfers are done
+	Slots        int    `json:"slots"`         // replica slots that it holds
+	PendingOwned int    `json:"pending_owned"` // partitions that it will own when all transfers are done
 	PendingSlots int    `json:"pending_slots"`
 	Voter        bool   `json:"voter"`
 	Leader       bool   `json:"leader"`
 	Draining     bool   `json:"draining,omitempty"` // about to stop: others coordinate in its place
-	Version      string `json:"version"`            // of its software, as it says
+	Version      string `json:"version"`            // the software version that it reports
 
-	Capabilities []string `json:"capabilities"` // what it can do, "name=newest" or "name=oldest-newest"
+	Capabilities []string `json:"capabilities"` // supported versions, as "name=newest" or "name=oldest-newest"
 }
 
 // TransfersView is the answer to GET /v1/transfers.
@@ -48,7 +48,7 @@ type TransfersView struct {
 // ChangeProgress is the progress of all transfers that the latest change of the ring needs.
 type ChangeProgress struct {
 	Percent     float64 `json:"percent"`     // 0 to 100: of the bytes, or of the transfers if there is no data
-	Bytes       int64   `json:"bytes"`       // of keys and values that have arrived
+	Bytes       int64   `json:"bytes"`       // bytes of keys and values transferred so far
 	TotalBytes  int64   `json:"total_bytes"` // estimated from the sizes of the partitions
 	BytesPerS   int64   `json:"bytes_per_s"` // over the last ten seconds
 	RecordsPerS int64   `json:"records_per_s"`
@@ -70,17 +70,17 @@ type TransferView struct {
 	Percent   float64 `json:"percent"` // 0 to 100
 	BytesPerS int64   `json:"bytes_per_s"`
 	ETAS      int64   `json:"eta_s"`             // seconds left; 0 if unknown
-	StillS    int64   `json:"still_s,omitempty"` // seconds since anything happened with it
+	StillS    int64   `json:"still_s,omitempty"` // seconds since the last progress
 }
 
 // PreflistEntry is one place of a preference list.
 type PreflistEntry struct {
 	Partition int    `json:"partition"`
-	Index     string `json:"index"` // of the partition: a 160-bit number in decimal
+	Index     string `json:"index"` // the partition's index: a 160-bit number in decimal
 	Slot      int    `json:"slot"`
 	Node      string `json:"node"`          // name
 	Role      string `json:"role"`          // primary or fallback
-	For       string `json:"for,omitempty"` // a fallback's: the node that it stands in for
+	For       string `json:"for,omitempty"` // for a fallback, the node that it stands in for
 }
 
 // The roles of a PreflistEntry.
@@ -100,7 +100,7 @@ type JoinRequest struct {
 type Check struct {
 	Name   string `json:"name"`
 	OK     bool   `json:"ok"`
-	Detail string `json:"detail,omitempty"` // for people; why not, if not OK
+	Detail string `json:"detail,omitempty"` // human-readable detail, such as why the check fails
 }
 
 // readiness is the answer to GET /readyz.
@@ -132,6 +132,6 @@ type Metric struct {
 	Labels  map[string]string
 	Value   float64
 
-	Steps map[float64]uint64 // of a histogram: how many were at most so large
-	Count uint64             // of all; Value is their sum
+	Steps map[float64]uint64 // histogram: cumulative counts by upper bound
+	Count uint64             // histogram: number of observations; Value is their sum
 }

@@ -19,12 +19,12 @@ const Prefix = "/console/"
 //go:embed static
 var static embed.FS
 
-// policy lets a page load and call nothing but its own node, makes no HTML of strings,
-// and lets itself be shown in no frame.
+// policy is the Content-Security-Policy: same-origin resources only, no HTML built from strings,
+// and no framing.
 const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; object-src 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types 'none'"
 
-// types are those of the files that there are; the system's table may say otherwise.
+// types fixes the content types of the embedded files, since system MIME tables vary.
 var types = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
@@ -75,7 +75,7 @@ func (c *Console) Names() []string {
 	return names
 }
 
-// WantsPage reports whether r comes from a browser that is to show the answer.
+// WantsPage reports whether r is a GET or HEAD that accepts HTML.
 func WantsPage(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
@@ -83,7 +83,7 @@ func WantsPage(r *http.Request) bool {
 // ServePage answers with the console.
 func (c *Console) ServePage(w http.ResponseWriter, r *http.Request) { c.serve(w, r, "index.html") }
 
-// Serve answers for the file that r's path names; false, without an answer, if there is none.
+// Serve serves the file at r's path. If there is none, it writes nothing and returns false.
 func (c *Console) Serve(w http.ResponseWriter, r *http.Request) bool {
 	name := strings.TrimPrefix(r.URL.Path, Prefix)
 	if _, ok := c.files[name]; !ok {
@@ -99,7 +99,7 @@ func (c *Console) serve(w http.ResponseWriter, r *http.Request, name string) {
 	h := w.Header()
 	h.Set("Content-Type", f.kind)
 	h.Set("ETag", f.tag)
-	h.Set("Cache-Control", "no-cache") // ask each time: another version of the node has other files
+	h.Set("Cache-Control", "no-cache") // always revalidate: an upgrade changes the files
 	if matches(r.Header.Get("If-None-Match"), f.tag) {
 		w.WriteHeader(http.StatusNotModified)
 		return
@@ -111,7 +111,7 @@ func (c *Console) serve(w http.ResponseWriter, r *http.Request, name string) {
 	}
 }
 
-// matches reports whether tag is one of those of an If-None-Match.
+// matches reports whether an If-None-Match header matches tag.
 func matches(header, tag string) bool {
 	for have := range strings.SplitSeq(header, ",") {
 		if have = strings.TrimSpace(have); strings.TrimPrefix(have, "W/") == tag || have == "*" {
@@ -142,7 +142,7 @@ var missing = template.Must(template.New("missing").Parse(`<!doctype html>
 </main>
 `))
 
-// ServeMissing tells somebody at a browser that there is nothing at r's path.
+// ServeMissing serves the HTML 404 page.
 func (c *Console) ServeMissing(w http.ResponseWriter, r *http.Request) {
 	protect(w.Header())
 	w.Header().Set("Content-Type", types[".html"])

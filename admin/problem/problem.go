@@ -25,15 +25,15 @@ type Problem struct {
 	Code       string
 	Detail     string         // what happened, this time
 	Hint       string         // what to do about it; may be empty
-	RetryAfter int            // seconds, for the header of that name; 0 for none
-	Allow      string         // the header of that name; empty for none
+	RetryAfter int            // Retry-After header, in seconds; 0 for none
+	Allow      string         // Allow header; empty for none
 	Extra      map[string]any // further members of the document
 }
 
 // Extended is an error with further members for its problem document.
 type Extended struct {
 	Err   error
-	Extra map[string]any // names in snake_case, none of the document's own
+	Extra map[string]any // snake_case names, distinct from the standard members
 }
 
 func (e *Extended) Error() string { return e.Err.Error() }
@@ -41,15 +41,14 @@ func (e *Extended) Error() string { return e.Err.Error() }
 // Unwrap is the error that is extended.
 func (e *Extended) Unwrap() error { return e.Err }
 
-// Refusal is an error that is HTTP's business only, and therefore has no place among the
-// codes of package wire.
+// Refusal is an HTTP-specific error, which has no code in package wire.
 type Refusal struct {
 	Code   string // one of Codes
 	Detail string
-	Allow  string // the methods that there are, for the header of that name
+	Allow  string // allowed methods, for the Allow header
 }
 
-// Codes are those of a Refusal, with their statuses.
+// Codes maps the codes of a Refusal to HTTP statuses.
 var Codes = map[string]int{
 	CrossOrigin:       http.StatusForbidden,
 	Host:              http.StatusForbidden,
@@ -71,7 +70,7 @@ const (
 
 func (r *Refusal) Error() string { return r.Detail }
 
-// NotAllowed refuses r's method. allow lists those that its path has.
+// NotAllowed returns the 405 error for r. allow lists the methods of its path.
 func NotAllowed(r *http.Request, allow string) *Refusal {
 	return &Refusal{MethodNotAllowed, fmt.Sprintf("%s is not possible on %.200s: %s are", r.Method, r.URL.EscapedPath(), allow), allow}
 }
@@ -173,7 +172,7 @@ func Write(w http.ResponseWriter, r *http.Request, err error) {
 	h := w.Header()
 	h.Set("Content-Type", ContentType)
 	h.Set("Cache-Control", "no-store")
-	h.Set("Content-Length", strconv.Itoa(len(body)+1)) // the caller may go on sending, and has the answer whole
+	h.Set("Content-Length", strconv.Itoa(len(body)+1)) // a client that is still sending can tell that the response is complete
 	if p.RetryAfter > 0 {
 		h.Set("Retry-After", strconv.Itoa(p.RetryAfter))
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Check refuses what r carries and its route, written as in the routing table, does not take.
+// Check rejects parameters and bodies that route, a pattern of the routing table, does not accept.
 func Check(r *http.Request, route string) error {
 	if route == "GET /livez" || route == "GET /readyz" {
 		return nil // probes add parameters of their own, and take a 400 for a dead node
@@ -46,7 +46,7 @@ func FieldsTooLong(r *http.Request) bool {
 	return n > MaxFields
 }
 
-// CheckBody refuses a body that says itself that it is longer than limit.
+// CheckBody rejects a request whose Content-Length exceeds limit.
 func CheckBody(r *http.Request, limit int64) error {
 	if r.ContentLength > limit {
 		return wire.Errorf(wire.TooLarge, "the body has %d bytes, at most %d are allowed", r.ContentLength, limit)
@@ -83,7 +83,7 @@ func known(name string) bool {
 	return false
 }
 
-// unknown says what there is in the place of a parameter that there is not.
+// unknown returns the error for an unknown parameter, with a suggestion and the valid names.
 func unknown(route, name string) error {
 	own := Params(route)
 	if len(own) == 0 {
@@ -103,10 +103,10 @@ func unknown(route, name string) error {
 	return wire.Errorf(wire.BadRequest, "there is no parameter %.100q: %s%s takes %s", name, guess, route, strings.Join(names, ", "))
 }
 
-// nearest is the one of params that name may stand for; nil if it is like none.
+// nearest returns the parameter most similar to name; nil if none is close.
 func nearest(name string, params []Param) *Param {
 	name = strings.ToLower(name)
-	best, found := min(3, len(name)), -1 // as many changes make any word out of any other
+	best, found := min(3, len(name)), -1 // at this distance even unrelated words would match
 	for i := range params {
 		if slices.Contains(params[i].Alike, name) {
 			return &params[i]
@@ -121,9 +121,9 @@ func nearest(name string, params []Param) *Param {
 	return &params[found]
 }
 
-// distance is how many letters have to be put in, taken out or changed to make b of a.
+// distance returns the Levenshtein distance between a and b.
 func distance(a, b string) int {
-	row := make([]int, len(b)+1) // of a's first i letters to each beginning of b
+	row := make([]int, len(b)+1) // row[j] is the distance from a[:i] to b[:j]
 	for j := range row {
 		row[j] = j
 	}

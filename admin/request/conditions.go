@@ -7,16 +7,16 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Conditions are a request's If-Match and If-None-Match (RFC 9110 §13). Those about times
-// are not among them: nothing that a node answers with has a time of its last change.
+// Conditions are a request's If-Match and If-None-Match (RFC 9110 §13). Date conditions are not
+// supported, since no response has a Last-Modified time.
 type Conditions struct {
 	Match     *Tags // nil if there is no such header
 	NoneMatch *Tags
 }
 
-// Tags are what one of the two headers lists.
+// Tags is the value of an If-Match or If-None-Match header.
 type Tags struct {
-	Any  bool // *
+	Any  bool // the wildcard *
 	List []Tag
 }
 
@@ -26,7 +26,7 @@ type Tag struct {
 	Weak bool
 }
 
-// ConditionsOf reads those of a request. Tags may stand there without quotes.
+// ConditionsOf parses the conditions of r. It also accepts unquoted tags.
 func ConditionsOf(r *http.Request) Conditions {
 	return Conditions{Match: tags(r.Header.Values("If-Match")), NoneMatch: tags(r.Header.Values("If-None-Match"))}
 }
@@ -64,8 +64,8 @@ func tags(lines []string) *Tags {
 	return t
 }
 
-// has reports whether t names what there is: exists, and the tags for which is is true.
-// A strong comparison takes no weak tag for the same.
+// has reports whether t matches the resource, whose tags the function is recognizes. Weak tags
+// never match in a strong comparison.
 func (t *Tags) has(exists, strong bool, is func(tag string) bool) bool {
 	if !exists || t.Any {
 		return exists
@@ -80,14 +80,14 @@ func (t *Tags) has(exists, strong bool, is func(tag string) bool) bool {
 
 var errUnmet error = &wire.Error{Code: wire.Unmet, Message: "its ETag is none of those in If-Match: it has changed since"}
 
-// Write reports whether something may be written in the place of what there is, if anything
-// exists: is tells which tags are its.
+// Write reports whether the conditions allow a write. The function is reports whether a tag matches
+// the current resource, if that exists.
 func (c Conditions) Write(exists bool, is func(tag string) bool) bool {
 	return (c.Match == nil || c.Match.has(exists, true, is)) && (c.NoneMatch == nil || !c.NoneMatch.has(exists, false, is))
 }
 
-// Read says what comes of a GET or HEAD that finds something: an error if If-Match does not
-// hold, and known if the caller has it already, so that the answer is 304.
+// Read evaluates the conditions for a GET or HEAD of an existing resource. It fails if If-Match is
+// not met. known means that If-None-Match matched, so the response is 304.
 func (c Conditions) Read(is func(tag string) bool) (known bool, err error) {
 	if c.Match != nil && !c.Match.has(true, true, is) {
 		return false, errUnmet

@@ -7,7 +7,7 @@ import (
 
 // Limits, in bytes.
 const (
-	MaxJSON    = 64 << 10 // the body of a route that says nothing else
+	MaxJSON    = 64 << 10 // default limit of a body
 	MaxRecords = 16 << 20 // the records of POST /v1/restore/{service}/{partition}
 
 	MaxFields = 32 << 10 // the header: two causal contexts, and what proxies add
@@ -21,9 +21,9 @@ type Param struct {
 	Name, About string
 	Needed      bool
 	Of          any      // a value of its type, for the reference; text if nil
-	OneOf       []string // all that it can be, if it is a choice
+	OneOf       []string // the allowed values, if restricted
 	Many        bool     // it may be given more than once
-	Alike       []string // what others call it
+	Alike       []string // its names in other systems, for suggestions
 }
 
 // route is what requests for one route may carry.
@@ -44,8 +44,8 @@ var (
 	key      = Param{Name: "key", Needed: true}
 )
 
-// routes has those that take parameters, or longer bodies than the others. A name that is
-// here for any route is refused by none: programs may send the same ones everywhere.
+// routes lists the routes with parameters or a larger body limit. A parameter known to any route is
+// tolerated by all, so that clients can send the same ones everywhere.
 var routes = map[string]route{
 	"GET /v1/kv/{bucket}/{key}": {params: []Param{quorumR, primaryR, sloppy, timeout}},
 	"PUT /v1/kv/{bucket}/{key}": {body: codec.MaxValue, params: []Param{quorumW, primaryW, sloppy, timeout, {

@@ -13,11 +13,11 @@ import (
 	"unicode/utf16"
 )
 
-// JSON reads the one JSON document that b, the content of a file, holds into v. Fields that v
-// does not have are skipped: a newer version may have written them.
+// JSON decodes the file content b, a single JSON document, into v. Unknown fields are ignored,
+// since a newer version may have written them.
 func JSON(b []byte, v any) error { return read(b, v, false) }
 
-// Strict is JSON that refuses fields which v does not have.
+// Strict is like JSON, but rejects unknown fields.
 func Strict(b []byte, v any) error { return read(b, v, true) }
 
 func read(b []byte, v any, strict bool) error {
@@ -27,13 +27,13 @@ func read(b []byte, v any, strict bool) error {
 	}
 	at, err := decode(b, v, strict)
 	if err != nil && at >= 0 && bytes.IndexByte(b, '\n') >= 0 {
-		return fmt.Errorf("%s: %w", place(b, at), err)
+		return fmt.Errorf("%s: %w", position(b, at), err)
 	}
 	return err
 }
 
-// decode reads the one document of b, which is UTF-8. at is where the mistake is; -1 if that is
-// not known.
+// decode decodes the single document in b, which is valid UTF-8. at is the error's offset; -1 if
+// unknown.
 func decode(b []byte, v any, strict bool) (at int, err error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if strict {
@@ -45,7 +45,7 @@ func decode(b []byte, v any, strict bool) (at int, err error) {
 	end := int(d.InputOffset())
 	if rest := bytes.TrimLeft(b[end:], " \t\r\n"); len(rest) > 0 {
 		at := len(b) - len(rest)
-		if cause := foreign(b, at); cause != "" {
+		if cause := commonMistake(b, at); cause != "" {
 			return at, errors.New(cause)
 		}
 		return at, errors.New("something follows the end of the JSON")
@@ -53,7 +53,7 @@ func decode(b []byte, v any, strict bool) (at int, err error) {
 	return check(b, strict)
 }
 
-// explain says what err, of package json, means for whoever has written b.
+// explain rewords an encoding/json error for the document's author.
 func explain(b []byte, err error) (at int, cause error) {
 	if err == io.EOF {
 		return -1, errors.New("it is empty, and JSON is needed")
@@ -63,7 +63,7 @@ func explain(b []byte, err error) (at int, cause error) {
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		at := max(int(syntax.Offset)-1, 0)
-		if cause := foreign(b, at); cause != "" {
+		if cause := commonMistake(b, at); cause != "" {
 			return at, errors.New(cause)
 		}
 		return at, fmt.Errorf("it is no JSON: %w", err)
@@ -84,9 +84,9 @@ func explain(b []byte, err error) (at int, cause error) {
 	return -1, err
 }
 
-// foreign is what stands in b at a place where JSON cannot have it, but other languages and
-// hands that know those do; empty if it is nothing of that kind.
-func foreign(b []byte, at int) string {
+// commonMistake describes syntax at offset at that other languages allow and JSON does not, such as
+// comments and trailing commas; empty if there is none.
+func commonMistake(b []byte, at int) string {
 	if at >= len(b) {
 		return ""
 	}
@@ -141,11 +141,11 @@ func kindName(t reflect.Type) string {
 	return "a whole number"
 }
 
-// check finds in b, which is valid JSON, what package json reads without a word and not as it was
-// written: a field that is there twice, and halves of surrogate pairs, which all become U+FFFD.
-// The fields of a struct may be written in any case.
+// check rejects valid JSON that encoding/json would silently alter: duplicate fields, and unpaired
+// surrogates, which become U+FFFD. With fold, names are compared ignoring case, as struct fields
+// are.
 func check(b []byte, fold bool) (at int, err error) {
-	var objects []map[string]bool // the names of those that are open; nil for a list
+	var objects []map[string]bool // stack of the field names seen in each open object; nil for an array
 	for i := 0; i < len(b); i++ {
 		switch b[i] {
 		case '{':
@@ -155,7 +155,7 @@ func check(b []byte, fold bool) (at int, err error) {
 		case '}', ']':
 			objects = objects[:len(objects)-1]
 		case '"':
-			end, half := closing(b, i)
+			end, half := scanString(b, i)
 			if half != "" {
 				return i, fmt.Errorf("%s is half a character, and no text has that", half)
 			}
@@ -180,8 +180,9 @@ func check(b []byte, fold bool) (at int, err error) {
 	return -1, nil
 }
 
-// closing is where the string that begins at i ends, and an escape in it that is half of a pair.
-func closing(b []byte, i int) (end int, half string) {
+// scanString returns the end of the string that starts at i, and its first unpaired surrogate
+// escape.
+func scanString(b []byte, i int) (end int, half string) {
 	for i++; b[i] != '"'; i++ {
 		if b[i] != '\\' {
 			continue
@@ -203,7 +204,7 @@ func closing(b []byte, i int) (end int, half string) {
 	return i, half
 }
 
-// escaped is the number of the escape \uXXXX that b begins with; 0 if it begins otherwise.
+// escaped returns the value of the \uXXXX escape at the start of b; 0 if there is none.
 func escaped(b []byte) rune {
 	if len(b) < 6 || b[0] != '\\' || b[1] != 'u' {
 		return 0

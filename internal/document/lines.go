@@ -8,20 +8,19 @@ import (
 	"io"
 )
 
-// Lines reads lines of JSON: one document each. Blank lines, either kind of line end and a last
-// line without one are as good.
+// Lines reads JSON Lines. It accepts blank lines, LF or CRLF, and a missing final newline.
 type Lines struct {
 	r    *bufio.Reader
-	most int // bytes of a line
+	most int // maximum line length in bytes
 	n    int
 }
 
-// NewLines reads lines of at most so many bytes.
+// NewLines returns a reader whose line length is limited to most bytes.
 func NewLines(r io.Reader, most int) *Lines {
 	return &Lines{r: bufio.NewReaderSize(r, 1<<20), most: most}
 }
 
-// Number is that of the line that Next read last, from 1 on.
+// Number returns the 1-based number of the line that Next read last.
 func (l *Lines) Number() int { return l.n }
 
 // Next returns the next line that is not blank; io.EOF if there is none.
@@ -29,7 +28,7 @@ func (l *Lines) Next() ([]byte, error) {
 	for {
 		line, err := l.read()
 		if err == nil && l.n == 1 {
-			line, err = head(line)
+			line, err = stripBOM(line)
 		}
 		if line = bytes.TrimSpace(line); err != nil || len(line) > 0 {
 			return line, err
@@ -58,7 +57,7 @@ func (l *Lines) read() ([]byte, error) {
 
 // Line reads the one document of a line into v, and refuses fields that v does not have.
 func Line(line []byte, v any) error {
-	if at := invalid(line); at >= 0 {
+	if at := firstInvalidUTF8(line); at >= 0 {
 		return notUTF8(line[at])
 	}
 	switch {

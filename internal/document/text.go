@@ -1,5 +1,5 @@
-// Package document reads text and JSON as people, editors and other programs save them. What has
-// one meaning is read; of the rest the error names the cause, and the place.
+// Package document reads text and JSON as people, editors and other programs save them. Unambiguous
+// input is accepted; otherwise the error gives the cause and the position.
 package document
 
 import (
@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// marks are how files begin that hold no UTF-8, and what is wrong with each.
-var marks = []struct{ head, what string }{
+// signatures are the magic bytes of files that are not UTF-8 text, with advice for each.
+var signatures = []struct{ prefix, what string }{
 	{"\xff\xfe", "it is in UTF-16: save it as UTF-8"},
 	{"\xfe\xff", "it is in UTF-16: save it as UTF-8"},
 	{"\x1f\x8b", "it is compressed with gzip: unpack it first, with gunzip"},
@@ -18,33 +18,34 @@ var marks = []struct{ head, what string }{
 	{"PK\x03\x04", "it is a zip archive: unpack it first"},
 }
 
-// head returns b, the beginning of a document, without its byte order mark.
-func head(b []byte) ([]byte, error) {
-	for _, m := range marks {
-		if bytes.HasPrefix(b, []byte(m.head)) {
+// stripBOM removes a UTF-8 byte order mark from the start of a document. It rejects UTF-16 and
+// compressed files.
+func stripBOM(b []byte) ([]byte, error) {
+	for _, m := range signatures {
+		if bytes.HasPrefix(b, []byte(m.prefix)) {
 			return nil, errors.New(m.what)
 		}
 	}
-	if len(b) > 1 && (b[0] == 0) != (b[1] == 0) { // one of the two bytes of an ASCII character
-		return nil, errors.New(marks[0].what)
+	if len(b) > 1 && (b[0] == 0) != (b[1] == 0) { // an ASCII character in UTF-16
+		return nil, errors.New(signatures[0].what)
 	}
 	return bytes.TrimPrefix(b, []byte("\ufeff")), nil
 }
 
 // Text returns the text of a file: UTF-8, without a byte order mark.
 func Text(b []byte) ([]byte, error) {
-	b, err := head(b)
+	b, err := stripBOM(b)
 	if err != nil {
 		return nil, err
 	}
-	if at := invalid(b); at >= 0 {
-		return nil, fmt.Errorf("%s: %w", place(b, at), notUTF8(b[at]))
+	if at := firstInvalidUTF8(b); at >= 0 {
+		return nil, fmt.Errorf("%s: %w", position(b, at), notUTF8(b[at]))
 	}
 	return b, nil
 }
 
-// invalid is where b ceases to be UTF-8; -1 if it never does.
-func invalid(b []byte) int {
+// firstInvalidUTF8 returns the offset of the first invalid byte; -1 if there is none.
+func firstInvalidUTF8(b []byte) int {
 	if utf8.Valid(b) {
 		return -1
 	}
@@ -62,8 +63,8 @@ func notUTF8(b byte) error {
 	return fmt.Errorf("byte 0x%02x is not UTF-8: if the text is in Latin-1 or Windows-1252, save it as UTF-8", b)
 }
 
-// place is where the byte at is, for people.
-func place(b []byte, at int) string {
+// position formats the offset at as a line and a column.
+func position(b []byte, at int) string {
 	before := b[:min(at, len(b))]
 	start := bytes.LastIndexByte(before, '\n') + 1
 	return fmt.Sprintf("line %d, column %d", bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(before[start:])+1)

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// newGuard returns what checks the clients of all listeners; nil without security.
+// newGuard returns the access guard shared by all listeners; nil without certificates.
 func (n *Node) newGuard() *auth.Guard {
 	if n.cfg.CertsDir == "" {
 		return nil
@@ -17,7 +17,7 @@ func (n *Node) newGuard() *auth.Guard {
 	return &auth.Guard{Users: n.users, AllowPlain: n.cfg.Insecure, Log: n.log}
 }
 
-// users are the cluster's, as far as this node knows.
+// users returns this node's copy of the cluster's users.
 func (n *Node) users() (auth.Users, bool) {
 	c := n.core.Load()
 	if c == nil {
@@ -46,8 +46,8 @@ func (c *core) clientNeed(r *dataplane.Request) (op string, need auth.Need) {
 
 var kvServiceID = wire.ServiceID(codec.Service)
 
-// dataNeed is role on the data that r touches. Only the key/value service is known to stay
-// within the bucket that a request names, so other services are granted whole.
+// dataNeed requires role on the data that r touches. Only the key/value service is known to stay
+// within a request's bucket, so other services need a grant for the whole service.
 func (c *core) dataNeed(r *dataplane.Request, role auth.Role) auth.Need {
 	if r.Service != kvServiceID || c.n.cfg.WithoutKV {
 		if info, ok := c.vnodes.Service(r.Service); ok {

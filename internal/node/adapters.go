@@ -13,8 +13,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// The parts do not know each other: each says in an interface of its own what it
-// needs, and here it gets it.
+// Metadata, data plane and vnodes do not import each other. Each declares interfaces for what it
+// needs, and the adapters in this file implement them.
 
 // rings is the metadata as dataplane and vnodes see it.
 type rings struct{ c *core }
@@ -63,7 +63,7 @@ func (t transfers) Commit(ctx context.Context, s host.Session) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd := metadata.Commit(&metadata.Transfer{ID: s.ID, Step: s.Step, Gen: s.Gen}, t.c.self.ID)
-	if t.c.hasVnodes.Load() { // not while they open
+	if t.c.hasVnodes.Load() { // false while the vnodes are opening
 		for _, p := range t.c.vnodes.Progress() {
 			if p.Session.ID == s.ID {
 				cmd.Records, cmd.Bytes = p.Records, p.Bytes
@@ -72,7 +72,7 @@ func (t transfers) Commit(ctx context.Context, s host.Session) error {
 	}
 	err := t.c.meta.Propose(ctx, cmd)
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.Conflict {
-		// It has ended before: the outcome is in a state at least as new as the refusal's.
+		// The transfer has already ended. Fetch the state that records its outcome.
 		err = errors.Join(err, t.c.meta.Fetch(ctx, ring.Epoch(e.Epoch), ""))
 	}
 	return err
@@ -87,8 +87,8 @@ func (t transfers) Abort(ctx context.Context, s host.Session, reason string) err
 func (t transfers) LeaderContact() time.Duration { return t.c.meta.LeaderContact() }
 func (t transfers) Others() []ring.NodeID        { return t.c.others() }
 
-// Alone holds only where nobody else can have changed it meanwhile: at a leader that
-// has applied what others committed.
+// Alone reports whether this node is the only member. Only a leader that has applied all earlier
+// commits can be sure of that.
 func (t transfers) Alone() bool {
 	return t.c.hasMeta.Load() && t.c.meta.Leading() && len(t.c.others()) == 0
 }
@@ -106,7 +106,7 @@ func (t transfers) Keepers() []ring.NodeID {
 
 func (t transfers) Leaving() bool { return t.c.status() == metadata.StatusLeaving }
 
-// watermarks is the metadata's record of floors as vnodes see it.
+// watermarks gives vnodes access to the tombstone GC watermarks in the metadata.
 type watermarks struct{ c *core }
 
 func (f watermarks) Watermark(p ring.Partition) (floor, reap uint64) {
@@ -122,8 +122,8 @@ func (f watermarks) Raise(ctx context.Context, rises []host.WatermarkRise, asked
 	return f.c.meta.Propose(ctx, metadata.RaiseFloors(list, asked))
 }
 
-// kvCluster is the node as its key/value service sees it. That makes each call's body itself,
-// so it needs no copy as those of Node.Command and Node.Query do.
+// kvCluster adapts the node for the key/value service. That service allocates each call's body, so
+// unlike Node.Command and Node.Query it does not copy it.
 type kvCluster struct{ n *Node }
 
 func (k kvCluster) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
@@ -143,15 +143,15 @@ func (k kvCluster) Query(ctx context.Context, service string, call wire.Call) ([
 }
 
 func (k kvCluster) Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
-	k.together(calls, each, func(r *dataplane.Router) { r.Commands(ctx, service, calls, each) })
+	k.runBatch(calls, each, func(r *dataplane.Router) { r.Commands(ctx, service, calls, each) })
 }
 
 func (k kvCluster) Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
-	k.together(calls, each, func(r *dataplane.Router) { r.Queries(ctx, service, calls, each) })
+	k.runBatch(calls, each, func(r *dataplane.Router) { r.Queries(ctx, service, calls, each) })
 }
 
-// together has run run calls, or tells each why it cannot.
-func (k kvCluster) together(calls []wire.Call, each func(i int, reply []byte, err error), run func(*dataplane.Router)) {
+// runBatch calls run, or fails every call if the node is not serving.
+func (k kvCluster) runBatch(calls []wire.Call, each func(i int, reply []byte, err error), run func(*dataplane.Router)) {
 	c, err := k.n.serving()
 	if err != nil {
 		refuseAll(calls, err, each)
@@ -169,7 +169,7 @@ func (k kvCluster) Cover(ctx context.Context, service string, body []byte, r wir
 	return result.Complete, result.Missing, err
 }
 
-// Ring is a ring of one's own while the node belongs to no cluster; it serves nothing then.
+// Ring returns a single-node placeholder while the node has no cluster and serves nothing.
 func (k kvCluster) Ring() *ring.Ring {
 	if c := k.n.core.Load(); c != nil {
 		return c.meta.Ring()
@@ -184,14 +184,14 @@ func (k kvCluster) NodeName(id ring.NodeID) string {
 	return string(id)
 }
 
-// status is this node's own, as far as it knows.
+// status returns this node's membership status in its local metadata.
 func (c *core) status() metadata.MemberStatus {
 	m, _ := c.meta.State().Member(c.self.ID)
 	return m.Status
 }
 
-// problem gives err a code.
-func problem(err error) *wire.Error {
+// asWireError converts err to an error with a code.
+func asWireError(err error) *wire.Error {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e
 	}
@@ -203,8 +203,7 @@ func problem(err error) *wire.Error {
 
 var _ dataplane.Local = (*host.Manager)(nil)
 
-// rates are the bytes a second that this node may receive and send; less than 1 for
-// as many as it can.
+// rates returns this node's transfer limits in bytes per second; less than 1 means unlimited.
 func (c *core) rates() (in, out int64) {
 	l := c.meta.State().LimitsOf(c.self.ID)
 	return l.BytesIn, l.BytesOut
@@ -221,8 +220,8 @@ func (n *Node) siblings(bucket string) bool {
 	return c != nil && c.siblings(bucket)
 }
 
-// isDraining reports whether a member is about to stop, this one if it has said so
-// since it was started.
+// isDraining reports whether a member is draining. For this node, only a drain requested since its
+// start counts.
 func (c *core) isDraining(id ring.NodeID) bool {
 	if id == c.self.ID {
 		return c.meta.Draining()
@@ -230,11 +229,11 @@ func (c *core) isDraining(id ring.NodeID) bool {
 	return c.meta.State().Draining(id)
 }
 
-// viewed is the node as package view sees it.
-type viewed struct{ *Node }
+// viewNode adapts Node to view.Node.
+type viewNode struct{ *Node }
 
-func (v viewed) Cluster() (*view.Cluster, error) { return viewOf(v.cluster()) }
-func (v viewed) Serving() (*view.Cluster, error) { return viewOf(v.serving()) }
+func (v viewNode) Cluster() (*view.Cluster, error) { return viewOf(v.cluster()) }
+func (v viewNode) Serving() (*view.Cluster, error) { return viewOf(v.serving()) }
 
 func viewOf(c *core, err error) (*view.Cluster, error) {
 	if err != nil {

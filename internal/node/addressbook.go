@@ -16,24 +16,23 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// addressBook is what nodes have said lately of where they are. It is newer than
-// what is committed when nodes have been restarted elsewhere, so it is kept in a
-// file: otherwise a cluster that moves twice before it can commit would not find
-// itself again.
+// addressBook holds the addresses that members last announced. After restarts at new addresses it
+// is ahead of the committed metadata, so it is persisted: otherwise members that move twice before
+// they can commit would not find each other.
 type addressBook struct {
 	path string
 	log  *slog.Logger
 
-	mu      sync.Mutex // held for a map operation, and to write the small file when something is new
-	entries map[ring.NodeID]wire.Introduction
-	former  formerListeners
-	claims  map[ring.NodeID]string // the latest address that each member is said to be at; a goroutine looks there
+	mu         sync.Mutex // held for a map operation, and to write the small file when something is new
+	entries    map[ring.NodeID]wire.Introduction
+	former     formerListeners
+	unverified map[ring.NodeID]string // announced addresses; one goroutine per entry verifies it
 }
 
-// openBook reads the file at path. A missing or damaged one is an empty book:
-// it only ever helps.
+// openBook reads the file at path. The book is only a cache, so a missing or damaged file yields an
+// empty one.
 func openBook(path string, log *slog.Logger) *addressBook {
-	b := &addressBook{path: path, log: log, entries: make(map[ring.NodeID]wire.Introduction), claims: make(map[ring.NodeID]string)}
+	b := &addressBook{path: path, log: log, entries: make(map[ring.NodeID]wire.Introduction), unverified: make(map[ring.NodeID]string)}
 	b.former.begun, b.former.open = time.Now(), make(map[string]net.Listener)
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -48,7 +47,7 @@ func openBook(path string, log *slog.Logger) *addressBook {
 	return b
 }
 
-// put notes what a node says of itself.
+// put records a node's addresses.
 func (b *addressBook) put(i wire.Introduction) {
 	i.Epoch, i.Generation = 0, wire.Generation{}
 	b.mu.Lock()
@@ -89,7 +88,7 @@ func (c *core) resolve(id ring.NodeID) (string, bool) {
 	return m.Addr, ok
 }
 
-// introduction is what this node says of itself.
+// introduction returns this node's identity and addresses.
 func (c *core) introduction() wire.Introduction {
 	return wire.Introduction{
 		ClusterID: c.clusterID, NodeID: string(c.self.ID), Name: c.self.Name, Addr: c.self.Addr,
@@ -98,18 +97,18 @@ func (c *core) introduction() wire.Introduction {
 	}
 }
 
-// heardOf is told by gossip of a node that is there or gone.
-func (c *core) heardOf(i wire.Introduction, alive bool) {
+// onGossipNode is called when gossip finds a node alive or gone.
+func (c *core) onGossipNode(i wire.Introduction, alive bool) {
 	if alive {
 		c.book.put(i)
 	}
 	c.live.GossipAlive(ring.NodeID(i.NodeID), alive)
 }
 
-// sawEpoch notices that another node knows newer metadata.
+// sawEpoch fetches metadata in the background if a peer reports a newer epoch.
 func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 	if g := ring.Epoch(epoch).Generation(); g != c.generation.N {
-		c.outdated(from, g) // nothing can be fetched across generations
+		c.sawGeneration(from, g) // nothing can be fetched across generations
 		return
 	}
 	if !c.hasMeta.Load() || epoch <= c.epoch() || c.fetching.Swap(true) {
@@ -128,10 +127,10 @@ func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 	}
 }
 
-// keepInTouch finds the other members: by where they were last, by the seeds, and
-// again whenever some are not up. Each is told once where this node is now, also those
-// that requests from here have reached before: they would dial where it was.
-func (c *core) keepInTouch() {
+// discoverMembers looks for other members at their last addresses and through the seeds, and
+// repeats that while any is down. It announces this node's address once to every member, even to
+// those already reached, which would otherwise dial the old address.
+func (c *core) discoverMembers() {
 	c.rememberFormer()
 	c.spawn(c.checkSelf)
 	defer c.book.former.close()
@@ -141,23 +140,23 @@ func (c *core) keepInTouch() {
 			wait = min(wait, time.Second)
 		}
 		for _, id := range c.live.Unsure() {
-			c.view.Answers(c.ctx, id) // what it learns, liveness learns
+			c.view.Answers(c.ctx, id) // the probe updates c.live
 		}
 		missing := c.missing(told)
 		if len(missing) > 0 {
-			c.seek(missing, told)
+			c.contactMissing(missing, told)
 		} else {
 			wait = time.Second
 		}
-		c.tendFormer(len(missing) > 0)
-		c.tellLost()
+		c.updateFormer(len(missing) > 0)
+		c.warnIfIsolated()
 		if !pause(c.ctx, wait) {
 			return
 		}
 	}
 }
 
-// missing are the members that are not up, or not told.
+// missing returns the members that are down or have not been told this node's address.
 func (c *core) missing(told map[ring.NodeID]bool) []ring.NodeID {
 	var ids []ring.NodeID
 	for _, id := range c.others() {
@@ -168,9 +167,9 @@ func (c *core) missing(told map[ring.NodeID]bool) []ring.NodeID {
 	return ids
 }
 
-// seek asks at every address that is known for who is there now, and notes who has
-// answered, and so been told.
-func (c *core) seek(missing []ring.NodeID, told map[ring.NodeID]bool) {
+// contactMissing introduces this node at the seeds and at all known addresses of the missing
+// members. It adds the members that answer to told.
+func (c *core) contactMissing(missing []ring.NodeID, told map[ring.NodeID]bool) {
 	addrs := make(map[string]bool)
 	for _, seed := range c.n.cfg.Join {
 		addrs[seed] = true
@@ -202,21 +201,22 @@ func (c *core) seek(missing []ring.NodeID, told map[ring.NodeID]bool) {
 	}
 }
 
-// identity is how this node greets those that need not be members.
+// identity returns the handshake identity for calls to nodes that may not be members.
 func (c *core) identity() dataplane.Identity {
 	return dataplane.Identity{NodeID: c.self.ID, Addr: c.self.Addr, Trust: c.trust.Trust}
 }
 
 // introduce asks the node at addr who it is.
-func (c *core) introduce(addr string) (introduced, error) {
+func (c *core) introduce(addr string) (introduceReply, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Second)
 	defer cancel()
 	return introduceTo(ctx, addr, c.identity(), c.introduction())
 }
 
-// introduceTo tells the node at addr of me, which may be empty, and returns who that is.
-func introduceTo(ctx context.Context, addr string, who dataplane.Identity, me wire.Introduction) (introduced, error) {
-	var i introduced
+// introduceTo sends me, which may be empty, to the node at addr and returns that node's
+// introduction.
+func introduceTo(ctx context.Context, addr string, who dataplane.Identity, me wire.Introduction) (introduceReply, error) {
+	var i introduceReply
 	body, err := json.Marshal(me)
 	if err != nil {
 		return i, err
@@ -229,7 +229,7 @@ func introduceTo(ctx context.Context, addr string, who dataplane.Identity, me wi
 		err = i.Check()
 	}
 	if err != nil {
-		return introduced{}, fmt.Errorf("what %s says of itself: %w", addr, err)
+		return introduceReply{}, fmt.Errorf("what %s says of itself: %w", addr, err)
 	}
 	return i, nil
 }

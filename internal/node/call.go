@@ -27,22 +27,22 @@ func (n *Node) Query(ctx context.Context, service string, call wire.Call) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	call.Body = bytes.Clone(call.Body) // as a command's
+	call.Body = bytes.Clone(call.Body) // the query may outlive ctx
 	return c.router.Query(ctx, service, call)
 }
 
 // Commands implements ringcore.Node.Commands.
 func (n *Node) Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
-	n.together(service, calls, each, func(c *core, calls []wire.Call) { c.router.Commands(ctx, service, calls, each) })
+	n.runBatch(service, calls, each, func(c *core, calls []wire.Call) { c.router.Commands(ctx, service, calls, each) })
 }
 
 // Queries implements ringcore.Node.Queries.
 func (n *Node) Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
-	n.together(service, calls, each, func(c *core, calls []wire.Call) { c.router.Queries(ctx, service, calls, each) })
+	n.runBatch(service, calls, each, func(c *core, calls []wire.Call) { c.router.Queries(ctx, service, calls, each) })
 }
 
-// together has run run calls of a service, or tells each why it cannot.
-func (n *Node) together(service string, calls []wire.Call, each func(i int, reply []byte, err error), run func(c *core, calls []wire.Call)) {
+// runBatch passes a copy of calls to run, or fails them all if the service is not served.
+func (n *Node) runBatch(service string, calls []wire.Call, each func(i int, reply []byte, err error), run func(c *core, calls []wire.Call)) {
 	c, err := n.servingTo(service)
 	if err != nil {
 		refuseAll(calls, err, each)
@@ -50,12 +50,12 @@ func (n *Node) together(service string, calls []wire.Call, each func(i int, repl
 	}
 	calls = slices.Clone(calls)
 	for i := range calls {
-		calls[i].Body = bytes.Clone(calls[i].Body) // as a command's
+		calls[i].Body = bytes.Clone(calls[i].Body) // the calls may outlive ctx
 	}
 	run(c, calls)
 }
 
-// refuseAll tells each of calls that it has failed with err.
+// refuseAll reports err for every call.
 func refuseAll(calls []wire.Call, err error, each func(i int, reply []byte, err error)) {
 	for i := range calls {
 		each(i, nil, err)
@@ -71,7 +71,7 @@ func (n *Node) Cover(ctx context.Context, service string, body []byte, opts data
 	return c.router.Cover(ctx, service, body, opts, emit)
 }
 
-// servingTo is serving for callers of a service, which must be registered here.
+// servingTo is like serving, but also checks that the service is registered.
 func (n *Node) servingTo(service string) (*core, error) {
 	c, err := n.serving()
 	if err != nil {
@@ -105,13 +105,13 @@ func (n *Node) cluster() (*core, error) {
 	return nil, wire.Errorf(wire.Unavailable, "this node belongs to no cluster yet: %s", n.waitingFor())
 }
 
-// serving is cluster, but also fails while the node refuses commands.
+// serving is like cluster, but also fails while the node refuses commands.
 func (n *Node) serving() (*core, error) {
 	c, err := n.cluster()
 	if err != nil {
 		return nil, err
 	}
-	if why := n.away(); why != "" {
+	if why := n.whyNotServing(); why != "" {
 		return nil, wire.Errorf(wire.Unavailable, "%s", why)
 	}
 	return c, nil

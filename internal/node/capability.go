@@ -19,13 +19,13 @@ func (n *Node) Capability(name string) int {
 	return 0
 }
 
-// inUse is what capabilities a State puts in use.
+// inUse holds the capability versions in use in one State.
 type inUse struct {
 	state    *metadata.State
 	versions map[string]int
 }
 
-// capabilities answers what is in use without looking at all members each time.
+// capabilities caches the versions in use, so that a lookup need not scan all members.
 type capabilities struct {
 	own  []metadata.Capability // what this node can do
 	last atomic.Pointer[inUse]
@@ -40,15 +40,14 @@ func (c *core) capability(name string) int {
 	if last == nil || last.state != st {
 		last = &inUse{st, make(map[string]int)}
 		for _, k := range c.caps.own {
-			last.versions[k.Name] = min(st.InUse(k), k.Newest) // what is committed may be of a version that ran here before
+			last.versions[k.Name] = min(st.InUse(k), k.Newest) // the State may describe an earlier binary
 		}
 		c.caps.last.Store(last)
 	}
 	return last.versions[name]
 }
 
-// capabilities are what this node can do: what the core can, what c adds, and of each no
-// more than c holds it to.
+// capabilities returns the built-in capabilities and c.Capabilities, capped by c.Hold.
 func (c *Config) capabilities() ([]metadata.Capability, error) {
 	all := append([]metadata.Capability{metadata.Metadata(), {Name: view.BackupCapability, Newest: 1}, {Name: view.PlanCapability, Newest: 1}}, c.Capabilities...)
 	held := maps.Clone(c.Hold)
@@ -74,12 +73,12 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 	return all, nil
 }
 
-// shrunk reports whether the cluster still believes that this node can do more than it
-// can. Until it knows better others may ask for that, so the node is not ready.
-func (c *core) shrunk() bool {
+// downgradePending reports whether the metadata still lists newer capabilities for this node than
+// it supports. Peers may use them until that is corrected, so the node is not ready.
+func (c *core) downgradePending() bool {
 	m, ok := c.meta.State().Member(c.self.ID)
 	return ok && slices.ContainsFunc(c.caps.own, func(k metadata.Capability) bool { return m.Can(k.Name) > k.Newest })
 }
 
-// version is what the node says of its software.
+// version returns the software version that the node reports.
 func (c *Config) version() string { return cmp.Or(c.Version, Version()) }

@@ -57,9 +57,9 @@ type Config struct {
 
 // tuning shortens waits for tests. Zero is the default.
 type tuning struct {
-	floorAge   time.Duration // how far GC watermarks stay behind the clock
-	sweepEvery time.Duration // between sweeps for tombstones
-	stuckAfter time.Duration // see the constant
+	watermarkLag time.Duration // how far GC watermarks stay behind the clock
+	sweepEvery   time.Duration // between sweeps for tombstones
+	stuckAfter   time.Duration // overrides the constant stuckAfter
 }
 
 const off = "off"
@@ -68,7 +68,7 @@ const off = "off"
 var ErrExposed = errors.New("reachable from other machines, and nothing that travels there is encrypted yet: " +
 	"use TLS (--certs-dir), listen on 127.0.0.1, or say that the network is yours alone (--insecure)")
 
-// withDefaults fills in what zero stands for and checks the rest.
+// withDefaults applies the defaults and validates the result.
 func (c Config) withDefaults() (Config, error) {
 	if c.Dir == "" {
 		return c, fmt.Errorf("the data directory is missing: say where the node may keep its files")
@@ -87,7 +87,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.Addr = "127.0.0.1:7400"
 	}
 	c.Join, c.HTTPHosts = trimmed(c.Join), trimmed(c.HTTPHosts)
-	if err := c.checkAddrs(); err != nil { // before other ports are counted from that of Addr
+	if err := c.checkAddrs(); err != nil { // first: the default ports derive from Addr
 		return c, err
 	}
 	for _, a := range []struct {
@@ -120,7 +120,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, c.check()
 }
 
-// Check says what Open would refuse of c before it looks at the folder, the network or the cluster.
+// Check implements ringcore.Config.Check.
 func (c Config) Check() error {
 	_, err := c.withDefaults()
 	return err
@@ -139,7 +139,7 @@ func (c *Config) check() error {
 	case c.Storage != "" && c.Storage != "disk" && c.Storage != "memory":
 		return fmt.Errorf("storage %q: must be disk or memory", c.Storage)
 	}
-	if _, _, err := c.marks(); err != nil {
+	if _, _, err := c.diskThresholds(); err != nil {
 		return err
 	}
 	if err := c.checkDistinct(); err != nil {
@@ -151,7 +151,7 @@ func (c *Config) check() error {
 	if c.Insecure || c.CertsDir != "" {
 		return nil
 	}
-	for _, l := range c.listens() {
+	for _, l := range c.listenAddrs() {
 		if l.addr != off && !loopback(l.addr) {
 			return fmt.Errorf("%s %s is %w", l.flag, l.addr, ErrExposed)
 		}
@@ -162,7 +162,7 @@ func (c *Config) check() error {
 // checkDistinct refuses two listeners on one address.
 func (c *Config) checkDistinct() error {
 	flags := make(map[string]string)
-	for _, l := range c.listens() {
+	for _, l := range c.listenAddrs() {
 		if other, taken := flags[l.addr]; taken && l.addr != off && !strings.HasSuffix(l.addr, ":0") {
 			return fmt.Errorf("%s and %s are both %s: give each a port of its own", other, l.flag, l.addr)
 		}
@@ -171,12 +171,12 @@ func (c *Config) checkDistinct() error {
 	return nil
 }
 
-// listens are the addresses to listen on, by the flags that people know them by.
-func (c *Config) listens() []struct{ flag, addr string } {
+// listenAddrs returns the listen addresses with the names of their flags.
+func (c *Config) listenAddrs() []struct{ flag, addr string } {
 	return []struct{ flag, addr string }{{"--addr", c.Addr}, {"--gossip-addr", c.GossipAddr}, {"--http-addr", c.HTTPAddr}, {"--resp-addr", c.RESPAddr}}
 }
 
-// trimmed are the items of a list that somebody has written with commas, as "a, b,".
+// trimmed trims spaces and drops empty items, as left by splitting "a, b,".
 func trimmed(items []string) []string {
 	var list []string
 	for _, item := range items {
@@ -187,9 +187,9 @@ func trimmed(items []string) []string {
 	return list
 }
 
-// checkAddrs looks at every address that c has, as it is written.
+// checkAddrs checks the syntax of every address in c.
 func (c *Config) checkAddrs() error {
-	for i, l := range c.listens() {
+	for i, l := range c.listenAddrs() {
 		if l.addr == "" || l.addr == off && i >= 2 {
 			continue
 		}
@@ -215,8 +215,8 @@ func (c *Config) checkAddrs() error {
 	return nil
 }
 
-// marks are DiskLow and DiskCritical.
-func (c *Config) marks() (low, critical storage.Mark, err error) {
+// diskThresholds parses DiskLow and DiskCritical.
+func (c *Config) diskThresholds() (low, critical storage.Mark, err error) {
 	if low, err = storage.ParseMark(c.DiskLow); err == nil {
 		critical, err = storage.ParseMark(c.DiskCritical)
 	}
@@ -235,7 +235,7 @@ func loopback(addr string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// portAfter is addr with its port raised by n; a port of 0, for any free one, stays.
+// portAfter adds n to the port of addr. Port 0 (any free port) stays 0.
 func portAfter(addr string, n int) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -251,7 +251,7 @@ func portAfter(addr string, n int) (string, error) {
 	return net.JoinHostPort(host, strconv.Itoa(num)), nil
 }
 
-// advertised is the address under which others reach what listens on addr.
+// advertised returns the address that other nodes dial to reach the listener at addr.
 func (c *Config) advertised(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

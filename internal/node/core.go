@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,21 +14,19 @@ import (
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
-	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
-// core is a node's life in one cluster: metadata, data plane and vnodes, wired.
-// A node that joins another cluster closes its core and opens another.
+// core connects the metadata, data plane and vnodes of a node in one cluster. A node that joins
+// another cluster closes its core and opens a new one.
 type core struct {
 	n         *Node
 	clusterID string
 	self      metadata.Member
-	staged    bool // this node's join was only staged when it was last heard of
+	staged    bool // this node's join was still staged when the core opened
 	caps      capabilities
-	// generation is that of the metadata, which never changes while the core is open. Set
-	// before anything listens.
+	// generation is the metadata's generation. It is set before anything listens, and is constant
+	// while the core is open.
 	generation wire.Generation
 
 	live      *dataplane.Liveness
@@ -42,9 +37,9 @@ type core struct {
 	gossip    *dataplane.Gossip
 	router    *dataplane.Router
 	meta      *metadata.Store
-	hasMeta   atomic.Bool // meta is set: for those that may come before
+	hasMeta   atomic.Bool // meta is set; checked by callbacks that may run during open
 	vnodes    *host.Manager
-	hasVnodes atomic.Bool // the same of vnodes
+	hasVnodes atomic.Bool // vnodes is set
 	trust     ringTrust
 	book      *addressBook
 	view      *view.Cluster
@@ -58,111 +53,8 @@ type core struct {
 	tasks  sync.WaitGroup
 }
 
-// openCore opens a cluster: with first, its first State here; with nil, from the
-// files. n.mu is held.
-func (n *Node) openCore(clusterID string, first *metadata.State) error {
-	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	if err := c.open(first); err != nil {
-		return errors.Join(err, c.close())
-	}
-	n.core.Store(c)
-	n.notify()
-	return nil
-}
-
-func (c *core) open(first *metadata.State) error {
-	dir := c.n.dir.cluster(c.clusterID)
-	who := dataplane.Identity{ClusterID: c.clusterID, NodeID: c.self.ID, Addr: c.self.Addr}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the cluster's folder: %w", err)
-	}
-	st, err := newestState(dir, first)
-	if err != nil {
-		return err
-	}
-	if st != nil {
-		c.generation = st.Generation()
-		who.Generation = c.generation
-	}
-	if err := c.openTrust(st); err != nil {
-		return err
-	}
-	who.Trust = c.trust.Trust
-	c.book = openBook(filepath.Join(dir, "peers.json"), c.n.log)
-	c.live = dataplane.NewLiveness(c.self.ID)
-	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
-	c.cork = new(socket.Cork)
-	c.peers = dataplane.NewPeers(dataplane.PeersConfig{
-		Identity: who, Resolve: c.resolve, Liveness: c.live, Members: c.others, Epoch: c.epoch,
-		SawEpoch: c.sawEpoch, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
-	})
-	c.server = dataplane.NewServer(dataplane.ServerConfig{
-		Identity: who, Requests: requests{c}, Streams: streams{c}, Strangers: strangers{c}, Enroll: c.serveEnroll, Budget: c.n.budget,
-		Auth: c.n.guard, Need: c.clientNeed,
-		Member: c.isMember, Epoch: c.epoch, OtherGeneration: c.otherGeneration, SawPeer: c.peers.Saw, Clocks: c.clocks, Cork: c.cork, Logger: c.n.log,
-	})
-	timing := metadata.LAN
-	if c.n.cfg.OneMachine {
-		timing = metadata.Fast
-	}
-	meta, err := metadata.Open(metadata.Config{
-		Dir: dir, ClusterID: who.ClusterID, Self: c.self, Listener: c.server.RaftListener(),
-		Dial: func(ctx context.Context, node ring.NodeID) (net.Conn, error) {
-			return c.peers.Dial(ctx, node, wire.ConnRaft)
-		},
-		Caller: caller{c}, Up: c.live.Up, Timing: timing, VoterPatience: c.n.cfg.VoterPatience, Logger: c.n.log, Capabilities: c.caps.own,
-		Failpoint: c.n.cfg.Failpoint,
-	}, first)
-	if err != nil {
-		return fmt.Errorf("open the cluster's metadata: %w", err)
-	}
-	c.meta = meta
-	c.hasMeta.Store(true)
-	if err := c.openGossip(who); err != nil {
-		return err
-	}
-	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
-	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
-	if err := c.openVnodes(filepath.Join(dir, "vnodes"), fresh); err != nil {
-		return err
-	}
-	c.router = dataplane.NewRouter(dataplane.RouterConfig{
-		Self: c.self.ID, Rings: rings{c}, Local: c.vnodes, Peers: c.peers, Up: c.live.MaybeUp, Held: c.vnodes.Held, Counted: c.vnodes.Counted, Buckets: c.bucket, Logger: c.n.log,
-		Members: func() []ring.NodeID { return append(c.others(), c.self.ID) },
-		Repairs: c.vnodes, Draining: c.isDraining, Cork: c.cork, Tracer: c.n.cfg.Tracer,
-	})
-	c.view = &view.Cluster{
-		Self: c.self, Meta: c.meta, Vnodes: c.vnodes, Router: c.router, Peers: c.peers, Live: c.live, Gossip: c.gossip,
-		Dir: c.n.dir.path, Spawn: func(fn func(context.Context)) { c.spawn(func() { fn(c.ctx) }) },
-		Clocks: c.clocks, Log: c.n.log, Guard: c.n.guard, Offered: c.caps.own, Capability: c.capability,
-	}
-	if c.n.tls != nil {
-		c.view.TLS = c.n.tls.status
-		c.tasks.Go(c.recordKey)
-		c.tasks.Go(c.cutOffRemoved)
-	}
-	c.tasks.Go(c.keepInTouch)
-	c.tasks.Go(c.watchState)
-	c.tasks.Go(c.watchStorage)
-	c.tasks.Go(c.watchTransfers)
-	return nil
-}
-
-// newestState is the State that metadata will open with; nil if there is none.
-func newestState(dir string, first *metadata.State) (*metadata.State, error) {
-	st, err := metadata.Load(dir)
-	if err != nil {
-		return nil, fmt.Errorf("open the cluster's metadata: %w", err)
-	}
-	if st == nil || first != nil && first.Epoch > st.Epoch {
-		st = first
-	}
-	return st, nil
-}
-
-// watchStorage stops the node when its commit log or its journal is lost: what it would say of
-// its records from then on, it could not keep. The same when its metadata cannot follow the cluster's.
+// watchStorage stops the node when the commit log or the journal fails, since writes would no
+// longer be durable, or when the local metadata cannot follow the cluster's.
 func (c *core) watchStorage() {
 	select {
 	case <-c.vnodes.StorageFailed():
@@ -175,53 +67,7 @@ func (c *core) watchStorage() {
 	}
 }
 
-func (c *core) openVnodes(dir string, fresh bool) error {
-	services := c.n.cfg.Services
-	if !c.n.cfg.WithoutKV {
-		services = append([]vnodes.Service{kv.Service(0, c.self.ID, c.siblings)}, services...)
-	}
-	if c.n.cfg.Storage != "memory" {
-		c.n.checkFileReserve(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions
-	}
-	low, critical, err := c.n.cfg.marks()
-	if err != nil {
-		return err
-	}
-	m, err := host.Open(host.Config{
-		ClusterID: c.clusterID, Node: c.self.ID, Dir: dir, Memory: c.n.cfg.Storage == "memory", Fresh: fresh,
-		Services: services, Rings: rings{c}, Transfers: transfers{c}, Dialer: dialer{c}, Up: c.live.MaybeUp, UpChanged: c.live.Changed,
-		Logger: c.n.log, AcceptLoss: c.n.cfg.AcceptLoss, HintBytes: c.n.cfg.HintBytes,
-		Now: c.clocks.Now, DiskLow: low, DiskCritical: critical, GCWatermarks: watermarks{c}, Capability: c.capability, CompareEvery: c.n.cfg.CompareEvery, WatermarkLag: c.n.tuning.floorAge, SweepEvery: c.n.tuning.sweepEvery,
-		Failpoint: c.n.cfg.Failpoint, Rates: c.rates, Cork: c.cork, Tracer: c.n.cfg.Tracer,
-	})
-	if err != nil {
-		return fmt.Errorf("open the vnodes: %w", err)
-	}
-	c.vnodes = m
-	c.hasVnodes.Store(true)
-	return nil
-}
-
-func (c *core) openGossip(who dataplane.Identity) error {
-	profile := dataplane.ProfileLAN
-	if c.n.cfg.OneMachine {
-		profile = dataplane.ProfileLocal
-	}
-	if err := c.n.listeners.freeGossip(); err != nil {
-		return fmt.Errorf("free the port of gossip: %w", err)
-	}
-	g, err := dataplane.OpenGossip(dataplane.GossipConfig{
-		Identity: who, Bind: c.n.cfg.GossipAddr, Advertise: c.n.cfg.Advertise, Key: c.meta.State().GossipKey,
-		Self: c.introduction(), Known: c.isCurrent, OnNode: c.heardOf, OnEpoch: c.sawEpoch, Profile: profile, Budget: c.n.budget, Logger: c.n.log,
-	})
-	if err != nil {
-		return fmt.Errorf("open gossip on %s: %w", c.n.cfg.GossipAddr, err)
-	}
-	c.gossip = g
-	return nil
-}
-
-// close stops everything, the users of a part before the part.
+// close stops all components, each before those that it depends on.
 func (c *core) close() error {
 	c.taskMu.Lock()
 	c.closed = true
@@ -229,7 +75,7 @@ func (c *core) close() error {
 	c.cancel()
 	var errs []error
 	if c.gossip != nil {
-		if err := c.gossip.Leave(200 * time.Millisecond); err != nil { // the others will find out
+		if err := c.gossip.Leave(200 * time.Millisecond); err != nil { // peers will detect the stop anyway
 			c.n.log.Debug("gossip not left", "err", err)
 		}
 	}
@@ -240,7 +86,7 @@ func (c *core) close() error {
 		c.vnodes.LastCommands()
 	}
 	if c.router != nil {
-		c.router.Idle(time.Second) // so that nobody has to guess whether his write took place
+		c.router.Idle(time.Second) // let writes in flight finish with a definite result
 	}
 	if c.server != nil {
 		c.server.GoAway(500 * time.Millisecond)
@@ -272,7 +118,7 @@ func (c *core) epoch() uint64 {
 	return uint64(c.meta.Ring().Epoch)
 }
 
-// spawn runs fn in a goroutine that close waits for; false if that has begun.
+// spawn runs fn in a goroutine that close waits for. It returns false once close has begun.
 func (c *core) spawn(fn func()) bool {
 	c.taskMu.RLock()
 	defer c.taskMu.RUnlock()
@@ -283,17 +129,17 @@ func (c *core) spawn(fn func()) bool {
 	return true
 }
 
-// isMember admits connections: of members, and of those that have just left and
-// must hear of it.
+// isMember reports whether id may connect. Former members may, so that they learn that they have
+// left.
 func (c *core) isMember(id ring.NodeID) bool {
 	m, ok := c.meta.State().Member(id)
 	if ok && !m.Gone() {
-		c.live.Worked(id) // who connects is up, whatever was seen of it before
+		c.live.Worked(id) // an incoming connection proves that the peer is up
 	}
 	return ok
 }
 
-// isCurrent tells whose gossip counts.
+// isCurrent reports whether id is a member that has not left. Gossip from other nodes is ignored.
 func (c *core) isCurrent(id ring.NodeID) bool { return c.meta.State().Current(id) }
 
 // others are the members besides this node that have not left; nil while they are not

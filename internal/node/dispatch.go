@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// requests answers what comes on peer and client connections.
+// requests handles the requests on peer and client connections.
 type requests struct{ c *core }
 
 // Serve passes r on to the part that answers it.
@@ -22,10 +22,10 @@ func (h requests) Serve(r *dataplane.Request) {
 	}
 	switch r.Op {
 	case wire.OpCommand, wire.OpQuery, wire.OpCover, wire.OpEffect, wire.OpRead, wire.OpHintStores:
-		why := c.n.away()
+		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
 		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) {
-			r.From, gone = "", false // it passes on what its callers had asked when it left: as a client
+			r.From, gone = "", false // a member that has left forwards its remaining requests as a client
 		}
 		switch {
 		case why != "":
@@ -46,12 +46,12 @@ func (h requests) Serve(r *dataplane.Request) {
 	}
 }
 
-// unknownOp says that an operation is one of another version.
+// unknownOp returns the error message for an operation that this version lacks.
 func unknownOp(op wire.Op) []byte {
 	return fmt.Appendf(nil, "this node does not know operation %d: the caller is of another version", op)
 }
 
-// serveMeta answers at once: the operation does not wait.
+// serveMeta passes r to the metadata store and replies, on the calling goroutine.
 func (c *core) serveMeta(r *dataplane.Request) {
 	body, err := c.meta.Serve(r.Context(), r.Op, r.From, r.Epoch, r.Body)
 	c.answer(r, body, err)
@@ -76,8 +76,8 @@ func (c *core) servePeer(r *dataplane.Request, serve func(*dataplane.Request)) {
 	}
 }
 
-// serveJoin lets a node in that answers where it says it is, unless this one is about to
-// leave its cluster behind.
+// serveJoin admits a node that is reachable at its advertised address. It refuses while this node
+// is itself joining another cluster.
 func (c *core) serveJoin(r *dataplane.Request) {
 	c.n.admitting.RLock()
 	defer c.n.admitting.RUnlock()
@@ -105,14 +105,14 @@ func (c *core) serveJoin(r *dataplane.Request) {
 
 func (c *core) answer(r *dataplane.Request, body []byte, err error) {
 	if err != nil {
-		e := problem(err)
+		e := asWireError(err)
 		r.Reply(e.Code, max(e.Epoch, c.epoch()), []byte(e.Message))
 		return
 	}
 	r.Reply(wire.OK, c.epoch(), body)
 }
 
-// streams answers the bulk conversations of other nodes.
+// streams handles the streams that peers open for bulk data.
 type streams struct{ c *core }
 
 // ServeStream reads the request that opens s and passes both on.
@@ -131,22 +131,22 @@ func (h streams) ServeStream(ctx context.Context, s *dataplane.Stream) {
 	h.c.vnodes.ServeStream(ctx, s, first)
 }
 
-// strangers answers nodes that are no members.
-type strangers struct{ c *core }
+// nonMembers handles requests that need no membership.
+type nonMembers struct{ c *core }
 
-// Serve answers who this node is, and lets others in.
-func (h strangers) Serve(r *dataplane.Request) {
+// Serve handles introductions and joins.
+func (h nonMembers) Serve(r *dataplane.Request) {
 	c := h.c
 	switch r.Op {
 	case wire.OpIntroduce:
 		var i wire.Introduction
 		if json.Unmarshal(r.Body, &i) == nil && i.ClusterID == c.clusterID {
 			if known, _ := c.resolve(ring.NodeID(i.NodeID)); known != i.Addr || i.Generation != c.generation {
-				c.claimed(ring.NodeID(i.NodeID), i.Addr) // it has been restarted elsewhere
+				c.addrAnnounced(ring.NodeID(i.NodeID), i.Addr) // it has been restarted elsewhere
 			}
 		}
-		me := introduced{c.introduction(), c.self.Incarnation}
-		me.Epoch = max(c.epoch(), uint64(c.vnodes.HeldEpoch())) // a recovery elsewhere must not fall behind either
+		me := introduceReply{c.introduction(), c.self.Incarnation}
+		me.Epoch = max(c.epoch(), uint64(c.vnodes.HeldEpoch())) // Recover must not roll back past either epoch
 		body, err := json.Marshal(me)
 		c.answer(r, body, err)
 	case wire.OpJoin:

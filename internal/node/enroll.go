@@ -38,7 +38,7 @@ func (n *Node) enroll(ctx context.Context) error {
 		return nil
 	}
 	var hosts []string
-	for _, l := range n.cfg.listens() {
+	for _, l := range n.cfg.listenAddrs() {
 		if l.addr != off {
 			hosts = append(hosts, n.cfg.advertisedHost(l.addr))
 		}
@@ -63,7 +63,7 @@ func (n *Node) enroll(ctx context.Context) error {
 		if !slices.ContainsFunc(errs, func(err error) bool { return !dataplane.IsUntrusted(err) }) {
 			return wire.Errorf(wire.Refused, "%v", err)
 		}
-		n.tellNotJoined(err.Error())
+		n.logNotJoined(err.Error())
 		if !pause(ctx, wait) {
 			return errors.Join(ctx.Err(), err)
 		}
@@ -88,7 +88,7 @@ func (c *core) serveEnroll(ctx context.Context, addr string, request []byte) ([]
 	case g == nil:
 		return nil, wire.Errorf(wire.Unauthenticated, "this node cannot sign certificates: --join a member that has ca.key in its --certs-dir")
 	}
-	return nil, problem(err)
+	return nil, asWireError(err)
 }
 
 func (c *core) spendToken(ctx context.Context, g *certs.Grant) error {

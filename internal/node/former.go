@@ -12,29 +12,28 @@ import (
 
 // Times of a node that has been started at another address than before.
 const (
-	formerAfter = time.Second      // others are given, to be found without
-	formerFor   = time.Minute      // others have, to be started and to ask
-	lostAfter   = 20 * time.Second // until the log says that no other member was found
+	formerAfter = time.Second      // try normal discovery alone for this long
+	formerFor   = time.Minute      // stop listening at former addresses after this
+	lostAfter   = 20 * time.Second // warn after this if no other member was found
 )
 
-// formerListeners are where the others knew this node before it was started at another address.
-// While some of them are missing it listens there too: if all have moved, they ask for each
-// other where nobody is.
+// formerListeners listen at a node's previous addresses while members are missing. If all members
+// have moved, they would otherwise look for each other only at dead addresses.
 type formerListeners struct {
 	begun time.Time
-	told  bool // that no other member was found
+	told  bool // the isolation warning has been logged
 
-	mu    sync.Mutex // held for a few instructions
-	addrs []string   // to listen at
+	mu    sync.Mutex // guards addrs and open
+	addrs []string   // previous addresses
 	open  map[string]net.Listener
-	wg    sync.WaitGroup // a goroutine for each of open
+	wg    sync.WaitGroup // one accept loop per open listener
 }
 
-// rememberFormer finds out where the node was, before it notes where it is.
+// rememberFormer collects the node's previous addresses, then records the current one.
 func (c *core) rememberFormer() {
 	f := &c.book.former
 	f.mu.Lock()
-	if was, ok := c.book.get(c.self.ID); ok { // perhaps it has never been committed
+	if was, ok := c.book.get(c.self.ID); ok { // may never have been committed
 		f.addrs = append(f.addrs, was.Addr)
 	}
 	if m, ok := c.meta.State().Member(c.self.ID); ok && !slices.Contains(f.addrs, m.Addr) {
@@ -47,8 +46,8 @@ func (c *core) rememberFormer() {
 	c.book.put(c.introduction())
 }
 
-// tendFormer opens and closes the former listeners.
-func (c *core) tendFormer(missing bool) {
+// updateFormer opens or closes the former listeners as needed.
+func (c *core) updateFormer(missing bool) {
 	f := &c.book.former
 	switch age := time.Since(f.begun); {
 	case !missing || age > formerFor:
@@ -63,7 +62,7 @@ func (c *core) tendFormer(missing bool) {
 	}
 }
 
-// openFormer listens at addr, if it is still this machine's and nobody else does.
+// openFormer listens at addr, if the address is still local and free.
 func (c *core) openFormer(addr string) {
 	f := &c.book.former
 	f.mu.Lock()
@@ -95,7 +94,7 @@ func (c *core) openFormer(addr string) {
 	})
 }
 
-// vacate gives addr up, for a member that is to listen there itself.
+// vacate releases addr for a member that needs to listen there.
 func (f *formerListeners) vacate(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,7 +105,7 @@ func (f *formerListeners) vacate(addr string) {
 	}
 }
 
-// close gives all of them up. It may be called again.
+// close closes all former listeners. It is idempotent.
 func (f *formerListeners) close() {
 	f.mu.Lock()
 	for addr, ln := range f.open {
@@ -117,8 +116,8 @@ func (f *formerListeners) close() {
 	f.wg.Wait()
 }
 
-// tellLost has the log say once that the node is alone.
-func (c *core) tellLost() {
+// warnIfIsolated logs once that the node has found no other member.
+func (c *core) warnIfIsolated() {
 	if why := c.view.Isolated(); why != "" && time.Since(c.book.former.begun) > lostAfter && !c.book.former.told {
 		c.book.former.told = true
 		c.n.log.Warn(why)

@@ -10,36 +10,35 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// outdated is told that a member is of another generation of the cluster. If it is a
-// later one this node serves nothing from now on, until it has taken over the newer
-// metadata. It does not block: readers of connections call it.
-func (c *core) outdated(from ring.NodeID, generation uint64) {
+// sawGeneration handles a member that has another generation. If that is newer, this node stops
+// serving until it has adopted the new metadata. Connection readers call it, so it must not block.
+func (c *core) sawGeneration(from ring.NodeID, generation uint64) {
 	if from == c.self.ID || generation <= c.generation.N || !c.hasMeta.Load() || !c.isCurrent(from) || c.n.outdated.Swap(true) {
 		return
 	}
 	c.n.log.Warn("the cluster was recovered: this node serves nothing until it has followed", "peer", from, "generation", generation)
-	c.n.newer <- newerGeneration{c, from} // of one, and empty: outdated was false
+	c.n.newer <- newerGeneration{c, from} // cannot block: the buffer is empty while outdated is false
 }
 
-// otherGeneration is told of a hello of another generation, which anybody can write: the
-// member is asked itself. It does not block: servers of connections call it.
+// otherGeneration handles a handshake with another generation. Handshakes can be forged, so it
+// verifies with the member. Connection handlers call it, so it must not block.
 func (c *core) otherGeneration(from ring.NodeID, _ wire.Generation) {
 	if addr, ok := c.resolve(from); ok {
-		c.claimed(from, addr)
+		c.addrAnnounced(from, addr)
 	}
 }
 
-// provenGeneration is outdated for what a member has said itself, which tells two recoveries
-// of one number apart.
-func (c *core) provenGeneration(from ring.NodeID, g wire.Generation) {
+// verifiedGeneration is sawGeneration for a generation that the member has confirmed. It also
+// detects two separate recoveries with the same generation number.
+func (c *core) verifiedGeneration(from ring.NodeID, g wire.Generation) {
 	if g.N == c.generation.N && g != c.generation {
 		c.n.log.Error("the cluster was recovered twice, on two nodes: stop the nodes of one side, and recover on the other once more",
 			"peer", from, "generation", g.String(), "own", c.generation.String())
 	}
-	c.outdated(from, g.N)
+	c.sawGeneration(from, g.N)
 }
 
-// newerGeneration says which core has met its successor, and where.
+// newerGeneration reports that core has seen a newer generation at the member from.
 type newerGeneration struct {
 	core *core
 	from ring.NodeID
@@ -57,11 +56,10 @@ func (n *Node) followGenerations() {
 	}
 }
 
-// followGeneration asks the members of the later generation for its State until one
-// answers, and moves over to it. A node that was removed, or whose own history is not
-// part of it, stops for good.
+// followGeneration requests the newer generation's State until a member answers, and switches to
+// it. A node that was removed, or whose history has diverged, stops permanently.
 func (n *Node) followGeneration(c *core, from ring.NodeID) {
-	n.mu.Lock() // while the core opens
+	n.mu.Lock() // waits for a core that is still opening
 	open := n.core.Load() == c
 	n.mu.Unlock()
 	if !open {
@@ -81,7 +79,7 @@ func (n *Node) followGeneration(c *core, from ring.NodeID) {
 	}
 }
 
-// askGeneration asks who is of a later generation, and those that the node knows besides.
+// askGeneration makes one attempt to get the newer State, asking the known members and the seeds.
 func (n *Node) askGeneration(c *core, from ring.NodeID) error {
 	addrs := append([]string(nil), n.cfg.Join...)
 	for _, id := range append([]ring.NodeID{from}, c.others()...) {
@@ -112,7 +110,7 @@ func (n *Node) askGeneration(c *core, from ring.NodeID) error {
 		}
 		return n.moveGeneration(c, reply)
 	}
-	if older == len(addrs) { // all have answered, and none is of a later one
+	if older == len(addrs) { // all answered, and none has a newer generation
 		n.log.Warn("no member is of a later generation after all: this node goes on")
 		c.vnodes.Freeze(false)
 		n.outdated.Store(false)
@@ -137,8 +135,8 @@ func (n *Node) moveGeneration(c *core, reply metadata.JoinReply) error {
 	if err := c.close(); err != nil {
 		n.log.Warn("former generation not closed cleanly", "err", err)
 	}
-	if err := c.meta.State().Follows(next, c.vnodes.HeldEpoch()); err != nil { // now that neither rises any more
-		n.outlive(err)
+	if err := c.meta.State().Follows(next, c.vnodes.HeldEpoch()); err != nil { // both are final now that c is closed
+		n.markStale(err)
 		return nil
 	}
 	if err := n.openCore(c.clusterID, next); err != nil {
@@ -151,23 +149,23 @@ func (n *Node) moveGeneration(c *core, reply metadata.JoinReply) error {
 	return nil
 }
 
-// outlive stops a node whose records belong to a history that the cluster has gone on
-// without, and notes it, so that it is not started again. n.mu is held.
-func (n *Node) outlive(why error) {
+// markStale stops a node whose records have diverged from the recovered cluster's history, and
+// persists that so that it cannot restart. n.mu is held.
+func (n *Node) markStale(why error) {
 	n.id.Outlived = why.Error()
 	if err := n.dir.save(n.id); err != nil {
 		n.log.Error("not noted on disk", "err", err)
 	}
-	n.fail(outlivedError(n.dir.path, why.Error()))
+	n.fail(staleError(n.dir.path, why.Error()))
 }
 
-func outlivedError(dir, why string) error {
+func staleError(dir, why string) error {
 	return fmt.Errorf("the cluster was recovered without this node, and its records do not fit any more: %s. Start a new node on an empty "+
 		"directory, and let it replace this one; %s can be deleted when nothing is missing", why, dir)
 }
 
-// away says why the node serves nothing although it runs; empty if it serves.
-func (n *Node) away() string {
+// whyNotServing returns why the running node refuses requests; empty if it serves.
+func (n *Node) whyNotServing() string {
 	switch {
 	case n.joining.Load():
 		return "this node is joining another cluster and serves nothing until it has"

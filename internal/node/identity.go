@@ -16,17 +16,17 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// dirFormat is the version of all files in a data directory. A version of the software
-// that writes any of them in a form that this one cannot read raises it first.
+// dirFormat is the format version of the data directory. A release must raise it before writing any
+// file that older releases cannot read.
 const dirFormat = 1
 
-// identity is node.json: who the node is, for ever, and where it belongs now.
+// identity is the content of node.json: the node's permanent identity and its current cluster.
 type identity struct {
-	Format      int         `json:"format"` // dirFormat of what wrote it
+	Format      int         `json:"format"` // the writer's dirFormat
 	NodeID      ring.NodeID `json:"node_id"`
 	Name        string      `json:"name"`
 	Incarnation uint64      `json:"incarnation"`          // +1 for each start
-	ClusterID   string      `json:"cluster_id,omitempty"` // empty before birth or join
+	ClusterID   string      `json:"cluster_id,omitempty"` // empty until a cluster is created or joined
 	Storage     string      `json:"storage"`
 	CertsDir    string      `json:"certs_dir,omitempty"` // of the last start, if that was with TLS
 	Left        bool        `json:"left,omitempty"`
@@ -36,8 +36,8 @@ type identity struct {
 	Join        *joinIntent `json:"join,omitempty"`     // a join under way: resumed after a crash
 }
 
-// joinIntent is what a node means to do from before it asks to be admitted until
-// it knows the answer.
+// joinIntent is a join in progress. It is persisted before the request is sent, and kept until the
+// outcome is known.
 type joinIntent struct {
 	Seeds   []string `json:"seeds"`
 	Discard bool     `json:"discard,omitempty"`
@@ -53,11 +53,11 @@ type dataDir struct {
 // openDir makes the directory if need be and locks it.
 func openDir(path string) (*dataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, unusable(err)
+		return nil, unusableDirError(err)
 	}
 	f, err := os.OpenFile(filepath.Join(path, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, unusable(err)
+		return nil, unusableDirError(err)
 	}
 	if err := system.Lock(f); err != nil {
 		return nil, errors.Join(fmt.Errorf("data directory %s is in use by another process: stop that one, or give this node a directory of its own (%w)", path, err), f.Close())
@@ -65,8 +65,8 @@ func openDir(path string) (*dataDir, error) {
 	return &dataDir{path: path, lock: f}, nil
 }
 
-// unusable says why nothing can be written to a data directory.
-func unusable(err error) error {
+// unusableDirError adds advice to an error from creating or writing the data directory.
+func unusableDirError(err error) error {
 	if errors.Is(err, syscall.ENOTDIR) {
 		return fmt.Errorf("data directory: %w: a file has that name; choose another one", err)
 	}
@@ -94,7 +94,7 @@ func (d *dataDir) load() (*identity, error) {
 		return nil, fmt.Errorf("%s was made by a newer version of this software (its format is %d, this version knows %d): start the newer version again",
 			d.path, id.Format, dirFormat)
 	}
-	for _, cluster := range []string{id.ClusterID, id.Home} { // names of folders, which may be deleted
+	for _, cluster := range []string{id.ClusterID, id.Home} { // used as names of directories that may be deleted
 		if err == nil && cluster != "" {
 			err = wire.CheckName(cluster)
 		}

@@ -43,7 +43,7 @@ func (n *Node) joinBy(ctx context.Context, intent *joinIntent) error {
 	return wire.Errorf(wire.Maybe, "the cluster has not answered (%v): this node serves nothing and goes on asking until it has; see its members", err)
 }
 
-// reached reports whether something listens where err comes from.
+// reached reports whether the connection was established before err occurred.
 func reached(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return !ok || op.Op != "dial"
@@ -71,7 +71,7 @@ func (n *Node) mayJoin(ctx context.Context, seed string) error {
 	case i.NodeID == string(c.self.ID):
 		return wire.Errorf(wire.Refused, "%s is this node itself: ask it to join by the address of another node", seed)
 	case i.ClusterID == c.clusterID:
-		c.book.put(i.Introduction) // they may have lost sight of each other
+		c.book.put(i.Introduction) // the known address may be stale
 		return wire.Errorf(wire.Refused, "this node and %s are members of the same cluster already, and know where the other is", i.Name)
 	case len(c.others()) > 0:
 		how := "start it with --join " + c.self.Addr
@@ -83,8 +83,8 @@ func (n *Node) mayJoin(ctx context.Context, seed string) error {
 	return nil
 }
 
-// intendJoin stops the service and notes durably what is about to happen. It
-// refuses if the node holds data.
+// intendJoin stops serving and persists intent. It refuses if the node holds data that may not be
+// discarded.
 func (n *Node) intendJoin(intent *joinIntent) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -94,7 +94,7 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 	}
 	c.vnodes.Freeze(true)
 	held, err := c.vnodes.Records()
-	alone := n.admitting.TryLock() // from here on nobody is let in, as joining is set
+	alone := n.admitting.TryLock() // joining is set, so no new admission can start
 	if alone {
 		n.admitting.Unlock()
 	}
@@ -137,15 +137,15 @@ func (n *Node) resumeJoin() {
 			n.mu.Unlock()
 			return
 		}
-		n.tellNotJoined(err.Error())
+		n.logNotJoined(err.Error())
 		if !pause(n.ctx, wait) {
 			return
 		}
 	}
 }
 
-// tellNotJoined says once why the node has not joined yet.
-func (n *Node) tellNotJoined(why string) {
+// logNotJoined logs why a join attempt failed; repeats are logged at debug level.
+func (n *Node) logNotJoined(why string) {
 	level := slog.LevelWarn
 	if last := n.notJoined.Swap(&why); last != nil && *last == why {
 		level = slog.LevelDebug
@@ -153,10 +153,9 @@ func (n *Node) tellNotJoined(why string) {
 	n.log.Log(n.ctx, level, "not joined yet, the node goes on asking", "err", why)
 }
 
-// definitive tells a refusal from a failure to get an answer. A seed that is
-// joining another cluster itself is refusal enough for a node that has one of its
-// own, else two that join each other would wait for ever; a node that has none
-// has nothing better to do than to ask again.
+// definitive reports whether err is a final refusal of a join. A seed that is itself joining
+// (Conflict) is final only if this node has a cluster: two nodes joining each other would otherwise
+// wait forever. A node without a cluster retries.
 func definitive(err error, hasCluster bool) bool {
 	e, ok := errors.AsType[*wire.Error](err)
 	return ok && (e.Code == wire.Refused || e.Code == wire.BadRequest || e.Code == wire.NotMember || e.Code == wire.Conflict && hasCluster)
@@ -169,8 +168,8 @@ func (n *Node) hasCluster() bool {
 	return n.id.ClusterID != ""
 }
 
-// join asks the seeds to be admitted and moves over. A refusal ends the intent:
-// the node is itself again. Without an answer the intent stays.
+// join asks the seeds for admission and switches to their cluster. A refusal clears the join intent
+// and restores the node's previous state. Without an answer the intent remains.
 func (n *Node) join(ctx context.Context) error {
 	n.mu.Lock()
 	intent, self := n.id.Join, n.self()
@@ -184,7 +183,7 @@ func (n *Node) join(ctx context.Context) error {
 	for _, seed := range slices.Compact(seeds) {
 		reply, err := askToJoin(ctx, seed, n.tls.trust(), metadata.JoinRequest{Member: self, Staged: intent.Staged})
 		if err == nil {
-			return n.moveOver(reply)
+			return n.switchCluster(reply)
 		}
 		if definitive(err, n.hasCluster()) {
 			return errors.Join(err, n.giveUpJoin())
@@ -218,16 +217,16 @@ func askToJoin(ctx context.Context, seed string, trust *dataplane.Trust, req met
 	return reply, nil
 }
 
-// moveOver makes the node a member of the cluster that has admitted it. The
-// cluster's state is on disk before node.json says so, and that before the old
-// cluster's folder goes; while the join is only staged, that stays.
-func (n *Node) moveOver(reply metadata.JoinReply) error {
+// switchCluster moves the node to the cluster that admitted it. For crash safety it persists the
+// new state, then updates node.json, then deletes the old cluster's directory. A staged join keeps
+// that directory.
+func (n *Node) switchCluster(reply metadata.JoinReply) error {
 	first, err := metadata.Decode(reply.State)
 	if err == nil && first.ClusterID != reply.ClusterID {
 		err = fmt.Errorf("the state is that of cluster %q", first.ClusterID)
 	}
 	for i := 0; err == nil && i < len(first.Members); i++ {
-		err = wire.CheckName(first.Members[i].Name) // people see it on terminals
+		err = wire.CheckName(first.Members[i].Name) // names are printed on terminals
 	}
 	if err != nil {
 		return fmt.Errorf("the cluster's answer: %w", err)
@@ -270,8 +269,8 @@ func (n *Node) moveOver(reply metadata.JoinReply) error {
 	return nil
 }
 
-// giveUpJoin makes the node itself again after a refusal. One that has never had
-// a cluster stays without and tells whoever waits for it why.
+// giveUpJoin resumes the previous cluster after a refused join. A node that never had one stays
+// without, and Ready reports the refusal.
 func (n *Node) giveUpJoin() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -32,8 +32,8 @@ func (c *core) watchState() {
 		switch {
 		case ok && me.Staged:
 			staged = true
-		case ok && staged: // not otherwise: whoever closes this core may hold the node's lock
-			c.n.stay()
+		case ok && staged: // only then: it takes n.mu, which may be held to close this core
+			c.n.finishStagedJoin()
 			staged = false
 		}
 		var again <-chan time.Time
@@ -50,12 +50,12 @@ func (c *core) watchState() {
 	}
 }
 
-// tryExit says that this node has nothing left, if so.
+// tryExit proposes this node's exit once it has no slots, data or transfers.
 func (c *core) tryExit(st *metadata.State) {
 	if st.Holds(c.self.ID) > 0 {
 		return
 	}
-	if c.vnodes.Retire(); !c.vnodes.Vacant() { // in this order: nothing comes in behind the look
+	if c.vnodes.Retire(); !c.vnodes.Vacant() { // retire first, so that nothing arrives after the check
 		return
 	}
 	for _, t := range st.Transfers {
@@ -70,9 +70,9 @@ func (c *core) tryExit(st *metadata.State) {
 	}
 }
 
-// left stops a node that its cluster has let go. It runs on a goroutine of the
-// core, which Close waits for, so another one closes.
-func (n *Node) left() {
+// finishLeave persists the completed leave and stops the node. It runs on a goroutine that Close
+// waits for, so it closes asynchronously.
+func (n *Node) finishLeave() {
 	n.log.Info("this node has left the cluster")
 	n.mu.Lock()
 	n.id.Left = true

@@ -42,7 +42,7 @@ func (l *listeners) listen(ctx context.Context, cfg *Config) (err error) {
 	return nil
 }
 
-// freeGossip gives up gossip's port: it is about to listen there. It may be called again.
+// freeGossip releases the reserved gossip port so that gossip can bind it. It is idempotent.
 func (l *listeners) freeGossip() error {
 	if l.gossipLn == nil {
 		return nil
@@ -50,7 +50,7 @@ func (l *listeners) freeGossip() error {
 	return ignoreClosed(l.gossipLn.Close())
 }
 
-// serve begins to answer.
+// serve starts the HTTP and RESP servers.
 func (l *listeners) serve(n *Node) {
 	store := n.KV()
 	if l.httpLn != nil {
@@ -59,8 +59,14 @@ func (l *listeners) serve(n *Node) {
 			kvHandler = store.HTTPHandler()
 		}
 		h := admin.Handler(n.view, kvHandler, admin.Options{
-			Pprof: loopback(n.cfg.HTTPAddr), Loopback: loopback(n.cfg.HTTPAddr), Logger: n.log, Tracer: n.cfg.Tracer, Budget: n.budget,
-			Auth: n.guard, Hosts: n.cfg.HTTPHosts, Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
+			Pprof:      loopback(n.cfg.HTTPAddr),
+			Loopback:   loopback(n.cfg.HTTPAddr),
+			Logger:     n.log,
+			Tracer:     n.cfg.Tracer,
+			Budget:     n.budget,
+			Auth:       n.guard,
+			Hosts:      n.cfg.HTTPHosts,
+			Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
 		})
 		l.http = admin.Serve(n.tls.listener(l.httpLn, admin.PlainRefusal()), h, n.log)
 	}
@@ -77,7 +83,7 @@ func (l *listeners) serve(n *Node) {
 	}
 }
 
-// close ends what was opened and waits for it.
+// close stops the listeners and waits for their servers.
 func (l *listeners) close() error {
 	errs := []error{l.freeGossip()}
 	switch {
@@ -95,7 +101,7 @@ func (l *listeners) close() error {
 	return errors.Join(errs...)
 }
 
-// respInfo is what INFO tells of the node.
+// respInfo returns the node's fields for the RESP INFO command.
 func (n *Node) respInfo() []kv.InfoField {
 	i := n.Info()
 	fields := []kv.InfoField{{Name: "node_name", Value: i.Name}, {Name: "node_id", Value: string(i.ID)}}

@@ -11,14 +11,13 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// nodeIDs are what may be the id of a node in a text.
+// nodeIDs matches possible node IDs in text.
 var nodeIDs = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
 
-// freeKeys are what an attribute is called whose key is taken, by the node that logs or by the
-// time of the entry.
-var freeKeys = map[string]string{"node": "peer", "time": "elapsed"}
+// alternateKeys renames attributes that collide with an entry's own node and time keys.
+var alternateKeys = map[string]string{"node": "peer", "time": "elapsed"}
 
-// logger is the node's own, for whatever runs in it.
+// logger returns the logger shared by the node's components.
 func (n *Node) logger(to slog.Handler) *slog.Logger {
 	name := func(id string) string {
 		if c := n.core.Load(); c != nil {
@@ -29,12 +28,12 @@ func (n *Node) logger(to slog.Handler) *slog.Logger {
 	return slog.New(newLogHandler(to, name)).With("node", n.cfg.Name)
 }
 
-// logHandler makes entries as operators read them: members have their names in them, and not their
-// ids, and no key is there twice, which JSON's readers make one of.
+// logHandler replaces member IDs with names. It also makes keys unique, because JSON parsers drop
+// duplicates.
 type logHandler struct {
 	slog.Handler
-	name  func(id string) string // of a member; the id if it is none
-	taken []slog.Attr            // whose keys are
+	name  func(id string) string // a member's name, or id itself if unknown
+	taken []slog.Attr            // attributes whose keys are in use
 }
 
 func newLogHandler(next slog.Handler, name func(id string) string) slog.Handler {
@@ -59,7 +58,7 @@ func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return &logHandler{h.Handler.WithAttrs(attrs), h.name, slices.Concat(h.taken, attrs)}
 }
 
-// WithGroup implements slog.Handler. Keys in a group are its own.
+// WithGroup implements slog.Handler. Each group has its own key namespace.
 func (h *logHandler) WithGroup(name string) slog.Handler {
 	if name == "" {
 		return h
@@ -67,7 +66,7 @@ func (h *logHandler) WithGroup(name string) slog.Handler {
 	return &logHandler{h.Handler.WithGroup(name), h.name, nil}
 }
 
-// readable are attrs with names for ids, under keys that are free. What has been said is left out.
+// readable returns attrs with names in place of IDs, unique keys, and repeated attributes dropped.
 func (h *logHandler) readable(attrs []slog.Attr) []slog.Attr {
 	taken := slices.Clip(h.taken)
 	for _, a := range attrs {
@@ -79,7 +78,7 @@ func (h *logHandler) readable(attrs []slog.Attr) []slog.Attr {
 			continue
 		}
 		has := func(x slog.Attr) bool { return x.Key == a.Key }
-		if other := freeKeys[a.Key]; other != "" && slices.ContainsFunc(taken, has) {
+		if other := alternateKeys[a.Key]; other != "" && slices.ContainsFunc(taken, has) {
 			a.Key = other
 		}
 		for key, n := a.Key, 2; slices.ContainsFunc(taken, has); n++ {
@@ -90,7 +89,7 @@ func (h *logHandler) readable(attrs []slog.Attr) []slog.Attr {
 	return taken[len(h.taken):]
 }
 
-// named is v, or a text of it if it names members by their ids or has a token in it.
+// named replaces member IDs in v and redacts tokens. If v has neither, it is returned unchanged.
 func (h *logHandler) named(v slog.Value) slog.Value {
 	v = v.Resolve()
 	if v.Kind() != slog.KindString && v.Kind() != slog.KindAny {

@@ -80,7 +80,7 @@ type outcomes struct {
 func (o *outcomes) add(err error) wire.Code {
 	code := wire.OK
 	if err != nil {
-		code = problem(err).Code
+		code = asWireError(err).Code
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

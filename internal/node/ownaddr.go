@@ -9,19 +9,18 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// A name may take half a minute until it is known, or is no longer that of another address:
-// those of pods do.
+// A new or changed DNS name, such as a pod's, may take half a minute to propagate.
 const (
-	namePatience = time.Minute
-	nameRetry    = 500 * time.Millisecond
+	nameTimeout = time.Minute
+	nameRetry   = 500 * time.Millisecond
 )
 
-// awaitNames waits until the names that the node is to listen at are this machine's. What is
-// wrong with them after that, listening tells.
+// awaitNames waits until the listen host names resolve to this machine. After a timeout, the listen
+// call reports the error.
 func (n *Node) awaitNames(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, namePatience)
+	ctx, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
-	for _, l := range n.cfg.listens() {
+	for _, l := range n.cfg.listenAddrs() {
 		host, _, err := net.SplitHostPort(l.addr)
 		if _, ip := netip.ParseAddr(host); err != nil || ip == nil || host == "" {
 			continue
@@ -43,8 +42,8 @@ func (n *Node) awaitNames(ctx context.Context) {
 	}
 }
 
-// checkSelf has the log say when nobody answers where others are told that this node is, or
-// another one does. Not every network leads back to oneself, so nothing else comes of it.
+// checkSelf warns if this node does not answer at its own advertised address. It only warns,
+// because not every network routes that address back to the node.
 func (c *core) checkSelf() {
 	for begun := time.Now(); ; {
 		ctx, cancel := context.WithTimeout(c.ctx, callBackTimeout)
@@ -53,12 +52,12 @@ func (c *core) checkSelf() {
 		switch {
 		case c.ctx.Err() != nil || err == nil && i.NodeID == string(c.self.ID):
 			return
-		case err == nil, time.Since(begun) > claimPatience:
+		case err == nil, time.Since(begun) > verifyTimeout:
 			c.n.log.Warn("others are told that this node is at an address where it does not reach itself: see --advertise and --addr",
 				"addr", c.self.Addr, "there", i.Name, "err", err)
 			return
 		}
-		if !pause(c.ctx, claimRetry) {
+		if !pause(c.ctx, verifyRetry) {
 			return
 		}
 	}

@@ -20,18 +20,18 @@ import (
 type Survey struct {
 	Name, Dir  string
 	ClusterID  string
-	Generation uint64     // that the cluster would begin
-	Epoch      uint64     // of the metadata that it would go on from
-	Members    []Survivor // that have not left
+	Generation uint64     // the generation that recovery would start
+	Epoch      uint64     // epoch of the metadata that recovery would start from
+	Members    []Survivor // the members that have not left
 }
 
 // Survivor is a member as Recover finds it.
 type Survivor struct {
 	Name, Addr string
-	Voter      bool // at present
+	Voter      bool // before the recovery
 	Self       bool
 	Answers    bool
-	Epoch      uint64 // that it knows, if it answers
+	Epoch      uint64 // its latest epoch, if it answers
 }
 
 // surveyTimeout bounds the question to each member; all are asked at once.
@@ -119,8 +119,8 @@ func (d *dataDir) recover(ctx context.Context, commit, acceptLoss bool) (Survey,
 	return survey, metadata.Found(folder, next)
 }
 
-// askMembers asks the other members of st who they are, all at once. The error names one that
-// could not be asked because of a certificate: that is no sign that it is lost.
+// askMembers probes the other members of st concurrently. The error names a member whose probe
+// failed on a certificate, and which may therefore still be running.
 func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State, self ring.NodeID, book *addressBook) (found map[ring.NodeID]wire.Introduction, untrusted error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
@@ -141,7 +141,7 @@ func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State,
 			addrs = append(addrs, i.Addr)
 		}
 		go func() {
-			i, err := introducedAt(ctx, trust, addrs, st.ClusterID, m.ID)
+			i, err := probeMember(ctx, trust, addrs, st.ClusterID, m.ID)
 			answers <- answer{m, i, err}
 		}()
 	}
@@ -157,8 +157,8 @@ func askMembers(ctx context.Context, trust *dataplane.Trust, st *metadata.State,
 	return found, untrusted
 }
 
-// introducedAt is what the member id says at the first of addrs where it is.
-func introducedAt(ctx context.Context, trust *dataplane.Trust, addrs []string, cluster string, id ring.NodeID) (_ wire.Introduction, untrusted error) {
+// probeMember returns the introduction of member id from the first of addrs where it answers.
+func probeMember(ctx context.Context, trust *dataplane.Trust, addrs []string, cluster string, id ring.NodeID) (_ wire.Introduction, untrusted error) {
 	for _, addr := range addrs {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			continue

@@ -120,7 +120,7 @@ func TestClearedJoinerGoesHomeAfterARecovery(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = n4.Close() })
 	eventually(t, "n4 is back in its own cluster", func() error {
-		if c := n4.core.Load(); c == nil || c.clusterID != home || n4.away() != "" {
+		if c := n4.core.Load(); c == nil || c.clusterID != home || n4.whyNotServing() != "" {
 			return fmt.Errorf("not yet: %v", n4.Err())
 		}
 		return nil

@@ -11,10 +11,10 @@ import (
 // logs, metadata, listeners and connections to members.
 const otherFiles = 128
 
-// resources bound what callers can make a node hold.
+// resources limits the memory and connections that callers can occupy.
 type resources struct {
-	budget *memory.Budget  // of requests and replies, on all listeners
-	parked *socket.Limiter // of connections that wait until the node has a cluster
+	budget *memory.Budget  // memory for requests and replies, on all listeners
+	parked *socket.Limiter // connections waiting for the node to have a cluster
 }
 
 // setLimits sizes the node's resources by what the process may use, and logs the result.
@@ -25,7 +25,8 @@ func (n *Node) setLimits() {
 		"resp_clients", conns.RESP, "http_clients", conns.HTTP, "node_clients", conns.Clients, "request_memory_mib", shares.Messages>>20)
 }
 
-// checkFileReserve warns if the files that clients leave free may not do for so many stores.
+// checkFileReserve warns if the file descriptors not reserved for clients may be too few for the
+// stores.
 func (n *Node) checkFileReserve(stores int) {
 	if need := stores + otherFiles; need > socket.Files()-socket.ProcessLimits().Total() {
 		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",

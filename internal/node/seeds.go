@@ -12,8 +12,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// checkSeeds refuses to start a node with the data of one cluster among the
-// members of another. Seeds that do not answer say nothing.
+// checkSeeds refuses to start if the seeds belong to a different cluster than the data directory.
+// Unreachable seeds are ignored.
 func (n *Node) checkSeeds(ctx context.Context) error {
 	var wrong error
 	for _, seed := range n.cfg.Join {
@@ -33,9 +33,9 @@ func (n *Node) checkSeeds(ctx context.Context) error {
 	return wrong
 }
 
-// listenHere is listen at the node's own address. Another member may still answer there, for
-// who knew it at that address: it gives way.
-func (n *Node) listenHere(ctx context.Context) (net.Listener, error) {
+// listenNodeAddr listens at cfg.Addr. If another member still holds it as a former address, an
+// introduction makes that member release it.
+func (n *Node) listenNodeAddr(ctx context.Context) (net.Listener, error) {
 	ln, err := listen(ctx, n.cfg.Addr)
 	if !errors.Is(err, syscall.EADDRINUSE) || n.id.ClusterID == "" {
 		return ln, err
@@ -49,7 +49,7 @@ func (n *Node) listenHere(ctx context.Context) (net.Listener, error) {
 	return listen(ctx, n.cfg.Addr)
 }
 
-// endpoint is the flag by which commands reach this node.
+// endpoint returns the --endpoint flag for this node, for use in error messages.
 func (n *Node) endpoint() string {
 	if n.cfg.HTTPAddr == off {
 		return ""

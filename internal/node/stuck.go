@@ -11,14 +11,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// stuckAfter is for how long nothing may happen with a transfer whose driving node is up and
-// answers. A driver whose attempts fail gives up by itself, and sooner; this is for one that
-// hangs: in a vnode that does not come back, or in a disk.
+// stuckAfter is how long a transfer may make no progress while its driving node is responsive. A
+// driver whose attempts fail aborts sooner by itself; this catches a hung vnode or disk.
 const stuckAfter = 2 * time.Minute
 
-// watchTransfers gives up transfers that are stuck, while this node leads. What they were
-// for is begun anew, which brings nothing as long as the same node hangs; it frees a gate
-// that waits for an outcome, and the history says what happened. It ends with the core.
+// watchTransfers aborts stuck transfers while this node is the leader, until the core closes. The
+// retry cannot succeed while the same node hangs, but the abort releases any gate waiting for the
+// outcome and records the cause in the history.
 func (c *core) watchTransfers() {
 	patience := cmp.Or(c.n.tuning.stuckAfter, stuckAfter)
 	tick := time.NewTicker(patience / 16)
@@ -35,7 +34,7 @@ func (c *core) watchTransfers() {
 			watch.idle = nil
 			continue
 		}
-		for _, x := range watch.look(time.Now(), open, c.view.Progress(c.ctx)) {
+		for _, x := range watch.findStuck(time.Now(), open, c.view.Progress(c.ctx)) {
 			c.n.log.Warn("transfer is stuck and given up", "transfer", x.ID, "partition", x.Partition, "node", x.Driver(), "err", x.reason)
 			ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 			if err := c.meta.AbortTransfer(ctx, x.ID, x.reason); err != nil && c.ctx.Err() == nil {
@@ -49,18 +48,18 @@ func (c *core) watchTransfers() {
 // stuckWatch finds transfers that are stuck.
 type stuckWatch struct {
 	patience time.Duration
-	idle     map[string]time.Time // by session: since when its driver has said that it does not work on it
+	idle     map[string]time.Time // by session: since when its driver has not listed it
 }
 
-// stuck is a transfer with which nothing happens.
+// stuck is a transfer that makes no progress.
 type stuck struct {
 	metadata.Transfer
 	reason string
 }
 
-// look compares the open transfers with what their drivers say at now. One that does not
-// answer is not up, or soon will not be: that is for others to see to.
-func (w *stuckWatch) look(now time.Time, open []metadata.Transfer, said map[ring.NodeID][]host.Progress) (all []stuck) {
+// findStuck compares the open transfers with their drivers' reports. Drivers that did not answer
+// are left to failure detection.
+func (w *stuckWatch) findStuck(now time.Time, open []metadata.Transfer, said map[ring.NodeID][]host.Progress) (all []stuck) {
 	idle := make(map[string]time.Time)
 	for _, t := range open {
 		list, answers := said[t.Driver()]

@@ -40,7 +40,7 @@ func TestStuckWatch(t *testing.T) {
 		{300 * time.Second, says("b", "other", 0), ""},
 	} {
 		got := ""
-		for _, s := range w.look(begun.Add(x.after), open, x.said) {
+		for _, s := range w.findStuck(begun.Add(x.after), open, x.said) {
 			got += s.ID + " " + s.reason
 		}
 		if got != x.want {

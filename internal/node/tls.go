@@ -32,7 +32,7 @@ type nodeTLS struct {
 	files      *certs.Node
 	allowPlain bool
 	log        *slog.Logger
-	logRate    *rate.Limiter // anybody can cause a refusal
+	logRate    *rate.Limiter // refusals are rate-limited, since anyone can cause them
 
 	full, resumed, failed atomic.Int64 // accepted handshakes
 }
@@ -65,8 +65,8 @@ func (n *Node) loadTLS(ctx context.Context) error {
 	return n.dir.save(n.id)
 }
 
-// boundTo notes the IP address that Addr has turned out to be. Others are told that one, unless
-// the certificate is only for the name.
+// boundTo records the address that the listener is bound to. The node advertises that IP address,
+// unless its certificate covers only the host name.
 func (n *Node) boundTo(addr string) {
 	if n.tls != nil && certs.Covers(n.tls.files.Leaf(), n.cfg.advertisedHost(addr)) != nil {
 		n.cfg.Advertise = n.cfg.advertisedHost(n.cfg.Addr)
@@ -155,8 +155,8 @@ func (t *nodeTLS) status() view.TLS {
 	}
 }
 
-// lastTrust is that of the node's last start. Without it a recovery would take members that
-// run for lost.
+// lastTrust loads the certificates of the node's last start. Without them, recovery would mistake
+// running members for lost ones.
 func (id *identity) lastTrust() (*dataplane.Trust, error) {
 	if id.CertsDir == "" {
 		return nil, nil

@@ -294,7 +294,7 @@ func TestRemovedMemberIsNotAskedAnyMore(t *testing.T) {
 	m := c.self
 	m.ID, m.Name, m.Addr = "0123456789abcdef", "stays", ln.Addr().String()
 	stays := dataplane.NewServer(dataplane.ServerConfig{
-		Identity: dataplane.Identity{ClusterID: c.clusterID, NodeID: m.ID}, Requests: lobby{}, Member: func(ring.NodeID) bool { return true },
+		Identity: dataplane.Identity{ClusterID: c.clusterID, NodeID: m.ID}, Requests: preJoin{}, Member: func(ring.NodeID) bool { return true },
 	})
 	var accepting sync.WaitGroup
 	t.Cleanup(func() { ln.Close(); accepting.Wait(); stays.Close() })

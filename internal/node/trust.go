@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// leaveGrace is how long a member that has left in order may finish its callers' requests.
+// leaveGrace is how long a member that left gracefully may finish requests in flight.
 const leaveGrace = 10 * time.Second
 
 var errRevoked = errors.New("the certificate was that of a member that has been removed: " +
@@ -75,7 +75,7 @@ func (t *ringTrust) check(st *metadata.State, id ring.NodeID, cert *x509.Certifi
 	return nil
 }
 
-// removed reports whether id is a former member that may do nothing but learn of that.
+// removed reports whether id is a former member that may only learn of its removal.
 func (t *ringTrust) removed(st *metadata.State, id ring.NodeID) bool {
 	if st.Current(id) {
 		return false
@@ -85,7 +85,8 @@ func (t *ringTrust) removed(st *metadata.State, id ring.NodeID) bool {
 	return m.Forced || over
 }
 
-// refuseRemoved answers r, and returns true, if it is a removed member's and not for the State.
+// refuseRemoved rejects a removed member's request, unless it reads the State, and reports whether
+// it did.
 func (c *core) refuseRemoved(r *dataplane.Request) bool {
 	if c.trust.Trust == nil || r.From == "" || r.Op == wire.OpRing || r.Op == wire.OpWatch || !c.trust.removed(c.meta.State(), r.From) {
 		return false
@@ -176,7 +177,7 @@ func (c *core) recordKey() {
 // useGossipKeys gives gossip the keys of st.
 func (c *core) useGossipKeys(st *metadata.State) {
 	if !st.Current(c.self.ID) {
-		return // it has none
+		return // former members get no keys
 	}
 	if err := c.gossip.SetKeys(st.GossipKey, st.Keys.SpareGossip); err != nil {
 		c.n.log.Error("gossip keys not installed", "err", err)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// SyncDir makes durable what was created, renamed and removed in dir. It waits if there are
-// no file descriptors left: what was renamed cannot be taken back.
+// SyncDir makes creations, renames and removals in dir durable. It retries for a while if file
+// descriptors run out, because the caller cannot undo a rename.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	for tries := 0; noDescriptor(err) && tries < 100; tries++ {

@@ -14,13 +14,13 @@ func OpenFile(name string, flag int, perm os.FileMode) (*os.File, error) {
 	return os.OpenFile(name, flag, perm)
 }
 
-// Rename is [os.Rename], also if OpenFile has one of the two files open.
+// Rename is [os.Rename], and works while either file is open through OpenFile.
 func Rename(from, to string) error { return os.Rename(from, to) }
 
 func syncOpenDir(d *os.File) error { return d.Sync() }
 
-// Lock takes f for this process until f is closed. The error wraps [syscall.EWOULDBLOCK] if
-// another has it.
+// Lock locks f exclusively until it is closed. The error wraps [syscall.EWOULDBLOCK] if the lock is
+// held.
 func Lock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) }
 
 // CPUTime is what this process has used since its start.
@@ -37,8 +37,8 @@ func IsDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// IsAddrInUse reports whether err says that somebody listens on an address already.
+// IsAddrInUse reports whether err means "address already in use".
 func IsAddrInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
-// IsRefused reports whether err says that nobody listens where a connection was to go.
+// IsRefused reports whether err means "connection refused".
 func IsRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

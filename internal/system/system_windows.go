@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// OpenFile is [os.OpenFile], for files that are renamed, replaced or removed while they are
-// open: [os.Root] opens so that others may do that, [os.OpenFile] does not.
+// OpenFile is [os.OpenFile] for files that are renamed, replaced or removed while open. [os.Root]
+// uses a sharing mode that allows this; [os.OpenFile] does not.
 func OpenFile(name string, flag int, perm os.FileMode) (*os.File, error) {
 	dir, err := os.OpenRoot(filepath.Dir(name))
 	if err != nil {
@@ -23,8 +23,8 @@ func OpenFile(name string, flag int, perm os.FileMode) (*os.File, error) {
 	return f, errors.Join(err, dir.Close())
 }
 
-// Rename is [os.Rename], also if OpenFile has one of the two files open: [os.Root] asks for
-// what POSIX says of that.
+// Rename is [os.Rename], and works while either file is open through OpenFile, because [os.Root]
+// requests POSIX semantics.
 func Rename(from, to string) error {
 	parent := filepath.Dir(from)
 	name, err := filepath.Rel(parent, to)
@@ -46,12 +46,12 @@ func Rename(from, to string) error {
 	return errors.Join(dir.Rename(old, name), dir.Close())
 }
 
-// syncOpenDir does nothing: a folder cannot be flushed by who may only read it. NTFS keeps a
-// journal of names, of which a power cut may take the last second.
+// syncOpenDir does nothing: Windows cannot flush a read-only directory handle. NTFS journals
+// directory changes, but a power failure may lose the last second of them.
 func syncOpenDir(*os.File) error { return nil }
 
-// Lock takes f for this process until f is closed. The error wraps [syscall.EWOULDBLOCK] if
-// another has it.
+// Lock locks f exclusively until it is closed. The error wraps [syscall.EWOULDBLOCK] if the lock is
+// held.
 func Lock(f *os.File) error {
 	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, new(windows.Overlapped))
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
@@ -77,8 +77,8 @@ func IsDiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) || errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED)
 }
 
-// IsAddrInUse reports whether err says that somebody listens on an address already.
+// IsAddrInUse reports whether err means "address already in use".
 func IsAddrInUse(err error) bool { return errors.Is(err, windows.WSAEADDRINUSE) }
 
-// IsRefused reports whether err says that nobody listens where a connection was to go.
+// IsRefused reports whether err means "connection refused".
 func IsRefused(err error) bool { return errors.Is(err, windows.WSAECONNREFUSED) }

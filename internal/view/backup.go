@@ -19,22 +19,22 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// BackupCapability says that a node can read records for a backup, and take them back.
+// BackupCapability marks support for backup and restore.
 const BackupCapability = "backup"
 
-// A restore stores so many bytes of records with one command, and so many commands of
-// one request are under way at a time.
+// A restore writes about restoreBatch bytes per command, with up to restoreParallel commands in
+// flight per request.
 const (
 	restoreBatch    = 256 << 10
 	restoreParallel = 8
-	restoreTimeout  = 30 * time.Second // of a command
+	restoreTimeout  = 30 * time.Second // per command
 )
 
-// leafTries is how often the leaves that have changed are looked for. Where commands change
-// further ones before these are read, all are read in the end.
+// leafTries limits the attempts to read only the changed hash tree leaves. If concurrent writes
+// keep changing other leaves, the whole partition is read.
 const leafTries = 3
 
-// backupCluster is the node's cluster, if it serves one whose members can all make backups.
+// backupCluster returns the cluster if the node is serving and all members support backups.
 func (v *View) backupCluster() (*Cluster, error) {
 	c, err := v.node.Serving()
 	if err == nil && c.Capability(BackupCapability) < 1 {
@@ -43,7 +43,7 @@ func (v *View) backupCluster() (*Cluster, error) {
 	return c, err
 }
 
-// Backup tells what a backup is made of.
+// Backup returns the cluster metadata that a backup needs.
 func (v *View) Backup(context.Context) (admin.BackupView, error) {
 	c, err := v.backupCluster()
 	if err != nil {
@@ -62,7 +62,7 @@ func (v *View) Backup(context.Context) (admin.BackupView, error) {
 	return b, nil
 }
 
-// Fold reads a partition's records that are not in known.
+// Fold reads a partition's records in the leaves that differ from the hash tree known.
 func (v *View) Fold(ctx context.Context, service string, partition int, known []byte, begin func(leaves []byte) error, emit func(*wire.Item) error) error {
 	c, err := v.backupCluster()
 	if err != nil {
@@ -101,13 +101,13 @@ func (v *View) Fold(ctx context.Context, service string, partition int, known []
 	return c.foldRecords(ctx, service, p, storage.AllLeaves(), nil, begin, emit)
 }
 
-// foldRecords reads a partition's records in leaves; the others must be as rest says.
+// foldRecords reads a partition's records in leaves. The other leaves must match rest, if set.
 func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partition, leaves storage.Leaves, rest *storage.Tree,
 	begin func(leaves []byte) error, emit func(*wire.Item) error,
 ) error {
 	begun := false
 	err := c.Router.Fold(ctx, service, p, host.FoldRecords(&leaves, rest), func(it *wire.Item) error {
-		if !begun { // not before: a refusal can still be told as such
+		if !begun { // delayed, so that an early failure can still be an error response
 			begun = true
 			if err := begin(leaves[:]); err != nil {
 				return err
@@ -121,8 +121,8 @@ func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partit
 	return err
 }
 
-// restoring is one request's records on their way to the vnodes.
-type restoring struct {
+// restoreBatcher groups the records of one restore request by partition and sends them.
+type restoreBatcher struct {
 	c       *Cluster
 	service string
 	group   *errgroup.Group
@@ -136,7 +136,8 @@ type restoreWrites struct {
 	size   int
 }
 
-// Restore stores records of a partition of a ring of so many.
+// Restore stores the records of one backed-up partition. The parameter of is the source ring's
+// size.
 func (v *View) Restore(ctx context.Context, service string, partition, of int, next func() (wire.Item, error)) (admin.Restored, error) {
 	var done admin.Restored
 	c, err := v.backupCluster()
@@ -146,7 +147,7 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 	if !ring.ValidPartitions(of) || partition < 0 || partition >= of {
 		return done, wire.Errorf(wire.BadRequest, "there is no partition %d in a ring of %d", partition, of)
 	}
-	x := &restoring{c: c, service: service, batches: make(map[ring.Partition]*restoreWrites)}
+	x := &restoreBatcher{c: c, service: service, batches: make(map[ring.Partition]*restoreWrites)}
 	x.group, x.ctx = errgroup.WithContext(ctx)
 	x.group.SetLimit(restoreParallel)
 	for {
@@ -158,7 +159,7 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 			err = x.add(&it, ring.Partition(partition), of)
 		}
 		if err != nil {
-			return done, cmp.Or(x.group.Wait(), err) // a batch that failed is why the others were given up
+			return done, cmp.Or(x.group.Wait(), err) // a failed batch is the root cause
 		}
 		done.Records++
 	}
@@ -168,8 +169,8 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 	return done, x.group.Wait()
 }
 
-// add puts a record with those of the partition that it belongs to now.
-func (x *restoring) add(it *wire.Item, from ring.Partition, of int) error {
+// add appends a record to the batch of its partition in the current ring.
+func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
 	p, err := x.c.Vnodes.Place(x.service, it.Key, from, of, x.c.Meta.Ring().Q())
 	if err != nil {
 		return err
@@ -187,8 +188,8 @@ func (x *restoring) add(it *wire.Item, from ring.Partition, of int) error {
 	return x.ctx.Err()
 }
 
-// flush sends what has gathered for p.
-func (x *restoring) flush(p ring.Partition) {
+// flush sends the batch of p.
+func (x *restoreBatcher) flush(p ring.Partition) {
 	b := x.batches[p]
 	delete(x.batches, p)
 	body := storage.AppendWrites(nil, b.writes)

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Buckets are those with properties of their own.
+// Buckets lists the buckets with custom properties.
 func (v *View) Buckets(context.Context) ([]admin.BucketView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -36,26 +36,26 @@ func (v *View) Bucket(_ context.Context, name string) (wire.BucketProps, error) 
 	return c.Meta.State().Bucket(name), nil
 }
 
-// SetBucket changes properties of a bucket, and returns when they hold at every
-// member that is up, or two seconds later.
+// SetBucket changes a bucket's properties, and waits up to two seconds for all live members to
+// apply them.
 func (v *View) SetBucket(ctx context.Context, name string, change wire.BucketChange) (wire.BucketProps, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
 		return wire.BucketProps{}, err
 	}
-	if !utf8.ValidString(name) { // metadata is JSON: all names of the kind would become one
+	if !utf8.ValidString(name) { // metadata is JSON, in which invalid names would collide
 		return wire.BucketProps{}, wire.Errorf(wire.BadRequest, "bucket %q cannot have properties of its own: its name is not UTF-8", name)
 	}
 	if err := c.Meta.Propose(ctx, metadata.Bucket(name, change)); err != nil {
 		return wire.BucketProps{}, err
 	}
-	c.everywhere(ctx, c.epoch())
+	c.awaitEpoch(ctx, c.epoch())
 	return c.Meta.State().Bucket(name), nil
 }
 
-// everywhere waits until the other members that are up know of epoch; not long, for
-// one that has gone will ask for it when it returns.
-func (c *Cluster) everywhere(ctx context.Context, epoch uint64) {
+// awaitEpoch waits briefly until all live members have reached epoch. A member that misses it
+// catches up when it returns.
+func (c *Cluster) awaitEpoch(ctx context.Context, epoch uint64) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	for _, id := range c.others() {
@@ -69,7 +69,7 @@ func (c *Cluster) everywhere(ctx context.Context, epoch uint64) {
 	}
 }
 
-// epochOf asks a member how new its metadata is; 0 if it does not say.
+// epochOf asks a member for its epoch; 0 if it does not answer.
 func (c *Cluster) epochOf(ctx context.Context, id ring.NodeID) uint64 {
 	f, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpRing, Epoch: c.epoch()}, nil)
 	if err != nil {

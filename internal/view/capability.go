@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// Capabilities lists what nodes of different versions may differ in.
+// Capabilities lists the capabilities and each member's support for them.
 func (v *View) Capabilities(context.Context) ([]admin.CapabilityView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -42,7 +42,7 @@ func (v *View) Capabilities(context.Context) ([]admin.CapabilityView, error) {
 	return list, nil
 }
 
-// capabilityNames are those that any member, or this node, has a word for.
+// capabilityNames returns the capabilities known to this node or any member, sorted.
 func capabilityNames(st *metadata.State, own []metadata.Capability) []string {
 	names := make(map[string]bool)
 	for _, k := range own {

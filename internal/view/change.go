@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Join makes the node a member of another cluster, now or with that one's plan.
+// Join joins another cluster now, or stages the join in that cluster's plan.
 func (v *View) Join(ctx context.Context, req admin.JoinRequest) error {
 	if req.Commit {
 		return v.node.Join(ctx, req.Seed, req.Discard)
@@ -18,7 +18,7 @@ func (v *View) Join(ctx context.Context, req admin.JoinRequest) error {
 	return v.node.StageJoin(ctx, req.Seed, req.Discard)
 }
 
-// Change stages a change, or has it take place at once.
+// Change stages a change, or commits it at once.
 func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, error) {
 	c, err := v.node.Serving()
 	if err != nil {
@@ -36,7 +36,7 @@ func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, err
 	cmd := metadata.Stage(change)
 	switch {
 	case req.Commit && change.Kind == metadata.ChangeLeave:
-		cmd = metadata.Leave(change.Node) // asking twice is no error
+		cmd = metadata.Leave(change.Node) // idempotent
 	case req.Commit:
 		cmd = metadata.Make(change)
 	}
@@ -46,8 +46,8 @@ func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, err
 	return c.planHash(c.Meta.State()), nil
 }
 
-// changeOf makes the change that is asked for, and refuses what only a node can judge:
-// whether others can be reached, and what the services need.
+// changeOf converts req to a change. It checks what the metadata cannot: the reachability of
+// members and the requirements of services.
 func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metadata.Change, error) {
 	if req.Replicas != nil {
 		if err := c.Vnodes.CheckReplicas(*req.Replicas); err != nil {
@@ -81,11 +81,10 @@ func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metad
 		}
 		change.New = successor.ID
 	}
-	return c.judge(ctx, change, &m)
+	return c.checkReachability(ctx, change, &m)
 }
 
-// Answers reports whether a member answers now: liveness alone may be a moment old, or
-// older, where there was nothing to ask.
+// Answers probes a member. Cached liveness may be stale, especially without recent traffic.
 func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
 	if id == c.Self.ID {
 		return true
@@ -96,8 +95,9 @@ func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
 	return err == nil
 }
 
-// judge holds a change against whether m, which it is about, can be reached.
-func (c *Cluster) judge(ctx context.Context, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
+// checkReachability validates a change against whether its member m answers. Replacing a member
+// that is declared stopped becomes a force-replace.
+func (c *Cluster) checkReachability(ctx context.Context, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
 	up := false
 	switch change.Kind {
 	case metadata.ChangeDown, metadata.ChangeForceRemove, metadata.ChangeForceReplace, metadata.ChangeReplace:

@@ -28,11 +28,11 @@ type Cluster struct {
 	Log    *slog.Logger
 	Dir    string // the data directory
 
-	Offered    []metadata.Capability // by this node
+	Offered    []metadata.Capability // the capabilities that this node supports
 	Capability func(name string) int // the version that the cluster uses
 
 	TLS   func() TLS                  // nil without certificates
-	Guard *auth.Guard                 // likewise
+	Guard *auth.Guard                 // nil without certificates
 	Spawn func(func(context.Context)) // runs a goroutine that the node cancels and waits for
 
 	change changeTracker
@@ -42,8 +42,8 @@ func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id)
 func (c *Cluster) others() []ring.NodeID      { return c.Meta.State().Others(c.Self.ID) }
 func (c *Cluster) epoch() uint64              { return uint64(c.Meta.Ring().Epoch) }
 
-// namesTold is how many members an error names at most.
-const namesTold = 10
+// maxNamesListed is how many members an error lists at most.
+const maxNamesListed = 10
 
 // member is the member of that name or id.
 func (c *Cluster) member(name string) (metadata.Member, error) {
@@ -58,7 +58,7 @@ func (c *Cluster) member(name string) (metadata.Member, error) {
 	return m, nil
 }
 
-// noMember says that nobody is called name, and who there is.
+// noMember returns the error for an unknown member name, listing the known ones.
 func (c *Cluster) noMember(code wire.Code, name string) error {
 	var names []string
 	for _, m := range c.Meta.State().Members {
@@ -67,8 +67,8 @@ func (c *Cluster) noMember(code wire.Code, name string) error {
 		}
 	}
 	slices.Sort(names)
-	if more := len(names) - namesTold; more > 0 {
-		names = append(names[:namesTold], fmt.Sprintf("and %d more", more))
+	if more := len(names) - maxNamesListed; more > 0 {
+		names = append(names[:maxNamesListed], fmt.Sprintf("and %d more", more))
 	}
 	return wire.Errorf(code, "no member is called %s: there are %s", name, strings.Join(names, ", "))
 }

@@ -23,14 +23,14 @@ import (
 // previewBytes is how much of a value an explanation shows.
 const previewBytes = 120
 
-// copiesAsk is the JSON body of OpCopies.
-type copiesAsk struct {
+// copiesRequest is the JSON body of OpCopies.
+type copiesRequest struct {
 	Bucket string `json:"bucket"`
 	Key    []byte `json:"key"`
 }
 
 // ownCopies is what this node holds of a key; nodes are named by their ids.
-func (c *Cluster) ownCopies(ask *copiesAsk) []admin.CopyView {
+func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 	r := c.Meta.Ring()
 	p := ring.Locate(ring.HashKey(ask.Bucket, ask.Key), r.Q())
 	views := []admin.CopyView{}
@@ -50,7 +50,7 @@ func (c *Cluster) ownCopies(ask *copiesAsk) []admin.CopyView {
 	return views
 }
 
-// describe enters a record's version and values.
+// describe fills cv with a record's version and values.
 func describe(cv *admin.CopyView, r *vnodes.Record, nowMS uint64) {
 	cv.Found, cv.Deleted, cv.Bytes = true, r.Deleted(), len(r.Value)
 	cv.By = fmt.Sprintf("%016x", r.Stamp.Node)
@@ -72,12 +72,12 @@ func describe(cv *admin.CopyView, r *vnodes.Record, nowMS uint64) {
 	}
 }
 
-// preview is the beginning of a value, for people.
+// preview returns the start of a value, as text or in hexadecimal.
 func preview(value []byte) (text string, isText, isCut bool) {
 	head := value[:min(len(value), previewBytes)]
 	isCut = len(head) < len(value)
 	for isCut && len(head) > previewBytes-utf8.UTFMax && !utf8.Valid(head) {
-		head = head[:len(head)-1] // a character that was cut through
+		head = head[:len(head)-1] // drop a partial UTF-8 sequence
 	}
 	control := func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == 0x7f }
 	if !utf8.Valid(head) || bytes.ContainsFunc(head, control) {
@@ -87,7 +87,7 @@ func preview(value []byte) (text string, isText, isCut bool) {
 	return string(head), true, isCut
 }
 
-// Explain tells of a key where it belongs, and what each node holds of it now.
+// Explain reports a key's placement and each node's copy of it.
 func (v *View) Explain(ctx context.Context, bucket string, key []byte) (admin.ExplainView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -111,7 +111,7 @@ func (v *View) Explain(ctx context.Context, bucket string, key []byte) (admin.Ex
 	if ev.Props, err = v.Bucket(ctx, bucket); err != nil {
 		return ev, err
 	}
-	ask := copiesAsk{Bucket: bucket, Key: key}
+	ask := copiesRequest{Bucket: bucket, Key: key}
 	body, err := json.Marshal(&ask)
 	if err != nil {
 		return ev, err
@@ -123,7 +123,7 @@ func (v *View) Explain(ctx context.Context, bucket string, key []byte) (admin.Ex
 	return ev, nil
 }
 
-// copyViews are the copies in the slots' order, those that are not known too, then hints.
+// copyViews lists the copies in slot order, including unreachable ones, followed by hints.
 func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.CopyView) []admin.CopyView {
 	name := func(id string) string {
 		if id == "" {
@@ -157,7 +157,7 @@ func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.C
 	return all
 }
 
-// verdict says of copies whether they agree, and what becomes of it if they do not.
+// verdict reports whether the copies agree, with an explanation for operators.
 func verdict(copies []admin.CopyView) (agree bool, words string) {
 	versions := map[string]int{}
 	slots, unknown, hints, values := 0, 0, 0, 0

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Export reads what the keys of a partition hold. The node does it, and not who asks: a client
-// of another version need not know how records are stored.
+// Export emits a partition's keys and values. The node decodes them, so that clients need not know
+// the storage format.
 func (v *View) Export(ctx context.Context, partition int, bucket string, emit func(line []byte) error) error {
 	begun := time.Now()
 	return v.Fold(ctx, codec.Service, partition, nil, func([]byte) error { return nil }, func(it *wire.Item) error {

@@ -16,7 +16,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// nodeLoad is the reply to OpLoad. Nodes of other versions may tell less of it, or more.
+// nodeLoad is the reply to OpLoad. Other versions may send fewer or more fields.
 type nodeLoad struct {
 	host.Load
 	Commands   admin.RequestsView `json:"commands"`
@@ -34,7 +34,7 @@ type nodeLoad struct {
 // askVnodes is the body of an OpLoad that asks for each vnode.
 const askVnodes = "vnodes"
 
-// ownLoad is this node's.
+// ownLoad returns this node's load; per vnode too if each is set.
 func (c *Cluster) ownLoad(each bool) nodeLoad {
 	l := nodeLoad{Load: c.Vnodes.Load()}
 	l.Commands, l.Queries = c.requests()
@@ -51,7 +51,7 @@ func (c *Cluster) ownLoad(each bool) nodeLoad {
 	return l
 }
 
-// requests are the figures of all services together.
+// requests sums the request statistics of all services.
 func (c *Cluster) requests() (commands, queries admin.RequestsView) {
 	for _, r := range c.Router.Requests() {
 		v := &commands
@@ -84,7 +84,7 @@ func (c *Cluster) loads(ctx context.Context, body string) (loads map[ring.NodeID
 	return loads, silent
 }
 
-// Load is how each node does.
+// Load returns the load of each node.
 func (v *View) Load(ctx context.Context) (admin.LoadView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -157,8 +157,8 @@ func (c *Cluster) vnodeView(node string, i *host.VnodeInfo, reason string) admin
 	return x
 }
 
-// usage is what this process has taken: CPU seconds since its start, and the memory that it
-// has from the system now. Nodes in one process all tell the same.
+// usage returns the process's CPU seconds and the memory that it holds from the OS. Nodes that
+// share a process report the same values.
 func usage() (cpu float64, memory int64) {
 	m := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(m)

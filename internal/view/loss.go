@@ -8,10 +8,9 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// lacking asks the members which of their copies are not whole: those that take records
-// from others, and those that are lost. One that is down, or does not answer in a second,
-// has what the ring says.
-func (c *Cluster) lacking(ctx context.Context) func(metadata.Copy) bool {
+// incompleteCopies asks the members which copies are catching up or lost. A member that is down or
+// does not answer within a second is assumed to hold what the ring says.
+func (c *Cluster) incompleteCopies(ctx context.Context) func(metadata.Copy) bool {
 	nodes := askOthers[nodeStatus](ctx, c, wire.OpStatus)
 	nodes[c.Self.ID] = nodeStatus{Condition: c.Vnodes.Condition()}
 	lacks := make(map[metadata.Copy]bool)
@@ -28,7 +27,8 @@ func (c *Cluster) lacking(ctx context.Context) func(metadata.Copy) bool {
 	return func(x metadata.Copy) bool { return lacks[x] }
 }
 
-// refuseLoss refuses changes that lose data: nobody has read a plan that says so.
+// refuseLoss rejects changes that would lose data. It is called unless the operator has accepted
+// the loss.
 func (c *Cluster) refuseLoss(ctx context.Context, st *metadata.State, changes []metadata.Change) error {
 	var forced []string
 	for i := range changes {
@@ -39,7 +39,7 @@ func (c *Cluster) refuseLoss(ctx context.Context, st *metadata.State, changes []
 	if len(forced) == 0 {
 		return nil
 	}
-	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: c.Vnodes.Replicas(), Lacks: c.lacking(ctx)})
+	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: c.Vnodes.Replicas(), Lacks: c.incompleteCopies(ctx)})
 	if len(lost) == 0 {
 		return nil
 	}

@@ -23,7 +23,7 @@ func oneIf(yes bool) float64 {
 	return 0
 }
 
-// repairMetrics count what reads have found to differ and what was done about it.
+// repairMetrics returns the read repair counters.
 func repairMetrics(c dataplane.RepairCounts) []admin.Metric {
 	return []admin.Metric{
 		counter("read_repairs_total", "Reads whose replicas differed and were compared afterwards.", float64(c.Compared)),
@@ -86,7 +86,7 @@ func (v *View) Metrics() []admin.Metric {
 	return append(metrics, faultMetrics(c.Vnodes.FaultCounts())...)
 }
 
-// loadMetrics tell how this node's vnodes do.
+// loadMetrics returns the gauges of this node's vnodes.
 func loadMetrics(load *host.Load) []admin.Metric {
 	return []admin.Metric{
 		gauge("vnodes_open", "Vnodes that have been used since the start.", float64(load.Open)),

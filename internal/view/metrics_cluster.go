@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// raftMetrics tell how raft does on this node.
+// raftMetrics returns this node's raft metrics.
 func raftMetrics(f *metadata.Figures) []admin.Metric {
 	return []admin.Metric{
 		gauge("raft_voter", "1 on the nodes that vote in the raft group.", oneIf(f.Voter)),
@@ -29,7 +29,7 @@ func raftMetrics(f *metadata.Figures) []admin.Metric {
 	}
 }
 
-// timesMetric is a histogram of metadata's.
+// timesMetric converts t to a histogram.
 func timesMetric(name, help string, t *metadata.Times) admin.Metric {
 	m := admin.Metric{Name: name, Help: help, Value: t.Seconds, Count: t.Count, Steps: map[float64]uint64{}}
 	sum := uint64(0)
@@ -40,7 +40,7 @@ func timesMetric(name, help string, t *metadata.Times) admin.Metric {
 	return m
 }
 
-// gossipMetrics tell how gossip does on this node.
+// gossipMetrics returns this node's gossip metrics.
 func gossipMetrics(f *dataplane.GossipFigures) []admin.Metric {
 	all := []admin.Metric{
 		gauge("gossip_nodes", "Nodes that gossip takes for alive, this one included.", float64(f.Alive)),
@@ -69,5 +69,5 @@ func gossipMetrics(f *dataplane.GossipFigures) []admin.Metric {
 	return append(all, m)
 }
 
-// longestProbe is beyond what a probe by UDP may take.
+// longestProbe bounds the probe histogram; it exceeds the UDP probe timeout.
 const longestProbe = 2 * time.Second

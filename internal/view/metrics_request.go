@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 )
 
-// requestMetrics count what is asked of this node from outside, for each service, and how long it takes.
+// requestMetrics returns the counts and latencies of client requests, by service.
 func (c *Cluster) requestMetrics() []admin.Metric {
 	operations, bytes := c.Router.UnderWay()
 	all := []admin.Metric{
@@ -38,5 +38,5 @@ func (c *Cluster) requestMetrics() []admin.Metric {
 	return all
 }
 
-// shortestStep is the first step of the histogram of requests; each further one is twice the one before.
+// shortestStep is the first bucket bound of the latency histograms; each later bound doubles.
 const shortestStep = 64 * time.Microsecond

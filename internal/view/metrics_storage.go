@@ -28,7 +28,7 @@ func (c *Cluster) storageMetrics() []admin.Metric {
 		counter("checkpoint_seconds_total", "Time spent in checkpoints.", st.CheckpointTime.Seconds()),
 		gauge("stores_failed", "Stores that take no more writes.", float64(len(st.FailedStores))),
 	}
-	const named = 16 // series; which they are is for a person
+	const named = 16 // limits the number of series
 	for _, f := range st.FailedStores[:min(len(st.FailedStores), named)] {
 		all = append(all, admin.Metric{
 			Name: "store_failed", Help: "1 for a store that takes no more writes.", Value: 1, Labels: map[string]string{"store": f.Name},

@@ -10,8 +10,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// askOthers asks the other members that are up, and has what those say that answer
-// within a second.
+// askOthers sends op to all other live members, and returns the replies that arrive within a
+// second.
 func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -57,7 +57,7 @@ func (v *View) Answer(op wire.Op, body []byte) (any, error) {
 	case wire.OpRepair:
 		return nil, c.beginRepair(body)
 	case wire.OpCopies:
-		var ask copiesAsk
+		var ask copiesRequest
 		if err := json.Unmarshal(body, &ask); err != nil {
 			return nil, wire.Errorf(wire.BadRequest, "%v", err)
 		}

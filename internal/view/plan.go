@@ -14,8 +14,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// PlanCapability says that a node can commit a plan by State.PlanBasis. One that cannot takes
-// State.PlanHash only, which each partition that moves makes another.
+// PlanCapability marks support for committing a plan by State.PlanBasis. Older nodes accept only
+// State.PlanHash, which changes whenever a partition moves.
 const PlanCapability = "plan"
 
 // planHash is the hash by which people and programs commit the plan of st.
@@ -26,26 +26,26 @@ func (c *Cluster) planHash(st *metadata.State) string {
 	return st.PlanBasis()
 }
 
-// readLoss ends the hash of a plan that loses data, where that plan is shown: whoever
-// commits it by this hash has been told. The answer to a staged change has none.
-const readLoss = "-loses-data"
+// lossSuffix is appended to the hash when a plan that loses data is displayed, so committing with
+// that hash accepts the loss. The hash returned by staging a change never has it.
+const lossSuffix = "-loses-data"
 
-// CommitPlan has the staged plan take place.
+// CommitPlan commits the staged plan if it matches hash.
 func (v *View) CommitPlan(ctx context.Context, hash string) error {
 	c, err := v.node.Serving()
 	if err != nil {
 		return err
 	}
-	hash, accepted := strings.CutSuffix(hash, readLoss)
+	hash, accepted := strings.CutSuffix(hash, lossSuffix)
 	for {
-		st, err := c.planRead(ctx, hash)
+		st, err := c.stateWithPlan(ctx, hash)
 		if err != nil {
 			return err
 		}
 		for _, change := range st.Plan {
 			if m, ok := st.Member(change.Node); ok {
-				if _, err := c.judge(ctx, change, &m); err != nil {
-					return err // it is back, or gone, since it was staged
+				if _, err := c.checkReachability(ctx, change, &m); err != nil {
+					return err // the member's reachability has changed since staging
 				}
 			}
 		}
@@ -57,18 +57,19 @@ func (v *View) CommitPlan(ctx context.Context, hash string) error {
 		err = c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash()))
 		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
 			return err
-		} // else something has changed since st, be it only that a partition has moved
+		} // retry: the state has changed, perhaps only by a finished transfer
 	}
 }
 
-// planRead is the newest State, if its plan is the one that was shown with hash.
-func (c *Cluster) planRead(ctx context.Context, hash string) (*metadata.State, error) {
+// stateWithPlan returns the latest State if its plan matches hash.
+func (c *Cluster) stateWithPlan(ctx context.Context, hash string) (*metadata.State, error) {
 	is := func(st *metadata.State) bool { return hash != "" && (hash == st.PlanBasis() || hash == st.PlanHash()) }
 	st := c.Meta.State()
 	if is(st) {
 		return st, nil
 	}
-	// Or this node is behind: no plan has an empty hash, and with the refusal comes the newest State.
+	// This node may be behind. An empty hash is always refused, and the refusal brings the latest
+	// State.
 	err := c.Meta.Propose(ctx, metadata.CommitPlan(""))
 	if st = c.Meta.State(); is(st) {
 		return st, nil
@@ -101,7 +102,7 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	up := func(id ring.NodeID) bool { return id == c.Self.ID || c.Live.Up(id) }
 	facts := metadata.Facts{Up: up, Size: s.step, Services: s.services}
 	if slices.ContainsFunc(st.Plan, func(x metadata.Change) bool { return x.Forces() }) {
-		facts.Lacks = c.lacking(ctx)
+		facts.Lacks = c.incompleteCopies(ctx)
 	}
 	o, err := metadata.Foresee(st, facts)
 	if err != nil {
@@ -109,7 +110,7 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	}
 	pv := c.planView(o, up)
 	if pv.Plan = c.planHash(st); pv.LosesData {
-		pv.Plan += readLoss
+		pv.Plan += lossSuffix
 	}
 	return pv, nil
 }
@@ -154,16 +155,16 @@ func percent(share float64) float64 { return math.Round(1000*share) / 10 }
 // nodeSizes is the JSON reply of OpSizes: by service and partition.
 type nodeSizes map[string]map[ring.Partition]host.SlotSize
 
-// sizes is what the nodes that answered hold.
+// sizes holds the partition sizes reported by the nodes.
 type sizes struct {
-	services map[string]int // replicas; 0: n
+	services map[string]int // replica count by service; 0 means n
 	n        int
 	ring     *ring.Ring
 	of       map[ring.NodeID]nodeSizes
 }
 
-// step is how much a step brings: what the source has, or the first replica that tells,
-// of the services that it concerns.
+// step estimates the data that a step transfers, summed over the affected services. It uses the
+// size at the source or, without a source, at the first replica that reported.
 func (s *sizes) step(step ring.Step) (metadata.Size, bool) {
 	var sum metadata.Size
 	for name, n := range s.services {
@@ -171,7 +172,7 @@ func (s *sizes) step(step ring.Step) (metadata.Size, bool) {
 			n = s.n
 		}
 		if step.Slot >= n || step.Kind == ring.StepSwap && step.Other < n {
-			continue // its records are not there, or with both already
+			continue // the service does not use this slot, or both nodes have its data
 		}
 		size, ok := s.held(name, n, step)
 		if !ok {

@@ -27,7 +27,7 @@ type changeTracker struct {
 	roster   ring.Epoch // identifies the change
 	replicas map[string]int
 	sizes    map[servicePartition]host.SlotSize
-	asked    time.Time                   // for sizes
+	asked    time.Time                   // when sizes were last requested
 	measured chan struct{}               // closed when the first sizes for this change are here
 	refills  map[host.Session]refillSpan // raft has no record of these
 }

@@ -30,7 +30,7 @@ func (v *View) Ready() (bool, []admin.Check) {
 		}
 	}
 	drain := v.drainCheck()
-	checks := []admin.Check{member, drain, leader} // requests do not need the leader, nor do reads need room
+	checks := []admin.Check{member, drain, leader} // informational: the leader and disk checks do not affect readiness
 	ready := member.OK && drain.OK
 	if c, err := v.node.Cluster(); err == nil {
 		peers, slots := c.startChecks()
@@ -72,9 +72,8 @@ func (v *View) drainCheck() admin.Check {
 	return check
 }
 
-// storageChecks say how the disk, the commit log and the stores do. A node whose
-// disk has no room is ready all the same: it serves reads, and refuses writes with
-// an error that says why.
+// storageChecks checks the disk, the commit log and the stores. A node with a full disk stays
+// ready: it serves reads, and refuses writes with an explanation.
 func (c *Cluster) storageChecks() []admin.Check {
 	st, ok := c.Vnodes.Stats()
 	if !ok {
@@ -124,8 +123,8 @@ func failedDetail(failed []storage.FailedStore) string {
 	return text
 }
 
-// faultsTold is how many damaged files a check names; it counts the others.
-const faultsTold = 8
+// maxFaultsListed is how many damaged files a check lists; the rest are only counted.
+const maxFaultsListed = 8
 
 // faultCheck says which stored data is damaged. The node is ready all the same: it
 // serves the rest, and the other replicas serve those partitions too.
@@ -133,7 +132,7 @@ func faultCheck(faults []host.Fault) admin.Check {
 	check := admin.Check{Name: "storage", OK: len(faults) == 0}
 	var told []string
 	for i, f := range faults {
-		if i == faultsTold {
+		if i == maxFaultsListed {
 			told = append(told, fmt.Sprintf("and %d more", len(faults)-i))
 			break
 		}

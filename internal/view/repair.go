@@ -16,14 +16,14 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// repairAsk is the JSON body of OpRepair.
-type repairAsk struct {
+// repairRequest is the JSON body of OpRepair.
+type repairRequest struct {
 	ID         string           `json:"id"`
 	Partitions []ring.Partition `json:"partitions"`
 }
 
-// Repair has every record of some partitions compared with those of their other
-// replicas: each by the first of its replicas that is up.
+// Repair starts a full comparison of the replicas of the requested partitions. The first live
+// replica of each partition drives it.
 func (v *View) Repair(ctx context.Context, req admin.RepairRequest) (admin.RepairStarted, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -44,7 +44,7 @@ func (v *View) Repair(ctx context.Context, req admin.RepairRequest) (admin.Repai
 		started.Skipped = append(started.Skipped, int(p))
 	}
 	for _, node := range slices.Sorted(maps.Keys(shares)) {
-		if err := c.askRepair(ctx, node, repairAsk{started.ID, shares[node]}); err != nil {
+		if err := c.askRepair(ctx, node, repairRequest{started.ID, shares[node]}); err != nil {
 			c.Log.Warn("repair not begun", "peer", node, "err", err)
 			for _, p := range shares[node] {
 				started.Skipped = append(started.Skipped, int(p))
@@ -94,7 +94,7 @@ func (c *Cluster) repairScope(req *admin.RepairRequest) ([]ring.Partition, error
 	return all, nil
 }
 
-func (c *Cluster) askRepair(ctx context.Context, node ring.NodeID, ask repairAsk) error {
+func (c *Cluster) askRepair(ctx context.Context, node ring.NodeID, ask repairRequest) error {
 	if node == c.Self.ID {
 		c.Vnodes.Repair(ask.ID, ask.Partitions)
 		return nil
@@ -112,8 +112,7 @@ func (c *Cluster) askRepair(ctx context.Context, node ring.NodeID, ask repairAsk
 	return err
 }
 
-// Repairs is the history of repairs, and when partitions were last compared, as all
-// members that are up tell it.
+// Repairs collects the repair history and the last comparison times from all live members.
 func (v *View) Repairs(ctx context.Context) (admin.RepairsView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -159,7 +158,7 @@ func (c *Cluster) repairView(run *host.RepairRun) admin.RepairView {
 
 // beginRepair starts this node's share of a repair; body is a repairAsk.
 func (c *Cluster) beginRepair(body []byte) error {
-	var ask repairAsk
+	var ask repairRequest
 	if err := json.Unmarshal(body, &ask); err != nil {
 		return wire.Errorf(wire.BadRequest, "%v", err)
 	}

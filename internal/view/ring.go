@@ -83,7 +83,7 @@ func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]
 	return list, nil
 }
 
-// pendingLists are the target's lists that differ from the ring's, by names.
+// pendingLists returns the target's replica lists that differ from the ring's, as node names.
 func (c *Cluster) pendingLists(st *metadata.State) map[int][]string {
 	if st.Target == nil {
 		return nil

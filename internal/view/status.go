@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// nodeStatus is the reply to OpStatus: how a node does, as it sees itself.
+// nodeStatus is the reply to OpStatus: a node's report of its own health.
 type nodeStatus struct {
 	host.Condition
 	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
@@ -36,8 +36,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	return s
 }
 
-// Status is one look at the whole: what raft has committed, who is up, and what each node that is
-// up says of itself.
+// Status combines the committed metadata, liveness, and the reports of all live nodes.
 func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -49,7 +48,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 		s.Staged = append(s.Staged, st.Plan[i].Words(c.name))
 	}
 	var nodes map[ring.NodeID]nodeStatus
-	var asking sync.WaitGroup // as each waits a second for nodes that do not answer
+	var asking sync.WaitGroup // concurrent, since both calls may wait a second for silent nodes
 	asking.Go(func() { nodes = askOthers[nodeStatus](ctx, c, wire.OpStatus) })
 	s.Transfers, err = v.Transfers(ctx)
 	asking.Wait()
@@ -64,7 +63,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	for _, w := range waits {
 		s.Waiting = append(s.Waiting, admin.WaitView{For: c.name(w.Node), Partitions: len(w.Partitions)})
 	}
-	s.Live = c.alive(st, waits, c.unreadable(st, nodes))
+	s.Live = c.availability(st, waits, c.unreadable(st, nodes))
 	c.addNodes(&s, nodes)
 	if !slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Leader }) {
 		s.DataDir, _ = filepath.Abs(c.Dir) // on an error the advice has a placeholder
@@ -95,8 +94,8 @@ func (c *Cluster) unreadable(st *metadata.State, nodes map[ring.NodeID]nodeStatu
 	return all
 }
 
-// alive counts the partitions whose replicas do not all live.
-func (c *Cluster) alive(st *metadata.State, waits []metadata.Wait, unreadable map[replica]bool) admin.LiveView {
+// availability counts the partitions that lack live replicas.
+func (c *Cluster) availability(st *metadata.State, waits []metadata.Wait, unreadable map[replica]bool) admin.LiveView {
 	stay := 0
 	for i := range st.Members {
 		if st.Members[i].Stays() {
@@ -109,7 +108,7 @@ func (c *Cluster) alive(st *metadata.State, waits []metadata.Wait, unreadable ma
 			stuck[p] = true
 		}
 	}
-	due := st.Planned != st.Roster // a target is computed at once
+	due := st.Planned != st.Roster // a new target is about to be computed
 	var all admin.LiveView
 	for i := range st.Ring.Assignments {
 		p := ring.Partition(i)
@@ -134,7 +133,7 @@ func (c *Cluster) alive(st *metadata.State, waits []metadata.Wait, unreadable ma
 	return all
 }
 
-// addNodes enters what the nodes say of themselves, under their names.
+// addNodes adds the nodes' reports to s, replacing IDs with names.
 func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
 	hints := make(map[ring.NodeID]*admin.HintsView)
 	names := c.namer() // vnodes know ids only

@@ -16,7 +16,7 @@ type TLS struct {
 	Handshakes map[string]int64 // accepted ones, by result
 }
 
-// Warnings are what an operator should see to before it stops the node.
+// Warnings lists TLS problems that need an operator's attention.
 func (t TLS) Warnings() (list []string) {
 	if t.AllowPlain {
 		list = append(list, "plain text is still accepted: restart without --insecure once all nodes and clients use TLS")

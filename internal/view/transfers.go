@@ -14,10 +14,10 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// endedShown is how many transfers that have ended /v1/transfers tells.
+// endedShown is how many finished transfers /v1/transfers lists.
 const endedShown = 100
 
-// limits are what transfers may take now.
+// limits returns the current transfer limits.
 func (c *Cluster) limits() admin.LimitsView {
 	st := c.Meta.State()
 	v := admin.LimitsView{Limits: admin.Limits(st.LimitsOf(""))}
@@ -32,7 +32,7 @@ func (c *Cluster) limits() admin.LimitsView {
 	return v
 }
 
-// SetLimits changes what transfers may take, of a node or of all.
+// SetLimits changes the transfer limits of one node or of the cluster.
 func (v *View) SetLimits(ctx context.Context, req admin.LimitsRequest) (admin.LimitsView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -52,7 +52,7 @@ func (v *View) SetLimits(ctx context.Context, req admin.LimitsRequest) (admin.Li
 	return c.limits(), nil
 }
 
-// AbortTransfer gives an open session up.
+// AbortTransfer aborts an open transfer.
 func (v *View) AbortTransfer(ctx context.Context, req admin.AbortRequest) error {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *Cluster) endedTransfers() []admin.EndedView {
 		if e.Committed {
 			v.Outcome = "committed"
 		}
-		if e.Since > 0 && e.Until > 0 { // else they ended before times were noted
+		if e.Since > 0 && e.Until > 0 { // older versions recorded no times
 			v.Started, v.Ended = time.UnixMilli(e.Since).UTC(), time.UnixMilli(e.Until).UTC()
 			v.Seconds = float64(max(e.Until-e.Since, 0)) / 1000
 		}
@@ -161,7 +161,7 @@ func secondsFor(bytes, speed int64) int64 {
 	return (bytes + speed - 1) / speed
 }
 
-// Progress is what each member that answers says of the transfers that it drives.
+// Progress collects each member's progress on the transfers that it drives.
 func (c *Cluster) Progress(ctx context.Context) map[ring.NodeID][]host.Progress {
 	lists := askOthers[[]host.Progress](ctx, c, wire.OpProgress)
 	lists[c.Self.ID] = c.Vnodes.Progress()

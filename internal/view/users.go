@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// Users are those with a token.
+// Users lists the users that have a token.
 func (v *View) Users(context.Context) ([]admin.UserView, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
@@ -82,7 +82,7 @@ func (v *View) changeUser(ctx context.Context, cmd metadata.Command) error {
 	if err := c.Meta.Propose(ctx, cmd); err != nil {
 		return err
 	}
-	c.everywhere(ctx, c.epoch())
+	c.awaitEpoch(ctx, c.epoch())
 	return nil
 }
 

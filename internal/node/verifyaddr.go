@@ -13,71 +13,71 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Times of a claim: a name may take half a minute until it can be resolved everywhere.
+// Timing of address verification. A DNS name may take half a minute to propagate.
 const (
-	claimRetry    = time.Second
-	claimPatience = 40 * time.Second
+	verifyRetry   = time.Second
+	verifyTimeout = 40 * time.Second
 )
 
-// claimed is told that a member is at addr now, or that it is of another generation. Anybody
-// can say so, in a single frame: it counts when the member has answered there itself. It does
-// not block.
-func (c *core) claimed(id ring.NodeID, addr string) {
+// addrAnnounced handles a report that a member has moved to addr or has another generation. Anyone
+// can send such a report, so it is trusted only once the member answers at addr. It does not block.
+func (c *core) addrAnnounced(id ring.NodeID, addr string) {
 	if id == c.self.ID || !c.hasMeta.Load() || !c.isCurrent(id) || wire.CheckAddr(addr) != nil {
 		return
 	}
 	c.book.former.vacate(addr)
 	c.book.mu.Lock()
 	defer c.book.mu.Unlock()
-	if _, looking := c.book.claims[id]; looking || c.spawn(func() { c.look(id) }) {
-		c.book.claims[id] = addr
+	if _, looking := c.book.unverified[id]; looking || c.spawn(func() { c.verifyAddr(id) }) {
+		c.book.unverified[id] = addr
 	}
 }
 
-// look asks for the member where it is said to be, until somebody answers there.
-func (c *core) look(id ring.NodeID) {
+// verifyAddr probes a member's announced address until a node answers or verifyTimeout passes.
+func (c *core) verifyAddr(id ring.NodeID) {
 	for begun := time.Now(); ; {
-		addr, _ := c.book.claim(id, "")
+		addr, _ := c.book.pendingAddr(id, "")
 		ctx, cancel := context.WithTimeout(c.ctx, callBackTimeout)
 		i, err := introduceTo(ctx, addr, c.identity(), wire.Introduction{})
 		cancel()
 		if err == nil && i.NodeID == string(id) && i.ClusterID == c.clusterID {
 			c.book.put(i.Introduction)
-			c.provenGeneration(id, i.Generation)
+			c.verifiedGeneration(id, i.Generation)
 		}
-		if err != nil && time.Since(begun) < claimPatience {
-			if !pause(c.ctx, claimRetry) {
+		if err != nil && time.Since(begun) < verifyTimeout {
+			if !pause(c.ctx, verifyRetry) {
 				return
 			}
 			continue
 		}
-		if _, done := c.book.claim(id, addr); done {
+		if _, done := c.book.pendingAddr(id, addr); done {
 			return
 		}
 	}
 }
 
-// claim is where a member is said to be now. If that is still at, it is settled and forgotten.
-func (b *addressBook) claim(id ring.NodeID, at string) (addr string, settled bool) {
+// pendingAddr returns a member's unverified address. If that equals at, the address just probed,
+// the entry is removed and settled is true.
+func (b *addressBook) pendingAddr(id ring.NodeID, at string) (addr string, settled bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if addr = b.claims[id]; addr == at {
-		delete(b.claims, id)
+	if addr = b.unverified[id]; addr == at {
+		delete(b.unverified, id)
 	}
 	return addr, addr == at
 }
 
-// introduced is the answer to OpIntroduce.
-type introduced struct {
+// introduceReply is the reply to OpIntroduce.
+type introduceReply struct {
 	wire.Introduction
-	Incarnation uint64 `json:"incarnation,omitempty"` // 0 from versions that do not say it
+	Incarnation uint64 `json:"incarnation,omitempty"` // 0 from older versions
 }
 
-// callBackTimeout is how long a newcomer may take to answer its cluster.
+// callBackTimeout bounds one probe of a node's advertised address.
 const callBackTimeout = 2 * time.Second
 
-// callBack finds out whether a node that asks to be admitted is where it says that others reach
-// it. One of an older version that belongs to no cluster yet is silent: that it listens must do.
+// callBack checks that a joining node is reachable at its advertised address. Older versions do not
+// reply before they have a cluster, so an accepted connection that times out passes too.
 func (c *core) callBack(ctx context.Context, m *metadata.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, callBackTimeout)
 	defer cancel()
@@ -98,11 +98,12 @@ func (c *core) callBack(ctx context.Context, m *metadata.Member) error {
 	return wire.Errorf(wire.Conflict, "%s cannot reach node %s at %s (%v): %s", c.self.Name, m.Name, m.Addr, err, see)
 }
 
-// lobby answers for a node that belongs to no cluster yet: the one that it asks to join calls back.
-type lobby struct{ self introduced }
+// preJoin answers requests while the node has no cluster, so that it passes the callBack check of
+// the cluster that it is joining.
+type preJoin struct{ self introduceReply }
 
 // Serve answers who the node is.
-func (l lobby) Serve(r *dataplane.Request) {
+func (l preJoin) Serve(r *dataplane.Request) {
 	switch r.Op {
 	case wire.OpIntroduce:
 		body, err := json.Marshal(l.self)

@@ -7,9 +7,8 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// depart takes this node out of the cluster that it is no member of any more: it stops,
-// or goes back to where it came from if all that it was is staged. It runs on a goroutine of
-// the core, which is the last thing that it does.
+// depart handles the end of this node's membership. The node stops or, if its join was only staged,
+// returns to its previous cluster. The calling core goroutine must return afterwards.
 func (c *core) depart(me *metadata.Member) {
 	n := c.n
 	n.mu.Lock()
@@ -17,16 +16,16 @@ func (c *core) depart(me *metadata.Member) {
 	n.mu.Unlock()
 	switch {
 	case me.Home && home != "":
-		n.spawn(func() { n.goHome(c) })
+		n.spawn(func() { n.revertStagedJoin(c) })
 	case me.Forced:
-		n.expelled(me.Name)
+		n.forceRemoved(me.Name)
 	default:
-		n.left()
+		n.finishLeave()
 	}
 }
 
-// goHome makes the node a member of its own cluster again, whose folder has stayed as it was.
-func (n *Node) goHome(c *core) {
+// revertStagedJoin reopens the node's previous cluster, whose directory is untouched.
+func (n *Node) revertStagedJoin(c *core) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed || n.core.Load() != c {
@@ -53,8 +52,8 @@ func (n *Node) goHome(c *core) {
 	}
 }
 
-// stay gives up what a node whose staged join is committed now could have gone back to.
-func (n *Node) stay() {
+// finishStagedJoin deletes the previous cluster's data once the staged join is committed.
+func (n *Node) finishStagedJoin() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	home := n.id.Home
@@ -64,7 +63,7 @@ func (n *Node) stay() {
 	next := *n.id
 	next.Home = ""
 	if err := n.dir.save(&next); err != nil {
-		n.log.Warn("the committed join is not noted on disk", "err", err) // the next start does it
+		n.log.Warn("the committed join is not noted on disk", "err", err) // retried at the next start
 		return
 	}
 	n.id = &next
@@ -73,8 +72,8 @@ func (n *Node) stay() {
 	}
 }
 
-// expelled stops a node that an operator has forced out: what it has is out of date.
-func (n *Node) expelled(name string) {
+// forceRemoved stops a node that an operator has force-removed. Its data is stale.
+func (n *Node) forceRemoved(name string) {
 	n.mu.Lock()
 	n.id.Left, n.id.Forced = true, true
 	err := n.dir.save(n.id)
@@ -82,10 +81,10 @@ func (n *Node) expelled(name string) {
 	if err != nil {
 		n.log.Error("the removal is not noted on disk", "err", err)
 	}
-	n.fail(errExpelled(name, n.dir.path))
+	n.fail(forceRemovedError(name, n.dir.path))
 }
 
-func errExpelled(name, dir string) error {
+func forceRemovedError(name, dir string) error {
 	return fmt.Errorf("node %s was removed from its cluster by force, because it was taken for lost: others have its places, "+
 		"what it holds is out of date, and its id is never admitted again: start with an empty data directory to make a new node; "+
 		"this one, %s, can be deleted", name, dir)

@@ -1,0 +1,66 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// Ready waits until the node serves; if it joins a cluster, until the join has
+// been committed. It fails when ctx ends, the join is refused, or the node stops.
+func (n *Node) Ready(ctx context.Context) error {
+	for {
+		n.mu.Lock()
+		changed := n.changed
+		n.mu.Unlock()
+		c := n.core.Load()
+		if err := n.joinErr.Load(); err != nil && c == nil {
+			return *err
+		}
+		var state <-chan struct{}
+		if c != nil && !n.joining.Load() {
+			state = c.meta.Changed()
+			if self, ok := c.meta.State().Member(n.id.NodeID); ok && self.Status != metadata.StatusJoining && !c.downgradePending() {
+				return nil
+			}
+		}
+		select {
+		case <-changed:
+		case <-state:
+		case <-n.done:
+			if why := n.Err(); why != nil {
+				return fmt.Errorf("the node has stopped: %w", why)
+			}
+			return errors.New("the node has stopped")
+		case <-ctx.Done():
+			return fmt.Errorf("node %s is not ready: %w: %s", n.cfg.Name, ctx.Err(), n.waitingFor())
+		}
+	}
+}
+
+// waitingFor says, for people, why the node does not serve.
+func (n *Node) waitingFor() string {
+	refused := n.joinErr.Load()
+	switch {
+	case refused != nil && n.core.Load() == nil:
+		return "its join was refused: " + (*refused).Error()
+	case n.core.Load() == nil && len(n.cfg.Join) > 0:
+		why := "it is trying to join by " + strings.Join(n.cfg.Join, ", ")
+		if last := n.notJoined.Load(); last != nil {
+			why += ": " + *last
+		}
+		return why
+	case n.joining.Load():
+		return "it is joining another cluster"
+	}
+	return "its membership, or that it can do less than before, is not committed yet"
+}
+
+// notify wakes the goroutines waiting on n.changed. n.mu is held.
+func (n *Node) notify() {
+	close(n.changed)
+	n.changed = make(chan struct{})
+}

@@ -1,0 +1,158 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/view"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// Open starts a node in cfg.Dir: it resumes the cluster that it belongs to, or
+// makes one of its own, or, with cfg.Join, begins to join another in the
+// background; see Ready. Close stops it.
+func Open(ctx context.Context, cfg Config) (*Node, error) { return open(ctx, cfg, tuning{}) }
+
+func open(ctx context.Context, cfg Config, tune tuning) (*Node, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	caps, err := cfg.capabilities()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := openDir(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	tail := new(admin.LogTail)
+	n := &Node{
+		cfg:     cfg,
+		tuning:  tune,
+		dir:     dir,
+		caps:    caps,
+		changed: make(chan struct{}),
+		newer:   make(chan newerGeneration, 1),
+		done:    make(chan struct{}),
+		started: make(chan struct{}),
+	}
+	n.log = n.logger(tail.Handler(cfg.Logger.Handler()))
+	n.guard = n.newGuard()
+	n.view = view.New(viewNode{n}, cfg.Name, &n.hub, tail)
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	err = n.start(ctx)
+	close(n.started)
+	if err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
+}
+
+func (n *Node) start(ctx context.Context) error {
+	if err := n.loadIdentity(); err != nil {
+		return err
+	}
+	n.setLimits()
+	n.awaitNames(ctx)
+	if err := n.loadTLS(ctx); err != nil {
+		return err
+	}
+	ln, err := n.listenNodeAddr(ctx)
+	if err != nil {
+		return err
+	}
+	n.listener = n.tls.listener(ln, dataplane.PlainRefusal())
+	n.boundTo(ln.Addr().String())
+	if err := n.listeners.listen(ctx, &n.cfg); err != nil {
+		return err
+	}
+	if n.id.ClusterID == "" {
+		self := n.self()
+		me := introduceReply{wire.Introduction{
+			NodeID:     string(self.ID),
+			Name:       self.Name,
+			Addr:       self.Addr,
+			GossipAddr: self.GossipAddr,
+			HTTPAddr:   self.HTTPAddr,
+			RESPAddr:   self.RESPAddr,
+		}, self.Incarnation}
+		n.preJoin = dataplane.NewServer(dataplane.ServerConfig{
+			Identity:  dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()},
+			Strangers: preJoin{me},
+			Auth:      n.guard,
+			Budget:    n.budget,
+			Logger:    n.log,
+		})
+	}
+	if n.id.ClusterID != "" && n.id.Join == nil {
+		if err := n.checkSeeds(ctx); err != nil {
+			return err
+		}
+	}
+	if err := n.openCluster(); err != nil {
+		return err
+	}
+	n.tasks.Go(n.accept)
+	n.tasks.Go(n.followGenerations)
+	n.listeners.serve(n)
+	return nil
+}
+
+// loadIdentity loads and checks node.json, and increments the incarnation.
+func (n *Node) loadIdentity() error {
+	id, err := n.dir.load()
+	if err != nil {
+		return err
+	}
+	if id.Left && id.Forced {
+		return forceRemovedError(id.Name, n.dir.path)
+	}
+	if id.Left {
+		return fmt.Errorf("node %s (%s) has left its cluster, and its id is never admitted again: start with an empty data directory "+
+			"to make a new node; this one, %s, can be deleted", id.Name, id.NodeID, n.dir.path)
+	}
+	if id.Outlived != "" {
+		return staleError(n.dir.path, id.Outlived)
+	}
+	storage := n.cfg.Storage
+	if storage == "" {
+		storage = "disk"
+	}
+	if id.Storage != "" && id.Storage != storage {
+		return fmt.Errorf("this node keeps its records on %s, not %s: start it with --storage %s, or on an empty directory", id.Storage, storage, id.Storage)
+	}
+	id.Name, id.Storage = n.cfg.Name, storage
+	id.Incarnation++
+	if id.ClusterID == "" && id.Join == nil && len(n.cfg.Join) > 0 {
+		id.Join = &joinIntent{Seeds: n.cfg.Join}
+	}
+	n.id = id
+	return n.dir.save(id)
+}
+
+// openCluster resumes a pending join, opens the node's cluster, or creates a new one.
+func (n *Node) openCluster() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.id.Join != nil {
+		n.joining.Store(true)
+		n.tasks.Go(n.resumeJoin)
+		return nil
+	}
+	if n.id.ClusterID != "" {
+		return n.openCore(n.id.ClusterID, nil)
+	}
+	self := n.self()
+	first := metadata.Birth(self, n.cfg.Partitions, n.cfg.Replicas)
+	if err := n.openCore(first.ClusterID, first); err != nil {
+		return err
+	}
+	n.id.ClusterID = first.ClusterID
+	n.log.Info("cluster born", "cluster", first.ClusterID, "partitions", n.cfg.Partitions, "replicas", n.cfg.Replicas)
+	return n.dir.save(n.id)
+}

@@ -1,0 +1,267 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/view"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/kv"
+)
+
+// openCore opens a cluster with first as its initial State, or from disk if first is nil. n.mu is
+// held.
+func (n *Node) openCore(clusterID string, first *metadata.State) error {
+	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	if err := c.open(first); err != nil {
+		return errors.Join(err, c.close())
+	}
+	n.core.Store(c)
+	n.notify()
+	return nil
+}
+
+func (c *core) open(first *metadata.State) error {
+	dir := c.n.dir.cluster(c.clusterID)
+	who := dataplane.Identity{ClusterID: c.clusterID, NodeID: c.self.ID, Addr: c.self.Addr}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("make the cluster's folder: %w", err)
+	}
+	st, err := newestState(dir, first)
+	if err != nil {
+		return err
+	}
+	if st != nil {
+		c.generation = st.Generation()
+		who.Generation = c.generation
+	}
+	if err := c.openTrust(st); err != nil {
+		return err
+	}
+	who.Trust = c.trust.Trust
+	c.book = openBook(filepath.Join(dir, "peers.json"), c.n.log)
+	c.openTransport(who)
+	if err := c.openMetadata(dir, who, first); err != nil {
+		return err
+	}
+	if err := c.openGossip(who); err != nil {
+		return err
+	}
+	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
+	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
+	if err := c.openVnodes(filepath.Join(dir, "vnodes"), fresh); err != nil {
+		return err
+	}
+	c.openRouter()
+	c.openView()
+	if c.n.tls != nil {
+		c.view.TLS = c.n.tls.status
+		c.tasks.Go(c.recordKey)
+		c.tasks.Go(c.cutOffRemoved)
+	}
+	c.tasks.Go(c.discoverMembers)
+	c.tasks.Go(c.watchState)
+	c.tasks.Go(c.watchStorage)
+	c.tasks.Go(c.watchTransfers)
+	return nil
+}
+
+// newestState is the State that metadata will open with; nil if there is none.
+func newestState(dir string, first *metadata.State) (*metadata.State, error) {
+	st, err := metadata.Load(dir)
+	if err != nil {
+		return nil, fmt.Errorf("open the cluster's metadata: %w", err)
+	}
+	if st == nil || first != nil && first.Epoch > st.Epoch {
+		st = first
+	}
+	return st, nil
+}
+
+func (c *core) openTransport(who dataplane.Identity) {
+	c.live = dataplane.NewLiveness(c.self.ID)
+	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
+	c.cork = new(socket.Cork)
+	c.peers = dataplane.NewPeers(dataplane.PeersConfig{
+		Identity: who,
+		Resolve:  c.resolve,
+		Liveness: c.live,
+		Members:  c.others,
+		Epoch:    c.epoch,
+		SawEpoch: c.sawEpoch,
+		Clocks:   c.clocks,
+		Cork:     c.cork,
+		Logger:   c.n.log,
+	})
+	c.server = dataplane.NewServer(dataplane.ServerConfig{
+		Identity:        who,
+		Requests:        requests{c},
+		Streams:         streams{c},
+		Strangers:       nonMembers{c},
+		Enroll:          c.serveEnroll,
+		Budget:          c.n.budget,
+		Auth:            c.n.guard,
+		Need:            c.clientNeed,
+		Member:          c.isMember,
+		Epoch:           c.epoch,
+		OtherGeneration: c.otherGeneration,
+		SawPeer:         c.peers.Saw,
+		Clocks:          c.clocks,
+		Cork:            c.cork,
+		Logger:          c.n.log,
+	})
+}
+
+func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.State) error {
+	timing := metadata.LAN
+	if c.n.cfg.OneMachine {
+		timing = metadata.Fast
+	}
+	meta, err := metadata.Open(metadata.Config{
+		Dir:       dir,
+		ClusterID: who.ClusterID,
+		Self:      c.self,
+		Listener:  c.server.RaftListener(),
+		Dial: func(ctx context.Context, node ring.NodeID) (net.Conn, error) {
+			return c.peers.Dial(ctx, node, wire.ConnRaft)
+		},
+		Caller:        caller{c},
+		Up:            c.live.Up,
+		Timing:        timing,
+		VoterPatience: c.n.cfg.VoterPatience,
+		Logger:        c.n.log,
+		Capabilities:  c.caps.own,
+		Failpoint:     c.n.cfg.Failpoint,
+	}, first)
+	if err != nil {
+		return fmt.Errorf("open the cluster's metadata: %w", err)
+	}
+	c.meta = meta
+	c.hasMeta.Store(true)
+	return nil
+}
+
+func (c *core) openGossip(who dataplane.Identity) error {
+	profile := dataplane.ProfileLAN
+	if c.n.cfg.OneMachine {
+		profile = dataplane.ProfileLocal
+	}
+	if err := c.n.listeners.freeGossip(); err != nil {
+		return fmt.Errorf("free the port of gossip: %w", err)
+	}
+	g, err := dataplane.OpenGossip(dataplane.GossipConfig{
+		Identity:  who,
+		Bind:      c.n.cfg.GossipAddr,
+		Advertise: c.n.cfg.Advertise,
+		Key:       c.meta.State().GossipKey,
+		Self:      c.introduction(),
+		Known:     c.isCurrent,
+		OnNode:    c.onGossipNode,
+		OnEpoch:   c.sawEpoch,
+		Profile:   profile,
+		Budget:    c.n.budget,
+		Logger:    c.n.log,
+	})
+	if err != nil {
+		return fmt.Errorf("open gossip on %s: %w", c.n.cfg.GossipAddr, err)
+	}
+	c.gossip = g
+	return nil
+}
+
+func (c *core) openVnodes(dir string, fresh bool) error {
+	services := c.n.cfg.Services
+	if !c.n.cfg.WithoutKV {
+		services = append([]vnodes.Service{kv.Service(0, c.self.ID, c.siblings)}, services...)
+	}
+	if c.n.cfg.Storage != "memory" {
+		c.n.checkFileReserve(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions
+	}
+	low, critical, err := c.n.cfg.diskThresholds()
+	if err != nil {
+		return err
+	}
+	m, err := host.Open(host.Config{
+		ClusterID:    c.clusterID,
+		Node:         c.self.ID,
+		Dir:          dir,
+		Memory:       c.n.cfg.Storage == "memory",
+		Fresh:        fresh,
+		Services:     services,
+		Rings:        rings{c},
+		Transfers:    transfers{c},
+		Dialer:       dialer{c},
+		Up:           c.live.MaybeUp,
+		UpChanged:    c.live.Changed,
+		Logger:       c.n.log,
+		AcceptLoss:   c.n.cfg.AcceptLoss,
+		HintBytes:    c.n.cfg.HintBytes,
+		Now:          c.clocks.Now,
+		DiskLow:      low,
+		DiskCritical: critical,
+		GCWatermarks: watermarks{c},
+		Capability:   c.capability,
+		CompareEvery: c.n.cfg.CompareEvery,
+		WatermarkLag: c.n.tuning.watermarkLag,
+		SweepEvery:   c.n.tuning.sweepEvery,
+		Failpoint:    c.n.cfg.Failpoint,
+		Rates:        c.rates,
+		Cork:         c.cork,
+		Tracer:       c.n.cfg.Tracer,
+	})
+	if err != nil {
+		return fmt.Errorf("open the vnodes: %w", err)
+	}
+	c.vnodes = m
+	c.hasVnodes.Store(true)
+	return nil
+}
+
+func (c *core) openRouter() {
+	c.router = dataplane.NewRouter(dataplane.RouterConfig{
+		Self:     c.self.ID,
+		Rings:    rings{c},
+		Local:    c.vnodes,
+		Peers:    c.peers,
+		Up:       c.live.MaybeUp,
+		Held:     c.vnodes.Held,
+		Counted:  c.vnodes.Counted,
+		Buckets:  c.bucket,
+		Logger:   c.n.log,
+		Members:  func() []ring.NodeID { return append(c.others(), c.self.ID) },
+		Repairs:  c.vnodes,
+		Draining: c.isDraining,
+		Cork:     c.cork,
+		Tracer:   c.n.cfg.Tracer,
+	})
+}
+
+func (c *core) openView() {
+	c.view = &view.Cluster{
+		Self:       c.self,
+		Meta:       c.meta,
+		Vnodes:     c.vnodes,
+		Router:     c.router,
+		Peers:      c.peers,
+		Live:       c.live,
+		Gossip:     c.gossip,
+		Dir:        c.n.dir.path,
+		Spawn:      func(fn func(context.Context)) { c.spawn(func() { fn(c.ctx) }) },
+		Clocks:     c.clocks,
+		Log:        c.n.log,
+		Guard:      c.n.guard,
+		Offered:    c.caps.own,
+		Capability: c.capability,
+	}
+}
