@@ -13,39 +13,38 @@ import (
 // Bounds of a batch.
 const (
 	batchInFlight   = 256      // keys under way at once: enough to keep every node busy, and few enough to leave room for others
-	batchBytes      = 4 << 20  // of what they send: no further key while there are more
+	batchBytes      = 4 << 20  // request bytes in flight from which no further key is sent
 	batchKeepBody   = 64 << 10 // a longer buffer is not kept
 	batchTimeout    = time.Minute
 	batchFirstItems = 16
 )
 
-// batch is many requests of one caller, none of which has a goroutine of its own while all
-// goes well: the caller's sends first tries, until enough are under way, in one write for
-// each node, and takes the answers as they come. What cannot be sent at once, or is not
-// settled by its first try, goes the way of a single request from there on, by the same rules
-// and on a goroutine; the bound of those under way holds for these too.
+// batch pipelines many requests of one caller without a goroutine each. The caller's goroutine
+// sends the first tries, in one write per node, and handles replies as they arrive. A request
+// that cannot be sent at once, or whose first try fails, continues as a single request on its
+// own goroutine. It still counts as in flight.
 //
-// Everything belongs to the caller's goroutine, but for an item that another one carries.
+// The caller's goroutine owns everything except the items that continue on their own.
 type batch struct {
 	client  *Client
 	ctx     context.Context
 	timeout time.Duration // of each request, from when it is sent
 
-	// ask makes request it.i: what is missing in it.request. An error is the request's end.
+	// ask fills in it.request for request number it.i. An error fails that request.
 	ask func(it *item) error
-	// end takes what has become of it. reply is the caller's.
+	// end receives the result of a request, and may keep reply.
 	end func(it *item, reply []byte, err error)
 
 	items   []*item // all that there are, at most batchInFlight
-	idle    []*item // of these
+	idle    []*item // items not in use
 	links   []*link // that have something to write
 	scratch []byte
-	answers chan answer // of first tries, with room for all
-	carried chan *item  // that goroutines have carried to their end, likewise
+	answers chan answer // replies to first tries; buffered for all items
+	carried chan *item  // items finished on their own goroutines; buffered likewise
 	workers sync.WaitGroup
 	bytes   int // under way
 
-	timer *time.Timer // tells that an item may be late, if it is armed
+	timer *time.Timer // fires when an item is due for a hedge or a timeout
 	armed bool
 	due   time.Time // when it goes off
 }
@@ -54,8 +53,8 @@ type batch struct {
 type item struct {
 	i       int // its number
 	request request
-	body    []byte // memory for request.call.Body, used again and again
-	size    int    // of what it sends
+	body    []byte // reused buffer for request.call.Body
+	size    int    // bytes of key and body
 
 	// The first try; link is nil when it has been answered.
 	route route
@@ -66,7 +65,7 @@ type item struct {
 	id    uint64
 	call  call
 
-	reply []byte // theirs who carry it, until it is in carried
+	reply []byte // owned by the item's goroutine until it sends to carried
 	err   error
 }
 
@@ -76,9 +75,9 @@ func newBatch() *batch {
 	return &batch{timer: t, answers: make(chan answer, batchInFlight), carried: make(chan *item, batchInFlight)}
 }
 
-// batch runs n requests and returns when all have ended. The whole takes as long as ctx
-// allows, a minute if it has no deadline; ask and end are called one at a time, for the
-// requests in their order and as they end.
+// batch runs n requests and returns when all have ended. The whole takes as long as ctx allows,
+// a minute if it has no deadline; ask and end are called serially, ask in request order and end
+// in completion order.
 func (c *Client) batch(ctx context.Context, n int, timeout time.Duration, ask func(*item) error, end func(*item, []byte, error)) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -120,13 +119,13 @@ func (b *batch) run(n int) {
 			b.look()
 		case <-over:
 			over = nil
-			b.forsake()
+			b.abandonAll()
 		}
 		b.drain()
 	}
 }
 
-// drain takes what is there already.
+// drain handles the results that have already arrived.
 func (b *batch) drain() {
 	for {
 		select {
@@ -151,7 +150,7 @@ func (b *batch) room() bool {
 	return len(b.idle) == len(b.items) || len(b.idle) > 0 && b.bytes < batchBytes
 }
 
-// begin sends request i, or has it carried.
+// begin sends request i, or starts a goroutine for it.
 func (b *batch) begin(i int) {
 	it := b.idle[len(b.idle)-1]
 	b.idle = b.idle[:len(b.idle)-1]
@@ -189,7 +188,7 @@ func (b *batch) send(it *item) bool {
 		return false
 	}
 	it.try = try{v, partition, p, time.Now(), time.Until(r.deadline) / 3}
-	it.left = r.patience()
+	it.left = r.attemptTimeout()
 	it.hedge = r.op == wire.OpQuery && it.left > hedgeAfter
 	h := c.header(b.ctx, v, l, partition, r, it.left)
 	b.scratch = wire.AppendCall(b.scratch[:0], &r.call)
@@ -234,13 +233,13 @@ func (b *batch) flush() {
 	}
 }
 
-// take takes the answer to a first try.
+// take handles the reply to a first try.
 func (b *batch) take(a *answer) {
 	it := a.item
 	<-it.link.slots
 	it.link = nil
 	b.client.note(b.ctx, it.try.peer, a, it.left)
-	b.client.heed(&it.request, a)
+	b.client.noteReplySize(&it.request, a)
 	if a.err == nil && a.frame.Code == wire.OK {
 		b.finish(it, a.frame.Body, nil)
 		return
@@ -248,7 +247,7 @@ func (b *batch) take(a *answer) {
 	b.carry(it, a)
 }
 
-// carry has a goroutine bring it to its end, after the answer a if its first try got one.
+// carry finishes the item on its own goroutine. a is the result of its first try, or nil.
 func (b *batch) carry(it *item, a *answer) {
 	var first answer
 	if a != nil {
@@ -279,8 +278,7 @@ func (b *batch) finish(it *item, reply []byte, err error) {
 	b.idle = append(b.idle, it)
 }
 
-// look is called when an item may be late: one has waited for long enough that another node
-// is asked too, or that this one is given up.
+// look hedges slow items, times out overdue ones, and rearms the timer.
 func (b *batch) look() {
 	b.armed = false
 	var due time.Time
@@ -316,15 +314,15 @@ func (b *batch) arm(due time.Time) {
 	b.timer.Reset(time.Until(due))
 }
 
-// giveUp ends the first try of it, unless its answer is on the way to us just now.
+// giveUp fails the item's first try, unless its reply is already being delivered.
 func (b *batch) giveUp(it *item, why error) {
 	if it.link.forget(it.id) {
 		b.take(&answer{item: it, err: why})
 	}
 }
 
-// forsake gives up all first tries: ctx has ended.
-func (b *batch) forsake() {
+// abandonAll fails all first tries, because ctx has ended.
+func (b *batch) abandonAll() {
 	for _, it := range b.items {
 		if it.link != nil {
 			b.giveUp(it, fmt.Errorf("%w: %w", errLate, b.ctx.Err()))
@@ -335,7 +333,7 @@ func (b *batch) forsake() {
 // skip ends requests that were not begun, and will not be.
 func (b *batch) skip(from, to int) {
 	r := request{op: wire.OpQuery}
-	err := b.client.give(b.ctx, &r, &route{last: errUnsent})
+	err := b.client.finalError(b.ctx, &r, &route{last: errUnsent})
 	for i := from; i < to; i++ {
 		b.end(&item{i: i}, nil, err)
 	}

@@ -11,7 +11,7 @@ import (
 // Keys calls emit for every key of a bucket; see [Client.Cover].
 func (c *Client) Keys(ctx context.Context, bucket string, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	return c.list(ctx, codec.CoverKeys, bucket, o, func(it *Item) error {
-		it.Value = nil // of a key with siblings it says what has been seen of it
+		it.Value = nil // for a key with siblings it holds the causal context
 		return emit(it)
 	})
 }

@@ -34,7 +34,7 @@ type Client struct {
 	links  map[*link]struct{}
 	closed bool
 
-	goroutines sync.WaitGroup // the learner, the tender, two for each link, one for each probe or hedge
+	goroutines sync.WaitGroup // learn, tend, two for each link, one for each probe or hedge
 }
 
 // Open connects to the cluster and fetches its ring. It tries all addresses until one answers or ctx ends;
@@ -65,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 
 // find tries the addresses until one answers, ctx ends, or none of them can be right.
 func (c *Client) find(ctx context.Context) error {
-	var why error // of the last round that had its time
+	var why error // error of the last round that was not cut short
 	for {
 		err := c.learnFromSeeds(ctx)
 		switch {
@@ -73,7 +73,7 @@ func (c *Client) find(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil:
 			return errors.Join(cmp.Or(why, err), ctx.Err())
-		case hopeless(err):
+		case permanent(err):
 			return err
 		case why == nil:
 			c.log.Info("no member of the cluster answers yet, trying on", "err", err)

@@ -143,7 +143,7 @@ func TestReadsOfAQuorumGoToOneNode(t *testing.T) {
 		t.Errorf("for one replica's word, as the bucket has it: %v", asked)
 	}
 	c.view.Store(one)
-	if q := (request{op: wire.OpQuery, service: wire.ServiceID("counter")}); one.together(&q) {
+	if q := (request{op: wire.OpQuery, service: wire.ServiceID("counter")}); one.quorumRead(&q) {
 		t.Error("a service that may not make one answer of several is asked as if it did")
 	}
 	read(Majority)

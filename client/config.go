@@ -72,7 +72,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.TLS.ClientSessionCache = tls.NewLRUClientSessionCache(0)
 	}
 	if c.Dial == nil {
-		for _, addr := range c.Addrs { // those of another network may be written otherwise
+		for _, addr := range c.Addrs { // a custom Dial may use another address syntax
 			if err := wire.CheckAddr(addr); err != nil {
 				return c, fmt.Errorf("client: Config.Addrs: %w", err)
 			}

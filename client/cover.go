@@ -76,7 +76,7 @@ func (q *coverQuery) run(ctx context.Context) (Coverage, error) {
 		end, err := q.ask(ctx, v, p)
 		if err == nil {
 			cover := coverage(end)
-			if !cover.Complete && !time.Now().Before(limit) { // the nodes may all be well
+			if !cover.Complete && !time.Now().Before(limit) { // a timeout, not necessarily a node failure
 				return cover, fmt.Errorf("%w: %d partitions were not read to their end", ErrDeadline, len(cover.Missing))
 			}
 			return cover, nil
@@ -101,7 +101,7 @@ func (q *coverQuery) giveUp(ctx context.Context) (Coverage, error) {
 	if own, ok := errors.AsType[emitError](err); ok {
 		return none, own.error
 	}
-	return none, q.client.give(ctx, &request{op: wire.OpQuery}, &q.route)
+	return none, q.client.finalError(ctx, &request{op: wire.OpQuery}, &q.route)
 }
 
 // emitError is an error of the caller's own function.

@@ -25,8 +25,8 @@ func (l *link) uncork() {
 	l.Flush()
 }
 
-// Flush writes what is queued as far as the kernel takes it at once; the writer's
-// goroutine does the rest, and all of it where the connection is none of the system's.
+// Flush writes as much as the kernel accepts without blocking. The writer goroutine does the
+// rest, or everything if the connection has no non-blocking write.
 func (l *link) Flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +51,7 @@ func (l *link) takeLocked() *wire.Queue {
 	return batch
 }
 
-// wroteLocked notes that batch was written, but for what is left in it. l.mu is held.
+// wroteLocked ends a write, and leaves any remainder of batch to the writer. l.mu is held.
 func (l *link) wroteLocked(batch *wire.Queue) {
 	l.writing = false
 	switch {
@@ -67,15 +67,14 @@ func (l *link) wroteLocked(batch *wire.Queue) {
 	}
 }
 
-// try writes of batch what the kernel takes at once: nothing also if it fails, which the
-// writer will find out.
+// try writes as much of batch as it can without blocking. An error is left for the writer to find.
 func (l *link) try(batch *wire.Queue) {
 	if l.socket != nil {
 		batch.Skip(l.socket.TryWrite(batch.Pieces()))
 	}
 }
 
-// dueLocked has the writer write. l.mu is held.
+// dueLocked wakes the writer goroutine. l.mu is held.
 func (l *link) dueLocked() {
 	l.due, l.kept = true, true
 	l.more.Signal()

@@ -71,7 +71,7 @@ func TestQueriesGather(t *testing.T) {
 		time.Sleep(2 * socket.CorkTick)
 		wrote(2)
 		for id := range l.last {
-			l.hand(id+1, answer{})
+			l.deliver(id+1, answer{})
 		}
 		if l.queries != 0 {
 			t.Errorf("%d queries are under way when all are answered", l.queries)

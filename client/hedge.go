@@ -22,9 +22,8 @@ type hedge struct {
 	route     *route
 }
 
-// begin asks another node, if there is one that can be asked at once, on a goroutine of
-// its own. An answer that any node would give is handed to request id of l, as if l's
-// node had given it; a worse one is not: l's node may yet do better.
+// begin sends the query to the next node, if that is connected, on a new goroutine. A conclusive
+// reply is delivered to request id of l. Any other is dropped, since l's node may still succeed.
 func (h *hedge) begin(ctx context.Context, l *link, id uint64) {
 	c, v, partition, r := l.client, h.view, h.partition, *h.request
 	p := v.pick(partition, h.route.tried)
@@ -37,7 +36,7 @@ func (h *hedge) begin(ctx context.Context, l *link, id uint64) {
 	c.spawn(func() {
 		f, err := c.attempt(ctx, v, p, partition, &r, nil)
 		if err == nil && conclusive(f.Code) {
-			l.hand(id, answer{frame: f, other: true})
+			l.deliver(id, answer{frame: f, other: true})
 		}
 	})
 }
@@ -51,8 +50,8 @@ func conclusive(code wire.Code) bool {
 	return false
 }
 
-// hand gives the answer to request id to whoever waits for it; if nobody does it is lost.
-func (l *link) hand(id uint64, a answer) {
+// deliver passes a to the caller waiting for request id, if there is one.
+func (l *link) deliver(id uint64, a answer) {
 	if a.frame.Code == wire.Unauthenticated {
 		l.replace(errCredentials)
 	}

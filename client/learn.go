@@ -22,8 +22,7 @@ var (
 	errGone       = errors.New("the node is at this address no longer")
 )
 
-// learn is the learner's goroutine: whenever it is woken, it fetches the newest
-// state that somebody has.
+// learn is the learner goroutine: each time it is woken, it refreshes the cluster state.
 func (c *Client) learn() {
 	d := learnPause
 	for {
@@ -50,9 +49,9 @@ func (c *Client) learn() {
 // behind reports whether an answer has named a newer ring than the client knows.
 func (c *Client) behind() bool { return c.epoch.Load() > uint64(c.view.Load().ring.Epoch) }
 
-// learnOnce asks the nodes that are connected, then the others, then the addresses
-// that the Client was opened with. It is content with one that knows nothing newer
-// unless somebody has named a newer ring.
+// learnOnce asks the nodes that are connected, then the others, then the addresses that the
+// Client was opened with. An answer without news is enough, unless some reply has named a newer
+// epoch.
 func (c *Client) learnOnce() error {
 	v := c.view.Load()
 	var errs []error
@@ -168,9 +167,9 @@ func (c *Client) adopt(f wire.Frame) error {
 	return nil
 }
 
-// hopeless reports whether what learnFromSeeds returned will be the same however often it is called.
-func hopeless(err error) bool {
-	each, ok := err.(interface{ Unwrap() []error }) // of an address each
+// permanent reports whether an error of learnFromSeeds makes a retry pointless.
+func permanent(err error) bool {
+	each, ok := err.(interface{ Unwrap() []error }) // one error per address
 	return ok && !slices.ContainsFunc(each.Unwrap(), func(err error) bool {
 		if socket.IsUntrusted(err) {
 			return false

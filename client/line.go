@@ -12,13 +12,13 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// line is a connection to a node, or the way to one.
+// line holds a connection to a node, dialled on demand.
 type line struct {
 	peer    *peer
 	link    atomic.Pointer[link]
-	dialing chan struct{} // holds an element while somebody connects
-	dialed  time.Time     // when somebody last did; who holds dialing owns it
-	dialErr error         // what it came to; likewise
+	dialing chan struct{} // semaphore of one, held while dialling
+	dialed  time.Time     // when the last dial ended; guarded by dialing
+	dialErr error         // the last dial's error; guarded by dialing
 }
 
 func newLine(p *peer) line { return line{peer: p, dialing: make(chan struct{}, 1)} }
@@ -72,11 +72,12 @@ func (l *link) replace(why error) {
 	l.retire(why)
 }
 
-// longBytes make a request long, or the answers to one, on the average of the last few.
+// longBytes is the size from which a request uses the connection for long values. For a query,
+// the moving average of reply sizes decides.
 const longBytes = 64 << 10
 
-// lengths is how long the answers of queries are, by bucket. Buckets that share an entry
-// are judged together, which does no harm but that some short answers are slower.
+// lengths is the moving average of reply sizes, by hash of the bucket. A collision only makes
+// some short replies slower.
 type lengths struct {
 	seed    maphash.Seed
 	average [256]atomic.Uint32
@@ -86,7 +87,7 @@ func (n *lengths) of(bucket string) *atomic.Uint32 {
 	return &n.average[maphash.String(n.seed, bucket)%uint64(len(n.average))]
 }
 
-// note takes the length of one more answer. Of two at the same time one may be lost.
+// note adds a reply's size to the average. A concurrent update may be lost.
 func (n *lengths) note(bucket string, length int) {
 	a := n.of(bucket)
 	have := a.Load()
@@ -103,8 +104,8 @@ func (c *Client) long(r *request) bool {
 	return len(r.call.Body) >= longBytes
 }
 
-// heed notes what an answer to r says about the next ones.
-func (c *Client) heed(r *request, a *answer) {
+// noteReplySize records the size of a successful query's reply.
+func (c *Client) noteReplySize(r *request, a *answer) {
 	if r.op == wire.OpQuery && a.err == nil && a.frame.Code == wire.OK {
 		c.lengths.note(r.call.Bucket, len(a.frame.Body))
 	}

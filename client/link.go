@@ -20,51 +20,50 @@ const (
 	linkInFlight     = 1000    // requests without an answer; further ones wait. A node takes 1024.
 	linkKeepBuffer   = 1 << 20 // a longer write buffer is not kept
 	linkWriteTimeout = 30 * time.Second
-	linkWriteWaited  = 5 * time.Millisecond // a longer write waited until the node's side took something
-	linkWritePiece   = 128 << 10            // of a long batch, is given to the kernel at once
+	linkWriteWaited  = 5 * time.Millisecond // a slower write was blocked until the node read
+	linkWritePiece   = 128 << 10            // bytes of a long batch per write call
 )
 
-// link is a connection to one node, shared by all callers: one of them writes whatever
-// has gathered in one system call, see gather.go, or the writer's goroutine does what
-// would block; another goroutine reads and hands out the answers.
+// link is a connection to one node, shared by all callers. A caller writes all queued frames in
+// one system call (see gather.go), and a writer goroutine does the writes that would block. A
+// reader goroutine delivers the replies.
 type link struct {
 	nc     net.Conn
 	client *Client
 	peer   *peer
 	slots  chan struct{} // holds one element for each request under way
-	heard  atomic.Bool   // the node has given a sign of life since the tender last looked
-	quiet  int           // how often the tender has found none in a row; its own
-	mute   int           // how often the tender has found callers who wait and no new request; its own
-	told   uint64        // id of the newest request then
+	heard  atomic.Bool   // the node has shown activity since the last tick
+	quiet  int           // consecutive ticks without activity; used only by tend
+	mute   int           // consecutive ticks with waiting callers and no new request; used only by tend
+	told   uint64        // id of the newest request when mute was reset
 
-	socket socket.TryWriter // nc, nil if that is none of the system's
+	socket socket.TryWriter // nc, if it supports non-blocking writes; else nil
 	traces bool             // the node reads traces
 
 	mu      sync.Mutex  // held to queue a frame or look up a call, never across I/O
 	more    sync.Cond   // due, or the link is broken
 	queue   *wire.Queue // frames to be written
-	rest    *wire.Queue // taken, and not written: it comes before queue; nil if there is none
-	spare   *wire.Queue // for queue, when that is taken; nil while it is written
-	writing bool        // somebody writes
-	kept    bool        // somebody is to write, a reader or the writer
-	due     bool        // the writer is
+	rest    *wire.Queue // unwritten part of the last batch, sent before queue; may be nil
+	spare   *wire.Queue // replaces queue when that is taken; nil while it is being written
+	writing bool        // a write is in progress
+	kept    bool        // a write is scheduled, with the cork or the writer goroutine
+	due     bool        // the writer goroutine must do the next write
 	calls   map[uint64]*call
-	queries int    // of calls
+	queries int    // how many of calls are queries
 	last    uint64 // id of the newest request
-	asked   bool   // something was, since the tender last looked
+	asked   bool   // a request was sent since the last tick
 	pinging uint64 // id of the ping under way, sent at pingedAt; 0 if none is
 	err     error  // why the link is broken; set once
-	retired error  // why it is to be broken when no answer is awaited any more
+	retired error  // if set, close with this error once no call is pending
 
 	pingedAt time.Time
 }
 
-// call waits for one answer. It is used again and again; whoever has taken it
-// from the pool puts it back when nobody else can send to done any more.
+// call waits for one reply. It is pooled, and put back only when nothing can send to done any more.
 type call struct {
 	done  chan answer // with room for the answer, so that the reader never blocks
 	query bool
-	item  *item // of a batch, which writes what it has sent; nil if it is none's
+	item  *item // set for a request of a batch, which does its own flushing
 	timer *time.Timer
 	body  []byte // the encoded request; nil once the link shares it
 }
@@ -73,10 +72,10 @@ type answer struct {
 	frame wire.Frame
 	err   error // the link broke
 	other bool  // another node gave it, to a hedge
-	item  *item // its call's
+	item  *item // the call's item
 }
 
-// Failures of a link, by what the request came to.
+// Failures of a link, by what happened to the request.
 var (
 	errUnsent = errors.New("the request was not sent")
 	errLost   = errors.New("the connection broke with the request under way")
@@ -97,9 +96,8 @@ func newLink(c *Client, p *peer, nc net.Conn) *link {
 	return l
 }
 
-// roundTrip sends a request and waits until limit for its answer. An error wraps
-// errUnsent, errLost or errLate, the latter also if ctx ends. If the answer is slow to
-// come more begins, if it is not nil.
+// roundTrip sends a request and waits until limit for its answer. An error wraps errUnsent,
+// errLost or errLate, the latter also if ctx ends. more, if not nil, hedges a slow request.
 func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, limit time.Time, more *hedge) answer {
 	c := l.client.calls.Get().(*call)
 	c.body = c.body[:0]
@@ -154,7 +152,7 @@ func (l *link) wait(ctx context.Context, id uint64, c *call, limit time.Time, mo
 			late = fmt.Errorf("%w: %w", errLate, ctx.Err())
 		}
 		if !l.forget(id) {
-			return <-c.done // the answer was on its way to us just now
+			return <-c.done // the reply is already being delivered
 		}
 		return answer{err: late}
 	}
@@ -193,9 +191,9 @@ func (l *link) send(h *wire.Header, c *call) (id uint64, err error) {
 	return h.ID, nil
 }
 
-// enqueue gives a frame its number and queues it. It reports whether it is on the caller
-// to write it, and whether body is shared: nobody may change it then. One that lingers
-// waits for the reader. l.mu is held.
+// enqueue assigns a frame's id and queues it. It reports whether the caller must flush, and
+// whether body is shared and must not be changed. A lingering frame waits for the reader's next
+// flush. l.mu is held.
 func (l *link) enqueue(h *wire.Header, body []byte, linger bool) (write, shared bool) {
 	l.last++
 	h.ID, h.Sent = l.last, wire.SentAt(time.Since(l.client.born))
@@ -246,7 +244,7 @@ func (l *link) broken() bool {
 	return l.err != nil
 }
 
-// retire has the link broken for the reason err as soon as no answer is awaited.
+// retire closes the link with err as soon as no call is pending.
 func (l *link) retire(err error) {
 	l.mu.Lock()
 	l.retired = err
@@ -257,8 +255,8 @@ func (l *link) retire(err error) {
 	}
 }
 
-// spent is why a link that was retired is to be broken now; nil if answers are awaited, or
-// if it goes on. l.mu is held.
+// spent returns the error to close with, if the link is retired and no call is pending; else
+// nil. l.mu is held.
 func (l *link) spent() error {
 	if len(l.calls) > 0 {
 		return nil
@@ -280,7 +278,7 @@ func (l *link) fail(err error) {
 	l.more.Signal()
 	l.mu.Unlock()
 	l.peer.unmeasured()
-	l.client.learnSoon() // also if nobody asks for anything: when all nodes have been replaced it is too late
+	l.client.learnSoon() // even when idle: once all known nodes are replaced, none is left to ask
 	_ = l.nc.Close()     // wakes reader and writer
 	outcome := errLost
 	if errors.Is(err, errGoAway) {
@@ -334,8 +332,8 @@ func (l *link) take() (*wire.Queue, bool) {
 	return nil, false
 }
 
-// put gives batch to the kernel, a long one in pieces: one that had to wait and was taken
-// in the end is a sign of life, on a slow link perhaps the only one for a while.
+// put writes batch in pieces. A piece that blocked and then completed is a sign of life, on a
+// slow link perhaps the only one for a while.
 func (l *link) put(batch *wire.Queue) error {
 	for batch.Len() > 0 {
 		piece := batch.Pieces()[0]
@@ -351,10 +349,10 @@ func (l *link) put(batch *wire.Queue) error {
 			l.heard.Store(true)
 		}
 	}
-	return l.nc.SetWriteDeadline(time.Time{}) // try keeps to it too
+	return l.nc.SetWriteDeadline(time.Time{}) // the deadline would also apply to try
 }
 
-// Read notes that the node was heard; one call brings many answers.
+// Read records that the node sent something, once per read and not per frame.
 func (l *link) Read(p []byte) (int, error) {
 	n, err := l.nc.Read(p)
 	if n > 0 {
@@ -366,7 +364,7 @@ func (l *link) Read(p []byte) (int, error) {
 // read is the reader's goroutine.
 func (l *link) read() {
 	frames := wire.NewReader(l, wire.MaxBody)
-	n := 0 // answers handed out since it has begun to; nobody writes meanwhile
+	n := 0 // replies delivered under the current hold of the cork
 	end := func() {
 		if n > 0 {
 			n = 0
@@ -393,6 +391,6 @@ func (l *link) read() {
 			l.client.cork.Hold()
 		}
 		l.client.noteEpoch(f.Epoch)
-		l.hand(f.ID, answer{frame: f})
+		l.deliver(f.ID, answer{frame: f})
 	}
 }

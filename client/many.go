@@ -15,7 +15,7 @@ type Result struct {
 	Err error // ErrNotFound if the key has no value
 }
 
-// set makes o what a read has brought.
+// set stores the outcome of a read in o.
 func (o *Result) set(r *codec.Result, err error) {
 	if o.Err = err; err == nil {
 		o.Object, o.Err = foundIn(r)
@@ -103,7 +103,7 @@ func (c *Client) PutMany(ctx context.Context, bucket string, writes []Write, o W
 	return failed.asError()
 }
 
-// readMany reads n keys; at tells which and how. each is told once of every one.
+// readMany reads n keys. at returns the i-th key and its options; each is called once per key.
 func (c *Client) readMany(ctx context.Context, bucket string, n int, timeout time.Duration, at func(i int) ([]byte, *ReadOptions), each func(i int, r *codec.Result, err error)) {
 	body := codec.AppendQuery(nil, codec.QueryGet)
 	ask := func(it *item) error {
@@ -123,7 +123,7 @@ func (c *Client) readMany(ctx context.Context, bucket string, n int, timeout tim
 
 var errBatchOptions = wire.Errorf(wire.BadRequest, "a batch has no conditions, and each of its writes a context of its own: set Write.Context, or use Put")
 
-// writeMany makes writes. each is told once of every one, and the id that it had.
+// writeMany performs writes. each is called once per write, with its write id.
 func (c *Client) writeMany(ctx context.Context, bucket string, list []Write, o *WriteOptions, each func(i int, id uint64, err error)) {
 	expires := codec.Expiry(o.Expires)
 	ask := func(it *item) error {

@@ -11,17 +11,16 @@ import (
 
 // peer is a node that the client may ask. It outlives rings and connections.
 //
-// What is long goes over a connection of its own, which is made when it is first needed: a
-// short answer behind a long one would wait until that has come, and be as slow.
+// Long values use a second connection, dialled on demand, to avoid head-of-line blocking of short replies.
 type peer struct {
 	client *Client
 	id     ring.NodeID
 	name   string
 	addr   string
-	turn   uint32 // random: who has the lowest is asked first, see Client.first
+	turn   uint32 // random rank; the lowest is preferred, see Client.first
 
 	short line
-	long  line // of what Client.long says so
+	long  line // for the requests that Client.long selects
 
 	trip atomic.Int64 // nanoseconds that a ping takes, the shorter of the last two; 0 if that is not known
 
@@ -30,7 +29,7 @@ type peer struct {
 	failures int         // in a row
 	probeAt  time.Time   // if down
 	probing  bool
-	last     time.Duration // that a ping took; 0 if that is not known
+	last     time.Duration // the last ping's round-trip time; 0 if unknown
 }
 
 func newPeer(c *Client, id ring.NodeID, name, addr string) *peer {
@@ -39,7 +38,7 @@ func newPeer(c *Client, id ring.NodeID, name, addr string) *peer {
 	return p
 }
 
-// line is the connection for one kind of traffic, or the way to it.
+// line returns the line for long or for short values.
 func (p *peer) line(long bool) *line {
 	if long {
 		return &p.long
@@ -53,8 +52,7 @@ func (p *peer) connected() bool {
 	return l != nil && !l.broken()
 }
 
-// retire ends the connections, those that there are, for the reason err, when what is under
-// way has been answered.
+// retire closes the open connections with err, once their pending requests are answered.
 func (p *peer) retire(err error) {
 	for _, n := range []*line{&p.short, &p.long} {
 		if l := n.link.Load(); l != nil {
@@ -83,11 +81,11 @@ func (p *peer) answered() {
 	p.down.Store(false)
 }
 
-// leadMost is how many requests may be under way to a node that gets further ones although
-// others could take them: as many as it handles at once.
+// leadMost is the number of requests in flight from which Client.first stops preferring a node:
+// as many as a node handles in one batch.
 const leadMost = 128
 
-// takesMore reports whether the node may get more although others could take it.
+// takesMore reports whether the node is connected and below leadMost.
 func (p *peer) takesMore() bool {
 	l := p.short.link.Load()
 	return l != nil && len(l.slots) < leadMost
@@ -127,7 +125,7 @@ func (p *peer) measured(trip time.Duration) {
 	p.last = trip
 }
 
-// unmeasured forgets how far the node is: it is no longer asked for that.
+// unmeasured forgets the round-trip time, when a connection has ended.
 func (p *peer) unmeasured() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

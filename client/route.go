@@ -28,7 +28,7 @@ type request struct {
 	deadline time.Time
 }
 
-// route is where a request has been.
+// route is the retry state of a request.
 type route struct {
 	tried  []*peer // in this round
 	space  [4]*peer
@@ -40,13 +40,13 @@ type route struct {
 	denied error // a node has refused the credentials
 }
 
-// try is one node that is asked.
+// try is one attempt at one node.
 type try struct {
 	view      *view
 	partition ring.Partition
 	peer      *peer
 	begun     time.Time
-	left      time.Duration // a third of the time that there was
+	left      time.Duration // a third of the time that was left at its start
 }
 
 // do brings r to a node that holds its key and returns the reply, or an error
@@ -57,7 +57,7 @@ func (c *Client) do(ctx context.Context, r *request) ([]byte, error) {
 	return c.carry(ctx, r, &to)
 }
 
-// carry is do for a request that has been to where to says.
+// carry is do, starting from the retry state to.
 func (c *Client) carry(ctx context.Context, r *request, to *route) ([]byte, error) {
 	for {
 		t, err := c.choose(ctx, r, to)
@@ -87,14 +87,14 @@ func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error)
 		}
 		if to.denied != nil && (p == nil || !p.usable()) {
 			to.last = to.denied
-			return try{}, c.give(ctx, r, to)
+			return try{}, c.finalError(ctx, r, to)
 		}
 		if p == nil { // all have been asked
 			if !c.backoff(ctx, to, r.deadline) {
 				if to.unmet != nil && ctx.Err() == nil {
 					return try{}, to.unmet
 				}
-				return try{}, c.give(ctx, r, to)
+				return try{}, c.finalError(ctx, r, to)
 			}
 			continue
 		}
@@ -103,8 +103,8 @@ func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error)
 	}
 }
 
-// judge reports whether a try was the last one, and if so with which error r ends. Else it
-// has noted in to what came of it.
+// judge reports whether the request is finished after try t, and with which error. If not, it
+// records the outcome in to.
 func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wire.Frame, err error) (bool, error) {
 	switch {
 	case err == nil && f.Code == wire.OK:
@@ -117,8 +117,8 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 		err = &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
 		f.Body = nil
 		if f.Code == wire.QuorumNotMet && r.safe {
-			// It may be the one that is cut off: each is asked once. More often if a replica
-			// that is there was waited for: a transfer's outcome may not be known for a while.
+			// This coordinator may be the one that is cut off, so each is tried once. If it timed out on a
+			// live replica, more rounds follow: a transfer's outcome may be unknown for a while.
 			to.unmet, to.last = err, err
 			to.late = to.late || time.Since(t.begun) >= t.left*3/4
 			return false, nil
@@ -129,7 +129,7 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 		}
 		if !c.again(f.Code, r.safe) {
 			if (to.ran != nil || to.unmet != nil && r.op == wire.OpCommand) && (f.Code == wire.Unavailable || f.Code == wire.DiskFull || f.Code == wire.Overload) {
-				return true, c.give(ctx, r, to) // this try did not run; an earlier one may have, or has on too few replicas
+				return true, c.finalError(ctx, r, to) // this try did not run; an earlier one may have, or has on too few replicas
 			}
 			return true, err
 		}
@@ -139,20 +139,20 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 	case !errors.Is(err, errUnsent):
 		to.ran = err
 		if !r.safe {
-			return true, c.give(ctx, r, to)
+			return true, c.finalError(ctx, r, to)
 		}
 	}
 	to.last = err
 	if f.Code == wire.Overload && !c.backoff(ctx, to, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
-		return true, c.give(ctx, r, to)
+		return true, c.finalError(ctx, r, to)
 	}
 	return false, nil
 }
 
-// attempt asks one node, and if it is slow over a query, and to says where the query has
-// been, another one. A node that cannot be reached or does not answer is shunned for a while.
+// attempt sends r to one node. A slow query is hedged if to is not nil. A node that is
+// unreachable or does not answer is avoided for a while.
 func (c *Client) attempt(ctx context.Context, v *view, p *peer, partition ring.Partition, r *request, to *route) (wire.Frame, error) {
-	left := r.patience()
+	left := r.attemptTimeout()
 	limit := time.Now().Add(left)
 	l, err := p.line(c.long(r)).connect(ctx, limit)
 	if err != nil {
@@ -168,12 +168,12 @@ func (c *Client) attempt(ctx context.Context, v *view, p *peer, partition ring.P
 	}
 	a := l.roundTrip(ctx, &h, &r.call, limit, more)
 	c.note(ctx, p, &a, left)
-	c.heed(r, &a)
+	c.noteReplySize(r, &a)
 	return a.frame, a.err
 }
 
-// patience is how long one node may take.
-func (r *request) patience() time.Duration {
+// attemptTimeout is how long one node may take.
+func (r *request) attemptTimeout() time.Duration {
 	left := time.Until(r.deadline)
 	if r.safe {
 		left = min(left, max(left/3, attemptLeast))
@@ -181,7 +181,7 @@ func (r *request) patience() time.Duration {
 	return left
 }
 
-// header is that of r, sent through l to a node that has the time left.
+// header returns the header for sending r over l, with the timeout left.
 func (c *Client) header(ctx context.Context, v *view, l *link, partition ring.Partition, r *request, left time.Duration) wire.Header {
 	h := wire.Header{
 		Kind: wire.KindRequest, Op: r.op, Cluster: v.check, Service: r.service, Partition: uint16(partition),
@@ -196,20 +196,19 @@ func (c *Client) header(ctx context.Context, v *view, l *link, partition ring.Pa
 	return h
 }
 
-// note notes what an answer, or that none came, says about p, which had the time left.
+// note updates p's health from the outcome of an attempt whose timeout was left.
 func (c *Client) note(ctx context.Context, p *peer, a *answer, left time.Duration) {
 	switch {
 	case a.other:
 		p.failed() // too slow: the others are asked before it until it has answered a probe
 	case a.err == nil:
 		p.answered()
-	case left >= attemptLeast || errors.Is(a.err, errLost): // a caller in a hurry says nothing about the node
+	case left >= attemptLeast || errors.Is(a.err, errLost): // missing a very short timeout is not the node's fault
 		c.blame(ctx, p)
 	}
 }
 
-// blame shuns p after a failure, unless the caller or the Client gave up, and has
-// the learner see whether the cluster looks otherwise now.
+// blame marks p down and triggers a ring refresh, unless the caller gave up or the Client closed.
 func (c *Client) blame(ctx context.Context, p *peer) {
 	if ctx.Err() == nil && c.ctx.Err() == nil {
 		p.failed()
@@ -217,9 +216,9 @@ func (c *Client) blame(ctx context.Context, p *peer) {
 	}
 }
 
-// betterThan reports whether others than p have a say in whether partition part can be
-// reached: p is none of its replicas, at least by a ring newer than v's, and may be the
-// one that is cut off.
+// betterThan reports whether another node is worth a try after p answered Unavailable for part:
+// p has a newer ring than v, or it is not a replica, may be cut off, and a usable replica is
+// untried.
 func (v *view) betterThan(p *peer, part ring.Partition, epoch uint64, tried []*peer) bool {
 	if epoch > uint64(v.ring.Epoch) {
 		return true
@@ -260,10 +259,10 @@ func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) boo
 	return pause(ctx, d)
 }
 
-// give is the error with which do gives up.
-func (c *Client) give(ctx context.Context, r *request, to *route) error {
+// finalError returns the error with which a request gives up.
+func (c *Client) finalError(ctx context.Context, r *request, to *route) error {
 	if limit, ok := ctx.Deadline(); ok && !time.Now().Before(limit) {
-		<-ctx.Done() // due now: the caller shall find its context ended, not be a moment early
+		<-ctx.Done() // imminent: the caller must see ctx.Err set
 	}
 	why := to.last
 	if to.ran != nil {
@@ -298,10 +297,9 @@ func (c *Client) give(ctx context.Context, r *request, to *route) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, why)
 }
 
-// pick is the node to ask next for partition p: those that hold it and may be
-// read, in slot order, those that are far of them after the near ones, and those that are
-// about to stop last, then any other; those that failed lately after all these; nil if all
-// have been tried.
+// pick returns the next node to try for partition p, or nil if all were tried. Readable replicas
+// come first, in slot order: near ones, then distant, then draining. Other nodes follow, and
+// last those that failed recently.
 func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 	replicas := v.ring.Assignments[p].Replicas
 	var far, stopping *peer
@@ -336,13 +334,13 @@ func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 	return shunned
 }
 
-// first is the node to ask first, as pick says, but for what several replicas answer together:
-// that is as good whoever of them is asked. So for as many keys as can be it is the same node: a
-// few nodes get many requests at a time, not all of them a few each, and what costs is how often
-// a node is woken. Every client has another order, and one that has enough to do is passed over.
+// first returns the node for the first try. That is pick's choice, except for quorum reads,
+// which any replica coordinates equally well. Those are concentrated on few nodes, because
+// larger batches mean fewer wakeups. Each client ranks the nodes differently, and skips a busy
+// one.
 func (c *Client) first(v *view, partition ring.Partition, r *request) (lead *peer) {
 	replicas := v.ring.Assignments[partition].Replicas
-	if len(replicas) > 1 && v.together(r) && !c.long(r) {
+	if len(replicas) > 1 && v.quorumRead(r) && !c.long(r) {
 		for _, x := range replicas {
 			q := v.peers[x.Node]
 			if q != nil && !x.CatchingUp && (lead == nil || q.turn < lead.turn) && q.usable() && q.takesMore() && !v.draining[q] && !v.far(q, replicas, leadTrip) {
@@ -356,10 +354,9 @@ func (c *Client) first(v *view, partition ring.Partition, r *request) (lead *pee
 	return v.pick(partition, nil)
 }
 
-// together reports whether the answer to r is made of several replicas' answers, as far as
-// the client can tell. One that a single replica gives is the owner's, who knows first what
-// this client has written.
-func (v *view) together(r *request) bool {
+// quorumRead reports whether r reads several replicas, as far as the client can tell. A read of
+// one replica goes to the owner, which sees this client's writes first.
+func (v *view) quorumRead(r *request) bool {
 	q := r.call.Quorum
 	if q == wire.QuorumDefault {
 		q = v.quorums[r.call.Bucket].R
@@ -367,8 +364,9 @@ func (v *view) together(r *request) bool {
 	return r.op == wire.OpQuery && (q > One || q == wire.QuorumDefault && r.service == kvService)
 }
 
-// far reports whether q is much further away than another replica that may be asked, and at
-// least as far as least. As a coordinator it would cost a write four ways instead of none.
+// far reports whether q's round-trip time is at least least, and much longer than another usable
+// replica's. With q as coordinator, a write would cross the slow link four times instead of
+// never.
 func (v *view) far(q *peer, replicas []ring.Replica, least time.Duration) bool {
 	trip := q.trip.Load()
 	if trip < int64(least) {

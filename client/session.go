@@ -24,17 +24,17 @@ import (
 // then on reads all unknown keys from a majority.
 type Session struct {
 	client *Client
-	most   int // bytes of each half of what is remembered
+	most   int // byte limit of young, and so of old
 
-	mu        sync.Mutex // held for a few instructions
-	writes    uint64     // made so far, and one
-	young     map[ring.Hash]memory
-	old       map[ring.Hash]memory // those that were not used since young was empty
-	bytes     int                  // of young
-	forgetful bool                 // some are in neither
+	mu      sync.Mutex // held for a few instructions
+	writes  uint64     // the number of writes so far, plus one
+	young   map[ring.Hash]memory
+	old     map[ring.Hash]memory // the previous young, without the keys used since
+	bytes   int                  // of young
+	evicted bool                 // some keys were evicted
 }
 
-// sessionBytes is what a Session remembers in each half.
+// sessionBytes is the size of each of a Session's two cache generations.
 const (
 	sessionBytes = 512 << 10
 	memoryBytes  = 160 // about what a memory takes, without its dots
@@ -43,7 +43,7 @@ const (
 // memory is what a Session knows of a key.
 type memory struct {
 	seen  codec.Context // of all reads together
-	until uint64        // the time in ms from which seen shows no value, if that comes; 1 if it shows none
+	until uint64        // when seen's last value expires, in ms; 0 for never, 1 if it has no value
 	wrote uint64        // the number of the newest write that no read has shown; 0 if there is none
 	id    uint64        // that write's; 0 if it is not known, or there are several
 }
@@ -53,7 +53,7 @@ func (c *Client) Session() *Session {
 	return &Session{client: c, most: sessionBytes, writes: 1, young: map[ring.Hash]memory{}}
 }
 
-// strength is whose word an answer is.
+// strength is how many replicas a read consults.
 type strength uint8
 
 const (
@@ -67,7 +67,7 @@ type sessionRead struct {
 	i     int // its place in the batch
 	hash  ring.Hash
 	known memory // when the read began
-	began uint64 // the Session's writes then
+	began uint64 // Session.writes when the read began
 	by    strength
 	o     ReadOptions // for that strength
 }
@@ -92,8 +92,7 @@ func (s *Session) GetMany(ctx context.Context, bucket string, keys [][]byte, o R
 	return results, failed.asError()
 }
 
-// read reads keys until each answer is good enough for the Session. each is told once of
-// every one.
+// read reads keys until each answer is good enough for the Session. each is called once per key.
 func (s *Session) read(ctx context.Context, bucket string, keys [][]byte, o *ReadOptions, each func(i int, r *codec.Result, err error)) {
 	n := s.client.view.Load().ring.N
 	todo := make([]sessionRead, len(keys))
@@ -122,7 +121,7 @@ func (s *Session) read(ctx context.Context, bucket string, keys [][]byte, o *Rea
 	}
 }
 
-// begin is a read that begins now.
+// begin starts the read of a key, and picks its initial strength.
 func (s *Session) begin(i int, hash ring.Hash, o *ReadOptions, n int) sessionRead {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +137,7 @@ func (s *Session) begin(i int, hash ring.Hash, o *ReadOptions, n int) sessionRea
 	return x
 }
 
-// ask has so many be asked, of n, or more if o says so.
+// ask sets the read's strength to by, or higher if o asks for more. n is the number of replicas.
 func (x *sessionRead) ask(by strength, o *ReadOptions, n int) {
 	x.o, x.by = *o, by
 	switch by {
@@ -163,7 +162,7 @@ func majorityAtLeast(q Quorum, n int) Quorum {
 	return Majority
 }
 
-// satisfied reports whether r, which so many have answered, is no older than m.
+// satisfied reports whether r, read with strength by, is no older than m.
 func (m *memory) satisfied(r *codec.Result, by strength, now time.Time) bool {
 	switch {
 	case by == byAll:
@@ -173,7 +172,8 @@ func (m *memory) satisfied(r *codec.Result, by strength, now time.Time) bool {
 	case r.Context().Includes(m.seen):
 		return true
 	}
-	// What has gone for good leaves no trace in the end. That it is gone is what was seen.
+	// A deleted or expired key is eventually collected, with its context. Its absence then matches
+	// what was seen.
 	return m.until != 0 && m.until <= codec.Expiry(now) && !r.Exists()
 }
 
@@ -195,7 +195,7 @@ func (s *Session) learn(x *sessionRead, r *codec.Result) {
 	s.keep(x.hash, m)
 }
 
-// untilWhen is the until of r.
+// untilWhen computes memory.until for r.
 func untilWhen(r *codec.Result) uint64 {
 	until := uint64(1)
 	for _, v := range r.Values() {
@@ -220,8 +220,8 @@ func (s *Session) wrote(hash ring.Hash, id uint64) {
 	s.keep(hash, m)
 }
 
-// recall is what is known of a key. Of one that may have been forgotten nothing is known but
-// that there may be writes. mu is held.
+// recall returns what is known of a key. One that may have been evicted is assumed to have
+// unread writes. mu is held.
 func (s *Session) recall(hash ring.Hash) memory {
 	if m, ok := s.young[hash]; ok {
 		return m
@@ -229,7 +229,7 @@ func (s *Session) recall(hash ring.Hash) memory {
 	if m, ok := s.old[hash]; ok {
 		return m
 	}
-	if s.forgetful {
+	if s.evicted {
 		return memory{wrote: s.writes}
 	}
 	return memory{}
@@ -245,7 +245,7 @@ func (s *Session) keep(hash ring.Hash, m memory) {
 	s.young[hash] = m
 	delete(s.old, hash)
 	if s.bytes > s.most {
-		s.forgetful = s.forgetful || len(s.old) > 0
+		s.evicted = s.evicted || len(s.old) > 0
 		s.old, s.young, s.bytes = s.young, map[ring.Hash]memory{}, 0
 	}
 }

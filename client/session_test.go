@@ -193,7 +193,7 @@ func TestSessionForgets(t *testing.T) {
 	if err := s.PutMany(t.Context(), "b", writes, WriteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(s.young) + len(s.old); !s.forgetful || n > 22 {
+	if n := len(s.young) + len(s.old); !s.evicted || n > 22 {
 		t.Errorf("remembers %d keys", n)
 	}
 	for range 2 {
@@ -341,7 +341,7 @@ func (m *sessionModel) read(depth int) {
 			}
 		}
 		for _, c := range m.shown[:shown] {
-			if !got.Includes(c) && !asGone && !m.s.forgetful {
+			if !got.Includes(c) && !asGone && !m.s.evicted {
 				m.t.Fatalf("%+v was shown; now it is %+v", c, got)
 			}
 		}

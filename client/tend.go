@@ -10,21 +10,21 @@ import (
 
 const (
 	tendEvery = 50 * time.Millisecond
-	pingAfter = 250 * time.Millisecond // of silence of either side, while anybody waits for an answer: a node is asked for a sign of life
-	hungAfter = 900 * time.Millisecond // of the same: its connection is given up
+	pingAfter = 250 * time.Millisecond // silence of either side, while a caller waits, after which a node is pinged
+	hungAfter = 900 * time.Millisecond // silence of the node after which its connection is closed
 
-	measureTicks = 20                    // of tendEvery in which something was asked: then it is measured how far nodes are
-	farTrip      = 20 * time.Millisecond // there and back: a node may be far, if it is
-	leadTrip     = 2 * time.Millisecond  // the same, for a node that would be asked for the keys of others
-	farTimes     = 4                     // as far as another one
+	measureTicks = 20                    // busy ticks between measurements of round-trip times
+	farTrip      = 20 * time.Millisecond // the least round-trip time of a distant node
+	leadTrip     = 2 * time.Millisecond  // farTrip for Client.first's choice of a coordinator
+	farTimes     = 4                     // a distant node is this many times slower than another replica
 
 	probeFirst   = 100 * time.Millisecond // until a node that failed is asked whether it is back; doubles with each failure
 	probeMost    = 500 * time.Millisecond
 	probeTimeout = time.Second
 )
 
-// tend is the tender's goroutine: it gives up nodes that are silent, and finds out when
-// those that failed are back, so that no caller has to wait for that.
+// tend disconnects silent nodes and probes failed ones in the background, so that no caller
+// waits for that.
 func (c *Client) tend() {
 	ticker := time.NewTicker(tendEvery)
 	defer ticker.Stop()
@@ -46,10 +46,9 @@ func (c *Client) tend() {
 	}
 }
 
-// listen looks which connections have gone silent while callers wait for answers. It
-// looks at all of them then: if the node that is asked next hangs as well, that is known
-// by the time it is asked. A client that waits for nothing asks for nothing. It returns
-// them, and whether anything has been asked since the last time.
+// listen checks the connections for silence while any caller waits. It checks all of them, so
+// that a second hung node is known before it is tried. An idle client sends no pings. It returns
+// the links, and whether any was in use since the last call.
 func (c *Client) listen(links []*link) (all []*link, asked bool) {
 	c.mu.Lock()
 	for l := range c.links {
@@ -80,7 +79,8 @@ func (l *link) use() (waits, asked bool) {
 	return len(l.calls) > 0, asked
 }
 
-// measure has the time that a ping takes measured. Behind long answers it would take longer.
+// measure pings the connections for short values. On the others, long replies would inflate the
+// round-trip time.
 func measure(links []*link) {
 	for _, l := range links {
 		if l.peer.short.link.Load() == l {
@@ -89,12 +89,11 @@ func measure(links []*link) {
 	}
 }
 
-// tick is called every tendEvery, on the tender's goroutine. Silence is counted in
-// ticks: a client that was stopped itself finds answers unread, and must not take every
-// node for dead.
+// tick is called by tend every tendEvery. Silence is counted in ticks, so that a client that was
+// itself suspended, and has unread replies, does not consider every node dead.
 func (l *link) tick(waits bool) {
 	if time.Duration(l.mute)*tendEvery >= pingAfter {
-		l.ping(true) // a node takes a caller of whom it hears nothing for gone
+		l.ping(true) // keepalive: a node considers a silent caller gone
 	}
 	if l.heard.Swap(false) || !waits {
 		l.quiet = 0
@@ -110,8 +109,8 @@ func (l *link) tick(waits bool) {
 	}
 }
 
-// ping asks the node for a sign of life; if it is asked already, only if again says so. Nobody
-// waits for the answer itself; see pinged.
+// ping sends a ping, unless one is outstanding and again is false. No call waits for the reply;
+// see pinged.
 func (l *link) ping(again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,8 +125,7 @@ func (l *link) ping(again bool) {
 	}
 }
 
-// pinged reports whether id is that of the ping under way, and for how long it was. l.mu
-// is held.
+// pinged reports whether id is the outstanding ping's, and its round-trip time. l.mu is held.
 func (l *link) pinged(id uint64) (trip time.Duration, ok bool) {
 	if id != l.pinging {
 		return 0, false

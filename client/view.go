@@ -37,7 +37,7 @@ type clusterState struct {
 	Buckets map[string]wire.BucketProps `json:"buckets"`
 }
 
-// statusLeft is the status of a member that is none any more.
+// statusLeft is the status of a former member.
 const statusLeft = "left"
 
 // parseState reads the answer to OpRing; nil if it is empty: nothing newer is known.

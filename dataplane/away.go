@@ -63,7 +63,7 @@ func (p *peer) dial() (net.Conn, wire.Hello, error) {
 	return c, theirs, err
 }
 
-// notAnswered notes that a dial was refused, or taken and not answered yet. mu is held.
+// notAnswered records that a dial was refused, or accepted but not answered yet. mu is held.
 func (p *peer) notAnswered() {
 	if p.absent == 0 {
 		p.absent = max(p.own.now(), 1)

@@ -9,11 +9,11 @@ import (
 type batch struct {
 	cork   *socket.Cork
 	frames *wire.Reader
-	also   *outbox // written too when a batch ends, if not nil
+	also   *outbox // also flushed when a batch ends; may be nil
 	n      int     // frames of the present batch; 0 if the cork is not held
 }
 
-// batchFrames is how many frames are handled before what they bring is written, at most.
+// batchFrames is the most frames that are handled before their output is flushed.
 const batchFrames = 128
 
 // next returns the next frame. The one before has been handled.
@@ -31,7 +31,7 @@ func (b *batch) next() (wire.Frame, error) {
 	return f, err
 }
 
-// end lets go of the cork, if it is held.
+// end releases the cork, if it is held.
 func (b *batch) end() {
 	if b.n > 0 {
 		b.n = 0

@@ -11,10 +11,9 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
-// Commands runs several commands of a service concurrently, in no order, and reports
-// each result in order, with Command's errors. What they bring to a peer goes
-// in one write, and they cost neither goroutines nor timers of their own. The calls' bodies
-// must never change.
+// Commands runs several commands of a service concurrently, in no order, and reports each result
+// in order, with Command's errors. Their frames to a peer share one write, and they cost neither
+// goroutines nor timers of their own. The calls' bodies must never change.
 func (r *Router) Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
 	r.inWindows(ctx, wire.OpCommand, service, calls, wire.Maybe, each)
 }
@@ -41,7 +40,7 @@ func (r *Router) inWindows(ctx context.Context, op wire.Op, service string, call
 			err = context.DeadlineExceeded
 		}
 		if err != nil {
-			for err = unasked(err); from < len(calls); from++ {
+			for err = notStarted(err); from < len(calls); from++ {
 				each(from, nil, err)
 			}
 			return
@@ -67,11 +66,11 @@ func (r *Router) together(ctx context.Context, op wire.Op, service string, calls
 		end = time.Now().Add(r.timeout)
 	}
 	id, deadline, parent, keys := wire.ServiceID(service), early(end), r.traceOf(ctx), cloneKeys(calls)
-	c := &underWay{left: len(calls), answers: make([]result, len(calls))}
+	c := &pendingCalls{left: len(calls), answers: make([]result, len(calls))}
 	if op == wire.OpQuery {
 		c.account = memory.AccountOf(ctx)
 	}
-	several := len(calls) > 1 // what one alone sends goes with what others do, whoever writes first
+	several := len(calls) > 1 // a single call does not hold the cork: it shares the next write
 	began := time.Now()
 	for i := range calls {
 		if several && i%batchFrames == 0 {
@@ -123,28 +122,28 @@ func cloneKeys(calls []wire.Call) []byte {
 	return keys
 }
 
-// unasked is the error of a caller whose context had ended before anybody was asked.
-func unasked(why error) error {
+// notStarted is the error for a call whose context ended before it was sent.
+func notStarted(why error) error {
 	return fmt.Errorf("%w: %w", wire.Errorf(wire.Deadline, "the caller stopped waiting before anybody was asked"), why)
 }
 
-// underWay is several calls and their answers.
-type underWay struct {
+// pendingCalls collects the results of concurrent calls.
+type pendingCalls struct {
 	account *memory.Account // is charged for the replies to queries; may be nil
 	refused atomic.Bool     // a reply found no memory: further queries are not begun
 
 	mu      sync.Mutex // held for a few instructions
 	left    int
 	answers []result
-	over    bool          // nobody waits any more
-	done    chan struct{} // closed when none is left; nil while nobody waits for that
+	over    bool          // the caller has stopped waiting
+	done    chan struct{} // closed by the last result; nil until the caller waits
 }
 
 func noMemory() result {
 	return result{code: wire.Overload, body: []byte(memory.Refusal().Message), there: true}
 }
 
-func (c *underWay) answered(i int, a result) {
+func (c *pendingCalls) answered(i int, a result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
@@ -162,8 +161,8 @@ func (c *underWay) answered(i int, a result) {
 	}
 }
 
-// wait returns when all are there, or at end, or when ctx ends.
-func (c *underWay) wait(ctx context.Context, end time.Time) []result {
+// wait returns when all results are in, at end, or when ctx ends.
+func (c *pendingCalls) wait(ctx context.Context, end time.Time) []result {
 	c.mu.Lock()
 	if c.left == 0 {
 		defer c.mu.Unlock()

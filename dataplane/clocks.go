@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	clockEvery  = 500 * time.Millisecond // between two looks at a peer's clock
-	clockFresh  = 4 * clockEvery         // how long a peer's word for the agreed time counts
-	clockSlack  = 250 * time.Millisecond // how far apart members may be: half of what their stamps may be ahead
-	clockSlew   = 8                      // the agreed time goes up to one part in so many faster or slower than time does
-	clockDrift  = 1000                   // what is known of a clock gets worse by one part in so many
+	clockEvery  = 500 * time.Millisecond // interval between samples of a peer's clock
+	clockFresh  = 4 * clockEvery         // how long a peer's reported cluster time stays valid
+	clockSlack  = 250 * time.Millisecond // skew allowed between members: half of what a stamp may be ahead
+	clockSlew   = 8                      // cluster time is slewed by at most 1/clockSlew of elapsed time
+	clockDrift  = 1000                   // a sample's error grows by 1/clockDrift of its age
 	clockWait   = time.Second            // how long a node that starts waits for the others' time
-	clockLatest = 1 << 58                // microseconds: later is no time
+	clockLatest = 1 << 58                // largest valid time, in microseconds
 
-	clockTold = 16 // bytes of what a node tells of its time
+	clockReportSize = 16 // size of the clock report in a ping reply
 )
 
 // Clocks keeps the cluster time. It follows the median of the members' wall clocks, so one wrong clock
@@ -42,38 +42,37 @@ const (
 type Clocks struct {
 	wall func() time.Time
 	born time.Time
-	base atomic.Int64  // the agreed time is base, in microseconds since 1970, and what has passed since born
+	base atomic.Int64  // cluster time at born, in microseconds since 1970
 	off  atomic.Int64  // how far this node's wall clock is from the members' median, in microseconds
 	ok   chan struct{} // closed when sure
 
 	mu       sync.Mutex // held for arithmetic only
-	heard    map[ring.NodeID]sighting
+	heard    map[ring.NodeID]clockSample
 	sure     bool
 	adjusted time.Duration // when adjust was last called, since born
 }
 
-// sighting is what is known of a peer's clock. Times are in microseconds.
-type sighting struct {
-	wall   int64         // its wall clock less what has passed since born
-	within int64         // how wrong that may be, half of what the exchange took
-	at     time.Duration // when that was, since born
+// clockSample is a measurement of a peer's clock. Times are in microseconds.
+type clockSample struct {
+	wall   int64         // the peer's wall clock minus the time since born
+	within int64         // error bound of wall: half the round trip
+	at     time.Duration // when wall was measured, since born
 
-	agreed   int64         // its agreed time less this node's, at least; nearer to 0 than that may be
-	agreedAt time.Duration // when that was; 0 if it is not sure
+	agreed   int64         // the peer's cluster time minus ours, moved towards 0 by the error bound
+	agreedAt time.Duration // when agreed was measured; 0 if the peer is not sure
 }
 
-// NewClocks returns the time of a node that has heard nobody yet: its own. wall is
-// the machine's clock, time.Now if nil.
+// NewClocks returns Clocks that start at the local time. wall is the machine's clock, time.Now if nil.
 func NewClocks(wall func() time.Time) *Clocks {
 	if wall == nil {
 		wall = time.Now
 	}
-	c := &Clocks{wall: wall, born: time.Now(), ok: make(chan struct{}), heard: make(map[ring.NodeID]sighting)}
+	c := &Clocks{wall: wall, born: time.Now(), ok: make(chan struct{}), heard: make(map[ring.NodeID]clockSample)}
 	c.base.Store(c.own(0))
 	return c
 }
 
-// Now is the agreed time.
+// Now returns the cluster time.
 func (c *Clocks) Now() time.Time {
 	return time.UnixMicro(c.base.Load() + time.Since(c.born).Microseconds())
 }
@@ -87,23 +86,22 @@ func (c *Clocks) isSure() bool {
 	return c.sure
 }
 
-// own is this node's wall clock less what has passed since born.
+// own returns this node's wall clock minus the time since born.
 func (c *Clocks) own(passed time.Duration) int64 { return c.wall().UnixMicro() - passed.Microseconds() }
 
-// tell is what this node tells a peer.
+// tell encodes the clock report for a ping reply.
 func (c *Clocks) tell() []byte {
 	agreed := uint64(0)
 	if c.isSure() {
 		agreed = uint64(max(c.Now().UnixMicro(), 1))
 	}
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, clockTold), uint64(max(c.wall().UnixMicro(), 0)))
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, clockReportSize), uint64(max(c.wall().UnixMicro(), 0)))
 	return binary.BigEndian.AppendUint64(b, agreed)
 }
 
-// hear takes what node told when it was asked at sent. A node of an earlier version
-// tells nothing.
+// hear records node's clock report, from a ping sent at sent. Older versions send none.
 func (c *Clocks) hear(node ring.NodeID, told []byte, sent time.Time) {
-	if len(told) < clockTold {
+	if len(told) < clockReportSize {
 		return
 	}
 	wall, agreed := int64(binary.BigEndian.Uint64(told)), int64(binary.BigEndian.Uint64(told[8:]))
@@ -113,7 +111,7 @@ func (c *Clocks) hear(node ring.NodeID, told []byte, sent time.Time) {
 	took, asked := time.Since(sent), sent.Sub(c.born)
 	half := (took / 2).Microseconds()
 	middle := asked.Microseconds() + half
-	seen := sighting{wall: wall - middle, within: half, at: asked + took}
+	seen := clockSample{wall: wall - middle, within: half, at: asked + took}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,16 +119,16 @@ func (c *Clocks) hear(node ring.NodeID, told []byte, sent time.Time) {
 		seen.wall, seen.within, seen.at = old.wall, old.within, old.at
 	}
 	if agreed > 0 {
-		apart := agreed - middle - c.base.Load() // by so much at least, whichever way took long
+		apart := agreed - middle - c.base.Load() // accurate to half the round trip
 		seen.agreed = max(apart-half, 0) + min(apart+half, 0)
 		seen.agreedAt = asked + took
 	}
 	c.heard[node] = seen
 }
 
-// better reports whether s still says more of a wall clock than what was seen of it
-// now. It does not if the two cannot both be right: then the clock was set.
-func (s *sighting) better(now *sighting) bool {
+// better reports whether s, allowing for drift, is more precise than the new sample. If the two
+// contradict each other, the clock was stepped and the new sample wins.
+func (s *clockSample) better(now *clockSample) bool {
 	within := s.within + (now.at-s.at).Microseconds()/clockDrift
 	return within < now.within && distance(s.wall, now.wall) <= within+now.within
 }
@@ -180,8 +178,7 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	}
 }
 
-// jump moves the agreed time. What the others said of it, compared with this node's,
-// says nothing any more. mu is held.
+// jump steps the cluster time, and discards the peers' offsets from the old one. mu is held.
 func (c *Clocks) jump(by int64) {
 	c.base.Add(by)
 	for node, s := range c.heard {
@@ -195,8 +192,7 @@ func (c *Clocks) becomeSure() {
 	close(c.ok)
 }
 
-// await returns when this node is sure of the time, when nobody is up who could tell it,
-// or at the limit.
+// await returns when this node is sure of the time, when no peer is up, or after clockWait.
 func (c *Clocks) await(ctx context.Context, anybodyUp func() bool) {
 	limit := time.NewTimer(clockWait)
 	defer limit.Stop()

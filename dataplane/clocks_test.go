@@ -252,7 +252,7 @@ func TestWhatATellingIsWorth(t *testing.T) {
 		if off := a.Offset(); (off - time.Hour).Abs() > time.Second {
 			t.Errorf("off by %v from a clock that was set", off)
 		}
-		for _, told := range [][]byte{nil, make([]byte, clockTold-1), slices.Repeat([]byte{255}, clockTold)} {
+		for _, told := range [][]byte{nil, make([]byte, clockReportSize-1), slices.Repeat([]byte{255}, clockReportSize)} {
 			was := a.heard["b"]
 			if a.hear("b", told, time.Now()); a.heard["b"] != was {
 				t.Errorf("%d bytes were believed", len(told))

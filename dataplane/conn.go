@@ -24,7 +24,7 @@ type conn struct {
 	from    ring.NodeID
 	handler Handler
 	epoch   func() uint64
-	clocks  *Clocks // tells peers that ping the time; nil for nobody
+	clocks  *Clocks // supplies the time for replies to a peer's pings; may be nil
 	check   uint32  // short form of this node's cluster id
 	log     *slog.Logger
 	out     *outbox
@@ -65,8 +65,8 @@ func (c *conn) serve(cancel context.CancelFunc) error {
 	return errors.Join(err, writeErr)
 }
 
-// Read notes that the other side was heard: a long request may take its time, as long as more of it
-// comes now and then.
+// Read records activity on the connection. A long request may take any time, as long as some
+// bytes arrive every readTimeout.
 func (c *conn) Read(p []byte) (int, error) {
 	if long := c.frames.Long(); long || c.timed {
 		var until time.Time
@@ -169,14 +169,13 @@ func (c *conn) charge(r *Request, underWay int64) bool {
 	return true
 }
 
-// Short requests are allocated several at a time: one that lives long keeps all of them, with
-// their bodies.
+// Short requests are allocated in groups. One that lives long pins its group, with the bodies.
 const (
 	spareRequests = 8
 	spareBody     = 512 // the longest body of a short one
 )
 
-// request is an empty one for a body of n bytes.
+// request allocates a Request for a body of n bytes.
 func (c *conn) request(n int) *Request {
 	if n > spareBody {
 		return new(Request)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxSuperseded   = 20                    // times that a blind command runs again because a replica holds something newer
-	hastySuperseded = 3                     // of these, without a pause
+	maxSuperseded   = 20                    // reruns of a blind command after a replica reports a newer stamp
+	immediateReruns = 3                     // how many of those reruns skip the backoff
 	farAway         = 50 * time.Millisecond // a replica that takes this long to answer counts as distant
 	maxRedirects    = 4                     // times that one slot's effect is sent again because the slot moved
 
@@ -21,7 +21,7 @@ const (
 	countFor = 20 * time.Millisecond
 )
 
-// slotState is how far a slot is with the effect of a write.
+// slotState is the progress of replicating a write's effect to one slot.
 //
 //	waiting → acked
 //	   └────→ failed → hinting → hinted
@@ -33,43 +33,43 @@ const (
 	waiting slotState = iota
 	acked
 	failed  // for good, without a hint
-	hinting // a fallback is to keep the effect
+	hinting // the effect is being stored as a hint
 	hinted
 )
 
-// write is one attempt at a command by its coordinator: this node's vnode runs it,
-// the other slots merge its effect, fallbacks keep the effect for slots that miss it.
-// It lives until every slot has settled, which may be after its caller was answered.
+// write is a coordinator's attempt at a command. The local vnode runs it, the other slots merge
+// its effect, and fallbacks store hints for slots that miss it. It lives until every slot has an
+// outcome, which may be after the caller was answered.
 type write struct {
 	o      *operation
 	r      *Router
 	ring   *ring.Ring
-	k, me  int // slots, and this node's among them
-	need   int // slots, or fallbacks too if sloppy
-	needPW int // slots
+	k, me  int // the number of slots, and this node's slot
+	need   int // W: acknowledgements required; fallbacks count if sloppy
+	needPW int // PW: acknowledgements required from primaries
 	part   ring.Partition
 	sloppy bool
-	fresh  wire.Header // of an effect, but for its slot
+	fresh  wire.Header // header template for the effect; Slot is set per replica
 	until  time.Time
 	req    wire.Request // the request to the local vnode, which owns it until it replies
 
 	mu         sync.Mutex // held for arithmetic only
 	effect     []byte     // nil until the command has run; immutable then
 	reply      []byte
-	written    wire.Written                  // the vnode's; may be nil
-	nodes      [ring.MaxReplicas]ring.NodeID // of the slots; one that moves meanwhile changes
+	written    wire.Written                  // set by the vnode, to retract the write; may be nil
+	nodes      [ring.MaxReplicas]ring.NodeID // the node of each slot; updated if the slot moves
 	state      [ring.MaxReplicas]slotState
-	keeper     [ring.MaxReplicas]ring.NodeID // the fallback for each slot, all distinct; empty for none or this node
+	hintNode   [ring.MaxReplicas]ring.NodeID // the fallback for each slot, all distinct; empty for none or this node
 	redirects  [ring.MaxReplicas]uint8
 	clockAhead bool                   // a replica's clock and this node's are too far apart
 	full       []byte                 // the message of a replica whose disk or queue is full
-	away       [ring.MaxReplicas]bool // slots whose nodes could not be reached, see comeback.go
+	away       [ring.MaxReplicas]bool // slots whose nodes could not be reached, see writeretry.go
 	waits      bool                   // waiting for those nodes to return
 	waited     bool
 	counting   *time.Timer
-	counted    bool // the answers that are still to come were waited for
-	closed     bool // the operation was concluded or goes on without this attempt
-	abandoned  bool // another attempt brings the effect everywhere: no hints for this one
+	counted    bool // countFor has passed
+	closed     bool // the operation has ended, or continues without this attempt
+	abandoned  bool // given up, usually for another attempt: store no hints
 }
 
 // write coordinates a command from slot me.
@@ -82,10 +82,10 @@ func (o *operation) write(me int) {
 	}
 	switch {
 	case w.needPW > k:
-		o.settle(wire.QuorumNotMet, tooMany("pw", w.needPW, k))
+		o.finish(wire.QuorumNotMet, tooMany("pw", w.needPW, k))
 		return
 	case w.need > k:
-		o.settle(wire.QuorumNotMet, tooMany("w", w.need, k))
+		o.finish(wire.QuorumNotMet, tooMany("w", w.need, k))
 		return
 	}
 	for i := range k {
@@ -101,7 +101,7 @@ func (o *operation) write(me int) {
 	w.req = wire.Request{
 		Op: wire.OpCommand, Service: o.service, Partition: uint16(o.part), Gen: w.fresh.Gen, Epoch: w.fresh.Epoch,
 		Flags: o.flags & wire.FlagHeld, Call: o.call, Deadline: o.deadline, Caller: o, Above: o.above, Replier: w,
-		Hasty: o.tries == 0 && k > 1 && o.candidate() >= 0, // in a second round nobody else was ready either
+		Hasty: o.tries == 0 && k > 1 && o.candidate() >= 0, // first round only: later, the other nodes were not ready either
 	}
 	if k > 1 {
 		w.req.Spreader = w
@@ -132,7 +132,7 @@ func (w *write) Spread(effect, reply []byte) {
 	}
 }
 
-// send brings the effect to slot i.
+// send sends the effect to slot i.
 func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 	done := func(f wire.Frame, err error) {
 		code, epoch, body := outcome(f, err)
@@ -142,7 +142,7 @@ func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 	w.r.peers.Send(node, h, w.effect, until, done)
 }
 
-// Reply takes the answer of this node's own vnode.
+// Reply handles the local vnode's reply.
 func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 	w.mu.Lock()
 	ran, closed := w.effect != nil, w.closed
@@ -152,7 +152,7 @@ func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 	case code == wire.OK && !ran:
 		w.closed = true // nothing to replicate, or nobody to replicate it to
 		w.mu.Unlock()
-		w.o.settle(wire.OK, body)
+		w.o.finish(wire.OK, body)
 	case code == wire.OK:
 		w.state[w.me] = acked
 		w.checkQuorum()
@@ -168,7 +168,7 @@ func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 	}
 }
 
-// replicated takes the answer of slot i's node to the effect.
+// replicated handles slot i's reply to the effect.
 func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
 	switch code {
 	case wire.OK:
@@ -221,7 +221,7 @@ func (w *write) checkQuorum() {
 	case met && (w.o.blind || w.state[w.me] == acked):
 		w.closed = true
 		w.mu.Unlock()
-		w.o.settle(wire.OK, w.reply)
+		w.o.finish(wire.OK, w.reply)
 	case lost && w.state[w.me] == acked && open > 0 && !w.counted:
 		if w.counting == nil {
 			w.counting = time.AfterFunc(countFor, w.countEnds)
@@ -236,14 +236,14 @@ func (w *write) checkQuorum() {
 		if ahead && w.written != nil {
 			w.written.Retract() // its future stamp would hide later writes
 		}
-		w.fallShort(w.notMet(got, spare), ahead, full)
+		w.quorumFailed(w.notMet(got, spare), ahead, full)
 	default:
 		w.mu.Unlock()
 	}
 }
 
-// count returns how many slots have the effect or may yet get it, and how many
-// fallbacks, if they count. A node counts once, whatever it keeps for others.
+// count returns the acknowledged and the pending slots (got, open), and for a sloppy write the
+// same for fallbacks (spare, spareOpen). No node counts twice.
 func (w *write) count() (got, open, spare, spareOpen int) {
 	for i := range w.k {
 		switch w.state[i] {
@@ -254,7 +254,7 @@ func (w *write) count() (got, open, spare, spareOpen int) {
 		case hinting:
 			spareOpen++
 		case hinted:
-			if w.keeper[i] != "" {
+			if w.hintNode[i] != "" {
 				spare++
 			}
 		}
@@ -280,21 +280,21 @@ func (w *write) notMet(got, spare int) []byte {
 	return notMet("w", got+spare, w.need, w.k)
 }
 
-// fallShort ends an attempt that missed its quorum. If replicas rejected this node's clock, a blind
+// quorumFailed ends an attempt that missed its quorum. If replicas rejected this node's clock, a blind
 // command goes to another coordinator. full is the message of a full replica, if any. The code is never
 // Overload, which would promise that nothing ran.
-func (w *write) fallShort(why []byte, clockAhead bool, full []byte) {
+func (w *write) quorumFailed(why []byte, clockAhead bool, full []byte) {
 	switch {
 	case clockAhead && w.o.blind:
 		w.o.ran = true
 		w.o.answered(w.r.self, wire.ClockAhead, uint64(w.ring.Epoch), why)
 		return
-	case w.o.Forsaken(): // this node has not waited for those that may be back: another one will
+	case w.o.Forsaken(): // this node did not wait for returning replicas; the next coordinator will
 		w.o.ran = true
 		w.o.endAbandoned()
 		return
 	}
-	w.o.settle(wire.QuorumNotMet, append(why, full...))
+	w.o.finish(wire.QuorumNotMet, append(why, full...))
 }
 
 // superseded handles a newer stamp at slot i. A blind command runs again above that stamp, here or, if i
@@ -306,15 +306,15 @@ func (w *write) superseded(i int, body []byte) {
 	case err != nil:
 		w.mark(i, failed)
 	case !w.o.blind && w.abandon(false):
-		w.o.settle(wire.QuorumNotMet, []byte("a replica holds a newer version, which this command has not seen: read it, and decide anew"))
+		w.o.finish(wire.QuorumNotMet, []byte("a replica holds a newer version, which this command has not seen: read it, and decide anew"))
 	case w.o.blind && w.abandon(true):
 		w.r.local.Observe(stamp)
-		w.o.above = max(w.o.above, stamp.Time) // also if that is further ahead than the clock may go
+		w.o.above = max(w.o.above, stamp.Time) // even if Observe rejected it as too far ahead
 		switch {
 		case w.o.nearer(i):
 			w.o.nearby, w.o.left = true, true
 			w.o.pass(i)
-		case w.o.superseded > hastySuperseded:
+		case w.o.superseded > immediateReruns:
 			w.o.again() // the key is contended: back off
 		default:
 			w.o.plan()
@@ -324,8 +324,8 @@ func (w *write) superseded(i int, body []byte) {
 	}
 }
 
-// abandon gives the operation up to another attempt; false if it is concluded, or
-// was superseded too often.
+// abandon closes this attempt, so that another may follow. It returns false if the attempt is
+// already closed, or the operation was superseded too often.
 func (w *write) abandon(superseded bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -340,13 +340,13 @@ func (w *write) abandon(superseded bool) bool {
 	return true
 }
 
-// moved deals with a slot whose node has another ring than the write was planned
-// with. Stale says that the quorum may miss those of newer plans: a blind command
-// is planned anew. Otherwise the effect has only to follow the slot.
+// moved handles a replica whose ring differs from the one the write was planned with. Stale
+// means that this quorum may not overlap those of newer rings, so a blind command is replanned.
+// Otherwise the effect is redirected to the slot's current node.
 func (w *write) moved(i int, node ring.NodeID, code wire.Code, epoch ring.Epoch) {
 	if code == wire.Stale && w.o.blind && w.abandon(false) {
 		w.o.lastCode, w.o.lastText = code, nil
-		w.o.hear(epoch, node)
+		w.o.noteEpoch(epoch, node)
 		w.o.again()
 		return
 	}
@@ -355,13 +355,13 @@ func (w *write) moved(i int, node ring.NodeID, code wire.Code, epoch ring.Epoch)
 	}
 }
 
-// redirect sends slot i's effect to the node that has the slot now. A replica set
-// that was rebuilt meanwhile does not count: its quorums may miss this write's.
+// redirect sends slot i's effect to the node that has the slot now. A replica set that was
+// rebuilt meanwhile does not count: its quorums may not overlap this write's.
 func (w *write) redirect(i int, node ring.NodeID, epoch ring.Epoch) {
 	until := w.hintDeadline()
 	w.r.catchUp(epoch, node, until)
 	if g := w.r.rings.Ring(); g.Epoch == w.ring.Epoch || w.redirects[i] > 0 {
-		w.r.sleep(wait(int(w.redirects[i])), until)
+		w.r.sleep(backoff(int(w.redirects[i])), until)
 	}
 	w.redirects[i]++
 	g := w.r.rings.Ring()
@@ -371,7 +371,7 @@ func (w *write) redirect(i int, node ring.NodeID, epoch ring.Epoch) {
 		w.mark(i, failed)
 		return
 	case w.redirects[i] > maxRedirects:
-		w.missed(i, true) // it has just been started, and does not know the ring yet
+		w.missed(i, true) // the node has just started, and does not know the ring yet
 		return
 	}
 	h := w.fresh
@@ -379,8 +379,8 @@ func (w *write) redirect(i int, node ring.NodeID, epoch ring.Epoch) {
 	w.send(i, now.Replicas[i].Node, h, until)
 }
 
-// follow notes that slot i is node's now; false if node has another of the slots,
-// and with it the effect, already.
+// follow records that slot i has moved to node. It returns false if node already has another
+// slot of this write, and so the effect.
 func (w *write) follow(i int, node ring.NodeID) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -402,44 +402,44 @@ func (w *write) missed(i int, away bool) {
 		w.mu.Unlock()
 		return
 	}
-	node, keeper := w.nodes[i], w.keeperFor(i)
-	w.state[i], w.keeper[i], w.away[i] = hinting, keeper, away
+	node, hintNode := w.nodes[i], w.hintNodeFor(i)
+	w.state[i], w.hintNode[i], w.away[i] = hinting, hintNode, away
 	w.mu.Unlock()
-	if keeper == "" {
-		w.keep(i, node)
+	if hintNode == "" {
+		w.hintLocally(i, node)
 	} else {
-		w.hint(i, node, keeper)
+		w.hint(i, node, hintNode)
 	}
 	// A strict quorum may be lost already.
 	w.mu.Lock()
 	w.checkQuorum()
 }
 
-// keeperFor is the fallback for slot i's node: one that keeps nothing of this write
-// yet, so that each hint may count. It is called with mu held.
-func (w *write) keeperFor(i int) ring.NodeID {
+// hintNodeFor picks the fallback for slot i: a node with no other copy of this write, so that
+// each hint can count towards the quorum. It is called with mu held.
+func (w *write) hintNodeFor(i int) ring.NodeID {
 	return fallbackFor(w.ring, w.part, w.k, w.nodes[i], func(n ring.NodeID) bool {
 		if w.slotOf(n) >= 0 {
 			return n != w.nodes[i] // a primary is never a fallback
 		}
-		return !slices.Contains(w.keeper[:w.k], n) && w.r.up(n)
+		return !slices.Contains(w.hintNode[:w.k], n) && w.r.up(n)
 	})
 }
 
-// hint sends the effect for node in slot i to keeper.
-func (w *write) hint(i int, node, keeper ring.NodeID) {
+// hint sends the effect for node in slot i to hintNode.
+func (w *write) hint(i int, node, hintNode ring.NodeID) {
 	h := w.fresh
 	h.Slot, h.Flags = uint8(i), wire.FlagFallback
 	if w.sloppy {
 		h.Flags |= wire.FlagCounts
 	}
 	body := appendHint(nil, node, w.effect)
-	done := w.o.traced(&h, keeper, func(f wire.Frame, err error) {
+	done := w.o.traced(&h, hintNode, func(f wire.Frame, err error) {
 		if code, _, _ := outcome(f, err); code != wire.OK {
-			w.keep(i, node)
+			w.hintLocally(i, node)
 			return
 		}
-		w.hintEnds(i, hinted, keeper)
+		w.hintEnds(i, hinted, hintNode)
 	})
-	w.r.peers.Send(keeper, h, body, w.hintDeadline(), done)
+	w.r.peers.Send(hintNode, h, body, w.hintDeadline(), done)
 }

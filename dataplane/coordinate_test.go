@@ -254,7 +254,7 @@ func TestSupersededForEver(t *testing.T) {
 		_, err := c.command("a", "put mine")
 		wantCode(t, err, wire.QuorumNotMet, "w=2 not met")
 		for id, x := range c.nodes { // who has tried for a while leaves it to another one
-			if n := x.local.runs; n > 1+maxSuperseded || id == "a" && n <= hastySuperseded {
+			if n := x.local.runs; n > 1+maxSuperseded || id == "a" && n <= immediateReruns {
 				t.Errorf("ran %d times at %s", n, id)
 			}
 		}

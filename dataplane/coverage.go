@@ -17,8 +17,7 @@ const (
 	defaultParallel = 8
 	coverTries      = 12 // attempts at one partition without a single new key
 
-	// hintsWait is how long a node may take to say which hints it keeps: longer than a
-	// hung one is taken for up.
+	// hintsWait is the timeout for listing a node's hint stores. It exceeds the time to detect a hung node.
 	hintsWait = time.Second
 )
 
@@ -38,9 +37,9 @@ type CoverItem struct {
 
 // CoverResult says what a coverage query has seen.
 type CoverResult struct {
-	Complete bool             // every partition was read to its end, with what fallbacks have acknowledged
+	Complete bool             // every partition was read to its end, including hints that counted for a quorum
 	Missing  []ring.Partition // the others, in order; some of their items may have been emitted
-	Reduced  bool             // fewer slots were read than meet every acknowledged write
+	Reduced  bool             // too few slots were read to see every acknowledged write
 }
 
 // coverage is one coverage query. Each partition is read by one of its goroutines,
@@ -52,10 +51,10 @@ type coverage struct {
 	n       int
 	r1      wire.Quorum
 	body    []byte
-	fold    bool                                                  // the vnodes' records are asked for, not what their service makes of them
+	fold    bool                                                  // read raw records, not the service's items
 	merge   func(body []byte, a, b *wire.Item) (wire.Item, error) // nil: the newest wins
-	hints   map[ring.Partition][]coverPart                        // kept when the query began
-	silent  []ring.NodeID                                         // did not say what they keep
+	hints   map[ring.Partition][]coverPart                        // the hint stores when the query began
+	silent  []ring.NodeID                                         // nodes that did not list their hint stores
 
 	turn chan struct{} // semaphore of one around emit; a slow emit slows the query
 	emit func(CoverItem) error
@@ -63,7 +62,7 @@ type coverage struct {
 	mu       sync.Mutex // held for a few instructions
 	failed   error      // of emit, or of merge
 	missing  []ring.Partition
-	patience time.Time // until then nodes that are down may yet come up; zero before the first was missed
+	patience time.Time // wait for down nodes until then; zero until the first wait
 }
 
 // Cover asks every partition of a service for its part of the answer to body, and
@@ -88,7 +87,7 @@ func (r *Router) Cover(ctx context.Context, service string, body []byte, opts Co
 	return r.cover(ctx, id, info, body, opts, emit)
 }
 
-// beginCover counts a coverage query, or refuses it: r.covers is one less when it ends.
+// beginCover admits a coverage query, or refuses it. The caller decrements r.covers when it ends.
 func (r *Router) beginCover() error {
 	if r.covers.Add(1) > maxCovers {
 		r.covers.Add(-1)
@@ -136,8 +135,8 @@ func (r *Router) cover(ctx context.Context, id uint32, info wire.ServiceInfo, bo
 	return res, nil
 }
 
-// partition reads p to its end, with as many attempts as it takes while they bring
-// something new. If it cannot be had whole, what there is of it comes all the same.
+// partition reads p to its end, retrying while attempts make progress. If that fails, it emits
+// what can be read and marks p missing.
 func (c *coverage) partition(ctx context.Context, p ring.Partition) {
 	read := coverRead{c: c, p: p, hints: c.hints[p]}
 	read.lacks(c.silent...)
@@ -158,15 +157,14 @@ func (c *coverage) partition(ctx context.Context, p ring.Partition) {
 			c.r.log.Debug("partition not covered", "partition", p, "err", err)
 			break
 		}
-		read.settle(ctx, err, tries)
+		read.prepareRetry(ctx, err, tries)
 	}
 	c.mu.Lock()
 	c.missing = append(c.missing, p)
 	c.mu.Unlock()
 }
 
-// patient reports whether nodes that are down are still waited for: one that has just
-// come, or come back, may not have been noticed yet.
+// patient reports whether to keep waiting for down nodes, which may have joined or returned unnoticed.
 func (c *coverage) patient() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,9 +8,9 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// hintStores asks every node that is up which hints of a service it keeps. What one that is
-// silent keeps cannot be read: with one replica it is its owner's part to refuse then; with
-// several, only writes that fallbacks counted for may be missed, see Counted.
+// hintStores asks every live node for its hint stores of a service. Those of silent nodes cannot
+// be read. With one replica, the owner must then refuse the query. With several, only writes
+// whose quorum counted a fallback can be missed; see RouterConfig.Counted.
 func (r *Router) hintStores(ctx context.Context, service uint32) (found map[ring.Partition][]coverPart, silent []ring.NodeID) {
 	until := time.Now().Add(hintsWait)
 	if end, ok := ctx.Deadline(); ok && end.Before(until) {

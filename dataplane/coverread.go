@@ -38,11 +38,11 @@ type coverRead struct {
 // errTooFew says that fewer slots are up and readable than must be read.
 var errTooFew = errors.New("too few slots can be read")
 
-// errReplaced says that replicas that have failed lack for as many slots as must be read.
-var errReplaced = errors.New("too few slots have not failed")
+// errTooManyFailed says that enough slots are up, but too many of them have failed in this query.
+var errTooManyFailed = errors.New("too few slots have not failed")
 
-// attempt reads on from where the last attempt stopped, with the newest ring; with
-// fewer slots than must be only if partly says so, and that is an error still.
+// attempt resumes reading with the newest ring. If too few slots are available it returns an
+// error, after reading those that are if partly is set.
 func (a *coverRead) attempt(ctx context.Context, partly bool) error {
 	g := a.c.r.rings.Ring()
 	if a.ring != nil && g.Gen(a.p) != a.ring.Gen(a.p) {
@@ -72,7 +72,7 @@ func (a *coverRead) choose(slots []ring.Replica, need int) error {
 	}
 	k := len(slots)
 	start := int(a.p) % max(k, 1)
-	if me := placeOf(slots, r.self); me >= 0 {
+	if me := slotIndex(slots, r.self); me >= 0 {
 		start = me
 	}
 	up, got := 0, 0
@@ -93,12 +93,12 @@ func (a *coverRead) choose(slots []ring.Replica, need int) error {
 	case up < need:
 		return errTooFew
 	case got < need:
-		return errReplaced
+		return errTooManyFailed
 	}
 	return nil
 }
 
-// read merges what the parts hold behind a.at.
+// read merges the parts' items after a.at.
 func (a *coverRead) read(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -140,15 +140,15 @@ func (a *coverRead) open(ctx context.Context, part coverPart, call wire.CoverCal
 	return a.c.r.newRemoteSource(ctx, part.node, &call)
 }
 
-// lacks notes that the hints that nodes keep are not read.
+// lacks marks the read incomplete if any of nodes may hold hints that counted for a quorum.
 func (a *coverRead) lacks(nodes ...ring.NodeID) {
 	for _, node := range nodes {
 		a.lacking = a.lacking || a.c.r.counted(node, a.c.service, a.p)
 	}
 }
 
-// settle learns from a failed attempt, and waits a little unless there is a newer ring.
-func (a *coverRead) settle(ctx context.Context, err error, tries int) {
+// prepareRetry records which part failed, and backs off unless there is a newer ring.
+func (a *coverRead) prepareRetry(ctx context.Context, err error, tries int) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -169,18 +169,18 @@ func (a *coverRead) settle(ctx context.Context, err error, tries int) {
 		}
 		r.log.Debug("coverage replica failed", "peer", part.node, "for", part.hintsFor, "partition", a.p, "err", e.err)
 	}
-	if err == errReplaced {
+	if err == errTooManyFailed {
 		a.bad = slices.DeleteFunc(a.bad, func(p coverPart) bool { return p.hintsFor == "" })
 	}
 	if len(a.hints) > 0 {
 		found, silent := r.hintStores(ctx, a.c.service)
-		a.hints = found[a.p] // those that have gone are with their owners now
+		a.hints = found[a.p] // stores that are gone were handed to their owners
 		a.lacks(silent...)
 	}
 	if r.rings.Ring().Epoch != a.ring.Epoch && tries == 0 {
 		return
 	}
-	pause := time.NewTimer(wait(tries))
+	pause := time.NewTimer(backoff(tries))
 	defer pause.Stop()
 	select {
 	case <-pause.C:

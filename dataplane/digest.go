@@ -16,7 +16,7 @@ import (
 //	body of an OpRead with FlagDigest: xxHash64 u64 | length u32 | call
 //	answer, if it is OK: empty if the digest matches; else 1 u8 | reply
 const (
-	digestFrom = 1 << 10 // bytes of the shortest reply for which that is worth a digest at both ends
+	digestFrom = 1 << 10 // the shortest reply, in bytes, that is worth hashing at both ends
 	digestSize = 12
 	digestElse = 1
 )
@@ -26,16 +26,16 @@ func appendDigest(dst, reply []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(len(reply)))
 }
 
-// own is this node's reply to a read, if it is long, and its digest. That is made before anybody
-// else has the reply, who may change it.
+// own is this node's long reply to a read, and its digest. The digest is computed before the
+// reply is passed to code that may change it.
 type own struct {
 	reply  []byte
 	digest []byte
 }
 
-// compared has node say only whether it has the same as this node, if that is long, and makes
-// the whole reply of its answer: done gets that.
-func (q *read) compared(node ring.NodeID, h *wire.Header, body []byte, done func(wire.Frame, error)) ([]byte, func(wire.Frame, error)) {
+// withDigest turns a read of node into a digest read, if the local reply is long. It wraps done,
+// which still receives the full reply.
+func (q *read) withDigest(node ring.NodeID, h *wire.Header, body []byte, done func(wire.Frame, error)) ([]byte, func(wire.Frame, error)) {
 	q.mu.Lock()
 	own := q.own
 	q.mu.Unlock()
@@ -57,7 +57,7 @@ func (q *read) compared(node ring.NodeID, h *wire.Header, body []byte, done func
 	}
 }
 
-// comparer answers a question that came with a digest.
+// comparer replies to a digest read.
 type comparer struct {
 	to     wire.Replier
 	digest [digestSize]byte
@@ -83,7 +83,7 @@ func (c *comparer) Reply(code wire.Code, epoch uint64, body []byte) {
 	c.to.Reply(code, epoch, body)
 }
 
-// Digests reports whether node, as it is connected now, answers questions that come with a digest.
+// Digests reports whether the current connection to node supports digest reads.
 func (p *Peers) Digests(node ring.NodeID) bool {
 	x := p.peer(node)
 	x.mu.Lock()

@@ -37,9 +37,9 @@ func fallbackFor(g *ring.Ring, p ring.Partition, k int, node ring.NodeID, up fun
 	return ""
 }
 
-// askFallback passes an operation on one replica to the node that stands in for
-// the owner; false if none may. A command that reads what it replaces needs what
-// only the owner knows.
+// askFallback forwards an operation of a single-replica service to the owner's fallback. It
+// returns false if there is none or that is not allowed, as for a command that is not blind: it
+// needs the owner's data.
 func (o *operation) askFallback() bool {
 	if o.info.N != 1 || o.stoodIn || o.noHop() || !o.repeatable() || o.call.Flags&wire.CallStrict != 0 {
 		return false
@@ -60,16 +60,16 @@ func (o *operation) askFallback() bool {
 	return true
 }
 
-// standInAsked handles an operation sent to this node as the owner's fallback.
-func (o *operation) standInAsked() {
+// serveAsFallback handles an operation sent to this node as the owner's fallback.
+func (o *operation) serveAsFallback() {
 	owner := ring.NodeID(o.call.For)
 	switch {
 	case o.slots[0].Node != owner && o.epoch > o.ring.Epoch:
 		o.decline(-1)
 	case o.slots[0].Node != owner || o.info.N != 1:
-		o.settle(wire.Moved, message("node %s does not own partition %d alone", owner, o.part))
+		o.finish(wire.Moved, message("node %s does not own partition %d alone", owner, o.part))
 	case owner == o.r.self || o.r.up(owner):
-		o.settle(wire.OwnerUp, message("node %s can be reached from its fallback", owner))
+		o.finish(wire.OwnerUp, message("node %s can be reached from its fallback", owner))
 	default:
 		o.standIn(o.call)
 	}
@@ -83,7 +83,7 @@ func (o *operation) standIn(call wire.Call) {
 		Call: call, For: call.For, Deadline: o.deadline, Caller: o,
 		Replier: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
 			if o.noHop() {
-				o.settle(code, body)
+				o.finish(code, body)
 				return
 			}
 			o.answered(o.r.self, code, epoch, body)

@@ -8,15 +8,14 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Fold reads the records of one partition of a service as they are, and not what the
-// service makes of them, and calls emit with each in key order: those of enough replicas
-// to meet every write that was acknowledged before, and of hints, merged as replicas
-// merge them, tombstones left out. Each replica's are those of one moment, so that what
-// one command has written is there as a whole or not at all. body says which are asked for;
-// it is package vnodes' own. An item is valid only during the call.
+// Fold calls emit, in key order, with the raw records of one partition of a service. It reads
+// hints and enough replicas to see every write acknowledged before, merges them as replicas do,
+// and omits tombstones. Each replica is read from a snapshot, so a command's writes appear
+// entirely or not at all. body selects the records, in a format private to the vnode host. An
+// item is valid only during the call.
 //
-// An attempt that fails is followed by another one, with other replicas, only before the first
-// item: what comes of two attempts is not of one moment. The error is emit's, ctx's, or a *wire.Error.
+// A failed attempt is retried on other replicas only before the first item, because two attempts
+// would mix snapshots. The error is emit's, ctx's, or a *wire.Error.
 func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, body []byte, emit func(*wire.Item) error) error {
 	id := wire.ServiceID(service)
 	info, ok := r.local.Service(id)
@@ -56,17 +55,17 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 	return wire.Errorf(wire.Unavailable, "partition %d of service %s: %v", p, service, err)
 }
 
-// errConflict says that what was asked for is not there any more: no other replica helps.
+// errConflict says that the requested data no longer exists, so no other replica is tried.
 var errConflict error = &wire.Error{Code: wire.Conflict}
 
-// fold is what partition is to a coverage query.
+// fold reads the partition for Fold, retrying only before the first item.
 func (a *coverRead) fold(ctx context.Context) error {
 	for tries := 0; ; tries++ {
 		err := a.attempt(ctx, false)
 		if err == nil || a.items > 0 || ctx.Err() != nil || tries == coverTries || err == errTooFew && !a.c.patient() || errors.Is(err, errConflict) {
 			return err
 		}
-		a.settle(ctx, err, tries)
+		a.prepareRetry(ctx, err, tries)
 	}
 }
 

@@ -46,17 +46,16 @@ type GossipConfig struct {
 	Budget    *memory.Budget // of messages that arrive by TCP; no limit if nil
 	Logger    *slog.Logger   // slog.Default() if nil
 
-	// Known reports whether node is a member; others are ignored. It must neither block
-	// nor call the Gossip. Everybody is known if nil.
+	// Known reports whether node is a member; others are ignored. It must neither block nor call the
+	// Gossip. If nil, all nodes are members.
 	Known func(ring.NodeID) bool
 	// Seeds lists where members gossip, "node id/host:port". Those that are not
 	// alive are tried again every 15 s: gossip gives up on the dead, and after a mass
 	// restart may not notice that a node is back. May be nil.
 	Seeds func() []string
-	// OnNode is told that a node came, changed or went; its Introduction has no
-	// cluster and no epoch. OnEpoch is told of a higher epoch than any before, and
-	// who has it. Both run on one goroutine of the Gossip, in order; changes that
-	// follow one another quickly may be told as one.
+	// OnNode is called when a node joins, changes or leaves; its Introduction has no cluster and no
+	// epoch. OnEpoch is called with each new highest epoch and the node that has it. Both run in
+	// order on one goroutine of the Gossip. Rapid changes may be coalesced.
 	OnNode  func(n wire.Introduction, alive bool)
 	OnEpoch func(from ring.NodeID, epoch uint64)
 }
@@ -110,7 +109,7 @@ type Gossip struct {
 	closed bool
 }
 
-// OpenGossip listens and speaks to nobody yet; see Join.
+// OpenGossip starts listening. It contacts no node yet; see Join.
 func OpenGossip(cfg GossipConfig) (*Gossip, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -153,7 +152,7 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 	if cfg.Profile == ProfileLocal {
 		c = memberlist.DefaultLocalConfig()
 		c.ProbeInterval = 500 * time.Millisecond
-		c.SuspicionMaxTimeoutMult = 2 // of three nodes, one may be left that cannot be confirmed
+		c.SuspicionMaxTimeoutMult = 2 // with three nodes, there may be none to confirm a suspicion
 	}
 	host, port, err := resolveHostPort(cfg.Bind)
 	if err != nil {
@@ -169,13 +168,13 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 	c.DeadNodeReclaimTime = 30 * time.Second
 	c.MsgpackUseNewTimeFormat = true
 	c.Logger = memberlistLogger(cfg.Logger, d.tally.told)
-	// There is no merge delegate: it could only refuse a whole exchange, with all
-	// the members in it, for one node that is unknown here, perhaps not for long.
+	// There is no merge delegate: it could only reject a whole state exchange because of one node
+	// that may just not be known here yet.
 	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
 	return c, nil
 }
 
-// resolveHostPort makes of host:port what memberlist wants: an IP address.
+// resolveHostPort resolves host:port to the IP address and port that memberlist needs.
 func resolveHostPort(addr string) (host string, port int, err error) {
 	a, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
@@ -187,9 +186,8 @@ func resolveHostPort(addr string) (host string, port int, err error) {
 	return a.IP.String(), a.Port, nil
 }
 
-// Join exchanges what is known with the nodes at addrs, "node id/host:port" or
-// host:port, and returns how many answered. It blocks. That nobody answers does
-// not mean that there is nobody.
+// Join exchanges state with the nodes at addrs, "node id/host:port" or host:port, and returns
+// how many answered. It blocks. Zero does not prove that no other node exists.
 func (g *Gossip) Join(addrs []string) (int, error) {
 	named := make([]string, len(addrs))
 	for i, a := range addrs {
@@ -234,8 +232,7 @@ func (g *Gossip) rejoin(ctx context.Context) {
 // and does nothing if a higher epoch has been heard of.
 func (g *Gossip) AnnounceEpoch(epoch uint64) { g.delegate.announce(g.cfg.Identity.NodeID, epoch) }
 
-// Update tells the others what is new of this node. It blocks until they are
-// being told, 2 s at most.
+// Update broadcasts this node's new introduction. It waits up to 2 s for the broadcast.
 func (g *Gossip) Update(self wire.Introduction) error {
 	if err := g.delegate.setSelf(self); err != nil {
 		return err
@@ -249,8 +246,8 @@ func (g *Gossip) Update(self wire.Introduction) error {
 // Addr is where it listens, with the port that it really took.
 func (g *Gossip) Addr() string { return g.addr }
 
-// Leave tells the others that this node goes, so that they need not find out;
-// it waits for that at most for timeout. Close must follow.
+// Leave announces this node's departure, so that the others need not detect it, and waits up to
+// timeout for the broadcast. Close must follow.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -278,9 +275,9 @@ func (g *Gossip) Close() error {
 	return err
 }
 
-// gossipMeta is what travels of an Introduction: neither the cluster nor the
-// address of gossip, which memberlist knows, nor the epoch, which changes too often and
-// has the generation in it.
+// gossipMeta encodes an Introduction as node metadata. It omits the cluster and the gossip
+// address, which memberlist knows, the epoch, which changes too often, and the generation, which
+// the epoch contains.
 func gossipMeta(n wire.Introduction) ([]byte, error) {
 	n.ClusterID, n.GossipAddr, n.Epoch, n.Generation = "", "", 0, wire.Generation{}
 	meta, err := json.Marshal(n)

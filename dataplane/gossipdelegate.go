@@ -14,21 +14,21 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// delegate is what memberlist calls, on goroutines and under locks of its own:
-// nothing here blocks or calls memberlist back. What the Gossip's owner must hear
-// waits as one value for each node, the latest, so that nothing is lost and nothing piles up.
+// delegate implements memberlist's callbacks. They run under memberlist's locks, so they must
+// not block or call it back. Events for the Gossip's owner are coalesced to the latest per node,
+// which bounds them without losing the current state.
 type delegate struct {
 	cfg        *GossipConfig
 	meta       atomic.Pointer[[]byte]
 	alive      atomic.Int64 // nodes, this one included
 	broadcasts memberlist.TransmitLimitedQueue
-	more       chan struct{} // of one: there is something to tell
+	more       chan struct{} // capacity 1: events are pending
 	tally      gossipTally
 
 	mu    sync.Mutex // held for a few instructions
 	nodes map[ring.NodeID]nodeNews
 	epoch epochNews // the highest heard of or announced
-	told  uint64    // the last one that OnEpoch was told
+	told  uint64    // the last epoch handled by tell
 }
 
 // nodeNews is the latest that is known of a node.
@@ -137,7 +137,7 @@ func (d *delegate) heardNode(n *memberlist.Node, alive bool) {
 	d.wake()
 }
 
-// heardEpoch passes on, and tells, a higher epoch that a member has.
+// heardEpoch rebroadcasts and reports a member's epoch, if it is a new highest.
 func (d *delegate) heardEpoch(b []byte) {
 	if e, ok := parseEpoch(b); ok && d.cfg.Known(e.node) {
 		d.announce(e.node, e.epoch)
@@ -209,11 +209,11 @@ type epochBroadcast []byte
 // Name, Invalidates, Message and Finished implement memberlist.NamedBroadcast.
 func (b epochBroadcast) Name() string { return "epoch" }
 
-// Invalidates is not asked for a named broadcast: one of the same name gives way.
+// Invalidates is not called for a named broadcast, which replaces the one of the same name.
 func (b epochBroadcast) Invalidates(memberlist.Broadcast) bool { return true }
 
-// Message is what travels.
+// Message returns the payload.
 func (b epochBroadcast) Message() []byte { return b }
 
-// Finished is of no interest.
+// Finished does nothing.
 func (b epochBroadcast) Finished() {}

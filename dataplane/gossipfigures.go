@@ -12,25 +12,25 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
-// GossipFigures tell how gossip does on this node. They are counted here and not by go-metrics, to
-// which memberlist reports: that has one place for the whole process, in which there may be several nodes.
+// GossipFigures are this node's gossip statistics. They are counted here because go-metrics, to
+// which memberlist reports, is global and a process may run several nodes.
 type GossipFigures struct {
 	Alive  int // nodes taken for alive, this one included
-	Health int // 0: this node keeps up; the more, the later it is with what it should answer
-	Queued int // news of the ring that are still to be spread
+	Health int // memberlist's health score: 0 is healthy, higher means slower to respond
+	Queued int // epoch broadcasts still to be sent
 
 	Gone       uint64               // nodes that left or were taken for dead
-	Failed     uint64               // probes that nobody has answered, by no way: the node is suspected
+	Failed     uint64               // probes with no direct or indirect answer: the node becomes suspect
 	TCPOnly    uint64               // probes that were answered by TCP, and not by UDP
 	Suspected  uint64               // times that others suspected this node, or took it for dead
-	Exchanges  uint64               // of all that is known, with another node
-	Probes     [MeterBuckets]uint64 // probes answered at once, by time: see BucketLimit
-	ProbesTook float64              // seconds, together
+	Exchanges  uint64               // full state exchanges with another node
+	Probes     [MeterBuckets]uint64 // histogram of directly answered probes; see BucketLimit
+	ProbesTook float64              // their total time, in seconds
 
 	PacketsIn, PacketsOut, BytesIn, BytesOut uint64 // of UDP
 }
 
-// gossipTally counts what makes GossipFigures.
+// gossipTally holds the counters behind GossipFigures.
 type gossipTally struct {
 	gone, failed, tcpOnly, suspected, exchanges atomic.Uint64
 	probes                                      [MeterBuckets]atomic.Uint64
@@ -38,7 +38,7 @@ type gossipTally struct {
 	packetsIn, packetsOut, bytesIn, bytesOut    atomic.Uint64
 }
 
-// Figures tell how gossip does on this node.
+// Figures returns this node's gossip statistics.
 func (g *Gossip) Figures() GossipFigures {
 	c := &g.delegate.tally
 	x := GossipFigures{
@@ -53,7 +53,7 @@ func (g *Gossip) Figures() GossipFigures {
 	return x
 }
 
-// told counts what memberlist only writes in its log. TestGossipOfThree would notice other words.
+// told counts events that memberlist only logs. TestGossipOfThree detects a change of wording.
 func (c *gossipTally) told(text string) {
 	switch {
 	case strings.HasSuffix(text, "has failed, no acks received"):
@@ -86,9 +86,9 @@ type countedTransport struct {
 	closing, done chan struct{} // closed by Shutdown, before and after the listeners end
 }
 
-// listenGossip listens as c says. If it has no port, it gets the one that was taken.
+// listenGossip opens the listeners of c. If c has no port, it stores the chosen one there.
 func listenGossip(c *memberlist.Config, tally *gossipTally, budget *memory.Budget) (*countedTransport, error) {
-	tries, rest := 5, 10*time.Millisecond // a child that is just being started may hold the port, which this process has kept free
+	tries, rest := 5, 10*time.Millisecond // a child process between fork and exec may still hold the port
 	if c.BindPort == 0 {
 		tries, rest = 10, 0 // a port that is free for TCP may be taken for UDP
 	}
@@ -149,8 +149,8 @@ func (t *countedTransport) WriteTo(b []byte, to string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: to})
 }
 
-// Shutdown implements memberlist.Transport. The listeners end only if their packets are taken; from
-// now on by nobody else.
+// Shutdown implements memberlist.Transport. The listeners exit only if their packets are
+// received, so count discards them meanwhile.
 func (t *countedTransport) Shutdown() error {
 	t.once.Do(func() { close(t.closing) })
 	err := t.NetTransport.Shutdown()

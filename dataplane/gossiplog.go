@@ -19,9 +19,8 @@ func memberlistLogger(l *slog.Logger, told func(text string)) *log.Logger {
 	return log.New(&logBridge{log: l, told: told, limit: rate.NewLimiter(gossipLogRate, 5*gossipLogRate)}, "", 0)
 }
 
-// logBridge writes lines such as "[WARN] memberlist: text" to an slog.Logger, one
-// level lower than they claim: gossip is a hint, and what it complains of heals or
-// is told by others.
+// logBridge writes lines such as "[WARN] memberlist: text" to an slog.Logger, one level lower
+// than they claim: gossip is a hint, and its problems are transient or reported elsewhere.
 type logBridge struct {
 	log   *slog.Logger
 	told  func(text string)

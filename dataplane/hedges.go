@@ -8,13 +8,13 @@ import (
 // hedgeSlack is how much later than hedgeAfter a read may be hedged.
 const hedgeSlack = 2 * time.Millisecond
 
-// hedges is the clock of all reads that wait for replicas: one timer for all instead of
-// one for each, since nearly all are answered long before. A read stays here until its
-// time has come, answered or not. Its methods may be called from any goroutine.
+// hedges schedules hedged reads. All share one timer, since nearly all are answered long before
+// they are due. A read stays queued until it is due, answered or not. It is safe for concurrent
+// use.
 type hedges struct {
 	mu    sync.Mutex // held for a few instructions
 	reads []hedged   // in the order of their times
-	first int        // of reads: those before it are done with
+	first int        // index of the first read still queued
 	timer *time.Timer
 	armed bool
 }
@@ -56,7 +56,8 @@ func (h *hedges) fire() {
 	}
 }
 
-// next takes a read whose time has come; nil if there is none, and the timer is set then.
+// next dequeues a read that is due. If none is, it sets the timer for the next one, if any, and
+// returns nil.
 func (h *hedges) next(now time.Time) *read {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -75,7 +76,7 @@ func (h *hedges) next(now time.Time) *read {
 	return x.q
 }
 
-// tidy gives back the room of those that are done with. mu is held.
+// tidy compacts the queue. mu is held.
 func (h *hedges) tidy() {
 	if h.first < len(h.reads)/2 {
 		return

@@ -52,8 +52,7 @@ func speaks(h *wire.Hello) bool {
 	return h.Versions[0] <= wire.Version && wire.Version <= h.Versions[1]
 }
 
-// check is what a server asks of a caller's hello; nil lets it in. member says
-// which nodes may connect.
+// check validates a caller's hello, and returns nil to accept it. member says which nodes may connect.
 func (id Identity) check(conn byte, h *wire.Hello, member func(ring.NodeID) bool) *wire.Error {
 	switch {
 	case !speaks(h):
@@ -118,11 +117,11 @@ func exchangeHello(ctx context.Context, c net.Conn, conn byte, say wire.Hello) (
 		return wire.Hello{}, wire.Errorf(wire.WrongNode, "reached node %q instead of %q", answer.NodeID, say.Expect)
 	case say.ClusterID != "" && answer.ClusterID != say.ClusterID:
 		return wire.Hello{}, wire.Errorf(wire.WrongCluster, "reached a node of cluster %q", answer.ClusterID)
-	case conn != wire.ConnStrange && conn != wire.ConnClient && answer.Generation != say.Generation: // it does not know of generations, or it would have refused
+	case conn != wire.ConnStrange && conn != wire.ConnClient && answer.Generation != say.Generation: // an older version, which does not check generations
 		return wire.Hello{}, wire.Errorf(wire.WrongCluster, "reached a node of generation %v, this one is of %v", answer.Generation, say.Generation)
 	}
 	if !stop() {
-		return wire.Hello{}, context.Cause(ctx) // the deadline may already be spoilt
+		return wire.Hello{}, context.Cause(ctx) // the AfterFunc may have expired c's deadline
 	}
 	return answer, nil
 }

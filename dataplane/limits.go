@@ -10,25 +10,25 @@ const (
 	maxCoverParts     = 1024      // parts of others' coverage queries, each on a connection of its own
 )
 
-// Bounds of one connection, whichever side of it this node is on. Those of a
-// peer's connection are for all that a whole node has under way with another.
+// Bounds of one connection, inbound or outbound. Those of peers are higher, because one
+// connection carries all of a node's requests to another.
 const (
-	maxHello        = 4 << 10 // bytes of a hello's body
-	maxStrangerBody = 1 << 20 // bytes of a request of a node that is no member
+	maxHello         = 4 << 10 // bytes of a hello's body
+	maxNonMemberBody = 1 << 20 // bytes of a request of a node that is no member
 
 	maxQueued           = 16 << 20  // bytes that wait to be written; one frame may go past it
-	maxLinger           = 64 << 10  // of the same: no frame lingers behind so many
-	maxFlush            = 512 << 10 // of the same, that who lets go of the cork writes himself
-	maxChunksQueued     = 256 << 10 // of the same, when a chunk of a long answer is to be added
-	maxPeerQueued       = 64 << 20  // of the same, to or from a peer
+	maxLinger           = 64 << 10  // queued bytes from which frames no longer linger
+	maxFlush            = 512 << 10 // queued bytes that the goroutine releasing the cork writes itself
+	maxChunksQueued     = 256 << 10 // queued bytes at which the next chunk of a long answer waits
+	maxPeerQueued       = 64 << 20  // maxQueued for a peer
 	maxRequestBytes     = 64 << 20  // bytes of the requests under way on an accepted connection
-	maxPeerRequestBytes = 256 << 20 // of the same, from a peer
+	maxPeerRequestBytes = 256 << 20 // maxRequestBytes for a peer
 	longAnswers         = 4         // times maxQueued: past it an answer longer than shortAnswer is dropped
 	shortAnswer         = 4 << 10
 
 	keepBuffer = 1 << 20 // a longer write buffer is given back after use
 	readBuffer = 64 << 10
-	writePiece = 128 << 10 // of a long batch, is given to the kernel at once
+	writePiece = 128 << 10 // bytes of a long batch per write call
 
 	defaultMaxConns        = 4096
 	defaultMaxInFlight     = 1024
@@ -39,21 +39,20 @@ const (
 const (
 	defaultHelloTimeout = 5 * time.Second
 	defaultDialTimeout  = time.Second
-	strangerTimeout     = 10 * time.Second     // of CallStranger, unless its context says less
+	nonMemberTimeout    = 10 * time.Second     // of CallStranger, unless its context says less
 	readTimeout         = 30 * time.Second     // for the next bytes of a long request that has begun
 	writeTimeout        = 30 * time.Second     // for one write: then the other side has stopped reading
-	writeWaited         = 5 * time.Millisecond // for one write: then it waited for the other side to read
+	writeWaited         = 5 * time.Millisecond // a slower write was blocked until the other side read
 
 	tendEvery  = 50 * time.Millisecond  // how late a deadline or a hung peer may be noticed
 	redialWait = 250 * time.Millisecond // between two attempts to reach a peer that is not up
-	pingAfter  = 250 * time.Millisecond // of silence: the peer is asked for a sign of life
-	hungAfter  = 900 * time.Millisecond // of the same, if it was asked that long ago: the connection is given up
+	pingAfter  = 250 * time.Millisecond // silence after which a peer is pinged
+	hungAfter  = 900 * time.Millisecond // silence, despite a ping, after which the connection is closed
 )
 
-// What a node asks of peers of which nobody wants anything, however many there are: so what
-// an idle cluster says does not grow with the square of its nodes. For up to eleven nodes this
-// is no bound.
+// Rate limits on pings to idle peers, so that idle traffic does not grow with the square of the
+// cluster's size. They have no effect up to eleven nodes.
 const (
-	idlePings   = 2 // in a tendEvery, for a sign of life
-	clocksAsked = 8 // in a clockEvery, for the time
+	idlePings   = 2 // liveness pings per tendEvery
+	clocksAsked = 8 // clock samples per clockEvery
 )

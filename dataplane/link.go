@@ -20,9 +20,8 @@ type call struct {
 	read     bool          // an OpRead
 }
 
-// lingerFrom is how many reads are under way to a peer when the next ones wait for their
-// answers: what gathers meanwhile goes in one system call and wakes the peer once, and
-// what it answers wakes this node once.
+// lingerFrom is the number of reads in flight to a peer from which further reads stay queued
+// until a reply arrives. They then share one system call and one wakeup, in each direction.
 const lingerFrom = 4
 
 // link is a live outbound connection to a peer. The goroutine that removes an entry from pending calls its
@@ -33,20 +32,20 @@ type link struct {
 	out   *outbox
 	saw   func(ring.NodeID, uint64)
 	heard atomic.Bool // bytes have come in since tick last looked
-	quiet int         // calls of tick since something was heard; tick's own
-	asked int         // of these, those while a sign of life was asked for, or the queue was full
-	mute  int         // calls of tick since a request was sent, while any has no answer; likewise
-	told  uint64      // the last request's id then
+	quiet int         // ticks since the last sign of the peer; used only by tick
+	asked int         // quiet ticks with a ping outstanding or the queue full
+	mute  int         // ticks since the last request was sent, while any is unanswered
+	told  uint64      // the last request's id when mute was reset
 	max   int
 
 	traces  bool // the peer reads traces
-	digests bool // it answers questions that come with a digest
+	digests bool // the peer supports digest reads
 
 	mu      sync.Mutex // held for a few instructions, never while done is called
 	id      uint64     // the last request's
 	pending map[uint64]call
-	reads   int // of pending
-	pings   int // of pending
+	reads   int // pending reads
+	pings   int // pending pings
 	closed  bool
 	why     error // why this side ended the connection, if it did
 }
@@ -131,7 +130,7 @@ func (l *link) close(why error) {
 	_ = l.c.Close()
 }
 
-// Read notes that the peer was heard; one call brings many answers.
+// Read records that the peer sent something, once per read and not per frame.
 func (l *link) Read(p []byte) (int, error) {
 	n, err := l.c.Read(p)
 	if n > 0 {
@@ -199,17 +198,17 @@ func (l *link) expire(now time.Duration) {
 	}
 }
 
-// pulse is what tick finds. Times are counted in ticks: a node that was stopped itself finds
-// what came meanwhile unread, and must not take everybody else for dead.
-type pulse struct {
+// linkHealth is the result of tick. Times are counted in ticks, so that a node that was itself
+// suspended, and has unread input, does not consider all its peers dead.
+type linkHealth struct {
 	silence time.Duration // of the peer
-	hung    bool          // it should have been heard
-	wanted  bool          // somebody waits for an answer
+	hung    bool          // the peer has not answered a ping in time
+	wanted  bool          // a request is waiting for its reply
 	mute    bool          // ... and we have been silent so long that the peer may consider us gone; see lull
 }
 
 // tick is to be called every tendEvery.
-func (l *link) tick() pulse {
+func (l *link) tick() linkHealth {
 	heard, drained := l.heard.Swap(false), l.out.drain.Swap(false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -217,13 +216,13 @@ func (l *link) tick() pulse {
 	if len(l.pending) <= l.pings || l.id != l.told {
 		l.mute, l.told = 0, l.id
 	}
-	p := pulse{wanted: len(l.pending) > 0, mute: time.Duration(l.mute)*tendEvery >= pingAfter}
+	p := linkHealth{wanted: len(l.pending) > 0, mute: time.Duration(l.mute)*tendEvery >= pingAfter}
 	if heard || drained {
 		l.quiet, l.asked = 0, 0
 		return p
 	}
 	l.quiet++
-	if l.pings > 0 || l.out.full.Load() { // a question has no room behind a full queue, which asks for as much
+	if l.pings > 0 || l.out.full.Load() { // a full queue has no room for a ping, and counts as one
 		l.asked++
 	}
 	p.silence = time.Duration(l.quiet) * tendEvery
@@ -231,8 +230,7 @@ func (l *link) tick() pulse {
 	return p
 }
 
-// ping asks the peer for a sign of life unless one is awaited; answered is called
-// when it comes, with the time when it was asked for.
+// ping sends a ping unless one is outstanding. answered receives the reply and the time of sending.
 func (l *link) ping(h wire.Header, answered func(f wire.Frame, sent time.Time)) {
 	l.mu.Lock()
 	awaited := l.pings > 0
@@ -242,7 +240,7 @@ func (l *link) ping(h wire.Header, answered func(f wire.Frame, sent time.Time)) 
 	}
 }
 
-// pingAgain is ping also if a sign of life is awaited: the peer takes it for one too.
+// pingAgain sends a ping even if one is outstanding, as a keepalive for the peer.
 func (l *link) pingAgain(h wire.Header, answered func(f wire.Frame, sent time.Time)) {
 	l.mu.Lock()
 	l.pings++

@@ -123,8 +123,8 @@ func (l *Liveness) Forget(node ring.NodeID) {
 	l.up.Store(&up)
 }
 
-// Changed returns a channel that is closed when the set of nodes that are up
-// next changes. Ask for it first, then for Up.
+// Changed returns a channel that is closed when the set of nodes that are up next changes. Call
+// it before Up, so that no change is missed.
 func (l *Liveness) Changed() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,7 +13,7 @@ type load struct {
 	bytes      atomic.Int64 // of their keys and bodies
 }
 
-// take counts an operation in, or refuses it.
+// take admits an operation, or refuses it.
 func (l *load) take(c *wire.Call) *wire.Error {
 	size := callSize(c)
 	operations, bytes := l.operations.Add(1), l.bytes.Add(size)
@@ -21,14 +21,14 @@ func (l *load) take(c *wire.Call) *wire.Error {
 	case operations > maxOperations:
 		l.give(c)
 		return wire.Errorf(wire.Overload, "%d requests are under way at this node", maxOperations)
-	case bytes > maxOperationBytes && bytes > size: // a lone one is no load, however large
+	case bytes > maxOperationBytes && bytes > size: // a single operation is admitted whatever its size
 		l.give(c)
 		return wire.Errorf(wire.Overload, "requests of %d bytes are under way at this node", bytes-size)
 	}
 	return nil
 }
 
-// give counts it out.
+// give releases what take counted.
 func (l *load) give(c *wire.Call) {
 	l.operations.Add(-1)
 	l.bytes.Add(-callSize(c))

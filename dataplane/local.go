@@ -27,8 +27,7 @@ type Local interface {
 	// Observe moves this node's clock past stamp, unless that is further ahead than the
 	// clock may go.
 	Observe(stamp wire.Stamp)
-	// Suspect has the replicas of p compared soon: one of them has missed a write, and
-	// nobody keeps it.
+	// Suspect schedules anti-entropy for p, because a replica has missed a write and no hint was stored.
 	Suspect(p ring.Partition)
 }
 

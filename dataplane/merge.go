@@ -14,7 +14,7 @@ type source interface {
 	close() // may be called again
 }
 
-// primed is a source whose first item, or end, was fetched before anybody asked for it.
+// primed is a source whose first item, or end, was prefetched.
 type primed struct {
 	source
 	first *wire.Item
@@ -47,7 +47,7 @@ type sourceError struct {
 func (e *sourceError) Error() string { return fmt.Sprintf("source %d: %v", e.source, e.err) }
 func (e *sourceError) Unwrap() error { return e.err }
 
-// position is how far into the key order a merge has come: behind key, once it has begun.
+// position is the cursor of a merge: after key, if begun.
 type position struct {
 	begun bool
 	key   []byte
@@ -58,17 +58,14 @@ func (p *position) passed(key []byte) bool { return p.begun && bytes.Compare(key
 
 func (p *position) advance(key []byte) { p.begun, p.key = true, append(p.key[:0], key...) }
 
-// combiner makes one item of two versions of it.
+// combiner merges two versions of an item.
 type combiner func(a, b *wire.Item) (wire.Item, error)
 
-// merge hands over each key of the sources behind at, once and in key order: the
-// newest of its versions, or what combine makes of all, and the source that the newest
-// came from. Tombstones are handed over like any other: who delivers items drops them.
-// at advances with each key that was handed over without error. A failure of a source
-// is a *sourceError.
+// merge delivers each key after at, once and in order. It passes the newest version, or all
+// versions combined, and the source of the newest. Tombstones are included, for deliver to drop.
+// at advances after each successful delivery. A failure of a source is a *sourceError.
 //
-// There are as many sources as replicas are read, so that looking through all of
-// them for the smallest key is faster than a heap.
+// There is one source per replica read, so a linear search for the smallest key beats a heap.
 func merge(sources []source, at *position, combine combiner, deliver func(source int, it *wire.Item) error) error {
 	heads := make([]*wire.Item, len(sources))
 	for i := range sources {
@@ -104,7 +101,7 @@ func merge(sources []source, at *position, combine combiner, deliver func(source
 	}
 }
 
-// combined is what combine makes of all heads that have the key of head w.
+// combined merges all heads that have the key of head w.
 func combined(heads []*wire.Item, w int, combine combiner) (wire.Item, error) {
 	it := *heads[w]
 	for i, other := range heads {
@@ -139,7 +136,7 @@ func newest(heads []*wire.Item) int {
 	return w
 }
 
-// advance moves source i to its first item behind at; its head is nil at the end.
+// advance moves source i to its first item after at; its head is nil at the end.
 func advance(sources []source, heads []*wire.Item, i int, at *position) error {
 	for {
 		it, err := sources[i].next()

@@ -14,17 +14,17 @@ import (
 // the last from 12.6 s on. A percentile read from them is at most a quarter off.
 const MeterBuckets = 48
 
-// Requests tell how commands or queries of one service ended that clients and this process
-// have asked of a router, since the start. What other nodes pass on is counted where it came in.
+// Requests are the statistics, since the start, of one service's commands or queries from
+// clients and this process. A forwarded request is counted at the node that first received it.
 type Requests struct {
 	Service string
 	Query   bool // else commands
 	Codes   map[wire.Code]uint64
-	Seconds float64              // that they took together
-	Buckets [MeterBuckets]uint64 // of all, by time: see BucketLimit
+	Seconds float64              // total latency
+	Buckets [MeterBuckets]uint64 // latency histogram; see BucketLimit
 }
 
-// Failed is how many were answered by an error, which "not found" and "condition not met" are not.
+// Failed returns the number of errors, not counting "not found" and "condition not met".
 func (r *Requests) Failed() (n uint64) {
 	for code, of := range r.Codes {
 		if code != wire.OK && code != wire.NotFound && code != wire.Unmet {
@@ -71,8 +71,8 @@ type kindMeter struct {
 	buckets [MeterBuckets]atomic.Uint64
 }
 
-// note counts an operation that ended with code after took. Only services of this node may
-// come: what is counted has no end otherwise.
+// note counts an operation that ended with code after took. service must be registered, or the
+// map would grow without bound.
 func (m *meter) note(service uint32, name string, op wire.Op, code wire.Code, took time.Duration) {
 	k := m.find(kind{service, op}, name)
 	k.codes[code].Add(1)
@@ -99,8 +99,8 @@ func (m *meter) find(of kind, name string) *kindMeter {
 	return kinds[of]
 }
 
-// Requests are the figures of every service and kind that there were any of, in no order. The
-// parts of one may differ by what ends meanwhile.
+// Requests returns the statistics of every service and kind that has had requests, in no order.
+// The counters are not read atomically as a set.
 func (r *Router) Requests() []Requests {
 	known := r.meter.of.Load()
 	if known == nil {

@@ -17,13 +17,13 @@ const (
 	longestWait = 100 * time.Millisecond
 )
 
-// patience is longer than it takes to notice that a node is back.
+// patience is how long to retry when too few nodes are up. It exceeds the time to detect a node's return.
 const patience = 600 * time.Millisecond
 
 // operation is one command or query in flight.
 //
-//	plan ─this node coordinates→ write or read ─→ settle
-//	  │  └another node does→ forward ─next candidate→ … ─→ settle
+//	plan ─this node coordinates→ write or read ─→ finish
+//	  │  └another node does→ forward ─next candidate→ … ─→ finish
 //	  └──←─ again: fetch the ring, wait a little ←── any of them
 //
 // It needs no lock: one attempt runs at a time, and only the goroutine that completes it continues the
@@ -61,7 +61,7 @@ type operation struct {
 	ran        bool   // some try may have run
 	insist     bool   // a fallback reaches the owner: ask it although it seems down
 	superseded int    // times that a replica had a newer stamp
-	above      uint64 // the newest of their times
+	above      uint64 // the newest time among those stamps
 	tries      int
 	nearby     bool        // already forwarded to a nearer node
 	left       bool        // this node deferred to other coordinators, and takes over if they fail
@@ -71,8 +71,8 @@ type operation struct {
 	newsFrom   ring.NodeID
 }
 
-// settle answers the caller. It is the operation's last act.
-func (o *operation) settle(code wire.Code, body []byte) {
+// finish answers the caller and ends the operation.
+func (o *operation) finish(code wire.Code, body []byte) {
 	o.r.load.give(&o.call)
 	if o.from == "" && o.info.N > 0 { // from outside, and of a service of this node
 		o.r.meter.note(o.service, o.info.Name, o.op, code, time.Since(o.began))
@@ -83,7 +83,7 @@ func (o *operation) settle(code wire.Code, body []byte) {
 	o.to.Reply(code, uint64(o.r.rings.Ring().Epoch), body)
 }
 
-// noHop reports whether another router waits for this node's own answer.
+// noHop reports whether the operation must not be forwarded: its sender does the routing.
 func (o *operation) noHop() bool { return o.flags&wire.FlagNoHop != 0 }
 
 // repeatable reports whether the operation may run twice.
@@ -107,10 +107,10 @@ func (o *operation) plan() {
 	o.tried, o.stoodIn = 0, false
 	o.late.Store(false)
 	if o.flags&wire.FlagFallback != 0 {
-		o.standInAsked()
+		o.serveAsFallback()
 		return
 	}
-	me := placeOf(o.slots, o.r.self)
+	me := slotIndex(o.slots, o.r.self)
 	switch {
 	case me >= 0 && !o.slots[me].CatchingUp && !o.handsOver():
 		o.tried = 1 << me
@@ -146,9 +146,9 @@ func (o *operation) endAbandoned() {
 	case o.r.last.Load():
 		o.giveUp()
 	case o.ran:
-		o.settle(wire.Maybe, message("this node or its link stood still, or its caller was gone: it was not tried again"))
+		o.finish(wire.Maybe, message("this node or its link stood still, or its caller was gone: it was not tried again"))
 	default:
-		o.settle(wire.Deadline, message("this node or its link stood still, or its caller was gone: it was not run"))
+		o.finish(wire.Deadline, message("this node or its link stood still, or its caller was gone: it was not run"))
 	}
 }
 
@@ -166,14 +166,14 @@ func (o *operation) coordinate(me int) {
 func (o *operation) decline(me int) {
 	switch {
 	case o.epoch > o.ring.Epoch && o.tries == 0:
-		o.hear(o.epoch, o.from)
+		o.noteEpoch(o.epoch, o.from)
 		o.again()
 	case o.epoch > o.ring.Epoch:
-		o.settle(wire.Behind, message("this node could not fetch the ring of epoch %d", o.epoch))
+		o.finish(wire.Behind, message("this node could not fetch the ring of epoch %d", o.epoch))
 	case me >= 0:
-		o.settle(wire.NotReadable, message("the slot is catching up"))
+		o.finish(wire.NotReadable, message("the slot is catching up"))
 	default:
-		o.settle(wire.Moved, message("this node has no slot of partition %d", o.part))
+		o.finish(wire.Moved, message("this node has no slot of partition %d", o.part))
 	}
 }
 
@@ -187,7 +187,7 @@ func (o *operation) forward() {
 	if i < 0 {
 		if o.left {
 			o.left = false
-			o.again() // the others cannot either: they may not know yet that this node is back, or the nearer one has gone
+			o.again() // coordinate here after all: the others may think this node down, or the nearer one is gone
 			return
 		}
 		if o.late.Load() {
@@ -196,7 +196,7 @@ func (o *operation) forward() {
 		}
 		// An owner with a full disk or queue is up, so no fallback may replace it, and an immediate retry would
 		// add load. If every coordinator reported too few replicas, they have already waited.
-		if o.full() || o.lastCode == wire.QuorumNotMet || o.ownerDownNoHints() || !o.askFallback() && (o.allReplicasDown() || !o.bePatient()) {
+		if o.full() || o.lastCode == wire.QuorumNotMet || o.ownerDownNoHints() || !o.askFallback() && (o.allReplicasDown() || !o.retryBriefly()) {
 			o.expire()
 		}
 		return
@@ -227,9 +227,9 @@ func (o *operation) nearer(i int) bool {
 // full reports whether a live replica rejected the operation for lack of disk or queue space.
 func (o *operation) full() bool { return o.lastCode == wire.DiskFull || o.lastCode == wire.Overload }
 
-// bePatient retries briefly before reporting that no node is reachable, since a node may have joined or
+// retryBriefly retries briefly before reporting that no node is reachable, since a node may have joined or
 // returned unnoticed.
-func (o *operation) bePatient() bool {
+func (o *operation) retryBriefly() bool {
 	now := time.Now()
 	if o.patience.IsZero() {
 		o.patience = now.Add(min(patience, time.Until(o.deadline)/2))
@@ -294,7 +294,7 @@ func (o *operation) tryDeadline() time.Time {
 	return time.Now().Add(time.Until(o.deadline) / 2)
 }
 
-// answered takes the answer of a coordinator, another node or this one.
+// answered handles the reply of a local or remote coordinator.
 func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
 	v := judge(code)
 	if v != final && o.lastCode != wire.QuorumNotMet && !(code == wire.Unavailable && o.full()) { // keep the most actionable reason
@@ -303,22 +303,22 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 	switch {
 	case v == anew:
 		o.insist = o.insist || code == wire.OwnerUp
-		o.hear(ring.Epoch(epoch), node)
+		o.noteEpoch(ring.Epoch(epoch), node)
 		o.again()
 	case code == wire.QuorumNotMet && node != o.r.self && o.repeatable() && !o.noHop():
 		o.lastCode, o.lastText = code, body
 		o.ran = true
 		o.forward() // that coordinator may be the one that is cut off
 	case v == final, v == unsure && !o.repeatable(), o.noHop():
-		o.settle(code, body)
+		o.finish(code, body)
 	default:
 		o.ran = o.ran || v == unsure
 		o.forward()
 	}
 }
 
-// hear notes that node knows the ring of epoch.
-func (o *operation) hear(epoch ring.Epoch, node ring.NodeID) {
+// noteEpoch records that node has the ring of epoch.
+func (o *operation) noteEpoch(epoch ring.Epoch, node ring.NodeID) {
 	if epoch > o.news && node != o.r.self {
 		o.news, o.newsFrom = epoch, node
 	}
@@ -333,19 +333,19 @@ func (o *operation) expire() {
 	}
 	switch {
 	case o.lastCode == wire.QuorumNotMet:
-		o.settle(o.lastCode, text)
+		o.finish(o.lastCode, text)
 	case o.lastCode == wire.ClockAhead && o.ran:
-		o.settle(wire.QuorumNotMet, append(text[:len(text):len(text)], "; the clocks of the nodes differ by over 500 ms: set them"...))
+		o.finish(wire.QuorumNotMet, append(text[:len(text):len(text)], "; the clocks of the nodes differ by over 500 ms: set them"...))
 	case o.ran && o.op == wire.OpCommand:
-		o.settle(wire.Maybe, text)
+		o.finish(wire.Maybe, text)
 	case o.lastCode == wire.Deadline, o.full():
-		o.settle(o.lastCode, text)
+		o.finish(o.lastCode, text)
 	case o.lastCode == wire.Maybe && !time.Now().Before(o.deadline): // a query
-		o.settle(wire.Deadline, text)
+		o.finish(wire.Deadline, text)
 	case o.lastCode == wire.OK && !time.Now().Before(o.deadline):
-		o.settle(wire.Deadline, message("the deadline passed before a replica was asked"))
+		o.finish(wire.Deadline, message("the deadline passed before a replica was asked"))
 	default:
-		o.settle(wire.Unavailable, text)
+		o.finish(wire.Unavailable, text)
 	}
 }
 
@@ -355,7 +355,7 @@ func (o *operation) again() {
 	started := o.r.spawn(func() {
 		o.r.catchUp(o.news, o.newsFrom, o.deadline)
 		if o.r.rings.Ring().Epoch == last || o.tries > 2 {
-			if !o.r.sleep(wait(o.tries), o.deadline) {
+			if !o.r.sleep(backoff(o.tries), o.deadline) {
 				o.giveUp()
 				return
 			}
@@ -368,22 +368,22 @@ func (o *operation) again() {
 	}
 }
 
-// giveUp answers a caller whose router closes.
+// giveUp ends the operation because the router is closing.
 func (o *operation) giveUp() {
 	if o.ran && o.op == wire.OpCommand {
-		o.settle(wire.Maybe, message("the node shuts down"))
+		o.finish(wire.Maybe, message("the node shuts down"))
 		return
 	}
-	o.settle(wire.ShuttingDown, message("the node shuts down"))
+	o.finish(wire.ShuttingDown, message("the node shuts down"))
 }
 
-// wait is the pause after a number of tries, with jitter.
-func wait(tries int) time.Duration {
+// backoff returns the delay after a number of tries, with jitter.
+func backoff(tries int) time.Duration {
 	d := min(firstWait<<min(tries, 10), longestWait)
 	return d/2 + rand.N(d)
 }
 
-// outcome is what an answer of Sender says.
+// outcome converts the result of Sender.Send to a code, an epoch and a body.
 func outcome(f wire.Frame, err error) (wire.Code, uint64, []byte) {
 	if err == nil {
 		return f.Code, f.Epoch, f.Body
@@ -396,8 +396,8 @@ func outcome(f wire.Frame, err error) (wire.Code, uint64, []byte) {
 	return wire.Maybe, e.Epoch, []byte(e.Message)
 }
 
-// placeOf is node's place among slots, -1 if it has none.
-func placeOf(slots []ring.Replica, node ring.NodeID) int {
+// slotIndex returns the index of node in slots, or -1.
+func slotIndex(slots []ring.Replica, node ring.NodeID) int {
 	for i := range slots {
 		if slots[i].Node == node {
 			return i

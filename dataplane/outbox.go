@@ -27,10 +27,10 @@ var (
 // held.
 type outbox struct {
 	c      net.Conn
-	socket socket.TryWriter // c, nil if that is none of the system's
+	socket socket.TryWriter // c, if it supports non-blocking writes; else nil
 	cork   *socket.Cork
 	taken  atomic.Uint64  // how often the queue was taken; raised while mu is held
-	max    int            // bytes in the queue from which on it is full
+	max    int            // queued bytes at which the queue is full
 	full   atomic.Bool    // the queue is full; a hint, exact under mu
 	budget *memory.Budget // of frames that are forced into the queue
 	drain  atomic.Bool    // a blocked write made progress; cleared when read
@@ -39,17 +39,17 @@ type outbox struct {
 	more    sync.Cond  // due, or closed
 	room    sync.Cond  // the queue was taken, or closed
 	queue   *wire.Queue
-	rest    *wire.Queue // taken, and not written: it comes before queue; nil if there is none
-	spare   *wire.Queue // for queue, when that is taken; nil while it is written
-	held    int         // of budget, for what is in queue
-	leaving int         // the same, for what was taken and is not written as a whole
-	writing bool        // somebody writes
-	kept    bool        // who lets go of the cork writes, or run is due
-	due     bool        // run is to write: nobody else will
+	rest    *wire.Queue // unwritten part of the last batch, sent before queue; may be nil
+	spare   *wire.Queue // replaces queue when that is taken; nil while it is being written
+	held    int         // bytes charged to budget for queue
+	leaving int         // bytes charged to budget for the batch being written
+	writing bool        // a write is in progress
+	kept    bool        // a write is scheduled, with the cork or with run
+	due     bool        // run must do the next write
 	closed  bool
 }
 
-// newOutbox is for c; k may be nil.
+// newOutbox returns the outbox of c; k may be nil.
 func newOutbox(c net.Conn, k *socket.Cork, maxBytes int) *outbox {
 	if k == nil {
 		k = new(socket.Cork)
@@ -63,15 +63,15 @@ func newOutbox(c net.Conn, k *socket.Cork, maxBytes int) *outbox {
 	return o
 }
 
-// knows is for what the other side's hello says that it can read. It comes before the first frame.
-func (o *outbox) knows(caps []string) {
+// setCaps applies the capabilities in the other side's hello. Call it before the first frame.
+func (o *outbox) setCaps(caps []string) {
 	o.queue.Batches = slices.Contains(caps, wire.CapBatch)
 	o.spare.Batches = o.queue.Batches
 }
 
-// offer queues a frame unless the queue is full. It never blocks. body may be shared, see
-// [wire.Queue]: nobody may change it afterwards. A frame that may linger
-// waits until another one that may not is queued, or flush is called, or for the cork's watch.
+// offer queues a frame unless the queue is full. It never blocks. body must not be changed
+// afterwards; see [wire.Queue]. With linger, the frame may wait for the next urgent frame, a
+// Flush, or the cork's timer.
 func (o *outbox) offer(h *wire.Header, body []byte, linger bool) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -110,8 +110,8 @@ func (o *outbox) force(h *wire.Header, body []byte) error {
 	return o.append(h, body)
 }
 
-// wait queues a frame of a long answer when little else is queued: who reads slowly
-// holds up those who make the answer, and nothing gathers here. body is copied.
+// wait queues a chunk of a long answer, blocking until the queue is short. A slow reader thus
+// applies back-pressure to the producer. body is copied.
 func (o *outbox) wait(h *wire.Header, body []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -150,7 +150,7 @@ func (o *outbox) append(h *wire.Header, body []byte) error {
 	return nil
 }
 
-// Wake has run write what there is.
+// Wake makes run write the queue.
 func (o *outbox) Wake() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -162,8 +162,8 @@ func (o *outbox) dueLocked() {
 	o.more.Signal()
 }
 
-// Flush writes what is queued as far as the kernel takes it at once; run does the rest, and
-// all of what is long: whoever flushes has others to write for.
+// Flush writes as much as the kernel accepts without blocking. It leaves the rest, or all of a
+// long queue, to run, because its caller has other connections to flush.
 func (o *outbox) Flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -193,7 +193,7 @@ func (o *outbox) takeLocked() *wire.Queue {
 	return batch
 }
 
-// wrote notes that batch was written, but for what is left in it. mu is held.
+// wrote ends a write, and leaves any remainder of batch to run. mu is held.
 func (o *outbox) wrote(batch *wire.Queue) {
 	o.writing = false
 	if o.closed || batch.Len() == 0 {
@@ -213,8 +213,7 @@ func (o *outbox) wrote(batch *wire.Queue) {
 	}
 }
 
-// try writes of batch what the kernel takes at once: nothing also if it fails, which the
-// next write will tell.
+// try writes as much of batch as it can without blocking. An error is left for the next write to report.
 func (o *outbox) try(batch *wire.Queue) {
 	if o.socket != nil {
 		batch.Skip(o.socket.TryWrite(batch.Pieces()))
@@ -241,9 +240,8 @@ func (o *outbox) run() error {
 	}
 }
 
-// write gives batch to the kernel, a long one in pieces. A piece that had to wait and was
-// taken in the end shows that the other side's kernel, at least, reads: on a slow link
-// that may be the only sign of life while a long frame is on its way.
+// write writes batch in pieces. A piece that blocked and then completed shows that the remote
+// kernel is receiving. On a slow link that may be the only sign of life during a long frame.
 func (o *outbox) write(batch *wire.Queue) error {
 	if batch.Len() == 0 {
 		return nil
@@ -262,7 +260,7 @@ func (o *outbox) write(batch *wire.Queue) error {
 			o.drain.Store(true)
 		}
 	}
-	return o.c.SetWriteDeadline(time.Time{}) // try keeps to it too
+	return o.c.SetWriteDeadline(time.Time{}) // the deadline would also apply to try
 }
 
 // take waits until there is something for run to write, and takes it; wrote must follow.

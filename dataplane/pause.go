@@ -14,18 +14,18 @@ type pauses struct {
 	over atomic.Int64 // ... and when the last pause was over
 }
 
-// pauseLook is the polling interval of the pause detector.
-const pauseLook = 50 * time.Millisecond
+// pausePoll is the polling interval of the pause detector.
+const pausePoll = 50 * time.Millisecond
 
-// watch looks at the time until ctx ends.
+// watch polls the clock until ctx ends.
 func (p *pauses) watch(ctx context.Context) {
-	tick := time.NewTimer(untilTick(pauseLook))
+	tick := time.NewTimer(untilTick(pausePoll))
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		p.look()
 		select {
 		case <-tick.C:
-			tick.Reset(untilTick(pauseLook))
+			tick.Reset(untilTick(pausePoll))
 		case <-ctx.Done():
 		}
 	}

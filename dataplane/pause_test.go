@@ -13,7 +13,7 @@ func TestPauses(t *testing.T) {
 		p := pauses{born: time.Now()}
 		began := time.Now()
 		for range 100 {
-			time.Sleep(pauseLook)
+			time.Sleep(pausePoll)
 			if p.since(began) {
 				t.Fatal("it has not stood still")
 			}
@@ -23,7 +23,7 @@ func TestPauses(t *testing.T) {
 		if !p.since(began) {
 			t.Error("a pause is not noticed")
 		}
-		time.Sleep(pauseLook)
+		time.Sleep(pausePoll)
 		if p.since(time.Now()) || !p.since(began) || p.since(later) {
 			t.Error("a pause does not concern just those who began before it was over")
 		}

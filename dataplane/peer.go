@@ -12,25 +12,25 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// peer is one other node: the connection to it, or the way to one.
+// peer manages the connection to one other node.
 //
 //	idle ─Send or probe→ dialling ─hello→ linked ─connection broke, or silent for long→ idle
 //	dialling ─refused→ idle, and no dial before retryAt
 //
-// Probes dial again while a dial hangs, so that a node is used as soon as it can be
-// reached: the first connection counts.
+// Probes dial again while a dial hangs, so that a node is used as soon as it can be reached: the
+// first connection wins.
 type peer struct {
 	node ring.NodeID
 	own  *Peers
 
 	mu      sync.Mutex    // held to look and to queue, never while dialling or calling done
 	link    *link         // nil unless linked
-	dials   int           // under way
-	taken   int           // of these, those that the other side's system has taken
+	dials   int           // dials in progress
+	taken   int           // dials that the remote kernel has accepted
 	fresh   bool          // the node was up when the newest dial began
 	retryAt time.Duration // no dial before, on the Peers' clock
 	lost    error         // why there is no link, if there was a dial
-	absent  time.Duration // since when each dial was refused, or taken and left without an answer, on the Peers' clock; 0 if that is not so
+	absent  time.Duration // since when all dials were refused or left unanswered, on the Peers' clock; else 0
 	waiting []waitingCall // until a dial ends
 	bytes   int           // of their bodies
 }
@@ -51,7 +51,7 @@ func (p *peer) send(h *wire.Header, body []byte, c call) *wire.Error {
 		return l.send(h, body, c)
 	}
 	defer p.mu.Unlock()
-	if p.dials == 0 || p.heard() {
+	if p.dials == 0 || p.cameUp() {
 		if err := p.startDial(); err != nil {
 			return wire.Errorf(wire.Unavailable, "node %s cannot be reached: %v", p.node, err)
 		}
@@ -64,11 +64,11 @@ func (p *peer) send(h *wire.Header, body []byte, c call) *wire.Error {
 	return nil
 }
 
-// startDial begins to connect, unless the last attempt is very young and nothing has been
-// heard of the node since. mu is held.
+// startDial starts a dial, unless it is before retryAt and the node has not come up since the
+// last one. mu is held.
 func (p *peer) startDial() error {
 	now := p.own.now()
-	if now < p.retryAt && !p.heard() {
+	if now < p.retryAt && !p.cameUp() {
 		return p.lost
 	}
 	if !p.own.start(func() { p.connect(true) }) {
@@ -80,13 +80,12 @@ func (p *peer) startDial() error {
 	return nil
 }
 
-// heard reports whether the node has come up since the newest dial began. What becomes of
-// that then says nothing: it may lie among those that the node has found when it went on,
-// behind so many others that it is answered too late. mu is held.
-func (p *peer) heard() bool { return !p.fresh && p.own.liveness.Up(p.node) }
+// cameUp reports whether the node has come up since the newest dial began. A failure of that
+// dial then proves nothing: it may time out in the accept backlog of a resumed node. mu is held.
+func (p *peer) cameUp() bool { return !p.fresh && p.own.liveness.Up(p.node) }
 
-// connect is the life of one connection, on a goroutine of the Peers. If nobody needs
-// it, a node that cannot be reached is not taken for down.
+// connect dials and serves one connection, on a goroutine of the Peers. If no one needs the
+// connection, a failed dial does not mark the node down.
 func (p *peer) connect(needed bool) {
 	wasUp := p.own.liveness.Up(p.node)
 	c, theirs, err := p.dial()
@@ -135,9 +134,9 @@ func (p *peer) linkUp(l *link) (unsent []waitingCall, first bool) {
 	return unsent, true
 }
 
-// dialFailed notes that a dial came to nothing. Unless there is a connection by now the
-// node is marked failed, if the dial was needed and the node has not come up since it began,
-// and what waited for one is returned.
+// dialFailed handles a failed dial, and returns the waiting calls that fail with it. The node is
+// marked failed if the dial was needed, there is still no connection, and the node has not come
+// up meanwhile.
 func (p *peer) dialFailed(cause error, needed, wasUp bool) (waiting []waitingCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,7 +148,7 @@ func (p *peer) dialFailed(cause error, needed, wasUp bool) (waiting []waitingCal
 		return nil
 	}
 	switch since := !wasUp && p.own.liveness.Up(p.node); {
-	case since && (p.dials > 0 || p.heard() && p.startDial() == nil):
+	case since && (p.dials > 0 || p.cameUp() && p.startDial() == nil):
 		return nil
 	case !since:
 		p.own.broke(p.node, cause)
@@ -167,14 +166,14 @@ func (p *peer) unlink(cause error) {
 	p.own.broke(p.node, cause)
 }
 
-// probe tries to hear from a peer that is not up: by a ping if there is a
-// connection, else by making one, unless one that has been taken will not be given up before
-// the next probe: a node that is stopped finds all of them when it goes on, the newest last.
+// probe pings a peer that is not up, or dials if there is no connection. It does not dial while
+// an accepted dial will last until the next probe, because dials pile up in a suspended node's
+// backlog and delay the newest.
 func (p *peer) probe() {
 	p.mu.Lock()
 	l := p.link
 	if l == nil && (p.taken == 0 || p.own.now() >= p.retryAt+p.own.cfg.DialTimeout-2*redialWait) {
-		_ = p.startDial() // too young or closed: the next probe tries again
+		_ = p.startDial() // too soon, or closed: the next probe tries again
 	}
 	p.mu.Unlock()
 	if l != nil {
@@ -182,13 +181,13 @@ func (p *peer) probe() {
 	}
 }
 
-// seen dials to a peer that has just connected itself, however young the last attempt is.
+// seen dials a peer that has just connected to this node, ignoring retryAt.
 func (p *peer) seen() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.link == nil {
 		p.retryAt = 0
-		_ = p.startDial() // closed
+		_ = p.startDial() // fails only after Close
 	}
 }
 
@@ -196,13 +195,12 @@ func (p *peer) seen() {
 func (p *peer) reach() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.link == nil && p.dials > 0 && p.heard() {
+	if p.link == nil && p.dials > 0 && p.cameUp() {
 		_ = p.startDial()
 	}
 }
 
-// askTime asks the peer what time it is. A connection that is made for that alone says
-// nothing of the node if it comes to nothing.
+// askTime samples the peer's clock. If a dial made only for that fails, the node is not marked down.
 func (p *peer) askTime() {
 	p.mu.Lock()
 	l := p.link
@@ -215,7 +213,7 @@ func (p *peer) askTime() {
 	}
 }
 
-// ponged takes the answer to a ping that was sent at sent.
+// ponged handles the reply to a ping sent at sent.
 func (p *peer) ponged(f wire.Frame, sent time.Time) {
 	p.own.liveness.Worked(p.node)
 	if c := p.own.cfg.Clocks; c != nil {
@@ -223,8 +221,8 @@ func (p *peer) ponged(f wire.Frame, sent time.Time) {
 	}
 }
 
-// tend ends what is late and watches over a peer that has gone silent: one that nobody waits
-// for is asked for a sign of life only if idle says so, and asked says that it was.
+// tend expires overdue calls, pings a silent peer and disconnects a hung one. A peer without
+// pending requests is pinged only if idle is set; asked reports such a ping.
 func (p *peer) tend(now time.Duration, idle bool) (asked bool) {
 	p.mu.Lock()
 	l := p.link
@@ -275,9 +273,9 @@ func (p *peer) stop() {
 	}
 }
 
-// dial connects to node for the purpose conn, within the dial timeout, and returns its hello. It calls taken, if
-// that is not nil, when the other side's system has taken the connection, before the node
-// has answered.
+// dial connects to node for the purpose conn, within the dial timeout, and returns its hello. It
+// calls taken, if that is not nil, when the remote kernel has accepted the connection, before
+// the node has answered.
 func (p *Peers) dial(ctx context.Context, node ring.NodeID, conn byte, taken func()) (net.Conn, wire.Hello, error) {
 	addr, ok := p.cfg.Resolve(node)
 	if !ok {

@@ -15,17 +15,17 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// PeersConfig says who connects to whom. Identity and Resolve are required.
+// PeersConfig configures Peers. Identity and Resolve are required.
 type PeersConfig struct {
 	Identity Identity
 	// Resolve tells where a node listens now; false if it is not known.
 	Resolve  func(ring.NodeID) (addr string, ok bool)
 	Liveness *Liveness // told what works and what fails; a new one if nil
-	// Members lists the nodes that are to be tried again and again while they are not
-	// up; those that Liveness has heard of if nil. Called on the tending goroutine.
-	// It is nil, not empty, while they are not known.
+	// Members lists the nodes to probe while they are not up; by default, those known to Liveness.
+	// It is called on the goroutine of tend, and returns nil, not an empty list, while the members
+	// are unknown.
 	Members func() []ring.NodeID
-	Clocks  *Clocks       // told what the members' clocks say, if not nil: then each of them is asked, twice a second
+	Clocks  *Clocks       // if not nil, receives samples of the members' clocks twice a second
 	Epoch   func() uint64 // of this node's ring, for headers that bring none
 	// SawEpoch is told the epoch of every answer, on the connection's reader: it must be cheap.
 	SawEpoch func(from ring.NodeID, epoch uint64)
@@ -123,7 +123,7 @@ func (p *Peers) send(node ring.NodeID, h *wire.Header, body []byte, deadline tim
 	c := call{done: done}
 	now := p.now()
 	if !deadline.IsZero() {
-		left := time.Until(deadline) // which may be one of the wall clock's
+		left := time.Until(deadline) // deadline may have no monotonic reading
 		if left <= 0 {
 			return wire.Errorf(wire.Deadline, "the deadline passed before the request to node %s was sent", node)
 		}
@@ -138,8 +138,8 @@ func (p *Peers) send(node ring.NodeID, h *wire.Header, body []byte, deadline tim
 }
 
 // Saw notes that node has connected to this one. If it was not up it is dialled at once: a
-// node that starts does so before it serves, and another may stop as soon as it does. Any
-// goroutine may call it; it does not block.
+// starting node connects before it serves, and in a rolling restart the next node may stop right
+// after. Any goroutine may call it; it does not block.
 func (p *Peers) Saw(node ring.NodeID) {
 	if !p.liveness.Up(node) {
 		p.peer(node).seen()
@@ -177,7 +177,7 @@ func (p *Peers) Call(ctx context.Context, node ring.NodeID, h wire.Header, body 
 		}
 		return a.frame, a.err
 	case <-ctx.Done():
-		return wire.Frame{}, context.Cause(ctx) // w is still to be told: not to be used again
+		return wire.Frame{}, context.Cause(ctx) // w.done is still to be called, so w is not reused
 	}
 }
 
@@ -191,7 +191,7 @@ func answerError(f *wire.Frame) error {
 
 // waiter is where a Call waits for its answer.
 type waiter struct {
-	answer chan answer // of one
+	answer chan answer // capacity 1
 	done   func(wire.Frame, error)
 }
 
@@ -275,7 +275,7 @@ func (p *Peers) newLink(node ring.NodeID, c net.Conn, theirs *wire.Hello) *link 
 		node: node, c: c, out: newOutbox(c, p.cfg.Cork, maxPeerQueued), saw: p.cfg.SawEpoch, max: p.cfg.MaxInFlight,
 		pending: make(map[uint64]call), traces: slices.Contains(theirs.Caps, wire.CapTrace), digests: slices.Contains(theirs.Caps, wire.CapDigest),
 	}
-	l.out.knows(theirs.Caps)
+	l.out.setCaps(theirs.Caps)
 	return l
 }
 

@@ -27,8 +27,8 @@ func primaryQuorum(q wire.Quorum, k int) int {
 	return quorum(q, k)
 }
 
-// coverQuorum is how many of a partition's k slots a coverage query reads: enough
-// to meet every write that a majority acknowledged, n-W+1.
+// coverQuorum is how many of a partition's k slots a coverage query reads: enough to see every
+// write that a majority acknowledged, n-W+1.
 func coverQuorum(q wire.Quorum, k int) int {
 	if q == wire.QuorumDefault || q == wire.QuorumMajority {
 		return k - ring.Majority(k) + 1
@@ -56,7 +56,7 @@ const (
 	unsure                   // it may have run
 )
 
-// judge reads the code of a coordinator's answer.
+// judge classifies the code of a coordinator's reply.
 func judge(code wire.Code) verdict {
 	switch code {
 	case wire.Moved, wire.Stale, wire.Behind, wire.OwnerUp:

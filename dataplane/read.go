@@ -15,7 +15,7 @@ import (
 // hedgeAfter is how long a replica may take before another one is asked too.
 const hedgeAfter = 30 * time.Millisecond
 
-// readTurn is how many reads in a row ask the same peers first: those of a batch go together.
+// readTurn is how many consecutive reads prefer the same peers, so that a batch shares its writes.
 const readTurn = 64
 
 // read is one attempt at a query by its coordinator. It asks as many readable
@@ -28,24 +28,24 @@ type read struct {
 	need    int
 	needPR  int           // how many of them must be primaries
 	standIn []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
-	head    wire.Header   // of an OpRead, but for its slot
+	head    wire.Header   // header template for an OpRead; Slot is set per replica
 	body    []byte        // the encoded call; nil until a peer is asked
 	own     own           // guarded by mu
 
 	mu       sync.Mutex              // held for arithmetic only, never across a call out
 	order    [ring.MaxReplicas]uint8 // slots to ask, in this order
-	up       int                     // of order: slots whose nodes are up; fallbacks follow
-	n, next  int                     // of order: how many, and how many were asked
+	up       int                     // order[:up] are slots whose nodes are up; fallbacks follow
+	n, next  int                     // the length of order, and the next entry to ask
 	want     int                     // need, and one more for each hedge
 	open     int                     // asked and not answered
-	replies  [][]byte                // if need > 1; in room, if that is enough
+	replies  [][]byte                // collected if need > 1; initially backed by room
 	room     [2][]byte
-	missing  int       // answers NotFound
-	slotted  int       // answers of slots, of both kinds
+	missing  int       // NotFound replies
+	slotted  int       // OK and NotFound replies from primaries
 	code     wire.Code // of the last replica that failed, or of one that is overloaded
 	outdated bool      // a replica knows another ring
 	closed   bool
-	held     int // of the budget, for this node's own reply
+	held     int // bytes charged to the budget for the local reply
 	text     []byte
 	news     ring.Epoch
 	newsFrom ring.NodeID
@@ -58,17 +58,17 @@ func (o *operation) read(me int) {
 	q.need, q.needPR = readQuorum(&o.info, &o.call, readable), primaryQuorum(o.call.Primary, readable)
 	switch {
 	case q.needPR > readable:
-		o.settle(wire.QuorumNotMet, tooMany("pr", q.needPR, readable))
+		o.finish(wire.QuorumNotMet, tooMany("pr", q.needPR, readable))
 		return
 	case q.need > readable:
-		o.settle(wire.QuorumNotMet, tooMany("r", q.need, readable))
+		o.finish(wire.QuorumNotMet, tooMany("r", q.need, readable))
 		return
 	case q.need > 1 && !o.info.Resolves:
-		o.settle(wire.BadRequest, message("service %s cannot make one answer of several: use r=1", o.info.Name))
+		o.finish(wire.BadRequest, message("service %s cannot make one answer of several: use r=1", o.info.Name))
 		return
 	case q.need > q.n, q.needPR > q.up:
-		if !o.bePatient() {
-			o.settle(wire.QuorumNotMet, q.notMet(q.n, q.up))
+		if !o.retryBriefly() {
+			o.finish(wire.QuorumNotMet, q.notMet(q.n, q.up))
 		}
 		return
 	}
@@ -78,7 +78,7 @@ func (o *operation) read(me int) {
 	}
 	q.want, q.replies = q.need, q.room[:0]
 	q.pump()
-	if q.waits() {
+	if q.canHedge() {
 		o.r.hedges.add(q)
 	}
 }
@@ -114,7 +114,7 @@ func (q *read) choose() (readable int) {
 func (q *read) addFallbacks() {
 	o := q.o
 	for _, t := range o.ring.PreferencesOf(o.part, len(q.slots), o.r.up).Targets {
-		i := placeOf(q.slots, t.For)
+		i := slotIndex(q.slots, t.For)
 		// A node may have gone down since the read was planned.
 		if t.Fallback && !q.slots[i].CatchingUp && !slices.Contains(q.order[:q.n], uint8(i)) {
 			if q.standIn == nil {
@@ -164,7 +164,7 @@ func (q *read) ask(i int) {
 	}
 	done = q.o.traced(&h, node, done)
 	if !q.stoodIn(i) {
-		body, done = q.compared(node, &h, body, done)
+		body, done = q.withDigest(node, &h, body, done)
 	}
 	q.o.r.peers.Send(node, h, body, q.o.deadline, done)
 }
@@ -183,8 +183,8 @@ func (q *read) encoded() []byte {
 	return q.body
 }
 
-// waits reports whether another replica could be asked if those that were are slow.
-func (q *read) waits() bool {
+// canHedge reports whether the read is still open and has a replica left to ask.
+func (q *read) canHedge() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return !q.closed && q.next < q.n
@@ -218,7 +218,7 @@ func (q *read) askHere() {
 	q.o.r.dispatch(&later, q.o.parent(), wire.SpanInside, "")
 }
 
-// Reply takes the answer of this node's own vnode.
+// Reply handles the local vnode's reply.
 func (q *read) Reply(code wire.Code, epoch uint64, body []byte) {
 	if q.need > 1 && len(body) > wire.LongBody && !q.hold(len(body)) {
 		return
@@ -242,7 +242,7 @@ func (q *read) hold(n int) bool {
 		return false
 	case !q.o.budget.Take(n):
 		q.close()
-		q.o.settle(wire.Overload, []byte(memory.Refusal().Message))
+		q.o.finish(wire.Overload, []byte(memory.Refusal().Message))
 		return false
 	}
 	q.held = n
@@ -250,7 +250,7 @@ func (q *read) hold(n int) bool {
 	return true
 }
 
-// answered takes the answer for slot i, of its node or a fallback.
+// answered handles the reply for slot i, from its node or a fallback.
 func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
 	q.mu.Lock()
 	q.open--
@@ -261,7 +261,7 @@ func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, b
 	switch {
 	case q.need == 1 && !replicaFails(code), code != wire.OK && code != wire.NotFound && !replicaFails(code):
 		q.close()
-		q.o.settle(code, body)
+		q.o.finish(code, body)
 		return
 	case code == wire.OK:
 		q.replies = append(q.replies, body)
@@ -279,21 +279,21 @@ func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, b
 	case q.missing >= q.need && q.slotted >= q.needPR:
 		q.close()
 		repair := q.differing()
-		q.o.settle(wire.NotFound, body)
+		q.o.finish(wire.NotFound, body)
 		q.o.r.repairs.add(repair)
 	case q.next == q.n && q.open == 0:
 		why := q.notMet(len(q.replies), q.slotted)
 		q.close()
-		q.fallShort(why)
+		q.quorumFailed(why)
 	default:
-		// Answers that differ in kind do not add up: one side must reach need.
+		// OK and NotFound replies do not add up: one kind must reach need.
 		q.want = max(q.want, q.need+min(q.missing, len(q.replies)))
 		q.mu.Unlock()
 		q.pump()
 	}
 }
 
-// counts notes that slot i's answer counts. It is called with mu held.
+// counts counts slot i's reply towards PR, unless it is a fallback's. It is called with mu held.
 func (q *read) counts(i int) {
 	if !q.stoodIn(i) {
 		q.slotted++
@@ -343,29 +343,29 @@ func (q *read) resolve() {
 	reply, err := o.r.local.Resolve(o.service, o.part, o.call.Body, q.replies)
 	if err != nil {
 		e := asError(err)
-		o.settle(e.Code, []byte(e.Message))
+		o.finish(e.Code, []byte(e.Message))
 		return
 	}
-	o.settle(wire.OK, reply)
+	o.finish(wire.OK, reply)
 }
 
-// fallShort ends an attempt that too few replicas answered.
-func (q *read) fallShort(why []byte) {
+// quorumFailed ends an attempt that too few replicas answered.
+func (q *read) quorumFailed(why []byte) {
 	o := q.o
 	switch {
 	case q.outdated:
 		o.lastCode, o.lastText = q.code, q.text
-		o.hear(q.news, q.newsFrom)
+		o.noteEpoch(q.news, q.newsFrom)
 		o.again()
 	case len(q.slots) == 1:
 		o.answered(o.r.self, q.code, 0, q.text)
 	case q.code == wire.Overload:
-		o.settle(wire.Overload, append(why, "; "+string(q.text)...))
+		o.finish(wire.Overload, append(why, "; "+string(q.text)...))
 	case !time.Now().Before(o.deadline):
-		o.settle(wire.Deadline, append(why, " before the deadline"...))
+		o.finish(wire.Deadline, append(why, " before the deadline"...))
 	default:
-		if !o.bePatient() {
-			o.settle(wire.QuorumNotMet, why)
+		if !o.retryBriefly() {
+			o.finish(wire.QuorumNotMet, why)
 		}
 	}
 }

@@ -7,17 +7,16 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// readNow answers an operation here and now, if it is a query that one replica is to answer,
-// this node is one, and its vnode need not wait for anything. That is most reads, and they
-// need nothing of what makes an operation: no other replica is asked, now or later. If it
-// reports false nobody has heard anything, and an operation is to begin; where others can
-// answer what failed here is such a case. began is when the query's turn came, ended when it
-// was answered; outside says that no other node has passed it on.
+// readNow is the fast path of most reads. It answers a query without an operation if one replica
+// suffices, this node is one, and its vnode need not wait. No other replica is asked, then or
+// later. If it returns false, as after a local failure that another replica may not share,
+// nothing was reported and the caller must start an operation. began and ended time the query;
+// outside means that no other node forwarded it.
 func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, outside bool) (a result, ended time.Time, ok bool) {
 	switch {
 	case op != wire.OpQuery, r.tracer != nil, r.last.Load(), r.drain(r.self):
 		return a, ended, false
-	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // others hold something for the slot, or may
+	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // other nodes may hold hints for the slot
 		return a, ended, false
 	case !deadline.IsZero() && !began.Before(deadline):
 		return a, ended, false
@@ -31,7 +30,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 	g := r.rings.Ring()
 	p := ring.Locate(ring.HashKey(c.Bucket, c.Key), g.Q())
 	slots := g.Replicas(p, info.N)
-	me, readable := placeOf(slots, r.self), 0
+	me, readable := slotIndex(slots, r.self), 0
 	for i := range slots {
 		if !slots[i].CatchingUp {
 			readable++

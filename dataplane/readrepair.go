@@ -14,17 +14,16 @@ import (
 
 // Bounds of read repair.
 const (
-	repairsQueued  = 1024                   // more are dropped: another read, or anti-entropy, finds the difference again
-	repairsAtOnce  = 4                      // goroutines, while there is something to do
-	repairAfter    = 100 * time.Millisecond // replicas mostly differ because a write is under way: it settles meanwhile
-	repairPatience = 2 * time.Second        // for the answers of all replicas, twice in a repair
+	repairsQueued = 1024                   // more are dropped: another read, or anti-entropy, finds the difference again
+	repairsAtOnce = 4                      // goroutines, while there is something to do
+	repairAfter   = 100 * time.Millisecond // replicas mostly differ because a write is under way: it settles meanwhile
+	repairTimeout = 2 * time.Second        // for the answers of all replicas, twice in a repair
 )
 
 // Reconciler compares what replicas hold. Its method may be called from any goroutine.
 type Reconciler interface {
-	// Reconcile takes the records that some replicas of p have read for one query, each
-	// replica's as it answers an OpRead with FlagRecords. It returns, in the same order,
-	// the effect that brings each what it lacks; nil if that is nothing.
+	// Reconcile takes the replies of some replicas of p to one OpRead with FlagRecords. It returns,
+	// in the same order, the effect that brings each replica up to date, or nil if it needs none.
 	Reconcile(service uint32, p ring.Partition, records [][]byte) (effects [][]byte, err error)
 }
 
@@ -32,20 +31,19 @@ type Reconciler interface {
 type RepairCounts struct {
 	Compared int64 // reads whose replicas differed and were compared
 	Dropped  int64 // such reads beyond the queue's bound
-	Brought  int64 // replicas that lacked something and have it now
+	Brought  int64 // replicas that were repaired
 }
 
-// readRepair makes equal, off the requests' path, what reads have found to differ: the
-// readable slots whose nodes are up are asked for the records that the query reads, and
-// get what they lack. Fallbacks keep hints and are no part of this. A repair reads
-// nothing on behalf of a caller, so it never begets another.
+// readRepair reconciles, in the background, replicas that a read found to differ. It fetches the
+// query's records from the live readable slots, and sends each what it lacks. Fallbacks take no
+// part. A repair's own reads never trigger another repair.
 type readRepair struct {
 	r   *Router
 	rec Reconciler // nil: no read repair
 
 	mu      sync.Mutex          // held to add or take a repair
 	queue   []*repair           // the oldest first
-	keys    map[string]struct{} // of those queued or under way: once each
+	keys    map[string]struct{} // deduplicates queued and running repairs
 	running int
 
 	compared, dropped, brought atomic.Int64
@@ -53,7 +51,7 @@ type readRepair struct {
 
 // repair is one query whose replicas are to be made equal.
 type repair struct {
-	key  string // of keys
+	key  string // its entry in readRepair.keys
 	head wire.Header
 	call wire.Call
 	info wire.ServiceInfo
@@ -187,10 +185,9 @@ type share struct {
 	reply []byte
 }
 
-// exchange sends each replica its body and waits until all have answered, but not for
-// long.
+// exchange sends each replica its body and waits until all have answered, or repairTimeout has passed.
 func (x *readRepair) exchange(p *repair, with []share) {
-	until := time.Now().Add(repairPatience)
+	until := time.Now().Add(repairTimeout)
 	ctx, cancel := context.WithDeadline(x.r.stop, until)
 	defer cancel()
 	type answer struct {

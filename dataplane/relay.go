@@ -12,8 +12,8 @@ import (
 // too: longer than it takes the coordinator itself to ask another replica.
 const relayHedge = 100 * time.Millisecond
 
-// relay passes a query to a node that can coordinate it, and to one more if that is
-// slow. The first answer that is final counts, or the last of all that are not.
+// relay passes a query to a node that can coordinate it, and to one more if that is slow. The
+// first final reply wins; if there is none, the last reply does.
 type relay struct {
 	o     *operation
 	timer *time.Timer

@@ -25,9 +25,9 @@ type Request struct {
 
 	conn    *conn
 	arrived time.Time
-	held    int           // of the connection's budget, for Body
-	waited  bool          // it lay there while this node did not read: its sender may have asked another one since
-	replica *wire.Request // room for what a vnode gets of it; nil if a peer is not likely to ask one
+	held    int           // bytes charged to the connection's budget for Body
+	waited  bool          // it was delayed by a stall, so its sender may have retried elsewhere
+	replica *wire.Request // preallocated request for the vnode; may be nil
 
 	mu      sync.Mutex // held for a few instructions
 	replied bool
@@ -80,8 +80,7 @@ func (r *Request) Context() context.Context {
 	return r.ctx
 }
 
-// gone reports whether nobody may hear an answer any more: the connection is closed, or was
-// silent for so long since t that its other end may have given it up.
+// gone reports whether the sender may have given up: the connection is closed, or has stalled since t.
 func (r *Request) gone(t time.Time) bool { return r.conn.ctx.Err() != nil || r.conn.lull.since(t) }
 
 // finish reports whether this is the first answer, and ends the context.

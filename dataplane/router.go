@@ -18,41 +18,40 @@ import (
 
 const (
 	defaultTimeout = 5 * time.Second        // the deadline of a request that brings none
-	answerTime     = 100 * time.Millisecond // of a caller's time, what is kept for the answer's way back, at most
+	answerTime     = 100 * time.Millisecond // the most of a caller's timeout that is reserved for the reply's transit
 )
 
-// RouterConfig says what a Router stands on. What has no default is required.
+// RouterConfig configures a Router. Fields without a default are required.
 type RouterConfig struct {
 	Self    ring.NodeID
 	Rings   Rings
 	Local   Local
 	Peers   Sender
 	Repairs Reconciler // compares what reads find to differ; no read repair if nil
-	// OpenStream opens a stream to a node; ctx bounds the opening. The stream of Peers
-	// if nil and Peers is a *Peers.
+	// OpenStream opens a stream to a node; ctx bounds the opening. It defaults to Peers.Stream if
+	// Peers is a *Peers.
 	OpenStream func(ctx context.Context, node ring.NodeID) (FrameStream, error)
 	// Up reports whether node is probably reachable. It may be called from any
 	// goroutine and must not block.
 	Up func(node ring.NodeID) bool
-	// Absent tells for how long it has been known that a node that is not up is not there,
-	// though its system is; 0 if that is not known. It may be called as Up may. That of
-	// Peers if nil and Peers is a *Peers.
+	// Absent returns how long a down node's host has been reachable without the node answering; 0 if
+	// unknown. The rules for Up apply. It defaults to Peers.Absent if Peers is a *Peers.
 	Absent func(node ring.NodeID) time.Duration
-	// Digests reports whether a node answers reads that come with a digest. It is called as Up
-	// may be. That of Peers if nil and Peers is a *Peers.
+	// Digests reports whether a node supports digest reads. The rules for Up apply. It defaults to
+	// Peers.Digests if Peers is a *Peers.
 	Digests func(node ring.NodeID) bool
-	// Held reports whether a node may hold writes for owner's slot of p that owner has not
-	// got yet. It may be called from any goroutine and must not block. Nobody does if nil.
+	// Held reports whether any node may hold undelivered hints for owner's slot of p. The rules for
+	// Up apply. Always false if nil.
 	Held func(owner ring.NodeID, service uint32, p ring.Partition) bool
-	// Counted reports whether holder may hold writes for a slot of p that its owner has not got
-	// yet, and that have counted for a quorum. It is called as Held is. Nobody does if nil.
+	// Counted reports whether holder may hold undelivered hints for p that counted towards a quorum.
+	// The rules for Up apply. Always false if nil.
 	Counted func(holder ring.NodeID, service uint32, p ring.Partition) bool
 	// Members lists the nodes that may keep hints, this one too; those of the ring if nil.
 	Members func() []ring.NodeID
-	// Draining reports whether a node is about to stop: another one coordinates for it and
-	// is read instead, if one can. It is called as Up may be. Nobody is if nil.
+	// Draining reports whether a node is about to stop, so that others are preferred as coordinators
+	// and for reads. The rules for Up apply. Always false if nil.
 	Draining func(node ring.NodeID) bool
-	// Buckets tells the properties of a bucket, as Up may be called; nil if none has any.
+	// Buckets returns the properties of a bucket. The rules for Up apply. It may be nil.
 	Buckets        func(bucket string) wire.BucketProps
 	Cork           *socket.Cork  // that of the node's connections; one of its own if nil
 	Logger         *slog.Logger  // slog.Default() if nil
@@ -60,9 +59,8 @@ type RouterConfig struct {
 	DefaultTimeout time.Duration // of requests without a deadline; 5 s if zero
 }
 
-// Router brings requests to the vnodes that serve their keys, wherever they are,
-// and answers when as many replicas have as were asked for. Its methods may be
-// called from any goroutine.
+// Router routes requests to the vnodes that serve their keys, and replies once the requested
+// quorum has. It is safe for concurrent use.
 //
 // A request costs no goroutine of its own: it lives in callbacks of the vnodes,
 // the peers and the hedging timer. Only fetching a ring, waiting before another try and
@@ -157,8 +155,8 @@ func NewRouter(c RouterConfig) *Router {
 	return r
 }
 
-// LastCalls begins no operation any more: callers hear ShuttingDown, and ask another node.
-// It comes before the connections are closed; see Idle.
+// LastCalls makes new operations fail with ShuttingDown, so that callers try another node. Call
+// it before closing the connections; see Idle.
 func (r *Router) LastCalls() { r.last.Store(true) }
 
 // Idle returns when all operations under way are answered, or after limit.
@@ -176,9 +174,8 @@ func (r *Router) Idle(limit time.Duration) {
 	}
 }
 
-// Close ends the waiting of requests that wait to be tried again, and returns
-// when their callers have been answered. Requests that are with a vnode or a peer
-// are answered when those do.
+// Close fails the requests that are waiting for a retry, and returns when their callers have
+// been answered. Requests at a vnode or a peer end when that replies.
 func (r *Router) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -187,8 +184,7 @@ func (r *Router) Close() {
 	r.slow.Wait()
 }
 
-// ask sends a request to a node, or hands it to this one's own vnodes: body is what a
-// peer is sent, call and, as an effect, body are what the vnodes get.
+// ask sends body to a peer. If node is this one, it dispatches call locally, with body as the effect.
 func (r *Router) ask(node ring.NodeID, h wire.Header, call *wire.Call, body []byte, until time.Time, done func(wire.Code, uint64, []byte)) {
 	if node == r.self {
 		r.local.Dispatch(&wire.Request{
@@ -248,7 +244,7 @@ func (r *Router) Do(op wire.Op, service uint32, call wire.Call, flags wire.Flags
 	r.do(&operation{r: r, op: op, service: service, call: call, flags: flags, deadline: deadline, to: wire.ReplyFunc(done)}, nil)
 }
 
-// do is Do, for what is a part of parent, if that is not nil.
+// do implements Do. parent is the parent span, or nil.
 func (r *Router) do(o *operation, parent *wire.Trace) {
 	if r.last.Load() {
 		o.to.Reply(wire.ShuttingDown, uint64(r.rings.Ring().Epoch), []byte("the node shuts down"))
@@ -266,10 +262,10 @@ func (r *Router) do(o *operation, parent *wire.Trace) {
 	info, ok := r.local.Service(o.service)
 	switch {
 	case !ok:
-		o.settle(wire.BadRequest, message("this node knows no such service"))
+		o.finish(wire.BadRequest, message("this node knows no such service"))
 		return
 	case o.op != wire.OpCommand && o.op != wire.OpQuery:
-		o.settle(wire.BadRequest, message("operation %d is neither a command nor a query", o.op))
+		o.finish(wire.BadRequest, message("operation %d is neither a command nor a query", o.op))
 		return
 	}
 	o.info = info
@@ -279,9 +275,9 @@ func (r *Router) do(o *operation, parent *wire.Trace) {
 	if o.op == wire.OpCommand {
 		o.blind = restores || info.Blind != nil && info.Blind(o.call.Body)
 		if o.blind && o.waited {
-			// Its sender may have had it run elsewhere, and others may have written since: under a
-			// new stamp it would replace that. A sender that still waits tries again.
-			o.settle(wire.Deadline, message("the command lay here while this node or its link stood still: it was not run"))
+			// The sender may have retried elsewhere, and a run under a new stamp would overwrite later
+			// writes. A sender that is still waiting retries.
+			o.finish(wire.Deadline, message("the command lay here while this node or its link stood still: it was not run"))
 			return
 		}
 		if o.call.ID == 0 {
@@ -315,7 +311,7 @@ func (r *Router) Query(ctx context.Context, service string, call wire.Call) ([]b
 // wait runs o and waits for its reply, or until ctx ends: then the error's code is late.
 func (r *Router) wait(ctx context.Context, o *operation, late wire.Code) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, unasked(err)
+		return nil, notStarted(err)
 	}
 	o.call.Key = bytes.Clone(o.call.Key) // o, or a reply, may outlive its caller's use of it
 	if a, _, ok := r.readNow(o.op, o.service, &o.call, 0, time.Now(), time.Time{}, true); ok {
@@ -334,7 +330,7 @@ func (r *Router) wait(ctx context.Context, o *operation, late wire.Code) ([]byte
 	case <-ctx.Done():
 	}
 	select {
-	case a := <-answer: // it came at the same time, and says more
+	case a := <-answer: // prefer a result that arrived at the same time
 		return a.reply()
 	default:
 	}

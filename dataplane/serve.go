@@ -42,8 +42,8 @@ func (r *Router) serve(in inbound) {
 	}
 }
 
-// serveCall runs what a client or another router asks for. Only a router can ask a
-// node to stand in for another; a client's word for that does not count.
+// serveCall runs what a client or another router asks for. Only a router can ask a node to stand
+// in for another; a client's FlagFallback is ignored.
 func (r *Router) serveCall(in inbound) {
 	c, err := wire.ParseCall(in.body)
 	if err != nil {
@@ -74,7 +74,7 @@ func (r *Router) serveCall(in inbound) {
 	}, in.Trace)
 }
 
-// serveReplica hands what another node coordinates to this node's vnode.
+// serveReplica passes a remote coordinator's request to the local vnode.
 func (r *Router) serveReplica(in inbound) {
 	q := in.replica()
 	*q = wire.Request{
@@ -109,7 +109,7 @@ func (r *Router) serveReplica(in inbound) {
 	r.dispatch(q, in.Trace, wire.SpanServer, in.from)
 }
 
-// replica is room for what a vnode gets of the request.
+// replica returns an empty request for the vnode, preallocated if possible.
 func (in *inbound) replica() *wire.Request {
 	if in.origin != nil && in.origin.replica != nil {
 		return in.origin.replica

@@ -18,8 +18,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// ServerConfig says whom a Server serves and how much of it. A nil handler
-// refuses the connections that it would serve.
+// ServerConfig holds a Server's handlers and limits. A nil handler refuses the connections that
+// it would serve.
 type ServerConfig struct {
 	Identity  Identity
 	Requests  Handler                // peer and client connections; OpPing is answered without it
@@ -144,9 +144,9 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// serve is the life of one connection.
+// serve handles one connection until it ends.
 func (s *Server) serve(c *tracked) {
-	kind, hello, err := s.welcome(c)
+	kind, hello, err := s.handshake(c)
 	if err == nil {
 		from := ring.NodeID(hello.NodeID)
 		switch kind {
@@ -168,8 +168,8 @@ func (s *Server) serve(c *tracked) {
 	}
 }
 
-// welcome reads what the connection is for and its hello, and answers it.
-func (s *Server) welcome(c *tracked) (kind byte, hello wire.Hello, err error) {
+// handshake reads the connection's type and hello, and answers it.
+func (s *Server) handshake(c *tracked) (kind byte, hello wire.Hello, err error) {
 	if err := c.SetDeadline(time.Now().Add(s.cfg.HelloTimeout)); err != nil {
 		return 0, hello, err
 	}
@@ -260,10 +260,10 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 	case wire.ConnClient:
 		c.from, c.session, c.need = "", s.session(nc, hello), s.cfg.Need
 	case wire.ConnStrange:
-		c.handler, c.maxBody = s.cfg.Strangers, min(c.maxBody, maxStrangerBody)
+		c.handler, c.maxBody = s.cfg.Strangers, min(c.maxBody, maxNonMemberBody)
 	}
 	c.out.budget = c.budget
-	c.out.knows(hello.Caps)
+	c.out.setCaps(hello.Caps)
 	if now := time.Now(); hello.Sent > 0 {
 		c.transit.age(now, hello.Sent)
 		c.lull.begin(now)

@@ -13,9 +13,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A peer that sends no items is asked for a sign of life every probeAfter, and given
-// up when it gives none in that time: it may have much to read before it finds the
-// first item. After stallAfter it is given up all the same.
+// A peer may scan for long before its first item. While it sends none it is pinged every
+// probeAfter. The stream is closed if a ping is not answered in that time, or after stallAfter.
 const (
 	probeAfter = 500 * time.Millisecond
 	stallAfter = 10 * time.Second
@@ -24,8 +23,8 @@ const (
 // errEnough ends the Cover of a local vnode whose items are no longer wanted.
 var errEnough = errors.New("no more items wanted")
 
-// localSource pulls items out of this node's own Cover, which stands still
-// between two calls: nothing is copied and nothing is queued.
+// localSource pulls items out of this node's own Cover, which is suspended between two calls:
+// nothing is copied and nothing is queued.
 type localSource struct {
 	pull func() (*wire.Item, bool)
 	stop func()
@@ -144,7 +143,7 @@ type streamWatch struct {
 
 	mu     sync.Mutex // held for a few instructions
 	timer  *time.Timer
-	waits  uint64 // counts the beginnings, so that a late answer to a ping changes nothing
+	waits  uint64 // numbers the waits, so that a late reply to a ping is ignored
 	waited time.Duration
 	on     bool
 }
@@ -168,7 +167,7 @@ func (w *streamWatch) end() {
 	w.timer.Stop()
 }
 
-// probe asks the silent peer for a sign of life.
+// probe pings the silent peer.
 func (w *streamWatch) probe() {
 	w.mu.Lock()
 	this := w.waits
@@ -187,7 +186,7 @@ func (w *streamWatch) probe() {
 	}
 }
 
-// probed takes the answer to the ping that was sent in the wait with that number.
+// probed handles the result of a ping sent during the given wait.
 func (w *streamWatch) probed(wait uint64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

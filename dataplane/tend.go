@@ -9,10 +9,10 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// tend looks after all peers until Close: deadlines, silence, and those that are
-// not up. It is the one timer for all requests.
+// tend expires deadlines, pings silent peers and probes down ones, until Close. It is the one
+// timer for all requests.
 func (p *Peers) tend() {
-	wrong := false // this node's wall clock
+	wrong := false // whether this node's wall clock is off
 	tick := time.NewTimer(untilTick(tendEvery))
 	defer tick.Stop()
 	nextProbe, nextClock := p.now(), p.now()
@@ -47,8 +47,8 @@ func (p *Peers) tend() {
 	}
 }
 
-// AwaitTime returns when this node is sure what time it is, or when nobody is up who
-// could tell, or nobody does for a second: then it goes on with what it knows.
+// AwaitTime returns when this node has learned the cluster time, when no peer is up, or after a
+// second. In the last two cases the node keeps its own estimate.
 func (p *Peers) AwaitTime(ctx context.Context) {
 	p.probe()
 	p.cfg.Clocks.await(ctx, func() bool { return slices.ContainsFunc(p.cfg.Members(), p.liveness.MaybeUp) })
@@ -66,7 +66,8 @@ func (p *Peers) askTime() {
 	}
 }
 
-// tendClocks adjusts the agreed time, and tells when this node's wall clock goes wrong.
+// tendClocks adjusts the cluster time. It returns whether this node's wall clock is off, and
+// logs when that changes.
 func (p *Peers) tendClocks(wrong bool) bool {
 	members := p.cfg.Members()
 	if members == nil {
@@ -84,8 +85,7 @@ func (p *Peers) tendClocks(wrong bool) bool {
 	return now
 }
 
-// probe tries to hear from every member that is not up, and to reach those that have come up
-// by themselves.
+// probe probes every member that is not up, and redials those that came up during a pending dial.
 func (p *Peers) probe() {
 	for _, node := range p.cfg.Members() {
 		if p.liveness.Up(node) {

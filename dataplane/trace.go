@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// What is traced costs allocations and calls; what is not, a look at a nil. Spans of one
-// command, at its coordinator and a replica:
+// A traced request costs allocations and calls; any other, a nil check. Spans of one command, at
+// its coordinator and a replica:
 //
 //	command                    from its arrival to the answer
 //	├ vnode command            until this node's vnode has run it, and its log is synced
@@ -16,7 +16,7 @@ import (
 //	│ └ vnode effect           at that node
 //	└ hint                     for a slot that is away
 
-// traceOf is what ctx says that the call is a part of; nil if nothing is traced.
+// traceOf returns the trace context in ctx, or nil.
 func (r *Router) traceOf(ctx context.Context) *wire.Trace {
 	if r.tracer == nil {
 		return nil
@@ -38,7 +38,7 @@ func traceName(op wire.Op, flags wire.Flags) string {
 	return "forward"
 }
 
-// vnodeName is the name of what a vnode does for op.
+// vnodeName is the name of the vnode's span for op.
 func vnodeName(op wire.Op) string {
 	switch op {
 	case wire.OpCommand:
@@ -49,13 +49,13 @@ func vnodeName(op wire.Op) string {
 	return "vnode read"
 }
 
-// about is what the operation's spans are about.
+// about returns the attributes of the operation's spans.
 func (o *operation) about(kind wire.SpanKind, peer ring.NodeID) wire.SpanInfo {
 	return wire.SpanInfo{Kind: kind, Service: o.info.Name, Partition: int(o.part), Peer: string(peer)}
 }
 
-// trace begins the operation's span, if it is traced: because parent is, or because the
-// tracer wants to see it. Only where an operation comes from outside a trace may begin.
+// trace starts the operation's span, if parent or the tracer samples it. A forwarded operation
+// never starts a new trace.
 func (o *operation) trace(parent *wire.Trace) {
 	if parent == nil && o.from != "" {
 		return
@@ -70,7 +70,8 @@ func (o *operation) trace(parent *wire.Trace) {
 	o.span = o.r.tracer.Start(parent, name, o.about(kind, o.from))
 }
 
-// traced has h say what it is a part of, and done end that, if the operation is traced.
+// traced starts a child span if the operation is traced. It puts the span's context in h, and
+// wraps done to end the span.
 func (o *operation) traced(h *wire.Header, node ring.NodeID, done func(wire.Frame, error)) func(wire.Frame, error) {
 	if o.span == nil {
 		return done
@@ -87,7 +88,7 @@ func (o *operation) traced(h *wire.Header, node ring.NodeID, done func(wire.Fram
 	}
 }
 
-// dispatch hands q to this node's vnode, for parent if that is not nil.
+// dispatch passes q to the local vnode, in a child span if parent is sampled.
 func (r *Router) dispatch(q *wire.Request, parent *wire.Trace, kind wire.SpanKind, from ring.NodeID) {
 	if parent.Sampled() && r.tracer != nil {
 		info, _ := r.local.Service(q.Service)
@@ -102,7 +103,7 @@ func (r *Router) dispatch(q *wire.Request, parent *wire.Trace, kind wire.SpanKin
 	r.local.Dispatch(q)
 }
 
-// parent is what the operation's parts have as theirs; nil if it is not traced.
+// parent returns the trace context for child spans; nil if the operation is not traced.
 func (o *operation) parent() *wire.Trace {
 	if o.span == nil {
 		return nil

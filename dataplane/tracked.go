@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// connSet is the connections that somebody must close in the end.
+// connSet tracks open connections, to close them at shutdown.
 type connSet struct {
 	mu     sync.Mutex // held to add, remove or list
 	conns  map[*tracked]struct{}
@@ -21,7 +21,7 @@ type tracked struct {
 	net.Conn
 	set  *connSet
 	slot atomic.Pointer[socket.Slot] // nil if this node has dialled
-	node atomic.Pointer[ring.NodeID] // that the caller claims to be; only with a Trust
+	node atomic.Pointer[ring.NodeID] // the node that the caller claims to be; set only with a Trust
 	once sync.Once
 	err  error
 }

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// longTransit is what no request takes that its sender still waits for, on a connection
-// that works: it has given up the connection by then.
+// longTransit is a delay after which the sender has given up on the connection.
 const longTransit = time.Second
 
 // transit estimates how long a connection's requests spent in queues, buffers and the network. A paused
@@ -21,8 +20,8 @@ type transit struct {
 	seen  time.Time // when that was
 }
 
-// age is how long what was sent at sent, on the sender's clock, and has arrived now was
-// delayed; 0 if the sender does not tell.
+// age returns the delay of a frame that left at sent, on the sender's clock, and arrived now; 0
+// if it has no send time.
 func (t *transit) age(now time.Time, sent uint32) time.Duration {
 	if sent == 0 {
 		return 0
@@ -54,8 +53,8 @@ type lull struct {
 	over  atomic.Int64 // when the last lull was over, likewise; 0 if there was none
 }
 
-// begin is for the hello of a sender that tells when it sends. Like hear and outlasted it is
-// for the connection's reader.
+// begin enables detection, after a hello that has a send time. Only the connection's reader
+// calls begin, hear and outlasted.
 func (l *lull) begin(now time.Time) {
 	l.born = now.Add(-1)
 	l.heard.Store(1)
@@ -71,7 +70,7 @@ func (l *lull) hear(now time.Time) {
 	if at-heard >= int64(longLull) {
 		l.over.Store(at)
 	}
-	if at-heard >= int64(time.Millisecond) { // what is written for each request is felt
+	if at-heard >= int64(time.Millisecond) { // an atomic store per request would be costly
 		l.heard.Store(at)
 	}
 }

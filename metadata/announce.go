@@ -7,16 +7,15 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// announce commits how this node is reached now, if the cluster knows it otherwise:
-// it was started on other addresses, or by another version. It ends when that is
-// done, refused, or the Store closes.
+// announce commits this node's profile if the cluster's record differs, as after a start with
+// new addresses or another version. It ends on success, on refusal, or when the Store closes.
 func (s *Store) announce() {
 	defer s.wg.Done()
 	for try := 0; s.ctx.Err() == nil; try++ {
 		known, member := s.State().Member(s.self)
 		profile := s.profile()
 		switch {
-		case !member: // the State of a joiner has it; else this node is behind and will see
+		case !member: // a joiner's State lists it, so this State is stale: wait for a newer one
 			s.sleep(s.ctx, s.waits.tick)
 			continue
 		case known.Gone(), sameProfile(&known, &profile):

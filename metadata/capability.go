@@ -13,21 +13,20 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Capability is something that nodes of one version can do and those of another
-// cannot, or do otherwise. Each member says which versions of it it can do, and the
-// cluster does what all of them can. Version 0 stands for not at all: that is what
-// counts for a member that does not name it.
+// Capability is a feature that differs between software versions. Each member declares the range
+// of its versions that it supports, and the cluster uses the newest that all support. Version 0
+// means unsupported, and is assumed for a member that does not declare it.
 type Capability struct {
 	Name string // 1 to 63 of a-z 0-9 . _ -, a letter first
 
-	// Newest is the newest version that the node can do, Oldest the oldest that it can
-	// still do; with 0 it can do without.
+	// Oldest and Newest bound the versions that the node supports. With Oldest 0 it can run without
+	// the feature.
 	Oldest, Newest int
 
-	// Lasting says that what was done with a version stays, on a disk or in a log, so that
-	// there is no way back: once all members can, the leader commits that it is in use, and
-	// a node that cannot is not admitted any more. Such a capability is never taken off the
-	// list again; its Oldest may rise. Any other goes by what the members can do now.
+	// Lasting marks a feature that leaves data on disk or in a log, and so cannot be rolled back.
+	// Once all members support a version, the leader commits it as in use, and nodes without it are
+	// no longer admitted. Such a capability must never be removed, though its Oldest may rise. Any
+	// other follows what the current members support.
 	Lasting bool
 }
 
@@ -68,7 +67,7 @@ func Claims(cs []Capability) []string {
 	return claims
 }
 
-// parseClaim reads one of Claims; what it cannot read is nothing that anybody here asks for.
+// parseClaim parses one of Claims. Callers ignore a claim that does not parse.
 func parseClaim(claim string) (name string, oldest, newest int, ok bool) {
 	name, versions, ok := strings.Cut(claim, "=")
 	if !ok {
@@ -107,7 +106,7 @@ func (m *Member) Names() []string {
 	return names
 }
 
-// claiming is m with the claim of this package, if it makes none.
+// claiming returns m with the metadata capability added, if it declares none.
 func claiming(m Member) Member {
 	if !slices.ContainsFunc(m.Caps, func(c string) bool { return strings.HasPrefix(c, MetadataCapability+"=") }) {
 		m.Caps = append(Claims([]Capability{Metadata()}), m.Caps...)
@@ -116,14 +115,14 @@ func claiming(m Member) Member {
 	return m
 }
 
-// Common is the newest version of a capability that all members can do which have not
-// left, also those that are down: as they were last.
+// Common returns the newest version of a capability that all current members support. One that
+// is down counts with its last declaration.
 func (s *State) Common(name string) int {
 	version, _ := s.common(name, "")
 	return version
 }
 
-// common is Common of the members besides one, and who can do no more than that.
+// common is Common without one member. It also returns the member that limits the version.
 func (s *State) common(name string, without ring.NodeID) (version int, least *Member) {
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -168,7 +167,7 @@ func (s *State) use(name string, version int) (bool, error) {
 	return true, nil
 }
 
-// lacks says what m cannot do that the cluster uses for good; empty if nothing.
+// lacks describes a lasting capability in use that m does not support; empty if there is none.
 func (s *State) lacks(m *Member) string {
 	if s.Format < 2 {
 		return "" // nothing is in use that the first version does not know
@@ -186,9 +185,9 @@ func (s *State) lacks(m *Member) string {
 	return ""
 }
 
-// fits says why a node that makes m's claims cannot be a member; empty if it can. That
-// others can do too little for it is a rule of the second version: while there are
-// members of the first, which do not know it, it is not in force.
+// fits returns why a node with m's capabilities cannot be a member, or "". The check that the
+// others support m's oldest versions came with metadata version 2. It is skipped while version 1
+// members exist, since they would not apply it.
 func (s *State) fits(m *Member) string {
 	if why := s.lacks(m); why != "" {
 		return why

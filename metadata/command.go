@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// The versions of Command. One that changes the State is in raft's log for ever, and
-// each node must make of it what the others do: see the rules in docs/versions.md.
+// The versions of Command. A command stays in raft's log, and every node must apply it
+// identically: see the rules in docs/versions.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
 	newestCommand  = 3 // of those that this version understands, and of State.Format
@@ -22,23 +22,23 @@ const (
 	opLeave     = "leave"     // a member is to hand over what it owns
 	opRebalance = "rebalance" // set the target; joining members become valid
 	opBegin     = "begin"     // begin transfers
-	opCommit    = "commit"    // a transfer took place
-	opAbort     = "abort"     // a transfer does not take place
+	opCommit    = "commit"    // commit a transfer
+	opAbort     = "abort"     // abort a transfer
 	opSettle    = "settle"    // the target is reached
 	opExit      = "exit"      // a leaving member owns nothing any more
 	opLeft      = "left"      // an exiting member is out of raft
 	opVoters    = "voters"    // which members vote
 	opDown      = "down"      // an operator says that a member cannot be reached
 	opUp        = "up"        // ... and that it can again
-	opFloor     = "floor"     // tombstones below certain times are needed by nobody
+	opFloor     = "floor"     // raise tombstone GC watermarks
 	opBucket    = "bucket"    // properties of a bucket
-	opLimits    = "limits"    // what transfers may take
+	opLimits    = "limits"    // set transfer limits
 	opUse       = "use"       // a lasting capability is in use
 
 	opStage      = "stage"       // add a change to the plan
 	opClear      = "clear"       // forget the plan
-	opCommitPlan = "commit-plan" // the plan takes place
-	opChange     = "change"      // a change takes place at once
+	opCommitPlan = "commit-plan" // apply the staged plan
+	opChange     = "change"      // apply one change at once
 
 	opUserAdd    = "user-add"
 	opUserRotate = "user-rotate"
@@ -51,8 +51,8 @@ const (
 	opGossipDrop = "gossip-drop" // ... is the only one
 )
 
-// Command is one entry of raft's log. Each compares what it relies on, so a
-// command that arrives twice, or late, changes nothing. Use the constructors.
+// Command is one entry of raft's log. Each checks its preconditions, so a command that arrives
+// twice, or late, changes nothing. Use the constructors.
 type Command struct {
 	Version int    `json:"v"`
 	ReqID   string `json:"req_id,omitempty"` // applied once; Propose draws it
@@ -78,7 +78,7 @@ type Command struct {
 	Cap     string             `json:"cap,omitempty"`     // use: its name
 	CapVer  int                `json:"cap_ver,omitempty"` // use: its version
 	Limits  *Limits            `json:"limits,omitempty"`  // limits: what is to change, of Node or of the cluster
-	Reset   bool               `json:"reset,omitempty"`   // limits: forget what was said before
+	Reset   bool               `json:"reset,omitempty"`   // limits: clear the earlier settings first
 	At      int64              `json:"at,omitempty"`      // begin, commit, abort: the proposer's wall clock in ms, for people only
 	Records int64              `json:"records,omitempty"` // commit: what was moved, for people only
 	Bytes   int64              `json:"bytes,omitempty"`   // commit
@@ -116,7 +116,7 @@ func Bucket(name string, c wire.BucketChange) Command {
 	return Command{Op: opBucket, Bucket: name, Props: &c}
 }
 
-// Commit says that t took place; by must be t.Driver().
+// Commit commits t; by must be t.Driver().
 func Commit(t *Transfer, by ring.NodeID) Command {
 	return Command{Op: opCommit, Session: t.ID, From: t.From, To: t.To, Node: by}
 }
@@ -133,7 +133,7 @@ func RaiseFloors(rises []FloorRise, asked []ring.NodeID) Command {
 	return Command{Op: opFloor, Floors: rises, Asked: asked}
 }
 
-// The rest is the leader's.
+// Only the leader proposes the commands below.
 
 func birthCommand(s *State) Command         { return Command{Op: opBirth, Birth: s} }
 func beginCommand(ts []Transfer) Command    { return Command{Op: opBegin, Begin: ts} }
@@ -148,8 +148,8 @@ func rebalanceCommand(basis ring.Epoch, target [][]ring.NodeID) Command {
 	return Command{Op: opRebalance, Basis: basis, Target: target}
 }
 
-// version is the version of metadata from which on a node understands c. An operation
-// that is not listed came with the newest; a new field of an old one must be listed too.
+// version returns the oldest metadata version that understands c. An unlisted operation needs
+// the newest. A new field of an old operation must be handled here too.
 func (c *Command) version() int {
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {
 		return 2
@@ -164,8 +164,8 @@ func (c *Command) version() int {
 	return newestCommand
 }
 
-// stamped is c with its version and a request id. A newer node, whose command this one
-// passes on, knows better which version it is of.
+// stamped returns c with its version and a request id. It never lowers the version, since c may
+// be forwarded for a newer node.
 func (c Command) stamped() Command {
 	c.Version = max(c.Version, c.version())
 	if c.ReqID == "" {

@@ -34,9 +34,9 @@ type Config struct {
 	Timing        Timing       // LAN if zero
 	Logger        *slog.Logger // slog.Default() if nil
 
-	Failpoint func(wire.Failpoint) error // of a test; see there
+	Failpoint func(wire.Failpoint) error // test hook; see wire.Failpoint
 
-	disk func(raftDisk) raftDisk // for tests: one that hangs; nil for none
+	disk func(raftDisk) raftDisk // test hook that wraps the disk; may be nil
 }
 
 // raftDisk is where raft keeps its log, its term and its vote: one file.
@@ -73,14 +73,14 @@ const (
 // waits are the durations of a profile.
 type waits struct {
 	heartbeat time.Duration // leader silence after which a voter starts an election
-	lease     time.Duration // a leader without a quorum steps down
-	commit    time.Duration // a follower learns of a commit at the latest
+	lease     time.Duration // time without a quorum after which a leader steps down
+	commit    time.Duration // longest delay until a follower learns of a commit
 	rpc       time.Duration // for one answer of another node
-	hold      time.Duration // a watch is answered at the latest; bounds the age of LeaderContact outside raft
-	tick      time.Duration // the leader looks at the world at the latest
+	hold      time.Duration // longest hold of a watch; bounds the age of LeaderContact outside raft
+	tick      time.Duration // interval of the leader's control loops
 	hung      time.Duration // a leader whose log is not written for so long gives up leadership
-	stalled   time.Duration // a transfer that needs a node which is not up is given up
-	snapshot  time.Duration // between raft's looks whether to snapshot
+	stalled   time.Duration // how long a transfer may wait for a down node before it is aborted
+	snapshot  time.Duration // interval of raft's snapshot check
 }
 
 func (t Timing) waits() waits {

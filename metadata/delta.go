@@ -12,8 +12,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// historyKept is how many States a Store remembers to tell others what has changed
-// since. They share what has not.
+// historyKept is how many States a Store keeps as bases for deltas. They share unchanged parts.
 const historyKept = 64
 
 // delta is what has changed between two States. Most of a State is one entry for each
@@ -24,7 +23,7 @@ type delta struct {
 	Rest    *State      `json:"rest"` // without members, ring and ended transfers, and without what Same names
 	Members []Member    `json:"members,omitempty"`
 	Slots   []slotDelta `json:"slots,omitempty"`
-	Ended   []Ended     `json:"ended,omitempty"` // behind those of the base
+	Ended   []Ended     `json:"ended,omitempty"` // appended to those of the base
 	Same    []string    `json:"same,omitempty"`  // other fields that are as in the base
 	Sum     uint32      `json:"sum"`             // CRC-32C of the whole State's encoding
 }
@@ -44,7 +43,7 @@ const (
 	sameKeys    = "keys"
 )
 
-// deltaTo is what makes to's State of s; false if that cannot be told shortly.
+// deltaTo returns the delta from s to to's State; false if the whole State must be sent.
 func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 	next := to.state
 	if s.Ring.Q() != next.Ring.Q() || s.Ring.N != next.Ring.N {
@@ -90,8 +89,8 @@ func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 	return d, true
 }
 
-// with is the State that d makes of s. The sum says whether the two sides mean the same
-// by it: a newer version may have fields that this one does not know.
+// with applies d to s. The checksum detects a result that differs from the sender's, as when a
+// newer version has fields that this one does not know.
 func (s *State) with(d *delta) (*encodedState, error) {
 	if d.Base != s.Epoch || d.Rest == nil {
 		return nil, fmt.Errorf("changes since epoch %d, have %d", d.Base, s.Epoch)
@@ -169,7 +168,7 @@ func (s *Store) changesSince(epoch ring.Epoch, wanted bool) ([]byte, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.State() == st { // what publish has cleared stays cleared
+	if s.State() == st { // do not cache a delta that publish has made stale
 		s.deltas[epoch] = encodedDelta{st, body}
 	}
 	return body, nil
@@ -190,7 +189,7 @@ func (s *Store) remember(st *State) {
 	s.deltas = make(map[ring.Epoch]encodedDelta)
 }
 
-// learnChanges takes what changesSince has made. An error asks for a whole State.
+// learnChanges applies the output of changesSince. After an error, ask for a whole State.
 func (s *Store) learnChanges(b []byte) error {
 	if !bytes.HasPrefix(b, []byte(`{"base":`)) {
 		return s.Learn(b)

@@ -6,10 +6,9 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Drain tells the cluster that this node is about to stop, or, with on false, that it
-// takes part again: other members then coordinate in its place as far as they can, and
-// another voter leads. It keeps what it owns, serves it as a replica, and votes on.
-// The next start of the node ends it too.
+// Drain announces that this node is about to stop or, with on false, cancels that. Other members
+// then coordinate in its place where they can, and another voter leads. The node keeps its slots
+// and its vote, and still serves as a replica. A restart ends the drain.
 func (s *Store) Drain(ctx context.Context, on bool) error {
 	was := s.draining.Swap(on)
 	if err := s.Propose(ctx, Address(s.profile())); err != nil {
@@ -26,10 +25,10 @@ func (s *Store) Drain(ctx context.Context, on bool) error {
 		select {
 		case <-changed:
 		default:
-			s.sleep(ctx, s.waits.tick) // the one it was to go to may have died
+			s.sleep(ctx, s.waits.tick) // the chosen successor may have died
 		}
 		if ctx.Err() != nil || s.ctx.Err() != nil {
-			return nil // govern goes on
+			return nil // govern keeps trying
 		}
 	}
 	return nil
@@ -38,7 +37,7 @@ func (s *Store) Drain(ctx context.Context, on bool) error {
 // Draining reports whether this node has said that it is about to stop.
 func (s *Store) Draining() bool { return s.draining.Load() }
 
-// Draining reports whether node id has said so since it was started last.
+// Draining reports whether node id has announced a drain since its last start.
 func (s *State) Draining(id ring.NodeID) bool {
 	i, ok := s.find(id)
 	return ok && s.Members[i].Draining
@@ -49,7 +48,7 @@ func (s *State) Draining(id ring.NodeID) bool {
 func (s *Store) profile() Member {
 	profile := s.cfg.Self
 	profile.Draining = s.draining.Load() && s.State().Common(MetadataCapability) >= 2
-	if profile.Incarnation == 0 { // its owner does not count starts
+	if profile.Incarnation == 0 { // the caller does not track incarnations
 		known, _ := s.State().Member(s.self)
 		profile.Incarnation = known.Incarnation
 	}

@@ -7,25 +7,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Figures tell how raft does on this node. They are counted here and not by go-metrics, to which
-// raft reports: that has one place for the whole process, in which there may be several nodes.
+// Figures are this node's raft statistics. They are counted here because go-metrics, to which
+// raft reports, is global and a process may run several nodes.
 type Figures struct {
 	Voter, LeaderKnown       bool // this node votes; it knows who leads
 	Term                     uint64
-	Last, Committed, Applied uint64 // indexes in raft's log: what is there, what counts, what State has
+	Last, Committed, Applied uint64 // indexes in raft's log
 	Entries                  uint64 // that the log has: older ones are in a snapshot
 
 	Elections     uint64 // times that this node has begun to stand for election
 	Leaders       uint64 // times that a leader was found, after another one or none
 	Unanswered    uint64 // heartbeats of this node, as the leader, that failed
-	Appends       Times  // to the log, each with its sync
-	AppendsFailed uint64 // also those for which the disk took too long
+	Appends       Times  // log appends, each with its sync
+	AppendsFailed uint64 // including timeouts
 	Proposals     Times  // to this node, as the leader, until they were applied here
 	Snapshots     uint64 // taken here
-	Restores      uint64 // snapshots taken over, from the leader or at the start
+	Restores      uint64 // snapshots restored, from the leader or at startup
 }
 
-// Figures tell how raft does on this node.
+// Figures returns this node's raft statistics.
 func (s *Store) Figures() Figures {
 	c, r := s.home.tally, s.raft()
 	_, known := s.Leader()
@@ -38,26 +38,26 @@ func (s *Store) Figures() Figures {
 		Snapshots: c.snapshots.Load(), Restores: c.restores.Load(),
 	}
 	first, err := s.home.bolt.FirstIndex()
-	if err == nil && first > 0 { // it is empty, or closed
+	if err == nil && first > 0 { // otherwise the log is empty or closed
 		x.Entries = x.Last + 1 - first
 	}
 	return x
 }
 
-// TimesSteps are the upper ends of the buckets of Times; a further one takes all that are longer.
+// TimesSteps is the number of bounded buckets in Times; one more holds all longer durations.
 const TimesSteps = 12
 
 // StepLimit is the upper end of a bucket of Times: 250 µs, and each further one twice the one before.
 func StepLimit(i int) time.Duration { return 250 * time.Microsecond << i }
 
-// Times tell how often something was done and how long it took.
+// Times is a histogram of durations.
 type Times struct {
 	Count   uint64
-	Seconds float64                // together
+	Seconds float64                // their sum
 	Steps   [TimesSteps + 1]uint64 // of Count, by StepLimit
 }
 
-// times counts Times. Its parts may differ by what ends meanwhile.
+// times accumulates Times. Its counters are not read atomically as a set.
 type times struct {
 	nanos atomic.Uint64
 	steps [TimesSteps + 1]atomic.Uint64
@@ -81,7 +81,7 @@ func (t *times) read() Times {
 	return x
 }
 
-// tally is what raft itself does not keep.
+// tally holds the counters that raft does not keep itself.
 type tally struct {
 	elections, leaders, unanswered     atomic.Uint64
 	appendsFailed, snapshots, restores atomic.Uint64

@@ -6,9 +6,9 @@ import (
 	"syscall"
 )
 
-// reserveFile makes sure that the first size bytes of the file at path lie on the
-// disk, holes filled, content unchanged: what is written there later finds room
-// also on a full disk. A file system that cannot do that does without.
+// reserveFile preallocates the first size bytes of the file at path, without changing its
+// content, so that writes there succeed on a full disk. It does nothing on a file system without
+// fallocate.
 func reserveFile(path string, size int64) (err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -15,11 +15,11 @@ import (
 // watchCall is the JSON body of OpWatch; an empty body stands for its zero value.
 type watchCall struct {
 	Probe bool `json:"probe,omitempty"` // answer at once and without a State
-	Delta bool `json:"delta,omitempty"` // rather what has changed than a whole State; for OpRing too
+	Delta bool `json:"delta,omitempty"` // prefer a delta to a whole State; also for OpRing
 }
 
-// watchReply is the JSON reply of OpWatch. With its ages the caller computes when
-// the leader was surely there, without comparing clocks.
+// watchReply is the JSON reply of OpWatch. From its durations the caller computes the time of
+// the last leader contact, without comparing clocks.
 type watchReply struct {
 	State   json.RawMessage `json:"state,omitempty"` // or a delta; only if newer than the caller's
 	Leader  ring.NodeID     `json:"leader,omitempty"`
@@ -28,8 +28,8 @@ type watchReply struct {
 	Applied uint64          `json:"applied"`    // raft's log index that the answering node has applied
 }
 
-// follow keeps State new while raft does not: it watches another member. It ends
-// with the Store.
+// follow keeps State current by watching another member whenever raft does not deliver it. It
+// ends with the Store.
 func (s *Store) follow() {
 	defer s.wg.Done()
 	for fails := 0; s.ctx.Err() == nil; {
@@ -56,11 +56,11 @@ func (s *Store) follow() {
 // or has lately heard from the leader.
 func (s *Store) raftDelivers() bool {
 	r := s.raft()
-	return r.leads() || !r.disk.isOver() && s.home.pulse.leader() < 2*s.waits.heartbeat
+	return r.leads() || !r.disk.isOver() && s.home.contacts.leader() < 2*s.waits.heartbeat
 }
 
-// others are the members to ask, best first: those that are up before the rest,
-// voters before the rest, and who starts is different for every node.
+// others are the members to ask, best first: those that are up before the rest, voters before
+// the rest, rotated differently on every node.
 func (s *Store) others() []ring.NodeID {
 	st := s.State()
 	type candidate struct {
@@ -127,7 +127,7 @@ func (s *Store) wantsDelta() bool {
 	return !s.whole
 }
 
-// learn takes an answer; one that does not fit is not asked for again.
+// learn applies a reply. If that fails, the next request asks for a whole State.
 func (s *Store) learn(b []byte) error {
 	err := s.learnChanges(b)
 	s.mu.Lock()
@@ -147,11 +147,11 @@ func (s *Store) probe(id ring.NodeID) (uint64, error) {
 	return r.Applied, err
 }
 
-// hear takes note that leader was surely there at t.
+// hear records that leader was known to lead at t.
 func (s *Store) hear(leader ring.NodeID, t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.toldHead = leader
+	s.watchedLeader = leader
 	if t.After(s.heard) {
 		s.heard = t
 	}
@@ -180,7 +180,7 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 		}
 	}
 	r.Leader, _ = s.Leader()
-	r.HeldMS = time.Since(arrived).Milliseconds() // rounded down, the next up: never too fresh
+	r.HeldMS = time.Since(arrived).Milliseconds() // rounded down, and Contact up, so contact never looks too recent
 	r.Contact = contactMS(s.LeaderContact())
 	r.Applied = s.raft().AppliedIndex()
 	return json.Marshal(r)
@@ -201,14 +201,14 @@ func (s *Store) Leader() (ring.NodeID, bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.toldHead, s.toldHead != ""
+	return s.watchedLeader, s.watchedLeader != ""
 }
 
 // LeaderContact is how long ago this node surely heard from the leader, by raft or
 // through another node's answer; math.MaxInt64 if never. A leader heard from itself when
 // a majority had last answered it.
 func (s *Store) LeaderContact() time.Duration {
-	contact := s.home.pulse.leader()
+	contact := s.home.contacts.leader()
 	if r := s.raft(); r.leads() {
 		contact = r.contact()
 	}

@@ -17,7 +17,7 @@ import (
 type fsm struct {
 	state   atomic.Pointer[State] // nil before the birth command; written by raft's goroutine only
 	publish func(*State)
-	fail    func(error) // it cannot go on; the first counts
+	fail    func(error) // reports a fatal error; the first one is kept
 	failed  bool        // raft's goroutine only
 	tally   *tally
 	failpoints
@@ -37,7 +37,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	old := f.state.Load()
 	if c.Version > newestCommand && old != nil && old.Common(MetadataCapability) >= c.Version {
-		// The others apply it. Nothing that comes behind it would mean the same here.
+		// The other members apply it, so this State would diverge from here on.
 		f.failed = true
 		f.fail(fmt.Errorf("%w: raft's log has a command (%s) of version %d, this one knows %d: start the newer version again", ErrNewer, c.Op, c.Version, newestCommand))
 	}
@@ -57,8 +57,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 	return applied{epoch: next.Epoch, err: dated(err, next.Epoch)}
 }
 
-// dated is err with the epoch of the State that it was decided on: who acts on a
-// refusal must have seen what it is about.
+// dated adds to err the epoch at which it was decided, so that the proposer can catch up before
+// it acts on a refusal.
 func dated(err error, epoch ring.Epoch) error {
 	e, ok := errors.AsType[*wire.Error](err)
 	if !ok {

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// hclogger lets raft log through slog. Raft calls an error what is an ordinary day
-// to us, such as a peer that is away, so each level goes one down.
+// hclogger lets raft log through slog. Raft logs routine events, such as an unreachable peer, as
+// errors, so each level is lowered by one.
 type hclogger struct {
 	log     *slog.Logger
 	name    string
@@ -42,7 +42,7 @@ func (h hclogger) enabled(l hclog.Level) bool {
 // Log implements hclog.Logger.
 func (h hclogger) Log(l hclog.Level, msg string, args ...any) {
 	if slices.ContainsFunc(args, isClosed) {
-		l = hclog.Info // a connection of ours that has been closed is no news to us
+		l = hclog.Info // we closed the connection ourselves
 	}
 	if !h.enabled(l) {
 		return

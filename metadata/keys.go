@@ -92,7 +92,7 @@ func (s *State) useToken(t *UsedToken, now int64) (bool, error) {
 	switch {
 	case t == nil:
 		return false, wire.Errorf(wire.BadRequest, "no join token given")
-	case slices.Contains(s.Keys.UsedTokens, *t): // its bearer has lost the reply
+	case slices.Contains(s.Keys.UsedTokens, *t): // a retry after a lost reply
 		return false, nil
 	case slices.ContainsFunc(s.Keys.UsedTokens, func(u UsedToken) bool { return u.ID == t.ID }):
 		return false, wire.Errorf(wire.Refused, "the join token was used")
@@ -118,7 +118,7 @@ func (s *State) gossipKey(op string, key []byte) (bool, error) {
 	return true, nil
 }
 
-// noGossipKey is in the State that a former member gets, which it needs to learn that it is one.
+// noGossipKey replaces the key in the State that tells a former member of its removal.
 var noGossipKey = make([]byte, gossipKeySize)
 
 func (s *State) redacted() bool { return bytes.Equal(s.GossipKey, noGossipKey) }

@@ -28,7 +28,7 @@ func TestKeys(t *testing.T) {
 	do(wire.NotSupported, NodeKey(a.ID, "shared"), RotateGossipKey()[0], UseToken(UsedToken{}, time.Now()))
 
 	do(wire.OK, Address(b), NodeKey(a.ID, "shared"), NodeKey(b.ID, "shared"), NodeKey(b.ID, "own"))
-	s.setMember(parted(&b))
+	s.setMember(formerMember(&b))
 	if !s.Revoked("own") || s.Revoked("shared") || s.Revoked("unknown") {
 		t.Error("only the key that no present member uses is to be revoked")
 	}

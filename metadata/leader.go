@@ -51,8 +51,8 @@ func (s *Store) lead() {
 // before: its State is the newest there is.
 func (s *Store) Leading() bool { return s.leading.Load() && s.raft().leads() }
 
-// takeOver waits until all that earlier leaders committed is applied here. The
-// first leader of a cluster then has it born.
+// takeOver waits until all that earlier leaders committed is applied here. The first leader of a
+// cluster then proposes the birth command.
 func (s *Store) takeOver(run *raftNode) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, s.waits.rpc)
 	defer cancel()

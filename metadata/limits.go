@@ -8,9 +8,9 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Limits bound what transfers may take from a node. What is 0 is as the cluster's
-// Limits say; in those, as DefaultLimits says. Rates are of records on their way to
-// another node or from one; NoLimit stands for as fast as it goes.
+// Limits bound the transfers of a node. A zero field inherits from the cluster's Limits, and
+// those from DefaultLimits. Rates count the bytes of records sent or received; NoLimit turns a
+// rate limit off.
 type Limits struct {
 	In       int   `json:"in,omitempty"`        // open transfers that a node receives at a time
 	Out      int   `json:"out,omitempty"`       // ... and sends
@@ -28,7 +28,7 @@ const (
 	minRate      = 256 << 10
 )
 
-// DefaultLimits hold where nothing else is said.
+// DefaultLimits apply where no limit is set.
 func DefaultLimits() Limits {
 	return Limits{In: 16, Out: 16, Pair: 8, BytesIn: NoLimit, BytesOut: NoLimit}
 }
@@ -73,13 +73,13 @@ func (s *State) LimitsOf(node ring.NodeID) Limits {
 	return l
 }
 
-// SetLimits changes what change names: of a node, or of the whole cluster if node is empty.
-// With reset all that was said before is forgotten first.
+// SetLimits sets the non-zero fields of change, for a node or, if node is empty, the cluster.
+// With reset, earlier settings are cleared first.
 func SetLimits(node ring.NodeID, change Limits, reset bool) Command {
 	return Command{Op: opLimits, Node: node, Limits: &change, Reset: reset}
 }
 
-// limits changes the limits of transfers. It needs no member: what is open goes on.
+// limits changes the limits of transfers. Open transfers continue.
 func (s *State) limits(node ring.NodeID, change *Limits, reset bool) (bool, error) {
 	if change == nil {
 		return false, wire.Errorf(wire.BadRequest, "which limits?")

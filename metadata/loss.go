@@ -15,9 +15,8 @@ type Copy struct {
 	Node      ring.NodeID
 }
 
-// Losses says what is lost for good if changes take place, because members go without
-// handing over, and what is scarce then. A copy on a member that is merely down counts:
-// it may come back.
+// Losses describes the partitions that forced changes would leave with no copy (lost) or only
+// one (scarce). A copy on a member that is merely down counts, since it may come back.
 func Losses(s *State, changes []Change, f Facts) (lost, scarce []string) {
 	out := forcedOut(changes)
 	services := f.Services
@@ -43,7 +42,7 @@ func Losses(s *State, changes []Change, f Facts) (lost, scarce []string) {
 	return lost, scarce
 }
 
-// forcedOut are the members that go by changes without handing over.
+// forcedOut returns the members that changes remove without handoff.
 func forcedOut(changes []Change) map[ring.NodeID]bool {
 	out := make(map[ring.NodeID]bool)
 	for i := range changes {
@@ -54,9 +53,9 @@ func forcedOut(changes []Change) map[ring.NodeID]bool {
 	return out
 }
 
-// copiesLeft counts the partitions of which no whole copy of a service with n replicas is
-// left when the nodes that are out have gone with theirs, and those of which one is. What is
-// nowhere whole, be it that all copies of it are damaged, is lost with any of its copies.
+// copiesLeft counts the partitions of a service with n replicas that lose a copy to out, and are
+// left with no intact copy, or one. A partition whose copies are all damaged counts as lost when
+// any of them is removed.
 func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lacks func(Copy) bool) (none, one int) {
 	for p := range s.Ring.Assignments {
 		p := ring.Partition(p)

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Outlook is what would become of a cluster if its plan was committed now.
+// Outlook previews the result of committing the staged plan now.
 type Outlook struct {
 	Changes   []Change
 	Members   []MemberOutlook // sorted by id; without those that have left before
@@ -36,7 +36,7 @@ type TransferOutlook struct {
 	Size *Size // nil: not known
 }
 
-// Size is how much a transfer brings.
+// Size is the amount of data that a transfer moves.
 type Size struct {
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
@@ -45,9 +45,9 @@ type Size struct {
 // Facts are what an Outlook takes into account beside the State; all are optional.
 type Facts struct {
 	Up       func(ring.NodeID) bool       // whether a node can be reached
-	Size     func(ring.Step) (Size, bool) // what a step brings; false: not known
+	Size     func(ring.Step) (Size, bool) // the data that a step moves; false if unknown
 	Services map[string]int               // the replicas of each service; 0: as many as the cluster keeps
-	Lacks    func(Copy) bool              // whether a copy that the ring counts on is known not to be whole
+	Lacks    func(Copy) bool              // whether a copy is known to be incomplete or damaged
 }
 
 // Foresee computes the Outlook of s. It is Refused, with the reason, if the plan does
@@ -127,8 +127,8 @@ func stepsTo(r *ring.Ring, lists [][]ring.NodeID) []ring.Step {
 	return steps
 }
 
-// transfersOf counts steps by kind and nodes, sorted, and adds up their sizes; one
-// that is not known makes the sum so.
+// transfersOf counts steps by kind and nodes, sorted, and adds up their sizes; one unknown size
+// makes the sum unknown.
 func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []TransferOutlook {
 	sums := make(map[ring.Transfer]*TransferOutlook)
 	all := []*TransferOutlook{}

@@ -20,8 +20,8 @@ const (
 	persistRetry = time.Second            // after a write that failed
 )
 
-// sealedState is state.json: an encoded State and the CRC-32C of its bytes.
-type sealedState struct {
+// checksummedState is state.json: an encoded State and the CRC-32C of its bytes.
+type checksummedState struct {
 	Checksum uint32          `json:"crc32c"`
 	State    json.RawMessage `json:"state"`
 }
@@ -42,7 +42,7 @@ func loadState(dir string) (*State, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read state: %w", err)
 	}
-	var sealed sealedState
+	var sealed checksummedState
 	if err := json.Unmarshal(b, &sealed); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrCorruptState, path, err)
 	}
@@ -63,7 +63,7 @@ func loadState(dir string) (*State, error) {
 func saveState(dir string, e *encodedState) error {
 	b, err := e.member()
 	if err == nil {
-		b, err = json.Marshal(sealedState{crc32.Checksum(b, castagnoli), b})
+		b, err = json.Marshal(checksummedState{crc32.Checksum(b, castagnoli), b})
 	}
 	if err != nil {
 		return fmt.Errorf("encode state: %w", err)

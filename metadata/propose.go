@@ -16,7 +16,7 @@ const (
 	proposeTimeout   = 10 * time.Second // for callers whose context has no deadline
 	backoffFirst     = 10 * time.Millisecond
 	backoffMost      = 250 * time.Millisecond
-	majorityPatience = 2 * time.Second // for voters that are not up, when no leader can be without them
+	majorityPatience = 2 * time.Second // how long to wait for a lost majority of voters
 	maxHops          = 1               // a proposal is passed on at most once
 )
 
@@ -92,7 +92,7 @@ func (s *Store) lostMajority() string {
 		"Start them again, or, if they are lost for good, stop one of the others and run there: ringcore recover --data-dir DIR (DIR is that node's --data-dir)", len(down), voters, strings.Join(down, ", "))
 }
 
-// apply has this node, which leads, apply c, unless that contradicts itself.
+// apply proposes c on this node, the leader, unless it makes the plan contradictory.
 func (s *Store) apply(ctx context.Context, c Command) (ring.Epoch, error) {
 	st := s.State()
 	if err := st.contradiction(&c); err != nil {

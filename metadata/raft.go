@@ -28,7 +28,7 @@ const (
 	snapshotThreshold = 1024 // log entries; a State is small, replaying is not free
 	trailingLogs      = 1024
 	poolSize          = 3
-	cachedLogs        = 8 // entries that are not read again: a leader looks at the last one all the time
+	cachedLogs        = 8 // cached entries: a leader rereads the last one constantly
 )
 
 // raftHome is the state that survives a restart of raft within this process.
@@ -36,13 +36,13 @@ type raftHome struct {
 	cfg   *Config
 	waits waits
 	log   *slog.Logger
-	ctx   context.Context // of all runs
+	ctx   context.Context // outlives the runs
 
 	bolt     *raftboltdb.BoltStore
-	disk     raftDisk // that, as tests have it
+	disk     raftDisk // bolt, or a test's wrapper of it
 	snaps    raft.SnapshotStore
 	acceptor *acceptor
-	pulse    *pulse
+	contacts *contacts
 	tally    *tally
 }
 
@@ -54,7 +54,7 @@ type raftNode struct {
 	wire  *raftWire
 	disk  *runDisk
 	fsm   *fsm
-	stop  context.CancelFunc // of what waits for room on the disk, or for a follower
+	stop  context.CancelFunc // cancels waits for disk space or for a follower
 	ended chan struct{}      // closed when raft has stopped
 
 	closing  sync.Once
@@ -80,7 +80,7 @@ func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Lo
 		return nil, fmt.Errorf("make raft's folder: %w", err)
 	}
 	path := filepath.Join(dir, "log.bolt")
-	h := &raftHome{cfg: cfg, waits: w, log: log, ctx: ctx, pulse: newPulse(), tally: new(tally)}
+	h := &raftHome{cfg: cfg, waits: w, log: log, ctx: ctx, contacts: newContacts(), tally: new(tally)}
 	h.bolt, err = raftboltdb.New(raftboltdb.Options{
 		Path:                    path,
 		BoltOptions:             &bbolt.Options{Timeout: closeLimit},
@@ -115,7 +115,7 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 	ctx, stop := context.WithCancel(context.Background())
 	hlog := hclogger{log: h.log}
 	n := &raftNode{home: h, disk: newRunDisk(ctx, h.ctx, h.disk, h.waits.hung, h.log), fsm: f, stop: stop, ended: make(chan struct{})}
-	n.wire = &raftWire{ctx: ctx, pulse: h.pulse, tick: h.waits.tick, log: h.log}
+	n.wire = &raftWire{ctx: ctx, contacts: h.contacts, tick: h.waits.tick, log: h.log}
 	n.wire.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: newStreamLayer(h.cfg, h.acceptor), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
 	})
@@ -195,7 +195,7 @@ func (n *raftNode) close() error {
 	return n.closeErr
 }
 
-// close ends what the runs had in common. None is left.
+// close releases what the runs share. No run may be active.
 func (h *raftHome) close() error { return errors.Join(h.acceptor.close(), h.bolt.Close()) }
 
 // leads reports whether this node believes to be the leader; it may learn up to a
@@ -208,11 +208,11 @@ func (n *raftNode) leader() (ring.NodeID, bool) {
 	return ring.NodeID(id), id != ""
 }
 
-// await waits for raft's answer: no longer than ctx, and not for one that raft owes when it
-// has stopped. What it has answered is there when the error is not errUnanswered.
+// await waits for f until ctx ends or raft has stopped. f's results may be read unless the error
+// is errUnanswered.
 func (n *raftNode) await(ctx context.Context, f raft.Future) error {
 	answer := make(chan error, 1)
-	go func() { answer <- f.Error() }() // raft answers when it stops at the latest
+	go func() { answer <- f.Error() }() // f completes at the latest when raft stops
 	select {
 	case err := <-answer:
 		return err
@@ -229,9 +229,9 @@ func (n *raftNode) await(ctx context.Context, f raft.Future) error {
 
 var errUnanswered = errors.New("no answer in time")
 
-// propose hands c to raft, whose leader must be this node, and waits until it is
-// applied here, but no longer than for another node. Errors are *wire.Error; NotLeader
-// and Unavailable may be tried again.
+// propose hands c to raft, whose leader must be this node, and waits until it is applied here,
+// at most for the RPC timeout. Errors are *wire.Error; NotLeader and Unavailable may be tried
+// again.
 func (n *raftNode) propose(ctx context.Context, c Command) (ring.Epoch, error) {
 	b, err := json.Marshal(c.stamped())
 	if err != nil {
@@ -241,7 +241,7 @@ func (n *raftNode) propose(ctx context.Context, c Command) (ring.Epoch, error) {
 	defer cancel()
 	began := time.Now()
 	deadline, _ := ctx.Deadline()
-	f := n.Apply(b, max(time.Until(deadline), time.Millisecond)) // until it is taken: zero would be for ever
+	f := n.Apply(b, max(time.Until(deadline), time.Millisecond)) // the timeout for enqueueing; zero would mean none
 	if err := n.await(ctx, f); err != nil {
 		return 0, n.refusal(err)
 	}
@@ -266,8 +266,8 @@ func (n *raftNode) refusal(err error) error {
 	return wire.Errorf(wire.Unavailable, "raft: %v", err)
 }
 
-// watchTransfer ends a run in which leadership is handed over for ever. Raft may lose sight of
-// a transfer to a node that does not answer, and then refuses all proposals whenever it leads
+// watchTransfer ends a run whose leadership transfer is stuck. Raft may lose sight of a transfer
+// to a node that does not answer, and then refuses all proposals whenever it leads
 // (hashicorp/raft#696).
 func (n *raftNode) watchTransfer() {
 	now := time.Now().UnixNano()
@@ -286,18 +286,17 @@ func (n *raftNode) notLeader() error {
 
 // reaches reports whether a follower has answered lately.
 func (n *raftNode) reaches(id ring.NodeID) bool {
-	return n.home.pulse.answered(raft.ServerID(id)) < n.home.waits.heartbeat
+	return n.home.contacts.answered(raft.ServerID(id)) < n.home.waits.heartbeat
 }
 
-// handOver hands leadership to another voter. Raft first brings it what it lacks, and takes no
-// proposals meanwhile.
+// handOver hands leadership to another voter. Raft first catches it up, and takes no proposals meanwhile.
 func (n *raftNode) handOver(ctx context.Context, to ring.NodeID) error {
 	n.wire.handing.Add(1)
 	defer n.wire.handing.Add(-1)
 	return n.await(ctx, n.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)))
 }
 
-// servers is raft's configuration: who votes, who only listens, and its version.
+// servers returns the voters and non-voters of raft's configuration.
 func (n *raftNode) servers() (voters, listeners []ring.NodeID, err error) {
 	f := n.GetConfiguration()
 	if err := f.Error(); err != nil {
@@ -313,8 +312,8 @@ func (n *raftNode) servers() (voters, listeners []ring.NodeID, err error) {
 	return voters, listeners, nil
 }
 
-// contact is how long ago this leader surely was one: when a majority of the voters,
-// itself included, had answered since.
+// contact returns how long ago a majority of the voters, this leader included, last confirmed
+// its leadership.
 func (n *raftNode) contact() time.Duration {
 	voters, _, err := n.servers()
 	if err != nil {
@@ -326,7 +325,7 @@ func (n *raftNode) contact() time.Duration {
 		if id == self {
 			ages = append(ages, 0)
 		} else {
-			ages = append(ages, n.home.pulse.answered(raft.ServerID(id)))
+			ages = append(ages, n.home.contacts.answered(raft.ServerID(id)))
 		}
 	}
 	if len(ages) == 0 {

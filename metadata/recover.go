@@ -11,11 +11,11 @@ import (
 // Recovery records one recovery from the loss of a majority of voters.
 type Recovery struct {
 	ID   string      `json:"id"`   // drawn at random: two recoveries of the same generation are two clusters
-	By   ring.NodeID `json:"by"`   // whose State the cluster goes on from, and the first voter
-	From ring.Epoch  `json:"from"` // that State's: what the former generation committed later is not part of the cluster
+	By   ring.NodeID `json:"by"`   // the node whose State was kept; it is the first voter
+	From ring.Epoch  `json:"from"` // that State's epoch; later commits of the old generation are discarded
 }
 
-// Generation is the life of the cluster that s belongs to.
+// Generation returns the generation of s, which changes with each recovery.
 func (s *State) Generation() wire.Generation {
 	n := len(s.Recoveries)
 	if n == 0 {
@@ -55,10 +55,9 @@ func Recovered(s *State, self ring.NodeID) (*State, error) {
 	return &next, nil
 }
 
-// Follows reports whether a node that knows s, and whose vnodes have acted on the epoch
-// held, may go on as a member with next, of a later generation. Not if it has seen changes
-// that the recovery did not know: then slots may have moved, and tombstones gone, in a
-// history that next is not part of.
+// Follows checks that a node with State s, whose vnodes have acted on the epoch held, may adopt
+// next, of a later generation. It may not if it has seen changes that the recovery discarded:
+// slots may have moved and tombstones been collected in that history.
 func (s *State) Follows(next *State, held ring.Epoch) error {
 	n, newest := len(s.Recoveries), max(s.Epoch, held)
 	switch {

@@ -13,8 +13,8 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 )
 
-// raftRoom is what raft's log has on the disk from the start, so that a full disk
-// does not stop it at once: the changes that make room are ring changes.
+// raftRoom is preallocated for raft's log, so that a full disk does not at once block the ring
+// changes that would free space.
 const raftRoom = 2 << 20
 
 // fullRetry is the wait between two tries to write on a full disk.
@@ -44,7 +44,7 @@ type runDisk struct {
 	writes sync.WaitGroup
 	once   sync.Once
 	over   chan struct{} // closed when a write has failed
-	cause  error         // then
+	cause  error         // set before over is closed
 }
 
 func newRunDisk(run, home context.Context, d raftDisk, limit time.Duration, log *slog.Logger) *runDisk {
@@ -53,7 +53,7 @@ func newRunDisk(run, home context.Context, d raftDisk, limit time.Duration, log 
 	}
 }
 
-// fail ends the run, and is err.
+// fail ends the run, and returns err.
 func (d *runDisk) fail(err error) error {
 	d.once.Do(func() {
 		d.cause = err
@@ -84,7 +84,7 @@ func (d *runDisk) DeleteRange(first, last uint64) error {
 	return d.write(func() error { return d.raftDisk.DeleteRange(first, last) })
 }
 
-// write has do change the log, unless a change before has failed.
+// write runs do, a change of the log, unless an earlier one has failed.
 func (d *runDisk) write(do func() error) error {
 	limit := time.NewTimer(d.limit)
 	defer limit.Stop()
@@ -124,7 +124,7 @@ func (d *runDisk) wait() { d.writes.Wait() }
 
 // Set implements raft.StableStore.
 func (d *runDisk) Set(key, value []byte) error {
-	return d.settle(func() error { return d.raftDisk.Set(key, value) })
+	return d.writeStable(func() error { return d.raftDisk.Set(key, value) })
 }
 
 // SetUint64 implements raft.StableStore. Raft begins by writing the term that it has just read.
@@ -132,13 +132,13 @@ func (d *runDisk) SetUint64(key []byte, value uint64) error {
 	if have, err := d.GetUint64(key); err == nil && have == value {
 		return nil
 	}
-	return d.settle(func() error { return d.raftDisk.SetUint64(key, value) })
+	return d.writeStable(func() error { return d.raftDisk.SetUint64(key, value) })
 }
 
-// settle writes down a term or a vote, for which raft has to wait: it panics when it cannot write
-// its term. On a full disk it waits for room, and the data path goes on without it. If that cannot
-// be written, or the run is over, raft's goroutine ends here, as it would a moment later.
-func (d *runDisk) settle(write func() error) error {
+// writeStable stores a term or a vote. Raft panics if that fails, so on a full disk it waits for
+// space while the data path carries on. On any other error, or if the run is over, it exits
+// raft's goroutine once the run is stopped.
+func (d *runDisk) writeStable(write func() error) error {
 	err := write()
 	if diskFull(err) {
 		d.log.Warn("raft waits for room on the disk: the ring cannot change", "err", err)

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// raft is the present run of raft, or the last one while there is none: that leads nothing
-// and refuses all.
+// raft returns the current run of raft or, between runs, the stopped one, which refuses everything.
 func (s *Store) raft() *raftNode { return s.run.Load() }
 
 // beginRaft starts a run. It begins with no State but what raft's log and snapshots have;

@@ -63,8 +63,8 @@ type load struct {
 	pairs   map[pair]int
 }
 
-// newLoad counts what is under way. What waits for a node that is down costs
-// nobody anything, and must not keep the others waiting.
+// newLoad counts the open transfers, except those waiting for a down node: they use no resources
+// and must not block others.
 func newLoad(s *State, v view) *load {
 	l := &load{s: s, in: make(map[ring.NodeID]int), out: make(map[ring.NodeID]int), pairs: make(map[pair]int)}
 	for i := range s.Transfers {

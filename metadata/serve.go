@@ -24,7 +24,7 @@ type JoinReply struct {
 	State     []byte `json:"state"` // encoded, with the new member in it
 }
 
-// ParseJoin reads the body of OpJoin, of which nothing is known to be true.
+// ParseJoin parses and validates the untrusted body of OpJoin.
 func ParseJoin(body []byte) (JoinRequest, error) {
 	var req JoinRequest
 	err := json.Unmarshal(body, &req)
@@ -64,7 +64,7 @@ func (s *Store) Serve(ctx context.Context, op wire.Op, from ring.NodeID, epoch u
 func (s *Store) serveRing(from ring.NodeID, epoch ring.Epoch, body []byte) ([]byte, error) {
 	var c watchCall
 	if len(body) > 0 && json.Unmarshal(body, &c) != nil {
-		c = watchCall{} // who says something else gets the whole State, as ever
+		c = watchCall{} // an unknown body gets the whole State
 	}
 	st := s.State()
 	if st.Epoch <= epoch {
@@ -88,10 +88,10 @@ func (s *Store) serveRing(from ring.NodeID, epoch ring.Epoch, body []byte) ([]by
 // begins with. Admitting the same node again changes nothing, so a joiner asks
 // until it gets an answer. Errors as for Propose.
 //
-// Who follows a recovery is a member, or was one, and becomes none by it. While nobody leads
-// it gets what is known here, as any member has it that was away for a while. If it was
-// removed since, the first that knows will tell it. One whose staged join was cleared gets
-// the State that says so, and goes home.
+// A Follow request, after a recovery, comes from a current or former member and admits no one.
+// Without a leader it gets the local State, which may be stale; if the node was removed
+// meanwhile, it learns that later. A node whose staged join was cleared gets the State that says
+// so, and leaves.
 func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	id := s.State().ClusterID
 	if req.ClusterID != "" && req.ClusterID != id {
@@ -107,7 +107,7 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	m, known := s.State().Member(req.Member.ID)
 	follows := req.Follow && known && !m.Gone()
 	err := s.proposeJoin(ctx, join, follows)
-	m, _ = s.State().Member(req.Member.ID) // as new as a refusal
+	m, _ = s.State().Member(req.Member.ID) // Propose has caught up with any refusal
 	switch {
 	case err == nil:
 	case follows && errors.Is(err, &wire.Error{Code: wire.Unavailable}):
@@ -122,7 +122,7 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	return JoinReply{ClusterID: id, State: b}, nil
 }
 
-// proposeJoin gives up early for one that can be answered without.
+// proposeJoin proposes join, with a short timeout for a follower, which can be answered without a leader.
 func (s *Store) proposeJoin(ctx context.Context, join Command, follows bool) error {
 	if follows {
 		var cancel context.CancelFunc

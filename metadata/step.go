@@ -37,7 +37,7 @@ func step(s *State, c *Command) (*State, error) {
 	return &next, nil
 }
 
-// born answers a command to a cluster that is not born: only its birth will do.
+// born applies the first command of a log, which must be the birth.
 func born(c *Command) (*State, error) {
 	if c.Op != opBirth || c.Birth == nil {
 		return nil, wire.Errorf(wire.Unavailable, "the cluster is not born yet")
@@ -108,8 +108,8 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 	return false, wire.Errorf(wire.NotSupported, "unknown command %q", c.Op)
 }
 
-// appendBounded is list with x behind it, without its oldest items if they are
-// more than limit. It never writes to list's memory.
+// appendBounded returns list with x appended, without its oldest items if they are more than
+// limit. It never writes to list's memory.
 func appendBounded[T any](list []T, x T, limit int) []T {
 	if drop := len(list) + 1 - limit; drop > 0 {
 		list = list[drop:]

@@ -21,7 +21,7 @@ func (s *State) bucket(name string, c *wire.BucketChange) (bool, error) {
 	switch {
 	case name == "" || len(name) > maxBucketName || c == nil:
 		return false, wire.Errorf(wire.BadRequest, "a change of a bucket needs its name, of 1 to %d bytes, and what to change", maxBucketName)
-	case !utf8.ValidString(name): // JSON would make two of such names one
+	case !utf8.ValidString(name): // JSON encoding could make two such names collide
 		return false, wire.Errorf(wire.BadRequest, "a bucket with properties of its own needs a name that is text (UTF-8)")
 	}
 	for _, q := range []*wire.Quorum{c.R, c.W, c.PR, c.PW} {

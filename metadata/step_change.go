@@ -51,7 +51,7 @@ func (s *State) applyAll(changes []Change) error {
 	case inherits || u.claims:
 		s.Roster = s.Epoch
 		if len(u.lost) > 0 {
-			s.Target = nil // it may count on them, and nothing may begin before the next one
+			s.Target = nil // it may name the lost nodes; no transfer begins until the next target
 		}
 	}
 	if len(u.lost) > 0 {
@@ -99,7 +99,7 @@ func (s *State) applyChange(c *Change, u *ringImpact) error {
 	return nil
 }
 
-// plannedLeave is leave, but for refusing one who leaves already.
+// plannedLeave is leave, except that it refuses a member that is already leaving.
 func (s *State) plannedLeave(m *Member, u *ringImpact) error {
 	if !m.Stays() {
 		return wire.Errorf(wire.Refused, "%s is %s already", m.Name, m.Status)
@@ -109,7 +109,7 @@ func (s *State) plannedLeave(m *Member, u *ringImpact) error {
 	return err
 }
 
-// replace has id get the places of m, which leaves.
+// replace makes m leave, and gives its slots to id.
 func (s *State) replace(m *Member, id ring.NodeID, u *ringImpact) error {
 	switch {
 	case !m.Stays():
@@ -169,13 +169,13 @@ func (s *State) force(c *Change, m *Member, u *ringImpact) error {
 		u.claims = true
 	}
 	u.lost[m.ID] = true
-	gone := parted(m)
+	gone := formerMember(m)
 	gone.Forced, gone.Heir = true, c.New
 	s.setMember(gone)
 	return nil
 }
 
-// expel takes lost out of every list, and gives up the transfers that this upsets.
+// expel takes lost out of every list, and aborts the affected transfers.
 func (s *State) expel(lost map[ring.NodeID]bool) {
 	was := s.Ring
 	s.Ring = s.Ring.Expel(func(id ring.NodeID) bool { return lost[id] }, func(p ring.Partition) ring.NodeID { return s.successorOf(was, p) })
@@ -259,7 +259,7 @@ func (s *State) setZone(m *Member, zone string, u *ringImpact) error {
 	return nil
 }
 
-// number is q if it is one, 0 if it is symbolic.
+// number returns q as a count, or 0 if it is symbolic.
 func number(q wire.Quorum) int {
 	if q > wire.MaxQuorum {
 		return 0
@@ -267,8 +267,8 @@ func number(q wire.Quorum) int {
 	return int(q)
 }
 
-// setReplicas has the cluster keep n replicas. More are wanted at once; of fewer, the
-// ring knows when no list is longer any more, because services use Ring.N places.
+// setReplicas sets the replica count to n. An increase changes Ring.N at once. A decrease
+// changes it only when all lists have shrunk, because services use Ring.N slots.
 func (s *State) setReplicas(n int, u *ringImpact) error {
 	if n < 1 || n > ring.MaxReplicas {
 		return wire.Errorf(wire.BadRequest, "%d replicas: must be 1 to %d", n, ring.MaxReplicas)

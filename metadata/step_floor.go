@@ -7,13 +7,14 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Floor is what anti-entropy has made sure of for one partition, as times of stamps.
+// Floor holds the tombstone GC watermarks that anti-entropy has established for one partition,
+// as times of stamps.
 type Floor struct {
-	// Time: what has an older stamp is known to every replica that should have it, and
-	// is kept for none. A replica that has no record under a key takes nothing older.
+	// Time: every older write has reached all its replicas, and no hint holds one. A replica without
+	// a record for a key rejects anything older.
 	Time uint64 `json:"t"`
-	// Reap is the Time before the last rise, which every replica has known since before
-	// it compared for that: tombstones below it are needed by nobody.
+	// Reap is the previous Time, which every replica knew before the latest comparison. Tombstones
+	// below it may be collected.
 	Reap uint64 `json:"reap,omitempty"`
 }
 

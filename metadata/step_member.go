@@ -20,7 +20,7 @@ func (s *State) join(m *Member) (bool, error) {
 		case old.Gone() && !old.Home:
 			return false, wire.Errorf(wire.Refused,
 				"node %s (%s) has left this cluster; start it on an empty data directory to come back as a new node", m.ID, old.Name)
-		case old.Staged: // not with the plan, but now
+		case old.Staged: // join now instead of with the plan
 			return true, s.joinStaged(&old)
 		case !old.Gone():
 			return s.address(m)
@@ -63,7 +63,7 @@ func (s *State) nameFree(m *Member) error {
 	return nil
 }
 
-// address takes over how m is reached now. Zone and weight are not its business.
+// address updates a member's profile from m. It leaves zone and weight alone.
 func (s *State) address(m *Member) (bool, error) {
 	if m == nil {
 		return false, wire.Errorf(wire.BadRequest, "address: no member given")
@@ -139,7 +139,7 @@ func (s *State) exit(id ring.NodeID) (bool, error) {
 	return true, nil
 }
 
-// left closes the life of an exiting member. Its addresses go, its id and name stay.
+// left marks an exiting member as left. Its addresses are dropped; its id and name stay.
 func (s *State) left(id ring.NodeID) (bool, error) {
 	m, err := s.known(id)
 	if err != nil || m.Gone() {
@@ -148,7 +148,7 @@ func (s *State) left(id ring.NodeID) (bool, error) {
 	if m.Status != StatusExiting || m.Voter {
 		return false, wire.Errorf(wire.Conflict, "%s is %s, voter %t", m.Name, m.Status, m.Voter)
 	}
-	s.setMember(parted(&m))
+	s.setMember(formerMember(&m))
 	return true, nil
 }
 

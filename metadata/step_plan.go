@@ -39,8 +39,8 @@ func (s *State) stage(c *Command) (bool, error) {
 	return true, nil
 }
 
-// stageJoin makes m a staged member. known reports that it is a member already: staged, or
-// with the plan committed since it asked first, and has not heard the answer.
+// stageJoin makes m a staged member. known reports that it is a member already: this is a retry,
+// before or after the plan's commit.
 func (s *State) stageJoin(m *Member, id ring.NodeID) (known bool, err error) {
 	if m == nil || m.ID == "" || m.ID != id || m.Name == "" {
 		return false, wire.Errorf(wire.BadRequest, "join: a member needs an id and a name")
@@ -56,7 +56,7 @@ func (s *State) stageJoin(m *Member, id ring.NodeID) (known bool, err error) {
 	return false, s.enroll(m, true)
 }
 
-// joinStaged has a staged member's join take place now.
+// joinStaged applies a staged member's join now.
 func (s *State) joinStaged(m *Member) error {
 	m.Staged = false
 	s.setMember(*m)
@@ -68,7 +68,7 @@ func (s *State) joinStaged(m *Member) error {
 	return nil
 }
 
-// tryOut reports why changes cannot take place, if so.
+// tryOut applies changes to a copy of s, as a dry run.
 func (s *State) tryOut(changes []Change) error {
 	next := *s
 	return next.applyAll(changes)
@@ -100,7 +100,7 @@ func (s *State) contradiction(c *Command) *wire.Error {
 	return nil
 }
 
-// clearPlan forgets the plan, and sends staged members home.
+// clearPlan discards the plan and removes the staged members, which may join again.
 func (s *State) clearPlan() (bool, error) {
 	if len(s.Plan) == 0 {
 		return false, nil
@@ -108,7 +108,7 @@ func (s *State) clearPlan() (bool, error) {
 	members := slices.Clone(s.Members)
 	for i := range members {
 		if members[i].Staged {
-			members[i] = parted(&members[i])
+			members[i] = formerMember(&members[i])
 			members[i].Home = true
 		}
 	}
@@ -116,7 +116,7 @@ func (s *State) clearPlan() (bool, error) {
 	return true, nil
 }
 
-// commitPlan has the plan take place, if it is still what its reader saw.
+// commitPlan applies the plan, if hash is still its PlanHash.
 func (s *State) commitPlan(hash string) (bool, error) {
 	switch {
 	case len(s.Plan) == 0:
@@ -129,7 +129,7 @@ func (s *State) commitPlan(hash string) (bool, error) {
 	return true, s.applyAll(changes)
 }
 
-// change has one change take place at once. Joins come by themselves.
+// change applies one change at once. Joins have their own command.
 func (s *State) change(c *Command) (bool, error) {
 	if len(c.Changes) != 1 || c.Changes[0].Kind == ChangeJoin {
 		return false, wire.Errorf(wire.BadRequest, "change: one change at a time, and not a join")
@@ -151,9 +151,8 @@ func (m *Member) profile() profile {
 	return profile{m.ID, m.Status, m.Zone, m.Weight, m.Staged, m.Heir}
 }
 
-// PlanHash stands for all that a plan is computed from: what is staged, the roster and the
-// ring. CommitPlan takes it, so that nothing comes between a look at the State and the commit.
-// It is empty if nothing is staged.
+// PlanHash is a hash of a plan's inputs: the staged changes, the roster and the ring. CommitPlan
+// compares it, to detect a change since the State was read. It is empty if nothing is staged.
 func (s *State) PlanHash() string {
 	if len(s.Plan) == 0 {
 		return ""
@@ -188,13 +187,13 @@ func (s *State) PlanBasis() string {
 		Roster  ring.Epoch
 		Wanted  int
 		Members []profile
-		Lost    []int // by how many of the replicas a service has
+		Lost    []int // lost partitions, for each replica count of a service
 	}{Cluster: s.ClusterID, Plan: s.Plan, Roster: s.Roster, Wanted: s.Wanted()}
 	for i := range s.Members {
 		m := s.Members[i].profile()
 		switch {
 		case m.Staged:
-		case !s.Members[i].Stays(): // since the epoch of the roster
+		case !s.Members[i].Stays(): // Roster covers this change
 			continue
 		case m.Status == StatusJoining:
 			m.Status = StatusValid
@@ -227,8 +226,8 @@ func (s *State) Wanted() int {
 	return s.Ring.N
 }
 
-// arrive forgets a target that is reached. The lists are now as short as was wanted.
-func (s *State) arrive() {
+// finishTarget clears a target that is reached, and completes a decrease of the replica count.
+func (s *State) finishTarget() {
 	s.Target = nil
 	if s.Replicas > 0 {
 		r := *s.Ring
@@ -237,8 +236,8 @@ func (s *State) arrive() {
 	}
 }
 
-// parted is what stays of a member that is none any more: addresses go, id and name stay.
-func parted(m *Member) Member {
+// formerMember returns the record kept of a member that has left: id and name, but no addresses.
+func formerMember(m *Member) Member {
 	return Member{
 		ID: m.ID, Name: m.Name, Zone: m.Zone, Weight: m.Weight,
 		Status: StatusLeft, Incarnation: m.Incarnation, Version: m.Version,

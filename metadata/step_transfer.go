@@ -27,7 +27,7 @@ func (s *State) rebalance(basis ring.Epoch, target [][]ring.NodeID) (bool, error
 	}
 	s.Members, s.Planned, s.Target = members, s.Roster, target
 	if len(s.Transfers) == 0 && s.reached() {
-		s.arrive()
+		s.finishTarget()
 	}
 	return true, nil
 }
@@ -101,8 +101,8 @@ func (s *State) mayBegin(t *Transfer) bool {
 	return more && want == t.Step
 }
 
-// commit makes an open transfer the truth. Only its driver may say so, because
-// only the driver knows that the data is where the ring will send requests.
+// commit applies an open transfer to the ring. Only its driver may commit it, because only the
+// driver knows that the data is where the ring will send requests.
 func (s *State) commit(c *Command) (bool, error) {
 	i := s.open(c.Session)
 	if i < 0 {
@@ -155,7 +155,7 @@ func (s *State) end(i int, r *ring.Ring, e Ended) {
 	s.Ended = appendBounded(s.Ended, e, endedKept(r.Q()))
 	s.Transfers = slices.Delete(slices.Clone(s.Transfers), i, i+1)
 	if len(s.Transfers) == 0 {
-		s.Transfers = nil // as JSON gives it back
+		s.Transfers = nil // as after a JSON round trip
 	}
 }
 
@@ -167,6 +167,6 @@ func (s *State) settle() (bool, error) {
 	if len(s.Transfers) > 0 || !s.reached() {
 		return false, wire.Errorf(wire.Conflict, "the target is not reached")
 	}
-	s.arrive()
+	s.finishTarget()
 	return true, nil
 }

@@ -24,7 +24,7 @@ type Store struct {
 	self   ring.NodeID
 	log    *slog.Logger
 	home   *raftHome
-	run    atomic.Pointer[raftNode] // of raft; see there
+	run    atomic.Pointer[raftNode] // the current run of raft; see Store.raft
 	loaded ring.Epoch               // of the state.json found when opened
 	wake   chan struct{}            // one slot: there is a newer State to persist
 	failpoints
@@ -34,15 +34,15 @@ type Store struct {
 	draining atomic.Bool // what this node says of itself; see Drain
 	leading  atomic.Bool // this node leads, and has applied what others committed; set by lead
 
-	mu       sync.Mutex                  // held only to read or change the fields below
-	changed  chan struct{}               // closed when current changes, then replaced
-	heard    time.Time                   // when the leader was surely there, told by a watch
-	toldHead ring.NodeID                 // who leads, told by a watch
-	history  []*State                    // published lately, oldest first; at most historyKept
-	deltas   map[ring.Epoch]encodedDelta // to the newest of them
-	whole    bool                        // the last delta did not fit: the next watch asks for a whole State
+	mu            sync.Mutex                  // held only to read or change the fields below
+	changed       chan struct{}               // closed when current changes, then replaced
+	heard         time.Time                   // the last leader contact, as reported by a watch
+	watchedLeader ring.NodeID                 // the leader, as reported by a watch
+	history       []*State                    // published lately, oldest first; at most historyKept
+	deltas        map[ring.Epoch]encodedDelta // to the newest of them
+	whole         bool                        // the last delta did not fit: the next watch asks for a whole State
 
-	fetching chan struct{} // one slot: who holds it fetches for all
+	fetching chan struct{} // semaphore of one: its holder fetches for all callers
 
 	failed   chan struct{} // closed when err is set
 	failOnce sync.Once
@@ -203,8 +203,8 @@ func (s *Store) fail(err error) {
 	})
 }
 
-// encodedState is a State with its two encodings, made when first asked for: each costs
-// as much as all else that a node does with a change.
+// encodedState is a State with its two encodings. They are lazy, because each costs as much as
+// the rest of applying a change.
 type encodedState struct {
 	state          *State
 	member, public func() ([]byte, error)
@@ -214,7 +214,7 @@ func encodingsOf(st *State) *encodedState {
 	return &encodedState{st, sync.OnceValues(st.Encode), sync.OnceValues(st.encodePublic)}
 }
 
-// encodings are those of the newest State, the same for all who ask.
+// encodings returns the cached encodings of the newest State.
 func (s *Store) encodings() *encodedState {
 	st := s.State()
 	e := s.cache.Load()
@@ -280,8 +280,8 @@ func (s *Store) Yield() error {
 	return errors.New("hand leadership over: no other voter answers")
 }
 
-// untilTick is the time until the next multiple of d. What looks at something every now and
-// then does so at such moments, and an idle process is woken once for all of it.
+// untilTick returns the time until the next multiple of d. Periodic tasks align to it, so an
+// idle process wakes once for all of them.
 func untilTick(d time.Duration) time.Duration {
 	return d - time.Duration(time.Now().UnixNano()%int64(d))
 }

@@ -160,7 +160,7 @@ func candidacy(e *electorate, m *Member) int {
 	case slices.Contains(e.voters, m.ID) && up:
 		return 1
 	case slices.Contains(e.voters, m.ID) && len(e.dead([]ring.NodeID{m.ID})) > 0:
-		return 5 // behind all who can take its vote
+		return 5 // after every member that could replace it
 	case slices.Contains(e.voters, m.ID):
 		return 2
 	case fit && up && slices.Contains(e.listeners, m.ID):

@@ -7,14 +7,14 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Wait is what waits for one node that is not up.
+// Wait lists the partitions that are blocked by one down node.
 type Wait struct {
 	Node       ring.NodeID
 	Partitions []ring.Partition // whose next step needs it, under way or not; ascending
 }
 
-// Waits are the nodes that are not up and without which some partition cannot come nearer to its target,
-// sorted by id. Whatever needs others only goes on, so nothing else waits for them.
+// Waits returns the down nodes that block some partition's next step, sorted by id. Steps that
+// do not need them continue.
 func (s *State) Waits(up func(ring.NodeID) bool) []Wait {
 	waiting := make(map[ring.NodeID][]ring.Partition)
 	for i := range s.Ring.Q() {
@@ -57,7 +57,7 @@ func (s *State) Moves(p ring.Partition) bool {
 // WaitingSteps counts the steps towards the target that have not begun.
 func (s *State) WaitingSteps() int {
 	if s.Planned != s.Roster {
-		return 1 // at least: what they are is about to be computed
+		return 1 // a lower bound: the target is about to be computed
 	}
 	return len(s.PendingSteps())
 }

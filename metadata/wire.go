@@ -13,22 +13,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftWire is how a run of raft talks to the others: raft's own transport, with what that
-// lacks. It knows when a leader was heard of; a follower that is back after a while gets the log
-// at once; a pipeline that a follower has refused ends; and what says nothing is not sent.
+// raftWire wraps raft's transport for one run. It records leader contact, resumes replication as
+// soon as a follower returns, closes a pipeline that a follower has rejected, and suppresses
+// redundant messages.
 type raftWire struct {
 	*raft.NetworkTransport
-	ctx   context.Context // of the run
-	raft  atomic.Pointer[raft.Raft]
-	pulse *pulse
-	tick  time.Duration
-	log   *slog.Logger
+	ctx      context.Context // of the run
+	raft     atomic.Pointer[raft.Raft]
+	contacts *contacts
+	tick     time.Duration
+	log      *slog.Logger
 
-	handing atomic.Int32 // leadership is being handed over: raft waits for the one that sends the log
+	handing atomic.Int32 // leadership transfers in progress; they wait for the replication goroutine
 }
 
-// SetHeartbeatHandler implements raft.Transport. Raft's own time of the last contact is also
-// that of its last vote, and of the moment when it gave up leadership.
+// SetHeartbeatHandler implements raft.Transport, and records leader contact. Raft's own
+// LastContact will not do: a vote or stepping down also sets it.
 func (w *raftWire) SetHeartbeatHandler(handle func(raft.RPC)) {
 	w.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		answer := make(chan raft.RPCResponse, 1)
@@ -36,7 +36,7 @@ func (w *raftWire) SetHeartbeatHandler(handle func(raft.RPC)) {
 		select {
 		case a := <-answer:
 			if r, ok := a.Response.(*raft.AppendEntriesResponse); ok && r.Success {
-				w.pulse.hear()
+				w.contacts.hear()
 			}
 			rpc.RespChan <- a
 		default: // raft has stopped, and the connection is closed
@@ -44,9 +44,9 @@ func (w *raftWire) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// AppendEntries implements raft.Transport. When it fails, raft waits before it tries again, each time
-// twice as long and up to ten seconds, also when the follower has long been back. So what could
-// not be sent waits here until the follower has answered a heartbeat.
+// AppendEntries implements raft.Transport. After a failure raft backs off for up to ten seconds,
+// even if the follower is back. So a failed request is retried here, as soon as the follower
+// answers a heartbeat.
 func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0
 	for {
@@ -54,7 +54,7 @@ func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, re
 		err := w.NetworkTransport.AppendEntries(id, target, req, resp)
 		if err == nil {
 			if resp.Term <= req.Term {
-				w.pulse.answer(id)
+				w.contacts.answer(id)
 			}
 			return nil
 		}
@@ -65,9 +65,9 @@ func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, re
 	}
 }
 
-// InstallSnapshot implements raft.Transport. It does not begin before the follower is there, for the same reason.
+// InstallSnapshot implements raft.Transport. It waits until the follower answers, to avoid raft's backoff.
 func (w *raftWire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if w.pulse.answered(id) > quietFor && !w.awaitReturn(id, req.Term) {
+	if w.contacts.answered(id) > quietFor && !w.awaitReturn(id, req.Term) {
 		return errAway
 	}
 	return w.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
@@ -82,7 +82,7 @@ func (w *raftWire) awaitReturn(id raft.ServerID, term uint64) bool {
 		if !pause(w.ctx, w.tick) || w.handing.Load() > 0 || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !follows(r, id) {
 			return false
 		}
-		if w.pulse.answered(id) < time.Since(failed) {
+		if w.contacts.answered(id) < time.Since(failed) {
 			return true
 		}
 	}
@@ -105,22 +105,20 @@ func (w *raftWire) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 		return nil, err
 	}
 	p := &pipeline{AppendPipeline: under, answers: make(chan raft.AppendFuture), closed: make(chan struct{})}
-	p.relays.Go(func() { p.relay(func() { w.pulse.answer(id) }) })
+	p.relays.Go(func() { p.relay(func() { w.contacts.answer(id) }) })
 	return p, nil
 }
 
-// quietFor is how long a leader may have nothing to say. A message after that finds a follower
-// that was restarted, which has forgotten up to where its log counts; and an answer is one more
-// sign that the follower is there, without which no leader stays one.
+// quietFor is how long redundant messages are suppressed. The next one restores the commit index
+// of a restarted follower, and its reply renews the leader's lease.
 const quietFor = 100 * time.Millisecond
 
-// pipeline is a pipeline to one follower. Raft sends from one goroutine, and takes answers
-// from Consumer only: it does not miss those to what was not sent. Heartbeats, by which a leader
-// knows that it still is one, go another way.
+// pipeline wraps the pipeline to one follower. Raft sends from one goroutine and reads replies
+// only from Consumer, so it does not notice a suppressed request. Heartbeats do not use the
+// pipeline.
 //
-// Raft stops taking answers when the follower refuses something, and may go on sending: both
-// then wait for each other for ever, and the follower gets nothing more (hashicorp/raft#612).
-// So the pipeline ends with such an answer.
+// After a rejection raft stops reading replies but may keep sending, which deadlocks replication
+// to that follower (hashicorp/raft#612). So a rejection closes the pipeline.
 type pipeline struct {
 	raft.AppendPipeline
 	answers chan raft.AppendFuture
@@ -128,14 +126,14 @@ type pipeline struct {
 	once    sync.Once
 	relays  sync.WaitGroup
 
-	committed uint64 // as the follower was told last, when
+	committed uint64 // the commit index last sent, at the time told
 	told      time.Time
-	wrote     time.Time // when it was sent entries: raft may wait for what becomes of them, and ask again and again
+	wrote     time.Time // when entries were last sent; raft may poll for their outcome
 }
 
-// AppendEntries implements raft.AppendPipeline. Every few ten milliseconds a leader tells its followers
-// up to where the log counts; nearly always it has told them before. Idle nodes would be woken
-// for that more often than for all else together.
+// AppendEntries implements raft.AppendPipeline. It drops the repeats of an unchanged commit
+// index that a leader sends every few tens of milliseconds. They would cause most of an idle
+// node's wakeups.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	now := time.Now()
 	switch {
@@ -163,7 +161,7 @@ func (p *pipeline) relay(answered func()) {
 				return
 			}
 			if refused {
-				_ = p.AppendPipeline.Close() // it has no error to tell
+				_ = p.AppendPipeline.Close() // never fails
 				return
 			}
 		case <-p.closed:
@@ -183,36 +181,36 @@ func (p *pipeline) Close() error {
 	return err
 }
 
-// pulse is when heartbeats got through: a leader's to this node, and this node's as the leader.
-type pulse struct {
+// contacts records the last heartbeat from a leader and, on the leader, each follower's last reply.
+type contacts struct {
 	mu    sync.Mutex
 	heard time.Time
 	peers map[raft.ServerID]time.Time
 }
 
-func newPulse() *pulse { return &pulse{peers: make(map[raft.ServerID]time.Time)} }
+func newContacts() *contacts { return &contacts{peers: make(map[raft.ServerID]time.Time)} }
 
-func (p *pulse) hear() {
+func (p *contacts) hear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.heard = time.Now()
 }
 
-func (p *pulse) answer(id raft.ServerID) {
+func (p *contacts) answer(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.peers[id] = time.Now()
 }
 
 // leader is how long ago this node took a leader's heartbeat.
-func (p *pulse) leader() time.Duration {
+func (p *contacts) leader() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return age(p.heard)
 }
 
 // answered is how long ago a follower has answered this node.
-func (p *pulse) answered(id raft.ServerID) time.Duration {
+func (p *contacts) answered(id raft.ServerID) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return age(p.peers[id])

@@ -15,7 +15,7 @@ type History struct {
 	born   time.Time
 	within time.Duration  // see Within
 	last   atomic.Uint64  // Value of the newest Put
-	puts   map[Value]bool // instead of last, those that have begun, if they were recorded elsewhere
+	puts   map[Value]bool // the Puts that have begun; replaces last in Check
 	final  atomic.Bool
 
 	keys sync.Map // string to *register; a key is never taken out
@@ -30,12 +30,12 @@ func New() *History {
 	return &History{born: time.Now(), within: forever, report: Report{Faults: map[Fault]uint64{}}}
 }
 
-// Within says that a write which ends as Maybe takes effect within d of its beginning, or
-// before that end, or not at all: what is acknowledged of writes that begin later is newer. It
-// comes before the first Begin.
+// Within declares that a write which ends as Maybe takes effect within d of its start, or before
+// its end, or never. Acknowledged writes that begin after that are newer. Call it before the
+// first Begin.
 func (h *History) Within(d time.Duration) { h.within = d }
 
-// latest is until when o, a write whose end is not known, may take effect.
+// latest returns the last time at which o, a Maybe write, may take effect.
 func (h *History) latest(o *Op) time.Duration {
 	if h.within >= forever-o.Start {
 		return forever
@@ -94,8 +94,8 @@ func (h *History) begun(v Value) bool {
 	return uint64(v) <= h.last.Load()
 }
 
-// Final says that no write is under way any more and that the cluster has had its
-// time: an acknowledged Put that is not read from now on is lost.
+// Final says that no write is under way any more and that the cluster has converged: an
+// acknowledged Put that is not read from now on is lost.
 func (h *History) Final() { h.final.Store(true) }
 
 // Keys calls f with every key of the history, in no order, until f returns false.
@@ -145,7 +145,7 @@ func check(ops []Op, within time.Duration) Report {
 		if d := cmp.Compare(a.at, b.at); d != 0 || a.ends == b.ends {
 			return d
 		}
-		if b.ends { // at one moment what begins comes first: they overlap
+		if b.ends { // at equal times starts sort first, so the operations overlap
 			return -1
 		}
 		return 1

@@ -22,8 +22,8 @@ func (h *History) List(client int) *Listing {
 	return l
 }
 
-// floor is when the first of the listings that are under way began. A listing that
-// begins afterwards has a later start than what has ended already.
+// floor returns the start of the oldest listing in progress. Any future listing starts after all
+// operations that have ended.
 func (h *History) floor() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -34,8 +34,7 @@ func (h *History) floor() time.Duration {
 	return floor
 }
 
-// Key notes a key that was listed. Keys that were never written are none of the
-// history's business.
+// Key notes a key that was listed. Keys that were never written are ignored.
 func (l *Listing) Key(key string) {
 	if _, ok := l.history.keys.Load(key); !ok {
 		return
@@ -46,7 +45,7 @@ func (l *Listing) Key(key string) {
 	l.seen[key] = true
 }
 
-// End checks the listing; complete says whether it called itself so.
+// End checks the listing; complete says whether it claimed to be complete.
 func (l *Listing) End(complete bool) {
 	h := l.history
 	h.keys.Range(func(k, r any) bool {

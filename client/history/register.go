@@ -12,8 +12,8 @@ type register struct {
 	flight []*Call                 // under way
 	writes []*write                // acknowledged or under way, but for those forgotten
 	past   time.Duration           // the latest start of an acknowledged write that is forgotten
-	maybe  map[Value]time.Duration // what may have been written, None by a Delete, and until when that took effect
-	failed map[Value]bool          // Puts that surely did not
+	maybe  map[Value]time.Duration // values of Maybe writes (None for a Delete), and their latest time of effect
+	failed map[Value]bool          // values of Failed Puts
 }
 
 // write is a Put or a Delete and its place among the others; see the package comment.
@@ -84,7 +84,7 @@ func (r *register) endWrite(c *Call) *Violation {
 
 // read notes that o has read o.Value, and says what is wrong with that.
 func (r *register) read(o *Op, final bool) *Violation {
-	if until, ok := r.maybe[o.Value]; ok && !r.outlived(until, o.Start) {
+	if until, ok := r.maybe[o.Value]; ok && !r.overwritten(until, o.Start) {
 		return nil
 	}
 	w := r.written(o.Value)
@@ -93,7 +93,7 @@ func (r *register) read(o *Op, final bool) *Violation {
 		return violation(Phantom, o)
 	}
 	if by != nil {
-		return convict(o, w, by, final)
+		return classify(o, w, by, final)
 	}
 	if o.Start > w.inForce && !(o.Value == None && r.deletes() > 1) {
 		seen := *o
@@ -102,8 +102,8 @@ func (r *register) read(o *Op, final bool) *Violation {
 	return nil
 }
 
-// deletes is how many Deletes are under way. Which of several will end last, and is the one
-// whose work a Get has seen that found nothing, is not known yet.
+// deletes returns the number of pending Deletes. With several, a Get that finds nothing cannot
+// be matched to the one that will end last.
 func (r *register) deletes() (n int) {
 	for _, w := range r.writes {
 		if w.op.Kind == Delete && w.end == forever {
@@ -113,9 +113,9 @@ func (r *register) deletes() (n int) {
 	return n
 }
 
-// outlived reports whether a write that had been acknowledged at start began after until:
-// what took effect before that is older.
-func (r *register) outlived(until, start time.Duration) bool {
+// overwritten reports whether some write began after until and was acknowledged before start. It
+// is newer than anything that took effect by until.
+func (r *register) overwritten(until, start time.Duration) bool {
 	return r.past > until || slices.ContainsFunc(r.writes, func(w *write) bool { return w.op.Start > until && w.end < start })
 }
 
@@ -149,8 +149,8 @@ func (r *register) replaced(w *write, o *Op) *write {
 	return by
 }
 
-// convict tells what is wrong with the Get o, which has read w after by had replaced it.
-func convict(o *Op, w, by *write, final bool) *Violation {
+// classify returns the violation of the Get o, which read w after by had replaced it.
+func classify(o *Op, w, by *write, final bool) *Violation {
 	kind := Stale
 	switch {
 	case final && by.op.Kind == Put:
@@ -168,13 +168,13 @@ func convict(o *Op, w, by *write, final bool) *Violation {
 	return v
 }
 
-// forget drops writes that everything which ends from now on is wrong to read.
-// Nothing that is still to end began before floor or before what is under way.
+// forget drops the writes that no pending or future read may return. All of those start at or
+// after floor, or the oldest pending operation.
 func (r *register) forget(floor time.Duration) {
 	for _, o := range r.flight {
 		floor = min(floor, o.Start)
 	}
-	var last, next *write // those of the writes that ended before floor which were last in force
+	var last, next *write // of the writes that ended before floor, the two with the greatest L
 	for _, w := range r.writes {
 		switch {
 		case w.end >= floor:
@@ -201,7 +201,7 @@ func (r *register) forget(floor time.Duration) {
 // surely replaced all values it had; nil if it may.
 func (r *register) present(start time.Duration) (by *write) {
 	for v, until := range r.maybe {
-		if v != None && !r.outlived(until, start) {
+		if v != None && !r.overwritten(until, start) {
 			return nil
 		}
 	}

@@ -36,7 +36,7 @@ func violation(f Fault, ops ...*Op) *Violation {
 
 // add names w and the Get that shows it in force.
 func (v *Violation) add(w *write) {
-	if w.end == never { // the state before all
+	if w.end == never { // the initial Delete
 		return
 	}
 	v.Ops = append(v.Ops, w.op)
@@ -59,7 +59,7 @@ const kept = 100
 
 // Report is the verdict on a history.
 type Report struct {
-	Gets, Puts, Deletes uint64 // that have ended, however
+	Gets, Puts, Deletes uint64 // completed, with any outcome
 	Maybe, Failed       uint64 // of the Puts and Deletes
 	Listings            uint64
 	Faults              map[Fault]uint64 // none if all is well

@@ -32,7 +32,7 @@ type Load struct {
 	Callers  int    // operations under way at a time, at most
 	Duration time.Duration
 	Keys     int
-	Zipf     float64 // how uneven keys are asked for: the exponent of a Zipf distribution; 0: all alike
+	Zipf     float64 // key skew: the exponent of a Zipf distribution; 0 for uniform
 	Sizes    Sizes   // of values; empty ones if nil
 	Rate     float64 // operations per second of all callers together; 0: a closed loop
 
@@ -83,8 +83,8 @@ func (l *Load) Run(ctx context.Context) *Result {
 	if l.Zipf > 0 {
 		r.zipf = newZipf(l.Keys, l.Zipf)
 	}
-	// A closed loop is cut off at its end; what an open one has sent may be answered. The
-	// end is no deadline, which a target would plan for, as it does not for its users.
+	// A closed loop is cancelled at its end; an open one may drain. The end is not set as a
+	// deadline, which would make the target behave differently than for its users.
 	end := l.Duration
 	if l.Rate > 0 {
 		end += drain

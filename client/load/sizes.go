@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Sizes are how many bytes values have: each of its ranges is as likely as the others, and
-// so is each size of a range.
+// Sizes is a distribution of value sizes: uniform over its ranges, and within each range.
 type Sizes []sizeRange
 
 type sizeRange struct{ min, max int }

@@ -38,7 +38,7 @@ func (z *zipf) draw() int {
 // density is x^-e.
 func (z *zipf) density(x float64) float64 { return math.Exp(-z.e * math.Log(x)) }
 
-// integral is one of the density: (x^(1-e) - 1) / (1-e), and ln x where e is 1.
+// integral is an antiderivative of the density: (x^(1-e) - 1) / (1-e), and ln x where e is 1.
 func (z *zipf) integral(x float64) float64 {
 	log := math.Log(x)
 	t := (1 - z.e) * log
@@ -48,7 +48,7 @@ func (z *zipf) integral(x float64) float64 {
 	return log * math.Expm1(t) / t
 }
 
-// inverse is that of integral.
+// inverse is the inverse function of integral.
 func (z *zipf) inverse(y float64) float64 {
 	t := max((1-z.e)*y, -1)
 	if math.Abs(t) < 1e-8 {

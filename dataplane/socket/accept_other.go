@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// acceptNow accepts a connection that is there already, or comes at once.
+// acceptNow accepts a pending connection, waiting a millisecond at most.
 func acceptNow(ln net.Listener) (net.Conn, error) {
 	if l, ok := ln.(interface{ SetDeadline(time.Time) error }); ok {
 		if err := l.SetDeadline(time.Now().Add(time.Millisecond)); err != nil {

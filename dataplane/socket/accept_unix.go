@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// acceptNow accepts a connection that is there already.
+// acceptNow accepts a pending connection without blocking.
 func acceptNow(ln net.Listener) (net.Conn, error) {
 	l, ok := ln.(syscall.Conn)
 	if !ok {

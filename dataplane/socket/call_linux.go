@@ -7,8 +7,7 @@ import (
 	"unsafe"
 )
 
-// readNow and writeNow call the kernel on a socket that never makes anybody wait, behind
-// the scheduler's back.
+// readNow and writeNow make raw system calls on a non-blocking socket, bypassing the Go scheduler.
 func readNow(fd uintptr, b []byte) (int, syscall.Errno) {
 	return callNow(syscall.SYS_READ, fd, unsafe.Pointer(unsafe.SliceData(b)), len(b))
 }
@@ -34,7 +33,6 @@ func callNow(what, fd uintptr, p unsafe.Pointer, n int) (int, syscall.Errno) {
 	return int(done), 0
 }
 
-// yield lets another thread run that is waiting for this one's processor, also another
-// process's. Else the system lets a thread that copies megabytes go on for milliseconds,
-// and a thread that has been woken for a short request waits as long.
+// yield gives the CPU to a waiting thread of any process. Otherwise a thread that copies
+// megabytes runs for milliseconds, and delays one that was woken for a short request.
 func yield() { _, _, _ = syscall.RawSyscall(syscall.SYS_SCHED_YIELD, 0, 0, 0) }

@@ -4,8 +4,8 @@ package socket
 
 import "syscall"
 
-// readNow and writeNow are the plain system calls: elsewhere than on Linux there is no other
-// door, and the race detector takes what goes over a socket for a signal only if it sees these.
+// readNow and writeNow use the ordinary system call wrappers. Raw calls are available only on
+// Linux, and the race detector sees socket I/O as synchronization only through the wrappers.
 func readNow(fd uintptr, b []byte) (int, syscall.Errno) { return outcome(syscall.Read(int(fd), b)) }
 
 func writeNow(fd uintptr, pieces [][]byte) (n int, errno syscall.Errno) {
@@ -18,7 +18,7 @@ func writeNow(fd uintptr, pieces [][]byte) (n int, errno syscall.Errno) {
 	return n, 0
 }
 
-// yield does nothing: who may run next is the system's business.
+// yield does nothing in this build.
 func yield() {}
 
 func outcome(n int, err error) (int, syscall.Errno) {

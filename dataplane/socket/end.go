@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// HalfCloser is a connection whose end can be sent together with its last bytes.
+// HalfCloser is a connection that can send its FIN together with its last bytes.
 type HalfCloser interface {
 	Hold(on bool)
 	CloseWrite() error
 }
 
-// CloseWrite ends what is written: the other side reads the end behind it.
+// CloseWrite shuts down the sending side: the peer reads EOF after the data.
 func (k *Conn) CloseWrite() error {
 	if c, ok := k.Conn.(interface{ CloseWrite() error }); ok {
 		return c.CloseWrite()
@@ -20,12 +20,12 @@ func (k *Conn) CloseWrite() error {
 	return k.Close()
 }
 
-// Last are the connections that the system has taken for ln and nobody has accepted yet: whoever
-// is behind them may have asked something, and would find them broken. In the end it closes ln.
+// Last yields the connections in ln's accept backlog, and then closes ln. Their clients may have
+// sent requests, and would otherwise see a reset.
 func Last(ln net.Listener) iter.Seq[net.Conn] {
 	return func(yield func(net.Conn) bool) {
-		defer ln.Close()                                                             //nolint:errcheck // nobody comes any more in any case
-		for end := time.Now().Add(100 * time.Millisecond); time.Now().Before(end); { // others may come without end
+		defer ln.Close()                                                             //nolint:errcheck // the listener is not used again
+		for end := time.Now().Add(100 * time.Millisecond); time.Now().Before(end); { // bounded, since new connections may keep arriving
 			c, err := acceptWaiting(ln)
 			if err != nil || !yield(c) {
 				return

@@ -2,5 +2,5 @@
 
 package socket
 
-// Hold does nothing: the end comes a moment after what is written.
+// Hold does nothing: the FIN is sent separately from the data.
 func (k *Conn) Hold(bool) {}

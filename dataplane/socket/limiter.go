@@ -20,7 +20,7 @@ const (
 type Limiter struct {
 	limit int
 	epoch time.Time
-	freed chan struct{} // of one: wakes Wait
+	freed chan struct{} // capacity 1: wakes Wait
 
 	mu    sync.Mutex
 	slots map[*Slot]struct{}

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// Peek waits for the first byte that the other side sends, and leaves it to be read. It is 0 if c
-// is no connection of the system's. The read deadline of c counts.
+// Peek waits for the first byte that the other side sends, and leaves it to be read. It returns
+// 0 if c is not a socket. The read deadline of c applies.
 func Peek(c net.Conn) (byte, error) {
 	if a, ok := c.(*acceptedConn); ok {
 		return a.peek()

@@ -4,7 +4,7 @@ package socket
 
 import "net"
 
-// Peek tells nothing of a plain connection here: it returns 0 at once.
+// Peek returns 0 at once for a plain connection on this system.
 func Peek(c net.Conn) (byte, error) {
 	if a, ok := c.(*acceptedConn); ok {
 		return a.peek()

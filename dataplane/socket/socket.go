@@ -13,15 +13,14 @@ import (
 	"syscall"
 )
 
-// piece is the most that one system call moves: it holds up the goroutines of one
-// processor, and garbage collection, for as long as copying that takes. Of what is longer
-// the thread offers its processor to others after each, see yield.
+// piece is the most bytes that one system call copies. A raw call blocks its processor's
+// goroutines and the garbage collector while it runs. Longer transfers yield between pieces.
 const piece = 128 << 10
 
-// maxPieces is the most that lie apart and are written by one system call.
+// maxPieces is the most buffers in one vectored write.
 const maxPieces = 16
 
-// Conn is a connection of the system. Its methods may be called as those of any [net.Conn].
+// Conn is a [net.Conn] that uses raw system calls on its socket.
 type Conn struct {
 	net.Conn
 	raw     syscall.RawConn
@@ -32,14 +31,14 @@ type Conn struct {
 // half is one direction of a Conn.
 type half struct {
 	mu     sync.Mutex            // held over a call, also while it waits to read
-	move   func(fd uintptr) bool // reads into b, once, or writes pieces; true if it is not to wait
+	move   func(fd uintptr) bool // RawConn callback: reads once into b, or writes pieces; false waits for the poller
 	b      []byte
 	pieces [][]byte
 	n      int
 	errno  syscall.Errno
 }
 
-// Direct is c as a *Conn, or c itself if it is none of the system's.
+// Direct returns c as a *Conn, or c itself if it is not a socket.
 func Direct(c net.Conn) net.Conn {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -54,7 +53,7 @@ func Direct(c net.Conn) net.Conn {
 	return k
 }
 
-// Read is net.Conn's.
+// Read implements net.Conn.
 func (k *Conn) Read(p []byte) (int, error) {
 	k.in.mu.Lock()
 	defer k.in.mu.Unlock()
@@ -78,7 +77,7 @@ func (k *Conn) Read(p []byte) (int, error) {
 	return k.in.n, nil
 }
 
-// Write is net.Conn's.
+// Write implements net.Conn.
 func (k *Conn) Write(p []byte) (int, error) {
 	k.out.mu.Lock()
 	defer k.out.mu.Unlock()
@@ -92,9 +91,8 @@ func (k *Conn) Write(p []byte) (int, error) {
 	return n + m, err
 }
 
-// TryWrite writes what the kernel takes of pieces at once, one after the other, and returns
-// how many bytes that was: none also if it fails, which Write will tell. It waits for nobody
-// but a Write under way.
+// TryWrite writes as much of pieces as the kernel accepts without blocking, and returns the
+// number of bytes. An error is left for Write to report. It waits only for a Write in progress.
 func (k *Conn) TryWrite(pieces [][]byte) int {
 	k.out.mu.Lock()
 	defer k.out.mu.Unlock()
@@ -143,5 +141,5 @@ func (h *half) write(fd uintptr) bool {
 			yield()
 		}
 	}
-	return true // whatever came of it: it is not to wait
+	return true // never wait for the poller
 }

@@ -2,10 +2,10 @@ package socket
 
 import "net"
 
-// Conn is made on other systems only: sockets of Windows have no calls that return at once.
+// Conn is unused on Windows, which has no such non-blocking calls.
 type Conn struct{ net.Conn }
 
-// Direct is c.
+// Direct returns c.
 func Direct(c net.Conn) net.Conn { return c }
 
 // TryWrite writes nothing.

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// CheckAddr says what is wrong with addr as one that others dial: host:port.
+// CheckAddr validates an address to dial: host:port.
 func CheckAddr(addr string) error {
 	host, port, err := splitAddr(addr)
 	switch {
@@ -25,14 +25,14 @@ func CheckAddr(addr string) error {
 	return nil
 }
 
-// CheckListen says what is wrong with addr as one to listen on: that is what others dial,
-// or without a host, for all of this machine's, or with port 0, for any that is free.
+// CheckListen validates an address to listen on. Unlike CheckAddr it allows an empty host (all
+// interfaces) and port 0 (any free port).
 func CheckListen(addr string) error {
 	_, _, err := splitAddr(addr)
 	return err
 }
 
-// CheckHost says what is wrong with host as a name or IP address that others dial, without a port.
+// CheckHost validates a host name or IP address to dial, without a port.
 func CheckHost(host string) error {
 	ip, err := parseIP(host)
 	switch {
@@ -91,7 +91,7 @@ func splitAddr(addr string) (host string, port int, err error) {
 // hostName is that of RFC 1123, with the underscores that some networks have.
 var hostName = regexp.MustCompile(`^([A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?\.)*[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?\.?$`)
 
-// onlyDigits are hosts that are IPv4 addresses, or no hosts.
+// onlyDigits matches hosts that are valid only as IPv4 addresses.
 var onlyDigits = regexp.MustCompile(`^[0-9.]+$`)
 
 // parseIP reads an IP address. What may follow it after % is the name of a network interface.
@@ -114,11 +114,10 @@ func checkHost(host string) error {
 	return nil
 }
 
-// name is what nodes and clusters are called, by people and by their ids. It is safe as a
-// file's name and on a terminal.
+// name matches the names and ids of nodes and clusters. They are safe in file names and on terminals.
 var name = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// CheckName says what is wrong with s as the name or id of a node or cluster.
+// CheckName validates the name or id of a node or cluster.
 func CheckName(s string) error {
 	if !name.MatchString(s) {
 		return fmt.Errorf("%s: 1 to 63 letters, digits, dots, dashes and underscores are needed, a letter or digit first", quoteShort(s))
@@ -126,10 +125,10 @@ func CheckName(s string) error {
 	return nil
 }
 
-// maxText is the longest text of a node about itself, in bytes.
+// maxText is the length limit of CheckText, in bytes.
 const maxText = 255
 
-// CheckText says what is wrong with s as a text of a node about itself: a zone, a version. People see it on terminals.
+// CheckText validates a node's free-form attribute, such as its zone or version, for display on terminals.
 func CheckText(s string) error {
 	if len(s) > maxText || !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return fmt.Errorf("%s: at most %d bytes of text that can be printed are needed", quoteShort(s), maxText)
@@ -146,8 +145,8 @@ func quoteShort(s string) string {
 	return strconv.Quote(s)
 }
 
-// Check says what is wrong with i as what a node tells of itself. Whoever takes one from
-// others asks it first: ids become names of files, names reach terminals.
+// Check validates i. Call it on every Introduction received: ids become file names, and names
+// are printed on terminals.
 func (i *Introduction) Check() error {
 	if i.ClusterID != "" { // a node may belong to none
 		if err := CheckName(i.ClusterID); err != nil {
@@ -163,7 +162,7 @@ func (i *Introduction) Check() error {
 	return CheckAddrs(i.Addr, i.GossipAddr, i.HTTPAddr, i.RESPAddr)
 }
 
-// CheckAddrs says what is wrong with the addresses of a node, of which it need not have all.
+// CheckAddrs validates a node's addresses, skipping empty ones.
 func CheckAddrs(addrs ...string) error {
 	for _, a := range addrs {
 		if a == "" {

@@ -65,7 +65,7 @@ func (q *Queue) join(h *Header, body []byte) bool {
 	return true
 }
 
-// seal ends the batch that takes more frames, if there is one.
+// seal closes the open batch, if any, and fills in its header.
 func (q *Queue) seal() {
 	b := &q.last
 	if !b.open {
@@ -97,7 +97,7 @@ func cutShort(h *Header, b []byte) (f Frame, rest []byte, err error) {
 		f.Body = b[shortHeader:end:end]
 	}
 	if rest = b[end:]; len(rest) == 0 {
-		rest = nil // it would keep the batch
+		rest = nil // an empty slice would pin the batch's memory
 	}
 	return f, rest, nil
 }

@@ -8,11 +8,11 @@ import (
 	"io"
 )
 
-// Records travel between a backup and a cluster, and lie in its files, as a row of blocks.
+// Backup records are streamed and stored as a sequence of blocks.
 //
 //	u8 kind | u32 length of body | u32 CRC-32C of all before it and of the body | body
 //
-// The last one is a BlockEnd: without it the row is not whole.
+// The last one is a BlockEnd; without it the sequence is truncated.
 
 // BlockKind says what a block holds.
 type BlockKind byte
@@ -20,27 +20,27 @@ type BlockKind byte
 // The kinds of blocks. Append only.
 const (
 	BlockLeaves BlockKind = 'L' // a set of leaves: which records of a partition follow; see vnodes
-	BlockItems  BlockKind = 'I' // a row of Items, in the order of their keys
-	BlockError  BlockKind = 'X' // JSON, a problem document: why the row ends here, and is not whole
-	BlockEnd    BlockKind = 'E' // u64, how many items came
+	BlockItems  BlockKind = 'I' // Items, in key order
+	BlockError  BlockKind = 'X' // a JSON problem document: why the sequence ends early
+	BlockEnd    BlockKind = 'E' // u64, the number of items
 )
 
 const (
 	blockHead = 1 + 4 + 4
 	blockSize = 64 << 10 // bytes of items that make a block; one may go past it
 
-	// maxBlock is the longest body that is read: that of the longest item, and some.
+	// maxBlock is the longest body accepted: the longest item plus a margin.
 	maxBlock = MaxBody + 1<<20
 )
 
-// ErrBlocks says that a row of blocks is damaged, or not whole.
+// ErrBlocks says that a sequence of blocks is damaged or truncated.
 var ErrBlocks = errors.New("damaged or cut off")
 
 func blockSum(head, body []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, body)
 }
 
-// BlockWriter writes a row of blocks. It belongs to one goroutine.
+// BlockWriter writes a sequence of blocks. It belongs to one goroutine.
 type BlockWriter struct {
 	w     io.Writer
 	items []byte
@@ -51,7 +51,7 @@ type BlockWriter struct {
 // NewBlockWriter writes to w.
 func NewBlockWriter(w io.Writer) *BlockWriter { return &BlockWriter{w: w} }
 
-// Item adds an item. It may be used again afterwards.
+// Item adds a copy of it.
 func (b *BlockWriter) Item(it *Item) error {
 	b.items = AppendItem(b.items, it)
 	b.count++
@@ -70,7 +70,7 @@ func (b *BlockWriter) flush() error {
 	return err
 }
 
-// Block writes a block of another kind, behind the items so far.
+// Block writes a block of another kind, after the items so far.
 func (b *BlockWriter) Block(kind BlockKind, body []byte) error {
 	if err := b.flush(); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (b *BlockWriter) write(kind BlockKind, body []byte) error {
 	return err
 }
 
-// End writes what makes the row whole.
+// End flushes the items and writes the BlockEnd.
 func (b *BlockWriter) End() error {
 	if err := b.flush(); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (b *BlockWriter) End() error {
 	return b.write(BlockEnd, binary.BigEndian.AppendUint64(nil, b.count))
 }
 
-// BlockReader reads a row of blocks. It belongs to one goroutine. Its errors wrap
+// BlockReader reads a sequence of blocks. It belongs to one goroutine. Its errors wrap
 // ErrBlocks, but for those of its reader.
 type BlockReader struct {
 	r     io.Reader
@@ -107,11 +107,11 @@ type BlockReader struct {
 	ended bool
 }
 
-// NewBlockReader reads from r, in small pieces too.
+// NewBlockReader reads from r without buffering.
 func NewBlockReader(r io.Reader) *BlockReader { return &BlockReader{r: r} }
 
-// Next reads a block, whose body is valid until the next call; io.EOF behind the last
-// one, which is checked. It is not called while there are Items left.
+// Next reads a block, whose body is valid until the next call. It verifies the BlockEnd, and
+// returns io.EOF after it. Do not call it while Item has unread items.
 func (b *BlockReader) Next() (BlockKind, []byte, error) {
 	var head [blockHead]byte
 	switch _, err := io.ReadFull(b.r, head[:]); {
@@ -148,8 +148,8 @@ func (b *BlockReader) Next() (BlockKind, []byte, error) {
 	return kind, b.body, nil
 }
 
-// Item reads the next item of the rows of items, valid until the next call; io.EOF when
-// the whole row has come to its end. Blocks of other kinds go to other, if that is not nil.
+// Item reads the next item, which is valid until the next call, or returns io.EOF after the
+// BlockEnd. Blocks of other kinds go to other, if that is not nil.
 func (b *BlockReader) Item(other func(BlockKind, []byte) error) (Item, error) {
 	for len(b.rest) == 0 {
 		kind, body, err := b.Next()

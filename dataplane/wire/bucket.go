@@ -13,7 +13,7 @@ const (
 	SwitchOff     Switch = 2
 )
 
-// SwitchOf is the Switch that says on.
+// SwitchOf converts a bool to a Switch.
 func SwitchOf(on bool) Switch {
 	if on {
 		return SwitchOn
@@ -46,8 +46,8 @@ func (s *Switch) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// BucketProps are the properties of a bucket: what a request to it goes by when it
-// does not say otherwise. The zero value leaves everything to the service.
+// BucketProps are the properties of a bucket: the defaults of requests to it. The zero value
+// leaves everything to the service.
 type BucketProps struct {
 	R        Quorum `json:"r"`
 	W        Quorum `json:"w"`
@@ -67,7 +67,7 @@ type BucketChange struct {
 	Siblings *bool   `json:"siblings,omitempty"`
 }
 
-// With is p after c.
+// With returns p with c applied.
 func (p BucketProps) With(c *BucketChange) BucketProps {
 	set(&p.R, c.R)
 	set(&p.W, c.W)
@@ -84,8 +84,7 @@ func set[T any](to, from *T) {
 	}
 }
 
-// Fill puts p in the place of what c leaves to the default. query tells whether c
-// is a query: R and PR count then, else W and PW.
+// Fill applies p to the options that c leaves at their default: R and PR for a query, else W and PW.
 func (p *BucketProps) Fill(c *Call, query bool) {
 	quorum, primary := p.W, p.PW
 	if query {

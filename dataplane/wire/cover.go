@@ -2,15 +2,15 @@ package wire
 
 import "encoding/binary"
 
-// A client's coverage query is an OpCover whose body is a CoverRequest. It is
-// answered by any number of chunks, each with a CoverPart and a row of Items (see
-// AppendItem), and then a reply: if its code is OK, its body is a CoverEnd as JSON.
+// A client's coverage query is an OpCover whose body is a CoverRequest. It is answered by any
+// number of chunks, each with a CoverPart and a sequence of Items (see AppendItem), and then a
+// reply: if its code is OK, its body is a CoverEnd as JSON.
 
 // CoverRequest is the body of an OpCover on a client's connection.
 //
 //	u8 r | rest: body
 type CoverRequest struct {
-	R    Quorum // slots of each partition to read; by default enough to meet every write of a majority
+	R    Quorum // slots of each partition to read; by default enough to see every majority write
 	Body []byte // the service's own
 }
 
@@ -56,7 +56,7 @@ func CutCoverPart(b []byte) (CoverPart, []byte, error) {
 type CoverEnd struct {
 	Complete bool     `json:"complete"`
 	Missing  []uint16 `json:"missing"`           // partitions of which items may be missing, in order
-	Reduced  bool     `json:"reduced,omitempty"` // fewer slots were read than meet every write
+	Reduced  bool     `json:"reduced,omitempty"` // too few slots were read to see every write
 }
 
 // HintStore names the hints that a node keeps for another node's slot of a partition.
@@ -67,12 +67,12 @@ type HintStore struct {
 	For       string // the node whose slot it is
 }
 
-// AppendHintStore appends the encoding of h to dst; an answer's body is a row of them.
+// AppendHintStore appends the encoding of h to dst; an answer's body is a sequence of them.
 func AppendHintStore(dst []byte, h *HintStore) []byte {
 	return AppendCoverPart(dst, &CoverPart{Partition: h.Partition, Node: h.For}) // the same shape
 }
 
-// ParseHintStores reads a row of HintStores.
+// ParseHintStores reads a sequence of HintStores.
 func ParseHintStores(b []byte) ([]HintStore, error) {
 	var all []HintStore
 	for len(b) > 0 {

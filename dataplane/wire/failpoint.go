@@ -26,7 +26,7 @@ import "slices"
 // POINT=ACTION@N acts once, the N-th time (1 if left out) that the point is passed; with
 // @every each time. Actions: kill (SIGKILL), stop (SIGSTOP), error, sleep:DURATION.
 //
-// The points lie in this order, a step's name being that of what has just been done:
+// The points are passed in this order; each is named after the step just completed:
 //
 //	source                     target                     leader, FSM
 //	                                                      leader-begin fsm-begin fsm-begun
@@ -67,7 +67,7 @@ const (
 	SourceConcluded Failpoint = "source-concluded" // the gates are open or closed for good
 	SourceConfirmed Failpoint = "source-confirmed" // those who have the slot now have confirmed; the files are still there
 	SourceDropped   Failpoint = "source-dropped"   // the files are gone; the notes of the session are still there
-	SourceGivingUp  Failpoint = "source-giving-up" // attempts bring nothing; it is about to ask for the session's end
+	SourceGivingUp  Failpoint = "source-giving-up" // attempts make no progress; it is about to ask for the session's end
 )
 
 // The target of a move, a swap or a drop.

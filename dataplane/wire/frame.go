@@ -72,8 +72,8 @@ const (
 //	48 sent ms u32 | 52 trailer u8 | 53 reserved, zero (7 bytes)
 //	60 CRC-32C of bytes 0 to 59 and the body
 //
-// The trailer is so many bytes of the body, its last: a Trace. It is 0 but for those who say that they
-// know it, see CapTrace; whoever does skips what is longer.
+// trailer is the number of bytes at the end of the body that hold a Trace. It is 0 unless the
+// receiver announced CapTrace. Receivers skip any bytes after the Trace.
 type Header struct {
 	Kind      Kind
 	Op        Op
@@ -87,7 +87,7 @@ type Header struct {
 	TimeoutMS uint32 // what is left of the deadline; 0 for none
 	Gen       uint64 // of the partition, in the sender's ring
 	Epoch     uint64 // of the sender's ring
-	Sent      uint32 // of a request: when it was queued, on a clock of the sender's that never jumps; 0 if not told
+	Sent      uint32 // of a request: when it was queued, on the sender's monotonic clock; 0 if unknown
 	Trace     *Trace // of a request that is traced; nil for the others
 }
 

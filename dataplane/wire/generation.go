@@ -2,15 +2,15 @@ package wire
 
 import "fmt"
 
-// Generation names one life of a cluster's metadata: N counts the recoveries since
-// birth, ID tells recoveries of the same number apart. Nodes of different generations
-// do not speak to each other, but to say which they are of.
+// Generation identifies an incarnation of a cluster's metadata. N counts the recoveries since
+// the cluster was created, and ID distinguishes recoveries with the same N. Nodes of different
+// generations exchange nothing but their generation.
 type Generation struct {
 	N  uint64 `json:"n"`
 	ID string `json:"id"`
 }
 
-// String is g for people.
+// String formats g for display.
 func (g Generation) String() string {
 	if g.ID == "" {
 		return fmt.Sprint(g.N)

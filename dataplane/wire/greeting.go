@@ -11,8 +11,8 @@ import (
 // ErrForeign reports that what listens at an address is no node's --addr.
 var ErrForeign = errors.New("that is not the --addr of a node, which is addr= in its ready line")
 
-// EncodeHello is h as the body of the first frame. It ends in a line's end, so that who speaks
-// HTTP or the Redis protocol answers at once, and does not wait for the rest of a command.
+// EncodeHello encodes h as the body of the first frame. It ends in CRLF, so that an HTTP or
+// Redis server dialled by mistake answers at once instead of waiting for more.
 func EncodeHello(h *Hello) ([]byte, error) {
 	body, err := json.Marshal(h)
 	if err != nil {
@@ -21,8 +21,8 @@ func EncodeHello(h *Hello) ([]byte, error) {
 	return append(body, "\r\n"...), nil
 }
 
-// ReadHello reads the other side's first frame from an unbuffered r, and of a node's not one
-// byte more. A refusal comes back as *Error.
+// ReadHello reads the other side's first frame from an unbuffered r, without reading past it. A
+// refusal comes back as *Error.
 func ReadHello(r io.Reader, maxBody int) (Hello, error) {
 	var h Hello
 	first := make([]byte, 1, HeaderSize)
@@ -30,7 +30,7 @@ func ReadHello(r io.Reader, maxBody int) (Hello, error) {
 		return h, fmt.Errorf("read hello: %w", err)
 	}
 	if first[0] >= ' ' {
-		n, _ := r.Read(first[1:cap(first)]) // what has come of it tells enough
+		n, _ := r.Read(first[1:cap(first)]) // a partial read is enough to name the protocol
 		return h, fmt.Errorf("what listens there speaks %s: %w", protocol(first[:1+n]), ErrForeign)
 	}
 	f, err := ReadFrame(io.MultiReader(bytes.NewReader(first), r), maxBody)
@@ -50,7 +50,7 @@ func ReadHello(r io.Reader, maxBody int) (Hello, error) {
 	return h, nil
 }
 
-// protocol names the one in which an answer begins with b.
+// protocol guesses the protocol of an answer that begins with b.
 func protocol(b []byte) string {
 	switch {
 	case bytes.HasPrefix(b, []byte("HTTP/")):

@@ -6,15 +6,15 @@ const sharedBody = 8 << 10
 // Queue is frames that wait to be written to one connection. It belongs to one goroutine
 // at a time.
 //
-// The frames lie in pieces: what is copied into memory of the queue, one behind the other,
-// and between that long bodies that are not.
+// Frames are stored as pieces: runs of bytes copied into the queue's buffer, interleaved with
+// long bodies that are not copied.
 type Queue struct {
-	Batches bool // who reads the connection knows CapBatch
+	Batches bool // the receiver supports CapBatch
 
-	pieces [][]byte // whole, in their order
-	first  int      // of pieces, the first that is not written
-	short  []byte   // what is copied; pieces are cut from it, also from what it was before it grew
-	cut    int      // of short, what is in pieces
+	pieces [][]byte // finished pieces, in order
+	first  int      // index of the first unwritten piece
+	short  []byte   // buffer of copied bytes; pieces point into it, or into its earlier allocations
+	cut    int      // how much of short is already in pieces
 	last   batch
 	size   int
 }
@@ -32,8 +32,8 @@ func (q *Queue) Append(h *Header, body []byte) {
 	q.size += len(q.short) - before
 }
 
-// Share is Append, but a long body is not copied. It reports whether that is so: nobody may
-// change the body any more then, as nobody is told when it was written.
+// Share is Append without copying a long body. If it returns true, the body is shared and must
+// never be changed, since there is no signal that it was written.
 func (q *Queue) Share(h *Header, body []byte) bool {
 	if len(body) < sharedBody {
 		q.Append(h, body)
@@ -51,7 +51,7 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 	return true
 }
 
-// Pieces is what is to be written, one after the other. It is good until the queue is changed.
+// Pieces returns the buffers to write, in order. They are valid until the queue changes.
 func (q *Queue) Pieces() [][]byte {
 	q.seal()
 	if q.cut < len(q.short) {

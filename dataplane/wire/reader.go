@@ -7,9 +7,9 @@ import (
 	"io"
 )
 
-// eagerBody is the longest body whose memory is allocated on the word of its
-// header alone, unless as long a one has come from the same sender. A longer one grows
-// as its bytes arrive, so that a header costs its sender more than it costs the reader.
+// eagerBody is the most that is allocated for a body before its bytes arrive, unless the sender
+// has already sent a longer one. Beyond it the buffer grows with the data, so that a forged
+// length cannot force a large allocation.
 const eagerBody = 256 << 10
 
 // LongBody is the length past which a body's memory is taken from a [Budget].
@@ -31,7 +31,7 @@ func (noBudget) Give(int)      {}
 const (
 	readBuffer = 64 << 10
 	slabSize   = 8 << 10 // short bodies share memory, so that an allocation serves many
-	slabBody   = 512     // the longest that does
+	slabBody   = 512     // the longest body that shares a slab
 )
 
 // Reader reads the frames of one connection, as many as one system call brings. One
@@ -41,14 +41,14 @@ type Reader struct {
 	maxBody  int
 	eager    int // eagerBody, or the longest body so far
 	buf      []byte
-	from, to int    // of buf, what was read and not yet handed out
+	from, to int    // buf[from:to] is read but not consumed
 	slab     []byte // what is left for short bodies
-	batch    Frame  // whose frames are handed out, without those that were
+	batch    Frame  // the unconsumed rest of the current batch
 
 	budget  Budget
 	long    bool // a long body is being read
-	held    int  // of budget, for the frame that was read last
-	refused bool // its body, for want of memory
+	held    int  // bytes charged to budget for the last frame
+	refused bool // the last frame's body was skipped for lack of memory
 }
 
 // NewReader reads from r frames whose bodies are at most maxBody bytes long. It buffers.
@@ -56,11 +56,11 @@ func NewReader(r io.Reader, maxBody int) *Reader {
 	return &Reader{r: r, maxBody: maxBody, eager: eagerBody, buf: make([]byte, readBuffer), budget: noBudget{}}
 }
 
-// Limit has the memory of long bodies taken from b. Then whoever calls Read must ask Held afterwards.
+// Limit charges long bodies to b. Held must then be called after each Read.
 func (r *Reader) Limit(b Budget) { r.budget = b }
 
-// Held tells what the body of the frame that Read has just returned holds of the budget: the caller is to give it
-// back. If there was not enough for the body it is skipped, and ok is false.
+// Held returns the bytes charged for the frame just read, which the caller must give back. ok is
+// false if the budget had no room and the body was skipped.
 func (r *Reader) Held() (n int, ok bool) { return r.held, !r.refused }
 
 // Long reports whether Read is in the middle of a long body.
@@ -88,7 +88,7 @@ func (r *Reader) Read() (Frame, error) {
 	header := (*[HeaderSize]byte)(r.buf[r.from:])
 	n, err := f.parse(header, r.maxBody)
 	if err == nil && f.Kind == KindBatch && n > maxBatch {
-		err = fmt.Errorf("%w: a batch of %d bytes", ErrTooLong, n) // a short frame in it would keep it all
+		err = fmt.Errorf("%w: a batch of %d bytes", ErrTooLong, n) // a short frame would pin the whole batch
 	}
 	if err != nil {
 		return Frame{}, err
@@ -121,7 +121,7 @@ func (r *Reader) short() (f Frame, err error) {
 	return f, err
 }
 
-// fill reads until n bytes are there; they must fit.
+// fill reads until n bytes are buffered; they must fit in buf.
 func (r *Reader) fill(n int) error {
 	for r.to-r.from < n {
 		if r.from == r.to {
@@ -140,8 +140,8 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// body hands out n bytes in memory of their own; nil for none, or if they are refused: then they are in sum, which is
-// returned as it came otherwise.
+// body returns a copy of the next n bytes; nil if n is 0 or the budget refuses them. Only
+// refused bytes are added to the checksum sum.
 func (r *Reader) body(n int, sum uint32) ([]byte, uint32, error) {
 	if n > slabBody {
 		there := r.buf[r.from:min(r.from+n, r.to)]
@@ -166,8 +166,9 @@ func (r *Reader) body(n int, sum uint32) ([]byte, uint32, error) {
 	return body, sum, nil
 }
 
-// longBody reads n bytes, of which some are there, into fresh memory: r.eager bytes of it at
-// once, the rest as they come. All of r's buffer has been handed out, or the body is there as a whole.
+// longBody reads a body of n bytes that begins with the buffered bytes there. It allocates
+// r.eager bytes at once, and the rest as data arrives. Either r's buffer is used up, or there is
+// the whole body.
 func (r *Reader) longBody(there []byte, n int, sum uint32) ([]byte, uint32, error) {
 	var body []byte
 	for have, size := 0, max(min(n, r.eager), len(there)); ; size = min(n, 2*have) {
@@ -196,7 +197,7 @@ func (r *Reader) longBody(there []byte, n int, sum uint32) ([]byte, uint32, erro
 	}
 }
 
-// take asks the budget for n more bytes of the body. If there are none all are given back.
+// take charges n more bytes of the body. If that fails, it releases all of the body's.
 func (r *Reader) take(n int) bool {
 	if r.budget.Take(n) {
 		r.held += n
@@ -207,7 +208,7 @@ func (r *Reader) take(n int) bool {
 	return false
 }
 
-// skip reads n bytes, of which none are there, and adds them to sum.
+// skip discards n bytes, none of them buffered, and adds them to sum.
 func (r *Reader) skip(n int, sum uint32) (uint32, error) {
 	for n > 0 {
 		m, err := r.r.Read(r.buf[:min(n, len(r.buf))])

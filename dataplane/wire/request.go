@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Request is a request on its way to a vnode of this node, whichever door it
-// came through: OpCommand and OpRead with a Call, OpEffect with an Effect.
+// Request is a request on its way to a vnode of this node, from any listener: OpCommand and
+// OpRead with a Call, OpEffect with an Effect.
 type Request struct {
 	Op        Op
 	Service   uint32
@@ -21,12 +21,12 @@ type Request struct {
 	Deadline  time.Time
 	Caller    Caller // OpCommand: may be nil
 	Above     uint64 // OpCommand: what it writes is stamped above this time, which another replica holds
-	Hasty     bool   // OpCommand: another replica may run it: it is not held until hints for this one have come
+	Hasty     bool   // OpCommand: fail instead of waiting for this replica's hints, since another replica can run it
 
-	// Ahead is set by the vnode before it calls Spread, if the times in the effect are
-	// not its clock's but count on from newer ones: of a record, or from before a restart.
+	// Ahead is set by the vnode before it calls Spread, if the effect's stamps are ahead of its
+	// clock because they follow a newer one: a record's, or one from before a restart.
 	Ahead bool
-	// Written is set with it.
+	// Written is set together with Ahead.
 	Written Written
 	// Spreader, if set on an OpCommand, gets its effect.
 	Spreader Spreader
@@ -65,17 +65,17 @@ func (f SpreadFunc) Spread(effect, reply []byte) { f(effect, reply) }
 
 // Written is what a command has written.
 type Written interface {
-	// Retract is to be called, at most once and by anybody, when the other replicas refuse the
-	// times of the writes. This copy then keeps them as just newer than what they replaced, so
-	// that they hide nothing that is written elsewhere. It does not block.
+	// Retract is called at most once, from any goroutine, when the other replicas reject the stamps
+	// of the writes. The local copy restamps them just above what they replaced, so that they hide
+	// no write made elsewhere. It does not block.
 	Retract()
 }
 
 // Caller is whoever waits for a command.
 type Caller interface {
-	// Forsaken reports whether a blind command must not take place any more, as others may
-	// have done it, and newer ones, in its place. The vnode asks when it has stamped what the
-	// command writes: who is stopped later than that has the stamp from before.
+	// Forsaken reports whether a blind command is abandoned and must not run, because it and newer
+	// commands may have run elsewhere. The vnode asks after stamping the writes, so a later stall
+	// cannot give them a newer stamp.
 	Forsaken() bool
 }
 
@@ -104,7 +104,7 @@ type CoverCall struct {
 	Epoch     uint64
 	Fold      bool   // the operation is OpFold
 	For       string // if set: the part that is kept as hints for this node, instead of the slot's own
-	After     []byte // resume behind this item key; nil from the start
+	After     []byte // resume after this item key; nil from the start
 	Body      []byte // the service's own
 }
 
@@ -179,7 +179,7 @@ type Item struct {
 	Value   []byte
 }
 
-// AppendItem appends the encoding of it to dst; a chunk's body is a row of them.
+// AppendItem appends the encoding of it to dst; a chunk's body is a sequence of them.
 //
 //	uvarint len, key | stamp | u8 deleted | uvarint len, value
 func AppendItem(dst []byte, it *Item) []byte {

@@ -15,15 +15,15 @@ const CapTrace = "trace"
 // TraceSize is the length of an encoded Trace in bytes.
 const TraceSize = 25
 
-// Trace names a span of a trace as W3C trace context does: what is done for it has it as
-// its parent.
+// Trace names a span of a trace as W3C trace context does: it is the parent of the work done for
+// a request.
 type Trace struct {
 	ID    [16]byte
 	Span  [8]byte
-	Flags byte // bit 0: the trace is recorded; else nothing of it travels
+	Flags byte // bit 0: sampled; an unsampled trace is not propagated
 }
 
-// TraceKey is the key of a *Trace in a context: what the call is a part of.
+// TraceKey is the context key of a call's parent *Trace.
 type TraceKey struct{}
 
 // Sampled reports whether the trace is recorded.
@@ -95,9 +95,9 @@ type Tracer interface {
 	Start(parent *Trace, name string, about SpanInfo) Span
 }
 
-// Span is something that takes time, in a trace.
+// Span is a timed operation in a trace.
 type Span interface {
-	// Trace is what parts of it have as their parent. It must not change.
+	// Trace returns the context for child spans. It must not change.
 	Trace() *Trace
 	// End says how it ended. It is called once.
 	End(code Code)
@@ -116,7 +116,7 @@ type SpanKind uint8
 
 // The kinds.
 const (
-	SpanInside SpanKind = iota // of neither
+	SpanInside SpanKind = iota // internal work
 	SpanServer                 // it serves a request that came over a network
 	SpanClient                 // it waits for another node's answer
 )

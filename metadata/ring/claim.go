@@ -50,7 +50,7 @@ func Claim(members []Claimant, q, n int, current [][]NodeID) [][]NodeID {
 // none marks an empty place on a board.
 const none = -1
 
-// board is a Claim under way. Nodes, zones and partitions are numbers here.
+// board is the working state of a Claim. Nodes, zones and partitions are indexes here.
 type board struct {
 	q, k   int // partitions; places in each list
 	spare  int // places in each list beyond the sum of all zones' least
@@ -74,7 +74,7 @@ type claimNode struct {
 	id       NodeID
 	weight   int64
 	zone     int
-	seed     uint64 // of its own, so that ties fall differently for different nodes
+	seed     uint64 // per-node seed for breaking ties
 	num, den int64  // its share of all places, exactly; den is the same within a zone
 	want     int    // its share in whole places
 	count    int    // places that it holds on the board
@@ -191,7 +191,7 @@ func (b *board) take(p, s int) {
 // held reports whether node i was in p's list in current: there it costs no move.
 func (b *board) held(p, i int) bool { return b.had[p*len(b.nodes)+i] }
 
-// meet adds d to the meetings of node i, which is not in p's list, with those that are.
+// meet adds d to together for node i, which is not in p's list, and each node that is.
 func (b *board) meet(p, i int, d uint16) {
 	for _, j := range b.row(p) {
 		if j != none {

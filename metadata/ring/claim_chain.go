@@ -2,13 +2,12 @@ package ring
 
 import "slices"
 
-// chains finds cheapest chains of exchanges between nodes. Every use starts from
-// a cheapest state and adds cheapest chains, which leaves it a cheapest one: so
-// the costs of exchanges, which may be negative where one is undone, never add up to less than
-// nothing around a circle, and the search ends.
+// chains finds minimum-cost augmenting paths: chains of exchanges between nodes. Undoing an
+// exchange has a negative cost. But every use starts from a minimum-cost state, and adding
+// cheapest chains keeps it one, so there is no negative cycle and the search ends.
 //
-// Of chains of one cost the shortest wins. Then no exchange of a chain spoils
-// another in the same list, as two that could had a shorter way.
+// Among chains of equal cost the shortest wins. So no two exchanges of a chain conflict in one
+// list: if they did, a shorter chain would exist.
 type chains struct {
 	links []link // to each node
 	queue []int

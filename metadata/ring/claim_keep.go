@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// keep enters of current what may stay: members, once each, at most k, within
-// the bounds of their zones. Where some must go, the owner stays if it can, then those
+// keep copies to the board the part of current that may stay: members, once each, at most k,
+// within the bounds of their zones. Where some must go, the owner stays if it can, then those
 // whose node is furthest below its share.
 func (b *board) keep(current [][]NodeID) {
 	index := make(map[NodeID]int, len(b.nodes))
@@ -46,8 +46,8 @@ func (b *board) keep(current [][]NodeID) {
 	}
 }
 
-// keepRow enters what may stay of one list. Everyone keeps the slot, unless the
-// list is full: then it closes up.
+// keepRow places the nodes of one list that may stay. Each keeps its slot, unless the list is
+// full: then gaps are closed.
 func (b *board) keepRow(p int, row []int, above func(i int) int) {
 	var slots []int // of row, in order of preference
 	for s, i := range row {

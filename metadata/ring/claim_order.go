@@ -15,7 +15,7 @@ func (b *board) arrange() {
 	}
 }
 
-// restore gives slot s back to who had it before, wherever that node is behind.
+// restore gives slot s back to its previous holder, wherever that node is in a later slot.
 func (b *board) restore(s int) {
 	for p := range b.q {
 		before := b.before[p*b.k+s]
@@ -88,8 +88,8 @@ func (t *tally) shift(from, to func(i int) bool, limit int) {
 	}
 }
 
-// each offers the slot of every list where node i has it to the nodes behind. It
-// costs a change if the node there is the one of before.
+// each offers the slot, in every list where node i holds it, to the nodes in later slots.
+// Displacing the previous holder costs 1, and restoring it -1.
 func (t *tally) each(i int, fn func(next, partition, slot, cost int) bool) {
 	b := t.b
 	for _, p := range b.order {

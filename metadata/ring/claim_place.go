@@ -21,9 +21,9 @@ func (b *board) fill() {
 	}
 }
 
-// better reports whether slot s of p should go to node i rather than to j: for
-// slot 0 who lacks owned partitions; then who lacks the larger part of its places,
-// in 32nds, so that all fill up together; then who meets those in the list less often elsewhere.
+// better reports whether slot s of p should go to node i rather than j. For slot 0 it prefers a
+// node that owns too few partitions. Next it prefers the larger relative deficit, in 32nds, so
+// that all fill up together; then the node that shares fewer lists with p's nodes.
 func (b *board) better(i, j, p, s int) bool {
 	x, y := &b.nodes[i], &b.nodes[j]
 	if s == 0 {
@@ -47,7 +47,7 @@ func (b *board) better(i, j, p, s int) bool {
 // lacksOwned reports whether node i owns less than its share, rounded down.
 func (b *board) lacksOwned(i int) bool { return b.nodes[i].owned < b.nodes[i].want/b.k }
 
-// meetings is how often node i is in a list with one that is in p's.
+// meetings sums, over the nodes in p's list, the lists that node i shares with each.
 func (b *board) meetings(p, i int) int {
 	sum := 0
 	for _, j := range b.row(p) {
@@ -66,10 +66,9 @@ func scatter(seed uint64, p int) uint64 {
 	return x ^ x>>31
 }
 
-// handOver gives places of nodes that have too many directly to those that have
-// too few. A node takes first where it meets the others least often, so that it shares its
-// partitions evenly with all of them; and it makes an owner give way only if that
-// one owns too much, or if nothing else is left.
+// handOver moves slots directly from nodes with a surplus to nodes with a deficit. A node
+// prefers lists whose nodes it shares the fewest lists with, to spread its partitions evenly
+// over all. It displaces an owner only if that owns too much, or as a last resort.
 func (b *board) handOver() {
 	surplus := 0
 	for _, n := range b.nodes {
@@ -80,7 +79,7 @@ func (b *board) handOver() {
 		if lack <= 0 || surplus == 0 {
 			continue
 		}
-		// The first limit is an eighth of the meetings with each other node that places at random would bring.
+		// The first limit is an eighth of the lists that two nodes would share under random placement.
 		for limit := 1 + b.nodes[i].want*b.k/(8*len(b.nodes)); limit < b.q; limit += 1 + limit/4 {
 			b.takeOver(i, limit, false)
 		}
@@ -89,8 +88,8 @@ func (b *board) handOver() {
 	}
 }
 
-// takeOver hands node i places, until it has enough, in lists whose other nodes
-// it meets limit times at most. An owner gives way without need only by force.
+// takeOver gives node i slots until it has enough, in lists with whose other nodes it shares at
+// most limit lists. Only with force does it displace an owner needlessly.
 func (b *board) takeOver(i, limit int, force bool) {
 	n := &b.nodes[i]
 	if n.count >= n.want {
@@ -112,8 +111,7 @@ func (b *board) takeOver(i, limit int, force bool) {
 	}
 }
 
-// meetsMost is how often node i meets the one that it meets most often among
-// those in p's list, slot s aside.
+// meetsMost returns the most lists that node i shares with any node in p's list, except slot s.
 func (b *board) meetsMost(p, i, s int) int {
 	most := 0
 	for t, j := range b.row(p) {
@@ -149,14 +147,15 @@ func (b *board) giver(p, i int, force bool) int {
 	return best
 }
 
-// augment serves those that still want more by chains that cost limit at most: a
-// node takes a place from another, which takes one from a third, until one has too many or
-// a list has room. Cost is the number of moves, of places whose node had none in that
-// list. It is called twice. What keep left costs nothing, so that no chain can cost less: the
-// first call, with limit 0, adds all that cost nothing, as where zones have changed
-// and keep has chosen badly. Then the direct steps of fill and handOver cost one each, and nothing
-// costs less at that time. So the state is a cheapest one throughout, as chains asks for, and the
-// whole moves no more than it must for what each node is to hold.
+// augment fills the remaining deficits along chains that cost at most limit: a node takes a slot
+// from another, which takes one from a third, until one has a surplus or a list has room. The
+// cost is the number of moves: slots given to a node that was not in that list.
+//
+// It is called twice. The state after keep costs nothing, so no chain costs less. The first
+// call, with limit 0, adds the free chains, as when zones changed and keep chose badly. The
+// direct steps of fill and handOver then cost one each, which is the minimum by then. So the
+// state always has minimum cost, as chains requires, and the result has the fewest moves for the
+// given shares.
 func (b *board) augment(c *chains, limit int) {
 	var v *vacancies // made when it is needed: counting all exchanges takes as long as a few searches
 	for budget := 0; budget <= limit; budget++ {

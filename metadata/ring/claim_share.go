@@ -87,9 +87,8 @@ func (b *board) proportion(nodes []int, places int64) {
 	}
 }
 
-// round makes whole numbers of the shares, the next below or above, first for
-// zones and then for the nodes within. Who has as much as the upper one already
-// gets it: that saves a move.
+// round rounds the shares up or down, first for zones and then for their nodes. One that already
+// holds the higher number is rounded up first, which saves a move.
 func (b *board) round() {
 	zones := make([]portion, len(b.zones))
 	for z, zone := range b.zones {

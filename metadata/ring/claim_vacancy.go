@@ -2,9 +2,8 @@ package ring
 
 import "slices"
 
-// vacancies are the exchanges by which nodes get places. Those between two nodes are alike but
-// for their cost, so that it is enough to know how many there are of each; the
-// number after the last node's stands for room in a list.
+// vacancies are the exchanges by which nodes get slots. Those between two nodes differ only in
+// cost, so they are just counted. Index len(nodes) stands for a free slot in a list.
 type vacancies struct {
 	b *board
 	// count[(i*(len(nodes)+1)+j)*3+cost+1] is by how many exchanges of that cost, -1 to 1, node i

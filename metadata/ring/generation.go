@@ -1,13 +1,12 @@
 package ring
 
-// An Epoch has two parts: which life of the cluster's metadata it belongs to, its
-// generation, and which change in it. Every epoch of a later generation is newer than
-// every epoch of an earlier one, whatever the two have committed, so that whoever
-// compares epochs needs to know nothing of generations.
+// An Epoch has two parts: the generation of the metadata, and a change counter. Every epoch of a
+// later generation is greater than any of an earlier one, so epochs compare without regard to
+// generations.
 //
 //	bits 63 to 40: generation, 0 from birth, +1 for each recovery | bits 39 to 0: change
 //
-// A Gen is made the same way by a recovery: those of two generations never meet.
+// A recovery sets the same bits of each Gen, so those of two generations never collide.
 const generationShift = 40
 
 // Generation is the generation that e belongs to.

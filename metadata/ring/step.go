@@ -179,7 +179,7 @@ func (r *Ring) with(p Partition, list []Replica, rebuilt bool) *Ring {
 	return &c
 }
 
-// fits says what of s does not fit the list that it is to change.
+// fits checks that s applies to its partition's list.
 func (r *Ring) fits(s Step) error {
 	if int(s.Partition) >= r.Q() {
 		return fmt.Errorf("the ring has %d partitions", r.Q())
@@ -216,7 +216,7 @@ func (r *Ring) fits(s Step) error {
 	return fmt.Errorf("kind %q is unknown", string(s.Kind))
 }
 
-// fitsAdded says what of an add that is under way does not fit.
+// fitsAdded checks that s is the add in progress on its partition.
 func (r *Ring) fitsAdded(s Step) error {
 	if int(s.Partition) >= r.Q() {
 		return fmt.Errorf("the ring has %d partitions", r.Q())
@@ -231,7 +231,7 @@ func (r *Ring) fitsAdded(s Step) error {
 	return holds(list, s.Slot, s.To)
 }
 
-// holds says if node is not the one in slot.
+// holds returns an error unless node is in slot.
 func holds(list []Replica, slot int, node NodeID) error {
 	if slot < 0 || slot >= len(list) {
 		return fmt.Errorf("slot %d is beyond the list's %d places", slot, len(list))
@@ -242,7 +242,7 @@ func holds(list []Replica, slot int, node NodeID) error {
 	return nil
 }
 
-// isNew says if node cannot be taken into list.
+// isNew returns an error unless node can be added to list.
 func isNew(list []Replica, node NodeID) error {
 	if node == "" {
 		return fmt.Errorf("no node is named")

@@ -51,7 +51,7 @@ func (k *KV) list(ctx context.Context, c *codec.Cover, o Options, emit func(*Ent
 	if missing == nil {
 		missing = []ring.Partition{}
 	}
-	if err == nil && !complete && ctx.Err() != nil { // the nodes may all be well
+	if err == nil && !complete && ctx.Err() != nil { // a timeout, not necessarily a node failure
 		err = wire.Errorf(wire.Deadline, "%d partitions were not listed to their end in time", len(missing))
 	}
 	return Coverage{Complete: complete && err == nil, Missing: missing}, err

@@ -83,7 +83,7 @@ func (k *KV) httpGet(w http.ResponseWriter, r *http.Request, o Options) error {
 	if err != nil {
 		return err
 	}
-	if c := request.ConditionsOf(r); !c.None() && len(obj.Siblings) == 0 { // they are for answers that would be 200
+	if c := request.ConditionsOf(r); !c.None() && len(obj.Siblings) == 0 { // preconditions apply only to a response that would be 200
 		known, err := c.Read(isTag(&obj))
 		if err != nil {
 			return err
@@ -139,7 +139,7 @@ func (k *KV) httpDelete(w http.ResponseWriter, r *http.Request, o Options) error
 	return writeObject(w, old)
 }
 
-// httpListing lists a bucket. Of a HEAD it only says what would come.
+// httpListing lists a bucket. For HEAD it sends only the headers.
 func (k *KV) httpListing(w http.ResponseWriter, r *http.Request, _ Options) error {
 	if r.Method == http.MethodHead && r.URL.Query().Has("list") {
 		w.Header().Set("Content-Type", NDJSON)
@@ -149,7 +149,7 @@ func (k *KV) httpListing(w http.ResponseWriter, r *http.Request, _ Options) erro
 }
 
 func (k *KV) httpClear(w http.ResponseWriter, r *http.Request, o Options) error {
-	if r.URL.Query().Has("key") { // known, of other routes, and here a loss for who means that key alone
+	if r.URL.Query().Has("key") { // valid on other routes; ignoring it here would delete every key
 		return wire.Errorf(wire.BadRequest, "this would clear the whole bucket: to delete one key, write it in the path, as /v1/kv/{bucket}/{key}")
 	}
 	res, err := k.Clear(r.Context(), r.PathValue("bucket"), o)
@@ -162,7 +162,7 @@ func (k *KV) httpClear(w http.ResponseWriter, r *http.Request, o Options) error 
 	return writeJSON(w, res.members())
 }
 
-// members is c as it is shown, in success and in failure.
+// members returns c as JSON members, for both a success and a problem document.
 func (c *Cleared) members() map[string]any {
 	keys := make([]textItem, len(c.Keys))
 	for i, key := range c.Keys {

@@ -44,7 +44,7 @@ func param[T any](q url.Values, name string, parse func(string) (T, error)) (T, 
 	return v, err
 }
 
-// parseTime reads when a value ends. The empty text is never.
+// parseTime parses an expiry time. The empty text means never.
 func parseTime(s string) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
@@ -68,7 +68,7 @@ func parseBool(s string) (bool, error) {
 	return b, nil
 }
 
-// isTag tells which ETags stand for what obj is now. One that has seen all of it does.
+// isTag returns a matcher for obj's current ETags: any context that includes obj's.
 func isTag(obj *Object) func(tag string) bool {
 	return func(tag string) bool {
 		seen, err := codec.ParseContext(tag)
@@ -82,7 +82,7 @@ func (k *KV) putUnder(r *http.Request, c request.Conditions, value []byte, o Opt
 	bucket, key := r.PathValue("bucket"), []byte(r.PathValue("key"))
 	if c.Match != nil && len(c.Match.List) == 1 {
 		if o.Context, err = codec.ParseContext(c.Match.List[0].Text); err != nil {
-			return nil, err // it was never an ETag here: whoever sends it is mistaken
+			return nil, err // not an ETag of this service: a client error
 		}
 	}
 	if cond := oneCondition(c); cond != 0 {
@@ -116,8 +116,7 @@ func (k *KV) putUnder(r *http.Request, c request.Conditions, value []byte, o Opt
 	return nil, wire.Errorf(wire.Conflict, "others kept writing the key: try again")
 }
 
-// unmetTries is how often a put under several conditions is tried before others, who kept
-// writing, have won.
+// unmetTries is how often a put with several conditions is tried under contention.
 const unmetTries = 5
 
 // oneCondition is c as PutIf takes it: If-None-Match: * for no value, If-Match: * for any, and
@@ -136,7 +135,7 @@ func oneCondition(c request.Conditions) codec.Cond {
 	return 0
 }
 
-// writeContext says what the caller has seen with obj.
+// writeContext sets the headers that carry obj's causal context.
 func writeContext(w http.ResponseWriter, obj *Object) {
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")

@@ -86,8 +86,8 @@ func (k *KV) PutAll(ctx context.Context, bucket string, pairs []Pair, o Options,
 	together(ctx, &o, k.cluster.Commands, len(pairs), call, func(i int, _ []byte, err error) { each(i, err) })
 }
 
-// together runs n calls at once with run, and tells each in order. Those that call refuses are
-// not run.
+// together runs n calls concurrently with run, and reports the results to each in order. One for
+// which call returns an error is not run.
 func together(ctx context.Context, o *Options, run func(context.Context, string, []wire.Call, func(int, []byte, error)),
 	n int, call func(i int) (wire.Call, error), each func(i int, reply []byte, err error),
 ) {
@@ -255,8 +255,7 @@ func (k *KV) take(ctx context.Context, bucket string, key []byte, q codec.QueryO
 	return old, err
 }
 
-// remove deletes a key without asking what is there: siblings too, known or not, that
-// were written before.
+// remove deletes a key blindly, including all siblings written before, seen or not.
 func (k *KV) remove(ctx context.Context, bucket string, key []byte, o *Options) error {
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()

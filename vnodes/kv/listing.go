@@ -122,7 +122,7 @@ func (l *listing) end(cover Coverage, err error) {
 	}
 }
 
-// flushWriter keeps nothing back from the caller.
+// flushWriter flushes after every write.
 type flushWriter struct {
 	http.ResponseWriter
 	rc *http.ResponseController

@@ -25,7 +25,7 @@ type RESPConfig struct {
 	Auth    *auth.Guard        // checks clients, set by a node; everything is allowed if nil
 	now     func() time.Time   // time.Now if nil
 
-	patience time.Duration // for a client to take a piece of an answer, or half of it; respWriteTimeout if 0
+	stallTimeout time.Duration // timeout for a stalled client; a write gets at least half of it; respWriteTimeout if 0
 }
 
 // InfoField is a line of INFO.
@@ -74,8 +74,8 @@ func ServeRESP(ctx context.Context, ln net.Listener, kv *KV, cfg RESPConfig) err
 	if cfg.now == nil {
 		cfg.now = time.Now
 	}
-	if cfg.patience == 0 {
-		cfg.patience = respWriteTimeout
+	if cfg.stallTimeout == 0 {
+		cfg.stallTimeout = respWriteTimeout
 	}
 	running, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
@@ -90,7 +90,7 @@ func ServeRESP(ctx context.Context, ln net.Listener, kv *KV, cfg RESPConfig) err
 	for nc := range socket.Last(ln) {
 		s.take(nc)
 	}
-	close(s.stopping) // not before: whose connection ends must not find this server once more
+	close(s.stopping) // after ln is closed, so that a disconnected client cannot reconnect here
 	s.end(cut)
 	return err
 }
@@ -161,9 +161,9 @@ func (s *respServer) take(nc net.Conn) {
 	})
 }
 
-// enter waits for a slot, and takes up to n if there are more to spare: who asks for one key
-// finds one, though many pipelines wait for a slow partition. It returns how many it has, 0 if
-// the server stops: then all that is asked for ends at once.
+// enter waits for one slot, and takes up to n while a quarter stays free. The reserve serves
+// single-key commands when many pipelines wait for a slow partition. It returns the number
+// taken, or 0 if the server has stopped and the commands must fail.
 func (s *respServer) enter(n int) (slots int) {
 	select {
 	case s.slots <- struct{}{}:

@@ -106,7 +106,7 @@ func (c *respConn) limitUnauthenticated() int {
 	if c.session.Expired() {
 		c.quit = true // a pool reconnects with its renewed certificate, but would keep a connection that says NOAUTH
 	}
-	c.authBy.CompareAndSwap(nil, new(time.Now().Add(c.srv.cfg.patience)))
+	c.authBy.CompareAndSwap(nil, new(time.Now().Add(c.srv.cfg.stallTimeout)))
 	return respMaxUnauthenticated
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // serveGuardedRESP serves the user app, who may write database 1.
-func serveGuardedRESP(t *testing.T, patience time.Duration) (addr, token string) {
+func serveGuardedRESP(t *testing.T, stallTimeout time.Duration) (addr, token string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -26,7 +26,7 @@ func serveGuardedRESP(t *testing.T, patience time.Duration) (addr, token string)
 	guard := &auth.Guard{Users: func() (auth.Users, bool) { return users, true }, Log: slog.New(slog.DiscardHandler)}
 	done := make(chan error, 1)
 	go func() {
-		done <- ServeRESP(t.Context(), ln, newFake(3).kv(), RESPConfig{Auth: guard, patience: patience})
+		done <- ServeRESP(t.Context(), ln, newFake(3).kv(), RESPConfig{Auth: guard, stallTimeout: stallTimeout})
 	}()
 	t.Cleanup(func() {
 		if err := <-done; err != nil {
@@ -96,7 +96,7 @@ func TestRESPDisconnectsAClientThatDoesNotAuthenticate(t *testing.T) {
 func TestRESPUnauthenticatedClientYields(t *testing.T) {
 	t.Parallel()
 	guard := &auth.Guard{Log: slog.New(slog.DiscardHandler)}
-	addr := serveLimited(t, newFake(3).kv(), RESPConfig{Auth: guard, Clients: 1, patience: time.Hour})
+	addr := serveLimited(t, newFake(3).kv(), RESPConfig{Auth: guard, Clients: 1, stallTimeout: time.Hour})
 	first, r := rawRESP(t, addr)
 	for range time.Tick(100 * time.Millisecond) { // until the deadline of first
 		send(t, first, "PING\r\n")

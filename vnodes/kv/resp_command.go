@@ -96,7 +96,7 @@ func respCommands() map[string]*respCommand {
 
 // command finds a command by its name in any case; nil if there is none.
 func (s *respServer) command(name []byte) *respCommand {
-	var lower [16]byte // longer than all
+	var lower [16]byte // longer than any command name
 	if len(name) > len(lower) {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (c *respCall) keys() iter.Seq[[]byte] {
 	}
 }
 
-// problem is what keeps a call from being run whatever there is, in Redis' words; else "".
+// problem returns the error reply for a call that is invalid or refused, or "".
 func (c *respCall) problem() string {
 	switch {
 	case c.denied != nil:
@@ -203,7 +203,7 @@ const respShown = 128
 
 func clip(b []byte) []byte { return b[:min(len(b), respShown)] }
 
-// integer is a number as Redis writes it, and reads it.
+// respInteger parses an integer in the canonical form that Redis requires.
 func respInteger(b []byte) (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(b), 10, 64)
 	return n, err == nil && len(b) == len(strconv.FormatInt(n, 10))

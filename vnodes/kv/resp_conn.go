@@ -25,7 +25,7 @@ const (
 	respBatchBytes = 16 << 20
 	respKeepOutput = 64 << 10 // a larger output buffer is not kept
 	respWritePiece = 128 << 10
-	respValues     = 4 << 20 // bytes of values that GETs of a pipeline are to bring at a time, about
+	respValues     = 4 << 20 // target size, in bytes, of the values that a pipeline's GETs fetch at a time
 )
 
 // respConn is one client's connection. All fields belong to its goroutine, but
@@ -42,25 +42,25 @@ type respConn struct {
 	seenAt    time.Time
 
 	batch []*respCall // read and not yet answered
-	keys  [][]byte    // getAll's, for use again
-	pairs []Pair      // setAll's, likewise
+	keys  [][]byte    // scratch buffer of getAll
+	pairs []Pair      // scratch buffer of setAll
 	bytes int         // charged for batch
 	out   []byte      // answers not yet written
 
-	writeBy time.Time // the deadline for writing: half to one of the server's patience ahead
+	writeBy time.Time // write deadline: between half and all of stallTimeout ahead
 	atOnce  int       // GETs that are asked for at a time: fewer when their values are long
 
 	begun bool // a command has been read in part
 
-	proto   int     // 2 or 3; changed only by a command that runs alone
-	db      int     // as proto: what SELECT has chosen
-	bucket  string  // as proto: that of db
-	tx      *respTx // as proto: since MULTI, else nil
-	name    string  // as proto
-	library string  // as proto
-	quit    bool    // as proto
+	proto   int     // 2 or 3; this and the fields up to session change only in a command that runs alone
+	db      int     // chosen by SELECT
+	bucket  string  // the bucket of db
+	tx      *respTx // the open transaction, or nil
+	name    string  // from CLIENT SETNAME or HELLO
+	library string  // from CLIENT SETINFO
+	quit    bool    // close after the pending replies
 
-	session *auth.Session             // as proto: who the client is; nil without security
+	session *auth.Session             // the authenticated client; nil without security
 	authBy  atomic.Pointer[time.Time] // when it is cut off unless it authenticates; nil if it has
 }
 
@@ -75,7 +75,7 @@ type respCall struct {
 	size    int         // bytes charged for it
 	refused error       // why it was skipped instead of read; cmd and args are nil then
 	denied  *wire.Error // why the client may not run it
-	expires time.Time   // isSet's
+	expires time.Time   // set by isSet
 }
 
 func newRESPConn(s *respServer, nc net.Conn) *respConn {
@@ -85,8 +85,8 @@ func newRESPConn(s *respServer, nc net.Conn) *respConn {
 	return c
 }
 
-// respInput reads from the connection after whatever was asked completely has
-// been answered: a client may wait for that before it sends more.
+// respInput answers all complete commands before it reads from the connection, because a client
+// may wait for the replies before it sends more.
 type respInput struct{ c *respConn }
 
 func (in respInput) Read(b []byte) (int, error) {
@@ -190,7 +190,7 @@ func (c *respConn) answer() error {
 func (c *respConn) write() error {
 	var err error
 	for rest := c.out; len(rest) > 0 && err == nil; { // a piece at a time: a slow client may take long, one that reads nothing may not
-		if now, wait := time.Now(), c.srv.cfg.patience; c.writeBy.Sub(now) < wait/2 { // not for each write: it costs
+		if now, wait := time.Now(), c.srv.cfg.stallTimeout; c.writeBy.Sub(now) < wait/2 { // too costly to set for each write
 			c.writeBy = now.Add(wait)
 			err = c.nc.SetWriteDeadline(c.writeBy)
 		}
@@ -287,8 +287,8 @@ func (c *respConn) run(calls []*respCall) {
 	}
 }
 
-// othersWrite reports whether the client has sent other commands with call that may have changed
-// something, or may have: some clients send all again when the first one says TRYAGAIN.
+// othersWrite reports whether call may be pipelined with other commands that write. Some clients
+// resend a whole pipeline when its first reply is TRYAGAIN.
 func (c *respConn) othersWrite(call *respCall) bool {
 	return c.begun || c.r.Buffered() > 0 ||
 		slices.ContainsFunc(c.batch, func(other *respCall) bool { return other != call && other.access()&respWrite != 0 })
@@ -314,9 +314,8 @@ func (c *respCall) isSet() bool {
 	return problem == "" && a.cond == 0 && !a.get
 }
 
-// getAll runs GETs, as many at a time as the server has slots to spare and as their values
-// are short, and one in any case. The answers are left in the calls, or go behind those of
-// the connection.
+// getAll runs GETs in groups of at least one, limited by the server's free slots and the size of
+// the values. Replies go to the connection's output if direct, else into the calls.
 func (c *respConn) getAll(calls []*respCall, direct bool) {
 	for len(calls) > 0 {
 		n := c.srv.enter(min(len(calls), c.atOnce))
@@ -395,7 +394,7 @@ func (c *respConn) stopped(calls []*respCall, direct bool) {
 	}
 }
 
-// tell has answer write call's answer: behind those of the connection, if direct, or into the call.
+// tell runs answer to encode call's reply: into the connection's output if direct, else into the call.
 func (c *respConn) tell(call *respCall, direct bool, answer func(*respCall)) {
 	call.proto = c.proto
 	if direct {

@@ -51,7 +51,7 @@ func TestRESPPage(t *testing.T) {
 		fmt.Sprintf("up to %d keys however", scanMinKeys), fmt.Sprintf("more than %d MiB is refused", respMaxAnswer>>20), "version " + respRedisVersion,
 		fmt.Sprintf("a key may have %d KiB, a value %d MiB, a command %d MiB and %d arguments", codec.MaxKey>>10, codec.MaxValue>>20, respMaxCommand>>20, respMaxArgs),
 		fmt.Sprintf("beyond %d MiB", respMaxBulk>>20), fmt.Sprintf("up to %d of them and %d MiB", respTxCalls, respTxBytes>>20),
-		fmt.Sprintf("`%s` to `%s`", respBuckets[1], respBuckets[len(respBuckets)-1]), fmt.Sprintf("is answered within %v s", respOnce.Seconds()),
+		fmt.Sprintf("`%s` to `%s`", respBuckets[1], respBuckets[len(respBuckets)-1]), fmt.Sprintf("is answered within %v s", respUpdateTimeout.Seconds()),
 	} {
 		if !strings.Contains(strings.ToLower(strings.Join(strings.Fields(page), " ")), strings.ToLower(want)) {
 			t.Errorf("resp.md does not say %q", want)

@@ -25,8 +25,8 @@ func expiryUnit(command string) string {
 	return unit
 }
 
-// expiry reads a time to live, or of death, in the unit that the option says. It
-// must be positive.
+// expiry reads a time to live, or an absolute expiry, in the unit that the option says. It must
+// be positive.
 func (c *respCall) expiry(unit string, arg []byte) (at time.Time, problem string) {
 	n, ok := respInteger(arg)
 	if !ok {
@@ -82,7 +82,7 @@ func (c *respCall) getex() {
 		var problem string
 		if at, problem = c.expiry(opt, c.args[3]); problem != "" {
 			if obj, err := c.fetch(c.ctx, c.args[1], true); err == nil && obj == nil {
-				c.null() // Redis looks there first
+				c.null() // Redis checks the key before the argument
 				return
 			}
 			c.error(problem)
@@ -154,10 +154,10 @@ func (c *respCall) expire() {
 	c.flag(done)
 }
 
-// expireTo gives the key a time of expiry if cond allows it. What is written meanwhile is
-// looked at again, as KV.PutIf does.
+// expireTo gives the key a time of expiry if cond allows it. It retries after a concurrent
+// write, as KV.PutIf does.
 func (c *respCall) expireTo(at time.Time, cond expireConds) (done bool, err error) {
-	ctx, cancel := context.WithTimeout(c.ctx, respOnce)
+	ctx, cancel := context.WithTimeout(c.ctx, respUpdateTimeout)
 	defer cancel()
 	past := !at.After(c.conn.srv.cfg.now())
 	if cond == (expireConds{}) && !past {
@@ -188,7 +188,7 @@ func (c *respCall) expireTo(at time.Time, cond expireConds) (done bool, err erro
 
 const expireTries = 5
 
-// expireConds says by which time of expiry that a key has it may get another.
+// expireConds are the options NX, XX, GT and LT: conditions on a key's current expiry.
 type expireConds struct{ none, some, later, sooner bool }
 
 // expireConds reads the options of EXPIRE.
@@ -227,7 +227,7 @@ func (c *respCall) expireAt(ctx context.Context, at time.Time) (Outcome, error) 
 	if len(c.args[1]) == 0 {
 		return Outcome{}, nil
 	}
-	return c.kv().Expire(ctx, c.conn.bucket, c.args[1], at, Options{Timeout: respOnce})
+	return c.kv().Expire(ctx, c.conn.bucket, c.args[1], at, Options{Timeout: respUpdateTimeout})
 }
 
 func (c *respCall) persist() {

@@ -52,7 +52,7 @@ func (c *respCall) exists() {
 	})
 }
 
-// count answers for how many keys is says yes.
+// count replies with the number of keys for which is returns true.
 func (c *respCall) count(keys [][]byte, is func(context.Context, []byte) (bool, error)) {
 	var n atomic.Int64
 	err := c.each(len(keys), func(ctx context.Context, i int) error {

@@ -55,7 +55,7 @@ func (s *respServer) turnAway(nc net.Conn) {
 // watch checks all connections until the server stops. One ticker costs less than a timer for
 // each command.
 func (s *respServer) watch() {
-	ticker := time.NewTicker(min(respWatchEvery, s.cfg.patience))
+	ticker := time.NewTicker(min(respWatchEvery, s.cfg.stallTimeout))
 	defer ticker.Stop()
 	for {
 		select {
@@ -80,7 +80,7 @@ func (c *respConn) check(now time.Time) {
 		if socket.HungUp(c.nc) {
 			c.gone()
 		}
-	case c.requests.Charged() && now.Sub(c.seenAt) >= c.srv.cfg.patience:
+	case c.requests.Charged() && now.Sub(c.seenAt) >= c.srv.cfg.stallTimeout:
 		socket.Abort(c.nc)
 	}
 }
@@ -91,7 +91,7 @@ func (c *respConn) receive(b []byte) (int, error) {
 	if c.phase.Add(1) == 1 {
 		grace = socket.UnusedGrace
 	} else if by := c.authBy.Load(); by != nil { // counted from the first command without credentials
-		grace = time.Until(by.Add(socket.UnusedGrace - c.srv.cfg.patience))
+		grace = time.Until(by.Add(socket.UnusedGrace - c.srv.cfg.stallTimeout))
 	}
 	c.slot.End(grace)
 	n, err := c.nc.Read(b)

@@ -81,7 +81,7 @@ func TestRESPBudget(t *testing.T) {
 
 func TestRESPStalledCommandEnds(t *testing.T) {
 	t.Parallel()
-	c, r := rawRESP(t, serveLimited(t, newFake(1).kv(), RESPConfig{Budget: memory.NewBudget(4 << 20), patience: 50 * time.Millisecond}))
+	c, r := rawRESP(t, serveLimited(t, newFake(1).kv(), RESPConfig{Budget: memory.NewBudget(4 << 20), stallTimeout: 50 * time.Millisecond}))
 	send(t, c, longSet(1 << 20)[:100])
 	if _, err := r.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("got %v, want the connection closed", err)

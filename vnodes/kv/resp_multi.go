@@ -7,9 +7,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// respTx is what a client has said since MULTI. Its commands run on EXEC, one after
-// another: that is not one atomic step, but who sees the effect of one sees those of all
-// before it.
+// respTx holds the commands queued since MULTI. EXEC runs them in order. That is not atomic, but
+// a reader that sees the effect of one also sees those of all before it.
 type respTx struct {
 	calls   []*respCall
 	bytes   int    // of their arguments
@@ -24,7 +23,7 @@ const (
 	respTxBytes = respMaxCommand
 )
 
-// queue keeps a command for EXEC, if it is one.
+// queue queues a valid command for EXEC, and refuses any other.
 func (c *respConn) queue(call *respCall) {
 	call.reply = reply{b: c.out, proto: c.proto}
 	for _, a := range call.args {
@@ -45,7 +44,7 @@ func (c *respConn) queue(call *respCall) {
 		}
 		call.text("QUEUED")
 	}
-	c.out, call.b = call.b, nil // the answer on EXEC is another
+	c.out, call.b = call.b, nil // EXEC builds a new reply
 }
 
 // endTx ends the transaction, if there is one. Its memory is released with that of the batch.
@@ -110,8 +109,8 @@ func (c *respCall) exec() {
 	c.b = conn.out
 }
 
-// inOrder is how many of the calls may run at once without anybody noticing: those that only say
-// when values expire, of which Django sends one for each key of a set_many.
+// inOrder returns how many leading calls may run concurrently without visible reordering: those
+// of the EXPIRE family, of which Django sends one per key of a set_many.
 func inOrder(calls []*respCall) int {
 	n := 0
 	for n < min(len(calls), respBatch) && strings.Contains(calls[n].cmd.name, "expire") {
@@ -120,8 +119,8 @@ func inOrder(calls []*respCall) int {
 	return runnable(calls[:max(n, 1)])
 }
 
-// watch is refused: EXEC cannot promise yet that a key is still as it was when the commands
-// run, and who asks for that would lose what others write.
+// watch refuses WATCH. EXEC cannot guarantee that a key is unchanged, so clients that relied on
+// it would lose updates.
 func (c *respCall) watch() {
 	if c.conn.tx != nil {
 		c.error("ERR WATCH inside MULTI is not allowed")

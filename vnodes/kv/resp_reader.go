@@ -185,8 +185,8 @@ func splitInline(line []byte) ([][]byte, error) {
 
 func isSpace(c byte) bool { return c == ' ' || c == '\t' }
 
-// inlineWord reads the first word of line and says how long it is there; -1 if
-// its quote does not end, or goes on behind its end.
+// inlineWord returns the first word of line and the bytes consumed; -1 if a quote is not closed,
+// or is followed by more text.
 func inlineWord(line []byte) (word []byte, width int) {
 	word = []byte{}
 	quote := line[0]

@@ -14,19 +14,18 @@ import (
 const (
 	respLastCall = 100 * time.Millisecond // for a request that is on its way
 	respLastRest = time.Second            // for the rest of one, and in all for a client that never stops asking
-	respLastMore = time.Millisecond       // for one more behind the last answer
+	respLastMore = time.Millisecond       // for a further request after the last reply
 )
 
-// respSocket is a connection that ends well when its server stops: between two commands, and
-// together with the last answer. So a client that has an answer and looks whether the connection
-// goes on before it asks again, as pools do, never asks in vain. One that asks for nothing finds
-// it closed after a moment.
+// respSocket closes gracefully when its server stops: between two commands, with the FIN sent
+// together with the last reply. A client that checks the connection before reuse, as pools do,
+// thus loses no request. An idle connection is closed after a short wait.
 type respSocket struct {
 	net.Conn
 	srv   *respServer
 	of    *respConn
 	since time.Time // when it noticed that the server stops; zero before
-	held  bool      // an answer waits for the end
+	held  bool      // a reply is corked, to leave with the FIN
 }
 
 // NetConn returns the connection that s wraps.
@@ -40,10 +39,10 @@ func (s *respSocket) stops() bool {
 	return !s.since.IsZero()
 }
 
-// between reports whether the client has asked for nothing that is still to be answered.
+// between reports whether no command is partly read and no transaction is open.
 func (s *respSocket) between() bool { return !s.of.begun && s.of.tx == nil }
 
-// Write has answers wait for the end when the server stops.
+// Write corks replies while the server stops, so that they leave with the FIN.
 func (s *respSocket) Write(b []byte) (int, error) {
 	if c, ok := s.Conn.(socket.HalfCloser); ok && s.stops() && s.held != s.between() {
 		s.held = !s.held
@@ -58,7 +57,7 @@ func (s *respSocket) Read(b []byte) (int, error) {
 	for {
 		if s.stops() {
 			if until.IsZero() {
-				until = time.Now().Add(s.patience())
+				until = time.Now().Add(s.readTimeout())
 			}
 			if err := s.SetReadDeadline(until); err != nil {
 				return 0, err
@@ -78,8 +77,8 @@ func (s *respSocket) Read(b []byte) (int, error) {
 	}
 }
 
-// patience is for how long the client may take to send something.
-func (s *respSocket) patience() time.Duration {
+// readTimeout is how long the client may take to send something.
+func (s *respSocket) readTimeout() time.Duration {
 	switch {
 	case time.Since(s.since) > respLastRest:
 		return 0

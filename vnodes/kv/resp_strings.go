@@ -15,9 +15,9 @@ import (
 // respFanOut is how many keys of one command are asked for at once, at most.
 const respFanOut = 32
 
-// respOnce is the time for a command that reads what it writes. go-redis waits for an answer for 3 s
-// and then sends the command again by itself: NX, for one, then finds the value of the first try.
-const respOnce = 2500 * time.Millisecond
+// respUpdateTimeout is the timeout of a read-modify-write command. After 3 s go-redis resends a command
+// by itself, and SET NX would then find the value of its first try.
+const respUpdateTimeout = 2500 * time.Millisecond
 
 func (c *respCall) kv() *KV { return c.conn.srv.kv }
 
@@ -168,9 +168,9 @@ func (c *respCall) replace(value []byte, expires time.Time) {
 	c.ok()
 }
 
-// putIf stores the argument behind the key.
+// putIf stores the argument after the key.
 func (c *respCall) putIf(cond codec.Cond, expires time.Time) (Outcome, error) {
-	return c.kv().PutIf(c.ctx, c.conn.bucket, c.args[1], c.args[2], cond, Options{Expires: expires, Timeout: respOnce})
+	return c.kv().PutIf(c.ctx, c.conn.bucket, c.args[1], c.args[2], cond, Options{Expires: expires, Timeout: respUpdateTimeout})
 }
 
 func (c *respCall) setnx() {
@@ -191,7 +191,7 @@ func (c *respCall) getset() {
 	c.value(out.Old)
 }
 
-// setArgs is what stands behind SET key value.
+// setArgs are the options after SET key value.
 type setArgs struct {
 	cond    codec.Cond
 	get     bool
@@ -231,7 +231,7 @@ func (c *respCall) setArgs() (a setArgs, problem string) {
 }
 
 func (c *respCall) getdel() {
-	obj, err := c.kv().Delete(c.ctx, c.conn.bucket, c.args[1], Options{Timeout: respOnce})
+	obj, err := c.kv().Delete(c.ctx, c.conn.bucket, c.args[1], Options{Timeout: respUpdateTimeout})
 	switch {
 	case err == nil:
 		c.value(&obj)

@@ -9,14 +9,13 @@ import (
 func (v vnode) Place(record []byte) (bucket string, key []byte) {
 	b, key, err := codec.SplitRecordKey(record)
 	if err != nil {
-		return "", record // it is nobody's, and lies nowhere
+		return "", record // malformed: it belongs to no bucket
 	}
 	return string(b), key
 }
 
-// Restored implements vnodes.Restorer. The value of a last write that wins takes the new
-// stamp. Where concurrent values are kept it keeps its own, so that a context from before
-// the backup still covers it.
+// Restored implements vnodes.Restorer. A last-write-wins value takes the new stamp. In a bucket
+// with siblings it keeps its own, so that a context from before the backup still covers it.
 func (v vnode) Restored(record []byte, r vnodes.Record) []byte {
 	bucket, _ := v.Place(record)
 	s := stored(&r)

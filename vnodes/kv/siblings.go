@@ -8,14 +8,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// maxContextAhead is how far the times in a context may lie ahead of the vnode's
-// clock: what was read elsewhere may be a little. It is twice what replicas accept
-// from each other.
+// maxContextAhead is how far the times in a context may lie ahead of the vnode's clock: a
+// context read on another node may be slightly ahead. It is twice what replicas accept from each
+// other.
 const maxContextAhead = time.Second
 
-// add stores c's value beside what this copy holds and c's context has not seen, and
-// in the place of what it has. It does not need to know what other copies hold:
-// merging brings all of it together.
+// add stores c's value. It replaces the local values that c's context covers, and becomes a
+// sibling of the others. Values on other replicas are reconciled by merging.
 func (v vnode) add(tx records, key []byte, c *codec.Command) error {
 	o, have, err := v.held(tx, key)
 	if err != nil {
@@ -38,7 +37,7 @@ func (v vnode) add(tx records, key []byte, c *codec.Command) error {
 	return nil
 }
 
-// forget removes what seen has seen, and remembers that it is gone.
+// forget removes the values that seen covers, and keeps seen as the record of their deletion.
 func (v vnode) forget(tx records, key []byte, seen codec.Context) error {
 	o, have, err := v.held(tx, key)
 	if err != nil {
@@ -68,9 +67,9 @@ func (v vnode) held(tx records, key []byte) (codec.Object, vnodes.Stamp, error) 
 	return o, r.Stamp, err
 }
 
-// after is a stamp later than have and all that seen has seen, so that what is
-// written next is later too. A context of times that are still to come is not
-// followed: it would take the clock with it.
+// after returns a stamp later than have and everything in seen, which also advances the clock
+// for the next write. A context from the future is refused, because it would drag the clock
+// forward.
 func (v vnode) after(tx records, have vnodes.Stamp, seen codec.Context) (vnodes.Stamp, error) {
 	at := tx.NewStamp(have)
 	newest := seen.Newest()

@@ -249,7 +249,7 @@ func (v vnode) look(tx reader, key []byte) (codec.Result, error) {
 	return v.result(tx, &r, ok)
 }
 
-// result says what r is, which tx has read, if there was one. An expired value is a deleted
+// result converts the record r, if tx found one (ok), to a Result. An expired value is a deleted
 // one, with its stamp, so that it outweighs older values on other replicas.
 func (v vnode) result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error) {
 	s := stored(r)
@@ -269,7 +269,7 @@ func (v vnode) result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error
 	switch {
 	case err != nil:
 		return codec.Result{}, err
-	case e.Expires != 0 && e.Expired(unixMS(v.now())): // most never do, and the time is not free
+	case e.Expires != 0 && e.Expired(unixMS(v.now())): // most values never expire: avoid reading the clock
 		return codec.Result{State: codec.Deleted, Stamp: r.Stamp}, nil
 	}
 	return codec.Result{State: codec.Live, Stamp: r.Stamp, Expires: e.Expires, Value: e.Value}, nil

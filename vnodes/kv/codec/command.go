@@ -13,7 +13,7 @@ type Op uint8
 // The commands. The blind ones run on any copy of the records, and may run twice.
 // The others are exact where one vnode alone runs them: with one replica.
 const (
-	OpPut    Op = 1 // blind: store the value, as the bucket says: in the place of all or of what Context has seen; reply empty
+	OpPut    Op = 1 // blind: replace all values, or with siblings those that Context covers; empty reply
 	OpDelete Op = 2 // blind: remove what Context has seen; without one, or where the last write wins, everything; reply empty
 	OpTake   Op = 3 // delete, and reply the Result that was there
 	OpPutIf  Op = 4 // store the value in the place of what is there if Cond holds; reply an Outcome
@@ -31,8 +31,8 @@ const (
 	IfUnchanged Cond = 1 << 3 // only if Context has seen all that was written
 	condMask    Cond = 1<<4 - 1
 
-	// KeepValue is for PutIf alone, and no vnode gets it: the newest value stays and gets the
-	// command's expiry, if one of them has any.
+	// KeepValue keeps the newest value and gives it the command's expiry, provided that either has
+	// one. PutIf resolves it; it is never sent to a vnode.
 	KeepValue Cond = 1 << 4
 )
 
@@ -112,7 +112,7 @@ func ParseCommand(b []byte) (Command, error) {
 	return c, CheckValue(c.Value)
 }
 
-// setValue reads a context and the envelope behind it.
+// setValue reads a context and the envelope after it.
 func (c *Command) setValue(b []byte) (ok bool, err error) {
 	if len(b) < 2 || len(b) < 2+int(binary.BigEndian.Uint16(b)) {
 		return false, nil

@@ -2,12 +2,11 @@ package codec
 
 import "github.com/ringcore/ringcore/dataplane/wire"
 
-// conditionalTries is how often a conditional put is tried before others, who kept
-// writing, have won.
+// conditionalTries is how often a conditional put is tried under contention.
 const conditionalTries = 5
 
-// Meets reports whether old is as the condition of c, an OpPutIf, says. If so, c has from
-// then on what is to be kept of the old value.
+// Meets reports whether old satisfies the condition of c, an OpPutIf. If so, it copies into c
+// what KeepTTL and KeepValue keep of the old value.
 func (c *Command) Meets(old *Result) bool {
 	whole := old.Whole()
 	if !c.Cond.Holds(old.Exists(), c.Context.Covers(&whole)) {
@@ -27,12 +26,11 @@ func (c *Command) Meets(old *Result) bool {
 	return true
 }
 
-// PutIf carries out c, an OpPutIf to a key with several replicas, and returns what was
-// there before it, and whether it was done. seen is the Result that a quorum has
-// answered. If the condition holds for that, send has one replica carry out the put
-// under the condition that it holds nothing which the quorum did not show; what it
-// shows instead counts for the next try. That is not exact: of two at once, at
-// different replicas, both may be done.
+// PutIf runs c, an OpPutIf, on a key with several replicas. It returns the previous Result and
+// whether c was applied. seen is the encoded Result of a quorum read. If it meets the condition,
+// send runs the put on one replica, provided that the replica has nothing newer. Otherwise the
+// replica's Result is merged in for the next try. This is not linearizable: two concurrent puts
+// at different replicas may both succeed.
 func PutIf(c Command, seen []byte, send func(*Command) (reply []byte, err error)) (old Result, done bool, err error) {
 	for range conditionalTries {
 		if old, err = ParseResult(seen); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Dot names one write of a sibling: which copy of the records took it, and when by
-// that copy's clock. No copy gives a time twice, so no two writes have one Dot.
+// Dot identifies the write of a sibling: the replica (actor) that accepted it, and the time on
+// that replica's clock. A replica never issues a time twice, so Dots are unique.
 type Dot struct {
 	Actor uint64
 	Time  uint64
@@ -34,8 +34,7 @@ func (v seen) until(actor uint64) uint64 {
 // covers reports whether the write d is known.
 func (v seen) covers(d Dot) bool { return d.Time <= v.until(d.Actor) }
 
-// join is the least that knows all that v and w know, but for what lies at or
-// before the time after.
+// join returns the pointwise maximum of v and w, without entries at or before the time after.
 func (v seen) join(w seen, after uint64) seen {
 	var out seen
 	add := func(d Dot) {
@@ -93,12 +92,12 @@ func parseSeen(b []byte) (seen, bool) {
 // further siblings are refused, so that contexts fit into a header of HTTP.
 const MaxActors = 256
 
-// maxContext is the longest encoded Context that is read. It leaves room for what
-// replicas have taken at the same time.
+// maxContext is the longest encoded Context that is read. It leaves room for actors that
+// replicas added concurrently.
 const maxContext = wire.StampSize + 2*MaxActors*dotSize
 
-// Context is what a reader of a key has seen: which writes the values that it got
-// stand for. The zero Context has seen nothing. Contexts can be compared.
+// Context is the causal context of a read: the writes that its values reflect. The zero Context
+// has seen nothing. Contexts are comparable.
 type Context struct {
 	Base wire.Stamp // of the newest write that replaces all before it
 	Dots string     // an encoded version vector of the siblings' writes
@@ -166,8 +165,7 @@ func ParseContext(s string) (Context, error) {
 	return ReadContext(b)
 }
 
-// object is the Object that has seen what c has and holds no values: to merge it
-// is to remove what c covers.
+// object returns an Object with c's history and no values. Merging it removes what c covers.
 func (c Context) object() Object {
 	o := Object{Base: Base{Stamp: c.Base}}
 	dots, _ := parseSeen([]byte(c.Dots))
@@ -175,7 +173,7 @@ func (c Context) object() Object {
 	return o
 }
 
-// Covers reports whether c has seen all that o stands for.
+// Covers reports whether c has seen every write in o's history.
 func (c Context) Covers(o *Object) bool {
 	if o.Base.Stamp.Compare(c.Base) > 0 {
 		return false
@@ -198,7 +196,7 @@ func (c Context) Includes(d Context) bool {
 	return c.Covers(&o)
 }
 
-// Join has seen what c or d has.
+// Join returns the union of c and d.
 func (c Context) Join(d Context) Context {
 	a, b := c.object(), d.object()
 	m := MergeObjects(&a, &b)

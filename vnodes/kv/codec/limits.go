@@ -5,7 +5,7 @@ import "github.com/ringcore/ringcore/dataplane/wire"
 // Service is the name under which the key/value service is registered.
 const Service = "kv"
 
-// DefaultBucket is the bucket of those who name none: RESP and ping.
+// DefaultBucket is used where no bucket is named: by RESP and ping.
 const DefaultBucket = "default"
 
 // Limits, in bytes. None of the three may be empty, except the value.

@@ -12,8 +12,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Line is a key with all that it holds, as an export has it: one line of JSON. What can be stored
-// comes back from it as it was.
+// Line is one line of JSON in an export: a key with all its values. Any stored bytes round-trip
+// through it.
 type Line struct {
 	Bucket   Text        `json:"bucket"`
 	Key      Text        `json:"key"`
@@ -28,7 +28,7 @@ type LineValue struct {
 	Expires LineTime `json:"expires,omitzero"`
 }
 
-// MaxLine is how long a Line can be: the longest record, each byte of it an escape of six.
+// MaxLine bounds a Line: the longest record, with every byte escaped as six.
 const MaxLine = 64 << 20
 
 // Values are all that the key holds, the newest first.
@@ -131,7 +131,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 		return nil
 	}
 	b = shorten(b)
-	quoted, _ := json.Marshal(string(b)) // of a string nothing can fail
+	quoted, _ := json.Marshal(string(b)) // encoding a string cannot fail
 	return fmt.Errorf(`%s is not text: write %s, or {"base64":"…"} for bytes that are none`, b, quoted)
 }
 

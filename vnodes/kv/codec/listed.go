@@ -2,11 +2,11 @@ package codec
 
 import "github.com/ringcore/ringcore/dataplane/wire"
 
-// A coverage item says of its key what is there: for a plain record its envelope, or
-// nothing if only keys are asked for; else an Object, without values in that case.
+// The value of a coverage item is a plain record's envelope, or an Object. In a listing of keys
+// it is empty, or an Object without its values.
 
-// ListStored is what a coverage query of op lists of r at the time nowMS, and
-// whether there is no value.
+// ListStored returns the item value that a coverage query of op emits for r at nowMS, and
+// whether the key has no value.
 func ListStored(op CoverOp, r *Stored, nowMS uint64) (value []byte, deleted bool, err error) {
 	if !r.IsObject() {
 		if r.Deleted {
@@ -59,7 +59,7 @@ func itemStored(it *wire.Item) Stored {
 	return r
 }
 
-// ListedValues are what the value of an item lists that is not deleted, the newest first.
+// ListedValues decodes the values of an item that is not deleted, newest first.
 func ListedValues(value []byte) ([]Envelope, error) {
 	r := Stored{Value: value}
 	if !r.IsObject() {

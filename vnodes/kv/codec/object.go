@@ -8,19 +8,17 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Object is what a key holds where concurrent values are kept: a dotted version
-// vector set (Preguiça et al., 2010; Almeida et al., 2014), and under it the newest
-// write of the kind that replaces whatever was there, because a bucket's kind may
-// change. That write hides every sibling up to its time, so what has been seen of
-// those need not be remembered.
+// Object is the record of a key in a bucket with siblings: a dotted version vector set (Preguiça
+// et al., 2010; Almeida et al., 2014). Because a bucket can change its mode, it also has a Base,
+// the newest last-write-wins write. Base hides all siblings up to its time, so their dots need
+// not be kept.
 //
-// Merging two Objects is idempotent, commutative and associative, and so is
-// merging an Object with the plain record of a last write that wins: that is the
-// Object which is nothing but Base.
+// Merging is idempotent, commutative and associative. That includes a plain last-write-wins
+// record, which counts as an Object with only a Base.
 type Object struct {
 	Base     Base
 	Siblings []Sibling // in the order of their times
-	seen     seen      // of the siblings' writes, those of all that were replaced too
+	seen     seen      // version vector of all siblings' writes, including replaced ones
 }
 
 // Base is the newest write that replaced whatever was there; the zero Base if
@@ -31,16 +29,15 @@ type Base struct {
 	Envelope
 }
 
-// Sibling is one of several values that were written without knowing of each other.
+// Sibling is one of several concurrently written values.
 type Sibling struct {
 	Dot
 	ID uint64 // of the write, the same in every retry of it
 	Envelope
 }
 
-// Bounds of what a key with siblings may hold when another one is put. Replicas may
-// have taken some at the same time, so a little more can come together; it still
-// fits into a frame, whatever the number of replicas.
+// Limits on a key's siblings, checked at each put. Concurrent puts at different replicas can
+// exceed them after a merge, but the result fits into a frame for any number of replicas.
 const (
 	MaxSiblings      = 100
 	MaxSiblingsBytes = 1 << 20
@@ -75,7 +72,7 @@ func MergeObjects(a, b *Object) Object {
 	return m
 }
 
-// mergeBases is the newer of two. One write may be known as replaced to one side only.
+// mergeBases returns the newer of two. With equal stamps, the one marked as replaced wins.
 func mergeBases(a, b *Base) Base {
 	switch c := a.Stamp.Compare(b.Stamp); {
 	case c < 0, c == 0 && !b.Live:
@@ -100,23 +97,21 @@ func (o *Object) Forget(c Context) {
 	}
 }
 
-// Put adds s, which o's own copy of the records takes: s.Actor names the copy, and
-// s.Time is later than all that it has seen. A sibling of the same write gives way.
+// Put adds s, a write accepted by this replica. s.Actor names the replica, and s.Time is later
+// than everything that it has seen. s replaces a sibling with the same write id.
 func (o *Object) Put(s Sibling) {
 	o.Siblings = append(slices.DeleteFunc(slices.Clone(o.Siblings), func(x Sibling) bool { return x.ID == s.ID && s.ID != 0 }), s)
 	o.seen = o.seen.join(seen{s.Dot}, o.Base.Stamp.Time)
 }
 
-// KeptActors is how many copies an Object remembers without need: fewer are not worth
-// that its readers' contexts grow old.
+// KeptActors is the length up to which a version vector is never pruned, since pruning makes
+// readers' contexts stale.
 const KeptActors = 50
 
-// Settle lets o forget, if it remembers many, which writes up to the time t were
-// replaced. All copies must have heard of every write up to t, and no write of that age
-// may come any more: then each that o does not hold was replaced, which its Base says as
-// well as a list of actors. The original drops the oldest actors of a long vector
-// whatever others still hold, so that what was replaced may come back beside what
-// replaced it.
+// Settle prunes a long version vector up to the time t. All replicas must have every write up to
+// t, and no older write may still arrive. Then any such write that o lacks was replaced, which
+// Base can record instead of the vector. Riak drops the oldest actors regardless of other
+// replicas, so a replaced value can return there as a sibling.
 func (o *Object) Settle(t uint64) {
 	if len(o.seen) <= KeptActors || o.Base.Live {
 		return
@@ -165,8 +160,7 @@ func (o *Object) Strip() {
 	}
 }
 
-// Values are what o holds, the newest first. What was stored twice by one write,
-// tried again, is one value.
+// Values are what o holds, the newest first. A retried write that was stored twice counts as one value.
 func (o *Object) Values() []Envelope {
 	var values []Envelope
 	var ids []uint64
@@ -240,8 +234,7 @@ func cutValue(b []byte) (live bool, e Envelope, rest []byte, ok bool) {
 	return true, e, b[n-1:], ok
 }
 
-// cutObject reads an Object that fills b, and holds that it is in the form in which
-// every Object is left by its methods.
+// cutObject parses an Object that fills b, and checks that it is in normal form.
 func cutObject(b []byte) (o Object, ok bool) {
 	if len(b) < 1+wire.StampSize || b[0] != objectMark {
 		return o, false

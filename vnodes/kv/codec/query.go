@@ -50,7 +50,7 @@ type Result struct {
 	Object  Object // of Versions
 }
 
-// Context is what whoever got r has seen.
+// Context returns the causal context of r.
 func (r *Result) Context() Context {
 	if r.State == Versions {
 		return r.Object.Context()
@@ -175,8 +175,8 @@ func resolveObjects(replies [][]byte) ([]byte, error) {
 	return AppendResult(nil, &all), nil
 }
 
-// shorten gives r the form that a replica's answer would have which held all of it:
-// an Object that is nothing but its Base is stored as a plain record.
+// shorten normalizes r to the form that a single replica would answer: an Object with only a
+// Base becomes a plain record.
 func (r *Result) shorten() {
 	base := r.Object.Base
 	switch {

@@ -66,8 +66,8 @@ func (r *Stored) Expires() uint64 {
 	return soonest
 }
 
-// Expire is r without the values that have expired at nowMS, under the same stamp: merged
-// with r that is what comes out.
+// Expire returns r without the values that have expired at nowMS, under the same stamp. Merging
+// the result with r yields the result.
 func (r *Stored) Expire(nowMS uint64) Stored {
 	o, err := r.Object()
 	if err != nil {
@@ -77,8 +77,7 @@ func (r *Stored) Expire(nowMS uint64) Stored {
 	return StoredObject(r.Stamp, &o)
 }
 
-// Merge makes one record of two versions. Those that parse are merged by their
-// contents; of others, which nobody writes, the newer wins.
+// Merge merges two versions of a record by their contents. If one is malformed, the newer wins.
 func Merge(a, b Stored) Stored {
 	if !a.IsObject() && !b.IsObject() || a.Stamp == b.Stamp && a.Deleted == b.Deleted && bytes.Equal(a.Value, b.Value) {
 		return newerStored(a, b)
@@ -99,8 +98,7 @@ func newerStored(a, b Stored) Stored {
 	return a
 }
 
-// Supersedes reports whether have would hide the value that incoming, a new write,
-// brings without knowing of have.
+// Supersedes reports whether have would hide the value of incoming, a new write that has not seen it.
 func Supersedes(have, incoming *Stored) bool {
 	if !incoming.IsObject() {
 		return have.Stamp.Compare(incoming.Stamp) > 0

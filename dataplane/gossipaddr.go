@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// Times to find out where others reach this node's gossip.
+// Timeouts for finding the address to advertise.
 const (
 	lookupTimeout = 2 * time.Second
 	reachTimeout  = 500 * time.Millisecond
 )
 
-// reachedAt is the IP address at which others reach what listens on bound and port. host is how
-// they call this machine, a name or an address, or empty.
+// reachedAt returns the IP address at which other nodes reach the listener on bound and port.
+// host is the advertised name or address, or empty.
 //
-// A name may be unknown for a while, or still that of another address, as those of pods are
-// for half a minute after their start: then it is this machine's own address that counts.
+// A name may not resolve yet, or resolve to a stale address, as a pod's does for half a minute
+// after its start. Then this machine's own address is used.
 func reachedAt(host string, bound netip.Addr, port int) netip.Addr {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip
@@ -34,7 +34,7 @@ func reachedAt(host string, bound netip.Addr, port int) netip.Addr {
 		if i := slices.IndexFunc(named, isOwn); i >= 0 {
 			return named[i].Unmap()
 		}
-		for _, ip := range named { // it may be that of a machine which passes the port on
+		for _, ip := range named { // the address may forward the port to this machine
 			if reaches(netip.AddrPortFrom(ip, uint16(port))) {
 				return ip.Unmap()
 			}
@@ -48,7 +48,7 @@ func reachedAt(host string, bound netip.Addr, port int) netip.Addr {
 
 // ownAddrs are those of this machine's interfaces, the likeliest to be known to others first.
 func ownAddrs() []netip.Addr {
-	all, _ := net.InterfaceAddrs() // none is as good as an error
+	all, _ := net.InterfaceAddrs() // an error yields no addresses
 	var ips []netip.Addr
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -79,7 +79,7 @@ func reaches(addr netip.AddrPort) bool {
 	return true
 }
 
-// advertise finds the IP address and port that others are told. What listens is open already.
+// advertise returns the IP address and port to advertise. The listener must be open.
 func (c *GossipConfig) advertise(bind string, port int) (string, int) {
 	bound, err := netip.ParseAddr(bind)
 	if err != nil {

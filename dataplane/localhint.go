@@ -7,9 +7,9 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// keep stores the effect for node in slot i on this node. It never counts: this node is
-// one acknowledgement already.
-func (w *write) keep(i int, node ring.NodeID) {
+// hintLocally stores the hint for node in slot i on this node. It does not count towards the
+// quorum, which already includes this node.
+func (w *write) hintLocally(i int, node ring.NodeID) {
 	w.r.local.Dispatch(&wire.Request{
 		Op: wire.OpEffect, Service: w.fresh.Service, Partition: w.fresh.Partition, Flags: wire.FlagFallback,
 		Gen: w.fresh.Gen, Epoch: w.fresh.Epoch, Effect: w.effect, For: string(node), Deadline: w.hintDeadline(),
@@ -25,14 +25,14 @@ func (w *write) keep(i int, node ring.NodeID) {
 	})
 }
 
-// hintEnds notes what has come of a hint, unless the slot itself has been asked again.
-func (w *write) hintEnds(i int, s slotState, keeper ring.NodeID) {
+// hintEnds records the outcome of a hint, unless the effect was resent to the slot meanwhile.
+func (w *write) hintEnds(i int, s slotState, hintNode ring.NodeID) {
 	w.mu.Lock()
 	if w.state[i] == hinting {
-		w.state[i], w.keeper[i] = s, keeper
+		w.state[i], w.hintNode[i] = s, hintNode
 	}
 	w.checkQuorum()
 }
 
-// hintDeadline outlasts the caller's: a hint is for the slot, not for the caller.
+// hintDeadline is independent of the caller's deadline: the replica needs the hint in any case.
 func (w *write) hintDeadline() time.Time { return time.Now().Add(w.r.timeout) }

@@ -15,7 +15,7 @@ import (
 // not told. An answer whose code is not OK comes back as *wire.Error, with the
 // frame besides. Without a deadline in ctx it gives up after 10 s.
 func CallStranger(ctx context.Context, addr string, self Identity, op wire.Op, body []byte) (wire.Frame, error) {
-	ctx, cancel := context.WithTimeout(ctx, strangerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, nonMemberTimeout)
 	defer cancel()
 	self.ClusterID = ""
 	c, theirs, err := self.Trust.dialHello(ctx, dialTCP, addr, wire.ConnStrange, self.hello(""))

@@ -2,15 +2,16 @@ package dataplane
 
 import "time"
 
-// noticeWithin is within what time of its return a node is known to be back.
+// noticeWithin bounds the time it takes to detect that a node is back.
 const noticeWithin = redialWait + 2*tendEvery
 
 // A write can miss its quorum because a replica was down when the effect was sent, and that replica may be
 // back by the time the failure is known. So before the write fails, its effect is resent to the replicas
 // that are up now or come up shortly. It keeps its stamp, so it cannot replace later writes.
 
-// await keeps the caller waiting if slots that could not be reached may yet make up what
-// got slots and spare fallbacks fall short by. It is called with mu held.
+// await starts the retry if the unreachable slots could still complete the quorum, given got
+// slots and spare fallbacks that have acknowledged. It reports whether the write keeps waiting.
+// It is called with mu held.
 func (w *write) await(got, spare int) bool {
 	if w.waits {
 		return true
@@ -19,7 +20,7 @@ func (w *write) await(got, spare int) bool {
 		return false
 	}
 	maybe := 0
-	hopeful := time.Now().Before(w.o.began.Add(noticeWithin)) && w.r.inTouch()
+	hopeful := time.Now().Before(w.o.began.Add(noticeWithin)) && w.r.reachesMajority()
 	for i := range w.k {
 		if w.away[i] && (w.r.up(w.nodes[i]) || hopeful && !w.r.away(w.nodes[i])) {
 			maybe++
@@ -30,9 +31,9 @@ func (w *write) await(got, spare int) bool {
 	return w.waits
 }
 
-// inTouch reports whether this node reaches most other members, or at least their hosts. If not, it is
+// reachesMajority reports whether this node reaches most other members, or at least their hosts. If not, it is
 // probably the one that is cut off, and should fail fast so that callers try another node.
-func (r *Router) inTouch() bool {
+func (r *Router) reachesMajority() bool {
 	members := r.members()
 	up := 0
 	for _, node := range members {
@@ -43,12 +44,12 @@ func (r *Router) inTouch() bool {
 	return up > len(members)/2
 }
 
-// retry brings the effect to the slots that are away as their nodes come up, until the
-// write is concluded or one that is back would be known to be.
+// retry resends the effect to unreachable slots as their nodes come up, until the write ends or
+// a returned node would have been detected.
 func (w *write) retry() {
 	until := w.o.began.Add(min(noticeWithin, w.until.Sub(w.o.began)/2))
 	for tries := 0; w.sendAgain(); tries++ {
-		if !time.Now().Before(until) || !w.r.sleep(wait(tries), until) {
+		if !time.Now().Before(until) || !w.r.sleep(backoff(tries), until) {
 			break
 		}
 	}
@@ -57,8 +58,8 @@ func (w *write) retry() {
 	w.checkQuorum()
 }
 
-// sendAgain sends the effect to the slots that are away and whose nodes are up; false if
-// there is no use in trying once more.
+// sendAgain sends the effect to the unreachable slots whose nodes are up now. It returns false
+// if the write has ended or was abandoned.
 func (w *write) sendAgain() bool {
 	for i := range w.k {
 		w.mu.Lock()
