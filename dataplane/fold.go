@@ -36,8 +36,9 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 		r: r, service: id, n: info.N, body: body, fold: true, merge: info.MergeFold, turn: make(chan struct{}, 1), cancel: cancel,
 		emit: func(it CoverItem) error { return emit(&it.Item) },
 	}
-	found, _ := r.hintStores(run, id)
+	found, silent := r.hintStores(run, id)
 	read := coverRead{c: c, p: p, hints: found[p]}
+	read.lacks(silent...)
 	err := read.fold(run)
 	switch {
 	case err == nil:
@@ -58,9 +59,14 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 // errConflict says that the requested data no longer exists, so no other replica is tried.
 var errConflict error = &wire.Error{Code: wire.Conflict}
 
+var errHintsUnreachable = errors.New("a node that may hold acknowledged sloppy writes does not answer: start it, or remove it from the cluster")
+
 // fold reads the partition for Fold, retrying only before the first item.
 func (a *coverRead) fold(ctx context.Context) error {
 	for tries := 0; ; tries++ {
+		if a.lacking {
+			return errHintsUnreachable
+		}
 		err := a.attempt(ctx, false)
 		if err == nil || a.items > 0 || ctx.Err() != nil || tries == coverTries || err == errTooFew && !a.c.patient() || errors.Is(err, errConflict) {
 			return err

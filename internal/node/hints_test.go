@@ -166,6 +166,11 @@ func TestListMissesWhatAbsentFallbacksKeep(t *testing.T) {
 	if err != nil || cover.Complete {
 		t.Errorf("n4 has acknowledged writes for n3, and is down: %+v, %v", cover, err)
 	}
+	for _, p := range cover.Missing {
+		if err := nodes[0].view.Export(t.Context(), int(p), "", func([]byte) error { return nil }); err == nil {
+			t.Fatalf("partition %d is missing from the list, yet exports and backups take it as whole", p)
+		}
+	}
 	start(3)
 	eventually(t, "the list is whole", func() error {
 		if why := listed(nodes[0], "listed", keys); why != "" {
