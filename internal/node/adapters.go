@@ -174,7 +174,7 @@ func (k kvCluster) Ring() *ring.Ring {
 	if c := k.n.core.Load(); c != nil {
 		return c.meta.Ring()
 	}
-	return ring.New(k.n.cfg.Partitions, k.n.cfg.Replicas, k.n.id.NodeID)
+	return ring.New(k.n.cfg.Partitions, k.n.cfg.Replicas, k.n.nodeID)
 }
 
 func (k kvCluster) NodeName(id ring.NodeID) string {

@@ -69,10 +69,7 @@ func (c *core) watchStorage() {
 
 // close stops all components, each before those that it depends on.
 func (c *core) close() error {
-	c.taskMu.Lock()
-	c.closed = true
-	c.taskMu.Unlock()
-	c.cancel()
+	c.cancelTasks()
 	var errs []error
 	if c.gossip != nil {
 		if err := c.gossip.Leave(200 * time.Millisecond); err != nil { // peers will detect the stop anyway
@@ -152,3 +149,11 @@ func (c *core) others() []ring.NodeID {
 }
 
 func (c *core) name(id ring.NodeID) string { return c.meta.State().NameOf(id) }
+
+// cancelTasks tells the core's goroutines to end, and prevents new ones.
+func (c *core) cancelTasks() {
+	c.taskMu.Lock()
+	c.closed = true
+	c.taskMu.Unlock()
+	c.cancel()
+}

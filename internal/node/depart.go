@@ -8,15 +8,16 @@ import (
 )
 
 // depart handles the end of this node's membership. The node stops or, if its join was only staged,
-// returns to its previous cluster. The calling core goroutine must return afterwards.
+// returns to its previous cluster.
 func (c *core) depart(me *metadata.Member) {
 	n := c.n
 	n.mu.Lock()
-	home := n.id.Home
+	home, replaced := n.id.Home, n.core.Load() != c
 	n.mu.Unlock()
 	switch {
+	case replaced: // the next core decides
 	case me.Home && home != "":
-		n.spawn(func() { n.revertStagedJoin(c) })
+		n.revertStagedJoin(c)
 	case me.Forced:
 		n.forceRemoved(me.Name)
 	default:
@@ -53,11 +54,11 @@ func (n *Node) revertStagedJoin(c *core) {
 }
 
 // finishStagedJoin deletes the previous cluster's data once the staged join is committed.
-func (n *Node) finishStagedJoin() {
+func (n *Node) finishStagedJoin(c *core) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	home := n.id.Home
-	if home == "" {
+	if home == "" || n.core.Load() != c {
 		return
 	}
 	next := *n.id

@@ -238,7 +238,7 @@ func (n *Node) switchCluster(reply metadata.JoinReply) error {
 	}
 	next := *n.id
 	next.ClusterID, next.Join = reply.ClusterID, nil
-	if me, _ := first.Member(n.id.NodeID); me.Staged && n.id.ClusterID != reply.ClusterID {
+	if me, _ := first.Member(n.nodeID); me.Staged && n.id.ClusterID != reply.ClusterID {
 		next.Home = n.id.ClusterID
 	}
 	if c := n.core.Load(); c == nil || c.clusterID != reply.ClusterID {

@@ -26,14 +26,14 @@ func (c *core) watchState() {
 		}
 		me, ok := st.Member(c.self.ID)
 		if ok && me.Status == metadata.StatusLeft {
-			c.depart(&me)
+			c.n.spawn(func() { c.depart(&me) })
 			return
 		}
 		switch {
 		case ok && me.Staged:
 			staged = true
-		case ok && staged: // only then: it takes n.mu, which may be held to close this core
-			c.n.finishStagedJoin()
+		case ok && staged:
+			c.n.spawn(func() { c.n.finishStagedJoin(c) })
 			staged = false
 		}
 		var again <-chan time.Time

@@ -21,6 +21,7 @@ import (
 type Node struct {
 	resources
 
+	nodeID ring.NodeID // set at the start
 	cfg    Config
 	tuning tuning
 	log    *slog.Logger
@@ -38,12 +39,15 @@ type Node struct {
 	ctx    context.Context // ends at Close
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
+	taskMu sync.Mutex // held to add a task
 
 	admitting sync.RWMutex // read-locked while admitting a node, to keep this one from joining elsewhere
 
-	mu      sync.Mutex // held to create, join or leave a cluster, and to close
-	id      *identity  // guarded by mu, except for the constant NodeID
-	closed  bool
+	// mu is held to create, join or leave a cluster. That closes a core and waits for its
+	// goroutines, so those must not take it.
+	mu      sync.Mutex
+	id      *identity            // guarded by mu
+	closed  bool                 // written under both mu and taskMu
 	core    atomic.Pointer[core] // nil while the node belongs to no cluster
 	joining atomic.Bool          // commands are refused: the node is on its way to another cluster
 	joinErr atomic.Pointer[error]
@@ -72,7 +76,7 @@ type Info struct {
 // self is this node as a member. n.mu is held, or the node is starting.
 func (n *Node) self() metadata.Member {
 	m := metadata.Member{
-		ID:          n.id.NodeID,
+		ID:          n.nodeID,
 		Name:        n.cfg.Name,
 		Addr:        n.cfg.advertised(n.cfg.Addr),
 		GossipAddr:  n.cfg.advertised(n.cfg.GossipAddr),
@@ -101,8 +105,8 @@ func (n *Node) Info() Info {
 
 // spawn runs fn in a goroutine that Close waits for. It returns false once Close has begun.
 func (n *Node) spawn(fn func()) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.taskMu.Lock()
+	defer n.taskMu.Unlock()
 	if n.closed {
 		return false
 	}

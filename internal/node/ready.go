@@ -23,7 +23,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		var state <-chan struct{}
 		if c != nil && !n.joining.Load() {
 			state = c.meta.Changed()
-			if self, ok := c.meta.State().Member(n.id.NodeID); ok && self.Status != metadata.StatusJoining && !c.downgradePending() {
+			if self, ok := c.meta.State().Member(n.nodeID); ok && self.Status != metadata.StatusJoining && !c.downgradePending() {
 				return nil
 			}
 		}

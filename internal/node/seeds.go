@@ -18,7 +18,7 @@ func (n *Node) checkSeeds(ctx context.Context) error {
 	var wrong error
 	for _, seed := range n.cfg.Join {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		i, err := introduceTo(ctx, seed, dataplane.Identity{NodeID: n.id.NodeID, Trust: n.tls.trust()}, wire.Introduction{NodeID: string(n.id.NodeID), Name: n.cfg.Name})
+		i, err := introduceTo(ctx, seed, dataplane.Identity{NodeID: n.nodeID, Trust: n.tls.trust()}, wire.Introduction{NodeID: string(n.nodeID), Name: n.cfg.Name})
 		cancel()
 		switch {
 		case err != nil || i.ClusterID == "":
@@ -42,8 +42,8 @@ func (n *Node) listenNodeAddr(ctx context.Context) (net.Listener, error) {
 	}
 	ask, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	me := wire.Introduction{ClusterID: n.id.ClusterID, NodeID: string(n.id.NodeID), Name: n.cfg.Name, Addr: n.cfg.Addr}
-	if _, gone := introduceTo(ask, n.cfg.Addr, dataplane.Identity{NodeID: n.id.NodeID, Trust: n.tls.trust()}, me); gone != nil {
+	me := wire.Introduction{ClusterID: n.id.ClusterID, NodeID: string(n.nodeID), Name: n.cfg.Name, Addr: n.cfg.Addr}
+	if _, gone := introduceTo(ask, n.cfg.Addr, dataplane.Identity{NodeID: n.nodeID, Trust: n.tls.trust()}, me); gone != nil {
 		return nil, err
 	}
 	return listen(ctx, n.cfg.Addr)

@@ -131,7 +131,7 @@ func (n *Node) loadIdentity() error {
 	if id.ClusterID == "" && id.Join == nil && len(n.cfg.Join) > 0 {
 		id.Join = &joinIntent{Seeds: n.cfg.Join}
 	}
-	n.id = id
+	n.id, n.nodeID = id, id.NodeID
 	return n.dir.save(id)
 }
 

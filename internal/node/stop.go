@@ -41,7 +41,9 @@ func (n *Node) stop() {
 func (n *Node) Close() error {
 	n.doneOnce.Do(func() {
 		n.mu.Lock()
+		n.taskMu.Lock()
 		n.closed = true
+		n.taskMu.Unlock()
 		n.mu.Unlock()
 		n.cancel()
 		errs := []error{n.listeners.close()} // first: requests in flight need the other components
