@@ -299,3 +299,19 @@ func TestStoreLeftBehind(t *testing.T) {
 		t.Errorf("open: %v", err)
 	}
 }
+
+// A node that is too old to join is too old to be staged: it would hold back every newer command.
+func TestStagedJoinChecksCapabilities(t *testing.T) {
+	c := newCluster(t)
+	n1 := c.birth("n1", 8)
+	c.leader()
+	if err := n1.store.Propose(t.Context(), Stage(Change{Kind: ChangeWeight, Node: n1.id, Number: 2})); err != nil {
+		t.Fatal(err)
+	}
+	for _, staged := range []bool{false, true} {
+		_, err := n1.store.Admit(t.Context(), JoinRequest{Member: able("old"), Staged: staged})
+		if !errors.Is(err, &wire.Error{Code: wire.Refused}) {
+			t.Errorf("staged %t: %v", staged, err)
+		}
+	}
+}

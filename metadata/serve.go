@@ -102,6 +102,10 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	case req.Follow:
 		join = Address(req.Member)
 	case req.Staged:
+		// step checks this only for immediate joins, and must decide as older versions do.
+		if why := s.State().fits(&req.Member); why != "" {
+			return JoinReply{}, wire.Errorf(wire.Refused, "%s", why)
+		}
 		join = StageJoin(req.Member)
 	}
 	m, known := s.State().Member(req.Member.ID)
