@@ -72,14 +72,14 @@ func (a *app) kvList(f *kvFlags, what string) *cobra.Command {
 			}
 			query := f.query(api)
 			query.Set("list", what)
-			list, why, broken := readListing(cmd, api, f.path(""), query)
-			if broken != nil && len(list.Items) == 0 {
-				return broken
+			list, why, err := readListing(cmd, api, f.path(""), query)
+			if err != nil {
+				return err
 			}
 			slices.SortFunc(list.Items, func(x, y listPart) int {
 				return cmp.Or(cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Node, y.Node))
 			})
-			if err := cmp.Or(a.printListing(list, what), broken); err != nil {
+			if err := a.printListing(list, what); err != nil {
 				return err
 			}
 			return list.verdict(why)
