@@ -220,7 +220,7 @@ func (p *Peers) Stream(ctx context.Context, node ring.NodeID) (*Stream, error) {
 // wire.ConnRaft. ctx bounds the opening only. The caller closes it; Close does too.
 func (p *Peers) Dial(ctx context.Context, node ring.NodeID, conn byte) (net.Conn, error) {
 	c, _, err := p.dial(ctx, node, conn, nil)
-	if ctx.Err() != nil {
+	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("reach node %s: %w", node, errors.Join(context.Cause(ctx), err))
 	}
 	if err != nil {
