@@ -135,7 +135,7 @@ func (c *Config) Flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.Zone, "zone", c.Zone, "where the node stands; replicas are spread over zones")
 	fs.IntVar(&c.Weight, "weight", c.Weight, "share of the ring relative to other nodes'; 1 if 0")
 	fs.StringVar(&c.Storage, "storage", c.Storage, "disk or memory; disk if empty")
-	fs.IntVar(&c.Partitions, "partitions", c.Partitions, "partitions of a cluster that is born here; 64 if 0")
-	fs.IntVar(&c.Replicas, "replicas", c.Replicas, "replicas of each partition in a cluster that is born here; 3 if 0")
+	fs.IntVar(&c.Partitions, "partitions", c.Partitions, "partitions of a new cluster; 64 if 0")
+	fs.IntVar(&c.Replicas, "replicas", c.Replicas, "replicas of each partition in a new cluster; 3 if 0")
 	fs.BoolVar(&c.AcceptLoss, "accept-loss", c.AcceptLoss, "answer although what other nodes hold for this one may never come")
 }

@@ -39,13 +39,13 @@ func (s *StatusView) clusterCauses(leader bool) []Cause {
 		add("leader", Degraded, "", "no leader is known: nothing can be changed")
 	}
 	if n := len(s.Live.Unreadable); n > 0 {
-		add("partition", Unavailable, "", "no replica lives of %s: that data is unavailable", counted(n, "partition"))
+		add("partition", Unavailable, "", "no live replica for %s: that data is unavailable", counted(n, "partition"))
 	}
 	if n := len(s.Live.Minority) - len(s.Live.Unreadable); n > 0 {
-		add("partition", Unavailable, "", "no majority lives of %s: requests of a majority fail there", counted(n, "partition"))
+		add("partition", Unavailable, "", "no live majority for %s: quorum requests fail there", counted(n, "partition"))
 	}
 	if s.Live.Short > 0 {
-		add("partition", Degraded, "", "too few replicas live of %s", counted(s.Live.Short, "partition"))
+		add("partition", Degraded, "", "too few live replicas for %s", counted(s.Live.Short, "partition"))
 	}
 	if c := s.Transfers.Change; s.Live.Filling > 0 && c != nil && c.TotalBytes > 0 { // empty replicas are added in a moment
 		add("transfer", Degraded, "", "replicas are still being added to %s", counted(s.Live.Filling, "partition"))

@@ -96,8 +96,8 @@ func TestAssess(t *testing.T) {
 				s.Checks = []admin.NodeCheck{{Node: "n2", Check: admin.Check{Name: "disk"}}, {Node: "n2", Check: admin.Check{Name: "leader"}}}
 			},
 			reasons: []string{
-				"no replica lives of 1 partition: that data is unavailable", "no majority lives of 1 partition: requests of a majority fail there",
-				"too few replicas live of 3 partitions", "1 partition of service kv on n1 cannot be read there", "check disk of n2 fails",
+				"no live replica for 1 partition: that data is unavailable", "no live majority for 1 partition: quorum requests fail there",
+				"too few live replicas for 3 partitions", "1 partition of service kv on n1 cannot be read there", "check disk of n2 fails",
 			},
 		},
 	} {

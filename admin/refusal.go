@@ -88,7 +88,7 @@ func refusalOf(b []byte) []byte {
 	default:
 		_, why, found := strings.Cut(string(text), ": ")
 		if !found {
-			why = "its first line or its header cannot be read; a % in a path is written %25, and TLS is not spoken here"
+			why = "its first line or its header cannot be read; a % in a path is written %25, and https needs a node with --certs-dir"
 		}
 		refused = wire.Errorf(wire.BadRequest, "this is no request of HTTP/1.1: %s", why)
 	}

@@ -114,7 +114,7 @@ func statusLines(s *admin.StatusView) []string {
 		add("replicas   none lives of partition %s", numbers(s.Live.Unreadable))
 	}
 	if len(s.Live.Minority) > len(s.Live.Unreadable) {
-		add("replicas   no majority lives of partition %s", numbers(s.Live.Minority))
+		add("replicas   no live majority for partition %s", numbers(s.Live.Minority))
 	}
 	for _, x := range s.Slots {
 		reason := ""
