@@ -115,7 +115,9 @@ func (a *app) imports(whole context.Context, x *importing, in io.Reader, paralle
 				code: exitUsage, err: fmt.Errorf("line %d: %w", n, err),
 				hint: `a line is as kv export writes it, {"bucket":"b","key":"k","value":"v"}; bytes that are no text are {"base64":"…"} in the place of a text`,
 			}
+			x.mu.Lock()
 			x.open[n] = true
+			x.mu.Unlock()
 			break
 		}
 		done := x.begin(ctx, n, &line)

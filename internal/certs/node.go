@@ -44,7 +44,7 @@ func Load(dir string, hosts ...string) (*Node, error) {
 // certificates in use stay.
 func (n *Node) Reload() (changed bool, err error) {
 	next, err := n.read()
-	n.failure.Store(&err)
+	n.failure.Store(new(err))
 	if err != nil {
 		return false, err
 	}
