@@ -15,14 +15,14 @@ help: ## print this list
 build: ## build bin/ringcore
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ringcore ./cmd/ringcore
 
-# The packages whose tests take longest begin first, side by side.
-packages = ./cmd/ringcore ./vnodes/storage ./vnodes/host ./...
+# The slowest packages start first. Lint runs go vet.
+packages = -vet=off ./cmd/ringcore ./vnodes/host ./internal/node ./vnodes/storage ./...
 
 test: ## run all tests; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 15m $(packages)
 
 race: ## run the tests under the race detector; LONG=1 includes the slow ones
-	RINGCORE_TEST_LONG=$(LONG) CGO_ENABLED=1 $(GO) test -race -timeout $(if $(LONG),60m,20m) $(packages)
+	RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(GO) test -race -timeout $(if $(LONG),60m,20m) $(packages)
 
 lint: ## run golangci-lint
 	$(GOLANGCI_LINT) run ./...

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 )
 
 // One call may hold more commands than the queues behind it.
 func TestCommandsDoNotOverloadTheirNode(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	service := ringcore.Service{Name: "words", N: 3, New: func(ringcore.Partition) ringcore.Vnode { return longest{} }}
 	cluster := ringcoretest.Start(t, 3, ringcore.Config{Services: []ringcore.Service{service}, Partitions: 8, WithoutKV: true})
 	calls := make([]ringcore.Call, 50_000)

@@ -132,10 +132,10 @@ func (l *conns) limitKeepAlive(h http.Handler) http.Handler {
 func (l *conns) trackState(c net.Conn, s http.ConnState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
-	case s == http.StateClosed, s == http.StateHijacked:
+	switch s {
+	case http.StateClosed, http.StateHijacked:
 		delete(l.open, c)
-	case s == http.StateActive:
+	case http.StateActive:
 		l.open[c] = time.Time{}
 	default:
 		l.open[c] = time.Now()

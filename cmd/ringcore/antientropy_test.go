@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -124,7 +125,7 @@ func mustBeEqual(t *testing.T, p *process, records int) {
 // A replica that was wiped while its node was down, in whichever way, or put back to
 // an older copy, comes back whole by itself.
 func TestWipedReplicaComesBack(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	const partitions = 16
 	n := comparedRecords(t)
 	n1 := startProcess(t, "n1", "--partitions", strconv.Itoa(partitions), "--compare-every", "2s")

@@ -23,6 +23,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -171,7 +172,7 @@ func (p *process) exported(bucket string) map[string]string {
 // Backups of three nodes under load, one of them dead in the second, are restored into two
 // nodes with other partitions: record for record what was acknowledged before.
 func TestBackupUnderLoad(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	const callers, keys = 8, 100
 	n1 := startProcess(t, "n1", "--partitions", "16", "--replicas", "3", "--log-level", "warn")
 	n2 := startProcess(t, "n2", "--join", n1.addr, "--log-level", "warn")

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // writers put rising versions of keys until they are stopped, and know which
@@ -69,7 +71,7 @@ func (w *writers) check(t *testing.T, nodes []*process) {
 // All nodes die at once while they take writes, again and again, and are started
 // again on the same ports and on others: every acknowledged write is there.
 func TestKillOfAllNodes(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	for _, replicas := range []string{"1", "3"} {
 		t.Run("replicas"+replicas, func(t *testing.T) {
 			n1 := startProcess(t, "n1", "--replicas", replicas)

@@ -14,6 +14,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // runDev runs `ringcore dev` until stop is called, which sends SIGINT.
@@ -65,7 +66,7 @@ func runDev(t *testing.T, dir string, base int, flags ...string) (stop func()) {
 // every node of a dev cluster; stopped and started again, there and on other
 // ports, it is the same cluster with the same data.
 func TestDevClusterThroughEveryDoor(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	dir := t.TempDir()
 	base := freePorts(t, 3*portStep)
 	stop := runDev(t, dir, base)

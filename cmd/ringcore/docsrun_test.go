@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // docStep is a command of a page, after a "$ ", and the output that the page shows for it.
@@ -198,7 +200,7 @@ func trimmed(lines []string) []string {
 // runPage runs all commands of a page in one shell.
 func runPage(t *testing.T, path string, adapt func(cmd string) string) {
 	t.Helper()
-	long(t)
+	testenv.SlowUnderRace(t)
 	page, err := os.ReadFile(filepath.Join("..", "..", path))
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // docModule is a module of a reader's own, outside, made of a page's listings. A Go listing
@@ -162,7 +164,7 @@ func (s *session) answer() string {
 
 // TestTutorial builds the listings of docs/tutorial.md and runs its console blocks.
 func TestTutorial(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "tutorial.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +188,7 @@ func TestTutorial(t *testing.T) {
 // The program of the README: a service of one's own in under 60 lines, which counts on when
 // it is started again. Only its address is another.
 func TestReadmeProgram(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if err != nil {
 		t.Fatal(err)

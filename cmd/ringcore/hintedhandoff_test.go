@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // handedKeys are written while a node is down. One in three of them was there
@@ -172,7 +174,7 @@ func delivered(t *testing.T, nodes ...*process) func() error {
 // The tutorial's hinted handoff: a node is killed, written for, and started again,
 // while everything is read everywhere. Overwritten and deleted keys are among them.
 func TestHintedHandoff(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	for _, replicas := range []string{"1", "3"} {
 		t.Run("replicas"+replicas, func(t *testing.T) {
 			nodes := tutorialCluster(t, replicas)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -63,6 +64,7 @@ func exportedLines(t *testing.T, n1 *process) []string {
 
 // Whatever the store can hold comes back from an export into a cluster that was empty.
 func TestExportBringsBackAll(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	n1 := startProcess(t, "n1", "--storage", "memory", "--partitions", "8")
 	m1 := startProcess(t, "m1", "--storage", "memory", "--partitions", "16")
 	for _, p := range []*process{n1, m1} {

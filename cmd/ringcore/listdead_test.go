@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -116,7 +117,7 @@ func TestListWithDeadNode(t *testing.T) {
 // Five nodes with two replicas, two are dead: the list says which partitions are
 // missing, and is whole again when they are back.
 func TestListNamesMissingPartitions(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	d := newDeadList(t, "2")
 	d.check()
 	var pair []string // owners of one partition, so that there is something to miss

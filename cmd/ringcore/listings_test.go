@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // listed lists a bucket's keys through p, with a query as r=1 besides, and counts those that
@@ -167,7 +168,7 @@ func (l *lister) end(t *testing.T) {
 // Lists of a thousand keys, and of many small buckets, are whole while nodes join, while one is
 // dead, and when it is back.
 func TestListsAreWholeThroughJoinsAndAKill(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys, buckets = 1000, 300
 	n1 := startProcess(t, "n1", "--partitions", "16")

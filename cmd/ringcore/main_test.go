@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -75,13 +74,4 @@ func asked(ts *testscript.TestScript, _ bool, args []string) {
 			ts.Fatalf("asked %q, want %q", got, args)
 		}
 	})
-}
-
-// long skips a test that takes long under the race detector, and whose parts others run
-// under it: make race LONG=1 runs it too.
-func long(t *testing.T) {
-	t.Helper()
-	if raceDetector && os.Getenv("RINGCORE_TEST_LONG") == "" {
-		t.Skip("under the race detector make race LONG=1 runs this")
-	}
 }

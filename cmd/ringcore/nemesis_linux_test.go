@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // fault is what one node of a cluster suffers for a while.
@@ -173,7 +175,7 @@ func (c *cluster) round(hold time.Duration, wounds ...wound) *verdict {
 
 // Nodes that die or hang under load cost no answer its truth.
 func TestFaultsOnLoopback(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	c := newCluster(t, 3, false, false)
 	for _, f := range faults[:2] {
 		s := &tally{name: f.name}

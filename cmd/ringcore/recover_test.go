@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -124,7 +125,7 @@ func noRingChange(t *testing.T, p *process) {
 // where they cannot reach those, serve their own side; when they meet they follow, and what
 // they have taken is not lost.
 func TestRecover(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := recoverable(t, 5)
 	lost, left := split(t, nodes)
@@ -200,7 +201,7 @@ func TestRecover(t *testing.T) {
 // TestRecoveredWithoutUs: two of three voters are lost, come back alone and change the
 // ring on their side. When they meet the recovered node they stop, and do not start again.
 func TestRecoveredWithoutUs(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := recoverable(t, 3)
 	lost, left := nodes[:2], nodes[2]
@@ -246,7 +247,7 @@ func TestRecoveredWithoutUs(t *testing.T) {
 // recovered node runs. They follow it, what it was told meanwhile stays, and as soon as they have followed nobody gets an
 // older answer from them. That they answer nothing between hearing of it and following is TestOutdatedNodeAnswersNothing.
 func TestLostMajorityReturnsAtOnce(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := recoverable(t, 3)
 	lost, left := nodes[:2], nodes[2]

@@ -8,13 +8,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // TestForceRemoveAfterRecover: two of three are lost and the third is recovered. One comes back and follows it;
 // then the recovered one is down, so nobody leads, and the other follows all the same, by the
 // one that did. Lost again, it is removed by force, and another takes its place.
 func TestForceRemoveAfterRecover(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := recoverable(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // awaitStatus waits until p's status is as wanted. Then the command line must say so too, in
@@ -41,7 +42,7 @@ func awaitStatus(p *process, what string, ok func(s *admin.StatusView) bool, tex
 // are kept, and when another joins meanwhile, what waits for the dead one and what helps; it comes back, and all is
 // well again.
 func TestStatusTellsTheStoryOfADeadNode(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	nodes := threeNodes(t)
 	n1, n3 := nodes[0], nodes[2]
 	awaitStatus(n1, "all is well", func(s *admin.StatusView) bool {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // hurtBriefly inflicts the named fault on a node after the other, for a while between least
@@ -32,14 +34,14 @@ func (c *cluster) hurtBriefly(name string, victims []int, least, most time.Durat
 // senders have had done elsewhere since, but that still have time: run now, each would
 // replace what was written to its key meanwhile.
 func TestStoppedForASecond(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	newCluster(t, 3, false, false).hurtBriefly("stop", rand.Perm(3)[:2], 950*time.Millisecond, 1450*time.Millisecond) // it is given up after 900 ms; requests have 1.7 s
 }
 
 // A node that is cut off for a second under load hears of newer writes to the keys that it
 // was about to write. Whoever asked for that has asked another node meanwhile.
 func TestCutOffForASecond(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	victims := slices.Repeat(rand.Perm(3), 2)
 	newCluster(t, 3, true, false).hurtBriefly("isolate", victims, 800*time.Millisecond, 950*time.Millisecond, "--keys", "150", "--rate", "8000")
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -111,7 +112,7 @@ func whileLoaded(t *testing.T, what, certsDir string, nodes []*process, change f
 
 // The procedures of docs/security.md, one after the other on one cluster.
 func TestSecuringARunningCluster(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	nodes := startThree(t, "", "--partitions", "8")
 	ca := t.TempDir()
 	certsRun(t, ca, "init")

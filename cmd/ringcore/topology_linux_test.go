@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 const (
@@ -378,7 +379,7 @@ func (w *topology) leg(gens int) *verdict {
 // at least: it then goes on until nodes have failed at every failpoint within reach, and no
 // client may see an error either.
 func TestTopology(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	limit, err := strconv.Atoi(os.Getenv("RINGCORE_SOAK_TOPOLOGY"))
 	soaks := err == nil
 	if !soaks {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // moving is the one transfer that is under way at p; more than one are too many.
@@ -47,7 +48,7 @@ func howEnded(p *process, session string) (admin.EndedView, error) {
 // Transfers keep to limits that are set while they run, and limits that are removed end at
 // once. A session is still committed if its receiver or its sender is killed halfway.
 func TestLimitedTransfersGoOn(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys, size, rate = 128, 64 << 10, 512 << 10
 	n1 := startProcess(t, "n1", "--replicas", "1", "--partitions", "8")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // tutorialCluster makes three nodes the way the tutorial does: each alone at
@@ -57,7 +59,7 @@ func TestTutorialRing(t *testing.T) {
 
 // The tutorial's own test suite, with one replica as there and with three.
 func TestTutorialSuite(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	for _, replicas := range []string{"1", "3"} {
 		t.Run("replicas"+replicas, func(t *testing.T) {
 			nodes := tutorialCluster(t, replicas)
@@ -176,7 +178,7 @@ func coverageTest(t *testing.T, nodes []*process) {
 // The tutorial's experiments with data that moves and a holder that dies
 // (with one replica): nothing that exists is ever "not found".
 func TestTutorialHandoff(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	nodes := tutorialCluster(t, "1")
 	byName := map[string]*process{"n1": nodes[0], "n2": nodes[1], "n3": nodes[2]}
 	for i := range 100 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // wiped is a cluster of three, in which n2 loses its records.
@@ -103,7 +104,7 @@ func (w *wiped) repair(args ...string) (moved int) {
 // A repair of one partition brings back every record of that one, as it was, and no other; a repair
 // of the node the rest. The other replicas have all of theirs throughout.
 func TestRepairRestoresAWipedNode(t *testing.T) {
-	long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const partitions, one = 8, 5
 	never := []string{"--compare-every", "-1s"}

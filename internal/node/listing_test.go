@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -88,6 +89,7 @@ func (l *lister) goesOn(t *testing.T) {
 // Listings of a bucket, and of many small ones, are whole through joins, through the stop
 // of one node and its return: every key once, nothing named as missing.
 func TestListingsAreWholeThroughJoinsAndAStop(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	const keys, buckets = 1000, 1200
 	n1 := testNode(t, Config{Name: "n1", Partitions: 16, Replicas: 3})
 	sideBySide(keys+buckets, func(i int) {

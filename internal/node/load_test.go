@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -145,6 +146,7 @@ func (l *load) end() {
 // A reader and a writer of known keys, running without pause through joins and a
 // leave, see no error, nothing missing and nothing old.
 func TestNothingIsLostWhileNodesJoinAndLeave(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for _, replicas := range []int{1, 3} {
 		t.Run("replicas"+strconv.Itoa(replicas), func(t *testing.T) {
 			n1 := testNode(t, Config{Name: "n1", Replicas: replicas})

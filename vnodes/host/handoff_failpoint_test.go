@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -99,6 +100,7 @@ func TestEveryFailpoint(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s %d", point, at), func(t *testing.T) {
+				testenv.SlowUnderRace(t)
 				t.Parallel()
 				run(t, x)
 				if !x.hasSprung() && at == 1 {

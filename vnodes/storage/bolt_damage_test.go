@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
@@ -75,7 +76,7 @@ func checkDamaged(t *testing.T, what string, st Store, model modelStore) {
 }
 
 func TestDamageIsNoticed(t *testing.T) {
-	storagetest.Long(t)
+	testenv.SlowUnderRace(t)
 	origin, content, model := damagedStore(t)
 	draw := rand.New(rand.NewPCG(1, 2))
 	opened := 0

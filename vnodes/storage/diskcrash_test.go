@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
 // crashStore is a store of a crash test, and what it was told.
@@ -236,7 +236,7 @@ type crashPlan struct {
 // creation and removal. The log loses what was not synced; its last write is torn
 // at some byte. Then all that was acknowledged is there, in whole batches.
 func TestCrashAtEachStep(t *testing.T) {
-	storagetest.Long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel() // it waits for the disk
 	steps := 400
 	if testing.Short() {
@@ -253,7 +253,7 @@ func TestCrashAtEachStep(t *testing.T) {
 
 // The last write is torn at each of its bytes.
 func TestCrashTearsAtEachByte(t *testing.T) {
-	storagetest.Long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel() // it waits for the disk
 	torn := 0
 	for _, step := range []int{31, 83} {
@@ -278,7 +278,7 @@ func TestCrashTearsAtEachByte(t *testing.T) {
 // The machine goes off at each kind of step of a file's replacement by a copy: the old
 // one or the whole new one is there.
 func TestCrashWhileCopying(t *testing.T) {
-	storagetest.Long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel() // it waits for the disk
 	most := 2
 	if testing.Short() {

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -76,7 +77,7 @@ func TestHotKeysCopyNoFile(t *testing.T) {
 
 // What a flush writes anew is the same however it is looked at.
 func TestRewriteLikeModel(t *testing.T) {
-	storagetest.Long(t)
+	testenv.SlowUnderRace(t)
 	t.Parallel() // it waits for the disk
 	d := openDisk(t, t.TempDir(), Options{FS: noSyncFS{}})
 	run := 0

@@ -81,15 +81,6 @@ func ReadFile(t testing.TB, path string) []byte {
 	return b
 }
 
-// Long skips a test that takes long under the race detector, and whose parts others run
-// under it: make race LONG=1 runs it too.
-func Long(t *testing.T) {
-	t.Helper()
-	if raceDetector && os.Getenv("RINGCORE_TEST_LONG") == "" {
-		t.Skip("under the race detector make race LONG=1 runs this")
-	}
-}
-
 // Until waits for ok to become true, and fails the test after 15 seconds.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()

@@ -1,5 +1,5 @@
 //go:build !race
 
-package storagetest
+package testenv
 
 const raceDetector = false
