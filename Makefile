@@ -53,8 +53,8 @@ claim-table: ## print balance, moves and time of placement for 16 to 1,024 parti
 flips: ## flip a bit in every page of real nodes' files; takes minutes
 	RINGCORE_TEST_DEEP=1 $(GO) test -count=1 -timeout 60m -run '^TestFlippedBits' -v ./cmd/ringcore/
 
-bench-tls: ## CPU per put and get with and without TLS; fails above 1.3 times; LENGTH=3s
-	RINGCORE_BENCH_TLS=$(or $(LENGTH),3s) $(GO) test -count=1 -timeout 30m -run '^TestTLSBench$$' -v ./cmd/ringcore/
+bench-tls: ## CPU per put and get with and without TLS; fails above 1.3 times; LENGTH=1s
+	RINGCORE_BENCH_TLS=$(or $(LENGTH),1s) $(GO) test -count=1 -timeout 30m -run '^TestTLSBench$$' -v ./cmd/ringcore/
 
 bench-storage: ## the storage engine against a raw write+sync loop; LENGTH=5s SUSTAINED=60s KEYS=2000000
 	RINGCORE_BENCH_STORAGE=$(or $(LENGTH),5s) RINGCORE_BENCH_SUSTAINED=$(or $(SUSTAINED),60s) RINGCORE_BENCH_KEYS=$(or $(KEYS),2000000) \

@@ -229,18 +229,20 @@ func TestTLSBench(t *testing.T) {
 		}
 		return r.Runs[0].ServerCPU + r.Runs[0].ClientCPU
 	}
-	fmt.Println("CPU of three nodes and the client, µs per operation, median of 3\nop  callers   plain     TLS  ratio")
+	fmt.Println("CPU per operation of three nodes and the client, TLS to plain text\nop  callers median  each pair of turns")
 	for _, op := range []string{"put", "get"} {
 		for _, callers := range []string{"1", "64"} {
 			t.Run(op+callers, func(t *testing.T) {
-				var plain, secure []float64
-				for range 3 {
-					plain, secure = append(plain, cpu("", op, callers)), append(secure, cpu(ca, op, callers))
+				ratios := make([]float64, 15)
+				for i := range ratios {
+					order := []string{"", ca, ""}[i%2:]
+					cost := map[string]float64{order[0]: cpu(order[0], op, callers), order[1]: cpu(order[1], op, callers)}
+					ratios[i] = cost[ca] / cost[""]
 				}
-				slices.Sort(plain)
-				slices.Sort(secure)
-				ratio := secure[1] / plain[1]
-				if fmt.Printf("%s %7s %7.1f %7.1f %6.2f\n", op, callers, plain[1], secure[1], ratio); ratio > 1.3 {
+				slices.Sort(ratios)
+				median := ratios[len(ratios)/2]
+				fmt.Printf("%s %7s %6.2f  %.2f\n", op, callers, median, ratios)
+				if median > 1.3 {
 					t.Errorf("%s with %s callers: TLS takes more than 1.3 times the CPU", op, callers)
 				}
 			})
