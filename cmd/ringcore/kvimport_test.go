@@ -26,10 +26,11 @@ func newImporter(t *testing.T) *importer {
 	return &importer{t, f, func(name string) string { return map[string]string{"RINGCORE_ENDPOINT": srv.URL}[name] }}
 }
 
-func (i *importer) keys() int {
+// values returns a copy: the server may still be handling requests of an interrupted import.
+func (i *importer) values() map[string]string {
 	i.f.mu.Lock()
 	defer i.f.mu.Unlock()
-	return len(i.f.values)
+	return maps.Clone(i.f.values)
 }
 
 func (i *importer) run(ctx context.Context, in io.Reader, args ...string) (code int, said string) {
@@ -55,8 +56,8 @@ func TestImportReadsWhatPeopleSave(t *testing.T) {
 	} {
 		i := newImporter(t)
 		code, said := i.run(t.Context(), strings.NewReader(c.text), c.args...)
-		if want := map[string]string{"b 1": "ä", "b 2": "v"}; code != 0 || !maps.Equal(i.f.values, want) {
-			t.Errorf("%s: exit %d, %s%q", c.name, code, said, i.f.values)
+		if want := map[string]string{"b 1": "ä", "b 2": "v"}; code != 0 || !maps.Equal(i.values(), want) {
+			t.Errorf("%s: exit %d, %s%q", c.name, code, said, i.values())
 		}
 	}
 }
@@ -84,8 +85,8 @@ func TestImportRefusesWithTheCause(t *testing.T) {
 		if code != exitUsage || !regexp.MustCompile("(?s)"+want).MatchString(said) || !strings.Contains(said, "--from-line "+want[5:6]) {
 			t.Errorf("%q: exit %d, %s", text, code, said)
 		}
-		if want := map[string]string{"b 1": "v"}; !maps.Equal(i.f.values, want) {
-			t.Errorf("%q has left %q", text, i.f.values)
+		if want := map[string]string{"b 1": "v"}; !maps.Equal(i.values(), want) {
+			t.Errorf("%q has left %q", text, i.values())
 		}
 	}
 	i := newImporter(t)
@@ -103,9 +104,10 @@ func TestInterruptedImportGoesOn(t *testing.T) {
 	}
 	i := newImporter(t)
 	ctx, interrupt := context.WithCancel(t.Context())
-	half := io.MultiReader(strings.NewReader(text.String()[:text.Len()/2]), readerFunc(func([]byte) (int, error) {
+	sent := text.String()[:text.Len()/2]
+	half := io.MultiReader(strings.NewReader(sent), readerFunc(func([]byte) (int, error) {
 		until(t, "some keys are put", func() error {
-			if i.keys() < 200 {
+			if len(i.values()) < 200 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -117,15 +119,15 @@ func TestInterruptedImportGoesOn(t *testing.T) {
 	code, said := i.run(ctx, half)
 	_, rest, _ := strings.Cut(said, "--from-line ")
 	line, err := strconv.Atoi(strings.Fields(rest + " none")[0])
-	if code != exitInterrupted || err != nil || line < 2 || line > keys/2+1 {
+	if code != exitInterrupted || err != nil || line < 2 || line > strings.Count(sent, "\n")+1 {
 		t.Fatalf("exit %d: %s", code, said)
 	}
 	for n := range line - 1 {
-		if i.f.values[fmt.Sprintf("b %d", n)] != "v" {
+		if i.values()[fmt.Sprintf("b %d", n)] != "v" {
 			t.Errorf("line %d is not put, and it would go on with line %d", n+1, line)
 		}
 	}
-	if code, said := i.run(t.Context(), strings.NewReader(text.String()), "--from-line", strconv.Itoa(line)); code != 0 || len(i.f.values) != keys {
-		t.Errorf("exit %d, %d keys: %s", code, len(i.f.values), said)
+	if code, said := i.run(t.Context(), strings.NewReader(text.String()), "--from-line", strconv.Itoa(line)); code != 0 || len(i.values()) != keys {
+		t.Errorf("exit %d, %d keys: %s", code, len(i.values()), said)
 	}
 }

@@ -136,18 +136,17 @@ func TestBrokenStreams(t *testing.T) {
 	const p, records = 5, 40
 	w.node(1).fill(p, records)
 	for at, broke := 0, true; broke; at++ {
-		broke = false
+		var severed atomic.Bool
 		w.net.setHook(func(f *passing) treatment {
-			if f.opened != wire.OpHandoff || f.n != at || broke {
+			if f.opened != wire.OpHandoff || f.n != at || severed.Swap(true) {
 				return deliver
 			}
-			broke = true
 			return sever
 		})
 		from, to := 1+at%2, 2-at%2
 		w.do(move(p, 0, from, to))
 		w.node(to).filled(p, records)
-		if !broke && at < 8 {
+		if broke = severed.Load(); !broke && at < 8 {
 			t.Errorf("a transfer of %d frames", at)
 		}
 	}
