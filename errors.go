@@ -34,9 +34,23 @@ var (
 	ErrDiskFull error = &Error{Code: wire.DiskFull}
 	// ErrRefused means that a rule forbids the request. Retrying does not help.
 	ErrRefused error = &Error{Code: wire.Refused}
-	// ErrConflict is returned by a vnode when the state that the request relies on has changed.
+	// ErrChanged is returned by a vnode when the state that the request relies on has changed.
 	// Reread and retry.
-	ErrConflict error = &Error{Code: wire.Conflict}
+	ErrChanged error = &Error{Code: wire.Conflict}
+	// ErrConflict is ErrChanged. Callers that use package client match it with client.ErrChanged.
+	ErrConflict = ErrChanged
+	// ErrUnmet means that the condition of a write failed.
+	ErrUnmet error = &Error{Code: wire.Unmet}
+	// ErrBadRequest means that the request is malformed, or names an unknown service.
+	ErrBadRequest error = &Error{Code: wire.BadRequest}
+	// ErrTooLarge means that the request exceeds a size limit.
+	ErrTooLarge error = &Error{Code: wire.TooLarge}
+	// ErrUnauthenticated means that the caller has no valid token or client certificate.
+	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
+	// ErrForbidden means that the user's role does not allow the request.
+	ErrForbidden error = &Error{Code: wire.Forbidden}
+	// ErrClosed means that the node is stopping.
+	ErrClosed error = &Error{Code: wire.ShuttingDown}
 	// ErrQuorum means that too few replicas answered. Those that did may keep the write.
 	ErrQuorum error = &Error{Code: wire.QuorumNotMet}
 	// ErrMaybe means that the command may or may not have run. Read to find out, or retry if the

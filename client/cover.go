@@ -12,6 +12,16 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
+// The names that package ringcore uses for the same things.
+type (
+	// Partition is one of the ring's equal parts.
+	Partition = ring.Partition
+	// CoverItem is one item of a coverage answer and where it was found.
+	CoverItem = Item
+	// CoverResult says whether a coverage query has seen everything.
+	CoverResult = Coverage
+)
+
 // Item is one result of a coverage query. Its slices are valid only during the call to emit.
 type Item struct {
 	Partition ring.Partition

@@ -6,6 +6,20 @@ import "github.com/ringcore/ringcore/dataplane/wire"
 // below match the errors that the cluster returns.
 type Error = wire.Error
 
+// Code is the result of a request; see docs/errors.md.
+type Code = wire.Code
+
+// Codes that a vnode may return, as in package ringcore.
+const (
+	CodeNotFound    = wire.NotFound    // the requested item does not exist
+	CodeBadRequest  = wire.BadRequest  // the request is malformed
+	CodeTooLarge    = wire.TooLarge    // the request exceeds a size limit
+	CodeRefused     = wire.Refused     // a rule forbids it; the message says which
+	CodeConflict    = wire.Conflict    // the state that the request relies on has changed: reread and retry
+	CodeCorrupt     = wire.Corrupt     // stored data is invalid
+	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
+)
+
 // Errors to test for with errors.Is. After ErrQuorum, ErrMaybe or ErrDeadline a command may have run:
 // repeat it only if it is idempotent.
 var (
@@ -25,9 +39,19 @@ var (
 	ErrDeadline error = &Error{Code: wire.Deadline}
 	// ErrTooLarge: bucket, key or value are over the limit.
 	ErrTooLarge error = &Error{Code: wire.TooLarge}
-	// ErrConflict: the condition of a Put failed, and nothing was written. It is distinct from
-	// ringcore.ErrConflict, which vnodes return.
-	ErrConflict error = &Error{Code: wire.Unmet, Message: "the key is not as the condition says"}
+	// ErrBadRequest: the request is malformed, or names an unknown service.
+	ErrBadRequest error = &Error{Code: wire.BadRequest}
+	// ErrRefused: a rule forbids the request. Retrying does not help.
+	ErrRefused error = &Error{Code: wire.Refused}
+	// ErrChanged: the state that the request relies on has changed (CodeConflict). Reread and retry.
+	ErrChanged error = &Error{Code: wire.Conflict}
+	// ErrUnmet: the condition of a write failed, and nothing was written.
+	ErrUnmet error = &Error{Code: wire.Unmet, Message: "the key is not as the condition says"}
+	// ErrConflict is ErrUnmet.
+	//
+	// Deprecated: It does not match ringcore.ErrConflict. Use ErrUnmet or ErrChanged, which mean the
+	// same in both packages.
+	ErrConflict = ErrUnmet
 	// ErrUnauthenticated: the cluster is secure, and Config has no valid token or client certificate.
 	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
 	// ErrForbidden: the user's role does not allow the request. It did not run.

@@ -58,7 +58,7 @@ func Example() {
 	obj, err := c.Get(ctx, "greetings", key, client.ReadOptions{R: client.Majority})
 	fmt.Printf("%s %v\n", obj.Value, err)
 	err = c.Put(ctx, "greetings", key, []byte("moon"), client.WriteOptions{IfAbsent: true})
-	fmt.Println(errors.Is(err, client.ErrConflict))
+	fmt.Println(errors.Is(err, client.ErrUnmet))
 	_, err = c.Get(ctx, "greetings", []byte("bye"), client.ReadOptions{})
 	fmt.Println(errors.Is(err, client.ErrNotFound))
 	// Output:

@@ -111,7 +111,7 @@ func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec
 		}
 		out, err := codec.ParseOutcome(reply)
 		if err == nil && !out.Applied {
-			return ErrConflict
+			return ErrUnmet
 		}
 		return err
 	}
@@ -123,7 +123,7 @@ func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec
 		return c.command(ctx, bucket, key, try, o)
 	})
 	if err == nil && !done {
-		return ErrConflict
+		return ErrUnmet
 	}
 	return err
 }

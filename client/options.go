@@ -43,7 +43,7 @@ type WriteOptions struct {
 	Context Context
 	Expires time.Time // Put only: when the value expires; never if zero
 
-	// IfAbsent makes Put fail with ErrConflict if the key has a value; IfUnchanged, if it was written since
+	// IfAbsent makes Put fail with ErrUnmet if the key has a value; IfUnchanged, if it was written since
 	// the read that returned Context. Both are exact with one replica. With several, two concurrent
 	// conditional writes may both succeed.
 	IfAbsent    bool

@@ -138,7 +138,7 @@ func siblingsByClient(t *testing.T, nodes []*Node, c *client.Client) {
 	}
 	write("a", client.WriteOptions{IfAbsent: true})
 	one := read()
-	if err := c.Put(ctx, "default", key, []byte("x"), client.WriteOptions{IfAbsent: true}); !errors.Is(err, client.ErrConflict) {
+	if err := c.Put(ctx, "default", key, []byte("x"), client.WriteOptions{IfAbsent: true}); !errors.Is(err, client.ErrUnmet) {
 		t.Errorf("put if absent: %v", err)
 	}
 	write("b", client.WriteOptions{})
@@ -146,7 +146,7 @@ func siblingsByClient(t *testing.T, nodes []*Node, c *client.Client) {
 	if len(two.Siblings) != 2 || string(two.Value) != "b" {
 		t.Fatalf("two writes: %+v", two)
 	}
-	if err := c.Put(ctx, "default", key, []byte("x"), client.WriteOptions{IfUnchanged: true, Context: one.Context}); !errors.Is(err, client.ErrConflict) {
+	if err := c.Put(ctx, "default", key, []byte("x"), client.WriteOptions{IfUnchanged: true, Context: one.Context}); !errors.Is(err, client.ErrUnmet) {
 		t.Errorf("put if unchanged: %v", err)
 	}
 	// Who has seen a only replaces a only.
