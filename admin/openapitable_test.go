@@ -86,6 +86,7 @@ type (
 	KVEnd struct {
 		Complete bool             `json:"complete"`
 		Missing  []ring.Partition `json:"missing"`         // partitions of which not enough replicas answered
+		Next     string           `json:"next,omitempty"`  // the cursor of the next page, if there is one
 		Error    *Problem         `json:"error,omitempty"` // what ended the listing before its time
 	}
 

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -54,6 +55,19 @@ func CheckBody(r *http.Request, limit int64) error {
 	return nil
 }
 
+// Limit returns r's parameter limit, which may be 1 to most, or usual if there is none.
+func Limit(r *http.Request, usual, most int) (int, error) {
+	text := r.URL.Query().Get("limit")
+	if text == "" {
+		return usual, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > most {
+		return 0, wire.Errorf(wire.BadRequest, "limit is %.40q: it can be 1 to %d", text, most)
+	}
+	return n, nil
+}
+
 func checkParam(route, name string, values []string) error {
 	own := Params(route)
 	i := slices.IndexFunc(own, func(p Param) bool { return p.Name == name })
@@ -73,10 +87,10 @@ func checkParam(route, name string, values []string) error {
 	return nil
 }
 
-// known reports whether any route has a parameter of that name.
+// known reports whether any route shares a parameter of that name.
 func known(name string) bool {
 	for _, r := range routes {
-		if slices.ContainsFunc(r.params, func(p Param) bool { return p.Name == name }) {
+		if slices.ContainsFunc(r.params, func(p Param) bool { return p.Name == name && !p.Own }) {
 			return true
 		}
 	}

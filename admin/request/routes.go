@@ -23,6 +23,7 @@ type Param struct {
 	Of          any      // a value of its type, for the reference; text if nil
 	OneOf       []string // the allowed values, if restricted
 	Many        bool     // it may be given more than once
+	Own         bool     // other routes refuse it: it narrows a request, so ignoring it could do harm
 	Alike       []string // its names in other systems, for suggestions
 }
 
@@ -45,7 +46,7 @@ var (
 )
 
 // routes lists the routes with parameters or a larger body limit. A parameter known to any route is
-// tolerated by all, so that clients can send the same ones everywhere.
+// tolerated by all, unless it is Own, so that clients can send the same ones everywhere.
 var routes = map[string]route{
 	"GET /v1/kv/{bucket}/{key}": {params: []Param{quorumR, primaryR, sloppy, timeout}},
 	"PUT /v1/kv/{bucket}/{key}": {body: codec.MaxValue, params: []Param{quorumW, primaryW, sloppy, timeout, {
@@ -54,6 +55,9 @@ var routes = map[string]route{
 	"DELETE /v1/kv/{bucket}/{key}": {params: []Param{quorumW, primaryW, sloppy, timeout}},
 	"GET /v1/kv/{bucket}": {params: []Param{
 		{Name: "list", About: "keys or values", Needed: true, OneOf: []string{"keys", "values"}, Alike: []string{"keys", "values"}}, quorumR, sloppy, timeout,
+		{Name: "prefix", About: "only keys that begin with it; the answer is one page, in key order", Own: true},
+		{Name: "limit", About: "keys on the page, 1 to 10000; 1000 by default", Of: 0, Own: true},
+		{Name: "cursor", About: "next, from the last line of the previous page", Own: true, Alike: []string{"after", "next", "continuation"}},
 	}},
 	"DELETE /v1/kv/{bucket}": {params: []Param{quorumW, primaryW, sloppy, timeout}},
 	"GET /v1/ping":           {params: []Param{{Name: "key", About: "the empty key if there is none"}, bucket, timeout}},

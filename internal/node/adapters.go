@@ -177,6 +177,8 @@ func (k kvCluster) Ring() *ring.Ring {
 	return ring.New(k.n.cfg.Partitions, k.n.cfg.Replicas, k.n.nodeID)
 }
 
+func (k kvCluster) Capability(name string) int { return k.n.Capability(name) }
+
 func (k kvCluster) NodeName(id ring.NodeID) string {
 	if c := k.n.core.Load(); c != nil {
 		return c.name(id)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // Capability implements ringcore.Node.Capability.
@@ -49,7 +50,12 @@ func (c *core) capability(name string) int {
 
 // capabilities returns the built-in capabilities and c.Capabilities, capped by c.Hold.
 func (c *Config) capabilities() ([]metadata.Capability, error) {
-	all := append([]metadata.Capability{metadata.Metadata(), {Name: view.BackupCapability, Newest: 1}, {Name: view.PlanCapability, Newest: 1}}, c.Capabilities...)
+	all := append([]metadata.Capability{
+		metadata.Metadata(),
+		{Name: view.BackupCapability, Newest: 1},
+		{Name: codec.BrowseCapability, Newest: 1},
+		{Name: view.PlanCapability, Newest: 1},
+	}, c.Capabilities...)
 	held := maps.Clone(c.Hold)
 	for i := range all {
 		k := &all[i]

@@ -42,12 +42,16 @@ func (k *KV) list(ctx context.Context, c *codec.Cover, o Options, emit func(*Ent
 	if err := codec.CheckBucket(c.Bucket); err != nil {
 		return Coverage{}, err
 	}
+	return k.cover(ctx, codec.AppendCover(nil, c), o, func(p ring.Partition, node ring.NodeID, it *wire.Item) error {
+		return entries(c.Op, &Entry{Partition: p, Node: node, Key: it.Key}, it, emit)
+	})
+}
+
+// cover runs a coverage query within o's timeout.
+func (k *KV) cover(ctx context.Context, body []byte, o Options, emit func(ring.Partition, ring.NodeID, *wire.Item) error) (Coverage, error) {
 	ctx, cancel := o.bound(ctx, defaultCoverTimeout)
 	defer cancel()
-	complete, missing, err := k.cluster.Cover(ctx, codec.Service, codec.AppendCover(nil, c), o.R,
-		func(p ring.Partition, node ring.NodeID, it *wire.Item) error {
-			return entries(c.Op, &Entry{Partition: p, Node: node, Key: it.Key}, it, emit)
-		})
+	complete, missing, err := k.cluster.Cover(ctx, codec.Service, body, o.R, emit)
 	if missing == nil {
 		missing = []ring.Partition{}
 	}

@@ -31,4 +31,6 @@ type Cluster interface {
 	Ring() *ring.Ring
 	// NodeName returns a node's name, or its id if the name is unknown.
 	NodeName(ring.NodeID) string
+	// Capability returns the version of a capability that all members support; 0 if one lacks it.
+	Capability(name string) int
 }

@@ -25,6 +25,8 @@ const fakeQ = 8
 // fakeCluster runs the vnode's own code on maps: one copy of each partition,
 // whatever n says, and refuses what a real cluster of n replicas refuses.
 type fakeCluster struct {
+	old bool // some members have no capabilities
+
 	n    int
 	ring *ring.Ring
 
@@ -57,6 +59,13 @@ func (f *fakeCluster) siblings(string) bool { return f.keeps }
 func (f *fakeCluster) Ring() *ring.Ring { return f.ring }
 
 func (f *fakeCluster) NodeName(n ring.NodeID) string { return "n1" }
+
+func (f *fakeCluster) Capability(string) int {
+	if f.old {
+		return 0
+	}
+	return 1
+}
 
 func (f *fakeCluster) now() time.Time {
 	f.mu.Lock()

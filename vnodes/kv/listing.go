@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ringcore/ringcore/admin/problem"
+	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -38,6 +39,7 @@ type listLine struct {
 type listEnd struct {
 	Complete bool             `json:"complete"`
 	Missing  []ring.Partition `json:"missing"`
+	Next     string           `json:"next,omitempty"`
 	Error    *problem.Problem `json:"error,omitempty"`
 }
 
@@ -50,6 +52,7 @@ type listing struct {
 	enc     *json.Encoder
 	values  bool
 	started bool
+	next    string // the cursor of the next page
 	names   map[ring.NodeID]string
 }
 
@@ -70,11 +73,40 @@ func (k *KV) httpList(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return wire.Errorf(wire.BadRequest, "list=%s is not known: ask for list=keys or list=values", what)
 	}
+	if q := r.URL.Query(); q.Has("prefix") || q.Has("limit") || q.Has("cursor") {
+		return l.page(r, o)
+	}
 	cover, err := list(r.Context(), r.PathValue("bucket"), o, l.item)
 	if err != nil && !l.started {
 		return err
 	}
 	l.end(cover, err)
+	return nil
+}
+
+// page writes one page of keys, in order.
+func (l *listing) page(r *http.Request, o Options) error {
+	if l.values {
+		return wire.Errorf(wire.BadRequest, "prefix, limit and cursor work only with list=keys")
+	}
+	limit, err := request.Limit(r, defaultPageKeys, maxPageKeys)
+	if err != nil {
+		return err
+	}
+	query := r.URL.Query()
+	from, err := base64.RawURLEncoding.DecodeString(query.Get("cursor"))
+	if err != nil {
+		return wire.Errorf(wire.BadRequest, `invalid cursor: pass "next" from the last line of the previous page`)
+	}
+	page, err := l.kv.Page(r.Context(), r.PathValue("bucket"), PageQuery{Prefix: []byte(query.Get("prefix")), From: from, Limit: limit}, o)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(page.Entries) && err == nil; i++ {
+		err = l.item(&page.Entries[i])
+	}
+	l.next = base64.RawURLEncoding.EncodeToString(page.Next)
+	l.end(page.Coverage, err)
 	return nil
 }
 
@@ -109,7 +141,7 @@ func (l *listing) item(e *Entry) error {
 
 func (l *listing) end(cover Coverage, err error) {
 	l.start()
-	last := listEnd{Complete: cover.Complete, Missing: cover.Missing}
+	last := listEnd{Complete: cover.Complete, Missing: cover.Missing, Next: l.next}
 	if last.Missing == nil {
 		last.Missing = []ring.Partition{}
 	}

@@ -121,8 +121,8 @@ func (v vnode) Expire(r vnodes.Record, now time.Time) vnodes.Record {
 }
 
 // MergeItems makes one coverage item of those of two replicas.
-func (v vnode) MergeItems(_ []byte, a, b vnodes.Item) (vnodes.Item, error) {
-	return codec.MergeListed(&a, &b)
+func (v vnode) MergeItems(req []byte, a, b vnodes.Item) (vnodes.Item, error) {
+	return codec.MergeItems(req, &a, &b)
 }
 
 // Resolve implements vnodes.Resolver: the newest result wins, versions are merged;
@@ -276,6 +276,12 @@ func (v vnode) result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error
 }
 
 func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error {
+	switch {
+	case codec.CoverPage.Is(req):
+		return v.coverPage(tx, req, emit)
+	case codec.CoverUsage.Is(req):
+		return v.coverUsage(tx, emit)
+	}
 	c, err := codec.ParseCover(req)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 type CoverOp uint8
 
 // The coverage queries. Items carry the key within the bucket; ListStored encodes their value,
-// and ListedValues decodes it.
+// and ListedValues decodes it. More are in browse.go.
 const (
 	CoverKeys   CoverOp = 1
 	CoverValues CoverOp = 2
