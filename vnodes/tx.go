@@ -1,6 +1,8 @@
 package vnodes
 
 import (
+	"time"
+
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -142,4 +144,29 @@ func (t *Tx) Capability(name string) int {
 		return h.Capability(name)
 	}
 	return 0
+}
+
+// Exact reports whether the call sees every acknowledged write: it runs on the partition's
+// leader, or on its only replica.
+func (t *Tx) Exact() bool {
+	h := t.call().Host
+	return h != nil && h.Exact()
+}
+
+// Now is the cluster's time. In the commands of a partition with a leader it never goes back
+// behind an earlier write, even if the next leader's clock is slow.
+func (t *Tx) Now() time.Time {
+	if h := t.call().Host; h != nil {
+		return h.Now()
+	}
+	return time.Now()
+}
+
+// Passed reports whether the time at has come. Use it for expiry: once a leader has replied on
+// the strength of a true result, the result is true on all later leaders too.
+func (t *Tx) Passed(at time.Time) bool {
+	if h := t.call().Host; h != nil {
+		return h.Passed(at)
+	}
+	return !time.Now().Before(at)
 }

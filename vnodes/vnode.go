@@ -101,6 +101,15 @@ type BlindCommander interface {
 	Blind(cmd []byte) bool
 }
 
+// Exacter chooses for each bucket whether its requests are exact: run in order by the partition's
+// leader and committed by a majority of the replicas. Without it, a vnode is exact unless it is a
+// [Merger] or a [BlindCommander].
+type Exacter interface {
+	// Exact may be called from any goroutine and must not block. It must give the same result on all
+	// nodes, and for as long as the bucket has records.
+	Exact(bucket string) bool
+}
+
 // PromptCommander identifies commands that compute little and block on nothing but their Tx. They
 // may run directly on the goroutine that reads the connection, which saves a goroutine switch but
 // delays that connection's next request. The service's Merge and Superseded must be as quick. A

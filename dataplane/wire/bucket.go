@@ -53,8 +53,9 @@ type BucketProps struct {
 	W        Quorum `json:"w"`
 	PR       Quorum `json:"pr"`
 	PW       Quorum `json:"pw"`
-	Sloppy   Switch `json:"sloppy"`   // fallbacks count
-	Siblings bool   `json:"siblings"` // for services that can: concurrent values are kept, instead of the newest only
+	Sloppy   Switch `json:"sloppy"`         // fallbacks count
+	Siblings bool   `json:"siblings"`       // for services that can: concurrent values are kept, instead of the newest only
+	Exact    Switch `json:"exact,omitzero"` // requests are linearizable; by default as the cluster was created
 }
 
 // BucketChange is what is to change of a bucket's properties; nil leaves one as it is.
@@ -65,6 +66,7 @@ type BucketChange struct {
 	PW       *Quorum `json:"pw,omitempty"`
 	Sloppy   *Switch `json:"sloppy,omitempty"`
 	Siblings *bool   `json:"siblings,omitempty"`
+	Exact    *Switch `json:"exact,omitempty"`
 }
 
 // With returns p with c applied.
@@ -75,6 +77,7 @@ func (p BucketProps) With(c *BucketChange) BucketProps {
 	set(&p.PW, c.PW)
 	set(&p.Sloppy, c.Sloppy)
 	set(&p.Siblings, c.Siblings)
+	set(&p.Exact, c.Exact)
 	return p
 }
 

@@ -41,7 +41,10 @@ const (
 	Unauthenticated Code = 29 // the caller has no valid token or client certificate
 	Forbidden       Code = 30 // the caller's role does not allow the operation
 
-	codesEnd Code = 31
+	Busy         Code = 31 // the vnode cannot serve the request yet and wrote nothing; routers retry until the deadline
+	PositionGone Code = 32 // the change feed no longer reaches back to the position
+
+	codesEnd Code = 33
 )
 
 var codeTable = [codesEnd]struct {
@@ -80,6 +83,8 @@ var codeTable = [codesEnd]struct {
 
 	Unauthenticated: {"unauthenticated", 401},
 	Forbidden:       {"forbidden", 403},
+	Busy:            {"busy", 503},
+	PositionGone:    {"position_gone", 410},
 }
 
 // String is the code's stable name, as in HTTP problem documents.

@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/binary"
 	"errors"
+	"math"
+	"time"
 )
 
 // Op is what a request asks for. Append only.
@@ -19,6 +21,7 @@ const (
 
 	// Peer connections.
 	OpEffect      Op = 16 // merge an effect into a replica: body effect; FlagFallback: into the hint store
+	OpConsensus   Op = 50 // a request of one replica to another: see vnodes/consensus
 	OpRead        Op = 17 // run a query on this replica only: body Call
 	OpWatch       Op = 18 // as OpRing, but waits up to the timeout for something newer
 	OpPropose     Op = 19 // hand a metadata command to the leader: body JSON
@@ -41,6 +44,7 @@ const (
 	OpHolds   Op = 34 // record a hint lease: body JSON
 	OpFold    Op = 42 // as OpCover, but the vnode's records as they are, whatever its service; see vnodes
 	OpCompare Op = 40 // compare a partition's records of one service with another replica's; see vnodes
+	OpBarrier Op = 51 // ask a partition's leader for a committed position in its log, and perhaps records; see vnodes
 	OpKeeps   Op = 41 // list partitions with undelivered writes here, before raising GC watermarks: JSON
 
 	// Connections of non-members.
@@ -79,7 +83,7 @@ type Introduction struct {
 
 // Call is the body of OpCommand, OpQuery and OpRead.
 //
-//	uvarint len, bucket | uvarint len, key | u8 w or r | u8 pw or pr | u8 flags | u64 id | u8 len, for | rest: body
+//	uvarint len, bucket | uvarint len, key | u8 w or r | u8 pw or pr | u8 flags | u64 id | u8 len, for | [u32 age in ms] | rest: body
 type Call struct {
 	Bucket  string
 	Key     []byte
@@ -89,6 +93,10 @@ type Call struct {
 	ID      uint64 // of a command: its write id, the same in every retry; 0 lets the coordinator draw one
 	For     string // with FlagFallback: the node that is stood in for
 	Body    []byte // the service's own
+	// Age marks the retry of an exact command that may have run: it is the time since the command was first
+	// sent under ID. The leader repeats the first reply instead of running the command again. Routers and
+	// clients set it.
+	Age time.Duration
 }
 
 // CallFlags modify a Call.
@@ -99,6 +107,7 @@ const (
 	CallBlind  CallFlags = 1 << 0 // the caller knows that the command does not read what it replaces; checked by the service
 	CallSloppy CallFlags = 1 << 1 // fallbacks count
 	CallStrict CallFlags = 1 << 2 // only slots count
+	callAged   CallFlags = 1 << 6 // on the wire only: an age follows
 
 	// CallRestore marks backup records for the request's partition. Only nodes may send it.
 	CallRestore CallFlags = 1 << 7
@@ -109,17 +118,24 @@ var ErrBody = errors.New("malformed message body")
 
 // Size is at least the length of c's encoding.
 func (c *Call) Size() int {
-	return 2*binary.MaxVarintLen64 + len(c.Bucket) + len(c.Key) + 12 + len(c.For) + len(c.Body)
+	return 2*binary.MaxVarintLen64 + len(c.Bucket) + len(c.Key) + 16 + len(c.For) + len(c.Body)
 }
 
 // AppendCall appends the encoding of c to dst.
 func AppendCall(dst []byte, c *Call) []byte {
 	dst = AppendString(dst, c.Bucket)
 	dst = AppendBytes(dst, c.Key)
-	dst = append(dst, byte(c.Quorum), byte(c.Primary), byte(c.Flags))
+	flags := c.Flags &^ callAged
+	if c.Age > 0 {
+		flags |= callAged
+	}
+	dst = append(dst, byte(c.Quorum), byte(c.Primary), byte(flags))
 	dst = binary.BigEndian.AppendUint64(dst, c.ID)
 	dst = append(dst, byte(len(c.For)))
 	dst = append(dst, c.For...)
+	if c.Age > 0 {
+		dst = binary.BigEndian.AppendUint32(dst, uint32(min(max(c.Age.Milliseconds(), 1), math.MaxUint32)))
+	}
 	return append(dst, c.Body...)
 }
 
@@ -139,6 +155,13 @@ func ParseCall(b []byte) (Call, error) {
 		return Call{}, ErrBody
 	}
 	c.For, c.Body = string(b[:n]), b[n:]
+	if c.Flags&callAged != 0 {
+		if len(c.Body) < 4 || binary.BigEndian.Uint32(c.Body) == 0 {
+			return Call{}, ErrBody
+		}
+		c.Flags &^= callAged
+		c.Age, c.Body = time.Duration(binary.BigEndian.Uint32(c.Body))*time.Millisecond, c.Body[4:]
+	}
 	return c, nil
 }
 

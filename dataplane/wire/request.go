@@ -21,7 +21,8 @@ type Request struct {
 	Deadline  time.Time
 	Caller    Caller // OpCommand: may be nil
 	Above     uint64 // OpCommand: what it writes is stamped above this time, which another replica holds
-	Hasty     bool   // OpCommand: fail instead of waiting for this replica's hints, since another replica can run it
+	Hasty     bool   // fail instead of waiting for hints or an election, since another replica can serve it
+	Exact     bool   // OpCommand, OpRead: planned for the partition's leader
 
 	// Ahead is set by the vnode before it calls Spread, if the effect's stamps are ahead of its
 	// clock because they follow a newer one: a record's, or one from before a restart.
@@ -85,6 +86,8 @@ type ServiceInfo struct {
 	N        int  // replicas wanted, at least 1; a partition may have fewer slots
 	Resolves bool // it can merge the replies of several replicas: R > 1 makes sense
 	Blind    func(body []byte) bool
+	// Exact reports whether requests to a bucket go to the partition's leader. It is nil if none do.
+	Exact func(bucket string) bool
 	// MergeItems makes one item of two versions that replicas have emitted under one key
 	// in answer to the coverage query body; nil if the newest stamp wins. The result may
 	// share the memory of both.

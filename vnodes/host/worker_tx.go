@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/fnv"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -108,6 +109,14 @@ func (t *txn) Settled() uint64 {
 	_, reap := t.v.env.cfg.GCWatermarks.Watermark(t.v.id.partition)
 	return reap
 }
+
+func (t *txn) Exact() bool {
+	return t.v.id.fallback == "" && t.v.svc.replicas(t.v.env.rings.Ring()) == 1
+}
+
+func (t *txn) Now() time.Time { return t.v.env.now() }
+
+func (t *txn) Passed(at time.Time) bool { return !t.Now().Before(at) }
 
 func (t *txn) Actor() (uint64, error) {
 	id := t.v.store.ID()

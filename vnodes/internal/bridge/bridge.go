@@ -7,6 +7,7 @@ package bridge
 
 import (
 	"errors"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -37,6 +38,9 @@ type Host[R any] interface {
 	Ascend(from []byte, fn func(key []byte, r R) bool) error
 	Capability(name string) int
 	Settled() uint64
+	Exact() bool
+	Now() time.Time
+	Passed(t time.Time) bool
 
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)
