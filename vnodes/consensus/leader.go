@@ -1,0 +1,255 @@
+package consensus
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+const (
+	requestBytes = 256 << 10 // of entries in one request, unless the first is longer
+	windowBytes  = 2 << 20   // of entries under way to one member
+)
+
+// leadership is the state of a leader in one term and gen.
+type leadership struct {
+	members   []progress
+	first     uint64        // index of its first entry
+	wanted    time.Duration // a confirmation of this time or later is wanted
+	confirmed time.Duration // a majority has answered requests that were sent then or later
+	successor int           // the member being handed over to, or None
+}
+
+// progress is what a leader knows of one member. While probing it sends one request at a time, to
+// find where the logs match. Afterwards it streams.
+type progress struct {
+	match, next uint64 // the member has stored up to match; next is the first index not sent
+	commit      uint64 // as the member has reported it
+	probing     bool
+	paused      bool // until Retry
+	restoring   bool // it needs a snapshot
+	heartbeat   bool // an empty request is under way
+	inFlight    int  // bytes
+	round       uint32
+	sent, heard time.Duration // when the last request, and the last answered one, were sent
+	fitness     Fitness
+}
+
+func (r *Replica) becomeLeader() {
+	r.poll, r.leader, r.behind, r.hard.Memory = poll{}, r.self, false, Intact
+	last := r.Last()
+	r.lead = &leadership{members: make([]progress, len(r.config.Members)), first: last.Index + 1, wanted: never, successor: None}
+	for i := range r.lead.members {
+		r.lead.members[i] = progress{next: last.Index + 1, probing: true, round: r.nextRound(), sent: never, heard: never}
+	}
+	r.lead.members[r.me].heard = -never
+	r.advanceConfirmed()
+	r.log.append(Entry{Term: r.hard.Term, Time: last.Time})
+}
+
+// Leads reports whether this replica has won the current term and has not stepped down.
+func (r *Replica) Leads() bool { return r.lead != nil }
+
+// Ready reports whether this replica leads and has committed an entry in this term and gen. Only
+// then does Commit cover all that earlier leaders have committed.
+func (r *Replica) Ready() bool { return r.lead != nil && r.commit >= r.lead.first }
+
+// Propose appends an entry and returns its index. The replica must lead. The entry is committed if
+// Commit reaches the index while the replica leads this term.
+func (r *Replica) Propose(time uint64, data []byte) uint64 {
+	r.log.append(Entry{Term: r.hard.Term, Time: time, Data: data})
+	return r.log.last()
+}
+
+// Confirmed is the latest time at which this leader was surely the only one. No other is elected
+// within SafeLease after it, unless this one steps down.
+func (r *Replica) Confirmed() time.Duration { return r.lead.confirmed }
+
+// Confirm makes this leader contact the members, so that Confirmed reaches t.
+func (r *Replica) Confirm(t time.Duration) { r.lead.wanted = max(r.lead.wanted, t) }
+
+// Copies returns how many voters have stored this leader's entry at index, and how many others may
+// do so soon.
+func (r *Replica) Copies(index uint64) (stored, expected int) {
+	for i := range r.config.Voters() {
+		switch p := &r.lead.members[i]; {
+		case p.match >= index:
+			stored++
+		case !p.paused || p.restoring:
+			expected++
+		}
+	}
+	return stored, expected
+}
+
+// Follower describes member i to the host of a leader.
+type Follower struct {
+	Lag       uint64        // entries that it lacks or does not know to be committed
+	Heard     time.Duration // when the last request that it has answered was sent
+	Restoring bool          // it needs a snapshot
+	Failing   bool          // the last request has failed
+}
+
+// Follower describes another member. The replica must lead.
+func (r *Replica) Follower(i int) Follower {
+	p := &r.lead.members[i]
+	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Restoring: p.restoring, Failing: p.paused && !p.restoring}
+}
+
+// Retry makes this leader contact member i if a request to it has failed or it does not know the
+// commit index, unless a request was sent to it after quiet.
+func (r *Replica) Retry(i int, quiet time.Duration) {
+	if p := &r.lead.members[i]; p.sent <= quiet && (p.paused || p.inFlight == 0 && p.commit < r.commit) {
+		p.paused, p.sent = false, never
+	}
+}
+
+// replicate appends the requests that the members are due.
+func (r *Replica) replicate(out []Envelope, now time.Duration) []Envelope {
+	for to := range r.lead.members {
+		for p := &r.lead.members[to]; to != r.me && !p.paused && !(p.probing && p.inFlight > 0); {
+			p.next = max(p.next, r.log.base.Index+1)
+			prev, entries := p.next-1, []Entry(nil)
+			if p.inFlight < windowBytes && !p.restoring {
+				entries = limit(r.log.after(prev))
+			}
+			if len(entries) == 0 && !p.probing {
+				if p.heartbeat || p.sent != never && p.sent >= r.lead.wanted {
+					break
+				}
+				prev, p.heartbeat = max(p.match, r.log.base.Index), true // it may overtake other requests
+			}
+			out = append(out, Envelope{Request: r.appendRequest(prev, entries), To: to, sent: now, round: p.round})
+			p.next += uint64(len(entries))
+			p.inFlight += 1 + Size(entries)
+			p.sent = now
+		}
+	}
+	return out
+}
+
+// limit returns as many of the entries as belong in one request.
+func limit(entries []Entry) []Entry {
+	size := 0
+	for i := range entries {
+		if size += Size(entries[i : i+1]); size > requestBytes && i > 0 {
+			return entries[:i]
+		}
+	}
+	return entries
+}
+
+func (r *Replica) appendRequest(prev uint64, entries []Entry) Request {
+	q := r.request(Append)
+	q.Index, q.LogTerm, q.Commit, q.Shared, q.Entries = prev, r.log.mark(prev).Term, r.commit, r.sharedIndex(), entries
+	if r.Ready() {
+		q.Flags |= Ready
+	}
+	if prev == r.log.base.Index {
+		q.Flags |= Oldest
+	}
+	return q
+}
+
+// sharedIndex is the index up to which no member will be sent entries.
+func (r *Replica) sharedIndex() uint64 {
+	shared := r.commit
+	for i := range r.lead.members {
+		shared = min(shared, r.lead.members[i].match)
+	}
+	return max(shared, r.log.base.Index)
+}
+
+// progressOf returns the progress that the outcome of e concerns, nil if e is outdated.
+func (r *Replica) progressOf(e *Envelope) *progress {
+	if r.lead == nil || r.lead.members[e.To].round != e.round {
+		return nil
+	}
+	return &r.lead.members[e.To]
+}
+
+func (r *Replica) appended(e *Envelope, a *Response) {
+	p := r.progressOf(e)
+	if p == nil {
+		return
+	}
+	p.heard, p.fitness, p.commit = max(p.heard, e.sent), a.Fitness, a.Commit
+	r.advanceConfirmed()
+	if !a.OK {
+		r.probe(p, min(max(p.match, a.Commit), r.log.last()))
+		p.restoring = e.Flags&Oldest != 0
+		p.paused = p.restoring
+		return
+	}
+	p.inFlight -= 1 + Size(e.Entries)
+	p.heartbeat = p.heartbeat && len(e.Entries) > 0
+	p.probing, p.restoring = false, false
+	p.match = max(p.match, e.Index+uint64(len(e.Entries)))
+	p.next = max(p.next, min(a.Commit, r.log.last())+1) // skips what a snapshot has brought
+	r.advanceCommit()
+}
+
+func (r *Replica) appendFailed(e *Envelope) {
+	if p := r.progressOf(e); p != nil {
+		r.probe(p, max(p.match, e.Index))
+		p.paused, p.restoring = true, false
+	}
+}
+
+// probe forgets the requests under way to a member, and continues after index.
+func (r *Replica) probe(p *progress, index uint64) {
+	p.next, p.probing, p.heartbeat, p.inFlight, p.round = index+1, true, false, 0, r.nextRound()
+}
+
+func (r *Replica) advanceCommit() {
+	// Entries of earlier terms are committed only by way of a later one: Raft, §3.6.2.
+	if index := reachedByMajority(r, func(p *progress) uint64 { return p.match }); index >= r.lead.first {
+		r.commit, r.hard.Settled = max(r.commit, index), r.config.Gen
+	}
+}
+
+func (r *Replica) advanceConfirmed() {
+	r.lead.confirmed = reachedByMajority(r, func(p *progress) time.Duration { return p.heard })
+}
+
+// reachedByMajority is the highest value that a majority of the voters has reached.
+func reachedByMajority[T cmp.Ordered](r *Replica, value func(*progress) T) T {
+	var space [ring.MaxReplicas]T
+	values := space[:r.config.Voters()]
+	for i := range values {
+		values[i] = value(&r.lead.members[i])
+	}
+	slices.Sort(values)
+	return values[len(values)-ring.Majority(len(values))]
+}
+
+// Successor returns the voter that should lead instead of this leader, or None: the first of the
+// fittest among those that keep up and were heard from since.
+func (r *Replica) Successor(since time.Duration) int {
+	best, fitness := None, Unfit
+	for i := range r.config.Voters() {
+		switch p := &r.lead.members[i]; {
+		case i == r.me && r.Fitness > fitness:
+			best, fitness = None, r.Fitness
+		case i != r.me && p.fitness > fitness && !p.probing && p.heard >= since && p.match >= r.applied:
+			best, fitness = i, p.fitness
+		}
+	}
+	return best
+}
+
+// HandOver makes this leader step down in favour of member to, once all entries are committed and
+// that member has them. The host should stop proposing. None cancels it.
+func (r *Replica) HandOver(to int) { r.lead.successor = to }
+
+// HandingOver reports whether this replica leads and is about to hand over.
+func (r *Replica) HandingOver() bool { return r.lead != nil && r.lead.successor != None }
+
+func (r *Replica) finishHandOver() {
+	if to := r.lead.successor; to != None && r.commit == r.log.last() && r.lead.members[to].match == r.commit {
+		r.StepDown()
+		r.outbox = append(r.outbox, Envelope{Request: r.request(TakeOver), To: to})
+	}
+}

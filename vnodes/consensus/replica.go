@@ -1,0 +1,238 @@
+package consensus
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// never is earlier than any time.
+const never = time.Duration(math.MinInt64 / 2)
+
+// Replica is one member of a group. It is not safe for concurrent use. Times are readings of one
+// monotonic clock.
+type Replica struct {
+	// Fitness is set by the host, and reported to the leader.
+	Fitness Fitness
+
+	self   ring.NodeID
+	config Config
+	me     int // index in config; None while the replica takes no part
+
+	hard    HardState
+	log     log
+	commit  uint64
+	applied uint64
+	shared  uint64 // as the leader has said
+
+	written HardState // as of the last Save
+	unsaved uint64    // the first index that is in no Save
+
+	leader      ring.NodeID // of the current term; empty if unknown
+	leaseHolder ring.NodeID // only this node gets a vote before leaseEnd
+	leaseEnd    time.Duration
+	behind      bool // see NeedsSnapshot
+
+	poll   poll
+	lead   *leadership // nil unless this replica leads
+	round  uint32      // the last one given to an envelope
+	outbox []Envelope
+}
+
+// New returns the replica of node self with the stored state s. It takes no part before
+// [Replica.Configure]. The state's previous user, who may have granted a lease, had stopped by the
+// time stopped.
+func New(self ring.NodeID, s State, stopped time.Duration) *Replica {
+	r := &Replica{
+		self: self, me: None, hard: s.HardState, written: s.HardState, leaseEnd: never,
+		log:    log{base: s.Applied, entries: slices.Clip(s.Entries), size: Size(s.Entries)},
+		commit: s.Applied.Index, applied: s.Applied.Index,
+	}
+	r.unsaved = r.log.last() + 1
+	if s.Term > 0 && s.Vote != self {
+		r.leaseHolder, r.leaseEnd = s.Vote, stopped+LeaseTime
+	}
+	return r
+}
+
+// Configure sets the members. With the zero Config, or any that lacks this node, the replica stops
+// taking part. A leader stays the leader, but is not ready until it has committed in the new gen.
+func (r *Replica) Configure(c Config) {
+	me := c.Index(r.self)
+	if c.Gen < r.hard.Gen {
+		me = None
+	}
+	if c.Gen == r.config.Gen && me == r.me {
+		return
+	}
+	r.config, r.me, r.poll, r.outbox = c, me, poll{}, nil
+	if me != None {
+		r.hard.Gen = c.Gen
+	}
+	switch {
+	case r.lead == nil:
+	case r.votes() && c.Forced <= r.hard.Settled:
+		r.becomeLeader()
+	default:
+		r.StepDown()
+	}
+}
+
+// Config is the configuration in force.
+func (r *Replica) Config() *Config { return &r.config }
+
+// Self is this replica's index among the members; None while it takes no part.
+func (r *Replica) Self() int { return r.me }
+
+// Hard is the current hard state, which may not be saved yet.
+func (r *Replica) Hard() HardState { return r.hard }
+
+// Leader is the index of the member that leads the current term, or None if that is unknown.
+func (r *Replica) Leader() int { return r.config.Index(r.leader) }
+
+// Last identifies the newest entry.
+func (r *Replica) Last() Mark { return r.log.mark(r.log.last()) }
+
+// Commit identifies the newest entry that is known to be committed.
+func (r *Replica) Commit() Mark { return r.log.mark(r.commit) }
+
+// Applied identifies the newest entry that the records hold durably.
+func (r *Replica) Applied() Mark { return r.log.mark(r.applied) }
+
+// SetApplied reports that the records durably hold the entries up to index.
+func (r *Replica) SetApplied(index uint64) { r.applied = max(r.applied, min(index, r.commit)) }
+
+// After returns the entries after index, which is from Applied to Last. They never change.
+func (r *Replica) After(index uint64) []Entry { return r.log.after(index) }
+
+// State is what another node needs to replace this replica, which must take no part any more.
+func (r *Replica) State() State {
+	return State{HardState: r.hard, Applied: r.Applied(), Entries: r.log.after(r.applied)}
+}
+
+// Dirty reports whether something must be saved before the replica can make progress.
+func (r *Replica) Dirty() bool { return r.hard != r.written || r.unsaved <= r.log.last() }
+
+// Unsaved returns what has changed since the last Save. The host calls Saved when that is durable,
+// or NotSaved, before the next Unsaved, if it cannot be written.
+func (r *Replica) Unsaved() Save {
+	from := max(r.unsaved, r.applied+1)
+	r.written, r.unsaved = r.hard, r.log.last()+1
+	return Save{HardState: r.hard, Applied: r.Applied(), From: from, Entries: r.log.after(from - 1)}
+}
+
+// NotSaved makes the next Save include all that a restart needs.
+func (r *Replica) NotSaved() { r.written, r.unsaved = HardState{}, r.applied+1 }
+
+// Saved reports that a Save is durable.
+func (r *Replica) Saved(s Receipt) {
+	switch {
+	case s.term != r.hard.Term || s.gen != r.config.Gen:
+	case r.lead != nil:
+		own := &r.lead.members[r.me]
+		own.match = max(own.match, s.last)
+		r.advanceCommit()
+	case r.poll.kind == Vote && !r.poll.asked:
+		r.ask()
+	}
+}
+
+// Outbox appends the requests that are due to out.
+func (r *Replica) Outbox(out []Envelope, now time.Duration) []Envelope {
+	if r.lead != nil {
+		r.finishHandOver()
+	}
+	out, r.outbox = append(out, r.outbox...), nil
+	if r.lead != nil {
+		out = r.replicate(out, now)
+	}
+	return out
+}
+
+// Handle answers another member's request. It returns false if the request is of another gen or
+// this replica cannot take part, which the sender must treat as a failure.
+func (r *Replica) Handle(q *Request, now time.Duration) (Response, bool) {
+	if r.me == None || q.Gen != r.config.Gen || q.From >= len(r.config.Members) || q.From == r.me ||
+		r.hard.Memory == Lost && q.Kind != AskTerm {
+		return Response{}, false
+	}
+	a := Response{Leader: None}
+	switch q.Kind {
+	case Append:
+		a.OK = r.handleAppend(q, now)
+	case PreVote, Vote:
+		a.OK, a.Leader = r.handleVote(q, now)
+	case TakeOver:
+		a.OK = r.handleTakeOver(q)
+	case AskTerm:
+		a.OK = true
+		if !r.votes() {
+			r.forgetLog() // the voters may start the log anew, without asking learners
+		}
+	}
+	a.Term, a.Commit, a.Memory, a.Fitness = r.hard.Term, r.commit, r.hard.Memory, r.Fitness
+	return a, true
+}
+
+// Receive takes the response to e.
+func (r *Replica) Receive(e *Envelope, a *Response) {
+	switch {
+	case r.me == None || e.Gen != r.config.Gen:
+	case a.Term > r.hard.Term && e.Kind != AskTerm:
+		r.enterTerm(a.Term)
+	case e.Kind == Append:
+		r.appended(e, a)
+	default:
+		r.polled(e, a)
+	}
+}
+
+// Failed reports that e got no response.
+func (r *Replica) Failed(e *Envelope) {
+	switch {
+	case r.me == None || e.Gen != r.config.Gen:
+	case e.Kind == Append:
+		r.appendFailed(e)
+	default:
+		r.polled(e, &Response{})
+	}
+}
+
+// StepDown ends this replica's leadership or candidacy.
+func (r *Replica) StepDown() {
+	if r.lead != nil {
+		r.leader = ""
+	}
+	r.lead, r.poll = nil, poll{}
+}
+
+func (r *Replica) enterTerm(term uint64) {
+	r.StepDown()
+	r.hard.Term, r.hard.Vote, r.leader = term, "", ""
+}
+
+func (r *Replica) votes() bool { return r.me != None && r.me < r.config.Voters() }
+
+func (r *Replica) majority() int { return ring.Majority(r.config.Voters()) }
+
+func (r *Replica) request(kind Kind) Request {
+	return Request{Kind: kind, From: r.me, Gen: r.config.Gen, Term: r.hard.Term}
+}
+
+func (r *Replica) nextRound() uint32 {
+	r.round++
+	return r.round
+}
+
+// Compact drops applied entries that no member needs. It also drops those that a member may need, if
+// their time is before oldest or the log is larger than limit bytes.
+func (r *Replica) Compact(limit int, oldest uint64) {
+	if r.lead != nil {
+		r.shared = r.sharedIndex()
+	}
+	for l := &r.log; l.base.Index < r.applied && (l.base.Index < r.shared || l.size > limit || l.entries[0].Time < oldest); {
+		l.dropFirst()
+	}
+}
