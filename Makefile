@@ -18,6 +18,10 @@ build: ## build bin/ringcore
 # The slowest packages start first. Lint runs go vet.
 packages = -vet=off ./cmd/ringcore ./vnodes/host ./internal/node ./vnodes/storage ./...
 
+# Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
+TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
+test race: export RINGCORE_TEST_TMPFS = $(TMPFS)
+
 test: ## run all tests; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 15m $(packages)
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -96,6 +97,9 @@ func TestNoStallWhileAQuorumLives(t *testing.T) {
 		"two of five, heard by nobody": {[]string{"a", "b", "c", "d", "e"}, []ring.NodeID{"a", "e"}, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "a replica and another hang" {
+				testenv.SlowUnderRace(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				c := newCableCluster(t, len(x.list), abc(x.list...), ids...)
 				time.Sleep(time.Second) // all are connected

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -131,6 +132,7 @@ func (c *cluster) ringSpread(f func()) (all []time.Duration) {
 // everywhere within a second, be it of the ring, let nodes join and leave in 15 s, and cost each node the same
 // whatever their number: nothing grows with its square.
 func TestManyNodes(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	const idleFor, changes, changeBound = time.Second, 9, 15 * time.Second
 	idle, change := make(map[int]perNode), make(map[int]perNode)
 	sizes := []int{7, 14} // 50 take too long for every run
@@ -141,6 +143,7 @@ func TestManyNodes(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			c := newCluster(t)
 			c.sent, c.patience = new(counts), 4*patience // many nodes on few cores
+			c.dir = testenv.TempDir(t)                   // and one disk, whose syncs would queue up
 			first := c.birth("n1", 64)
 			c.leader()
 			var names []string

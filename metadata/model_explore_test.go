@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // exploration is every state that can be reached from the first one, up to what canonical
@@ -139,6 +141,7 @@ func modelBounds() []bounds {
 // sides, broken streams, lost answers and aborts can come: the promises of docs/design.md
 // hold in every state, and from every state there is a way to the end.
 func TestTransferModel(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for _, b := range modelBounds() {
 		begun := time.Now()
 		e := explore(b, faithful)
@@ -158,6 +161,7 @@ func TestTransferModel(t *testing.T) {
 
 // The model can fail: each wrong protocol breaks a promise.
 func TestTransferModelFindsMutants(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for x := faithful + 1; x < mutants; x++ {
 		t.Run(x.String(), func(t *testing.T) {
 			e := explore(bounds{sessions: 1, crashes: 1, aborts: 1}, x)

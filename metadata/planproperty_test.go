@@ -7,12 +7,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // TestPlanProperties: nothing that is staged takes place before the commit, all of it does
 // with the commit, and only with the hash of just that plan.
 func TestPlanProperties(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		birth := birthCommand(Birth(testMember("n0"), 8, rapid.IntRange(1, 3).Draw(t, "n")))
 		s := checkedStep(t, nil, &birth)

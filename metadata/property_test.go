@@ -10,12 +10,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // TestStepProperties runs random commands, sensible and not, and checks after each
 // what must hold of every step.
 func TestStepProperties(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		birth := birthCommand(Birth(testMember("n0"), 8, rapid.IntRange(1, 3).Draw(t, "n")))
 		s := checkedStep(t, nil, &birth)

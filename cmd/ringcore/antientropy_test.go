@@ -126,6 +126,7 @@ func mustBeEqual(t *testing.T, p *process, records int) {
 // an older copy, comes back whole by itself.
 func TestWipedReplicaComesBack(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	const partitions = 16
 	n := comparedRecords(t)
 	n1 := startProcess(t, "n1", "--partitions", strconv.Itoa(partitions), "--compare-every", "2s")

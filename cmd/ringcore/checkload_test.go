@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // checkLoad is a `ringcore bench --check` that runs beside a test.
@@ -139,6 +141,7 @@ func threeNodes(t *testing.T) []*process {
 // A node whose files are swapped for older ones has lost what was acknowledged
 // meanwhile, and the check says so: it can fail.
 func TestCheckFindsOldFiles(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	p := startProcess(t, "n1", "--replicas", "1", "--log-level", "warn")
 	dir := p.args[3] // of --data-dir
 	l := startCheck(t, []*process{p}, nil)

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // Under a rate limit, each kind of change reports its true size, and a speed and a time
 // left that fit the limit; commit --wait, transfers and cluster status print that figure.
 func TestProgressOfAChange(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const values, valueSize, rate = 128, 128 << 10, 256 << 10
 	for kind, c := range map[string]struct {

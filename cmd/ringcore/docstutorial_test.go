@@ -85,7 +85,7 @@ func (m *docModule) add(listing string) {
 func (m *docModule) run(args ...string) string {
 	m.t.Helper()
 	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "GOWORK=off", "GOFLAGS=-mod=mod")
+	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "GOWORK=off", "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod -ldflags=-s")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		m.t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -165,6 +165,7 @@ func (s *session) answer() string {
 // TestTutorial builds the listings of docs/tutorial.md and runs its console blocks.
 func TestTutorial(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "tutorial.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -189,6 +190,7 @@ func TestTutorial(t *testing.T) {
 // it is started again. Only its address is another.
 func TestReadmeProgram(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if err != nil {
 		t.Fatal(err)

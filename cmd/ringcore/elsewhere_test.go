@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // Nodes that are all killed and started on other ports, one after the other and without a word
 // of where the others are, are the same cluster again; also on ports that were each other's.
 func TestAllNodesMoveWithoutJoin(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	n1 := startProcess(t, "n1")
 	nodes := []*process{n1, startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)}
 	settle(t, nodes...)

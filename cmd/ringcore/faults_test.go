@@ -45,7 +45,7 @@ func putFaultKeys(t *testing.T, p *process) {
 	wg.Wait()
 }
 
-// faultReaders read all keys at all nodes without pause.
+// faultReaders read all keys at all nodes, at a rate that leaves CPU for other tests.
 type faultReaders struct {
 	stop           atomic.Bool
 	running        sync.WaitGroup
@@ -62,7 +62,7 @@ func startFaultReaders(nodes []*process) *faultReaders {
 		addr := p.http
 		for range 2 {
 			r.running.Go(func() {
-				for !r.stop.Load() {
+				for tick := time.Tick(5 * time.Millisecond); !r.stop.Load(); <-tick {
 					r.read(addr, rand.IntN(faultKeys))
 				}
 			})
@@ -98,6 +98,9 @@ func (r *faultReaders) read(addr string, k int) {
 // end stops the readers and reports.
 func (r *faultReaders) end(t *testing.T) {
 	t.Helper()
+	for end, tick := time.Now().Add(time.Minute), time.Tick(5*time.Millisecond); r.right.Load() < faultKeys && time.Now().Before(end); {
+		<-tick
+	}
 	r.stop.Store(true)
 	r.running.Wait()
 	t.Logf("%d reads right, %d refused, the last of those: %s", r.right.Load(), r.refused.Load(), r.last)
@@ -233,6 +236,7 @@ func pagesOf(t *testing.T, files []string) (pages int) {
 // there, and the node's own copy is whole again within a minute.
 func TestFlippedBits(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	n1 := startProcess(t, "n1", "--replicas", "3", "--partitions", "16")
 	nodes := []*process{n1, startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)}
 	settle(t, nodes...)
@@ -328,7 +332,8 @@ func flippedWhileUp(t *testing.T, victim *process) (flips int) {
 			flips++
 		}
 	}
-	victim.heals(t, passes+2) // the one under way may have been past them already
+	victim.heals(t, passes+1)
+	victim.heals(t, passes+2) // the first pass may have been past the flipped bits already
 	return flips
 }
 

@@ -5,11 +5,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // TestForceOutOfAnUnseenNode: a script that says nothing of whether n2 is stopped asks the one node that does not
 // reach it. The third does, so n2 stays; and goes when it is dead.
 func TestForceOutOfAnUnseenNode(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	c := newCluster(t, 3, true, false)
 	n1, n2 := c.nodes[0], c.nodes[1]
 	c.lan.set(lanNode(0), lanNode(1), cut)

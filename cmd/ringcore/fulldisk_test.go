@@ -115,6 +115,7 @@ func TestFullDisk(t *testing.T) {
 
 // A full disk is relieved by another node, which joins and takes partitions.
 func TestFullDiskIsRelieved(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	disk := smallDisk(t, 48)
 	n1 := startProcess(t, "n1", "--partitions", "8", "--replicas", "1", "--data-dir", filepath.Join(disk, "n1"))
 	n1.ok("kv", "put", "small", "good")

@@ -215,6 +215,7 @@ func TestHintedHandoff(t *testing.T) {
 // A node that is only stopped for a while has not been told that others stood in for
 // it: with one replica it must not answer what it had.
 func TestStoppedOwnerAnswersNothingOld(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	nodes := tutorialCluster(t, "1")
 	stay, hung := nodes[:2], nodes[2]
 	writeOld(t, nodes...)
@@ -252,6 +253,8 @@ func TestStoppedOwnerAnswersNothingOld(t *testing.T) {
 // one comes back: the hints still reach it. When the holder stays away, its
 // owner says so, unless it is told to do without.
 func TestHolderRestarts(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	t.Parallel()
 	n1 := startProcess(t, "n1", "--replicas", "1")
 	n2 := startProcess(t, "n2", "--join", n1.addr)
 	settle(t, n1, n2)

@@ -75,6 +75,7 @@ func TestInterrupt(t *testing.T) {
 // TestBrokenConnection: a read goes to the next endpoint; a write, which may have
 // happened, does not.
 func TestBrokenConnection(t *testing.T) {
+	t.Parallel()
 	writes := 0
 	good := handle(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == "PUT" {

@@ -15,6 +15,7 @@ import (
 // other replicas, and no reader notices.
 func TestLeaveOfDamagedNode(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	n1 := startProcess(t, "n1", "--replicas", "3", "--partitions", "16")
 	leaver := startProcess(t, "n2", "--join", n1.addr)
 	n3, n4 := startProcess(t, "n3", "--join", n1.addr), startProcess(t, "n4", "--join", n1.addr)
@@ -47,6 +48,7 @@ func TestLeaveOfDamagedNode(t *testing.T) {
 // A node whose disk becomes read-only ends instead of refusing requests, and the
 // others serve on.
 func TestReadOnlyDisk(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	disk, mount := ownDisk(t)
 	n1 := startProcess(t, "n1", "--replicas", "3", "--partitions", "16")
 	n2 := startProcess(t, "n2", "--join", n1.addr)

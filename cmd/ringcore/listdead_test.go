@@ -106,6 +106,7 @@ func (d *deadList) check() {
 
 // Five nodes, one is dead: the list of keys is complete.
 func TestListWithDeadNode(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	d := newDeadList(t, "3")
 	d.kill("n2")
 	d.check()

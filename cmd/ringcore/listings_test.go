@@ -47,6 +47,7 @@ func listed(p *process, bucket, query string, keys int) (by map[string]int, err 
 // A node that is drained gives nothing to a listing, through whichever node that is asked
 // for, itself included, and the listing is whole. It does again when it has resumed.
 func TestDrainedNodeIsInNoPlan(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys = 300
 	n1 := startProcess(t, "n1")

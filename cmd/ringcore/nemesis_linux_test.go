@@ -189,6 +189,7 @@ func TestFaultsOnLoopback(t *testing.T) {
 // others takes writes with W=1; then the clients lose it too, and read what the others
 // have with R=1.
 func TestCheckFindsWeakQuorums(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	c := newCluster(t, 3, true, false)
 	load := startCheck(t, c.nodes, c.spawnLoad(), "--read-quorum", "one", "--write-quorum", "one")
 	<-time.After(time.Second)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // store is a way to the key/value service.
@@ -116,6 +117,7 @@ func (x *traffic) do(what string, op func() error) {
 // what is sent; or it is killed and started again. Nobody gets an error or a wrong
 // answer, and nobody waits for longer than it takes to notice.
 func TestNodeFailsUnderLoad(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	n1 := startProcess(t, "n1", "--replicas", "3")
 	nodes := []*process{n1, startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)}
 	settle(t, nodes...)

@@ -111,6 +111,7 @@ func mustEqualReplicas(t *testing.T, p *process) {
 // joiner home; a zone that is only renamed moves nothing; who joins too early may try again.
 func TestStagedClustering(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	n1 := startProcess(t, "n1", "--replicas", "2", "--partitions", "16", "--zone", "a")
 	n1.mustRefuse("nothing is staged", "cluster", "commit")
 	putFaultKeys(t, n1)
@@ -231,6 +232,7 @@ func TestStagedClustering(t *testing.T) {
 // forced half of verify_leave and verify_staged_clustering.
 func TestDeadNode(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	n1 := startProcess(t, "n1", "--replicas", "3", "--partitions", "16")
 	n2, n3 := startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)
 	settle(t, n1, n2, n3)

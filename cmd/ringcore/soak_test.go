@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 const (
@@ -154,6 +155,7 @@ func (s *nodeSoak) check() {
 // A node is killed at random moments, while it serves and while it starts: nothing
 // acknowledged is lost, and nothing deleted is back. RINGCORE_SOAK_ROUNDS is how often.
 func TestSoakNode(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	rounds := 5
 	if v := os.Getenv("RINGCORE_SOAK_ROUNDS"); v != "" {
 		var err error

@@ -16,6 +16,7 @@ import (
 // wrote before, nor with what a reader saw then, nor over a tombstone (the original's
 // kv679 family, with real nodes and files).
 func TestWipedReplicaCoordinates(t *testing.T) {
+	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "16", "--compare-every", "1h")
 	n2 := startProcess(t, "n2", "--join", n1.addr, "--compare-every", "1h")
 	n3 := startProcess(t, "n3", "--join", n1.addr, "--compare-every", "1h")

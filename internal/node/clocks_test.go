@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -40,7 +41,7 @@ func TestAWrongClockCostsNobodyAnything(t *testing.T) {
 	var c wrongClock
 	n1 := testNode(t, Config{Name: "n1", Replicas: 3})
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
-	cfg := Config{Name: "n3", Dir: t.TempDir(), Now: c.now, Join: []string{n1.Info().Addr}}
+	cfg := Config{Name: "n3", Dir: testenv.TempDir(t), Now: c.now, Join: []string{n1.Info().Addr}}
 	n3 := testNode(t, cfg)
 	settled(t, n1, n2, n3)
 	overwrite(t, "before", n1, n2, n3)
@@ -73,7 +74,7 @@ func TestAWrongClockCostsNobodyAnything(t *testing.T) {
 func TestRecordsAheadOfTheTimeAreReplaced(t *testing.T) {
 	var c wrongClock
 	c.set(time.Hour)
-	cfg := Config{Name: "n1", Replicas: 3, Dir: t.TempDir(), Now: c.now}
+	cfg := Config{Name: "n1", Replicas: 3, Dir: testenv.TempDir(t), Now: c.now}
 	n1 := testNode(t, cfg)
 	overwrite(t, "ahead", n1)
 	if err := n1.Close(); err != nil {

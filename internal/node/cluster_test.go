@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
@@ -28,7 +29,7 @@ func testNode(t *testing.T, cfg Config, tune ...tuning) *Node {
 func openTestNode(t *testing.T, cfg Config, tune ...tuning) (*Node, error) {
 	t.Helper()
 	if cfg.Dir == "" {
-		cfg.Dir = t.TempDir()
+		cfg.Dir = testenv.TempDir(t)
 	}
 	if cfg.Addr == "" {
 		cfg.Addr = "127.0.0.1:0"
@@ -46,7 +47,7 @@ func openTestNode(t *testing.T, cfg Config, tune ...tuning) (*Node, error) {
 			t.Errorf("close %s: %v", cfg.Name, err)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	return n, n.Ready(ctx)
 }
@@ -124,7 +125,7 @@ func mustGet(t *testing.T, n *Node, key, want string) {
 }
 
 func TestOneNodeKeepsItsDataOverARestart(t *testing.T) {
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	n := testNode(t, Config{Name: "n1", Dir: dir})
 	for i := range 100 {
 		mustPut(t, n, fmt.Sprint("key", i), fmt.Sprint("value", i))

@@ -55,11 +55,12 @@ type Config struct {
 	OneMachine    bool
 }
 
-// tuning shortens waits for tests. Zero is the default.
+// tuning changes waits for tests. Zero is the default.
 type tuning struct {
 	watermarkLag time.Duration // how far GC watermarks stay behind the clock
 	sweepEvery   time.Duration // between sweeps for tombstones
 	stuckAfter   time.Duration // overrides the constant stuckAfter
+	goAwayWait   time.Duration // how long Close waits for callers to get their replies
 }
 
 const off = "off"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -78,7 +79,7 @@ func TestForceRemoveMovesServicesUp(t *testing.T) {
 	dirs := map[string]string{}
 	open := func(name string, join ...string) *Node {
 		if dirs[name] == "" {
-			dirs[name] = t.TempDir()
+			dirs[name] = testenv.TempDir(t)
 		}
 		return testNode(t, Config{Name: name, Dir: dirs[name], Replicas: 3, Partitions: 16, Services: forceServices(), Join: join})
 	}
@@ -197,7 +198,7 @@ func TestForceRemoveMovesServicesUp(t *testing.T) {
 // TestForcedOutNodeStops: who was forced out learns it when it is started again, and stops.
 func TestForcedOutNodeStops(t *testing.T) {
 	n1 := testNode(t, Config{Name: "n1", Replicas: 2, Partitions: 16})
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	n2 := testNode(t, Config{Name: "n2", Dir: dir, Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2)
 	if err := n2.Close(); err != nil {

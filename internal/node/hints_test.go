@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
@@ -20,7 +21,7 @@ func TestWritesForADeadNodeReachItWhenItReturns(t *testing.T) {
 		t.Run(fmt.Sprint("replicas", replicas), func(t *testing.T) {
 			n1 := testNode(t, Config{Name: "n1", Replicas: replicas})
 			n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
-			dir := t.TempDir()
+			dir := testenv.TempDir(t)
 			n3 := testNode(t, Config{Name: "n3", Dir: dir, Join: []string{n1.Info().Addr}})
 			settled(t, n1, n2, n3)
 			for i := range 100 {
@@ -83,8 +84,8 @@ func TestWritesForADeadNodeReachItWhenItReturns(t *testing.T) {
 // What is kept for a node that is down shows in the status, on its way to it in the transfers
 // too, and in neither when it has come.
 func TestHintsShowUntilTheyHaveCome(t *testing.T) {
-	n1 := Config{Name: "n1", Dir: t.TempDir(), Replicas: 1, Partitions: 16, HintBytes: 1} // the first chunk goes, the next in a minute
-	n2 := Config{Name: "n2", Dir: t.TempDir()}
+	n1 := Config{Name: "n1", Dir: testenv.TempDir(t), Replicas: 1, Partitions: 16, HintBytes: 1} // the first chunk goes, the next in a minute
+	n2 := Config{Name: "n2", Dir: testenv.TempDir(t)}
 	holder := testNode(t, n1)
 	n2.Join = []string{holder.Info().Addr}
 	owner := testNode(t, n2)
@@ -147,7 +148,7 @@ func TestListMissesWhatAbsentFallbacksKeep(t *testing.T) {
 		nodes[i] = testNode(t, c)
 	}
 	for i := range nodes {
-		dirs[i] = t.TempDir()
+		dirs[i] = testenv.TempDir(t)
 		start(i)
 	}
 	settled(t, nodes...)

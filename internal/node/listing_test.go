@@ -92,7 +92,7 @@ func TestListingsAreWholeThroughJoinsAndAStop(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	const keys, buckets = 1000, 1200
 	n1 := testNode(t, Config{Name: "n1", Partitions: 16, Replicas: 3})
-	sideBySide(keys+buckets, func(i int) {
+	sideBySide(16, keys+buckets, func(i int) {
 		bucket := "listed"
 		if i >= keys {
 			bucket = fmt.Sprint("bucket", i-keys)
@@ -104,7 +104,7 @@ func TestListingsAreWholeThroughJoinsAndAStop(t *testing.T) {
 	l := startLister(keys, n1)
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 	l.setDoors(n1, n2)
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	n3 := testNode(t, Config{Name: "n3", Dir: dir, Join: []string{n1.Info().Addr}})
 	n4 := testNode(t, Config{Name: "n4", Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2, n3, n4)
@@ -114,7 +114,8 @@ func TestListingsAreWholeThroughJoinsAndAStop(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.goesOn(t)
-	sideBySide(buckets, func(i int) {
+	// More at once can starve a node of CPU until its peers time out and report partitions missing.
+	sideBySide(3, buckets, func(i int) {
 		if why := listed([]*Node{n1, n2, n4}[i%3], fmt.Sprint("bucket", i), 1); why != "" {
 			t.Errorf("bucket %d while n3 is down: %s", i, why)
 		}
@@ -130,12 +131,12 @@ func TestListingsAreWholeThroughJoinsAndAStop(t *testing.T) {
 	t.Logf("%d listings", l.lists.Load())
 }
 
-// sideBySide calls do with 0 to n-1, 16 at a time.
-func sideBySide(n int, do func(i int)) {
+// sideBySide calls do with 0 to n-1 from several goroutines.
+func sideBySide(workers, n int, do func(i int)) {
 	var wg sync.WaitGroup
-	for w := range 16 {
+	for w := range workers {
 		wg.Go(func() {
-			for i := w; i < n; i += 16 {
+			for i := w; i < n; i += workers {
 				do(i)
 			}
 		})

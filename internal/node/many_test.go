@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -64,7 +65,8 @@ type many struct {
 }
 
 func newMany(t *testing.T) *many {
-	nodes := threeNodes(t, Config{Storage: "memory", Partitions: 16})
+	// On a busy machine, a batch takes longer than a stopping node waits by default.
+	nodes := threeNodes(t, Config{Storage: "memory", Partitions: 16}, tuning{goAwayWait: 20 * time.Second})
 	m := &many{t: t, key: []byte("k"), cable: &cable{cut: map[string]bool{}, conns: map[string][]net.Conn{}}}
 	var addrs []string
 	for _, n := range nodes {
@@ -198,7 +200,7 @@ func TestManyKeysAndSessions(t *testing.T) {
 }
 
 func (m *many) testBatch(t *testing.T) {
-	const n = 2000
+	n := testenv.Size(2000, 500)
 	var keys [][]byte
 	var writes []client.Write
 	for i := range n {
@@ -270,7 +272,7 @@ func (m *many) testSiblings(t *testing.T) {
 
 // testNodeStops stops the node in slot 0 while a batch is under way.
 func (m *many) testNodeStops() {
-	const n = 1000
+	n := testenv.Size(1000, 300)
 	var writes []client.Write
 	var keys [][]byte
 	for i := range n {

@@ -49,7 +49,7 @@ func TestReadRepairOfAnyService(t *testing.T) {
 	n2 := testNode(t, Config{Name: "n2", Services: services, Join: []string{n1.Info().Addr}})
 	n3 := testNode(t, Config{Name: "n3", Services: services, Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2, n3)
-	call := wire.Call{Bucket: "b", Key: []byte("k"), Body: []byte("old")}
+	call := wire.Call{Bucket: "b", Key: []byte("k"), Body: []byte("old"), Quorum: wire.QuorumAll}
 	if _, err := n1.Command(t.Context(), "register", call); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,6 @@ func TestReadRepairOfAnyService(t *testing.T) {
 		t.Fatal(code)
 	}
 
-	call.Quorum = wire.QuorumAll
 	if got, err := n1.Query(t.Context(), "register", call); err != nil || !bytes.HasSuffix(got, []byte("new")) {
 		t.Fatalf("read %q, %v", got, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -50,7 +51,7 @@ func (r *reaped) openAll() {
 	r.t.Helper()
 	for i := range r.cfgs {
 		r.cfgs[i] = Config{
-			Name: fmt.Sprint("n", i+1), Dir: r.t.TempDir(), Replicas: 3, Partitions: 8,
+			Name: fmt.Sprint("n", i+1), Dir: testenv.TempDir(r.t), Replicas: 3, Partitions: 8,
 			CompareEvery: 200 * time.Millisecond,
 		}
 		r.open(i)

@@ -22,7 +22,7 @@ import (
 )
 
 // threeNodes is a cluster with three replicas of everything, with open doors.
-func threeNodes(t *testing.T, cfg Config) []*Node {
+func threeNodes(t *testing.T, cfg Config, tune ...tuning) []*Node {
 	t.Helper()
 	var nodes []*Node
 	for i := range 3 {
@@ -32,7 +32,7 @@ func threeNodes(t *testing.T, cfg Config) []*Node {
 		if i > 0 {
 			c.Join = []string{nodes[0].Info().Addr}
 		}
-		nodes = append(nodes, testNode(t, c))
+		nodes = append(nodes, testNode(t, c, tune...))
 	}
 	settled(t, nodes...)
 	return nodes

@@ -1,4 +1,4 @@
-// Package testenv decides which tests run in which build.
+// Package testenv decides which tests run in which build, and where they keep their files.
 package testenv
 
 import (
@@ -6,11 +6,42 @@ import (
 	"testing"
 )
 
-// SlowUnderRace leaves a test out of make race, unless LONG=1. It is for tests that take minutes
-// there, and whose code shorter tests run under the race detector too. make test always runs it.
+// shortRace reports whether this is make race without LONG=1.
+func shortRace() bool { return raceDetector && os.Getenv("RINGCORE_TEST_LONG") == "" }
+
+// SlowUnderRace leaves a test out of make race, unless LONG=1. It is for slow tests whose code
+// is sequential, or runs under the race detector in shorter tests. make test always runs it.
 func SlowUnderRace(t *testing.T) {
 	t.Helper()
-	if raceDetector && os.Getenv("RINGCORE_TEST_LONG") == "" {
+	if shortRace() {
 		t.Skip("slow under the race detector: make race LONG=1 runs it")
 	}
+}
+
+// Size returns the size of a test's input: underRace in make race without LONG=1, else full.
+func Size(full, underRace int) int {
+	if shortRace() {
+		return underRace
+	}
+	return full
+}
+
+// TempDir is t.TempDir for tests that sync often but simulate their crashes, or have none.
+// The directory is in $RINGCORE_TEST_TMPFS if that is set, as by make test and make race.
+func TempDir(t testing.TB) string {
+	t.Helper()
+	tmpfs := os.Getenv("RINGCORE_TEST_TMPFS")
+	if tmpfs == "" {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(tmpfs, "ringcore-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -129,6 +130,7 @@ var claimChanges = []struct {
 // TestClaimTable compares the cheaper rows of the golden file with Claim's results. With
 // RINGCORE_CLAIM_TABLE=1 it computes all of it and rewrites the file: `make claim-table`.
 func TestClaimTable(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	all := os.Getenv("RINGCORE_CLAIM_TABLE") != ""
 	doc, err := os.ReadFile(claimDoc)
 	if err != nil {

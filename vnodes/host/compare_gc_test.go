@@ -382,6 +382,7 @@ func (x *resurrection) end() {
 // Whatever is lost or late on its way, however often tombstones are collected: each key
 // ends as its newest write has left it, on every replica.
 func TestNothingResurrects(t *testing.T) {
+	t.Parallel()
 	var clock atomic.Int64
 	clock.Store(time.Now().UnixMilli())
 	w := newWorld(t, 3, 3, quickCompares, func(n *simNode) {

@@ -96,6 +96,7 @@ func (w *world) alike(p ring.Partition, nodes ...int) map[string]string {
 // Whatever replicas hold, comparing them leaves each with what a merge of all
 // records would have; and then a comparison finds nothing to move.
 func TestComparedReplicasConverge(t *testing.T) {
+	t.Parallel()
 	run := 0
 	w := newWorld(t, 3, 3, quickCompares)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -190,6 +191,7 @@ func TestCompareSkipsRecentRecords(t *testing.T) {
 
 // A write missed just before an urgent comparison is compared again once it is old enough.
 func TestCompareRetriesRecentRecords(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) { c.SettleTime, c.CompareEvery = time.Second, time.Hour })
 	})
@@ -209,6 +211,7 @@ func TestCompareRetriesRecentRecords(t *testing.T) {
 
 // A repair skips writes that may be in flight, and compares them later.
 func TestRepairRetriesRecentRecords(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
 		n.tunedBy(func(c *Config) { c.SettleTime, c.CompareEvery = time.Second, time.Hour })
 	})

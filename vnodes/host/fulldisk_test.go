@@ -154,6 +154,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 
 // A partition does not move to a node whose disk is low; it does when there is room.
 func TestLowDiskRefusesHandoff(t *testing.T) {
+	t.Parallel()
 	files := make(map[*simNode]*storagetest.SpaceFS)
 	w := newWorld(t, 2, 1, withRoom(files))
 	a, b := w.node(1), w.node(2)
@@ -217,6 +218,7 @@ func TestVnodeIsRenewedWithoutRoom(t *testing.T) {
 
 // A slot is not filled on a node whose disk is low, until there is room.
 func TestLowDiskIsNotFilled(t *testing.T) {
+	t.Parallel()
 	files := make(map[*simNode]*storagetest.SpaceFS)
 	w := newWorld(t, 2, 1, withRoom(files), func(n *simNode) { n.services = []vnodes.Service{simService("kv", 3)} })
 	const p = 1
@@ -233,6 +235,7 @@ func TestLowDiskIsNotFilled(t *testing.T) {
 
 // Hints wait while their owner's disk is full, and come when it has room.
 func TestHintsWaitForRoom(t *testing.T) {
+	t.Parallel()
 	files := make(map[*simNode]*storagetest.SpaceFS)
 	w := newWorld(t, 2, 1, withRoom(files))
 	a, b := w.node(1), w.node(2)

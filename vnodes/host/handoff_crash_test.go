@@ -55,6 +55,7 @@ func crashWorld(t *testing.T) (w *world, source, target *simNode) {
 // The source crashes before it has proposed: it serves again, and the transfer
 // begins anew.
 func TestSourceCrashesBeforeProposal(t *testing.T) {
+	t.Parallel()
 	for name, meant := range map[string]func(*passing) bool{
 		"opening":  func(f *passing) bool { return f.n == 0 },
 		"mid-fold": func(f *passing) bool { return f.n == 5 },
@@ -89,6 +90,7 @@ func TestSourceCrashesBeforeProposal(t *testing.T) {
 // The source crashes after its note of the proposal, and the proposal is lost: it
 // answers nothing until it knows what became of it.
 func TestSourceCrashesWithProposalLost(t *testing.T) {
+	t.Parallel()
 	for _, aborted := range []bool{false, true} {
 		t.Run(fmt.Sprint("aborted ", aborted), func(t *testing.T) {
 			w, a, b := crashWorld(t)

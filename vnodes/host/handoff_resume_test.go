@@ -13,6 +13,7 @@ import (
 // After a broken stream a transfer resumes behind what was acknowledged; after a restart
 // of either node it starts over. Writes made meanwhile arrive in both cases.
 func TestResumedHandoff(t *testing.T) {
+	t.Parallel()
 	const p, records, cut = 4, 400, 40
 	for name, c := range map[string]struct {
 		again  func(a, b *simNode)

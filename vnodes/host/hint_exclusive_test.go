@@ -37,6 +37,7 @@ func twoFallbacks(t *testing.T, change ...func(*simNode)) (w *world, key string)
 // A second fallback answers nothing while the first one, which may have newer values,
 // cannot be reached; then it has those, and the first one asks in its turn.
 func TestSecondFallbackAsksTheFirst(t *testing.T) {
+	t.Parallel()
 	w, key := twoFallbacks(t)
 	for _, op := range []wire.Op{wire.OpCommand, wire.OpRead} {
 		got := w.node(3).asFallback(op, key, "put second", 1)
@@ -61,6 +62,7 @@ func TestSecondFallbackAsksTheFirst(t *testing.T) {
 // The first fallback's clock is ahead of the second's: what the second one takes is
 // newer all the same.
 func TestSecondFallbackStampsAboveTheFirst(t *testing.T) {
+	t.Parallel()
 	w, key := twoFallbacks(t, func(n *simNode) {
 		if n.id == nodeID(2) {
 			n.tune = func(c *Config) {
@@ -110,6 +112,7 @@ func TestRestartedFallbackAsksAgain(t *testing.T) {
 // Handing over breaks at each of its frames once: nobody answers something old
 // meanwhile, and nothing is lost.
 func TestHandOverThatBreaks(t *testing.T) {
+	t.Parallel()
 	w, key := twoFallbacks(t, smallChunks)
 	w.node(2).start()
 	for i := 1; i < 30; i++ {
@@ -185,6 +188,7 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 // A fallback's stamps, which are ahead, move no clock: not the next fallback's, the owner's, or its
 // own after a restart.
 func TestFallbackStampsMoveNoClock(t *testing.T) {
+	t.Parallel()
 	w, key := twoFallbacks(t)
 	check := func(when string) {
 		t.Helper()
@@ -215,6 +219,7 @@ func TestFallbackStampsMoveNoClock(t *testing.T) {
 // An owner serves only when the clocks have nearly reached its fallbacks' stamps, even across a
 // restart, so that the next fallback stamps above the owner's writes.
 func TestOwnerWaitsOutFallbackStamps(t *testing.T) {
+	t.Parallel()
 	w, key := twoFallbacks(t)
 	w.node(2).start()
 	w.node(2).insist(wire.OpCommand, key, "put again", 1)

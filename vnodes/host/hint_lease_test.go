@@ -125,6 +125,7 @@ func TestLeaseAfterClockIsSetBack(t *testing.T) {
 // All nodes but the holder restart. The owner learns of the lease and is unavailable rather than
 // stale, unless it runs with AcceptLoss.
 func TestAllRestartWithoutTheHolder(t *testing.T) {
+	t.Parallel()
 	const p = 1
 	accept := false
 	w := newWorld(t, 3, 1, func(n *simNode) {
@@ -194,6 +195,7 @@ func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
 
 // A holder tells the owner of itself when it reaches it again, before it delivers.
 func TestOwnerHearsOfHolderWhenItIsBack(t *testing.T) {
+	t.Parallel()
 	w, cut, key := fallbackWorld(t)
 	w.net.setHook(func(f *passing) treatment {
 		if f.opened == wire.OpHandoff {
@@ -281,6 +283,7 @@ func TestHolderThatHasLeftIsForgotten(t *testing.T) {
 
 // An owner that keeps being told of a hung holder is unavailable, or serves with AcceptLoss.
 func TestRepeatedLeaseOfHungHolder(t *testing.T) {
+	t.Parallel()
 	for _, accept := range []bool{false, true} {
 		t.Run(fmt.Sprint("accept loss ", accept), func(t *testing.T) {
 			w := newWorld(t, 3, 1, func(n *simNode) { n.tunedBy(func(c *Config) { c.AcceptLoss = accept }) })
@@ -312,6 +315,7 @@ func TestRepeatedLeaseOfHungHolder(t *testing.T) {
 
 // After a pause, a poll that reaches no member does not release the slots.
 func TestPausedOwnerReachesNoMember(t *testing.T) {
+	t.Parallel()
 	var alone atomic.Bool
 	w := newWorld(t, 3, 1, func(n *simNode) {
 		n.tune = func(c *Config) {

@@ -44,6 +44,7 @@ func (n *simNode) takesNewest(key string, release func()) {
 // The source crashes with its proposal journaled, and a fallback takes writes. They arrive before
 // the new owner answers or, if the proposal was lost, before the source hands off.
 func TestFallbackForSourceThatHasProposed(t *testing.T) {
+	t.Parallel()
 	for _, committed := range []bool{false, true} {
 		t.Run(fmt.Sprint("committed ", committed), func(t *testing.T) {
 			w, a, owner := crashWorld(t)
@@ -73,6 +74,7 @@ func TestFallbackForSourceThatHasProposed(t *testing.T) {
 // The owner of slots with one replica is forced out: who has them now waits for what was
 // taken for it meanwhile, also if that is with the new owner itself.
 func TestForcedSlotWaitsForFormerOwnersHints(t *testing.T) {
+	t.Parallel()
 	for _, successor := range []int{2, 3} {
 		t.Run(fmt.Sprint("successor ", successor), func(t *testing.T) {
 			w := newWorld(t, 3, 1)

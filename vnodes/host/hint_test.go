@@ -90,6 +90,7 @@ func TestFallbackServesWhatItHolds(t *testing.T) {
 // Hints survive their holder, reach the owner when it is back, and go only when it
 // has them.
 func TestHintsReachTheOwner(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 1, smallChunks)
 	const p, records = 1, 50
 	w.node(1).fill(p, records)
@@ -134,6 +135,7 @@ func TestHintsReachTheOwner(t *testing.T) {
 // The owner holds its callers as long as hints are to come, and tells them when
 // these cannot come for now.
 func TestOwnerWaitsForHints(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 1)
 	const p = 1
 	a, b := w.node(1), w.node(2)
@@ -198,6 +200,7 @@ func TestReplicaDoesNotWaitForSilentHolder(t *testing.T) {
 // All members know a holder of hints that a quorum has counted, also while it is down, after its
 // restart, and after it hands them over.
 func TestCountedHintsAreNoted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, 2)
 	const p = 1
 	known := func(holder int) bool { return w.node(2).m.Load().Counted(nodeID(holder), wire.ServiceID("kv"), p) }
@@ -347,7 +350,7 @@ func TestHintsWhileDropping(t *testing.T) {
 	deadline := time.Now().Add(700 * time.Millisecond)
 	for writer := range 4 {
 		writers.Go(func() {
-			for i := 0; time.Now().Before(deadline); i++ {
+			for i, ok := 0, 0; (ok < 25 || time.Now().Before(deadline)) && time.Since(deadline) < time.Minute; i++ {
 				key := fmt.Sprint("key", writer, "#", i)
 				r := request(wire.OpEffect, w.ring(), "kv", key, "")
 				r.Partition, r.Gen = p, 1
@@ -355,6 +358,7 @@ func TestHintsWhileDropping(t *testing.T) {
 				r.Flags, r.For = wire.FlagFallback, string(nodeID(1))
 				switch got := w.node(2).ask(r); got.code {
 				case wire.OK:
+					ok++
 					mu.Lock()
 					acked = append(acked, key)
 					mu.Unlock()

@@ -30,6 +30,7 @@ func (w *world) join(i int) {
 
 // Nodes that join later copy the existing leases, and report them to the owner.
 func TestNewcomersLearnLeases(t *testing.T) {
+	t.Parallel()
 	w, key := joiningWorld(t)
 	w.net.setHook(func(f *passing) treatment {
 		if f.opened == wire.OpHolds {
@@ -61,6 +62,7 @@ func TestNewcomersLearnLeases(t *testing.T) {
 // A newcomer that has learned nothing yet counts for nobody: neither for an owner that
 // asks nor for one that leases; nor does one that has lost its files.
 func TestNewcomersDoNotCount(t *testing.T) {
+	t.Parallel()
 	w, key := joiningWorld(t)
 	w.net.setHook(func(f *passing) treatment {
 		if f.opened == wire.OpHintsFor && !f.answer && (f.from == nodeID(4) || f.from == nodeID(5)) {

@@ -132,6 +132,7 @@ func TestOneReplicaIsDamaged(t *testing.T) {
 // Hints that cannot be read any more stay where they are, and nobody says that they
 // were delivered: with one replica the owner says that it lacks something.
 func TestDamagedHints(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 2, 1, quickRepairs)
 	a, b := w.node(1), w.node(2)
 	a.mustPut(keyIn(repairP, 0), "older")

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -134,7 +135,7 @@ func (n *simNode) crash() {
 	var dir string
 	var err error
 	for try := 0; try == 0 || err != nil && try < 10; try++ { // again if a file has gone meanwhile
-		dir = n.w.t.TempDir()
+		dir = testenv.TempDir(n.w.t)
 		err = os.CopyFS(dir, os.DirFS(n.dir))
 	}
 	thaw()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
@@ -73,7 +74,7 @@ func newWorldOf(t testing.TB, n int, r *ring.Ring, change ...func(*simNode)) *wo
 	w.net = &simNet{w: w, links: make(map[*simLink]struct{})}
 	w.states = []*simState{{ring: r, ended: make(map[string]bool)}}
 	for i := 1; i <= n; i++ {
-		x := &simNode{w: w, id: nodeID(i), dir: t.TempDir(), log: &logs{}, services: []vnodes.Service{simService("kv", 0)}}
+		x := &simNode{w: w, id: nodeID(i), dir: testenv.TempDir(t), log: &logs{}, services: []vnodes.Service{simService("kv", 0)}}
 		for _, c := range change {
 			c(x)
 		}

@@ -14,6 +14,7 @@ import (
 // TestConditionTellsHintsAndSilentSlots: a node tells what it keeps for another, and which of its own
 // slots do not answer and why; and nothing when all is well.
 func TestConditionTellsHintsAndSilentSlots(t *testing.T) {
+	t.Parallel()
 	const p = 1
 	w := newWorld(t, 3, 1)
 	a, b := w.node(1), w.node(2)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
@@ -17,6 +18,7 @@ import (
 // branch pages, in pages' heads, anywhere. Nothing is said not to be there, nothing
 // has another value, no fold leaves anything out.
 func TestFlippedWhileOpen(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	st, path := createDiskStore(t)
 	model := modelStore{}
 	var writes []Write

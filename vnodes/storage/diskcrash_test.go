@@ -237,7 +237,7 @@ type crashPlan struct {
 // at some byte. Then all that was acknowledged is there, in whole batches.
 func TestCrashAtEachStep(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	t.Parallel() // it waits for the disk
+	t.Parallel()
 	steps := 400
 	if testing.Short() {
 		steps = 60
@@ -254,7 +254,7 @@ func TestCrashAtEachStep(t *testing.T) {
 // The last write is torn at each of its bytes.
 func TestCrashTearsAtEachByte(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	t.Parallel() // it waits for the disk
+	t.Parallel()
 	torn := 0
 	for _, step := range []int{31, 83} {
 		crashAt(t, crashPlan{
@@ -279,7 +279,7 @@ func TestCrashTearsAtEachByte(t *testing.T) {
 // one or the whole new one is there.
 func TestCrashWhileCopying(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	t.Parallel() // it waits for the disk
+	t.Parallel()
 	most := 2
 	if testing.Short() {
 		most = 1
@@ -315,7 +315,7 @@ func TestCrashWhileCopying(t *testing.T) {
 // some tears of the last write.
 func crashAt(t *testing.T, plan crashPlan) (what string) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	sim := newSimDisk(dir)
 	sim.hook = func(n int, now string) error {
 		if !plan.at(n, now) {
@@ -335,7 +335,7 @@ func crashAt(t *testing.T, plan crashPlan) (what string) {
 	}
 	for _, names := range plan.names {
 		for _, torn := range plan.tears(sim.longestTear()) {
-			again := t.TempDir()
+			again := testenv.TempDir(t)
 			c.clone(t).live(fmt.Sprintf("seed %d, %s, torn at %d, names %v", plan.seed, what, torn, names), again, sim.image(t, again, torn, names))
 			if t.Failed() {
 				return what

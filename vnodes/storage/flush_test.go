@@ -78,8 +78,8 @@ func TestHotKeysCopyNoFile(t *testing.T) {
 // What a flush writes anew is the same however it is looked at.
 func TestRewriteLikeModel(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	t.Parallel() // it waits for the disk
-	d := openDisk(t, t.TempDir(), Options{FS: noSyncFS{}})
+	t.Parallel()
+	d := openDisk(t, testenv.TempDir(t), Options{FS: noSyncFS{}})
 	run := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		run++

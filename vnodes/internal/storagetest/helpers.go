@@ -81,17 +81,17 @@ func ReadFile(t testing.TB, path string) []byte {
 	return b
 }
 
-// Until waits for ok to become true, and fails the test after 15 seconds.
+// Until waits for ok to become true, and fails the test after a minute.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(15 * time.Second)
+	deadline := time.After(time.Minute)
 	for !ok() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("not within 15 s: %s", what)
+			t.Fatalf("not within a minute: %s", what)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // fillings are kinds of bytes that people store: n of each.
@@ -72,6 +73,7 @@ func comesBack(t *testing.T, what string, bucket, key []byte, o *Object) {
 // Whatever can be stored comes back from its line: every byte, every size up to the limits,
 // times of expiry, siblings.
 func TestLineBringsBackAll(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for b := range 256 {
 		one := []byte{byte(b)}
 		comesBack(t, fmt.Sprintf("byte %#x", b), one, one, &Object{Base: Base{Stamp: wire.Stamp{Time: 9, ID: 9}, Live: true, Envelope: Envelope{Value: one}}})
@@ -95,6 +97,7 @@ func TestLineBringsBackAll(t *testing.T) {
 // Bytes that would all have to be escaped make no longer line than others: the old form of
 // six for one was longer than an import took.
 func TestLineIsNoLongerThanBase64(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for _, b := range []byte{0, 'a', '"', '<', 0xff} {
 		text, err := Text(bytes.Repeat([]byte{b}, MaxValue)).MarshalJSON()
 		if err != nil || len(text) > MaxValue*4/3+20 {

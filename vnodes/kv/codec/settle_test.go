@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // twins are one copy's Object in two worlds: in one, what is settled is forgotten.
@@ -22,6 +24,7 @@ func values(o *Object) []string {
 // nothing replaced comes back, nothing is replaced that nobody has seen. Each write is one
 // of a new copy, as after a loss, so that lists grow as fast as they can.
 func TestSettleChangesNoValue(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	longest := 0
 	for seed := range uint64(25) {
 		r := rand.New(rand.NewPCG(seed, 1))
