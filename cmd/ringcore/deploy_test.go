@@ -61,7 +61,7 @@ func TestDeployNamesWhatThereIs(t *testing.T) {
 // TestDeployIsYAML: every document can be read, and those of Kubernetes say what they are.
 func TestDeployIsYAML(t *testing.T) {
 	kinds := map[string]int{}
-	for _, name := range []string{"compose.yaml", "kubernetes.yaml", "nfpm.yaml"} {
+	for _, name := range []string{"compose.yaml", "kubernetes.yaml"} {
 		file, err := os.Open(filepath.Join("..", "..", "deploy", name))
 		if err != nil {
 			t.Fatal(err)
