@@ -11,8 +11,17 @@ import (
 // targetFlags choose the cluster that a command goes to. None of them holds a secret.
 var targetFlags = []string{"endpoint", "certs-dir"}
 
-// localCommands do not talk to a cluster.
-var localCommands = []string{"start", "dev", "recover", "config", "certs", "version"}
+// isLocal reports whether cmd has no use for a cluster's endpoint.
+func isLocal(cmd *cobra.Command) bool {
+	path := strings.Fields(cmd.CommandPath())
+	switch cellAt(path, 1) {
+	case "", "start", "dev", "recover", "config", "certs", "version", "docs", "help", "completion":
+		return true
+	case "context":
+		return cmd.Name() != "current"
+	}
+	return false
+}
 
 var (
 	// mention matches "ringcore" and the words up to the next punctuation.
@@ -45,7 +54,7 @@ func (a *app) addressed(text string) string {
 		words := strings.Fields(found)
 		cmd, end := commandIn(a.root, words)
 		isGroup := cmd.HasSubCommands() && cmd.Args == nil
-		if isGroup || !cmd.HasParent() || slices.Contains(localCommands, words[1]) || slices.Contains(words, "--help") {
+		if isGroup || isLocal(cmd) || slices.Contains(words, "--help") {
 			return found
 		}
 		for _, flag := range slices.Backward(a.target) {

@@ -138,7 +138,7 @@ func (a *app) printRuns(runs []benchRun) error {
 			a.note("the rate of %.0f/s was not reached: %d operations were due and never sent", r.Wanted, r.Unsent)
 		}
 	}
-	err := printTable(a.out, "OP CALLERS OPS/S P50 P99 P999 ERRORS CLIENT-CPU-S/M SERVER-CPU-S/M", rows)
+	err := printTable(a.out, "OP CALLERS OPS/S P50 P99 P999 ERRORS CLIENT-CPU-S/M SERVER-CPU-S/M", rows, "CLIENT-CPU-S/M")
 	for _, r := range runs {
 		if len(r.Histogram) > 0 && err == nil {
 			fmt.Fprintf(a.out, "\n%s, %d callers, %.0f/s\n", r.Op, r.Callers, r.Rate)

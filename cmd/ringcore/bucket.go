@@ -23,12 +23,12 @@ var foreignProps = map[string]string{
 	"allow_mult":      "that is siblings=true here",
 	"last_write_wins": "the last write wins unless siblings=true",
 	"dw":              "a write is on disk wherever it counts: w is enough",
-	"ttl":             "a value has a time to live of its own: EX and EXPIRE over RESP, Expires in Go",
+	"ttl":             "a value has a time to live of its own: kv put --ttl, EX and EXPIRE over RESP, Expires in Go",
 }
 
 func (a *app) bucketCommand() *cobra.Command {
 	return group("bucket", "Manage bucket properties: quorums and siblings",
-		a.bucketList(), a.bucketGet(), a.bucketSet())
+		a.watchable(a.bucketList()), a.watchable(a.bucketGet()), a.bucketSet())
 }
 
 func (a *app) bucketList() *cobra.Command {
@@ -168,7 +168,7 @@ func propValues(p wire.BucketProps) []string {
 func (a *app) completeBucket(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	switch name, _, valued := strings.Cut(word, "="); {
 	case len(args) == 0:
-		return a.bucketNames(cmd.Context()), cobra.ShellCompDirectiveNoFileComp
+		return a.bucketNames(cmd), cobra.ShellCompDirectiveNoFileComp
 	case cmd.Name() != "set":
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	case valued && (name == "sloppy" || name == "siblings"):
@@ -181,32 +181,4 @@ func (a *app) completeBucket(cmd *cobra.Command, args []string, word string) ([]
 		props = append(props, name+"=")
 	}
 	return props, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
-}
-
-// completeBucketFlag completes the values of --bucket.
-func (a *app) completeBucketFlag(cmd *cobra.Command) {
-	err := cmd.RegisterFlagCompletionFunc("bucket", func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-		return a.bucketNames(cmd.Context()), cobra.ShellCompDirectiveNoFileComp
-	})
-	if err != nil {
-		panic(err) // there is no such flag: a bug
-	}
-}
-
-// bucketNames are the buckets that a shell may complete.
-func (a *app) bucketNames(ctx context.Context) []string {
-	a.timeout = completionPatience
-	api, err := a.api()
-	if err != nil {
-		return nil
-	}
-	var buckets []admin.BucketView
-	_ = api.get(ctx, "/v1/buckets", nil, &buckets) // a shell has no place for an error
-	names := []string{"default"}
-	for _, b := range buckets {
-		if b.Bucket != "default" {
-			names = append(names, b.Bucket)
-		}
-	}
-	return names
 }

@@ -88,7 +88,7 @@ func (a *app) clusterCapabilities() *cobra.Command {
 					slices.Sort(can)
 					rows = append(rows, []string{k.Name, strconv.Itoa(k.InUse), strconv.Itoa(k.Common), mark(k.Lasting), dash(strings.Join(k.HeldBackBy, ",")), strings.Join(can, ",")})
 				}
-				return printTable(a.out, "NAME IN-USE COMMON LASTING HELD-BACK-BY MEMBERS", rows)
+				return printTable(a.out, "NAME IN-USE COMMON LASTING HELD-BACK-BY MEMBERS", rows, "MEMBERS")
 			})
 		},
 	}

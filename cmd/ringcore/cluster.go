@@ -13,9 +13,10 @@ import (
 
 func (a *app) clusterCommand() *cobra.Command {
 	return group("cluster", "Inspect and change the cluster's membership",
-		a.clusterStatus(), a.clusterMembers(), a.clusterCapabilities(), a.clusterJoin(), a.clusterLeave(),
+		a.watchable(a.clusterStatus()), a.watchable(a.clusterMembers()), a.watchable(a.clusterCapabilities()),
+		a.clusterJoin(), a.clusterLeave(),
 		a.clusterDown(), a.clusterForceRemove(), a.clusterReplace(), a.clusterForceReplace(),
-		a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
+		a.clusterSet(), a.watchable(a.clusterPlan()), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
 	)
 }
 
@@ -53,7 +54,8 @@ func (a *app) clusterMembers() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd.Context(), a, "/v1/members", func(members []admin.MemberView) error {
-				return printTable(a.out, memberHeader, memberRows(members))
+				return printTable(a.out, memberHeader, memberRows(members),
+					"ID", "RESP", "PENDING", "WEIGHT", "HTTP", "ZONE", "SLOTS")
 			})
 		},
 	}

@@ -6,59 +6,112 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/ringcore/ringcore/admin"
 )
 
-// completionPatience bounds how long a shell waits for the cluster at a Tab.
-const completionPatience = time.Second
+// completionTimeout bounds how long a shell waits for the cluster at a Tab.
+const completionTimeout = time.Second
 
-// completeMembers lets the shell complete the names of members, wherever the usage of a command
-// below cmd says NODE, OLD or NEW.
-func completeMembers(a *app, cmd *cobra.Command) {
+// addCompletions completes the arguments and flags of cmd and its subcommands, going by their names.
+func (a *app) addCompletions(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
-		completeMembers(a, c)
+		a.addCompletions(c)
 	}
-	var places []string // the arguments, in order
-	for _, word := range strings.Fields(cmd.Use)[1:] {
-		places = append(places, strings.Trim(word, "[]"))
+	register := func(f *pflag.Flag) {
+		if complete := a.flagCompletion(f.Name); complete != nil {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, complete) // fails if the command has its own
+		}
 	}
-	if len(places) == 0 || cmd.ValidArgsFunction != nil {
+	cmd.Flags().VisitAll(register)
+	cmd.PersistentFlags().VisitAll(register)
+	if cmd.ValidArgsFunction == nil {
+		cmd.ValidArgsFunction = a.completeArgument
+	}
+}
+
+// flagCompletion returns nil for flags that are left to the shell.
+func (a *app) flagCompletion(name string) cobra.CompletionFunc {
+	from := func(list func(*cobra.Command) []string) cobra.CompletionFunc {
+		return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+			return list(cmd), cobra.ShellCompDirectiveNoFileComp
+		}
+	}
+	switch name {
+	case "node":
+		return from(a.memberNames)
+	case "bucket":
+		return from(a.bucketNames)
+	case "cluster":
+		return from(a.contextNames)
+	case "output":
+		return completeWords(outputFormats...)
+	case "r", "w", "pr", "pw":
+		return completeWords("one", "quorum", "all")
+	case "role":
+		return completeWords("read", "write", "admin")
+	case "certs-dir", "data-dir":
+		return cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
+	}
+	return nil
+}
+
+func completeWords(words ...string) cobra.CompletionFunc {
+	return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
+}
+
+// completeArgument completes the next argument according to its placeholder in the usage line.
+func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+	switch strings.Trim(cellAt(strings.Fields(cmd.Use), len(args)+1), "[]") {
+	case "FILE", "DIR", "BEFORE.json", "AFTER.json":
+		return nil, cobra.ShellCompDirectiveDefault
+	case "NODE", "OLD", "NEW":
+		names = a.memberNames(cmd)
+	case "CONTEXT":
+		names = a.contextNames(cmd)
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// getForCompletion reads path from the cluster that cmd would go to. A shell has no place for
+// errors, so they leave v empty.
+func (a *app) getForCompletion(cmd *cobra.Command, path string, v any) {
+	if a.prepare(cmd, nil) != nil {
 		return
 	}
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) >= len(places) || (places[len(args)] != "NODE" && places[len(args)] != "OLD" && places[len(args)] != "NEW") {
-			return nil, filesIf(len(args) < len(places) && (places[len(args)] == "FILE" || places[len(args)] == "DIR"))
-		}
-		return a.memberNames(cmd, args), cobra.ShellCompDirectiveNoFileComp
-	}
+	a.timeout = completionTimeout
+	_ = a.get(cmd.Context(), path, nil, v)
 }
 
-// filesIf is what the shell completes by itself: files, or nothing.
-func filesIf(files bool) cobra.ShellCompDirective {
-	if files {
-		return cobra.ShellCompDirectiveDefault
-	}
-	return cobra.ShellCompDirectiveNoFileComp
-}
-
-// memberNames are the members that are not among args, with what they are; none if the cluster
-// does not answer.
-func (a *app) memberNames(cmd *cobra.Command, args []string) []string {
-	a.timeout = completionPatience
-	api, err := a.api()
-	if err != nil {
-		return nil
-	}
+// memberNames lists the members that are not yet arguments of cmd, each with its status.
+func (a *app) memberNames(cmd *cobra.Command) (names []string) {
 	var members []admin.MemberView
-	if err := api.get(cmd.Context(), "/v1/members", nil, &members); err != nil {
-		return nil
-	}
-	var names []string
+	a.getForCompletion(cmd, "/v1/members", &members)
 	for _, m := range members {
-		if !slices.Contains(args, m.Name) {
-			names = append(names, m.Name+"\t"+statusText(&m))
+		if !slices.Contains(cmd.Flags().Args(), m.Name) {
+			names = append(names, shown(m.Name, "")+"\t"+statusText(&m))
 		}
 	}
 	return names
+}
+
+func (a *app) bucketNames(cmd *cobra.Command) []string {
+	var buckets []admin.BucketView
+	a.getForCompletion(cmd, "/v1/buckets", &buckets)
+	names := []string{"default"}
+	for _, b := range buckets {
+		if b.Bucket != "default" && shown(b.Bucket, "") == b.Bucket { // shells print candidates unescaped
+			names = append(names, b.Bucket)
+		}
+	}
+	return names
+}
+
+func (a *app) contextNames(*cobra.Command) []string {
+	f, err := a.loadContexts()
+	if err != nil {
+		return nil
+	}
+	return f.names()
 }

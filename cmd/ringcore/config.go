@@ -51,7 +51,7 @@ func (a *app) layer(cmd *cobra.Command, names []string, file string) (from map[s
 // with the prefix may be there for good reasons: Kubernetes sets RINGCORE_PORT for a service
 // of that name.
 func (a *app) noteMisspelt(environ, names []string) {
-	known := []string{envOf("config"), envOf("endpoint"), envOf("token"), envOf("token-file")}
+	known := []string{envOf("config"), envOf("endpoint"), envOf("token"), envOf("token-file"), envOf("context"), envOf("contexts-file")}
 	for _, name := range names {
 		known = append(known, envOf(name))
 	}

@@ -233,7 +233,11 @@ func (d *devCluster) tips(first ringcore.Info) {
 		scheme, curl, redis = "https", curl+files, redis+" --tls"+files
 		d.app.note("  export RINGCORE_CERTS_DIR=%q", dir)
 	}
-	if first.HTTPAddr != "127.0.0.1:7402" {
+	if d.app.getenv("RINGCORE_CONTEXT") != "" {
+		d.app.note("  unset RINGCORE_CONTEXT")
+	}
+	// With a current context, the commands below would go to another cluster.
+	if saved, err := d.app.loadContexts(); err != nil || saved.Current != "" || first.HTTPAddr != "127.0.0.1:7402" {
 		d.app.note("  export RINGCORE_ENDPOINT=%s://%s", scheme, first.HTTPAddr)
 	}
 	d.app.note("  ringcore kv put hello world")

@@ -152,6 +152,7 @@ func checkCommand(words []string) error {
 		}
 	}
 	root := (&app{}).rootCommand()
+	root.InitDefaultCompletionCmd()
 	cmd, rest, err := root.Find(path)
 	if err != nil {
 		return err

@@ -68,9 +68,9 @@ func (a *app) report(err error, cmd *cobra.Command) int {
 		f = &failure{code: exitUsage, hint: a.argumentHint(cmd) + "usage: " + cmd.UseLine() + "; see " + cmd.CommandPath() + " --help"}
 	}
 	if !f.quiet {
-		a.note("ringcore: %s", auth.Redact(a.addressed(err.Error())))
+		_ = printStyled(a.err, styleRed, "ringcore:", " "+auth.Redact(a.addressed(err.Error())))
 		if f.hint != "" {
-			a.note("hint: %s", auth.Redact(a.addressed(f.hint)))
+			_ = printStyled(a.err, styleYellow, "hint:", " "+auth.Redact(a.addressed(f.hint)))
 		}
 	}
 	return f.code

@@ -109,10 +109,10 @@ func (a *app) printHealth(h *health, format string) error {
 	if reasons == "" {
 		reasons = fmt.Sprintf("%d of %d members are up", h.Up, h.Members)
 	}
-	line := h.State + ": " + reasons
-	if format == "nagios" {
-		line = fmt.Sprintf("RINGCORE %s: %s | members=%d up=%d transfers=%d hints=%d", strings.ToUpper(h.State), reasons, h.Members, h.Up, h.Transfers, h.Hints)
+	if format != "nagios" {
+		return printStyled(a.out, stateStyle(h.State), h.State, ": "+reasons)
 	}
-	_, err := fmt.Fprintln(a.out, line)
+	_, err := fmt.Fprintf(a.out, "RINGCORE %s: %s | members=%d up=%d transfers=%d hints=%d\n",
+		strings.ToUpper(h.State), reasons, h.Members, h.Up, h.Transfers, h.Hints)
 	return err
 }

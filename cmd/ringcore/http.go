@@ -52,7 +52,25 @@ func (a *app) api() (*apiClient, error) {
 		return nil, err
 	}
 	c := &apiClient{timeout: a.timeout, tls: secure != nil, token: token}
-	for e := range strings.SplitSeq(a.endpoint, ",") {
+	endpoints, err := parseEndpoints(a.endpoint)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range endpoints {
+		c.endpoints = append(c.endpoints, c.secured(e))
+	}
+	dial := &net.Dialer{Timeout: max(a.timeout/time.Duration(len(c.endpoints)), time.Second)}
+	t := &http.Transport{DialContext: dial.DialContext, DisableKeepAlives: true}
+	if c.tls {
+		t.DialTLSContext = dialTLS(dial, secure)
+	}
+	c.http = &http.Client{Transport: t}
+	return c, nil
+}
+
+// parseEndpoints turns a comma-separated list of hosts, addresses or URLs into URLs.
+func parseEndpoints(list string) (endpoints []string, err error) {
+	for e := range strings.SplitSeq(list, ",") {
 		e = strings.TrimRight(strings.TrimSpace(e), "/")
 		if e == "" {
 			continue
@@ -66,18 +84,12 @@ func (a *app) api() (*apiClient, error) {
 		if u, err := url.Parse(e); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, usagef("pass for example --endpoint http://127.0.0.1:7402", "%q is no endpoint", e)
 		}
-		c.endpoints = append(c.endpoints, c.secured(e))
+		endpoints = append(endpoints, e)
 	}
-	if len(c.endpoints) == 0 {
+	if len(endpoints) == 0 {
 		return nil, usagef("pass for example --endpoint http://127.0.0.1:7402", "there is no endpoint")
 	}
-	dial := &net.Dialer{Timeout: max(a.timeout/time.Duration(len(c.endpoints)), time.Second)}
-	t := &http.Transport{DialContext: dial.DialContext, DisableKeepAlives: true}
-	if c.tls {
-		t.DialTLSContext = dialTLS(dial, secure)
-	}
-	c.http = &http.Client{Transport: t}
-	return c, nil
+	return endpoints, nil
 }
 
 // keepConnections has c use its connections again, so many at a time, until done is called.

@@ -8,7 +8,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -28,6 +30,7 @@ type kvFlags struct {
 	context     string // of the read that a write follows
 	ifAbsent    bool
 	ifUnchanged bool
+	ttl         time.Duration
 }
 
 func (a *app) kvCommand() *cobra.Command {
@@ -35,7 +38,6 @@ func (a *app) kvCommand() *cobra.Command {
 	g := group("kv", "Read and write keys",
 		a.kvPut(f), a.kvGet(f), a.kvDelete(f), a.kvList(f, "keys"), a.kvList(f, "values"), a.kvClear(f), a.kvExport(f), a.kvImport(f))
 	g.PersistentFlags().StringVarP(&f.bucket, "bucket", "b", "default", "bucket")
-	a.completeBucketFlag(g)
 	return g
 }
 
@@ -86,6 +88,9 @@ func (f *kvFlags) query(api *apiClient) url.Values {
 			q.Set(name, value)
 		}
 	}
+	if f.ttl > 0 {
+		q.Set("expires", time.Now().Add(f.ttl).UTC().Format(time.RFC3339Nano))
+	}
 	return q
 }
 
@@ -119,9 +124,12 @@ func (a *app) kvPut(f *kvFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "put KEY VALUE",
 		Short:   "Store a value; - reads it from stdin",
-		Example: "  ringcore kv put k1 v1\n  ringcore kv put photo - <photo.jpg",
+		Example: "  ringcore kv put k1 v1\n  ringcore kv put session abc --ttl 30m\n  ringcore kv put photo - <photo.jpg",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("ttl") && f.ttl <= 0 {
+				return usagef("pass for example --ttl 30m, or no --ttl for a value that never expires", "the time to live is %s", f.ttl)
+			}
 			value := []byte(args[1])
 			if args[1] == "-" {
 				var err error
@@ -137,6 +145,7 @@ func (a *app) kvPut(f *kvFlags) *cobra.Command {
 	}
 	f.addWrite(cmd)
 	f.addContext(cmd, "the causal context of the read that this write follows: in a bucket with siblings it replaces what that showed")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", 0, "expire the value after this time, such as 90s or 24h, counted from this machine's clock")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "only if the key has no value")
 	cmd.Flags().BoolVar(&f.ifUnchanged, "if-unchanged", false, "only if the key has not been written since the read of --context")
 	return cmd
@@ -184,6 +193,9 @@ func (a *app) kv(cmd *cobra.Command, f *kvFlags, method, key string, body []byte
 	if err := f.checkKey(key); err != nil {
 		return nil, nil, err
 	}
+	if f.context != "" && slices.Contains(a.contextNames(cmd), f.context) {
+		return nil, nil, usagef("did you mean --cluster "+f.context+"?", "--context takes the causal context of a read, not the name of a cluster")
+	}
 	header, err := f.header()
 	if err != nil {
 		return nil, nil, err
@@ -212,6 +224,9 @@ func (a *app) printValue(f *kvFlags, key string, res *http.Response, body []byte
 		}
 		if c := res.Header.Get(kv.ContextHeader); c != "" {
 			doc["context"] = c
+		}
+		if at, err := http.ParseTime(res.Header.Get("Expires")); err == nil {
+			doc["expires"] = at
 		}
 		return a.printJSON(doc)
 	}

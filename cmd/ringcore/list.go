@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,8 +22,12 @@ type listing struct {
 	Complete bool       `json:"complete"`
 	Missing  []int      `json:"missing"` // partitions
 	Items    []listPart `json:"items"`
+	Next     string     `json:"next,omitempty"` // the cursor, if --limit left keys out
 
-	parts map[partKey]int // where in Items
+	parts  map[partKey]int // where in Items
+	sorted bool            // items keep their order, so a partition may have several parts
+	count  int
+	why    *cause // the node's reason for an incomplete listing, if it gave one
 }
 
 type partKey struct {
@@ -48,6 +53,7 @@ type listLine struct {
 
 	Complete *bool  `json:"complete"`
 	Missing  []int  `json:"missing"`
+	Next     string `json:"next"`
 	Error    *cause `json:"error"`
 }
 
@@ -58,9 +64,10 @@ type cause struct {
 }
 
 func (a *app) kvList(f *kvFlags, what string) *cobra.Command {
+	var page pageFlags
 	cmd := &cobra.Command{
 		Use:   what,
-		Short: "List all " + what + " of a bucket, and where they were found",
+		Short: "List the " + what + " of a bucket, and where they were found",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.checkKey("any"); err != nil {
@@ -72,29 +79,39 @@ func (a *app) kvList(f *kvFlags, what string) *cobra.Command {
 			}
 			query := f.query(api)
 			query.Set("list", what)
-			list, why, err := readListing(cmd, api, f.path(""), query)
+			list := &listing{Missing: []int{}, Items: []listPart{}, parts: map[partKey]int{}}
+			list.sorted = slices.ContainsFunc([]string{"prefix", "limit", "cursor"}, cmd.Flags().Changed)
+			if list.sorted {
+				err = page.read(cmd, api, f.path(""), query, list)
+			} else {
+				err = list.read(cmd.Context(), api, f.path(""), query)
+				slices.SortFunc(list.Items, func(x, y listPart) int {
+					return cmp.Or(cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Node, y.Node))
+				})
+			}
 			if err != nil {
 				return err
 			}
-			slices.SortFunc(list.Items, func(x, y listPart) int {
-				return cmp.Or(cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Node, y.Node))
-			})
 			if err := a.printListing(list, what); err != nil {
 				return err
 			}
-			return list.verdict(why)
+			if list.Next != "" && list.Complete && !a.json() {
+				a.note("there are more keys: raise --limit, or add --cursor=%s", shellWord(list.Next))
+			}
+			return list.verdict()
 		},
 	}
 	f.addRead(cmd)
+	if what == "keys" {
+		page.add(cmd)
+	}
 	return cmd
 }
 
-// readListing collects a listing as it arrives. why is the node's reason for an
-// incomplete one; nil if it gave none.
-func readListing(cmd *cobra.Command, api *apiClient, path string, query url.Values) (list *listing, why *cause, err error) {
-	list = &listing{Missing: []int{}, Items: []listPart{}, parts: map[partKey]int{}}
+// read adds the items of one response.
+func (l *listing) read(ctx context.Context, api *apiClient, path string, query url.Values) error {
 	r := request{method: "GET", path: path, query: query}
-	err = api.stream(cmd.Context(), r, func(body io.Reader) error {
+	return api.stream(ctx, r, func(body io.Reader) error {
 		d := json.NewDecoder(body)
 		for {
 			var line listLine
@@ -102,22 +119,21 @@ func readListing(cmd *cobra.Command, api *apiClient, path string, query url.Valu
 				return fmt.Errorf("the list ends too early: %w", err)
 			}
 			if line.Complete != nil {
-				list.Complete = *line.Complete
-				list.Missing = append(list.Missing, line.Missing...)
-				why = line.Error
+				l.Complete = *line.Complete
+				l.Missing = append(l.Missing, line.Missing...)
+				l.why, l.Next = line.Error, line.Next
 				return nil
 			}
-			list.add(&line)
+			l.add(&line)
 		}
 	})
-	return list, why, err
 }
 
 // add puts an item with those of its partition and node.
 func (l *listing) add(line *listLine) {
 	key := partKey{line.Partition, line.Node}
 	i, ok := l.parts[key]
-	if !ok {
+	if !ok || l.sorted && i != len(l.Items)-1 {
 		i = len(l.Items)
 		l.parts[key] = i
 		l.Items = append(l.Items, listPart{Partition: line.Partition, Node: line.Node, Items: []any{}})
@@ -131,6 +147,7 @@ func (l *listing) add(line *listLine) {
 	default:
 		item = *text
 	}
+	l.count++
 	l.Items[i].Items = append(l.Items[i].Items, item)
 }
 
@@ -156,7 +173,7 @@ func (a *app) printListing(list *listing, what string) error {
 }
 
 // verdict is a failure if parts are missing.
-func (l *listing) verdict(why *cause) error {
+func (l *listing) verdict() error {
 	if l.Complete {
 		return nil
 	}
@@ -165,7 +182,7 @@ func (l *listing) verdict(why *cause) error {
 		text += fmt.Sprintf(": partitions %s are missing", strings.Trim(fmt.Sprint(l.Missing), "[]"))
 	}
 	f := &failure{code: exitFailed, hint: "list again when ringcore cluster status is healthy"}
-	if why != nil {
+	if why := l.why; why != nil {
 		text += ": " + strings.TrimPrefix(why.Detail, why.Code+": ")
 		if why.Code == wire.Deadline.String() {
 			f.code, f.hint = exitTimeout, "allow more time with --timeout"

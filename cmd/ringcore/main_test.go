@@ -1,7 +1,9 @@
 package main
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"testing"
@@ -10,6 +12,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) != "ringcore" {
+		os.Setenv("RINGCORE_CONTEXTS_FILE", os.DevNull) // no test may reach a developer's clusters
+		os.Unsetenv("RINGCORE_CONTEXT")
+	}
 	testscript.Main(m, map[string]func(){"ringcore": main})
 }
 

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
-	"unicode/utf8"
+	"net/url"
 )
+
+// outputFormats are the values of --output.
+var outputFormats = []string{"table", "wide", "json"}
 
 // json reports whether the output is to be JSON.
 func (a *app) json() bool { return a.output == "json" }
@@ -20,51 +22,28 @@ func (a *app) printJSON(v any) error {
 	return e.Encode(v)
 }
 
-// show asks the node for a view, and prints it as JSON, or as print does.
-func show[T any](ctx context.Context, a *app, path string, print func(T) error) error {
+// printJSONLine prints v on one line.
+func printJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
+
+// get reads the JSON document at path into v.
+func (a *app) get(ctx context.Context, path string, query url.Values, v any) error {
 	api, err := a.api()
 	if err != nil {
 		return err
 	}
+	return api.get(ctx, path, query, v)
+}
+
+// show asks the node for a view, and prints it as JSON, or as print does.
+func show[T any](ctx context.Context, a *app, path string, print func(T) error) error {
 	var view T
-	if err := api.get(ctx, path, nil, &view); err != nil {
+	if err := a.get(ctx, path, nil, &view); err != nil {
 		return err
 	}
 	if a.json() {
 		return a.printJSON(view)
 	}
 	return print(view)
-}
-
-// printTable prints rows under an upper-case header, columns two spaces apart. On a terminal a
-// cell stays in its line, whatever is in it.
-func printTable(w io.Writer, header string, rows [][]string) error {
-	rows = append([][]string{strings.Fields(header)}, rows...)
-	isTerminal := terminal(w)
-	var widths []int
-	for _, row := range rows {
-		for i, cell := range row {
-			if isTerminal {
-				row[i] = shown(cell, "")
-			}
-			if i == len(widths) {
-				widths = append(widths, 0)
-			}
-			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
-		}
-	}
-	var out strings.Builder
-	for _, row := range rows {
-		for i, cell := range row {
-			out.WriteString(cell)
-			if i < len(row)-1 {
-				out.WriteString(strings.Repeat(" ", widths[i]+2-utf8.RuneCountInString(cell)))
-			}
-		}
-		out.WriteByte('\n')
-	}
-	_, err := io.WriteString(w, out.String())
-	return err
 }
 
 // done is the one line that a command prints that changed something.

@@ -158,5 +158,5 @@ func (a *app) printRepairs(runs []admin.RepairView) error {
 			dash(strings.Join(r.Unreached, ",")),
 		})
 	}
-	return printTable(a.out, "ID NODE STARTED TOOK PARTITIONS COMPARED SENT RECEIVED FAILED UNREACHED", rows)
+	return printTable(a.out, "ID NODE STARTED TOOK PARTITIONS COMPARED SENT RECEIVED FAILED UNREACHED", rows, "STARTED", "ID", "COMPARED")
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) ringCommand() *cobra.Command {
-	return group("ring", "Inspect the ring", a.ringStatus(), a.ringPreflist(), a.ringSimulate())
+	return group("ring", "Inspect the ring", a.watchable(a.ringStatus()), a.watchable(a.ringPreflist()), a.ringSimulate())
 }
 
 func (a *app) ringStatus() *cobra.Command {
@@ -84,7 +84,6 @@ func (a *app) ringPreflist() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVarP(&bucket, "bucket", "b", "default", "bucket")
-	a.completeBucketFlag(cmd)
 	cmd.Flags().IntVarP(&n, "n", "n", 0, "length of the list (the cluster's replica count)")
 	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -33,6 +34,9 @@ type app struct {
 	output   string
 	timeout  time.Duration
 
+	contextName string // of --cluster; after applyContext, of the context in use
+	tokenFile   string // of that context
+
 	expiryNote sync.Once // see clientTLS
 }
 
@@ -44,7 +48,7 @@ func run(ctx context.Context, args []string, s streams, getenv func(string) stri
 }
 
 func (a *app) run(ctx context.Context, args []string) int {
-	a.args, a.out, a.err = args, displayOf(a.out), displayOf(a.err)
+	a.args, a.out, a.err = args, a.displayOf(a.out), a.displayOf(a.err)
 	root := a.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(a.in)
@@ -77,33 +81,50 @@ func (a *app) rootCommand() *cobra.Command {
 	f.StringVar(&a.endpoint, "endpoint", "http://127.0.0.1:7402", "HTTP address of any node, or a comma-separated list to try in turn (RINGCORE_ENDPOINT)")
 	f.StringVar(&a.certsDir, "certs-dir", "", "folder with ca.crt, and client.crt and client.key if any: all endpoints are reached by TLS (RINGCORE_CERTS_DIR)")
 	f.StringVar(&a.token, "token", "", "a user's token; other users of this machine can see flags, so prefer RINGCORE_TOKEN or RINGCORE_TOKEN_FILE")
-	f.StringVarP(&a.output, "output", "o", "table", "table or json")
+	f.StringVarP(&a.output, "output", "o", "table", "table, wide (not fitted to the terminal) or json")
+	f.StringVar(&a.contextName, "cluster", "", "the saved context to use; see ringcore context (RINGCORE_CONTEXT)")
 	f.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long a request may take")
 	root.AddCommand(
 		a.startCommand(), a.devCommand(), a.recoverCommand(), a.configCommand(), a.certsCommand(),
-		a.pingCommand(), a.kvCommand(), a.clusterCommand(), a.ringCommand(), a.nodeCommand(), a.transfersCommand(),
-		a.repairCommand(), a.repairsCommand(),
+		a.pingCommand(), a.kvCommand(), a.clusterCommand(), a.ringCommand(), a.nodeCommand(), a.watchable(a.transfersCommand()),
+		a.repairCommand(), a.watchable(a.repairsCommand()),
 		a.backupCommand(), a.restoreCommand(),
-		a.checkCommand(), a.debugCommand(),
+		a.watchable(a.checkCommand()), a.debugCommand(),
 		a.bucketCommand(), a.userCommand(), a.topCommand(),
+		a.contextCommand(), a.watchable(a.explainCommand()),
 		a.benchCommand(), a.versionCommand(), a.docsCommand(),
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "The exit codes:\n\n" + exitCodesHelp},
 	)
-	completeMembers(a, root)
+	a.addCompletions(root)
 	return root
 }
 
 // prepare runs before every command: global flags from the environment, and checked.
 func (a *app) prepare(cmd *cobra.Command, _ []string) error {
-	a.noteTarget(cmd)
-	if _, err := a.layer(cmd, []string{"endpoint", "output", "timeout"}, ""); err != nil {
-		return err
+	if cmd.Name() == cobra.ShellCompRequestCmd {
+		return nil // the flags are not parsed yet; see getForCompletion
 	}
+	a.noteTarget(cmd)
 	if !cmd.Flags().Changed("certs-dir") { // not by layer: start and dev have a flag of their own by that name
 		a.certsDir = a.getenv(envOf("certs-dir"))
 	}
-	if a.output != "table" && a.output != "json" {
-		return usagef("pass -o table or -o json", "unknown output format %q", a.output)
+	layered := []string{"output", "timeout"}
+	if !isLocal(cmd) {
+		if err := a.applyContext(cmd); err != nil {
+			return err
+		}
+		layered = append(layered, "endpoint")
+	} else if a.contextName != "" {
+		return usagef("leave out --cluster", "%s does not connect to a saved cluster", cmd.CommandPath())
+	}
+	if _, err := a.layer(cmd, layered, ""); err != nil {
+		return err
+	}
+	if !slices.Contains(outputFormats, a.output) {
+		return usagef("pass -o table or -o json, or -o wide for all columns", "unknown output format %q", a.output)
+	}
+	if d, ok := a.out.(*display); ok {
+		d.wide = a.output == "wide"
 	}
 	if a.timeout <= 0 {
 		return usagef("pass for example --timeout 10s", "the timeout is %s", a.timeout)

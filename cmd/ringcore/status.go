@@ -48,13 +48,19 @@ func (a *app) clusterStatus() *cobra.Command {
 }
 
 func (a *app) printStatus(s *admin.StatusView) error {
-	verdict := levelOf(s.Level, s.Healthy)
+	level, reasons := levelOf(s.Level, s.Healthy), ""
 	if !s.Healthy {
-		verdict += ": " + strings.Join(s.Reasons, "; ")
+		reasons = ": " + strings.Join(s.Reasons, "; ")
 	}
-	fmt.Fprintf(a.out, "%s\n\ncluster    %s\nepoch      %d\npartitions %d with %d replicas\ntransfers  %s\n\n",
-		verdict, s.ClusterID, s.Epoch, s.Partitions, s.Replicas, movingLine(&s.Moving))
-	if err := printTable(a.out, "NAME STATUS UP ZONE WEIGHT OWNED SLOTS RAFT", statusRows(s.Members)); err != nil {
+	if err := printStyled(a.out, stateStyle(level), level, reasons+"\n"); err != nil {
+		return err
+	}
+	if a.contextName != "" {
+		fmt.Fprintf(a.out, "context    %s\n", a.contextName)
+	}
+	fmt.Fprintf(a.out, "cluster    %s\nepoch      %d\npartitions %d with %d replicas\ntransfers  %s\n\n",
+		s.ClusterID, s.Epoch, s.Partitions, s.Replicas, movingLine(&s.Moving))
+	if err := printTable(a.out, "NAME STATUS UP ZONE WEIGHT OWNED SLOTS RAFT", statusRows(s.Members), "WEIGHT", "ZONE"); err != nil {
 		return err
 	}
 	if lines := statusLines(s); len(lines) > 0 {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -11,21 +12,38 @@ import (
 	"unicode/utf8"
 )
 
-// display is a terminal as commands print to it. Keys, values, names and errors come from
-// others, and a terminal obeys control codes wherever they stand: here they are shown.
+// display writes to a terminal. It escapes control codes, because keys, values, names and errors
+// are untrusted text.
 type display struct {
-	file *os.File
+	file  *os.File
+	to    io.Writer // file, or the buffer of a frame
+	color bool
+	wide  bool // tables are not fitted to the terminal
 
 	mu   sync.Mutex
-	rest []byte // of a character whose other bytes are still to come
+	rest []byte // the start of an incomplete character
 }
 
-// displayOf is w for a command's output: a display if w is a terminal, else w itself.
-func displayOf(w io.Writer) io.Writer {
+// displayOf wraps w in a display if it is a terminal.
+func (a *app) displayOf(w io.Writer) io.Writer {
 	if f, ok := w.(*os.File); ok && terminal(f) {
-		return &display{file: f}
+		return &display{file: f, to: f, color: wantsColor(a.getenv)}
 	}
 	return w
+}
+
+// size is the terminal's size, or 80 by 24 if that is unknown.
+func (d *display) size() (width, height int) {
+	width, height = terminalSize(d.file)
+	return cmp.Or(width, 80), cmp.Or(height, 24)
+}
+
+// writeRaw writes text whose untrusted parts are escaped already.
+func (d *display) writeRaw(text string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, err := io.WriteString(d.to, text)
+	return err
 }
 
 // Write implements io.Writer.
@@ -43,7 +61,7 @@ func (d *display) Write(p []byte) (int, error) {
 		}
 	}
 	d.rest = bytes.Clone(text[whole:])
-	if _, err := io.WriteString(d.file, shown(string(text[:whole]), "\n\t")); err != nil {
+	if _, err := io.WriteString(d.to, shown(string(text[:whole]), "\n\t")); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -95,16 +113,10 @@ func screenOf(v any) (*os.File, bool) {
 	return f, isTerminal(f)
 }
 
-// clearScreen makes room for the next picture, if w is a terminal.
-func clearScreen(w io.Writer) {
-	if f, ok := screenOf(w); ok {
-		_, _ = f.WriteString("\x1b[H\x1b[2J") // if it is gone there is nobody to tell
-	}
-}
-
 // redraw puts line in the place of the one that was drawn before; an empty one takes it away.
 func redraw(w io.Writer, line string) {
 	if f, ok := screenOf(w); ok {
-		_, _ = f.WriteString("\r" + shown(line, "") + "\x1b[K")
+		width, _ := terminalSize(f) // a line that wraps cannot be overwritten
+		_, _ = f.WriteString("\r" + prefixOfWidth(shown(line, ""), cmp.Or(width, 80)-1) + "\x1b[K")
 	}
 }

@@ -15,17 +15,20 @@ const (
 )
 
 // userToken is the token of --token, else of RINGCORE_TOKEN, else of the file that
-// RINGCORE_TOKEN_FILE names; empty if there is none. Errors never repeat it.
+// RINGCORE_TOKEN_FILE or the context names; empty if there is none. Errors never repeat it.
 func (a *app) userToken() (string, error) {
 	token, from := cmp.Or(a.token, a.getenv("RINGCORE_TOKEN")), "--token or RINGCORE_TOKEN"
 	if token == "" {
-		file := a.getenv("RINGCORE_TOKEN_FILE")
+		file := cmp.Or(a.getenv("RINGCORE_TOKEN_FILE"), a.tokenFile)
 		if file == "" {
 			return "", nil
 		}
 		text, err := os.ReadFile(file)
 		if err == nil {
 			text, err = document.Text(text)
+		}
+		if err != nil && file == a.tokenFile {
+			return "", usagef("change it with ringcore context set "+a.contextName+" --token-file FILE", "the context's token file: %w", err)
 		}
 		if err != nil {
 			return "", usagef("it names a file; RINGCORE_TOKEN takes the token itself", "RINGCORE_TOKEN_FILE: %w", err)

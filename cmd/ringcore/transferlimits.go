@@ -162,7 +162,8 @@ func (a *app) transfersEnded(ctx context.Context, api *apiClient) error {
 			strconv.FormatInt(e.Records, 10), size(e.Bytes), fmt.Sprintf("%.2f s", e.Seconds), dash(e.Reason),
 		})
 	}
-	return printTable(a.out, "SESSION PARTITION SLOT KIND FROM TO OUTCOME RECORDS BYTES TOOK REASON", rows)
+	return printTable(a.out, "SESSION PARTITION SLOT KIND FROM TO OUTCOME RECORDS BYTES TOOK REASON", rows,
+		"SESSION", "SLOT", "RECORDS", "KIND", "BYTES")
 }
 
 // gauge is a bar of ten places that is full as far as percent says.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"time"
@@ -12,11 +11,8 @@ import (
 	"github.com/ringcore/ringcore/admin"
 )
 
-// watchEvery is how often transfers --watch looks.
-const watchEvery = time.Second
-
 func (a *app) transfersCommand() *cobra.Command {
-	var watch, ended bool
+	var ended bool
 	cmd := &cobra.Command{
 		Use:   "transfers",
 		Short: "List the running transfers",
@@ -29,9 +25,6 @@ func (a *app) transfersCommand() *cobra.Command {
 			if ended {
 				return a.transfersEnded(cmd.Context(), api)
 			}
-			if watch {
-				return a.watchTransfers(cmd.Context(), api)
-			}
 			view, err := transfers(cmd.Context(), api)
 			if err != nil {
 				return err
@@ -42,7 +35,6 @@ func (a *app) transfersCommand() *cobra.Command {
 			return a.printTransfers(view)
 		},
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second until interrupted")
 	cmd.Flags().BoolVar(&ended, "ended", false, "list finished transfers, with durations and reasons for aborts")
 	cmd.AddCommand(a.transfersSetCommand(), a.transfersAbortCommand())
 	return cmd
@@ -54,46 +46,10 @@ func transfers(ctx context.Context, api *apiClient) (admin.TransfersView, error)
 	return view, err
 }
 
-// watchTransfers prints again and again: on a terminal in place, else a table
-// whenever something changed, in JSON one document a line.
-func (a *app) watchTransfers(ctx context.Context, api *apiClient) error {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
-	before := ""
-	for {
-		view, err := transfers(ctx, api)
-		if ctx.Err() != nil {
-			return nil // interrupted, as a watch ends
-		}
-		if err != nil {
-			return err
-		}
-		line, err := json.Marshal(view)
-		if err != nil {
-			return err
-		}
-		switch {
-		case string(line) == before:
-		case a.json():
-			fmt.Fprintf(a.out, "%s\n", line)
-		default:
-			clearScreen(a.out)
-			if err := a.printTransfers(view); err != nil {
-				return err
-			}
-		}
-		before = string(line)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
 func (a *app) printTransfers(v admin.TransfersView) error {
 	if len(v.Active) > 0 {
-		if err := printTable(a.out, "PARTITION SLOT SERVICE KIND FROM TO PHASE RECORDS BYTES DONE SPEED LEFT", transferRows(v.Active)); err != nil {
+		if err := printTable(a.out, "PARTITION SLOT SERVICE KIND FROM TO PHASE RECORDS BYTES DONE SPEED LEFT", transferRows(v.Active),
+			"SLOT", "RECORDS", "SERVICE", "SPEED", "KIND", "BYTES", "PHASE"); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 // foreignFlags are what other programs call what is called otherwise here.
 var foreignFlags = map[string]string{
 	"json": "-o json", "format": "-o json", "host": "--endpoint", "url": "--endpoint", "server": "--endpoint", "node": "--endpoint",
+	"context": "--cluster", "profile": "--cluster",
 }
 
 // flagError adds to what is wrong with a flag what was probably meant.

@@ -16,7 +16,7 @@ import (
 
 func (a *app) userCommand() *cobra.Command {
 	return group("user", "Manage the users of a secure cluster and their tokens",
-		a.userAdd(), a.userList(), a.userRotate(), a.userRemove())
+		a.userAdd(), a.watchable(a.userList()), a.userRotate(), a.userRemove())
 }
 
 // userNameArg accepts one argument that can be a user's name.
@@ -55,7 +55,6 @@ With --bucket or --service the role holds only for those, and an admin cannot ch
 	f.StringVar(&req.Role, "role", "", "read, write or admin (required)")
 	f.StringArrayVar(&req.Buckets, "bucket", nil, "limit the role to this bucket; may be repeated")
 	f.StringArrayVar(&req.Services, "service", nil, "limit the role to this service; may be repeated")
-	a.completeBucketFlag(cmd)
 	return cmd
 }
 
@@ -105,7 +104,7 @@ func (a *app) userList() *cobra.Command {
 					}
 					rows = append(rows, []string{u.Name, u.Role, cmp.Or(buckets, unnamed), cmp.Or(services, unnamed), u.Issued.Format(time.RFC3339)})
 				}
-				return printTable(a.out, "NAME ROLE BUCKETS SERVICES ISSUED", rows)
+				return printTable(a.out, "NAME ROLE BUCKETS SERVICES ISSUED", rows, "ISSUED")
 			})
 		},
 	}
