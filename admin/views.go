@@ -10,6 +10,9 @@ type RingView struct {
 	Owners     [][]string `json:"owners"`   // node names in slot order; the first is the owner
 	Gens       []uint64   `json:"gens"`
 
+	ExactBuckets bool `json:"exact_buckets,omitempty"` // buckets are exact unless their properties say otherwise
+	HashTags     bool `json:"hash_tags,omitempty"`     // keys with a {tag} are placed by it
+
 	Pending map[int][]string `json:"pending,omitempty"` // by partition: the list when all transfers are done, where it differs
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Bounds of a batch.
@@ -173,7 +172,7 @@ func (b *batch) begin(i int) {
 func (b *batch) send(it *item) bool {
 	c, r := b.client, &it.request
 	v := c.view.Load()
-	partition := ring.Locate(ring.HashKey(r.call.Bucket, r.call.Key), v.ring.Q())
+	partition := v.ring.Locate(r.call.Bucket, r.call.Key)
 	p := c.first(v, partition, r)
 	if p == nil {
 		return false

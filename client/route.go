@@ -75,7 +75,7 @@ func (c *Client) carry(ctx context.Context, r *request, to *route) ([]byte, erro
 func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error) {
 	for {
 		v := c.view.Load()
-		partition := ring.Locate(ring.HashKey(r.call.Bucket, r.call.Key), v.ring.Q())
+		partition := v.ring.Locate(r.call.Bucket, r.call.Key)
 		var p *peer
 		if len(to.tried) == 0 && to.rounds == 0 {
 			p = c.first(v, partition, r)

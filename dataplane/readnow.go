@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // readNow is the fast path of most reads. It answers a query without an operation if one replica
@@ -28,7 +27,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 	c, props := *call, r.buckets(call.Bucket)
 	props.Fill(&c, true)
 	g := r.rings.Ring()
-	p := ring.Locate(ring.HashKey(c.Bucket, c.Key), g.Q())
+	p := g.Locate(c.Bucket, c.Key)
 	slots := g.Replicas(p, info.N)
 	me, readable := slotIndex(slots, r.self), 0
 	for i := range slots {

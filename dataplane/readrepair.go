@@ -137,7 +137,7 @@ func (x *readRepair) next(done *repair) *repair {
 // each what it lacks.
 func (x *readRepair) repair(p *repair) {
 	g := x.r.rings.Ring()
-	part := ring.Locate(ring.HashKey(p.call.Bucket, p.call.Key), g.Q())
+	part := g.Locate(p.call.Bucket, p.call.Key)
 	p.head.Partition, p.head.Gen, p.head.Epoch = uint16(part), uint64(g.Gen(part)), uint64(g.Epoch)
 	read := wire.AppendCall(nil, &p.call)
 	var asked []share

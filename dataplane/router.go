@@ -288,7 +288,7 @@ func (r *Router) do(o *operation, parent *wire.Trace) {
 		o.deadline = time.Now().Add(r.timeout)
 	}
 	if !restores {
-		o.part = ring.Locate(ring.HashKey(o.call.Bucket, o.call.Key), r.rings.Ring().Q())
+		o.part = r.rings.Ring().Locate(o.call.Bucket, o.call.Key)
 	}
 	if r.tracer != nil {
 		o.trace(parent)

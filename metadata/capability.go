@@ -216,7 +216,8 @@ func (s *State) adoptions(cs []Capability) []Command {
 	}
 	var use []Command
 	for _, c := range cs {
-		if version := s.Common(c.Name); c.Lasting && c.Name != MetadataCapability && version > s.Used[c.Name] {
+		onFirstUse := c.Name == MetadataCapability || c.Name == ExactCapability
+		if version := s.Common(c.Name); c.Lasting && !onFirstUse && version > s.Used[c.Name] {
 			use = append(use, useCommand(c.Name, version))
 		}
 	}

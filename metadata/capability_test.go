@@ -184,7 +184,12 @@ func TestCommandVersions(t *testing.T) {
 			t.Errorf("%s: version %d, and it came with the second", op, v)
 		}
 	}
-	for _, op := range []string{opUserAdd, "of tomorrow"} {
+	for _, op := range strings.Fields("user-add user-rotate user-remove node-key use-token gossip-add gossip-use gossip-drop") {
+		if v := (&Command{Op: op}).version(); v != 3 {
+			t.Errorf("%s: version %d, and it came with the third", op, v)
+		}
+	}
+	for _, op := range []string{"of tomorrow"} {
 		if v := (&Command{Op: op}).stamped().Version; v != newestCommand {
 			t.Errorf("%s: version %d, and the first version does not know it", op, v)
 		}

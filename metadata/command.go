@@ -11,7 +11,7 @@ import (
 // identically: see the rules in docs/versions.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
-	newestCommand  = 3 // of those that this version understands, and of State.Format
+	newestCommand  = 4 // of those that this version understands, and of State.Format
 )
 
 // The operations of a Command. They lie in raft's log: append only.
@@ -154,12 +154,17 @@ func (c *Command) version() int {
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {
 		return 2
 	}
+	if c.Props != nil && c.Props.Exact != nil {
+		return PolicyVersion
+	}
 	switch c.Op {
 	case opBirth, opJoin, opAddress, opLeave, opRebalance, opBegin, opCommit, opAbort,
 		opSettle, opExit, opLeft, opVoters, opDown, opUp, opFloor, opBucket:
 		return CommandVersion
 	case opLimits, opUse, opStage, opClear, opCommitPlan, opChange:
 		return 2
+	case opUserAdd, opUserRotate, opUserRemove, opNodeKey, opUseToken, opGossipAdd, opGossipUse, opGossipDrop:
+		return 3
 	}
 	return newestCommand
 }

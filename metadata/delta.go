@@ -46,7 +46,7 @@ const (
 // deltaTo returns the delta from s to to's State; false if the whole State must be sent.
 func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 	next := to.state
-	if s.Ring.Q() != next.Ring.Q() || s.Ring.N != next.Ring.N {
+	if s.Ring.Q() != next.Ring.Q() || s.Ring.N != next.Ring.N || !s.Ring.Policy.Equal(&next.Ring.Policy) {
 		return nil, false
 	}
 	whole, err := to.member()

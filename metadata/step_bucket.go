@@ -37,6 +37,9 @@ func (s *State) bucket(name string, c *wire.BucketChange) (bool, error) {
 	case !had && len(s.Buckets) >= maxBuckets:
 		return false, wire.Errorf(wire.Refused, "%d buckets have properties of their own, and more cannot: give some of them back all defaults", maxBuckets)
 	}
+	if err := s.setMode(name, props); err != nil {
+		return false, err
+	}
 	buckets := maps.Clone(s.Buckets)
 	if buckets == nil {
 		buckets = make(map[string]wire.BucketProps)

@@ -14,7 +14,7 @@ import (
 )
 
 // propNames are a bucket's properties, in the order in which they are shown.
-var propNames = []string{"r", "w", "pr", "pw", "sloppy", "siblings"}
+var propNames = []string{"r", "w", "pr", "pw", "sloppy", "siblings", "exact"}
 
 // foreignProps are properties of other stores, and what there is in their place.
 var foreignProps = map[string]string{
@@ -22,12 +22,13 @@ var foreignProps = map[string]string{
 	"n_val":           "n is the same for all data of a service; for the cluster it is ringcore cluster set replicas",
 	"allow_mult":      "that is siblings=true here",
 	"last_write_wins": "the last write wins unless siblings=true",
+	"consistent":      "that is exact=true here",
 	"dw":              "a write is on disk wherever it counts: w is enough",
 	"ttl":             "a value has a time to live of its own: kv put --ttl, EX and EXPIRE over RESP, Expires in Go",
 }
 
 func (a *app) bucketCommand() *cobra.Command {
-	return group("bucket", "Manage bucket properties: quorums and siblings",
+	return group("bucket", "Manage bucket properties: mode, quorums and siblings",
 		a.watchable(a.bucketList()), a.watchable(a.bucketGet()), a.bucketSet())
 }
 
@@ -39,9 +40,13 @@ func (a *app) bucketList() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd.Context(), a, "/v1/buckets", func(buckets []admin.BucketView) error {
+				exact, err := a.exactByDefault(cmd.Context())
+				if err != nil {
+					return err
+				}
 				var rows [][]string
 				for _, b := range buckets {
-					rows = append(rows, append([]string{b.Bucket}, propValues(b.BucketProps)...))
+					rows = append(rows, append([]string{b.Bucket}, propValues(b.BucketProps, exact)...))
 				}
 				return printTable(a.out, "BUCKET "+strings.ToUpper(strings.Join(propNames, " ")), rows)
 			})
@@ -56,7 +61,9 @@ func (a *app) bucketGet() *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.completeBucket,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return show(cmd.Context(), a, "/v1/buckets/"+segment(args[0]), a.printProps)
+			return show(cmd.Context(), a, "/v1/buckets/"+segment(args[0]), func(props wire.BucketProps) error {
+				return a.printProps(cmd.Context(), props)
+			})
 		},
 	}
 }
@@ -72,7 +79,9 @@ func (a *app) bucketSet() *cobra.Command {
   pr, pw    how many of them must be primaries
   sloppy    whether fallbacks count: true, false or default
   siblings  true: keep concurrent values; false: the last write wins, and the next write to a key
-            replaces all its siblings`,
+            replaces all its siblings
+  exact     true: linearizable, through each partition's leader; false: a quorum bucket; default: as
+            the cluster was created. siblings=true or sloppy=true makes a quorum bucket`,
 		Example:           "  ringcore bucket set carts siblings=true w=all\n  ringcore bucket set carts w=default",
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: a.completeBucket,
@@ -95,6 +104,10 @@ func (a *app) setBucket(ctx context.Context, bucket string, change map[string]an
 	if err != nil {
 		return err
 	}
+	exact, err := a.exactByDefault(ctx)
+	if err != nil {
+		return err
+	}
 	var props wire.BucketProps
 	if path := "/v1/buckets/" + segment(bucket); change["siblings"] == false && !yes {
 		if err := api.get(ctx, path, nil, &props); err != nil {
@@ -108,7 +121,7 @@ func (a *app) setBucket(ctx context.Context, bucket string, change map[string]an
 		return err
 	}
 	said := "bucket " + bucket + ":"
-	for i, value := range propValues(props) {
+	for i, value := range propValues(props, exact) {
 		said += " " + propNames[i] + "=" + value
 	}
 	return a.done(said, props)
@@ -147,21 +160,36 @@ func propHint(name string) string {
 	return hint
 }
 
-func (a *app) printProps(props wire.BucketProps) error {
+// exactByDefault asks for the cluster's default mode of buckets.
+func (a *app) exactByDefault(ctx context.Context) (bool, error) {
+	api, err := a.api()
+	if err != nil {
+		return false, err
+	}
+	var view admin.RingView
+	err = api.get(ctx, "/v1/ring", nil, &view)
+	return view.ExactBuckets, err
+}
+
+func (a *app) printProps(ctx context.Context, props wire.BucketProps) error {
+	exact, err := a.exactByDefault(ctx)
+	if err != nil {
+		return err
+	}
 	var rows [][]string
-	for i, value := range propValues(props) {
+	for i, value := range propValues(props, exact) {
 		rows = append(rows, []string{propNames[i], value})
 	}
 	return printTable(a.out, "PROPERTY VALUE", rows)
 }
 
 // propValues are the values of propNames.
-func propValues(p wire.BucketProps) []string {
+func propValues(p wire.BucketProps, exactByDefault bool) []string {
 	sloppy := "default"
 	if p.Sloppy != wire.SwitchDefault {
 		sloppy = fmt.Sprint(p.Sloppy == wire.SwitchOn)
 	}
-	return []string{p.R.String(), p.W.String(), p.PR.String(), p.PW.String(), sloppy, fmt.Sprint(p.Siblings)}
+	return []string{p.R.String(), p.W.String(), p.PR.String(), p.PW.String(), sloppy, fmt.Sprint(p.Siblings), fmt.Sprint(p.IsExact(exactByDefault))}
 }
 
 // completeBucket completes the name of a bucket, then its properties.
@@ -171,7 +199,7 @@ func (a *app) completeBucket(cmd *cobra.Command, args []string, word string) ([]
 		return a.bucketNames(cmd), cobra.ShellCompDirectiveNoFileComp
 	case cmd.Name() != "set":
 		return nil, cobra.ShellCompDirectiveNoFileComp
-	case valued && (name == "sloppy" || name == "siblings"):
+	case valued && (name == "sloppy" || name == "siblings" || name == "exact"):
 		return []string{name + "=true", name + "=false"}, cobra.ShellCompDirectiveNoFileComp
 	case valued:
 		return []string{name + "=one", name + "=quorum", name + "=all", name + "=default"}, cobra.ShellCompDirectiveNoFileComp

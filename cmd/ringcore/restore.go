@@ -220,6 +220,9 @@ func (a *app) restoreBuckets(ctx context.Context, api *apiClient, buckets map[st
 			continue
 		}
 		change := wire.BucketChange{R: &props.R, W: &props.W, PR: &props.PR, PW: &props.PW, Sloppy: &props.Sloppy, Siblings: &props.Siblings}
+		if props.Exact != wire.SwitchDefault { // older nodes do not know the field
+			change.Exact = &props.Exact
+		}
 		for _, q := range []**wire.Quorum{&change.R, &change.W, &change.PR, &change.PW} {
 			if **q <= wire.MaxQuorum && int(**q) > view.Replicas {
 				a.note("bucket %q asks for %d replicas, and this cluster has %d: that property is left to the default", name, **q, view.Replicas)

@@ -58,6 +58,15 @@ type BucketProps struct {
 	Exact    Switch `json:"exact,omitzero"` // requests are linearizable; by default as the cluster was created
 }
 
+// IsExact reports whether a bucket with these properties is exact, given the cluster's default. Siblings
+// and sloppy quorums need a quorum bucket.
+func (p BucketProps) IsExact(byDefault bool) bool {
+	if p.Siblings || p.Sloppy == SwitchOn {
+		return false
+	}
+	return p.Exact == SwitchOn || p.Exact == SwitchDefault && byDefault
+}
+
 // BucketChange is what is to change of a bucket's properties; nil leaves one as it is.
 type BucketChange struct {
 	R        *Quorum `json:"r,omitempty"`

@@ -94,7 +94,7 @@ func (n *Node) Locate(bucket string, key []byte) ring.Partition {
 	if c == nil {
 		return 0
 	}
-	return ring.Locate(ring.HashKey(bucket, key), c.meta.Ring().Q())
+	return c.meta.Ring().Locate(bucket, key)
 }
 
 // cluster returns the node's core, or an error while it belongs to no cluster.

@@ -52,6 +52,7 @@ func (c *core) capability(name string) int {
 func (c *Config) capabilities() ([]metadata.Capability, error) {
 	all := append([]metadata.Capability{
 		metadata.Metadata(),
+		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
 		{Name: view.BackupCapability, Newest: 1},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
@@ -88,3 +89,12 @@ func (c *core) downgradePending() bool {
 
 // version returns the software version that the node reports.
 func (c *Config) version() string { return cmp.Or(c.Version, Version()) }
+
+// exact reports whether a bucket of the key/value service is exact. The empty one holds the records of
+// transactions, which may outlive the last exact bucket.
+func (c *core) exact(bucket string) bool {
+	if bucket == "" {
+		return c.capability(metadata.ExactCapability) > 0
+	}
+	return c.meta.Ring().Exact(bucket)
+}

@@ -32,7 +32,7 @@ type copiesRequest struct {
 // ownCopies is what this node holds of a key; nodes are named by their ids.
 func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 	r := c.Meta.Ring()
-	p := ring.Locate(ring.HashKey(ask.Bucket, ask.Key), r.Q())
+	p := r.Locate(ask.Bucket, ask.Key)
 	views := []admin.CopyView{}
 	for _, x := range c.Vnodes.Copies(codec.Service, p, codec.RecordKey(ask.Bucket, ask.Key)) {
 		cv := admin.CopyView{Slot: -1, For: string(x.For), State: x.State}
@@ -99,7 +99,8 @@ func (v *View) Explain(ctx context.Context, bucket string, key []byte) (admin.Ex
 	if _, ok := c.Vnodes.Service(wire.ServiceID(codec.Service)); !ok {
 		return admin.ExplainView{}, wire.Errorf(wire.Refused, "this node has no key/value service")
 	}
-	r, hash := c.Meta.Ring(), ring.HashKey(bucket, key)
+	r := c.Meta.Ring()
+	hash := r.Position(bucket, key)
 	p := ring.Locate(hash, r.Q())
 	ev := admin.ExplainView{
 		Bucket: bucket, Key: string(key), Hash: hex.EncodeToString(hash[:]), Epoch: uint64(r.Epoch),

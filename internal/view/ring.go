@@ -19,6 +19,7 @@ func (v *View) Ring(context.Context) (admin.RingView, error) {
 	st := c.Meta.State()
 	rv := admin.RingView{
 		ClusterID: st.ClusterID, Epoch: uint64(st.Epoch), Partitions: st.Ring.Q(), Replicas: st.Ring.N,
+		ExactBuckets: st.Ring.Policy.Default.Exact, HashTags: st.Ring.Policy.HashTags,
 		Owners: make([][]string, st.Ring.Q()), Gens: make([]uint64, st.Ring.Q()),
 	}
 	for p, a := range st.Ring.Assignments {
@@ -71,7 +72,7 @@ func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]
 		n = r.N
 	}
 	list := []admin.PreflistEntry{}
-	for _, t := range r.PreferenceList(ring.HashKey(bucket, key), n, c.Live.Up).Targets {
+	for _, t := range r.PreferenceList(r.Position(bucket, key), n, c.Live.Up).Targets {
 		e := admin.PreflistEntry{
 			Partition: int(t.Partition), Index: t.Partition.Index(r.Q()), Slot: t.Slot, Node: c.name(t.Node), Role: admin.RolePrimary,
 		}

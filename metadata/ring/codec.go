@@ -25,6 +25,7 @@ type encoded struct {
 	Forced   []Gen    `json:"forced,omitempty"`
 	Replicas [][]int  `json:"replicas"`
 	Catching [][2]int `json:"catching,omitempty"`
+	Policy   Policy   `json:"policy,omitzero"`
 }
 
 // MarshalJSON encodes r compactly and deterministically. It fails if Validate does.
@@ -32,7 +33,7 @@ func (r Ring) MarshalJSON() ([]byte, error) {
 	if err := r.Validate(); err != nil {
 		return nil, fmt.Errorf("encode ring: %w", err)
 	}
-	e := encoded{Epoch: r.Epoch, N: r.N, Nodes: r.Nodes()}
+	e := encoded{Epoch: r.Epoch, N: r.N, Nodes: r.Nodes(), Policy: r.Policy}
 	for p, a := range r.Assignments {
 		e.Gens = append(e.Gens, a.Gen)
 		e.Rebuilt = append(e.Rebuilt, a.Rebuilt)
@@ -85,7 +86,7 @@ func (e *encoded) ring() (*Ring, error) {
 	if len(e.Forced) != q && len(e.Forced) != 0 {
 		return nil, fmt.Errorf("%d forced gens for %d partitions", len(e.Forced), q)
 	}
-	r := &Ring{Epoch: e.Epoch, N: e.N, Assignments: make([]Assignment, q)}
+	r := &Ring{Epoch: e.Epoch, N: e.N, Assignments: make([]Assignment, q), Policy: e.Policy}
 	for p, list := range e.Replicas {
 		a := Assignment{Gen: e.Gens[p], Replicas: make([]Replica, len(list))}
 		if len(e.Rebuilt) > 0 {

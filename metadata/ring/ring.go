@@ -49,6 +49,7 @@ type Ring struct {
 	Epoch       Epoch
 	N           int          // replicas wanted for each partition
 	Assignments []Assignment // Assignments[p] is Partition(p)'s; the length Q is a power of two
+	Policy      Policy
 }
 
 // New returns the ring of a cluster of one: owner holds all q partitions alone.

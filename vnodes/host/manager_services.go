@@ -59,21 +59,22 @@ func (m *Manager) Place(service string, key []byte, from ring.Partition, fromQ, 
 	if svc == nil {
 		return 0, wire.Errorf(wire.NotFound, "service %s is not registered on this node", service)
 	}
-	if q == fromQ {
-		return from, nil
-	}
 	bucket, addressed := "", key
 	if pl, ok := svc.proto.(vnodes.Placer); ok {
 		if _, err := m.guard(svc, from, func() ([]byte, error) { bucket, addressed = pl.Place(key); return nil, nil }); err != nil {
 			return 0, err
 		}
 	}
-	h := ring.HashKey(bucket, addressed)
-	if ring.Locate(h, fromQ) != from {
+	// The source ring may or may not have had hash tags.
+	placedBy := func(key []byte) bool { return ring.Locate(ring.HashKey(bucket, key), fromQ) == from }
+	if !placedBy(addressed) && !placedBy(ring.HashTag(bucket, addressed)) {
+		if q == fromQ {
+			return from, nil
+		}
 		return 0, wire.Errorf(wire.Refused, "the records of service %s do not tell by their keys to which of %d partitions they belong: "+
 			"restore them into a cluster of %d, as that was which they come from; a service that is a Placer can have any number", service, q, fromQ)
 	}
-	return ring.Locate(h, q), nil
+	return ring.Locate(m.rings.Ring().Position(bucket, addressed), q), nil
 }
 
 // CheckReplicas fails if a service cannot run with n replicas per partition: it asks for more,
