@@ -46,6 +46,10 @@ type Config struct {
 	Replicas   int    // replicas per partition, if this node creates the cluster; 3 if 0
 	Storage    string // "disk" or "memory"; "disk" if empty
 
+	// Buckets is the default mode of buckets, if this node creates the cluster: "exact" (linearizable, through
+	// a leader for each partition) or "quorum" (leaderless). It is "quorum" if empty.
+	Buckets string
+
 	// DiskLow and DiskCritical are thresholds for the free space on Dir's disk: "10GiB", "10%", or
 	// "0" to reserve only what the node needs to finish its work. Below DiskLow (default 10%, at
 	// most 10 GiB) no partitions move here. Below DiskCritical (default 3%, at most 2 GiB) the node

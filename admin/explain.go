@@ -19,7 +19,8 @@ type ExplainView struct {
 	Index     string           `json:"index"`
 	Gen       uint64           `json:"gen"`
 	Preflist  []PreflistEntry  `json:"preflist"`
-	Props     wire.BucketProps `json:"props"` // the bucket's properties
+	Props     wire.BucketProps `json:"props"`           // the bucket's properties
+	Exact     bool             `json:"exact,omitempty"` // the bucket is exact, by its properties or by default
 	Copies    []CopyView       `json:"copies"`
 	Agree     bool             `json:"agree"`   // all replicas answered with the same version
 	Verdict   string           `json:"verdict"` // human-readable summary

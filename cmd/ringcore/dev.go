@@ -28,7 +28,7 @@ type devOptions struct {
 }
 
 // devNames are the flags of dev that the file and the environment can set.
-var devNames = []string{"nodes", "data-dir", "base-port", "secure", "certs-dir", "partitions", "replicas", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
+var devNames = []string{"nodes", "data-dir", "base-port", "secure", "certs-dir", "partitions", "replicas", "buckets", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
 
 func (a *app) devCommand() *cobra.Command {
 	var o devOptions

@@ -43,7 +43,7 @@ func (a *app) printExplanation(x admin.ExplainView) error {
 		return err
 	}
 	bucket := strconv.Quote(x.Bucket)
-	for i, value := range propValues(x.Props) {
+	for i, value := range propValues(x.Props, x.Exact) {
 		if value != "default" && value != "false" {
 			bucket += " " + propNames[i] + "=" + value
 		}

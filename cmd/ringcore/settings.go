@@ -31,7 +31,7 @@ type startSettings struct {
 // startNames are the flags of start that the file and the environment can set.
 var startNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
-	"zone", "weight", "partitions", "replicas", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "compare-every", "voter-patience", "hold",
+	"zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "compare-every", "voter-patience", "hold",
 	"drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format",
 }
 
@@ -118,6 +118,7 @@ func addBirthFlags(cmd *cobra.Command, cfg *ringcore.Config) {
 	f := cmd.Flags()
 	f.IntVar(&cfg.Partitions, "partitions", 64, "number of partitions, a power of two; used only when creating a cluster")
 	f.IntVar(&cfg.Replicas, "replicas", 3, "replicas per partition; used only when creating a cluster")
+	f.StringVar(&cfg.Buckets, "buckets", "", "default mode of buckets, exact or quorum; used only when creating a cluster")
 	f.StringVar(&cfg.Storage, "storage", "disk", "disk or memory")
 }
 

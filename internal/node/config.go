@@ -37,6 +37,7 @@ type Config struct {
 	Partitions    int
 	Replicas      int
 	Storage       string
+	Buckets       string
 	DiskLow       string
 	DiskCritical  string
 	AcceptLoss    bool
@@ -141,6 +142,9 @@ func (c *Config) check() error {
 		return fmt.Errorf("storage %q: must be disk or memory", c.Storage)
 	}
 	if _, _, err := c.diskThresholds(); err != nil {
+		return err
+	}
+	if err := c.checkBuckets(); err != nil {
 		return err
 	}
 	if err := c.checkDistinct(); err != nil {

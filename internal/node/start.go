@@ -9,7 +9,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/view"
-	"github.com/ringcore/ringcore/metadata"
 )
 
 // Open starts a node in cfg.Dir: it resumes the cluster that it belongs to, or
@@ -148,7 +147,7 @@ func (n *Node) openCluster() error {
 		return n.openCore(n.id.ClusterID, nil)
 	}
 	self := n.self()
-	first := metadata.Birth(self, n.cfg.Partitions, n.cfg.Replicas)
+	first := n.cfg.birth(self)
 	if err := n.openCore(first.ClusterID, first); err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (v *View) Explain(ctx context.Context, bucket string, key []byte) (admin.Ex
 	p := ring.Locate(hash, r.Q())
 	ev := admin.ExplainView{
 		Bucket: bucket, Key: string(key), Hash: hex.EncodeToString(hash[:]), Epoch: uint64(r.Epoch),
-		Partition: int(p), Index: p.Index(r.Q()), Gen: uint64(r.Assignments[p].Gen),
+		Partition: int(p), Index: p.Index(r.Q()), Gen: uint64(r.Assignments[p].Gen), Exact: r.Exact(bucket),
 	}
 	if ev.Preflist, err = v.Preflist(ctx, bucket, key, 0); err != nil {
 		return ev, err
