@@ -11,6 +11,7 @@ import (
 // TestEveryMetadataFailpoint: the leader and the FSM pass all that are theirs, and one at which the leader fails only
 // delays the step.
 func TestEveryMetadataFailpoint(t *testing.T) {
+	t.Parallel()
 	const q = 8 // so often the leader fails: with each transfer that there may be at once
 	var mu sync.Mutex
 	passed := make(map[wire.Failpoint]int)

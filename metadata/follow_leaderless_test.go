@@ -12,6 +12,7 @@ import (
 // TestFollowerIsAdmittedWithoutALeader: a member that follows a recovery gets a State from
 // any node while nobody leads; nobody else does, nor one that is no member there.
 func TestFollowerIsAdmittedWithoutALeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	n1 := c.birth("n1", 8)
 	c.leader()

@@ -139,6 +139,7 @@ func votersIn(l *raft.Log) (n int) {
 // TestAppendFailsBehindDeletedEntries: a follower has deleted what a former leader had not committed, and
 // cannot write what came in its place. It gets that later.
 func TestAppendFailsBehindDeletedEntries(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	c.tune = func(cfg *Config) { cfg.VoterPatience = -1 }
 	c.faulty()

@@ -101,6 +101,7 @@ func TestRestartServesAtOnce(t *testing.T) {
 // TestLeaderDies: another takes over, and proposals of followers go on, also of
 // one that is outside raft.
 func TestLeaderDies(t *testing.T) {
+	t.Parallel()
 	c, _ := grow(t, 16, "n1", "n2", "n3", "n4")
 	dead := c.leader()
 	dead.kill()
@@ -188,6 +189,7 @@ func TestLeaderLeaves(t *testing.T) {
 // TestDownNodeBlocksNobody: a join goes on as far as it can without a dead node,
 // whose open transfers are given up, and ends when the node is back.
 func TestDownNodeBlocksNobody(t *testing.T) {
+	t.Parallel()
 	c, nodes := grow(t, 16, "n1", "n2", "n3", "n4")
 	var dead *node
 	for _, n := range nodes {

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // recommended is the command in text that begins with "ringcore " + verb and ends with its line.
@@ -58,6 +59,7 @@ func awaitLevel(p *process, level string) {
 
 // An operator who only pastes what is recommended gets from each state to a healthy cluster.
 func TestAdviceRunsAsPrinted(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := recoverable(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]

@@ -72,6 +72,7 @@ func (w *writers) check(t *testing.T, nodes []*process) {
 // again on the same ports and on others: every acknowledged write is there.
 func TestKillOfAllNodes(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	for _, replicas := range []string{"1", "3"} {
 		t.Run("replicas"+replicas, func(t *testing.T) {
 			n1 := startProcess(t, "n1", "--replicas", replicas)

@@ -43,6 +43,7 @@ func awaitStatus(p *process, what string, ok func(s *admin.StatusView) bool, tex
 // well again.
 func TestStatusTellsTheStoryOfADeadNode(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Parallel()
 	nodes := threeNodes(t)
 	n1, n3 := nodes[0], nodes[2]
 	awaitStatus(n1, "all is well", func(s *admin.StatusView) bool {

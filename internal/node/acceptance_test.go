@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -88,7 +89,7 @@ func TestBuiltUpAndTakenDown(t *testing.T) {
 	open := func(name, dir string, join ...string) *Node {
 		return testNode(t, Config{Name: name, Dir: dir, Replicas: 3, Partitions: 16, Join: join})
 	}
-	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}
+	dirs := []string{testenv.TempDir(t), testenv.TempDir(t), testenv.TempDir(t), testenv.TempDir(t)}
 	n := []*Node{open("n1", dirs[0])}
 	inTurn(t, builtKeys, func(i int) error {
 		return n[0].KV().Put(t.Context(), "default", loadKey(i), fmt.Append(nil, "value", i), kv.Options{Timeout: 30 * time.Second})
@@ -119,7 +120,7 @@ func TestBuiltUpAndTakenDown(t *testing.T) {
 		hasLeft(t, n[0], n[1:]...)
 		if n = n[1:]; len(n) == 2 && !rejoined {
 			rejoined = true
-			n = append(n, open("n1", t.TempDir(), n[0].Info().Addr))
+			n = append(n, open("n1", testenv.TempDir(t), n[0].Info().Addr))
 			agree(t, n...)
 			repairsNothing(t, n[0])
 			n = []*Node{n[2], n[0], n[1]} // the one that came back goes first
@@ -161,7 +162,7 @@ func repairsNothing(t *testing.T, n *Node) {
 // AT6: who joins by a member that has started and cannot decide yet is told so, or waits;
 // the retry, its own or the operator's, succeeds when the member can.
 func TestJoinByAMemberThatIsNotReady(t *testing.T) {
-	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	dirs := []string{testenv.TempDir(t), testenv.TempDir(t), testenv.TempDir(t)}
 	n := []*Node{testNode(t, Config{Name: "n1", Dir: dirs[0], Partitions: 16})}
 	for i := 1; i < 3; i++ {
 		n = append(n, testNode(t, Config{Name: fmt.Sprint("n", i+1), Dir: dirs[i], Join: []string{n[0].Info().Addr}}))
@@ -298,7 +299,7 @@ func TestListsShowWhatFallbacksKeep(t *testing.T) {
 	const keys = 300
 	n1 := testNode(t, Config{Name: "n1", Replicas: 1, Partitions: 16})
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	n3 := testNode(t, Config{Name: "n3", Dir: dir, Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2, n3)
 	if err := n3.Close(); err != nil {

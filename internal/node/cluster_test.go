@@ -145,7 +145,7 @@ func TestOneNodeKeepsItsDataOverARestart(t *testing.T) {
 func TestJoinAndLeave(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint("replicas", replicas), func(t *testing.T) {
-			n1 := testNode(t, Config{Name: "n1", Replicas: replicas})
+			n1 := testNode(t, Config{Name: "n1", Replicas: replicas, Partitions: testenv.Size(64, 16)})
 			for i := range 200 {
 				mustPut(t, n1, fmt.Sprint("key", i), fmt.Sprint("value", i))
 			}

@@ -19,7 +19,7 @@ import (
 func TestWritesForADeadNodeReachItWhenItReturns(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint("replicas", replicas), func(t *testing.T) {
-			n1 := testNode(t, Config{Name: "n1", Replicas: replicas})
+			n1 := testNode(t, Config{Name: "n1", Replicas: replicas, Partitions: testenv.Size(64, 16)})
 			n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 			dir := testenv.TempDir(t)
 			n3 := testNode(t, Config{Name: "n3", Dir: dir, Join: []string{n1.Info().Addr}})

@@ -90,7 +90,7 @@ func (r *reaped) awaitNone(i int) {
 // Values with a time to live end as what is deleted does, though nobody asks for them: also
 // those that were there when a node started.
 func TestExpiredValuesAreSwept(t *testing.T) {
-	const keys = 3000
+	keys := testenv.Size(3000, 500)
 	r := &reaped{t: t}
 	r.openAll()
 	r.putAll(keys, kv.Options{Expires: time.Now().Add(time.Second)})
@@ -117,6 +117,7 @@ func TestExpiredValuesAreSwept(t *testing.T) {
 // the others, for as long as it stays down. When it is back, and all have been compared
 // twice, these are gone from every file, and so are the keys.
 func TestTombstonesLeaveTheFiles(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	const keys = 10_000 // so many that files are copied to be rid of them
 	r := &reaped{t: t}
 	r.openAll()

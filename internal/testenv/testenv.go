@@ -3,6 +3,7 @@ package testenv
 
 import (
 	"os"
+	"sync"
 	"testing"
 )
 
@@ -34,14 +35,26 @@ func TempDir(t testing.TB) string {
 	if tmpfs == "" {
 		return t.TempDir()
 	}
-	dir, err := os.MkdirTemp(tmpfs, "ringcore-test-")
+	root, _ := roots.LoadOrStore(t, sync.OnceValues(func() (string, error) {
+		root, err := os.MkdirTemp(tmpfs, "ringcore-test-")
+		t.Cleanup(func() {
+			roots.Delete(t)
+			if err := os.RemoveAll(root); err != nil {
+				t.Error(err)
+			}
+		})
+		return root, err
+	}))
+	dir, err := root.(func() (string, error))()
+	if err == nil {
+		dir, err = os.MkdirTemp(dir, "")
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(dir); err != nil {
-			t.Error(err)
-		}
-	})
 	return dir
 }
+
+// roots maps each test to a function that returns the parent of its directories. As with
+// t.TempDir, they are removed together, after all cleanups registered since the first was made.
+var roots sync.Map

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
@@ -48,7 +50,7 @@ func TestRedisClients(t *testing.T) {
 	t.Run("redis-cli", func(t *testing.T) { redisCLI(t, addrs[2]) })
 	t.Run("redis-benchmark", func(t *testing.T) {
 		_, port, _ := net.SplitHostPort(addrs[1])
-		out := runClient(t, "", nil, "redis-benchmark", "-p", port, "-t", "ping,set,get,mset", "-n", "2000", "--csv")
+		out := runClient(t, "", nil, "redis-benchmark", "-p", port, "-t", "ping,set,get,mset", "-n", strconv.Itoa(testenv.Size(2000, 200)), "--csv")
 		for _, test := range []string{"PING_INLINE", "PING_MBULK", "SET", "GET", "MSET (10 keys)"} {
 			if !strings.Contains(out, `"`+test+`","`) {
 				t.Errorf("there is no %s in %s", test, out)

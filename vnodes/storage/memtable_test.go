@@ -8,12 +8,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // A memtable is like a map of versions, whatever is asked of it in between.
 func TestTableLikeModel(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	pool := newBlockPool()
 	defer pool.close()
 	rapid.Check(t, func(rt *rapid.T) {
