@@ -11,14 +11,18 @@ import (
 type Op uint8
 
 // The commands. The blind ones run on any copy of the records, and may run twice.
-// The others are exact where one vnode alone runs them: with one replica.
+// The others are exact in exact buckets and with one replica.
 const (
 	OpPut    Op = 1 // blind: replace all values, or with siblings those that Context covers; empty reply
 	OpDelete Op = 2 // blind: remove what Context has seen; without one, or where the last write wins, everything; reply empty
 	OpTake   Op = 3 // delete, and reply the Result that was there
 	OpPutIf  Op = 4 // store the value in the place of what is there if Cond holds; reply an Outcome
 	OpExpire Op = 5 // set or, with 0, remove the time of expiry; reply an Outcome
+	OpRun    Op = 6 // a Program follows, which ParseProgram reads; reply a Reply
 )
+
+// Is reports whether the command body is of this kind.
+func (op Op) Is(body []byte) bool { return len(body) > 0 && body[0] == byte(op) }
 
 // Cond says when OpPutIf stores, and how.
 type Cond uint8
@@ -52,6 +56,7 @@ func (c Cond) Holds(exists, unchanged bool) bool {
 type Command struct {
 	Op      Op
 	Cond    Cond    // OpPutIf
+	Hash    bool    // OpPut, OpPutIf: see Envelope
 	Context Context // OpPut, OpDelete, OpPutIf
 	Expires uint64  // OpPut, OpPutIf, OpExpire: see Envelope
 	Value   []byte  // OpPut, OpPutIf
@@ -69,7 +74,7 @@ func AppendCommand(dst []byte, c *Command) []byte {
 		fallthrough
 	case OpPut:
 		dst = c.Context.Append(binary.BigEndian.AppendUint16(dst, uint16(c.Context.size())))
-		dst = AppendEnvelope(dst, &Envelope{Expires: c.Expires, Value: c.Value})
+		dst = AppendEnvelope(dst, &Envelope{Expires: c.Expires, Value: c.Value, Hash: c.Hash})
 	case OpDelete:
 		dst = c.Context.Append(dst)
 	case OpExpire:
@@ -122,7 +127,11 @@ func (c *Command) setValue(b []byte) (ok bool, err error) {
 		return false, err
 	}
 	e, ok := cutEnvelope(b[n:])
-	c.Expires, c.Value = e.Expires, e.Value
+	c.Expires, c.Value, c.Hash = e.Expires, e.Value, e.Hash
+	if e.Hash {
+		h, err := ParseHash(e.Value)
+		ok = ok && err == nil && h.Check() == nil
+	}
 	return ok, nil
 }
 
@@ -145,11 +154,7 @@ type Outcome struct {
 
 // AppendOutcome appends the encoding of o to dst.
 func AppendOutcome(dst []byte, o *Outcome) []byte {
-	applied := byte(0)
-	if o.Applied {
-		applied = 1
-	}
-	return AppendResult(append(dst, applied), &o.Old)
+	return AppendResult(appendFlag(dst, o.Applied), &o.Old)
 }
 
 // ParseOutcome reads an Outcome.

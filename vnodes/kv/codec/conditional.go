@@ -20,7 +20,7 @@ func (c *Command) Meets(old *Result) bool {
 		c.Expires = values[0].Expires
 	}
 	if c.Cond&KeepValue != 0 {
-		c.Value = values[0].Value
+		c.Value, c.Hash = values[0].Value, values[0].Hash
 		return c.Expires != 0 || values[0].Expires != 0
 	}
 	return true

@@ -15,7 +15,11 @@ const (
 	QueryGet  QueryOp = 1 // reply a Result
 	QueryPing QueryOp = 2 // reply a Pong
 	QueryStat QueryOp = 3 // as QueryGet, without the value
+	QueryRun  QueryOp = 4 // a Program follows, which ParseProgram reads; reply a Reply
 )
+
+// Is reports whether the query body is of this kind.
+func (q QueryOp) Is(body []byte) bool { return len(body) > 0 && body[0] == byte(q) }
 
 // AppendQuery appends the encoding of q to dst.
 func AppendQuery(dst []byte, q QueryOp) []byte { return append(dst, byte(q)) }
@@ -44,6 +48,7 @@ const (
 //	u8 state | stamp | if live: envelope, if versions: object
 type Result struct {
 	State   State
+	Hash    bool // of a live value; see Envelope
 	Stamp   wire.Stamp
 	Expires uint64 // of a live value; see Envelope
 	Value   []byte // of a live value
@@ -71,11 +76,19 @@ func (r *Result) Shows(id uint64) bool {
 func (r *Result) Values() []Envelope {
 	switch r.State {
 	case Live:
-		return []Envelope{{r.Expires, r.Value}}
+		return []Envelope{{r.Expires, r.Value, r.Hash}}
 	case Versions:
 		return r.Object.Values()
 	}
 	return nil
+}
+
+// Newest returns the newest value of r; false if there is none.
+func (r *Result) Newest() (Envelope, bool) {
+	if r.State == Versions && r.Exists() {
+		return r.Object.Values()[0], true
+	}
+	return Envelope{r.Expires, r.Value, r.Hash}, r.State == Live
 }
 
 // Whole is r as an Object, whatever its state.
@@ -84,7 +97,7 @@ func (r *Result) Whole() Object {
 	case Versions:
 		return r.Object
 	case Live:
-		return Object{Base: Base{Stamp: r.Stamp, Live: true, Envelope: Envelope{r.Expires, r.Value}}}
+		return Object{Base: Base{Stamp: r.Stamp, Live: true, Envelope: Envelope{r.Expires, r.Value, r.Hash}}}
 	}
 	return Object{Base: Base{Stamp: r.Stamp}}
 }
@@ -103,7 +116,7 @@ func AppendResult(dst []byte, r *Result) []byte {
 	dst = AppendResultHead(dst, r)
 	switch r.State {
 	case Live:
-		dst = AppendEnvelope(dst, &Envelope{Expires: r.Expires, Value: r.Value})
+		dst = AppendEnvelope(dst, &Envelope{Expires: r.Expires, Value: r.Value, Hash: r.Hash})
 	case Versions:
 		dst = AppendObject(dst, &r.Object)
 	}
@@ -126,7 +139,7 @@ func ParseResult(b []byte) (Result, error) {
 	case Live:
 		var e Envelope
 		e, ok = cutEnvelope(rest)
-		r.Expires, r.Value = e.Expires, e.Value
+		r.Expires, r.Value, r.Hash = e.Expires, e.Value, e.Hash
 	case Versions:
 		r.Object, ok = cutObject(rest)
 	}
@@ -182,7 +195,7 @@ func (r *Result) shorten() {
 	switch {
 	case !r.Object.plain() || base.Stamp != r.Stamp:
 	case base.Live:
-		*r = Result{State: Live, Stamp: r.Stamp, Expires: base.Expires, Value: base.Value}
+		*r = Result{State: Live, Stamp: r.Stamp, Expires: base.Expires, Value: base.Value, Hash: base.Hash}
 	default:
 		*r = Result{State: Deleted, Stamp: r.Stamp}
 	}

@@ -32,23 +32,31 @@ func SplitRecordKey(record []byte) (bucket, key []byte, err error) {
 
 // Envelope is a value as a record keeps it.
 //
-//	u8 flags: bit 0 expiry follows, others zero | [u64 expiry] | rest: value
+//	u8 flags: bit 0 expiry follows, bit 2 hash, others zero | [u64 expiry] | rest: value
 type Envelope struct {
 	Expires uint64 // milliseconds since 1970 from which on the value reads as absent; 0 for never
 	Value   []byte
+	Hash    bool // Value is an encoded Hash
 }
 
-const flagExpires = 1 << 0
+const (
+	flagExpires = 1 << 0
+	flagHash    = 1 << 2 // bit 1 is objectMark
+)
 
 // Expired reports whether e is to be read as absent at the time nowMS.
 func (e *Envelope) Expired(nowMS uint64) bool { return e.Expires != 0 && e.Expires <= nowMS }
 
 // AppendEnvelope appends the encoding of e to dst.
 func AppendEnvelope(dst []byte, e *Envelope) []byte {
+	flags := byte(0)
+	if e.Hash {
+		flags = flagHash
+	}
 	if e.Expires == 0 {
-		dst = append(dst, 0)
+		dst = append(dst, flags)
 	} else {
-		dst = binary.BigEndian.AppendUint64(append(dst, flagExpires), e.Expires)
+		dst = binary.BigEndian.AppendUint64(append(dst, flags|flagExpires), e.Expires)
 	}
 	return append(dst, e.Value...)
 }
@@ -64,10 +72,10 @@ func ParseEnvelope(b []byte) (Envelope, error) {
 
 func cutEnvelope(b []byte) (Envelope, bool) {
 	switch {
-	case len(b) >= 1 && b[0] == 0:
-		return Envelope{Value: b[1:]}, true
-	case len(b) >= 9 && b[0] == flagExpires:
-		e := Envelope{Expires: binary.BigEndian.Uint64(b[1:]), Value: b[9:]}
+	case len(b) >= 1 && b[0]&^flagHash == 0:
+		return Envelope{Value: b[1:], Hash: b[0]&flagHash != 0}, true
+	case len(b) >= 9 && b[0]&^flagHash == flagExpires:
+		e := Envelope{Expires: binary.BigEndian.Uint64(b[1:]), Value: b[9:], Hash: b[0]&flagHash != 0}
 		return e, e.Expires != 0
 	}
 	return Envelope{}, false

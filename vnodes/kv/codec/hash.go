@@ -1,0 +1,140 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Hash is a value with named fields, in the order in which they were added. A stored Hash has at
+// least one.
+//
+//	n × (uvarint len, name | uvarint len, value)
+type Hash []Field
+
+// Field is a member of a Hash.
+type Field struct{ Name, Value []byte }
+
+// AppendHash appends the encoding of h to dst.
+func AppendHash(dst []byte, h Hash) []byte {
+	for _, f := range h {
+		dst = wire.AppendBytes(wire.AppendBytes(dst, f.Name), f.Value)
+	}
+	return dst
+}
+
+// ParseHash reads a Hash that fills b.
+func ParseHash(b []byte) (Hash, error) {
+	var h Hash
+	d := decoder{rest: b}
+	for len(d.rest) > 0 {
+		h = append(h, Field{d.bytes(), d.bytes()})
+	}
+	if d.failed {
+		return nil, wire.Errorf(wire.Corrupt, "a hash of %d bytes does not parse", len(b))
+	}
+	return h, nil
+}
+
+// Check reports a Hash that cannot be stored.
+func (h Hash) Check() error {
+	if len(h) == 0 {
+		return errors.New("a hash needs at least one field")
+	}
+	seen := make(map[string]bool, len(h))
+	for _, f := range h {
+		if seen[string(f.Name)] {
+			return fmt.Errorf("the hash has the field %q twice", shorten(f.Name))
+		}
+		seen[string(f.Name)] = true
+	}
+	return nil
+}
+
+// Fields returns the fields of a hash by name, and nil for any other value.
+func (e *Envelope) Fields() map[string][]byte {
+	if !e.Hash {
+		return nil
+	}
+	h, _ := ParseHash(e.Value) // it was checked when it was written
+	m := make(map[string][]byte, len(h))
+	for _, f := range h {
+		m[string(f.Name)] = f.Value
+	}
+	return m
+}
+
+// Display returns the value for readers that expect bytes: a hash as JSON, any other unchanged.
+func (e *Envelope) Display() []byte {
+	if !e.Hash || len(e.Value) == 0 {
+		return e.Value
+	}
+	h, _ := ParseHash(e.Value) // it was checked when it was written
+	b, _ := h.MarshalJSON()
+	return b
+}
+
+// MarshalJSON writes an object of Texts or, if a name is not UTF-8, a list of [name, value] pairs.
+// It never fails.
+func (h Hash) MarshalJSON() ([]byte, error) {
+	pairs := slices.ContainsFunc(h, func(f Field) bool { return !utf8.Valid(f.Name) })
+	members := make([][]byte, len(h))
+	for i, f := range h {
+		value, _ := Text(f.Value).MarshalJSON()
+		if pairs {
+			name, _ := Text(f.Name).MarshalJSON()
+			members[i] = fmt.Appendf(nil, "[%s,%s]", name, value)
+		} else {
+			name, _ := json.Marshal(string(f.Name))
+			members[i] = fmt.Appendf(nil, "%s:%s", name, value)
+		}
+	}
+	list := bytes.Join(members, []byte(","))
+	if pairs {
+		return fmt.Appendf(nil, "[%s]", list), nil
+	}
+	return fmt.Appendf(nil, "{%s}", list), nil
+}
+
+var errHashJSON = errors.New(`a hash is written as {"field":"value"}, or as [["field","value"]]`)
+
+// UnmarshalJSON reads both forms that MarshalJSON writes.
+func (h *Hash) UnmarshalJSON(b []byte) error {
+	d, next := json.NewDecoder(bytes.NewReader(b)), jsonMember
+	switch open, _ := d.Token(); open {
+	case json.Delim('{'):
+	case json.Delim('['):
+		next = jsonPair
+	default:
+		return errHashJSON
+	}
+	for *h = nil; d.More(); {
+		f, err := next(d)
+		if err != nil {
+			return err
+		}
+		*h = append(*h, f)
+	}
+	return h.Check()
+}
+
+func jsonMember(d *json.Decoder) (f Field, err error) {
+	name, err := d.Token()
+	if err == nil {
+		f.Name, err = fmt.Append(nil, name), d.Decode((*Text)(&f.Value))
+	}
+	return f, err
+}
+
+func jsonPair(d *json.Decoder) (Field, error) {
+	var pair []Text
+	if err := d.Decode(&pair); err != nil || len(pair) != 2 {
+		return Field{}, errHashJSON
+	}
+	return Field{pair[0], pair[1]}, nil
+}
