@@ -13,7 +13,8 @@ export GOOS=${platform%/*} GOARCH=${platform#*/} CGO_ENABLED=0 GOGC=${GOGC:-400}
 echo "$platform: building" >&2
 total=$(go list -trimpath -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' ./cmd/ringcore | grep -c . || true)
 compiled=0 reported=0
-go build -v -trimpath -buildvcs=true -ldflags='-s -buildid=' -o "$2" ./cmd/ringcore 2>&1 | while IFS= read -r line; do
+go build -v -trimpath -buildvcs=true -ldflags="-s -buildid= -X main.releaseVersion=${VERSION:-}" \
+	-o "$2" ./cmd/ringcore 2>&1 | while IFS= read -r line; do
 	if [[ $line == *[[:space:]]* ]]; then # a message, not a package's name
 		echo "$line"
 	elif ((++compiled, SECONDS - reported >= 3)); then

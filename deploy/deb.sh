@@ -17,7 +17,7 @@ if [ -z "${VERSION:-}" ] && ! VERSION=$(git describe --tags --exact-match 2>/dev
 	VERSION+=+git$(TZ=UTC git log -1 --format=%cd.%h --date=format-local:%Y%m%d%H%M%S)
 fi
 version=$(tr - '~' <<<"${VERSION#v}") # 1.0.0~rc1 sorts before 1.0.0
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+export VERSION SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -15,7 +15,7 @@ for platform in "${platforms[@]}"; do
 	began=$SECONDS
 	name=ringcore_${version}_${platform/\//_}
 	mkdir -p "$work/$name"
-	deploy/build.sh "$platform" "$work/$name/ringcore"
+	VERSION=$version deploy/build.sh "$platform" "$work/$name/ringcore"
 	cp LICENSE deploy/ringcore.service "$work/$name"
 	cp deploy/archive.md "$work/$name/README.md"
 	"$tar" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -C "$work" -cf - "$name" | gzip -n >"$work/$name.tar.gz"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -10,7 +11,10 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// build is what the binary knows of its making.
+// releaseVersion is set by deploy/build.sh to the version in the name of the archive or package.
+var releaseVersion string
+
+// build describes how the binary was built.
 type build struct {
 	Version  string `json:"version"`
 	Revision string `json:"revision,omitempty"`
@@ -27,9 +31,7 @@ func thisBuild() build {
 	if !ok {
 		return b
 	}
-	if info.Main.Version != "" {
-		b.Version = info.Main.Version
-	}
+	b.Version = cmp.Or(releaseVersion, info.Main.Version, b.Version)
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
