@@ -36,7 +36,7 @@ func TempDir(t testing.TB) string {
 		return t.TempDir()
 	}
 	root, _ := roots.LoadOrStore(t, sync.OnceValues(func() (string, error) {
-		root, err := os.MkdirTemp(tmpfs, "ringcore-test-")
+		root, err := os.MkdirTemp(tmpfs, "ringcore-test-") //nolint:usetesting // t.TempDir cannot choose the file system
 		t.Cleanup(func() {
 			roots.Delete(t)
 			if err := os.RemoveAll(root); err != nil {
@@ -47,7 +47,7 @@ func TempDir(t testing.TB) string {
 	}))
 	dir, err := root.(func() (string, error))()
 	if err == nil {
-		dir, err = os.MkdirTemp(dir, "")
+		dir, err = os.MkdirTemp(dir, "") //nolint:usetesting // t.TempDir cannot choose the file system
 	}
 	if err != nil {
 		t.Fatal(err)
