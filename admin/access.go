@@ -39,6 +39,9 @@ func need(r *http.Request, pattern string) auth.Need {
 		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
 		return auth.AnyUser()
 
+	case "GET /v1/cluster/events", "GET /v1/history", "GET /v1/traffic", "GET /v1/usage":
+		return auth.AnyUser() // the handlers leave out what the user may not see
+
 	case kvMount:
 		p, err := request.ParseKVPath(r)
 		if err != nil { // answered 400
@@ -71,6 +74,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
 		"POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/users", "POST /v1/users", "POST /v1/users/{name}/rotate", "DELETE /v1/users/{name}",
+		"GET /v1/nodes/{node}/log", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume",
 		"GET /v1/logs", "GET /debug/pprof/", "GET /debug/pprof/cmdline", "GET /debug/pprof/profile",
 		"GET /debug/pprof/symbol", "GET /debug/pprof/trace":
 		return auth.ClusterAdmin()

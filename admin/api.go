@@ -124,7 +124,7 @@ func (a *api) routes() []route {
 		{"POST", "/v1/repair", `{"partition":12}, {"node":"n2"} or {}: every record is compared on all replicas`, a.postRepair},
 		{"GET", "/v1/repairs", "what repairs have found, and when partitions were compared", a.getRepairs},
 		{"GET", "/v1/preflist", "?bucket=B&key=K&n=3: the preference list of a key", a.getPreflist},
-		{"GET", "/v1/events", "server-sent events: ring, member, transfer", a.getEvents},
+		{"GET", "/v1/events", "server-sent events: ring, member, transfer, progress", a.getEvents},
 		{"GET", "/v1/logs", "server-sent events: this node's log, the latest entries first", a.getLogs},
 		{"GET", "/v1/buckets", "the buckets with properties of their own", a.getBuckets},
 		{"GET", "/v1/buckets/{bucket}", "the bucket's properties", a.getBucket},
@@ -135,7 +135,7 @@ func (a *api) routes() []route {
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},
 	}
-	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.backupRoutes(), a.userRoutes())
+	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.userRoutes())
 }
 
 // kvMount is where package kv serves keys and buckets.

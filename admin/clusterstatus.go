@@ -34,6 +34,8 @@ type StatusView struct {
 	DataDir    string        `json:"data_dir,omitempty"` // its data directory, while there is no leader
 
 	Warnings []string `json:"warnings,omitempty"` // problems that do not affect health yet, such as expiring certificates
+
+	Failing []BucketTraffic `json:"failing,omitempty"` // buckets with many errors in the last minute; they do not affect the level
 }
 
 // MovingView adds up the transfers under way.
@@ -69,6 +71,8 @@ type LiveView struct {
 	Minority   []int `json:"minority"`          // partitions without a live majority: majority requests fail
 	Unreadable []int `json:"unreadable"`        // partitions without a live replica
 	Filling    int   `json:"filling,omitempty"` // partitions that need all live replicas for a majority until a new one is filled
+
+	ShortPartitions []int `json:"short_partitions,omitempty"` // those that short counts
 }
 
 // SlotsView groups the slots of one node that serve no reads for the same reason.
@@ -94,6 +98,7 @@ func (a *api) getStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.Assess()
+	s.Failing = readable(r, s.Failing)
 	writeJSON(w, http.StatusOK, s)
 }
 

@@ -23,6 +23,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type fakeNode struct {
 	noUsers
 	admin.Hub
+	admin.Observer // nil: tested with real nodes, in internal/node
 
 	mu       sync.Mutex // guards what a test changes while the node is asked
 	err      error      // answered by every view and change

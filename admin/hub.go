@@ -56,6 +56,13 @@ func (h *Hub) Subscribe(ctx context.Context) <-chan Event {
 	return s.ch
 }
 
+// HasSubscribers reports whether a published event would reach anyone.
+func (h *Hub) HasSubscribers() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.subs) > 0
+}
+
 // Close ends all subscriptions, and every later one at once.
 func (h *Hub) Close() {
 	h.mu.Lock()

@@ -52,13 +52,8 @@ func (t *LogTail) Follow(ctx context.Context, since uint64) ([]LogEntry, <-chan 
 	ch := make(chan LogEntry, tailLag)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var kept []LogEntry
 	if since > t.last {
 		since = 0 // the number is from before a restart
-	}
-	first := max(since, t.last-uint64(len(t.ring))) + 1
-	for seq := first; seq <= t.last; seq++ {
-		kept = append(kept, t.ring[(seq-1)%tailEntries])
 	}
 	if t.subs == nil {
 		t.subs = make(map[chan LogEntry]struct{})
@@ -69,7 +64,26 @@ func (t *LogTail) Follow(ctx context.Context, since uint64) ([]LogEntry, <-chan 
 		defer t.mu.Unlock()
 		t.drop(ch)
 	})
-	return kept, ch
+	return t.after(since), ch
+}
+
+// Last returns the newest n entries, oldest first.
+func (t *LogTail) Last(n int) []LogEntry {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	entries := t.after(t.last - min(uint64(n), t.last))
+	for i := range entries {
+		entries[i].Attrs = orEmpty(entries[i].Attrs)
+	}
+	return entries
+}
+
+// after returns the entries that follow since. The caller holds mu.
+func (t *LogTail) after(since uint64) (kept []LogEntry) {
+	for seq := max(since, t.last-uint64(len(t.ring))) + 1; seq <= t.last; seq++ {
+		kept = append(kept, t.ring[(seq-1)%tailEntries])
+	}
+	return kept
 }
 
 // drop closes ch if it is still there. The caller holds mu.

@@ -15,6 +15,7 @@ type Node interface {
 	Buckets
 	Transferring
 	Insights
+	Observer
 	Signals
 	Logs
 	Backups

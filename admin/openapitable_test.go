@@ -248,7 +248,7 @@ func clusterOperations() []operation {
 		{route: "POST /v1/cluster/set", body: sends(ChangeRequest{}), about: "One of: a node's weight or zone, the cluster's replicas.", replies: gives(committed{}, staged{})},
 		{
 			route: "GET /v1/events", about: "A slow reader is disconnected, and should reload its state when it reconnects.",
-			replies: []reply{{200, "An event's name is ring, member or transfer, its data one line of JSON.", streams("text/event-stream", RingEvent{}, MemberEvent{}, TransferEvent{}), nil}},
+			replies: []reply{{200, "An event's name is ring, member, transfer or progress, its data one line of JSON.", streams("text/event-stream", RingEvent{}, MemberEvent{}, TransferEvent{}, ChangeProgress{}), nil}},
 		},
 	}
 }
@@ -313,6 +313,13 @@ func nodeOperations() []operation {
 		{route: "GET /v1/openapi.json", replies: []reply{{200, "OpenAPI 3.1.", text("application/json"), nil}}},
 		{route: "GET /v1/load", replies: gives(LoadView{})},
 		{route: "GET /v1/vnodes", replies: gives(VnodesView{})},
+		{route: "GET /v1/cluster/events", about: "Only administrators see the events about users.", replies: gives(EventLogView{})},
+		{route: "GET /v1/history", replies: gives(HistoryView{})},
+		{route: "GET /v1/traffic", about: "Limited to the buckets that the user may read.", replies: gives(TrafficView{})},
+		{route: "GET /v1/usage", about: "Limited to the buckets that the user may read. It reads data, so do not poll it.", replies: gives(UsageView{})},
+		{route: "GET /v1/nodes/{node}/log", replies: gives(NodeLogView{})},
+		{route: "POST /v1/nodes/{node}/drain", replies: gives(drained{})},
+		{route: "POST /v1/nodes/{node}/resume", replies: gives(drained{})},
 		{
 			route: "GET /v1/logs", params: []param{header("Last-Event-ID", "the id of the last entry that was seen")},
 			replies: []reply{{200, "Each event is named log, its id is the entry's seq, its data one line of JSON.", streams("text/event-stream", LogEntry{}), nil}},

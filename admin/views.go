@@ -56,6 +56,10 @@ type ChangeProgress struct {
 	BytesPerS   int64   `json:"bytes_per_s"` // over the last ten seconds
 	RecordsPerS int64   `json:"records_per_s"`
 	ETAS        int64   `json:"eta_s"` // seconds left; 0 if not known
+
+	Transfers      int    `json:"transfers"` // those that are done
+	TotalTransfers int    `json:"total_transfers"`
+	WaitsFor       string `json:"waits_for,omitempty"` // what keeps the change from finishing, such as "a leader"
 }
 
 // TransferView is one transfer under way.
@@ -118,11 +122,12 @@ const (
 	EventRing     = "ring"
 	EventMember   = "member"
 	EventTransfer = "transfer"
+	EventProgress = "progress"
 )
 
 // Event is one thing that happened, for GET /v1/events.
 type Event struct {
-	Type string // EventRing, EventMember or EventTransfer
+	Type string // one of the types above
 	Data any    // becomes one line of JSON; must not change after it was published
 }
 

@@ -57,6 +57,8 @@ func bucketOf(d time.Duration) int {
 type meter struct {
 	mu sync.Mutex                          // held to add a kind
 	of atomic.Pointer[map[kind]*kindMeter] // replaced whole; nil while there is none
+
+	traffic atomic.Pointer[trafficMeter] // the current period
 }
 
 type kind struct {

@@ -75,7 +75,7 @@ type operation struct {
 func (o *operation) finish(code wire.Code, body []byte) {
 	o.r.load.give(&o.call)
 	if o.from == "" && o.info.N > 0 { // from outside, and of a service of this node
-		o.r.meter.note(o.service, o.info.Name, o.op, code, time.Since(o.began))
+		o.r.meter.record(o.service, o.info.Name, o.op, &o.call, code, time.Since(o.began))
 	}
 	if o.span != nil {
 		o.span.End(code)

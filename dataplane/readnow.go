@@ -46,7 +46,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 		return a, ended, false
 	}
 	if ended = time.Now(); outside {
-		r.meter.note(service, info.Name, wire.OpQuery, code, ended.Sub(began))
+		r.meter.record(service, info.Name, wire.OpQuery, call, code, ended.Sub(began))
 	}
 	return result{code, uint64(g.Epoch), reply, true}, ended, true
 }

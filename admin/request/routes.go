@@ -43,6 +43,8 @@ var (
 	timeout  = Param{Name: "timeout", About: "for the whole request: 2s, 300ms, or a number of milliseconds"}
 	bucket   = Param{Name: "bucket", About: "default, if none is named"}
 	key      = Param{Name: "key", Needed: true}
+	member   = Param{Name: "node", About: "only this member"}
+	since    = Param{Name: "since", About: "only what is newer: a time such as 2027-01-01T00:00:00Z, or an age such as 15m", Own: true}
 )
 
 // routes lists the routes with parameters or a larger body limit. A parameter known to any route is
@@ -71,6 +73,13 @@ var routes = map[string]route{
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},
+	"GET /v1/cluster/events": {params: []Param{
+		member, since, {Name: "kind", About: "only events of this kind", Own: true},
+		{Name: "limit", About: "1 to 1000; 100 by default", Of: 0, Own: true},
+	}},
+	"GET /v1/history":          {params: []Param{member, since}},
+	"GET /v1/traffic":          {params: []Param{member}},
+	"GET /v1/nodes/{node}/log": {params: []Param{{Name: "limit", About: "1 to 1000; 200 by default", Of: 0, Own: true}}},
 }
 
 // Params are the parameters of a route, written as in the routing table.

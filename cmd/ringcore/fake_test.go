@@ -23,6 +23,7 @@ import (
 // a key/value store in a map.
 type fakeCluster struct {
 	admin.Hub
+	admin.Observer // nil: tested with real nodes
 	noUsers
 
 	mu       sync.Mutex

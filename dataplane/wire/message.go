@@ -37,6 +37,7 @@ const (
 	OpRepairs     Op = 31 // what this node has compared: reply body JSON
 	OpLoad        Op = 44 // load of this node, per vnode if the body is "vnodes": reply body JSON
 	OpCopies      Op = 45 // what this node holds under a key: body and reply body JSON
+	OpObserve     Op = 46 // this node's event log, history, traffic or log, or its drain: body and reply body JSON
 
 	// Stream connections.
 	OpHandoff Op = 32 // body JSON, then chunks; see vnodes

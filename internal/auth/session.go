@@ -177,6 +177,15 @@ func (s *Session) Allow(op string, n Need) *wire.Error {
 	return err
 }
 
+// May reports whether the caller has the right n. It is for filtering an answer, and audits nothing.
+func (s *Session) May(n Need) bool {
+	if s == nil {
+		return true
+	}
+	grant, err := s.Grant()
+	return err == nil && grant.meets(n)
+}
+
 // recheck is how often Watch looks at the caller's rights.
 const recheck = 250 * time.Millisecond
 

@@ -39,7 +39,7 @@ func (h requests) Serve(r *dataplane.Request) {
 		c.serveMeta(r)
 	case wire.OpWatch, wire.OpPropose:
 		c.servePeer(r, c.serveMeta)
-	case wire.OpProgress, wire.OpStatus, wire.OpRepair, wire.OpRepairs, wire.OpSizes, wire.OpLoad, wire.OpCopies:
+	case wire.OpProgress, wire.OpStatus, wire.OpRepair, wire.OpRepairs, wire.OpSizes, wire.OpLoad, wire.OpCopies, wire.OpObserve:
 		c.servePeer(r, c.serveView)
 	default:
 		r.Reply(wire.NotSupported, c.epoch(), unknownOp(r.Op))
@@ -59,7 +59,7 @@ func (c *core) serveMeta(r *dataplane.Request) {
 
 // serveView answers with this node's share of what an operator has asked another node.
 func (c *core) serveView(r *dataplane.Request) {
-	share, err := c.n.view.Answer(r.Op, r.Body)
+	share, err := c.n.view.Answer(r.Context(), r.Op, r.Body)
 	var body []byte
 	if err == nil && share != nil {
 		body, err = json.Marshal(share)

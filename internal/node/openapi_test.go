@@ -103,6 +103,7 @@ func apiReads(n, alone *Node) []apiCall {
 		"/", "/livez", "/readyz", "/metrics", "/v1/openapi.json", "/v1/ring", "/v1/members", "/v1/capabilities", "/v1/transfers", "/v1/transfers/limits",
 		"/v1/cluster/status", "/v1/cluster/plan", "/v1/repairs", "/v1/preflist?key=k&n=1", "/v1/load", "/v1/vnodes", "/v1/vnodes?node=n1&partition=3", "/v1/explain?key=k",
 		"/v1/ping?key=k", "/v1/buckets/b", "/v1/buckets", "/v1/backup", "/debug/pprof/",
+		"/v1/cluster/events?since=1h", "/v1/history", "/v1/traffic", "/v1/usage", "/v1/nodes/n1/log",
 	} {
 		calls = append(calls, get(path))
 	}
@@ -170,7 +171,9 @@ func apiChanges(n1, n2, n3 *Node) []apiCall {
 		{node: n1, method: "GET", path: "/v1/repairs", want: 200},
 		post(n1, "/v1/cluster/rotate-gossip-key", `{}`, 200),
 		post(n2, "/v1/node/drain", `{}`, 200),
+		post(n2, "/v1/nodes/n2/drain", "", 200),
 		post(n2, "/v1/node/resume", `{"node":"n2"}`, 200),
+		post(n2, "/v1/nodes/n2/resume", "", 200),
 		post(n2, "/v1/node/resume", `{"node":"n1"}`, 409),
 		post(n1, "/v1/transfers/abort", `{"session":"0"}`, 404),
 		post(n3, "/v1/cluster/join", `{"seed":"`+n1.Info().Addr+`"}`, 200),

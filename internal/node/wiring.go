@@ -74,6 +74,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchState)
 	c.tasks.Go(c.watchStorage)
 	c.tasks.Go(c.watchTransfers)
+	c.n.view.Observe(c.view, dir)
 	return nil
 }
 

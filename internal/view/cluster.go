@@ -35,7 +35,10 @@ type Cluster struct {
 	Guard *auth.Guard                 // nil without certificates
 	Spawn func(func(context.Context)) // runs a goroutine that the node cancels and waits for
 
-	change changeTracker
+	change  changeTracker
+	events  eventStore
+	history history
+	traffic recentTraffic
 }
 
 func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }

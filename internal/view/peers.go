@@ -38,7 +38,7 @@ func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte)
 
 // Answer is the other end of askOthers: it returns this node's share of a view, to be sent
 // as JSON. It may read files.
-func (v *View) Answer(op wire.Op, body []byte) (any, error) {
+func (v *View) Answer(ctx context.Context, op wire.Op, body []byte) (any, error) {
 	c, err := v.node.Cluster()
 	if err != nil {
 		return nil, err
@@ -56,6 +56,8 @@ func (v *View) Answer(op wire.Op, body []byte) (any, error) {
 		return c.Vnodes.Repairs(), nil
 	case wire.OpRepair:
 		return nil, c.beginRepair(body)
+	case wire.OpObserve:
+		return v.answerQuestion(ctx, c, body)
 	case wire.OpCopies:
 		var ask copiesRequest
 		if err := json.Unmarshal(body, &ask); err != nil {

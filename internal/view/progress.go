@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -184,6 +185,7 @@ func (s *progressSum) addOpen(p *host.Progress, size host.SlotSize) {
 
 func (s *progressSum) view() *admin.ChangeProgress {
 	v := &admin.ChangeProgress{Bytes: s.bytes, TotalBytes: s.bytes + s.left, BytesPerS: int64(s.recent / max(s.window.Seconds(), 1))}
+	v.Transfers, v.TotalTransfers = s.done, s.done+s.open
 	share := float64(s.done) / float64(max(s.done+s.open, 1))
 	if v.TotalBytes > 0 {
 		share = float64(v.Bytes) / float64(v.TotalBytes)
@@ -192,4 +194,39 @@ func (s *progressSum) view() *admin.ChangeProgress {
 	v.RecordsPerS = int64(float64(s.records) * float64(v.BytesPerS) / float64(max(s.bytes, 1)))
 	v.ETAS = secondsFor(s.left, v.BytesPerS)
 	return v
+}
+
+// changeWaitsFor names what keeps the change from finishing; empty if nothing does.
+func (c *Cluster) changeWaitsFor(st *metadata.State, active []host.Progress) string {
+	var down []string
+	for _, w := range st.Waits(c.Live.MaybeUp) {
+		down = append(down, st.NameOf(w.Node))
+	}
+	if slices.Sort(down); len(down) > 0 {
+		return strings.Join(down, ", ") + ", which cannot be reached"
+	}
+	if _, known := c.Meta.Leader(); !known && !st.Settled() {
+		return "a leader"
+	}
+	flows := slices.ContainsFunc(active, func(p host.Progress) bool { return p.Bytes > 0 && p.Still < speedWindow })
+	if last := len(st.Ended) - 1; !flows && last >= 0 && !st.Ended[last].Committed && st.Ended[last].Epoch > st.Roster {
+		return "the retry of an aborted transfer: " + c.namer().Replace(st.Ended[last].Reason)
+	}
+	return ""
+}
+
+// publishProgress sends subscribers the progress of a change every second, until ctx ends.
+func (v *View) publishProgress(ctx context.Context, c *Cluster) {
+	var finished ring.Epoch // the latest change known to be done; refills go on after the ring has settled
+	for pause(ctx, time.Second) {
+		st := c.Meta.State()
+		if !v.hub.HasSubscribers() || st.Settled() && st.Roster == finished {
+			continue
+		}
+		if change := c.transfers(ctx).Change; change != nil {
+			v.hub.Publish(admin.Event{Type: admin.EventProgress, Data: change})
+		} else {
+			finished = st.Roster
+		}
+	}
 }

@@ -20,10 +20,13 @@ type nodeStatus struct {
 	host.Condition
 	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
 	Warnings []string      `json:"warnings,omitempty"`
+
+	Traffic []admin.BucketTraffic `json:"traffic,omitempty"`
 }
 
 func (v *View) ownStatus(c *Cluster) nodeStatus {
-	s := nodeStatus{Condition: c.Vnodes.Condition()}
+	window, _ := c.traffic.read(c.Router)
+	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets()}
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
@@ -50,11 +53,8 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	var nodes map[ring.NodeID]nodeStatus
 	var asking sync.WaitGroup // concurrent, since both calls may wait a second for silent nodes
 	asking.Go(func() { nodes = askOthers[nodeStatus](ctx, c, wire.OpStatus) })
-	s.Transfers, err = v.Transfers(ctx)
+	s.Transfers = c.transfers(ctx)
 	asking.Wait()
-	if err != nil {
-		return admin.StatusView{}, err
-	}
 	nodes[c.Self.ID] = v.ownStatus(c)
 	if s.Members, err = v.Members(ctx); err != nil {
 		return admin.StatusView{}, err
@@ -65,6 +65,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes))
 	c.addNodes(&s, nodes)
+	s.Failing = failingBuckets(nodes)
 	if !slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Leader }) {
 		s.DataDir, _ = filepath.Abs(c.Dir) // on an error the advice has a placeholder
 	}
@@ -126,6 +127,9 @@ func (c *Cluster) availability(st *metadata.State, waits []metadata.Wait, unread
 			}
 		}
 		all.Count(i, a)
+		if all.Short > len(all.ShortPartitions) {
+			all.ShortPartitions = append(all.ShortPartitions, i)
+		}
 		if a.Moving && a.Readable < a.Wanted && a.Live <= ring.Majority(a.Readable) {
 			all.Filling++
 		}

@@ -91,6 +91,10 @@ func (v *View) Transfers(ctx context.Context) (admin.TransfersView, error) {
 	if err != nil {
 		return admin.TransfersView{}, err
 	}
+	return c.transfers(ctx), nil
+}
+
+func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 	reports := c.Progress(ctx)
 	st := c.Meta.State() // after the reports: a transfer that ended in between counts as done
 	all := mergeProgress(st, reports)
@@ -98,6 +102,9 @@ func (v *View) Transfers(ctx context.Context) (admin.TransfersView, error) {
 	if !st.Settled() || slices.ContainsFunc(all, func(p host.Progress) bool { return p.Refills() }) {
 		c.refreshSizes(ctx, st)
 		tv.Change = c.change.progress(st, all, time.Now())
+		if tv.Change.WaitsFor = c.changeWaitsFor(st, all); tv.Change.WaitsFor != "" {
+			tv.Change.ETAS = 0
+		}
 	}
 	for i := range all {
 		if all[i].Queued() {
@@ -109,7 +116,7 @@ func (v *View) Transfers(ctx context.Context) (admin.TransfersView, error) {
 	slices.SortFunc(tv.Active, func(a, b admin.TransferView) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Session, b.Session))
 	})
-	return tv, nil
+	return tv
 }
 
 // mergeProgress is what the nodes report, plus the open transfers that none of them does.

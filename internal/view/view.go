@@ -2,13 +2,15 @@
 // show of a cluster, and the changes they ask for.
 //
 // A [View] reads the parts of a running node through a [Cluster], and asks the other members
-// for their share of an answer (peers.go). Its only state is the estimate in progress.go.
+// for their share of an answer (peers.go). It keeps the event log (events.go), this node's history
+// and traffic, and the estimate in progress.go.
 package view
 
 import (
 	"context"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // Node is what a View needs of the node's life cycle.
@@ -17,6 +19,7 @@ type Node interface {
 	Cluster() (*Cluster, error)
 	// Serving is Cluster, but also fails while the node refuses commands.
 	Serving() (*Cluster, error)
+	KV() *kv.KV // nil without the key/value service
 	Join(ctx context.Context, seed string, discard bool) error
 	StageJoin(ctx context.Context, seed string, discard bool) error
 }

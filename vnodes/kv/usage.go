@@ -74,7 +74,7 @@ func (s usageSum) with(p ring.Partition, u codec.Usage) usageSum {
 
 // coverUsage answers a codec.CoverUsage.
 func (v vnode) coverUsage(tx reader, emit func(vnodes.Item) error) error {
-	for from := []byte{}; ; {
+	for from := []byte{1}; ; { // after the empty bucket, which clients cannot use
 		prefix, u, err := v.measureBucket(tx, from)
 		if err == nil && u.Keys > 0 {
 			err = emit(vnodes.Item{Key: prefix, Value: codec.AppendUsage(nil, u)})

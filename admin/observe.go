@@ -1,0 +1,169 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/admin/problem"
+	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
+)
+
+// Observer reports what has happened in the cluster, and reaches any member through this one.
+type Observer interface {
+	// EventLog returns all events that the cluster has kept, newest first.
+	EventLog(ctx context.Context) (EventLogView, error)
+	// History returns the samples after since of one member, or of all if node is empty.
+	History(ctx context.Context, node string, since time.Time) (HistoryView, error)
+	// Traffic describes the recent requests to one member, or to all if node is empty.
+	Traffic(ctx context.Context, node string) (TrafficView, error)
+	// Usage measures the buckets of the key/value service.
+	Usage(ctx context.Context) (UsageView, error)
+	// NodeLog returns the last entries of a member's log.
+	NodeLog(ctx context.Context, node string, limit int) (NodeLogView, error)
+	// DrainNode is Drain on the given member.
+	DrainNode(ctx context.Context, node string, on bool) error
+}
+
+// EventsKept is the length of the event log.
+const EventsKept = 1000
+
+var eventKinds = []string{"down", "up", "restart", "leader", "commit", "member", "drain", "moves", "bucket", "user"}
+
+// EventLogView is the answer to GET /v1/cluster/events.
+type EventLogView struct {
+	Events []ClusterEvent  `json:"events"`           // newest first
+	Change *ChangeProgress `json:"change,omitempty"` // the change under way; it becomes one event when it ends
+}
+
+// ClusterEvent is one line of the event log.
+type ClusterEvent struct {
+	ID       string    `json:"id"`
+	Time     time.Time `json:"time"`           // cluster time at which it was recorded
+	Kind     string    `json:"kind"`           // down, up, restart, leader, commit, member, drain, moves, bucket or user
+	Severity string    `json:"severity"`       // info or warning
+	Node     string    `json:"node,omitempty"` // the member that it is about
+	Message  string    `json:"message"`
+	By       string    `json:"by"` // the member that recorded it
+}
+
+// HistoryView is the answer to GET /v1/history.
+type HistoryView struct {
+	StepS  int           `json:"step_s"` // seconds between samples
+	Nodes  []NodeHistory `json:"nodes"`
+	Silent []string      `json:"silent"` // members that are down, too old or did not report
+}
+
+// NodeHistory is the last hour in which a node ran.
+type NodeHistory struct {
+	Node    string   `json:"node"`
+	Samples []Sample `json:"samples"` // oldest first; none while the node was down
+}
+
+// Sample has the main figures of a node for one step of its history.
+type Sample struct {
+	At         time.Time `json:"at"` // the end of the step; the same on all nodes
+	ReadsPerS  float64   `json:"reads_per_s"`
+	WritesPerS float64   `json:"writes_per_s"`
+	ErrorsPerS float64   `json:"errors_per_s"`
+	P50US      int64     `json:"p50_us"` // 0 without requests
+	P99US      int64     `json:"p99_us"`
+	Queue      int64     `json:"queue"` // requests in flight
+	CPU        float64   `json:"cpu"`   // cores used by the process
+	Memory     int64     `json:"memory"`
+	DiskFree   int64     `json:"disk_free"` // 0 if unknown
+}
+
+// NodeLogView is the answer to GET /v1/nodes/{node}/log.
+type NodeLogView struct {
+	Node    string     `json:"node"`
+	Entries []LogEntry `json:"entries"` // oldest first
+}
+
+func (a *api) observerRoutes() []route {
+	return []route{
+		{"GET", "/v1/cluster/events", "the event log: failures, leaders, commits, moves, users", a.getEventLog},
+		{"GET", "/v1/history", "an hour of each node's main figures", a.getHistory},
+		{"GET", "/v1/traffic", "rates and errors by bucket, hot keys, slow requests", a.getTraffic},
+		{"GET", "/v1/usage", "the buckets that have keys, and their sizes", a.getUsage},
+		{"GET", "/v1/nodes/{node}/log", "the last entries of a member's log", a.getNodeLog},
+		{"POST", "/v1/nodes/{node}/drain", "drains a member", a.postNodeDrain(true)},
+		{"POST", "/v1/nodes/{node}/resume", "ends a member's drain", a.postNodeDrain(false)},
+	}
+}
+
+func (a *api) getEventLog(w http.ResponseWriter, r *http.Request) {
+	view, err := a.eventLog(r)
+	writeResult(w, r, view, err)
+}
+
+func (a *api) eventLog(r *http.Request) (EventLogView, error) {
+	limit, err := request.Limit(r, 100, EventsKept)
+	if err != nil {
+		return EventLogView{}, err
+	}
+	since, err := sinceParam(r)
+	if err != nil {
+		return EventLogView{}, err
+	}
+	node, kind := r.URL.Query().Get("node"), r.URL.Query().Get("kind")
+	if kind != "" && !slices.Contains(eventKinds, kind) {
+		return EventLogView{}, wire.Errorf(wire.BadRequest, "kind is %.40q: it can be %s", kind, strings.Join(eventKinds, ", "))
+	}
+	view, err := a.node.EventLog(r.Context())
+	seesUsers := callerOf(r).session.May(auth.ClusterAdmin())
+	events := slices.DeleteFunc(view.Events, func(e ClusterEvent) bool {
+		return !e.Time.After(since) || node != "" && e.Node != node || kind != "" && e.Kind != kind || e.Kind == "user" && !seesUsers
+	})
+	view.Events = firstOf(events, limit)
+	return view, err
+}
+
+// firstOf returns up to n items of list; never nil.
+func firstOf[T any](list []T, n int) []T { return orEmpty(list[:min(len(list), n)]) }
+
+// sinceParam reads the parameter since: a time, or how long ago. It is zero if absent.
+func sinceParam(r *http.Request) (time.Time, error) {
+	text := r.URL.Query().Get("since")
+	if ago, err := time.ParseDuration(text); err == nil {
+		return time.Now().Add(-ago.Abs()), nil
+	}
+	since, err := time.Parse(time.RFC3339, strings.ReplaceAll(text, " ", "+")) // an unescaped + arrives as a space
+	if err != nil && text != "" {
+		return since, wire.Errorf(wire.BadRequest, "since is %.40q: give a time such as 2027-01-01T00:00:00Z, or an age such as 15m", text)
+	}
+	return since, nil
+}
+
+func (a *api) getHistory(w http.ResponseWriter, r *http.Request) {
+	since, err := sinceParam(r)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
+	view, err := a.node.History(r.Context(), r.URL.Query().Get("node"), since)
+	view.Nodes, view.Silent = orEmpty(view.Nodes), orEmpty(view.Silent)
+	writeResult(w, r, view, err)
+}
+
+func (a *api) getNodeLog(w http.ResponseWriter, r *http.Request) {
+	limit, err := request.Limit(r, 200, tailEntries)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
+	view, err := a.node.NodeLog(r.Context(), r.PathValue("node"), limit)
+	view.Entries = orEmpty(view.Entries)
+	writeResult(w, r, view, err)
+}
+
+func (a *api) postNodeDrain(on bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		node := r.PathValue("node")
+		writeResult(w, r, drained{on, node}, a.node.DrainNode(r.Context(), node, on))
+	}
+}

@@ -1,0 +1,197 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// finding is a new value of a subject of the event log. Without a message, only the fact is recorded.
+type finding struct {
+	subject, value string
+	event          admin.ClusterEvent
+}
+
+// survey compares the cluster with the facts of the event log. It does no I/O.
+type survey struct {
+	facts map[string]fact
+	found []finding
+}
+
+// findChanges lists what log does not say yet. up lacks the members whose liveness is uncertain, and
+// leader is empty if there is none.
+func findChanges(log eventLog, st *metadata.State, up map[ring.NodeID]bool, leader ring.NodeID) []finding {
+	s := survey{facts: log.Facts}
+	if st.Epoch >= log.Epoch {
+		for i := range st.Members {
+			s.member(st, &st.Members[i])
+		}
+		s.note("replicas", strconv.Itoa(st.Wanted()), info("commit", "", "the replica count was set to %d", st.Wanted()))
+		if n := len(st.Recoveries); n > 0 {
+			s.note("recoveries", strconv.Itoa(n), warning("commit", "", "the cluster was recovered without its raft majority"))
+		}
+		s.moves(st)
+		s.buckets(st)
+		s.users(st)
+	}
+	if !log.begun() { // when these things happened is not known
+		for i := range s.found {
+			s.found[i].event.Message = ""
+		}
+	}
+	for _, m := range st.Members {
+		if isUp, known := up[m.ID]; isUp {
+			s.note("live/"+string(m.ID), "", info("up", m.Name, "%s can be reached again", m.Name))
+		} else if known {
+			s.note("live/"+string(m.ID), "down", warning("down", m.Name, "%s cannot be reached", m.Name))
+		}
+	}
+	if name := st.NameOf(leader); leader != "" {
+		s.note("leader", string(leader), info("leader", name, "%s is the leader", name))
+	} else {
+		s.note("leader", "", warning("leader", "", "no leader is known"))
+	}
+	return s.found
+}
+
+// begun reports whether the cluster was ever compared with l.
+func (l eventLog) begun() bool { return l.Facts["replicas"].Value != "" }
+
+func info(kind, node, format string, args ...any) admin.ClusterEvent {
+	return admin.ClusterEvent{Kind: kind, Severity: "info", Node: node, Message: fmt.Sprintf(format, args...)}
+}
+
+func warning(kind, node, format string, args ...any) admin.ClusterEvent {
+	e := info(kind, node, format, args...)
+	e.Severity = "warning"
+	return e
+}
+
+// note reports e if subject has another value in the log.
+func (s *survey) note(subject, value string, e admin.ClusterEvent) {
+	if s.facts[subject].Value != value {
+		s.found = append(s.found, finding{subject, value, e})
+	}
+}
+
+// noteChange is note, but a subject's first value is no event.
+func (s *survey) noteChange(subject, value string, e admin.ClusterEvent) {
+	if s.facts[subject].Value == "" {
+		e.Message = ""
+	}
+	s.note(subject, value, e)
+}
+
+func (s *survey) member(st *metadata.State, m *metadata.Member) {
+	id, name := string(m.ID), m.Name
+	status := "status/" + id
+	switch {
+	case m.Gone() && m.Home:
+		s.note(status, "cleared", info("member", name, "the staged join of %s was cleared", name))
+	case m.Gone() && m.Forced:
+		s.note(status, "forced", warning("commit", name, "%s was removed by force", name))
+	case m.Gone():
+		s.note(status, "left", info("member", name, "%s has left", name))
+	case m.Staged:
+		s.note(status, "staged", info("member", name, "the join of %s was staged", name))
+	case m.Status == metadata.StatusDown:
+		s.note(status, "down", warning("member", name, "%s was marked as down", name))
+	case !m.Stays() && m.Heir != "":
+		s.note(status, "leaving", info("commit", name, "%s is being replaced by %s", name, st.NameOf(m.Heir)))
+	case !m.Stays():
+		s.note(status, "leaving", info("commit", name, "%s is leaving", name))
+	case s.facts[status].Value == "down":
+		s.note(status, "member", info("member", name, "%s is no longer marked as down", name))
+	default:
+		s.note(status, "member", info("commit", name, "%s joined", name))
+	}
+	if m.Gone() {
+		return
+	}
+	s.noteChange("weight/"+id, strconv.Itoa(m.Weight), info("commit", name, "the weight of %s was set to %d", name, m.Weight))
+	s.noteChange("zone/"+id, strconv.Quote(m.Zone), info("commit", name, "the zone of %s was set to %q", name, m.Zone))
+	s.noteChange("version/"+id, strconv.Quote(m.Version), info("restart", name, "%s now runs version %s", name, cmp.Or(m.Version, "unknown")))
+	if m.Draining {
+		s.note("drain/"+id, "draining", info("drain", name, "%s is draining", name))
+	} else {
+		s.note("drain/"+id, "", info("drain", name, "%s is no longer draining", name))
+	}
+}
+
+// moves folds the transfers since the ring last settled into one event.
+func (s *survey) moves(st *metadata.State) {
+	if !st.Settled() {
+		return
+	}
+	counted, _ := strconv.ParseUint(s.facts["moves"].Value, 10, 64) // 0 at first
+	var last ring.Epoch
+	var done, aborted, bytes, since, until int64
+	for _, e := range st.Ended {
+		if uint64(e.Epoch) <= counted {
+			continue
+		}
+		last, since, until = e.Epoch, cmp.Or(min(since, e.Since), e.Since), max(until, e.Until)
+		if e.Committed {
+			done, bytes = done+1, bytes+e.Bytes
+		} else {
+			aborted++
+		}
+	}
+	if last == 0 {
+		return
+	}
+	took := max(time.Duration(until-since)*time.Millisecond, time.Second).Round(time.Second)
+	e := info("moves", "", "%d transfers moved %s in %s", done, sizeText(bytes), took)
+	if done == 1 {
+		e.Message = strings.Replace(e.Message, "transfers", "transfer", 1)
+	}
+	if aborted > 0 {
+		e.Message += fmt.Sprintf("; %d aborted", aborted)
+	}
+	s.note("moves", fmt.Sprint(uint64(last)), e)
+}
+
+func sizeText(bytes int64) string {
+	text, n := fmt.Sprintf("%d B", bytes), float64(bytes)
+	for _, unit := range "kMGTPE" {
+		if n /= 1000; n >= 1 {
+			text = fmt.Sprintf("%.1f %cB", n, unit)
+		}
+	}
+	return text
+}
+
+func (s *survey) buckets(st *metadata.State) {
+	for _, name := range slices.Sorted(maps.Keys(st.Buckets)) {
+		s.note("bucket/"+name, digestOf(st.Buckets[name]), info("bucket", "", "the properties of bucket %.100q were changed", name))
+	}
+	for subject := range s.facts {
+		name, isBucket := strings.CutPrefix(subject, "bucket/")
+		if _, has := st.Buckets[name]; isBucket && !has {
+			s.note(subject, "", info("bucket", "", "bucket %.100q has the default properties again", name))
+		}
+	}
+}
+
+func (s *survey) users(st *metadata.State) {
+	for _, name := range slices.Sorted(maps.Keys(st.Users)) {
+		u, subject := st.Users[name], "user/"+name
+		life := fmt.Sprint(u.Removed, " ", u.Role, " ") // changes when the name is removed or added again
+		e := info("user", "", "user %s was added with the role %s", name, u.Role)
+		switch {
+		case !u.Exists():
+			e = info("user", "", "user %s was removed", name)
+		case strings.HasPrefix(s.facts[subject].Value, life):
+			e = info("user", "", "user %s got a new token", name)
+		}
+		s.note(subject, life+digestOf(u.TokenHash), e)
+	}
+}
