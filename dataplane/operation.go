@@ -51,6 +51,7 @@ type operation struct {
 	planned  time.Time
 	ring     *ring.Ring
 	slots    []ring.Replica
+	exact    bool      // the leader serves it; see exact.go
 	tried    uint8     // bit i: the node in slot i
 	stoodIn  bool      // the fallback was asked
 	lastCode wire.Code // why the last attempt failed, for the caller
@@ -103,6 +104,9 @@ func (o *operation) plan() {
 		return
 	}
 	o.ring = o.r.rings.Ring()
+	if o.tries > 0 {
+		o.info, _ = o.r.local.Service(o.service) // its replicas may have changed
+	}
 	o.slots = o.ring.Replicas(o.part, o.info.N)
 	o.tried, o.stoodIn = 0, false
 	o.late.Store(false)
@@ -111,7 +115,11 @@ func (o *operation) plan() {
 		return
 	}
 	me := slotIndex(o.slots, o.r.self)
-	switch {
+	switch o.exact = o.info.IsExact(o.call.Bucket); {
+	case o.exact:
+		o.lead(me)
+	case o.ran && !o.repeatable():
+		o.finish(wire.Maybe, message("the command may have run, and only a leader could tell"))
 	case me >= 0 && !o.slots[me].CatchingUp && !o.handsOver():
 		o.tried = 1 << me
 		o.coordinate(me)
@@ -248,7 +256,7 @@ func (o *operation) candidate() int {
 	last := -1
 	k := len(o.slots)
 	start := 0
-	if k > 1 && o.op == wire.OpQuery {
+	if k > 1 && o.op == wire.OpQuery && !o.exact {
 		start = int(o.r.turn.Add(1) % uint32(k))
 	}
 	for j := range k {
@@ -264,9 +272,11 @@ func (o *operation) candidate() int {
 	return last
 }
 
-// send forwards the operation to node, which must not forward it again. answered receives the result.
+// send forwards the operation to node. answered receives the result.
 func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answered func(ring.NodeID, wire.Code, uint64, []byte)) {
-	flags |= wire.FlagNoHop
+	if !o.exact || o.from != "" {
+		flags |= wire.FlagNoHop
+	}
 	if o.info.N == 1 && flags&wire.FlagFallback == 0 && o.r.held(node, o.service, o.part) {
 		flags |= wire.FlagHeld
 	}
@@ -288,7 +298,7 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 
 // tryDeadline leaves time for another node if there is one and the operation may run twice.
 func (o *operation) tryDeadline() time.Time {
-	if !o.repeatable() || len(o.slots) == 1 && o.info.N > 1 {
+	if o.exact || !o.repeatable() || len(o.slots) == 1 && o.info.N > 1 {
 		return o.deadline
 	}
 	return time.Now().Add(time.Until(o.deadline) / 2)

@@ -59,7 +59,7 @@ const (
 // judge classifies the code of a coordinator's reply.
 func judge(code wire.Code) verdict {
 	switch code {
-	case wire.Moved, wire.Stale, wire.Behind, wire.OwnerUp, wire.Busy:
+	case wire.Moved, wire.Stale, wire.Behind, wire.OwnerUp, wire.Busy, wire.NotLeader:
 		return anew
 	case wire.Unavailable, wire.NotReadable, wire.ShuttingDown, wire.Deadline, wire.ClockAhead, wire.DiskFull, wire.Overload,
 		wire.WrongCluster, wire.WrongNode, wire.NotMember:

@@ -35,12 +35,13 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 			readable++
 		}
 	}
-	if me < 0 || slots[me].CatchingUp || readQuorum(&info, &c, readable) != 1 {
+	exact := info.IsExact(c.Bucket) && c.Copies(readable) <= readable
+	if me < 0 || slots[me].CatchingUp || !exact && readQuorum(&info, &c, readable) != 1 {
 		return a, ended, false
 	}
 	code, reply, ok := r.local.ReadNow(wire.Request{
 		Op: wire.OpRead, Service: service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
-		Call: c, // no deadline: the read completes within this call
+		Exact: exact, Hasty: outside, Call: c, // no deadline: the read completes within this call
 	})
 	if !ok || judge(code) != final || replicaFails(code) && len(slots) > 1 {
 		return a, ended, false

@@ -280,7 +280,7 @@ func (r *Router) do(o *operation, parent *wire.Trace) {
 			o.finish(wire.Deadline, message("the command lay here while this node or its link stood still: it was not run"))
 			return
 		}
-		if o.call.ID == 0 {
+		if o.ran = o.call.Age > 0; o.call.ID == 0 {
 			o.call.ID = max(rand.Uint64(), 1)
 		}
 	}

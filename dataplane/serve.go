@@ -22,7 +22,7 @@ type inbound struct {
 }
 
 // Serve answers a request that came over the network: OpCommand, OpQuery and
-// OpCover of clients and peers, OpEffect, OpRead and OpHintStores of peers. It does not block.
+// OpCover of clients and peers, OpEffect, OpConsensus, OpRead and OpHintStores of peers. It does not block.
 func (r *Router) Serve(req *Request) {
 	if req.Op == wire.OpCover {
 		r.ServeCover(req)
@@ -35,7 +35,7 @@ func (r *Router) serve(in inbound) {
 	switch in.Op {
 	case wire.OpCommand, wire.OpQuery:
 		r.serveCall(in)
-	case wire.OpEffect, wire.OpRead, wire.OpHintStores:
+	case wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
 		r.serveReplica(in)
 	default:
 		r.refuse(in.to, fmt.Errorf("operation %d is not for the router", in.Op))

@@ -95,6 +95,9 @@ func (c Code) String() string {
 	return fmt.Sprintf("code_%d", uint8(c))
 }
 
+// Transient reports whether the same request may get another answer later.
+func (c Code) Transient() bool { return c.HTTPStatus() >= 503 }
+
 // HTTPStatus is the status with which HTTP answers the code.
 func (c Code) HTTPStatus() int {
 	if c < codesEnd {

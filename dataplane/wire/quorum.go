@@ -71,3 +71,18 @@ func (q *Quorum) UnmarshalJSON(b []byte) (err error) {
 	*q, err = ParseQuorum(text)
 	return err
 }
+
+// Stale reports whether any one replica may answer c, a query of an exact service.
+func (c *Call) Stale() bool { return c.Quorum == 1 && c.Primary <= 1 }
+
+// Copies is how many of k replicas c asks for; 0 if it leaves that to the majority.
+func (c *Call) Copies(k int) (n int) {
+	for _, q := range [...]Quorum{c.Quorum, c.Primary} {
+		if q == QuorumAll {
+			n = max(n, k)
+		} else if q <= MaxQuorum {
+			n = max(n, int(q))
+		}
+	}
+	return n
+}

@@ -19,10 +19,11 @@ type Request struct {
 	Effect    []byte // OpEffect: opaque outside package vnodes
 	For       string // with FlagFallback: the node id that is stood in for
 	Deadline  time.Time
-	Caller    Caller // OpCommand: may be nil
-	Above     uint64 // OpCommand: what it writes is stamped above this time, which another replica holds
-	Hasty     bool   // fail instead of waiting for hints or an election, since another replica can serve it
-	Exact     bool   // OpCommand, OpRead: planned for the partition's leader
+	FirstSent time.Time // of an exact command that has an Age
+	Caller    Caller    // OpCommand: may be nil
+	Above     uint64    // OpCommand: what it writes is stamped above this time, which another replica holds
+	Hasty     bool      // fail instead of waiting for hints or an election, since another replica can serve it
+	Exact     bool      // OpCommand, OpRead: planned for the partition's leader
 
 	// Ahead is set by the vnode before it calls Spread, if the effect's stamps are ahead of its
 	// clock because they follow a newer one: a record's, or one from before a restart.
@@ -94,6 +95,11 @@ type ServiceInfo struct {
 	MergeItems func(body []byte, a, b *Item) (Item, error)
 	// MergeFold is the same for an OpFold.
 	MergeFold func(body []byte, a, b *Item) (Item, error)
+}
+
+// IsExact reports whether requests to bucket go to the partition's leader.
+func (s *ServiceInfo) IsExact(bucket string) bool {
+	return s.N > 1 && s.Exact != nil && s.Exact(bucket)
 }
 
 // CoverCall asks one vnode for its part of a coverage query, or of a fold. It is the body of

@@ -70,6 +70,9 @@ func (c *core) watchStorage() {
 
 // close stops all components, each before those that it depends on.
 func (c *core) close() error {
+	if c.router != nil {
+		c.vnodes.HandOver()
+	}
 	c.cancelTasks()
 	var errs []error
 	if c.gossip != nil {

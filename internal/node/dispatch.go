@@ -21,7 +21,7 @@ func (h requests) Serve(r *dataplane.Request) {
 		return
 	}
 	switch r.Op {
-	case wire.OpCommand, wire.OpQuery, wire.OpCover, wire.OpEffect, wire.OpRead, wire.OpHintStores:
+	case wire.OpCommand, wire.OpQuery, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
 		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
 		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) {

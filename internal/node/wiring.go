@@ -203,6 +203,8 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Rings:        rings{c},
 		Transfers:    transfers{c},
 		Dialer:       dialer{c},
+		Sender:       c.peers,
+		Draining:     c.meta.Draining,
 		Up:           c.live.MaybeUp,
 		UpChanged:    c.live.Changed,
 		Logger:       c.n.log,

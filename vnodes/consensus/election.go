@@ -22,6 +22,9 @@ type poll struct {
 // Campaigning reports whether an election of this replica is undecided.
 func (r *Replica) Campaigning() bool { return r.poll.kind != 0 }
 
+// Candidate reports whether that election has passed its pre-vote.
+func (r *Replica) Candidate() bool { return r.poll.kind == Vote }
+
 // Campaign tries to make this replica the leader, unless it has granted a lease to another. If its
 // memory is lost, it asks for the others' terms instead.
 func (r *Replica) Campaign(now time.Duration) {

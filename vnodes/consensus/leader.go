@@ -70,18 +70,14 @@ func (r *Replica) Confirmed() time.Duration { return r.lead.confirmed }
 // Confirm makes this leader contact the members, so that Confirmed reaches t.
 func (r *Replica) Confirm(t time.Duration) { r.lead.wanted = max(r.lead.wanted, t) }
 
-// Copies returns how many voters have stored this leader's entry at index, and how many others may
-// do so soon.
-func (r *Replica) Copies(index uint64) (stored, expected int) {
+// Copies is the number of voters that have stored this leader's entry at index.
+func (r *Replica) Copies(index uint64) (n int) {
 	for i := range r.config.Voters() {
-		switch p := &r.lead.members[i]; {
-		case p.match >= index:
-			stored++
-		case !p.paused || p.restoring:
-			expected++
+		if r.lead.members[i].match >= index {
+			n++
 		}
 	}
-	return stored, expected
+	return n
 }
 
 // Follower describes member i to the host of a leader.

@@ -151,6 +151,11 @@ func (gc *tombstoneGC) keeps(t uint64) ([]ring.Partition, error) {
 			kept[p] = true
 		}
 	}
+	for _, g := range gc.slots.workers.groups.all() {
+		if g.keepsBefore(t) {
+			kept[g.v.id.partition] = true
+		}
+	}
 	for _, s := range gc.staging.all() {
 		if s.note != nil {
 			kept[s.session.Partition] = true

@@ -79,6 +79,9 @@ type Config struct {
 	Transfers    Transfers
 	GCWatermarks GCWatermarks // GC watermarks; they never rise if nil
 	Dialer       Dialer
+	Sender       Sender      // needed by exact services with replicas on other nodes
+	Draining     func() bool // whether other replicas should lead; optional
+	NoLeases     bool        // every exact read asks a majority, whatever the clocks do
 	Up           func(ring.NodeID) bool
 	UpChanged    func() <-chan struct{} // closed when Up next changes; optional
 	Logger       *slog.Logger           // slog.Default() if nil
@@ -121,6 +124,9 @@ func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.Draining == nil {
+		c.Draining = func() bool { return false }
 	}
 	if c.Rates == nil {
 		c.Rates = func() (in, out int64) { return 0, 0 }

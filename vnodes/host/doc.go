@@ -16,6 +16,9 @@
 //	worker*     workerPool     one vnode: inbox, gate, commands, merges, snapshots
 //	slot*       slotTable      the installed ring, each slot's state, the open vnodes
 //	            installer      applies a new ring to the slots
+//	exact*      group          a slot's replicated log: runs package consensus, applies entries
+//	            groups         their ticks, snapshots and part in transfers
+//	            logStore       their durable state
 //	handoff*    handoffSource  drives sessions; an outbound is its record of one
 //	            handoffTarget  receives records
 //	            staging        holds them until the commit; a staged is its record of one

@@ -68,9 +68,6 @@ func (e *env) register(services []vnodes.Service) error {
 		if err != nil {
 			return err
 		}
-		if err := svc.checkReplicas(svc.replicas(r)); err != nil {
-			return err
-		}
 		if other := e.services[svc.id]; other != nil {
 			return fmt.Errorf("service %s: its id is that of service %s; choose another name", s.Name, other.Name)
 		}

@@ -133,6 +133,9 @@ func (e *env) pinReplicas() error {
 // the whole directory is gone, because an empty slot would deny acknowledged writes.
 func (e *env) markFilesMissing() error {
 	e.log.Error("the folder of the vnodes is gone; its slots are unavailable here", "dir", e.cfg.Dir)
+	if err := e.journal.Set(logLostKey, []byte{}); err != nil {
+		return err
+	}
 	r := e.rings.Ring()
 	for _, svc := range e.services {
 		for p := range r.Assignments {

@@ -101,6 +101,11 @@ func (h *outbound) attempt(ctx context.Context) error {
 // switchOver pauses writers, sends the last changes and proposes the switch.
 func (h *outbound) switchOver(ctx context.Context) error {
 	hs, d := h.source, h.d
+	stay, err := hs.slots.workers.groups.prepareLeave(ctx, &d.session, h.parts)
+	if err != nil {
+		return err
+	}
+	defer stay()
 	if err := h.awaitSeal(ctx); err != nil {
 		return err
 	}
@@ -113,7 +118,7 @@ func (h *outbound) switchOver(ctx context.Context) error {
 	for _, x := range h.parts {
 		x.v.store.Digest() // computed now, so that it is quick under the seal
 	}
-	err := h.seal(ctx)
+	err = h.seal(ctx)
 	if err == nil {
 		err = ctx.Err()
 	}
@@ -278,9 +283,16 @@ func (h *outbound) seal(ctx context.Context) error {
 	if _, err := h.sendTails(ctx); err != nil {
 		return err
 	}
-	end := handoffEnd{Digests: make(map[string]storage.Digest)}
+	end := handoffEnd{Digests: make(map[string]storage.Digest), Groups: make(map[string]*groupState)}
 	for _, x := range h.parts {
 		end.Digests[x.v.svc.Name] = x.v.store.Digest()
+		if g := x.v.group.Load(); g != nil && h.d.session.Kind != ring.StepDrop {
+			state, err := g.export(h.d.session.To)
+			if err != nil {
+				return err
+			}
+			end.Groups[x.v.svc.Name] = state
+		}
 	}
 	body, err := json.Marshal(end)
 	if err = errors.Join(err, h.source.failpoint(wire.SourceEnded)); err != nil {

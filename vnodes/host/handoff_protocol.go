@@ -53,6 +53,7 @@ type keptRecords struct {
 
 type handoffEnd struct {
 	Digests map[string]storage.Digest `json:"digests,omitempty"` // by service: what the receiver must hold now, with stage
+	Groups  map[string]*groupState    `json:"groups,omitempty"`  // by service, of those that have a log
 }
 
 // noteState says how far a session has come on this node.
@@ -67,7 +68,8 @@ const (
 type SessionNote struct {
 	Session Session                   `json:"session"`
 	State   noteState                 `json:"state"`
-	Digests map[string]storage.Digest `json:"digests"` // of each service that moves, as verified
+	Digests map[string]storage.Digest `json:"digests"`          // of each service that moves, as verified
+	Groups  map[string]*groupState    `json:"groups,omitempty"` // of a ready session: as in handoffEnd
 }
 
 // moves reports whether the session moves data of the service.

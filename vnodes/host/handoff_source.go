@@ -96,7 +96,8 @@ func (hs *handoffSource) addSlot(ctx context.Context, d *driver) error {
 	if err := hs.failpoint(wire.FillBegun); err != nil {
 		return err
 	}
-	if err := errors.Join(hs.backfill.fillAdded(ctx, d, services), hs.failpoint(wire.FillDone)); err != nil {
+	fill := func() error { return hs.backfill.fillAdded(ctx, d, services) }
+	if err := errors.Join(hs.slots.workers.groups.addVoters(ctx, services, s.Partition, fill), hs.failpoint(wire.FillDone)); err != nil {
 		return err
 	}
 	d.enter("commit")

@@ -166,7 +166,7 @@ func (rc *receiver) end(f *wire.Frame) error {
 				name, have.Records, have.Sum, want.Records, want.Sum)
 		}
 	}
-	note := SessionNote{Session: rc.open.Session, State: noteReady, Digests: end.Digests}
+	note := SessionNote{Session: rc.open.Session, State: noteReady, Digests: end.Digests, Groups: end.Groups}
 	err := rc.target.failpoint(wire.TargetVerified)
 	if err == nil {
 		err = rc.target.journal.PutSession(note)

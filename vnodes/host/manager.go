@@ -15,6 +15,7 @@ type Manager struct {
 	slots     *slotTable
 	installer *installer
 	drivers   *drivers
+	groups    *groups
 
 	source    *handoffSource
 	target    *handoffTarget
@@ -43,13 +44,19 @@ func Open(cfg Config) (*Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := compose(e)
+	logs, err := openLogStore(e)
+	if err != nil {
+		e.tasks.stop()
+		return nil, errors.Join(err, e.clock.Close(), e.closeFiles())
+	}
+	m := compose(e, logs)
 	if err := m.resume(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
 	loops := []func(){
 		m.followRing, m.workers.watch, m.slots.sweepExpired, m.backfill.run, m.rebuilder.run,
 		m.delivery.run, m.witness.run, m.witness.learnNotes, m.waiter.run, m.waiter.watchPauses,
+		m.groups.runBusy, m.groups.runIdle,
 	}
 	if m.cfg.CompareEvery > 0 {
 		loops = append(loops, m.antiEntropy.runRounds, m.antiEntropy.runUrgent)
@@ -62,11 +69,12 @@ func Open(cfg Config) (*Manager, error) {
 
 // compose makes the parts. Each depends only on those before it, except that several
 // call back into the installer through ringSync, and workers hand back requests that need a newer ring.
-func compose(e *env) *Manager {
-	m := &Manager{env: e, installer: new(installer), drivers: newDrivers(e)}
-	m.workers = newWorkerPool(e, m.fetchAndRetry)
+func compose(e *env, logs *logStore) *Manager {
+	m := &Manager{env: e, installer: new(installer), drivers: newDrivers(e), groups: newGroups(e, logs)}
+	m.workers = newWorkerPool(e, m.groups, m.fetchAndRetry)
 	var rs ringSync = m.installer
 	m.slots = newSlotTable(e, m.workers)
+	m.groups.slots, m.groups.installer, m.groups.dispatch = m.slots, rs, m.Dispatch
 	m.staging = newStaging(e, m.slots)
 	m.confirmer = &confirmer{env: e, slots: m.slots, installer: rs}
 	m.backfill = newBackfill(e, m.slots, rs)
@@ -130,7 +138,8 @@ func (m *Manager) Freeze(on bool) {
 	}
 	for _, v := range m.workers.all() {
 		if v.do(func(*vnode) {}) {
-			_ = v.store.Sync() // a failure reaches the writers
+			_ = v.awaitLogged(m.ctx) // without a leader nothing was acknowledged
+			_ = v.store.Sync()       // a failure reaches the writers
 		}
 	}
 }
@@ -167,6 +176,12 @@ func (m *Manager) Close() error {
 	m.tasks.stop()
 	m.slots.ownership.Lock() // from here on install does nothing
 	defer m.slots.ownership.Unlock()
+	for _, v := range m.slots.all() {
+		v.inbox.close() // groups apply their last entries in parallel
+	}
+	for _, v := range m.slots.all() {
+		v.stop()
+	}
 	var errs []error
 	if m.disk != nil {
 		errs = append(errs, m.disk.Flush()) // in parallel, which leaves little for each store's Close
@@ -175,7 +190,7 @@ func (m *Manager) Close() error {
 		v.stop()
 		errs = append(errs, v.store.Close())
 	}
-	errs = append(errs, m.staging.close())
+	errs = append(errs, m.staging.close(), m.groups.store.close())
 	m.workers.wg.Wait()
 	return errors.Join(append(errs, m.clock.Close(), m.closeFiles())...)
 }

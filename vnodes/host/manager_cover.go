@@ -27,6 +27,14 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 		return err
 	}
 	tx := &txn{v: v, stop: ctx.Err}
+	if svc.plain && c.For == "" && !c.Fold && m.usesLog(svc) {
+		tx.current = m.groups.catchUp(ctx, svc, v.id.partition) == nil
+	}
+	if !tx.current {
+		if err := v.awaitLogged(ctx); err != nil {
+			return err
+		}
+	}
 	if c.Fold {
 		err = v.fold(ctx, c, emit)
 	} else {

@@ -29,7 +29,9 @@ func (m *Manager) Dispatch(r *wire.Request) {
 		return
 	}
 	m.waiter.checkRequest(svc, r)
-	m.pacer.note()
+	if r.Op != wire.OpBarrier && (r.Op != wire.OpConsensus || len(r.Effect) > heartbeatSize) {
+		m.pacer.note()
+	}
 	v, err := m.vnodeFor(svc, r)
 	switch {
 	case err == nil:
@@ -45,8 +47,10 @@ func (m *Manager) Dispatch(r *wire.Request) {
 	}
 	v.meter.admit(r)
 	if r.Op == wire.OpRead && v.readable(r) {
-		v.query(r)
-		return
+		if code, reply, ok := v.query(r); ok {
+			r.Reply(code, m.epoch(), reply)
+			return
+		}
 	}
 	if !v.runNow(r) {
 		v.enqueue(r)
@@ -69,15 +73,7 @@ func (m *Manager) ReadNow(r wire.Request) (code wire.Code, reply []byte, ok bool
 	if v.meter.due() {
 		defer func(began time.Time) { v.meter.timed(time.Since(began)) }(time.Now())
 	}
-	reply, err := v.answer(&r)
-	if !v.servesStill() {
-		return 0, nil, false
-	}
-	if err != nil {
-		e := asError(err)
-		return e.Code, []byte(e.Message), true
-	}
-	return wire.OK, reply, true
+	return v.query(&r)
 }
 
 func (m *Manager) vnodeFor(svc *service, r *wire.Request) (*vnode, error) {
@@ -130,6 +126,10 @@ func (m *Manager) ServeStream(ctx context.Context, st Stream, first wire.Frame) 
 		m.target.receive(ctx, &answer, &first)
 	case wire.OpPull:
 		if err := m.backfill.servePull(ctx, st, &first); err != nil {
+			answer.fail(&first, err)
+		}
+	case wire.OpBarrier:
+		if err := m.groups.serveBarrier(ctx, &answer, &first); err != nil {
 			answer.fail(&first, err)
 		}
 	case wire.OpConfirm:

@@ -77,17 +77,11 @@ func (m *Manager) Place(service string, key []byte, from ring.Partition, fromQ, 
 	return ring.Locate(m.rings.Ring().Position(bucket, addressed), q), nil
 }
 
-// CheckReplicas fails if a service cannot run with n replicas per partition: it asks for more,
-// or it follows the cluster and cannot handle several.
+// CheckReplicas fails if a service asks for more than n replicas per partition.
 func (m *Manager) CheckReplicas(n int) error {
 	for _, svc := range m.services {
 		if svc.N > n {
 			return fmt.Errorf("service %s is registered with %d replicas (N: %d): with %d its data would have fewer copies than it asks for", svc.Name, svc.N, svc.N, n)
-		}
-		if svc.N == 0 {
-			if err := svc.checkReplicas(n); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

@@ -30,6 +30,9 @@ func (rb *rebuilder) quarantine(x *rebuild) (gone bool, err error) {
 		v.stop()
 		v.store.retire()
 	}
+	if err := rb.slots.workers.groups.store.replace(x.svc, x.id.partition, lostState()); err != nil {
+		return false, err
+	}
 	if err := errors.Join(rb.journalStage(x, repairAside), rb.failpoint(wire.RepairNoted)); err != nil {
 		return false, err
 	}

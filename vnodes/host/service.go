@@ -28,6 +28,7 @@ type service struct {
 	solver  vnodes.Resolver        // nil: a query is answered by one replica
 	expirer vnodes.Expirer         // nil: no record goes out of date
 	proto   vnodes.Vnode           // for the pure methods; never runs a command
+	plain   bool                   // all its requests are exact
 	info    wire.ServiceInfo
 
 	vnodes []atomic.Pointer[vnode] // by partition: the slots' vnodes that are open
@@ -59,6 +60,11 @@ func newService(s vnodes.Service, q int) (*service, error) {
 		svc.info.MergeItems = svc.mergeItems
 	}
 	svc.info.MergeFold = svc.mergeFold
+	if e, ok := svc.proto.(vnodes.Exacter); ok {
+		svc.info.Exact = e.Exact
+	} else if svc.plain = svc.merger == nil && svc.blind == nil; svc.plain {
+		svc.info.Exact = func(string) bool { return true }
+	}
 	return svc, nil
 }
 
@@ -68,15 +74,6 @@ func (s *service) replicas(r *ring.Ring) int {
 		return r.N
 	}
 	return s.N
-}
-
-// checkReplicas refuses a service whose commands would be wrong on n replicas.
-func (s *service) checkReplicas(n int) error {
-	if n > 1 && s.merger == nil && s.blind == nil {
-		return fmt.Errorf("service %s: with %d replicas its vnode must either be a BlindCommander (commands that do not read what they replace; "+
-			"the newest wins) or a Merger (its own rule for two versions of a record); or register it with N: 1", s.Name, n)
-	}
-	return nil
 }
 
 // reads reports whether cmd must see the newest record to be right. One that makes

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
 // slot records what keeps a slot from serving. The zero value is a healthy slot.
@@ -170,6 +171,10 @@ func (t *slotTable) gate(svc *service, p ring.Partition) gate {
 func (t *slotTable) gateLocked(svc *service, r *ring.Ring, p ring.Partition) gate {
 	a := &r.Assignments[p]
 	g := gate{gen: uint64(a.Gen), rebuilt: uint64(a.Rebuilt)}
+	g.voting = &voting{
+		Config: consensus.Config{Gen: g.gen, Forced: uint64(a.Forced), Members: r.Replicas(p, svc.replicas(r))},
+		sole:   svc.replicas(r) == 1,
+	}
 	s := t.states[svc.slot(p)]
 	session, proposes := t.proposals[p]
 	proposes = proposes && session.moves(svc.replicas(r))

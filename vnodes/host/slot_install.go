@@ -229,8 +229,14 @@ func (in *installer) promote(svc *service, r *ring.Ring, p ring.Partition, a *st
 			return err
 		}
 	}
+	replace := func() error {
+		if err := in.slots.drop(svc, p); err != nil {
+			return err
+		}
+		return in.slots.workers.groups.adopt(svc, p, a.note.Groups[svc.Name])
+	}
 	if empty {
-		return in.slots.drop(svc, p)
+		return replace()
 	}
 	if st == nil {
 		var err error
@@ -242,7 +248,7 @@ func (in *installer) promote(svc *service, r *ring.Ring, p ring.Partition, a *st
 			return err
 		}
 	}
-	if err := errors.Join(in.slots.drop(svc, p), in.journal.SetEpochAndMark(r.Epoch, name)); err != nil {
+	if err := errors.Join(replace(), in.journal.SetEpochAndMark(r.Epoch, name)); err != nil {
 		return errors.Join(err, st.Close())
 	}
 	if err := in.storage.Rename(st, name); err != nil {

@@ -120,6 +120,14 @@ func (t *slotTable) drop(svc *service, p ring.Partition) error {
 	t.mu.Unlock()
 	if v != nil {
 		v.stop()
+	}
+	if err := t.workers.groups.store.replace(svc, p, new(groupState)); err != nil { // first: it describes the records
+		if v != nil {
+			err = errors.Join(err, v.store.Close())
+		}
+		return err
+	}
+	if v != nil {
 		if err := v.store.Drop(); err != nil {
 			t.log.Warn("slot's file not closed", "service", svc.Name, "partition", p, "err", err)
 		}

@@ -36,6 +36,8 @@ type vnode struct {
 	store   *slotStore
 	gate    atomic.Pointer[gate]
 	user    atomic.Pointer[vnodes.Vnode] // swapped by the worker after a panic
+	group   atomic.Pointer[group]        // nil until the slot uses its log
+	logged  atomic.Int32                 // about how many writes the log has and the records lack; 0 if none
 	meter   meter
 	begun   atomic.Bool   // the user's vnode has been told that it is open
 	stale   atomic.Bool   // a command's writes did not become durable: the user's vnode may think otherwise
@@ -45,6 +47,7 @@ type vnode struct {
 	queued  atomic.Int32  // messages that were sent and are not run yet
 	turns   atomic.Uint32 // messages started
 	turn    sync.Mutex    // held to run one message
+	served  bool          // the user's vnode has served requests; under turn
 	ended   bool          // the worker has ended; under turn
 	id      vnodeID
 
@@ -73,7 +76,12 @@ type vnode struct {
 
 // run is the worker. It ends when the inbox is closed, after everything in it.
 func (v *vnode) run() {
+	v.turn.Lock()
+	if v.slots != nil && v.workers.groups.store.unfinished(v.svc, v.id.partition) {
+		v.joinGroup()
+	}
 	v.renew()
+	v.turn.Unlock()
 	for msg, ok := v.inbox.take(); ok; msg, ok = v.inbox.take() {
 		v.turn.Lock()
 		v.begin()
@@ -87,6 +95,9 @@ func (v *vnode) run() {
 	}
 	v.turn.Lock()
 	v.ended = true
+	if g := v.group.Load(); g != nil {
+		g.stop()
+	}
 	v.answerHeld()
 	v.turn.Unlock()
 	if c, ok := (*v.user.Load()).(vnodes.Closer); ok {
@@ -97,6 +108,7 @@ func (v *vnode) run() {
 // renew gives the vnode a new value of the user's type and tells it that it is
 // open. Worker only.
 func (v *vnode) renew() {
+	v.served = false
 	_, err := v.call(func() ([]byte, error) {
 		user := v.svc.New(v.id.partition)
 		if user == nil {

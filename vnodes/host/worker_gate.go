@@ -32,7 +32,13 @@ type gate struct {
 	gen     uint64
 	rebuilt uint64 // requests planned before this gen are STALE
 	phase   phase
-	reason  string // why it is lost, or why hints cannot arrive
+	reason  string  // why it is lost, or why hints cannot arrive
+	voting  *voting // nil for a fallback, and until the ring of gen is installed
+}
+
+// takesWrites reports whether the slot's records may change.
+func (g *gate) takesWrites() bool {
+	return g.phase == serving || g.phase == catching || g.phase == recovering
 }
 
 // verdict is what the gate says of a request.
@@ -83,9 +89,34 @@ func (g *gate) check(op wire.Op, gen uint64) (verdict, wire.Code) {
 	return admit, 0
 }
 
+// admits is check for any request. The group decides on those that concern it, and it waits neither
+// for hints nor for a move while there are other voters.
+func (g *gate) admits(r *wire.Request) (verdict, wire.Code) {
+	v, code := g.check(r.Op, r.Gen)
+	switch {
+	case g.voting == nil, !r.Exact && r.Op != wire.OpConsensus:
+	case r.Op == wire.OpConsensus && (v == hold || code == wire.NotReadable):
+		return admit, 0
+	case r.Op == wire.OpRead && r.Call.Stale():
+	case v == hold && g.voting.Voters() > 1:
+		return admit, 0
+	case v == admit && g.phase == sealed && g.voting.Voters() == 1:
+		return hold, 0
+	}
+	return v, code
+}
+
 // setGate swaps the gate and gives held requests another try. Worker only.
 func (v *vnode) setGate(g gate) {
 	v.gate.Store(&g)
+	if group := v.group.Load(); group != nil {
+		group.configure(&g)
+	}
+	v.retryHeld()
+}
+
+// retryHeld gives held requests another try. Worker only.
+func (v *vnode) retryHeld() {
 	held := v.held
 	v.held = nil
 	for _, r := range held {
@@ -157,7 +188,7 @@ func (v *vnode) expire() {
 	v.held, v.expires = nil, time.Time{}
 	for _, r := range held {
 		if v.late(r) {
-			v.env.fail(r, wire.Deadline, "the partition was about to move, and the deadline passed")
+			v.env.fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
 			continue
 		}
 		v.held = append(v.held, r)

@@ -14,6 +14,7 @@ import (
 // workerPool owns the goroutines of all vnodes, fallbacks included, and what they share.
 type workerPool struct {
 	*env
+	groups     *groups
 	redispatch func(*wire.Request) // takes a request that was planned with a newer ring
 	wg         sync.WaitGroup
 
@@ -25,8 +26,8 @@ type workerPool struct {
 	live map[*vnode]struct{}
 }
 
-func newWorkerPool(e *env, redispatch func(*wire.Request)) *workerPool {
-	return &workerPool{env: e, redispatch: redispatch, live: make(map[*vnode]struct{})}
+func newWorkerPool(e *env, gs *groups, redispatch func(*wire.Request)) *workerPool {
+	return &workerPool{env: e, groups: gs, redispatch: redispatch, live: make(map[*vnode]struct{})}
 }
 
 // start starts a vnode. slots is nil for a fallback.

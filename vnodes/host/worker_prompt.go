@@ -15,7 +15,12 @@ const promptSize = 32 << 10
 
 // runNow runs r here and now if it is prompt and nothing stands in its way.
 func (v *vnode) runNow(r *wire.Request) bool {
-	if v.queued.Load() != 0 || !v.promptly(r) || !v.turn.TryLock() {
+	return v.queued.Load() == 0 && v.promptly(r) && v.tryTurn(func() { v.handle(r) })
+}
+
+// tryTurn runs fn in the worker's place, if the worker is idle.
+func (v *vnode) tryTurn(fn func()) bool {
+	if !v.turn.TryLock() {
 		return false
 	}
 	defer v.turn.Unlock()
@@ -23,23 +28,28 @@ func (v *vnode) runNow(r *wire.Request) bool {
 		return false
 	}
 	v.begin()
-	v.handle(r)
+	fn()
 	return true
+}
+
+// writesPromptly reports whether a write would wait neither for a file nor for memory.
+func (v *vnode) writesPromptly() bool {
+	return v.store.inner.Load() != nil && v.begun.Load() && (v.env.disk == nil || v.env.disk.HasHeadroom())
 }
 
 // promptly reports whether r is prompt and would not have to wait.
 func (v *vnode) promptly(r *wire.Request) bool {
-	if v.svc.prompt == nil || v.id.fallback != "" || len(r.Effect)+len(r.Call.Body) > promptSize {
+	if v.svc.prompt == nil && r.Op != wire.OpConsensus || v.id.fallback != "" || len(r.Effect)+len(r.Call.Body) > promptSize {
 		return false
 	}
-	if v.store.inner.Load() == nil || !v.begun.Load() || v.env.disk != nil && !v.env.disk.HasHeadroom() {
+	if !v.writesPromptly() || (r.Exact || r.Op == wire.OpConsensus) && v.group.Load() == nil {
 		return false
 	}
 	switch r.Op {
-	case wire.OpEffect:
+	case wire.OpEffect, wire.OpConsensus:
 		return true
 	case wire.OpCommand:
-		return r.Call.Flags&wire.CallRestore == 0 && v.svc.promptly(r.Call.Body) && v.env.clock.prompt()
+		return r.Call.Flags&wire.CallRestore == 0 && v.svc.promptly(r.Call.Body) && (r.Exact || v.env.clock.prompt())
 	}
 	return false
 }

@@ -17,9 +17,9 @@ func (v *vnode) handle(r *wire.Request) {
 	}
 	v.applyDoubts()
 	g := v.gate.Load()
-	switch verdict, code := g.check(r.Op, r.Gen); verdict {
+	switch verdict, code := g.admits(r); verdict {
 	case hold:
-		if r.Hasty && g.phase == recovering {
+		if r.Hasty && !r.Exact && g.phase == recovering {
 			v.env.fail(r, wire.NotReadable, "the slot waits for what others have taken for it")
 			return
 		}
@@ -29,64 +29,63 @@ func (v *vnode) handle(r *wire.Request) {
 	case reject:
 		v.env.fail(r, code, g.reason)
 	default:
-		switch r.Op {
-		case wire.OpCommand:
-			if v.workers.stopping.Load() {
-				v.env.fail(r, wire.ShuttingDown, "the node is stopping: the command was not run")
-				return
-			}
-			v.command(r)
-		case wire.OpEffect:
-			v.effect(r)
-		case wire.OpRead:
-			reply, err := v.answer(r) // the gate cannot change meanwhile
-			v.env.reply(r, reply, err)
-		default:
-			v.env.fail(r, wire.BadRequest, "vnodes run commands, reads and effects")
-		}
+		v.serve(r, g)
 	}
+}
+
+// serve runs a request that the gate g has admitted. Worker only.
+func (v *vnode) serve(r *wire.Request, g *gate) {
+	switch {
+	case r.Op == wire.OpCommand && v.workers.stopping.Load():
+		v.env.fail(r, wire.ShuttingDown, "the node is stopping: the command was not run")
+	case r.Op == wire.OpCommand && r.Exact != v.exact(g, r.Call.Bucket):
+		v.env.fail(r, wire.Stale, "the bucket or the service has changed")
+	case r.Op == wire.OpConsensus && v.slots != nil:
+		v.joinGroup().handle(r)
+	case r.Exact:
+		v.joinGroup().serve(r)
+	case v.draining(g):
+		v.group.Load().drain(r)
+	case r.Op == wire.OpCommand:
+		v.command(r)
+	case r.Op == wire.OpEffect:
+		v.effect(r)
+	case r.Op == wire.OpRead:
+		reply, err := v.answer(r) // the gate cannot change meanwhile
+		v.env.reply(r, reply, err)
+	default:
+		v.env.fail(r, wire.BadRequest, "vnodes run commands, reads and effects")
+	}
+}
+
+// exact reports whether commands to bucket go through the log.
+func (v *vnode) exact(g *gate, bucket string) bool {
+	return v.svc.info.Exact != nil && g.voting != nil && !g.voting.sole && v.svc.info.Exact(bucket)
+}
+
+// draining reports whether the slot has become the only replica and has yet to apply its log.
+func (v *vnode) draining(g *gate) bool {
+	return v.logged.Load() > 0 && g.voting != nil && g.voting.sole
 }
 
 // command runs one command, hands out its effect, and answers when it is durable here.
 func (v *vnode) command(r *wire.Request) {
-	restores := r.Call.Flags&wire.CallRestore != 0
-	reads := !restores && v.svc.reads(r.Call.Body)
+	reads := r.Call.Flags&wire.CallRestore == 0 && v.svc.reads(r.Call.Body)
 	if err := v.env.writable("the command was not run"); err != nil {
 		v.env.failErr(r, err)
 		return
-	}
-	if v.stale.Swap(false) {
-		v.renew()
 	}
 	switch {
 	case reads && v.id.fallback != "":
 		v.env.fail(r, wire.Unavailable, "the owner is down, and this command reads what only the owner knows")
 		return
 	case reads && v.svc.merger == nil && v.svc.replicas(v.env.rings.Ring()) > 1:
-		v.env.fail(r, wire.Refused, "this command reads what it replaces: that needs one replica or a service with its own Merge")
+		v.env.fail(r, wire.Refused, "this command reads what it replaces: that needs one replica, a vnode without Blind, or one with Merge")
 		return
 	}
-	x := &running{v: v, r: r}
-	x.tx = txn{v: v, command: x, writes: x.write[:0], replaced: x.replaced[:0]}
-	run := x.run
-	if restores {
-		run = x.restore
-	}
-	err := run()
-	if errors.Is(err, errPanicked) {
-		defer v.renew() // its fields may be half changed; its records are as they were
-	} else if x.tx.err() != nil {
-		err = x.tx.err()
-	}
-	if err != nil {
+	x := v.newCommand(r)
+	if err := x.execute(); err != nil {
 		v.refuse(r, err)
-		return
-	}
-	if v.late(r) || !reads && r.Caller != nil && r.Caller.Forsaken() {
-		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
-		// now, would overwrite what was written since.
-		v.stale.Store(true)
-		v.env.fail(r, wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
 		return
 	}
 	if len(x.tx.writes) > 0 && r.Spreader != nil {
@@ -107,6 +106,37 @@ type running struct {
 	replaced [1]vnodes.Stamp
 }
 
+func (v *vnode) newCommand(r *wire.Request) *running {
+	x := &running{v: v, r: r}
+	x.tx = txn{v: v, command: x, writes: x.write[:0], replaced: x.replaced[:0]}
+	return x
+}
+
+// execute runs the command and collects its writes, which count only if it returns nil.
+func (x *running) execute() (err error) {
+	v, r := x.v, x.r
+	if v.stale.Swap(false) {
+		v.renew()
+	}
+	if v.served = true; r.Call.Flags&wire.CallRestore != 0 {
+		err = x.restore()
+	} else {
+		err = x.run()
+	}
+	switch {
+	case errors.Is(err, errPanicked):
+		v.renew() // its fields may be half changed; its records are as they were
+	case x.tx.err() != nil:
+		return x.tx.err()
+	case err == nil && (v.late(r) || r.Caller != nil && r.Caller.Forsaken() && (r.Call.Flags&wire.CallRestore != 0 || !v.svc.reads(r.Call.Body))):
+		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
+		// now, would overwrite what was written since.
+		v.stale.Store(true)
+		return wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
+	}
+	return err
+}
+
 // run calls the user's vnode; a panic becomes an error and is logged.
 func (x *running) run() (err error) {
 	defer func() {
@@ -120,6 +150,10 @@ func (x *running) run() (err error) {
 
 // stamp issues a stamp for what the command writes in the place of have.
 func (x *running) stamp(have vnodes.Stamp) (vnodes.Stamp, error) {
+	if x.tx.log != nil {
+		x.tx.log.time++
+		return vnodes.Stamp{Time: max(x.tx.log.time, have.Time+1), Node: x.v.env.clock.node, ID: x.r.Call.ID}, nil
+	}
 	return x.v.stamp(x.v.lowest(have, x.r.Above), x.r.Call.ID)
 }
 
@@ -154,15 +188,18 @@ func (v *vnode) refuse(r *wire.Request, err error) {
 	v.env.failErr(r, err)
 }
 
-// query answers a readable read. What it read counts only if the vnode still serves
-// afterwards; else the worker decides.
-func (v *vnode) query(r *wire.Request) {
-	reply, err := v.answer(r)
-	if !v.servesStill() {
-		v.enqueue(r)
-		return
+// query answers a readable read beside the worker; false if the worker must decide after all.
+func (v *vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
+	if r.Exact {
+		code, reply, ok = v.group.Load().readNow(r)
+		return code, reply, ok && v.servesStill()
 	}
-	v.env.reply(r, reply, err)
+	reply, err := v.answer(r)
+	if err != nil {
+		e := asError(err)
+		code, reply = e.Code, []byte(e.Message)
+	}
+	return code, reply, v.servesStill()
 }
 
 // readable reports whether r, an OpRead, can be answered beside the worker.
@@ -170,8 +207,9 @@ func (v *vnode) readable(r *wire.Request) bool {
 	if !v.opened() || v.doubted() || v.late(r) {
 		return false
 	}
-	verdict, _ := v.gate.Load().check(r.Op, r.Gen)
-	return verdict == admit
+	g := v.gate.Load()
+	verdict, _ := g.admits(r)
+	return verdict == admit && !v.draining(g) && (!r.Exact || v.group.Load() != nil)
 }
 
 // servesStill reports whether what was read beside the worker counts.
@@ -180,13 +218,14 @@ func (v *vnode) servesStill() bool {
 	return g.phase != gone && g.phase != proposed
 }
 
-func (v *vnode) answer(r *wire.Request) ([]byte, error) {
+func (v *vnode) answer(r *wire.Request) ([]byte, error) { return v.answerIn(&txn{v: v}, r) }
+
+func (v *vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 	c := &r.Call
 	q, ok := (*v.user.Load()).(vnodes.Querier)
 	if !ok {
 		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.svc.Name)
 	}
-	tx := &txn{v: v}
 	if r.Flags&wire.FlagRecords != 0 {
 		return v.read(tx, q, c)
 	}

@@ -37,7 +37,7 @@ func (x *running) restore() (err error) {
 
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
-	have, ok, err := x.v.store.Latest(w.Key)
+	have, ok, err := x.tx.stored(w.Key)
 	if err != nil {
 		return err
 	}

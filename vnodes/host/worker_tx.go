@@ -23,6 +23,8 @@ type txn struct {
 	writes   []storage.Write
 	replaced []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
 	seen     *[]storage.Write // if not nil, collects the records read by key
+	log      *logView         // nil unless the call is exact
+	current  bool             // in a coverage call: the records hold all that was committed
 }
 
 var errPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallback does not hold this key")
@@ -54,11 +56,23 @@ func (t *txn) Record(key []byte) (vnodes.Record, bool, error) {
 	return r, ok, err
 }
 
-// Held looks at t's own writes, then at the store: as of the last append in a
+// Held looks at t's own writes, then at the log, then at the store: as of the last append in a
 // command, as of the last sync in a query.
 func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 	if w := t.written(key); w != nil {
 		return w.Record, true, nil
+	}
+	return t.stored(key)
+}
+
+// stored is Held without t's own writes.
+func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
+	if view := t.log; view != nil {
+		view.reads++
+		view.unsure = view.unsure || view.uncommitted.find(key) != nil
+		if r := view.overlay.find(key); r != nil {
+			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
+		}
 	}
 	if t.command != nil {
 		return t.v.store.Latest(key)
@@ -81,6 +95,11 @@ func (t *txn) written(key []byte) *storage.Write {
 const stopEvery = 256
 
 func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if view := t.log; view != nil {
+		view.reads += 2
+		view.unsure = len(view.uncommitted) > 0
+		return view.overlay.ascend(t.v.store, from, fn)
+	}
 	if t.stop == nil {
 		return t.v.store.Ascend(from, fn)
 	}
@@ -111,12 +130,32 @@ func (t *txn) Settled() uint64 {
 }
 
 func (t *txn) Exact() bool {
-	return t.v.id.fallback == "" && t.v.svc.replicas(t.v.env.rings.Ring()) == 1
+	if t.log != nil {
+		return !t.log.stale
+	}
+	return t.current || t.v.id.fallback == "" && t.v.svc.replicas(t.v.env.rings.Ring()) == 1
 }
 
-func (t *txn) Now() time.Time { return t.v.env.now() }
+func (t *txn) Now() time.Time {
+	now := t.v.env.now()
+	if t.log != nil && t.log.mark.Time > clockTime(now) {
+		now = time.UnixMilli(int64(t.log.mark.Time >> 16)).Add(time.Duration(t.log.mark.Time&0xffff+1) * time.Millisecond >> 16)
+	} else if t.log != nil {
+		t.log.time = max(t.log.time, clockTime(now))
+	}
+	return now
+}
 
-func (t *txn) Passed(at time.Time) bool { return !t.Now().Before(at) }
+func (t *txn) Passed(at time.Time) bool {
+	now := t.Now()
+	if now.Before(at) {
+		return false
+	}
+	if t.log != nil && clockTime(at) > t.log.mark.Time {
+		t.log.expired = clockTime(now)
+	}
+	return true
+}
 
 func (t *txn) Actor() (uint64, error) {
 	id := t.v.store.ID()
@@ -151,7 +190,7 @@ func (t *txn) Write(key []byte, r vnodes.Record) error {
 
 // replaces is the stamp of the record that a write under key replaces, zero for none.
 func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
-	if len(t.writes) == 0 {
+	if len(t.writes) == 0 && (t.log == nil || t.log.overlay.find(key) == nil) {
 		return t.v.store.LatestStamp(key)
 	}
 	r, _, err := t.Held(key)

@@ -67,6 +67,12 @@ func (d *Disk) Writable(doing string) error {
 	return &SpaceError{Doing: doing, Free: s.Free, Need: s.clearAt(s.Critical)}
 }
 
+// Full reports whether Writable fails.
+func (d *Disk) Full() bool {
+	s := d.space.now.Load()
+	return s != nil && s.Level >= Critical
+}
+
 // Takes returns a *SpaceError if receiving size bytes of records would leave less free space than
 // the low mark.
 func (d *Disk) Takes(doing string, size int64) error {

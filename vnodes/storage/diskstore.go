@@ -49,25 +49,33 @@ type diskStore struct {
 }
 
 func (s *diskStore) Append(writes []Write, done func(error)) {
-	log := s.disk.log
+	if err := s.tryAppend(writes, done); err != nil {
+		s.disk.log.After(err, done)
+	}
+}
+
+// TryAppend is Append for a store of a Disk, for callers whose next writes must not follow a gap. It
+// returns a failure instead of passing it to done, unless the whole log has failed. writes may
+// change when it returns.
+func TryAppend(st Store, writes []Write, done func(error)) error {
+	return st.(*diskStore).tryAppend(writes, done)
+}
+
+func (s *diskStore) tryAppend(writes []Write, done func(error)) error {
 	payload, err := s.prepare(writes)
-	if err != nil || len(writes) == 0 {
-		log.After(err, done)
-		return
+	if err != nil {
+		return err
 	}
-	sum := wal.Checksum(payload)
-	for {
-		err := s.enter(writes, payload, sum, done)
-		if err == wal.ErrNoSegment { //nolint:errorlint // it is never wrapped
-			if err = log.AwaitSegment(len(payload)); err == nil {
-				continue
-			}
-		}
-		if err != nil {
-			log.After(err, done)
-		}
-		return
+	if len(writes) == 0 {
+		s.disk.log.After(nil, done)
+		return nil
 	}
+	for sum := wal.Checksum(payload); err == nil; err = s.disk.log.AwaitSegment(len(payload)) {
+		if err = s.enter(writes, payload, sum, done); err != wal.ErrNoSegment { //nolint:errorlint // it is never wrapped
+			break
+		}
+	}
+	return err
 }
 
 // keptBuffer is the largest encoding buffer that a store reuses.

@@ -1,0 +1,129 @@
+package dataplane
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// An exact operation is served by the partition's leader. A replica asks its own vnode first, which
+// leads, holds the request for an election, or names a better node. Other nodes ask the replicas in
+// their order, which is also the order of preference for leadership. A forwarded operation may be
+// forwarded once more, around a cut link. Only the node that the caller has asked retries.
+
+// lead begins a round of an exact operation. me is this node's slot, or -1.
+func (o *operation) lead(me int) {
+	k := len(o.slots)
+	switch need := o.call.Copies(k); {
+	case need > k:
+		o.finish(wire.QuorumNotMet, tooMany(o.quorumName(), need, k))
+	case me >= 0 && !o.slots[me].CatchingUp:
+		o.tried = 1 << me
+		o.r.dispatch(&wire.Request{
+			Op: o.vnodeOp(), Service: o.service, Partition: uint16(o.part), Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
+			Call: o.agedCall(), FirstSent: o.began.Add(-o.call.Age), Deadline: o.deadline, Caller: o, Replier: (*ownReplica)(o),
+			Exact: true, Hasty: o.tries == 0 && o.from == "",
+		}, o.parent(), wire.SpanInside, "")
+	case o.from != "" || o.noHop():
+		o.decline(me)
+	default:
+		o.askReplica(-1)
+	}
+}
+
+func (o *operation) vnodeOp() wire.Op {
+	if o.op == wire.OpQuery {
+		return wire.OpRead
+	}
+	return wire.OpCommand
+}
+
+func (o *operation) quorumName() string {
+	if o.op == wire.OpQuery {
+		return "r"
+	}
+	return "w"
+}
+
+// agedCall is the call, marked as a retry if it may have run.
+func (o *operation) agedCall() wire.Call {
+	c := o.call
+	if o.ran {
+		c.Age += max(time.Since(o.began), 1)
+	}
+	return c
+}
+
+// ownReplica takes the local vnode's reply to an exact operation.
+type ownReplica operation
+
+func (o *ownReplica) Reply(code wire.Code, epoch uint64, body []byte) {
+	(*operation)(o).led(o.r.self, code, epoch, body)
+}
+
+// askReplica forwards to the node in slot i if that is worth a try, else to the next one, else ends
+// the round.
+func (o *operation) askReplica(i int) {
+	if i < 0 || o.tried&(1<<i) != 0 || o.slots[i].Node == o.r.self || !o.r.up(o.slots[i].Node) {
+		i = o.candidate()
+	}
+	if i < 0 {
+		o.endRound()
+		return
+	}
+	o.tried |= 1 << i
+	c := o.agedCall()
+	o.send(o.slots[i].Node, 0, wire.AppendCall(make([]byte, 0, c.Size()), &c), o.led)
+}
+
+// endRound tries again, but only briefly if waiting is unlikely to help.
+func (o *operation) endRound() {
+	up, voters := 0, 0
+	for _, x := range o.slots {
+		if x.CatchingUp {
+			continue
+		}
+		if voters++; x.Node == o.r.self || o.r.up(x.Node) {
+			up++
+		}
+	}
+	need := ring.Majority(voters)
+	if up >= need && o.lastCode != wire.DiskFull {
+		o.again()
+		return
+	}
+	if up > 0 && up < need {
+		o.lastCode, o.lastText = wire.QuorumNotMet, notMet(o.quorumName(), up, need, voters)
+	}
+	if !o.retryBriefly() {
+		o.expire()
+	}
+}
+
+// led handles a replica's reply to an exact operation.
+func (o *operation) led(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
+	better := -1
+	if code == wire.NotLeader {
+		better = slotIndex(o.slots, ring.NodeID(body))
+	} else if len(body) > 0 {
+		o.lastCode, o.lastText = code, body
+	}
+	forwarded := o.from != "" || o.noHop()
+	switch v := judge(code); {
+	case forwarded && better >= 0 && node == o.r.self && !o.noHop() && o.slots[better].Node != o.from && o.r.up(o.slots[better].Node):
+		o.askReplica(better)
+	case forwarded, v == final:
+		o.finish(code, body)
+	case code == wire.Overload:
+		o.expire()
+	case v == unsure:
+		o.ran = o.op == wire.OpCommand
+		o.endRound()
+	case code == wire.NotLeader, v == elsewhere && code != wire.DiskFull:
+		o.askReplica(better)
+	default:
+		o.noteEpoch(ring.Epoch(epoch), node)
+		o.endRound()
+	}
+}

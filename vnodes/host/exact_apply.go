@@ -1,0 +1,237 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// applyAt is how many writes may wait for a tick before they are applied. Reads search them in turn.
+const applyAt = 96
+
+// unapplied holds the writes of the entries that the records do not hold durably yet.
+type unapplied struct {
+	overlay  overlay
+	backlog  int    // bytes in overlay
+	applying uint64 // the index up to which a batch is on its way into the records; 0 for none
+	retryAt  uint64 // the index of the newest entry that was a retry
+	parsed   []storage.Write
+}
+
+// overlay is writes in log order. Its elements never change, so a copy of the slice is a snapshot.
+type overlay []loggedWrite
+
+type loggedWrite struct {
+	storage.Write
+	index uint64
+}
+
+// upTo returns the writes of the entries up to index.
+func (o overlay) upTo(index uint64) overlay {
+	for len(o) > 0 && o[len(o)-1].index > index {
+		o = o[:len(o)-1]
+	}
+	return o
+}
+
+// find returns the newest record under key, nil if there is none.
+func (o overlay) find(key []byte) *vnodes.Record {
+	for i := len(o) - 1; i >= 0; i-- {
+		if string(o[i].Key) == string(key) {
+			return &o[i].Record
+		}
+	}
+	return nil
+}
+
+func (o overlay) size() (n int) {
+	for i := range o {
+		n += len(o[i].Key) + len(o[i].Record.Value) + storage.MinWriteSize
+	}
+	return n
+}
+
+// newest returns the newest write of each key, in key order.
+func (o overlay) newest() []*loggedWrite {
+	sorted := make([]*loggedWrite, len(o))
+	for i := range o {
+		sorted[i] = &o[i]
+	}
+	slices.SortFunc(sorted, func(a, b *loggedWrite) int { return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(b.index, a.index)) })
+	return slices.CompactFunc(sorted, func(a, b *loggedWrite) bool { return bytes.Equal(a.Key, b.Key) })
+}
+
+// ascend is Store.Ascend over st with o laid on top.
+func (o overlay) ascend(st storage.Store, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	above := slices.DeleteFunc(o.newest(), func(w *loggedWrite) bool { return bytes.Compare(w.Key, from) < 0 })
+	more := true
+	err := st.Ascend(from, func(key []byte, r vnodes.Record) bool {
+		for ; more && len(above) > 0 && bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
+			more = fn(above[0].Key, above[0].Record)
+		}
+		if len(above) > 0 && bytes.Equal(above[0].Key, key) {
+			r, above = above[0].Record, above[1:]
+		}
+		more = more && fn(key, r)
+		return more
+	})
+	for ; err == nil && more && len(above) > 0; above = above[1:] {
+		more = fn(above[0].Key, above[0].Record)
+	}
+	return err
+}
+
+// index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
+func (g *group) index(from uint64, entries []consensus.Entry) {
+	if kept := g.overlay.upTo(from - 1); len(kept) < len(g.overlay) {
+		g.overlay, g.backlog = slices.Clip(kept), kept.size()
+	}
+	before := len(g.overlay)
+	for i := range entries {
+		o, writes, ok := cutOutcome(entries[i].Data)
+		if !ok {
+			continue
+		}
+		if o.retry {
+			g.retryAt = from + uint64(i)
+		}
+		var err error
+		if g.parsed, err = storage.ParseWritesInto(g.parsed[:0], writes); err != nil {
+			g.log.Error("log entry does not parse", "service", g.v.svc.Name, "partition", g.v.id.partition, "err", err)
+		}
+		if len(g.overlay) == cap(g.overlay) {
+			g.overlay = slices.Grow(g.overlay, 16)
+		}
+		for _, w := range g.parsed {
+			g.overlay = append(g.overlay, loggedWrite{w, from + uint64(i)})
+		}
+		clear(g.parsed)
+	}
+	g.backlog += g.overlay[before:].size()
+	g.v.logged.Store(int32(len(g.overlay) + g.backlog/(maxUncommitted/applyAt)))
+}
+
+// trimOverlay drops the writes of applied entries. mu is held.
+func (g *group) trimOverlay() {
+	applied := g.overlay.upTo(g.core.Applied().Index)
+	g.overlay, g.backlog = g.overlay[len(applied):], g.backlog-applied.size()
+	if len(g.overlay) == 0 {
+		g.overlay = nil
+	}
+	g.v.logged.Store(int32(len(g.overlay)))
+}
+
+// unfinished reports whether the log has writes that the records lack.
+func (g *group) unfinished() bool { return g.v.logged.Load() > 0 }
+
+// applyIfMany is apply if the overlay has grown long. Worker only.
+func (g *group) applyIfMany() {
+	if g.v.logged.Load() >= applyAt && g.v.store.inner.Load() != nil {
+		g.apply()
+	}
+}
+
+// apply puts the committed writes into the records, in one batch. Worker only.
+func (g *group) apply() {
+	g.mu.Lock()
+	commit := g.core.Commit()
+	if g.applying != 0 || commit.Index == g.core.Applied().Index || g.core.Self() == consensus.None || g.clock() < g.applyAfter {
+		g.mu.Unlock()
+		return
+	}
+	batch := g.overlay.upTo(commit.Index)
+	own := g.core.Ready() && g.core.Applied().Term == commit.Term
+	g.applying = commit.Index
+	g.mu.Unlock()
+
+	g.env.clock.ObserveTrusted(commit.Time)
+	writes, err := g.missing(batch, own)
+	if err != nil || len(batch) == 0 {
+		g.applied(commit, err)
+		return
+	}
+	g.v.append(writes, func(err error) { g.applied(commit, err) })
+}
+
+// missing returns the writes of batch that are newer than the records, which snapshots and repairs
+// may have taken further. A leader's own writes always are.
+func (g *group) missing(batch overlay, own bool) ([]storage.Write, error) {
+	writes := make([]storage.Write, 0, len(batch))
+	for _, w := range batch.newest() {
+		if !own {
+			have, err := g.v.store.LatestStamp(w.Key)
+			if err != nil {
+				return nil, err
+			}
+			if have.Compare(w.Record.Stamp) >= 0 {
+				continue
+			}
+		}
+		writes = append(writes, w.Write)
+	}
+	return writes, nil
+}
+
+// applied ends the batch up to m.
+func (g *group) applied(m consensus.Mark, err error) {
+	g.mu.Lock()
+	defer g.unlock()
+	g.applying = 0
+	if err != nil {
+		g.applyAfter = g.clock() + idleTick
+		return
+	}
+	from := g.core.Applied().Index
+	if m.Index <= from || m.Index > g.core.Commit().Index {
+		return // the log has restarted meanwhile
+	}
+	if entries := g.core.After(from)[:m.Index-from]; entries[len(entries)-1].Term == m.Term {
+		for i := range entries {
+			g.calls.add(&entries[i])
+		}
+		g.core.SetApplied(m.Index)
+		g.trimOverlay()
+	}
+}
+
+// awaitLogged returns when the writes that the log has now are in the records, or are known not to
+// be committed.
+func (v *vnode) awaitLogged(ctx context.Context) error {
+	g := v.group.Load()
+	if g == nil || !g.unfinished() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*leaderSilence)
+	defer cancel()
+	g.mu.Lock()
+	last := g.core.Last().Index
+	g.mu.Unlock()
+	if err := g.await(ctx, func() bool {
+		return len(g.overlay) == 0 || g.overlay[0].index > last || g.core.Self() == consensus.None
+	}); err != nil {
+		return wire.Errorf(wire.Unavailable, "partition %d has undecided writes and no leader: %v", v.id.partition, err)
+	}
+	if g.keepsUpTo(last) {
+		return wire.Errorf(wire.Moved, "the partition is about to move")
+	}
+	return nil
+}
+
+func (g *group) keepsUpTo(index uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.overlay.upTo(index)) > 0
+}
+
+// keepsBefore reports whether the group has yet to apply an entry older than t.
+func (g *group) keepsBefore(t uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.overlay) > 0 && g.core.After(g.core.Applied().Index)[0].Time <= t
+}

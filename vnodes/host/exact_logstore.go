@@ -1,0 +1,315 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// logFile is the store in which all groups of a node keep their consensus.State:
+//
+//	service u32 | partition u16             term, gen, settled, applied index, term, time: u64 | memory u8 | vote
+//	service u32 | partition u16 | cell u32  an entry's data; its time, index and term are the stamp
+//
+// A cell is reused once its entry is applied, so the store stays small.
+const logFile = "_consensus/log.bolt"
+
+// Keys of the journal.
+const (
+	logMadeKey = "log/made" // logFile must exist
+	logLostKey = "log/lost" // it was lost once: a group that is not in it may have forgotten something
+)
+
+const (
+	groupKeySize = 6
+	cellKeySize  = groupKeySize + 4
+	headerSize   = 6*8 + 1
+)
+
+// logStore makes the groups' state durable. With memory storage it stores nothing.
+type logStore struct {
+	*env
+	lost bool // as logLostKey
+
+	mu     sync.Mutex // held while appending
+	store  storage.Store
+	groups map[vnodeID]*storedLog
+	writes []storage.Write // reused, like keys
+	keys   []byte
+}
+
+// storedLog is what the store holds of one group.
+type storedLog struct {
+	hard    consensus.HardState
+	applied consensus.Mark
+	cells   []uint32 // of the entries after applied
+	free    []uint32
+	used    uint32 // cells from here on are empty
+	rewrite bool   // the above is unreliable; the next Save has all entries
+
+	start *groupState // what the group begins with; nil once it has
+}
+
+// groupState is all that a group needs to begin, here or on the node that its slot moves to.
+type groupState struct {
+	consensus.State
+	Calls recentCalls `json:"calls"`
+
+	stopped time.Time // when it was last in use, at the latest; zero for before this start
+}
+
+// lostState is the state of a replica that has lost its log or its records.
+func lostState() *groupState {
+	return &groupState{State: consensus.State{HardState: consensus.HardState{Memory: consensus.Lost}}}
+}
+
+func openLogStore(e *env) (*logStore, error) {
+	ls := &logStore{env: e, groups: make(map[vnodeID]*storedLog)}
+	if e.cfg.Memory {
+		ls.lost = !e.cfg.Fresh
+		return ls, nil
+	}
+	_, made := e.journal.Get(logMadeKey)
+	err := ls.load()
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && !made:
+		err = nil
+	case missing, errors.Is(err, storage.ErrCorrupt):
+		e.log.Error("the consensus log is lost; exact partitions recover it from all other replicas", "file", logFile, "err", err)
+		err = ls.discard()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open the consensus log: %w", errors.Join(err, ls.close()))
+	}
+	_, ls.lost = e.journal.Get(logLostKey)
+	return ls, nil
+}
+
+func (ls *logStore) identity() storage.Identity {
+	return storage.Identity{ClusterID: ls.cfg.ClusterID, NodeID: string(ls.node), Service: path.Dir(logFile)}
+}
+
+// discard deletes a damaged store.
+func (ls *logStore) discard() error {
+	clear(ls.groups)
+	if err := ls.journal.Set(logLostKey, []byte{}); err != nil {
+		return err
+	}
+	if st := ls.store; st != nil {
+		ls.store = nil
+		return st.Drop()
+	}
+	return ls.storage.Remove(logFile)
+}
+
+func (ls *logStore) load() (err error) {
+	if ls.store, err = ls.storage.Open(ls.identity(), logFile); err != nil {
+		return err
+	}
+	entries := make(map[*storedLog]map[uint64]consensus.Entry)
+	err = ls.store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+		s := ls.of(vnodeID{service: binary.BigEndian.Uint32(key), partition: ring.Partition(binary.BigEndian.Uint16(key[4:]))})
+		switch {
+		case len(key) == groupKeySize: // it precedes the group's cells
+			s.parseHeader(r.Value)
+			entries[s] = make(map[uint64]consensus.Entry)
+		case !r.Deleted():
+			s.used = binary.BigEndian.Uint32(key[groupKeySize:]) + 1
+			if r.Stamp.Node > s.applied.Index && entries[s] != nil {
+				entries[s][r.Stamp.Node] = consensus.Entry{Term: r.Stamp.ID, Time: r.Stamp.Time, Data: bytes.Clone(r.Value)}
+			}
+		}
+		return true
+	})
+	for _, s := range ls.groups {
+		s.start = &groupState{State: consensus.State{HardState: s.hard, Applied: s.applied}, Calls: recentCalls{Since: s.applied.Time}}
+		for i := range uint64(len(entries[s])) {
+			s.start.Entries = append(s.start.Entries, entries[s][s.applied.Index+1+i])
+		}
+		if entries[s] == nil || slices.ContainsFunc(s.start.Entries, func(e consensus.Entry) bool { return e.Term == 0 }) {
+			return errors.Join(err, fmt.Errorf("records are missing: %w", storage.ErrCorrupt))
+		}
+	}
+	return err
+}
+
+func (s *storedLog) numbers() [6]*uint64 {
+	return [...]*uint64{&s.hard.Term, &s.hard.Gen, &s.hard.Settled, &s.applied.Index, &s.applied.Term, &s.applied.Time}
+}
+
+func (s *storedLog) header() []byte {
+	b := make([]byte, 0, headerSize+len(s.hard.Vote))
+	for _, n := range s.numbers() {
+		b = binary.BigEndian.AppendUint64(b, *n)
+	}
+	return append(append(b, byte(s.hard.Memory)), s.hard.Vote...)
+}
+
+func (s *storedLog) parseHeader(b []byte) {
+	for i, n := range s.numbers() {
+		*n = binary.BigEndian.Uint64(b[8*i:])
+	}
+	s.hard.Memory, s.hard.Vote = consensus.Memory(b[headerSize-1]), ring.NodeID(b[headerSize:])
+}
+
+// of returns the group's record, making it if there is none. mu is held.
+func (ls *logStore) of(id vnodeID) *storedLog {
+	s := ls.groups[id]
+	if s == nil {
+		s = &storedLog{rewrite: true}
+		ls.groups[id] = s
+	}
+	return s
+}
+
+// has reports whether there is state for the slot.
+func (ls *logStore) has(id vnodeID) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.groups[id] != nil
+}
+
+// unfinished reports whether the slot's group has not begun, and has entries to apply or lost state
+// to recover.
+func (ls *logStore) unfinished(svc *service, p ring.Partition) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	s := ls.groups[svc.slot(p)]
+	if s == nil {
+		return ls.lost && ls.usesLog(svc)
+	}
+	return s.start != nil && (len(s.start.Entries) > 0 || s.start.Memory != consensus.Intact)
+}
+
+// take returns the state that the slot's group begins with. Its first Save must have all entries.
+func (ls *logStore) take(id vnodeID) *groupState {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.groups[id] == nil && !ls.lost {
+		ls.of(id).start = new(groupState)
+	}
+	s := ls.of(id)
+	start := cmp.Or(s.start, lostState())
+	s.start, s.rewrite = nil, true
+	return start
+}
+
+// replace durably sets the state of a slot whose vnode is not running.
+func (ls *logStore) replace(svc *service, p ring.Partition, state *groupState) error {
+	id := svc.slot(p)
+	if !ls.has(id) && state.Term == 0 && (!ls.usesLog(svc) || ls.lost == (state.Memory == consensus.Lost)) {
+		return nil // it would begin like this anyway
+	}
+	done := make(chan error, 1)
+	save := consensus.Save{HardState: state.HardState, Applied: state.Applied, From: state.Applied.Index + 1, Entries: state.Entries}
+	err := ls.save(id, &save, true, func(err error) { done <- err })
+	if err == nil {
+		err = <-done
+	}
+	if err != nil {
+		return fmt.Errorf("write the consensus log: %w", err)
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.of(id).start = state
+	return nil
+}
+
+// save writes a group's change. If it returns nil, done is called when that and all earlier ones
+// are durable. With whole, change has all entries, and the other cells are emptied.
+func (ls *logStore) save(id vnodeID, change *consensus.Save, whole bool, done func(error)) error {
+	if ls.cfg.Memory {
+		done(nil)
+		return nil
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	s := ls.of(id)
+	used := s.used
+	ls.encode(id, s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index)
+	err := ls.create()
+	if err == nil {
+		err = storage.TryAppend(ls.store, ls.writes, done)
+	}
+	if s.rewrite = err != nil; s.rewrite {
+		s.used = used
+	}
+	clear(ls.writes)
+	return err
+}
+
+// encode applies change to s, and sets ls.writes to the records that do the same to the store.
+func (ls *logStore) encode(id vnodeID, s *storedLog, change *consensus.Save, whole bool) {
+	ls.writes, ls.keys = ls.writes[:0], ls.keys[:0]
+	add := func(keySize int, cell uint32, r vnodes.Record) {
+		at, be := len(ls.keys), binary.BigEndian
+		ls.keys = be.AppendUint32(be.AppendUint16(be.AppendUint32(ls.keys, id.service), uint16(id.partition)), cell)
+		ls.writes = append(ls.writes, storage.Write{Key: ls.keys[at : at+keySize], Record: r})
+	}
+	var truncated []uint32
+	if whole {
+		for cell := uint32(len(change.Entries)); cell < s.used; cell++ {
+			add(cellKeySize, cell, vnodes.Record{Flags: vnodes.FlagTombstone})
+		}
+		s.cells, s.free, s.used = nil, nil, 0
+	} else {
+		applied := int(min(change.Applied.Index-s.applied.Index, uint64(len(s.cells))))
+		s.free = append(s.free, s.cells[:applied]...)
+		s.cells = slices.Delete(s.cells, 0, applied)
+		kept := change.From - change.Applied.Index - 1
+		s.cells, truncated = s.cells[:kept], append(truncated, s.cells[kept:]...)
+	}
+	if whole || s.hard != change.HardState || s.applied != change.Applied {
+		s.hard, s.applied = change.HardState, change.Applied
+		add(groupKeySize, 0, vnodes.Record{Value: s.header()})
+	}
+	for i, e := range change.Entries {
+		add(cellKeySize, s.nextCell(), vnodes.Record{Stamp: vnodes.Stamp{Time: e.Time, Node: change.From + uint64(i), ID: e.Term}, Value: e.Data})
+	}
+	for _, cell := range truncated {
+		add(cellKeySize, cell, vnodes.Record{Flags: vnodes.FlagTombstone})
+		s.free = append(s.free, cell)
+	}
+}
+
+// nextCell gives the next entry a cell.
+func (s *storedLog) nextCell() (cell uint32) {
+	if n := len(s.free); n > 0 {
+		cell, s.free = s.free[n-1], s.free[:n-1]
+	} else {
+		cell, s.used = s.used, s.used+1
+	}
+	s.cells = append(s.cells, cell)
+	return cell
+}
+
+// create makes the store at its first use. mu is held.
+func (ls *logStore) create() (err error) {
+	if ls.store != nil {
+		return nil
+	}
+	if err := ls.journal.Set(logMadeKey, []byte{}); err != nil {
+		return err
+	}
+	ls.store, err = ls.storage.Create(ls.identity(), logFile)
+	return err
+}
+
+func (ls *logStore) close() error {
+	if ls.store == nil {
+		return nil
+	}
+	return ls.store.Close()
+}

@@ -1,0 +1,352 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// waiter is a leader's reply that may not be sent yet.
+type waiter struct {
+	r     *wire.Request
+	code  wire.Code
+	reply []byte
+
+	index  uint64        // it depends on the entries up to this one
+	logged bool          // one of those is its own; else it needs the leader to be confirmed
+	at     time.Duration // when it read
+}
+
+// unanswered is the code for a waiter that is given up: Maybe if it may take effect, else code.
+func (w *waiter) unanswered(code wire.Code) wire.Code {
+	if w.logged {
+		return wire.Maybe
+	}
+	return code
+}
+
+// logView is how an exact call sees the log.
+type logView struct {
+	overlay     overlay // lies on top of the records
+	uncommitted overlay // of a stale read: may be acknowledged already
+	mark        consensus.Mark
+	stale       bool
+
+	time    uint64 // of a command: its latest stamp
+	reads   int    // of the store
+	unsure  bool   // a stale read has touched an uncommitted write
+	expired uint64 // a time after mark that the call has seen pass
+}
+
+// newQuery returns the txn of a query, with an empty view.
+func (g *group) newQuery() *txn {
+	both := new(struct {
+		tx   txn
+		view logView
+	})
+	both.tx.v, both.tx.log = g.v, &both.view
+	return &both.tx
+}
+
+// hold keeps r until the view changes. It releases mu. Worker only.
+func (g *group) hold(r *wire.Request) {
+	g.holds = true
+	g.unlock()
+	g.v.hold(r)
+}
+
+// drain holds r until the log is applied. Worker only.
+func (g *group) drain(r *wire.Request) {
+	g.mu.Lock()
+	g.wantLeader(g.clock())
+	g.hold(r)
+}
+
+// serve runs an exact request that has passed the gate. Worker only.
+func (g *group) serve(r *wire.Request) {
+	if r.Op == wire.OpRead && r.Call.Stale() {
+		g.serveStale(r)
+		return
+	}
+	g.mu.Lock()
+	if !g.core.Leads() {
+		g.redirect(r)
+		return
+	}
+	commit, term := g.core.Commit(), g.core.Hard().Term
+	full := g.backlog > maxUncommitted && (g.backlog > maxUnapplied/2 || g.overlay[len(g.overlay.upTo(commit.Index)):].size() > maxUncommitted)
+	if !g.core.Ready() || g.core.HandingOver() || r.Op == wire.OpCommand && (full || g.holds) {
+		g.hold(r)
+		return
+	}
+	view := logView{overlay: g.overlay, mark: g.core.Last()}
+	if r.Op != wire.OpCommand {
+		view = logView{overlay: g.overlay.upTo(commit.Index), mark: commit}
+	} else if g.repeat(r) {
+		return
+	}
+	g.mu.Unlock()
+
+	if g.renewed.Load() != term { // others may have led since the user's vnode last served
+		if g.v.served {
+			g.v.renew()
+		}
+		g.v.served = true
+		g.renewed.Store(term)
+	}
+	w := waiter{r: r, index: view.mark.Index}
+	switch r.Op {
+	case wire.OpCommand:
+		g.command(w, term, &view)
+	case wire.OpRead:
+		tx := g.newQuery()
+		*tx.log = view
+		w.code, w.reply = g.result(g.v.answerIn(tx, r))
+		g.finish(w, term, tx.log.expired, nil)
+	default:
+		g.finish(w, term, 0, nil)
+	}
+}
+
+// redirect answers a request to a replica that does not lead, or holds it for an election. It
+// releases mu. Worker only.
+func (g *group) redirect(r *wire.Request) {
+	now, c := g.clock(), g.core.Config()
+	up, before := g.reachable()
+	var to ring.NodeID
+	switch leader := g.core.Leader(); {
+	case leader != consensus.None && g.cfg.Up(c.Members[leader].Node):
+		if to = c.Members[leader].Node; !r.Hasty {
+			g.wantLeader(now) // the sender may have tried that one
+		}
+	case now < g.relayUntil:
+		to = g.relay
+	case r.Hasty && before > 0, !g.mayLead(), g.core.Self() == consensus.None, up < ring.Majority(c.Voters()):
+	default:
+		g.wantLeader(now)
+		g.hold(r)
+		return
+	}
+	g.unlock()
+	g.fail(r, wire.NotLeader, string(to))
+}
+
+// repeat deals with a command that has run before, or may have. If it reports true, it has released
+// mu.
+func (g *group) repeat(r *wire.Request) bool {
+	id, applied := r.Call.ID, g.core.Applied().Index
+	if id == 0 || r.Call.Age == 0 && g.retryAt <= applied && !g.calls.retried(id) {
+		return false
+	}
+	first, found := outcome{}, false
+	for _, e := range g.core.After(applied) {
+		if o, _, ok := cutOutcome(e.Data); ok && o.id == id {
+			first, found = o, true
+		}
+	}
+	if !found && (r.Call.Age > 0 || g.calls.retried(id)) {
+		first, found = g.calls.find(id)
+	}
+	switch {
+	case found:
+		g.counts.repeated.Add(1)
+		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
+		g.unlock()
+	case r.Call.Age == 0 || g.calls.covers(g.now().Add(-time.Since(r.FirstSent))):
+		return false
+	case g.clock() < warmUp && g.core.Config().Voters() > 1:
+		g.hold(r) // a replica that remembers is about to take over
+	default:
+		g.unlock()
+		g.fail(r, wire.Maybe, "the leader does not remember whether the command has run")
+	}
+	return true
+}
+
+// result turns what the user's vnode has returned into a reply.
+func (g *group) result(reply []byte, err error) (wire.Code, []byte) {
+	if err == nil {
+		return wire.OK, reply
+	}
+	if errors.Is(err, storage.ErrCorrupt) && g.v.gate.Load().voting.Voters() > 1 {
+		return wire.NotReadable, []byte(err.Error()) // another replica will take over
+	}
+	e := asError(err)
+	return e.Code, []byte(e.Message)
+}
+
+// command runs a command on top of all entries, and proposes its writes. Worker only.
+func (g *group) command(w waiter, term uint64, view *logView) {
+	v, r := g.v, w.r
+	if err := g.writable("the command was not run"); err != nil {
+		g.failErr(r, err)
+		return
+	}
+	x := v.newCommand(r)
+	g.commandView = *view
+	defer func() { g.commandView = logView{} }()
+	x.tx.log = &g.commandView
+	x.tx.log.time = max(view.mark.Time, clockTime(g.now()), v.tooOld(newWrite))
+	err := x.execute()
+	if w.code, w.reply = g.result(x.reply, err); err != nil {
+		x.tx.writes = nil
+	}
+	// The final outcome of a retry is logged even without writes: its original may still arrive.
+	o := outcome{id: r.Call.ID, retry: r.Call.Age > 0, code: w.code, reply: w.reply}
+	if len(x.tx.writes) == 0 && (!o.retry || w.code.Transient()) {
+		g.finish(w, term, x.tx.log.expired, nil)
+		return
+	}
+	data := entryData(o, x.tx.writes)
+	if len(data) > consensus.MaxData {
+		v.stale.Store(true)
+		g.failErr(r, wire.Errorf(wire.TooLarge, "the command writes %d bytes, and at most %d are replicated at once: split it", len(data), consensus.MaxData))
+		return
+	}
+	g.finish(w, term, max(x.tx.log.time, x.tx.log.expired), data)
+}
+
+// finish queues the reply to a request that has run in term. It first proposes an entry of time t,
+// if there is data or the log has not reached t. Worker only.
+func (g *group) finish(w waiter, term, t uint64, data []byte) {
+	g.mu.Lock()
+	if !g.core.Leads() || g.core.Hard().Term != term {
+		g.unlock()
+		g.fail(w.r, wire.NotLeader, "")
+		return
+	}
+	if last := g.core.Last(); data != nil || t > last.Time {
+		w.index = g.core.Propose(max(t, last.Time), data)
+	} else if t > 0 {
+		w.index = last.Index
+	}
+	if w.logged = data != nil; !w.logged {
+		if w.at = g.leaseClock(); !g.leased(g.core.Confirmed(), w.at) {
+			g.counts.leaseMisses.Add(1)
+			g.core.Confirm(w.at)
+		}
+	}
+	g.waiters = append(g.waiters, w)
+	g.saveAndUnlock(nil, nil)
+	g.applyIfMany()
+}
+
+// takeDue moves the waiters that can be answered to due. mu is held.
+func (g *group) takeDue(due []waiter) []waiter {
+	if len(g.waiters) == 0 || !g.core.Leads() || g.core.Hard().Term != g.view.leading {
+		return due
+	}
+	commit, kept, i := g.core.Commit().Index, 0, 0
+	for ; i < len(g.waiters) && g.waiters[i].index <= commit; i++ {
+		if w := &g.waiters[i]; g.answerable(w) {
+			due = append(due, *w)
+		} else {
+			g.waiters[kept] = *w
+			kept++
+		}
+	}
+	g.waiters = slices.Delete(g.waiters, kept, i)
+	return due
+}
+
+// answerable reports whether a waiter whose entries are committed can be answered. mu is held.
+func (g *group) answerable(w *waiter) bool {
+	if !w.logged {
+		ok := g.leased(g.core.Confirmed(), w.at)
+		if !ok {
+			g.core.Confirm(w.at)
+		}
+		return ok
+	}
+	voters := g.core.Config().Voters()
+	need := w.r.Call.Copies(voters)
+	if need <= ring.Majority(voters) || w.code != wire.OK {
+		return true
+	}
+	stored := g.core.Copies(w.index)
+	if up, _ := g.reachable(); stored < need && up >= need && !g.v.late(w.r) {
+		return false
+	}
+	if stored < need {
+		w.code, w.reply = wire.QuorumNotMet, fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)", need, stored, need, voters)
+	}
+	return true
+}
+
+// takeLate removes the waiters whose deadline has passed without a majority's answer. mu is held.
+func (g *group) takeLate() (late []waiter) {
+	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool {
+		if w.logged && w.index <= g.view.commit || !g.v.late(w.r) {
+			return false
+		}
+		late = append(late, w)
+		return true
+	})
+	return late
+}
+
+// readNow answers a query beside the worker, if this replica holds the lease or a stale answer will
+// do; else it reports false.
+func (g *group) readNow(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
+	tx := g.newQuery()
+	if tx.log.stale = r.Call.Stale(); !g.beginRead(tx.log) {
+		return 0, nil, false
+	}
+	code, reply = g.result(g.v.answerIn(tx, r))
+	switch view := tx.log; {
+	case view.stale:
+		return code, reply, !view.unsure || !r.Hasty
+	case view.reads > 1: // they are of one moment unless later entries were applied meanwhile
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		return code, reply, view.expired == 0 && g.view.leading != 0 && max(g.applying, g.view.applied) <= view.mark.Index
+	default:
+		return code, reply, view.expired == 0
+	}
+}
+
+// beginRead fills in the view of a query; false if it needs a lease that this replica lacks.
+func (g *group) beginRead(view *logView) bool {
+	g.mu.Lock()
+	view.mark = g.core.Commit()
+	view.overlay = g.overlay.upTo(view.mark.Index)
+	if view.stale || !g.core.Ready() || g.renewed.Load() != g.view.leading {
+		if !g.core.Ready() {
+			view.uncommitted = g.overlay[len(view.overlay):]
+		}
+		g.mu.Unlock()
+		return view.stale
+	}
+	now, confirmed := g.leaseClock(), g.core.Confirmed()
+	if now-consensus.SafeLease/2 > max(confirmed, g.renewedAt) {
+		g.renewedAt = now
+		g.core.Confirm(now)
+		g.unlock()
+	} else {
+		g.mu.Unlock()
+	}
+	return g.leased(confirmed, now)
+}
+
+// serveStale answers a query that any replica may answer. If this one has a newer write whose fate
+// it does not know, the leader is asked first, so that a write to all replicas is read from each.
+// Worker only.
+func (g *group) serveStale(r *wire.Request) {
+	if code, reply, ok := g.readNow(r); ok {
+		r.Reply(code, g.epoch(), reply)
+		return
+	}
+	var leader ring.NodeID
+	g.mu.Lock()
+	if i := g.core.Leader(); i != consensus.None {
+		leader = g.core.Config().Members[i].Node
+	}
+	g.mu.Unlock()
+	g.fail(r, wire.NotLeader, string(leader))
+}

@@ -1,0 +1,59 @@
+package host
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+)
+
+// GroupStatus describes this node's replica of an exact partition.
+type GroupStatus struct {
+	Service   string         `json:"service"`
+	Partition ring.Partition `json:"partition"`
+	Leader    ring.NodeID    `json:"leader,omitempty"` // empty if unknown
+	Term      uint64         `json:"term"`
+	Last      uint64         `json:"last"` // indexes in the log
+	Commit    uint64         `json:"commit"`
+	Applied   uint64         `json:"applied"`
+	Lease     time.Duration  `json:"lease,omitempty"`     // what is left of a leader's
+	Lost      bool           `json:"lost,omitempty"`      // its log was lost, and it has not recovered yet
+	Restoring bool           `json:"restoring,omitempty"` // it needs a snapshot
+}
+
+// GroupCounts count since the node's start.
+type GroupCounts struct {
+	Elections   int64 `json:"elections"`    // won here
+	HandOvers   int64 `json:"hand_overs"`   // begun here
+	Snapshots   int64 `json:"snapshots"`    // restored here
+	Repeated    int64 `json:"repeated"`     // retries that got their first reply
+	LeaseMisses int64 `json:"lease_misses"` // reads that had to ask a majority
+}
+
+// Groups describes the replicas of exact partitions that were used since the start.
+func (m *Manager) Groups() (all []GroupStatus, counts GroupCounts) {
+	for _, g := range m.groups.all() {
+		if s, ok := g.status(); ok {
+			all = append(all, s)
+		}
+	}
+	c := &m.groups.counts
+	return all, GroupCounts{c.elections.Load(), c.handOvers.Load(), c.snapshots.Load(), c.repeated.Load(), c.leaseMisses.Load()}
+}
+
+func (g *group) status() (s GroupStatus, member bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s = GroupStatus{
+		Service: g.v.svc.Name, Partition: g.v.id.partition, Term: g.core.Hard().Term,
+		Last: g.core.Last().Index, Commit: g.view.commit, Applied: g.view.applied,
+		Lost: g.core.Hard().Memory != consensus.Intact, Restoring: g.core.NeedsSnapshot(),
+	}
+	if i := g.core.Leader(); i != consensus.None {
+		s.Leader = g.core.Config().Members[i].Node
+	}
+	if now := g.clock(); g.core.Ready() && !g.cfg.NoLeases {
+		s.Lease = max(min(g.core.Confirmed(), now)+consensus.SafeLease-now, 0)
+	}
+	return s, g.core.Self() != consensus.None
+}

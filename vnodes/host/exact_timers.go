@@ -1,0 +1,254 @@
+package host
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+)
+
+const (
+	campaignStep  = 40 * time.Millisecond  // between tries, and between replicas in their order
+	electionTime  = 300 * time.Millisecond // a voter leaves a candidate this long to win
+	leaderSilence = time.Second            // a follower with uncommitted entries then campaigns
+	relayTime     = 300 * time.Millisecond
+	handOverTime  = 300 * time.Millisecond // how long a leader pauses for its successor
+	successorWait  = time.Second
+	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
+	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
+	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
+	tidyAfter     = time.Second
+
+	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
+	// watermarks, so that no write is replayed after the tombstone that deleted it is gone.
+	keepBytes = 64 << 20 // for each service
+	keepTime  = 30 * time.Second
+)
+
+// timers are a group's deadlines, by groups.clock.
+type timers struct {
+	heard         time.Duration // from a leader
+	savedAt       time.Duration // when saving last made progress
+	saveAfter     time.Duration // after a failure, like the next
+	applyAfter    time.Duration
+	campaignAfter time.Duration
+	wantedUntil   time.Duration // a leader is wanted
+	handOverAt    time.Duration // when the last hand-over began
+	renewedAt     time.Duration // when a read last asked to renew the lease
+	relayUntil    time.Duration
+	relay         ring.NodeID // a member that reaches a leader
+}
+
+// needsTick reports whether something is due sooner than the next idle tick. mu is held.
+func (g *group) needsTick() bool {
+	if g.holds || len(g.waiters) > 0 {
+		return true
+	}
+	if g.core.Self() == consensus.None {
+		return false
+	}
+	if !g.core.Leads() {
+		return g.view.commit > g.view.applied || g.core.NeedsSnapshot() || g.wantedUntil > g.heard && g.wantedUntil > g.clock()
+	}
+	for i, m := range g.core.Config().Members {
+		if i != g.core.Self() && g.core.Follower(i).Lag > 0 && g.cfg.Up(m.Node) {
+			return true
+		}
+	}
+	return g.view.commit > g.view.applied || g.core.HandingOver()
+}
+
+// tick does all that depends on time.
+func (g *group) tick() {
+	g.mu.Lock()
+	now := g.clock()
+	limit := keepBytes / len(g.v.svc.vnodes)
+	g.core.Fitness = g.fitness(now)
+	switch {
+	case g.core.Self() == consensus.None:
+	case g.core.Leads():
+		if g.tickLeader(now) {
+			limit = maxUnapplied
+		}
+	default:
+		g.tickFollower(now)
+	}
+	oldest := clockTime(g.now().Add(-min(keepTime, g.cfg.WatermarkLag/2)))
+	g.core.Compact(limit, oldest)
+	g.calls.forget(clockTime(g.now().Add(-keepTime)))
+	if g.untidy && g.view.applied == g.core.Last().Index && now > g.savedAt+tidyAfter {
+		g.core.NotSaved()
+	}
+	late := g.takeLate()
+	holds, unapplied := g.holds, g.view.commit > g.view.applied
+	g.unlock()
+	for _, w := range late {
+		g.fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")
+	}
+	if holds || unapplied && !(g.v.writesPromptly() && g.v.tryTurn(g.apply)) {
+		g.workSoon()
+	}
+}
+
+// mayLead reports whether the slot has its records.
+func (g *group) mayLead() bool {
+	phase := g.v.gate.Load().phase
+	return phase == serving || phase == recovering
+}
+
+func (g *group) fitness(now time.Duration) consensus.Fitness {
+	switch {
+	case !g.mayLead(), g.stopping.Load(), g.leaving.Load(), g.v.stuck.Load(), g.faults.has(g.v.name),
+		g.disk != nil && g.disk.Full(), g.saving > 0 && now > g.savedAt+slowSave,
+		g.saveAfter+g.applyAfter > 0 && now < max(g.saveAfter, g.applyAfter)+slowSave:
+		return consensus.Unfit
+	case g.cfg.Draining(), now < warmUp && !g.calls.covers(g.now().Add(-callsSkew)):
+		return consensus.Reluctant
+	}
+	return consensus.Fit
+}
+
+// reachable counts the voters that are up, and those of them that precede this one. mu is held.
+func (g *group) reachable() (up, before int) {
+	c := g.core.Config()
+	for i, m := range c.Members[:c.Voters()] {
+		if i == g.core.Self() || g.cfg.Up(m.Node) {
+			if up++; i < g.core.Self() {
+				before++
+			}
+		}
+	}
+	return up, before
+}
+
+// tickLeader retries followers and hands over to a better leader. It reports whether a follower is
+// catching up. mu is held.
+func (g *group) tickLeader(now time.Duration) (catchingUp bool) {
+	c := g.core.Config()
+	up, before := g.reachable()
+	if up < ring.Majority(c.Voters()) || !g.mayLead() {
+		g.core.StepDown()
+		return false
+	}
+	for i, m := range c.Members {
+		if i != g.core.Self() && g.cfg.Up(m.Node) {
+			g.core.Retry(i, now-busyTick/2)
+			catchingUp = catchingUp || !g.core.Follower(i).Failing
+		}
+	}
+	switch {
+	case g.core.HandingOver():
+		if now > g.handOverAt+handOverTime {
+			g.core.HandOver(consensus.None)
+		}
+	case before == 0 && g.core.Fitness == consensus.Fit, !g.core.Ready():
+	case g.handOverAt > 0 && now < g.handOverAt+successorWait:
+	default:
+		g.core.Confirm(now - successorAge/2)
+		if to := g.core.Successor(now - successorAge); to != consensus.None {
+			g.handOverAt = now
+			g.core.HandOver(to)
+			g.counts.handOvers.Add(1)
+		}
+	}
+	return catchingUp
+}
+
+// tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
+func (g *group) tickFollower(now time.Duration) {
+	hard := g.core.Hard()
+	unsettled := g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || hard.Settled < g.core.Config().Forced
+	if now < g.wantedUntil || hard.Memory == consensus.Lost || unsettled && (g.view.leader == consensus.None || now > g.heard+leaderSilence) {
+		g.campaign(now)
+	}
+	if g.core.NeedsSnapshot() {
+		g.fetchSnapshot(now)
+	}
+}
+
+// wantLeader campaigns until this replica hears from a leader, for a while. Replicas take turns in
+// their order. mu is held.
+func (g *group) wantLeader(now time.Duration) {
+	if now >= g.wantedUntil {
+		_, before := g.reachable()
+		g.campaignAfter = max(g.campaignAfter, now+time.Duration(before)*campaignStep)
+	}
+	g.wantedUntil = now + leaderSilence
+	g.campaign(now)
+}
+
+func (g *group) campaign(now time.Duration) {
+	if now < g.campaignAfter || g.saving > 0 || g.core.Campaigning() && now < g.campaignAfter+electionTime ||
+		!g.mayLead() && g.core.Hard().Memory != consensus.Lost || g.core.Candidate() && now < g.savedAt+leaderSilence {
+		return
+	}
+	g.campaignAfter = now + campaignStep/2 + rand.N(campaignStep)
+	g.core.Campaign(now)
+}
+
+// handled sets the timers after another replica's request. mu is held.
+func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Duration) {
+	switch {
+	case q.Kind == consensus.Append && a.Term == q.Term:
+		g.heard, g.wantedUntil = now, 0
+		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.core.Self())*campaignStep
+	case q.Kind == consensus.TakeOver:
+		g.wantedUntil, g.campaignAfter = now+leaderSilence, now+campaignStep
+	case q.Kind != consensus.PreVote && q.Kind != consensus.Vote:
+	case a.OK && q.Kind == consensus.Vote:
+		g.campaignAfter = now + electionTime
+	case a.Leader == consensus.None:
+		if g.core.AheadOf(q) {
+			g.wantLeader(now) // that candidate may be unable to win
+		}
+	case a.Leader != g.core.Self() && (a.Leader != g.core.Leader() || !g.cfg.Up(g.core.Config().Members[a.Leader].Node)):
+		a.Leader = consensus.None // the candidate must not relay requests here
+	}
+}
+
+// leadershipChanged adds the waiters of a former leader to due. mu is held.
+func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
+	for _, w := range g.waiters {
+		w.code, w.reply = w.unanswered(wire.NotLeader), nil
+		due = append(due, w)
+	}
+	g.waiters, g.heard = nil, now
+	if g.core.Leads() {
+		g.wantedUntil = 0
+		g.counts.elections.Add(1)
+	} else if g.handOverAt > 0 && now < g.handOverAt+successorWait {
+		g.campaignAfter = now + electionTime
+	}
+	return due
+}
+
+// seekSuccessor reports whether this replica leads, and if so asks the others how fit they are.
+func (g *group) seekSuccessor(now time.Duration) bool {
+	g.mu.Lock()
+	defer g.unlock()
+	if g.core.Fitness = consensus.Unfit; !g.core.Leads() || g.core.Config().Voters() == 1 {
+		return false
+	}
+	if g.core.Confirm(now); !g.core.HandingOver() {
+		g.handOverAt = 0
+	}
+	return true
+}
+
+// handedOver reports whether another replica leads, or none can, as far as they have said since.
+func (g *group) handedOver(since time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.core.Config()
+	if !g.core.Leads() {
+		return g.view.leader != consensus.None || g.clock() > g.handOverAt+electionTime
+	}
+	for i, m := range c.Members[:c.Voters()] {
+		if f := g.core.Follower(i); i != g.core.Self() && f.Heard < since && !f.Failing && g.cfg.Up(m.Node) {
+			return false
+		}
+	}
+	return g.core.Ready() && !g.core.HandingOver() && g.core.Successor(since) == consensus.None
+}
