@@ -212,7 +212,9 @@ func (x *importing) parse(b []byte, line *codec.Line) error {
 		return errors.New("it names no bucket: add one, or pass --bucket for all lines")
 	case len(line.Key) == 0:
 		return errors.New("it has no key")
-	case line.Value == nil && len(line.Siblings) == 0:
+	case line.Hash != nil && (line.Value != nil || len(line.Siblings) > 0):
+		return errors.New("it has a hash and a value: remove one of them")
+	case line.Value == nil && line.Hash == nil && len(line.Siblings) == 0:
 		return errors.New("it has no value")
 	case line.Value != nil && len(line.Siblings) > 0:
 		return errors.New("it has a value and siblings: one of the two must go")
@@ -233,6 +235,9 @@ func (x *importing) put(ctx context.Context, line *codec.Line) error {
 	}
 	path := "/v1/kv/" + segment(string(line.Bucket)) + "/" + segment(string(line.Key))
 	h := http.Header{}
+	if line.Hash != nil {
+		h.Set(kv.TypeHeader, codec.TypeHash)
+	}
 	switch {
 	case keeps: // the first one replaces what is there, the others stand beside it
 		res, _, err := x.api.do(ctx, request{method: http.MethodHead, path: path, query: x.f.query(x.api)})

@@ -67,7 +67,7 @@ func describe(cv *admin.CopyView, r *vnodes.Record, nowMS uint64) {
 		if e.Expires != 0 {
 			vv.Expires = new(codec.ExpiryTime(e.Expires).UTC())
 		}
-		vv.Preview, vv.Text, vv.Cut = preview(e.Value)
+		vv.Preview, vv.Text, vv.Cut = preview(e.Display())
 		cv.Values = append(cv.Values, vv)
 	}
 }

@@ -71,7 +71,7 @@ func entries(op codec.CoverOp, e *Entry, it *wire.Item, emit func(*Entry) error)
 	}
 	values, err := codec.ListedValues(it.Value)
 	for i := 0; i < len(values) && err == nil; i++ {
-		e.Value = values[i].Value
+		e.Value = values[i].Display()
 		err = emit(e)
 	}
 	return err

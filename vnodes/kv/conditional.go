@@ -18,16 +18,16 @@ type Outcome struct {
 	Old     *Object // the previous object; nil if there was none
 }
 
-// PutIf replaces all values of key if cond holds, and returns the previous object. It is exact with one
-// replica. With several, two concurrent conditional writes may both succeed.
+// PutIf replaces all values of key if cond holds, and returns the previous object. In a quorum
+// bucket with several replicas, two concurrent conditional writes may both succeed.
 func (k *KV) PutIf(ctx context.Context, bucket string, key, value []byte, cond codec.Cond, o Options) (Outcome, error) {
 	if err := errors.Join(codec.CheckKey(bucket, key), codec.CheckValue(value)); err != nil {
 		return Outcome{}, err
 	}
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
-	c := codec.Command{Op: codec.OpPutIf, Cond: cond, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value}
-	if k.n() > 1 {
+	c := codec.Command{Op: codec.OpPutIf, Cond: cond, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value, Hash: o.hash}
+	if !k.exact(bucket) || cond&codec.KeepValue != 0 {
 		return k.putIf(ctx, bucket, key, c, &o)
 	}
 	reply, err := k.command(ctx, bucket, key, &c, &o)
@@ -37,7 +37,7 @@ func (k *KV) PutIf(ctx context.Context, bucket string, key, value []byte, cond c
 	return outcome(reply)
 }
 
-// putIf is PutIf with several replicas.
+// putIf is PutIf in a quorum bucket.
 func (k *KV) putIf(ctx context.Context, bucket string, key []byte, c codec.Command, o *Options) (Outcome, error) {
 	seen, err := k.query(ctx, bucket, key, codec.QueryGet, o)
 	if err != nil {
@@ -60,7 +60,7 @@ func (k *KV) Expire(ctx context.Context, bucket string, key []byte, at time.Time
 	}
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
-	if k.n() > 1 {
+	if !k.exact(bucket) {
 		return k.putIf(ctx, bucket, key, codec.Command{Op: codec.OpPutIf, Cond: codec.KeepValue, Expires: codec.Expiry(at)}, &o)
 	}
 	reply, err := k.command(ctx, bucket, key, &codec.Command{Op: codec.OpExpire, Expires: codec.Expiry(at)}, &o)

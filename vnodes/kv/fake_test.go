@@ -51,6 +51,13 @@ func newFake(n int) *fakeCluster {
 	return f
 }
 
+// newExactFake has three replicas, exact buckets and hash tags, as a new cluster does.
+func newExactFake() *fakeCluster {
+	f := newFake(3)
+	f.ring.Policy = ring.Policy{HashTags: true, Default: ring.Mode{Exact: true}}
+	return f
+}
+
 func (f *fakeCluster) kv() *KV { return New(f, func() int { return f.n }, f.siblings) }
 
 // siblings is changed only while nothing runs.
@@ -64,7 +71,7 @@ func (f *fakeCluster) Capability(string) int {
 	if f.old {
 		return 0
 	}
-	return 1
+	return 4
 }
 
 func (f *fakeCluster) now() time.Time {
@@ -80,8 +87,7 @@ func (f *fakeCluster) advance(d time.Duration) {
 }
 
 func (f *fakeCluster) vnode(p ring.Partition) vnode {
-	clock := f.clock
-	return vnode{partition: p, node: f.ring.Owner(p), siblings: f.siblings, now: func() time.Time { return clock }}
+	return vnode{partition: p, node: f.ring.Owner(p), siblings: f.siblings, ring: f.Ring}
 }
 
 // Commands runs the calls at the same time, as a cluster does.
@@ -126,8 +132,8 @@ func (f *fakeCluster) call(ctx context.Context, op wire.Op, c *wire.Call, run fu
 			return nil, err
 		}
 	}
-	p := ring.Locate(ring.HashKey(c.Bucket, c.Key), fakeQ)
-	tx := &fakeTx{f: f, records: f.parts[p], bucket: c.Bucket, key: c.Key, id: c.ID}
+	p := f.ring.Locate(c.Bucket, c.Key)
+	tx := &fakeTx{f: f, now: f.clock, records: f.parts[p], bucket: c.Bucket, key: c.Key, id: c.ID}
 	return run(f.vnode(p), tx)
 }
 
@@ -163,7 +169,7 @@ func (f *fakeCluster) Cover(ctx context.Context, service string, body []byte, r 
 		p := ring.Partition(p)
 		f.mu.Lock()
 		down, v := f.down[p], f.vnode(p)
-		tx := &fakeTx{f: f, records: maps.Clone(f.parts[p])}
+		tx := &fakeTx{f: f, now: f.clock, records: maps.Clone(f.parts[p])}
 		f.mu.Unlock()
 		if down || ctx.Err() != nil {
 			missing = append(missing, p)
@@ -193,11 +199,17 @@ type fakeTx struct {
 	bucket  string
 	key     []byte
 	id      uint64 // of the call
+	now     time.Time
 }
 
 func (t *fakeTx) Bucket() string { return t.bucket }
 func (t *fakeTx) Key() []byte    { return t.key }
 func (t *fakeTx) Err() error     { return nil }
+
+func (t *fakeTx) Exact() bool                { return t.f.n == 1 || t.f.ring.Exact(t.bucket) }
+func (t *fakeTx) Now() time.Time             { return t.now }
+func (t *fakeTx) Passed(at time.Time) bool   { return !t.now.Before(at) }
+func (t *fakeTx) Capability(name string) int { return t.f.Capability(name) }
 
 func (t *fakeTx) Record(key []byte) (vnodes.Record, bool) {
 	r, ok := t.records[string(key)]

@@ -107,6 +107,9 @@ func (k *KV) httpPut(w http.ResponseWriter, r *http.Request, o Options) error {
 	case err != nil:
 		return wire.Errorf(wire.BadRequest, "read the value: %v", err)
 	}
+	if value, o.hash, err = k.typedValue(r, value); err != nil {
+		return err
+	}
 	if c := request.ConditionsOf(r); c.None() {
 		err = k.Put(r.Context(), r.PathValue("bucket"), []byte(r.PathValue("key")), value, o)
 	} else {

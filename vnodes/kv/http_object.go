@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"net/url"
@@ -9,12 +10,33 @@ import (
 
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/document"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // ContextHeader carries the causal context: in a response that of the read, in a PUT or DELETE that of the
 // read it is based on. The ETag is the same value in quotes.
 const ContextHeader = "X-Ringcore-Context"
+
+// TypeHeader is "hash" where the body of a response or a PUT is a hash, as a JSON object.
+const TypeHeader = "X-Ringcore-Type"
+
+// typedValue converts the body of a PUT to the value that is stored.
+func (k *KV) typedValue(r *http.Request, body []byte) (value []byte, hash bool, err error) {
+	switch kind := r.Header.Get(TypeHeader); kind {
+	case "", codec.TypeString:
+		return body, false, nil
+	case codec.TypeHash:
+		var h codec.Hash
+		err := document.Strict(body, &h)
+		if err = cmp.Or(err, h.Check()); err != nil {
+			return nil, false, wire.Errorf(wire.BadRequest, "the body is not a hash: %v", err)
+		}
+		return codec.AppendHash(nil, h), true, k.checkPrograms(r.PathValue("bucket"))
+	default:
+		return nil, false, wire.Errorf(wire.BadRequest, "%s is %q: write string or hash", TypeHeader, kind)
+	}
+}
 
 // httpOptions reads a request's query parameters, and its context.
 func httpOptions(r *http.Request) (Options, error) {
@@ -157,6 +179,10 @@ func writeObject(w http.ResponseWriter, obj *Object) error {
 		return writeJSONStatus(w, http.StatusMultipleChoices, values)
 	}
 	h.Set("Content-Type", "application/octet-stream")
+	if obj.Fields != nil {
+		h.Set("Content-Type", "application/json")
+		h.Set(TypeHeader, codec.TypeHash)
+	}
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Length", strconv.Itoa(len(obj.Value)))
 	if !obj.Expires.IsZero() {

@@ -23,6 +23,9 @@ type Object struct {
 
 	// Siblings lists all concurrent values, newest first and including Value, if there are several.
 	Siblings []Sibling
+
+	// Fields is nil unless the value is a hash. Value then holds the same fields as JSON.
+	Fields map[string][]byte
 }
 
 // Sibling is one of several values of a key.
@@ -125,15 +128,20 @@ func (k *KV) Stat(ctx context.Context, bucket string, key []byte, o Options) (Ob
 }
 
 func (k *KV) read(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o Options) (Object, error) {
-	reply, err := k.query(ctx, bucket, key, q, &o)
-	if err != nil {
-		return Object{}, err
-	}
-	r, err := codec.ParseResult(reply)
+	r, err := k.result(ctx, bucket, key, q, &o)
 	if err != nil {
 		return Object{}, err
 	}
 	return found(&r)
+}
+
+// result is query, decoded.
+func (k *KV) result(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o *Options) (codec.Result, error) {
+	reply, err := k.query(ctx, bucket, key, q, o)
+	if err != nil {
+		return codec.Result{}, err
+	}
+	return codec.ParseResult(reply)
 }
 
 // query asks for the encoded codec.Result of a key.
@@ -154,17 +162,17 @@ func (k *KV) query(ctx context.Context, bucket string, key []byte, q codec.Query
 
 // found is r as an Object: ErrNotFound if there is no value.
 func found(r *codec.Result) (Object, error) {
-	switch {
-	case !r.Exists():
+	e, exists := r.Newest()
+	if !exists {
 		return Object{}, ErrNotFound
-	case r.State == codec.Live:
-		return Object{Value: r.Value, Expires: codec.ExpiryTime(r.Expires), Context: r.Context()}, nil
 	}
-	values := r.Object.Values()
-	obj := Object{Value: values[0].Value, Expires: codec.ExpiryTime(values[0].Expires), Context: r.Context()}
-	if len(values) > 1 {
+	obj := Object{Value: e.Display(), Fields: e.Fields(), Expires: codec.ExpiryTime(e.Expires), Context: r.Context()}
+	if r.State == codec.Live {
+		return obj, nil
+	}
+	if values := r.Object.Values(); len(values) > 1 {
 		for _, v := range values {
-			obj.Siblings = append(obj.Siblings, Sibling{Value: v.Value, Expires: codec.ExpiryTime(v.Expires)})
+			obj.Siblings = append(obj.Siblings, Sibling{Value: v.Display(), Expires: codec.ExpiryTime(v.Expires)})
 		}
 	}
 	return obj, nil
@@ -192,7 +200,7 @@ func (k *KV) Put(ctx context.Context, bucket string, key, value []byte, o Option
 	}
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
-	_, err := k.command(ctx, bucket, key, &codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value}, &o)
+	_, err := k.command(ctx, bucket, key, &codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value, Hash: o.hash}, &o)
 	return err
 }
 
@@ -204,11 +212,7 @@ func (k *KV) Replace(ctx context.Context, bucket string, key, value []byte, o Op
 	}
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
-	reply, err := k.query(ctx, bucket, key, codec.QueryStat, &o)
-	if err != nil {
-		return err
-	}
-	now, err := codec.ParseResult(reply)
+	now, err := k.result(ctx, bucket, key, codec.QueryStat, &o)
 	if err != nil {
 		return err
 	}
@@ -217,20 +221,15 @@ func (k *KV) Replace(ctx context.Context, bucket string, key, value []byte, o Op
 }
 
 // Delete removes a key and returns the old object, or ErrNotFound. In a bucket with siblings it removes
-// the values that o.Context has seen, or those that a read returns now. With several replicas, two
+// the values that o.Context has seen, or those that a read returns now. In a quorum bucket, two
 // concurrent Deletes may return the same value.
 func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (Object, error) {
-	return k.take(ctx, bucket, key, codec.QueryGet, o)
-}
-
-// take is Delete. With QueryStat it need not fetch the old value.
-func (k *KV) take(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o Options) (Object, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
-	if k.n() == 1 && o.Context.IsZero() {
+	if k.exact(bucket) && (o.Context.IsZero() || !k.siblings(bucket)) {
 		reply, err := k.command(ctx, bucket, key, &codec.Command{Op: codec.OpTake}, &o)
 		if err == nil {
 			r, err := codec.ParseResult(reply)
@@ -239,11 +238,11 @@ func (k *KV) take(ctx context.Context, bucket string, key []byte, q codec.QueryO
 			}
 			return found(&r)
 		}
-		if !ownerAway(err) {
+		if k.n() > 1 || !ownerAway(err) {
 			return Object{}, err
 		}
 	}
-	old, err := k.read(ctx, bucket, key, q, o)
+	old, err := k.Get(ctx, bucket, key, o)
 	if err != nil {
 		return Object{}, err
 	}

@@ -25,6 +25,8 @@ type Options struct {
 
 	Expires time.Time     // Put, PutIf: when the value expires; never if zero
 	Context codec.Context // causal context of the read that the write is based on
+
+	hash bool // Put, PutIf: the value is an encoded hash
 }
 
 // bound gives ctx the call's deadline.

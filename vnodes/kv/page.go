@@ -129,7 +129,7 @@ func (v vnode) coverPage(tx reader, req []byte, emit func(vnodes.Item) error) er
 	if bytes.Compare(q.From, q.Prefix) < 0 {
 		q.From = q.Prefix
 	}
-	prefix, now := codec.RecordKey(q.Bucket, q.Prefix), unixMS(v.now())
+	prefix, now := codec.RecordKey(q.Bucket, q.Prefix), unixMS(tx.Now())
 	tx.Ascend(codec.RecordKey(q.Bucket, q.From), func(record []byte, r vnodes.Record) bool {
 		if !bytes.HasPrefix(record, prefix) {
 			return false

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/script"
 )
 
 // RESPConfig configures a RESP server. The zero value is valid.
@@ -43,6 +44,7 @@ type respServer struct {
 	kv       *KV
 	cfg      RESPConfig
 	commands map[string]*respCommand
+	scripts  script.Cache
 	started  time.Time
 	ctx      context.Context // of commands: done when the server has stopped, or does not wait any more
 	stopping chan struct{}   // closed when connections are to end

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // Errors in Redis' words, which clients compare.
@@ -25,19 +26,19 @@ var errRESPNoAuth = wire.Errorf(wire.Unauthenticated, "the command is too long f
 // not listed is refused to everyone on a secure node.
 func (c *respCommand) need(bucket string) auth.Need {
 	switch {
-	case c.first != 0 && c.access&respWrite != 0:
+	case c.usesKeys() && c.access&respWrite != 0:
 		return auth.Bucket(auth.Write, bucket)
-	case c.first != 0:
+	case c.usesKeys():
 		return auth.Bucket(auth.Read, bucket)
 	}
 	switch c.name {
 	case "auth", "hello", "quit", "reset":
 		return auth.Public()
-	case "ping", "echo", "select", "client", "command", "config", "info", "acl", "multi", "exec", "discard", "unwatch":
+	case "ping", "echo", "time", "select", "client", "command", "config", "info", "acl", "multi", "exec", "discard", "unwatch":
 		return auth.AnyUser()
 	case "dbsize", "keys", "scan":
 		return auth.Bucket(auth.Read, bucket)
-	case "flushdb", "flushall":
+	case "flushdb", "flushall", "script":
 		return auth.Bucket(auth.Write, bucket)
 	}
 	return auth.Need{}
@@ -55,17 +56,6 @@ func (c *respCall) authorize(bucket string) {
 		}
 	default:
 		c.denied = s.Allow(c.cmd.name, c.cmd.need(bucket))
-	}
-}
-
-// authorize checks a call that is being queued, so that a transaction with a forbidden command
-// does not run at all. Each call is checked again when it runs.
-func (tx *respTx) authorize(call *respCall) {
-	call.authorize(tx.bucket)
-	if call.cmd != nil && call.cmd.name == "select" && len(call.args) == 2 {
-		if n, ok := respInteger(call.args[1]); ok && n >= 0 && n < int64(len(respBuckets)) {
-			tx.bucket = respBuckets[n]
-		}
 	}
 }
 
@@ -139,7 +129,7 @@ func (c *respCall) auth() {
 	}
 	switch {
 	case len(c.args) > 3:
-		c.error(respSyntax)
+		c.error(engine.Syntax)
 	case len(c.args) == 2 && c.conn.session == nil:
 		c.error(respNoPassword)
 	case c.logIn(name, string(c.args[len(c.args)-1])):
@@ -165,7 +155,7 @@ func (c *respCall) acl() {
 	case c.option(1) != "whoami":
 		c.error("ERR only ACL WHOAMI is supported: manage users with ringcore user")
 	case len(c.args) > 2:
-		c.error(wrongArgs("acl|whoami"))
+		c.error(engine.WrongArgs("acl|whoami"))
 	case s.Anonymous():
 		c.word(auth.DefaultName)
 	default:

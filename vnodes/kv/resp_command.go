@@ -2,12 +2,11 @@ package kv
 
 import (
 	"fmt"
-	"iter"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // respAccess says what a command does to keys, and what it may run beside.
@@ -18,6 +17,7 @@ const (
 	respWrite respAccess = 1 << 0
 	respAlone respAccess = 1 << 1 // changes the connection, or concerns all keys
 	respNow   respAccess = 1 << 2 // runs also between MULTI and EXEC
+	respWhole respAccess = 1 << 3 // concerns all keys
 )
 
 // respCommand is what there is to know of a command, in the terms of Redis'
@@ -26,66 +26,73 @@ type respCommand struct {
 	name   string
 	arity  int // number of arguments with the name; -n for at least n
 	access respAccess
-	first  int // place of the first key, 0 for none
-	last   int // of the last, -1 for the last argument
-	step   int // from one to the next
 	run    func(*respCall)
+	data   *engine.Command // what it does to keys; nil for a command of the connection or server
+}
+
+// dataCommand serves a command of the engine.
+func dataCommand(name string, cmd *engine.Command) *respCommand {
+	c := &respCommand{name, cmd.Arity, respRead, (*respCall).data, cmd}
+	if cmd.Is(engine.Writes) {
+		c.access = respWrite
+	}
+	if cmd.Is(engine.Script) {
+		c.access |= respAlone // it may use keys that it does not name
+	}
+	return c
+}
+
+// keyRange returns the positions of the first and last key, and the step between keys.
+func (c *respCommand) keyRange() (first, last, step int) {
+	switch {
+	case c.name == "watch":
+		return 1, -1, 1
+	case c.data == nil || c.data.Every < 0:
+		return 0, 0, 0
+	case c.data.Every == 0:
+		return 1, 1, 1
+	}
+	return 1, -1, c.data.Every
+}
+
+// usesKeys reports whether the command reads or writes single keys.
+func (c *respCommand) usesKeys() bool {
+	first, _, _ := c.keyRange()
+	return first != 0 || c.data.Is(engine.Script)
 }
 
 // respCommands is every command that is served.
 func respCommands() map[string]*respCommand {
 	list := []*respCommand{
-		{"ping", -1, respRead, 0, 0, 0, (*respCall).ping},
-		{"echo", 2, respRead, 0, 0, 0, (*respCall).echo},
-		{"hello", -1, respAlone, 0, 0, 0, (*respCall).hello},
-		{"auth", -2, respAlone, 0, 0, 0, (*respCall).auth},
-		{"acl", -2, respAlone, 0, 0, 0, (*respCall).acl},
-		{"select", 2, respAlone, 0, 0, 0, (*respCall).selectDB},
-		{"client", -2, respAlone, 0, 0, 0, (*respCall).client},
-		{"command", -1, respAlone, 0, 0, 0, (*respCall).command},
-		{"config", -2, respAlone, 0, 0, 0, (*respCall).config},
-		{"info", -1, respAlone, 0, 0, 0, (*respCall).info},
-		{"reset", 1, respAlone | respNow, 0, 0, 0, (*respCall).reset},
-		{"quit", -1, respAlone | respNow, 0, 0, 0, (*respCall).bye},
+		{"hello", -1, respAlone, (*respCall).hello, nil},
+		{"auth", -2, respAlone, (*respCall).auth, nil},
+		{"acl", -2, respAlone, (*respCall).acl, nil},
+		{"select", 2, respAlone, (*respCall).selectDB, nil},
+		{"client", -2, respAlone, (*respCall).client, nil},
+		{"command", -1, respAlone, (*respCall).command, nil},
+		{"config", -2, respAlone, (*respCall).config, nil},
+		{"info", -1, respAlone, (*respCall).info, nil},
+		{"reset", 1, respAlone | respNow, (*respCall).reset, nil},
+		{"quit", -1, respAlone | respNow, (*respCall).bye, nil},
 
-		{"multi", 1, respAlone | respNow, 0, 0, 0, (*respCall).multi},
-		{"exec", 1, respAlone | respNow | respWrite, 0, 0, 0, (*respCall).exec},
-		{"discard", 1, respAlone | respNow, 0, 0, 0, (*respCall).discard},
-		{"watch", -2, respAlone | respNow, 1, -1, 1, (*respCall).watch},
-		{"unwatch", 1, respAlone, 0, 0, 0, (*respCall).unwatch},
+		{"multi", 1, respAlone | respNow, (*respCall).multi, nil},
+		{"exec", 1, respAlone | respNow | respWrite, (*respCall).exec, nil},
+		{"discard", 1, respAlone | respNow, (*respCall).discard, nil},
+		{"watch", -2, respAlone | respNow, (*respCall).watch, nil},
+		{"unwatch", 1, respAlone, (*respCall).unwatch, nil},
 
-		{"get", 2, respRead, 1, 1, 1, (*respCall).get},
-		{"set", -3, respWrite, 1, 1, 1, (*respCall).set},
-		{"setnx", 3, respWrite, 1, 1, 1, (*respCall).setnx},
-		{"setex", 4, respWrite, 1, 1, 1, (*respCall).setex},
-		{"psetex", 4, respWrite, 1, 1, 1, (*respCall).setex},
-		{"getset", 3, respWrite, 1, 1, 1, (*respCall).getset},
-		{"getdel", 2, respWrite, 1, 1, 1, (*respCall).getdel},
-		{"getex", -2, respWrite, 1, 1, 1, (*respCall).getex},
-		{"mget", -2, respRead, 1, -1, 1, (*respCall).mget},
-		{"mset", -3, respWrite, 1, -1, 2, (*respCall).mset},
-		{"strlen", 2, respRead, 1, 1, 1, (*respCall).strlen},
+		{"script", -2, respAlone, (*respCall).script, nil},
 
-		{"del", -2, respWrite, 1, -1, 1, (*respCall).del},
-		{"unlink", -2, respWrite, 1, -1, 1, (*respCall).del},
-		{"exists", -2, respRead, 1, -1, 1, (*respCall).exists},
-		{"touch", -2, respRead, 1, -1, 1, (*respCall).exists},
-		{"type", 2, respRead, 1, 1, 1, (*respCall).kind},
-		{"ttl", 2, respRead, 1, 1, 1, (*respCall).ttl},
-		{"pttl", 2, respRead, 1, 1, 1, (*respCall).ttl},
-		{"expiretime", 2, respRead, 1, 1, 1, (*respCall).ttl},
-		{"pexpiretime", 2, respRead, 1, 1, 1, (*respCall).ttl},
-		{"expire", -3, respWrite, 1, 1, 1, (*respCall).expire},
-		{"pexpire", -3, respWrite, 1, 1, 1, (*respCall).expire},
-		{"expireat", -3, respWrite, 1, 1, 1, (*respCall).expire},
-		{"pexpireat", -3, respWrite, 1, 1, 1, (*respCall).expire},
-		{"persist", 2, respWrite, 1, 1, 1, (*respCall).persist},
+		{"dbsize", 1, respAlone | respWhole, (*respCall).dbsize, nil},
+		{"keys", 2, respAlone | respWhole, (*respCall).listKeys, nil},
+		{"scan", -2, respAlone | respWhole, (*respCall).scan, nil},
+		{"flushdb", -1, respAlone | respWhole | respWrite, (*respCall).flush, nil},
+		{"flushall", -1, respAlone | respWhole | respWrite, (*respCall).flush, nil},
 
-		{"dbsize", 1, respAlone, 0, 0, 0, (*respCall).dbsize},
-		{"keys", 2, respAlone, 0, 0, 0, (*respCall).listKeys},
-		{"scan", -2, respAlone, 0, 0, 0, (*respCall).scan},
-		{"flushdb", -1, respAlone | respWrite, 0, 0, 0, (*respCall).flush},
-		{"flushall", -1, respAlone | respWrite, 0, 0, 0, (*respCall).flush},
+		dataCommand("evalsha", engine.Lookup([]byte("eval"))),
+	}
+	for cmd := range engine.Commands() {
+		list = append(list, dataCommand(cmd.Name, cmd))
 	}
 	m := make(map[string]*respCommand, len(list))
 	for _, c := range list {
@@ -122,21 +129,11 @@ func (c *respCall) access() respAccess {
 }
 
 // keys is the keys that the call names.
-func (c *respCall) keys() iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		if c.cmd == nil || c.cmd.first == 0 {
-			return
-		}
-		last := c.cmd.last
-		if last < 0 {
-			last += len(c.args)
-		}
-		for i := c.cmd.first; i <= last && i < len(c.args); i += c.cmd.step {
-			if !yield(c.args[i]) {
-				return
-			}
-		}
+func (c *respCall) keys() [][]byte {
+	if c.cmd == nil || c.cmd.data == nil {
+		return nil
 	}
+	return c.cmd.data.Keys(c.args)
 }
 
 // problem returns the error reply for a call that is invalid or refused, or "".
@@ -149,7 +146,7 @@ func (c *respCall) problem() string {
 	case c.cmd == nil:
 		return unknownCommand(c.args)
 	case !c.cmd.takes(len(c.args)):
-		return wrongArgs(c.cmd.name)
+		return engine.WrongArgs(c.cmd.name)
 	}
 	return ""
 }
@@ -159,7 +156,7 @@ func (c *respCall) do() {
 	switch problem := c.problem(); {
 	case problem != "":
 		c.refuse(problem)
-	case c.cmd.first == 0:
+	case !c.cmd.usesKeys():
 		c.cmd.run(c)
 	default:
 		c.runInSlot()
@@ -180,33 +177,16 @@ func (c *respCall) runInSlot() {
 
 var errRESPStops = wire.Errorf(wire.ShuttingDown, "the node stops: ask another")
 
-func wrongArgs(command string) string {
-	return "ERR wrong number of arguments for '" + command + "' command"
-}
-
-func (c *respCall) wrongArgs() { c.error(wrongArgs(c.cmd.name)) }
-
 // unknownCommand is Redis' words for a command that is not there.
 func unknownCommand(args [][]byte) string {
 	var with []byte
 	for _, a := range args[1:] {
-		if len(with) >= respShown {
+		if len(with) >= engine.Shown {
 			break
 		}
-		with = fmt.Appendf(with, "'%s' ", a[:min(len(a), respShown-len(with))])
+		with = fmt.Appendf(with, "'%s' ", a[:min(len(a), engine.Shown-len(with))])
 	}
-	return fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", clip(args[0]), with)
-}
-
-// respShown is how much of what a client has sent an error repeats.
-const respShown = 128
-
-func clip(b []byte) []byte { return b[:min(len(b), respShown)] }
-
-// respInteger parses an integer in the canonical form that Redis requires.
-func respInteger(b []byte) (n int64, ok bool) {
-	n, err := strconv.ParseInt(string(b), 10, 64)
-	return n, err == nil && len(b) == len(strconv.FormatInt(n, 10))
+	return fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", engine.Clip(args[0]), with)
 }
 
 // option is argument i in lower case, "" if there is none.
@@ -214,7 +194,7 @@ func (c *respCall) option(i int) string {
 	if i >= len(c.args) {
 		return ""
 	}
-	return strings.ToLower(string(clip(c.args[i])))
+	return strings.ToLower(string(engine.Clip(c.args[i])))
 }
 
 // command is COMMAND [COUNT | INFO [name …] | DOCS …].
@@ -254,9 +234,10 @@ func (c *respCall) describe(d *respCommand) {
 	} else {
 		c.text("readonly")
 	}
-	c.int(int64(d.first))
-	c.int(int64(d.last))
-	c.int(int64(d.step))
+	first, last, step := d.keyRange()
+	c.int(int64(first))
+	c.int(int64(last))
+	c.int(int64(step))
 }
 
 func sortedNames(table map[string]*respCommand) []string {
@@ -269,5 +250,5 @@ func sortedNames(table map[string]*respCommand) []string {
 }
 
 func (c *respCall) unknownSub() {
-	c.error(fmt.Sprintf("ERR unknown subcommand '%s'. Try another of %s.", clip(c.args[1]), strings.ToUpper(c.cmd.name)))
+	c.error(fmt.Sprintf("ERR unknown subcommand '%s'. Try another of %s.", engine.Clip(c.args[1]), strings.ToUpper(c.cmd.name)))
 }

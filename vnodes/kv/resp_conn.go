@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // Bounds of a group of commands that are read before the first is answered.
@@ -56,9 +57,10 @@ type respConn struct {
 	db      int     // chosen by SELECT
 	bucket  string  // the bucket of db
 	tx      *respTx // the open transaction, or nil
-	name    string  // from CLIENT SETNAME or HELLO
-	library string  // from CLIENT SETINFO
-	quit    bool    // close after the pending replies
+	watched respWatched
+	name    string // from CLIENT SETNAME or HELLO
+	library string // from CLIENT SETINFO
+	quit    bool   // close after the pending replies
 
 	session *auth.Session             // the authenticated client; nil without security
 	authBy  atomic.Pointer[time.Time] // when it is cut off unless it authenticates; nil if it has
@@ -72,10 +74,10 @@ type respCall struct {
 	cmd  *respCommand // nil if there is none of that name
 	args [][]byte     // args[0] is its name
 
-	size    int         // bytes charged for it
-	refused error       // why it was skipped instead of read; cmd and args are nil then
-	denied  *wire.Error // why the client may not run it
-	expires time.Time   // set by isSet
+	size    int            // bytes charged for it
+	refused error          // why it was skipped instead of read; cmd and args are nil then
+	denied  *wire.Error    // why the client may not run it
+	put     codec.Envelope // set by isSet
 }
 
 func newRESPConn(s *respServer, nc net.Conn) *respConn {
@@ -228,12 +230,12 @@ func runnable(calls []*respCall) int {
 		if access&respAlone != 0 {
 			return i
 		}
-		for key := range call.keys() {
+		for _, key := range call.keys() {
 			if wrote, seen := written[string(key)]; seen && (wrote || access == respWrite) {
 				return i
 			}
 		}
-		for key := range call.keys() {
+		for _, key := range call.keys() {
 			written[string(key)] = access == respWrite
 		}
 	}
@@ -303,15 +305,14 @@ func (c *respCall) isGet() bool {
 	return c.cmd != nil && c.denied == nil && c.cmd.name == "get" && c.cmd.takes(len(c.args))
 }
 
-// isSet reports whether the call is a well-formed SET without conditions, and this node need
-// not look first at what is there. When the value expires is noted in the call.
-func (c *respCall) isSet() bool {
-	if c.cmd == nil || c.denied != nil || c.cmd.name != "set" || !c.cmd.takes(len(c.args)) || c.kv().siblings(c.conn.bucket) {
+// isSet reports whether the call is a plain put, and this node need not look first at what is
+// there. The value is noted in the call.
+func (c *respCall) isSet() (ok bool) {
+	if c.cmd == nil || c.denied != nil || !c.cmd.data.Is(engine.Writes) || c.kv().siblings(c.conn.bucket) {
 		return false
 	}
-	a, problem := c.setArgs()
-	c.expires = a.expires
-	return problem == "" && a.cond == 0 && !a.get
+	c.put, ok = c.plainPut(c.args)
+	return ok
 }
 
 // getAll runs GETs in groups of at least one, limited by the server's free slots and the size of
@@ -336,8 +337,10 @@ func (c *respConn) getAll(calls []*respCall, direct bool) {
 			got += len(obj.Value)
 			c.tell(calls[i], direct, func(call *respCall) {
 				switch {
+				case obj.Fields != nil:
+					call.error(engine.WrongType)
 				case err == nil:
-					call.value(&obj)
+					call.bulk(obj.Value)
 				case noValue(keys[i], err):
 					call.null()
 				default:
@@ -369,7 +372,7 @@ func (c *respConn) setAll(calls []*respCall, direct bool) {
 		}
 		pairs := c.pairs[:0]
 		for _, call := range calls[:n] {
-			pairs = append(pairs, Pair{Key: call.args[1], Value: call.args[2], Expires: call.expires})
+			pairs = append(pairs, Pair{Key: call.args[1], Value: call.put.Value, Expires: codec.ExpiryTime(call.put.Expires)})
 		}
 		c.srv.kv.PutAll(c.srv.ctx, c.bucket, pairs, Options{}, func(i int, err error) {
 			c.tell(calls[i], direct, func(call *respCall) {

@@ -5,12 +5,12 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // respMaxAnswer bounds the bytes of an answer to KEYS and MGET.
@@ -25,60 +25,6 @@ func (c *respCall) checkPattern(pattern []byte) bool {
 		c.fail(wire.Errorf(wire.TooLarge, "the pattern has %d bytes, at most %d are allowed", len(pattern), respMaxPattern))
 	}
 	return len(pattern) <= respMaxPattern
-}
-
-func (c *respCall) del() {
-	seen := make(map[string]bool, len(c.args)-1)
-	var keys [][]byte
-	for _, key := range c.args[1:] {
-		if !seen[string(key)] {
-			seen[string(key)] = true
-			keys = append(keys, key)
-		}
-	}
-	c.count(keys, func(ctx context.Context, key []byte) (bool, error) {
-		_, err := c.kv().take(ctx, c.conn.bucket, key, codec.QueryStat, Options{})
-		if noValue(key, err) {
-			return false, nil
-		}
-		return true, err
-	})
-}
-
-func (c *respCall) exists() {
-	c.count(c.args[1:], func(ctx context.Context, key []byte) (bool, error) {
-		obj, err := c.fetch(ctx, key, true)
-		return obj != nil, err
-	})
-}
-
-// count replies with the number of keys for which is returns true.
-func (c *respCall) count(keys [][]byte, is func(context.Context, []byte) (bool, error)) {
-	var n atomic.Int64
-	err := c.each(len(keys), func(ctx context.Context, i int) error {
-		yes, err := is(ctx, keys[i])
-		if yes && err == nil {
-			n.Add(1)
-		}
-		return err
-	})
-	if err != nil {
-		c.fail(err)
-		return
-	}
-	c.int(n.Load())
-}
-
-// kind is TYPE: all values are strings.
-func (c *respCall) kind() {
-	switch obj, err := c.fetch(c.ctx, c.args[1], true); {
-	case err != nil:
-		c.fail(err)
-	case obj == nil:
-		c.text("none")
-	default:
-		c.text("string")
-	}
 }
 
 // walk lists all keys. What cannot be reached is an error: half an answer would be wrong.
@@ -132,17 +78,17 @@ func (c *respCall) keyList(keys [][]byte) {
 	}
 }
 
-// scan is SCAN cursor [MATCH pattern] [COUNT n] [TYPE string].
+// scan is SCAN cursor [MATCH pattern] [COUNT n] [TYPE string|hash].
 func (c *respCall) scan() {
 	cursor, err := strconv.ParseUint(string(c.args[1]), 10, 64)
 	if err != nil {
 		c.error("ERR invalid cursor")
 		return
 	}
-	pattern, count, strings := []byte("*"), 10, true
+	pattern, count, kind := []byte("*"), 10, ""
 	for i := 2; i < len(c.args); i += 2 {
 		if i+1 == len(c.args) {
-			c.error(respSyntax)
+			c.error(engine.Syntax)
 			return
 		}
 		switch arg := c.args[i+1]; c.option(i) {
@@ -150,17 +96,17 @@ func (c *respCall) scan() {
 			pattern = arg
 		case "count":
 			if count, err = strconv.Atoi(string(arg)); err != nil {
-				c.error(respNotInteger)
+				c.error(engine.NotInteger)
 				return
 			}
 			if count < 1 {
-				c.error(respSyntax)
+				c.error(engine.Syntax)
 				return
 			}
 		case "type":
-			strings = c.option(i+1) == "string"
+			kind = cmp.Or(c.option(i+1), "none")
 		default:
-			c.error(respSyntax)
+			c.error(engine.Syntax)
 			return
 		}
 	}
@@ -168,7 +114,10 @@ func (c *respCall) scan() {
 		return
 	}
 	keys, next, err := c.kv().Scan(c.ctx, c.conn.bucket, cursor, count, Options{})
-	keys = slices.DeleteFunc(keys, func(key []byte) bool { return !strings || c.ctx.Err() != nil || !globMatch(pattern, key) })
+	keys = slices.DeleteFunc(keys, func(key []byte) bool { return c.ctx.Err() != nil || !globMatch(pattern, key) })
+	if err == nil && kind != "" {
+		keys, err = c.ofType(keys, kind)
+	}
 	if err = cmp.Or(err, c.ctx.Err()); err != nil {
 		c.fail(err)
 		return
@@ -178,10 +127,22 @@ func (c *respCall) scan() {
 	c.keyList(keys)
 }
 
+// ofType returns the keys whose values are of the given type.
+func (c *respCall) ofType(keys [][]byte, kind string) ([][]byte, error) {
+	err := c.each(len(keys), func(ctx context.Context, i int) error {
+		r, err := c.kv().result(ctx, c.conn.bucket, keys[i], codec.QueryStat, &Options{})
+		if e, exists := r.Newest(); !exists || e.Type() != kind {
+			keys[i] = nil
+		}
+		return err
+	})
+	return slices.DeleteFunc(keys, func(key []byte) bool { return key == nil }), err
+}
+
 // flush is FLUSHDB or FLUSHALL [SYNC|ASYNC]; it always waits.
 func (c *respCall) flush() {
 	if opt := c.option(1); len(c.args) > 2 || len(c.args) == 2 && opt != "sync" && opt != "async" {
-		c.error(respSyntax)
+		c.error(engine.Syntax)
 		return
 	}
 	buckets := []string{c.conn.bucket}

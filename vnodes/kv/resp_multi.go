@@ -1,14 +1,17 @@
 package kv
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
-// respTx holds the commands queued since MULTI. EXEC runs them in order. That is not atomic, but
-// a reader that sees the effect of one also sees those of all before it.
+// respTx holds the commands queued since MULTI.
 type respTx struct {
 	calls   []*respCall
 	bytes   int    // of their arguments
@@ -29,8 +32,14 @@ func (c *respConn) queue(call *respCall) {
 	for _, a := range call.args {
 		c.tx.bytes += len(a)
 	}
-	c.tx.authorize(call)
+	call.authorize(c.tx.bucket) // and again at EXEC
+	c.tx.bucket = call.selects(c.tx.bucket)
 	problem := call.problem()
+	if problem == "" && call.cmd.data.Is(engine.Exact) {
+		if err := call.checkExact(c.tx.bucket); err != nil {
+			problem = call.failure(err)
+		}
+	}
 	if len(c.tx.calls) == respTxCalls || c.tx.bytes > respTxBytes {
 		problem = fmt.Sprintf("ERR too_large: a transaction may have %d commands and %d MiB: send several", respTxCalls, respTxBytes>>20)
 	}
@@ -47,8 +56,11 @@ func (c *respConn) queue(call *respCall) {
 	c.out, call.b = call.b, nil // EXEC builds a new reply
 }
 
-// endTx ends the transaction, if there is one. Its memory is released with that of the batch.
+// endTx ends the transaction, if there is one, and all watches. Their memory is
+// released with that of the batch.
 func (c *respConn) endTx() {
+	c.bytes += c.watched.charged
+	c.watched = respWatched{}
 	if c.tx != nil {
 		c.bytes += c.tx.charged
 		c.tx = nil
@@ -86,47 +98,64 @@ func (c *respCall) discard() {
 	c.ok()
 }
 
-func (c *respCall) exec() {
-	conn := c.conn
-	tx := conn.tx
-	conn.endTx()
-	switch {
-	case tx == nil:
-		c.error("ERR EXEC without MULTI")
-		return
-	case tx.aborted:
-		c.error("EXECABORT Transaction discarded because of previous errors.")
-		return
+// selects returns the bucket that is selected after the call, if it runs on bucket.
+func (c *respCall) selects(bucket string) string {
+	if c.cmd != nil && c.cmd.name == "select" && len(c.args) == 2 {
+		if n, ok := engine.Integer(c.args[1]); ok && n >= 0 && n < int64(len(respBuckets)) {
+			return respBuckets[n]
+		}
 	}
-	c.array(len(tx.calls))
-	conn.out = c.b
-	for rest := tx.calls; len(rest) > 0; {
-		n := inOrder(rest)
-		conn.run(rest[:n])
-		rest = rest[n:]
-		conn.flushIfLong()
-	}
-	c.b = conn.out
+	return bucket
 }
 
-// inOrder returns how many leading calls may run concurrently without visible reordering: those
-// of the EXPIRE family, of which Django sends one per key of a set_many.
-func inOrder(calls []*respCall) int {
-	n := 0
-	for n < min(len(calls), respBatch) && strings.Contains(calls[n].cmd.name, "expire") {
-		n++
-	}
-	return runnable(calls[:max(n, 1)])
+// respWatched holds the versions that the next EXEC depends on.
+type respWatched struct {
+	keys    []respWatch
+	charged int  // bytes of the connection's account that keys hold
+	failed  bool // a version is unknown, so EXEC must not run
 }
 
-// watch refuses WATCH. EXEC cannot guarantee that a key is unchanged, so clients that relied on
-// it would lose updates.
+type respWatch struct {
+	bucket string
+	codec.Watch
+}
+
 func (c *respCall) watch() {
-	if c.conn.tx != nil {
+	conn, w := c.conn, &c.conn.watched
+	if conn.tx != nil {
 		c.error("ERR WATCH inside MULTI is not allowed")
 		return
 	}
-	c.fail(wire.Errorf(wire.NotSupported, "EXEC cannot promise yet that nobody has written a key since WATCH, so WATCH is refused"))
+	if err := c.kv().checkPrograms(conn.bucket); err != nil {
+		c.fail(err)
+		return
+	}
+	versions, err := c.versions(slices.DeleteFunc(c.args[1:], func(key []byte) bool { return len(key) == 0 }))
+	if err != nil {
+		w.failed = true
+		c.fail(err)
+		return
+	}
+	w.keys = append(w.keys, versions...)
+	w.charged += c.size
+	conn.bytes -= c.size
+	c.ok()
 }
 
-func (c *respCall) unwatch() { c.ok() }
+// versions reads the current version of each key.
+func (c *respCall) versions(keys [][]byte) ([]respWatch, error) {
+	if w := &c.conn.watched; len(w.keys)+len(keys) > respTxCalls || w.charged+c.size > respTxBytes {
+		return nil, wire.Errorf(wire.TooLarge, "at most %d keys and %d MiB can be watched: send UNWATCH", respTxCalls, respTxBytes>>20)
+	}
+	versions := make([]respWatch, len(keys))
+	return versions, c.each(len(keys), func(ctx context.Context, i int) error {
+		r, err := c.kv().result(ctx, c.conn.bucket, keys[i], codec.QueryStat, &Options{})
+		versions[i] = respWatch{c.conn.bucket, codec.WatchOf(keys[i], &r)}
+		return err
+	})
+}
+
+func (c *respCall) unwatch() {
+	c.conn.endTx()
+	c.ok()
+}

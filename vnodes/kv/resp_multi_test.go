@@ -18,13 +18,13 @@ func TestRESPMulti(t *testing.T) {
 	for _, x := range []struct{ what, in, out string }{
 		{"one after another", "MULTI\r\nSET a 1\r\nGET a\r\nDEL a\r\nGET a\r\nEXEC\r\n", "+OK\r\n" + strings.Repeat("+QUEUED\r\n", 4) + "*4\r\n+OK\r\n$1\r\n1\r\n:1\r\n$-1\r\n"},
 		{"an error in its place", "MULTI\r\nSET a 1 NO\r\nSET a 2\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-ERR syntax error\r\n+OK\r\n"},
-		{"an unknown command", "MULTI\r\nSET a 3\r\nINCR a\r\nSET a 4\r\nEXEC\r\nGET a\r\n", "+OK\r\n+QUEUED\r\n-ERR unknown command 'INCR', with args beginning with: 'a' \r\n+QUEUED\r\n" +
+		{"an unknown command", "MULTI\r\nSET a 3\r\nLPOP a\r\nSET a 4\r\nEXEC\r\nGET a\r\n", "+OK\r\n+QUEUED\r\n-ERR unknown command 'LPOP', with args beginning with: 'a' \r\n+QUEUED\r\n" +
 			"-EXECABORT Transaction discarded because of previous errors.\r\n$1\r\n2\r\n"},
 		{"a missing argument", "MULTI\r\nSET a\r\nEXEC\r\nGET a\r\n", "+OK\r\n-ERR wrong number of arguments for 'set' command\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$1\r\n2\r\n"},
 		{"DISCARD", "MULTI\r\nSET a 5\r\nDISCARD\r\nGET a\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+OK\r\n$1\r\n2\r\n-ERR EXEC without MULTI\r\n"},
 		{"nothing", "MULTI\r\nEXEC\r\n", "+OK\r\n*0\r\n"},
 		{"another database", "MULTI\r\nSELECT 3\r\nSET a 6\r\nEXEC\r\nGET a\r\nSELECT 0\r\nGET a\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n+OK\r\n$1\r\n6\r\n+OK\r\n$1\r\n2\r\n"},
-		{"WATCH", "WATCH a\r\nUNWATCH\r\n", "-ERR not_supported: EXEC cannot promise yet that nobody has written a key since WATCH, so WATCH is refused\r\n+OK\r\n"},
+		{"WATCH", "WATCH a\r\nUNWATCH\r\n", "-ERR not_supported: this needs an exact bucket, and \"default\" is a quorum bucket: run ringcore bucket set default exact=true\r\n+OK\r\n"},
 	} {
 		t.Run(x.what, func(t *testing.T) {
 			send(t, c, x.in)
@@ -33,10 +33,9 @@ func TestRESPMulti(t *testing.T) {
 	}
 }
 
-// Who sees the effect of one command of a transaction sees those of all before it: each waits for
-// the one before, but for those that only say when values expire.
+// In a quorum bucket, each command of a transaction waits for the one before.
 func TestRESPMultiKeepsTheOrder(t *testing.T) {
-	f := newFake(1)
+	f := newFake(3)
 	r := redisClient(t, serveRESP(t, f), 3)
 	var under, most atomic.Int64
 	f.before = func(context.Context, *wire.Call) {

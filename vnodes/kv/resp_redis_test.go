@@ -87,7 +87,7 @@ func TestRESPAnswersAsRedis(t *testing.T) {
 		for seed := range uint64(3) {
 			t.Run(fmt.Sprintf("n=%d/seed=%d", n, seed), func(t *testing.T) {
 				f := newFake(n)
-				f.clock = time.Now()
+				f.clock, f.old = time.Now(), true
 				ours, r := rawRESP(t, serveRESP(t, f))
 				ask := func(args []string) (got, want string) {
 					var b strings.Builder

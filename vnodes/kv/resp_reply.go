@@ -5,10 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/tidwall/redcon"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // reply is an answer in the making, in the version of the protocol that the
@@ -53,22 +56,49 @@ func (r *reply) pairs(n int) {
 	r.b = append(strconv.AppendInt(append(r.b, '%'), int64(n), 10), '\r', '\n')
 }
 
-// value is what an object holds, null if there is none.
-func (r *reply) value(o *Object) {
-	if o == nil {
+// nullArray is the reply of a transaction that did not run.
+func (r *reply) nullArray() {
+	if r.proto >= 3 {
 		r.null()
 	} else {
-		r.bulk(o.Value)
+		r.array(-1)
+	}
+}
+
+// encode appends a reply of the engine.
+func (r *reply) encode(v codec.Reply) {
+	switch v.Kind {
+	case codec.ReplyNull:
+		r.null()
+	case codec.ReplyInt:
+		r.int(v.Int)
+	case codec.ReplyBulk:
+		r.bulk(v.Bytes)
+	case codec.ReplyStatus:
+		r.text(string(v.Bytes))
+	case codec.ReplyError:
+		r.error(string(v.Bytes))
+	case codec.ReplyArray:
+		r.array(len(v.Items))
+	case codec.ReplyMap:
+		r.pairs(len(v.Items) / 2)
+	}
+	for _, item := range v.Items {
+		r.encode(item)
 	}
 }
 
 // fail answers with err. The first word says what to do: some clients send a command again by
 // themselves after TRYAGAIN, so that stands only where this does no harm.
-func (c *respCall) fail(err error) {
+func (c *respCall) fail(err error) { c.error(c.failure(err)) }
+
+func (c *respCall) failure(err error) string {
 	code := respCode(err)
 	status := code.HTTPStatus()
 	word := "ERR "
 	switch {
+	case code == errCrossSlot.Code && strings.Contains(err.Error(), errCrossSlot.Message):
+		return "CROSSSLOT Keys in request don't hash to the same slot: give them the same {tag}"
 	case code == wire.Unauthenticated:
 		word = "NOAUTH "
 	case code == wire.Forbidden:
@@ -81,7 +111,7 @@ func (c *respCall) fail(err error) {
 	case !c.conn.othersWrite(c):
 		word = "TRYAGAIN "
 	}
-	c.error(word + err.Error())
+	return word + err.Error()
 }
 
 // respCode is the code of err. A caller who stopped waiting does not know what became of it.
@@ -100,17 +130,7 @@ func mayHaveRun(code wire.Code) bool {
 	return code == wire.Maybe || code == wire.Deadline || code == wire.QuorumNotMet
 }
 
-// several reports whether the call writes more than one key: one may fail when others are done.
+// several reports whether the call is a series of writes: one may fail when others are done.
 func (c *respCall) several() bool {
-	n := 0
-	for range c.keys() {
-		n++
-	}
-	return n != 1
+	return c.access()&respWhole != 0 || c.cmd.data.Is(engine.PerKey) && len(c.keys()) > 1
 }
-
-// Errors in Redis' words, which clients compare.
-const (
-	respSyntax     = "ERR syntax error"
-	respNotInteger = "ERR value is not an integer or out of range"
-)

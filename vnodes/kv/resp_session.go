@@ -9,24 +9,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // respRedisVersion is the Redis whose behaviour clients may expect of the
 // commands that are served; some choose what they send by it.
 const respRedisVersion = "7.0.0"
-
-func (c *respCall) ping() {
-	switch len(c.args) {
-	case 1:
-		c.text("PONG")
-	case 2:
-		c.bulk(c.args[1])
-	default:
-		c.wrongArgs()
-	}
-}
-
-func (c *respCall) echo() { c.bulk(c.args[1]) }
 
 func (c *respCall) bye() {
 	c.conn.quit = true
@@ -53,9 +41,9 @@ var respBuckets = func() (names [16]string) {
 }()
 
 func (c *respCall) selectDB() {
-	switch n, ok := respInteger(c.args[1]); {
+	switch n, ok := engine.Integer(c.args[1]); {
 	case !ok:
-		c.error(respNotInteger)
+		c.error(engine.NotInteger)
 	case n < 0 || n >= int64(len(respBuckets)):
 		c.error("ERR DB index is out of range")
 	default:
@@ -68,7 +56,7 @@ func (c *respCall) selectDB() {
 func (c *respCall) hello() {
 	proto, name := c.conn.proto, c.conn.name
 	if len(c.args) > 1 {
-		n, ok := respInteger(c.args[1])
+		n, ok := engine.Integer(c.args[1])
 		switch {
 		case !ok:
 			c.error("ERR Protocol version is not an integer or out of range")
@@ -89,7 +77,7 @@ func (c *respCall) hello() {
 			name = string(c.args[i+1])
 			i += 2
 		default:
-			c.error(fmt.Sprintf("ERR Syntax error in HELLO option '%s'", clip(c.args[i])))
+			c.error(fmt.Sprintf("ERR Syntax error in HELLO option '%s'", engine.Clip(c.args[i])))
 			return
 		}
 	}
@@ -133,7 +121,7 @@ func (c *respCall) client() {
 	conn := c.conn
 	sub, n := c.option(1), len(c.args)
 	if takes, known := map[string]int{"id": 2, "getname": 2, "info": 2, "setname": 3, "setinfo": 4}[sub]; known && n != takes {
-		c.error(wrongArgs("client|" + sub))
+		c.error(engine.WrongArgs("client|" + sub))
 		return
 	}
 	switch sub {
@@ -166,7 +154,7 @@ func (c *respCall) setInfo() {
 	value := string(c.args[3])
 	switch what := c.option(2); {
 	case what != "lib-name" && what != "lib-ver":
-		c.error(fmt.Sprintf("ERR Unrecognized option '%s'", clip(c.args[2])))
+		c.error(fmt.Sprintf("ERR Unrecognized option '%s'", engine.Clip(c.args[2])))
 	case !validClientName(value):
 		c.error("ERR lib-name and lib-ver cannot contain spaces, newlines or special characters.")
 	default:
@@ -184,7 +172,7 @@ func (c *respCall) config() {
 		return
 	}
 	if len(c.args) < 3 {
-		c.error(wrongArgs("config|get"))
+		c.error(engine.WrongArgs("config|get"))
 		return
 	}
 	var found [][2]string

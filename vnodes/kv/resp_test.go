@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // serveRESP starts a server over f and returns its address.
@@ -190,10 +191,10 @@ func redisSession(t *testing.T, r *redis.Client) {
 		{"FLY me", "ERR unknown command 'FLY', with args beginning with: 'me'"},
 		{"GET", "ERR wrong number of arguments for 'get' command"},
 		{"MSET a 1 b", "ERR wrong number of arguments for 'mset' command"},
-		{"SET a 1 NX XX", respSyntax},
-		{"SET a 1 EX", respSyntax},
-		{"SET a 1 EX 1 KEEPTTL", respSyntax},
-		{"SET a 1 EX x", respNotInteger},
+		{"SET a 1 NX XX", engine.Syntax},
+		{"SET a 1 EX", engine.Syntax},
+		{"SET a 1 EX 1 KEEPTTL", engine.Syntax},
+		{"SET a 1 EX x", engine.NotInteger},
 		{"SELECT 16", "ERR DB index is out of range"},
 		{"SCAN x", "ERR invalid cursor"},
 		{"CONFIG SET a b", "ERR unknown subcommand"},

@@ -27,14 +27,13 @@ func (v vnode) add(tx records, key []byte, c *codec.Command) error {
 	o.Forget(c.Context)
 	o.Put(codec.Sibling{
 		Dot: codec.Dot{Actor: tx.Actor(), Time: at.Time}, ID: at.ID,
-		Envelope: codec.Envelope{Expires: c.Expires, Value: c.Value},
+		Envelope: *c.Envelope(),
 	})
 	o.Settle(tx.Settled())
 	if err := o.CheckRoom(); err != nil {
 		return err
 	}
-	tx.Put(key, codec.AppendObject(nil, &o))
-	return nil
+	return v.write(tx, key, change{value: codec.AppendObject(nil, &o), event: "set"})
 }
 
 // forget removes the values that seen covers, and keeps seen as the record of their deletion.
@@ -47,12 +46,8 @@ func (v vnode) forget(tx records, key []byte, seen codec.Context) error {
 		return err
 	}
 	o.Forget(seen)
-	if o.Settle(tx.Settled()); o.Empty() {
-		tx.Bury(key, codec.AppendObject(nil, &o))
-	} else {
-		tx.Put(key, codec.AppendObject(nil, &o))
-	}
-	return nil
+	o.Settle(tx.Settled())
+	return v.write(tx, key, change{value: codec.AppendObject(nil, &o), deleted: o.Empty(), event: "del"})
 }
 
 // held is what this copy holds under key, without what has expired, and its stamp.
@@ -63,7 +58,7 @@ func (v vnode) held(tx records, key []byte) (codec.Object, vnodes.Stamp, error) 
 	}
 	s := stored(&r)
 	o, err := s.Object()
-	o.Expire(unixMS(v.now()))
+	o.Expire(unixMS(tx.Now()))
 	return o, r.Stamp, err
 }
 

@@ -92,7 +92,7 @@ func (v vnode) coverUsage(tx reader, emit func(vnodes.Item) error) error {
 
 // measureBucket measures the first bucket at or after from. prefix begins its record keys; nil if there is none.
 func (v vnode) measureBucket(tx reader, from []byte) (prefix []byte, u codec.Usage, err error) {
-	now := unixMS(v.now())
+	now := unixMS(tx.Now())
 	tx.Ascend(from, func(record []byte, r vnodes.Record) bool {
 		var key []byte
 		if _, key, err = codec.SplitRecordKey(record); err != nil || !bytes.HasPrefix(record, prefix) {

@@ -20,9 +20,21 @@ func Service(n int, self ring.NodeID, siblings func(bucket string) bool) vnodes.
 		Name: codec.Service,
 		N:    n,
 		New: func(p ring.Partition) vnodes.Vnode {
-			return vnode{partition: p, node: self, siblings: siblings, now: time.Now}
+			return vnode{partition: p, node: self, siblings: siblings}
 		},
 	}
+}
+
+// WithRing returns s, a result of [Service], with access to the current ring. Without it a vnode cannot
+// tell which keys are its own, and refuses commands on several keys.
+func WithRing(s vnodes.Service, current func() *ring.Ring) vnodes.Service {
+	plain := s.New
+	s.New = func(p ring.Partition) vnodes.Vnode {
+		v := plain(p).(vnode)
+		v.ring = current
+		return v
+	}
+	return s
 }
 
 // vnode serves one partition. It has no state of its own beside its records.
@@ -30,7 +42,7 @@ type vnode struct {
 	partition ring.Partition
 	node      ring.NodeID
 	siblings  func(bucket string) bool
-	now       func() time.Time // for expiry only; stamps are the toolkit's
+	ring      func() *ring.Ring // nil without WithRing
 }
 
 var (
@@ -65,6 +77,10 @@ type reader interface {
 	Record(key []byte) (vnodes.Record, bool)
 	Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool)
 	Err() error
+	Exact() bool
+	Now() time.Time
+	Passed(at time.Time) bool
+	Capability(name string) int
 }
 
 // Command implements vnodes.Vnode.
@@ -81,8 +97,8 @@ func (v vnode) Cover(tx *vnodes.Tx, req []byte, emit func(vnodes.Item) error) er
 // Blind implements vnodes.BlindCommander.
 func (v vnode) Blind(cmd []byte) bool { return codec.Blind(cmd) }
 
-// Prompt implements vnodes.PromptCommander: none of the commands waits for anything.
-func (v vnode) Prompt([]byte) bool { return true }
+// Prompt implements vnodes.PromptCommander.
+func (v vnode) Prompt(cmd []byte) bool { return !codec.OpRun.Is(cmd) || promptProgram(cmd[1:]) }
 
 // Merge implements vnodes.Merger.
 func (v vnode) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
@@ -128,6 +144,9 @@ func (v vnode) MergeItems(req []byte, a, b vnodes.Item) (vnodes.Item, error) {
 // Resolve implements vnodes.Resolver: the newest result wins, versions are merged;
 // any pong will do.
 func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
+	if codec.QueryRun.Is(q) && len(replies) > 0 {
+		return replies[0], nil // only an exact vnode answers it
+	}
 	op, err := codec.ParseQuery(q)
 	if err != nil {
 		return nil, err
@@ -139,7 +158,13 @@ func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
 }
 
 func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
+	if codec.OpRun.Is(cmd) {
+		return v.runProgram(tx, cmd[1:])
+	}
 	c, err := codec.ParseCommand(cmd)
+	if err == nil && c.Hash {
+		err = checkHashFormat(tx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -150,13 +175,11 @@ func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
 	keeps := v.siblings(tx.Bucket())
 	switch {
 	case c.Op == codec.OpPut && !keeps:
-		tx.Put(key, codec.PlainValue(cmd))
-		return nil, nil
+		return nil, v.write(tx, key, change{value: codec.PlainValue(cmd), event: "set"})
 	case c.Op == codec.OpPut:
 		return nil, v.add(tx, key, &c)
 	case c.Op == codec.OpDelete && (!keeps || c.Context.IsZero()):
-		tx.Delete(key)
-		return nil, nil
+		return nil, v.write(tx, key, deletion)
 	case c.Op == codec.OpDelete:
 		return nil, v.forget(tx, key, c.Context)
 	}
@@ -164,35 +187,22 @@ func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch c.Op {
-	case codec.OpTake:
+	if c.Op == codec.OpTake {
 		if old.Exists() {
-			tx.Delete(key)
+			err = v.write(tx, key, deletion)
 		}
-		return codec.AppendResult(nil, &old), nil
-	case codec.OpPutIf:
-		return v.putIf(tx, key, &c, &old)
-	default: // OpExpire: ParseCommand knows no other
-		return v.expire(tx, key, &c, &old)
+		return codec.AppendResult(nil, &old), err
 	}
+	if c.Op == codec.OpExpire {
+		c.Cond = codec.KeepValue
+	}
+	return v.putIf(tx, key, &c, &old)
 }
 
 func (v vnode) putIf(tx records, key []byte, c *codec.Command, old *codec.Result) ([]byte, error) {
 	out := codec.Outcome{Old: *old}
 	if c.Meets(old) {
 		out.Applied = true
-		if err := v.replace(tx, key, c, old); err != nil {
-			return nil, err
-		}
-	}
-	return codec.AppendOutcome(nil, &out), nil
-}
-
-func (v vnode) expire(tx records, key []byte, c *codec.Command, old *codec.Result) ([]byte, error) {
-	out := codec.Outcome{Old: *old}
-	if values := old.Values(); len(values) > 0 && (c.Expires != 0 || values[0].Expires != 0) {
-		out.Applied = true
-		c.Value = values[0].Value
 		if err := v.replace(tx, key, c, old); err != nil {
 			return nil, err
 		}
@@ -212,11 +222,22 @@ func (v vnode) replace(tx records, key []byte, c *codec.Command, old *codec.Resu
 	if _, err := v.after(tx, old.Stamp, c.Context); err != nil {
 		return err
 	}
-	tx.Put(key, codec.AppendEnvelope(nil, &codec.Envelope{Expires: c.Expires, Value: c.Value}))
-	return nil
+	next := change{value: codec.AppendEnvelope(nil, c.Envelope()), event: "set"}
+	switch {
+	case c.Expires != 0 && c.Expires <= unixMS(tx.Now()): // a conditional delete
+		next = deletion
+	case c.Op == codec.OpExpire && c.Expires == 0:
+		next.event = "persist"
+	case c.Op == codec.OpExpire:
+		next.event = "expire"
+	}
+	return v.write(tx, key, next)
 }
 
 func (v vnode) query(tx reader, q []byte) ([]byte, error) {
+	if codec.QueryRun.Is(q) {
+		return v.queryProgram(tx, q[1:])
+	}
 	op, err := codec.ParseQuery(q)
 	if err != nil {
 		return nil, err
@@ -260,7 +281,7 @@ func (v vnode) result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error
 		return codec.Result{}, nil
 	case s.IsObject():
 		o, err := s.Object()
-		o.Expire(unixMS(v.now()))
+		o.Expire(unixMS(tx.Now()))
 		return codec.Result{State: codec.Versions, Stamp: r.Stamp, Object: o}, err
 	case s.Deleted:
 		return codec.Result{State: codec.Deleted, Stamp: r.Stamp}, nil
@@ -269,10 +290,10 @@ func (v vnode) result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error
 	switch {
 	case err != nil:
 		return codec.Result{}, err
-	case e.Expires != 0 && e.Expired(unixMS(v.now())): // most values never expire: avoid reading the clock
+	case e.Expires != 0 && tx.Passed(codec.ExpiryTime(e.Expires)): // most values never expire: avoid reading the clock
 		return codec.Result{State: codec.Deleted, Stamp: r.Stamp}, nil
 	}
-	return codec.Result{State: codec.Live, Stamp: r.Stamp, Expires: e.Expires, Value: e.Value}, nil
+	return codec.Result{State: codec.Live, Stamp: r.Stamp, Expires: e.Expires, Value: e.Value, Hash: e.Hash}, nil
 }
 
 func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error {
@@ -289,7 +310,7 @@ func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error 
 	if !c.Touches(uint16(v.partition)) {
 		return nil
 	}
-	prefix, now := codec.RecordKey(c.Bucket, nil), unixMS(v.now())
+	prefix, now := codec.RecordKey(c.Bucket, nil), unixMS(tx.Now())
 	var failed error
 	tx.Ascend(prefix, func(key []byte, r vnodes.Record) bool {
 		if !bytes.HasPrefix(key, prefix) {

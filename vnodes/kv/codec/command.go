@@ -62,6 +62,9 @@ type Command struct {
 	Value   []byte  // OpPut, OpPutIf
 }
 
+// Envelope is the value that c stores.
+func (c *Command) Envelope() *Envelope { return &Envelope{c.Expires, c.Value, c.Hash} }
+
 // Size is about the length of c's encoding, and not less.
 func (c *Command) Size() int { return 13 + c.Context.size() + len(c.Value) }
 
@@ -74,7 +77,7 @@ func AppendCommand(dst []byte, c *Command) []byte {
 		fallthrough
 	case OpPut:
 		dst = c.Context.Append(binary.BigEndian.AppendUint16(dst, uint16(c.Context.size())))
-		dst = AppendEnvelope(dst, &Envelope{Expires: c.Expires, Value: c.Value, Hash: c.Hash})
+		dst = AppendEnvelope(dst, c.Envelope())
 	case OpDelete:
 		dst = c.Context.Append(dst)
 	case OpExpire:

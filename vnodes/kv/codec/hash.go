@@ -20,6 +20,16 @@ type Hash []Field
 // Field is a member of a Hash.
 type Field struct{ Name, Value []byte }
 
+// MaxHash bounds the Sizes of a hash's fields together. It leaves room for the hash as JSON, which
+// must fit a PUT.
+const MaxHash = MaxValue / 2
+
+// Size is the length of f, with an allowance for its framing.
+func (f Field) Size() int { return 16 + len(f.Name) + len(f.Value) }
+
+// ErrLargeHash refuses a hash beyond MaxHash.
+var ErrLargeHash error = wire.Errorf(wire.TooLarge, "the hash would have more than %d MiB: spread it over several keys", MaxHash>>20)
+
 // AppendHash appends the encoding of h to dst.
 func AppendHash(dst []byte, h Hash) []byte {
 	for _, f := range h {
@@ -46,14 +56,31 @@ func (h Hash) Check() error {
 	if len(h) == 0 {
 		return errors.New("a hash needs at least one field")
 	}
-	seen := make(map[string]bool, len(h))
+	seen, size := map[string]bool{}, 0
 	for _, f := range h {
+		if size += f.Size(); size > MaxHash {
+			return ErrLargeHash
+		}
 		if seen[string(f.Name)] {
 			return fmt.Errorf("the hash has the field %q twice", shorten(f.Name))
 		}
 		seen[string(f.Name)] = true
 	}
 	return nil
+}
+
+// The types of values.
+const (
+	TypeString = "string"
+	TypeHash   = "hash"
+)
+
+// Type returns the type of the value.
+func (e *Envelope) Type() string {
+	if e.Hash {
+		return TypeHash
+	}
+	return TypeString
 }
 
 // Fields returns the fields of a hash by name, and nil for any other value.
@@ -107,6 +134,8 @@ var errHashJSON = errors.New(`a hash is written as {"field":"value"}, or as [["f
 func (h *Hash) UnmarshalJSON(b []byte) error {
 	d, next := json.NewDecoder(bytes.NewReader(b)), jsonMember
 	switch open, _ := d.Token(); open {
+	case nil:
+		return nil
 	case json.Delim('{'):
 	case json.Delim('['):
 		next = jsonPair

@@ -18,6 +18,7 @@ type Line struct {
 	Bucket   Text        `json:"bucket"`
 	Key      Text        `json:"key"`
 	Value    *Text       `json:"value,omitempty"`
+	Hash     Hash        `json:"hash,omitempty"` // in the place of a value
 	Expires  LineTime    `json:"expires,omitzero"`
 	Siblings []LineValue `json:"siblings,omitempty"` // in the place of a value: all of them, the newest first
 }
@@ -31,10 +32,14 @@ type LineValue struct {
 // MaxLine bounds a Line: the longest record, with every byte escaped as six.
 const MaxLine = 64 << 20
 
-// Values are all that the key holds, the newest first.
+// Values are all that the key holds, the newest first. A hash is one value, as JSON.
 func (l *Line) Values() []LineValue {
 	if l.Value != nil {
 		return []LineValue{{*l.Value, l.Expires}}
+	}
+	if l.Hash != nil {
+		b, _ := l.Hash.MarshalJSON()
+		return []LineValue{{b, l.Expires}}
 	}
 	return l.Siblings
 }
@@ -66,11 +71,15 @@ func LineOf(it *wire.Item, now time.Time) (Line, bool, error) {
 	case 0:
 		return line, false, nil
 	case 1:
-		line.Value, line.Expires = (*Text)(&values[0].Value), lineTime(values[0].Expires)
-		return line, true, nil
+		if line.Expires = lineTime(values[0].Expires); values[0].Hash {
+			line.Hash, err = ParseHash(values[0].Value)
+		} else {
+			line.Value = (*Text)(&values[0].Value)
+		}
+		return line, err == nil, err
 	}
 	for _, v := range values {
-		line.Siblings = append(line.Siblings, LineValue{v.Value, lineTime(v.Expires)})
+		line.Siblings = append(line.Siblings, LineValue{v.Display(), lineTime(v.Expires)})
 	}
 	return line, true, nil
 }

@@ -1,0 +1,229 @@
+package engine
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+// Flags describe a command.
+type Flags uint8
+
+// The flags.
+const (
+	Writes   Flags = 1 << iota
+	Exact          // it needs an exact bucket, because a best effort would lose updates
+	NoValue        // it needs only the type and expiry of a key
+	PerKey         // it treats each of its keys separately: see Split
+	Script         // it is EVAL
+	creates        // it may create its keys
+	strType        // its key must not hold a hash
+	hashType       // its key must not hold a string
+)
+
+// Command describes a command, in the terms of Redis' COMMAND.
+type Command struct {
+	Name  string
+	Arity int // number of arguments with the name; -n for at least n
+	Flags Flags
+	Every int // 0 if the first argument is the only key; n if every nth is one; noKeys
+	run   func(call) codec.Reply
+}
+
+const noKeys = -1
+
+var commands = map[string]*Command{}
+
+func init() { // not an initializer, because EVAL refers to the table
+	const stores, counts, edits = Writes | creates, Writes | creates | Exact | strType, Writes | creates | Exact | hashType
+	for _, c := range []*Command{
+		{"get", 2, strType, 0, call.getString},
+		{"set", -3, stores, 0, call.set},
+		{"setnx", 3, stores, 0, call.setnx},
+		{"setex", 4, stores, 0, call.set},
+		{"psetex", 4, stores, 0, call.set},
+		{"getset", 3, stores | strType, 0, call.getset},
+		{"getdel", 2, Writes | strType, 0, call.getdel},
+		{"getex", -2, Writes, 0, call.getex},
+		{"mget", -2, PerKey, 1, call.mget},
+		{"mset", -3, stores | PerKey, 2, call.mset},
+		{"msetnx", -3, stores | Exact, 2, call.setnx},
+		{"strlen", 2, strType, 0, call.strlen},
+		{"getrange", 4, 0, 0, call.getrange},
+		{"append", 3, counts, 0, call.append},
+		{"incr", 2, stores | Exact, 0, call.incr},
+		{"decr", 2, stores | Exact, 0, call.incr},
+		{"incrby", 3, stores | Exact, 0, call.incr},
+		{"decrby", 3, stores | Exact, 0, call.incr},
+		{"incrbyfloat", 3, counts, 0, call.incrbyfloat},
+
+		{"del", -2, Writes | NoValue | PerKey, 1, call.del},
+		{"unlink", -2, Writes | NoValue | PerKey, 1, call.del},
+		{"exists", -2, NoValue | PerKey, 1, call.exists},
+		{"touch", -2, NoValue | PerKey, 1, call.exists},
+		{"type", 2, NoValue, 0, call.typeOf},
+		{"ttl", 2, NoValue, 0, call.ttl},
+		{"pttl", 2, NoValue, 0, call.ttl},
+		{"expiretime", 2, NoValue, 0, call.ttl},
+		{"pexpiretime", 2, NoValue, 0, call.ttl},
+		{"expire", -3, Writes, 0, call.expire},
+		{"pexpire", -3, Writes, 0, call.expire},
+		{"expireat", -3, Writes, 0, call.expire},
+		{"pexpireat", -3, Writes, 0, call.expire},
+		{"persist", 2, Writes, 0, call.persist},
+
+		{"hset", -4, stores | Exact, 0, call.hset},
+		{"hmset", -4, stores | Exact, 0, call.hset},
+		{"hsetnx", 4, edits, 0, call.hsetnx},
+		{"hdel", -3, Writes | Exact | hashType, 0, call.hdel},
+		{"hincrby", 4, stores | Exact, 0, call.hincrby},
+		{"hincrbyfloat", 4, stores | Exact, 0, call.hincrbyfloat},
+		{"hget", 3, hashType, 0, call.hget},
+		{"hmget", -3, hashType, 0, call.hmget},
+		{"hexists", 3, hashType, 0, call.hexists},
+		{"hstrlen", 3, hashType, 0, call.hstrlen},
+		{"hlen", 2, hashType, 0, call.hlen},
+		{"hgetall", 2, hashType, 0, call.hgetall},
+		{"hkeys", 2, hashType, 0, call.hgetall},
+		{"hvals", 2, hashType, 0, call.hgetall},
+
+		{"eval", -3, Writes | Exact | Script, noKeys, call.eval},
+		{"time", 1, 0, noKeys, call.time},
+		{"ping", -1, 0, noKeys, call.ping},
+		{"echo", 2, 0, noKeys, call.ping},
+	} {
+		commands[c.Name] = c
+	}
+}
+
+// Commands returns all commands.
+func Commands() iter.Seq[*Command] { return maps.Values(commands) }
+
+// Lookup finds a command by its name in any case; nil if there is none.
+func Lookup(name []byte) *Command {
+	if c := commands[string(name)]; c != nil {
+		return c
+	}
+	return commands[lower(name)]
+}
+
+// Is reports whether c has any of the flags. A nil Command has none.
+func (c *Command) Is(f Flags) bool { return c != nil && c.Flags&f != 0 }
+
+func (c *Command) takes(args int) bool { return args == c.Arity || c.Arity < 0 && args >= -c.Arity }
+
+// Keys returns the keys that step names; none if its arguments are malformed.
+func (c *Command) Keys(step codec.Step) (keys [][]byte) {
+	switch {
+	case !c.takes(len(step)):
+	case c.Is(Script):
+		keys, _ = scriptKeys(step)
+	case c.Every == 0:
+		keys = step[1:2]
+	case c.Every > 0 && (len(step)-1)%c.Every == 0:
+		for i := 1; i < len(step); i += c.Every {
+			keys = append(keys, step[i])
+		}
+	}
+	return keys
+}
+
+// Split returns one step for each key of a PerKey command, and any other step as it is. The steps
+// may run in any order: a key that is written twice appears only once.
+func (c *Command) Split(step codec.Step) (steps []codec.Step) {
+	if !c.Is(PerKey) || len(c.Keys(step)) < 2 {
+		return []codec.Step{step}
+	}
+	written := map[string]int{}
+	for args := range slices.Chunk(step[1:], c.Every) {
+		one := append(step[:1:1], args...)
+		if i, again := written[string(args[0])]; again {
+			steps[i] = one
+			continue
+		}
+		if c.Is(Writes) {
+			written[string(args[0])] = len(steps)
+		}
+		steps = append(steps, one)
+	}
+	return steps
+}
+
+// Join combines the replies to the steps of a Split.
+func Join(replies []codec.Reply) (all codec.Reply) {
+	for _, r := range replies {
+		if r.Kind == codec.ReplyError || len(replies) == 1 {
+			return r
+		}
+		all = codec.Reply{Kind: r.Kind, Bytes: r.Bytes, Int: all.Int + r.Int, Items: append(all.Items, r.Items...)}
+	}
+	return all
+}
+
+// call is a running command.
+type call struct {
+	*state
+	name string // in lower case
+	args codec.Step
+}
+
+// run checks what the command's flags ask for, then runs it. Commands that parse their arguments
+// before they look at the key, as Redis does, check its type themselves.
+func (s *state) run(step codec.Step) codec.Reply {
+	cmd := Lookup(step[0])
+	if cmd == nil {
+		return failure("ERR unknown command '" + lower(step[0]) + "'")
+	}
+	c := call{s, cmd.Name, step}
+	if !cmd.takes(len(step)) || cmd.Every > 1 && (len(step)-1)%cmd.Every != 0 {
+		return c.wrongArgs()
+	}
+	for _, key := range cmd.Keys(step) {
+		if err := codec.CheckKey(codec.DefaultBucket, key); err != nil && (len(key) > 0 || cmd.Is(creates)) {
+			return refusal(err)
+		}
+	}
+	for i := 2; i < len(step) && cmd.Is(creates); i++ {
+		if err := codec.CheckValue(step[i]); err != nil {
+			return refusal(err)
+		}
+	}
+	if cmd.Is(strType) && c.key().hash != nil || cmd.Is(hashType) && c.key().isString() {
+		return failure(WrongType)
+	}
+	return cmd.run(c)
+}
+
+// key returns the entry of the first argument.
+func (c call) key() *entry { return c.get(c.args[1]) }
+
+func (e *entry) isString() bool { return e.exists && e.hash == nil }
+
+func (c call) wrongArgs() codec.Reply { return failure(WrongArgs(c.name)) }
+
+// Shown is how many bytes of an argument an error repeats.
+const Shown = 128
+
+// Clip shortens an argument for an error.
+func Clip(b []byte) []byte { return b[:min(len(b), Shown)] }
+
+func lower(b []byte) string { return strings.ToLower(string(Clip(b))) }
+
+func (c call) ping() codec.Reply {
+	switch len(c.args) {
+	case 1:
+		return status("PONG")
+	case 2:
+		return bulk(c.args[1])
+	}
+	return c.wrongArgs()
+}
+
+func (c call) time() codec.Reply {
+	micros := c.src.Now().UnixMicro()
+	return array([]codec.Reply{bulk(strconv.AppendInt(nil, micros/1e6, 10)), bulk(strconv.AppendInt(nil, micros%1e6, 10))})
+}

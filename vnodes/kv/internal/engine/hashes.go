@@ -1,0 +1,182 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+// hash is a decoded hash. A nil *hash reads as an empty one.
+type hash struct {
+	fields   codec.Hash // a deleted field has a nil Value
+	count    int        // of the others
+	size     int        // of the others
+	searches int
+	index    map[string]int // into fields; nil at first
+}
+
+// linearSearches cost about as much as building an index.
+const linearSearches = 8
+
+func parseHash(b []byte) (*hash, error) {
+	fields, err := codec.ParseHash(b)
+	h := &hash{fields: fields}
+	for _, f := range fields {
+		h.account(f, +1)
+	}
+	return h, err
+}
+
+func (h *hash) account(f codec.Field, sign int) {
+	if f.Value != nil {
+		h.count += sign
+		h.size += sign * f.Size()
+	}
+}
+
+// find returns the position of a field, or -1.
+func (h *hash) find(name []byte) int {
+	if h == nil {
+		return -1
+	}
+	if h.searches++; h.searches <= linearSearches {
+		return slices.IndexFunc(h.fields, func(f codec.Field) bool { return f.Value != nil && bytes.Equal(f.Name, name) })
+	}
+	if h.index == nil {
+		h.index = make(map[string]int, len(h.fields))
+		for i, f := range h.fields {
+			h.index[string(f.Name)] = i
+		}
+	}
+	if i, ok := h.index[string(name)]; ok && h.fields[i].Value != nil {
+		return i
+	}
+	return -1
+}
+
+func (h *hash) get(name []byte) ([]byte, bool) {
+	if i := h.find(name); i >= 0 {
+		return h.fields[i].Value, true
+	}
+	return nil, false
+}
+
+// set replaces or adds a field. A nil value deletes it.
+func (h *hash) set(name, value []byte) {
+	i := h.find(name)
+	if i < 0 {
+		i, h.fields = len(h.fields), append(h.fields, codec.Field{Name: name})
+		if h.index != nil {
+			h.index[string(name)] = i
+		}
+	}
+	h.account(h.fields[i], -1)
+	h.fields[i].Value = value
+	h.account(h.fields[i], +1)
+}
+
+func (h *hash) len() int {
+	if h == nil {
+		return 0
+	}
+	return h.count
+}
+
+func (h *hash) all() codec.Hash {
+	if h == nil {
+		return nil
+	}
+	if h.count < len(h.fields) {
+		h.fields, h.index = slices.DeleteFunc(h.fields, func(f codec.Field) bool { return f.Value == nil }), nil
+	}
+	return h.fields
+}
+
+// setField writes a field of e, which is not a string. A hash that grows too large ends the program.
+func (s *state) setField(e *entry, name, value []byte, event string) {
+	if e.hash == nil {
+		e.hash = &hash{}
+	}
+	if value == nil {
+		value = []byte{}
+	}
+	e.hash.set(name, value)
+	if e.exists, e.event = true, event; e.hash.size > codec.MaxHash {
+		s.abort(codec.ErrLargeHash)
+	}
+}
+
+// hset is HSET and HMSET.
+func (c call) hset() codec.Reply {
+	if len(c.args)%2 != 0 {
+		return c.wrongArgs()
+	}
+	e := c.key()
+	if e.isString() {
+		return failure(WrongType)
+	}
+	before := e.hash.len()
+	for pair := range slices.Chunk(c.args[2:], 2) {
+		c.setField(e, pair[0], pair[1], "hset")
+	}
+	if c.name == "hmset" {
+		return OK
+	}
+	return integer(e.hash.len() - before)
+}
+
+func (c call) hsetnx() codec.Reply {
+	if c.key().hash.find(c.args[2]) >= 0 {
+		return integer(0)
+	}
+	return c.hset()
+}
+
+func (c call) hdel() codec.Reply {
+	e, deleted := c.key(), 0
+	for _, name := range c.args[2:] {
+		if e.hash.find(name) >= 0 {
+			e.hash.set(name, nil)
+			e.event = c.name
+			deleted++
+		}
+	}
+	if deleted > 0 && e.hash.len() == 0 {
+		e.delete()
+	}
+	return integer(deleted)
+}
+
+func (c call) hget() codec.Reply { return optional(c.key().hash.get(c.args[2])) }
+
+func (c call) hexists() codec.Reply { return flag(c.key().hash.find(c.args[2]) >= 0) }
+
+func (c call) hstrlen() codec.Reply { return integer(len(c.hget().Bytes)) }
+
+func (c call) hlen() codec.Reply { return integer(c.key().hash.len()) }
+
+func (c call) hmget() codec.Reply {
+	h, values := c.key().hash, make([]codec.Reply, len(c.args)-2)
+	for i, name := range c.args[2:] {
+		values[i] = optional(h.get(name))
+	}
+	return array(values)
+}
+
+// hgetall is HGETALL, HKEYS and HVALS.
+func (c call) hgetall() codec.Reply {
+	reply := array(nil)
+	if c.name == "hgetall" {
+		reply.Kind = codec.ReplyMap
+	}
+	for _, f := range c.key().hash.all() {
+		if c.name != "hvals" {
+			reply.Items = append(reply.Items, bulk(f.Name))
+		}
+		if c.name != "hkeys" {
+			reply.Items = append(reply.Items, bulk(f.Value))
+		}
+	}
+	return reply
+}

@@ -1,0 +1,185 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+var errTooLong = wire.Errorf(wire.TooLarge, "the value would have more than %d bytes: spread it over several keys", codec.MaxValue)
+
+func (e *entry) reply() codec.Reply { return optional(e.value, e.isString()) }
+
+// replace stores a string under key, without reading what is there.
+func (s *state) replace(key, value []byte, expires uint64) {
+	e := s.entry(key)
+	e.put(slices.Clip(value), "set")
+	if e.expires = expires; expires != 0 && expires <= uint64(s.now()) {
+		e.delete()
+	}
+}
+
+func (c call) getString() codec.Reply { return c.key().reply() }
+
+func (c call) strlen() codec.Reply { return integer(len(c.key().value)) }
+
+// setArgs are the arguments of SET, SETEX and PSETEX.
+type setArgs struct {
+	codec.Envelope
+	cond codec.Cond
+	get  bool
+}
+
+func (a *setArgs) blind() bool { return a.cond == 0 && !a.get }
+
+// parseSet reads SET key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL], or SETEX or PSETEX.
+func parseSet(name string, args codec.Step, now func() int64) (a setArgs, problem string) {
+	if name != "set" {
+		a.Value = args[3]
+		a.Expires, problem = parseExpiry(name, expiryUnit(name), args[2], now())
+		return a, problem
+	}
+	a.Value = args[2]
+	var unit string
+	var ttl []byte
+	for i := 3; i < len(args); i++ {
+		switch opt := lower(args[i]); opt {
+		case "nx":
+			a.cond |= codec.IfAbsent
+		case "xx":
+			a.cond |= codec.IfExists
+		case "get":
+			a.get = true
+		case "keepttl":
+			a.cond |= codec.KeepTTL
+		case "ex", "px", "exat", "pxat":
+			if i++; i == len(args) || unit != "" && unit != opt {
+				return a, Syntax
+			}
+			unit, ttl = opt, args[i]
+		default:
+			return a, Syntax
+		}
+	}
+	both := codec.IfAbsent | codec.IfExists
+	if a.cond&both == both || a.cond&codec.KeepTTL != 0 && unit != "" {
+		return a, Syntax
+	}
+	if unit != "" {
+		a.Expires, problem = parseExpiry(name, unit, ttl, now())
+	}
+	return a, problem
+}
+
+// Put reports whether step only stores a value under its one key and replies OK, so that a plain
+// put can take its place. It returns that value.
+func (c *Command) Put(step codec.Step, now func() time.Time) (codec.Envelope, bool) {
+	switch {
+	case len(step) == 3 && (c.Name == "set" || c.Name == "mset"):
+		return codec.Envelope{Value: step[2]}, true
+	case c.takes(len(step)) && (c.Name == "set" || c.Name == "setex" || c.Name == "psetex"):
+		a, problem := parseSet(c.Name, step, func() int64 { return now().UnixMilli() })
+		return a.Envelope, problem == "" && a.blind()
+	}
+	return codec.Envelope{}, false
+}
+
+func (c call) set() codec.Reply {
+	a, problem := parseSet(c.name, c.args, c.now)
+	if problem != "" {
+		return failure(problem)
+	}
+	var old entry
+	if !a.blind() {
+		old = *c.key()
+	}
+	if a.get && old.hash != nil {
+		return failure(WrongType)
+	}
+	if a.cond&codec.KeepTTL != 0 {
+		a.Expires = old.expires
+	}
+	reply := null
+	if a.cond.Holds(old.exists, true) {
+		c.replace(c.args[1], a.Value, a.Expires)
+		reply = OK
+	}
+	if a.get {
+		return old.reply()
+	}
+	return reply
+}
+
+func (c call) getset() codec.Reply {
+	old := c.getString()
+	c.replace(c.args[1], c.args[2], 0)
+	return old
+}
+
+func (c call) getdel() codec.Reply {
+	old := c.getString()
+	c.del()
+	return old
+}
+
+func (c call) mget() codec.Reply {
+	values := make([]codec.Reply, len(c.args)-1)
+	for i, key := range c.args[1:] {
+		values[i] = c.get(key).reply()
+	}
+	return array(values)
+}
+
+func (c call) mset() codec.Reply {
+	for pair := range slices.Chunk(c.args[1:], 2) {
+		c.replace(pair[0], pair[1], 0)
+	}
+	return OK
+}
+
+// setnx is SETNX and MSETNX.
+func (c call) setnx() codec.Reply {
+	for pair := range slices.Chunk(c.args[1:], 2) {
+		if c.get(pair[0]).exists {
+			return integer(0)
+		}
+	}
+	c.mset()
+	return integer(1)
+}
+
+func (c call) append() codec.Reply {
+	e := c.key()
+	if len(e.value)+len(c.args[2]) > codec.MaxValue {
+		return refusal(errTooLong)
+	}
+	e.put(append(e.value, c.args[2]...), "append")
+	return integer(len(e.value))
+}
+
+// getrange is GETRANGE key first last. A negative index counts from the end.
+func (c call) getrange() codec.Reply {
+	first, okFirst := Integer(c.args[2])
+	last, okLast := Integer(c.args[3])
+	if !okFirst || !okLast {
+		return failure(NotInteger)
+	}
+	e := c.key()
+	if e.hash != nil {
+		return failure(WrongType)
+	}
+	n := int64(len(e.value))
+	index := func(i int64) int64 {
+		if i < 0 {
+			return max(n+i, 0)
+		}
+		return i
+	}
+	from, to := index(first), min(index(last), n-1)
+	if from > to || last < first && first < 0 {
+		return bulk(nil)
+	}
+	return bulk(e.value[from : to+1])
+}

@@ -1,0 +1,140 @@
+package kv
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
+)
+
+// change is the new record of a key.
+type change struct {
+	value   []byte // an encoded Envelope or Object; nil for a plain tombstone
+	deleted bool
+	event   string // see codec.Write
+}
+
+// deletion removes all values of a key.
+var deletion = change{deleted: true, event: "del"}
+
+// write stores c under a record key. Every write of a key goes through it.
+func (v vnode) write(tx records, key []byte, c change) error {
+	if c.deleted {
+		tx.Bury(key, c.value)
+	} else {
+		tx.Put(key, c.value)
+	}
+	return tx.Err()
+}
+
+// keyspace is the call's bucket, as a program reads it.
+type keyspace struct {
+	v  vnode
+	tx reader
+}
+
+func (s keyspace) Now() time.Time { return s.tx.Now() }
+
+func (s keyspace) Get(key []byte) (codec.Result, error) {
+	if s.foreign(key) {
+		return codec.Result{}, errCrossSlot
+	}
+	return s.v.look(s.tx, codec.RecordKey(s.tx.Bucket(), key))
+}
+
+// foreign reports whether key may belong to another partition.
+func (s keyspace) foreign(key []byte) bool {
+	return !bytes.Equal(key, s.tx.Key()) && (s.v.ring == nil || s.v.ring().Locate(s.tx.Bucket(), key) != s.v.partition)
+}
+
+// evaluate runs p without writing anything.
+func (v vnode) evaluate(tx reader, p *codec.Program) (engine.Result, error) {
+	if err := codec.CheckKey(tx.Bucket(), tx.Key()); err != nil {
+		return engine.Result{}, err
+	}
+	if !tx.Exact() {
+		return engine.Result{}, errQuorumBucket(tx.Bucket())
+	}
+	if tx.Capability(codec.ProgramCapability) == 0 {
+		return engine.Result{}, errOldMembers
+	}
+	s := keyspace{v, tx}
+	res, err := engine.Run(s, p)
+	switch {
+	case slices.ContainsFunc(res.Writes, func(w codec.Write) bool { return s.foreign(w.Key) }):
+		err = errCrossSlot
+	case slices.ContainsFunc(res.Writes, func(w codec.Write) bool { return w.Hash }):
+		err = checkHashFormat(tx)
+	}
+	return res, err
+}
+
+// checkHashFormat refuses to store a hash while a version that cannot read it may still join. That
+// ends with the version of the metadata that has exact buckets.
+func checkHashFormat(tx reader) error {
+	const exactBuckets = 4
+	if tx.Capability("metadata") < exactBuckets {
+		return errQuorumBucket(tx.Bucket())
+	}
+	return nil
+}
+
+// apply stores the writes of a program in the call's bucket.
+func (v vnode) apply(tx records, writes []codec.Write) (err error) {
+	for i := 0; i < len(writes) && err == nil; i++ {
+		w, c := &writes[i], deletion
+		if !w.Deleted {
+			c = change{value: codec.AppendEnvelope(nil, &w.Envelope), event: w.Event}
+		}
+		err = v.write(tx, codec.RecordKey(tx.Bucket(), w.Key), c)
+	}
+	return err
+}
+
+// runProgram serves OpRun.
+func (v vnode) runProgram(tx records, body []byte) ([]byte, error) {
+	p, err := codec.ParseProgram(body)
+	if err != nil {
+		return nil, err
+	}
+	res, err := v.evaluate(tx, &p)
+	if err != nil {
+		return nil, err
+	}
+	return encodeReplies(res.Replies), v.apply(tx, res.Writes)
+}
+
+// queryProgram serves QueryRun.
+func (v vnode) queryProgram(tx reader, body []byte) ([]byte, error) {
+	p, err := codec.ParseProgram(body)
+	if err != nil {
+		return nil, err
+	}
+	if hasStep(&p, engine.Writes) {
+		return nil, wire.Errorf(wire.BadRequest, "a query cannot write: send the program as a command")
+	}
+	res, err := v.evaluate(tx, &p)
+	if err != nil {
+		return nil, err
+	}
+	return encodeReplies(res.Replies), nil
+}
+
+func encodeReplies(replies []codec.Reply) []byte {
+	all := codec.Reply{Kind: codec.ReplyArray, Items: replies}
+	return codec.AppendReply(make([]byte, 0, engine.Size(&all)), &all)
+}
+
+// hasStep reports whether a command of p has one of the flags.
+func hasStep(p *codec.Program, f engine.Flags) bool {
+	return slices.ContainsFunc(p.Steps, func(s codec.Step) bool { return engine.Lookup(s[0]).Is(f) })
+}
+
+// promptProgram reports whether an encoded program is a single command other than a script.
+func promptProgram(body []byte) bool {
+	p, _ := codec.ParseProgram(body)
+	return len(p.Steps) == 1 && !hasStep(&p, engine.Script)
+}

@@ -1,0 +1,115 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
+)
+
+var (
+	errCrossSlot  = wire.Errorf(wire.BadRequest, "the keys are in different partitions: give them the same {tag}")
+	errOldMembers = wire.Errorf(wire.NotSupported, "not all members have the capability %s: finish the upgrade", codec.ProgramCapability)
+)
+
+func errQuorumBucket(bucket string) error {
+	return wire.Errorf(wire.NotSupported, "this needs an exact bucket, and %q is a quorum bucket: run ringcore bucket set %s exact=true", bucket, bucket)
+}
+
+// exact reports whether one vnode runs all commands on a key of bucket: the leader, or the only replica.
+func (k *KV) exact(bucket string) bool { return k.n() == 1 || k.cluster.Ring().Exact(bucket) }
+
+// runsPrograms reports whether the vnodes accept programs for bucket.
+func (k *KV) runsPrograms(bucket string) bool {
+	return k.exact(bucket) && k.cluster.Capability(codec.ProgramCapability) > 0
+}
+
+// checkPrograms says why runsPrograms is false.
+func (k *KV) checkPrograms(bucket string) error {
+	switch {
+	case k.runsPrograms(bucket):
+		return nil
+	case k.exact(bucket):
+		return errOldMembers
+	}
+	return errQuorumBucket(bucket)
+}
+
+// run runs a program in its partition: as a query, unless it may write.
+func (k *KV) run(ctx context.Context, part codec.Part, o *Options) ([]codec.Reply, error) {
+	ctx, cancel := o.bound(ctx, defaultTimeout)
+	defer cancel()
+	p, call, send := &part.Program, wire.Call{Bucket: part.Bucket, Key: part.Key}, k.cluster.Query
+	// With one replica, a query of several keys could see a part of a concurrent command.
+	writes := hasStep(p, engine.Writes)
+	if writes || k.n() == 1 && (len(p.Steps)+len(p.Watches) > 1 || hasStep(p, engine.PerKey) && len(p.Steps[0]) > 2) {
+		call.Body, call.Quorum, send = p.Command(), o.W, k.cluster.Command
+	} else {
+		call.Body = p.Query()
+	}
+	if len(call.Body) > maxProgram {
+		return nil, wire.Errorf(wire.TooLarge, "the commands for one partition have more than %d MiB: send fewer at a time", maxProgram>>20)
+	}
+	reply, err := send(ctx, codec.Service, call)
+	if err != nil {
+		return nil, err
+	}
+	if err := memory.AccountOf(ctx).Grow(len(reply)); err != nil && !writes { // a write has happened, and must be answered
+		return nil, err
+	}
+	return p.ParseReplies(reply)
+}
+
+// maxProgram bounds an encoded program, which must fit a frame.
+const maxProgram = codec.MaxValue + 512<<10
+
+func oneStep(step codec.Step) codec.Program { return codec.Program{Steps: []codec.Step{step}} }
+
+// probe is a source without keys. It fails at the first read, and notes the key.
+type probe struct {
+	now func() time.Time
+	key []byte
+}
+
+var errProbed = errors.New("the command reads a key")
+
+func (p *probe) Now() time.Time { return p.now() }
+
+func (p *probe) Get(key []byte) (codec.Result, error) {
+	p.key = key
+	return codec.Result{}, errProbed
+}
+
+// route returns a key by which step is sent to its partition. If step names no valid key, it is
+// tried here, because a script may use keys that it does not name. One that uses none has a nil key,
+// and its reply.
+func route(cmd *engine.Command, step codec.Step, now func() time.Time) (key []byte, reply codec.Reply, err error) {
+	if keys := cmd.Keys(step); len(keys) > 0 && codec.CheckKey(codec.DefaultBucket, keys[0]) == nil {
+		return keys[0], reply, nil
+	}
+	src := probe{now: now}
+	switch res, err := engine.Run(&src, new(oneStep(step))); {
+	case src.key != nil:
+		return src.key, reply, nil
+	case err != nil:
+		return nil, reply, err
+	case len(res.Keys) > 0:
+		return res.Keys[0], reply, nil
+	default:
+		return nil, res.Replies[0], nil
+	}
+}
+
+// colocated reports whether keys are all in one partition.
+func (k *KV) colocated(bucket string, keys [][]byte) bool {
+	for i, r := 1, k.cluster.Ring(); i < len(keys); i++ {
+		if r.Locate(bucket, keys[i]) != r.Locate(bucket, keys[0]) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,164 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
+)
+
+// respFanOut is how many keys of one command are asked for at once, at most.
+const respFanOut = 32
+
+// respUpdateTimeout is the timeout of a read-modify-write command. After 3 s go-redis resends a command
+// by itself, and SET NX would then find the value of its first try.
+const respUpdateTimeout = 2500 * time.Millisecond
+
+func (c *respCall) kv() *KV { return c.conn.srv.kv }
+
+// noValue reports whether err says that key has no value. The empty key never has one.
+func noValue(key []byte, err error) bool { return errors.Is(err, ErrNotFound) || len(key) == 0 }
+
+// each calls f for 0 to n-1 and returns the first error. It works on as many at a
+// time as the server has slots to spare, and on one in any case.
+func (c *respCall) each(n int, f func(ctx context.Context, i int) error) error {
+	if n == 1 {
+		return f(c.ctx, 0)
+	}
+	g, ctx := errgroup.WithContext(c.ctx)
+	var next atomic.Int64
+	work := func() error {
+		for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+			if err := f(ctx, i); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	slots := c.conn.srv.slots
+	for range min(n, respFanOut) - 1 {
+		select {
+		case slots <- struct{}{}:
+			g.Go(func() error {
+				defer func() { <-slots }()
+				return work()
+			})
+			continue
+		default:
+		}
+		break
+	}
+	g.Go(work) // in the slot that the command itself has
+	return g.Wait()
+}
+
+// data runs a command of the engine.
+func (c *respCall) data() {
+	step, problem := c.step()
+	if problem != "" {
+		c.error(problem)
+		return
+	}
+	run := c.runStep
+	if cmd := c.cmd.data; cmd.Is(engine.PerKey) && len(cmd.Keys(step)) > 1 {
+		run = c.runPerKey
+	}
+	reply, err := run(c.ctx, step)
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	c.encode(reply)
+}
+
+// runPerKey runs a command such as MGET: atomically if one vnode can take it whole, else key by key.
+func (c *respCall) runPerKey(ctx context.Context, step codec.Step) (codec.Reply, error) {
+	cmd, bucket := c.cmd.data, c.conn.bucket
+	if c.kv().runsPrograms(bucket) && c.kv().colocated(bucket, cmd.Keys(step)) {
+		if reply, err := c.runAtVnode(ctx, step); !c.notExact(err) && respCode(err) != wire.TooLarge {
+			return reply, err
+		}
+	}
+	steps := cmd.Split(step)
+	replies := make([]codec.Reply, len(steps))
+	var size atomic.Int64
+	err := c.each(len(steps), func(ctx context.Context, i int) (err error) {
+		if replies[i], err = c.runStep(ctx, steps[i]); size.Add(int64(engine.Size(&replies[i]))) > respMaxAnswer {
+			err = wire.Errorf(wire.TooLarge, "the values have more than %d bytes: ask for fewer keys at a time", respMaxAnswer)
+		}
+		return err
+	})
+	return engine.Join(replies), err
+}
+
+// runStep runs a command that cannot be split.
+func (c *respCall) runStep(ctx context.Context, step codec.Step) (codec.Reply, error) {
+	k, cmd, bucket := c.kv(), c.cmd.data, c.conn.bucket
+	if e, ok := c.plainPut(step); ok {
+		err := k.Replace(ctx, bucket, step[1], e.Value, Options{Expires: codec.ExpiryTime(e.Expires)})
+		return engine.OK, err
+	}
+	if cmd.Is(engine.Exact) {
+		if err := c.checkExact(bucket); err != nil {
+			return codec.Reply{}, err
+		}
+		return c.runAtVnode(ctx, step)
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
+	defer cancel()
+	if k.runsPrograms(bucket) {
+		if reply, err := c.runAtVnode(ctx, step); !c.notExact(err) || ctx.Err() != nil {
+			return reply, err
+		}
+	}
+	x := optimistic{ctx: ctx, k: k, bucket: bucket, cmd: cmd, now: c.conn.srv.cfg.now}
+	return x.run(step)
+}
+
+// plainPut returns the value if a blind put can take the place of step. In an exact bucket, a time
+// to live must count from the leader's clock instead.
+func (c *respCall) plainPut(step codec.Step) (codec.Envelope, bool) {
+	k, bucket := c.kv(), c.conn.bucket
+	e, ok := c.cmd.data.Put(step, c.conn.srv.cfg.now)
+	return e, ok && (e.Expires == 0 || k.n() == 1 || !k.runsPrograms(bucket))
+}
+
+// checkExact says why a command with the flag Exact cannot run on bucket.
+func (c *respCall) checkExact(bucket string) error {
+	err := c.kv().checkPrograms(bucket)
+	if err == nil && !c.kv().colocated(bucket, c.cmd.data.Keys(c.args)) {
+		return errCrossSlot
+	}
+	return err
+}
+
+func (c *respCall) timeout() time.Duration {
+	if cmd := c.cmd.data; cmd.Is(engine.Writes) && !cmd.Is(engine.PerKey) {
+		return respUpdateTimeout
+	}
+	return defaultTimeout
+}
+
+func (c *respCall) runAtVnode(ctx context.Context, step codec.Step) (codec.Reply, error) {
+	key, reply, err := route(c.cmd.data, step, c.conn.srv.cfg.now)
+	if key == nil {
+		return reply, err
+	}
+	replies, err := c.kv().run(ctx, codec.Part{Bucket: c.conn.bucket, Key: key, Program: oneStep(step)}, &Options{Timeout: c.timeout()})
+	if err != nil {
+		return reply, err
+	}
+	return replies[0], nil
+}
+
+// notExact reports that a program did not run, because its bucket has just become a quorum bucket
+// or its only replica is down.
+func (c *respCall) notExact(err error) bool {
+	return err != nil && (respCode(err) == wire.NotSupported || c.kv().n() == 1 && ownerAway(err))
+}

@@ -1,0 +1,179 @@
+package kv
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
+)
+
+// exec runs the queued commands. Those on keys of exact buckets form one transaction, and the others
+// follow in order. A command on a whole database cannot be isolated, so a new transaction begins
+// after it.
+func (c *respCall) exec() {
+	conn := c.conn
+	tx, watched := conn.tx, conn.watched
+	if tx == nil {
+		c.error("ERR EXEC without MULTI")
+		return
+	}
+	conn.endTx()
+	switch {
+	case tx.aborted:
+		c.error("EXECABORT Transaction discarded because of previous errors.")
+		return
+	case watched.failed:
+		c.nullArray()
+		return
+	}
+	t, rest := conn.plan(tx.calls, watched.keys)
+	switch err := t.commit(c.ctx); {
+	case err != nil && respCode(err) == wire.Unmet:
+		c.nullArray()
+		return
+	case err != nil:
+		c.fail(err)
+		return
+	}
+	c.array(len(tx.calls))
+	conn.out = c.b
+	for t.answer(nil); len(rest) > 0; {
+		t, rest = conn.plan(rest, nil)
+		t.answer(t.commit(c.ctx))
+	}
+	c.b = conn.out
+}
+
+// respPlan is a transaction, divided by bucket and partition.
+type respPlan struct {
+	conn    *respConn
+	calls   []*respCall
+	steps   [][]plannedStep // of each call; nil for one outside the transaction
+	parts   []codec.Part
+	index   map[partID]int  // into parts
+	replies [][]codec.Reply // of each part, after commit
+	err     error           // why it cannot be committed
+}
+
+type partID struct {
+	bucket    string
+	partition ring.Partition
+}
+
+// plannedStep is the position of a step in the parts, or its reply if it needs no vnode.
+type plannedStep struct {
+	part, step int
+	reply      *codec.Reply
+}
+
+// plan takes calls up to the first one on a whole database, and returns the rest.
+func (c *respConn) plan(calls []*respCall, watched []respWatch) (t *respPlan, rest []*respCall) {
+	if i := slices.IndexFunc(calls, func(call *respCall) bool { return call.access()&respWhole != 0 }); i >= 0 {
+		calls, rest = calls[:i+1], calls[i+1:]
+	}
+	t = &respPlan{conn: c, calls: calls, steps: make([][]plannedStep, len(calls)), index: map[partID]int{}}
+	for _, w := range watched {
+		_, p := t.part(w.bucket, w.Key)
+		p.Watches = append(p.Watches, w.Watch)
+	}
+	bucket := c.bucket
+	for i, call := range calls {
+		switch call.authorize(bucket); {
+		case call.denied != nil: // revoked since it was queued
+			t.err = call.denied
+		case call.cmd.data != nil && c.srv.kv.runsPrograms(bucket):
+			t.steps[i], t.err = t.add(call, bucket)
+		case call.cmd.name == "script" && call.option(1) == "load" && len(call.args) == 3:
+			call.loadScript(call.args[2]) // for an EVALSHA that follows
+		}
+		if bucket = call.selects(bucket); t.err != nil {
+			break
+		}
+	}
+	return t, rest
+}
+
+// part returns the program for a key's partition, and its position.
+func (t *respPlan) part(bucket string, key []byte) (int, *codec.Program) {
+	id := partID{bucket, t.conn.srv.kv.cluster.Ring().Locate(bucket, key)}
+	i, ok := t.index[id]
+	if !ok {
+		i, t.parts = len(t.parts), append(t.parts, codec.Part{Bucket: bucket, Key: key})
+		t.index[id] = i
+	}
+	return i, &t.parts[i].Program
+}
+
+func (t *respPlan) add(call *respCall, bucket string) (planned []plannedStep, err error) {
+	whole, problem := call.step()
+	if problem != "" {
+		return []plannedStep{{reply: &codec.Reply{Kind: codec.ReplyError, Bytes: []byte(problem)}}}, nil
+	}
+	for _, step := range call.cmd.data.Split(whole) {
+		switch key, reply, err := route(call.cmd.data, step, t.conn.srv.cfg.now); {
+		case err != nil:
+			return nil, err
+		case key == nil:
+			planned = append(planned, plannedStep{reply: new(reply)})
+		default:
+			i, p := t.part(bucket, key)
+			planned, p.Steps = append(planned, plannedStep{part: i, step: len(p.Steps)}), append(p.Steps, step)
+		}
+	}
+	return planned, nil
+}
+
+func (t *respPlan) commit(ctx context.Context) (err error) {
+	if t.err != nil || len(t.parts) == 0 {
+		return t.err
+	}
+	s := t.conn.srv
+	if s.enter(1) == 0 {
+		return errRESPStops
+	}
+	defer s.leave(1)
+	t.replies, err = s.kv.transact(ctx, t.parts, Options{Timeout: respUpdateTimeout})
+	return err
+}
+
+// answer writes the replies of all calls, and runs those outside the transaction. err is that of commit.
+func (t *respPlan) answer(err error) {
+	for i, n := 0, 0; i < len(t.calls); i += n {
+		switch n = 1; {
+		case err != nil:
+			t.conn.tell(t.calls[i], true, func(call *respCall) { call.fail(err) })
+		case t.steps[i] != nil:
+			t.conn.srv.served.Add(1)
+			t.conn.tell(t.calls[i], true, func(call *respCall) { call.encode(t.reply(t.steps[i])) })
+		default:
+			n = t.concurrent(i)
+			t.conn.run(t.calls[i : i+n])
+		}
+		t.conn.flushIfLong()
+	}
+}
+
+func (t *respPlan) reply(steps []plannedStep) codec.Reply {
+	replies := make([]codec.Reply, len(steps))
+	for i, s := range steps {
+		if s.reply == nil {
+			s.reply = &t.replies[s.part][s.step]
+		}
+		replies[i] = *s.reply
+	}
+	return engine.Join(replies)
+}
+
+// concurrent returns how many calls from first on may run at once without visible reordering: those
+// of the EXPIRE family, of which Django sends one per key of a set_many.
+func (t *respPlan) concurrent(first int) int {
+	end := first
+	for end < min(len(t.calls), first+respBatch) && t.steps[end] == nil && strings.Contains(t.calls[end].cmd.name, "expire") {
+		end++
+	}
+	return runnable(t.calls[first:max(end, first+1)])
+}

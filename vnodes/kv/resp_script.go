@@ -1,0 +1,61 @@
+package kv
+
+import (
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/script"
+)
+
+// Scripts are cached by the node that the client talks to, and travel to the vnode with each call.
+
+// step returns the call as the engine takes it, or an error reply. EVALSHA becomes EVAL.
+func (c *respCall) step() (step codec.Step, problem string) {
+	switch c.cmd.name {
+	case "eval":
+		_, problem = c.loadScript(c.args[1])
+	case "evalsha":
+		s := c.conn.srv.scripts.Get(c.option(1))
+		if s == nil {
+			return nil, "NOSCRIPT No matching script. Please use EVAL."
+		}
+		return append(codec.NewStep("eval", s.Source), c.args[2:]...), ""
+	}
+	return c.args, problem
+}
+
+func (c *respCall) loadScript(source []byte) (sha, problem string) {
+	s, err := script.Compile(source)
+	if err != nil {
+		return "", "ERR " + err.Error()
+	}
+	c.conn.srv.scripts.Add(s)
+	return s.SHA, ""
+}
+
+// script is SCRIPT LOAD|EXISTS|FLUSH|KILL.
+func (c *respCall) script() {
+	switch sub, n := c.option(1), len(c.args); {
+	case sub == "load" && n == 3:
+		if sha, problem := c.loadScript(c.args[2]); problem != "" {
+			c.error(problem)
+		} else {
+			c.word(sha)
+		}
+	case sub == "exists" && n > 2:
+		c.array(n - 2)
+		for i := 2; i < n; i++ {
+			c.flag(c.conn.srv.scripts.Get(c.option(i)) != nil)
+		}
+	case sub == "flush" && (n == 2 || n == 3 && (c.option(2) == "sync" || c.option(2) == "async")):
+		c.conn.srv.scripts.Clear()
+		c.ok()
+	case sub == "flush":
+		c.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+	case sub == "kill" && n == 2:
+		c.error("NOTBUSY No scripts in execution right now.")
+	case sub == "load" || sub == "exists" || sub == "kill":
+		c.error(engine.WrongArgs("script|" + sub))
+	default:
+		c.unknownSub()
+	}
+}
