@@ -29,15 +29,16 @@ var foreignProps = map[string]string{
 
 func (a *app) bucketCommand() *cobra.Command {
 	return group("bucket", "Manage bucket properties: mode, quorums and siblings",
-		a.watchable(a.bucketList()), a.watchable(a.bucketGet()), a.bucketSet())
+		a.watchable(a.bucketList()), a.watchable(a.bucketGet()), a.bucketSet(), a.watchable(a.bucketUsage()))
 }
 
 func (a *app) bucketList() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the buckets with custom properties",
-		Long:  `List the buckets with custom properties. Buckets need not be created; all others use the defaults.`,
-		Args:  cobra.NoArgs,
+		Long: `List the buckets with custom properties. Buckets need not be created; all others use the defaults.
+For the buckets that have keys, see ringcore bucket usage.`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd.Context(), a, "/v1/buckets", func(buckets []admin.BucketView) error {
 				exact, err := a.exactByDefault(cmd.Context())

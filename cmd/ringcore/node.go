@@ -11,7 +11,8 @@ import (
 )
 
 func (a *app) nodeCommand() *cobra.Command {
-	return group("node", "Prepare a node for a stop",
+	return group("node", "Inspect a node, or prepare it for a stop",
+		a.nodeLog(), a.watchable(a.nodeHistory()), a.watchable(a.nodeVnodes()),
 		a.nodeChange("drain", "Move leadership and coordination off a node; its data stays", "is draining: it is not ready, and may be stopped"),
 		a.nodeChange("resume", "End a drain", "takes part again"),
 	)

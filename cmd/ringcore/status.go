@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -52,14 +51,20 @@ func (a *app) printStatus(s *admin.StatusView) error {
 	if !s.Healthy {
 		reasons = ": " + strings.Join(s.Reasons, "; ")
 	}
-	if err := printStyled(a.out, stateStyle(level), level, reasons+"\n"); err != nil {
+	if err := printStyled(a.out, stateStyle(level), level, reasons); err != nil {
 		return err
 	}
+	for _, b := range s.Failing {
+		if err := printStyled(a.out, styleYellow, "warning:", " "+b.Failure()); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintln(a.out)
 	if a.contextName != "" {
 		fmt.Fprintf(a.out, "context    %s\n", a.contextName)
 	}
 	fmt.Fprintf(a.out, "cluster    %s\nepoch      %d\npartitions %d with %d replicas\ntransfers  %s\n\n",
-		s.ClusterID, s.Epoch, s.Partitions, s.Replicas, movingLine(&s.Moving))
+		s.ClusterID, s.Epoch, s.Partitions, s.Replicas, movingLine(s.Moving, s.Transfers.Change))
 	if err := printTable(a.out, "NAME STATUS UP ZONE WEIGHT OWNED SLOTS RAFT", statusRows(s.Members), "WEIGHT", "ZONE"); err != nil {
 		return err
 	}
@@ -75,21 +80,6 @@ func levelOf(level string, healthy bool) string {
 		return admin.Healthy
 	}
 	return cmp.Or(level, "unhealthy")
-}
-
-// movingLine is what moves, and how fast.
-func movingLine(m *admin.MovingView) string {
-	line := fmt.Sprintf("%d active, %d waiting", m.Active, m.Waiting)
-	if m.Percent > 0 {
-		line += fmt.Sprintf("; %.1f%% done", m.Percent)
-	}
-	if m.BytesPerS > 0 {
-		line += fmt.Sprintf("; %d records/s, %s/s", m.RecordsPer, size(m.BytesPerS))
-	}
-	if m.ETAS > 0 {
-		line += fmt.Sprintf("; %s left", time.Duration(m.ETAS)*time.Second)
-	}
-	return line
 }
 
 func statusRows(members []admin.MemberView) [][]string {

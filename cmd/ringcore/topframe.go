@@ -127,7 +127,7 @@ func (v *topView) head() []string {
 
 // tail is what moves and waits; an empty line before it.
 func (v *topView) tail() []string {
-	lines := []string{"", "transfers  " + movingLine(&v.Moving)}
+	lines := []string{"", "transfers  " + movingLine(v.Moving, nil)}
 	for i, t := range v.Transfers {
 		if i == topTransfers {
 			lines = append(lines, fmt.Sprintf("           and %d more: ringcore transfers", len(v.Transfers)-i))

@@ -59,11 +59,35 @@ func (a *app) printTransfers(v admin.TransfersView) error {
 
 // transfersLine sums the transfers up, with the progress of the whole change if there is one.
 func transfersLine(v *admin.TransfersView) string {
-	m := admin.MovingView{Active: len(v.Active), Waiting: v.Waiting}
-	if c := v.Change; c != nil {
-		m.Percent, m.RecordsPer, m.BytesPerS, m.ETAS = c.Percent, c.RecordsPerS, c.BytesPerS, c.ETAS
+	return movingLine(admin.MovingView{Active: len(v.Active), Waiting: v.Waiting}, v.Change)
+}
+
+// movingLine counts the transfers, and adds their progress. Older nodes send no change.
+func movingLine(m admin.MovingView, c *admin.ChangeProgress) string {
+	if c == nil {
+		c = &admin.ChangeProgress{Percent: m.Percent, RecordsPerS: m.RecordsPer, BytesPerS: m.BytesPerS, ETAS: m.ETAS}
 	}
-	return movingLine(&m)
+	return fmt.Sprintf("%d active, %d waiting", m.Active, m.Waiting) + progressClauses(c)
+}
+
+// progressClauses describes a change. What blocks it comes first, since a terminal may cut the line.
+func progressClauses(c *admin.ChangeProgress) (text string) {
+	if c.WaitsFor != "" {
+		text += "; waiting for " + c.WaitsFor
+	}
+	if c.Percent > 0 {
+		text += fmt.Sprintf("; %.1f%% done", c.Percent)
+	}
+	if c.BytesPerS > 0 {
+		text += fmt.Sprintf("; %d records/s, %s/s", c.RecordsPerS, size(c.BytesPerS))
+	}
+	if c.ETAS > 0 {
+		text += fmt.Sprintf("; %s left", time.Duration(c.ETAS)*time.Second)
+	}
+	if c.TotalBytes > 0 {
+		text += fmt.Sprintf("; %s of %s", size(c.Bytes), size(c.TotalBytes))
+	}
+	return text
 }
 
 func transferRows(active []admin.TransferView) [][]string {
