@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -56,6 +56,9 @@ claim-table: ## print balance, moves and time of placement for 16 to 1,024 parti
 
 flips: ## flip a bit in every page of real nodes' files; takes minutes
 	RINGCORE_TEST_DEEP=1 $(GO) test -count=1 -timeout 60m -run '^TestFlippedBits' -v ./cmd/ringcore/
+
+bench-exact: ## exact against quorum buckets; fails above 1.2 times for puts, 1.1 for gets; LENGTH=1s
+	RINGCORE_BENCH_EXACT=$(or $(LENGTH),1s) $(GO) test -count=1 -timeout 30m -run '^TestExactBench$$' -v ./cmd/ringcore/
 
 bench-tls: ## CPU per put and get with and without TLS; fails above 1.3 times; LENGTH=1s
 	RINGCORE_BENCH_TLS=$(or $(LENGTH),1s) $(GO) test -count=1 -timeout 30m -run '^TestTLSBench$$' -v ./cmd/ringcore/
