@@ -45,6 +45,7 @@ type logStore struct {
 
 	mu     sync.Mutex // held while appending
 	store  storage.Store
+	made   bool // as logMadeKey
 	groups map[vnodeID]*storedLog
 	writes []storage.Write // reused, like keys
 	keys   []byte
@@ -81,10 +82,10 @@ func openLogStore(e *env) (*logStore, error) {
 		ls.lost = !e.cfg.Fresh
 		return ls, nil
 	}
-	_, made := e.journal.Get(logMadeKey)
+	_, ls.made = e.journal.Get(logMadeKey)
 	err := ls.load()
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case missing && !made:
+	case missing && !ls.made:
 		err = nil
 	case missing, errors.Is(err, storage.ErrCorrupt):
 		e.log.Error("the consensus log is lost; exact partitions recover it from all other replicas", "file", logFile, "err", err)
@@ -297,13 +298,13 @@ func (s *storedLog) nextCell() (cell uint32) {
 
 // create makes the store at its first use. mu is held.
 func (ls *logStore) create() (err error) {
-	if ls.store != nil {
-		return nil
+	if ls.store == nil {
+		ls.store, err = ls.storage.Create(ls.identity(), logFile)
 	}
-	if err := ls.journal.Set(logMadeKey, []byte{}); err != nil {
-		return err
+	if err == nil && !ls.made {
+		err = ls.journal.Set(logMadeKey, []byte{})
+		ls.made = err == nil
 	}
-	ls.store, err = ls.storage.Create(ls.identity(), logFile)
 	return err
 }
 

@@ -110,7 +110,13 @@ func (g *group) serve(r *wire.Request) {
 		w.code, w.reply = g.result(g.v.answerIn(tx, r))
 		g.finish(w, term, tx.log.expired, nil)
 	default:
-		g.finish(w, term, 0, nil)
+		// Before the voters change, a barrier commits an empty entry. That shows that a majority has
+		// the log now, even if one has lost it since, and it wakes a learner that has restarted.
+		var entry []byte
+		if g.moving(g.v.id.partition) {
+			entry = []byte{}
+		}
+		g.finish(w, term, 0, entry)
 	}
 }
 
@@ -174,7 +180,7 @@ func (g *group) result(reply []byte, err error) (wire.Code, []byte) {
 	if err == nil {
 		return wire.OK, reply
 	}
-	if errors.Is(err, storage.ErrCorrupt) && g.v.gate.Load().voting.Voters() > 1 {
+	if c := g.v.gate.Load().voting; errors.Is(err, storage.ErrCorrupt) && c != nil && c.Voters() > 1 {
 		return wire.NotReadable, []byte(err.Error()) // another replica will take over
 	}
 	e := asError(err)

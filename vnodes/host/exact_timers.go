@@ -15,7 +15,7 @@ const (
 	leaderSilence = time.Second            // a follower with uncommitted entries then campaigns
 	relayTime     = 300 * time.Millisecond
 	handOverTime  = 300 * time.Millisecond // how long a leader pauses for its successor
-	successorWait  = time.Second
+	successorWait = time.Second
 	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
 	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
 	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
