@@ -32,7 +32,7 @@ func need(r *http.Request, pattern string) auth.Need {
 
 	case "", // answered 404 or 405
 		"GET /v1/session", "POST /v1/session", "GET /v1/openapi.json", "GET /metrics",
-		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/events",
+		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/services", "GET /v1/events",
 		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
 		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
 		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // /v1/backup has no records, and exports need it

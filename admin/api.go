@@ -115,6 +115,7 @@ func (a *api) routes() []route {
 		{"GET", "/v1/openapi.json", "the description of this API", a.getOpenAPI},
 		{"GET", "/v1/ring", "who holds which partition; the ETag is the epoch", a.getRing},
 		{"GET", "/v1/members", "the cluster's members", a.getMembers},
+		{"GET", "/v1/services", "the services and their replica counts", a.getServices},
 		{"GET", "/v1/capabilities", "the capabilities in use, and which members hold them back", a.getCapabilities},
 		{"GET", "/v1/transfers", "partitions on the move, what waits, what has ended", a.getTransfers},
 		{"GET", "/v1/transfers/limits", "concurrency and rate limits", a.getLimits},

@@ -33,6 +33,8 @@ type Views interface {
 	// fallbacks. It is shorter than n if there are not so many nodes. n = 0 means
 	// as many as the cluster has replicas.
 	Preflist(ctx context.Context, bucket string, key []byte, n int) ([]PreflistEntry, error)
+	// Services lists the services and their replica counts, ordered by name.
+	Services(ctx context.Context) ([]ServiceView, error)
 	// Capabilities lists the capabilities and the members' support for them, ordered by name.
 	Capabilities(ctx context.Context) ([]CapabilityView, error)
 	// Repairs is the history of repairs on the members that are up.

@@ -234,6 +234,7 @@ func clusterOperations() []operation {
 				{304, "The epoch is still the one in If-None-Match.", nil, []param{header("ETag", "the epoch, in quotes")}},
 			},
 		},
+		{route: "GET /v1/services", replies: gives([]ServiceView{})},
 		{route: "GET /v1/capabilities", replies: gives([]CapabilityView{})},
 		{route: "GET /v1/cluster/plan", replies: gives(PlanView{})},
 		{route: "POST /v1/cluster/rotate-gossip-key", body: sends(rotateRequest{}), replies: gives(committed{})},

@@ -29,7 +29,8 @@ type ChangeRequest struct {
 	New      string  `json:"new,omitempty"`      // replace, force-replace: its successor
 	Weight   *int    `json:"weight,omitempty"`   // set: the node's weight; give only one of weight, zone and replicas
 	Zone     *string `json:"zone,omitempty"`     // set: the node's zone
-	Replicas *int    `json:"replicas,omitempty"` // set: the cluster's replica count
+	Replicas *int    `json:"replicas,omitempty"` // set: the replica count of the cluster, or of service
+	Service  string  `json:"service,omitempty"`  // set: with replicas
 
 	Partitions *int `json:"partitions,omitempty"` // always refused, with the reason
 	Commit     bool `json:"commit"`               // at once, not staged; a staged plan stays as it is
@@ -56,6 +57,7 @@ type PlanChange struct {
 	Weight   int    `json:"weight,omitempty"`
 	Zone     string `json:"zone,omitempty"`
 	Replicas int    `json:"replicas,omitempty"`
+	Service  string `json:"service,omitempty"`
 	About    string `json:"about"` // human-readable description
 }
 
@@ -113,7 +115,7 @@ func (a *api) planRoutes() []route {
 		{"POST", "/v1/cluster/replace", `{"old":"n2","new":"n4"}: hands off the slots of old to new, and removes old`, a.postChange("replace")},
 		{"POST", "/v1/cluster/force-remove", `{"node":"n2","stopped":true}: removes a lost member without handoff; "accept_loss":true if that loses data`, a.postChange("force-remove")},
 		{"POST", "/v1/cluster/force-replace", `{"old":"n2","new":"n4","stopped":true}: removes a lost member and gives its slots to new`, a.postChange("force-replace")},
-		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"} or {"replicas":3}: changes one setting`, a.postChange("set")},
+		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"}, {"replicas":3} or {"service":"counter","replicas":3}: changes one setting`, a.postChange("set")},
 		{"GET", "/v1/cluster/plan", "what the staged changes would do", a.getPlan},
 		{"DELETE", "/v1/cluster/plan", "discards the staged changes", a.deletePlan},
 		{"POST", "/v1/cluster/commit", `{"plan":"hash"}: makes the staged changes`, a.postCommit},
@@ -165,8 +167,8 @@ func (c *ChangeRequest) checkSet() error {
 			given++
 		}
 	}
-	if given != 1 || (c.Replicas == nil) != (c.Node != "") {
-		return wire.Errorf(wire.BadRequest, `set one thing: "node" with "weight" or "zone", or "replicas"`)
+	if given != 1 || (c.Replicas == nil) != (c.Node != "") || c.Service != "" && c.Replicas == nil {
+		return wire.Errorf(wire.BadRequest, `set one thing: "node" with "weight" or "zone", or "replicas", perhaps of a "service"`)
 	}
 	return nil
 }

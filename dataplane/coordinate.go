@@ -53,6 +53,8 @@ type write struct {
 	until  time.Time
 	req    wire.Request // the request to the local vnode, which owns it until it replies
 
+	resizing bool // the replica count is changing: this copy may be the only one that is read or kept
+
 	mu         sync.Mutex // held for arithmetic only
 	effect     []byte     // nil until the command has run; immutable then
 	reply      []byte
@@ -78,7 +80,7 @@ func (o *operation) write(me int) {
 	w := &write{
 		o: o, r: o.r, ring: o.ring, k: k, me: me, part: o.part, until: o.deadline,
 		need: quorum(o.call.Quorum, k), needPW: primaryQuorum(o.call.Primary, k),
-		sloppy: o.call.Flags&wire.CallSloppy != 0,
+		sloppy: o.call.Flags&wire.CallSloppy != 0, resizing: o.ring.Policy.Services[o.info.Name].Changing(),
 	}
 	switch {
 	case w.needPW > k:
@@ -218,7 +220,7 @@ func (w *write) checkQuorum() {
 	met := got >= w.needPW && got+spare >= w.need
 	lost := got+open < w.needPW || got+open+spare+spareOpen < w.need
 	switch {
-	case met && (w.o.blind || w.state[w.me] == acked):
+	case met && (w.o.blind && !w.resizing || w.state[w.me] == acked):
 		w.closed = true
 		w.mu.Unlock()
 		w.o.finish(wire.OK, w.reply)
@@ -344,7 +346,7 @@ func (w *write) abandon(superseded bool) bool {
 // means that this quorum may not overlap those of newer rings, so a blind command is replanned.
 // Otherwise the effect is redirected to the slot's current node.
 func (w *write) moved(i int, node ring.NodeID, code wire.Code, epoch ring.Epoch) {
-	if code == wire.Stale && w.o.blind && w.abandon(false) {
+	if (code == wire.Stale || code == wire.Moved && w.resizing) && w.o.blind && w.abandon(false) {
 		w.o.lastCode, w.o.lastText = code, nil
 		w.o.noteEpoch(epoch, node)
 		w.o.again()

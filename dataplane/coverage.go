@@ -47,6 +47,7 @@ type CoverResult struct {
 type coverage struct {
 	r       *Router
 	cancel  context.CancelFunc // ends the readers
+	name    string
 	service uint32
 	n       int
 	r1      wire.Quorum
@@ -103,7 +104,7 @@ func (r *Router) cover(ctx context.Context, id uint32, info wire.ServiceInfo, bo
 	run, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.stop, cancel)()
-	c := &coverage{r: r, service: id, n: info.N, r1: opts.R, body: body, emit: emit, turn: make(chan struct{}, 1), cancel: cancel, merge: info.MergeItems}
+	c := &coverage{r: r, service: id, name: info.Name, n: info.N, r1: opts.R, body: body, emit: emit, turn: make(chan struct{}, 1), cancel: cancel, merge: info.MergeItems}
 	c.hints, c.silent = r.hintStores(run, id)
 	if opts.Parallel <= 0 {
 		opts.Parallel = defaultParallel

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -49,7 +50,7 @@ func (a *coverRead) attempt(ctx context.Context, partly bool) error {
 		a.bad = nil
 	}
 	a.ring = g
-	slots := g.Replicas(a.p, a.c.n)
+	slots := g.Replicas(a.p, cmp.Or(g.Policy.Services[a.c.name].Readable(), a.c.n))
 	err := a.choose(slots, coverQuorum(a.c.r1, len(slots)))
 	if err != nil && !partly {
 		return err

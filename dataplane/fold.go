@@ -33,7 +33,7 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 	defer cancel()
 	defer context.AfterFunc(r.stop, cancel)()
 	c := &coverage{
-		r: r, service: id, n: info.N, body: body, fold: true, merge: info.MergeFold, turn: make(chan struct{}, 1), cancel: cancel,
+		r: r, service: id, name: info.Name, n: info.N, body: body, fold: true, merge: info.MergeFold, turn: make(chan struct{}, 1), cancel: cancel,
 		emit: func(it CoverItem) error { return emit(&it.Item) },
 	}
 	found, silent := r.hintStores(run, id)
@@ -77,11 +77,11 @@ func (a *coverRead) fold(ctx context.Context) error {
 
 // Restore has the vnode of partition p store records of a backup, encoded as an effect's
 // are, as new writes, and returns when a majority of its replicas has them durably.
-// Its error is a *wire.Error; it may be called again after any.
-func (r *Router) Restore(ctx context.Context, service string, p ring.Partition, records []byte) error {
+// Its error is a *wire.Error; it may be called again after any. The records are written in the mode of bucket.
+func (r *Router) Restore(ctx context.Context, service, bucket string, p ring.Partition, records []byte) error {
 	_, err := r.wait(ctx, &operation{
 		op: wire.OpCommand, service: wire.ServiceID(service), part: p,
-		call: wire.Call{Quorum: wire.QuorumMajority, Flags: wire.CallRestore | wire.CallBlind | wire.CallStrict, Body: records},
+		call: wire.Call{Bucket: bucket, Quorum: wire.QuorumMajority, Primary: 1, Flags: wire.CallRestore | wire.CallBlind | wire.CallStrict, Body: records},
 	}, wire.Deadline)
 	return err
 }

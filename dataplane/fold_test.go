@@ -83,7 +83,7 @@ func TestRestoreGoesByPartition(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		for _, at := range []ring.NodeID{"a", "x"} {
 			for p := range ring.Partition(8) {
-				wantOK(t, c.nodes[at].router.Restore(t.Context(), testService, p, []byte("put "+string(at))))
+				wantOK(t, c.nodes[at].router.Restore(t.Context(), testService, "", p, []byte("put "+string(at))))
 				synctest.Wait()
 				for _, id := range []ring.NodeID{"a", "b", "c"} {
 					l := c.nodes[id].local

@@ -104,10 +104,14 @@ func (o *operation) plan() {
 		return
 	}
 	o.ring = o.r.rings.Ring()
-	if o.tries > 0 {
+	if o.tries > 0 || o.ring.Policy.Changed != 0 {
 		o.info, _ = o.r.local.Service(o.service) // its replicas may have changed
 	}
-	o.slots = o.ring.Replicas(o.part, o.info.N)
+	if o.exact = o.info.IsExact(o.call.Bucket); o.exact {
+		o.slots = o.ring.Replicas(o.part, o.info.N)
+	} else {
+		o.slots = o.ring.Slots(o.info.Name, o.part, o.info.N)
+	}
 	o.tried, o.stoodIn = 0, false
 	o.late.Store(false)
 	if o.flags&wire.FlagFallback != 0 {
@@ -115,7 +119,7 @@ func (o *operation) plan() {
 		return
 	}
 	me := slotIndex(o.slots, o.r.self)
-	switch o.exact = o.info.IsExact(o.call.Bucket); {
+	switch {
 	case o.exact:
 		o.lead(me)
 	case o.ran && !o.repeatable():

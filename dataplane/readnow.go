@@ -36,7 +36,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 		}
 	}
 	exact := info.IsExact(c.Bucket) && c.Copies(readable) <= readable
-	if me < 0 || slots[me].CatchingUp || !exact && readQuorum(&info, &c, readable) != 1 {
+	if me < 0 || g.Policy.Services[info.Name].Changing() || slots[me].CatchingUp || !exact && readQuorum(&info, &c, readable) != 1 {
 		return a, ended, false
 	}
 	code, reply, ok := r.local.ReadNow(wire.Request{

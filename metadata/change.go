@@ -20,15 +20,17 @@ const (
 	ChangeWeight       ChangeKind = "weight"        // set Node's weight to Number
 	ChangeZone         ChangeKind = "zone"          // set Node's zone to Zone
 	ChangeReplicas     ChangeKind = "replicas"      // set the cluster's replica count to Number
+	ChangeService      ChangeKind = "service"       // set the replica count of Service to Number
 )
 
 // Change is one topology change. State.applyChange applies it.
 type Change struct {
-	Kind   ChangeKind  `json:"kind"`
-	Node   ring.NodeID `json:"node,omitempty"` // the subject; in a replacement, the node that leaves
-	New    ring.NodeID `json:"new,omitempty"`  // the successor in a replacement
-	Number int         `json:"number,omitempty"`
-	Zone   string      `json:"zone,omitempty"`
+	Kind    ChangeKind  `json:"kind"`
+	Node    ring.NodeID `json:"node,omitempty"` // the subject; in a replacement, the node that leaves
+	New     ring.NodeID `json:"new,omitempty"`  // the successor in a replacement
+	Number  int         `json:"number,omitempty"`
+	Zone    string      `json:"zone,omitempty"`
+	Service string      `json:"service,omitempty"`
 	// Stopped is the operator's assertion that Node is stopped for good. Forced changes require it, because a
 	// running node would keep serving its data.
 	Stopped bool `json:"stopped,omitempty"`
@@ -46,6 +48,8 @@ func (c *Change) Words(name func(ring.NodeID) string) string {
 		return fmt.Sprintf("weight of %s: %d", name(c.Node), c.Number)
 	case ChangeZone:
 		return fmt.Sprintf("zone of %s: %q", name(c.Node), c.Zone)
+	case ChangeService:
+		return fmt.Sprintf("replicas of service %s: %d", c.Service, c.Number)
 	case ChangeReplicas:
 		return fmt.Sprintf("replicas: %d", c.Number)
 	}
@@ -54,10 +58,10 @@ func (c *Change) Words(name func(ring.NodeID) string) string {
 
 // sameSubject reports whether a later c takes the place of o in a plan.
 func (c *Change) sameSubject(o *Change) bool {
-	if c.Kind != o.Kind || c.Node != o.Node {
+	if c.Kind != o.Kind || c.Node != o.Node || c.Service != o.Service {
 		return false
 	}
-	return c.Kind == ChangeWeight || c.Kind == ChangeZone || c.Kind == ChangeReplicas
+	return c.Kind == ChangeWeight || c.Kind == ChangeZone || c.Kind == ChangeReplicas || c.Kind == ChangeService
 }
 
 // Forces reports whether c removes a member without handoff.

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -49,6 +50,9 @@ const (
 	opGossipAdd  = "gossip-add"  // a new gossip key is accepted
 	opGossipUse  = "gossip-use"  // ... encrypts
 	opGossipDrop = "gossip-drop" // ... is the only one
+
+	opRegister  = "register"  // the first replica counts of services
+	opConverted = "converted" // a node's slots follow the newest policy
 )
 
 // Command is one entry of raft's log. Each checks its preconditions, so a command that arrives
@@ -86,6 +90,8 @@ type Command struct {
 	KeyID   string             `json:"key_id,omitempty"`  // node-key, of Node
 	Token   *UsedToken         `json:"token,omitempty"`   // use-token, which forgets tokens that expired long before At
 	Key     []byte             `json:"key,omitempty"`     // gossip-add, gossip-use, gossip-drop
+
+	Services map[string]int `json:"services,omitempty"` // register
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that
@@ -154,7 +160,7 @@ func (c *Command) version() int {
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {
 		return 2
 	}
-	if c.Props != nil && c.Props.Exact != nil {
+	if c.Props != nil && c.Props.Exact != nil || slices.ContainsFunc(c.Changes, func(x Change) bool { return x.Kind == ChangeService }) {
 		return PolicyVersion
 	}
 	switch c.Op {

@@ -19,13 +19,14 @@ const historyKept = 64
 // member, slot or ended transfer, and each change goes to each member: whole States
 // would make the bytes of a change grow with the square of the members.
 type delta struct {
-	Base    ring.Epoch  `json:"base"` // the State that it changes
-	Rest    *State      `json:"rest"` // without members, ring and ended transfers, and without what Same names
-	Members []Member    `json:"members,omitempty"`
-	Slots   []slotDelta `json:"slots,omitempty"`
-	Ended   []Ended     `json:"ended,omitempty"` // appended to those of the base
-	Same    []string    `json:"same,omitempty"`  // other fields that are as in the base
-	Sum     uint32      `json:"sum"`             // CRC-32C of the whole State's encoding
+	Base    ring.Epoch   `json:"base"` // the State that it changes
+	Rest    *State       `json:"rest"` // without members, ring and ended transfers, and without what Same names
+	Members []Member     `json:"members,omitempty"`
+	Slots   []slotDelta  `json:"slots,omitempty"`
+	Policy  *ring.Policy `json:"policy,omitempty"`
+	Ended   []Ended      `json:"ended,omitempty"` // appended to those of the base
+	Same    []string     `json:"same,omitempty"`  // other fields that are as in the base
+	Sum     uint32       `json:"sum"`             // CRC-32C of the whole State's encoding
 }
 
 // slotDelta is a partition's list that has changed.
@@ -46,7 +47,7 @@ const (
 // deltaTo returns the delta from s to to's State; false if the whole State must be sent.
 func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 	next := to.state
-	if s.Ring.Q() != next.Ring.Q() || s.Ring.N != next.Ring.N || !s.Ring.Policy.Equal(&next.Ring.Policy) {
+	if s.Ring.Q() != next.Ring.Q() || s.Ring.N != next.Ring.N {
 		return nil, false
 	}
 	whole, err := to.member()
@@ -65,6 +66,9 @@ func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 		if old := s.Ring.Assignments[p]; old.Gen != a.Gen || !slices.Equal(old.Replicas, a.Replicas) {
 			d.Slots = append(d.Slots, slotDelta{ring.Partition(p), a})
 		}
+	}
+	if !s.Ring.Policy.Equal(&next.Ring.Policy) {
+		d.Policy = &next.Ring.Policy
 	}
 	for _, e := range next.Ended {
 		if e.Epoch > s.Epoch {
@@ -107,6 +111,9 @@ func (s *State) with(d *delta) (*encodedState, error) {
 			return nil, fmt.Errorf("a change of partition %d of %d", x.Partition, r.Q())
 		}
 		r.Assignments[x.Partition] = x.Assignment
+	}
+	if d.Policy != nil {
+		r.Policy = *d.Policy
 	}
 	next.Ring, next.Ended = r, s.Ended
 	if len(d.Ended) > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -169,6 +170,11 @@ func warnings(next *State, lists [][]ring.NodeID, steps []ring.Step, f Facts) []
 		zones[m.ID] = m.Zone
 	}
 	all := ring.Warnings(lists, next.Wanted(), func(id ring.NodeID) string { return zones[id] })
+	for _, name := range slices.Sorted(maps.Keys(next.Ring.Policy.Services)) {
+		if next.Ring.Policy.Services[name].Next == 1 {
+			all = append(all, fmt.Sprintf("service %s will have one copy of each partition: losing a node then loses data", name))
+		}
+	}
 	if f.Up == nil {
 		return all
 	}

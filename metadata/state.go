@@ -140,7 +140,7 @@ func (s *State) Outcome(session string) (committed, known bool) {
 
 // Settled reports whether nothing is moving and nothing is to move.
 func (s *State) Settled() bool {
-	return s.Target == nil && len(s.Transfers) == 0 && s.Planned == s.Roster
+	return s.Target == nil && len(s.Transfers) == 0 && s.Planned == s.Roster && !s.Ring.Policy.Resizing()
 }
 
 // Holds counts the slots that the ring gives to id.

@@ -102,6 +102,10 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.commitPlan(c.Plan)
 	case opChange:
 		return s.change(c)
+	case opRegister:
+		return s.register(c.Services)
+	case opConverted:
+		return s.converted(c.Node, c.Basis)
 	case opUse:
 		return s.use(c.Cap, c.CapVer)
 	}

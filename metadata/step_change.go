@@ -56,13 +56,17 @@ func (s *State) applyAll(changes []Change) error {
 	}
 	if len(u.lost) > 0 {
 		s.expel(u.lost)
+		return s.convertWithout(u.lost)
 	}
 	return nil
 }
 
 func (s *State) applyChange(c *Change, u *ringImpact) error {
-	if c.Kind == ChangeReplicas {
+	switch c.Kind {
+	case ChangeReplicas:
 		return s.setReplicas(c.Number, u)
+	case ChangeService:
+		return s.setServiceReplicas(c.Service, c.Number)
 	}
 	m, err := s.known(c.Node)
 	switch {
@@ -281,6 +285,11 @@ func (s *State) setReplicas(n int, u *ringImpact) error {
 	}
 	if n == s.Wanted() {
 		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Ring.Policy.Services)) {
+		if wanted := s.Ring.Policy.Services[name].Wanted(); wanted > n && n < s.Wanted() {
+			return wire.Errorf(wire.Refused, "%d replicas: service %s has %d; run ringcore service set %s replicas=%d first", n, name, wanted, name, n)
+		}
 	}
 	s.Replicas = 0
 	if n < s.Ring.N {

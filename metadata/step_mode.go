@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"maps"
-
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -44,15 +42,9 @@ func (s *State) setMode(name string, props wire.BucketProps) error {
 	if _, err := s.use(ExactCapability, 1); err != nil {
 		return err
 	}
-	s.Ring = s.Ring.WithEpoch(s.Epoch)
-	policy := &s.Ring.Policy
-	modes := make(map[string]ring.Mode, len(policy.Buckets)+1)
-	maps.Copy(modes, policy.Buckets)
-	if len(modes) >= 2*maxBuckets { // forget those that are back at the default, as if all had changed now
-		maps.DeleteFunc(modes, func(_ string, m ring.Mode) bool { return m.Exact == policy.Default.Exact })
-		policy.Default.Since = s.Epoch
+	if len(s.Ring.Policy.Buckets) >= 2*maxBuckets {
+		return wire.Errorf(wire.Refused, "too many buckets are still changing their mode: ringcore service list shows the members that they wait for")
 	}
-	modes[name] = ring.Mode{Exact: exact, Since: s.Epoch}
-	policy.Buckets = modes
-	return nil
+	put(&s.editPolicy().Buckets, name, ring.Mode{Exact: exact, Since: s.Epoch})
+	return s.beginConversion(false)
 }

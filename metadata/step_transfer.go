@@ -98,7 +98,7 @@ func (s *State) mayBegin(t *Transfer) bool {
 		return false
 	}
 	want, more := s.nextStep(t.Partition)
-	return more && want == t.Step
+	return more && want == t.Step && !s.awaitsConversion(want)
 }
 
 // commit applies an open transfer to the ring. Only its driver may commit it, because only the

@@ -12,3 +12,7 @@ func (f *fakeCluster) Capabilities(context.Context) ([]admin.CapabilityView, err
 		{Name: "metadata", InUse: 2, Common: 2, Lasting: true, Members: map[string]int{"n1": 2, "n2": 2, "n3": 2}},
 	}, nil
 }
+
+func (f *fakeCluster) Services(context.Context) ([]admin.ServiceView, error) {
+	return []admin.ServiceView{{Name: "counter", Replicas: 3, Waiting: []string{"n2"}}, {Name: "kv", Replicas: 3, Follows: true}}, nil
+}

@@ -28,21 +28,25 @@ func notes(n int) []vnodes.Service {
 
 // TestServiceKeepsItsReplicas: with another N the new slots would be empty, and say "not found".
 func TestServiceKeepsItsReplicas(t *testing.T) {
-	dir := t.TempDir()
-	for _, c := range []struct {
-		n    int
-		says string
-	}{{99, "must be 0 to"}, {1, ""}, {3, "N is 3 and was 1"}, {0, "N is 0 and was 1"}, {1, ""}} {
-		node, err := Open(t.Context(), Config{Name: "n1", Dir: dir, Addr: "127.0.0.1:0", Partitions: 8, Services: notes(c.n), OneMachine: true, Logger: testLogger()})
-		if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
-			t.Fatalf("N: %d: %v, want %q", c.n, err, c.says)
+	cfg := Config{Name: "n1", Dir: t.TempDir(), Partitions: 8, Buckets: "quorum", Services: notes(99)}
+	if _, err := openTestNode(t, cfg); err == nil || !strings.Contains(err.Error(), "must be 0 to") {
+		t.Fatalf("N: 99: %v", err)
+	}
+	hasOne := func(n *Node) error {
+		if list, err := n.view.Services(t.Context()); err != nil || list[1].Replicas != 1 {
+			return errors.Join(err, fmt.Errorf("services %+v", list))
 		}
-		if err == nil {
-			if err := node.Close(); err != nil {
-				t.Fatal(err)
-			}
+		return nil
+	}
+	for _, n := range []int{1, 3, 0} {
+		cfg.Services = notes(n)
+		node := testNode(t, cfg)
+		if err := errors.Join(hasOne(node), node.Close()); err != nil {
+			t.Fatalf("N: %d: %v", n, err)
 		}
 	}
+	joiner := testNode(t, Config{Name: "n2", Partitions: 8, Services: notes(3), Join: []string{testNode(t, cfg).Info().Addr}})
+	eventually(t, "the joiner follows the first registration", func() error { return hasOne(joiner) })
 }
 
 // TestCallsSayWhy: errors name the caller's own mistakes.

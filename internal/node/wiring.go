@@ -72,6 +72,7 @@ func (c *core) open(first *metadata.State) error {
 	}
 	c.tasks.Go(c.discoverMembers)
 	c.tasks.Go(c.watchState)
+	c.tasks.Go(c.followPolicy)
 	c.tasks.Go(c.watchStorage)
 	c.tasks.Go(c.watchTransfers)
 	c.n.view.Observe(c.view, dir)

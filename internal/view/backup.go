@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -134,6 +135,7 @@ type restoreBatcher struct {
 type restoreWrites struct {
 	writes []storage.Write
 	size   int
+	bucket string // of one of the records; all have the same mode
 }
 
 // Restore stores the records of one backed-up partition. The parameter of is the source ring's
@@ -175,9 +177,16 @@ func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
 	if err != nil {
 		return err
 	}
+	var bucket []byte
+	if x.service == codec.Service {
+		bucket, _, _ = codec.SplitRecordKey(it.Key) // a malformed key has no bucket
+	}
+	if b, r := x.batches[p], x.c.Meta.Ring(); b != nil && (r.Exact(b.bucket) != r.Exact(string(bucket)) || b.bucket == "" && len(bucket) > 0) {
+		x.flush(p)
+	}
 	b := x.batches[p]
 	if b == nil {
-		b = &restoreWrites{}
+		b = &restoreWrites{bucket: string(bucket)}
 		x.batches[p] = b
 	}
 	w := storage.Write{Key: slices.Clone(it.Key), Record: vnodes.Record{Stamp: it.Stamp, Value: slices.Clone(it.Value)}}
@@ -196,6 +205,6 @@ func (x *restoreBatcher) flush(p ring.Partition) {
 	x.group.Go(func() error {
 		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
 		defer cancel()
-		return x.c.Router.Restore(ctx, x.service, p, body)
+		return x.c.Router.Restore(ctx, x.service, b.bucket, p, body)
 	})
 }

@@ -36,7 +36,7 @@ func (v *View) Bucket(_ context.Context, name string) (wire.BucketProps, error) 
 	return c.Meta.State().Bucket(name), nil
 }
 
-// SetBucket changes a bucket's properties, and waits up to two seconds for all live members to
+// SetBucket changes a bucket's properties, and waits a few seconds for all live members to
 // apply them.
 func (v *View) SetBucket(ctx context.Context, name string, change wire.BucketChange) (wire.BucketProps, error) {
 	c, err := v.node.Cluster()
@@ -46,9 +46,15 @@ func (v *View) SetBucket(ctx context.Context, name string, change wire.BucketCha
 	if !utf8.ValidString(name) { // metadata is JSON, in which invalid names would collide
 		return wire.BucketProps{}, wire.Errorf(wire.BadRequest, "bucket %q cannot have properties of its own: its name is not UTF-8", name)
 	}
+	if st := c.Meta.State(); !st.Exact(name) && st.Bucket(name).With(&change).IsExact(st.Ring.Policy.Default.Exact) {
+		if err := c.allAnswer(ctx, "making a bucket exact"); err != nil {
+			return wire.BucketProps{}, err
+		}
+	}
 	if err := c.Meta.Propose(ctx, metadata.Bucket(name, change)); err != nil {
 		return wire.BucketProps{}, err
 	}
+	c.awaitConversion(ctx)
 	c.awaitEpoch(ctx, c.epoch())
 	return c.Meta.State().Bucket(name), nil
 }

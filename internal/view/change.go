@@ -49,6 +49,9 @@ func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, err
 // changeOf converts req to a change. It checks what the metadata cannot: the reachability of
 // members and the requirements of services.
 func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metadata.Change, error) {
+	if req.Replicas != nil && req.Service != "" {
+		return c.serviceChange(ctx, req.Service, *req.Replicas)
+	}
 	if req.Replicas != nil {
 		if err := c.Vnodes.CheckReplicas(*req.Replicas); err != nil {
 			return metadata.Change{}, wire.Errorf(wire.Refused, "%d replicas: %v", *req.Replicas, err)

@@ -49,6 +49,11 @@ func (v *View) CommitPlan(ctx context.Context, hash string) error {
 				}
 			}
 		}
+		if slices.ContainsFunc(st.Plan, func(x metadata.Change) bool { return x.Kind == metadata.ChangeService }) {
+			if err := c.allAnswer(ctx, "changing a service's replicas"); err != nil {
+				return err
+			}
+		}
 		if !accepted {
 			if err := c.refuseLoss(ctx, st, st.Plan); err != nil {
 				return err
@@ -128,8 +133,8 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 		switch x.Kind {
 		case metadata.ChangeWeight:
 			pc.Weight = x.Number
-		case metadata.ChangeReplicas:
-			pc.Replicas = x.Number
+		case metadata.ChangeReplicas, metadata.ChangeService:
+			pc.Service, pc.Replicas = x.Service, x.Number
 		}
 		pv.Changes = append(pv.Changes, pc)
 	}

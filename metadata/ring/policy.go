@@ -2,26 +2,99 @@ package ring
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
+	"slices"
 )
 
 // Policy says how keys are placed and replicated. It is part of the Ring, so a node never sees a gen
 // without the policy that goes with it.
 type Policy struct {
-	HashTags bool            `json:"hash_tags,omitempty"` // keys are placed by their {tag}; fixed when the cluster is created
-	Default  Mode            `json:"default,omitzero"`    // of the buckets that are not listed
-	Buckets  map[string]Mode `json:"buckets,omitempty"`   // those whose mode was changed
+	HashTags bool             `json:"hash_tags,omitempty"` // keys are placed by their {tag}; fixed when the cluster is created
+	Default  Mode             `json:"default,omitzero"`    // of the buckets that are not listed
+	Buckets  map[string]Mode  `json:"buckets,omitempty"`   // those that differ from the default, or are being converted
+	Services map[string]Count `json:"services,omitempty"`  // overrides the N of the services' programs
+
+	// While slots are converted to a new policy, Changed is the epoch of the newest change. Pending lists the
+	// nodes that are not done, each with the epoch of the oldest change that it has yet to apply.
+	Changed Epoch            `json:"changed,omitempty"`
+	Pending map[NodeID]Epoch `json:"pending,omitempty"`
+}
+
+// Count is the replica count of a service. It changes in stages, each of which ends when all nodes have
+// converted their slots:
+//
+//	{N: 1} → {N: 3, Old: 1} → {N: 3}                    the new slots fill
+//	{N: 3} → {N: 3, Next: 1} → {N: 1, Old: 3} → {N: 1}  the slots that stay catch up, then the others go
+type Count struct {
+	N    int `json:"n"` // 0: as many as the cluster
+	Old  int `json:"old,omitempty"`
+	Next int `json:"next,omitempty"`
+}
+
+// Changing reports whether a change of c is under way.
+func (c Count) Changing() bool { return c.Old != 0 || c.Next != 0 }
+
+// Falling reports whether c is being lowered.
+func (c Count) Falling() bool { return c.Next != 0 || c.Old > c.N }
+
+// Wanted is the count once the change is done.
+func (c Count) Wanted() int { return cmp.Or(c.Next, c.N) }
+
+// Readable is how many slots serve reads: during a change, the lower count.
+func (c Count) Readable() int { return cmp.Or(c.Next, min(c.Old, c.N), c.N) }
+
+// Slots returns a service's slots of p for quorums: the first n, unless the policy has its count. Slots
+// that the service is gaining or giving up are marked as catching up. The caller must not modify the result.
+func (r *Ring) Slots(service string, p Partition, n int) []Replica {
+	c := r.Policy.Services[service]
+	slots := r.Replicas(p, cmp.Or(c.N, n))
+	if c.Changing() {
+		slots = slices.Clone(slots)
+		for i := c.Readable(); i < len(slots); i++ {
+			slots[i].CatchingUp = true
+		}
+	}
+	return slots
+}
+
+// Resizing reports whether the replica count of any service is changing.
+func (p *Policy) Resizing() bool {
+	for _, c := range p.Services {
+		if c.Changing() {
+			return true
+		}
+	}
+	return false
+}
+
+// Fence returns r with the same lists under new gens, so that requests planned with r are stale. With forced
+// it also raises Forced: slots that are new to a service fetch their records from the others, and the next
+// election needs all voters.
+func (r *Ring) Fence(forced bool) *Ring {
+	c := *r
+	c.Assignments = slices.Clone(r.Assignments)
+	for p := range c.Assignments {
+		a := &c.Assignments[p]
+		a.Gen++
+		a.Rebuilt = a.Gen
+		if forced {
+			a.Forced = a.Gen
+		}
+	}
+	return &c
 }
 
 // Mode says whether a bucket is exact or a quorum bucket.
 type Mode struct {
 	Exact bool  `json:"exact,omitempty"`
-	Since Epoch `json:"since,omitempty"` // the mode has not changed after this epoch
+	Since Epoch `json:"since,omitempty"` // the epoch of the change, until all nodes have converted the bucket
 }
 
 // Equal reports whether p and o are the same policy.
 func (p *Policy) Equal(o *Policy) bool {
-	return p.HashTags == o.HashTags && p.Default == o.Default && maps.Equal(p.Buckets, o.Buckets)
+	return p.HashTags == o.HashTags && p.Default == o.Default && p.Changed == o.Changed &&
+		maps.Equal(p.Buckets, o.Buckets) && maps.Equal(p.Services, o.Services) && maps.Equal(p.Pending, o.Pending)
 }
 
 // Mode returns the mode of a bucket of the key/value service.

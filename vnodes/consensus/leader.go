@@ -200,8 +200,12 @@ func (r *Replica) probe(p *progress, index uint64) {
 }
 
 func (r *Replica) advanceCommit() {
+	index := reachedByMajority(r, func(p *progress) uint64 { return p.match })
+	if r.config.Shrinking {
+		index = min(index, r.lead.members[r.me].match)
+	}
 	// Entries of earlier terms are committed only by way of a later one: Raft, §3.6.2.
-	if index := reachedByMajority(r, func(p *progress) uint64 { return p.match }); index >= r.lead.first {
+	if index >= r.lead.first {
 		r.commit, r.hard.Settled = max(r.commit, index), r.config.Gen
 	}
 }

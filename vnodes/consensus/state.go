@@ -26,6 +26,9 @@ type Config struct {
 	// Members are in order of preference for leadership. Those that are catching up are learners,
 	// which do not count in any majority; they come last.
 	Members []ring.Replica
+	// Shrinking means that the next gen may keep no majority of these members. A leader then commits only
+	// what it has saved itself.
+	Shrinking bool
 }
 
 // Voters is the number of members that are not learners.

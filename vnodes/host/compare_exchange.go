@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,8 +22,10 @@ type exchange struct {
 	young    uint64 // records stamped from here on may be on their way to the other side
 	d        *driver
 	tally    CompareTally
-	want     [][]byte // keys of records to be fetched
-	out      batch    // records to be sent
+	want     [][]byte              // keys of records to be fetched
+	out      batch                 // records to be sent
+	full     bool                  // ignore the trees
+	pulls    func(key []byte) bool // if set, only these records are fetched, however young, and none is sent
 }
 
 // CompareTally is what a comparison has found.
@@ -47,29 +50,42 @@ func (t *CompareTally) Moved() int64 { return t.Sent + t.Received }
 // merges what differs both ways. With full every record is read and compared,
 // whatever the trees say.
 func (cp *comparer) compareWith(d *driver, svc *service, p ring.Partition, node ring.NodeID, full bool) (CompareTally, error) {
+	return cp.drive(cp.ctx, &exchange{d: d, full: full}, svc, p, node)
+}
+
+// pullFrom merges the records of node's replica that keep accepts. It includes every write that node has
+// taken under an earlier gen.
+func (cp *comparer) pullFrom(ctx context.Context, svc *service, p ring.Partition, node ring.NodeID, keep func(key []byte) bool) (CompareTally, error) {
+	d := cp.newDriver(kindCompare, p)
+	defer cp.drivers.hide(d)
+	return cp.drive(ctx, &exchange{d: d, pulls: keep}, svc, p, node)
+}
+
+// drive connects c to node's replica and runs it.
+func (cp *comparer) drive(ctx context.Context, c *exchange, svc *service, p ring.Partition, node ring.NodeID) (CompareTally, error) {
 	gen := cp.slots.ring().Gen(p)
 	if err := cp.journal.PinEpoch(cp.slots.ring().Epoch); err != nil { // pins the ring's GC watermarks
 		return CompareTally{}, err
 	}
-	slot := &comparedSlot{slots: cp.slots, svc: svc, p: p, gen: uint64(gen)}
+	slot := &comparedSlot{slots: cp.slots, svc: svc, p: p, gen: uint64(gen), pull: c.pulls != nil}
 	if err := slot.begin(); err != nil {
 		return CompareTally{}, err
 	}
-	body, err := json.Marshal(compareOpen{Service: svc.Name, From: cp.node})
+	body, err := json.Marshal(compareOpen{Service: svc.Name, From: cp.node, Pull: slot.pull})
 	if err != nil {
 		return CompareTally{}, err
 	}
-	pp, err := cp.peers.dial(cp.ctx, node, wire.OpCompare, p, gen)
+	pp, err := cp.peers.dial(ctx, node, wire.OpCompare, p, gen)
 	if err != nil {
 		return CompareTally{}, fmt.Errorf("reach %s: %w", node, err)
 	}
 	defer pp.close()
-	c := exchange{comparer: cp, slot: slot, pipe: pp, d: d, leaves: storage.AllLeaves(), young: cp.settledBefore()}
+	c.comparer, c.slot, c.pipe, c.leaves, c.young = cp, slot, pp, storage.AllLeaves(), cp.settledBefore()
 	c.out = batch{limit: cp.cfg.ChunkBytes, flush: c.send}
 	if _, err := pp.ask(0, body, pipeTimeout); err != nil {
 		return c.tally, fmt.Errorf("%s: %w", node, err)
 	}
-	err = c.run(full)
+	err = c.run()
 	cp.counts.add(c.tally)
 	if err != nil {
 		return c.tally, fmt.Errorf("with %s: %w", node, err)
@@ -84,8 +100,8 @@ func (cp *comparer) settledBefore() uint64 {
 	return now - min(now, clockSpan(cp.cfg.SettleTime))
 }
 
-func (c *exchange) run(full bool) error {
-	if !full {
+func (c *exchange) run() error {
+	if !c.full {
 		if err := c.compareTrees(); err != nil || c.leaves.Empty() {
 			return err
 		}
@@ -211,7 +227,7 @@ func (c *exchange) ours(key []byte, r *vnodes.Record) error {
 // the future has no known age, and is copied at once.
 func (c *exchange) tooRecent(stamps ...vnodes.Stamp) bool {
 	for _, s := range stamps {
-		if s.Time >= c.young && s.Time-c.young < clockSpan(c.comparer.cfg.SettleTime+farAhead) {
+		if c.pulls == nil && s.Time >= c.young && s.Time-c.young < clockSpan(c.comparer.cfg.SettleTime+farAhead) {
 			c.tally.young++
 			return true
 		}
@@ -241,7 +257,9 @@ func (c *exchange) both(key []byte, r *vnodes.Record, h *head) error {
 }
 
 func (c *exchange) gives(key []byte, r *vnodes.Record) error {
-	c.out.add(key, *r)
+	if c.pulls == nil {
+		c.out.add(key, *r)
+	}
 	return c.out.err
 }
 
@@ -261,6 +279,9 @@ func (c *exchange) send(writes []storage.Write) error {
 }
 
 func (c *exchange) wants(key []byte) error {
+	if c.pulls != nil && !c.pulls(key) {
+		return nil
+	}
 	if c.want = append(c.want, bytes.Clone(key)); len(c.want) < fetchAtOnce {
 		return nil
 	}

@@ -43,7 +43,8 @@ const (
 // compareOpen opens a comparison.
 type compareOpen struct {
 	Service string      `json:"service"`
-	From    ring.NodeID `json:"from"` // the driver
+	From    ring.NodeID `json:"from"`           // the driver
+	Pull    bool        `json:"pull,omitempty"` // for a conversion: the driver only reads
 }
 
 // head is a record without its value: enough to tell whether another one is the same.

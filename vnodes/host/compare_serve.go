@@ -15,13 +15,18 @@ const comparesServed = 4
 
 // serve is the other side of a comparison.
 func (cp *comparer) serve(ctx context.Context, answer *answerer, first *wire.Frame) {
-	if cp.served.Add(1) > comparesServed {
+	var open compareOpen
+	if err := json.Unmarshal(first.Body, &open); err != nil {
+		answer.fail(first, wire.Errorf(wire.BadRequest, "compare: %v", err))
+		return
+	}
+	if cp.served.Add(1) > comparesServed && !open.Pull { // requests wait for a pull
 		cp.served.Add(-1)
 		answer.fail(first, wire.Errorf(wire.Overload, "this node takes part in %d comparisons already", comparesServed))
 		return
 	}
 	defer cp.served.Add(-1)
-	slot, err := cp.admit(ctx, first)
+	slot, err := cp.admit(ctx, first, open)
 	if err != nil {
 		answer.fail(first, err)
 		return
@@ -51,11 +56,7 @@ func (cp *comparer) serve(ctx context.Context, answer *answerer, first *wire.Fra
 
 // admit finds the slot to compare. It pins the driver's ring, and with it that ring's GC
 // watermarks.
-func (cp *comparer) admit(ctx context.Context, first *wire.Frame) (*comparedSlot, error) {
-	var open compareOpen
-	if err := json.Unmarshal(first.Body, &open); err != nil {
-		return nil, wire.Errorf(wire.BadRequest, "compare: %v", err)
-	}
+func (cp *comparer) admit(ctx context.Context, first *wire.Frame, open compareOpen) (*comparedSlot, error) {
 	svc := cp.services[wire.ServiceID(open.Service)]
 	if svc == nil {
 		return nil, wire.Errorf(wire.Refused, "service %s is not registered on this node", open.Service)
@@ -67,10 +68,10 @@ func (cp *comparer) admit(ctx context.Context, first *wire.Frame) (*comparedSlot
 		return nil, err
 	}
 	p := ring.Partition(first.Partition)
-	if cp.leads(p, open.From) {
+	if !open.Pull && cp.leads(p, open.From) {
 		return nil, wire.Errorf(wire.Overload, "this node compares partition %d itself", p)
 	}
-	slot := &comparedSlot{slots: cp.slots, svc: svc, p: p, gen: first.Gen}
+	slot := &comparedSlot{slots: cp.slots, svc: svc, p: p, gen: first.Gen, pull: open.Pull}
 	return slot, slot.begin()
 }
 

@@ -21,12 +21,17 @@ type comparedSlot struct {
 	p     ring.Partition
 	gen   uint64
 	v     *vnode // nil: not opened
+	pull  bool   // for a conversion, which cannot wait for transfers or hints
 }
 
 // begin reports what keeps the slot from being compared.
 func (s *comparedSlot) begin() error {
-	if s.slots.moving(s.p) {
+	switch {
+	case s.pull:
+	case s.slots.moving(s.p):
 		return wire.Errorf(wire.Unavailable, "partition %d is moving", s.p)
+	case s.slots.ring().Policy.Pending[s.slots.node] != 0: // it might pass on a record that was deleted
+		return wire.Errorf(wire.Unavailable, "partition %d is being converted", s.p)
 	}
 	if v := s.svc.vnodes[s.p].Load(); v != nil {
 		ctx, cancel := context.WithTimeout(s.slots.ctx, idleWait)
@@ -55,7 +60,7 @@ func (s *comparedSlot) still() error {
 		return wire.Errorf(wire.Stale, "gen %d is in force here, not %d", g.gen, s.gen)
 	case g.phase == lost:
 		return wire.Errorf(wire.NotReadable, "this replica has lost its data: %s", g.reason)
-	case g.phase != serving:
+	case g.phase != serving && !(s.pull && (g.phase == recovering || g.phase == sealed || g.retiring)):
 		return wire.Errorf(wire.NotReadable, "this replica does not serve now")
 	case s.slots.damaged(s.svc.slot(s.p)):
 		return wire.Errorf(wire.NotReadable, "this replica is damaged")

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -113,17 +114,20 @@ func (e *env) diskOptions() storage.Options {
 	}
 }
 
-// pinReplicas journals the N of new services and refuses one whose N has changed: its new
-// slots would be empty and answer "not found".
+// pinReplicas journals the N of new services and gives the others the N of their first
+// registration: with another, new slots would be empty and answer "not found".
 func (e *env) pinReplicas() error {
 	for _, svc := range e.services {
 		n, err := e.journal.Replicas(svc.Name, svc.N)
 		if err != nil {
 			return fmt.Errorf("note the replicas of service %s: %w", svc.Name, err)
 		}
-		if n != svc.N {
-			return fmt.Errorf("service %s: N is %d and was %d when it was first registered here, which it stays: "+
-				"register it with N: %d, or under another name and copy the records", svc.Name, svc.N, n, n)
+		r := e.rings.Ring()
+		asked := cmp.Or(svc.N, r.N)
+		svc.N = n
+		if has := svc.replicas(r); has != asked {
+			e.log.Warn("a service's N counts only at its first registration; use ringcore service set to change its replicas",
+				"service", svc.Name, "replicas", has, "n", asked)
 		}
 	}
 	return nil

@@ -57,7 +57,7 @@ func (gs *groups) groupOf(ctx context.Context, svc *service, p ring.Partition) (
 }
 
 // ownBarrier returns a barrier if this replica leads in gen. Else the error may name a better one.
-func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty, calls bool) (b barrier, err error) {
+func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barrier, err error) {
 	answer := make(chan *wire.Error, 1)
 	g.dispatch(&wire.Request{
 		Op: wire.OpBarrier, Service: g.v.id.service, Partition: uint16(g.v.id.partition), Gen: gen, Epoch: g.epoch(),
@@ -75,15 +75,24 @@ func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty, calls bool) (
 	var commit uint64
 	err = g.await(ctx, func() bool {
 		commit = cmp.Or(commit, g.view.commit)
-		if b.Mark, b.Leading = g.core.Applied(), g.view.leading; calls {
-			b.Calls = g.calls.clone()
-		}
+		b.Mark, b.Leading = g.core.Applied(), g.view.leading
 		return b.Index >= commit
 	})
 	if err == nil && g.v.gate.Load().gen != gen {
 		err = wire.Errorf(wire.Stale, "the partition's replicas have changed")
 	}
 	return b, err
+}
+
+// snapshotPoint returns the position that a leader's records hold. It does not wait for a commit, which may
+// need the very follower that asks for the snapshot.
+func (g *group) snapshotPoint(gen uint64) (barrier, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.core.Leads() || g.core.Config().Gen != gen {
+		return barrier{}, wire.Errorf(wire.NotLeader, "")
+	}
+	return barrier{Mark: g.core.Applied(), Leading: g.core.Hard().Term, Calls: g.calls.clone()}, nil
 }
 
 // serveBarrier answers OpBarrier.
@@ -105,7 +114,12 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 	if err != nil {
 		return err
 	}
-	b, err := g.ownBarrier(ctx, f.Gen, false, ask.Records)
+	var b barrier
+	if ask.Records {
+		b, err = g.snapshotPoint(f.Gen)
+	} else {
+		b, err = g.ownBarrier(ctx, f.Gen, false)
+	}
 	if err != nil {
 		return err
 	}
@@ -172,7 +186,7 @@ func (g *group) barrier(ctx context.Context) (barrier, error) {
 	for try, wait := 0, newBackoff(2*time.Millisecond, 100*time.Millisecond); ; try++ {
 		r, p := g.slots.ring(), g.v.id.partition
 		gen, members := uint64(r.Gen(p)), r.Replicas(p, g.v.svc.replicas(r))
-		b, err := g.ownBarrier(ctx, gen, try == 0, false)
+		b, err := g.ownBarrier(ctx, gen, try == 0)
 		for hop := 0; err != nil && hop < 2; hop++ {
 			next := members[try%len(members)].Node
 			if e := asError(err); e.Code == wire.NotLeader && e.Message != "" {

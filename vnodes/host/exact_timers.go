@@ -94,12 +94,14 @@ func (g *group) tick() {
 
 // mayLead reports whether the slot has its records.
 func (g *group) mayLead() bool {
-	phase := g.v.gate.Load().phase
-	return phase == serving || phase == recovering
+	now := g.v.gate.Load()
+	return now.phase == serving || now.phase == recovering || now.retiring
 }
 
 func (g *group) fitness(now time.Duration) consensus.Fitness {
 	switch {
+	case g.v.gate.Load().retiring: // it may have the longest log, so it can win, but only to hand over
+		return consensus.Unfit
 	case !g.mayLead(), g.stopping.Load(), g.leaving.Load(), g.v.stuck.Load(), g.faults.has(g.v.name),
 		g.disk != nil && g.disk.Full(), g.saving > 0 && now > g.savedAt+slowSave,
 		g.saveAfter+g.applyAfter > 0 && now < max(g.saveAfter, g.applyAfter)+slowSave:

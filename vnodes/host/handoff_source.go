@@ -175,13 +175,9 @@ func (hs *handoffSource) conclude(h *outbound, committed bool) error {
 	}
 	hs.slots.clearProposal(s.Partition)
 	hs.cleaner.sessionDecided(s.Partition)
-	for _, svc := range hs.involved(&s, hs.slots.ring()) {
-		v := svc.vnodes[s.Partition].Load()
-		if v == nil {
-			continue
-		}
+	for _, v := range hs.vnodesOf(&s) {
 		v.do(func(v *vnode) {
-			v.setGate(hs.slots.gate(svc, s.Partition))
+			v.setGate(hs.slots.gate(v.svc, s.Partition))
 			v.tellHandoff(s.To, committed)
 		})
 	}
@@ -190,11 +186,23 @@ func (hs *handoffSource) conclude(h *outbound, committed bool) error {
 
 // unseal lets the vnodes that s has sealed serve again.
 func (hs *handoffSource) unseal(s *Session) {
-	for _, svc := range hs.involved(s, hs.slots.ring()) {
-		if v := svc.vnodes[s.Partition].Load(); v != nil {
-			v.do(func(v *vnode) { v.change(sealed, serving) })
+	for _, v := range hs.vnodesOf(s) {
+		v.do(func(v *vnode) { v.change(sealed, serving) })
+	}
+}
+
+// vnodesOf returns the open vnodes that s moves, or had sealed before their replica count changed.
+func (hs *handoffSource) vnodesOf(s *Session) (all []*vnode) {
+	for _, svc := range hs.services {
+		v := svc.vnodes[s.Partition].Load()
+		if v == nil {
+			continue
+		}
+		if now := v.gate.Load().phase; now == sealed || now == proposed || s.moves(svc.replicas(hs.slots.ring())) {
+			all = append(all, v)
 		}
 	}
+	return all
 }
 
 // abandon asks to abort a stalled session, which frees its place for others; the step is

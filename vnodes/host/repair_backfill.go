@@ -146,15 +146,16 @@ func (bf *backfill) fillEmptied(id vnodeID, fills map[vnodeID]*fill) error {
 
 // noticeForced reports whether a slot may have come here without records, and if so queues its
 // backfill. That happens when a node is forced out of a replica list and those behind it move
-// up. After a restart nothing else distinguishes such a slot, so the journal records up to
-// which Assignment.Forced each slot is filled. The ownership lock is held.
+// up, and when a service gets more replicas. After a restart nothing else distinguishes such a slot, so
+// the journal records up to which Assignment.Forced each slot is filled. The ownership lock is held.
 func (bf *backfill) noticeForced(svc *service, old, r *ring.Ring, p ring.Partition, a *staged) (fills bool, err error) {
 	forced, name := r.Assignments[p].Forced, slotFile(svc, p)
 	if forced == 0 || bf.journal.filledSince(name) >= forced {
 		return false, nil
 	}
 	id := svc.slot(p)
-	had := svc.placedOn(old, p, bf.node)
+	// A slot beyond the old replica count is new, even if this node had another in a ring long past.
+	had := svc.placedOn(old, p, bf.node) && r.Place(p, bf.node) < svc.replicas(old)
 	arrives := a != nil && a.note.moves(svc.Name)
 	switch {
 	case r.Assignments[p].Replicas[r.Place(p, bf.node)].CatchingUp:
@@ -204,7 +205,7 @@ func (bf *backfill) fillForced(ctx context.Context, id vnodeID) error {
 	}
 	bf.slots.update(id, func(s *slot) { s.forced = false })
 	bf.slots.refreshGate(svc, p)
-	bf.log.Info("slot filled after a node was forced out", "service", svc.Name, "partition", p, "items", d.records.Load())
+	bf.log.Info("slot filled from the other replicas", "service", svc.Name, "partition", p, "items", d.records.Load())
 	return nil
 }
 

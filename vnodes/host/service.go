@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -31,7 +32,8 @@ type service struct {
 	plain   bool                   // all its requests are exact
 	info    wire.ServiceInfo
 
-	vnodes []atomic.Pointer[vnode] // by partition: the slots' vnodes that are open
+	vnodes    []atomic.Pointer[vnode] // by partition: the slots' vnodes that are open
+	converted []atomic.Uint64         // by partition: the Policy.Changed that the slot has reached; see converter
 }
 
 // newService checks s and asks a throw-away vnode what it can do.
@@ -45,6 +47,7 @@ func newService(s vnodes.Service, q int) (*service, error) {
 		return nil, fmt.Errorf("service %s: New is missing", s.Name)
 	}
 	svc := &service{Service: s, id: wire.ServiceID(s.Name), proto: s.New(0), vnodes: make([]atomic.Pointer[vnode], q)}
+	svc.converted = make([]atomic.Uint64, q)
 	svc.merger, _ = svc.proto.(vnodes.Merger)
 	svc.judge, _ = svc.proto.(vnodes.Superseder)
 	svc.blind, _ = svc.proto.(vnodes.BlindCommander)
@@ -70,11 +73,19 @@ func newService(s vnodes.Service, q int) (*service, error) {
 
 // replicas is how many places of a partition's list the service uses.
 func (s *service) replicas(r *ring.Ring) int {
-	if s.N == 0 {
-		return r.N
-	}
-	return s.N
+	return cmp.Or(s.count(r).N, r.N)
 }
+
+// count is the service's replica count in the metadata, or else that of its first registration here.
+func (s *service) count(r *ring.Ring) ring.Count {
+	if c, ok := r.Policy.Services[s.Name]; ok {
+		return c
+	}
+	return ring.Count{N: s.N}
+}
+
+// staying is how many slots remain when the replica count has been lowered.
+func (s *service) staying(r *ring.Ring) int { return cmp.Or(s.count(r).Wanted(), r.N) }
 
 // reads reports whether cmd must see the newest record to be right. One that makes
 // Blind panic does.

@@ -172,7 +172,7 @@ func (t *slotTable) gateLocked(svc *service, r *ring.Ring, p ring.Partition) gat
 	a := &r.Assignments[p]
 	g := gate{gen: uint64(a.Gen), rebuilt: uint64(a.Rebuilt)}
 	g.voting = &voting{
-		Config: consensus.Config{Gen: g.gen, Forced: uint64(a.Forced), Members: r.Replicas(p, svc.replicas(r))},
+		Config: consensus.Config{Gen: g.gen, Forced: uint64(a.Forced), Members: r.Replicas(p, svc.replicas(r)), Shrinking: svc.count(r).Next > 0},
 		sole:   svc.replicas(r) == 1,
 	}
 	s := t.states[svc.slot(p)]
@@ -187,6 +187,8 @@ func (t *slotTable) gateLocked(svc *service, r *ring.Ring, p ring.Partition) gat
 		g.phase = proposed
 	case a.Replicas[place].CatchingUp || s.emptied || s.forced || s.stage != repairFound:
 		g.phase = catching
+	case place >= svc.staying(r):
+		g.phase, g.retiring = catching, true
 	case s.waits():
 		g.phase, g.reason = recovering, s.hints.why
 	}

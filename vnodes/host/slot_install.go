@@ -96,6 +96,7 @@ func (in *installer) switchRing() (pending []*staged) {
 		in.waiter.waitAfterRestart(r)
 	}
 	var changed []ring.Partition
+	recounted := old.N != r.N || len(old.Policy.Services) != len(r.Policy.Services) // these raise no gen
 	var arrivals []*staged
 	var arriving sync.WaitGroup
 	for p := range r.Assignments {
@@ -107,6 +108,8 @@ func (in *installer) switchRing() (pending []*staged) {
 				continue
 			}
 			in.takeOver(old, r, p, nil)
+		} else if recounted {
+			changed = append(changed, p)
 		}
 	}
 	arriving.Wait()

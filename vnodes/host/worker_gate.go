@@ -29,11 +29,12 @@ const (
 // gate is what a vnode checks each request against. A vnode's worker alone
 // swaps it, so that a check and what follows it in the worker are one step.
 type gate struct {
-	gen     uint64
-	rebuilt uint64 // requests planned before this gen are STALE
-	phase   phase
-	reason  string  // why it is lost, or why hints cannot arrive
-	voting  *voting // nil for a fallback, and until the ring of gen is installed
+	gen      uint64
+	rebuilt  uint64 // requests planned before this gen are STALE
+	phase    phase
+	reason   string  // why it is lost, or why hints cannot arrive
+	retiring bool    // it is complete, and catching only because the service is giving up this slot
+	voting   *voting // nil for a fallback, and until the ring of gen is installed
 }
 
 // takesWrites reports whether the slot's records may change.
@@ -95,7 +96,8 @@ func (g *gate) admits(r *wire.Request) (verdict, wire.Code) {
 	v, code := g.check(r.Op, r.Gen)
 	switch {
 	case g.voting == nil, !r.Exact && r.Op != wire.OpConsensus:
-	case r.Op == wire.OpConsensus && (v == hold || code == wire.NotReadable):
+	case r.Op == wire.OpConsensus && (v == hold || code == wire.NotReadable),
+		r.Op == wire.OpBarrier && g.retiring && code == wire.NotReadable:
 		return admit, 0
 	case r.Op == wire.OpRead && r.Call.Stale():
 	case v == hold && g.voting.Voters() > 1:

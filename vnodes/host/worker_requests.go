@@ -38,8 +38,10 @@ func (v *vnode) serve(r *wire.Request, g *gate) {
 	switch {
 	case r.Op == wire.OpCommand && v.workers.stopping.Load():
 		v.env.fail(r, wire.ShuttingDown, "the node is stopping: the command was not run")
-	case r.Op == wire.OpCommand && r.Exact != v.exact(g, r.Call.Bucket):
+	case v.wrongMode(g, r):
 		v.env.fail(r, wire.Stale, "the bucket or the service has changed")
+	case v.converting(r):
+		v.awaitConversion(r)
 	case r.Op == wire.OpConsensus && v.slots != nil:
 		v.joinGroup().handle(r)
 	case r.Exact:
@@ -61,6 +63,11 @@ func (v *vnode) serve(r *wire.Request, g *gate) {
 // exact reports whether commands to bucket go through the log.
 func (v *vnode) exact(g *gate, bucket string) bool {
 	return v.svc.info.Exact != nil && g.voting != nil && !g.voting.sole && v.svc.info.Exact(bucket)
+}
+
+// wrongMode reports whether r was planned for a leader although there is none, or the reverse.
+func (v *vnode) wrongMode(g *gate, r *wire.Request) bool {
+	return (r.Op == wire.OpCommand || r.Op == wire.OpRead && !r.Exact) && r.Exact != v.exact(g, r.Call.Bucket)
 }
 
 // draining reports whether the slot has become the only replica and has yet to apply its log.
@@ -209,7 +216,7 @@ func (v *vnode) readable(r *wire.Request) bool {
 	}
 	g := v.gate.Load()
 	verdict, _ := g.admits(r)
-	return verdict == admit && !v.draining(g) && (!r.Exact || v.group.Load() != nil)
+	return verdict == admit && !v.draining(g) && !v.wrongMode(g, r) && !v.converting(r) && (!r.Exact || v.group.Load() != nil)
 }
 
 // servesStill reports whether what was read beside the worker counts.

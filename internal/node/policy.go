@@ -1,0 +1,74 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+const (
+	policyRetryFirst = 20 * time.Millisecond
+	policyRetryMost  = 500 * time.Millisecond
+	policyTimeout    = 5 * time.Second // of one proposal
+)
+
+// followPolicy does what the ring's policy asks of this node, until the core closes.
+func (c *core) followPolicy() {
+	delay := policyRetryFirst
+	for {
+		changed := c.meta.Changed()
+		var retry <-chan time.Time
+		if err := errors.Join(c.convert(), c.registerServices()); err != nil {
+			c.n.log.Debug("policy not applied yet", "err", err)
+			retry, delay = time.After(delay), min(2*delay, policyRetryMost)
+		} else {
+			delay = policyRetryFirst
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-c.ctx.Done():
+			return
+		}
+	}
+}
+
+// convert converts this node's slots, if the cluster waits for that.
+func (c *core) convert() error {
+	if c.meta.Ring().Policy.Pending[c.self.ID] == 0 {
+		return nil
+	}
+	basis, err := c.vnodes.Convert(c.ctx)
+	if err != nil {
+		return err
+	}
+	return c.proposePolicy(metadata.Converted(c.self.ID, basis))
+}
+
+// registerServices records the replica counts of new services in the metadata, so that nodes which join
+// later use them whatever their program says. That ends rollback to older metadata versions, so a cluster
+// that is still on one waits until a program's N differs from the count in use.
+func (c *core) registerServices() error {
+	st := c.meta.State()
+	fresh := make(map[string]int)
+	for _, s := range c.n.cfg.Services {
+		if _, known := st.Ring.Policy.Services[s.Name]; !known {
+			fresh[s.Name] = c.vnodes.Replicas()[s.Name]
+		}
+	}
+	differs := slices.ContainsFunc(c.n.cfg.Services, func(s vnodes.Service) bool { return fresh[s.Name] != s.N })
+	if len(fresh) == 0 || st.Format < metadata.PolicyVersion && !differs || st.Common(metadata.MetadataCapability) < metadata.PolicyVersion {
+		return nil
+	}
+	return c.proposePolicy(metadata.Register(fresh))
+}
+
+func (c *core) proposePolicy(cmd metadata.Command) error {
+	ctx, cancel := context.WithTimeout(c.ctx, policyTimeout)
+	defer cancel()
+	return c.meta.Propose(ctx, cmd)
+}

@@ -1,0 +1,112 @@
+package metadata
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// A conversion follows each change of a bucket's mode or a service's replica count. The change raises all
+// gens, which fences off requests planned under the old policy. Every node with slots then brings them up
+// to date and proposes Converted. Slots do not move to or from a node before that, so a handoff never
+// carries an unconverted slot.
+
+// Converted reports that all slots of id are converted to the policy whose Changed is basis.
+func Converted(id ring.NodeID, basis ring.Epoch) Command {
+	return Command{Op: opConverted, Node: id, Basis: basis}
+}
+
+// editPolicy gives s its own copy of the ring's policy, and returns that.
+func (s *State) editPolicy() *ring.Policy {
+	s.Ring = s.Ring.WithEpoch(s.Epoch)
+	p := &s.Ring.Policy
+	p.Buckets, p.Services, p.Pending = maps.Clone(p.Buckets), maps.Clone(p.Services), maps.Clone(p.Pending)
+	return p
+}
+
+// put sets a key of a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}
+
+// beginConversion aborts the open transfers, which the leader restarts later, and makes all nodes with slots
+// convert them. For forced, see ring.Ring.Fence.
+func (s *State) beginConversion(forced bool) error {
+	for len(s.Transfers) > 0 {
+		abort := Abort(&s.Transfers[0], "a bucket or a service was changed")
+		if _, err := s.abort(&abort); err != nil {
+			return err
+		}
+	}
+	s.Ring = s.Ring.Fence(forced)
+	p := s.editPolicy()
+	p.Changed = s.Epoch
+	for _, id := range s.Ring.Nodes() {
+		if p.Pending[id] == 0 {
+			put(&p.Pending, id, s.Epoch)
+		}
+	}
+	return nil
+}
+
+func (s *State) converted(id ring.NodeID, basis ring.Epoch) (bool, error) {
+	if p := &s.Ring.Policy; p.Pending[id] == 0 || basis != p.Changed {
+		return false, nil
+	}
+	delete(s.editPolicy().Pending, id)
+	return true, s.advanceConversion()
+}
+
+// convertWithout goes on with a conversion after nodes were forced out. The slots behind theirs have moved
+// up, so a change of replica counts repeats its current stage.
+func (s *State) convertWithout(lost map[ring.NodeID]bool) error {
+	if s.Ring.Policy.Changed == 0 {
+		return nil
+	}
+	p := s.editPolicy()
+	maps.DeleteFunc(p.Pending, func(id ring.NodeID, _ ring.Epoch) bool { return lost[id] })
+	if p.Resizing() {
+		return s.beginConversion(false)
+	}
+	return s.advanceConversion()
+}
+
+// advanceConversion ends a conversion that all nodes have done, or begins its next stage.
+func (s *State) advanceConversion() error {
+	if len(s.Ring.Policy.Pending) > 0 {
+		return nil
+	}
+	p := s.editPolicy()
+	modes, resized := p.Buckets, p.Resizing()
+	p.Changed, p.Pending, p.Buckets = 0, nil, nil
+	for name, m := range modes {
+		if m.Exact != p.Default.Exact {
+			put(&p.Buckets, name, ring.Mode{Exact: m.Exact})
+		}
+	}
+	forced := false
+	for name, c := range p.Services {
+		p.Services[name] = ring.Count{N: c.N}
+		if c.Next > 0 {
+			p.Services[name] = ring.Count{N: c.Next, Old: c.N}
+			forced = forced || ring.Majority(c.Next) < c.Next // only one of those that stay is sure to have the whole log
+		}
+	}
+	switch {
+	case p.Resizing():
+		return s.beginConversion(forced)
+	case resized:
+		s.Ring = s.Ring.Fence(false) // read quorums have changed
+	}
+	return nil
+}
+
+// awaitsConversion reports whether step must wait for a conversion.
+func (s *State) awaitsConversion(step ring.Step) bool {
+	p := &s.Ring.Policy
+	return p.Changed != 0 && (p.Resizing() || slices.ContainsFunc(needs(s, step), func(id ring.NodeID) bool { return p.Pending[id] != 0 }))
+}
