@@ -42,7 +42,7 @@ func printStyled(w io.Writer, s style, label, rest string) error {
 // stateStyle is the colour of a word that names a state.
 func stateStyle(state string) style {
 	switch strings.ToLower(state) {
-	case "healthy", "ok", "valid", "serving", "done", "yes":
+	case "healthy", "ok", "valid", "serving", "committed", "yes":
 		return styleGreen
 	case "unavailable", "unhealthy", "critical", "down", "lost", "aborted", "error", "no":
 		return styleRed
