@@ -56,7 +56,8 @@ var routes = map[string]route{
 	}}},
 	"DELETE /v1/kv/{bucket}/{key}": {params: []Param{quorumW, primaryW, sloppy, timeout}},
 	"GET /v1/kv/{bucket}": {params: []Param{
-		{Name: "list", About: "keys or values", Needed: true, OneOf: []string{"keys", "values"}, Alike: []string{"keys", "values"}}, quorumR, sloppy, timeout,
+		{Name: "list", About: "keys or values", Needed: true, OneOf: []string{"keys", "values"}, Alike: []string{"keys", "values"}},
+		quorumR, sloppy, timeout,
 		{Name: "prefix", About: "only keys that begin with it; the answer is one page, in key order", Own: true},
 		{Name: "limit", About: "keys on the page, 1 to 10000; 1000 by default", Of: 0, Own: true},
 		{Name: "cursor", About: "next, from the last line of the previous page", Own: true, Alike: []string{"after", "next", "continuation"}},
@@ -74,7 +75,8 @@ var routes = map[string]route{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},
 	"GET /v1/cluster/events": {params: []Param{
-		member, since, {Name: "kind", About: "only events of this kind", Own: true},
+		member, since,
+		{Name: "kind", About: "only events of this kind", Own: true},
 		{Name: "limit", About: "1 to 1000; 100 by default", Of: 0, Own: true},
 	}},
 	"GET /v1/history":          {params: []Param{member, since}},
