@@ -12,6 +12,7 @@ type poll struct {
 	kind   Kind // 0 if there is none
 	flags  Flags
 	round  uint32
+	size   int // it concerns this many of the first members
 	asked  bool   // false while a candidate's own vote is being saved
 	open   int    // requests without an outcome
 	agreed int    // members, this one included
@@ -44,7 +45,7 @@ func (r *Replica) leasedToOther(node ring.NodeID, now time.Duration) bool {
 }
 
 func (r *Replica) beginPoll(kind Kind, flags Flags) {
-	r.poll = poll{kind: kind, flags: flags, round: r.nextRound(), term: r.hard.Term}
+	r.poll = poll{kind: kind, flags: flags, round: r.nextRound(), size: max(r.config.Voters(), r.me+1), term: r.hard.Term}
 	r.poll.agree(r.hard.Memory)
 }
 
@@ -55,14 +56,6 @@ func (p *poll) agree(m Memory) {
 	}
 }
 
-// electorate is the number of members that the poll concerns.
-func (r *Replica) electorate() int {
-	if r.poll.kind == AskTerm {
-		return len(r.config.Members)
-	}
-	return r.config.Voters()
-}
-
 // ask sends the poll's question.
 func (r *Replica) ask() {
 	q, last := r.request(r.poll.kind), r.Last()
@@ -70,7 +63,7 @@ func (r *Replica) ask() {
 	if q.Kind == PreVote {
 		q.Term++
 	}
-	for to := range r.electorate() {
+	for to := range r.poll.size {
 		if to != r.me {
 			r.outbox = append(r.outbox, Envelope{Request: q, To: to, round: r.poll.round})
 			r.poll.open++
@@ -97,10 +90,15 @@ func (r *Replica) tally() {
 	p := r.poll
 	byMajority := p.kind != AskTerm && p.intact >= r.majority() && r.config.Forced <= r.hard.Settled
 	switch {
-	case !byMajority && p.agreed < r.electorate():
+	case !byMajority && p.agreed < p.size:
 		if p.open == 0 {
 			r.poll = poll{}
 		}
+	case p.kind == AskTerm && p.size < len(r.config.Members):
+		// Learners are asked only when all voters answer, since the question costs them their log.
+		r.beginPoll(AskTerm, 0)
+		r.poll.size = len(r.config.Members)
+		r.ask()
 	case p.kind == AskTerm:
 		r.enterTerm(p.term + 1)
 		r.hard.Memory = Recovering

@@ -41,7 +41,8 @@ func (r *Replica) matches(index, term uint64) bool {
 }
 
 // NeedsSnapshot reports that the leader no longer has the entries that this replica lacks. The host
-// must copy the leader's records and call [Replica.Restore].
+// must copy the leader's records and call [Replica.Restore]. It must not wait for the leader to be
+// ready, which may depend on this replica.
 func (r *Replica) NeedsSnapshot() bool { return r.behind && r.leader != "" }
 
 // Restore reports that the records durably hold the entries up to m, which the leader of term had

@@ -30,6 +30,7 @@ type progress struct {
 	probing     bool
 	paused      bool // until Retry
 	restoring   bool // it needs a snapshot
+	failed      bool // the next request is empty: that is cheap, and even a full disk takes it
 	heartbeat   bool // an empty request is under way
 	inFlight    int  // bytes
 	round       uint32
@@ -84,14 +85,13 @@ func (r *Replica) Copies(index uint64) (n int) {
 type Follower struct {
 	Lag       uint64        // entries that it lacks or does not know to be committed
 	Heard     time.Duration // when the last request that it has answered was sent
-	Restoring bool          // it needs a snapshot
 	Failing   bool          // the last request has failed
 }
 
 // Follower describes another member. The replica must lead.
 func (r *Replica) Follower(i int) Follower {
 	p := &r.lead.members[i]
-	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Restoring: p.restoring, Failing: p.paused && !p.restoring}
+	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Failing: p.failed}
 }
 
 // Retry makes this leader contact member i if a request to it has failed or it does not know the
@@ -108,7 +108,7 @@ func (r *Replica) replicate(out []Envelope, now time.Duration) []Envelope {
 		for p := &r.lead.members[to]; to != r.me && !p.paused && !(p.probing && p.inFlight > 0); {
 			p.next = max(p.next, r.log.base.Index+1)
 			prev, entries := p.next-1, []Entry(nil)
-			if p.inFlight < windowBytes && !p.restoring {
+			if p.inFlight < windowBytes && !p.restoring && !p.failed {
 				entries = limit(r.log.after(prev))
 			}
 			if len(entries) == 0 && !p.probing {
@@ -171,7 +171,8 @@ func (r *Replica) appended(e *Envelope, a *Response) {
 	if p == nil {
 		return
 	}
-	p.heard, p.fitness, p.commit = max(p.heard, e.sent), a.Fitness, a.Commit
+	failed := p.failed
+	p.heard, p.fitness, p.commit, p.failed = max(p.heard, e.sent), a.Fitness, a.Commit, false
 	r.advanceConfirmed()
 	if !a.OK {
 		r.probe(p, min(max(p.match, a.Commit), r.log.last()))
@@ -181,16 +182,16 @@ func (r *Replica) appended(e *Envelope, a *Response) {
 	}
 	p.inFlight -= 1 + Size(e.Entries)
 	p.heartbeat = p.heartbeat && len(e.Entries) > 0
-	p.probing, p.restoring = false, false
-	p.match = max(p.match, e.Index+uint64(len(e.Entries)))
-	p.next = max(p.next, min(a.Commit, r.log.last())+1) // skips what a snapshot has brought
+	p.match = max(p.match, e.Index+uint64(len(e.Entries)), min(a.Commit, r.log.last())) // a snapshot may have brought more
+	p.next = max(p.next, p.match+1)
+	p.probing, p.restoring = failed && p.next <= r.log.last(), false // it may still refuse entries
 	r.advanceCommit()
 }
 
 func (r *Replica) appendFailed(e *Envelope) {
 	if p := r.progressOf(e); p != nil {
 		r.probe(p, max(p.match, e.Index))
-		p.paused, p.restoring = true, false
+		p.paused, p.failed, p.restoring = true, true, false
 	}
 }
 
