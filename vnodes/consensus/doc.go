@@ -5,7 +5,8 @@
 // Members come from outside, as a [Config] with a generation number. Replicas talk only within one
 // gen. The majorities of consecutive gens must intersect, which holds if a voter is replaced by a
 // copy of its [State], or if one voter is added or removed after a leader was [Replica.Ready] in
-// the current gen. Any other change must be marked as Forced.
+// the current gen. Any other change must be marked as Forced. That is safe if one of the new voters
+// has all committed entries, and the removed ones serve no more and discard their state.
 //
 // There are no timers. An idle group sends nothing, and its host decides when to campaign.
 //

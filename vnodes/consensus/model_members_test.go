@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -12,6 +13,7 @@ const maxVoters = 5
 type generation struct {
 	Config
 	seats []int // identify the members; a seat stays the same when it moves to another node
+	staying int // if Shrinking: this many of the first members
 }
 
 // arrival is the state that a node takes on when it learns of gen.
@@ -27,6 +29,7 @@ func (w *world) current() *generation { return &w.gens[len(w.gens)-1] }
 func (w *world) draft() *generation {
 	g := *w.current()
 	g.Gen, g.Members, g.seats = g.Gen+1, slices.Clone(g.Members), slices.Clone(g.seats)
+	g.Shrinking = false
 	return &g
 }
 
@@ -156,8 +159,8 @@ func (n *node) move(to *node) bool {
 }
 
 // force makes the nodes in the set, one bit each, the voters. The other voters stop for good, and
-// their nodes come back empty.
-func (w *world) force(set int) bool {
+// their nodes come back empty. whole says that one of those who stay surely has the whole log.
+func (w *world) force(set int, whole bool) bool {
 	g, old := w.draft(), w.current()
 	g.Forced = g.Gen
 	for i, n := range w.nodes {
@@ -165,7 +168,7 @@ func (w *world) force(set int) bool {
 			g.remove(at)
 		}
 	}
-	whole := slices.ContainsFunc(g.Members, func(m ring.Replica) bool { return w.node(m.Node).hasWholeLog() })
+	whole = whole || slices.ContainsFunc(g.Members, func(m ring.Replica) bool { return w.node(m.Node).hasWholeLog() })
 	for i, n := range w.nodes {
 		if set>>i&1 != 0 && old.Index(n.id) == None {
 			g.add(n, false)
@@ -182,6 +185,34 @@ func (w *world) force(set int) bool {
 		}
 	}
 	return true
+}
+
+// shrink takes the next of the two steps that lower a service's replica count.
+func (w *world) shrink(arg int) bool {
+	g := w.draft()
+	if !w.current().Shrinking {
+		g.Shrinking, g.staying = true, 1+arg%2
+		return g.staying < g.Voters() && w.publish(g, "retire")
+	}
+	set := 0
+	for _, m := range g.Members[:g.staying] {
+		if !w.node(m.Node).intact() {
+			return false
+		}
+		set |= 1 << slices.Index(w.nodes, w.node(m.Node))
+	}
+	if w.readyGen != w.current().Gen {
+		return false
+	}
+	// Those who stay may use a term again that a retiring majority has won without them.
+	maps.DeleteFunc(w.leaders, func(_ uint64, r *Replica) bool { return g.Index(r.self) >= g.staying })
+	return w.force(set, true)
+}
+
+// retiring reports whether n must not lead, because it is about to be removed.
+func (n *node) retiring() bool {
+	g := &n.w.gens[n.gen]
+	return g.Shrinking && g.Index(n.id) >= g.staying
 }
 
 // hasWholeLog reports whether the group is at rest and n has stored all that it has decided.

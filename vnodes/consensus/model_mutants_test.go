@@ -24,6 +24,7 @@ const (
 	lostLogVotes              mutant = "a replica votes after losing its log"
 	recoveringVoteCounts      mutant = "a recovering replica's vote counts"
 	forcedIgnored             mutant = "Forced is ignored"
+	shrinkingIgnored mutant = "Shrinking is ignored"
 	resizesBeforeReady        mutant = "no leader is ready between two changes"
 	genNotChecked             mutant = "the gen is not checked"
 	leaseForgotten            mutant = "a restart forgets the lease"
@@ -51,6 +52,7 @@ func TestModelFindsMutants(t *testing.T) {
 		lostLogVotes: 0,
 		recoveringVoteCounts: 0,
 		forcedIgnored: 0,
+		shrinkingIgnored: 0,
 		resizesBeforeReady: 0,
 		genNotChecked: 0,
 		leaseForgotten: 0,

@@ -93,6 +93,7 @@ func (n *node) configure() {
 	if n.w.mutant == forcedIgnored {
 		c.Forced = 0
 	}
+	c.Shrinking = c.Shrinking && n.w.mutant != shrinkingIgnored
 	n.r.Configure(c)
 }
 
@@ -187,6 +188,9 @@ func (n *node) leased(at time.Duration) bool {
 
 // flush answers the calls and sends the requests that are due.
 func (n *node) flush() {
+	if n.leads() && n.retiring() {
+		n.r.StepDown()
+	}
 	if term := n.r.Hard().Term; !n.leads() || term != n.leading {
 		n.leading, n.waiters = term, nil
 	}

@@ -150,7 +150,8 @@ var (
 	drop  = define("drop", 3, 1, func(n *node, _ int) bool { return n.drop() })
 	_     = define("prefer", 1, 0, func(n *node, _ int) bool { return n.prefer() })
 	seal  = define("seal", 5, 1, func(n *node, arg int) bool { return up(n) && (n.sealed || arg%8 == 0) && n.seal() })
-	force = ofWorld("force", 1, 0, (*world).force)
+	force = ofWorld("force", 1, 0, func(w *world, set int) bool { return w.force(set, false) })
+	_ = ofWorld("shrink", 2, 0, (*world).shrink)
 	move  = define("move", 3, 1, func(n *node, arg int) bool {
 		return up(n) && n.move(n.w.nodes[len(n.w.nodes)-1-arg%len(n.w.nodes)])
 	})

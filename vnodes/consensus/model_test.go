@@ -59,7 +59,7 @@ func TestModelRandom(t *testing.T) {
 	t.Parallel()
 	seeds, reached := uint64(1500), map[string]int{}
 	if long {
-		seeds = 60_000
+		seeds = 80_000
 	}
 	for seed := *firstSeed; seed < *firstSeed+seeds; seed++ {
 		w, v := runRandom(seed, "", nil)

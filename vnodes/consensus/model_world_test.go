@@ -218,6 +218,9 @@ func (w *world) run(steps ...step) {
 // heal ends all faults. All members must then catch up without a new write, and after that a bare
 // majority must serve without the leader.
 func (w *world) heal() {
+	if w.current().Shrinking {
+		w.publish(w.draft(), "keep")
+	}
 	for i, n := range w.nodes {
 		n.isolated, n.diskFull, n.diskSlow = false, false, false
 		w.take(step{start, i, 0})
