@@ -126,8 +126,9 @@ soak-topology: ## random joins and leaves of real nodes, under load and faults; 
 soak-transfers: ## simulated transfers with crashes, broken streams and lost proposals; TRANSFERS=10000
 	RINGCORE_SOAK_TRANSFERS=$(or $(TRANSFERS),10000) $(GO) test -count=1 -timeout 120m -run '^TestRandomWalk$$' -v ./vnodes/host/
 
-soak-model: ## model-check the handoff protocol with large bounds; four minutes, 1 GB
+soak-model: ## model-check handoff and consensus with large bounds; seven minutes, 1 GB
 	RINGCORE_SOAK_MODEL=1 $(GO) test -count=1 -timeout 60m -run '^TestTransferModel' -v ./metadata/
+	RINGCORE_SOAK_MODEL=1 $(GO) test -count=1 -timeout 60m -run '^TestModel' -v ./vnodes/consensus/
 
 soak-1754: ## the lost-write scenario of riak_kv#1754: five nodes, two join, two leave; ROUNDS=50 RATE=1x
 	RINGCORE_SOAK_1754=$(or $(ROUNDS),50) RINGCORE_SOAK_RATE=$(or $(RATE),1x) $(GO) test -count=1 -timeout 120m -run '^TestSoak1754$$' -v ./cmd/ringcore/

@@ -12,7 +12,7 @@ type poll struct {
 	kind   Kind // 0 if there is none
 	flags  Flags
 	round  uint32
-	size   int // it concerns this many of the first members
+	size   int    // it concerns this many of the first members
 	asked  bool   // false while a candidate's own vote is being saved
 	open   int    // requests without an outcome
 	agreed int    // members, this one included

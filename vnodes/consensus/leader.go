@@ -83,9 +83,9 @@ func (r *Replica) Copies(index uint64) (n int) {
 
 // Follower describes member i to the host of a leader.
 type Follower struct {
-	Lag       uint64        // entries that it lacks or does not know to be committed
-	Heard     time.Duration // when the last request that it has answered was sent
-	Failing   bool          // the last request has failed
+	Lag     uint64        // entries that it lacks or does not know to be committed
+	Heard   time.Duration // when the last request that it has answered was sent
+	Failing bool          // the last request has failed
 }
 
 // Follower describes another member. The replica must lead.
@@ -175,6 +175,9 @@ func (r *Replica) appended(e *Envelope, a *Response) {
 	p.heard, p.fitness, p.commit, p.failed = max(p.heard, e.sent), a.Fitness, a.Commit, false
 	r.advanceConfirmed()
 	if !a.OK {
+		if p.probing && e.Index <= p.match {
+			p.match = 0 // it has lost what it had acknowledged
+		}
 		r.probe(p, min(max(p.match, a.Commit), r.log.last()))
 		p.restoring = e.Flags&Oldest != 0
 		p.paused = p.restoring

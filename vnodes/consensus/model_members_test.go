@@ -12,8 +12,8 @@ const maxVoters = 5
 // generation is a member list that the ring has had.
 type generation struct {
 	Config
-	seats []int // identify the members; a seat stays the same when it moves to another node
-	staying int // if Shrinking: this many of the first members
+	seats   []int // identify the members; a seat stays the same when it moves to another node
+	staying int   // if Shrinking: this many of the first members
 }
 
 // arrival is the state that a node takes on when it learns of gen.

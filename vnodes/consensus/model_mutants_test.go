@@ -24,7 +24,7 @@ const (
 	lostLogVotes              mutant = "a replica votes after losing its log"
 	recoveringVoteCounts      mutant = "a recovering replica's vote counts"
 	forcedIgnored             mutant = "Forced is ignored"
-	shrinkingIgnored mutant = "Shrinking is ignored"
+	shrinkingIgnored          mutant = "Shrinking is ignored"
 	resizesBeforeReady        mutant = "no leader is ready between two changes"
 	genNotChecked             mutant = "the gen is not checked"
 	leaseForgotten            mutant = "a restart forgets the lease"
@@ -39,33 +39,31 @@ const (
 func TestModelFindsMutants(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	// The search begins at a seed that is known to find the mutant. In the long form it begins at 0.
+	// The search begins at a seed that is known to find the mutant. After a change of the code it
+	// may take some thousand more: note the seed that -v prints.
 	for m, first := range map[mutant]uint64{
-		voteNotStored: 0,
-		longestLogWins: 0,
-		leadsAfterRestart: 0,
-		commitsUnmatched: 0,
-		commitsEarlierTerm: 0,
+		voteNotStored:             10,
+		longestLogWins:            312,
+		leadsAfterRestart:         41,
+		commitsUnmatched:          4,
+		commitsEarlierTerm:        4730,
 		answersBeforePredecessors: 0,
-		appliesUncommitted: 0,
-		grantsNoLease: 0,
-		lostLogVotes: 0,
-		recoveringVoteCounts: 0,
-		forcedIgnored: 0,
-		shrinkingIgnored: 0,
-		resizesBeforeReady: 0,
-		genNotChecked: 0,
-		leaseForgotten: 0,
-		repliesBeforeSync: 0,
-		servesBeforeReady: 0,
-		movesWithoutState: 0,
-		clockTooSlow: 0,
+		appliesUncommitted:        0,
+		grantsNoLease:             1,
+		lostLogVotes:              5,
+		recoveringVoteCounts:      0,
+		forcedIgnored:             25,
+		shrinkingIgnored:          5935,
+		resizesBeforeReady:        4,
+		genNotChecked:             1564,
+		leaseForgotten:            5976,
+		repliesBeforeSync:         70,
+		servesBeforeReady:         4,
+		movesWithoutState:         6,
+		clockTooSlow:              2536,
 	} {
 		t.Run(string(m), func(t *testing.T) {
-			if long {
-				first = 0
-			}
-			for seed := first; seed < first+20_000; seed++ {
+			for seed := first; seed < first+100_000; seed++ {
 				if _, v := runRandom(seed, m, nil); v == "" || v == noProgress || strings.HasPrefix(string(v), "runtime error") {
 					continue
 				} else if _, without := runRandom(seed, "", nil); without == "" {

@@ -134,9 +134,9 @@ var (
 		n.gen = max(n.pinned, n.gen-uint64(arg%2)) // its ring may be older than before
 		n.start()
 	}))
-	restart = define("restart", 6, 1, when(up, func(n *node, _ int) { n.start() }))
+	restart   = define("restart", 6, 1, when(up, func(n *node, _ int) { n.start() }))
 	isolate   = define("isolate", 5, 1, when(up, func(n *node, _ int) { n.isolated = !n.isolated }))
-	_ = define("fill disk", 2, 1, when(up, func(n *node, _ int) { n.diskFull = !n.diskFull }))
+	_         = define("fill disk", 2, 1, when(up, func(n *node, _ int) { n.diskFull = !n.diskFull }))
 	_         = define("stall disk", 2, 1, when(up, func(n *node, _ int) { n.diskSlow = !n.diskSlow }))
 	repair    = define("repair", 5, 0, when(faulty, func(n *node, _ int) { n.isolated, n.diskFull, n.diskSlow = false, false, false }))
 	loseState = define("lose state", 2, 1, func(n *node, _ int) bool { return n.loseState() })
@@ -151,7 +151,7 @@ var (
 	_     = define("prefer", 1, 0, func(n *node, _ int) bool { return n.prefer() })
 	seal  = define("seal", 5, 1, func(n *node, arg int) bool { return up(n) && (n.sealed || arg%8 == 0) && n.seal() })
 	force = ofWorld("force", 1, 0, func(w *world, set int) bool { return w.force(set, false) })
-	_ = ofWorld("shrink", 2, 0, (*world).shrink)
+	_     = ofWorld("shrink", 2, 0, (*world).shrink)
 	move  = define("move", 3, 1, func(n *node, arg int) bool {
 		return up(n) && n.move(n.w.nodes[len(n.w.nodes)-1-arg%len(n.w.nodes)])
 	})

@@ -22,7 +22,7 @@ type world struct {
 
 	committed []decision // by index
 	leaders   map[uint64]*Replica
-	votes map[ballot]*node
+	votes     map[ballot]*node
 	readyGen  uint64          // the latest in which a leader was ready
 	results   map[uint64]bool // of increments
 	seen      uint64          // the highest value that a client has seen
@@ -38,7 +38,7 @@ type decision struct {
 }
 
 type ballot struct {
-	voter *node
+	voter     *node
 	gen, term uint64
 }
 
@@ -54,7 +54,7 @@ type message struct {
 // violation is the panic that ends a run.
 type violation string
 
-const noProgress violation = "the group makes no progress after the faults have ended"
+const noProgress violation = "the group makes no progress without faults"
 
 // newWorld starts the nodes a, b, ..., of which the first are the voters. Their clocks differ in
 // rate by up to 4%.
@@ -108,9 +108,14 @@ func (w *world) send(m *message) {
 	case m.Kind != Vote:
 	case !m.handled:
 		w.vote(m.from, m)
-	case m.response != nil && m.response.OK:
+	case m.response != nil && m.response.OK && !w.hasWon(m):
 		w.vote(m.to, m)
 	}
+}
+
+// hasWon reports whether the election that m belongs to is over, and its sender has won.
+func (w *world) hasWon(m *message) bool {
+	return w.leaders[m.Term] != nil && w.leaders[m.Term].self == m.from.id
 }
 
 // vote notes that voter supports the sender of m.
@@ -209,7 +214,7 @@ func (w *world) run(steps ...step) {
 			if !ok {
 				break
 			}
-			w.require(count < 10_000, "the group never falls silent")
+			w.require(count < 10_000, noProgress)
 			w.take(s)
 		}
 	}

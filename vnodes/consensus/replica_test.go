@@ -87,3 +87,14 @@ func TestHandOverWaitsForNoLease(t *testing.T) {
 		t.Errorf("b has not taken over: %s", w)
 	}
 }
+
+// A disk that was set back to an older copy lacks entries that its replica has acknowledged.
+func TestFollowerWithAnOlderDiskCatchesUp(t *testing.T) {
+	w := newLedWorld(3, 0)
+	older := w.nodes[c].disk
+	w.run(step{increment, a, 0})
+	w.nodes[c].replace(older, 0)
+	if v := violationOf(w.heal); v != "" {
+		t.Errorf("%s: %s", v, w)
+	}
+}
