@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -11,6 +12,10 @@ import (
 
 // chunkSize is how many bytes of items make a chunk; one item may go past it.
 const chunkSize = 64 << 10
+
+// chunkDelay is when a chunk that is not full is sent, so that a long scan with few items is not
+// taken for a stalled one.
+const chunkDelay = time.Second
 
 // ServeStream answers an OpCover or OpFold of another node with this node's part of one
 // partition. It returns when the answer is written, the stream breaks, or the
@@ -55,7 +60,9 @@ func (r *Router) streamItems(ctx context.Context, s FrameStream, h wire.Header, 
 	}
 	defer r.parts.Add(-1)
 	var chunk []byte
+	sent := time.Now()
 	send := func() error {
+		sent = time.Now()
 		err := s.WriteFrame(&h, chunk)
 		if err == nil {
 			err = s.Flush()
@@ -66,7 +73,7 @@ func (r *Router) streamItems(ctx context.Context, s FrameStream, h wire.Header, 
 		return nil
 	}
 	err = r.local.Cover(ctx, &call, func(it *wire.Item) error {
-		if chunk = wire.AppendItem(chunk, it); len(chunk) < chunkSize {
+		if chunk = wire.AppendItem(chunk, it); len(chunk) < chunkSize && time.Since(sent) < chunkDelay {
 			return nil
 		}
 		return send()

@@ -91,6 +91,21 @@ func TestCoverSlowReaderStopsReplicas(t *testing.T) {
 	})
 }
 
+// A scan that outlasts stallAfter without filling a chunk is not taken for a stalled one.
+func TestCoverLongScanWithFewItems(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bigCluster(t, 10)
+		for _, n := range c.nodes {
+			n.local.coverGate = func(*wire.CoverCall, int) error { time.Sleep(stallAfter / 5); return nil }
+		}
+		items := 0
+		res, err := c.nodes["x"].router.Cover(t.Context(), testService, nil, CoverOptions{}, func(CoverItem) error { items++; return nil })
+		if err != nil || !res.Complete || items != 80 {
+			t.Errorf("%+v, %d items, %v", res, items, err)
+		}
+	})
+}
+
 // A client that is gone, or has stopped reading for good, sets everything free.
 func TestCoverVanishedReader(t *testing.T) {
 	for _, how := range []string{"closes", "hangs"} {

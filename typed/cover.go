@@ -46,7 +46,7 @@ func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore
 		if err != nil {
 			return err
 		}
-		tx.Ascend(nil, func(key []byte, r ringcore.Record) bool {
+		tx.Ascend(tx.After(), func(key []byte, r ringcore.Record) bool {
 			it := ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: true}
 			if !r.Deleted() {
 				it, err = fill(args, it, r)
@@ -87,11 +87,16 @@ func (c Cover[A, T]) All(ctx context.Context, on Caller, args A) ([]Item[T], err
 		all = append(all, it)
 		return nil
 	})
-	if err == nil && !result.Complete {
-		err = ringcore.Errorf(ringcore.CodeUnavailable, "%s could not read partitions %v", c.Name, result.Missing)
-	}
-	if err != nil {
+	if err := complete(c.Name, result, err); err != nil {
 		return nil, err
 	}
 	return all, nil
+}
+
+// complete turns missing partitions into an error.
+func complete(name string, result ringcore.CoverResult, err error) error {
+	if err == nil && !result.Complete {
+		return ringcore.Errorf(ringcore.CodeUnavailable, "%s could not read partitions %v", name, result.Missing)
+	}
+	return err
 }

@@ -11,22 +11,29 @@
 //
 //	room, err := enter.Do(ctx, node, "kitchen", Enter{Name: "ann"})
 //
-// A [Command], [Query] or [Cover] is the declaration of a method; a [Method]
+// A [Command], [Query], [Cover] or [Aggregate] is the declaration of a method; a [Method]
 // is its implementation; [Methods] are those of one vnode; [Records] are typed values in
 // a vnode's records; a [Caller] is a node, or a client behind [Client]; a [Codec] turns
 // values into bytes, JSON unless a declaration names another.
 //
-// A vnode that does more embeds Methods in a type of its own: it may then be a
-// ringcore.Merger, have hooks and state, as any vnode. With several replicas a query is
-// answered by one of them, which may have missed the newest write, unless the vnode is a
-// ringcore.Resolver too: see [Query.ByResolving].
+// Such a service is exact: its commands and queries are linearizable, with any number of replicas.
+// An [Aggregate] computes one result over all its records at the vnodes:
 //
-// Where replicas change the same record concurrently, [Mergeable] takes the merge rule once
-// and applies it to records, replies and coverage items:
+//	var top = typed.Aggregate[struct{}, []Player]{Service: "game", Name: "top", Reduce: typed.Top(10, byPoints)}
+//
+// A vnode with hooks or fields embeds Methods in a type of its own.
+//
+// # Services without a leader
+//
+// To let any replica take writes, use [BlindMethods], where the newest write wins, with
+// [Query.ByResolving]. Where replicas change the same record concurrently, [Mergeable] takes the
+// merge rule once and applies it to records, replies, coverage items and aggregates:
 //
 //	var scores = typed.Mergeable[Tally]{Merge: mergeTallies}
 //
 //	return scores.Vnode(add.By(onAdd), score.Of(scores), all.Of(scores, nil))
+//
+// # Compatibility
 //
 // Names are part of the protocol, and so are the fields of arguments and replies: while
 // nodes are upgraded both sides may be of another version. JSON ignores unknown

@@ -22,6 +22,7 @@ var (
 	scored  = typed.Command[score, player]{Service: "game", Name: "scored"}
 	points  = typed.Query[struct{}, int]{Service: "game", Name: "points"}
 	leaders = typed.Cover[score, int]{Service: "game", Name: "leaders"} // who has as many points, or more
+	total   = typed.Aggregate[struct{}, int]{Service: "game", Name: "total", Reduce: typed.Sum[int]}
 	players typed.Records[player]
 )
 
@@ -47,9 +48,14 @@ func onLeaders(least score, _ []byte, r ringcore.Record) (int, bool, error) {
 	return p.Points, p.Points >= least.Points, err
 }
 
+func onTotal(_ struct{}, _ []byte, r ringcore.Record) (int, bool, error) {
+	p, err := players.Parse(r.Value)
+	return p.Points, true, err
+}
+
 func game() ringcore.Service {
-	return ringcore.Service{Name: "game", N: 1, New: func(ringcore.Partition) ringcore.Vnode {
-		return typed.Methods{scored.By(onScored), points.By(onPoints), leaders.By(onLeaders)}
+	return ringcore.Service{Name: "game", New: func(ringcore.Partition) ringcore.Vnode {
+		return typed.Methods{scored.By(onScored), points.By(onPoints), leaders.By(onLeaders), total.By(onTotal)}
 	}}
 }
 
@@ -77,10 +83,12 @@ func Example() {
 	fmt.Println(errors.Is(err, ringcore.ErrNotFound))
 	best, err := leaders.All(ctx, node, score{Points: 15})
 	fmt.Println(best[0].Key, best[0].Value, len(best), err)
+	fmt.Println(total.Do(ctx, node, struct{}{}))
 	// Output:
 	// ann 10 <nil>
 	// bob 10 <nil>
 	// ann 20 <nil>
 	// true
 	// ann 20 1 <nil>
+	// 30 <nil>
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Mergeable are Records that several replicas change concurrently, with the one rule that
-// merges stored versions, replies to queries, and coverage items.
+// merges stored versions, replies to queries, coverage items and the records of an [Aggregate].
 //
 // All records of the vnode must be of type T, and the codec must encode equal values to
 // equal bytes, as JSON does. Mark deletions inside T: a tombstone does not say what it
@@ -111,11 +111,28 @@ func (m Merged) Resolve(q []byte, replies [][]byte) ([]byte, error) {
 
 // MergeItems implements ringcore.CoverMerger.
 func (m Merged) MergeItems(req []byte, a, b ringcore.Item) (ringcore.Item, error) {
+	return m.MergeItemsBy(m, req, a, b)
+}
+
+// MergeItemsBy merges two replicas' items for the aggregate or coverage query that req names. A
+// vnode with a Merge method of its own needs it, or aggregates see the newest version of a record
+// instead of the merged one:
+//
+//	func (v vnode) MergeItems(req []byte, a, b ringcore.Item) (ringcore.Item, error) {
+//		return v.MergeItemsBy(v, req, a, b)
+//	}
+func (m Methods) MergeItemsBy(merger ringcore.Merger, req []byte, a, b ringcore.Item) (ringcore.Item, error) {
 	if a.Stamp.Compare(b.Stamp) > 0 {
 		a, b = b, a
 	}
 	if a.Deleted == b.Deleted && bytes.Equal(a.Value, b.Value) {
 		return b, nil
+	}
+	if bytes.HasPrefix(req, []byte(byRange)) {
+		return b, nil // only failures share a key
+	}
+	if body, ok := bytes.CutPrefix(req, []byte(byRecord)); ok {
+		return m.mergeRecords(merger, body, a, b)
 	}
 	f, args, err := m.find(cover, req)
 	if err != nil {

@@ -24,10 +24,11 @@ func (t tally) total() (n int) {
 type profile struct{ Name string }
 
 var (
-	award     = typed.Command[int, bool]{Service: "board", Name: "award"}
-	pointsOf  = typed.Query[struct{}, tally]{Service: "board", Name: "score"}
-	profileOf = typed.Query[struct{}, profile]{Service: "board", Name: "player"}
-	atLeast   = typed.Cover[int, tally]{Service: "board", Name: "leaders"}
+	award      = typed.Command[int, bool]{Service: "board", Name: "award"}
+	pointsOf   = typed.Query[struct{}, tally]{Service: "board", Name: "score"}
+	profileOf  = typed.Query[struct{}, profile]{Service: "board", Name: "player"}
+	atLeast    = typed.Cover[int, tally]{Service: "board", Name: "leaders"}
+	pointsFrom = typed.Aggregate[int, int]{Service: "board", Name: "points", Reduce: typed.Sum[int]}
 
 	scores = typed.Mergeable[tally]{Merge: func(a, b tally) tally {
 		if a == nil {
@@ -47,6 +48,10 @@ func board() ringcore.Service {
 			pointsOf.Of(scores),
 			profileOf.By(func(tx *ringcore.Tx, _ struct{}) (profile, error) { return profile{string(tx.Key())}, nil }),
 			atLeast.Of(scores, func(least int, _ []byte, t tally) bool { return t.total() >= least }),
+			pointsFrom.By(func(least int, _ []byte, r ringcore.Record) (int, bool, error) {
+				t, err := scores.Parse(r.Value)
+				return t.total(), t.total() >= least, err
+			}),
 		)
 	}}
 }
@@ -65,7 +70,7 @@ func TestOneMergeRuleMakesAVnode(t *testing.T) {
 	vnodetest.Run(t, board(), vnodetest.Inputs{
 		Commands: []ringcore.Call{ann, bob, ann, ann},
 		Queries:  []ringcore.Call{must(pointsOf.Call("ann", struct{}{})), must(pointsOf.Call("bob", struct{}{})), must(profileOf.Call("ann", struct{}{}))},
-		Covers:   [][]byte{must(atLeast.Body(0)), must(atLeast.Body(15))}, // ann has 15 only when merged
+		Covers:   [][]byte{must(atLeast.Body(0)), must(atLeast.Body(15)), must(pointsFrom.Body(15))}, // ann has 15 only when merged
 	})
 }
 
@@ -91,6 +96,9 @@ func TestMergedKeepsConcurrentUpdates(t *testing.T) {
 	}
 	if got, err := atLeast.All(t.Context(), c.Node(2), 90); err != nil || len(got) != 1 {
 		t.Errorf("leaders: %v, %v", got, err)
+	}
+	if got, err := pointsFrom.Do(t.Context(), c.Node(2), 0); err != nil || got != 90 {
+		t.Errorf("sum of all points: %v, %v", got, err)
 	}
 }
 

@@ -1,18 +1,20 @@
 package typed
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Method is a command, query or coverage query with the function that does it. By makes one.
+// Method is a command, query, coverage query or aggregate with the function that does it. By makes one.
 type Method struct {
 	kind, name string
 	blind      bool
 	run        func(tx *ringcore.Tx, args []byte) ([]byte, error)
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
+	accumulate func(args []byte) (accumulator, error)
 
 	// How the answers of replicas are combined; nil if they must agree.
 	resolve    func(replies [][]byte) ([]byte, error)
@@ -21,12 +23,13 @@ type Method struct {
 
 // The kinds of methods, as in error messages.
 const (
-	command = "command"
-	query   = "query"
-	cover   = "coverage query"
+	command   = "command"
+	query     = "query"
+	cover     = "coverage query"
+	aggregate = "aggregate"
 )
 
-// Methods are a vnode: it does what they say. Embed them in a type that does more.
+// Methods are the vnode of an exact service. Embed them in a type that does more.
 type Methods []Method
 
 // Command does the command that cmd names.
@@ -47,8 +50,14 @@ func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
 	return f.run(tx, args)
 }
 
-// Cover does the coverage query that req names.
+// Cover does the coverage query or aggregate that req names.
 func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
+	if body, ok := bytes.CutPrefix(req, []byte(byRange)); ok {
+		return m.aggregateRanges(tx, body, emit)
+	}
+	if body, ok := bytes.CutPrefix(req, []byte(byRecord)); ok {
+		return m.aggregateRecords(tx, body, emit)
+	}
 	f, args, err := m.find(cover, req)
 	if err != nil {
 		return err
@@ -71,7 +80,7 @@ func (m Methods) find(kind string, body []byte) (*Method, []byte, error) {
 }
 
 // BlindMethods are Methods of which some are blind: they do not read what they replace.
-// Services with several replicas whose newest record wins need this.
+// Their service is not exact: any replica takes writes, and the newest record wins.
 type BlindMethods struct{ Methods }
 
 // Blind reports whether cmd names a blind command.

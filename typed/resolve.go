@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// ByResolving is By for a service with several replicas: two makes one reply of the
+// ByResolving is By for a service with a Merge or blind commands: two makes one reply of the
 // replies of two replicas. It must not depend on their order or repetition.
 // [Methods.ResolveQuery] applies it.
 func (q Query[A, R]) ByResolving(fn func(tx *ringcore.Tx, args A) (R, error), two func(a, b R) R) Method {

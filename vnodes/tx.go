@@ -26,6 +26,11 @@ func (t *Tx) Bucket() string { return t.call().Bucket }
 // Key is the key that the command or query is addressed to; empty in coverage calls.
 func (t *Tx) Key() []byte { return t.call().Key }
 
+// After is the key of the last item that the caller of a coverage query has received, when the
+// query resumes after a failure; else it is empty. Items up to that key are dropped, so Cover may
+// skip them.
+func (t *Tx) After() []byte { return t.call().After }
+
 // Err is the first failure of t, nil if there was none.
 func (t *Tx) Err() error { return t.call().Err }
 

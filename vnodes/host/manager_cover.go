@@ -42,7 +42,9 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 			coverer = (*v.user.Load()).(vnodes.Coverer)
 		}
 		_, err = v.call(func() ([]byte, error) {
-			return nil, coverer.Cover(tx.user("", nil), c.Body, func(it vnodes.Item) error {
+			user := tx.user("", nil)
+			tx.handle.Call().After = c.After
+			return nil, coverer.Cover(user, c.Body, func(it vnodes.Item) error {
 				if len(c.After) > 0 && bytes.Compare(it.Key, c.After) <= 0 {
 					return nil
 				}

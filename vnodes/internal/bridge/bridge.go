@@ -27,7 +27,8 @@ type Call[R any] struct {
 	Writable  bool // true in commands
 	Bucket    string
 	Key       []byte
-	Err       error // the first failure
+	After     []byte // in a coverage call that resumes
+	Err       error  // the first failure
 }
 
 // Host implements the methods of vnodes.Tx, which documents them. Actor, NewStamp and

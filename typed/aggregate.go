@@ -1,0 +1,130 @@
+package typed
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Aggregate declares a coverage query with a single result, such as a count, a sum, the top k or
+// a result per group. The function given to By maps each record to an R, and Reduce combines them.
+//
+//	var total = typed.Aggregate[struct{}, int]{Service: "game", Name: "total", Reduce: typed.Sum[int]}
+//
+// Each record counts once, with every write that a majority acknowledged before the call began,
+// also if nodes fail or partitions move meanwhile. It is no snapshot: a command that runs during
+// the call may count for some of its records and not for others.
+//
+// In an exact service, or with one replica, the vnodes reduce their records and send only partial
+// results. With a Merge or blind commands no single replica is known to have every write. Then
+// records are read from a quorum and merged, and the caller reduces them, at the cost of a listing.
+// A [Mergeable] vnode does that by itself; any other Merger needs [Methods.MergeItemsBy].
+type Aggregate[A, R any] struct {
+	Service string
+	Name    string // unique among the service's aggregates, for ever
+	Codec   Codec  // JSON if nil
+	// Reduce combines two results; it may change and return either. It must be commutative and
+	// associative. See [Sum], [Top] and [GroupBy].
+	Reduce func(a, b R) R
+	// ReduceFor replaces Reduce where that depends on the arguments, as when the caller chooses k.
+	ReduceFor func(args A) func(a, b R) R
+}
+
+// By says which function maps a record to a result; false leaves the record out. It must depend
+// on nothing but its arguments, and several may run at a time. Deleted records never reach it.
+// key and r are valid only during the call, so the result must not share their memory.
+func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, bool, error)) Method {
+	return Method{kind: aggregate, name: g.Name, accumulate: func(body []byte) (accumulator, error) {
+		args, err := arguments[A](g.Codec, body)
+		if err != nil {
+			return accumulator{}, err
+		}
+		sum, err := g.begin(args)
+		return accumulator{
+			add: func(key []byte, r ringcore.Record) error {
+				v, ok, err := fn(args, key, r)
+				if ok && err == nil {
+					sum.add(v)
+				}
+				return err
+			},
+			take: func() ([]byte, bool, error) {
+				if !sum.begun {
+					return nil, false, nil
+				}
+				sum.begun = false
+				b, err := or(g.Codec).Marshal(sum.value)
+				return b, true, err
+			},
+		}, err
+	}}
+}
+
+// Body is the query as bytes, for vnodetest.
+func (g Aggregate[A, R]) Body(args A) ([]byte, error) { return g.body(byRecord, args) }
+
+func (g Aggregate[A, R]) body(form string, args A) ([]byte, error) {
+	b, err := encode(g.Codec, g.Name, args)
+	return append([]byte(form), b...), err
+}
+
+// Do returns the result over all records, or the zero R if none counts. It never returns a
+// partial result: if partitions cannot be read, the error is ErrUnavailable.
+func (g Aggregate[A, R]) Do(ctx context.Context, on Caller, args A) (R, error) {
+	r, err := g.run(ctx, on, args, byRange, ringcore.One)
+	if errors.Is(err, errInexact) {
+		return g.run(ctx, on, args, byRecord, wire.QuorumDefault)
+	}
+	return r, err
+}
+
+func (g Aggregate[A, R]) run(ctx context.Context, on Caller, args A, form string, quorum ringcore.Quorum) (zero R, _ error) {
+	sum, err := g.begin(args)
+	if err != nil {
+		return zero, err
+	}
+	body, err := g.body(form, args)
+	if err != nil {
+		return zero, err
+	}
+	result, err := on.Cover(ctx, g.Service, body, ringcore.CoverOptions{R: quorum}, func(it ringcore.CoverItem) error {
+		b, _, err := cutPartial(it.Item.Value)
+		v, err := reply[R](g.Codec, g.Name, b, err, wire.Internal)
+		if err == nil {
+			sum.add(v)
+		}
+		return err
+	})
+	if err := complete(g.Name, result, err); err != nil {
+		return zero, err
+	}
+	return sum.value, nil
+}
+
+func (g Aggregate[A, R]) begin(args A) (*reduction[R], error) {
+	reduce := g.Reduce
+	if g.ReduceFor != nil {
+		reduce = g.ReduceFor(args)
+	}
+	if reduce == nil {
+		return nil, ringcore.Errorf(wire.BadRequest, "the aggregate %q has no Reduce: declare it with one, such as typed.Sum", g.Name)
+	}
+	return &reduction[R]{reduce: reduce}, nil
+}
+
+// reduction is a result so far. It starts from the first value, so that reduce needs no neutral
+// element: a minimum has none.
+type reduction[R any] struct {
+	reduce func(a, b R) R
+	value  R
+	begun  bool
+}
+
+func (s *reduction[R]) add(v R) {
+	if s.begun {
+		v = s.reduce(s.value, v)
+	}
+	s.value, s.begun = v, true
+}

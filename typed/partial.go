@@ -1,0 +1,169 @@
+package typed
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// An aggregate travels as a coverage query. Its body is one of these forms, which read as method
+// names that begin with a zero byte, and then the aggregate's name and arguments.
+const (
+	byRange  = "\x02\x00p" // ask one replica for a partial result per range of keys
+	byRecord = "\x02\x00r" // ask a quorum for a result per record, with the record for merging
+)
+
+// The value of an item is a partial result or a failure. Failures travel as items because coverage
+// takes a vnode's error for that of a replica, and reports only a missing partition.
+//
+//	u8 code | uvarint len, result or message | by record: u8 record flags, rest: record value
+//
+// The key of a range's item is rangeKey and the range's last key. So if a replica fails, the next
+// one continues behind the last range that was counted.
+const (
+	rangeKey   = "\x01"
+	failureKey = "\xff" // after all ranges, so that a resumed query does not skip it
+)
+
+// The limits of a range keep its result within a frame, and show that a long scan makes progress.
+const (
+	rangeRecords = 8192
+	rangeBytes   = 1 << 20
+)
+
+var errInexact = ringcore.Errorf(wire.NotReadable, "this replica may lack acknowledged writes")
+
+// accumulator is one run of an Aggregate at a vnode, without its types.
+type accumulator struct {
+	add  func(key []byte, r ringcore.Record) error
+	take func() (result []byte, ok bool, err error) // of the records since the last take; false if none counts
+}
+
+// accumulator begins the aggregate that body names.
+func (m Methods) accumulator(body []byte) (accumulator, error) {
+	f, args, err := m.find(aggregate, body)
+	if err != nil {
+		return accumulator{}, err
+	}
+	return f.accumulate(args)
+}
+
+// aggregateRanges answers the form byRange.
+func (m Methods) aggregateRanges(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
+	fail := func(err error) error {
+		return emit(ringcore.Item{Key: []byte(failureKey), Value: partial(nil, err)})
+	}
+	acc, err := m.accumulator(body)
+	switch {
+	case err != nil:
+		return fail(err)
+	case !tx.Exact():
+		return fail(errInexact)
+	}
+	var from []byte
+	if last, resumed := bytes.CutPrefix(tx.After(), []byte(rangeKey)); resumed {
+		from = append(bytes.Clone(last), 0)
+	}
+	for {
+		last, more, err := acc.addRange(tx, from)
+		switch {
+		case tx.Err() != nil:
+			return tx.Err()
+		case err != nil:
+			return fail(err)
+		}
+		result, ok, err := acc.take()
+		it := ringcore.Item{Key: append([]byte(rangeKey), last...), Value: partial(result, err), Deleted: !ok}
+		if err := emit(it); err != nil || !more {
+			return err
+		}
+		from = append(last, 0)
+	}
+}
+
+// addRange adds the records of the range that starts at from, and returns its last key.
+func (acc accumulator) addRange(tx *ringcore.Tx, from []byte) (last []byte, more bool, err error) {
+	records, size := 0, 0
+	last = bytes.Clone(from)
+	tx.Ascend(from, func(key []byte, r ringcore.Record) bool {
+		size += len(key) + len(r.Value)
+		if more = records == rangeRecords || records > 0 && size > rangeBytes; more {
+			return false
+		}
+		records++
+		last = append(last[:0], key...)
+		if !r.Deleted() {
+			err = acc.add(key, r)
+		}
+		return err == nil
+	})
+	return last, more, err
+}
+
+// aggregateRecords answers the form byRecord.
+func (m Methods) aggregateRecords(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
+	acc, err := m.accumulator(body)
+	if err != nil {
+		return err
+	}
+	tx.Ascend(tx.After(), func(key []byte, r ringcore.Record) bool {
+		err = emit(acc.item(key, r))
+		return err == nil
+	})
+	return err
+}
+
+// item is the result for one record. If the record does not count, the item is deleted, which
+// hides older versions on other replicas.
+func (acc accumulator) item(key []byte, r ringcore.Record) ringcore.Item {
+	var failed error
+	if !r.Deleted() {
+		failed = acc.add(key, r)
+	}
+	result, ok, err := acc.take()
+	value := append(partial(result, errors.Join(failed, err)), byte(r.Flags))
+	return ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: !ok && failed == nil, Value: append(value, r.Value...)}
+}
+
+// mergeRecords returns the item of the merged records of a and b.
+func (m Methods) mergeRecords(merger ringcore.Merger, body []byte, a, b ringcore.Item) (ringcore.Item, error) {
+	acc, err := m.accumulator(body)
+	if err != nil {
+		return b, err
+	}
+	var records [2]ringcore.Record
+	for i, it := range []ringcore.Item{a, b} {
+		_, rest, _ := cutPartial(it.Value) // only the merged record's failure counts
+		if len(rest) == 0 {
+			return b, wire.ErrBody
+		}
+		records[i] = ringcore.Record{Stamp: it.Stamp, Flags: vnodes.RecordFlags(rest[0]), Value: rest[1:]}
+	}
+	return acc.item(a.Key, merger.Merge(a.Key, records[0], records[1])), nil
+}
+
+// partial encodes a result, or err if that is not nil.
+func partial(result []byte, err error) []byte {
+	code := wire.OK
+	if e, ok := errors.AsType[*ringcore.Error](err); ok {
+		code, result = e.Code, []byte(e.Message)
+	} else if err != nil {
+		code, result = wire.Internal, []byte(err.Error())
+	}
+	return wire.AppendBytes([]byte{byte(code)}, result)
+}
+
+// cutPartial decodes what partial has encoded, and returns the bytes after it.
+func cutPartial(b []byte) (result, rest []byte, err error) {
+	result, rest, ok := wire.CutBytes(b[min(len(b), 1):])
+	switch {
+	case !ok:
+		return nil, nil, wire.ErrBody
+	case wire.Code(b[0]) != wire.OK:
+		return nil, rest, &ringcore.Error{Code: wire.Code(b[0]), Message: string(result)}
+	}
+	return result, rest, nil
+}
