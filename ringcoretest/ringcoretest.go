@@ -10,6 +10,7 @@
 //		c.Settle()        // wait for the transfers
 //	}
 //
+// An exact service needs a majority of each partition's replicas: start three nodes to stop one.
 // Stop is a clean shutdown; to test kill -9, run nodes as separate processes. Package vnodetest checks a
 // vnode without a cluster.
 //

@@ -88,7 +88,7 @@ func (s *suite) checkPair(base records, i, j int) error {
 		}
 		if sameContent(xy[key], yx[key]) || sameContent(merged, x[key]) || sameContent(merged, y[key]) {
 			return fmt.Errorf("an update is lost: under %q they write %q and %q, which merge to %q, but one after the other they make %q; "+
-				"keep each replica's share apart under Tx.Actor, or register the service with N: 1; "+
+				"keep each replica's share apart under Tx.Actor, or remove Merge and Blind, which makes the service exact; "+
 				"if the loss is intended, say so with Inputs.MayOverwrite",
 				key, brief(x[key].Value), brief(y[key].Value), brief(merged.Value), brief(xy[key].Value))
 		}

@@ -40,7 +40,7 @@ func (s *suite) coverGrowing(n *node) error {
 			}
 			for p := range items {
 				err := checkOrder(items[p])
-				if err == nil && n.info.N > 1 {
+				if err == nil && s.replicas() > 1 {
 					err = errors.Join(stamps.check(ring.Partition(p), items[p]), checkStays(last[j][p], items[p]))
 				}
 				if err != nil {

@@ -12,7 +12,8 @@
 // the laws that apply to what the vnode can do:
 //
 //   - all that counts is in the records: a restart between two commands changes no
-//     reply and no record, nor does one between two queries;
+//     reply and no record, nor does one between two queries. A change of leader is
+//     such a restart;
 //   - queries write nothing, change nothing, and may run beside commands (run the
 //     test with -race);
 //   - coverage items come in key order, each once, with the stamp of their record;
@@ -28,6 +29,9 @@
 //     what a coverage query or Resolve makes of two replicas is what the merged one says;
 //   - a command that says that it is blind does the same on an empty vnode;
 //   - a malformed request is answered with a *wire.Error: no panic, no other error.
+//
+// A plain vnode, without Merge or Blind, is exact with any number of replicas, and the laws of
+// merging do not apply to it. Tx.Now advances by a second with each command.
 //
 // The laws are tried on the given inputs, not proved: include every kind of command.
 package vnodetest

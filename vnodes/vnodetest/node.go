@@ -2,7 +2,6 @@ package vnodetest
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,9 +42,13 @@ type node struct {
 func (s *suite) open(number nodeNumber, dir string) (*node, error) {
 	n := &node{s: s, actors: map[uint64]uint64{}}
 	n.now.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
-	world := &lonely{ring: ring.New(partitions, cmp.Or(s.service.N, ring.DefaultReplicas), number.id())}
+	world := &lonely{ring: ring.New(partitions, s.replicas(), number.id())}
+	service := s.service
+	if s.exact() {
+		service.N = 1 // its vnode sees the same as on a leader, and no election is needed
+	}
 	n.cfg = host.Config{
-		ClusterID: "vnodetest", Node: number.id(), Dir: dir, Memory: dir == "", Fresh: true, Services: []vnodes.Service{s.service},
+		ClusterID: "vnodetest", Node: number.id(), Dir: dir, Memory: dir == "", Fresh: true, Services: []vnodes.Service{service},
 		Rings: world, Transfers: world, Dialer: world, Up: func(ring.NodeID) bool { return true },
 		Actor: func(id uint64) uint64 { return uint64(number)<<32 + n.actor(id) }, Logger: s.log, Now: func() time.Time { return time.UnixMilli(n.now.Load()) },
 	}

@@ -17,10 +17,8 @@ import (
 //   - a coverage query that reads both before says what it says of the merged one;
 //   - what their replies to a query resolve to is the merged one's reply.
 func checkReplicas(s *suite) error {
-	_, merges := s.service.New(0).(vnodes.Merger)
-	_, blind := s.service.New(0).(vnodes.BlindCommander)
-	if !merges && !blind {
-		return nil // it can have one replica only
+	if s.exact() {
+		return nil // its replicas apply the same writes in the same order
 	}
 	return s.withNode(1, nodeNumber(1).runs, func(a *node, ofA []outcome) error {
 		return s.withNode(2, nodeNumber(2).runs, func(b *node, ofB []outcome) error {

@@ -1,17 +1,19 @@
 package vnodetest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
 // Inputs are the requests that the suite sends to a service. Their outcome must
-// not depend on the time of day or on chance, and each must be answered with a
+// not depend on chance or on any clock but Tx.Now, and each must be answered with a
 // reply or a *wire.Error.
 type Inputs struct {
 	// Commands run one after the other. Several should be addressed to one key, and
@@ -50,6 +52,20 @@ type suite struct {
 	in      Inputs
 	tempDir func() string
 	log     *slog.Logger
+}
+
+func (s *suite) replicas() int { return cmp.Or(s.service.N, ring.DefaultReplicas) }
+
+// exact reports whether all commands of a partition run on one replica at a time.
+func (s *suite) exact() bool {
+	if s.service.New == nil {
+		return false // opening the service reports this
+	}
+	switch s.service.New(0).(type) {
+	case vnodes.Merger, vnodes.BlindCommander:
+		return false
+	}
+	return true
 }
 
 // check is one law. It returns nil if the law holds, also because the vnode does

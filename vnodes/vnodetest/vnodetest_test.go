@@ -72,6 +72,8 @@ func TestCoverMerger(t *testing.T) {
 
 func TestReader(t *testing.T) { Run(t, of(1, count{}), words("", "", "")) }
 
+func TestPlainVnodeWithReplicas(t *testing.T) { Run(t, of(3, count{}), words("", "", "")) }
+
 // of is a service of vnodes that have no state of their own.
 func of(n int, v vnodes.Vnode) vnodes.Service {
 	return vnodes.Service{Name: "tested", N: n, New: func(ring.Partition) vnodes.Vnode { return v }}
@@ -95,7 +97,7 @@ func TestWrongVnodes(t *testing.T) {
 	}{
 		{"Restart", vnodes.Service{Name: "tested", N: 1, New: func(ring.Partition) vnodes.Vnode { return new(forgetful) }}, "must be in the records"},
 		{"Restart", vnodes.Service{Name: "tested", N: 1, New: func(ring.Partition) vnodes.Vnode { return new(keeper) }}, "must be in the records"},
-		{"Restart", of(3, count{}), "must either be a BlindCommander"},
+		{"Restart", vnodes.Service{Name: "tested", N: 3, New: func(ring.Partition) vnodes.Vnode { return new(forgetful) }}, "must be in the records"},
 		{"Query", of(1, writingQuery{}), "read-only"},
 		{"Query", vnodes.Service{Name: "tested", N: 1, New: func(ring.Partition) vnodes.Vnode { return new(countingQuery) }}, "must not change anything"},
 		{"Cover", of(3, cover{order: slices.Reverse[[]vnodes.Item]}), "in key order"},
