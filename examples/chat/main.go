@@ -16,7 +16,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// handler is the door of a node, or of whoever else can call the service.
+// handler serves the rooms through a node or a client.
 func handler(on typed.Caller) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /rooms/{room}/{name}", func(w http.ResponseWriter, r *http.Request) {

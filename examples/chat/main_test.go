@@ -32,7 +32,8 @@ func TestChatIsAVnode(t *testing.T) {
 }
 
 // Two speak in each of twenty rooms, one at either node, while a third node joins and takes
-// rooms over and the first one leaves: every line has a number of its own, and none is missing.
+// rooms over and the first one leaves, and again while a node stops: every line has a number of
+// its own, and none is missing.
 func TestRoomsMoveWhilePeopleTalk(t *testing.T) {
 	const many, lines = 20, 10
 	c := ringcoretest.Start(t, 2, ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true})
@@ -58,10 +59,16 @@ func TestRoomsMoveWhilePeopleTalk(t *testing.T) {
 	talking.Go(func() { talk(joins, "guest0") })
 	c.Leave(goes)
 	talking.Wait()
+	last := c.Join()
+	c.Settle()
+	talking.Go(func() { talk(stays, "guest1") })
+	talking.Go(func() { talk(last, "guest0") })
+	c.Stop(joins)
+	talking.Wait()
 	for i := range many {
 		got, err := history.Do(t.Context(), stays, fmt.Sprint("room", i), since{})
-		if err != nil || len(got) != 2*lines {
-			t.Fatalf("room %d has heard %d lines, want %d: %v", i, len(got), 2*lines, err)
+		if err != nil || len(got) != 4*lines {
+			t.Fatalf("room %d has heard %d lines, want %d: %v", i, len(got), 4*lines, err)
 		}
 		for k, m := range got {
 			if m.N != k+1 {

@@ -1,5 +1,5 @@
-// Chat is a registry of rooms: each room is an actor that lives on one node, wherever the ring puts it, and
-// does one thing at a time. Who enters from any node finds the same room.
+// Chat is a registry of rooms: each room is a replicated actor that handles one message at a time.
+// Every node reaches it by its name.
 package main
 
 import (
@@ -46,7 +46,7 @@ const (
 )
 
 func service() ringcore.Service {
-	return ringcore.Service{Name: "chat", N: 1, New: func(ringcore.Partition) ringcore.Vnode {
+	return ringcore.Service{Name: "chat", New: func(ringcore.Partition) ringcore.Vnode {
 		return typed.Methods{enterRoom.By(onEnter), leaveRoom.By(onLeave), sayInRoom.By(onSay), history.By(onHistory), openRooms.By(onRooms)}
 	}}
 }

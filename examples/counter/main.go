@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 )
 
-// counter is the vnode. All that it knows is in its records, which the toolkit keeps and moves.
+// counter is the vnode. Its state is in its records, which the toolkit stores, replicates and moves.
 type counter struct{}
 
 // Command counts one up and answers the new count.
@@ -34,7 +34,7 @@ func (counter) Query(tx *ringcore.Tx, _ []byte) ([]byte, error) {
 }
 
 func service() ringcore.Service {
-	return ringcore.Service{Name: "counter", N: 1, New: func(ringcore.Partition) ringcore.Vnode { return counter{} }}
+	return ringcore.Service{Name: "counter", New: func(ringcore.Partition) ringcore.Vnode { return counter{} }}
 }
 
 func handler(n *ringcore.Node) http.Handler {

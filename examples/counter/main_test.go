@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -11,9 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
@@ -34,25 +33,9 @@ type member struct {
 	url string
 }
 
-func open(t *testing.T, name string, join ...string) member {
-	t.Helper()
-	n, err := ringcore.Open(t.Context(), ringcore.Config{
-		Dir: t.TempDir(), Name: name, Addr: "127.0.0.1:0", HTTPAddr: "off", Join: join, OneMachine: true, WithoutKV: true,
-		Services: []ringcore.Service{service()}, Logger: slog.New(slog.DiscardHandler),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+func serve(t *testing.T, n *ringcore.Node) member {
 	srv := httptest.NewServer(handler(n))
-	t.Cleanup(func() {
-		srv.Close()
-		if err := n.Close(); err != nil {
-			t.Errorf("close %s: %v", name, err)
-		}
-	})
-	if err := n.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	t.Cleanup(srv.Close)
 	return member{n, srv.URL}
 }
 
@@ -120,41 +103,30 @@ func hasWorked(t *testing.T, clerks ...*clerk) {
 	t.Helper()
 	for _, c := range clerks {
 		goal := c.total.Load() + names
-		await(t, "a clerk counts", func() bool { return c.total.Load() >= goal || c.err.Load() != nil })
+		ringcoretest.Eventually(t, "a clerk counts", func() error {
+			if n := c.total.Load(); n < goal && c.err.Load() == nil {
+				return fmt.Errorf("%d of %d increments", n, goal)
+			}
+			return nil
+		})
 	}
 }
 
-// await waits until ok, for a minute at most.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: still not after a minute", what)
-		}
-	}
-}
-
-// A third node joins and leaves while all count: every increment that was
-// acknowledged is in the end, and none twice.
+// A third node joins, stops, returns and leaves while the others count. No increment fails, is
+// lost or counts twice.
 func TestNoIncrementIsLost(t *testing.T) {
-	a := open(t, "a")
-	b := open(t, "b", a.Info().Addr)
+	cluster := ringcoretest.Start(t, 2, ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true})
+	a, b := serve(t, cluster.Node(0)), serve(t, cluster.Node(1))
 	clerks := []*clerk{work(a), work(b)}
 	hasWorked(t, clerks...)
-	c := open(t, "c", a.Info().Addr)
-	visitor := work(c)
+	c := cluster.Join()
+	visitor := work(serve(t, c))
 	hasWorked(t, append(clerks, visitor)...)
 	visitor.end()
-	if err := a.Leave(t.Context(), "c"); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-c.Done():
-	case <-time.After(time.Minute):
-		t.Fatal("c has not left")
-	}
+	cluster.Settle()
+	cluster.Stop(c)
+	hasWorked(t, clerks...)
+	cluster.Leave(cluster.Restart(c))
 	hasWorked(t, clerks...)
 	for _, w := range clerks {
 		w.end()

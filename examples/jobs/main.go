@@ -27,7 +27,7 @@ import (
 func round(ctx context.Context, on typed.Caller, worker string, lease time.Duration, work func(id string, j job) error) (n int, err error) {
 	stop := errors.New("enough for a round")
 	var found []string
-	_, err = waiting.Do(ctx, on, struct{}{}, func(it typed.Item[job]) error {
+	_, err = waiting.Do(ctx, on, time.Now(), func(it typed.Item[job]) error {
 		if found = append(found, it.Key); len(found) == 100 {
 			return stop
 		}
@@ -42,7 +42,7 @@ func round(ctx context.Context, on typed.Caller, worker string, lease time.Durat
 		case errors.Is(err, ringcore.ErrConflict) || errors.Is(err, ringcore.ErrNotFound):
 			continue // another worker was faster
 		case err != nil:
-			return n, err // with ErrMaybe it may be ours: it is when the lease is over, at the latest
+			return n, err // if the claim took effect, its lease expires
 		}
 		if err := work(id, j); err != nil {
 			return n, fmt.Errorf("job %s: %w", id, err)
@@ -82,7 +82,7 @@ func handler(n *ringcore.Node) http.Handler {
 }
 
 func main() {
-	cfg := ringcore.Config{Services: []ringcore.Service{service(time.Now)}, WithoutKV: true}
+	cfg := ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true}
 	cfg.Flags(flag.CommandLine)
 	listen := flag.String("listen", "127.0.0.1:8400", "address for HTTP")
 	flag.Parse()

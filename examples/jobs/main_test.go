@@ -13,42 +13,35 @@ import (
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-// clock is one that the test moves.
-type clock struct{ sinceStart atomic.Int64 }
-
-func (c *clock) now() time.Time          { return time.Unix(1e9, c.sinceStart.Load()) }
-func (c *clock) advance(d time.Duration) { c.sinceStart.Add(int64(d)) }
-
 func must1[T any](v T, err error) T {
 	must(err)
 	return v
 }
 
 func TestQueueIsAVnode(t *testing.T) {
-	vnodetest.Run(t, service((&clock{}).now), vnodetest.Inputs{
+	vnodetest.Run(t, service(), vnodetest.Inputs{
 		Commands: []ringcore.Call{
 			must1(addJob.Call("a", add{"first"})), must1(addJob.Call("b", add{"second"})), must1(addJob.Call("a", add{"first"})),
 			must1(claimJob.Call("a", claim{"w1", time.Minute})), must1(claimJob.Call("a", claim{"w2", time.Minute})),
 			must1(doneJob.Call("a", done{"w1"})), must1(claimJob.Call("a", claim{"w2", time.Minute})),
 		},
-		Covers: [][]byte{must1(waiting.Body(struct{}{})), must1(all.Body(struct{}{}))},
+		Covers: [][]byte{must1(waiting.Body(time.Time{})), must1(all.Body(struct{}{}))},
 	})
 }
 
 // Workers at three nodes do sixty jobs while a fourth node joins and one leaves. Each job
 // is done once; those that a worker took and then fell silent are done by others when
-// the lease is over; in the end nothing is left.
+// the lease is over, with a node stopped; in the end nothing is left.
 func TestEveryJobIsDone(t *testing.T) {
 	const many, dropped = 60, 5
-	var clk clock
-	c := ringcoretest.Start(t, 3, ringcore.Config{Services: []ringcore.Service{service(clk.now)}, WithoutKV: true})
+	c := ringcoretest.Start(t, 3, ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true})
 	for i := range many {
 		if ok, err := addJob.Do(t.Context(), c.Node(i%3), fmt.Sprint("job", i), add{fmt.Sprint(i)}); err != nil || !ok {
 			t.Fatalf("add: %v, %v", ok, err)
 		}
 	}
 	for i := range dropped {
-		if _, err := claimJob.Do(t.Context(), c.Node(0), fmt.Sprint("job", i), claim{"silent", time.Minute}); err != nil {
+		if _, err := claimJob.Do(t.Context(), c.Node(0), fmt.Sprint("job", i), claim{"silent", time.Hour}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,14 +69,26 @@ func TestEveryJobIsDone(t *testing.T) {
 	c.Join()
 	c.Leave(c.Node(0))
 	workers.Wait()
+	c.Settle()
+	c.Stop(c.Node(0))
 	left := must1(all.All(t.Context(), c.Node(0), struct{}{}))
 	if len(left) != dropped {
 		t.Errorf("%d jobs are left, want those %d that somebody has", len(left), dropped)
 	}
-	clk.advance(2 * time.Minute)
-	if n, err := round(t.Context(), c.Node(0), "late", time.Minute, work); n != dropped || err != nil {
-		t.Errorf("%d jobs are done when the lease is over, want %d: %v", n, dropped, err)
+	for i := range dropped {
+		id := fmt.Sprint("job", i)
+		if _, err := claimJob.Do(t.Context(), c.Node(0), id, claim{"early", time.Minute}); !errors.Is(err, ringcore.ErrChanged) {
+			t.Errorf("claim %s during its lease: %v", id, err)
+		}
+		must1(claimJob.Do(t.Context(), c.Node(0), id, claim{"silent", time.Millisecond})) // shortens the lease
 	}
+	late := 0
+	ringcoretest.Eventually(t, "the leases expire", func() error {
+		if late += must1(round(t.Context(), c.Node(0), "late", time.Minute, work)); late != dropped {
+			return fmt.Errorf("%d of %d abandoned jobs are done", late, dropped)
+		}
+		return nil
+	})
 	if _, err := doneJob.Do(t.Context(), c.Node(0), "job0", done{"silent"}); err != nil {
 		t.Errorf("done twice: %v", err)
 	}

@@ -1,5 +1,5 @@
 // Ratelimit is a rate limiter for a fleet: however many nodes ask, a key gets no more than its rate, because
-// one vnode counts for it.
+// the leader of its partition counts for it.
 package main
 
 import (
@@ -44,34 +44,38 @@ var (
 	buckets    typed.Records[bucket]
 )
 
-// service is the limiter with a clock: that of the node where a key lives counts.
-func service(now func() time.Time) ringcore.Service {
-	onTake := func(tx *ringcore.Tx, a take) (taken, error) {
-		b, known, err := buckets.Get(tx, tx.Key())
-		t := now()
-		switch {
-		case err != nil:
-			return taken{}, err
-		case a.N > a.Burst || a.PerSecond <= 0:
-			return taken{}, ringcore.Errorf(ringcore.CodeBadRequest, "%g of %g tokens, %g a second: never", a.N, a.Burst, a.PerSecond)
-		case !known:
-			b = bucket{Tokens: a.Burst, At: t}
-		}
-		if gone := t.Sub(b.At); gone > 0 { // another node's clock, before the key moved, may have been ahead
-			b = bucket{Tokens: math.Min(a.Burst, b.Tokens+gone.Seconds()*a.PerSecond), At: t}
-		}
-		if b.Tokens < a.N {
-			return taken{Left: b.Tokens, RetryIn: time.Duration((a.N - b.Tokens) / a.PerSecond * float64(time.Second))}, nil
-		}
-		b.Tokens -= a.N
-		return taken{OK: true, Left: b.Tokens}, buckets.Put(tx, tx.Key(), b)
-	}
-	return ringcore.Service{Name: "limits", N: 1, New: func(ringcore.Partition) ringcore.Vnode {
+func service() ringcore.Service {
+	return ringcore.Service{Name: "limits", New: func(ringcore.Partition) ringcore.Vnode {
 		return typed.Methods{takeTokens.By(onTake)}
 	}}
 }
 
-// handler answers 200 or 429. What is to happen when the limiter itself cannot say (503) its callers decide.
+func onTake(tx *ringcore.Tx, a take) (taken, error) {
+	now := tx.Now() // the cluster's time: the next command may run on another node
+	b, known, err := buckets.Get(tx, tx.Key())
+	switch {
+	case err != nil:
+		return taken{}, err
+	case a.N > a.Burst || a.PerSecond <= 0:
+		return taken{}, ringcore.Errorf(ringcore.CodeBadRequest, "a bucket of %g tokens that gets %g a second cannot give %g", a.Burst, a.PerSecond, a.N)
+	case !known:
+		b = bucket{Tokens: a.Burst, At: now}
+	}
+	if b = b.refilled(now, a); b.Tokens < a.N {
+		return taken{Left: b.Tokens, RetryIn: time.Duration((a.N - b.Tokens) / a.PerSecond * float64(time.Second))}, nil
+	}
+	b.Tokens -= a.N
+	return taken{OK: true, Left: b.Tokens}, buckets.Put(tx, tx.Key(), b)
+}
+
+func (b bucket) refilled(now time.Time, a take) bucket {
+	if now.Before(b.At) {
+		return b
+	}
+	return bucket{Tokens: min(a.Burst, b.Tokens+now.Sub(b.At).Seconds()*a.PerSecond), At: now}
+}
+
+// handler answers 200 or 429.
 func handler(n *ringcore.Node, limit take) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /take/{key}", func(w http.ResponseWriter, r *http.Request) {
@@ -90,7 +94,7 @@ func handler(n *ringcore.Node, limit take) http.Handler {
 }
 
 func main() {
-	cfg := ringcore.Config{Services: []ringcore.Service{service(time.Now)}, WithoutKV: true, Storage: "memory"}
+	cfg := ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true}
 	cfg.Flags(flag.CommandLine)
 	limit := take{N: 1}
 	flag.Float64Var(&limit.Burst, "burst", 10, "requests at once")

@@ -14,12 +14,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-// clock is one that the test moves.
-type clock struct{ sinceStart atomic.Int64 }
-
-func (c *clock) now() time.Time          { return time.Unix(1e9, c.sinceStart.Load()) }
-func (c *clock) advance(d time.Duration) { c.sinceStart.Add(int64(d)) }
-
 func TestLimiterIsAVnode(t *testing.T) {
 	var commands []ringcore.Call
 	for i := range 6 {
@@ -29,39 +23,47 @@ func TestLimiterIsAVnode(t *testing.T) {
 		}
 		commands = append(commands, call)
 	}
-	vnodetest.Run(t, service((&clock{}).now), vnodetest.Inputs{Commands: commands})
+	vnodetest.Run(t, service(), vnodetest.Inputs{Commands: commands})
 }
 
-// All nodes at once ask for more than there is, of ten keys, while another node joins and
-// takes some of them over: each key gives its burst and not one more, and as many again
-// when the time for that has passed.
+func TestRefill(t *testing.T) {
+	b := bucket{Tokens: 1, At: time.Unix(1e9, 0)}
+	for after, want := range map[time.Duration]float64{-time.Second: 1, 0: 1, 2 * time.Second: 7, time.Hour: 20} {
+		if got := b.refilled(b.At.Add(after), take{Burst: 20, PerSecond: 3}); got.Tokens != want {
+			t.Errorf("%g tokens after %v, want %g", got.Tokens, after, want)
+		}
+	}
+}
+
+// Callers exhaust ten keys while a node joins: each key grants exactly its burst. When a node
+// stops, its keys grant no more.
 func TestTheFleetGetsTheLimitAndNoMore(t *testing.T) {
 	const keys, burst, asked = 10, 20, 30
-	var clk clock
-	c := ringcoretest.Start(t, 2, ringcore.Config{Services: []ringcore.Service{service(clk.now)}, WithoutKV: true, Storage: "memory"})
-	ask := func() {
-		var got [keys]atomic.Int64
+	const perSecond = 1.0 / 3600 // no refill during the test
+	c := ringcoretest.Start(t, 2, ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true})
+	var got [keys]atomic.Int64
+	ask := func(nodes []*ringcore.Node, meanwhile func()) {
 		var all sync.WaitGroup
 		for i := range asked {
-			for _, n := range c.Nodes() {
+			for _, n := range nodes {
 				all.Go(func() {
 					k := i % keys
 					for range keys {
 						k = (k + 1) % keys
-						a, err := takeTokens.Do(t.Context(), n, fmt.Sprint("key", k), take{N: 1, Burst: burst, PerSecond: burst})
+						a, err := takeTokens.Do(t.Context(), n, fmt.Sprint("key", k), take{N: 1, Burst: burst, PerSecond: perSecond})
 						switch {
 						case err != nil:
 							t.Errorf("take: %v", err)
 						case a.OK:
 							got[k].Add(1)
-						case a.RetryIn <= 0 || a.RetryIn > time.Second:
+						case a.RetryIn <= 0 || a.RetryIn > time.Hour:
 							t.Errorf("retry in %v", a.RetryIn)
 						}
 					}
 				})
 			}
 		}
-		c.Join()
+		meanwhile()
 		all.Wait()
 		for k := range keys {
 			if n := got[k].Load(); n != burst {
@@ -69,11 +71,18 @@ func TestTheFleetGetsTheLimitAndNoMore(t *testing.T) {
 			}
 		}
 	}
-	ask()
-	clk.advance(time.Second)
-	ask()
+	ask(c.Nodes(), func() { c.Join() })
+	c.Settle()
+	ask(c.Nodes()[1:], func() { c.Stop(c.Node(0)) })
+	ask(c.Nodes(), func() {})
+	ringcoretest.Eventually(t, "an empty bucket refills", func() error {
+		if a, err := takeTokens.Do(t.Context(), c.Node(0), "key0", take{N: burst, Burst: burst, PerSecond: 1000}); !a.OK {
+			return fmt.Errorf("%+v, %v", a, err)
+		}
+		return nil
+	})
 
-	srv := httptest.NewServer(handler(c.Node(0), take{N: 1, Burst: 1, PerSecond: 1}))
+	srv := httptest.NewServer(handler(c.Node(0), take{N: 1, Burst: 1, PerSecond: perSecond}))
 	defer srv.Close()
 	for _, want := range []int{http.StatusOK, http.StatusTooManyRequests} {
 		resp, err := http.Post(srv.URL+"/take/web", "", nil)

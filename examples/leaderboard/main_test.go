@@ -1,0 +1,89 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/vnodes/vnodetest"
+)
+
+func must1[T any](v T, err error) T {
+	must(err)
+	return v
+}
+
+func TestBoardIsAVnode(t *testing.T) {
+	ann, bob := must1(score.Call("ann", award{5, "red"})), must1(score.Call("bob", award{Points: 7}))
+	vnodetest.Run(t, service(), vnodetest.Inputs{
+		Commands: []ringcore.Call{ann, bob, ann},
+		Queries:  []ringcore.Call{must1(lookUp.Call("ann", none{})), must1(lookUp.Call("carl", none{}))},
+		Covers:   [][]byte{must1(topTen.Body(none{})), must1(teams.Body(none{}))},
+	})
+}
+
+// Two nodes award points to the same players while the third stops. It reports them all when it is back.
+func TestNoPointIsLost(t *testing.T) {
+	const many, rounds = 30, 10
+	c := ringcoretest.Start(t, 3, ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true})
+	var want []player
+	wantTeams := map[string]int64{}
+	var begun, scoring sync.WaitGroup
+	for i := range int64(many) {
+		p := player{fmt.Sprint("player", i), fmt.Sprint("team", i%3), 2 * rounds * i}
+		want = slices.Insert(want, 0, p)
+		wantTeams[p.Team] += p.Points
+		for _, n := range c.Nodes()[1:] {
+			begun.Add(1)
+			scoring.Go(func() {
+				for round := range rounds {
+					if _, err := score.Do(t.Context(), n, p.Name, award{i, p.Team}); err != nil {
+						t.Errorf("score for %s: %v", p.Name, err)
+					}
+					if round == 0 {
+						begun.Done()
+					}
+				}
+			})
+		}
+	}
+	begun.Wait()
+	stopped := c.Node(0)
+	c.Stop(stopped)
+	scoring.Wait()
+	if got, err := topTen.Do(t.Context(), c.Node(0), none{}); err != nil || !slices.Equal(got, want[:10]) {
+		t.Errorf("top ten: %v, %v, want %v", got, err, want[:10])
+	}
+	if got, err := teams.Do(t.Context(), c.Restart(stopped), none{}); err != nil || !maps.Equal(got, wantTeams) {
+		t.Errorf("teams: %v, %v, want %v", got, err, wantTeams)
+	}
+}
+
+func TestBoardOverHTTP(t *testing.T) {
+	h := handler(ringcoretest.Start(t, 1, ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true}).Node(0))
+	for _, tt := range []struct {
+		method, path string
+		status       int
+		body         string
+	}{
+		{"GET", "/top", http.StatusOK, `[]`},
+		{"GET", "/players/ann", http.StatusNotFound, "has not scored"},
+		{"POST", "/players/ann?points=many", http.StatusBadRequest, "whole number"},
+		{"POST", "/players/ann?points=30&team=red", http.StatusOK, `"points":30`},
+		{"GET", "/top", http.StatusOK, `[{"name":"ann","team":"red","points":30}]`},
+		{"GET", "/teams", http.StatusOK, `{"red":30}`},
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(tt.method, tt.path, nil))
+		if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.body) {
+			t.Errorf("%s %s: %d %s, want %d %s", tt.method, tt.path, w.Code, w.Body, tt.status, tt.body)
+		}
+	}
+}
