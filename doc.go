@@ -10,6 +10,14 @@
 // vnode. A [Vnode] handles the commands of one partition, and reads and writes its records through
 // a [Tx]. A [Call] is a command or query addressed to a key.
 //
+// # Replication
+//
+// A service is exact by default: the leader of each partition runs its commands one at a time, and
+// replies when a majority of the replicas has their writes. Commands and queries are linearizable,
+// and another replica takes over when the leader fails. Only writes are replicated, so a command need
+// not be deterministic. A service whose vnode is a [Merger] or a [BlindCommander] has no leader: any
+// replica runs commands, and requests use quorums.
+//
 // # Writing a vnode
 //
 // A Vnode needs only one method, Command. Optional interfaces add the rest: a [Querier] answers
@@ -17,7 +25,8 @@
 // versions of a record, a [Resolver] combines the replies of several replicas, and a
 // [BlindCommander] marks commands that may run on any replica. [Opener], [HandoffStarter] and
 // others are lifecycle hooks. Package typed builds a vnode from functions with typed arguments and
-// replies; package vnodetest checks that a vnode meets its contract.
+// replies, and aggregates over all records. Package vnodetest checks that a vnode meets its
+// contract.
 //
 // # Calling a service
 //

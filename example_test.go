@@ -44,7 +44,7 @@ func (counter) Cover(tx *ringcore.Tx, _ []byte, emit func(ringcore.Item) error) 
 	return err
 }
 
-var counters = ringcore.Service{Name: "counter", N: 1, New: func(ringcore.Partition) ringcore.Vnode { return counter{} }}
+var counters = ringcore.Service{Name: "counter", New: func(ringcore.Partition) ringcore.Vnode { return counter{} }}
 
 // start opens a node for an example, alone, on free ports, its records in memory. stop
 // closes it.

@@ -55,6 +55,8 @@ type (
 	Resolver = vnodes.Resolver
 	// BlindCommander tells which commands do not read what they replace.
 	BlindCommander = vnodes.BlindCommander
+	// Exacter chooses for each bucket whether its requests are exact.
+	Exacter = vnodes.Exacter
 	// Superseder is a Merger that reports when a stored record would hide a new write.
 	Superseder = vnodes.Superseder
 

@@ -4,12 +4,18 @@
 // reads and writes [Record] values through a [Tx]. The toolkit stores and replicates the
 // records, and moves them when nodes join or leave.
 //
+// A plain vnode is exact with any number of replicas: the partition's leader runs all commands, and
+// a majority stores their writes before the reply. Only records are replicated. So keep state in
+// records, take the time from [Tx.Now], and store deadlines for [Tx.Passed] instead of starting
+// timers. Fields may cache records for commands: a new leader gets a new vnode. Hooks run on
+// followers too.
+//
 // A vnode opts into more by implementing further interfaces:
 //
 //   - reads: [Querier], and [Resolver] to combine the replies of replicas
 //   - queries over all partitions: [Coverer], [CoverMerger]
-//   - more than one replica: [BlindCommander] for last-write-wins, or [Merger] for a rule of
-//     your own, with [Superseder] and [Expirer]
+//   - writes without a leader: [BlindCommander] for last-write-wins, or [Merger] for a rule of
+//     your own, with [Superseder] and [Expirer]; [Exacter] chooses by bucket
 //   - lower latency: [PromptCommander]
 //   - restoring backups: [Placer], [Restorer]
 //   - lifecycle: [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],

@@ -12,7 +12,9 @@ import (
 // of the first N nodes of the partition's preference list.
 type Service struct {
 	Name string
-	N    int // replicas, from 1 to the cluster's, which is the default; it cannot be changed later
+	// N is the number of replicas, from 1 to the cluster's, which is the default. It counts when the
+	// service is first registered; "ringcore service set" changes it later.
+	N int
 	// New returns the vnode for partition p. The toolkit loads and saves its records.
 	New func(p ring.Partition) Vnode
 }
@@ -30,7 +32,8 @@ type Vnode interface {
 // Querier is a vnode with read-only requests.
 type Querier interface {
 	// Query answers q, addressed to tx.Key(). It runs concurrently with commands and other queries,
-	// and sees only durable records; tx refuses writes. The reply is not copied.
+	// and sees only durable records; tx refuses writes. The reply is not copied. In an exact service it
+	// runs on the leader unless R is 1, sees one committed state, and may be run twice.
 	Query(tx *Tx, q []byte) (reply []byte, err error)
 }
 
@@ -46,8 +49,8 @@ type Coverer interface {
 // Item is one piece of a coverage answer.
 type Item = wire.Item
 
-// Merger is a vnode that merges concurrent versions of a record. Without it the newest stamp
-// wins.
+// Merger is a vnode that merges concurrent versions of a record. Its service is not exact: any
+// replica may run a command.
 type Merger interface {
 	// Merge combines two versions of the record under key. It must be a pure function, idempotent,
 	// commutative and associative. The result has the newer stamp. A command's write must subsume the
@@ -88,15 +91,17 @@ type Superseder interface {
 }
 
 // Resolver is a vnode that combines several replicas' replies to a query. Without it one replica
-// answers. The replies may share memory and must not be changed.
+// answers, which is enough in an exact service. The replies may share memory and must not be
+// changed.
 type Resolver interface {
 	Resolve(q []byte, replies [][]byte) (reply []byte, err error)
 }
 
 // BlindCommander identifies blind commands, which do not depend on the records they replace. Any
 // replica or fallback may run them, and they may be retried under the same id. Without it no
-// command is blind. A service with N > 1 needs a [Merger] for commands that are not blind. A
-// Merger's blind commands may read the local copy with [Tx.Held].
+// command is blind. Its service is not exact: the newest stamp wins, and with N > 1 commands that
+// are not blind need a [Merger]. A Merger's blind commands may read the local copy with
+// [Tx.Held].
 type BlindCommander interface {
 	Blind(cmd []byte) bool
 }
@@ -119,7 +124,7 @@ type PromptCommander interface {
 }
 
 // The hooks, each optional. They run on the vnode's goroutine, or before it
-// starts and after it has ended.
+// starts and after it has ended. They run on every replica, and do not tell which one leads.
 type (
 	// Opener is notified when the vnode begins to serve.
 	Opener interface {
