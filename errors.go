@@ -15,6 +15,7 @@ const (
 	CodeConflict    = wire.Conflict    // the state that the request relies on has changed: reread and retry
 	CodeCorrupt     = wire.Corrupt     // stored data is invalid
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
+	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
 )
 
 // Errorf returns an Error with code c. If a vnode returns it, the caller receives that code and
@@ -49,6 +50,8 @@ var (
 	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
 	// ErrForbidden means that the user's role does not allow the request.
 	ErrForbidden error = &Error{Code: wire.Forbidden}
+	// ErrPositionGone means that the change feed no longer reaches back to the position.
+	ErrPositionGone error = &Error{Code: wire.PositionGone}
 	// ErrClosed means that the node is stopping.
 	ErrClosed error = &Error{Code: wire.ShuttingDown}
 	// ErrQuorum means that too few replicas answered. Those that did may keep the write.

@@ -18,6 +18,7 @@ const (
 	CodeConflict    = wire.Conflict    // the state that the request relies on has changed: reread and retry
 	CodeCorrupt     = wire.Corrupt     // stored data is invalid
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
+	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
 )
 
 // Errors to test for with errors.Is. After ErrQuorum, ErrMaybe or ErrDeadline a command may have run:
@@ -56,6 +57,8 @@ var (
 	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
 	// ErrForbidden: the user's role does not allow the request. It did not run.
 	ErrForbidden error = &Error{Code: wire.Forbidden}
+	// ErrPositionGone: the change feed no longer reaches back to the position.
+	ErrPositionGone error = &Error{Code: wire.PositionGone}
 	// ErrClosed: the Client has been closed.
 	ErrClosed error = &Error{Code: wire.ShuttingDown, Message: "the client is closed"}
 )
