@@ -20,7 +20,8 @@ import (
 // In an exact service, or with one replica, the vnodes reduce their records and send only partial
 // results. With a Merge or blind commands no single replica is known to have every write. Then
 // records are read from a quorum and merged, and the caller reduces them, at the cost of a listing.
-// A [Mergeable] vnode does that by itself; any other Merger needs [Methods.MergeItemsBy].
+// A [Mergeable] vnode does that by itself; any other Merger needs [Methods.MergeItemsBy]. An exact
+// service takes this slower way while a partition has no leader.
 type Aggregate[A, R any] struct {
 	Service string
 	Name    string // unique among the service's aggregates, for ever

@@ -113,11 +113,14 @@ func TestAggregates(t *testing.T) {
 			checkNumbers(t, typed.Client(cl))
 			checkNumbers(t, c.Restart(stopped)) // it has missed the deletes
 
-			counter := &itemCounter{Caller: c.Node(0)}
-			must(countAbove.Do(ctx, counter, 0))
-			if name == "exact" && counter.items > 8 {
-				t.Errorf("%d items were sent, want one per partition", counter.items)
-			}
+			ringcoretest.Eventually(t, "with leaders, the vnodes reduce", func() error {
+				counter := &itemCounter{Caller: c.Node(0)}
+				must(countAbove.Do(ctx, counter, 0))
+				if name == "exact" && counter.items > 8 {
+					return fmt.Errorf("%d items were sent, want one per partition", counter.items)
+				}
+				return nil
+			})
 		})
 	}
 }
