@@ -28,6 +28,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // patience is how long a helper waits for what it waits for.
@@ -79,7 +80,7 @@ func (c *Cluster) Node(i int) *ringcore.Node { return c.Nodes()[i] }
 // Join adds a node and returns once it is a member. Its data arrives in the background; see Settle.
 func (c *Cluster) Join() *ringcore.Node {
 	c.t.Helper()
-	dir := c.t.TempDir()
+	dir := testenv.TempDir(c.t)
 	c.mu.Lock()
 	c.made++
 	name := fmt.Sprint("n", c.made)
