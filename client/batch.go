@@ -161,6 +161,7 @@ func (b *batch) begin(i int) {
 		return
 	}
 	it.request.deadline = deadline(b.ctx, b.timeout, b.client.cfg.Timeout)
+	b.client.view.Load().identify(&it.request)
 	it.size = len(it.request.call.Key) + len(it.request.call.Body)
 	b.bytes += it.size
 	if !b.send(it) {
@@ -188,7 +189,7 @@ func (b *batch) send(it *item) bool {
 	}
 	it.try = try{v, partition, p, time.Now(), time.Until(r.deadline) / 3}
 	it.left = r.attemptTimeout()
-	it.hedge = r.op == wire.OpQuery && it.left > hedgeAfter
+	it.hedge = v.hedged(r) && it.left > hedgeAfter
 	h := c.header(b.ctx, v, l, partition, r, it.left)
 	b.scratch = wire.AppendCall(b.scratch[:0], &r.call)
 	it.call = call{done: b.answers, item: it, body: b.scratch}

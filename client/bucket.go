@@ -21,7 +21,7 @@ func (c *Client) Values(ctx context.Context, bucket string, o CoverOptions, emit
 	return c.list(ctx, codec.CoverValues, bucket, o, func(it *Item) error {
 		values, err := codec.ListedValues(it.Value)
 		for i := 0; i < len(values) && err == nil; i++ {
-			it.Value = values[i].Value
+			it.Value = values[i].Display()
 			err = emit(it)
 		}
 		return err

@@ -10,6 +10,9 @@
 // its requests. Command, Query and Cover call your own services. A [Session] adds read-your-writes and
 // monotonic reads.
 //
+// In exact buckets every request is linearizable, and there are counters ([Client.Increment]),
+// transactions ([Client.Transact]) and locks with fencing numbers ([Client.Lock]).
+//
 // # Connections
 //
 // A [Client] multiplexes all callers over one connection per node, plus a second one for values of 64 KiB
@@ -19,9 +22,10 @@
 // # Retries
 //
 // A request that certainly did not run is retried until its deadline, on other nodes if necessary. So are
-// queries and blind writes, which are idempotent. Any other command that may have run fails with
-// [ErrMaybe].
+// queries and blind writes, which are idempotent. So are commands to replicated exact buckets and services:
+// the leader recognizes a retry and repeats its first reply. Any other command that may have run fails
+// with [ErrMaybe].
 //
-// A slow query is hedged: it is also sent to another node, and the first reply wins. A node that is silent
-// for about a second is avoided until it answers a probe.
+// A slow query that needs no leader is hedged: it is also sent to another node, and the first reply wins.
+// A node that is silent for about a second is avoided until it answers a probe.
 package client

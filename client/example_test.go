@@ -30,6 +30,7 @@ func serve() (addr string, stop func()) {
 	node, err := ringcore.Open(context.Background(), ringcore.Config{
 		Dir: dir, Name: "n1", Addr: "127.0.0.1:0", HTTPAddr: "off", RESPAddr: "off", Storage: "memory", OneMachine: true,
 		Services: []ringcore.Service{{Name: "last", N: 1, New: func(ringcore.Partition) ringcore.Vnode { return lastWord{} }}},
+		Buckets:  "exact",
 		Logger:   slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

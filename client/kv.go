@@ -22,6 +22,9 @@ type Object struct {
 	// Siblings lists all concurrent values, newest first and including Value, if there are several. To resolve
 	// them, Put one value with Context.
 	Siblings []Sibling
+
+	// Fields is set if the key holds a Redis hash. Value is then the hash as JSON.
+	Fields map[string][]byte
 }
 
 // Sibling is one of several values of a key.
@@ -62,14 +65,14 @@ func foundIn(r *codec.Result) (Object, error) {
 	switch {
 	case !r.Exists():
 		return Object{}, ErrNotFound
-	case r.State == codec.Live:
+	case r.State == codec.Live && !r.Hash:
 		return Object{Value: r.Value, Expires: codec.ExpiryTime(r.Expires), Context: Context{r.Context()}}, nil
 	}
-	values := r.Object.Values()
-	obj := Object{Value: values[0].Value, Expires: codec.ExpiryTime(values[0].Expires), Context: Context{r.Context()}}
+	values := r.Values()
+	obj := Object{Value: values[0].Display(), Fields: values[0].Fields(), Expires: codec.ExpiryTime(values[0].Expires), Context: Context{r.Context()}}
 	if len(values) > 1 {
 		for _, v := range values {
-			obj.Siblings = append(obj.Siblings, Sibling{Value: v.Value, Expires: codec.ExpiryTime(v.Expires)})
+			obj.Siblings = append(obj.Siblings, Sibling{Value: v.Display(), Expires: codec.ExpiryTime(v.Expires)})
 		}
 	}
 	return obj, nil
@@ -104,7 +107,7 @@ func checkPut(bucket string, key, value []byte) error {
 func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec.Command, o *WriteOptions) error {
 	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, c.cfg.Timeout))
 	defer cancel()
-	if c.view.Load().ring.N == 1 {
+	if c.view.Load().exact(bucket) {
 		reply, err := c.command(ctx, bucket, key, &cmd, o)
 		if err != nil {
 			return err
@@ -129,26 +132,30 @@ func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec
 }
 
 // Delete removes the values that o.Context has seen, or all current values if there is no context. It
-// returns the old object, or ErrNotFound. It is atomic with one replica. With several it is a read and
-// then a write, so two concurrent Deletes may return the same value.
+// returns the old object, or ErrNotFound. It is atomic in an exact bucket. In a quorum bucket it is a read
+// and then a write, so two concurrent Deletes may return the same value.
 func (c *Client) Delete(ctx context.Context, bucket string, key []byte, o WriteOptions) (Object, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, c.cfg.Timeout))
 	defer cancel()
-	if c.view.Load().ring.N == 1 && o.Context.IsZero() {
+	if r := c.view.Load().ring; !o.IfUnchanged && (r.Exact(bucket) || r.N == 1 && o.Context.IsZero()) {
 		reply, err := c.command(ctx, bucket, key, &codec.Command{Op: codec.OpTake}, &o)
 		if err == nil {
 			return found(reply)
 		}
-		if !blindOnly(err) {
+		if r.N > 1 || !blindOnly(err) {
 			return Object{}, err
 		}
 	}
 	old, err := c.Get(ctx, bucket, key, ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict})
 	if err != nil {
 		return Object{}, err
+	}
+	if o.IfUnchanged { // storing a value that has expired deletes the key
+		cmd := codec.Command{Op: codec.OpPutIf, Cond: codec.IfUnchanged | codec.IfExists, Context: o.Context.seen, Expires: 1}
+		return old, c.putIf(ctx, bucket, key, cmd, &o)
 	}
 	seen := o.Context
 	if seen.IsZero() {

@@ -41,11 +41,11 @@ type WriteOptions struct {
 	// write replaces the values of that read and becomes a sibling of later ones; a Delete without a context
 	// removes all current values. In other buckets the newest write wins.
 	Context Context
-	Expires time.Time // Put only: when the value expires; never if zero
+	Expires time.Time // Put, Increment: when the value expires; never if zero
 
-	// IfAbsent makes Put fail with ErrUnmet if the key has a value; IfUnchanged, if it was written since
-	// the read that returned Context. Both are exact with one replica. With several, two concurrent
-	// conditional writes may both succeed.
+	// IfAbsent makes Put fail with ErrUnmet if the key has a value. IfUnchanged makes Put and Delete
+	// fail if it was written since the read that returned Context. In a quorum bucket with several
+	// replicas, two concurrent conditional writes may both succeed.
 	IfAbsent    bool
 	IfUnchanged bool
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,8 +23,20 @@ type request struct {
 	op       wire.Op
 	service  uint32
 	call     wire.Call
-	safe     bool // running it twice does no harm
+	safe     bool      // running it twice does no harm
+	once     bool      // the cluster recognizes a retry by its id and age, and runs it at most once
+	sent     time.Time // if once: the start of the first try that may have run
 	deadline time.Time
+}
+
+// repeatable reports whether r may be sent again although it may have run.
+func (r *request) repeatable() bool { return r.safe || r.once }
+
+// mayHaveRun records that the outcome of t is unknown.
+func (r *request) mayHaveRun(t *try) {
+	if r.once && r.sent.IsZero() {
+		r.sent = t.begun
+	}
 }
 
 // route is the retry state of a request.
@@ -52,6 +63,7 @@ type try struct {
 // do brings r to a node that holds its key and returns the reply, or an error
 // whose code is final.
 func (c *Client) do(ctx context.Context, r *request) ([]byte, error) {
+	c.view.Load().identify(r)
 	var to route
 	to.tried = to.space[:0]
 	return c.carry(ctx, r, &to)
@@ -114,31 +126,35 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 	case errors.Is(err, ErrUnauthenticated): // at the hello: the node may not know a new user yet, so the others are asked
 		to.denied = err
 	case err == nil:
-		err = &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
-		f.Body = nil
-		if f.Code == wire.QuorumNotMet && r.safe {
+		e := &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
+		err, f.Body = e, nil
+		late := time.Since(t.begun) >= t.left*3/4
+		switch {
+		case e.Code == wire.QuorumNotMet && r.repeatable():
 			// This coordinator may be the one that is cut off, so each is tried once. If it timed out on a
 			// live replica, more rounds follow: a transfer's outcome may be unknown for a while.
-			to.unmet, to.last = err, err
-			to.late = to.late || time.Since(t.begun) >= t.left*3/4
+			to.unmet, to.last, to.late = err, err, to.late || late
+			r.mayHaveRun(t)
 			return false, nil
-		}
-		if f.Code == wire.Unavailable && to.ran == nil && t.view.betterThan(t.peer, t.partition, f.Epoch, to.tried) {
+		case e.Code == wire.Unavailable && to.ran == nil && t.view.betterThan(t.peer, t.partition, f.Epoch, to.tried):
 			to.last = err
 			return false, nil
-		}
-		if !c.again(f.Code, r.safe) {
-			if (to.ran != nil || to.unmet != nil && r.op == wire.OpCommand) && (f.Code == wire.Unavailable || f.Code == wire.DiskFull || f.Code == wire.Overload) {
+		case e.Code == wire.Unavailable && late && t.view.toLeader(r): // it waited for a leader or a locked key
+		case e.Code == wire.Maybe && r.call.Age > 0 && !late: // the cluster cannot tell either
+			return true, err
+		case !c.again(e.Code, r.repeatable()):
+			if (to.ran != nil || to.unmet != nil && r.op == wire.OpCommand) && turnedAway(e.Code, r) {
 				return true, c.finalError(ctx, r, to) // this try did not run; an earlier one may have, or has on too few replicas
 			}
 			return true, err
-		}
-		if f.Code == wire.Maybe {
+		case e.Code == wire.Maybe || e.Code == wire.Deadline && r.once:
 			to.ran = err
+			r.mayHaveRun(t)
 		}
 	case !errors.Is(err, errUnsent):
 		to.ran = err
-		if !r.safe {
+		r.mayHaveRun(t)
+		if !r.repeatable() {
 			return true, c.finalError(ctx, r, to)
 		}
 	}
@@ -147,6 +163,12 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 		return true, c.finalError(ctx, r, to)
 	}
 	return false, nil
+}
+
+// turnedAway reports whether code is a node's refusal of one try, which says nothing about earlier ones.
+func turnedAway(code wire.Code, r *request) bool {
+	return code == wire.Unavailable || code == wire.DiskFull || code == wire.Overload ||
+		r.once && (code == wire.Forbidden || code == wire.ClockAhead)
 }
 
 // attempt sends r to one node. A slow query is hedged if to is not nil. A node that is
@@ -161,9 +183,12 @@ func (c *Client) attempt(ctx context.Context, v *view, p *peer, partition ring.P
 		}
 		return wire.Frame{}, err
 	}
+	if !r.sent.IsZero() {
+		r.call.Age = time.Since(r.sent) + time.Millisecond // rounded up
+	}
 	h := c.header(ctx, v, l, partition, r, left)
 	var more *hedge
-	if r.op == wire.OpQuery && to != nil {
+	if to != nil && v.hedged(r) {
 		more = &hedge{v, partition, r, to}
 	}
 	a := l.roundTrip(ctx, &h, &r.call, limit, more)
@@ -239,7 +264,7 @@ func (c *Client) again(code wire.Code, safe bool) bool {
 	switch code {
 	case wire.Overload:
 		return !c.cfg.NoBackoff
-	case wire.Moved, wire.Stale, wire.Behind, wire.NotReadable, wire.OwnerUp, wire.WrongNode, wire.ShuttingDown:
+	case wire.Moved, wire.Stale, wire.Behind, wire.NotReadable, wire.OwnerUp, wire.WrongNode, wire.ShuttingDown, wire.Busy:
 		return true // it did not run
 	case wire.Maybe, wire.Deadline:
 		return safe
@@ -249,14 +274,19 @@ func (c *Client) again(code wire.Code, safe bool) bool {
 
 // backoff waits before the next round; false if the time is over.
 func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) bool {
-	d := min(backoffFirst<<min(to.rounds, 10), backoffMost)
-	d = d/2 + rand.N(d)
+	d := backoffDelay(to.rounds)
 	to.rounds++
 	to.tried = to.tried[:0]
 	if time.Until(deadline) <= d || c.ctx.Err() != nil {
 		return false
 	}
 	return pause(ctx, d)
+}
+
+// backoffDelay returns a random pause that grows with round.
+func backoffDelay(round int) time.Duration {
+	d := min(backoffFirst<<min(round, 10), backoffMost)
+	return d/2 + rand.N(d)
 }
 
 // finalError returns the error with which a request gives up.
@@ -295,89 +325,4 @@ func (c *Client) finalError(ctx context.Context, r *request, to *route) error {
 		why = errors.New("no member can be asked")
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, why)
-}
-
-// pick returns the next node to try for partition p, or nil if all were tried. Readable replicas
-// come first, in slot order: near ones, then distant, then draining. Other nodes follow, and
-// last those that failed recently.
-func (v *view) pick(p ring.Partition, tried []*peer) *peer {
-	replicas := v.ring.Assignments[p].Replicas
-	var far, stopping *peer
-	for _, x := range replicas {
-		q := v.peers[x.Node]
-		switch {
-		case q == nil || x.CatchingUp || slices.Contains(tried, q) || !q.usable():
-		case v.draining[q]:
-			stopping = cmp.Or(stopping, q)
-		case v.far(q, replicas, farTrip):
-			far = cmp.Or(far, q)
-		default:
-			return q
-		}
-	}
-	if q := cmp.Or(far, stopping); q != nil {
-		return q
-	}
-	var shunned *peer
-	for i := range v.order {
-		q := v.order[(int(p)+i)%len(v.order)] // other partitions begin elsewhere
-		if slices.Contains(tried, q) {
-			continue
-		}
-		if q.usable() {
-			return q
-		}
-		if shunned == nil {
-			shunned = q
-		}
-	}
-	return shunned
-}
-
-// first returns the node for the first try. That is pick's choice, except for quorum reads,
-// which any replica coordinates equally well. Those are concentrated on few nodes, because
-// larger batches mean fewer wakeups. Each client ranks the nodes differently, and skips a busy
-// one.
-func (c *Client) first(v *view, partition ring.Partition, r *request) (lead *peer) {
-	replicas := v.ring.Assignments[partition].Replicas
-	if len(replicas) > 1 && v.quorumRead(r) && !c.long(r) {
-		for _, x := range replicas {
-			q := v.peers[x.Node]
-			if q != nil && !x.CatchingUp && (lead == nil || q.turn < lead.turn) && q.usable() && q.takesMore() && !v.draining[q] && !v.far(q, replicas, leadTrip) {
-				lead = q
-			}
-		}
-	}
-	if lead != nil {
-		return lead
-	}
-	return v.pick(partition, nil)
-}
-
-// quorumRead reports whether r reads several replicas, as far as the client can tell. A read of
-// one replica goes to the owner, which sees this client's writes first.
-func (v *view) quorumRead(r *request) bool {
-	q := r.call.Quorum
-	if q == wire.QuorumDefault {
-		q = v.quorums[r.call.Bucket].R
-	}
-	return r.op == wire.OpQuery && (q > One || q == wire.QuorumDefault && r.service == kvService)
-}
-
-// far reports whether q's round-trip time is at least least, and much longer than another usable
-// replica's. With q as coordinator, a write would cross the slow link four times instead of
-// never.
-func (v *view) far(q *peer, replicas []ring.Replica, least time.Duration) bool {
-	trip := q.trip.Load()
-	if trip < int64(least) {
-		return false
-	}
-	return slices.ContainsFunc(replicas, func(x ring.Replica) bool {
-		near := v.peers[x.Node]
-		if near == nil || x.CatchingUp || !near.usable() || v.draining[near] {
-			return false
-		}
-		t := near.trip.Load()
-		return t > 0 && t*farTimes <= trip
-	})
 }

@@ -20,8 +20,8 @@ type Call struct {
 	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 }
 
-// Command runs a command of a service and returns the service's reply. One that
-// is not Blind may end with ErrMaybe.
+// Command runs a command of a service and returns the service's reply. If the reply of a replicated
+// exact service is lost, the command is retried and still runs once. ErrMaybe leaves its outcome open.
 func (c *Client) Command(ctx context.Context, service string, call Call) ([]byte, error) {
 	r := request{
 		op: wire.OpCommand, service: wire.ServiceID(service), call: call.encode(),

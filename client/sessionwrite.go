@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -29,6 +30,13 @@ func (s *Session) Delete(ctx context.Context, bucket string, key []byte, o Write
 		return s.client.Delete(ctx, bucket, key, o)
 	}
 	s.strengthen(&o)
+	if o.IfUnchanged || s.client.view.Load().exact(bucket) {
+		old, err := s.client.Delete(ctx, bucket, key, o)
+		if err == nil || errors.Is(err, ErrNotFound) {
+			s.wrote(ring.HashKey(bucket, key), 0)
+		}
+		return old, err
+	}
 	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, s.client.cfg.Timeout))
 	defer cancel()
 	old, err := s.Get(ctx, bucket, key, ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict, Timeout: o.Timeout})

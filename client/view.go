@@ -20,6 +20,7 @@ type view struct {
 	order     []*peer                     // the same, by id
 	draining  map[*peer]bool              // those that are about to stop
 	quorums   map[string]wire.BucketProps // of the buckets that have some of their own
+	upgraded  bool                        // no member can be too old for Call.Age
 }
 
 // clusterState is what the client reads of the JSON that answers OpRing.
@@ -35,7 +36,11 @@ type clusterState struct {
 		Draining bool        `json:"draining"`
 	} `json:"members"`
 	Buckets map[string]wire.BucketProps `json:"buckets"`
+	Format  int                         `json:"format"`
 }
+
+// exactFormat is the metadata version that brought exact buckets and services.
+const exactFormat = 4
 
 // statusLeft is the status of a former member.
 const statusLeft = "left"
@@ -60,6 +65,7 @@ func parseState(body []byte) (*clusterState, error) {
 // the same address, with their connections.
 func newView(c *Client, s *clusterState, old *view) *view {
 	v := &view{clusterID: s.ClusterID, check: check(s.ClusterID), ring: s.Ring, peers: map[ring.NodeID]*peer{}, draining: map[*peer]bool{}, quorums: s.Buckets}
+	v.upgraded = s.Format >= exactFormat
 	for _, m := range s.Members {
 		if m.Status == statusLeft || m.Addr == "" {
 			continue
@@ -77,6 +83,23 @@ func newView(c *Client, s *clusterState, old *view) *view {
 		}
 	}
 	return v
+}
+
+// exact reports whether one vnode sees all writes to a key of bucket, so that it can judge conditions.
+func (v *view) exact(bucket string) bool { return v.ring.N == 1 || v.ring.Exact(bucket) }
+
+// toLeader reports whether r is for a replicated exact bucket.
+func (v *view) toLeader(r *request) bool {
+	return r.service == kvService && v.ring.N > 1 && v.ring.Exact(r.call.Bucket)
+}
+
+// identify marks a command that the cluster deduplicates, and gives it an id. The client cannot tell which
+// custom services are exact. For the others, a node answers the retry with Maybe and does not run it.
+func (v *view) identify(r *request) {
+	r.once = r.op == wire.OpCommand && (v.toLeader(r) || r.service != kvService && !r.safe && v.upgraded && v.ring.N > 1)
+	if r.once && r.call.ID == 0 {
+		r.call.ID = writeID()
+	}
 }
 
 // name is a node's name, its id if it is not known.

@@ -98,6 +98,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.tasks.Go(n.accept)
 	n.tasks.Go(n.followGenerations)
+	n.tasks.Go(n.resolveTransactions)
 	n.listeners.serve(n)
 	return nil
 }

@@ -185,7 +185,8 @@ func (c *core) openGossip(who dataplane.Identity) error {
 func (c *core) openVnodes(dir string, fresh bool) error {
 	services := c.n.cfg.Services
 	if !c.n.cfg.WithoutKV {
-		services = append([]vnodes.Service{kv.WithExact(kv.Service(0, c.self.ID, c.siblings), c.exact)}, services...)
+		store := kv.WithRing(kv.Service(0, c.self.ID, c.siblings), c.meta.Ring)
+		services = append([]vnodes.Service{kv.WithExact(store, c.exact)}, services...)
 	}
 	if c.n.cfg.Storage != "memory" {
 		c.n.checkFileReserve(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions

@@ -173,6 +173,9 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 
 // add appends a record to the batch of its partition in the current ring.
 func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
+	if x.service == codec.Service && codec.IsLockRecord(it.Key) {
+		return nil // transactions that were open during the backup are not resumed
+	}
 	p, err := x.c.Vnodes.Place(x.service, it.Key, from, of, x.c.Meta.Ring().Q())
 	if err != nil {
 		return err

@@ -24,6 +24,8 @@ type slotStore struct {
 	inner atomic.Pointer[storage.Store] // nil until the file is open
 	empty atomic.Bool                   // there has never been a file
 
+	appends atomic.Uint64 // completed calls of Append; see Probe
+
 	mu  sync.Mutex // held while opening, making or closing the file
 	err error      // a permanent failure to open
 }
@@ -96,6 +98,7 @@ func (s *slotStore) make() (storage.Store, error) {
 
 // Append implements Store.
 func (s *slotStore) Append(writes []storage.Write, done func(error)) {
+	defer s.appends.Add(1)
 	st, err := s.get()
 	if err == nil && st == nil && len(writes) > 0 {
 		st, err = s.make()

@@ -87,7 +87,7 @@ func (f *fakeCluster) advance(d time.Duration) {
 }
 
 func (f *fakeCluster) vnode(p ring.Partition) vnode {
-	return vnode{partition: p, node: f.ring.Owner(p), siblings: f.siblings, ring: f.Ring}
+	return vnode{locks: new(lockTable), partition: p, node: f.ring.Owner(p), siblings: f.siblings, ring: f.Ring}
 }
 
 // Commands runs the calls at the same time, as a cluster does.
@@ -212,6 +212,9 @@ func (t *fakeTx) Passed(at time.Time) bool   { return !t.now.Before(at) }
 func (t *fakeTx) Capability(name string) int { return t.f.Capability(name) }
 
 func (t *fakeTx) Record(key []byte) (vnodes.Record, bool) {
+	if r, ok := t.writes[string(key)]; ok {
+		return r, true
+	}
 	r, ok := t.records[string(key)]
 	return r, ok
 }

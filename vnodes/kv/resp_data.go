@@ -77,11 +77,16 @@ func (c *respCall) data() {
 	c.encode(reply)
 }
 
-// runPerKey runs a command such as MGET: atomically if one vnode can take it whole, else key by key.
+// runPerKey runs a command such as MGET: atomically if one vnode can take it whole or if it writes to an
+// exact bucket, else key by key.
 func (c *respCall) runPerKey(ctx context.Context, step codec.Step) (codec.Reply, error) {
 	cmd, bucket := c.cmd.data, c.conn.bucket
 	if c.kv().runsPrograms(bucket) && c.kv().colocated(bucket, cmd.Keys(step)) {
 		if reply, err := c.runAtVnode(ctx, step); !c.notExact(err) && respCode(err) != wire.TooLarge {
+			return reply, err
+		}
+	} else if cmd.Is(engine.Writes) && c.kv().cluster.Ring().Exact(bucket) {
+		if reply, err := c.runAsTransaction(ctx); !c.notExact(err) && respCode(err) != wire.TooLarge {
 			return reply, err
 		}
 	}
@@ -95,6 +100,18 @@ func (c *respCall) runPerKey(ctx context.Context, step codec.Step) (codec.Reply,
 		return err
 	})
 	return engine.Join(replies), err
+}
+
+func (c *respCall) runAsTransaction(ctx context.Context) (codec.Reply, error) {
+	t := respPlan{conn: c.conn, index: map[partID]int{}}
+	steps, err := t.add(c, c.conn.bucket)
+	if err == nil {
+		t.replies, err = c.kv().transact(ctx, t.parts, Options{Timeout: respUpdateTimeout})
+	}
+	if err != nil {
+		return codec.Reply{}, err
+	}
+	return t.reply(steps), nil
 }
 
 // runStep runs a command that cannot be split.

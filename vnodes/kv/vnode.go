@@ -20,7 +20,7 @@ func Service(n int, self ring.NodeID, siblings func(bucket string) bool) vnodes.
 		Name: codec.Service,
 		N:    n,
 		New: func(p ring.Partition) vnodes.Vnode {
-			return vnode{partition: p, node: self, siblings: siblings}
+			return vnode{partition: p, node: self, siblings: siblings, locks: new(lockTable)}
 		},
 	}
 }
@@ -37,8 +37,9 @@ func WithRing(s vnodes.Service, current func() *ring.Ring) vnodes.Service {
 	return s
 }
 
-// vnode serves one partition. It has no state of its own beside its records.
+// vnode serves one partition.
 type vnode struct {
+	locks     *lockTable
 	partition ring.Partition
 	node      ring.NodeID
 	siblings  func(bucket string) bool
@@ -98,7 +99,9 @@ func (v vnode) Cover(tx *vnodes.Tx, req []byte, emit func(vnodes.Item) error) er
 func (v vnode) Blind(cmd []byte) bool { return codec.Blind(cmd) }
 
 // Prompt implements vnodes.PromptCommander.
-func (v vnode) Prompt(cmd []byte) bool { return !codec.OpRun.Is(cmd) || promptProgram(cmd[1:]) }
+func (v vnode) Prompt(cmd []byte) bool {
+	return !codec.IsTxn(cmd) && (!codec.OpRun.Is(cmd) || promptProgram(cmd[1:]))
+}
 
 // Merge implements vnodes.Merger.
 func (v vnode) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
@@ -160,6 +163,9 @@ func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
 func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
 	if codec.OpRun.Is(cmd) {
 		return v.runProgram(tx, cmd[1:])
+	}
+	if codec.IsTxn(cmd) {
+		return v.participate(tx, cmd)
 	}
 	c, err := codec.ParseCommand(cmd)
 	if err == nil && c.Hash {
@@ -249,6 +255,9 @@ func (v vnode) query(tx reader, q []byte) ([]byte, error) {
 		return nil, err
 	}
 	key := codec.RecordKey(tx.Bucket(), tx.Key())
+	if err := v.locks.check(tx, key); err != nil {
+		return nil, err
+	}
 	record, ok := tx.Record(key)
 	r, err := v.result(tx, &record, ok)
 	switch {
@@ -266,6 +275,9 @@ func (v vnode) query(tx reader, q []byte) ([]byte, error) {
 
 // look reads the record under key.
 func (v vnode) look(tx reader, key []byte) (codec.Result, error) {
+	if err := v.locks.check(tx, key); err != nil {
+		return codec.Result{}, err
+	}
 	r, ok := tx.Record(key)
 	return v.result(tx, &r, ok)
 }

@@ -1,0 +1,91 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+var (
+	errLockHeld = wire.Errorf(wire.Unmet, "the lock is held")
+	errLockLost = wire.Errorf(wire.Unmet, "the lock has expired or was released")
+)
+
+// Lock is a lease on a key of an exact bucket. It ends when its time to live passes without a Refresh.
+// A holder that is paused may not notice that in time: see [Lock.Fence]. It is safe for concurrent use.
+type Lock struct {
+	client *Client
+	bucket string
+	key    []byte
+	token  []byte // the key's value while this Lock holds it
+	ttl    time.Duration
+	fence  uint64
+}
+
+// Lock acquires the lock on key for ttl. It waits until the lock is free or ctx ends. Waiters poll, and
+// are served in no particular order.
+func (c *Client) Lock(ctx context.Context, bucket string, key []byte, ttl time.Duration) (*Lock, error) {
+	for round := 0; ; round++ {
+		l, err := c.TryLock(ctx, bucket, key, ttl)
+		if !errors.Is(err, ErrUnmet) {
+			return l, err
+		}
+		if !pause(ctx, backoffDelay(round)) {
+			return nil, fmt.Errorf("%w: %w", err, ctx.Err())
+		}
+	}
+}
+
+// TryLock is like [Client.Lock], but returns ErrUnmet if the lock is held. After any other error the key
+// may stay locked for ttl.
+func (c *Client) TryLock(ctx context.Context, bucket string, key []byte, ttl time.Duration) (*Lock, error) {
+	l := &Lock{client: c, bucket: bucket, key: bytes.Clone(key), token: []byte(rand.Text()), ttl: ttl}
+	err := c.Transact(ctx, func(tx *Tx) error {
+		if _, err := tx.Get(bucket, key); err == nil {
+			return errLockHeld
+		}
+		l.put(tx)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	obj, err := c.Get(ctx, bucket, key, ReadOptions{R: Majority})
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return nil, err
+	}
+	if !bytes.Equal(obj.Value, l.token) {
+		return nil, errLockLost
+	}
+	l.fence = obj.Context.seen.Base.Time // the stamps of a partition rise strictly
+	return l, nil
+}
+
+// Fence returns the fencing number, which is greater than that of every earlier holder of the key. Pass it
+// to the resource that the lock protects, and have that reject numbers below the highest it has seen.
+func (l *Lock) Fence() uint64 { return l.fence }
+
+// Refresh restarts the time to live. It returns ErrUnmet if the lock was lost.
+func (l *Lock) Refresh(ctx context.Context) error { return l.ifHeld(ctx, l.put) }
+
+// Unlock releases the lock. It returns ErrUnmet if the lock was lost, and leaves a later holder alone.
+func (l *Lock) Unlock(ctx context.Context) error {
+	return l.ifHeld(ctx, func(tx *Tx) { tx.Delete(l.bucket, l.key) })
+}
+
+func (l *Lock) put(tx *Tx) { tx.PutTTL(l.bucket, l.key, l.token, l.ttl) }
+
+func (l *Lock) ifHeld(ctx context.Context, write func(*Tx)) error {
+	return l.client.Transact(ctx, func(tx *Tx) error {
+		if value, _ := tx.Get(l.bucket, l.key); !bytes.Equal(value, l.token) { // Transact reports a failed read
+			return errLockLost
+		}
+		write(tx)
+		return nil
+	})
+}

@@ -1,0 +1,245 @@
+// Package txn coordinates the transactions of the key/value service, in a node or in a client.
+// Programs use it through the Transact methods of packages client and kv.
+//
+// A transaction has a part for each bucket and partition that it touches. One part is one command.
+// Several use two-phase commit:
+//
+//  1. Each part is prepared: its keys are locked and its writes saved. The first part's lock, the
+//     primary lock, is taken before the others, which refer to it.
+//  2. One command applies the first part and turns the primary lock into a commit record.
+//  3. The other parts are applied. Then the commit record is discarded.
+//
+// The coordinator keeps nothing durable. If it dies, a [Resolver] completes a transaction that has a
+// commit record, and aborts any other by removing its primary lock.
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+const (
+	lockTTL        = time.Second // of a first attempt; it doubles with each that turns out too slow
+	cleanupTimeout = 2 * time.Second
+)
+
+var errExpired = wire.Errorf(wire.Unavailable, "the transaction held its locks for too long, and nothing was written: try again")
+
+// Coordinator runs transactions through the calls of a node or a client.
+type Coordinator struct {
+	Ring func() *ring.Ring
+	// Commands and Queries run calls to the key/value service concurrently. They call each serially,
+	// and return when all have ended. A command must run at most once.
+	Commands, Queries func(ctx context.Context, calls []wire.Call, each func(i int, reply []byte, err error))
+	// Go runs cleanup that the caller need not wait for. It may drop it.
+	Go func(func())
+}
+
+// Run executes parts atomically and returns the replies of each. No two parts may have the same bucket
+// and partition. The error has the code Unmet if a watched key has changed.
+func (c *Coordinator) Run(ctx context.Context, parts []codec.Part) ([][]codec.Reply, error) {
+	if slices.ContainsFunc(parts, tooLarge) {
+		return nil, codec.ErrPartTooLarge
+	}
+	switch len(parts) {
+	case 0:
+		return nil, nil
+	case 1:
+		p := &parts[0]
+		b, err := c.command(ctx, wire.Call{Bucket: p.Bucket, Key: p.Key, Body: p.Program.Command()})
+		if err != nil {
+			return nil, err
+		}
+		replies, err := p.Program.ParseReplies(b)
+		return [][]codec.Reply{replies}, err
+	}
+	replies := make([][]codec.Reply, len(parts))
+	all, r := make([]participant, len(parts)), c.Ring()
+	for i := range parts {
+		all[i] = participant{Part: &parts[i], partition: r.Locate(parts[i].Bucket, parts[i].Key), replies: &replies[i]}
+	}
+	slices.SortFunc(all, func(a, b participant) int {
+		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.Bucket, b.Bucket))
+	})
+	for ttl := lockTTL; ; ttl *= 2 {
+		a := attempt{c, slices.Clone(all), ttl}
+		err := a.run(ctx)
+		if err == nil {
+			return replies, nil
+		}
+		if err != errExpired || ttl >= codec.MaxLockTTL { // not errors.Is, which compares codes
+			return nil, err
+		}
+	}
+}
+
+// tooLarge reports whether p may not fit a frame.
+func tooLarge(p codec.Part) bool {
+	const length = 4
+	size := 0
+	for _, w := range p.Program.Watches {
+		size += length + len(w.Key) + wire.StampSize
+	}
+	for _, step := range p.Program.Steps {
+		for _, arg := range step {
+			size += length + len(arg)
+		}
+	}
+	return size > codec.MaxPart
+}
+
+func (c *Coordinator) command(ctx context.Context, call wire.Call) (reply []byte, err error) {
+	c.Commands(ctx, []wire.Call{call}, func(_ int, b []byte, e error) { reply, err = b, e })
+	return reply, err
+}
+
+// decide sends an OpCommit or OpAbort.
+func (c *Coordinator) decide(ctx context.Context, call wire.Call) (codec.Decision, error) {
+	reply, err := c.command(ctx, call)
+	if err != nil {
+		return codec.Decision{}, err
+	}
+	return codec.ParseDecision(reply)
+}
+
+// end sends op, OpApply or OpDiscard, to those of parts that hold a lock.
+func (c *Coordinator) end(ctx context.Context, op codec.Op, parts ...participant) (err error) {
+	var calls []wire.Call
+	for _, p := range parts {
+		if p.locked() {
+			calls = append(calls, p.call(&codec.TxnCommand{Op: op, Lock: p.lock}))
+		}
+	}
+	if len(calls) > 0 {
+		c.Commands(ctx, calls, func(_ int, _ []byte, e error) { err = cmp.Or(err, e) })
+	}
+	return err
+}
+
+// discard removes the locks of parts in the background. What it misses is left to a Resolver.
+func (c *Coordinator) discard(ctx context.Context, parts ...participant) {
+	parts = slices.Clone(parts)
+	for i, p := range parts {
+		parts[i].Part = &codec.Part{Bucket: p.Bucket, Key: slices.Clone(p.Key)} // the caller may reuse its keys
+	}
+	c.Go(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		defer cancel()
+		_ = c.end(ctx, codec.OpDiscard, parts...)
+	})
+}
+
+// participant is a part during two-phase commit.
+type participant struct {
+	*codec.Part
+	partition ring.Partition
+	replies   *[]codec.Reply
+	lock      codec.LockID // zero until it is prepared
+}
+
+func (p participant) locked() bool { return p.lock != codec.LockID{} }
+
+func (p participant) call(cmd *codec.TxnCommand) wire.Call {
+	return wire.Call{Bucket: p.Bucket, Key: p.Key, Body: codec.AppendTxnCommand(nil, cmd)}
+}
+
+// attempt is one run of two-phase commit.
+type attempt struct {
+	*Coordinator
+	parts []participant // in lock order; the first holds the primary lock
+	ttl   time.Duration
+}
+
+func (a *attempt) run(ctx context.Context) error {
+	if err := cmp.Or(a.prepareAll(ctx), ctx.Err()); err != nil {
+		a.discard(ctx, a.parts...)
+		return notCommitted(err)
+	}
+	primary, others := a.parts[0], a.parts[1:]
+	commit := codec.TxnCommand{Op: codec.OpCommit, Lock: primary.lock}
+	for _, p := range others {
+		commit.Others = append(commit.Others, p.lock)
+	}
+	d, failed := a.decide(ctx, primary.call(&commit))
+	if failed != nil { // it may have run, or may still: an abort settles that
+		var err error
+		if d, err = a.decide(ctx, primary.call(&codec.TxnCommand{Op: codec.OpAbort, Lock: primary.lock})); err != nil {
+			return inDoubt(failed)
+		}
+	}
+	if d.State == codec.TxnCommitted {
+		// Listings and backups ignore locks, so the caller waits for this. If it fails, a Resolver does it.
+		if a.end(ctx, codec.OpApply, others...) == nil {
+			a.discard(ctx, primary)
+		}
+		return nil
+	}
+	a.discard(ctx, others...)
+	switch {
+	case failed == nil:
+		return errExpired
+	case d.State == codec.TxnAborted:
+		return notCommitted(failed)
+	}
+	return inDoubt(failed)
+}
+
+// prepareAll locks all parts. It never waits for a lock while it holds a later one, so transactions
+// cannot deadlock.
+func (a *attempt) prepareAll(ctx context.Context) error {
+	if err := a.prepare(ctx, a.parts[:1]); err != nil {
+		return err
+	}
+	if err := a.prepare(ctx, a.parts[1:]); !hasCode(err, wire.Conflict) {
+		return err
+	}
+	rest := a.parts[slices.IndexFunc(a.parts, func(p participant) bool { return !p.locked() }):]
+	err := a.end(ctx, codec.OpDiscard, rest...)
+	for i := 0; i < len(rest) && err == nil; i++ {
+		err = a.prepare(ctx, rest[i:i+1])
+	}
+	return err
+}
+
+// prepare locks parts concurrently. Only a single part waits for other transactions.
+func (a *attempt) prepare(ctx context.Context, parts []participant) (failed error) {
+	calls := make([]wire.Call, len(parts))
+	for i, p := range parts {
+		calls[i] = p.call(&codec.TxnCommand{
+			Op: codec.OpPrepare, Lock: a.parts[0].lock, TTL: a.ttl, Wait: len(parts) == 1, Program: p.Program,
+		})
+	}
+	a.Commands(ctx, calls, func(i int, reply []byte, err error) {
+		if err == nil {
+			parts[i].lock, *parts[i].replies, err = parts[i].Program.ParsePrepared(reply)
+		}
+		if err != nil && (failed == nil || hasCode(failed, wire.Conflict)) {
+			failed = err
+		}
+	})
+	return failed
+}
+
+// notCommitted turns the failure of a step into that of a transaction that certainly wrote nothing.
+func notCommitted(err error) error {
+	if hasCode(err, wire.Maybe, wire.QuorumNotMet, wire.Deadline) {
+		return wire.Errorf(wire.Unavailable, "the transaction was aborted and wrote nothing, because a step failed: %v", err)
+	}
+	return err
+}
+
+func inDoubt(err error) error {
+	return wire.Errorf(wire.Maybe, "the transaction takes effect entirely or not at all, but its commit was not confirmed: %v", err)
+}
+
+func hasCode(err error, codes ...wire.Code) bool {
+	e, ok := errors.AsType[*wire.Error](err)
+	return ok && slices.Contains(codes, e.Code)
+}
