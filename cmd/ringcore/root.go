@@ -90,7 +90,7 @@ func (a *app) rootCommand() *cobra.Command {
 		a.repairCommand(), a.watchable(a.repairsCommand()),
 		a.backupCommand(), a.restoreCommand(),
 		a.watchable(a.checkCommand()), a.debugCommand(),
-		a.bucketCommand(), a.userCommand(), a.topCommand(),
+		a.bucketCommand(), a.serviceCommand(), a.userCommand(), a.topCommand(),
 		a.contextCommand(), a.eventsCommand(), a.trafficCommand(), a.watchable(a.explainCommand()),
 		a.benchCommand(), a.versionCommand(), a.docsCommand(),
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "The exit codes:\n\n" + exitCodesHelp},
