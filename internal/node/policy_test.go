@@ -53,7 +53,7 @@ func keepCalling(t *testing.T, round func(ctx context.Context, key []byte, i int
 	var done [16]atomic.Int64
 	for k := range done {
 		callers.Go(func() {
-			pace := time.NewTicker(10 * time.Millisecond)
+			pace := time.NewTicker(25 * time.Millisecond)
 			defer pace.Stop()
 			for i := 1; t.Context().Err() == nil; i++ {
 				ctx, cancel := context.WithTimeout(context.Background(), unhurried.Timeout)

@@ -119,6 +119,8 @@ func (cv *converter) convert(ctx context.Context, c *conversion, p ring.Partitio
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case c.svc.count(c.ring).Falling() && !c.svc.placedOn(c.ring, p, cv.node):
+		return cv.forget(c, p)
 	case !within(c.ring.Place(p, cv.node), c.svc.staying(c.ring)), c.svc.replicas(c.ring) == 1, state.lost != "":
 		return nil
 	case state.forced && c.catchUp:
@@ -143,6 +145,20 @@ func (cv *converter) convert(ctx context.Context, c *conversion, p ring.Partitio
 		}
 	}
 	return nil
+}
+
+// forget deletes the log of a slot that was given up, once the cleaner has deleted its records. The log may
+// have a higher term than those that stay, and would win an election if the count rose again.
+func (cv *converter) forget(c *conversion, p ring.Partition) error {
+	cv.slots.ownership.Lock()
+	defer cv.slots.ownership.Unlock()
+	switch {
+	case cv.slots.ring().Gen(p) != c.ring.Gen(p):
+		return errors.New("the ring has changed meanwhile")
+	case cv.journal.HasFile(slotFile(c.svc, p)):
+		return errors.New("the replicas that stay have not confirmed their copies yet")
+	}
+	return cv.slots.drop(c.svc, p)
 }
 
 // pull merges the records of all readable replicas that are up. They must be a majority, which overlaps
