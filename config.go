@@ -47,7 +47,8 @@ type Config struct {
 	Storage    string // "disk" or "memory"; "disk" if empty
 
 	// Buckets is the default mode of buckets, if this node creates the cluster: "exact" (linearizable, through
-	// a leader for each partition) or "quorum" (leaderless). It is "quorum" if empty.
+	// a leader for each partition) or "quorum" (leaderless). If empty, they are exact with two or more
+	// replicas. "quorum" also turns off placement by {tag}.
 	Buckets string
 
 	// DiskLow and DiskCritical are thresholds for the free space on Dir's disk: "10GiB", "10%", or

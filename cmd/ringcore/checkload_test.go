@@ -127,9 +127,9 @@ func TestCheckOfHealthyCluster(t *testing.T) {
 	}
 }
 
-func threeNodes(t *testing.T) []*process {
+func threeNodes(t *testing.T, flags ...string) []*process {
 	t.Helper()
-	n1 := startProcess(t, "n1", "--log-level", "warn")
+	n1 := startProcess(t, "n1", append(flags, "--log-level", "warn")...)
 	nodes := []*process{n1}
 	for i := 2; i <= 3; i++ {
 		nodes = append(nodes, startProcess(t, fmt.Sprint("n", i), "--join", n1.addr, "--log-level", "warn"))

@@ -177,7 +177,7 @@ func TestHintedHandoff(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	for _, replicas := range []string{"1", "3"} {
 		t.Run("replicas"+replicas, func(t *testing.T) {
-			nodes := tutorialCluster(t, replicas)
+			nodes := tutorialCluster(t, replicas, "--buckets", "quorum")
 			stay, down := nodes[:2], nodes[2]
 			writeOld(t, nodes...)
 			down.kill()

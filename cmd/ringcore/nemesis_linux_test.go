@@ -191,6 +191,7 @@ func TestFaultsOnLoopback(t *testing.T) {
 func TestCheckFindsWeakQuorums(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	c := newCluster(t, 3, true, false)
+	c.nodes[0].ok("bucket", "set", "bench", "exact=false")
 	load := startCheck(t, c.nodes, c.spawnLoad(), "--read-quorum", "one", "--write-quorum", "one")
 	<-time.After(time.Second)
 	links(cut, cut, false)(c, 2)

@@ -52,7 +52,7 @@ func inGeneration(t *testing.T, generation uint64, nodes ...*process) {
 // recoverable starts a cluster whose nodes keep all their addresses when they start again.
 func recoverable(t *testing.T, size int) []*process {
 	t.Helper()
-	args := []string{"--replicas", fmt.Sprint(size), "--partitions", "16"}
+	args := []string{"--buckets", "quorum", "--replicas", fmt.Sprint(size), "--partitions", "16"}
 	var nodes []*process
 	for i := range size {
 		if i > 0 {

@@ -118,7 +118,7 @@ func addBirthFlags(cmd *cobra.Command, cfg *ringcore.Config) {
 	f := cmd.Flags()
 	f.IntVar(&cfg.Partitions, "partitions", 64, "number of partitions, a power of two; used only when creating a cluster")
 	f.IntVar(&cfg.Replicas, "replicas", 3, "replicas per partition; used only when creating a cluster")
-	f.StringVar(&cfg.Buckets, "buckets", "", "default mode of buckets, exact or quorum; used only when creating a cluster")
+	f.StringVar(&cfg.Buckets, "buckets", "", "default mode of buckets, exact or quorum (exact with 2 or more replicas); used only when creating a cluster")
 	f.StringVar(&cfg.Storage, "storage", "disk", "disk or memory")
 }
 

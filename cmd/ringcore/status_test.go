@@ -44,7 +44,7 @@ func awaitStatus(p *process, what string, ok func(s *admin.StatusView) bool, tex
 func TestStatusTellsTheStoryOfADeadNode(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	nodes := threeNodes(t)
+	nodes := threeNodes(t, "--buckets", "quorum")
 	n1, n3 := nodes[0], nodes[2]
 	awaitStatus(n1, "all is well", func(s *admin.StatusView) bool {
 		return s.Healthy && len(s.Waiting)+len(s.Hints)+len(s.Slots)+len(s.Checks)+len(s.Silent) == 0

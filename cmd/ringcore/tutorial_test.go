@@ -14,9 +14,9 @@ import (
 
 // tutorialCluster makes three nodes the way the tutorial does: each alone at
 // first, then nodes 2 and 3 join node 1.
-func tutorialCluster(t *testing.T, replicas string) []*process {
+func tutorialCluster(t *testing.T, replicas string, flags ...string) []*process {
 	t.Helper()
-	n1 := startProcess(t, "n1", "--replicas", replicas)
+	n1 := startProcess(t, "n1", append(flags, "--replicas", replicas)...)
 	status := n1.ok("ring", "status")
 	if !strings.Contains(status, "Node a: 64 (100.0%) n1") || !strings.Contains(status, strings.Repeat("aaaa|", 16)) {
 		t.Fatalf("one node alone: ring status says\n%s", status)

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/metadata"
@@ -27,7 +29,8 @@ func startAs(binary string) func(*exec.Cmd) error {
 	}
 }
 
-// mixedNodes are n nodes with three replicas, on disk, all of one binary.
+// mixedNodes are n nodes with three replicas, on disk, all of one binary. Their buckets are quorum
+// buckets, as in every version.
 func mixedNodes(t *testing.T, n int, binary string, env ...string) []*process {
 	t.Helper()
 	dir := t.TempDir()
@@ -37,6 +40,9 @@ func mixedNodes(t *testing.T, n int, binary string, env ...string) []*process {
 		p := &process{t: t, name: name, args: []string{"--name", name, "--data-dir", filepath.Join(dir, name), "--log-level", "warn"}}
 		if i > 0 {
 			p.args = append(p.args, "--join", nodes[0].addr)
+		}
+		if binary == "" {
+			p.args = append(p.args, "--buckets", "quorum")
 		}
 		p.with(binary, env...)
 		p.start("--addr", freeAddr(t))
@@ -65,13 +71,14 @@ func roll(t *testing.T, nodes, some []*process, change func(*process)) {
 }
 
 // The binary that RINGCORE_OLDER names is rolled to the present one, held so that
-// there is a way back, then back, and then for good, under load from clients of both: no
-// error, and no wrong answer.
+// there is a way back, then back, and then for good. Then the bucket turns exact and all restart once more,
+// under load from clients of both: no error, and no wrong answer.
 func TestUpgradeFrom(t *testing.T) {
 	old := os.Getenv("RINGCORE_OLDER")
 	if old == "" {
 		t.Skip("make upgrade FROM=<commit> builds another binary and runs this")
 	}
+	t.Run("new clusters", func(t *testing.T) { meetNewClusters(t, old) })
 	nodes := mixedNodes(t, 3, old)
 	loads := []*checkLoad{
 		startCheck(t, nodes, nil, "--callers", "16"),
@@ -84,11 +91,30 @@ func TestUpgradeFrom(t *testing.T) {
 	} {
 		roll(t, nodes, nodes, change)
 	}
+	if got := nodes[0].ok("bucket", "set", "bench", "w=default"); !strings.Contains(got, "exact=false") {
+		t.Errorf("after the upgrade: %s", got)
+	}
+	uses(t, nodes[0], map[string]int{metadata.ExactCapability: 0})
+	nodes[0].ok("bucket", "set", "bench", "exact=true")
+	uses(t, nodes[1], map[string]int{metadata.ExactCapability: 1})
+	roll(t, nodes, nodes, func(*process) {})
 	for i, l := range loads {
 		v := l.verdict()
 		v.tell(t)
 		if v.Verdict != "ok" || len(v.Errors) > 0 || v.Puts == 0 || v.Gets == 0 {
 			t.Errorf("load %d: %s with errors %v", i, v.Verdict, v.Errors)
+		}
+	}
+}
+
+// A new cluster with quorum buckets admits older nodes, and one with exact buckets serves older clients.
+func meetNewClusters(t *testing.T, old string) {
+	mixed := slices.Concat(mixedNodes(t, 1, old), []*process{startProcess(t, "new", "--buckets", "quorum")})
+	mixed[0].ok("cluster", "join", mixed[1].addr, "--commit")
+	settle(t, mixed...)
+	for _, nodes := range [][]*process{mixed, threeNodes(t)} {
+		if out, err := exec.Command(old, "bench", "--check", "--duration", "2s", "--addr", nodes[0].addr).CombinedOutput(); err != nil {
+			t.Errorf("the older client with %d nodes: %v\n%s", len(nodes), err, out)
 		}
 	}
 }

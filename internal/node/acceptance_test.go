@@ -331,7 +331,7 @@ func TestListsShowWhatFallbacksKeep(t *testing.T) {
 
 // AT22, AT33, AT34 on three nodes.
 func TestThreeReplicasAcceptance(t *testing.T) {
-	nodes := threeNodes(t, Config{Storage: "memory", Partitions: 16})
+	nodes := threeNodes(t, Config{Buckets: "quorum", Storage: "memory", Partitions: 16})
 	keepSiblings(t, nodes[0], "s", true)
 	put := func(n *Node, key, value string, o kv.Options) error {
 		o.Timeout = 10 * time.Second

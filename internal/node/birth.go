@@ -12,13 +12,14 @@ const (
 	bucketsQuorum = "quorum"
 )
 
-// birth returns the first State of the cluster that self creates.
+// birth returns the first State of the cluster that self creates. With quorum buckets or a hold it is one
+// that older versions can join.
 func (c *Config) birth(self metadata.Member) *metadata.State {
 	first := metadata.Birth(self, c.Partitions, c.Replicas)
-	if c.Buckets != bucketsExact {
+	if c.Buckets == bucketsQuorum || c.holdsExact() {
 		return first
 	}
-	return first.WithHashTags(true)
+	return first.WithHashTags(c.Buckets == bucketsExact || c.Replicas > 1)
 }
 
 // holdsExact reports whether c.Hold rules out exact buckets.

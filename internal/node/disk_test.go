@@ -88,7 +88,7 @@ func (p *filePage) saw(suffix string) error {
 // have no file that docs/formats.md does not describe.
 func TestFilesAreDescribed(t *testing.T) {
 	page := readFilePage(t)
-	nodes := threeNodes(t, Config{Partitions: 8})
+	nodes := threeNodes(t, Config{Buckets: "quorum", Partitions: 8})
 	dirs := []string{nodes[0].cfg.Dir, nodes[1].cfg.Dir, nodes[2].cfg.Dir}
 	put := func(from, to int) {
 		for i := from; i < to; i++ {

@@ -14,7 +14,7 @@ import (
 // and other nodes, whatever it holds. Here it cannot follow while the test has its lock, and then learns that there is
 // nothing to follow: it serves again.
 func TestOutdatedNodeAnswersNothing(t *testing.T) {
-	n1 := testNode(t, Config{Name: "n1", Partitions: 8, Replicas: 2})
+	n1 := testNode(t, Config{Name: "n1", Buckets: "quorum", Partitions: 8, Replicas: 2})
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2)
 	mustPut(t, n1, "key", "old")

@@ -19,7 +19,7 @@ import (
 func TestWritesForADeadNodeReachItWhenItReturns(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint("replicas", replicas), func(t *testing.T) {
-			n1 := testNode(t, Config{Name: "n1", Replicas: replicas, Partitions: testenv.Size(64, 16)})
+			n1 := testNode(t, Config{Buckets: "quorum", Name: "n1", Replicas: replicas, Partitions: testenv.Size(64, 16)})
 			n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 			dir := testenv.TempDir(t)
 			n3 := testNode(t, Config{Name: "n3", Dir: dir, Join: []string{n1.Info().Addr}})
@@ -141,7 +141,7 @@ func TestListMissesWhatAbsentFallbacksKeep(t *testing.T) {
 	const keys = 100
 	nodes, dirs := make([]*Node, 4), make([]string, 4)
 	start := func(i int) {
-		c := Config{Name: fmt.Sprint("n", i+1), Dir: dirs[i]}
+		c := Config{Buckets: "quorum", Name: fmt.Sprint("n", i+1), Dir: dirs[i]}
 		if i > 0 {
 			c.Join = []string{nodes[0].Info().Addr}
 		}

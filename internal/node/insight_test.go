@@ -14,7 +14,7 @@ import (
 
 // TestInsight: one node tells of all nodes what they do, what their vnodes hold, and what each holds of a key.
 func TestInsight(t *testing.T) {
-	n1 := testNode(t, Config{Name: "n1", Partitions: 8})
+	n1 := testNode(t, Config{Name: "n1", Buckets: "quorum", Partitions: 8})
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 	n3 := testNode(t, Config{Name: "n3", Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2, n3)

@@ -269,7 +269,7 @@ func siblingsInLists(t *testing.T, nodes []*Node, c *client.Client) {
 // The bucket's quorums count where a request does not say, also for those that come
 // straight from a client.
 func TestBucketsHaveQuorums(t *testing.T) {
-	n := testNode(t, Config{Name: "n1", Replicas: 3})
+	n := testNode(t, Config{Buckets: "quorum", Name: "n1", Replicas: 3})
 	c, err := client.Open(t.Context(), client.Config{Addrs: []string{n.Info().Addr}})
 	if err != nil {
 		t.Fatal(err)

@@ -117,7 +117,7 @@ var outside = wire.ParseTrace("00-aabbccddeeff00112233445566778899-0102030405060
 func TestTraceThroughThreeNodes(t *testing.T) {
 	book := &traceBook{}
 	open := func(name string, join ...string) *Node {
-		return testNode(t, Config{Name: name, Join: join, Partitions: 8, Tracer: nodeTracer{book, name}})
+		return testNode(t, Config{Buckets: "quorum", Name: name, Join: join, Partitions: 8, Tracer: nodeTracer{book, name}})
 	}
 	n1 := open("n1")
 	n2, n3 := open("n2", n1.Info().Addr), open("n3", n1.Info().Addr)
