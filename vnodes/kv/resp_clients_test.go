@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,7 +26,7 @@ import (
 // threeNodes runs a cluster and returns where its nodes speak Redis' protocol.
 func threeNodes(t *testing.T) (addrs []string) {
 	t.Helper()
-	for _, n := range ringcoretest.Start(t, 3, ringcore.Config{Storage: "memory"}).Nodes() {
+	for _, n := range ringcoretest.Start(t, 3, ringcore.Config{Storage: "memory", Buckets: "exact"}).Nodes() {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -47,11 +50,12 @@ func TestRedisClients(t *testing.T) {
 	addrs := threeNodes(t)
 	urls := []string{"redis://" + addrs[0], "redis://" + addrs[1]}
 	t.Run("go-redis", func(t *testing.T) { goRedis(t, addrs) })
+	t.Run("contention", func(t *testing.T) { contention(t, addrs) })
 	t.Run("redis-cli", func(t *testing.T) { redisCLI(t, addrs[2]) })
 	t.Run("redis-benchmark", func(t *testing.T) {
 		_, port, _ := net.SplitHostPort(addrs[1])
-		out := runClient(t, "", nil, "redis-benchmark", "-p", port, "-t", "ping,set,get,mset", "-n", strconv.Itoa(testenv.Size(2000, 200)), "--csv")
-		for _, test := range []string{"PING_INLINE", "PING_MBULK", "SET", "GET", "MSET (10 keys)"} {
+		out := runClient(t, "", nil, "redis-benchmark", "-p", port, "-t", "ping,set,get,incr,mset,hset", "-n", strconv.Itoa(testenv.Size(2000, 200)), "--csv")
+		for _, test := range []string{"PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "HSET", "MSET (10 keys)"} {
 			if !strings.Contains(out, `"`+test+`","`) {
 				t.Errorf("there is no %s in %s", test, out)
 			}
@@ -68,6 +72,18 @@ func TestRedisClients(t *testing.T) {
 			t.Skip("there is no redis-py: install python3-redis")
 		}
 		runClient(t, "", nil, python, append([]string{"testdata/clients/redis-py.py"}, urls...)...)
+	})
+	t.Run("django", func(t *testing.T) {
+		if exec.Command("/usr/bin/python3", "-c", "import django_redis").Run() != nil {
+			t.Skip("there is no Django: install python3-django-redis")
+		}
+		runClient(t, "", nil, "/usr/bin/python3", "testdata/clients/django-cache.py", urls[0])
+	})
+	t.Run("laravel", func(t *testing.T) {
+		if exec.Command("php", "-r", "new Redis; require 'Illuminate/Cache/autoload.php'; require 'Illuminate/Redis/autoload.php';").Run() != nil {
+			t.Skip("there is no Laravel: install php-cli, php-redis, php-illuminate-cache and php-illuminate-redis")
+		}
+		runClient(t, "", nil, "php", "testdata/clients/laravel-cache.php", urls[0])
 	})
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -123,6 +139,10 @@ func redisCLI(t *testing.T, addr string) {
 	if out := cli("", "-n", "7", "--bigkeys"); !strings.Contains(out, "Sampled 3001 keys") || !strings.Contains(out, `Biggest string found '"cli:big"' has 5000 bytes`) {
 		t.Errorf("--bigkeys: %s", out)
 	}
+	cli("HSET cli:hash a 1 b 2\n", "-n", "8")
+	if out := cli("", "-n", "8", "--bigkeys"); !strings.Contains(out, `hash found '"cli:hash"' has 2 fields`) {
+		t.Errorf("--bigkeys: %s", out)
+	}
 	if out := cli("MULTI\nSET cli:tx 1\nGET cli:tx\nEXEC\n"); out != "OK\nQUEUED\nQUEUED\nOK\n1\n" {
 		t.Errorf("typed by hand: %q", out)
 	}
@@ -156,5 +176,52 @@ func goRedis(t *testing.T, addrs []string) {
 		if err != nil || len(cmds) != 200 || cmds[199].(*redis.StringCmd).Val() != "99" {
 			t.Errorf("%s: %d answers, %v", name, len(cmds), err)
 		}
+	}
+}
+
+// contention races clients of all nodes for the same locks, tickets and counters.
+func contention(t *testing.T, addrs []string) {
+	const rounds = 20
+	ctx := t.Context()
+	var locks, tickets atomic.Int64
+	var wg sync.WaitGroup
+	var clients []*redis.Client
+	for _, addr := range addrs {
+		clients = append(clients, redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: time.Minute}))
+	}
+	for i := range rounds {
+		clients[0].Set(ctx, fmt.Sprint("ticket", i), "x", 0)
+	}
+	add := redis.NewScript("return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 0) + 1)")
+	watched := func(tx *redis.Tx) error {
+		n, _ := tx.Get(ctx, "watched").Int()
+		_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error {
+			p.Set(ctx, "watched", n+1, 0)
+			return p.Incr(ctx, "commits").Err()
+		})
+		return err
+	}
+	for _, c := range clients {
+		defer c.Close()
+		wg.Go(func() {
+			for i := range rounds {
+				if c.SetNX(ctx, fmt.Sprint("lock", i), "x", time.Hour).Val() {
+					locks.Add(1)
+				}
+				tickets.Add(int64(len(c.GetDel(ctx, fmt.Sprint("ticket", i)).Val())))
+				var err error = redis.TxFailedErr
+				for errors.Is(err, redis.TxFailedErr) {
+					err = c.Watch(ctx, watched, "watched")
+				}
+				if err := errors.Join(err, c.Incr(ctx, "counted").Err(), add.Run(ctx, c, []string{"scripted"}).Err()); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	counts := clients[0].MGet(ctx, "counted", "scripted", "watched", "commits").Val()
+	if locks.Load() != rounds || tickets.Load() != rounds || fmt.Sprint(counts) != "[60 60 60 60]" {
+		t.Errorf("%d locks and %d tickets of %d, counters %v", locks.Load(), tickets.Load(), rounds, counts)
 	}
 }

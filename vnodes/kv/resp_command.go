@@ -36,9 +36,6 @@ func dataCommand(name string, cmd *engine.Command) *respCommand {
 	if cmd.Is(engine.Writes) {
 		c.access = respWrite
 	}
-	if cmd.Is(engine.Script) {
-		c.access |= respAlone // it may use keys that it does not name
-	}
 	return c
 }
 
@@ -124,6 +121,9 @@ func (c *respCommand) takes(args int) bool {
 func (c *respCall) access() respAccess {
 	if c.cmd == nil {
 		return respRead
+	}
+	if c.cmd.data.Is(engine.Script) && !c.confined() {
+		return c.cmd.access | respAlone
 	}
 	return c.cmd.access
 }

@@ -171,8 +171,11 @@ func (c *respConn) answer() error {
 			rest = rest[1:]
 			continue
 		}
-		n := runnable(rest)
-		c.run(rest[:n])
+		n := c.coalesce(rest)
+		if n == 0 {
+			n = runnable(rest)
+			c.run(rest[:n])
+		}
 		c.flushIfLong()
 		rest = rest[n:]
 	}

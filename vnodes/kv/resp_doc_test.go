@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/script"
 )
 
 // docs/resp.md has each command once, as many arguments as it takes, and the limits that there are.
@@ -52,6 +53,8 @@ func TestRESPPage(t *testing.T) {
 		fmt.Sprintf("a key may have %d KiB, a value %d MiB, a command %d MiB and %d arguments", codec.MaxKey>>10, codec.MaxValue>>20, respMaxCommand>>20, respMaxArgs),
 		fmt.Sprintf("beyond %d MiB", respMaxBulk>>20), fmt.Sprintf("up to %d of them and %d MiB", respTxCalls, respTxBytes>>20),
 		fmt.Sprintf("`%s` to `%s`", respBuckets[1], respBuckets[len(respBuckets)-1]), fmt.Sprintf("is answered within %v s", respUpdateTimeout.Seconds()),
+		fmt.Sprintf("%d KiB, run for %v and allocate about %d MiB", script.MaxSource>>10, script.MaxTime, script.MaxMemory>>20),
+		fmt.Sprintf("one record of at most %d MiB", codec.MaxHash>>20),
 	} {
 		if !strings.Contains(strings.ToLower(strings.Join(strings.Fields(page), " ")), strings.ToLower(want)) {
 			t.Errorf("resp.md does not say %q", want)

@@ -1,9 +1,11 @@
 package kv
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -48,6 +50,25 @@ func (c *respCall) exec() {
 	c.b = conn.out
 }
 
+// coalesce runs the leading calls as one write if they are several updates of one counter or hash, which
+// would otherwise wait for each other's commit. It returns how many it has answered.
+func (c *respConn) coalesce(calls []*respCall) (n int) {
+	for n < len(calls) && calls[n].isShortUpdate() && bytes.Equal(calls[n].args[1], calls[0].args[1]) {
+		n++
+	}
+	if n < 2 || !c.srv.kv.runsPrograms(c.bucket) {
+		return 0
+	}
+	t, _ := c.plan(calls[:n], nil)
+	t.answer(t.commit(c.writes))
+	return n
+}
+
+func (c *respCall) isShortUpdate() bool {
+	const short = 4 << 10
+	return c.cmd != nil && c.cmd.data.Is(engine.Exact) && c.cmd.data.Every == 0 && c.cmd.takes(len(c.args)) && c.size <= short
+}
+
 // respPlan is a transaction, divided by bucket and partition.
 type respPlan struct {
 	conn    *respConn
@@ -83,7 +104,7 @@ func (c *respConn) plan(calls []*respCall, watched []respWatch) (t *respPlan, re
 	bucket := c.bucket
 	for i, call := range calls {
 		switch call.authorize(bucket); {
-		case call.denied != nil: // revoked since it was queued
+		case call.denied != nil:
 			t.err = call.denied
 		case call.cmd.data != nil && c.srv.kv.runsPrograms(bucket):
 			t.steps[i], t.err = t.add(call, bucket)
@@ -136,7 +157,9 @@ func (t *respPlan) commit(ctx context.Context) (err error) {
 		return errRESPStops
 	}
 	defer s.leave(1)
-	t.replies, err = s.kv.transact(ctx, t.parts, Options{Timeout: respUpdateTimeout})
+	const perPart, longest = 200 * time.Millisecond, 20 * time.Second
+	timeout := min(respUpdateTimeout+time.Duration(len(t.parts)-1)*perPart, longest)
+	t.replies, err = s.kv.transact(ctx, t.parts, Options{Timeout: timeout})
 	return err
 }
 

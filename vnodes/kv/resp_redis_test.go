@@ -83,11 +83,15 @@ func respAnswer(r *bufio.Reader) (string, error) {
 func TestRESPAnswersAsRedis(t *testing.T) {
 	redis := realRedis(t)
 	answers := bufio.NewReader(redis)
-	for _, n := range []int{1, 3} {
-		for seed := range uint64(3) {
-			t.Run(fmt.Sprintf("n=%d/seed=%d", n, seed), func(t *testing.T) {
-				f := newFake(n)
-				f.clock, f.old = time.Now(), true
+	for kind, cluster := range map[string]func() *fakeCluster{
+		"exact":     newExactFake,
+		"quorum":    func() *fakeCluster { return newFake(3) },
+		"single":    func() *fakeCluster { return newFake(1) },
+		"upgrading": func() *fakeCluster { f := newFake(1); f.old = true; return f },
+	} {
+		for seed := range uint64(2) {
+			t.Run(fmt.Sprintf("%s/seed=%d", kind, seed), func(t *testing.T) {
+				f := cluster()
 				ours, r := rawRESP(t, serveRESP(t, f))
 				ask := func(args []string) (got, want string) {
 					var b strings.Builder
@@ -106,10 +110,11 @@ func TestRESPAnswersAsRedis(t *testing.T) {
 					return got, want
 				}
 				ask([]string{"DISCARD"})
+				ask([]string{"UNWATCH"})
 				ask([]string{"HELLO", strconv.Itoa(2 + int(seed%2))})
 				ask([]string{"FLUSHALL"})
 				ask([]string{"SELECT", "0"})
-				rnd := rand.New(rand.NewPCG(seed, 17))
+				rnd := rand.New(rand.NewPCG(seed, uint64(kind[0])))
 				var before []string
 				queues := false
 				for range 3000 {
@@ -117,6 +122,9 @@ func TestRESPAnswersAsRedis(t *testing.T) {
 					f.clock = time.Now()
 					f.mu.Unlock()
 					args := randomCommand(rnd, f.now())
+					if f.kv().runsPrograms("default") && rnd.IntN(2) == 0 {
+						args = randomExactCommand(rnd)
+					}
 					if queues && (args[0] == "keys" || args[0] == "scan") {
 						continue // the answer to EXEC has these in an order of its own
 					}
@@ -249,6 +257,26 @@ func randomCommand(rnd *rand.Rand, now time.Time) []string {
 		args = args[:rnd.IntN(len(args))+1]
 	case 1:
 		args = append(args, value())
+	}
+	return args
+}
+
+// randomExactCommand is a command on counters or hashes, or another that needs an exact bucket.
+func randomExactCommand(rnd *rand.Rand) []string {
+	pick := func(of ...string) string { return of[rnd.IntN(len(of))] }
+	args := strings.Fields(pick("incr K", "decr K", "incrby K N", "decrby K N", "incrbyfloat K N", "append K N", "getrange K N N", "msetnx K N",
+		"hset K F N", "hset K F N F N", "hset K F N F", "hmset K F N", "hsetnx K F N", "hdel K F F", "hincrby K F N", "hincrbyfloat K F N",
+		"hget K F", "hmget K F F", "hgetall K", "hkeys K", "hvals K", "hexists K F", "hstrlen K F", "hlen K", "del K", "del K", "watch K K",
+		"eval return{redis.pcall('incrby',KEYS[1],ARGV[1])} 1 K N"))
+	for i, arg := range args {
+		switch arg {
+		case "K":
+			args[i] = pick("a", "b", "c")
+		case "F":
+			args[i] = pick("f", "g", "")
+		case "N":
+			args[i] = pick("0", "1", "2", "7", "-1", "-3", "-100", "0.1", "2.5e2", "inf", " 1", "", "9223372036854775807", "-9223372036854775808")
+		}
 	}
 	return args
 }

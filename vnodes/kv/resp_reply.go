@@ -108,6 +108,7 @@ func (c *respCall) failure(err error) string {
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
 	case c.access()&respWrite != 0 && (mayHaveRun(code) || c.several()):
 		word = "MAYBE "
+	case c.cmd.name == "exec": // a client would repeat it without its WATCH
 	case !c.conn.othersWrite(c):
 		word = "TRYAGAIN "
 	}

@@ -1,6 +1,8 @@
 package kv
 
 import (
+	"bytes"
+
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/script"
@@ -21,6 +23,13 @@ func (c *respCall) step() (step codec.Step, problem string) {
 		return append(codec.NewStep("eval", s.Source), c.args[2:]...), ""
 	}
 	return c.args, problem
+}
+
+// confined reports whether a script can affect other calls only through the keys that it names. EVAL
+// loads a script for later calls, and a {tag} gives access to further keys.
+func (c *respCall) confined() bool {
+	keys := c.keys()
+	return c.cmd.name == "evalsha" && len(keys) > 0 && !bytes.Contains(keys[0], []byte("{"))
 }
 
 func (c *respCall) loadScript(source []byte) (sha, problem string) {

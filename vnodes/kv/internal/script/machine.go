@@ -21,7 +21,6 @@ type machine struct {
 	*lua.LState
 	builtins    map[string]lua.LValue
 	globalsMeta *lua.LTable
-	proxyMeta   *lua.LTable
 	onError     *lua.LFunction
 	jsonNull    *lua.LUserData
 	invocation

@@ -2,9 +2,6 @@ package script
 
 import (
 	"errors"
-	"math"
-	"regexp"
-	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -30,16 +27,16 @@ func newMachine() *machine {
 	m.restrictBase(m.G.Global)
 	m.restrictTable(m.GetGlobal("table").(*lua.LTable))
 	m.restrictString(m.GetGlobal("string").(*lua.LTable))
-	m.SetField(m.GetGlobal("math"), "huge", lua.LNumber(math.Inf(1)))
+	m.conform()
 	m.onError, m.jsonNull = m.NewFunction(m.noteLine), m.NewUserData()
-	m.proxyMeta = m.hiddenMetatable(functionsByName{"__newindex": m.assign})
 	m.globalsMeta = m.hiddenMetatable(functionsByName{"__index": m.global, "__newindex": func(l *lua.LState) int {
 		l.RaiseError("Attempt to modify a readonly table")
 		return 0
 	}})
 	m.builtins = map[string]lua.LValue{
 		"redis": m.redisLibrary(), "cjson": m.jsonLibrary(),
-		valueHook: m.NewFunction(m.valueHook), tableHook: m.NewFunction(m.tableHook),
+		valueHook: m.NewFunction(m.valueHook), numberHook: m.NewFunction(m.numberHook),
+		textHook: m.NewFunction(m.textHook), assignHook: m.NewFunction(m.assignHook),
 	}
 	for name := range strings.FieldsSeq(allowed) {
 		m.builtins[name] = m.GetGlobal(name)
@@ -74,13 +71,6 @@ func (m *machine) restrictBase(base *lua.LTable) {
 			m.RaiseError("Attempt to modify a readonly table")
 		}
 		m.chargeKey(m.Get(2), m.CheckTable(1).Len())
-	})
-	m.guard(base, "tonumber", func() { // the library's own rejects 1e3, and integers beyond 64 bits
-		if s, ok := m.Get(1).(lua.LString); ok && m.GetTop() == 1 && !strings.Contains(string(s), "_") {
-			if f, err := strconv.ParseFloat(strings.TrimSpace(string(s)), 64); err == nil {
-				m.Replace(1, lua.LNumber(f))
-			}
-		}
 	})
 	m.SetFuncs(base, functionsByName{"pcall": m.pcall})
 }
@@ -126,14 +116,11 @@ func (m *machine) concat(l *lua.LState) int {
 		if !lua.LVCanConvToString(v) {
 			l.RaiseError("invalid value (%s) at index %d in table for 'concat'", v.Type(), i)
 		}
-		parts = append(parts, v.String())
+		parts = append(parts, numberAsText(v).String())
 		m.charge(len(separator) + len(parts[len(parts)-1]))
 	}
 	return m.push(lua.LString(strings.Join(parts, separator)))
 }
-
-// luaFormat matches the formats of Lua. The library passes them to package fmt, which takes more.
-var luaFormat = regexp.MustCompile(`^([^%]|%%|%[-+ #0]*\d{0,2}(\.\d{0,2})?[cdioxXeEfgGqs])*$`)
 
 func (m *machine) restrictString(str *lua.LTable) {
 	str.RawSetString("__index", lua.LNil)
@@ -144,14 +131,7 @@ func (m *machine) restrictString(str *lua.LTable) {
 	m.guard(str, "rep", func() {
 		m.charge(int(min(float64(len(m.CheckString(1)))*float64(max(m.CheckInt(2), 0)), MaxMemory+1)))
 	})
-	m.guard(str, "format", func() {
-		if format := m.CheckString(1); len(format) > MaxSource || !luaFormat.MatchString(format) {
-			m.RaiseError("invalid option to 'format'")
-		}
-		for i := 1; i <= m.GetTop(); i++ {
-			m.charge(itemCost + len(m.CheckString(i)))
-		}
-	})
+	m.guard(str, "format", m.checkFormat)
 	m.guard(str, "reverse", func() { m.charge(len(m.CheckString(1))) })
 	m.SetFuncs(str, functionsByName{
 		"find": m.find, "match": m.match, "gmatch": m.gmatch, "gfind": m.gmatch, "gsub": m.gsub,

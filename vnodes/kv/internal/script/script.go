@@ -20,8 +20,9 @@ const (
 	// MaxSource is the length of the longest script.
 	MaxSource = 256 << 10
 
-	chunkName  = "user_script"
-	cacheBytes = 16 << 20
+	maxFunctions = 1000
+	chunkName    = "user_script"
+	cacheBytes   = 16 << 20
 )
 
 // Script is a compiled script. It is safe for concurrent use.
@@ -59,6 +60,9 @@ func compile(source []byte) (proto *lua.FunctionProto, err error) {
 			err = fmt.Errorf("%s: %v", chunkName, p)
 		}
 	}()
+	if bytes.Count(source, []byte("function")) > maxFunctions {
+		return nil, fmt.Errorf("%s has more than %d functions", chunkName, maxFunctions)
+	}
 	if bytes.HasPrefix(source, []byte("#!lua")) {
 		source = append([]byte("--"), source...)
 	}

@@ -14,6 +14,8 @@ async function main() {
   assert.deepEqual(await a.multi({ pipeline: false }), 'OK')
   assert.equal(await a.set('io:tx', '2'), 'QUEUED')
   assert.deepEqual(await a.exec(), [[null, 'OK']])
+  a.defineCommand('bump', { numberOfKeys: 1, lua: "return redis.call('hincrby', KEYS[1], 'n', ARGV[1])" })
+  assert.deepEqual(await Promise.all([a.bump('io:hash', 2), a.bump('io:hash', 3), a.hgetall('io:hash')]), [2, 5, { n: '5' }])
 
   const keys = Array.from({ length: 500 }, (_, i) => `io:many:${i}`)
   const pipe = a.pipeline()

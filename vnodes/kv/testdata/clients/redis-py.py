@@ -41,3 +41,9 @@ assert pipe.execute()[1::2] == [str(i).encode() for i in range(500)]
 other = redis.Redis.from_url(sys.argv[1], db=5)
 assert other.get("py:tx") is None and other.dbsize() == 0
 assert a.unlink(*keys) == len(keys)
+
+with a.lock("py:mutex", timeout=60) as lock:
+    assert not b.lock("py:mutex").acquire(blocking=False)
+    assert lock.owned() and lock.extend(600) and b.ttl("py:mutex") > 600 and lock.reacquire()
+assert not b.lock("py:mutex").locked()
+assert a.hset("py:hash", mapping={"a": 1, "b": 2}) == 2 and b.hgetall("py:hash") == {b"a": b"1", b"b": b"2"}

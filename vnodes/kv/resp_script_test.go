@@ -1,0 +1,136 @@
+package kv
+
+import (
+	"bufio"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// respPeer is a connection on which a test sends one command at a time.
+type respPeer struct {
+	t *testing.T
+	c net.Conn
+	r *bufio.Reader
+}
+
+func dialPeer(t *testing.T, addr string) respPeer {
+	c, r := rawRESP(t, addr)
+	return respPeer{t, c, r}
+}
+
+func (p respPeer) ask(args ...string) string {
+	p.t.Helper()
+	b := fmt.Appendf(nil, "*%d\r\n", len(args))
+	for _, a := range args {
+		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(a), a)
+	}
+	p.c.SetDeadline(time.Now().Add(time.Minute))
+	send(p.t, p.c, string(b))
+	got, err := respAnswer(p.r)
+	if err != nil {
+		p.t.Fatalf("%.100q: %v", args, err)
+	}
+	return got
+}
+
+// want sends commands, separated by semicolons, and checks how the last reply begins.
+func (p respPeer) want(commands, prefix string) {
+	p.t.Helper()
+	var got string
+	for command := range strings.SplitSeq(commands, ";") {
+		got = p.ask(strings.Fields(command)...)
+	}
+	if !strings.HasPrefix(got, prefix) {
+		p.t.Errorf("%.200s: %.200s, want %s", commands, got, prefix)
+	}
+}
+
+func TestScriptsAnswerAsRedis(t *testing.T) {
+	t.Parallel()
+	c := realRedis(t)
+	redis, ours := respPeer{t, c, bufio.NewReader(c)}, dialPeer(t, serveRESP(t, newExactFake()))
+	same := func(args ...string) {
+		t.Helper()
+		if got, want := ours.ask(args...), redis.ask(args...); got != want {
+			t.Errorf("%q\n ours: %s\nRedis: %s", args, got, want)
+		}
+	}
+	scripts, err := os.ReadFile("testdata/scripts.lua")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for script := range strings.Lines(string(scripts)) {
+		same("eval", strings.ReplaceAll(strings.TrimSpace(script), "¶", "\n"), "2", "{t}a", "{t}b", "10", "x\xff")
+	}
+	const sha = "63143b6f8007b98c53ca2149822777b3566f9241" // of "return"
+	for line := range strings.SplitSeq("evalsha # 0;script load return;evalsha # 0;script exists # x;script flush;script exists #;"+
+		"multi;evalsha # 0;script load return;evalsha # 1 a;exec;script load;script flush x;script kill;"+
+		"eval return x;eval return -1;eval return 2 a;evalsha # 1;eval return(redis.call('get','{t}a')) 0", ";") {
+		same(strings.Fields(strings.ReplaceAll(line, "#", sha))...)
+	}
+	rnd := rand.New(rand.NewPCG(1, 2))
+	text := func(most int, of string) (s string) {
+		for range rnd.IntN(most) {
+			parts := strings.Fields(of)
+			s += parts[rnd.IntN(len(parts))]
+		}
+		return s
+	}
+	for range 500 {
+		pattern := text(2, "^ a? .-") + text(4, "a b* . .- .* %d+ %A %w- [ab]+ [^a] []a-] [%d(-)]? (a*) (.)%1 (%a(.?)) %b() %f[%w] %(") + text(2, "$ ()")
+		same("eval", `local s, p, all = ARGV[1], ARGV[2], {}
+			for x in s:gmatch('.?' .. p) do all[#all+1] = x end
+			return {{s:find(p)}, {s:match(p, -4)}, {s:gsub(p, '<%0%1%%>')}, {s:gsub(p, {a='A'}, 2)}, all}`,
+			"0", text(10, "a a b 1 ( ) ] -"), pattern)
+	}
+}
+
+func TestScriptsAreConfined(t *testing.T) {
+	t.Parallel()
+	p := dialPeer(t, serveRESP(t, newExactFake()))
+	for name := range strings.FieldsSeq("os io debug package require dofile loadfile load loadstring getfenv setfenv print collectgarbage coroutine") {
+		p.want("eval return("+name+") 0", "-ERR user_script:1: Script attempted to access nonexistent global variable")
+	}
+	for _, script := range []string{
+		"string.len = nil", "redis.call = nil", "getmetatable('').__index = nil", "local _ = type; type = nil",
+		"setmetatable(1, {})", "setmetatable(_G, nil)", "('').__index.len = nil",
+	} {
+		p.ask("eval", script, "0")
+		p.want("eval return{string.len('a'),('ab'):len(),type(redis.call),type(getmetatable(1))} 0", `*[:1 :2 "function" "nil"]`)
+	}
+	p.want("eval redis.call('select',1) 0", "-ERR Unknown Redis command")
+	p.want("eval return"+strings.Repeat("{", 5000)+strings.Repeat("}", 5000)+" 0", "-ERR Error compiling script")
+	p.want("eval return( 0", "-ERR Error compiling script")
+	if got := p.ask("eval", "local function f() return 1 + f() end return f()", "0"); !strings.Contains(got, "stack overflow") {
+		t.Errorf("endless recursion: %s", got)
+	}
+
+	p.want("eval return 4 a b c d", "-CROSSSLOT")
+	p.want("eval redis.pcall('mset','a',1,'b',1,'c',1,'d',1) 1 a", "-CROSSSLOT")
+	p.want("eval redis.call('set','a',1)pcall(redis.call,'mget','b','c','d') 1 a", "-CROSSSLOT")
+	p.want("dbsize", ":0")
+}
+
+// A script that exceeds a limit cannot catch that, and writes nothing.
+func TestScriptLimits(t *testing.T) {
+	p := dialPeer(t, serveRESP(t, newExactFake()))
+	for _, script := range []string{
+		"while true do pcall(function() while true do end end) end",
+		"return ('a'):rep(5000):find('.-.-.-.-.-b')",
+		"local s = 'x' while true do s = s .. s end",
+		"return pcall(string.rep, 'x', 1e12)",
+		"local t = {} t[6e7] = 1",
+		"return {[6e7] = 1}",
+		"local s, t = ('x'):rep(1e6), {} for i = 1, 1e4 do t[i] = s end return table.concat(t)",
+	} {
+		if got := p.ask("eval", "redis.call('set', KEYS[1], 1) "+script, "1", "k"); !strings.HasPrefix(got, "-ERR too_large: the script ") {
+			t.Errorf("%s: %.200s", script, got)
+		}
+		p.want("exists k", ":0")
+	}
+}
