@@ -167,10 +167,12 @@ func causal(about string) param { return header("X-Ringcore-Context", about) }
 // seen are the headers of an answer about a value.
 var seen = []param{causal("the causal context of what was read"), header("ETag", "the same, in quotes")}
 
+var valueType = header("X-Ringcore-Type", "`hash` if the body is a hash, as a JSON object of its fields")
+
 // object are the answers that carry a value.
 func object(about string) []reply {
 	return []reply{
-		{200, about, text("application/octet-stream"), append(slices.Clone(seen), header("Expires", "when the value expires, if it does"))},
+		{200, about, text("application/octet-stream"), append(slices.Clone(seen), header("Expires", "when the value expires, if it does"), valueType)},
 		{300, "Several values, written at the same time. A PUT with the context replaces them all.", sends([][]byte{}), seen},
 	}
 }
@@ -197,7 +199,7 @@ func kvOperations() []operation {
 		{
 			route: "PUT /v1/kv/{bucket}/{key}", body: text("application/octet-stream"),
 			params: []param{
-				causal("causal context of a read; its values are replaced"),
+				causal("causal context of a read; its values are replaced"), valueType,
 				header("If-None-Match", "`*`: only if there is no value; ETags: only if it is none of these"), header("If-Match", "`*`: only if there is a value; ETags: only if it is still one of these"),
 			},
 			replies: []reply{{204, "Written. A condition that does not hold is 412 with the code condition_not_met.", nil, nil}},

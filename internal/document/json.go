@@ -143,7 +143,7 @@ func kindName(t reflect.Type) string {
 
 // check rejects valid JSON that encoding/json would silently alter: duplicate fields, and unpaired
 // surrogates, which become U+FFFD. With fold, names are compared ignoring case, as struct fields
-// are.
+// are, except in an object that is a field's value: that may be a map.
 func check(b []byte, fold bool) (at int, err error) {
 	var objects []map[string]bool // stack of the field names seen in each open object; nil for an array
 	for i := 0; i < len(b); i++ {
@@ -165,7 +165,7 @@ func check(b []byte, fold bool) (at int, err error) {
 					return i, err
 				}
 				id := name
-				if fold {
+				if depth := len(objects); fold && (depth == 1 || objects[depth-2] == nil) {
 					id = strings.ToLower(name)
 				}
 				open := objects[len(objects)-1]

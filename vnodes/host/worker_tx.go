@@ -22,6 +22,7 @@ type txn struct {
 	stop     func() error // in a coverage call: reports that the caller has gone
 	writes   []storage.Write
 	replaced []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
+	index    map[string]int   // into writes, once there are many
 	seen     *[]storage.Write // if not nil, collects the records read by key
 	log      *logView         // nil unless the call is exact
 	current  bool             // in a coverage call: the records hold all that was committed
@@ -82,10 +83,28 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 
 // written returns t's write under key, nil if there is none.
 func (t *txn) written(key []byte) *storage.Write {
+	const few = 32
+	if len(t.writes) > few {
+		return t.indexed(key)
+	}
 	for i := range t.writes {
 		if bytes.Equal(t.writes[i].Key, key) {
 			return &t.writes[i]
 		}
+	}
+	return nil
+}
+
+// indexed is written for a command with many writes.
+func (t *txn) indexed(key []byte) *storage.Write {
+	if t.index == nil {
+		t.index = map[string]int{}
+	}
+	for i := len(t.index); i < len(t.writes); i++ {
+		t.index[string(t.writes[i].Key)] = i
+	}
+	if i, ok := t.index[string(key)]; ok {
+		return &t.writes[i]
 	}
 	return nil
 }

@@ -123,7 +123,7 @@ func TestHashesOverHTTP(t *testing.T) {
 	f := newExactFake()
 	p := dialPeer(t, serveRESP(t, f))
 	for fields, body := range map[string]string{
-		"z 1 a \xff": `{"z":"1","a":{"base64":"/w=="}}`,
+		"z 1 Z \xff": `{"z":"1","Z":{"base64":"/w=="}}`,
 		"\xff 1":     `[[{"base64":"/w=="},"1"]]`,
 	} {
 		p.want("del k;hmset k "+fields, "+OK")

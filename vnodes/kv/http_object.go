@@ -28,7 +28,7 @@ func (k *KV) typedValue(r *http.Request, body []byte) (value []byte, hash bool, 
 		return body, false, nil
 	case codec.TypeHash:
 		var h codec.Hash
-		err := document.Strict(body, &h)
+		err := document.JSON(body, &h)
 		if err = cmp.Or(err, h.Check()); err != nil {
 			return nil, false, wire.Errorf(wire.BadRequest, "the body is not a hash: %v", err)
 		}

@@ -106,7 +106,7 @@ func (c *respCall) runAsTransaction(ctx context.Context) (codec.Reply, error) {
 	t := respPlan{conn: c.conn, index: map[partID]int{}}
 	steps, err := t.add(c, c.conn.bucket)
 	if err == nil {
-		t.replies, err = c.kv().transact(ctx, t.parts, Options{Timeout: respUpdateTimeout})
+		err = t.transact(ctx)
 	}
 	if err != nil {
 		return codec.Reply{}, err

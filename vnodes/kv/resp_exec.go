@@ -148,7 +148,7 @@ func (t *respPlan) add(call *respCall, bucket string) (planned []plannedStep, er
 	return planned, nil
 }
 
-func (t *respPlan) commit(ctx context.Context) (err error) {
+func (t *respPlan) commit(ctx context.Context) error {
 	if t.err != nil || len(t.parts) == 0 {
 		return t.err
 	}
@@ -157,9 +157,14 @@ func (t *respPlan) commit(ctx context.Context) (err error) {
 		return errRESPStops
 	}
 	defer s.leave(1)
+	return t.transact(ctx)
+}
+
+// transact is commit for a caller that has one of the server's slots.
+func (t *respPlan) transact(ctx context.Context) (err error) {
 	const perPart, longest = 200 * time.Millisecond, 20 * time.Second
 	timeout := min(respUpdateTimeout+time.Duration(len(t.parts)-1)*perPart, longest)
-	t.replies, err = s.kv.transact(ctx, t.parts, Options{Timeout: timeout})
+	t.replies, err = t.conn.srv.kv.transact(ctx, t.parts, Options{Timeout: timeout})
 	return err
 }
 

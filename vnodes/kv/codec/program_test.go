@@ -1,12 +1,12 @@
 package codec
 
 import (
-	"encoding/json"
 	"reflect"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/document"
 )
 
 // Whatever a decoder accepts survives being encoded again.
@@ -37,15 +37,15 @@ func reencodes[T any](t *testing.T, b []byte, parse func([]byte) (T, error), enc
 }
 
 func TestLineOfHash(t *testing.T) {
-	h := Hash{{[]byte("z"), []byte("1")}, {[]byte("a"), []byte{0xff}}}
+	h := Hash{{[]byte("z"), []byte("1")}, {[]byte("Z"), []byte{0xff}}}
 	value := AppendEnvelope(nil, &Envelope{Expires: 5000, Value: AppendHash(nil, h), Hash: true})
 	line, _, err := LineOf(&wire.Item{Key: RecordKey("b", []byte("k")), Value: value}, time.UnixMilli(1))
 	b, _ := line.Encode()
-	if want := `{"bucket":"b","key":"k","hash":{"z":"1","a":{"base64":"/w=="}},"expires":"1970-01-01T00:00:05Z"}` + "\n"; err != nil || string(b) != want {
+	if want := `{"bucket":"b","key":"k","hash":{"z":"1","Z":{"base64":"/w=="}},"expires":"1970-01-01T00:00:05Z"}` + "\n"; err != nil || string(b) != want {
 		t.Fatalf("%s, %v", b, err)
 	}
 	var read Line
-	if err := json.Unmarshal(b, &read); err != nil || !reflect.DeepEqual(read.Hash, h) {
+	if err := document.Line(b, &read); err != nil || !reflect.DeepEqual(read.Hash, h) {
 		t.Errorf("%q, %v", read.Hash, err)
 	}
 }

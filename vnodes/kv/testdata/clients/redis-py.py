@@ -46,4 +46,5 @@ with a.lock("py:mutex", timeout=60) as lock:
     assert not b.lock("py:mutex").acquire(blocking=False)
     assert lock.owned() and lock.extend(600) and b.ttl("py:mutex") > 600 and lock.reacquire()
 assert not b.lock("py:mutex").locked()
+assert a.mset({f"{{py}}{i}": i for i in range(500)}) and b.delete(*(f"{{py}}{i}" for i in range(600))) == 500
 assert a.hset("py:hash", mapping={"a": 1, "b": 2}) == 2 and b.hgetall("py:hash") == {b"a": b"1", b"b": b"2"}
