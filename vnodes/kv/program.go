@@ -88,7 +88,7 @@ func (p *probe) Get(key []byte) (codec.Result, error) {
 // tried here, because a script may use keys that it does not name. One that uses none has a nil key,
 // and its reply.
 func route(cmd *engine.Command, step codec.Step, now func() time.Time) (key []byte, reply codec.Reply, err error) {
-	if keys := cmd.Keys(step); len(keys) > 0 && codec.CheckKey(codec.DefaultBucket, keys[0]) == nil {
+	if keys := cmd.Keys(step); len(keys) > 0 && codec.CheckKey(codec.DefaultBucket, keys[0]) == nil && !cmd.Malformed(step) {
 		return keys[0], reply, nil
 	}
 	src := probe{now: now}

@@ -201,7 +201,7 @@ func TestRESPFansOutWithinBounds(t *testing.T) {
 		mu.Unlock()
 	}
 	c, r := rawRESP(t, serveRESP(t, f))
-	send(t, c, "MGET"+strings.Repeat(" k", 10*respFanOut)+"\r\n")
+	send(t, c, "MGET"+strings.Repeat(" a b c d e", 2*respFanOut)+"\r\n") // of several partitions
 	wantBytes(t, r, fmt.Sprintf("*%d\r\n", 10*respFanOut)+strings.Repeat("$-1\r\n", 10*respFanOut))
 	if most != respFanOut {
 		t.Fatalf("%d at once, want %d", most, respFanOut)

@@ -86,6 +86,15 @@ func (c *Command) Put(step codec.Step, now func() time.Time) (codec.Envelope, bo
 	return codec.Envelope{}, false
 }
 
+// Malformed reports whether step is a SET with invalid options, which needs no vnode to refuse it.
+func (c *Command) Malformed(step codec.Step) bool {
+	if c.Name != "set" || !c.takes(len(step)) {
+		return false
+	}
+	_, problem := parseSet(c.Name, step, func() int64 { return 0 })
+	return problem != ""
+}
+
 func (c call) set() codec.Reply {
 	a, problem := parseSet(c.name, c.args, c.now)
 	if problem != "" {

@@ -1,10 +1,13 @@
 """Django's own Redis cache and django-redis, against the node in the argument."""
 import sys
 
+import django
 from django.conf import settings
 from django.core.cache import caches
 
-backends = {"default": "django.core.cache.backends.redis.RedisCache", "other": "django_redis.cache.RedisCache"}
+backends = {"default": "django_redis.cache.RedisCache"}
+if django.VERSION >= (4,):
+    backends["own"] = "django.core.cache.backends.redis.RedisCache"
 settings.configure(CACHES={name: {"BACKEND": b, "LOCATION": sys.argv[1] + "/9"} for name, b in backends.items()})
 for cache in caches.all():
     assert cache.add("a", {"x": 1}, 600) and not cache.add("a", 2) and cache.get("a") == {"x": 1}
@@ -17,5 +20,5 @@ for cache in caches.all():
     assert cache.get_many(many) == {}
     cache.clear()
     assert cache.get("n") is None
-with caches["other"].lock("mutex", timeout=60):
-    assert not caches["other"].lock("mutex").acquire(blocking=False)
+with caches["default"].lock("mutex", timeout=60):
+    assert not caches["default"].lock("mutex").acquire(blocking=False)
