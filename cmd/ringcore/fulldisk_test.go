@@ -135,7 +135,7 @@ func TestFullDiskIsRelieved(t *testing.T) {
 // others acknowledge, and it catches up when it has room.
 func TestOneFullDiskOfThree(t *testing.T) {
 	disk := smallDisk(t, 48)
-	n1 := startProcess(t, "n1", "--partitions", "8")
+	n1 := startProcess(t, "n1", "--partitions", "8", "--buckets", "quorum")
 	n2 := startProcess(t, "n2", "--join", n1.addr)
 	n3 := startProcess(t, "n3", "--join", n1.addr, "--data-dir", filepath.Join(disk, "n3"))
 	settle(t, n1, n2, n3)

@@ -38,7 +38,8 @@ func TestRollingRestartWaitsForSlots(t *testing.T) {
 			start := func(name string, args ...string) *process {
 				return startProcess(t, name, append(args, "--storage", storage)...)
 			}
-			n1 := start("n1", "--partitions", "8")
+			buckets := map[string]string{"disk": "quorum", "memory": "exact"}[storage] // only quorum buckets have hints
+			n1 := start("n1", "--partitions", "8", "--buckets", buckets)
 			n2, n3 := start("n2", "--join", n1.addr), start("n3", "--join", n1.addr)
 			settle(t, n1, n2, n3)
 			throttle := func(rate string) {

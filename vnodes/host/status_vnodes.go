@@ -155,6 +155,14 @@ func (m *Manager) Copies(service string, p ring.Partition, key []byte) []Copy {
 
 func (v *vnode) copyOf(key []byte) Copy {
 	c := Copy{For: v.id.fallback, State: v.gate.Load().phase.word()}
+	if g := v.group.Load(); g != nil { // an acknowledged write may be only in the log yet
+		g.mu.Lock()
+		c.Record = g.overlay.find(key)
+		g.mu.Unlock()
+		if c.Record != nil {
+			return c
+		}
+	}
 	r, found, err := v.store.Get(key)
 	switch {
 	case err != nil:
