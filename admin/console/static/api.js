@@ -20,35 +20,23 @@ export class Unreached extends Error {
   }
 }
 
-async function ask(method, path, body, headers = {}) {
-  const init = { method, headers, signal: AbortSignal.timeout(30_000), cache: "no-store" };
-  if (body !== undefined) {
-    init.headers["Content-Type"] = "application/json";
-    init.body = JSON.stringify(body);
-  }
-  let res;
-  try {
-    res = await fetch(path, init);
-  } catch {
-    throw new Unreached();
-  }
+/** send returns the response if it is a success or its status is in accept, and throws otherwise. */
+export async function send(method, path, { headers, body, accept = [] } = {}) {
+  const res = await fetch(path, { method, headers, body, signal: AbortSignal.timeout(30_000), cache: "no-store" }).catch(unreached);
   if (res.status === 401 && path !== "/v1/session") location.reload(); // the session has ended: to the log-in form
-  if (res.status === 204) return null;
-  const type = res.headers.get("Content-Type") ?? "";
-  if (!res.ok && res.status !== 503) await refuse(res, type);
-  if (type.startsWith("text/plain")) return res.text();
-  if (!res.ok && type.startsWith("application/problem+json")) await refuse(res, type);
-  try {
-    return await res.json();
-  } catch {
-    throw new Unreached();
-  }
+  if (res.ok || accept.includes(res.status)) return res;
+  throw new Problem(await res.json().catch(() => ({})), res.status);
 }
 
-async function refuse(res, type) {
-  let doc = {};
-  if (type.includes("json")) doc = await res.json().catch(() => ({}));
-  throw new Problem(doc, res.status);
+function unreached() {
+  throw new Unreached();
+}
+
+async function ask(method, path, body, headers = {}) {
+  if (body !== undefined) headers["Content-Type"] = "application/json";
+  const res = await send(method, path, { headers, body: JSON.stringify(body) });
+  if (res.status === 204) return null;
+  return (res.headers.get("Content-Type")?.startsWith("text/plain") ? res.text() : res.json()).catch(unreached);
 }
 
 export const get = (path) => ask("GET", path);
@@ -65,10 +53,11 @@ export function query(params) {
   return s && "?" + s;
 }
 
-// The documents that pages look at, by name.
+// The documents that pages look at, by name. One without an interval is read when it becomes
+// needed, and when it is refreshed by name.
 const documents = {
   status: { path: "/v1/cluster/status", every: 3000 },
-  ready: { path: "/readyz", every: 5000 },
+  usage: { path: "/v1/usage" },
   ring: { path: "/v1/ring", every: 10_000 },
   plan: { path: "/v1/cluster/plan", every: 5000 },
   transfers: { path: "/v1/transfers", every: 1000 },
@@ -83,7 +72,7 @@ export class Source {
   constructor(changed) {
     this.changed = changed;
     this.docs = {}; // by name: {data, error, at}
-    this.own = {}; // by name: documents that one page has described
+    this.known = { ...documents }; // and those that pages have described
     this.due = {}; // by name: when to ask next
     this.asking = new Set();
     this.needed = new Set();
@@ -96,22 +85,26 @@ export class Source {
     return this.docs[name]?.data;
   }
 
-  /** need says which documents are looked at from now on: by name, or as {name, path, every}. */
+  /** need sets the documents to keep fresh: names, or {name, path, every, read(path)}. It skips falsy entries. */
   need(list) {
-    for (const n of list) {
-      if (typeof n === "string" || this.own[n.name]?.path === n.path) continue;
-      this.own[n.name] = n;
-      delete this.docs[n.name]; // of another path
-      this.due[n.name] = 0;
+    const before = this.needed;
+    this.needed = new Set();
+    for (const n of list.filter(Boolean)) {
+      const name = n.name ?? n;
+      const replaced = n.path && n.path !== this.known[name]?.path;
+      if (replaced) {
+        this.known[name] = n;
+        delete this.docs[name];
+      }
+      if (replaced || !before.has(name)) this.due[name] = 0;
+      this.needed.add(name);
     }
-    this.needed = new Set(list.map((n) => n.name ?? n));
     this.tick();
   }
 
-  /** refresh asks anew for all that is looked at, or for those named: something has happened. */
+  /** refresh reads the named documents again or, without names, all that are polled. */
   refresh(...names) {
-    const soon = Date.now();
-    for (const name of names.length ? names : this.needed) this.due[name] = Math.min(this.due[name] ?? 0, soon);
+    for (const name of names.length ? names : [...this.needed].filter((n) => this.known[n].every)) this.due[name] = 0;
     this.tick();
   }
 
@@ -124,16 +117,14 @@ export class Source {
   }
 
   async fetch(name) {
-    const { path, every } = this.own[name] ?? documents[name];
+    const asked = this.known[name];
+    const { path, every = Number.POSITIVE_INFINITY, read = get } = asked;
     this.asking.add(name);
     this.due[name] = Number.POSITIVE_INFINITY; // refresh, meanwhile, makes it due again
-    try {
-      const data = await get(path);
-      if (path !== (this.own[name] ?? documents[name]).path) throw new Error("it is not wanted any more");
-      this.docs[name] = { data, error: null, at: Date.now() };
-      this.onDocument?.(name, data);
-    } catch (error) {
-      this.docs[name] = { data: this.docs[name]?.data, error, at: this.docs[name]?.at };
+    const doc = await read(path).then((data) => ({ data, error: null, at: Date.now() }), (error) => ({ ...this.docs[name], error }));
+    if (asked === this.known[name]) { // else the page has moved on
+      this.docs[name] = doc;
+      if (!doc.error) this.onDocument?.(name, doc.data);
     }
     this.asking.delete(name);
     this.due[name] = Math.min(this.due[name], Date.now() + every);

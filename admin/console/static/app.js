@@ -1,45 +1,54 @@
 // The console: which page is shown, what all pages share, and the frame around them.
 
 import { get, Source, Stream } from "./api.js";
+import { colorsOf } from "./cluster.js";
 import { h, render } from "./dom.js";
 import { confirmDialog } from "./dialog.js";
+import { natural } from "./format.js";
+import { level } from "./health.js";
 import { History } from "./history.js";
+import { listenForKeys, showKeys } from "./keyboard.js";
 import { account, showLogin } from "./login.js";
 import { icon, inWords } from "./parts.js";
+import { toast, toasts } from "./toast.js";
 import buckets from "./pages/buckets.js";
+import data from "./pages/data.js";
+import events from "./pages/events.js";
 import explain from "./pages/explain.js";
 import logs from "./pages/logs.js";
 import members from "./pages/members.js";
 import metrics from "./pages/metrics.js";
+import node from "./pages/node.js";
 import overview from "./pages/overview.js";
 import ring from "./pages/ring.js";
+import traffic from "./pages/traffic.js";
 import transfers from "./pages/transfers.js";
 import vnodes from "./pages/vnodes.js";
 
-const pages = { overview, ring, members, transfers, vnodes, metrics, buckets, explain, logs };
-const palette = 8; // colours of nodes in style.css
+// A page is {title, view(app)}, and optionally: about, nav (a shorter title), shortcut, parent (its
+// entry in the menu), and the functions heading, needs, tools, count, entered and left.
+const menu = [{ overview, ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { data, buckets, explain }];
+const pages = Object.assign({ node }, ...menu);
 
 const app = {
   page: "overview",
   params: new URLSearchParams(),
   local: {}, // by page: what it keeps while the console is open
-  names: [], // of nodes, in the order of their colours
+  colors: new Map(), // by node name
   connected: null, // null: not known yet
-  events: [], // the newest first
+  change: null, // progress of the ring change under way
   toasts: [],
   dialog: null,
   history: new History(),
-  pointer: null,
+  minutes: 0, // span of all charts; 0 to fit the history
+  cursor: null, // the time marked in all charts
   source: null,
   session: null, // who is logged in
 
   update,
-  get self() { return app.source.data("ready")?.node ?? ""; },
-  color(name) {
-    let i = app.names.indexOf(name);
-    if (i < 0) i = app.names.push(name) - 1;
-    return `var(--n${i % palette})`;
-  },
+  get self() { return app.source.data("status")?.node ?? ""; },
+  get span() { return app.history.span(app.minutes); },
+  color: (name) => app.colors.get(name) ?? "var(--neutral)",
   /** go changes parameters of the page's address, without a step in the browser's history. */
   go(params) {
     for (const [k, v] of Object.entries(params)) {
@@ -55,23 +64,25 @@ const app = {
   async act(done, fn) {
     try {
       const answer = await fn();
-      if (done) say("ok", typeof done === "function" ? done(answer) : done);
+      if (done) toast(app, "ok", typeof done === "function" ? done(answer) : done);
       return true;
     } catch (error) {
       if (app.dialog) app.dialog.error = inWords(error);
-      else say("bad", inWords(error));
+      else toast(app, "bad", inWords(error));
       return false;
     } finally {
       app.source.refresh();
     }
   },
   confirm(dialog) {
+    opener ??= document.activeElement;
     app.dialog = dialog;
     update();
   },
 };
 
 let drawing = false;
+let opener = null; // the element that had the focus before a dialog
 
 /** update draws the page anew, once for all that changed meanwhile. */
 function update() {
@@ -79,28 +90,33 @@ function update() {
   drawing = true;
   requestAnimationFrame(() => {
     drawing = false;
+    const focused = document.activeElement;
     render(document.getElementById("app"), frame());
+    document.querySelector("dialog:not([open])")?.showModal();
+    if (!app.dialog) {
+      restoreFocus(opener ?? focused);
+      opener = null;
+    }
   });
 }
 
-function say(kind, text) {
-  const toast = { kind, text, key: "t" + performance.now() };
-  app.toasts.push(toast);
-  if (app.toasts.length > 3) app.toasts.shift();
-  setTimeout(() => {
-    app.toasts = app.toasts.filter((t) => t !== toast);
-    update();
-  }, kind === "bad" ? 12_000 : 5000);
-  update();
+/** restoreFocus gives a lost focus back to el or, if el is gone, to the page's title. */
+function restoreFocus(el) {
+  if (document.activeElement !== document.body || el === document.body) return;
+  (el?.isConnected ? el : document.getElementById("title")).focus({ preventScroll: true });
 }
 
 /** route reads the address. */
 function route(moved) {
   const [path, q] = location.hash.replace(/^#\/?/, "").split("?");
   const before = app.page;
-  app.page = path in pages ? path : "overview";
+  app.page = Object.hasOwn(pages, path) ? path : "overview";
   app.params = new URLSearchParams(q);
-  if (before !== app.page) pages[before].left?.(app);
+  app.minutes = [5, 15, 60].find((n) => n === Number(app.params.get("span"))) ?? app.minutes;
+  if (before !== app.page) {
+    pages[before].left?.(app);
+    app.dialog = app.cursor = null;
+  }
   pages[app.page].entered?.(app);
   requestAnimationFrame(() => requestAnimationFrame(() => document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" })));
   needs();
@@ -115,43 +131,44 @@ function route(moved) {
 
 function needs() {
   const page = pages[app.page];
-  app.source.need(["status", "ready", "load", ...(page.needs?.(app) ?? [])]);
-}
-
-function cluster() {
-  const s = app.source.data("status");
-  if (!s) return { level: "none", text: "Loading" };
-  if (app.connected === false) return { level: "none", text: "Not connected" };
-  if (s.healthy) return { level: "ok", text: s.moving.active + s.moving.waiting > 0 ? "Well, moving" : "All is well" };
-  return s.level === "unavailable" ? { level: "bad", text: "Data unavailable" } : { level: "warn", text: "Degraded" };
+  app.source.need(["status", ...(page.needs?.(app) ?? [])]);
 }
 
 function frame() {
   const page = pages[app.page];
-  const state = cluster();
-  document.title = `${page.title} · ${app.self || "node"} · Ringcore`;
+  const heading = page.heading?.(app) ?? page.title;
+  document.title = `${heading} · ${app.self || "node"} · Ringcore`;
   return h("div", { class: "frame" },
     h("a", { class: "skip", href: "#main", onClick: (e) => { e.preventDefault(); document.getElementById("title")?.focus(); } }, "Skip to the page"),
-    h("header", { class: "side" },
-      h("a", { class: "brand", href: "#/overview" }, h("img", { src: "/console/icon.svg", alt: "", width: 28, height: 28 }), h("span", null, "Ringcore"), h("small", null, app.self)),
-      h("nav", { "aria-label": "Pages" }, h("ul", null, Object.entries(pages).map(([name, p]) => h("li", { key: name },
-        h("a", { href: "#/" + name, "aria-current": name === app.page && "page" }, icon(name), h("span", null, p.nav ?? p.title), p.count?.(app) ? h("b", { class: "bubble" }, String(p.count(app))) : null))))),
-      account(app),
-      h("div", { class: "side-foot" },
-        h("a", { class: "health health-" + state.level, href: "#/overview" }, h("span", { class: "dot" }), state.text),
-        themeButton())),
+    sidebar(page.parent ?? app.page),
     h("main", { id: "main", class: "page page-" + app.page },
-      app.connected === false && h("div", { class: "notice notice-warn", role: "status" }, icon("warn"),
-        h("p", null, h("b", null, "Not connected. "), "This node does not answer; what you see is as old as that. The page tries again by itself. ", others())),
-      h("div", { class: "page-head" }, h("h1", { id: "title", tabindex: -1 }, page.title), h("p", { class: "muted" }, page.about)),
+      app.connected === false && h("div", { key: "offline", class: "notice notice-warn", role: "status" }, icon("warn"),
+        h("p", null, h("b", null, "Not connected. "), "This node does not answer, so the page is out of date. It keeps trying. ", others())),
+      h("div", { class: "page-head" },
+        h("div", { class: "spacer" }, h("h1", { id: "title", tabindex: -1 }, heading), h("p", { class: "muted" }, page.about)),
+        h("div", { key: app.page, class: "toolbar" }, page.tools?.(app))),
       h("div", { key: app.page, class: "page-body" }, page.view(app))),
-    h("div", { class: "toasts", role: "status", "aria-live": "polite" }, app.toasts.map((t) => h("p", { key: t.key, class: "toast toast-" + t.kind }, icon(t.kind), t.text))),
+    toasts(app),
     app.dialog && confirmDialog(app));
+}
+
+function sidebar(current) {
+  const health = level(app);
+  const entry = ([name, p]) => h("li", null, h("a", { href: "#/" + name, "aria-current": name === current && "page" },
+    icon(name), h("span", null, p.nav ?? p.title), p.count?.(app) ? h("b", { class: "bubble" }, p.count(app)) : null));
+  return h("header", { class: "side" },
+    h("a", { class: "brand", href: "#/overview" },
+      h("img", { src: "/console/icon.svg", alt: "", width: 28, height: 28 }), h("span", null, "Ringcore"), h("small", null, app.self)),
+    h("a", { class: "health badge-" + health.kind, href: "#/overview" }, h("span", { class: "dot" }), health.text),
+    h("nav", { "aria-label": "Pages" }, menu.map((group) => h("ul", null, Object.entries(group).map(entry)))),
+    account(app),
+    h("div", { class: "side-foot" }, themeButton(),
+      h("button", { type: "button", class: "icon-button wide", title: "Keyboard shortcuts", onClick: () => showKeys(app, pages) }, icon("keyboard"))));
 }
 
 /** others are the consoles of the other members, for when this node is gone. */
 function others() {
-  const up = (app.source.data("status")?.members ?? []).filter((m) => m.name !== app.self && m.up && m.http);
+  const up = (app.source.data("status")?.members ?? []).filter((m) => m.name !== app.self && m.up && m.http).slice(0, 5);
   return up.length > 0 && ["Or go on at ", up.map((m, i) => [i > 0 && ", ", h("a", { href: `//${m.http}/${location.hash}` }, m.name)]), "."];
 }
 
@@ -160,7 +177,7 @@ const theme = () => document.documentElement.dataset.theme ?? "auto";
 
 function themeButton() {
   return h("button", {
-    type: "button", class: "theme", title: "Colours: " + theme(), "aria-label": `Colours: ${theme()}. Change.`, onClick: () => {
+    type: "button", class: "icon-button", title: "Colours: " + theme(), "aria-label": `Colours: ${theme()}. Change.`, onClick: () => {
       const next = themes[(themes.indexOf(theme()) + 1) % themes.length];
       if (next === "auto") delete document.documentElement.dataset.theme;
       else document.documentElement.dataset.theme = next;
@@ -174,14 +191,15 @@ function themeButton() {
 
 function begin() {
   app.source = new Source(update);
-  app.source.onDocument = (name, data) => {
-    if (name === "status") {
-      for (const m of data.members) app.color(m.name);
-      app.history.addMoving(data.moving.bytes_per_s);
-    }
-    if (name === "load") app.history.add(data);
+  app.source.onDocument = (name, doc) => {
+    if (name !== "status") return;
+    doc.members.sort((a, b) => natural(a.name, b.name));
+    app.colors = colorsOf(doc.members);
+    app.change = doc.transfers.change;
+    app.history.addMoving(doc.moving.bytes_per_s);
+    needs(); // they may depend on which nodes are up
   };
-  new Stream("/v1/events", ["ring", "member", "transfer"], {
+  new Stream("/v1/events", ["ring", "member", "transfer", "progress"], {
     open: () => {
       app.connected = true;
       app.source.refresh();
@@ -191,12 +209,13 @@ function begin() {
       app.connected = false;
       update();
     },
-    event: (type, data) => {
-      if (type !== "ring") app.events = [{ type, data, at: new Date(), key: "e" + performance.now() }, ...app.events].slice(0, 30);
-      soon();
+    event: (type, event) => {
+      if (type !== "progress") return soon();
+      app.change = event;
       update();
     },
   });
+  listenForKeys(app, pages);
   window.addEventListener("hashchange", () => route(true));
   route(false);
 }
@@ -207,8 +226,8 @@ let waiting = null;
 function soon() {
   waiting ??= setTimeout(() => {
     waiting = null;
-    app.source.refresh();
-  }, 300);
+    app.source.refresh("status", "ring", "plan", "transfers", "events");
+  }, 500);
 }
 
 get("/v1/session").then((session) => {

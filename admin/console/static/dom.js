@@ -55,9 +55,12 @@ function patch(node, d, svg) {
 
 function patchChildren(el, list, svg) {
   const keyed = new Map();
-  for (const n of el.childNodes) {
+  const wanted = new Set(list.map((d) => d.key));
+  for (const n of [...el.childNodes]) {
     const key = n[described]?.key;
-    if (key !== undefined) keyed.set(key, n);
+    if (key === undefined) continue;
+    if (wanted.has(key)) keyed.set(key, n);
+    else n.remove(); // first, so that its siblings need not move, which would cost them the focus
   }
   let at = el.firstChild;
   for (const d of list) {

@@ -52,16 +52,25 @@ export function seconds(s) {
   return Math.floor(s / 3600) + " h " + Math.floor((s % 3600) / 60) + " min";
 }
 
-/** clock writes a time of day. */
-export function clock(at) {
-  const d = at instanceof Date ? at : new Date(at);
-  return d.toLocaleTimeString("en-GB") + "." + String(d.getMilliseconds()).padStart(3, "0");
+const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const dayFormat = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+
+/** time writes the local time of day. */
+export const time = (at) => timeFormat.format(new Date(at));
+
+/** clock is time with milliseconds. */
+export const clock = (at) => time(at) + "." + String(new Date(at).getMilliseconds()).padStart(3, "0");
+
+/** dateTime is time with the day, and the year unless it is the current one. */
+export function dateTime(at) {
+  const d = new Date(at);
+  return `${dayFormat.format(d)}${d.getFullYear() === new Date().getFullYear() ? "" : " " + d.getFullYear()}, ${time(d)}`;
 }
 
 /** ago writes how long it is since at. */
 export function ago(at) {
   const s = (Date.now() - new Date(at).getTime()) / 1000;
-  if (s < 2) return "now";
+  if (s < 2) return "just now";
   if (s < 60) return Math.floor(s) + " s ago";
   if (s < 3600) return Math.floor(s / 60) + " min ago";
   if (s < 86400) return Math.floor(s / 3600) + " h ago";
@@ -78,3 +87,11 @@ export function listed(words) {
   if (words.length < 2) return words.join("");
   return words.slice(0, -1).join(", ") + " and " + words.at(-1);
 }
+
+/** percent writes a share from 0 to 1. */
+export const percent = (share) => (share > 0 && share < 0.01 ? "< 1" : (100 * share).toFixed(0)) + " %";
+
+export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** natural compares names so that n2 comes before n10. */
+export const natural = new Intl.Collator("en", { numeric: true }).compare;

@@ -1,97 +1,69 @@
-// What the charts show: rates and percentiles, made of the counters of GET /v1/load, and
-// kept in this page for ten minutes.
+// The nodes' last hour, from GET /v1/history: read whole once, then only what is new.
 
-const keep = 10 * 60 * 1000;
+import { get, query } from "./api.js";
+import { natural } from "./format.js";
 
-/** A History of figures by node. */
+const minute = 60_000;
+const hour = 60 * minute;
+
+/** History keeps the samples of each node, also of one that has stopped answering. */
 export class History {
-  constructor() {
-    this.nodes = new Map(); // by name: {last, points}
-    this.moved = []; // {at, value}: bytes a second of all transfers
-  }
+  nodes = new Map(); // by name: samples, oldest first, with at in milliseconds
+  moved = []; // {at, value}: bytes per second of all transfers, since the page was opened
+  step = 10_000;
+  #answered = ""; // the nodes in the last answer
+  #newest = 0;
 
-  /** add enters an answer to GET /v1/load. */
-  add(load) {
-    const at = Date.parse(load.at);
-    for (const n of load.nodes) {
-      let x = this.nodes.get(n.node);
-      if (!x) this.nodes.set(n.node, (x = { last: null, points: [] }));
-      const before = x.last;
-      if (before && at <= before.at) continue;
-      x.last = { at, node: n };
-      const gap = before ? (at - before.at) / 1000 : 0;
-      const restarted = before && (n.commands.count < before.node.commands.count || n.queries.count < before.node.queries.count);
-      const p = { at, queue: n.queue, deepest: n.deepest, records: n.records, bytes: n.bytes, free: n.disk_free, table: n.table_bytes, log: n.log_bytes };
-      if (before && !restarted && gap < 30) Object.assign(p, between(before.node, n, gap, load.bucket_us));
-      x.points.push(p);
-      while (x.points.length && x.points[0].at < at - keep) x.points.shift();
+  /** source describes the history to a Source. */
+  source = { name: "history", path: "/v1/history", every: 5000, read: (path) => this.#read(path) };
+
+  async #read(path) {
+    const since = this.#newest ? new Date(this.#newest - minute).toISOString() : "";
+    const names = (answer) => answer.nodes.map((n) => n.node).join();
+    let doc = await get(path + query({ since }));
+    if (since && names(doc) !== this.#answered) doc = await get(path); // a node that is back has older samples too
+    this.#answered = names(doc);
+    this.step = doc.step_s * 1000;
+    for (const { node, samples } of doc.nodes.filter((n) => n.samples.length > 0)) {
+      const fresh = samples.map(sample);
+      this.#newest = Math.max(this.#newest, fresh.at(-1).at);
+      const kept = (this.nodes.get(node) ?? []).filter((s) => s.at < fresh[0].at && s.at >= this.#newest - hour);
+      this.nodes.set(node, [...kept, ...fresh]);
     }
-    for (const [name, x] of this.nodes) if (x.last.at < at - keep) this.nodes.delete(name);
+    return doc;
   }
 
-  /** addMoving enters how fast transfers are. */
-  addMoving(bytesPerS) {
+  addMoving(value) {
     const at = Date.now();
-    this.moved.push({ at, value: bytesPerS });
-    while (this.moved[0].at < at - keep) this.moved.shift();
+    this.moved = [...this.moved.filter((p) => p.at >= at - hour), { at, value }];
   }
 
-  /** series is one figure of each node over time. */
+  /** span is the time axis of all charts: the last minutes or, if 0, all that is known. */
+  span(minutes) {
+    const to = this.#newest || Date.now();
+    const known = to - Math.min(to - minute, ...[...this.nodes.values()].map((list) => list[0].at));
+    return { from: to - (minutes * minute || Math.min(known, hour)), to, step: this.step };
+  }
+
+  /** points are one figure of one node. */
+  points(node, figure) {
+    return (this.nodes.get(node) ?? []).map((s) => ({ at: s.at, value: s[figure] })).filter((p) => p.value !== undefined);
+  }
+
+  /** series are one figure of every node. */
   series(figure) {
-    return [...this.nodes].map(([name, x]) => ({ name, points: x.points.map((p) => ({ at: p.at, value: p[figure] })) }));
+    return [...this.nodes.keys()].sort(natural).map((name) => ({ name, points: this.points(name, figure) }));
   }
 
-  /** sum is one figure over time, added up over nodes that were asked at one time. */
-  sum(figure) {
-    const at = new Map();
-    for (const x of this.nodes.values()) {
-      for (const p of x.points) if (p[figure] !== undefined) at.set(p.at, (at.get(p.at) ?? 0) + p[figure]);
-    }
-    return [...at].sort((a, b) => a[0] - b[0]).map(([t, value]) => ({ at: t, value }));
-  }
-
-  /** worst is the largest of one figure over time. */
-  worst(figure) {
-    const at = new Map();
-    for (const x of this.nodes.values()) {
-      for (const p of x.points) if (p[figure] !== undefined) at.set(p.at, Math.max(at.get(p.at) ?? 0, p[figure]));
-    }
-    return [...at].sort((a, b) => a[0] - b[0]).map(([t, value]) => ({ at: t, value }));
+  /** total combines one figure over all nodes, which sample at the same times. */
+  total(figure, combine = (a, b) => a + b) {
+    const totals = new Map();
+    for (const p of this.series(figure).flatMap((s) => s.points)) totals.set(p.at, combine(totals.get(p.at) ?? 0, p.value));
+    return [...totals].map(([at, value]) => ({ at, value })).sort((a, b) => a.at - b.at);
   }
 }
 
-/** newest is the last value of a sum, undefined before the first. */
-export const newest = (points) => points.at(-1)?.value;
-
-function between(a, b, gap, limits) {
-  const minus = (x, y) => y.map((n, i) => n - (x[i] ?? 0));
-  const commands = minus(a.commands.buckets, b.commands.buckets);
-  const queries = minus(a.queries.buckets, b.queries.buckets);
-  const both = Array.from({ length: Math.max(commands.length, queries.length) }, (_, i) => (commands[i] ?? 0) + (queries[i] ?? 0));
-  const failed = b.commands.failed - a.commands.failed + b.queries.failed - a.queries.failed;
-  const rate = (x, y) => (y.count - x.count) / gap;
-  return {
-    commands: rate(a.commands, b.commands),
-    queries: rate(a.queries, b.queries),
-    requests: rate(a.commands, b.commands) + rate(a.queries, b.queries),
-    failed: failed / gap,
-    p50: quantile(both, limits, 0.5),
-    p99: quantile(both, limits, 0.99),
-  };
-}
-
-/** quantile reads a percentile, in microseconds, from counts by bucket; undefined if there are none. */
-export function quantile(counts, limits, q) {
-  const total = counts.reduce((a, n) => a + n, 0);
-  if (total <= 0) return undefined;
-  let rank = q * total;
-  for (let i = 0; i < counts.length; i++) {
-    if (rank <= counts[i]) {
-      const low = i ? limits[i - 1] : 0;
-      const high = limits[i] ?? low * 1.5;
-      return low + ((high - low) * rank) / counts[i];
-    }
-    rank -= counts[i];
-  }
-  return limits.at(-1);
+/** sample prepares a sample for charts. Without requests there is no latency, rather than one of 0. */
+function sample(s) {
+  return { ...s, at: Date.parse(s.at), requests: s.reads_per_s + s.writes_per_s, p50_us: s.p50_us || undefined, p99_us: s.p99_us || undefined };
 }

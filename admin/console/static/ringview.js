@@ -1,7 +1,9 @@
 // The ring, drawn as one: a circle of partitions, clockwise from the top, with a band for
 // each place of the preference lists, the owners' outermost.
 
+import { crowded, outage, worstFirst } from "./cluster.js";
 import { h } from "./dom.js";
+import { swatch } from "./parts.js";
 
 const outer = 232;
 const first = 44; // the owners' band
@@ -32,35 +34,55 @@ function wedge(p, q, r0, r1) {
   return `M${point(r1, a)}A${r1},${r1} 0 0 1 ${point(r1, b)}L${point(r0, b)}A${r0},${r0} 0 0 0 ${point(r0, a)}Z`;
 }
 
-/** segments are the paths of each slot and node together: few elements, also for thousands of partitions. */
-function segments(ring, rings) {
+/** segments are one path for each node's live replicas and one for its others: few elements, even for thousands of partitions. */
+function segments(ring, rings, status) {
+  if (drawn.ring === ring && drawn.status === status) return drawn.paths;
+  const isOut = outage(status);
   const paths = new Map();
   ring.owners.forEach((list, p) => list.forEach((node, slot) => {
-    if (!rings[slot]) return;
-    const key = slot + " " + node;
-    const x = paths.get(key) ?? { slot, node, d: "" };
-    x.d += wedge(p, ring.partitions, ...rings[slot]);
-    paths.set(key, x);
+    const out = isOut(node, p);
+    const key = out + " " + node;
+    if (!paths.has(key)) paths.set(key, { key, node, out, d: "" });
+    paths.get(key).d += wedge(p, ring.partitions, ...rings[slot]);
   }));
-  return [...paths.values()];
+  drawn = { ring, status, paths: [...paths.values()] };
+  return drawn.paths;
 }
 
-const drawn = new WeakMap(); // by ring document: its segments
+let drawn = {}; // the last result of segments, with its inputs
 
-/** steps are the transfers that change the ring. */
-export const steps = (transfers) => (transfers?.active ?? []).filter((t) => ["move", "swap", "add", "drop"].includes(t.kind));
+const hatch = h("pattern", { id: "hatch", width: 5, height: 5, patternUnits: "userSpaceOnUse", patternTransform: "rotate(45)" },
+  h("rect", { class: "hatch-ground", width: 5, height: 5 }), h("rect", { class: "hatch-line", width: 2, height: 5 }));
+
+/** steps are the active transfers that change the ring. */
+export const steps = (app) => (app.source.data("status")?.transfers.active ?? []).filter((t) => ["move", "swap", "add", "drop"].includes(t.kind));
+
+/** highlighted is the only node in colour: the chosen one or, with more nodes than colours, the worst. */
+export function highlighted(app) {
+  return app.params.get("node") ?? (crowded(app) ? worstFirst(app.source.data("status"))[0].name : null);
+}
+
+/** ringLegend explains the marks that are on the ring now. */
+export function ringLegend(app, ring, node) {
+  const out = outage(app.source.data("status"));
+  const entry = (kind, text) => h("li", null, h("span", { class: "swatch swatch-" + kind }), text);
+  return h("ul", { class: "legend ring-legend" },
+    node && [h("li", null, swatch(app, node), node), entry("neutral", "other nodes")],
+    ring.owners.some((list, p) => list.some((n) => out(n, p))) && entry("down", "replica not serving"),
+    steps(app).length > 0 && entry("moving", "moving now"),
+    Object.keys(ring.pending ?? {}).length > 0 && entry("pending", "to be changed"));
+}
 
 /**
- * ringView draws ring. o has color(node), transfers, dimmed(node), hidden(partition), selected,
- * center (lines of text) and, if it can be used, current() (the partition selected now),
+ * ringView draws ring. o has node (the only one in colour), hidden(partition), selected, center
+ * (lines of text) and, if it is interactive, current() (the partition selected now),
  * onSelect(partition) and onHover(partition or null).
  */
-export function ringView(ring, o) {
+export function ringView(app, ring, o) {
   const q = ring.partitions;
   const slots = Math.max(1, ...ring.owners.map((l) => l.length));
   const rings = bands(slots);
   const inner = rings.at(-1)[0];
-  if (!drawn.has(ring)) drawn.set(ring, segments(ring, rings));
   const hidden = o.hidden ? ring.owners.map((_, p) => p).filter(o.hidden) : [];
   const at = (e) => partitionAt(e, q, inner);
   return h("svg", {
@@ -72,25 +94,26 @@ export function ringView(ring, o) {
       onPointermove: (e) => o.onHover(at(e)),
       onPointerleave: () => o.onHover(null),
       onKeydown: (e) => keys(e, q, o),
-    } : { role: "img", "aria-label": `Ring of ${q} partitions: ` + (o.about ?? "") }),
+    } : { role: "img", "aria-label": "Ring: " + o.center.join(" ") }),
   },
-    drawn.get(ring).map((x) => h("path", {
-      key: x.slot + x.node, class: "segment" + (o.dimmed?.(x.node) ? " dimmed" : ""), d: x.d,
-      style: { "--c": o.color(x.node), "stroke-width": q <= 64 ? "1.5px" : q <= 256 ? ".7px" : "0" },
+    hatch,
+    segments(ring, rings, app.source.data("status")).map((x) => h("path", {
+      key: x.key, class: "segment" + (x.out ? " segment-out" : ""), d: x.d, "data-node": x.node,
+      style: { "--c": o.node && o.node !== x.node ? "var(--neutral)" : app.color(x.node), "stroke-width": q <= 64 ? "1.5px" : q <= 256 ? ".7px" : "0" },
     })),
     hidden.length > 0 && h("path", { key: "veil", class: "veil", d: hidden.map((p) => wedge(p, q, inner - 1, outer + 1)).join("") }),
-    Object.keys(ring.pending ?? {}).map((p) => h("path", { key: "pending" + p, class: "pending", d: wedge(+p, q, outer + 4, outer + 8) })),
-    steps(o.transfers).map((t) => movingStep(t, q, rings, o)),
+    h("path", { key: "pending", class: "pending", d: Object.keys(ring.pending ?? {}).map((p) => wedge(+p, q, outer + 4, outer + 8)).join("") }),
+    steps(app).filter((t) => !o.hidden?.(t.partition)).map((t) => movingStep(app, t, q, rings)),
     o.selected !== null && o.selected !== undefined && h("path", { key: "selected", class: "chosen", d: wedge(o.selected, q, inner - 3, outer + 3) }),
     ticks(q),
     (o.center ?? []).map((text, i) => h("text", { key: "text" + i, class: i === 0 ? "center-big" : "center-small", y: (i - (o.center.length - 1) / 2) * (o.onSelect ? 20 : 28) + (i === 0 ? -4 : 6) }, text)));
 }
 
 /** movingStep shows how far a partition has come: its place fills with the colour of the node that gets it. */
-function movingStep(t, q, rings, o) {
+function movingStep(app, t, q, rings) {
   const [r0, r1] = rings[t.slot] ?? rings.at(-1);
   const done = t.kind === "swap" ? 1 : Math.max(0.06, Math.min(1, (t.percent || 0) / 100));
-  return h("g", { key: "step" + t.session, class: "moving", style: { "--c": o.color(t.to || t.from) } },
+  return h("g", { key: "step" + t.session + t.service, class: "moving", style: { "--c": app.color(t.to || t.from) } },
     h("path", { class: "moving-fill", d: wedge(t.partition, q, r0, r0 + (r1 - r0) * done) }),
     h("path", { class: "moving-edge", d: wedge(t.partition, q, r0 - 1, r1 + 1) }));
 }
@@ -105,7 +128,7 @@ function ticks(q) {
 }
 
 /** words tell of a partition in a line. */
-export function words(ring, p) {
+function words(ring, p) {
   return `partition ${p}: ${ring.owners[p]?.join(", ") || "nobody"}`;
 }
 

@@ -1,8 +1,11 @@
 // Buckets: how many replicas answer for the keys of a bucket, and whether concurrent values are kept.
 
 import { get, put } from "../api.js";
+import { may } from "../cluster.js";
 import { h } from "../dom.js";
-import { button, empty, failed, field, table, wait } from "../parts.js";
+import { natural } from "../format.js";
+import { bucketPath } from "../kv.js";
+import { button, empty, failed, field, link, table, wait } from "../parts.js";
 
 const quorums = ["r", "w", "pr", "pw"];
 const about = {
@@ -12,13 +15,14 @@ const about = {
 
 export default {
   title: "Buckets",
-  about: "What requests go by that do not say otherwise. A change holds at once, and is not staged.",
+  shortcut: "b",
+  about: "The consistency and default quorums of each bucket. Changes apply at once.",
   needs: () => [{ name: "buckets", path: "/v1/buckets", every: 5000 }],
 
   view(app) {
     const doc = app.source.docs.buckets;
     if (!doc?.data) return doc?.error ? failed(doc.error, "The buckets cannot be shown") : wait(app, "buckets", "The buckets");
-    return [list(app, doc.data), other(app)];
+    return [list(app, doc.data), (app.session?.role ?? "admin") === "admin" && other(app)];
   },
 };
 
@@ -26,9 +30,9 @@ function list(app, buckets) {
   const columns = [{ title: "Bucket" }, ...quorums.map((q) => ({ title: q.toUpperCase() })), { title: "Sloppy" }, { title: "Concurrent values" }, { title: "" }];
   return h("section", { class: "card", "aria-label": "Buckets" }, h("h2", null, "With properties of their own"),
     buckets.length === 0 ? empty("No bucket has any: all go by the defaults, a majority for reads and writes, and the newest write wins.")
-      : table("Buckets", columns, buckets.map((b) => ({ key: b.bucket, cells: [
-        h("b", null, b.bucket), ...quorums.map((q) => word(b[q])), word(b.sloppy), b.siblings ? "all kept" : h("span", { class: "muted" }, "the newest wins"),
-        button("Change", () => change(app, b), "small")] })), { cards: true }));
+      : table("Buckets", columns, buckets.toSorted((a, b) => natural(a.bucket, b.bucket)).map((b) => ({ key: b.bucket, cells: [
+        h("a", { href: link("data", { bucket: b.bucket }) }, b.bucket), ...quorums.map((q) => word(b[q])), word(b.sloppy), b.siblings ? "all kept" : h("span", { class: "muted" }, "the newest wins"),
+        may(app, "admin", b.bucket) && button("Change", () => change(app, b), "small")] })), { cards: true }));
 }
 
 const word = (v) => (v === "default" ? h("span", { class: "muted" }, "default") : v === true ? "yes" : v === false ? "no" : String(v));
@@ -42,10 +46,8 @@ function other(app) {
 }
 
 async function open(app, bucket) {
-  await app.act(null, async () => change(app, { bucket, ...(await get(path(bucket))) }));
+  await app.act(null, async () => change(app, { bucket, ...(await get(bucketPath(bucket))) }));
 }
-
-const path = (bucket) => "/v1/buckets/" + encodeURIComponent(bucket).replace(/^\.+$/, (dots) => "%2E".repeat(dots.length));
 
 function change(app, b) {
   const was = (name) => String(b[name]);
@@ -56,7 +58,7 @@ function change(app, b) {
       { name: "sloppy", label: "Nodes that stand in for others count", options: [{ value: "default", text: "default" }, { value: "true", text: "yes: it goes on with fewer, and a read may miss a write" }, { value: "false", text: "no" }], value: was("sloppy") },
       { name: "siblings", label: "Values that were written concurrently", options: [{ value: "false", text: "the newest wins" }, { value: "true", text: "all are kept, until one takes their place" }], value: was("siblings"),
         help: b.siblings ? "If they are not kept any more, the next write to a key takes the place of all its values." : "A read then shows several, and a context to write back with." }],
-    actions: [{ text: "Change", run: (v) => app.act(`Bucket ${b.bucket} is changed.`, () => put(path(b.bucket), body(b, v))) }],
+    actions: [{ text: "Change", run: (v) => app.act(`Bucket ${b.bucket} is changed.`, () => put(bucketPath(b.bucket), body(b, v))) }],
   });
 }
 

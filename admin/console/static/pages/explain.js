@@ -3,13 +3,15 @@
 import { query } from "../api.js";
 import { h } from "../dom.js";
 import { ago, bytes, count } from "../format.js";
-import { badge, empty, failed, field, icon, link, nodeTag, table } from "../parts.js";
+import { hero } from "../health.js";
+import { badge, card, empty, failed, field, link, nodeTag, table } from "../parts.js";
 import { ringView } from "../ringview.js";
 
 const asked = (app) => app.params.get("key");
 
 export default {
   title: "Explain a key",
+  shortcut: "x",
   nav: "Explain",
   about: "Where a key belongs, and what each node holds of it right now. Nothing is repaired by looking.",
 
@@ -42,19 +44,19 @@ function answer(app) {
   const x = doc?.data;
   if (!x) return h("div", { class: "skeleton", "aria-busy": "true" }, h("span"), h("span"), h("span"));
   return [
-    h("section", { class: "card hero hero-" + (x.agree ? "ok" : "warn"), role: "status" }, icon(x.agree ? "ok" : "warn"), h("p", { class: "hero-sentence" }, x.verdict)),
+    hero(x.agree ? "ok" : "warn", x.verdict),
     h("div", { class: "columns columns-explain" },
       h("section", { class: "card card-ring" }, h("h2", null, "Its place"), place(app, x)),
       h("section", { class: "card" }, h("h2", null, "From the key to its nodes"), way(app, x))),
-    h("section", { class: "card", "aria-label": "Copies" }, h("h2", null, "Who holds what"), copies(app, x)),
+    card("Copies", h("a", { href: link("data", { bucket: x.bucket, key: asked(app) }) }, "Open the value"), copies(app, x)),
   ];
 }
 
 function place(app, x) {
   const ring = app.source.data("ring");
   if (!ring) return null;
-  return h("a", { href: link("ring", { p: x.partition }), class: "ring-link", "aria-label": `Partition ${x.partition} on the ring` }, ringView(ring, {
-    color: app.color, selected: x.partition, hidden: (p) => p !== x.partition, center: ["P" + x.partition, "of " + ring.partitions, "gen " + x.gen], about: "partition " + x.partition,
+  return h("a", { href: link("ring", { p: x.partition }), class: "ring-link", "aria-label": `Partition ${x.partition} on the ring` }, ringView(app, ring, {
+    selected: x.partition, hidden: (p) => p !== x.partition, center: ["P" + x.partition, "of " + ring.partitions, "gen " + x.gen],
   }));
 }
 
@@ -63,7 +65,7 @@ function way(app, x) {
   return h("ol", { class: "way" },
     h("li", null, h("b", null, "Hash"), h("p", { class: "mono" }, x.hash), h("p", { class: "muted" }, "SHA-1 of the bucket's length, the bucket and the key: 160 bits.")),
     h("li", null, h("b", null, "Partition"), h("p", null, h("a", { href: link("ring", { p: x.partition }) }, "Partition " + x.partition), ", generation " + count(x.gen)), h("p", { class: "mono small" }, x.index)),
-    h("li", null, h("b", null, "Preference list"), h("ol", { class: "preflist" }, x.preflist.map((e, i) => h("li", { key: String(i) }, nodeTag(app, e.node, link("ring", { node: e.node, p: x.partition })),
+    h("li", null, h("b", null, "Preference list"), h("ol", { class: "preflist" }, x.preflist.map((e, i) => h("li", { key: String(i) }, nodeTag(app, e.node),
       e.role === "primary" ? badge("ok", "primary") : badge("warn", "stands in for " + e.for)))), h("p", { class: "muted" }, "Whom a request would go to now.")),
     h("li", null, h("b", null, "Bucket"), h("p", null, x.bucket), h("p", { class: "muted" }, props.length ? props.join(", ") : "default properties: the newest write wins")));
 }

@@ -1,6 +1,7 @@
 // Logs: this node's log as it is written.
 
 import { Stream } from "../api.js";
+import { may } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock } from "../format.js";
 import { button, empty, field } from "../parts.js";
@@ -11,14 +12,13 @@ const rank = (level) => levels.findIndex((l) => level.startsWith(l));
 
 const tail = { stream: null, entries: [], held: null, lost: false };
 
-const forbidden = ({ session: s }) => s && (s.role !== "admin" || s.buckets.length + s.services.length > 0);
-
 export default {
   title: "Logs",
-  about: "What this node writes to its log. It keeps the last thousand lines for this page.",
+  shortcut: "l",
+  about: "The live log of this node. The logs of the others are on their pages, under Members.",
 
   entered(app) {
-    if (tail.stream || forbidden(app)) return;
+    if (tail.stream || !may(app, "admin")) return;
     tail.stream = new Stream("/v1/logs", ["log"], {
       open: () => { tail.lost = false; app.update(); },
       lost: () => { tail.lost = true; app.update(); },
@@ -38,7 +38,7 @@ export default {
   },
 
   view(app) {
-    if (forbidden(app)) return h("section", { class: "card" }, empty("The log is for administrators of the whole cluster."));
+    if (!may(app, "admin")) return h("section", { class: "card" }, empty("The log is for administrators of the whole cluster."));
     const level = app.params.get("level") ?? "INFO";
     const find = (app.params.get("find") ?? "").toLowerCase();
     const shown = tail.entries.filter((e) => rank(e.level) >= rank(level) && (!find || text(e).includes(find))).slice(-500);
@@ -50,8 +50,8 @@ export default {
         h("div", { class: "filters-buttons" },
           button(tail.held ? `Go on${behind > 0 ? ` (${behind} new)` : ""}` : "Pause", () => pause(app)), button("Clear", () => { tail.entries = []; if (tail.held) tail.held = []; app.update(); }, "quiet")),
         h("p", { class: "muted filters-count", role: "status" }, tail.lost ? "Not connected: tries again." : tail.held ? "Paused." : "Live.")),
-      shown.length === 0 ? empty(tail.entries.length > 0 ? "No line is like that." : "Nothing was logged yet.", h("p", { class: "muted" }, "Lines of level debug come only if the node runs with --log-level debug."))
-        : h("ol", { class: "log-lines", tabindex: 0, role: "log", "aria-live": "off", "aria-label": "Log, the newest first" }, shown.reverse().map((e) => line(e))));
+      shown.length === 0 ? empty(tail.entries.length > 0 ? "No line matches." : "Nothing was logged yet.", h("p", { class: "muted" }, "Lines of level debug come only if the node runs with --log-level debug."))
+        : logLines(shown));
   },
 };
 
@@ -67,8 +67,13 @@ function pause(app) {
 
 const text = (e) => (e.level + " " + e.message + " " + e.attrs.map((a) => a.key + "=" + a.value).join(" ")).toLowerCase();
 
+/** logLines shows entries, the newest first. */
+export function logLines(entries) {
+  return h("div", { class: "log-lines", tabindex: 0, role: "log", "aria-live": "off", "aria-label": "Log, newest first" }, entries.toReversed().map(line));
+}
+
 function line(e) {
-  return h("li", { key: String(e.seq), class: "log-" + e.level.toLowerCase().replace(/[^a-z].*/, "") },
+  return h("p", { key: String(e.seq), class: "log-" + e.level.toLowerCase().replace(/[^a-z].*/, "") },
     h("time", { datetime: e.time }, clock(e.time)), h("b", null, e.level),
     h("span", { class: "log-text" }, e.message, h("span", { class: "log-attrs" }, e.attrs.filter((a) => a.key !== "node").map((a) => " " + a.key + "=" + a.value))));
 }

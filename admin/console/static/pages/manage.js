@@ -2,43 +2,39 @@
 
 import { post } from "../api.js";
 import { h } from "../dom.js";
-import { button, nodeTag } from "../parts.js";
+import { button, nodeTag, notice } from "../parts.js";
 
-const staged = (a) => (a.staged ? "Staged. See the plan above." : "Done.");
+export const nodePath = (m) => "/v1/nodes/" + encodeURIComponent(m.name);
+
+/** staged goes to the plan, and returns the message for a change's answer. */
+function staged(answer) {
+  location.hash = "#/members";
+  window.scrollTo(0, 0);
+  return answer.staged ? "Staged. Review the plan and commit it." : "Done.";
+}
 
 /** manage shows a member and what can be done with it. */
 export function manage(app, m) {
   const others = (app.source.data("status")?.members ?? []).filter((x) => x.name !== m.name);
-  const here = m.name === app.self;
   const choices = [
     m.up && { name: "leave", text: "Leave", about: "It hands over all that it has, then stops being a member.", run: () => leave(app, m) },
     others.length > 0 && { name: "replace", text: "Replace", about: "Another member gets its very places; nothing else moves.", run: () => replace(app, m, others) },
     { name: "set", text: "Weight or zone", about: "Its share of the ring relative to others, and where it stands.", run: () => set(app, m) },
-    here && !m.draining && { name: "drain", text: "Drain", about: "Hands leadership and coordination over before a stop. Its data stays.", run: () => drain(app, m, true) },
-    here && m.draining && { name: "resume", text: "Resume", about: "Ends the drain.", run: () => drain(app, m, false) },
+    m.up && !m.draining && { name: "drain", text: "Drain", about: "Hands leadership and coordination over before a stop. Its data stays.", run: () => drain(app, m, true) },
+    m.up && m.draining && { name: "resume", text: "Resume", about: "Ends the drain.", run: () => drain(app, m, false) },
     !m.up && m.status !== "down" && { name: "down", text: "Mark as down", about: "Others stop waiting for it until it is back.", run: () => down(app, m) },
     !m.up && { name: "force-remove", text: "Force out", about: "It is lost for good: its replicas are rebuilt from the others'.", kind: "danger", run: () => force(app, m) },
   ].filter(Boolean);
   app.confirm({
     title: "Member " + m.name,
-    body: [
-      h("dl", { class: "pairs" },
-        h("dt", null, "Id"), h("dd", { class: "mono" }, m.id),
-        h("dt", null, "Address"), h("dd", { class: "mono" }, m.addr),
-        h("dt", null, "Console"), h("dd", null, m.http ? h("a", { href: `//${m.http}/#/members` }, m.http) : "none"),
-        h("dt", null, "RESP"), h("dd", { class: "mono" }, m.resp || "none"),
-        h("dt", null, "Can do"), h("dd", { class: "mono small" }, m.capabilities.join(" ") || "–")),
-      h("ul", { class: "choices" }, choices.map((c) => h("li", { key: c.name }, button(c.text, c.run, c.kind ?? ""), h("span", { class: "muted" }, c.about)))),
-      !here && m.up && m.http && h("p", { class: "muted" }, "To drain it before a stop, open ", h("a", { href: `//${m.http}/#/members` }, "its own console"), "."),
-    ],
-    actions: [{ text: "Close", run: () => true, kind: "quiet" }],
+    body: h("ul", { class: "choices" }, choices.map((c) => h("li", { key: c.name }, button(c.text, c.run, c.kind ?? ""), h("span", { class: "muted" }, c.about)))),
   });
 }
 
 function leave(app, m) {
   app.confirm({
     title: `Let ${m.name} leave?`,
-    body: h("p", null, nodeTag(app, m.name), " hands over its partitions and hints. Nothing happens until you commit the plan."),
+    body: h("p", null, nodeTag(app, m.name, null), " hands over its partitions and hints. Nothing happens until you commit the plan."),
     actions: [{ text: "Stage the leave", run: () => app.act(staged, () => post("/v1/cluster/leave", { node: m.name, commit: false })) }],
   });
 }
@@ -69,11 +65,15 @@ function set(app, m) {
   });
 }
 
-function drain(app, m, on) {
+export function drain(app, m, on) {
   app.confirm({
     title: on ? `Drain ${m.name}?` : `Resume ${m.name}?`,
-    body: h("p", null, on ? "This node hands leadership and coordination over now, and is not ready for new clients. Its data stays, and it serves as a replica." : "This node takes part again."),
-    actions: [{ text: on ? "Drain" : "Resume", run: () => app.act(on ? `${m.name} is drained: it can be stopped.` : `${m.name} takes part again.`, () => post(on ? "/v1/node/drain" : "/v1/node/resume", { node: m.name })) }],
+    body: [
+      h("p", null, on ? "It hands over leadership and coordination, and reports itself as not ready. It keeps its data and serves as a replica."
+        : "It leads, coordinates and takes clients again."),
+      on && !app.source.data("status").healthy && notice("warn", "The cluster is not healthy. Stopping this node now may make data unavailable."),
+    ],
+    actions: [{ text: on ? "Drain" : "Resume", run: () => app.act(`${m.name} is ${on ? "drained" : "resumed"}.`, () => post(nodePath(m) + (on ? "/drain" : "/resume"))) }],
   });
 }
 

@@ -2,52 +2,51 @@
 
 import { bar } from "../chart.js";
 import { del, get, post } from "../api.js";
+import { may } from "../cluster.js";
 import { h } from "../dom.js";
-import { bytes, count, plural } from "../format.js";
-import { badge, button, field, icon, nodeTag, table, wait } from "../parts.js";
+import { bytes, count, natural, plural } from "../format.js";
+import { progress } from "../health.js";
+import { adminButton, badge, diskBadge, field, icon, memberState, nodeTag, table, wait } from "../parts.js";
 import { manage } from "./manage.js";
 
 export default {
   title: "Members",
   about: "Changes are staged, shown with what they would do, and committed together.",
-  needs: () => ["plan", "ring"],
+  shortcut: "m",
+  needs: () => ["plan", "load"],
   count: (app) => app.source.data("status")?.staged.length,
 
   view(app) {
     const s = app.source.data("status");
     if (!s) return wait(app, "status", "The members");
-    return [plan(app, s), members(app, s), h("div", { class: "halves" }, replicas(app, s), joining(app, s))];
+    return [progress(app), plan(app, s), members(app, s), may(app, "admin") && h("div", { class: "halves" }, replicas(app, s), joining(app, s))];
   },
 };
 
 function members(app, s) {
   const load = app.source.data("load");
   const slots = s.members.reduce((a, m) => a + m.slots, 0) || 1;
-  const columns = [{ title: "Node" }, { title: "Status" }, { title: "Share of the ring" }, { title: "Owned", num: true }, { title: "Zone" }, { title: "Weight", num: true }, { title: "Raft" }, { title: "Version" }, { title: "Disk free" }, { title: "" }];
+  const columns = [{ title: "Node" }, { title: "Status" }, { title: "Share of the ring", wide: true }, { title: "Owned", num: true },
+    ...["Zone", "Weight", "Raft", "Version", "Disk free"].map((title) => ({ title, wide: true })), { title: "" }];
   return h("section", { class: "card", "aria-label": "Members" }, h("h2", null, "Members"),
     table("Members", columns, s.members.map((m) => ({ key: m.name, cells: [
       h("span", { class: "who" }, nodeTag(app, m.name), m.name === app.self && h("small", { class: "muted" }, "this node")),
-      status(m), share(app, m, slots, s.members.length), m.owned === m.pending_owned ? count(m.owned) : `${m.owned} → ${m.pending_owned}`,
-      m.zone || h("span", { class: "muted" }, "none"), String(m.weight), m.leader ? badge("info", "leader") : m.voter ? "voter" : h("span", { class: "muted" }, "follows"),
+      memberState(m), share(app, m, slots, s.members.length), m.owned === m.pending_owned ? count(m.owned) : `${m.owned} → ${m.pending_owned}`,
+      m.zone || h("span", { class: "muted" }, "none"), String(m.weight), m.leader ? badge("info", "leader") : m.voter ? "voter" : h("span", { class: "muted" }, "non-voter"),
       m.version || "–", disk(load?.nodes.find((n) => n.node === m.name)),
-      button("Manage", () => manage(app, m), "small"),
-    ] })), { cards: true }));
-}
-
-function status(m) {
-  const state = m.up ? badge(m.status === "valid" ? "ok" : "info", m.status === "valid" ? "up" : m.status) : badge("bad", m.status === "down" ? "marked down" : "away");
-  return h("span", { class: "tags" }, state, m.draining && badge("warn", "draining"));
+      adminButton(app, "Manage", () => manage(app, m), "small"),
+    ] }))));
 }
 
 function share(app, m, slots, members) {
   const percent = (n) => ((100 * n) / slots).toFixed(1) + " %";
-  return h("span", { class: "share" }, bar((m.slots / slots) * Math.max(members / 2, 1), `${percent(m.slots)} of all places`, app.color(m.name)),
+  return h("span", { class: "share" }, bar((m.slots / slots) * Math.max(members / 2, 1), `${percent(m.slots)} of all replicas`, m.up ? app.color(m.name) : "var(--hatch)"),
     h("span", { class: "num" }, percent(m.slots) + (m.slots === m.pending_slots ? "" : " → " + percent(m.pending_slots))));
 }
 
 function disk(l) {
   if (!l?.disk_total) return h("span", { class: "muted" }, "–");
-  return h("span", { class: "tags" }, bytes(l.disk_free) + " of " + bytes(l.disk_total), l.disk_level > 0 && badge(l.disk_level > 1 ? "bad" : "warn", l.disk_level > 1 ? "critical" : "low"));
+  return h("span", { class: "tags" }, bytes(l.disk_free), diskBadge(l));
 }
 
 function plan(app, s) {
@@ -67,13 +66,13 @@ function plan(app, s) {
     h("h3", null, "Transfers"), planned(app, p),
     h("div", { class: "plan-foot" },
       h("p", { class: "muted" }, partitions === 0 ? "No data moves." : `${plural(partitions, "step")}, ${size} to move. Everything is served meanwhile.`),
-      button("Clear the plan", () => clear(app, p)), button("Commit the plan", () => commit(app, p, partitions, size), "primary")));
+      adminButton(app, "Clear the plan", () => clear(app, p)), adminButton(app, "Commit the plan", () => commit(app, p, partitions, size), "primary")));
 }
 
 function sides(app, p) {
-  return table("Members now and then", [{ title: "Node" }, { title: "Status" }, { title: "Places", num: true }, { title: "Owned", num: true }, { title: "Share", num: true }, { title: "Zone" }, { title: "Weight", num: true }],
-    [...p.members].sort((a, b) => (a.name < b.name ? -1 : 1)).map((m) => ({ key: m.name, cells: [nodeTag(app, m.name), change(m.now.status, m.then.status), change(m.now.slots, m.then.slots), change(m.now.owned, m.then.owned),
-      change(m.now.share.toFixed(1) + " %", m.then.share.toFixed(1) + " %"), change(m.now.zone || "none", m.then.zone || "none"), change(m.now.weight, m.then.weight)] })), { cards: true });
+  return table("Members now and then", [{ title: "Node" }, { title: "Status" }, { title: "Replicas", num: true }, { title: "Owned", num: true, wide: true }, { title: "Share", num: true, wide: true }, { title: "Zone" }, { title: "Weight", num: true }],
+    [...p.members].sort((a, b) => natural(a.name, b.name)).map((m) => ({ key: m.name, cells: [nodeTag(app, m.name), change(m.now.status, m.then.status), change(m.now.slots, m.then.slots), change(m.now.owned, m.then.owned),
+      change(m.now.share.toFixed(1) + " %", m.then.share.toFixed(1) + " %"), change(m.now.zone || "none", m.then.zone || "none"), change(m.now.weight, m.then.weight)] })));
 }
 
 function change(now, then) {
@@ -82,7 +81,7 @@ function change(now, then) {
 
 function planned(app, p) {
   if (p.transfers.length === 0) return h("p", { class: "muted" }, "None.");
-  return table("Transfers of the plan", [{ title: "What" }, { title: "From" }, { title: "To" }, { title: "Partitions", num: true }, { title: "Records", num: true }, { title: "Size", num: true }],
+  return table("Transfers of the plan", [{ title: "What" }, { title: "From" }, { title: "To" }, { title: "Partitions", num: true }, { title: "Records", num: true, wide: true }, { title: "Size", num: true }],
     p.transfers.map((t) => ({ key: t.kind + t.from + t.to, cells: [t.kind, t.from ? nodeTag(app, t.from) : h("span", { class: "muted" }, "all others"), nodeTag(app, t.to), count(t.partitions), count(t.records), bytes(t.bytes)] })));
 }
 
@@ -120,7 +119,7 @@ function joining(app, s) {
   return h("section", { class: "card" }, h("h2", null, s.members.length > 1 ? "Add a node" : "Join a cluster"),
     s.members.length > 1 ? [
       h("p", null, "Start it with any member as its seed, and it joins by itself:"),
-      h("pre", { class: "mono" }, `ringcore start --data-dir DIR --name NAME \\\n  --addr HOST:PORT --join ${seed}`),
+      h("pre", { tabindex: 0 }, `ringcore start --data-dir DIR --name NAME \\\n  --addr HOST:PORT --join ${seed}`),
       h("p", { class: "muted" }, "Or start it alone, open its own console, and stage the join there.")]
       : [
         h("p", null, "This node is a cluster of one. It can become a member of another: name any member's ", h("code", null, "--addr"), "."),

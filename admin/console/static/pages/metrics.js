@@ -1,37 +1,49 @@
-// Metrics: charts of all nodes, made of GET /v1/load, and this node's own figures.
+// Metrics: the history of all nodes, and this node's Prometheus metrics.
 
-import { chart, sparkline } from "../chart.js";
+import { chart, spanPicker, sparkline, within } from "../chart.js";
+import { crowded } from "../cluster.js";
 import { h } from "../dom.js";
-import { bytes, count, micros, rate } from "../format.js";
-import { empty, failed, field, wait } from "../parts.js";
+import { bytes, count, listed, micros, rate } from "../format.js";
+import { empty, field, loaded, nodeLink, notice, truncated, wait } from "../parts.js";
 
-const charts = [
-  { figure: "requests", title: "Requests a second", about: "Commands and queries from outside, by the node that they came to.", unit: rate, atLeast: 1 },
-  { figure: "p99", title: "Latency, 99th percentile", about: "From a request's arrival at a node to its answer.", unit: micros, atLeast: 100 },
-  { figure: "p50", title: "Latency, median", about: "Half of the requests are faster.", unit: micros, atLeast: 100 },
-  { figure: "failed", title: "Errors a second", about: "Requests that were answered by an error; “not found” is none.", unit: rate, atLeast: 1 },
-  { figure: "queue", title: "Queued", about: "Requests and tasks that wait for a vnode.", unit: count, atLeast: 4 },
-  { figure: "table", title: "In memory", about: "Records that are in the commit log, and not in their files yet.", unit: bytes, atLeast: 1000 },
-  { figure: "log", title: "Commit log", about: "Size of its segments.", unit: bytes, atLeast: 1000 },
-  { figure: "bytes", title: "Keys and values", about: "In slots whose files are open.", unit: bytes, atLeast: 1000 },
-];
+/** figures describes the chart of each field of a history sample. */
+export const figures = {
+  reads_per_s: { title: "Reads per second", about: "Received from clients.", unit: rate, atLeast: 1 },
+  writes_per_s: { title: "Writes per second", about: "Received from clients.", unit: rate, atLeast: 1 },
+  errors_per_s: { title: "Errors per second", about: "“Not found” is not an error.", unit: rate, atLeast: 1 },
+  queue: { title: "Queued", about: "Requests and tasks waiting for a vnode.", unit: count, atLeast: 4 },
+  p99_us: { title: "Latency, 99th percentile", about: "From arrival to answer.", unit: micros, atLeast: 100 },
+  p50_us: { title: "Latency, median", about: "From arrival to answer.", unit: micros, atLeast: 100 },
+  cpu: { title: "CPU", about: "Cores used by the process.", unit: (n) => n?.toFixed(2) ?? "–", atLeast: 0.1 },
+  memory: { title: "Memory", about: "Held by the process.", unit: bytes, atLeast: 1000 },
+  disk_free: { title: "Disk free", about: "On the disk of the data directory.", unit: bytes, atLeast: 1000, lowIsBad: true },
+};
 
 export default {
   title: "Metrics",
-  about: "The last five minutes, kept in this page while it is open. For longer, scrape /metrics of each node.",
-  needs: () => ["metrics"],
+  shortcut: "c",
+  about: "Each node keeps its last hour. For more, scrape /metrics.",
+  needs: (app) => ["metrics", app.history.source],
+  tools: spanPicker,
 
-  view(app) {
-    const error = app.source.docs.load?.error;
-    const onPointer = (p) => { app.pointer = p; app.update(); };
-    return [
-      error && failed(error, "No new figures come"),
-      h("div", { class: "charts" }, charts.map((c) => chart(app.history.series(c.figure).map((s) => ({ ...s, color: app.color(s.name) })),
-        { ...c, id: c.figure, pointer: app.pointer, onPointer }))),
-      own(app),
-    ];
-  },
+  view: (app) => [
+    loaded(app, "history", "The history", ({ silent }) => [
+      silent.length > 0 && notice("warn", `No new samples from ${listed(silent)}.`),
+      crowded(app) && h("p", { class: "muted" }, "Each chart shows the five nodes with the worst peaks in this span."),
+      h("div", { key: "charts", class: "charts" }, Object.entries(figures).map(([name, f]) => chart(app, series(app, name), f))),
+    ]),
+    own(app),
+  ],
 };
+
+function series(app, name) {
+  const sign = figures[name].lowIsBad ? -1 : 1;
+  const { span } = app;
+  const all = app.history.series(name).map((s) => ({
+    ...s, color: app.color(s.name), href: nodeLink(s.name), peak: Math.max(...within(s.points, span).map((p) => sign * p.value)),
+  })).filter((s) => Number.isFinite(s.peak));
+  return crowded(app) ? all.sort((a, b) => b.peak - a.peak).slice(0, 5) : all;
+}
 
 /**
  * parse reads the text format of Prometheus: what a line says besides its name, labels and value is
@@ -56,7 +68,7 @@ const seen = new Map(); // by series: its last samples, for the sparkline
 function remember(key, value, at) {
   const points = seen.get(key) ?? [];
   if (points.at(-1)?.at !== at) points.push({ at, value });
-  while (points.length > 150) points.shift();
+  while (points.length > 60) points.shift();
   seen.set(key, points);
   return points;
 }
@@ -67,14 +79,14 @@ function own(app) {
   const find = (app.params.get("find") ?? "").toLowerCase();
   const every = parse(doc.data).map((s) => ({ ...s, points: remember(s.name + s.labels, s.value, doc.at) }));
   const shown = every.filter((s) => (find ? (s.name + s.labels + s.help).toLowerCase().includes(find) : s.name.startsWith("ringcore_") && !s.name.startsWith("ringcore_http_")));
-  return h("section", { class: "card", "aria-label": "This node's metrics" },
+  return h("section", { key: "own", class: "card", "aria-label": "This node's metrics" },
     h("div", { class: "card-head" }, h("h2", null, "This node"), h("a", { href: "/metrics" }, "/metrics")),
     field("Find", h("input", { type: "search", value: app.params.get("find") ?? "", placeholder: "name, label or help", onInput: (e) => app.go({ find: e.target.value }) })),
-    shown.length === 0 ? empty("No metric is called like that.")
-      : h("ul", { class: "metric-list" }, shown.slice(0, 120).map((s) => h("li", { key: s.name + s.labels },
+    shown.length === 0 ? empty("No metric matches.")
+      : truncated(app, "metrics", shown, 8, (list) => h("ul", { class: "metric-list" }, list.map((s) => h("li", { key: s.name + s.labels },
         h("div", null, h("p", { class: "mono" }, s.name.replace(/^ringcore_/, ""), h("span", { class: "muted" }, s.labels)), h("p", { class: "muted small" }, s.help)),
-        sparkline(s.kind === "counter" ? steps(s.points) : s.points, { height: 24 }),
-        h("b", { class: "num" }, figure(s))))));
+        sparkline(s.kind === "counter" ? steps(s.points) : s.points, { from: doc.at - 120_000, to: doc.at, step: 5000 }),
+        h("b", { class: "num" }, figure(s)))))));
 }
 
 /** steps are a counter's rises. */

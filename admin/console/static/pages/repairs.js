@@ -4,14 +4,14 @@ import { bar } from "../chart.js";
 import { post } from "../api.js";
 import { h } from "../dom.js";
 import { ago, count, listed, plural, seconds } from "../format.js";
-import { badge, button, empty, failed, nodeTag, table } from "../parts.js";
+import { adminButton, badge, empty, failed, nodeTag, table } from "../parts.js";
 
 /** repairs shows the latest ones, and begins one. */
 export function repairs(app) {
   const doc = app.source.docs.repairs;
   const list = doc?.data?.repairs ?? [];
   return h("section", { class: "card", "aria-label": "Repairs" },
-    h("div", { class: "card-head" }, h("h2", null, "Repairs"), button("Repair…", () => begin(app), "small")),
+    h("div", { class: "card-head" }, h("h2", null, "Repairs"), adminButton(app, "Repair…", () => begin(app), "small")),
     h("p", { class: "muted" }, "Replicas become equal by themselves. A repair compares every record at once: after damage, or when you doubt."),
     doc?.error && failed(doc.error, "Repairs cannot be shown"),
     list.length === 0 ? empty("None has been asked for since the nodes were started.")

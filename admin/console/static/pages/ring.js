@@ -1,14 +1,24 @@
 // Ring: who holds what, and what is on its way.
 
 import { bar } from "../chart.js";
+import { members } from "../cluster.js";
 import { h } from "../dom.js";
-import { bytes, count, plural } from "../format.js";
-import { badge, button, empty, failed, field, icon, link, nodeTag, table, wait } from "../parts.js";
-import { ringView, steps, words } from "../ringview.js";
+import { bytes, count, listed, plural } from "../format.js";
+import { lanes } from "../lanes.js";
+import { button, card, empty, field, icon, link, loaded, nodeTag, pairs, swatch, table, truncated, wait } from "../parts.js";
+import { highlighted, ringLegend, ringView, steps } from "../ringview.js";
+import { vnodeState } from "./vnodes.js";
 
-const shows = {
-  all: "All partitions", moving: "On the move", pending: "To be changed", trouble: "Without a majority",
-};
+/** selections are the filters by name: [title, partitions]. */
+function selections(app, ring, status) {
+  return new Map([
+    ["all", ["All partitions", [...ring.owners.keys()]]],
+    ["short", ["Short of a replica", status.live.short_partitions ?? []]],
+    ["trouble", ["Without a majority", status.live.minority]],
+    ["moving", ["Moving now", [...new Set(steps(app).map((t) => t.partition))]]],
+    ["pending", ["To be changed", Object.keys(ring.pending ?? {}).map(Number)]],
+  ]);
+}
 
 const chosen = (app) => {
   const s = app.params.get("p");
@@ -18,107 +28,86 @@ const chosen = (app) => {
 
 export default {
   title: "Ring",
-  about: "Each band is a place in the preference lists, the owners' outermost. Choose a partition to see its replicas.",
+  shortcut: "r",
+  about: "Each slice is a partition and each band one of its replicas, the owner outermost.",
 
   needs(app) {
     const p = chosen(app);
-    return ["ring", "transfers", ...(p === null ? [] : [{ name: "partition", path: `/v1/vnodes?partition=${p}`, every: 2000 }])];
+    return ["ring", p !== null && { name: "partition", path: `/v1/vnodes?partition=${p}`, every: 2000 }];
   },
 
   view(app) {
     const ring = app.source.data("ring");
-    if (!ring) return wait(app, "ring", "The ring");
-    const transfers = app.source.data("transfers");
-    const p = chosen(app);
-    const show = app.params.get("show") ?? "all";
-    const node = app.params.get("node");
-    const at = app.local.hover ?? null;
-    return h("div", { class: "ring-page" },
-      h("section", { class: "card card-ring" },
-        filters(app, ring, show, node),
-        ringView(ring, {
-          color: app.color, transfers, selected: p, dimmed: node ? (n) => n !== node : null, hidden: picker(app, ring, transfers, show),
-          current: () => chosen(app), onSelect: (x) => app.go({ p: x === chosen(app) ? null : x }),
-          onHover: (x) => { if (x !== at) { app.local.hover = x; app.update(); } },
-          center: center(ring, transfers, at),
-        }),
-        h("ul", { class: "legend ring-legend" },
-          h("li", null, h("span", { class: "swatch swatch-moving" }), "filling: on its way to that node"),
-          h("li", null, h("span", { class: "swatch swatch-pending" }), "outside: to be changed"))),
-      p === null ? nothingChosen(ring) : details(app, ring, transfers, p));
+    const status = app.source.data("status");
+    if (!ring || !status) return wait(app, ring ? "status" : "ring", "The ring");
+    const choices = selections(app, ring, status);
+    const show = choices.has(app.params.get("show")) ? app.params.get("show") : "all";
+    const [title, partitions] = choices.get(show);
+    const kept = new Set(partitions);
+    const hover = app.local.hover ?? null;
+    const o = {
+      node: highlighted(app), selected: chosen(app), hidden: (p) => !kept.has(p),
+      current: () => chosen(app), onSelect: (p) => app.go({ p: p === chosen(app) ? null : p }),
+      onHover: (p) => { if (p !== hover) { app.local.hover = p; app.update(); } },
+      center: hover !== null ? ["P" + hover, ...ring.owners[hover].slice(0, 4)]
+        : [String(kept.size), "partitions", show === "all" ? plural(ring.replicas, "replica") + " each" : title.toLowerCase()],
+    };
+    return [
+      h("div", { class: "ring-page" },
+        h("section", { class: "card" }, ringView(app, ring, o), ringLegend(app, ring, o.node)),
+        h("div", { class: "stack" }, filters(app, ring, choices, show, o.node),
+          h("div", { class: "ring-details" }, o.selected === null ? list(app, ring, title, partitions) : details(app, ring, o.selected)))),
+      card("Replicas by node", ring.pending && h("span", { class: "muted small" }, "A dash is a replica still to come."), lanes(app, ring, o)),
+    ];
   },
 };
 
-function center(ring, transfers, at) {
-  if (at !== null) {
-    const names = ring.owners[at] ?? [];
-    return ["P" + at, names.slice(0, 3).join(" · ") || "nobody", names.length > 3 ? `and ${names.length - 3} more` : "gen " + ring.gens[at]];
-  }
-  const moving = new Set(steps(transfers).map((t) => t.partition)).size;
-  return [String(ring.partitions), "partitions", moving > 0 ? `${moving} on the move` : `${ring.replicas} replicas, epoch ${ring.epoch}`];
-}
-
-/** picker says which partitions the filter hides; null for none. */
-function picker(app, ring, transfers, show) {
-  if (show === "all") return null;
-  const live = app.source.data("status")?.live;
-  const kept = new Set(show === "moving" ? steps(transfers).map((t) => t.partition)
-    : show === "pending" ? Object.keys(ring.pending ?? {}).map(Number)
-      : [...(live?.minority ?? []), ...(live?.unreadable ?? [])]);
-  return (p) => !kept.has(p);
-}
-
-function filters(app, ring, show, node) {
-  const names = [...new Set(ring.owners.flat())].sort();
-  return h("div", { class: "filters" },
-    h("div", { class: "chips", role: "group", "aria-label": "Show one node's places" }, names.map((n) => h("button", {
-      key: n, type: "button", class: "chip", "aria-pressed": String(n === node), style: { "--c": app.color(n) }, onClick: () => app.go({ node: n === node ? null : n }),
-    }, h("span", { class: "swatch", style: { "--c": app.color(n) } }), n, h("small", null, String(ring.owners.filter((l) => l[0] === n).length))))),
-    field("Show", h("select", { value: show, onChange: (e) => app.go({ show: e.target.value === "all" ? null : e.target.value }) },
-      Object.entries(shows).map(([k, text]) => h("option", { value: k }, text)))),
+function filters(app, ring, choices, show, node) {
+  const chip = ({ name }) => h("button", {
+    key: name, type: "button", class: "chip", "aria-pressed": String(name === node), onClick: () => app.go({ node: name === node ? null : name }),
+  }, swatch(app, name), name);
+  return h("div", { class: "card filters" },
+    field("Show", h("select", { name: "show", value: show, onChange: (e) => app.go({ show: e.target.value, p: null }) },
+      [...choices].map(([name, [title, partitions]]) => h("option", { value: name }, `${title} (${partitions.length})`)))),
     field("Partition", h("input", {
       type: "number", min: 0, max: ring.partitions - 1, value: app.params.get("p") ?? "", placeholder: `0–${ring.partitions - 1}`, onInput: (e) => app.go({ p: e.target.value }),
-    })));
+    })),
+    h("div", { class: "chips", role: "group", "aria-label": "Highlight a node" }, members(app).map(chip)));
 }
 
-function nothingChosen(ring) {
-  return h("section", { class: "card ring-details" }, h("h2", null, "A partition"),
-    empty("Choose one on the ring: click it, or use the arrow keys when the ring has the focus.",
-      h("p", { class: "muted" }, `There are ${ring.partitions}, each ${ring.replicas === 1 ? "on one node" : `on ${ring.replicas} nodes if there are as many`}. To find a key's, `, h("a", { href: "#/explain" }, "explain the key"), ".")));
+const tags = (app, names) => h("span", { class: "tags" }, names.map((n) => nodeTag(app, n)));
+
+function list(app, ring, title, partitions) {
+  const row = (p) => ({ key: p, cells: [h("a", { href: link("ring", { ...Object.fromEntries(app.params), p }) }, "P" + p), tags(app, ring.owners[p])] });
+  return card(title, h("a", { href: link("explain") }, "Find a key's"), partitions.length === 0 ? empty("None.")
+    : truncated(app, "partitions", partitions, 6, (some) => table(title, [{ title: "Partition" }, { title: "Replicas" }], some.map(row))));
 }
 
-function details(app, ring, transfers, p) {
-  const step = steps(transfers).find((t) => t.partition === p);
-  const pending = ring.pending?.[p];
-  const width = (1n << 160n) / BigInt(ring.partitions);
-  const index = BigInt(p) * width;
-  return h("section", { class: "card ring-details", "aria-label": words(ring, p) },
-    h("div", { class: "card-head" }, h("h2", null, "Partition " + p), button("Close", () => app.go({ p: null }), "quiet")),
-    h("dl", { class: "pairs" },
-      h("dt", null, "Index"), h("dd", { class: "mono" }, String(index)),
-      h("dt", null, "Generation"), h("dd", null, count(ring.gens[p])),
-      h("dt", null, "Now"), h("dd", { class: "tags" }, ring.owners[p].map((n) => nodeTag(app, n, link("ring", { node: n, p })))),
-      pending && [h("dt", null, "Then"), h("dd", { class: "tags" }, pending.map((n) => nodeTag(app, n)))]),
+function details(app, ring, p) {
+  const step = steps(app).find((t) => t.partition === p);
+  return card("Partition " + p, button("Close", () => app.go({ p: null }), "small quiet"),
+    pairs([
+      ["Replicas", tags(app, ring.owners[p])],
+      ring.pending?.[p] && ["Planned", tags(app, ring.pending[p])],
+      ["Generation", count(ring.gens[p])],
+      ["Index", h("code", null, String((BigInt(p) << 160n) / BigInt(ring.partitions)))],
+    ]),
     step && h("div", { class: "notice notice-info" }, icon("transfers"), h("div", null,
-      h("p", null, `${step.kind} of place ${step.slot}: `, nodeTag(app, step.from), " → ", nodeTag(app, step.to), `, ${step.phase}`),
+      h("p", null, `${step.kind} of place ${step.slot}: `, nodeTag(app, step.from, null), " → ", nodeTag(app, step.to, null), `, ${step.phase}`),
       bar(step.percent / 100, `${step.percent} %`, app.color(step.to)),
       h("p", { class: "muted" }, `${plural(step.records, "record")}, ${bytes(step.bytes)}`))),
-    h("h3", null, "Vnodes"), vnodes(app, p));
+    h("h3", null, "Vnodes"), loaded(app, "partition", "Its vnodes", (doc) => vnodes(app, doc)));
 }
 
-function vnodes(app, p) {
-  const doc = app.source.docs.partition;
-  if (doc?.error) return failed(doc.error, "Its vnodes cannot be shown");
-  if (!doc?.data) return wait(app, "partition", "Its vnodes");
-  const list = doc.data.vnodes;
-  if (list.length === 0) return empty("No service has a vnode of this partition.");
-  const several = new Set(list.map((v) => v.service)).size > 1;
+function vnodes(app, doc) {
+  if (doc.vnodes.length === 0) return empty("No live node has a vnode of this partition.");
+  const several = new Set(doc.vnodes.map((v) => v.service)).size > 1;
   return [
-    table("Vnodes of partition " + p, [{ title: "Node" }, ...(several ? [{ title: "Service" }] : []), { title: "Place", num: true }, { title: "State" }, { title: "Records", num: true }, { title: "Size", num: true }, { title: "Queue", num: true }],
-      list.map((v) => ({ key: v.node + v.service + (v.for ?? ""), cells: [
-        nodeTag(app, v.node), ...(several ? [v.service] : []), v.slot < 0 ? (v.for ? "for " + v.for : "–") : String(v.slot), badge(v.state === "serving" ? "ok" : v.state === "lost" ? "bad" : "info", v.state),
-        count(v.records), bytes(v.bytes), count(v.queue),
-      ] })), { cards: true }),
-    doc.data.silent.length > 0 && h("p", { class: "muted" }, "Not heard: " + doc.data.silent.join(", ") + "."),
+    table("Vnodes", [{ title: "Node" }, { title: "State" }, { title: "Records", num: true }, { title: "Size", num: true }, { title: "Queue", num: true, wide: true }],
+      doc.vnodes.map((v) => ({ key: v.node + v.service + (v.for ?? ""), cells: [
+        h("span", { class: "who" }, nodeTag(app, v.node), h("small", { class: "muted" }, several && v.service, v.for && " for " + v.for)),
+        vnodeState(v), count(v.records), bytes(v.bytes), count(v.queue),
+      ] }))),
+    doc.silent.length > 0 && h("p", { class: "muted" }, `No answer from ${listed(doc.silent)}.`),
   ];
 }

@@ -1,10 +1,11 @@
 // Vnodes: the queue, latency and size of each.
 
+import { crowded, members } from "../cluster.js";
 import { h } from "../dom.js";
-import { bytes, count, micros, plural } from "../format.js";
-import { badge, button, empty, failed, field, link, nodeTag, table, wait } from "../parts.js";
+import { bytes, count, micros, natural, plural } from "../format.js";
+import { badge, button, empty, failed, field, filter, link, memberState, nodeTag, table, wait } from "../parts.js";
 
-const page = 40;
+const page = 25;
 const columns = {
   partition: { title: "Partition", of: (v) => v.partition },
   service: { title: "Service", wide: true, of: (v) => v.service },
@@ -21,30 +22,44 @@ const columns = {
 export default {
   title: "Vnodes",
   about: "Each serves one partition of one service on one node.",
+  shortcut: "v",
   needs: () => ["vnodes"],
 
   view(app) {
     const doc = app.source.docs.vnodes;
     if (!doc?.data) return wait(app, "vnodes", "Vnodes");
     const all = doc.data.vnodes;
-    return [doc.error && failed(doc.error, "This is old"), byNode(app, all, doc.data.silent), list(app, all)];
+    return [doc.error && failed(doc.error, "The vnodes may be out of date"), byNode(app, all, doc.data.silent), list(app, all)];
   },
 };
 
 function byNode(app, all, silent) {
-  const load = app.source.data("load")?.nodes ?? [];
-  const names = [...new Set([...all.map((v) => v.node), ...silent])].sort();
-  return h("section", { class: "figures figures-nodes", "aria-label": "By node" }, names.map((name) => {
-    const l = load.find((n) => n.node === name);
-    const mine = all.filter((v) => v.node === name);
-    const waiting = mine.filter((v) => v.state !== "serving" && v.state !== "idle").length;
-    return h("div", { class: "card figure", key: name }, h("h3", null, nodeTag(app, name, link("vnodes", { node: name }))),
-      silent.includes(name) ? h("p", { class: "muted" }, "did not answer") : [
-        h("p", { class: "figure-value" }, plural(mine.length, "vnode")),
-        h("p", { class: "muted" }, `${count(l?.queue ?? 0)} queued, at most ${count(l?.deepest ?? 0)} at one`),
-        h("p", { class: "muted" }, `${bytes(l?.bytes ?? 0)} in ${plural(l?.records ?? 0, "record")}`),
-        h("div", { class: "tags" }, l?.busy ? badge("bad", `${l.busy} stuck`) : badge("ok", "none stuck"), waiting > 0 && badge("info", `${waiting} not serving`))]);
-  }));
+  const nodes = members(app).map((m) => {
+    const own = all.filter((v) => v.node === m.name);
+    const sum = (of) => own.reduce((total, v) => total + Number(of(v) ?? 0), 0);
+    return {
+      ...m, silent: !m.up || silent.includes(m.name), vnodes: own.length, queue: sum((v) => v.queue), bytes: sum((v) => v.bytes),
+      stuck: sum((v) => v.busy), waiting: sum((v) => v.state !== "serving" && v.state !== "idle"),
+    };
+  });
+  if (crowded(app)) nodes.sort((a, b) => b.silent - a.silent || b.stuck - a.stuck || b.waiting - a.waiting || b.queue - a.queue).splice(5);
+  const summary = (n) => [
+    h("p", { class: "figure-value" }, plural(n.vnodes, "vnode")),
+    h("p", { class: "muted" }, `${count(n.queue)} queued · ${bytes(n.bytes)}`),
+    h("div", { class: "tags" }, n.stuck > 0 && badge("bad", `${n.stuck} stuck`), n.waiting > 0 && badge("info", `${n.waiting} not serving`)),
+  ];
+  return [
+    crowded(app) && h("p", { class: "muted" }, `The worst five of ${members(app).length} nodes:`),
+    h("section", { class: "figures figures-nodes", "aria-label": "By node" }, nodes.map((n) => h("div", { class: "card figure", key: n.name },
+      h("h2", null, nodeTag(app, n.name)), n.silent ? h("p", null, n.up ? badge("warn", "no answer") : memberState(n)) : summary(n)))),
+  ];
+}
+
+export const vnodeTable = (app, vnodes) => table("Vnodes", Object.values(columns), vnodes.map((v) => row(app, v)));
+
+export function vnodeState(v) {
+  const kind = { serving: "ok", lost: "bad", idle: "none" }[v.state] ?? "info";
+  return h("span", { class: "tags" }, v.busy ? badge("bad", "stuck") : badge(kind, v.state), v.reason && h("small", { class: "muted wide" }, v.reason));
 }
 
 function list(app, all) {
@@ -54,15 +69,14 @@ function list(app, all) {
   const chosen = all.filter((v) => (!get("node") || v.node === get("node")) && (!get("service") || v.service === get("service"))
     && (!get("state") || v.state === get("state")) && (get("p") === "" || String(v.partition) === get("p")));
   const { of } = columns[sort];
-  chosen.sort((a, b) => (of(a) < of(b) ? -1 : of(a) > of(b) ? 1 : 0) * (up ? 1 : -1) || a.partition - b.partition || a.slot - b.slot);
+  chosen.sort((a, b) => (typeof of(a) === "string" ? natural(of(a), of(b)) : of(a) - of(b)) * (up ? 1 : -1) || a.partition - b.partition || a.slot - b.slot);
   const shown = app.local.vnodes ?? page;
-  const pick = (name, title, values) => field(title, h("select", { value: get(name), onChange: (e) => app.go({ [name]: e.target.value }) },
-    h("option", { value: "" }, "all"), [...new Set(values)].sort().map((x) => h("option", { value: x }, x))));
+  const pick = (name, title) => filter(app, name, title, all.map((v) => v[name]));
   return h("section", { class: "card", "aria-label": "Vnodes" },
-    h("div", { class: "filters" }, pick("node", "Node", all.map((v) => v.node)), pick("service", "Service", all.map((v) => v.service)), pick("state", "State", all.map((v) => v.state)),
+    h("div", { class: "filters" }, pick("node", "Node"), pick("service", "Service"), pick("state", "State"),
       field("Partition", h("input", { type: "number", min: 0, value: get("p"), placeholder: "all", onInput: (e) => app.go({ p: e.target.value }) })),
       h("p", { class: "muted filters-count", role: "status" }, chosen.length === all.length ? plural(all.length, "vnode") : `${chosen.length} of ${plural(all.length, "vnode")}`)),
-    chosen.length === 0 ? empty("No vnode is like that.", button("Show all", () => app.go({ node: "", service: "", state: "", p: "" })))
+    chosen.length === 0 ? empty("No vnode matches.", button("Show all", () => app.go({ node: "", service: "", state: "", p: "" })))
       : table("Vnodes", Object.entries(columns).map(([name, c]) => ({
         title: c.title, num: c.num, wide: c.wide, sort: name === sort ? (up ? "ascending" : "descending") : undefined,
         onSort: () => app.go({ sort: name, up: name === sort && !up ? "1" : "" }),
@@ -72,9 +86,8 @@ function list(app, all) {
 }
 
 function row(app, v) {
-  const kind = v.busy ? "bad" : v.state === "serving" ? "ok" : v.state === "lost" ? "bad" : v.state === "idle" ? "none" : "info";
   return { key: [v.node, v.service, v.partition, v.for].join(" "), cells: [
     h("a", { href: link("ring", { p: v.partition }) }, "P" + v.partition), v.service, nodeTag(app, v.node), v.slot < 0 ? (v.for ? "for " + v.for : "–") : String(v.slot),
-    h("span", { class: "tags", title: v.reason }, badge(kind, v.busy ? "stuck" : v.state)), count(v.queue), v.latency_us ? micros(v.latency_us) : "–", count(v.requests), count(v.records), bytes(v.bytes),
+    vnodeState(v), count(v.queue), v.latency_us ? micros(v.latency_us) : "–", count(v.requests), count(v.records), bytes(v.bytes),
   ] };
 }

@@ -1,0 +1,94 @@
+// The cluster's health with its causes and advice, and the progress of a ring change.
+
+import { bar } from "./chart.js";
+import { h } from "./dom.js";
+import { bytes, capital, count, percent, seconds } from "./format.js";
+import { button, card, icon, link, nodeLink, notice } from "./parts.js";
+
+/** level is the health in a word, and its colour. */
+export function level(app) {
+  const s = app.source.data("status");
+  if (app.connected === false) return { kind: "none", text: "Not connected" };
+  if (!s || app.source.docs.status.error) return { kind: "none", text: "Unknown" };
+  if (s.healthy && s.failing) return { kind: "warn", text: "Requests fail" };
+  return { kind: { healthy: "ok", degraded: "warn" }[s.level] ?? "bad", text: capital(s.level) };
+}
+
+/** hero is the box at the top of a page that says how things are. */
+export function hero(kind, sentence, ...more) {
+  return h("section", { class: "card hero hero-" + kind, "aria-label": "Health" }, icon(kind === "none" ? "warn" : kind),
+    h("div", null, h("p", { class: "hero-sentence", role: "status" }, sentence), more));
+}
+
+export function clusterHealth(app, s) {
+  const { kind } = level(app);
+  if (kind === "none") return hero(kind, `The current health is unknown. When ${app.self || "this node"} last answered, the cluster was ${s.level}.`);
+  return hero(kind, summary(s), reasons([
+    ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
+    ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
+    ...(s.warnings ?? []),
+  ]), advice(app, s));
+}
+
+function summary(s) {
+  if (s.level === "unavailable") return "Unavailable: some data cannot be read or written.";
+  if (s.level === "degraded") return "Degraded: all data is served, but do not stop another node.";
+  if (s.failing) return "All nodes are healthy, but some requests fail.";
+  const n = s.members.length;
+  return `All is well: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read and written.`;
+}
+
+function failure(b) {
+  const target = b.other ? "other buckets" : b.bucket ? "bucket " + b.bucket : "service " + b.service;
+  return `${percent(b.errors / b.requests)} of the requests to ${target} fail${b.last_error ? ": " + b.last_error : ""}.`;
+}
+
+export const reasons = (list) => list.length > 0 && h("ul", { class: "reasons" }, list.map((r) => h("li", null, r)));
+
+/** causeText is a cause as a sentence, with the details that its node has reported. */
+export function causeText(s, c) {
+  const details = {
+    check: s.checks.filter((x) => x.node === c.node && c.about.includes(` ${x.name} `)).map((x) => x.detail),
+    vnode: s.slots.filter((x) => x.node === c.node).map((x) => x.reason),
+  }[c.kind]?.find(Boolean);
+  return (c.node && c.about.startsWith(c.node) ? c.about : capital(c.about)) + (details ? ": " + details : "") + ".";
+}
+
+function causeLink(c) {
+  if (c.kind === "transfer") return h("a", { href: link("transfers") }, "See the transfers");
+  if (c.node) return h("a", { href: nodeLink(c.node) }, "Open " + c.node);
+  if (c.kind === "partition") return h("a", { href: link("ring", { show: c.severity === "unavailable" ? "trouble" : "short" }) }, "Show them on the ring");
+  return h("a", { href: link("members") }, "See the members");
+}
+
+/** advice says what is blocked and what to do: for one node, or for all. */
+export function advice(app, s, node) {
+  const disks = s.checks.filter((c) => c.name === "disk").map((c) => ({
+    for: c.node, about: "its disk is nearly full", help: "free space on its disk, or enlarge it; or add a node, so that partitions move away from it",
+  }));
+  return [...s.waiting, ...disks].filter((w) => !node || w.for === node).map((w) => h("div", { class: "advice" },
+    h("p", null, h("b", null, w.for ? `What to do about ${w.for}` : "What to do"), " ", h("span", { class: "muted" }, `(${w.about})`)),
+    h("ol", null, w.help.split("; ").filter(Boolean).map((clause) => step(app, clause)))));
+}
+
+/** step is one clause of advice. A command is addressed to this cluster, ready to be copied. */
+function step(app, clause) {
+  const [text, words] = clause.split(/(?<=: )(?=ringcore )/);
+  if (!words) return h("li", null, capital(text) + ".");
+  const command = words + (words.startsWith("ringcore cluster ") ? " --endpoint " + location.origin : "");
+  return h("li", null, capital(text), h("code", { class: "command" }, command),
+    navigator.clipboard && button("Copy", () => app.act("Copied.", () => navigator.clipboard.writeText(command)), "small quiet"));
+}
+
+/** progress shows the ring change under way, if any, with the node's own figures. */
+export function progress(app) {
+  const c = app.change;
+  if (!c) return null;
+  const left = c.eta_s && !c.waits_for ? `about ${seconds(c.eta_s)} left` : "time left unknown";
+  return card("Ring change", app.page !== "transfers" && h("a", { href: link("transfers") }, "Transfers and limits"),
+    h("p", { class: "progress" }, h("b", null, c.percent.toFixed(1) + " %"),
+      [`${bytes(c.bytes)} of ${bytes(c.total_bytes)}`, `${count(c.transfers)} of ${count(c.total_transfers)} transfers`, bytes(c.bytes_per_s) + "/s", left]
+        .map((text) => h("span", null, text))),
+    bar(c.percent / 100, "Progress of the ring change", c.waits_for && "var(--warn)"),
+    c.waits_for && notice("warn", `The change waits for ${c.waits_for}.`));
+}
