@@ -34,7 +34,7 @@ func TestConsole(t *testing.T) {
 	n3 := openNode(t, ringcore.Config{Name: "n3", Join: cfg2.Join})
 	n4 := openNode(t, ringcore.Config{Name: "n4"})
 	settle(t, n1)
-	fillStore(t, n1, 2000, 1000)
+	fillStore(t, n1, 2000, 5000)
 	load(t, n1)
 	b := openBrowser(t)
 	p := b.open(t, url(n1))
@@ -60,6 +60,7 @@ func TestConsole(t *testing.T) {
 	step("keys", func(t *testing.T) { browseKeys(t, p, n1) })
 	step("values", func(t *testing.T) { editValues(t, p, n1) })
 	step("siblings", func(t *testing.T) { resolveSiblings(t, p, n1) })
+	step("hash", func(t *testing.T) { editHash(t, p, n1) })
 	step("repair", func(*testing.T) { repair(p) })
 	step("keyboard", func(*testing.T) { keyboard(p) })
 	step("hostile", func(t *testing.T) { hostile(t, p, n1) })
@@ -95,7 +96,7 @@ func everyPage(t *testing.T, p *page) {
 
 // join lets n4 become a member from its own console, and commits at another one's.
 func join(t *testing.T, b *browser, p *page, n1, n4 *ringcore.Node) {
-	ask(t, n1, "v1/transfers/limits", `{"pair":1,"in":2,"out":1,"bytes_out":32768}`) // so that there is something to look at
+	ask(t, n1, "v1/transfers/limits", `{"pair":1,"in":2,"out":1,"bytes_in":262144}`) // so that there is something to look at
 	at4 := b.open(t, url(n4)+"#/members")
 	at4.fill(`input[name="seed"]`, n1.Info().Addr)
 	at4.click(find("button", "Stage the join"))
@@ -158,6 +159,16 @@ func buckets(t *testing.T, p *page, n *ringcore.Node) {
 	p.choose("siblings", "false")
 	p.click(find("dialog button", "Change"))
 	p.shows("No bucket has any")
+	p.count("dialog", 0)
+	for _, c := range [][2]string{{"false", "quorum"}, {"true", "exact"}} {
+		open()
+		p.choose("exact", c[0])
+		p.confirm("Change")
+		p.has("td .badge", c[1])
+	}
+	if props, err := n.Bucket(t.Context(), "a/b"); err != nil || !props.IsExact(false) {
+		t.Errorf("not exact: %+v, %v", props, err)
+	}
 	p.quiet("buckets")
 }
 

@@ -44,7 +44,6 @@ func startNode(t *testing.T, cfg ringcore.Config) *ringcore.Node {
 	if cfg.Dir == "" {
 		cfg.Dir = testenv.TempDir(t)
 	}
-	cfg.OneMachine = true
 	cfg.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
 	n, err := ringcore.Open(t.Context(), cfg)
 	if err != nil {
@@ -102,7 +101,7 @@ func load(t *testing.T, nodes ...*ringcore.Node) {
 					case <-ctx.Done():
 						return
 					}
-					key := fmt.Appendf(nil, "user:%d", (k*7919+i*100+j)%2000)
+					key := fmt.Appendf(nil, "user:%d", (k*7919+i*100+j)%200)
 					if k%2 == 0 {
 						key = []byte("user:7")
 					}

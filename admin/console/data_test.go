@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
@@ -25,7 +27,7 @@ func browseKeys(t *testing.T, p *page, n *ringcore.Node) {
 	p.click(one(`a[href="#/data?bucket=default"]`))
 	p.fill("input[name=prefix]", "user:19") // 111 keys
 	p.click(find("button", "Find"))
-	for _, first := range []string{"user:19", "user:1943"} {
+	for _, first := range []string{"user:19", "user:1944"} {
 		p.has(keys+":first-child", first)
 		p.click(find("a", "Next page"))
 	}
@@ -105,4 +107,19 @@ func resolveSiblings(t *testing.T, p *page, n *ringcore.Node) {
 	edit(p, "tea, jam")
 	stored(t, n, "carts", "c2", "tea, jam")
 	p.quiet("siblings")
+}
+
+// editHash shows and changes a hash that a Redis client has written.
+func editHash(t *testing.T, p *page, n *ringcore.Node) {
+	c := redis.NewClient(&redis.Options{Addr: n.Info().RESPAddr, ReadTimeout: time.Minute})
+	defer c.Close()
+	must(t, c.HSet(t.Context(), "profile", "city", "Oslo", "raw", "\xff").Err())
+	p.visit("data?bucket=default&key=profile")
+	p.has(".value tr", "cityOslo")
+	p.has(".value tr", `raw\xff`)
+	edit(p, `{"city": "Rome"}`)
+	if got, err := c.HGetAll(t.Context(), "profile").Result(); err != nil || len(got) != 1 || got["city"] != "Rome" {
+		t.Errorf("the hash is %q, %v", got, err)
+	}
+	p.quiet("hash")
 }

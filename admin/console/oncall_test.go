@@ -20,7 +20,7 @@ func slowRequest(t *testing.T, b *browser) {
 	n := openNode(t, ringcore.Config{Name: "alone", Partitions: 8, Services: []ringcore.Service{
 		{Name: "report", N: 1, New: func(ringcore.Partition) ringcore.Vnode { return slowVnode{} }},
 	}})
-	_, err := n.Command(t.Context(), "report", ringcore.Call{Key: []byte("yearly"), Timeout: time.Minute})
+	_, err := n.Command(t.Context(), "report", ringcore.Call{Key: []byte("yearly")})
 	must(t, err)
 	b.open(t, url(n)+"#/node").has(`[aria-label="Slow requests"] td`, "report / yearly")
 }

@@ -142,7 +142,7 @@ func (p *page) until(what, expression string) {
 	}
 	var text string
 	_ = p.try("document.body.innerText", &text)
-	p.t.Fatalf("%s: still not after two minutes; the page shows:\n%s", what, text)
+	p.t.Fatalf("%s: still not after two minutes; the page shows: %s", what, strings.Join(strings.Fields(text), " "))
 }
 
 // shows waits until the page shows some text.
@@ -299,7 +299,7 @@ func (p *page) colors(scheme string) {
 func (p *page) shot(path string) {
 	p.t.Helper()
 	var picture struct{ Data string }
-	p.do("Page.captureScreenshot", map[string]any{"format": "png"}, &picture)
+	p.do("Page.captureScreenshot", map[string]any{"format": "png", "optimizeForSpeed": true}, &picture)
 	data, err := base64.StdEncoding.DecodeString(picture.Data)
 	if err == nil {
 		err = os.WriteFile(path, data, 0o644)

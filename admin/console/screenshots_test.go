@@ -23,8 +23,8 @@ func TestScreenshots(t *testing.T) {
 
 func photograph(t *testing.T, size, partitions int) {
 	n1 := openNode(t, ringcore.Config{Name: "n1", Partitions: partitions})
-	stage := func(i int) *ringcore.Node {
-		n := openNode(t, ringcore.Config{Name: fmt.Sprint("n", i), Partitions: 8})
+	stage := func(i, weight int) *ringcore.Node {
+		n := openNode(t, ringcore.Config{Name: fmt.Sprint("n", i), Partitions: 8, Weight: weight})
 		ask(t, n, "v1/cluster/join", `{"seed":`+js(n1.Info().Addr)+`}`)
 		return n
 	}
@@ -35,23 +35,25 @@ func photograph(t *testing.T, size, partitions int) {
 	}
 	nodes := []*ringcore.Node{n1}
 	for i := 2; i <= size; i++ {
-		nodes = append(nodes, stage(i))
+		nodes = append(nodes, stage(i, 1))
 	}
 	commit()
 	settle(t, n1)
-	fillStore(t, n1, 2000, 10_000)
+	fillStore(t, n1, 2000, 80_000) // minutes of moving at the lowest rate
 	putSiblings(t, n1, "cart:17", `{"items":["milk","eggs"],"total":4.20}`, `{"items":["tea"],"total":3.10}`)
 	put(t, n1, "sessions", "s1", "signed in")
 	load(t, nodes[:2]...)
-	ask(t, n1, "v1/transfers/limits", `{"in":3,"pair":1,"bytes_in":20000}`)
-	stage(size + 1)
+	ask(t, n1, "v1/transfers/limits", `{"in":3,"pair":1,"bytes_in":262144}`)
+	stage(size+1, max(1, size/5))
 
 	p := openBrowser(t).open(t, url(n1)+"#/members")
 	p.shows("Plan: 1 change staged")
 	shoot(p, fmt.Sprint(size, "-join-plan"))
-	commit()
 	p.visit("metrics")
 	p.until("some history", one(".plot-area .line")+`.getAttribute("d").split("L").length > 4`)
+	commit()
+	p.visit("overview")
+	p.has(".progress", "about")
 	tour(p, fmt.Sprint(size, "-join-"), "n2", "all")
 
 	must(t, nodes[2].Close())

@@ -92,11 +92,12 @@ export class Source {
     for (const n of list.filter(Boolean)) {
       const name = n.name ?? n;
       const replaced = n.path && n.path !== this.known[name]?.path;
-      if (replaced) {
-        this.known[name] = n;
-        delete this.docs[name];
+      if (replaced) this.known[name] = n;
+      if (replaced || !before.has(name)) {
+        const fresh = !replaced && Date.now() - this.docs[name]?.at < this.known[name].every;
+        if (!fresh) delete this.docs[name]; // what an earlier visit read must not pass for current
+        this.due[name] = 0;
       }
-      if (replaced || !before.has(name)) this.due[name] = 0;
       this.needed.add(name);
     }
     this.tick();

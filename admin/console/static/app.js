@@ -118,7 +118,7 @@ function route(moved) {
     app.dialog = app.cursor = null;
   }
   pages[app.page].entered?.(app);
-  requestAnimationFrame(() => requestAnimationFrame(() => document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" })));
+  requestAnimationFrame(() => requestAnimationFrame(revealMenuEntry));
   needs();
   update();
   if (moved && before !== app.page) {
@@ -128,6 +128,8 @@ function route(moved) {
     });
   }
 }
+
+const revealMenuEntry = () => document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
 
 function needs() {
   const page = pages[app.page];
@@ -217,6 +219,7 @@ function begin() {
   });
   listenForKeys(app, pages);
   window.addEventListener("hashchange", () => route(true));
+  matchMedia("(max-width: 860px)").addEventListener("change", revealMenuEntry);
   route(false);
 }
 

@@ -32,7 +32,7 @@ export function clusterHealth(app, s) {
 
 function summary(s) {
   if (s.level === "unavailable") return "Unavailable: some data cannot be read or written.";
-  if (s.level === "degraded") return "Degraded: all data is served, but do not stop another node.";
+  if (s.level === "degraded") return `Degraded: ${s.failing ? "some requests fail" : "all data is served"}. Do not stop another node.`;
   if (s.failing) return "All nodes are healthy, but some requests fail.";
   const n = s.members.length;
   return `All is well: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read and written.`;
@@ -68,7 +68,7 @@ export function advice(app, s, node) {
   }));
   return [...s.waiting, ...disks].filter((w) => !node || w.for === node).map((w) => h("div", { class: "advice" },
     h("p", null, h("b", null, w.for ? `What to do about ${w.for}` : "What to do"), " ", h("span", { class: "muted" }, `(${w.about})`)),
-    h("ol", null, w.help.split("; ").filter(Boolean).map((clause) => step(app, clause)))));
+    h("ul", null, w.help.split("; ").filter(Boolean).map((clause) => step(app, clause)))));
 }
 
 /** step is one clause of advice. A command is addressed to this cluster, ready to be copied. */

@@ -84,6 +84,7 @@ export function ringView(app, ring, o) {
   const rings = bands(slots);
   const inner = rings.at(-1)[0];
   const hidden = o.hidden ? ring.owners.map((_, p) => p).filter(o.hidden) : [];
+  const pending = Object.keys(ring.pending ?? {}).map(Number).filter((p) => !o.hidden?.(p));
   const at = (e) => partitionAt(e, q, inner);
   return h("svg", {
     class: "ring" + (o.onSelect ? " ring-live" : " ring-small"), viewBox: "-262 -262 524 524",
@@ -102,7 +103,7 @@ export function ringView(app, ring, o) {
       style: { "--c": o.node && o.node !== x.node ? "var(--neutral)" : app.color(x.node), "stroke-width": q <= 64 ? "1.5px" : q <= 256 ? ".7px" : "0" },
     })),
     hidden.length > 0 && h("path", { key: "veil", class: "veil", d: hidden.map((p) => wedge(p, q, inner - 1, outer + 1)).join("") }),
-    h("path", { key: "pending", class: "pending", d: Object.keys(ring.pending ?? {}).map((p) => wedge(+p, q, outer + 4, outer + 8)).join("") }),
+    h("path", { key: "pending", class: "pending", d: pending.map((p) => wedge(p, q, outer + 4, outer + 8)).join("") }),
     steps(app).filter((t) => !o.hidden?.(t.partition)).map((t) => movingStep(app, t, q, rings)),
     o.selected !== null && o.selected !== undefined && h("path", { key: "selected", class: "chosen", d: wedge(o.selected, q, inner - 3, outer + 3) }),
     ticks(q),

@@ -5,7 +5,7 @@ import { may } from "../cluster.js";
 import { h } from "../dom.js";
 import { natural } from "../format.js";
 import { bucketPath } from "../kv.js";
-import { button, empty, failed, field, link, table, wait } from "../parts.js";
+import { badge, button, empty, failed, field, link, table, wait } from "../parts.js";
 
 const quorums = ["r", "w", "pr", "pw"];
 const about = {
@@ -17,21 +17,29 @@ export default {
   title: "Buckets",
   shortcut: "b",
   about: "The consistency and default quorums of each bucket. Changes apply at once.",
-  needs: () => [{ name: "buckets", path: "/v1/buckets", every: 5000 }],
+  needs: () => ["ring", { name: "buckets", path: "/v1/buckets", every: 5000 }],
 
   view(app) {
     const doc = app.source.docs.buckets;
     if (!doc?.data) return doc?.error ? failed(doc.error, "The buckets cannot be shown") : wait(app, "buckets", "The buckets");
+    if (!app.source.data("ring")) return wait(app, "ring", "The buckets");
     return [list(app, doc.data), (app.session?.role ?? "admin") === "admin" && other(app)];
   },
 };
 
+/** consistency is "exact" or "quorum", for a bucket with these properties. */
+export function consistency(app, { exact, siblings, sloppy } = {}) {
+  const wanted = typeof exact === "boolean" ? exact : app.source.data("ring")?.exact_buckets;
+  return wanted && !siblings && sloppy !== true ? "exact" : "quorum";
+}
+
 function list(app, buckets) {
-  const columns = [{ title: "Bucket" }, ...quorums.map((q) => ({ title: q.toUpperCase() })), { title: "Sloppy" }, { title: "Concurrent values" }, { title: "" }];
+  const columns = [{ title: "Bucket" }, { title: "Consistency" }, ...quorums.map((q) => ({ title: q.toUpperCase() })), { title: "Sloppy" }, { title: "Concurrent values" }, { title: "" }];
   return h("section", { class: "card", "aria-label": "Buckets" }, h("h2", null, "With properties of their own"),
-    buckets.length === 0 ? empty("No bucket has any: all go by the defaults, a majority for reads and writes, and the newest write wins.")
+    buckets.length === 0 ? empty("No bucket has any.")
       : table("Buckets", columns, buckets.toSorted((a, b) => natural(a.bucket, b.bucket)).map((b) => ({ key: b.bucket, cells: [
-        h("a", { href: link("data", { bucket: b.bucket }) }, b.bucket), ...quorums.map((q) => word(b[q])), word(b.sloppy), b.siblings ? "all kept" : h("span", { class: "muted" }, "the newest wins"),
+        h("a", { href: link("data", { bucket: b.bucket }) }, b.bucket), badge("info", consistency(app, b)),
+        ...quorums.map((q) => word(b[q])), word(b.sloppy), b.siblings ? "all kept" : h("span", { class: "muted" }, "the newest wins"),
         may(app, "admin", b.bucket) && button("Change", () => change(app, b), "small")] })), { cards: true }));
 }
 
@@ -39,7 +47,7 @@ const word = (v) => (v === "default" ? h("span", { class: "muted" }, "default") 
 
 function other(app) {
   return h("section", { class: "card" }, h("h2", null, "Any bucket"),
-    h("p", null, "A bucket is there as soon as a key is written to it. Name one to give it properties."),
+    h("p", null, `A bucket exists once a key is written to it. In this cluster, buckets are ${consistency(app)} buckets unless you change them.`),
     h("form", { class: "row-form", onSubmit: (e) => { e.preventDefault(); open(app, new FormData(e.target).get("bucket")); } },
       field("Bucket", h("input", { name: "bucket", placeholder: "carts", autocomplete: "off", spellcheck: "false", required: true })),
       h("button", { class: "button" }, "Open")));
@@ -50,10 +58,14 @@ async function open(app, bucket) {
 }
 
 function change(app, b) {
-  const was = (name) => String(b[name]);
+  const was = (name) => String(b[name] ?? "default");
   app.confirm({
     title: `Bucket ${b.bucket}`,
     fields: [
+      { name: "exact", label: "Consistency", value: was("exact"), help: "An exact bucket has neither siblings nor sloppy quorums. It can be changed while in use.", options: [
+        { value: "default", text: `default (${consistency(app)})` },
+        { value: "true", text: "exact: linearizable, needs a majority of the replicas" },
+        { value: "false", text: "quorum: eventually consistent, can write without a majority" }] },
       ...quorums.map((q) => ({ name: q, label: `${about[q]} (${q.toUpperCase()})`, options: [...new Set(["default", "1", "2", "3", "quorum", "all", was(q)])], value: was(q) })),
       { name: "sloppy", label: "Nodes that stand in for others count", options: [{ value: "default", text: "default" }, { value: "true", text: "yes: it goes on with fewer, and a read may miss a write" }, { value: "false", text: "no" }], value: was("sloppy") },
       { name: "siblings", label: "Values that were written concurrently", options: [{ value: "false", text: "the newest wins" }, { value: "true", text: "all are kept, until one takes their place" }], value: was("siblings"),
@@ -65,5 +77,5 @@ function change(app, b) {
 /** body has what is to change: words and numbers as the API has them. */
 function body(b, values) {
   const plain = { true: true, false: false };
-  return Object.fromEntries(Object.entries(values).filter(([k, v]) => v !== String(b[k])).map(([k, v]) => [k, plain[v] ?? (/^\d+$/.test(v) ? Number(v) : v)]));
+  return Object.fromEntries(Object.entries(values).filter(([k, v]) => v !== String(b[k] ?? "default")).map(([k, v]) => [k, plain[v] ?? (/^\d+$/.test(v) ? Number(v) : v)]));
 }

@@ -6,6 +6,7 @@ import { ago, bytes, count } from "../format.js";
 import { hero } from "../health.js";
 import { badge, card, empty, failed, field, link, nodeTag, table } from "../parts.js";
 import { ringView } from "../ringview.js";
+import { consistency } from "./buckets.js";
 
 const asked = (app) => app.params.get("key");
 
@@ -63,11 +64,11 @@ function place(app, x) {
 function way(app, x) {
   const props = Object.entries(x.props).filter(([, v]) => v !== "default" && v !== false).map(([k, v]) => `${k}=${v}`);
   return h("ol", { class: "way" },
-    h("li", null, h("b", null, "Hash"), h("p", { class: "mono" }, x.hash), h("p", { class: "muted" }, "SHA-1 of the bucket's length, the bucket and the key: 160 bits.")),
+    h("li", null, h("b", null, "Hash"), h("p", { class: "mono" }, x.hash), h("p", { class: "muted" }, `SHA-1 of the bucket and the key${app.source.data("ring")?.hash_tags ? ", or of its {tag} if it has one" : ""}.`)),
     h("li", null, h("b", null, "Partition"), h("p", null, h("a", { href: link("ring", { p: x.partition }) }, "Partition " + x.partition), ", generation " + count(x.gen)), h("p", { class: "mono small" }, x.index)),
     h("li", null, h("b", null, "Preference list"), h("ol", { class: "preflist" }, x.preflist.map((e, i) => h("li", { key: String(i) }, nodeTag(app, e.node),
       e.role === "primary" ? badge("ok", "primary") : badge("warn", "stands in for " + e.for)))), h("p", { class: "muted" }, "Whom a request would go to now.")),
-    h("li", null, h("b", null, "Bucket"), h("p", null, x.bucket), h("p", { class: "muted" }, props.length ? props.join(", ") : "default properties: the newest write wins")));
+    h("li", null, h("b", null, "Bucket"), h("p", null, x.bucket, " ", badge("info", consistency(app, x.props))), h("p", { class: "muted" }, props.length ? props.join(", ") : "default properties")));
 }
 
 function copies(app, x) {

@@ -60,7 +60,7 @@ function plan(app, s) {
   const partitions = p.transfers.reduce((a, t) => a + t.partitions, 0);
   return h("section", { class: "card plan plan-staged", "aria-label": "Plan" },
     h("div", { class: "card-head" }, h("h2", null, `Plan: ${plural(p.changes.length, "change")} staged`), h("code", { class: "muted", title: "The plan's hash: commit is refused if it has changed" }, p.plan.slice(0, 12))),
-    h("ul", { class: "changes" }, p.changes.map((c) => h("li", { key: c.about }, badge("info", c.kind), c.about))),
+    h("ul", { class: "changes" }, p.changes.map((c) => h("li", { key: c.about }, badge("info", "staged"), c.about))),
     p.warnings.map((w) => h("p", { key: w, class: "notice notice-warn" }, icon("warn"), w)),
     h("h3", null, "Members, now and then"), sides(app, p),
     h("h3", null, "Transfers"), planned(app, p),

@@ -79,7 +79,7 @@ const tags = (app, names) => h("span", { class: "tags" }, names.map((n) => nodeT
 
 function list(app, ring, title, partitions) {
   const row = (p) => ({ key: p, cells: [h("a", { href: link("ring", { ...Object.fromEntries(app.params), p }) }, "P" + p), tags(app, ring.owners[p])] });
-  return card(title, h("a", { href: link("explain") }, "Find a key's"), partitions.length === 0 ? empty("None.")
+  return card(title, h("a", { href: link("explain") }, "Locate a key"), partitions.length === 0 ? empty("None.")
     : truncated(app, "partitions", partitions, 6, (some) => table(title, [{ title: "Partition" }, { title: "Replicas" }], some.map(row))));
 }
 
