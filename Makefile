@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -20,7 +20,7 @@ packages = -vet=off ./cmd/ringcore ./vnodes/host ./internal/node ./vnodes/storag
 
 # Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
 TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
-test race: export RINGCORE_TEST_TMPFS = $(TMPFS)
+test race browser: export RINGCORE_TEST_TMPFS = $(TMPFS)
 
 test: ## run all tests; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 15m $(packages)
@@ -139,9 +139,13 @@ topology: ## staged changes, replica counts and dead nodes, with real processes;
 soak-nodes: ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle cost needs root
 	RINGCORE_SOAK_NODES=1 $(GO) test -count=1 -timeout 10m -run '^Test(ManyNodes|IdleNodes)$$' -v ./metadata/ ./cmd/ringcore/
 
-browser: ## test the web console in headless Chromium, installing it if possible; SHOTS=<dir> saves screenshots
+browser: ## test the web console with headless Chromium and axe-core, installing them if possible
 	admin/console/testdata/chromium.sh
-	RINGCORE_BROWSER=1 RINGCORE_SHOTS=$(abspath $(SHOTS)) $(GO) test -count=1 -timeout 20m -run '^TestConsole(Login)?$$' -v ./admin/console/
+	RINGCORE_BROWSER=1 RINGCORE_AXE="$$(admin/console/testdata/axe.sh)" $(GO) test -count=1 -timeout 20m -run '^TestConsole(Login)?$$' -v ./admin/console/
+
+screenshots: ## save every page of the web console at 3 and 20 nodes into SHOTS (dist/screenshots); NODES=3 or 20 for one size
+	admin/console/testdata/chromium.sh
+	RINGCORE_BROWSER=1 RINGCORE_SHOTS=$(abspath $(or $(SHOTS),dist/screenshots)) $(GO) test -count=1 -timeout 30m -run '^TestScreenshots$$/$(NODES)' -v ./admin/console/
 
 newcomer: ## time the README's steps from a fresh clone; CACHE=cold,build,warm
 	CACHE=$(CACHE) testdata/newcomer/newcomer.sh
