@@ -22,7 +22,7 @@ var deletion = change{deleted: true, event: "del"}
 
 // write stores c under a record key. Every write of a key goes through it.
 func (v vnode) write(tx records, key []byte, c change) error {
-	if err := v.locks.check(tx, key); err != nil {
+	if err := v.checkLock(tx, key); err != nil {
 		return err
 	}
 	if c.deleted {

@@ -1,9 +1,11 @@
 package kv
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -14,30 +16,40 @@ var (
 
 // lockTable gives access to a partition's locks, which are one record. It saves the lookup of that
 // record until the partition takes part in a transaction.
-type lockTable struct{ state atomic.Int32 }
+type lockTable struct {
+	// used is set once this node has written the table. It is never cleared and outlives the vnode,
+	// because a query does not see writes that are still to be committed.
+	used *atomic.Bool
+	// emptyIn is the ring under which this vnode found the table empty. Before it can serve what another
+	// node has written, either the ring changes or the vnode is made anew.
+	emptyIn atomic.Pointer[ring.Ring]
+}
 
-// The states of a lockTable. It never returns to an earlier one, because queries read older records
-// than commands do, and a command may still fail.
-const (
-	locksUnknown = iota
-	locksNone    // the table was found empty, and this vnode has not written it
-	locksUsed
-)
+// lockTables makes the lockTable of each new vnode of a service.
+type lockTables struct{ used sync.Map }
 
-// check returns errLocked if a transaction holds the record key. It must precede the read of the record.
-func (t *lockTable) check(tx reader, key []byte) error {
-	state := t.state.Load()
-	if state == locksNone || !tx.Exact() {
+func (ts *lockTables) open(p ring.Partition) *lockTable {
+	used, _ := ts.used.LoadOrStore(p, new(atomic.Bool))
+	return &lockTable{used: used.(*atomic.Bool)}
+}
+
+// checkLock returns errLocked if a transaction holds the record key. It must precede the read of the record.
+func (v vnode) checkLock(tx reader, key []byte) error {
+	var unusedIn *ring.Ring
+	if v.ring != nil && !v.locks.used.Load() {
+		unusedIn = v.ring()
+	}
+	if unusedIn != nil && v.locks.emptyIn.Load() == unusedIn || !tx.Exact() {
 		return nil
 	}
-	locks, err := t.load(tx)
+	locks, err := v.locks.load(tx)
 	switch {
 	case err != nil:
 		return err
 	case len(locks) > 0 && codec.Locked(locks, key):
 		return errLocked
-	case len(locks) == 0 && state == locksUnknown:
-		t.state.CompareAndSwap(locksUnknown, locksNone)
+	case len(locks) == 0 && unusedIn != nil:
+		v.locks.emptyIn.Store(unusedIn)
 	}
 	return nil
 }
@@ -52,7 +64,7 @@ func (t *lockTable) load(tx reader) ([]codec.Lock, error) {
 
 // store replaces the table, and returns its size in bytes.
 func (t *lockTable) store(tx records, locks []codec.Lock) int {
-	t.state.Store(locksUsed)
+	t.used.Store(true)
 	if len(locks) == 0 {
 		tx.Delete(lockTableKey)
 		return 0

@@ -1,10 +1,13 @@
 package kv
 
 import (
+	"errors"
+	"maps"
 	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 func TestRESPAcrossPartitions(t *testing.T) {
@@ -36,4 +39,25 @@ func TestRESPAcrossPartitions(t *testing.T) {
 		exchange("MGET a b c;", "*3;$1;2;$1;2;$1;x;")
 	}
 	exchange("DEL a b a c d;", ":3;")
+}
+
+// A vnode can be made anew while a lock is not yet committed, and thus not yet visible to queries.
+func TestRenewedVnodeSeesPendingLock(t *testing.T) {
+	f := newExactFake()
+	service, key := WithRing(Service(3, "n", nil), f.Ring), []byte("k")
+	p := f.ring.Locate("b", key)
+	newTx := func() *fakeTx { return &fakeTx{f: f, records: f.parts[p], bucket: "b", key: key} }
+	pending := newTx()
+	prepare := codec.TxnCommand{Op: codec.OpPrepare, Program: oneStep(codec.NewStep("incr", key))}
+	if _, err := service.New(p).(vnode).command(pending, codec.AppendTxnCommand(nil, &prepare)); err != nil {
+		t.Fatal(err)
+	}
+	renewed, get := service.New(p).(vnode), codec.AppendQuery(nil, codec.QueryGet)
+	if _, err := renewed.query(newTx(), get); err != nil {
+		t.Fatal(err)
+	}
+	maps.Copy(f.parts[p], pending.writes)
+	if _, err := renewed.query(newTx(), get); !errors.Is(err, errLocked) {
+		t.Errorf("get of a locked key: %v", err)
+	}
 }

@@ -16,11 +16,12 @@ func Service(n int, self ring.NodeID, siblings func(bucket string) bool) vnodes.
 	if siblings == nil {
 		siblings = func(string) bool { return false }
 	}
+	var locks lockTables
 	return vnodes.Service{
 		Name: codec.Service,
 		N:    n,
 		New: func(p ring.Partition) vnodes.Vnode {
-			return vnode{partition: p, node: self, siblings: siblings, locks: new(lockTable)}
+			return vnode{partition: p, node: self, siblings: siblings, locks: locks.open(p)}
 		},
 	}
 }
@@ -255,7 +256,7 @@ func (v vnode) query(tx reader, q []byte) ([]byte, error) {
 		return nil, err
 	}
 	key := codec.RecordKey(tx.Bucket(), tx.Key())
-	if err := v.locks.check(tx, key); err != nil {
+	if err := v.checkLock(tx, key); err != nil {
 		return nil, err
 	}
 	record, ok := tx.Record(key)
@@ -275,7 +276,7 @@ func (v vnode) query(tx reader, q []byte) ([]byte, error) {
 
 // look reads the record under key.
 func (v vnode) look(tx reader, key []byte) (codec.Result, error) {
-	if err := v.locks.check(tx, key); err != nil {
+	if err := v.checkLock(tx, key); err != nil {
 		return codec.Result{}, err
 	}
 	r, ok := tx.Record(key)
