@@ -155,8 +155,9 @@ func guardNodes(t *testing.T) (addr string) {
 	var all []*process // as settle wants it
 	for i := range 3 {
 		name := fmt.Sprint("n", i+1)
-		cfg := ringcore.Config{Buckets: "quorum",
-			Dir: filepath.Join(dir, name), Name: name, Addr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", RESPAddr: "off",
+		cfg := ringcore.Config{
+			Buckets: "quorum",
+			Dir:     filepath.Join(dir, name), Name: name, Addr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", RESPAddr: "off",
 			DiskLow: "0", DiskCritical: "0", OneMachine: true, Logger: slog.New(slog.DiscardHandler),
 		}
 		if i > 0 {
