@@ -232,6 +232,7 @@ func (n *node) loseState() bool {
 		return false
 	}
 	n.w.reached["lost state"]++
+	maps.DeleteFunc(n.w.votes, func(_ ballot, candidate *node) bool { return candidate == n }) // it cannot win any more
 	n.replace(State{HardState: HardState{Memory: Lost}}, 0)
 	return true
 }

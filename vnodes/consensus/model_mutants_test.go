@@ -57,7 +57,7 @@ func TestModelFindsMutants(t *testing.T) {
 		resizesBeforeReady:        4,
 		genNotChecked:             1564,
 		leaseForgotten:            5976,
-		repliesBeforeSync:         70,
+		repliesBeforeSync:         77,
 		servesBeforeReady:         4,
 		movesWithoutState:         6,
 		clockTooSlow:              2536,

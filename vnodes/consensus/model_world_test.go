@@ -105,7 +105,7 @@ func (w *world) send(m *message) {
 	}
 	w.network = append(w.network, m)
 	switch {
-	case m.Kind != Vote:
+	case m.Kind != Vote, m.sender == nil, m.sender != m.from.r: // nobody counts it
 	case !m.handled:
 		w.vote(m.from, m)
 	case m.response != nil && m.response.OK && !w.hasWon(m):
