@@ -42,7 +42,7 @@ func TestModelFindsMutants(t *testing.T) {
 	// The search begins at a seed that is known to find the mutant. After a change of the code it
 	// may take some thousand more: note the seed that -v prints.
 	for m, first := range map[mutant]uint64{
-		voteNotStored:             10,
+		voteNotStored:             294,
 		longestLogWins:            312,
 		leadsAfterRestart:         41,
 		commitsUnmatched:          4,
