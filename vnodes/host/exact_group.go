@@ -61,6 +61,7 @@ type coreView struct {
 	leading         uint64 // the term that it leads, or 0
 	leader          int
 	commit, applied uint64
+	gone            bool // the slot has moved, so no more entries arrive
 }
 
 // joinGroup returns the slot's group, which begins at its first use. Worker only.
@@ -104,6 +105,7 @@ func (g *group) unlock() {
 	out := g.core.Outbox(envelopes[:0], now)
 	members := g.core.Config().Members
 	view := coreView{leader: g.core.Leader(), commit: g.core.Commit().Index, applied: g.core.Applied().Index}
+	view.gone = g.v.gate.Load().phase == gone
 	if g.core.Leads() {
 		view.leading = g.core.Hard().Term
 	}
@@ -260,6 +262,10 @@ func (g *group) await(ctx context.Context, done func() bool) error {
 		if done() {
 			g.mu.Unlock()
 			return nil
+		}
+		if g.view.gone {
+			g.unlock()
+			return wire.Errorf(wire.Moved, "the partition has moved")
 		}
 		if g.changed == nil {
 			g.changed = make(chan struct{})

@@ -29,6 +29,9 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 	tx := &txn{v: v, stop: ctx.Err}
 	if svc.plain && c.For == "" && !c.Fold && m.usesLog(svc) {
 		tx.current = m.groups.catchUp(ctx, svc, v.id.partition) == nil
+		if v.gate.Load().phase == gone {
+			return &wire.Error{Code: wire.Moved, Epoch: m.epoch()}
+		}
 	}
 	if !tx.current {
 		if err := v.awaitLogged(ctx); err != nil {
