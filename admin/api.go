@@ -32,6 +32,7 @@ type Options struct {
 	Hosts      []string
 	Advertised string
 
+	Watch  WatchFunc   // serves /v1/watch; nil without the key/value service
 	Tracer wire.Tracer // traces requests; none if nil
 
 	Budget *memory.Budget // memory for request bodies and large responses; no limit if nil
@@ -57,6 +58,7 @@ type api struct {
 	hosts           []string
 	advertised      string
 	tracer          wire.Tracer
+	watch           WatchFunc
 }
 
 // route is one line of the routing table.
@@ -77,7 +79,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	a := &api{
 		node: n, log: log, kv: kv, metrics: newMetrics(n), streams: newStreamLimiter(), console: console.New(),
 		origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer,
-		auth: opts.Auth, pprof: opts.Pprof, hosts: opts.Hosts, advertised: opts.Advertised,
+		auth: opts.Auth, pprof: opts.Pprof, hosts: opts.Hosts, advertised: opts.Advertised, watch: opts.Watch,
 	}
 	routes := a.routes()
 	for i := range routes {
@@ -127,6 +129,7 @@ func (a *api) routes() []route {
 		{"GET", "/v1/preflist", "?bucket=B&key=K&n=3: the preference list of a key", a.getPreflist},
 		{"GET", "/v1/events", "server-sent events: ring, member, transfer, progress", a.getEvents},
 		{"GET", "/v1/logs", "server-sent events: this node's log, the latest entries first", a.getLogs},
+		{"GET", "/v1/watch", "?bucket=B&prefix=P: server-sent events: the changes of an exact bucket", a.getWatch},
 		{"GET", "/v1/buckets", "the buckets with properties of their own", a.getBuckets},
 		{"GET", "/v1/buckets/{bucket}", "the bucket's properties", a.getBucket},
 		{"PUT", "/v1/buckets/{bucket}", `{"siblings":true,"w":"all"}: changes those that are named`, a.putBucket},

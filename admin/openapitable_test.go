@@ -324,6 +324,11 @@ func nodeOperations() []operation {
 		{route: "POST /v1/nodes/{node}/drain", replies: gives(drained{})},
 		{route: "POST /v1/nodes/{node}/resume", replies: gives(drained{})},
 		{
+			route: "GET /v1/watch", about: "A position that is no longer kept gives 410 position_gone.",
+			params:  []param{header("Last-Event-ID", "as from, which it overrides")},
+			replies: []reply{{200, "Each event is named change, its id is a position, its data one line of JSON.", streams("text/event-stream", KeyChange{}), nil}},
+		},
+		{
 			route: "GET /v1/logs", params: []param{header("Last-Event-ID", "the id of the last entry that was seen")},
 			replies: []reply{{200, "Each event is named log, its id is the entry's seq, its data one line of JSON.", streams("text/event-stream", LogEntry{}), nil}},
 		},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // SlowRequest is the latency from which a request is listed in Traffic.Slow.
@@ -90,7 +91,7 @@ type bucketMeter struct {
 func (m *meter) record(service uint32, name string, op wire.Op, call *wire.Call, code wire.Code, took time.Duration) {
 	m.note(service, name, op, code, took)
 	t := m.traffic.Load()
-	if t == nil {
+	if t == nil || op == wire.OpQuery && codec.QueryFeed.Is(call.Body) && name == codec.Service { // polls would look like hot keys
 		return
 	}
 	b, write := t.bucket(name, call.Bucket), op != wire.OpQuery

@@ -74,6 +74,11 @@ var routes = map[string]route{
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},
+	"GET /v1/watch": {params: []Param{
+		bucket,
+		{Name: "prefix", About: "only keys that begin with it", Own: true},
+		{Name: "from", About: "the id of an event, to continue after it; now by default", Own: true, Alike: []string{"position", "since", "after"}},
+	}},
 	"GET /v1/cluster/events": {params: []Param{
 		member, since,
 		{Name: "kind", About: "only events of this kind", Own: true},

@@ -36,7 +36,7 @@ type kvFlags struct {
 func (a *app) kvCommand() *cobra.Command {
 	f := &kvFlags{}
 	g := group("kv", "Read and write keys",
-		a.kvPut(f), a.kvGet(f), a.kvDelete(f), a.kvList(f, "keys"), a.kvList(f, "values"), a.kvClear(f), a.kvExport(f), a.kvImport(f))
+		a.kvPut(f), a.kvGet(f), a.kvDelete(f), a.kvList(f, "keys"), a.kvList(f, "values"), a.kvClear(f), a.kvExport(f), a.kvImport(f), a.kvWatch(f))
 	g.PersistentFlags().StringVarP(&f.bucket, "bucket", "b", "default", "bucket")
 	return g
 }

@@ -184,7 +184,11 @@ func checkEmpty(ctx context.Context, api *apiClient, view *admin.BackupView, ser
 			r := request{method: http.MethodPost, path: "/v1/backup/" + segment(service) + "/" + strconv.Itoa(part), body: empty.Append(nil)}
 			err := tryPart(ctx, func() error {
 				err := api.follow(ctx, r, func(body io.Reader) error {
-					_, err := wire.NewBlockReader(body).Item(nil)
+					records := wire.NewBlockReader(body)
+					it, err := records.Item(nil)
+					for err == nil && service == codec.Service && codec.FeedBucket(it.Key) != "" {
+						it, err = records.Item(nil)
+					}
 					if err == nil {
 						return errFound
 					}

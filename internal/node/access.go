@@ -65,6 +65,9 @@ func (c *core) dataNeed(r *dataplane.Request, role auth.Role) auth.Need {
 		if r.Op == wire.OpQuery && isKVPing(call.Body) {
 			return auth.AnyUser()
 		}
+		if codec.OpFeed.Is(call.Body) && call.Flags&wire.CallRestore == 0 {
+			role = auth.Read // it changes no key
+		}
 		return auth.Bucket(role, call.Bucket)
 	}
 	return auth.Service(role, codec.Service) // malformed

@@ -55,10 +55,12 @@ func (l *listeners) serve(n *Node) {
 	store := n.KV()
 	if l.httpLn != nil {
 		var kvHandler http.Handler
+		var watch admin.WatchFunc
 		if store != nil {
-			kvHandler = store.HTTPHandler()
+			kvHandler, watch = store.HTTPHandler(), store.Watch
 		}
 		h := admin.Handler(n.view, kvHandler, admin.Options{
+			Watch:      watch,
 			Pprof:      loopback(n.cfg.HTTPAddr),
 			Loopback:   loopback(n.cfg.HTTPAddr),
 			Logger:     n.log,

@@ -60,6 +60,9 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	settled(t, n1, n2)
 	walk := newAPIWalk(t, n1)
 	events, logs := walk.follow(n1, "/v1/events", "transfer"), walk.follow(n1, "/v1/logs", "log")
+	changes := walk.follow(n1, "/v1/watch", "change")
+	walk.call(apiCall{node: n1, method: "PUT", path: "/v1/kv/default/watched", body: "v", want: 204})
+	changes()
 
 	for _, call := range slices.Concat(apiReads(n1, n3), apiKeys(n1), apiChanges(n1, n2, n3)) {
 		walk.call(call)

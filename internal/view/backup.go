@@ -173,8 +173,8 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 
 // add appends a record to the batch of its partition in the current ring.
 func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
-	if x.service == codec.Service && codec.IsLockRecord(it.Key) {
-		return nil // transactions that were open during the backup are not resumed
+	if x.service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
+		return nil // open transactions and change feeds are not resumed
 	}
 	p, err := x.c.Vnodes.Place(x.service, it.Key, from, of, x.c.Meta.Ring().Q())
 	if err != nil {

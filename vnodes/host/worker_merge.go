@@ -97,6 +97,9 @@ func (v *vnode) mergeFrom(from origin, writes []storage.Write) error {
 // watermark are skipped. Worker only.
 func (v *vnode) merge(writes []storage.Write, from origin, done func(newer vnodes.Stamp, err error)) {
 	changed, newer, err := v.reconcile(writes, nil, from)
+	if err == nil && from == kept {
+		changed, err = v.withDerived(changed)
+	}
 	if err != nil || !newer.IsZero() {
 		done(newer, err)
 		return

@@ -32,7 +32,7 @@ func (x *running) restore() (err error) {
 			return err
 		}
 	}
-	return nil
+	return x.derive()
 }
 
 // restoreOne adds to the command's writes what w becomes here.

@@ -87,7 +87,7 @@ func (f *fakeCluster) advance(d time.Duration) {
 }
 
 func (f *fakeCluster) vnode(p ring.Partition) vnode {
-	return vnode{locks: new(lockTables).open(p), partition: p, node: f.ring.Owner(p), siblings: f.siblings, ring: f.Ring}
+	return vnode{locks: new(lockTables).open(p), unwatched: new(unwatched), partition: p, node: f.ring.Owner(p), siblings: f.siblings, ring: f.Ring}
 }
 
 // Commands runs the calls at the same time, as a cluster does.

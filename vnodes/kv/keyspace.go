@@ -15,6 +15,15 @@ type change struct {
 	value   []byte // an encoded Envelope or Object; nil for a plain tombstone
 	deleted bool
 	event   string // see codec.Write
+	bulk    bool   // its command is too large for the feed to keep the value
+}
+
+func (c change) store(tx records, key []byte) {
+	if c.deleted {
+		tx.Bury(key, c.value)
+	} else {
+		tx.Put(key, c.value)
+	}
 }
 
 // deletion removes all values of a key.
@@ -25,11 +34,13 @@ func (v vnode) write(tx records, key []byte, c change) error {
 	if err := v.checkLock(tx, key); err != nil {
 		return err
 	}
-	if c.deleted {
-		tx.Bury(key, c.value)
-	} else {
-		tx.Put(key, c.value)
+	switch f, err := v.feedFor(tx); {
+	case err != nil:
+		return err
+	case f != nil:
+		return f.write(key, c)
 	}
+	c.store(tx, key)
 	return tx.Err()
 }
 
@@ -87,10 +98,11 @@ func checkHashFormat(tx reader) error {
 
 // apply stores the writes of a program in the call's bucket.
 func (v vnode) apply(tx records, writes []codec.Write) (err error) {
+	bulk := writesSize(tx.Bucket(), writes) > maxFeedBatch
 	for i := 0; i < len(writes) && err == nil; i++ {
 		w, c := &writes[i], deletion
 		if !w.Deleted {
-			c = change{value: codec.AppendEnvelope(nil, &w.Envelope), event: w.Event}
+			c = change{value: codec.AppendEnvelope(nil, &w.Envelope), event: w.Event, bulk: bulk}
 		}
 		err = v.write(tx, codec.RecordKey(tx.Bucket(), w.Key), c)
 	}

@@ -11,12 +11,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Once prepared, a part must be able to commit. With codec.MaxPart, these keep its writes, the lock
+// Once prepared, a part must be able to commit. With codec.MaxPart, this keeps its writes, the lock
 // table and a commit record within one frame.
-const (
-	maxLockTable  = 512 << 10
-	writeOverhead = 160 // per write, generously
-)
+const maxLockTable = 512 << 10
 
 // participate runs a step of two-phase commit; see package txn.
 func (v vnode) participate(tx records, cmd []byte) ([]byte, error) {
@@ -72,7 +69,7 @@ func (v vnode) prepare(tx records, c *codec.TxnCommand) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	intent, size := codec.Intent{Bucket: tx.Bucket(), Writes: result.Writes}, 0
+	intent := codec.Intent{Bucket: tx.Bucket(), Writes: result.Writes}
 	for _, w := range result.Writes {
 		key := codec.RecordKey(tx.Bucket(), w.Key)
 		if codec.Locked(locks, key) { // evaluate has checked only the keys that it read
@@ -81,7 +78,6 @@ func (v vnode) prepare(tx records, c *codec.TxnCommand) ([]byte, error) {
 		if old, _ := tx.Record(key); old.Stamp.Compare(intent.Stamp) > 0 {
 			intent.Stamp = old.Stamp
 		}
-		size += 2*len(key) + len(w.Value) + writeOverhead
 	}
 	intent.Stamp = tx.NewStamp(intent.Stamp)
 
@@ -89,7 +85,7 @@ func (v vnode) prepare(tx records, c *codec.TxnCommand) ([]byte, error) {
 	_, _ = rand.Read(lock.ID[:]) // never fails
 	binary.BigEndian.PutUint16(lock.ID[:], uint16(v.partition))
 	lock.Primary = cmp.Or(c.Lock, lock.ID)
-	if size > codec.MaxPart || len(lock.Keys) > maxLockTable/2 {
+	if writesSize(tx.Bucket(), result.Writes) > codec.MaxPart || len(lock.Keys) > maxLockTable/2 {
 		return nil, codec.ErrPartTooLarge
 	}
 	if v.locks.store(tx, append(locks, lock)) > maxLockTable {

@@ -45,6 +45,7 @@ type respServer struct {
 	cfg      RESPConfig
 	commands map[string]*respCommand
 	scripts  script.Cache
+	feeds    [len(respBuckets)]respFeed
 	started  time.Time
 	ctx      context.Context // of commands: done when the server has stopped, or does not wait any more
 	stopping chan struct{}   // closed when connections are to end
@@ -61,7 +62,7 @@ type respServer struct {
 	mu    sync.Mutex // held only to add or remove a connection
 	conns map[*respConn]struct{}
 
-	goroutines sync.WaitGroup // watch, and one for each connection
+	goroutines sync.WaitGroup // watch, and one for each connection and feed
 }
 
 // ServeRESP serves the Redis protocol on ln until ctx ends. It then closes ln, answers the pending

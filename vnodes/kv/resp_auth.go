@@ -36,6 +36,8 @@ func (c *respCommand) need(bucket string) auth.Need {
 		return auth.Public()
 	case "ping", "echo", "time", "select", "client", "command", "config", "info", "acl", "multi", "exec", "discard", "unwatch":
 		return auth.AnyUser()
+	case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
+		return auth.AnyUser() // mayWatch checks each database
 	case "dbsize", "keys", "scan":
 		return auth.Bucket(auth.Read, bucket)
 	case "flushdb", "flushall", "script":

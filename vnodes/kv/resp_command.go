@@ -80,6 +80,11 @@ func respCommands() map[string]*respCommand {
 
 		{"script", -2, respAlone, (*respCall).script, nil},
 
+		{"subscribe", -2, respAlone | respNow, (*respCall).subscriptions, nil},
+		{"psubscribe", -2, respAlone | respNow, (*respCall).subscriptions, nil},
+		{"unsubscribe", -1, respAlone | respNow, (*respCall).subscriptions, nil},
+		{"punsubscribe", -1, respAlone | respNow, (*respCall).subscriptions, nil},
+
 		{"dbsize", 1, respAlone | respWhole, (*respCall).dbsize, nil},
 		{"keys", 2, respAlone | respWhole, (*respCall).listKeys, nil},
 		{"scan", -2, respAlone | respWhole, (*respCall).scan, nil},

@@ -58,9 +58,10 @@ type respConn struct {
 	bucket  string  // the bucket of db
 	tx      *respTx // the open transaction, or nil
 	watched respWatched
-	name    string // from CLIENT SETNAME or HELLO
-	library string // from CLIENT SETINFO
-	quit    bool   // close after the pending replies
+	sub     *respSubscriber // nil without subscriptions
+	name    string          // from CLIENT SETNAME or HELLO
+	library string          // from CLIENT SETINFO
+	quit    bool            // close after the pending replies
 
 	session *auth.Session             // the authenticated client; nil without security
 	authBy  atomic.Pointer[time.Time] // when it is cut off unless it authenticates; nil if it has
@@ -95,7 +96,14 @@ func (in respInput) Read(b []byte) (int, error) {
 	if err := in.c.answer(); err != nil {
 		return 0, err
 	}
-	return in.c.receive(b)
+	for {
+		if err := in.c.notify(); err != nil {
+			return 0, err
+		}
+		if n, err := in.c.receive(b); !errors.Is(err, errWoken) {
+			return n, err
+		}
+	}
 }
 
 var (
@@ -112,6 +120,7 @@ func isHTTP(word []byte) bool {
 // serve is the connection's goroutine.
 func (c *respConn) serve() error {
 	defer c.release()
+	defer c.unsubscribeAll()
 	err := c.read()
 	if broken, ok := errors.AsType[*errRESP](err); ok && c.answer() == nil {
 		r := reply{b: c.out, proto: c.proto}
@@ -166,6 +175,10 @@ func (c *respConn) read() error {
 func (c *respConn) answer() error {
 	rest := c.batch
 	for len(rest) > 0 && !c.quit {
+		if c.answerSubscribed(rest[0]) {
+			rest = rest[1:]
+			continue
+		}
 		if c.tx != nil && rest[0].access()&respNow == 0 {
 			c.queue(rest[0])
 			rest = rest[1:]

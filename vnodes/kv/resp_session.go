@@ -25,6 +25,7 @@ func (c *respCall) bye() {
 func (c *respCall) reset() {
 	conn := c.conn
 	conn.endTx()
+	conn.unsubscribeAll()
 	conn.db, conn.bucket, conn.name = 0, respBuckets[0], ""
 	conn.proto, c.proto = 2, 2
 	conn.session = conn.newSession("", "")
@@ -167,6 +168,10 @@ func (c *respCall) setInfo() {
 
 // config is CONFIG GET pattern …. Tools ask a few names before they begin.
 func (c *respCall) config() {
+	if c.option(1) == "set" && c.option(2) == "notify-keyspace-events" {
+		c.setNotifications()
+		return
+	}
 	if c.option(1) != "get" {
 		c.unknownSub()
 		return
@@ -182,6 +187,7 @@ func (c *respCall) config() {
 		{"maxclients", strconv.Itoa(c.conn.srv.cfg.Clients)},
 		{"maxmemory", "0"},
 		{"maxmemory-policy", "noeviction"},
+		{"notify-keyspace-events", "AKE"},
 		{"proto-max-bulk-len", strconv.Itoa(respMaxBulk)},
 		{"save", ""},
 		{"timeout", "0"},

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -67,6 +68,8 @@ func (s *respSocket) Read(b []byte) (int, error) {
 		switch {
 		case n > 0, !errors.Is(err, os.ErrDeadlineExceeded):
 			return n, err
+		case !s.stops(): // see respInbox.put
+			return 0, cmp.Or(s.SetReadDeadline(time.Time{}), errWoken)
 		case until.IsZero(), time.Now().Before(until): // the server has woken it
 			continue
 		}

@@ -7,6 +7,9 @@ import (
 
 // Place implements vnodes.Placer.
 func (v vnode) Place(record []byte) (bucket string, key []byte) {
+	if bucket := codec.FeedBucket(record); bucket != "" {
+		return bucket, record // converted with its bucket, and never restored
+	}
 	b, key, err := codec.SplitRecordKey(record)
 	if err != nil {
 		return "", record // malformed: it belongs to no bucket

@@ -21,7 +21,7 @@ func Service(n int, self ring.NodeID, siblings func(bucket string) bool) vnodes.
 		Name: codec.Service,
 		N:    n,
 		New: func(p ring.Partition) vnodes.Vnode {
-			return vnode{partition: p, node: self, siblings: siblings, locks: locks.open(p)}
+			return vnode{partition: p, node: self, siblings: siblings, locks: locks.open(p), unwatched: new(unwatched)}
 		},
 	}
 }
@@ -41,6 +41,7 @@ func WithRing(s vnodes.Service, current func() *ring.Ring) vnodes.Service {
 // vnode serves one partition.
 type vnode struct {
 	locks     *lockTable
+	unwatched *unwatched
 	partition ring.Partition
 	node      ring.NodeID
 	siblings  func(bucket string) bool
@@ -101,7 +102,7 @@ func (v vnode) Blind(cmd []byte) bool { return codec.Blind(cmd) }
 
 // Prompt implements vnodes.PromptCommander.
 func (v vnode) Prompt(cmd []byte) bool {
-	return !codec.IsTxn(cmd) && (!codec.OpRun.Is(cmd) || promptProgram(cmd[1:]))
+	return !codec.IsTxn(cmd) && !codec.OpFeed.Is(cmd) && (!codec.OpRun.Is(cmd) || promptProgram(cmd[1:]))
 }
 
 // Merge implements vnodes.Merger.
@@ -148,7 +149,7 @@ func (v vnode) MergeItems(req []byte, a, b vnodes.Item) (vnodes.Item, error) {
 // Resolve implements vnodes.Resolver: the newest result wins, versions are merged;
 // any pong will do.
 func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
-	if codec.QueryRun.Is(q) && len(replies) > 0 {
+	if (codec.QueryRun.Is(q) || codec.QueryFeed.Is(q)) && len(replies) > 0 {
 		return replies[0], nil // only an exact vnode answers it
 	}
 	op, err := codec.ParseQuery(q)
@@ -164,6 +165,9 @@ func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
 func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
 	if codec.OpRun.Is(cmd) {
 		return v.runProgram(tx, cmd[1:])
+	}
+	if codec.OpFeed.Is(cmd) {
+		return v.renewFeed(tx)
 	}
 	if codec.IsTxn(cmd) {
 		return v.participate(tx, cmd)
@@ -242,6 +246,9 @@ func (v vnode) replace(tx records, key []byte, c *codec.Command, old *codec.Resu
 }
 
 func (v vnode) query(tx reader, q []byte) ([]byte, error) {
+	if codec.QueryFeed.Is(q) {
+		return v.readFeed(tx, q)
+	}
 	if codec.QueryRun.Is(q) {
 		return v.queryProgram(tx, q[1:])
 	}

@@ -56,7 +56,7 @@ func (l *Line) Encode() ([]byte, error) {
 // LineOf makes a Line of a record; false if it holds no value at that time.
 func LineOf(it *wire.Item, now time.Time) (Line, bool, error) {
 	bucket, key, err := SplitRecordKey(it.Key)
-	if err != nil {
+	if err != nil || len(bucket) == 0 { // the empty bucket holds locks and change feeds
 		return Line{}, false, err
 	}
 	s := Stored{Stamp: it.Stamp, Value: it.Value}

@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ringcore/ringcore/admin/problem"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/feed"
+)
+
+// WatchFunc opens the change feed of a bucket.
+type WatchFunc func(ctx context.Context, bucket string, prefix []byte, from feed.Position) (*feed.Watcher, error)
+
+// KeyChange is an event of GET /v1/watch.
+type KeyChange struct {
+	Event    string    `json:"event"` // set, del, expired, incrby, hset …
+	Key      string    `json:"key"`
+	Value    *string   `json:"value,omitempty"`    // absent if deleted or omitted
+	Encoding string    `json:"encoding,omitempty"` // base64, for both, if key or value is not UTF-8
+	Hash     bool      `json:"hash,omitempty"`     // the value is a hash, as JSON
+	Deleted  bool      `json:"deleted,omitempty"`
+	Omitted  bool      `json:"omitted,omitempty"` // the value was too large for the feed
+	Expires  time.Time `json:"expires,omitzero"`
+	Time     time.Time `json:"time"`
+}
+
+func keyChange(c *feed.Change) KeyChange {
+	k := KeyChange{Event: c.Event, Hash: c.Fields != nil, Deleted: c.Deleted, Omitted: c.Omitted, Expires: c.Expires.UTC(), Time: c.Time.UTC()}
+	text := func(b []byte) string { return string(b) }
+	if !utf8.Valid(c.Key) || !utf8.Valid(c.Value) {
+		text, k.Encoding = base64.StdEncoding.EncodeToString, "base64"
+	}
+	if k.Key = text(c.Key); !c.Deleted && !c.Omitted {
+		k.Value = new(text(c.Value))
+	}
+	return k
+}
+
+// getWatch streams a bucket's changes. An error ends the stream; if it lasts, the client gets it as a
+// problem document when it reconnects.
+func (a *api) getWatch(w http.ResponseWriter, r *http.Request) {
+	if a.watch == nil {
+		problem.Write(w, r, wire.Errorf(wire.NotSupported, "this node has no key/value service"))
+		return
+	}
+	query := r.URL.Query()
+	from := feed.Position(cmp.Or(r.Header.Get("Last-Event-ID"), query.Get("from")))
+	watcher, err := a.watch(r.Context(), cmp.Or(query.Get("bucket"), defaultBucket), []byte(query.Get("prefix")), from)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
+	s, ok := a.openStream(w, r)
+	if !ok {
+		return
+	}
+	var stopper sync.WaitGroup
+	defer stopper.Wait()
+	defer s.close()
+	stopper.Go(func() {
+		select {
+		case <-closing(r):
+			s.cancel()
+		case <-s.ctx.Done():
+		}
+	})
+	for err == nil && s.ctx.Err() == nil {
+		if err = s.send(fmt.Sprintf("id: %s\n\n", watcher.Position())); err == nil {
+			err = s.changes(watcher)
+		}
+	}
+	if s.ctx.Err() == nil {
+		_ = s.send(fmt.Sprintf(": %q\n\n", err)) // the client may have gone
+	}
+}
+
+// changes sends changes until the next heartbeat is due.
+func (s stream) changes(watcher *feed.Watcher) error {
+	ctx, cancel := context.WithTimeout(s.ctx, streamBeat)
+	defer cancel()
+	for ctx.Err() == nil {
+		c, err := watcher.Next(ctx)
+		if err != nil && ctx.Err() != nil {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		data, err := json.Marshal(keyChange(&c))
+		if err == nil {
+			_, err = fmt.Fprintf(s.w, "event: change\ndata: %s\nid: %s\n\n", data, watcher.Position())
+		}
+		if err == nil && !watcher.Buffered() {
+			err = s.rc.Flush()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/feed"
+)
+
+type (
+	// Watcher follows a bucket's changes, with the methods Next and Position. It needs no closing.
+	Watcher = feed.Watcher
+	// Change is the new state of a key.
+	Change = feed.Change
+	// Position is a place in a bucket's changes, as text that can be saved.
+	Position = feed.Position
+)
+
+// Watch follows the changes of the keys with a prefix in an exact bucket: each once, and a key's in order,
+// through moves and failovers. With an empty from, it sees every write that begins after Watch returns.
+// Otherwise it continues after that result of Watcher.Position. Changes are kept for an hour; an older
+// position gives ErrPositionGone.
+//
+// ctx applies only to this call. Watching needs the read role.
+func (c *Client) Watch(ctx context.Context, bucket string, prefix []byte, from Position) (*Watcher, error) {
+	cluster := feed.Cluster{
+		Ring:     c.view.Load().ring,
+		Commands: c.sender(wire.OpCommand),
+		Queries:  c.sender(wire.OpQuery),
+		Closed:   c.ctx.Done(),
+	}
+	w, err := feed.Open(ctx, cluster, bucket, prefix, from)
+	return w, c.explainOld(err)
+}

@@ -1,0 +1,194 @@
+package node
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+func watchBucket(t *testing.T, n *Node, bucket string) (w *client.Watcher) {
+	t.Helper()
+	eventually(t, "a watch of "+bucket, func() (err error) {
+		w, err = n.KV().Watch(t.Context(), bucket, nil, "")
+		return err
+	})
+	return w
+}
+
+// wantChanges checks the next changes, sorted, as event, key and size of the value.
+func wantChanges(t *testing.T, w *client.Watcher, want ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var got []string
+	for range want {
+		c, err := w.Next(ctx)
+		noError(t, err)
+		size := fmt.Sprint(len(c.Value))
+		if c.Omitted {
+			size = "omitted"
+		}
+		got = append(got, fmt.Sprintf("%s %s %s", c.Event, c.Key, size))
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Fatalf("changes %q, want %q", got, want)
+	}
+}
+
+func TestWatchSeesAllWrites(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			t.Parallel()
+			n := txnCluster(t, replicas)[0]
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			defer cancel()
+			w := watchBucket(t, n, "b")
+			noError(t, n.KV().Transact(ctx, func(tx *kv.Tx) error {
+				tx.Put("b", []byte("a"), make([]byte, codec.MaxFeedValue))
+				tx.Put("b", []byte("big"), make([]byte, codec.MaxValue))
+				tx.PutTTL("b", []byte("c"), []byte("v"), time.Hour)
+				return nil
+			}))
+			wantChanges(t, w, "set a 1048576", "set big omitted", "set c 1")
+			_, err := n.KV().Clear(ctx, "b", patient)
+			noError(t, err)
+			wantChanges(t, w, "del a 0", "del big 0", "del c 0")
+			noError(t, n.KV().Transact(ctx, func(tx *kv.Tx) error {
+				tx.PutTTL("b", []byte("d"), []byte("v"), time.Millisecond)
+				return nil
+			}))
+			wantChanges(t, w, "expired d 0", "set d 1")
+			testWatchRestore(t, n)
+			if replicas > 1 {
+				testWatchConversion(t, n)
+			}
+		})
+	}
+}
+
+// testWatchRestore restores a backup that holds an older state of the feed.
+func testWatchRestore(t *testing.T, n *Node) {
+	ctx, key, w := t.Context(), []byte("k"), watchBucket(t, n, "saved")
+	noError(t, n.KV().Put(ctx, "saved", key, key, patient))
+	p, exported := int(n.Locate("saved", key)), ""
+	noError(t, n.view.Export(ctx, p, "", func(line []byte) error {
+		exported += string(line)
+		return nil
+	}))
+	if strings.Count(exported, `"bucket"`) != 1 {
+		t.Errorf("the export has more than the key: %.500s", exported)
+	}
+	var backup []wire.Item
+	noError(t, n.view.Fold(ctx, codec.Service, p, nil, func([]byte) error { return nil }, func(it *wire.Item) error {
+		backup = append(backup, wire.Item{Key: slices.Clone(it.Key), Value: slices.Clone(it.Value), Stamp: it.Stamp})
+		return nil
+	}))
+	noError(t, n.KV().Put(ctx, "saved", key, nil, patient))
+	wantChanges(t, w, "set k 0", "set k 1")
+	_, err := n.view.Restore(ctx, codec.Service, p, txnPartitions, func() (it wire.Item, err error) {
+		if len(backup) == 0 {
+			return it, io.EOF
+		}
+		it, backup = backup[0], backup[1:]
+		return it, nil
+	})
+	noError(t, err)
+	wantChanges(t, w, "set k 1")
+}
+
+func testWatchConversion(t *testing.T, n *Node) {
+	ctx, from := t.Context(), watchBucket(t, n, "converted").Position()
+	for _, exact := range []wire.Switch{wire.SwitchOff, wire.SwitchOn} {
+		eventually(t, "the bucket changes", func() error {
+			_, err := n.Admin().SetBucket(ctx, "converted", wire.BucketChange{Exact: &exact})
+			return err
+		})
+		eventually(t, "a write", func() error { return n.KV().Put(ctx, "converted", []byte("k"), nil, patient) })
+	}
+	watchBucket(t, n, "converted")
+	_, err := n.KV().Watch(ctx, "converted", nil, from)
+	wantErr(t, err, client.ErrPositionGone)
+}
+
+func TestWatchSeesHintedWrites(t *testing.T) {
+	t.Parallel()
+	nodes := txnCluster(t, 1)
+	n, owner := nodes[0], nodes[2]
+	w, key := watchBucket(t, n, "b"), []byte("k")
+	for n.core.Load().meta.Ring().Owner(n.Locate("b", key)) != owner.nodeID {
+		key = append(key, 'k')
+	}
+	noError(t, owner.Close())
+	eventually(t, "a fallback takes a write", func() error {
+		return n.KV().Put(t.Context(), "b", key, []byte("v"), kv.Options{Sloppy: true})
+	})
+	testNode(t, Config{Name: owner.cfg.Name, Dir: owner.cfg.Dir})
+	wantChanges(t, w, fmt.Sprintf("set %s 1", key))
+}
+
+func TestWatchAsReader(t *testing.T) {
+	t.Parallel()
+	c, ctx := newUserCluster(t, 1), t.Context()
+	reader := c.user(admin.UserRequest{Name: "reader", Role: "read", Buckets: []string{"default"}})
+	put := func(bucket, key string) {
+		noError(t, c.nodes[0].KV().Put(ctx, bucket, []byte(key), []byte("v"), patient))
+	}
+	foreign, cl := watchBucket(t, c.nodes[0], "redis-1").Position(), reader.client()
+	w, err := cl.Watch(ctx, "default", nil, "")
+	noError(t, err)
+	_, err = cl.Watch(ctx, "redis-1", nil, foreign)
+	wantErr(t, err, client.ErrForbidden)
+	for query, want := range map[string]int{"bucket=redis-1": 403, "from=x": 400, "from=" + string(foreign): http.StatusGone} {
+		if got := reader.status("GET", "/v1/watch?"+query); got != want {
+			t.Errorf("%s: status %d, want %d", query, got, want)
+		}
+	}
+	pool := redis.NewClient(&redis.Options{Addr: reader.at.RESPAddr, TLSConfig: reader.tls, Password: reader.token, ReadTimeout: time.Minute})
+	defer pool.Close()
+	sub := pool.PSubscribe(ctx, "__keyspace@1__:*")
+	defer sub.Close()
+	receives := func(want string) {
+		t.Helper()
+		if got := fmt.Sprint(sub.ReceiveTimeout(ctx, time.Minute)); !strings.Contains(got, want) {
+			t.Fatalf("received %s, want %s", got, want)
+		}
+	}
+	receives("NOPERM")
+	sub.PSubscribe(ctx, "__keyspace@*")
+	receives("psubscribe")
+
+	put("redis-1", "secret")
+	put("default", "a")
+	wantChanges(t, w, "set a 1")
+	receives("__keyspace@0__:a")
+	put("default", "\xff")
+	receives("__keyspace@0__:\xff")
+	events := bufio.NewReader(reader.request("GET", "/v1/watch?from=x", nil, "Last-Event-ID", string(w.Position())).Body)
+	if got, err := events.ReadString('}'); !strings.Contains(got, `{"event":"set","key":"/w==","value":"dg==","encoding":"base64"`) {
+		t.Errorf("events %q, %v", got, err)
+	}
+
+	_, err = c.admin().RemoveUser(ctx, reader.name)
+	noError(t, err)
+	_, err = w.Next(ctx)
+	wantErr(t, err, client.ErrUnauthenticated)
+	_, err = io.ReadAll(events)
+	noError(t, err)
+	put("default", "b")
+	receives("EOF")
+}

@@ -1,0 +1,104 @@
+package codec
+
+import (
+	"encoding/binary"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// The requests of the change feed. They address the call's bucket in the partition of its key, and reply a
+// FeedPage.
+const (
+	// OpFeed starts or renews the feed, and records the keys that have expired. It has no arguments.
+	OpFeed Op = 16
+	// QueryFeed reads changes. Its body is a FeedQuery.
+	QueryFeed QueryOp = 10
+)
+
+// MaxFeedValue is the size of the largest value that a feed keeps.
+const MaxFeedValue = 1 << 20
+
+// ErrPositionGone reports that a feed lacks some changes after a position.
+var ErrPositionGone error = wire.Errorf(wire.PositionGone,
+	"the changes after this position are not kept, or it belongs to another bucket: watch without a position, then reread the keys")
+
+// FeedQuery asks for a partition's changes.
+//
+//	u8 op | uvarint from | uvarint limit | rest: prefix
+type FeedQuery struct {
+	From   uint64 // sequence number of the first
+	Limit  uint64 // bytes; the page is empty if the first change is larger
+	Prefix []byte // of the keys
+}
+
+// AppendFeedQuery appends the encoding of q to dst.
+func AppendFeedQuery(dst []byte, q *FeedQuery) []byte {
+	return append(appendUvarints(append(dst, byte(QueryFeed)), q.From, q.Limit), q.Prefix...)
+}
+
+// ParseFeedQuery reads a FeedQuery.
+func ParseFeedQuery(b []byte) (FeedQuery, error) {
+	d := decoder{rest: b}
+	d.require(d.uvarint() == uint64(QueryFeed))
+	q := FeedQuery{From: d.uvarint(), Limit: d.uvarint()}
+	if q.Prefix = d.rest; d.failed {
+		return q, errBody("feed query", b)
+	}
+	return q, nil
+}
+
+// FeedEntry is one change.
+//
+//	uvarint seq | uvarint time | u8 omitted | write
+type FeedEntry struct {
+	Seq     uint64
+	Time    uint64 // milliseconds since 1970
+	Omitted bool   // the value was too large to keep
+	Write
+}
+
+// AppendFeedEntry appends the encoding of e to dst.
+func AppendFeedEntry(dst []byte, e *FeedEntry) []byte {
+	return AppendWrite(appendFlag(appendUvarints(dst, e.Seq, e.Time), e.Omitted), &e.Write)
+}
+
+// CutFeedEntry reads a FeedEntry from the start of b.
+func CutFeedEntry(b []byte) (e FeedEntry, rest []byte, ok bool) {
+	d := decoder{rest: b}
+	e = FeedEntry{Seq: d.uvarint(), Time: d.uvarint(), Omitted: d.flag()}
+	e.Write, rest, ok = CutWrite(d.rest)
+	return e, rest, ok
+}
+
+// FeedPage is a run of a partition's changes.
+//
+//	uvarint id | uvarint next | u8 more | u8 due | rest: entries
+type FeedPage struct {
+	ID      uint64 // see FeedHead
+	Next    uint64 // sequence number to continue from
+	More    bool   // that change exists already
+	Due     bool   // OpFeed has work to do
+	Entries []byte // encoded
+}
+
+// AppendFeedPage appends the encoding of p to dst.
+func AppendFeedPage(dst []byte, p *FeedPage) []byte {
+	return append(appendFlag(appendFlag(appendUvarints(dst, p.ID, p.Next), p.More), p.Due), p.Entries...)
+}
+
+// ParseFeedPage reads a FeedPage.
+func ParseFeedPage(b []byte) (FeedPage, error) {
+	d := decoder{rest: b}
+	p := FeedPage{ID: d.uvarint(), Next: d.uvarint(), More: d.flag(), Due: d.flag()}
+	if p.Entries = d.rest; d.failed {
+		return p, errReply("feed page", b)
+	}
+	return p, nil
+}
+
+func appendUvarints(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}

@@ -1,0 +1,117 @@
+package kv
+
+import (
+	"bytes"
+	"math"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+// A value expires without a write. So a feed keeps a timer record for each value with an expiry, in order
+// of time, and watchers have the timers that are due turned into entries.
+
+func (f *feedWriter) setTimer(key []byte, expires uint64, stamp vnodes.Stamp) {
+	due := codec.ExpiryTime(max(expires, unixMS(f.tx.Now())))
+	timer := codec.Envelope{Value: key, Expires: unixMS(due.Add(feedLifetime))}
+	f.tx.Put(codec.FeedTimerKey(f.tx.Bucket(), expires, stamp), codec.AppendEnvelope(nil, &timer))
+	f.Due = min(f.Due, expires)
+}
+
+// expire does a bounded part of the work on timers, and renews the feed.
+func (f *feedWriter) expire() error {
+	// With one replica, Ascend misses the writes that are not durable yet. The head that it sees tells which.
+	seen, ok, err := loadFeedHead(f.tx, f.durable)
+	if !ok || seen.ID != f.ID || seen.Renewals != f.Renewals {
+		return err // the watcher asks again
+	}
+	unseen := uint64(math.MaxUint64)
+	for seq := seen.Next; seq < f.Next; seq++ {
+		e, _, err := loadFeedEntry(f.tx, seq)
+		if err != nil {
+			return err
+		}
+		if e.Expires != 0 {
+			unseen = min(unseen, e.Expires)
+		}
+	}
+	for _, timer := range f.takeDue() {
+		if err := f.fire(timer); err != nil {
+			return err
+		}
+	}
+	f.Due = min(f.Due, unseen)
+	f.scan()
+	return f.renew()
+}
+
+// durable returns the record under key as Ascend sees it.
+func (f *feedWriter) durable(key []byte) (found vnodes.Record, ok bool) {
+	f.tx.Ascend(key, func(first []byte, r vnodes.Record) bool {
+		if ok = bytes.Equal(first, key); ok {
+			found = vnodes.Record{Flags: r.Flags, Value: bytes.Clone(r.Value)}
+		}
+		return false
+	})
+	return found, ok
+}
+
+// takeDue returns the record keys of the first timers that are due, and advances f.Due to the next.
+func (f *feedWriter) takeDue() (timers [][]byte) {
+	var work feedWork
+	bucket, from := f.tx.Bucket(), f.Due
+	f.Due = math.MaxUint64
+	f.tx.Ascend(codec.FeedTimerKey(bucket, from, vnodes.Stamp{}), func(key []byte, r vnodes.Record) bool {
+		switch at := codec.FeedTimerExpiry(bucket, key); {
+		case at == 0:
+			return false
+		case r.Deleted() && at == from: // not counted: the next call could not get past them
+			return true
+		case work.spent() || !f.tx.Passed(codec.ExpiryTime(at)):
+			f.Due = at
+			return false
+		case !r.Deleted():
+			timers = append(timers, bytes.Clone(key))
+		}
+		work.add(len(key) + len(r.Value))
+		return true
+	})
+	return timers
+}
+
+// fire deletes a timer and records the expiry, unless the key has a new value.
+func (f *feedWriter) fire(timer []byte) error {
+	key, err := getPrivate(f.tx, timer)
+	if key == nil {
+		return err
+	}
+	f.tx.Delete(timer)
+	now, err := f.current(codec.RecordKey(f.tx.Bucket(), key))
+	if err == nil && !now.Exists() {
+		f.append(&codec.FeedEntry{Write: codec.Write{Key: key, Deleted: true, Event: "expired"}})
+	}
+	return err
+}
+
+// scan sets timers for the next values that are older than the feed.
+func (f *feedWriter) scan() {
+	if len(f.Scan) == 0 {
+		return
+	}
+	var work feedWork
+	prefix, from, startMS := codec.RecordKey(f.tx.Bucket(), nil), f.Scan, f.ID>>16
+	f.Scan = nil
+	f.tx.Ascend(from, func(key []byte, r vnodes.Record) bool {
+		switch s := stored(&r); {
+		case !bytes.HasPrefix(key, prefix):
+			return false
+		case work.spent():
+			f.Scan = bytes.Clone(key)
+			return false
+		case r.Stamp.Time < f.ID && s.Expires() > startMS:
+			f.setTimer(key[len(prefix):], s.Expires(), r.Stamp)
+		}
+		work.add(len(key) + len(r.Value))
+		return true
+	})
+}

@@ -1,0 +1,126 @@
+package kv
+
+import (
+	"bytes"
+	"context"
+	"math"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/feed"
+)
+
+// Watch follows the changes of the keys with a prefix in an exact bucket. It begins after the position
+// from, or now if that is empty. ctx applies only to this call.
+func (k *KV) Watch(ctx context.Context, bucket string, prefix []byte, from feed.Position) (*feed.Watcher, error) {
+	if err := k.checkPrograms(bucket); err != nil {
+		return nil, err
+	}
+	cluster := feed.Cluster{
+		Ring: k.cluster.Ring(),
+		Commands: func(ctx context.Context, calls []wire.Call, each func(int, []byte, error)) {
+			k.cluster.Commands(ctx, codec.Service, calls, each)
+		},
+		Queries: func(ctx context.Context, calls []wire.Call, each func(int, []byte, error)) {
+			k.cluster.Queries(ctx, codec.Service, calls, each)
+		},
+	}
+	return feed.Open(ctx, cluster, bucket, prefix, from)
+}
+
+// feedWork bounds the records that one request of a watcher reads, since writes may wait for it.
+type feedWork struct{ records, bytes int }
+
+func (w *feedWork) add(bytes int) { w.records, w.bytes = w.records+1, w.bytes+bytes }
+func (w *feedWork) spent() bool   { return w.records >= 512 || w.bytes >= 1<<20 }
+
+// checkFeed reports why the call cannot use a feed.
+func (v vnode) checkFeed(tx reader) error {
+	switch err := codec.CheckBucket(tx.Bucket()); {
+	case err != nil:
+		return err
+	case !v.exactBucket(tx.Bucket()):
+		return errQuorumBucket(tx.Bucket())
+	case !tx.Exact():
+		return wire.Errorf(wire.Unavailable, "only the partition's leader serves its change feed")
+	}
+	return checkHashFormat(tx) // an older version would not record its writes
+}
+
+// feedDue reports whether renewFeed has work to do.
+func feedDue(tx reader, h *codec.FeedHead) bool {
+	now := tx.Now()
+	return len(h.Scan) > 0 || h.Due <= unixMS(now) || h.Until < unixMS(now.Add(feedLifetime-feedRenewal))
+}
+
+// renewFeed serves OpFeed.
+func (v vnode) renewFeed(tx records) ([]byte, error) {
+	if err := v.checkFeed(tx); err != nil {
+		return nil, err
+	}
+	head, ok, err := loadFeedHead(tx, tx.Record)
+	if err != nil {
+		return nil, err
+	}
+	*v.unwatched = unwatched{}
+	f := &feedWriter{head, v, tx}
+	switch {
+	case !ok:
+		f.FeedHead = codec.FeedHead{ID: tx.NewStamp(wire.Stamp{}).Time, Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil)}
+		err = f.renew()
+	case feedDue(tx, &head):
+		err = f.expire()
+	}
+	return codec.AppendFeedPage(nil, &codec.FeedPage{ID: f.ID, Next: f.Next}), err
+}
+
+func (f *feedWriter) renew() error {
+	f.Until = unixMS(f.tx.Now().Add(feedLifetime))
+	f.Renewals++
+	return f.save()
+}
+
+// readFeed serves QueryFeed.
+func (v vnode) readFeed(tx reader, body []byte) ([]byte, error) {
+	q, err := codec.ParseFeedQuery(body)
+	if err == nil {
+		err = v.checkFeed(tx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	head, ok, err := loadFeedHead(tx, tx.Record)
+	if err != nil {
+		return nil, err
+	}
+	if !ok || q.From > head.Next {
+		return nil, codec.ErrPositionGone
+	}
+	page := codec.FeedPage{ID: head.ID, Next: q.From, Due: feedDue(tx, &head)}
+	for work := (feedWork{}); page.Next < head.Next && !work.spent(); page.Next++ {
+		e, encoded, err := loadFeedEntry(tx, page.Next)
+		if err != nil {
+			return nil, err
+		}
+		if work.add(len(encoded)); !bytes.HasPrefix(e.Key, q.Prefix) {
+			continue
+		}
+		if uint64(len(page.Entries)+len(encoded)) > q.Limit {
+			break
+		}
+		page.Entries = append(page.Entries, encoded...)
+	}
+	page.More = page.Next < head.Next
+	return codec.AppendFeedPage(nil, &page), nil
+}
+
+func loadFeedEntry(tx reader, seq uint64) (e codec.FeedEntry, encoded []byte, err error) {
+	if encoded, err = getPrivate(tx, codec.FeedEntryKey(tx.Bucket(), seq)); err != nil {
+		return e, nil, err
+	}
+	e, _, ok := codec.CutFeedEntry(encoded)
+	if !ok || e.Time < unixMS(tx.Now().Add(-feedRetention)) {
+		return e, nil, codec.ErrPositionGone
+	}
+	return e, encoded, nil
+}

@@ -1,0 +1,270 @@
+package kv
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
+)
+
+const (
+	respMaxSubscriptions = 10_000 // of a connection
+	subscriptionOverhead = 64     // bytes, besides the name
+)
+
+// dbSet has a bit for each database.
+type dbSet uint16
+
+func (s dbSet) has(db int) bool { return s&(1<<db) != 0 }
+
+// respSubscriber holds a connection's subscriptions, each with the databases that it covers.
+type respSubscriber struct {
+	channels, patterns map[string]dbSet
+	joined             dbSet
+	inbox              respInbox
+}
+
+func (s *respSubscriber) count() int { return len(s.channels) + len(s.patterns) }
+
+// channelPrefixes returns how the channels of db begin.
+func channelPrefixes(db int) (keyspace, keyevent string) {
+	n := strconv.Itoa(db)
+	return "__keyspace@" + n + "__:", "__keyevent@" + n + "__:"
+}
+
+// mayMatch reports whether a channel or pattern can match a channel with the prefix.
+func mayMatch(name []byte, pattern bool, prefix string) bool {
+	for i := 0; pattern && i < len(name); i++ {
+		if globMatch(name[:i+1], []byte(prefix)) {
+			return true
+		}
+	}
+	return strings.HasPrefix(string(name), prefix)
+}
+
+// subscriptions serves SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE.
+func (c *respCall) subscriptions() {
+	conn := c.conn
+	if conn.tx != nil {
+		c.refuse("ERR Command not allowed inside a transaction")
+		return
+	}
+	if conn.sub == nil {
+		conn.sub = &respSubscriber{
+			channels: map[string]dbSet{}, patterns: map[string]dbSet{},
+			inbox: respInbox{nc: conn.nc, account: memory.NewAccount(conn.srv.cfg.Budget)},
+		}
+	}
+	defer conn.leaveUnused()
+	verb, pattern := strings.CutPrefix(c.cmd.name, "p")
+	table := conn.sub.channels
+	if pattern {
+		table = conn.sub.patterns
+	}
+	if verb == "unsubscribe" {
+		c.unsubscribe(table)
+	} else if err := c.subscribe(table, pattern); err != nil {
+		c.fail(err)
+	}
+}
+
+// subscribe adds all of the call's names to table, or none.
+func (c *respCall) subscribe(table map[string]dbSet, pattern bool) (err error) {
+	sub, names := c.conn.sub, c.args[1:]
+	added, size := map[string]dbSet{}, 0
+	for _, name := range names {
+		_, old := table[string(name)]
+		if _, repeated := added[string(name)]; old || repeated {
+			continue
+		}
+		if sub.count()+len(added) >= respMaxSubscriptions || pattern && len(name) > respMaxPattern {
+			return wire.Errorf(wire.TooLarge, "a connection may have %d subscriptions, and a pattern %d bytes", respMaxSubscriptions, respMaxPattern)
+		}
+		if added[string(name)], err = c.conn.joinMatching(name, pattern); err != nil {
+			return err
+		}
+		size += len(name) + subscriptionOverhead
+	}
+	if err := sub.inbox.account.Grow(size); err != nil {
+		return err
+	}
+	for _, name := range names {
+		table[string(name)] |= added[string(name)]
+		c.confirm(string(name))
+	}
+	return nil
+}
+
+// joinMatching joins the feeds of the databases that name covers. It skips those that are not exact or
+// that the user may not read, unless none remains.
+func (c *respConn) joinMatching(name []byte, pattern bool) (dbs dbSet, skipped error) {
+	for db, bucket := range respBuckets {
+		if keyspace, keyevent := channelPrefixes(db); !mayMatch(name, pattern, keyspace) && !mayMatch(name, pattern, keyevent) {
+			continue
+		}
+		if err := cmp.Or(c.mayWatch(db), c.srv.kv.checkPrograms(bucket)); err != nil {
+			skipped = cmp.Or(skipped, err)
+			continue
+		}
+		if err := c.srv.feeds[db].join(c.srv, db, &c.sub.inbox); err != nil {
+			return 0, err
+		}
+		dbs |= 1 << db
+		c.sub.joined |= dbs
+	}
+	if dbs == 0 {
+		return 0, skipped
+	}
+	return dbs, nil
+}
+
+func (c *respConn) mayWatch(db int) error {
+	if err := c.session.Allow("subscribe", auth.Bucket(auth.Read, respBuckets[db])); err != nil {
+		return err
+	}
+	return nil
+}
+
+// unsubscribe removes the call's names from table, or all if it has none.
+func (c *respCall) unsubscribe(table map[string]dbSet) {
+	var names []string
+	for _, name := range c.args[1:] {
+		names = append(names, string(name))
+	}
+	if names == nil {
+		names = slices.Sorted(maps.Keys(table))
+	}
+	for _, name := range names {
+		if _, ok := table[name]; ok {
+			delete(table, name)
+			c.conn.sub.inbox.account.Shrink(len(name) + subscriptionOverhead)
+		}
+		c.confirm(name)
+	}
+	if len(names) == 0 {
+		c.push(3, c.cmd.name)
+		c.null()
+		c.int(int64(c.conn.sub.count()))
+	}
+}
+
+func (c *respCall) confirm(name string) {
+	c.push(3, c.cmd.name, name)
+	c.int(int64(c.conn.sub.count()))
+}
+
+// push begins an out-of-band message of n items with words.
+func (r *reply) push(n int, words ...string) {
+	start := len(r.b)
+	if r.array(n); r.proto >= 3 {
+		r.b[start] = '>'
+	}
+	for _, w := range words {
+		r.word(w)
+	}
+}
+
+// leaveUnused leaves the feeds that no subscription covers.
+func (c *respConn) leaveUnused() {
+	var used dbSet
+	for _, table := range []map[string]dbSet{c.sub.channels, c.sub.patterns} {
+		for _, dbs := range table {
+			used |= dbs
+		}
+	}
+	for db := range respBuckets {
+		if c.sub.joined.has(db) && !used.has(db) {
+			c.srv.feeds[db].leave(&c.sub.inbox)
+		}
+	}
+	if c.sub.joined = used; c.sub.count() == 0 {
+		c.sub.inbox.account.Release()
+		c.sub = nil
+	}
+}
+
+func (c *respConn) unsubscribeAll() {
+	if c.sub != nil {
+		c.sub.channels, c.sub.patterns = nil, nil
+		c.leaveUnused()
+	}
+}
+
+// answerSubscribed answers call if it means something else to a RESP2 subscriber, which could not tell an
+// ordinary reply from a message.
+func (c *respConn) answerSubscribed(call *respCall) bool {
+	if c.sub == nil || c.proto >= 3 {
+		return false
+	}
+	r := reply{b: c.out, proto: c.proto}
+	switch name := call.option(0); {
+	case call.problem() != "":
+		r.error(call.problem())
+	case name == "quit", name == "reset", strings.HasSuffix(name, "subscribe"):
+		return false
+	case name == "ping" && len(call.args) > 2:
+		r.error(engine.WrongArgs(name))
+	case name == "ping":
+		r.push(2, "pong", string(slices.Concat(call.args[1:]...)))
+	default:
+		r.error(fmt.Sprintf("ERR Can't execute '%s': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", name))
+	}
+	c.out = r.b
+	return true
+}
+
+// notify sends the notifications that wait. It fails if the user has lost the right to one.
+func (c *respConn) notify() error {
+	if c.sub == nil {
+		return nil
+	}
+	pending, bytes := c.sub.inbox.take()
+	defer c.sub.inbox.account.Shrink(bytes)
+	for _, n := range pending {
+		if err := c.mayWatch(n.db); err != nil {
+			return err
+		}
+		keyspace, keyevent := channelPrefixes(n.db)
+		c.publish(keyspace+n.key, n.event)
+		c.publish(keyevent+n.event, n.key)
+	}
+	return c.write()
+}
+
+// publish sends a message for each subscription that matches channel.
+func (c *respConn) publish(channel, payload string) {
+	send := func(words ...string) {
+		r := reply{b: c.out, proto: c.proto}
+		r.push(len(words), words...)
+		c.out = r.b
+		c.flushIfLong()
+	}
+	if _, ok := c.sub.channels[channel]; ok {
+		send("message", channel, payload)
+	}
+	for pattern := range c.sub.patterns {
+		if globMatch([]byte(pattern), []byte(channel)) {
+			send("pmessage", pattern, channel, payload)
+		}
+	}
+}
+
+// setNotifications is CONFIG SET notify-keyspace-events. It changes nothing: all events are always on.
+func (c *respCall) setNotifications() {
+	const classes = "Ag$lshzxeKEtmdn"
+	switch {
+	case len(c.args) != 4:
+		c.error(engine.WrongArgs("config|set"))
+	case strings.Trim(string(c.args[3]), classes) != "":
+		c.error("ERR Invalid event class character. Use '" + classes + "'.")
+	default:
+		c.ok()
+	}
+}
