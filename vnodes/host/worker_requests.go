@@ -70,6 +70,13 @@ func (v *vnode) wrongMode(g *gate, r *wire.Request) bool {
 	return (r.Op == wire.OpCommand || r.Op == wire.OpRead && !r.Exact) && r.Exact != v.exact(g, r.Call.Bucket)
 }
 
+// sole reports whether the slot is the only replica. It goes by the gate, which admitted the running
+// request: the ring may be newer.
+func (v *vnode) sole() bool {
+	voting := v.gate.Load().voting
+	return voting != nil && voting.sole
+}
+
 // draining reports whether the slot has become the only replica and has yet to apply its log.
 func (v *vnode) draining(g *gate) bool {
 	return v.logged.Load() > 0 && g.voting != nil && g.voting.sole
@@ -86,7 +93,7 @@ func (v *vnode) command(r *wire.Request) {
 	case reads && v.id.fallback != "":
 		v.env.fail(r, wire.Unavailable, "the owner is down, and this command reads what only the owner knows")
 		return
-	case reads && v.svc.merger == nil && v.svc.replicas(v.env.rings.Ring()) > 1:
+	case reads && v.svc.merger == nil && !v.sole():
 		v.env.fail(r, wire.Refused, "this command reads what it replaces: that needs one replica, a vnode without Blind, or one with Merge")
 		return
 	}

@@ -152,7 +152,7 @@ func (t *txn) Exact() bool {
 	if t.log != nil {
 		return !t.log.stale
 	}
-	return t.current || t.v.id.fallback == "" && t.v.svc.replicas(t.v.env.rings.Ring()) == 1
+	return t.current || t.v.sole()
 }
 
 func (t *txn) Now() time.Time {
