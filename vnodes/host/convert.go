@@ -10,11 +10,13 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // convertAtOnce limits the slots that are converted concurrently. They mostly wait for elections.
 const convertAtOnce = 32
+
+// bucketService is the service whose buckets have modes in ring.Policy.
+const bucketService = "kv"
 
 // converter brings this node's slots up to date after a bucket's mode or a service's replica count has
 // changed. Each mode leaves acknowledged writes where the other does not look: an exact write may be only
@@ -92,7 +94,7 @@ func (cv *converter) plan(svc *service, r *ring.Ring) *conversion {
 		return c
 	}
 	placer, ok := svc.proto.(vnodes.Placer)
-	if !ok || svc.Name != codec.Service {
+	if !ok || svc.Name != bucketService {
 		return c
 	}
 	toExact := make(map[string]bool)
@@ -195,7 +197,7 @@ func (v *vnode) converting(r *wire.Request) bool {
 	switch {
 	case policy.Services[v.svc.Name].Falling():
 		since = policy.Changed
-	case v.svc.Name == codec.Service:
+	case v.svc.Name == bucketService:
 		since = policy.Buckets[r.Call.Bucket].Since
 	}
 	oldest, pending := policy.Pending[v.env.node]
