@@ -56,8 +56,8 @@ func TestRegister(t *testing.T) {
 		"negative n":       {[]vnodes.Service{simService("kv", -1)}, "must be 0 to 7"},
 		"large n":          {[]vnodes.Service{simService("kv", 8)}, "must be 0 to 7"},
 		"reads with n=1":   {[]vnodes.Service{{Name: "kv", N: 1, New: newPlain}}, ""},
-		"reads with n=3":   {[]vnodes.Service{{Name: "kv", N: 3, New: newPlain}}, "BlindCommander"},
-		"reads by default": {[]vnodes.Service{{Name: "kv", New: newPlain}}, "with 3 replicas"},
+		"reads with n=3":   {[]vnodes.Service{{Name: "kv", N: 3, New: newPlain}}, ""},
+		"reads by default": {[]vnodes.Service{{Name: "kv", New: newPlain}}, ""},
 	} {
 		err := openWith(t, c.services...)
 		switch {
