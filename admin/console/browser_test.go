@@ -28,6 +28,7 @@ var pages = []struct{ path, title string }{
 // TestConsole drives the console of a cluster under load. Each step builds on those before it.
 func TestConsole(t *testing.T) {
 	needBrowser(t)
+	t.Parallel()
 	n1 := openNode(t, ringcore.Config{Name: "n1"})
 	cfg2 := ringcore.Config{Name: "n2", Dir: testenv.TempDir(t), Join: []string{n1.Info().Addr}}
 	n2 := openNode(t, cfg2)
@@ -54,6 +55,7 @@ func TestConsole(t *testing.T) {
 		}
 	}
 	step("every page", func(t *testing.T) { everyPage(t, p) })
+	step("many nodes", func(t *testing.T) { manyNodes(t, p) })
 	step("join", func(t *testing.T) { join(t, b, p, n1, n4) })
 	step("explain", func(*testing.T) { explain(p) })
 	step("buckets", func(t *testing.T) { buckets(t, p, n1) })
@@ -91,6 +93,29 @@ func everyPage(t *testing.T, p *page) {
 	p.eval(`fetch("/console/app.js").then(r => r.headers.get("Content-Security-Policy").includes("default-src 'self'") ? 0 : 1)`, &violations)
 	if violations > 0 {
 		t.Error("the console comes without a policy")
+	}
+}
+
+// manyNodes checks the colours and the order of more nodes than the test can afford to run.
+func manyNodes(t *testing.T, p *page) {
+	type result struct {
+		Colors       int
+		Stable       bool
+		Names, Worst string
+	}
+	var got result
+	p.eval(`import("/console/cluster.js").then(({colorsOf, worstFirst}) => {
+		const members = Array.from({length: 20}, (_, i) => ({name: "n" + (i + 1), id: (4 * i).toString(16), up: i !== 16, slots: 9, pending_slots: 9}));
+		const few = colorsOf(members.slice(0, 8)), all = colorsOf(members.toReversed());
+		return {
+			Colors: new Set(few.values()).size,
+			Stable: [...few].every(([name, color]) => all.get(name) === color),
+			Names: [...all.keys()].slice(8, 11).join(),
+			Worst: worstFirst({members, causes: [{node: "n12"}]}).slice(0, 3).map(m => m.name).join(),
+		};
+	})`, &got)
+	if want := (result{8, true, "n9,n10,n11", "n17,n12,n1"}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 

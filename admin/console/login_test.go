@@ -11,6 +11,7 @@ import (
 // TestConsoleLogin logs in to a secure node, uses it, logs out, and is logged out by a removal.
 func TestConsoleLogin(t *testing.T) {
 	needBrowser(t)
+	t.Parallel()
 	dir := t.TempDir()
 	must(t, certs.Init(dir))
 	must(t, certs.IssueNode(dir, dir, []string{"127.0.0.1"}, 0))

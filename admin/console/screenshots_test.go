@@ -23,6 +23,7 @@ func TestScreenshots(t *testing.T) {
 
 func photograph(t *testing.T, size, partitions int) {
 	n1 := openNode(t, ringcore.Config{Name: "n1", Partitions: partitions})
+	ask(t, n1, "v1/transfers/limits", `{"in":2}`) // all nodes share one process
 	stage := func(i, weight int) *ringcore.Node {
 		n := openNode(t, ringcore.Config{Name: fmt.Sprint("n", i), Partitions: 8, Weight: weight})
 		ask(t, n, "v1/cluster/join", `{"seed":`+js(n1.Info().Addr)+`}`)
@@ -76,7 +77,7 @@ func tour(p *page, prefix, node, show string) {
 		p.visit(name + queries[name])
 		shoot(p, prefix+name)
 	}
-	p.visit("ring?p=40")
+	p.visit("ring?p=40&node=n4")
 	shoot(p, prefix+"partition")
 }
 

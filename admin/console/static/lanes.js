@@ -4,6 +4,7 @@
 import { members, outage } from "./cluster.js";
 import { h } from "./dom.js";
 import { nodeTag } from "./parts.js";
+import { planned } from "./ringview.js";
 
 /** lanes takes the options of ringView. */
 export function lanes(app, ring, o) {
@@ -17,7 +18,7 @@ export function lanes(app, ring, o) {
     return h("li", { key: m.name, class: m.up ? null : "lane-down", style: { "--c": app.color(m.name) } }, nodeTag(app, m.name),
       h("svg", { viewBox: `0 0 ${q} 10`, preserveAspectRatio: "none", "aria-hidden": "true", onClick },
         cells("lane-held", held.filter((p) => !out(m.name, p))), cells("lane-out", held.filter((p) => out(m.name, p))),
-        cells("lane-held", shown.filter((p) => ring.pending?.[p]?.includes(m.name) && !ring.owners[p].includes(m.name)), 4),
+        cells("lane-held", planned(ring, m.name).filter((p) => !o.hidden?.(p)), 4),
         o.selected !== null && cells("lane-chosen", [o.selected], -3)),
       h("span", { class: "muted num" }, held.length));
   };

@@ -1,11 +1,11 @@
 // The ring, drawn as one: a circle of partitions, clockwise from the top, with a band for
 // each place of the preference lists, the owners' outermost.
 
-import { crowded, outage, worstFirst } from "./cluster.js";
+import { crowded, isDown, outage, worstFirst } from "./cluster.js";
 import { h } from "./dom.js";
 import { swatch } from "./parts.js";
 
-const outer = 232;
+const outer = 222;
 const first = 44; // the owners' band
 const gap = 4;
 
@@ -62,13 +62,20 @@ export function highlighted(app) {
   return app.params.get("node") ?? (crowded(app) ? worstFirst(app.source.data("status"))[0].name : null);
 }
 
+/** planned are the partitions of which a node is still to get a replica. */
+export function planned(ring, node) {
+  return Object.keys(ring.pending ?? {}).map(Number).filter((p) => ring.pending[p].includes(node) && !ring.owners[p].includes(node));
+}
+
 /** ringLegend explains the marks that are on the ring now. */
 export function ringLegend(app, ring, node) {
   const out = outage(app.source.data("status"));
   const entry = (kind, text) => h("li", null, h("span", { class: "swatch swatch-" + kind }), text);
   return h("ul", { class: "legend ring-legend" },
-    node && [h("li", null, swatch(app, node), node), entry("neutral", "other nodes")],
-    ring.owners.some((list, p) => list.some((n) => out(n, p))) && entry("down", "replica not serving"),
+    node && h("li", null, swatch(app, node), node, isDown(app, node) && ", unreachable"),
+    planned(ring, node).length > 0 && h("li", { style: { "--c": app.color(node) } }, h("span", { class: "swatch planned" }), "planned for it"),
+    node && entry("neutral", "other nodes"),
+    ring.owners.some((list, p) => list.some((n) => out(n, p) && !(n === node && isDown(app, n)))) && entry("down", "replica not serving"),
     steps(app).length > 0 && entry("moving", "moving now"),
     Object.keys(ring.pending ?? {}).length > 0 && entry("pending", "to be changed"));
 }
@@ -100,8 +107,10 @@ export function ringView(app, ring, o) {
     hatch,
     segments(ring, rings, app.source.data("status")).map((x) => h("path", {
       key: x.key, class: "segment" + (x.out ? " segment-out" : ""), d: x.d, "data-node": x.node,
-      style: { "--c": o.node && o.node !== x.node ? "var(--neutral)" : app.color(x.node), "stroke-width": q <= 64 ? "1.5px" : q <= 256 ? ".7px" : "0" },
+      style: { "--c": o.node && o.node !== x.node ? "var(--neutral)" : app.color(x.node), "stroke-width": x.out ? ".7px" : q <= 64 ? "1.5px" : q <= 256 ? ".7px" : "0" },
     })),
+    h("path", { key: "planned", class: "planned", style: { "--c": app.color(o.node) },
+      d: planned(ring, o.node).map((p) => wedge(p, q, ...(rings[ring.pending[p].indexOf(o.node)] ?? rings.at(-1)))).join("") }),
     hidden.length > 0 && h("path", { key: "veil", class: "veil", d: hidden.map((p) => wedge(p, q, inner - 1, outer + 1)).join("") }),
     h("path", { key: "pending", class: "pending", d: pending.map((p) => wedge(p, q, outer + 4, outer + 8)).join("") }),
     steps(app).filter((t) => !o.hidden?.(t.partition)).map((t) => movingStep(app, t, q, rings)),
@@ -123,7 +132,7 @@ function ticks(q) {
   const marks = Math.min(q, 16);
   return Array.from({ length: marks }, (_, i) => {
     const p = (i * q) / marks;
-    const [x, y] = point(outer + 20, (p + 0.5) / q).split(",");
+    const [x, y] = point(outer + 25, (p + 0.5) / q).split(",");
     return h("text", { key: "tick" + i, class: "tick", x, y }, String(p));
   });
 }

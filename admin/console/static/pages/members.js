@@ -6,7 +6,7 @@ import { may } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, count, natural, plural } from "../format.js";
 import { progress } from "../health.js";
-import { adminButton, badge, diskBadge, field, icon, memberState, nodeTag, table, wait } from "../parts.js";
+import { adminButton, badge, diskBadge, field, icon, memberState, nodeTag, table, truncated, wait } from "../parts.js";
 import { manage } from "./manage.js";
 
 export default {
@@ -62,17 +62,19 @@ function plan(app, s) {
     h("div", { class: "card-head" }, h("h2", null, `Plan: ${plural(p.changes.length, "change")} staged`), h("code", { class: "muted", title: "The plan's hash: commit is refused if it has changed" }, p.plan.slice(0, 12))),
     h("ul", { class: "changes" }, p.changes.map((c) => h("li", { key: c.about }, badge("info", "staged"), c.about))),
     p.warnings.map((w) => h("p", { key: w, class: "notice notice-warn" }, icon("warn"), w)),
-    h("h3", null, "Members, now and then"), sides(app, p),
+    h("h3", null, "Members, most affected first"), sides(app, p),
     h("h3", null, "Transfers"), planned(app, p),
     h("div", { class: "plan-foot" },
-      h("p", { class: "muted" }, partitions === 0 ? "No data moves." : `${plural(partitions, "step")}, ${size} to move. Everything is served meanwhile.`),
+      h("p", { class: "muted" }, partitions === 0 ? "No data moves." : `${plural(partitions, "transfer")}, ${size} to move. Everything is served meanwhile.`),
       adminButton(app, "Clear the plan", () => clear(app, p)), adminButton(app, "Commit the plan", () => commit(app, p, partitions, size), "primary")));
 }
 
 function sides(app, p) {
-  return table("Members now and then", [{ title: "Node" }, { title: "Status" }, { title: "Replicas", num: true }, { title: "Owned", num: true, wide: true }, { title: "Share", num: true, wide: true }, { title: "Zone" }, { title: "Weight", num: true }],
-    [...p.members].sort((a, b) => natural(a.name, b.name)).map((m) => ({ key: m.name, cells: [nodeTag(app, m.name), change(m.now.status, m.then.status), change(m.now.slots, m.then.slots), change(m.now.owned, m.then.owned),
-      change(m.now.share.toFixed(1) + " %", m.then.share.toFixed(1) + " %"), change(m.now.zone || "none", m.then.zone || "none"), change(m.now.weight, m.then.weight)] })));
+  const effect = (m) => (m.now.status === m.then.status ? Math.abs(m.then.slots - m.now.slots) : Number.MAX_SAFE_INTEGER);
+  const sorted = p.members.toSorted((a, b) => effect(b) - effect(a) || natural(a.name, b.name));
+  return truncated(app, "planMembers", sorted, 8, (list) => table("Members now and then", [{ title: "Node" }, { title: "Status" }, { title: "Replicas", num: true }, { title: "Owned", num: true, wide: true }, { title: "Share", num: true, wide: true }, { title: "Zone" }, { title: "Weight", num: true }],
+    list.map((m) => ({ key: m.name, cells: [nodeTag(app, m.name), change(m.now.status, m.then.status), change(m.now.slots, m.then.slots), change(m.now.owned, m.then.owned),
+      change(m.now.share.toFixed(1) + " %", m.then.share.toFixed(1) + " %"), change(m.now.zone || "none", m.then.zone || "none"), change(m.now.weight, m.then.weight)] }))));
 }
 
 function change(now, then) {
@@ -81,8 +83,9 @@ function change(now, then) {
 
 function planned(app, p) {
   if (p.transfers.length === 0) return h("p", { class: "muted" }, "None.");
-  return table("Transfers of the plan", [{ title: "What" }, { title: "From" }, { title: "To" }, { title: "Partitions", num: true }, { title: "Records", num: true, wide: true }, { title: "Size", num: true }],
-    p.transfers.map((t) => ({ key: t.kind + t.from + t.to, cells: [t.kind, t.from ? nodeTag(app, t.from) : h("span", { class: "muted" }, "all others"), nodeTag(app, t.to), count(t.partitions), count(t.records), bytes(t.bytes)] })));
+  const sorted = p.transfers.toSorted((a, b) => b.bytes - a.bytes || natural(a.from, b.from));
+  return truncated(app, "planTransfers", sorted, 6, (list) => table("Transfers of the plan", [{ title: "What" }, { title: "From" }, { title: "To" }, { title: "Partitions", num: true }, { title: "Records", num: true, wide: true }, { title: "Size", num: true }],
+    list.map((t) => ({ key: t.kind + t.from + t.to, cells: [t.kind, t.from ? nodeTag(app, t.from) : h("span", { class: "muted" }, "all others"), nodeTag(app, t.to), count(t.partitions), count(t.records), bytes(t.bytes)] }))));
 }
 
 function commit(app, p, partitions, size) {
@@ -90,7 +93,7 @@ function commit(app, p, partitions, size) {
     title: "Commit this plan?",
     body: [h("ul", { class: "changes" }, p.changes.map((c) => h("li", null, c.about))),
       p.warnings.map((w) => h("p", { class: "notice notice-warn" }, icon("warn"), w)),
-      h("p", { class: "muted" }, partitions ? `${plural(partitions, "step")} begin, ${size} move. Reads and writes go on.` : "No data moves."),
+      h("p", { class: "muted" }, partitions ? `${plural(partitions, "transfer")} begin, ${size} move. Reads and writes go on.` : "No data moves."),
       h("p", { class: "muted" }, "It is refused if anything has changed since you read it: plan ", h("code", null, p.plan.slice(0, 12)), ".")],
     actions: [{ text: "Commit", run: () => app.act("The plan is committed.", () => post("/v1/cluster/commit", { plan: p.plan })) }],
   });

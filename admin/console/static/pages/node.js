@@ -110,7 +110,7 @@ function charts(app, m) {
 }
 
 function vnodes(app, m) {
-  const ill = (v) => Number(!!v.busy || !["serving", "idle"].includes(v.state));
+  const ill = (v) => Number(!!v.busy || !["serving", "idle", "gone"].includes(v.state));
   const worstFirst = (a, b) => ill(b) - ill(a) || b.queue - a.queue || b.latency_us - a.latency_us;
   return card("Vnodes, worst first", h("a", { href: link("vnodes", { node: m.name }) }, "Sort and filter"),
     loaded(app, "nodeVnodes", "Its vnodes", (doc) => truncated(app, "nodeVnodes", doc.vnodes.toSorted(worstFirst), 5, (list) => vnodeTable(app, list))));

@@ -57,7 +57,7 @@ export default {
         h("section", { class: "card" }, ringView(app, ring, o), ringLegend(app, ring, o.node)),
         h("div", { class: "stack" }, filters(app, ring, choices, show, o.node),
           h("div", { class: "ring-details" }, o.selected === null ? list(app, ring, title, partitions) : details(app, ring, o.selected)))),
-      card("Replicas by node", ring.pending && h("span", { class: "muted small" }, "A dash is a replica still to come."), lanes(app, ring, o)),
+      card("Replicas by node", ring.pending && h("span", { class: "muted small" }, "Small marks are planned replicas."), lanes(app, ring, o)),
     ];
   },
 };

@@ -35,7 +35,7 @@ export default {
 
 function byNode(app, all, silent) {
   const nodes = members(app).map((m) => {
-    const own = all.filter((v) => v.node === m.name);
+    const own = all.filter((v) => v.node === m.name && v.state !== "gone");
     const sum = (of) => own.reduce((total, v) => total + Number(of(v) ?? 0), 0);
     return {
       ...m, silent: !m.up || silent.includes(m.name), vnodes: own.length, queue: sum((v) => v.queue), bytes: sum((v) => v.bytes),
@@ -58,7 +58,7 @@ function byNode(app, all, silent) {
 export const vnodeTable = (app, vnodes) => table("Vnodes", Object.values(columns), vnodes.map((v) => row(app, v)));
 
 export function vnodeState(v) {
-  const kind = { serving: "ok", lost: "bad", idle: "none" }[v.state] ?? "info";
+  const kind = { serving: "ok", lost: "bad", idle: "none", gone: "none" }[v.state] ?? "info";
   return h("span", { class: "tags" }, v.busy ? badge("bad", "stuck") : badge(kind, v.state), v.reason && h("small", { class: "muted wide" }, v.reason));
 }
 
@@ -69,7 +69,8 @@ function list(app, all) {
   const chosen = all.filter((v) => (!get("node") || v.node === get("node")) && (!get("service") || v.service === get("service"))
     && (!get("state") || v.state === get("state")) && (get("p") === "" || String(v.partition) === get("p")));
   const { of } = columns[sort];
-  chosen.sort((a, b) => (typeof of(a) === "string" ? natural(of(a), of(b)) : of(a) - of(b)) * (up ? 1 : -1) || a.partition - b.partition || a.slot - b.slot);
+  chosen.sort((a, b) => (typeof of(a) === "string" ? natural(of(a), of(b)) : of(a) - of(b)) * (up ? 1 : -1)
+    || (a.state === "gone") - (b.state === "gone") || a.partition - b.partition || a.slot - b.slot);
   const shown = app.local.vnodes ?? page;
   const pick = (name, title) => filter(app, name, title, all.map((v) => v[name]));
   return h("section", { class: "card", "aria-label": "Vnodes" },
