@@ -29,11 +29,11 @@ var pages = []struct{ path, title string }{
 func TestConsole(t *testing.T) {
 	needBrowser(t)
 	t.Parallel()
-	n1 := openNode(t, ringcore.Config{Name: "n1"})
+	n1 := openNode(t, ringcore.Config{Name: "n1", Partitions: 16})
 	cfg2 := ringcore.Config{Name: "n2", Dir: testenv.TempDir(t), Join: []string{n1.Info().Addr}}
 	n2 := openNode(t, cfg2)
 	n3 := openNode(t, ringcore.Config{Name: "n3", Join: cfg2.Join})
-	n4 := openNode(t, ringcore.Config{Name: "n4"})
+	n4 := openNode(t, ringcore.Config{Name: "n4", Partitions: 8})
 	settle(t, n1)
 	fillStore(t, n1, 2000, 5000)
 	load(t, n1)
@@ -132,7 +132,7 @@ func join(t *testing.T, b *browser, p *page, n1, n4 *ringcore.Node) {
 	p.do("Page.bringToFront", nil, nil)
 	p.click(`document.querySelector('nav a[href="#/members"]')`)
 	p.shows("Plan: 1 change staged")
-	p.shows("0 → 16") // owned partitions
+	p.shows("0 → 4") // owned partitions
 	p.click(find("button", "Commit the plan"))
 	p.shows("Commit this plan?")
 	p.click(find("dialog button", "Commit"))
@@ -143,7 +143,7 @@ func join(t *testing.T, b *browser, p *page, n1, n4 *ringcore.Node) {
 	p.quiet("commit")
 	ask(t, n1, "v1/transfers/limits", `{"reset":true}`)
 	p.click(`document.querySelector('nav a[href="#/overview"]')`)
-	p.until("n4 has its share", `[...document.querySelectorAll('.node-list li')].some(e => /^n4/.test(e.innerText) && /48 replicas/.test(e.innerText))`)
+	p.until("n4 has its share", `[...document.querySelectorAll('.node-list li')].some(e => /^n4/.test(e.innerText) && /12 replicas/.test(e.innerText))`)
 	p.count(".progress", 0)
 	p.quiet("join")
 }
@@ -155,6 +155,7 @@ func explain(p *page) {
 	p.click(find("button", "Explain"))
 	p.shows("The key exists: 3 replicas hold the same version.")
 	p.shows("place 2")
+	p.accessible("explain")
 	p.fill(`input[name="key"]`, "nobody")
 	p.click(find("button", "Explain"))
 	p.shows("has ever heard of this key")
@@ -203,7 +204,7 @@ func repair(p *page) {
 	p.click(find("button", "Repair…"))
 	p.shows("The partitions of")
 	p.click(find("dialog button", "Begin"))
-	p.shows("64 partitions are compared by")
+	p.shows("16 partitions are compared by")
 	p.until("all is equal", `(() => { const rows = [...document.querySelectorAll('section[aria-label="Repairs"] tbody tr')]; return rows.length > 0 && rows.every(r => /all equal/.test(r.innerText)); })()`)
 	p.quiet("repair")
 }

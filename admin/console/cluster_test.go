@@ -84,7 +84,7 @@ func ask(t *testing.T, n *ringcore.Node, path, body string) {
 	}
 }
 
-// load puts and gets keys until the test ends, a hundred a second at each node. The key user:7 is hot.
+// load puts and gets keys until the test ends, 40 a second at each node. The key user:7 is hot.
 func load(t *testing.T, nodes ...*ringcore.Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -92,7 +92,7 @@ func load(t *testing.T, nodes ...*ringcore.Node) {
 	for i, n := range nodes {
 		for j := range 2 {
 			callers.Go(func() {
-				tick := time.NewTicker(20 * time.Millisecond)
+				tick := time.NewTicker(50 * time.Millisecond)
 				defer tick.Stop()
 				store := n.KV()
 				for k := 0; ; k++ {

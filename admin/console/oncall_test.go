@@ -108,7 +108,7 @@ func deadNode(t *testing.T, p *page, n1 *ringcore.Node) {
 	p.accessible("degraded")
 
 	p.click(find("a", "Show them on the ring"))
-	p.has("option:checked", "Short of a replica (64)")
+	p.has("option:checked", "Short of a replica (16)")
 	p.count(".segment-out", 1)
 	p.count(".segment[data-node=n2]:not(.segment-out)", 0)
 	p.click(one(".lane-down a"))

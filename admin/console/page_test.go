@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -16,6 +17,7 @@ type page struct {
 	t       *testing.T
 	b       *browser
 	session string
+	aborted atomic.Bool // Chromium has aborted the loading of the console
 
 	mu       sync.Mutex
 	troubles []string // errors and warnings that the page has reported
@@ -75,7 +77,12 @@ func (p *page) heard(m *message) {
 			said = e.Entry.Text + " " + e.Entry.URL
 		}
 	}
-	if said != "" {
+	// Chromium aborts requests whenever the machine gains or loses an interface, as in tests of network faults.
+	if strings.Contains(said, "ERR_NETWORK_CHANGED") {
+		if strings.Contains(said, "/console/") {
+			p.aborted.Store(true)
+		}
+	} else if said != "" {
 		p.mu.Lock()
 		p.troubles = append(p.troubles, said)
 		p.mu.Unlock()
@@ -131,18 +138,21 @@ func (p *page) try(expression string, result any) error {
 func (p *page) until(what, expression string) {
 	p.t.Helper()
 	deadline := time.Now().Add(2 * time.Minute)
-	tick := time.NewTicker(25 * time.Millisecond)
+	tick := time.NewTicker(40 * time.Millisecond)
 	defer tick.Stop()
 	for time.Now().Before(deadline) {
 		var holds bool
 		if p.try("!!("+expression+")", &holds); holds {
 			return
 		}
+		if p.aborted.Swap(false) {
+			p.do("Page.reload", nil, nil)
+		}
 		<-tick.C
 	}
 	var text string
-	_ = p.try("document.body.innerText", &text)
-	p.t.Fatalf("%s: still not after two minutes; the page shows: %s", what, strings.Join(strings.Fields(text), " "))
+	_ = p.try("[location, document.readyState, document.visibilityState, document.body.innerText].join(' ')", &text)
+	p.t.Fatalf("%s: still not after two minutes; the page shows: %s; its errors: %q", what, strings.Join(strings.Fields(text), " "), p.forget())
 }
 
 // shows waits until the page shows some text.

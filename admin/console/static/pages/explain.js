@@ -56,7 +56,7 @@ function answer(app) {
 function place(app, x) {
   const ring = app.source.data("ring");
   if (!ring) return null;
-  return h("a", { href: link("ring", { p: x.partition }), class: "ring-link", "aria-label": `Partition ${x.partition} on the ring` }, ringView(app, ring, {
+  return h("a", { href: link("ring", { p: x.partition }), class: "ring-link" }, ringView(app, ring, {
     selected: x.partition, hidden: (p) => p !== x.partition, center: ["P" + x.partition, "of " + ring.partitions, "gen " + x.gen],
   }));
 }
