@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -85,7 +86,7 @@ func TestRESPEndsTogetherWithAnAnswer(t *testing.T) {
 			if err := c.SetReadDeadline(time.Now().Add(50 * time.Microsecond)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := r.ReadByte(); errors.Is(err, io.EOF) {
+			if _, err := r.ReadByte(); errors.Is(err, io.EOF) || socket.HungUp(c) { // the deadline may pass before the read
 				break
 			}
 			if err := c.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
