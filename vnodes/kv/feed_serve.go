@@ -119,7 +119,7 @@ func loadFeedEntry(tx reader, seq uint64) (e codec.FeedEntry, encoded []byte, er
 		return e, nil, err
 	}
 	e, _, ok := codec.CutFeedEntry(encoded)
-	if !ok || e.Time < unixMS(tx.Now().Add(-feedRetention)) {
+	if !ok || int64(e.Time) < tx.Now().Add(-feedRetention).UnixMicro() {
 		return e, nil, codec.ErrPositionGone
 	}
 	return e, encoded, nil

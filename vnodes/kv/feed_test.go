@@ -95,6 +95,17 @@ func TestFeedPositions(t *testing.T) {
 	})
 }
 
+func TestFeedMergesAPollByTime(t *testing.T) {
+	runFeedTest(t, func(t feedTest) {
+		w, commands := t.watch("", "", nil), "set a 1, set b 1, set c 1, set d 1, del b, del a"
+		for command := range strings.SplitSeq(commands, ", ") {
+			t.f.advance(time.Microsecond)
+			t.do(command)
+		}
+		t.sees(w, commands)
+	})
+}
+
 func TestFeedNeverSkipsAGap(t *testing.T) {
 	for name, interrupt := range map[string]func(*fakeCluster){
 		"unwatched": func(f *fakeCluster) { f.advance(2 * time.Hour) },

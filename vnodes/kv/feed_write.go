@@ -138,7 +138,7 @@ func (f *feedWriter) record(key []byte, old *codec.Result, next *vnodes.Record, 
 
 func (f *feedWriter) append(e *codec.FeedEntry) {
 	now := f.tx.Now()
-	e.Seq, e.Time = f.Next, unixMS(now)
+	e.Seq, e.Time = f.Next, uint64(now.UnixMicro())
 	f.Next++
 	envelope := codec.AppendEnvelope(nil, &codec.Envelope{Expires: unixMS(now.Add(feedRetention))})
 	f.tx.Put(codec.FeedEntryKey(f.tx.Bucket(), e.Seq), codec.AppendFeedEntry(envelope, e))

@@ -52,7 +52,7 @@ func ParseFeedQuery(b []byte) (FeedQuery, error) {
 //	uvarint seq | uvarint time | u8 omitted | write
 type FeedEntry struct {
 	Seq     uint64
-	Time    uint64 // milliseconds since 1970
+	Time    uint64 // microseconds since 1970
 	Omitted bool   // the value was too large to keep
 	Write
 }
@@ -68,6 +68,13 @@ func CutFeedEntry(b []byte) (e FeedEntry, rest []byte, ok bool) {
 	e = FeedEntry{Seq: d.uvarint(), Time: d.uvarint(), Omitted: d.flag()}
 	e.Write, rest, ok = CutWrite(d.rest)
 	return e, rest, ok
+}
+
+// FeedEntryTime returns the Time of the FeedEntry at the start of b.
+func FeedEntryTime(b []byte) uint64 {
+	d := decoder{rest: b}
+	d.uvarint()
+	return d.uvarint()
 }
 
 // FeedPage is a run of a partition's changes.

@@ -6,6 +6,7 @@ package feed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -119,17 +120,20 @@ func (w *Watcher) Next(ctx context.Context) (Change, error) {
 			return Change{}, err
 		}
 	}
-	p := w.ready[0]
+	p := slices.MinFunc(w.ready, func(a, b *partition) int {
+		return cmp.Compare(codec.FeedEntryTime(a.page.Entries), codec.FeedEntryTime(b.page.Entries))
+	})
 	e, rest, ok := codec.CutFeedEntry(p.page.Entries)
 	if !ok {
 		return Change{}, codec.ErrFeedRecord
 	}
 	p.next, p.page.Entries = e.Seq+1, rest
 	if len(rest) == 0 {
-		p.next, p.page.Entries, w.ready = p.page.Next, nil, w.ready[1:]
+		p.next, p.page.Entries = p.page.Next, nil
+		w.ready = slices.DeleteFunc(w.ready, func(q *partition) bool { return q == p })
 	}
 	c := Change{
-		Key: bytes.Clone(e.Key), Event: e.Event, Time: time.UnixMilli(int64(e.Time)),
+		Key: bytes.Clone(e.Key), Event: e.Event, Time: time.UnixMicro(int64(e.Time)),
 		Deleted: e.Deleted, Expires: codec.ExpiryTime(e.Expires), Omitted: e.Omitted,
 	}
 	if !e.Deleted && !e.Omitted {
