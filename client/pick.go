@@ -10,7 +10,7 @@ import (
 )
 
 // pick returns the next node to try for partition p, or nil if all were tried. Readable replicas
-// come first, in slot order: near ones, then distant, then draining. Other nodes follow, and
+// come first, in slot order: near ones, then distant, then draining or cut off. Other nodes follow, and
 // last those that failed recently.
 func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 	replicas := v.ring.Assignments[p].Replicas
@@ -19,7 +19,7 @@ func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 		q := v.peers[x.Node]
 		switch {
 		case q == nil || x.CatchingUp || slices.Contains(tried, q) || !q.usable():
-		case v.draining[q]:
+		case v.draining[q], q.cutOff.Load() > 0:
 			stopping = cmp.Or(stopping, q)
 		case v.far(q, replicas, farTrip):
 			far = cmp.Or(far, q)

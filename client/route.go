@@ -46,6 +46,7 @@ type route struct {
 	rounds int
 	ran    error // why it may have run already, though it is safe to try again
 	unmet  error // a coordinator that is up reached too few replicas
+	cutOff *peer // the first such one, of an exact request
 	late   bool  // ... and used up its time in waiting for one
 	last   error
 	denied error // a node has refused the credentials
@@ -120,6 +121,9 @@ func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error)
 func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wire.Frame, err error) (bool, error) {
 	switch {
 	case err == nil && f.Code == wire.OK:
+		if to.cutOff != nil && to.cutOff != t.peer {
+			to.cutOff.cutOff.Store(cutOffTicks)
+		}
 		return true, nil
 	case err == nil && f.Code == wire.Unauthenticated: // the next connection may present a renewed certificate
 		err, f.Body = &Error{Code: f.Code, Message: string(f.Body)}, nil
@@ -134,6 +138,9 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 			// This coordinator may be the one that is cut off, so each is tried once. If it timed out on a
 			// live replica, more rounds follow: a transfer's outcome may be unknown for a while.
 			to.unmet, to.last, to.late = err, err, to.late || late
+			if to.cutOff == nil && t.view.toLeader(r) {
+				to.cutOff = t.peer
+			}
 			r.mayHaveRun(t)
 			return false, nil
 		case e.Code == wire.Unavailable && to.ran == nil && t.view.betterThan(t.peer, t.partition, f.Epoch, to.tried):
