@@ -15,8 +15,8 @@ type Copy struct {
 	Node      ring.NodeID
 }
 
-// Losses describes the partitions that forced changes would leave with no copy (lost) or only
-// one (scarce). A copy on a member that is merely down counts, since it may come back.
+// Losses describes the partitions that forced changes would leave with no copy (lost) or with
+// too few (scarce). A copy on a member that is merely down counts, since it may come back.
 func Losses(s *State, changes []Change, f Facts) (lost, scarce []string) {
 	out := forcedOut(changes)
 	services := f.Services
@@ -31,12 +31,15 @@ func Losses(s *State, changes []Change, f Facts) (lost, scarce []string) {
 		if n == 0 {
 			n = s.Ring.N
 		}
-		none, one := s.copiesLeft(name, n, out, f.Lacks)
+		none, one, behind := s.copiesLeft(name, n, out, f.Lacks)
 		if none > 0 {
 			lost = append(lost, fmt.Sprintf("DATA LOSS: %d partitions of %s have no other copy (it keeps %d): what they hold is lost for good", none, what, n))
 		}
 		if one > 0 {
 			scarce = append(scarce, fmt.Sprintf("%d partitions of %s have one copy left until the transfers are done", one, what))
+		}
+		if behind > 0 {
+			scarce = append(scarce, fmt.Sprintf("%d partitions of %s may lose recent writes: a majority of their replicas is gone, and the rest may be behind", behind, what))
 		}
 	}
 	return lost, scarce
@@ -55,8 +58,8 @@ func forcedOut(changes []Change) map[ring.NodeID]bool {
 
 // copiesLeft counts the partitions of a service with n replicas that lose a copy to out, and are
 // left with no intact copy, or one. A partition whose copies are all damaged counts as lost when
-// any of them is removed.
-func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lacks func(Copy) bool) (none, one int) {
+// any of them is removed. It is behind if a majority may have acknowledged writes that no copy left has.
+func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lacks func(Copy) bool) (none, one, behind int) {
 	for p := range s.Ring.Assignments {
 		p := ring.Partition(p)
 		has, goes := 0, false
@@ -69,6 +72,13 @@ func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lack
 				has++
 			}
 		}
+		voters := len(s.Ring.Replicas(p, n))
+		if s.Ring.Assignments[p].Forced != 0 {
+			voters = n // an earlier forced change may have shortened the list
+		}
+		if goes && has > 0 && has+ring.Majority(voters) <= voters {
+			behind++
+		}
 		switch {
 		case !goes:
 		case has == 0:
@@ -77,5 +87,5 @@ func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lack
 			one++
 		}
 	}
-	return none, one
+	return none, one, behind
 }

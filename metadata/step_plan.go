@@ -202,7 +202,7 @@ func (s *State) PlanBasis() string {
 	}
 	if out := forcedOut(s.Plan); len(out) > 0 {
 		for n := range s.Wanted() {
-			none, _ := s.copiesLeft("", n+1, out, nil)
+			none, _, _ := s.copiesLeft("", n+1, out, nil)
 			basis.Lost = append(basis.Lost, none)
 		}
 	}
