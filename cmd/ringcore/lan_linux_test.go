@@ -184,18 +184,21 @@ func (l *lan) set(from, to byte, state int64) { l.links[from][to].Store(state) }
 
 // spawn starts cmd at a place.
 func (l *lan) spawn(host byte) func(*exec.Cmd) error {
-	return func(cmd *exec.Cmd) error {
-		started := make(chan error, 1)
-		go func() {
-			runtime.LockOSThread() // and never unlocked: the thread ends with this goroutine
-			if err := unix.Setns(int(l.places[host].space.Fd()), unix.CLONE_NEWNET); err != nil {
-				started <- err
-				return
-			}
-			started <- cmd.Start()
-		}()
-		return <-started
-	}
+	return func(cmd *exec.Cmd) error { return l.at(host, cmd.Start) }
+}
+
+// at runs fn in the namespace of a place.
+func (l *lan) at(host byte, fn func() error) error {
+	done := make(chan error, 1)
+	go func() {
+		runtime.LockOSThread() // and never unlocked: the thread ends with this goroutine
+		if err := unix.Setns(int(l.places[host].space.Fd()), unix.CLONE_NEWNET); err != nil {
+			done <- err
+			return
+		}
+		done <- fn()
+	}()
+	return <-done
 }
 
 func (l *lan) addr(host byte, port int) string {

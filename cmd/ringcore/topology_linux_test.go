@@ -34,6 +34,7 @@ type topology struct {
 	t      *testing.T
 	walk   []change // those that this binary has
 	misery []ordeal
+	flags  []string
 	born   int
 	going  int       // nodes that were told to go since the last rest
 	begun  time.Time // the load
@@ -45,10 +46,11 @@ type topology struct {
 	wounds map[string]int
 }
 
-func newTopology(t *testing.T) *topology {
+// newTopology starts three nodes with flags. With ownDisk and as root, the first has a small disk.
+func newTopology(t *testing.T, ownDisk bool, flags ...string) *topology {
 	w := &topology{
 		cluster: &cluster{t: t, nodes: make([]*process, walkSeats)}, t: t, misery: ordeals, traps: t.TempDir(),
-		taken: map[string]int{}, wounds: map[string]int{},
+		taken: map[string]int{}, wounds: map[string]int{}, flags: flags,
 	}
 	if os.Getuid() == 0 {
 		hosts := []byte{lanClient}
@@ -57,6 +59,9 @@ func newTopology(t *testing.T) *topology {
 		}
 		w.lan = newLAN(t, hosts...)
 		w.misery = append(slices.Clone(ordeals), linkOrdeals...)
+		if ownDisk {
+			w.disk = smallDisk(t, 128)
+		}
 	} else {
 		t.Log("not root: no link is cut")
 	}
@@ -90,9 +95,13 @@ func (w *topology) join(members []*process) *process {
 	seat := slices.Index(w.nodes, nil)
 	w.born++
 	name := fmt.Sprint("n", w.born)
-	p := &process{t: w.t, name: name, args: []string{
-		"--name", name, "--data-dir", filepath.Join(w.t.TempDir(), name), "--partitions", "16", "--log-level", "warn", "--resp-addr", "off",
-	}}
+	dir := w.t.TempDir()
+	if w.born == 1 {
+		dir = cmp.Or(w.disk, dir)
+	}
+	p := &process{t: w.t, name: name, args: append([]string{
+		"--name", name, "--data-dir", filepath.Join(dir, name), "--partitions", "16", "--log-level", "warn",
+	}, w.flags...)}
 	p.env = []string{testEnv + "=1", "RINGCORE_FAILPOINT=file:" + filepath.Join(w.traps, name)}
 	where := []string{"--addr", freeAddr(w.t)}
 	if w.lan != nil {
@@ -386,7 +395,7 @@ func TestTopology(t *testing.T) {
 		limit = 50
 	}
 	gens := 2 * limit // an added slot has two
-	w := newTopology(t)
+	w := newTopology(t, false, "--resp-addr", "off")
 	w.hunts = soaks
 	s := &tally{name: "topology"}
 	for (w.gens < gens || w.hunts && len(w.unsprung()) > 0) && !t.Failed() {
