@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-faults soak-restarts soak-stops soak-feed soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth anti-entropy soak-crash soak-exact soak-faults soak-restarts soak-stops soak-feed soak-memory soak-outages soak-stalls soak-nodes soak-topology soak-transfers soak-model soak-1754 claim-table flips topology browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -119,6 +119,9 @@ soak-memory: ## peak memory of a node with GOMEMLIMIT=512MiB while hundreds of c
 
 soak-faults: ## inject faults under load and check every answer; ROUNDS=10 ONLY=kill,stop,clock-ahead,clock-behind,full-disk,cut,cut-out,cut-in,isolate,slow,two,two-up,two-down
 	RINGCORE_SOAK_FAULTS=$(or $(ROUNDS),10) RINGCORE_SOAK_ONLY=$(ONLY) $(GO) test -count=1 -timeout 120m -run '^TestSoakFaults$$' -v ./cmd/ringcore/
+
+soak-exact: ## check that exact buckets stay linearizable under faults; ROUNDS=1000 ONLY=kill,stop,clock-ahead,clock-behind,full-disk,cut,cut-out,cut-in,cut-one,isolate,slow,join,replace,leave,bounce,rolling,kill-all,churn,wipe,two
+	RINGCORE_SOAK_EXACT=$(or $(ROUNDS),1000) RINGCORE_SOAK_ONLY=$(ONLY) $(GO) test -count=1 -timeout 0 -run '^TestSoakExact$$' -v ./cmd/ringcore/
 
 upgrade: ## rolling upgrade from a commit, rollback and upgrade again, under load; FROM=<commit>
 	$(if $(FROM),,$(error say from where: make upgrade FROM=<commit>))testdata/older.sh $(FROM) TestUpgradeFrom
