@@ -120,7 +120,7 @@ func (c *conn) take(f wire.Frame) error {
 	r.Header, r.Body, r.From, r.conn, r.arrived, r.held = f.Header, f.Body, c.from, c, now, held
 	age := c.transit.age(now, f.Sent)
 	c.lull.hear(now)
-	r.waited = c.lull.outlasted(now, age)
+	r.transit, r.waited = age, c.lull.outlasted(now, age)
 	late := f.TimeoutMS > 0 && age >= f.Timeout()
 	if late && age > longTransit {
 		return fmt.Errorf("a request was on its way for %v, longer than it had time", age)

@@ -22,7 +22,7 @@ func (o *operation) lead(me int) {
 		o.tried = 1 << me
 		o.r.dispatch(&wire.Request{
 			Op: o.vnodeOp(), Service: o.service, Partition: uint16(o.part), Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
-			Call: o.agedCall(), FirstSent: o.began.Add(-o.call.Age), Deadline: o.deadline, Caller: o, Replier: (*ownReplica)(o),
+			Call: o.agedCall(), FirstSent: o.firstSent(), Deadline: o.deadline, Caller: o, Replier: (*ownReplica)(o),
 			Exact: true, Hasty: o.tries == 0 && o.from == "",
 		}, o.parent(), wire.SpanInside, "")
 	case o.from != "" || o.noHop():
@@ -49,10 +49,18 @@ func (o *operation) quorumName() string {
 // agedCall is the call, marked as a retry if it may have run.
 func (o *operation) agedCall() wire.Call {
 	c := o.call
-	if o.ran {
-		c.Age += max(time.Since(o.began), 1)
+	if o.ran || o.op == wire.OpCommand && o.stalled() {
+		c.Age = max(time.Since(o.firstSent()), 1)
 	}
 	return c
+}
+
+// firstSent is when the first try of the command left its caller.
+func (o *operation) firstSent() time.Time {
+	if o.origin != nil {
+		return o.began.Add(-o.call.Age - o.origin.transit)
+	}
+	return o.began.Add(-o.call.Age)
 }
 
 // ownReplica takes the local vnode's reply to an exact operation.

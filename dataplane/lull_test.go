@@ -218,3 +218,26 @@ func TestForsakenCommandIsNotTriedAgain(t *testing.T) {
 		}
 	})
 }
+
+// The sender of a stalled exact command retries it elsewhere. The leader may have forgotten that by now,
+// and must learn how old the command is.
+func TestStalledExactCommandIsARetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
+		c.info.Exact = func(string) bool { return true }
+		a, seen := c.nodes["a"], make(chan *wire.Request, 1)
+		a.local.gate = func(r *wire.Request) wire.Code { seen <- r; return wire.Refused }
+		for _, x := range []struct{ age, transit time.Duration }{{0, 0}, {0, time.Minute}, {time.Second, time.Minute}} {
+			a.router.serve(inbound{
+				Header: wire.Header{Op: wire.OpCommand, Service: wire.ServiceID(testService), Epoch: 10},
+				body:   wire.AppendCall(nil, &wire.Call{Bucket: "b", Key: []byte("k"), ID: 1, Age: x.age, Body: []byte("add")}),
+				origin: &Request{conn: &conn{ctx: t.Context()}, arrived: time.Now(), transit: x.transit},
+				waited: x.transit > 0, to: wire.ReplyFunc(func(wire.Code, uint64, []byte) {}),
+			})
+			if r, want := <-seen, x.age+x.transit; r.Call.Age != want || time.Since(r.FirstSent) != want {
+				t.Errorf("%+v: age %v, first sent %v ago", x, r.Call.Age, time.Since(r.FirstSent))
+			}
+			synctest.Wait()
+		}
+	})
+}

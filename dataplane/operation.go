@@ -149,7 +149,12 @@ func (o *operation) handsOver() bool {
 // caller then retries elsewhere, and a late run here would overwrite newer writes with a fresh stamp. It
 // is safe for concurrent use.
 func (o *operation) Forsaken() bool {
-	return o.blind && (o.r.last.Load() || o.origin != nil && (o.origin.gone(o.began) || o.r.pauses.since(o.began)))
+	return o.blind && (o.r.last.Load() || o.stalled())
+}
+
+// stalled reports whether a remote caller may have given up on this node and retried elsewhere.
+func (o *operation) stalled() bool {
+	return o.origin != nil && (o.waited || o.origin.gone(o.began) || o.r.pauses.since(o.began))
 }
 
 // endAbandoned ends an operation that its caller has abandoned.

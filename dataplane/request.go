@@ -25,6 +25,7 @@ type Request struct {
 
 	conn    *conn
 	arrived time.Time
+	transit time.Duration // how long it was delayed before it arrived
 	held    int           // bytes charged to the connection's budget for Body
 	waited  bool          // it was delayed by a stall, so its sender may have retried elsewhere
 	replica *wire.Request // preallocated request for the vnode; may be nil
