@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -73,4 +74,19 @@ func TestCutOffLeaderIsAvoided(t *testing.T) {
 	}
 	eventually(t, "the node is avoided", func() bool { return !asksIt() })
 	eventually(t, "it is tried again", asksIt)
+}
+
+// A service without a leader answers every retry with Maybe, which must not hide why the first try failed.
+func TestRetryKeepsTheQuorumError(t *testing.T) {
+	f := newCluster(t, 3, 3)
+	f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
+	f.setRefuse(func(_ *node, frame *wire.Frame) (wire.Code, string) {
+		if call, _ := wire.ParseCall(frame.Body); call.Age > 0 {
+			return wire.Maybe, "only a leader could tell"
+		}
+		return wire.QuorumNotMet, "reached 2 of 3"
+	})
+	if _, err := f.client().Increment(t.Context(), "b", []byte("a"), 1, WriteOptions{Timeout: time.Minute}); !errors.Is(err, ErrQuorum) {
+		t.Error(err)
+	}
 }

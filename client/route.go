@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -148,7 +149,7 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 			return false, nil
 		case e.Code == wire.Unavailable && late && t.view.toLeader(r): // it waited for a leader or a locked key
 		case e.Code == wire.Maybe && r.call.Age > 0 && !late: // the cluster cannot tell either
-			return true, err
+			return true, cmp.Or(to.unmet, err)
 		case !c.again(e.Code, r.repeatable()):
 			if (to.ran != nil || to.unmet != nil && r.op == wire.OpCommand) && turnedAway(e.Code, r) {
 				return true, c.finalError(ctx, r, to) // this try did not run; an earlier one may have, or has on too few replicas
