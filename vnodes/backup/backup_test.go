@@ -17,7 +17,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -301,5 +303,21 @@ func TestFolderIsDescribed(t *testing.T) {
 	})
 	if err != nil || !maps.Equal(described, made) {
 		t.Errorf("the page has %v, the folder %v (%v)", described, made, err)
+	}
+}
+
+func TestFormatIsTheOldestPossible(t *testing.T) {
+	key := []byte("{tag}k")
+	home := int(ring.Locate(ring.HashKey("b", key), 8))
+	for _, x := range []struct {
+		partition int
+		hash      bool
+		format    int
+	}{{home, false, 1}, {home, true, 2}, {(home + 1) % 8, false, 2}} {
+		w, value := newWorld(), codec.AppendEnvelope(nil, &codec.Envelope{Value: []byte("\x01f\x01v"), Hash: x.hash})
+		w.put(x.partition, string(codec.RecordKey("b", key)), string(value), 1)
+		if s := w.backup(t, filepath.Join(t.TempDir(), "b"), nil); s.Format != x.format {
+			t.Errorf("%+v: format %d", x, s.Format)
+		}
 	}
 }

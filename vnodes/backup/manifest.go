@@ -17,8 +17,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Format is the form of backups that this version writes, the newest that it reads.
-const Format = 1
+// Format is the newest form of backups. A backup has it only if a reader of format 1 would restore one of
+// its records wrongly.
+const Format = 2
 
 // Manifest says what a backup holds.
 type Manifest struct {

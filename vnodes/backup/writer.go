@@ -19,7 +19,9 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -45,7 +47,7 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 		return nil, fmt.Errorf("%s exists already: a backup makes its folder itself", dir)
 	}
 	w := &Writer{dir: dir, base: base, m: m, sums: sums{}, trees: make(map[string][]storage.Tree)}
-	w.m.Format, w.m.ID = Format, rand.Text()
+	w.m.Format, w.m.ID = 1, rand.Text()
 	if err := w.m.check(); err != nil {
 		return nil, fmt.Errorf("the node's description of its cluster is invalid: %w", err)
 	}
@@ -126,6 +128,9 @@ func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)
 		return err
 	}
 	t := partWriter{to: wire.NewBlockWriter(f), count: count}
+	if service == codec.Service {
+		t.needsFormat2 = func(it *wire.Item) bool { return codec.HoldsHash(it.Value) || placedByTag(it.Key, p, w.m.Partitions) }
+	}
 	if err = t.copy(wire.NewBlockReader(in)); err == nil {
 		err = f.finish()
 	}
@@ -140,12 +145,18 @@ func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)
 	}
 	w.sums[name] = f.hex()
 	w.trees[service][p].Take(&t.tree, &t.leaves)
-	t.part.Partition = p
+	t.part.Partition, w.m.Format = p, max(w.m.Format, t.format)
 	s.Parts = append(s.Parts, t.part)
 	if t.newest.After(w.m.Newest) {
 		w.m.Newest = t.newest
 	}
 	return nil
+}
+
+// placedByTag reports whether a record of kv is in partition p of q only because of its {tag}.
+func placedByTag(record []byte, p, q int) bool {
+	bucket, key, _ := codec.SplitRecordKey(record) // a malformed key has no tag
+	return len(ring.HashTag(string(bucket), key)) < len(key) && int(ring.Locate(ring.HashKey(string(bucket), key), q)) != p
 }
 
 // partWriter copies one partition's blocks.
@@ -156,6 +167,9 @@ type partWriter struct {
 	tree   storage.Tree
 	part   Part
 	newest time.Time
+	format int // that the records need; 0 for any
+
+	needsFormat2 func(*wire.Item) bool // may be nil
 }
 
 func (t *partWriter) copy(in *wire.BlockReader) error {
@@ -183,6 +197,9 @@ func (t *partWriter) item(it *wire.Item) error {
 	t.part.Records++
 	t.part.Bytes += int64(n)
 	t.count(n)
+	if t.needsFormat2 != nil && t.needsFormat2(it) {
+		t.format = 2
+	}
 	if at := stampTime(it.Stamp); at.After(t.newest) {
 		t.newest = at
 	}

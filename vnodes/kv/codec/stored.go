@@ -107,3 +107,13 @@ func Supersedes(have, incoming *Stored) bool {
 	h, errHave := have.Object()
 	return err == nil && errHave == nil && len(o.Siblings) > 0 && o.Newest() <= h.Base.Stamp.Time
 }
+
+// HoldsHash reports whether the value of a live record is a hash, or has one among its siblings.
+func HoldsHash(value []byte) bool {
+	o, err := (&Stored{Value: value}).Object()
+	hash := o.Base.Hash
+	for i := range o.Siblings {
+		hash = hash || o.Siblings[i].Hash
+	}
+	return hash && err == nil
+}
