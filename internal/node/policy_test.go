@@ -305,7 +305,7 @@ func TestRestoreBetweenClustersWithAndWithoutHashTags(t *testing.T) {
 	for _, mode := range []string{"quorum", "exact", "quorum"} {
 		n := testNode(t, Config{Name: "n1", Partitions: 8, Buckets: mode})
 		if from != nil {
-			copyPartitions(t, from, n)
+			noError(t, copyPartitions(t, from, n))
 		}
 		partitions := make(map[ring.Partition]bool)
 		for k := range 20 {
@@ -324,7 +324,7 @@ func TestRestoreBetweenClustersWithAndWithoutHashTags(t *testing.T) {
 }
 
 // copyPartitions backs up one cluster's keys and restores them into another.
-func copyPartitions(t *testing.T, from, to *Node) {
+func copyPartitions(t *testing.T, from, to *Node) error {
 	t.Helper()
 	for p := range from.cfg.Partitions {
 		var items []wire.Item
@@ -343,7 +343,8 @@ func copyPartitions(t *testing.T, from, to *Node) {
 			return it, nil
 		})
 		if err != nil {
-			t.Fatal(err)
+			return err
 		}
 	}
+	return nil
 }

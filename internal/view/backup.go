@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -183,6 +184,10 @@ func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
 	var bucket []byte
 	if x.service == codec.Service {
 		bucket, _, _ = codec.SplitRecordKey(it.Key) // a malformed key has no bucket
+		if x.c.Capability(metadata.MetadataCapability) < metadata.PolicyVersion && codec.HoldsHash(it.Value) {
+			return wire.Errorf(wire.Refused, "bucket %q holds hashes, which the older versions that may be in this cluster cannot read: "+
+				"run ringcore bucket set %s exact=true first", bucket, bucket)
+		}
 	}
 	if b, r := x.batches[p], x.c.Meta.Ring(); b != nil && (r.Exact(b.bucket) != r.Exact(string(bucket)) || b.bucket == "" && len(bucket) > 0) {
 		x.flush(p)

@@ -49,7 +49,7 @@ func (k *KV) run(ctx context.Context, part codec.Part, o *Options) ([]codec.Repl
 	if writes || k.n() == 1 && (len(p.Steps)+len(p.Watches) > 1 || hasStep(p, engine.PerKey) && len(p.Steps[0]) > 2) {
 		call.Body, call.Quorum, send = p.Command(), o.W, k.cluster.Command
 	} else {
-		call.Body = p.Query()
+		call.Body, call.Quorum = p.Query(), o.R
 	}
 	if len(call.Body) > maxProgram {
 		return nil, wire.Errorf(wire.TooLarge, "the commands for one partition have more than %d MiB: send fewer at a time", maxProgram>>20)

@@ -91,7 +91,7 @@ func (k *KV) scanStep(ctx context.Context, w *scanWindow, q int, o Options) erro
 	}
 	account, charged := memory.AccountOf(ctx), 0
 	cover, err := k.list(ctx, &c, o, func(e *Entry) error {
-		w.add(e.Key)
+		w.add(e.Key, c.Position(uint16(e.Partition), codec.RecordKey(w.bucket, e.Key))>>scanShift)
 		more := max(w.bytes-charged, 0)
 		charged += more
 		return account.Grow(more)
@@ -118,8 +118,7 @@ type scanKey struct {
 	key      []byte
 }
 
-func (w *scanWindow) add(key []byte) {
-	x := codec.Position(codec.RecordKey(w.bucket, key)) >> scanShift
+func (w *scanWindow) add(key []byte, x uint64) {
 	if x < w.from || x >= w.end {
 		return
 	}

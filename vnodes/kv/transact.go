@@ -40,6 +40,7 @@ func (k *KV) Increment(ctx context.Context, bucket string, key []byte, by int64,
 // transact runs parts atomically and returns the replies of each; ErrUnmet if a watched key has changed.
 func (k *KV) transact(ctx context.Context, parts []codec.Part, o Options) ([][]codec.Reply, error) {
 	if len(parts) == 1 {
+		o.R = wire.QuorumMajority // the leader, even if the bucket's default is to read any replica
 		replies, err := k.run(ctx, parts[0], &o)
 		return [][]codec.Reply{replies}, err
 	}

@@ -336,7 +336,7 @@ func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error 
 		if !bytes.HasPrefix(key, prefix) {
 			return false
 		}
-		if !c.Wants(key) {
+		if !c.Wants(uint16(v.partition), key) {
 			return true
 		}
 		it, s := vnodes.Item{Key: key[len(prefix):], Stamp: r.Stamp}, stored(&r)

@@ -56,27 +56,32 @@ func ParseCover(b []byte) (Cover, error) {
 
 // Touches reports whether keys of partition p can lie within c.
 func (c *Cover) Touches(p uint16) bool {
-	if c.Q < 2 {
-		return true
-	}
-	// Partition p holds the part of the ring before its index: hashes belong to the next boundary.
-	size := 1 << 63 / uint64(c.Q) * 2 // 2^64 / Q
-	first := (uint64(p) + uint64(c.Q) - 1) % uint64(c.Q) * size
-	return c.From <= first+(size-1) && first <= c.To
+	first, mask := c.span(p)
+	return c.From <= first|mask && first <= c.To
 }
 
-// Wants reports whether the key with this record key lies within c. The bucket
+// span returns the first position of partition p, and the bits in which its positions differ.
+func (c *Cover) span(p uint16) (first, mask uint64) {
+	q := uint64(max(c.Q, 1))
+	mask = ^uint64(0) / q
+	// Partition p holds the part of the ring before its index: hashes belong to the next boundary.
+	return (uint64(p) + q - 1) % q * (mask + 1), mask
+}
+
+// Wants reports whether a record key of partition p lies within c. The bucket
 // is not compared.
-func (c *Cover) Wants(record []byte) bool {
+func (c *Cover) Wants(p uint16, record []byte) bool {
 	if c.Q == 0 {
 		return true
 	}
-	x := Position(record)
+	x := c.Position(p, record)
 	return c.From <= x && x <= c.To
 }
 
-// Position is the place of a record key on the ring: the upper 64 bits of its hash.
-func Position(record []byte) uint64 {
+// Position is the place of a record key of partition p in a scan: the upper 64 bits of its hash, moved
+// into p's range. That moves only the keys that are placed by a {tag}.
+func (c *Cover) Position(p uint16, record []byte) uint64 {
 	sum := sha1.Sum(record)
-	return binary.BigEndian.Uint64(sum[:])
+	first, mask := c.span(p)
+	return first | binary.BigEndian.Uint64(sum[:])&mask
 }
