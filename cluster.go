@@ -28,7 +28,8 @@ func (n *Node) Leave(ctx context.Context, node string) error { return n.node.Lea
 
 // Drain announces that this node is about to stop, or with on false withdraws that. Other nodes
 // take over leadership and coordination, and the node is not ready. It keeps its data and
-// serves as a replica. A restart ends the drain.
+// serves as a replica. A restart ends the drain. If no other replica can lead one of its exact
+// partitions, Drain says why, and the node stays draining.
 func (n *Node) Drain(ctx context.Context, on bool) error { return n.Admin().Drain(ctx, on) }
 
 // Bucket returns the properties of a bucket, as this node knows them.

@@ -63,6 +63,10 @@ type Config struct {
 	AcceptLoss bool
 	HintBytes  int64 // rate limit of hinted handoff, in bytes per second; 64 MiB if 0
 
+	// NoLeases makes this node confirm each exact read with a majority, which costs a round trip. Set it
+	// on all nodes if their clocks can stand still, as in a paused virtual machine.
+	NoLeases bool
+
 	// CompareEvery is the anti-entropy interval: how often the replicas of each partition are
 	// compared; 10 minutes if 0, never if negative. They are also compared when a node returns.
 	// Tombstones use space until all replicas have been compared twice.

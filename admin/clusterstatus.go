@@ -36,6 +36,8 @@ type StatusView struct {
 	Warnings []string `json:"warnings,omitempty"` // problems that do not affect health yet, such as expiring certificates
 
 	Failing []BucketTraffic `json:"failing,omitempty"` // buckets with many errors in the last minute; they do not affect the level
+
+	Leaders []LeaderView `json:"leaders,omitempty"` // the nodes that have led exact partitions since their start
 }
 
 // MovingView adds up the transfers under way.
@@ -79,7 +81,7 @@ type LiveView struct {
 type SlotsView struct {
 	Node       string `json:"node"`
 	Service    string `json:"service"`
-	State      string `json:"state"` // catching up, waiting or lost
+	State      string `json:"state"` // catching up, waiting, lost, or behind: only its log is not up to date
 	Reason     string `json:"reason"`
 	Partitions []int  `json:"partitions"`
 	Added      bool   `json:"added,omitempty"` // a transfer is adding them: no read counts on them yet

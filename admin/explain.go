@@ -24,6 +24,8 @@ type ExplainView struct {
 	Copies    []CopyView       `json:"copies"`
 	Agree     bool             `json:"agree"`   // all replicas answered with the same version
 	Verdict   string           `json:"verdict"` // human-readable summary
+
+	Leader string `json:"leader,omitempty"` // the node that leads the partition, if one does; its copy has the term and lease
 }
 
 // CopyView is what one node holds of a key, in its slot or as a hint for another node.
@@ -40,6 +42,8 @@ type CopyView struct {
 	Bytes   int         `json:"bytes"`             // size of the record's value
 	Values  []ValueView `json:"values"`            // one, or siblings, the newest first
 	Error   string      `json:"error,omitempty"`   // why the copy could not be read
+
+	Consensus *ConsensusView `json:"consensus,omitempty"` // absent unless the partition's log is in use
 }
 
 // ValueView is one value of a key.

@@ -87,6 +87,8 @@ type VnodeView struct {
 	Records   *int64 `json:"records"`    // tombstones included; null: its file is not open, or cannot be read
 	Live      *int64 `json:"live"`       // without tombstones
 	Bytes     *int64 `json:"bytes"`
+
+	Consensus *ConsensusView `json:"consensus,omitempty"` // absent unless the partition's log is in use
 }
 
 // insightRoutes returns the routes served by Insights.

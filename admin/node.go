@@ -47,7 +47,8 @@ type Changes interface {
 	// Join joins the seed's cluster: at once with req.Commit, else staged in that cluster's plan.
 	Join(ctx context.Context, req JoinRequest) error
 	// Drain announces that this node is about to stop, or with on false withdraws that. It returns
-	// when that is committed and another voter leads, if there is one.
+	// when that is committed and another voter leads, if there is one. It also waits until other replicas
+	// lead its exact partitions; if they cannot, it fails and the node stays draining.
 	Drain(ctx context.Context, on bool) error
 	// Repair begins to compare every record of the partitions asked for on all their
 	// replicas, and returns at once.

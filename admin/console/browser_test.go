@@ -155,10 +155,16 @@ func explain(p *page) {
 	p.click(find("button", "Explain"))
 	p.shows("The key exists: 3 replicas hold the same version.")
 	p.shows("place 2")
+	p.until("the leader is named", `/Leader\s+n\d\s+term \d/.test(document.querySelector(".way").innerText)`)
+	p.shows("follower, term")
 	p.accessible("explain")
 	p.fill(`input[name="key"]`, "nobody")
 	p.click(find("button", "Explain"))
 	p.shows("has ever heard of this key")
+	p.visit("ring?p=0")
+	p.shows("Leader of kv")
+	p.visit("node?name=n1")
+	p.shows("failed over")
 	p.quiet("explain")
 }
 

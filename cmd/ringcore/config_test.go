@@ -44,6 +44,17 @@ func writeConfig(t *testing.T, text string) string {
 	return file
 }
 
+func TestNoLeasesSetting(t *testing.T) {
+	dir := t.TempDir()
+	unset, _ := startWith(t, nil, "--data-dir", dir)
+	flag, _ := startWith(t, nil, "--data-dir", dir, "--no-leases")
+	env, _ := startWith(t, map[string]string{"RINGCORE_NO_LEASES": "true"}, "--data-dir", dir)
+	file, _ := startWith(t, nil, "--data-dir", dir, "--config", writeConfig(t, "no_leases = true"))
+	if unset.NoLeases || !flag.NoLeases || !env.NoLeases || !file.NoLeases {
+		t.Errorf("unset %v, flag %v, environment %v, file %v", unset.NoLeases, flag.NoLeases, env.NoLeases, file.NoLeases)
+	}
+}
+
 // TestLayers: the file counts less than the environment, and that less than the
 // command line.
 func TestLayers(t *testing.T) {

@@ -55,8 +55,12 @@ func (a *app) printExplanation(x admin.ExplainView) error {
 		}
 		nodes = append(nodes, e.Node)
 	}
-	fmt.Fprintf(a.out, "key        %q\nbucket     %s\nhash       %s\npartition  %d, at epoch %d\nrouted to  %s\n\n",
+	fmt.Fprintf(a.out, "key        %q\nbucket     %s\nhash       %s\npartition  %d, at epoch %d\nrouted to  %s\n",
 		x.Key, bucket, x.Hash, x.Partition, x.Epoch, dash(strings.Join(nodes, ", ")))
+	if x.Exact {
+		fmt.Fprintf(a.out, "leader     %s\n", leaderText(&x))
+	}
+	fmt.Fprintln(a.out)
 	return printTable(a.out, "NODE SLOT STATE VERSION WRITTEN BY VALUE", copyRows(x.Copies), "BY")
 }
 

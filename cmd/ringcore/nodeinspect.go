@@ -118,7 +118,7 @@ func (a *app) printVnodes(view admin.VnodesView) error {
 			records, bytes = strconv.FormatInt(*v.Records, 10), size(*v.Bytes)
 		}
 		rows = append(rows, []string{
-			v.Service, strconv.Itoa(v.Partition), slotText(v.Slot, v.For), v.State, strconv.Itoa(v.Queue),
+			v.Service, strconv.Itoa(v.Partition), slotText(v.Slot, v.For), vnodeState(v.State, v.Consensus), strconv.Itoa(v.Queue),
 			latencyText(v.LatencyUS), records, bytes, dash(v.Reason),
 		})
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +34,7 @@ func putValues(p *process, count, size int) {
 // The other nodes stay ready throughout.
 func TestRollingRestartWaitsForSlots(t *testing.T) {
 	t.Parallel()
+	t.Run("disk, exact", restartWaitsForSnapshots)
 	for storage, state := range map[string]string{"disk": "still waiting for hints", "memory": "still catching up"} {
 		t.Run(storage, func(t *testing.T) {
 			t.Parallel()
@@ -82,6 +85,41 @@ func TestRollingRestartWaitsForSlots(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Snapshots have no rate limit that could hold n3 back, so this checks what it has once it is ready.
+func restartWaitsForSnapshots(t *testing.T) {
+	t.Parallel()
+	n1 := startProcess(t, "n1", "--partitions", "8", "--buckets", "exact")
+	n2, n3 := startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)
+	settle(t, n1, n2, n3)
+	n3.stop()
+	awaitLevel(n1, admin.Degraded)
+	putValues(n1, 32, 512<<10)
+	for _, p := range []*process{n1, n2} { // they forget the applied entries
+		p.stop()
+		p.restart()
+		until(t, p.name+" is ready", p.readyz)
+	}
+	n3.restart()
+	until(t, "n3 is ready", n3.readyz)
+	n2.kill()
+	for i := range 32 {
+		var x admin.ExplainView
+		err := n3.get(fmt.Sprint("/v1/explain?key=key-", i), &x)
+		if err != nil || !slices.ContainsFunc(x.Copies, func(c admin.CopyView) bool { return c.Node == "n3" && c.Found }) {
+			t.Fatalf("n3 is ready without key %d: %+v, %v", i, x.Copies, err)
+		}
+	}
+	until(t, "the new leaders are shown", func() error {
+		status, _, _ := kvRequest(n1, "GET", "key-0", "")
+		out, _, _ := n1.ringcore("cluster", "status")
+		out += n1.ok("explain", "key-0") + n1.ok("node", "vnodes", "n1")
+		if status != 200 || !regexp.MustCompile(`(?s)LEADS +FAILED-OVER.*leader +n[13], term \d.*serving,leader@\d`).MatchString(out) {
+			return fmt.Errorf("read: %d\n%s", status, out)
+		}
+		return nil
+	})
 }
 
 // A node that has found no member since its start is not ready; one that has lost them is.

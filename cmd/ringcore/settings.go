@@ -31,7 +31,7 @@ type startSettings struct {
 // startNames are the flags of start that the file and the environment can set.
 var startNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
-	"zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "compare-every", "voter-patience", "hold",
+	"zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
 	"drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format",
 }
 
@@ -55,6 +55,7 @@ func (s *startSettings) flags(cmd *cobra.Command) {
 	addBirthFlags(cmd, cfg)
 	addDiskFlags(cmd, cfg)
 	f.StringVar(&s.hintRate, "hint-rate", "", "bytes per second for hinted handoff (64MiB)")
+	f.BoolVar(&cfg.NoLeases, "no-leases", false, "confirm each exact read with a majority instead of relying on clocks")
 	f.BoolVar(&cfg.AcceptLoss, "accept-loss", false, "with one replica, serve even if a fallback that may hold newer writes is unreachable")
 	f.DurationVar(&cfg.CompareEvery, "compare-every", 10*time.Minute, "anti-entropy interval; negative disables it")
 	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability, to keep rollback possible")

@@ -68,6 +68,9 @@ func (a *app) printStatus(s *admin.StatusView) error {
 	if err := printTable(a.out, "NAME STATUS UP ZONE WEIGHT OWNED SLOTS RAFT", statusRows(s.Members), "WEIGHT", "ZONE"); err != nil {
 		return err
 	}
+	if err := a.printLeaders(s.Leaders); err != nil {
+		return err
+	}
 	if lines := statusLines(s); len(lines) > 0 {
 		fmt.Fprintf(a.out, "\n%s\n", a.addressed(strings.Join(lines, "\n")))
 	}

@@ -42,6 +42,7 @@ type Config struct {
 	DiskCritical  string
 	AcceptLoss    bool
 	HintBytes     int64
+	NoLeases      bool
 	CompareEvery  time.Duration
 	VoterPatience time.Duration
 	Capabilities  []metadata.Capability

@@ -212,6 +212,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Logger:       c.n.log,
 		AcceptLoss:   c.n.cfg.AcceptLoss,
 		HintBytes:    c.n.cfg.HintBytes,
+		NoLeases:     c.n.cfg.NoLeases,
 		Now:          c.clocks.Now,
 		DiskLow:      low,
 		DiskCritical: critical,

@@ -136,5 +136,8 @@ func (v *View) Drain(ctx context.Context, on bool) error {
 	if err != nil {
 		return err
 	}
-	return c.Meta.Drain(ctx, on)
+	if err := c.Meta.Drain(ctx, on); err != nil || !on {
+		return err
+	}
+	return c.awaitHandOver(ctx)
 }

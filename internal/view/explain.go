@@ -35,7 +35,7 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 	p := r.Locate(ask.Bucket, ask.Key)
 	views := []admin.CopyView{}
 	for _, x := range c.Vnodes.Copies(codec.Service, p, codec.RecordKey(ask.Bucket, ask.Key)) {
-		cv := admin.CopyView{Slot: -1, For: string(x.For), State: x.State}
+		cv := admin.CopyView{Slot: -1, For: string(x.For), State: x.State, Consensus: consensusView(x.Group)}
 		if x.For == "" {
 			cv.Slot = r.Place(p, c.Self.ID)
 		}
@@ -121,6 +121,7 @@ func (v *View) Explain(ctx context.Context, bucket string, key []byte) (admin.Ex
 	held[c.Self.ID] = c.ownCopies(&ask)
 	ev.Copies = c.copyViews(r.Assignments[p].Replicas, held)
 	ev.Agree, ev.Verdict = verdict(ev.Copies)
+	ev.Leader = leaderOf(ev.Copies)
 	return ev, nil
 }
 

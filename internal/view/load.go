@@ -146,7 +146,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 func (c *Cluster) vnodeView(node string, i *host.VnodeInfo, reason string) admin.VnodeView {
 	x := admin.VnodeView{
 		Node: node, Service: i.Service, Partition: int(i.Partition), Slot: i.Slot, State: i.State, Reason: reason,
-		Queue: i.Queue, Busy: i.Busy, Requests: i.Requests, LatencyUS: i.Latency.Microseconds(),
+		Queue: i.Queue, Busy: i.Busy, Requests: i.Requests, LatencyUS: i.Latency.Microseconds(), Consensus: consensusView(i.Group),
 	}
 	if i.For != "" {
 		x.For = c.name(i.For)

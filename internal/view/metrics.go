@@ -79,6 +79,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.authMetrics()...)
 	metrics = append(metrics, c.requestMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
+	metrics = append(metrics, c.exactMetrics()...)
 	metrics = append(metrics, c.tlsMetrics()...)
 	metrics = append(metrics, loadMetrics(new(c.Vnodes.Load()))...)
 	metrics = append(metrics, repairMetrics(c.Router.Repairs())...)

@@ -22,11 +22,12 @@ type nodeStatus struct {
 	Warnings []string      `json:"warnings,omitempty"`
 
 	Traffic []admin.BucketTraffic `json:"traffic,omitempty"`
+	Leads   admin.LeaderView      `json:"leads,omitzero"`
 }
 
 func (v *View) ownStatus(c *Cluster) nodeStatus {
 	window, _ := c.traffic.read(c.Router)
-	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets()}
+	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets(), Leads: c.ownLeads(c.Vnodes.Groups())}
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
@@ -84,7 +85,7 @@ func (c *Cluster) unreadable(st *metadata.State, nodes map[ring.NodeID]nodeStatu
 	all, replicas := make(map[replica]bool), c.Vnodes.Replicas()
 	for id, status := range nodes {
 		for _, x := range status.Slots {
-			if x.Added || cmp.Or(replicas[x.Service], st.Ring.N) < st.Ring.N {
+			if x.Added || x.State == host.Behind || cmp.Or(replicas[x.Service], st.Ring.N) < st.Ring.N {
 				continue
 			}
 			for _, p := range x.Partitions {
@@ -143,6 +144,10 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 	names := c.namer() // vnodes know ids only
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		name, status := c.name(node), nodes[node]
+		if l := status.Leads; l.Elections > 0 {
+			l.Node = name
+			s.Leaders = append(s.Leaders, l)
+		}
 		for _, h := range status.Hints {
 			x := hints[h.For]
 			if x == nil {
@@ -171,6 +176,7 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 		slices.Sort(x.Holders)
 		s.Hints = append(s.Hints, *x)
 	}
+	slices.SortFunc(s.Leaders, func(a, b admin.LeaderView) int { return cmp.Compare(a.Node, b.Node) })
 	slices.SortFunc(s.Hints, func(a, b admin.HintsView) int { return cmp.Compare(a.For, b.For) })
 	slices.SortStableFunc(s.Slots, func(a, b admin.SlotsView) int { return cmp.Compare(a.Node, b.Node) })
 	slices.SortStableFunc(s.Checks, func(a, b admin.NodeCheck) int { return cmp.Compare(a.Node, b.Node) })

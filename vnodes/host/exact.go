@@ -40,6 +40,8 @@ type groups struct {
 	stopping atomic.Bool
 	counts   groupCounts
 
+	rejoining sync.Map // the vnodeIDs that have not caught up since the start
+
 	mu    sync.Mutex
 	busy  []*group
 	woken chan struct{}
@@ -136,6 +138,7 @@ func (gs *groups) runIdle() {
 			seen = r
 			gs.openUnfinished(r)
 		}
+		gs.tickRejoin(seen)
 		gs.tick(slices.DeleteFunc(gs.all(), func(g *group) bool { return g.busy.Load() }))
 	}
 }

@@ -12,6 +12,7 @@ type GroupStatus struct {
 	Service   string         `json:"service"`
 	Partition ring.Partition `json:"partition"`
 	Leader    ring.NodeID    `json:"leader,omitempty"` // empty if unknown
+	Leads     bool           `json:"leads,omitempty"`
 	Term      uint64         `json:"term"`
 	Last      uint64         `json:"last"` // indexes in the log
 	Commit    uint64         `json:"commit"`
@@ -41,11 +42,21 @@ func (m *Manager) Groups() (all []GroupStatus, counts GroupCounts) {
 	return all, GroupCounts{c.elections.Load(), c.handOvers.Load(), c.snapshots.Load(), c.repeated.Load(), c.leaseMisses.Load()}
 }
 
+// groupStatus is nil unless v takes part in a group.
+func (v *vnode) groupStatus() *GroupStatus {
+	if g := v.group.Load(); g != nil {
+		if s, member := g.status(); member {
+			return &s
+		}
+	}
+	return nil
+}
+
 func (g *group) status() (s GroupStatus, member bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s = GroupStatus{
-		Service: g.v.svc.Name, Partition: g.v.id.partition, Term: g.core.Hard().Term,
+		Service: g.v.svc.Name, Partition: g.v.id.partition, Term: g.core.Hard().Term, Leads: g.core.Leads(),
 		Last: g.core.Last().Index, Commit: g.view.commit, Applied: g.view.applied,
 		Lost: g.core.Hard().Memory != consensus.Intact, Restoring: g.core.NeedsSnapshot(),
 	}

@@ -39,6 +39,7 @@ type timers struct {
 	renewedAt     time.Duration // when a read last asked to renew the lease
 	relayUntil    time.Duration
 	relay         ring.NodeID // a member that reaches a leader
+	caughtUp      bool        // it once had all that a ready leader had committed
 }
 
 // needsTick reports whether something is due sooner than the next idle tick. mu is held.
@@ -195,6 +196,7 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 	switch {
 	case q.Kind == consensus.Append && a.Term == q.Term:
 		g.heard, g.wantedUntil = now, 0
+		g.caughtUp = g.caughtUp || a.OK && q.Flags&consensus.Ready != 0 && a.Commit >= q.Commit
 		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.core.Self())*campaignStep
 	case q.Kind == consensus.TakeOver:
 		g.wantedUntil, g.campaignAfter = now+leaderSilence, now+campaignStep

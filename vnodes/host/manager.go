@@ -53,6 +53,7 @@ func Open(cfg Config) (*Manager, error) {
 	if err := m.resume(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
+	m.groups.beginRejoin()
 	loops := []func(){
 		m.followRing, m.workers.watch, m.slots.sweepExpired, m.backfill.run, m.rebuilder.run,
 		m.delivery.run, m.witness.run, m.witness.learnNotes, m.waiter.run, m.waiter.watchPauses,

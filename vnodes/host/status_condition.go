@@ -25,11 +25,14 @@ type HeldHints struct {
 // SilentSlots are slots of this node that answer no read now, for one and the same reason.
 type SilentSlots struct {
 	Service    string           `json:"service"`
-	State      string           `json:"state"` // catching up, waiting or lost
+	State      string           `json:"state"` // catching up, waiting, lost or behind
 	Reason     string           `json:"reason,omitempty"`
 	Partitions []ring.Partition `json:"partitions"`      // ascending
 	Added      bool             `json:"added,omitempty"` // a transfer is adding them: no read counts on them yet
 }
+
+// Behind is the state of a slot whose log is not up to date. It still answers quorum reads.
+const Behind = "behind"
 
 // Lacks reports whether records may be missing in s: elsewhere they are needed.
 func (s *SilentSlots) Lacks() bool { return s.State == catching.silence() || s.State == lost.silence() }
@@ -48,7 +51,7 @@ func (m *Manager) Condition() Condition {
 			hints[node] = h
 		}
 	}
-	c := Condition{Slots: m.slots.silent()}
+	c := Condition{Slots: m.slots.silent(m.groups.behind())}
 	for _, node := range slices.Sorted(maps.Keys(hints)) {
 		c.Hints = append(c.Hints, hints[node])
 	}
@@ -56,7 +59,7 @@ func (m *Manager) Condition() Condition {
 }
 
 // silent covers all slots of this node, including those that no request has opened yet.
-func (t *slotTable) silent() (all []SilentSlots) {
+func (t *slotTable) silent(behind map[vnodeID]bool) (all []SilentSlots) {
 	type cause struct {
 		service, state, reason string
 		added                  bool
@@ -72,10 +75,14 @@ func (t *slotTable) silent() (all []SilentSlots) {
 			if v := svc.vnodes[p].Load(); v != nil && g.phase != gone && v.gate.Load().phase == lost {
 				g = *v.gate.Load()
 			}
+			state := g.phase.silence()
 			if w := t.states[svc.slot(p)].hints; g.phase == recovering && !w.all && !w.held && w.why == "" {
-				continue // only checking whether there are hints, which takes one round trip
+				state = "" // only checking whether there are hints, which takes one round trip
 			}
-			if state := g.phase.silence(); state != "" {
+			if state == "" && behind[svc.slot(p)] && svc.placedOn(r, p, t.node) {
+				state, g.reason = Behind, ""
+			}
+			if state != "" {
 				at := cause{svc.Name, state, g.reason, r.Assignments[p].Replicas[r.Place(p, t.node)].CatchingUp}
 				silent[at] = append(silent[at], p)
 			}
@@ -94,17 +101,26 @@ func (t *slotTable) silent() (all []SilentSlots) {
 const discoveryTime = 5 * time.Second
 
 // Recovering counts the slots that have not served since this node started, because they
-// wait for hints or copy records from other replicas. Slots that depend on a member that
+// wait for hints or copy records or log entries from other replicas. Slots that depend on a member that
 // is down are left out: waiting does not help them.
 func (m *Manager) Recovering() (slots int) {
 	r := m.slots.ring()
 	down := func(x ring.Replica) bool { return time.Since(m.waiter.started) > discoveryTime && !m.cfg.Up(x.Node) }
+	allUp := func(id vnodeID) bool {
+		return !slices.ContainsFunc(r.Replicas(id.partition, m.services[id.service].replicas(r)), down)
+	}
+	waiting := make(map[vnodeID]bool)
 	for id, s := range m.slots.matching(func(s slot) bool { return s.emptied || s.hints.all && s.hints.why == "" }) {
-		if !s.emptied || !slices.ContainsFunc(r.Replicas(id.partition, m.services[id.service].replicas(r)), down) {
-			slots++
+		if !s.emptied || allUp(id) {
+			waiting[id] = true
 		}
 	}
-	return slots
+	for key := range m.groups.rejoining.Range {
+		if id, _ := key.(vnodeID); allUp(id) || m.groups.followsLeader(id) {
+			waiting[id] = true
+		}
+	}
+	return len(waiting)
 }
 
 // silence is why a slot in phase p answers no read, in a word; empty if it does, or does again

@@ -23,6 +23,7 @@ type VnodeInfo struct {
 	Requests  uint64          `json:"requests"`         // that came, since the vnode was opened
 	Latency   time.Duration   `json:"latency_ns"`       // from a request's arrival to its reply, smoothed; 0 if none was timed
 	Digest    *storage.Digest `json:"digest,omitempty"` // nil while its file is not open, or cannot be read
+	Group     *GroupStatus    `json:"group,omitempty"`  // nil unless its log is in use
 }
 
 // Load adds up a node's vnodes.
@@ -96,6 +97,7 @@ func (v *vnode) info(r *ring.Ring) VnodeInfo {
 	i := VnodeInfo{
 		Service: v.svc.Name, Partition: v.id.partition, Slot: -1, For: v.id.fallback, State: g.phase.word(), Reason: g.reason,
 		Queue: v.inbox.len(), Busy: v.stuck.Load(), Requests: v.meter.requests.Load(), Latency: time.Duration(v.meter.smoothed.Load()),
+		Group: v.groupStatus(),
 	}
 	if place := r.Place(v.id.partition, v.env.node); v.id.fallback == "" && within(place, v.svc.replicas(r)) {
 		i.Slot = place
@@ -125,6 +127,7 @@ type Copy struct {
 	State  string         // as VnodeInfo's
 	Record *vnodes.Record // nil if it holds none
 	Err    error          // why that is not known
+	Group  *GroupStatus   // as VnodeInfo's
 }
 
 // Copies are what this node holds under the key of a record: in its own slot, if it has one,
@@ -154,7 +157,7 @@ func (m *Manager) Copies(service string, p ring.Partition, key []byte) []Copy {
 }
 
 func (v *vnode) copyOf(key []byte) Copy {
-	c := Copy{For: v.id.fallback, State: v.gate.Load().phase.word()}
+	c := Copy{For: v.id.fallback, State: v.gate.Load().phase.word(), Group: v.groupStatus()}
 	if g := v.group.Load(); g != nil { // an acknowledged write may be only in the log yet
 		g.mu.Lock()
 		c.Record = g.overlay.find(key)

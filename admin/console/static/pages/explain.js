@@ -7,6 +7,7 @@ import { hero } from "../health.js";
 import { badge, card, empty, failed, field, link, nodeTag, table } from "../parts.js";
 import { ringView } from "../ringview.js";
 import { consistency } from "./buckets.js";
+import { leader, vnodeState } from "./vnodes.js";
 
 const asked = (app) => app.params.get("key");
 
@@ -63,11 +64,13 @@ function place(app, x) {
 
 function way(app, x) {
   const props = Object.entries(x.props).filter(([, v]) => v !== "default" && v !== false).map(([k, v]) => `${k}=${v}`);
+  const leading = x.copies.find((c) => c.node === x.leader && c.consensus);
   return h("ol", { class: "way" },
     h("li", null, h("b", null, "Hash"), h("p", { class: "mono" }, x.hash), h("p", { class: "muted" }, `SHA-1 of the bucket and the key${app.source.data("ring")?.hash_tags ? ", or of its {tag} if it has one" : ""}.`)),
     h("li", null, h("b", null, "Partition"), h("p", null, h("a", { href: link("ring", { p: x.partition }) }, "Partition " + x.partition), ", generation " + count(x.gen)), h("p", { class: "mono small" }, x.index)),
     h("li", null, h("b", null, "Preference list"), h("ol", { class: "preflist" }, x.preflist.map((e, i) => h("li", { key: String(i) }, nodeTag(app, e.node),
       e.role === "primary" ? badge("ok", "primary") : badge("warn", "stands in for " + e.for)))), h("p", { class: "muted" }, "Whom a request would go to now.")),
+    x.exact && h("li", null, h("b", null, "Leader"), h("p", null, leading ? leader(app, leading) : "None: one is elected when a request needs it.")),
     h("li", null, h("b", null, "Bucket"), h("p", null, x.bucket, " ", badge("info", consistency(app, x.props))), h("p", { class: "muted" }, props.length ? props.join(", ") : "default properties")));
 }
 
@@ -75,7 +78,7 @@ function copies(app, x) {
   const versions = [...new Set(x.copies.map((c) => c.version).filter(Boolean))];
   return table("Copies", [{ title: "Node" }, { title: "Place" }, { title: "Vnode" }, { title: "Holds" }, { title: "Version" }, { title: "Written" }, { title: "Value" }],
     x.copies.map((c) => ({ key: c.node + (c.for ?? ""), cells: [
-      nodeTag(app, c.node), c.slot >= 0 ? "place " + c.slot : c.for ? "hint for " + c.for : "–", c.state ? badge(c.state === "serving" ? "ok" : "info", c.state) : "–",
+      nodeTag(app, c.node), c.slot >= 0 ? "place " + c.slot : c.for ? "hint for " + c.for : "–", c.state ? vnodeState(c) : "–",
       holds(c), c.version ? h("span", { class: "version", title: c.version }, versions.length > 1 ? h("b", null, "v" + (versions.indexOf(c.version) + 1) + " ") : null, h("span", { class: "mono" }, c.version.slice(-8))) : "–",
       c.written ? h("span", { title: c.written }, ago(c.written), h("small", { class: "muted" }, " by " + c.by)) : "–", values(c),
     ] })), { cards: true });

@@ -7,7 +7,7 @@ import { bytes, count, listed, plural } from "../format.js";
 import { lanes } from "../lanes.js";
 import { button, card, empty, field, icon, link, loaded, nodeTag, pairs, swatch, table, truncated, wait } from "../parts.js";
 import { highlighted, ringLegend, ringView, steps } from "../ringview.js";
-import { vnodeState } from "./vnodes.js";
+import { leader, vnodeState } from "./vnodes.js";
 
 /** selections are the filters by name: [title, partitions]. */
 function selections(app, ring, status) {
@@ -85,10 +85,12 @@ function list(app, ring, title, partitions) {
 
 function details(app, ring, p) {
   const step = steps(app).find((t) => t.partition === p);
+  const leaders = (app.source.data("partition")?.vnodes ?? []).filter((v) => v.partition === p && v.consensus?.role === "leader");
   return card("Partition " + p, button("Close", () => app.go({ p: null }), "small quiet"),
     pairs([
       ["Replicas", tags(app, ring.owners[p])],
       ring.pending?.[p] && ["Planned", tags(app, ring.pending[p])],
+      ...leaders.map((v) => ["Leader of " + v.service, leader(app, v)]),
       ["Generation", count(ring.gens[p])],
       ["Index", h("code", null, String((BigInt(p) << 160n) / BigInt(ring.partitions)))],
     ]),

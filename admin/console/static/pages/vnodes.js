@@ -57,9 +57,17 @@ function byNode(app, all, silent) {
 
 export const vnodeTable = (app, vnodes) => table("Vnodes", Object.values(columns), vnodes.map((v) => row(app, v)));
 
+/** role is a replica's part in the log of an exact partition. */
+const role = (c) => c && badge({ leader: "info", follower: "none" }[c.role] ?? "warn", `${c.role}, term ${c.term}`);
+
+/** leader describes a vnode or copy that leads. An idle one has no lease, which is normal. */
+export const leader = (app, { node, consensus: c }) => h("span", { class: "tags" }, nodeTag(app, node),
+  `term ${c.term}, ${c.lease_ms > 0 ? "holds a lease" : "the next read asks a majority"}`);
+
 export function vnodeState(v) {
   const kind = { serving: "ok", lost: "bad", idle: "none", gone: "none" }[v.state] ?? "info";
-  return h("span", { class: "tags" }, v.busy ? badge("bad", "stuck") : badge(kind, v.state), v.reason && h("small", { class: "muted wide" }, v.reason));
+  return h("span", { class: "tags" }, v.busy ? badge("bad", "stuck") : badge(kind, v.state), role(v.consensus),
+    v.reason && h("small", { class: "muted wide" }, v.reason));
 }
 
 function list(app, all) {
