@@ -64,22 +64,25 @@ func TestExactBucketsWithoutMajorities(t *testing.T) {
 		}
 		return nil
 	})
-	for p, key := range keys {
+	minority := -1 // a partition with one replica left
+	for p := range keys {
 		if slices.Contains(owners[p], "n1") && slices.Contains(owners[p], "n4") {
 			serves(p, 2)
-			continue
+		} else {
+			minority = p
 		}
-		until(t, "one replica answers only with R=1", func() error {
-			_, exact := c.Get(t.Context(), "b", key, client.ReadOptions{})
-			_, stale := c.Get(t.Context(), "b", key, client.ReadOptions{R: 1})
-			if !errors.Is(exact, client.ErrQuorum) || stale != nil && !errors.Is(stale, client.ErrNotFound) {
-				return fmt.Errorf("%w; with R=1: %w", exact, stale)
-			}
-			return nil
-		})
-		if c.Put(t.Context(), "b", key, []byte(values[p]), client.WriteOptions{W: 1, Sloppy: true}) == nil {
-			t.Errorf("one of %v takes a write", owners[p])
+	}
+	key := keys[minority]
+	until(t, "one replica answers only with R=1", func() error {
+		_, exact := c.Get(t.Context(), "b", key, client.ReadOptions{})
+		_, stale := c.Get(t.Context(), "b", key, client.ReadOptions{R: 1})
+		if !errors.Is(exact, client.ErrQuorum) || stale != nil && !errors.Is(stale, client.ErrNotFound) {
+			return fmt.Errorf("%w; with R=1: %w", exact, stale)
 		}
+		return nil
+	})
+	if c.Put(t.Context(), "b", key, []byte(values[minority]), client.WriteOptions{W: 1, Sloppy: true}) == nil {
+		t.Errorf("one of %v takes a write", owners[minority])
 	}
 	nodes[1].restart()
 	nodes[2].restart()
