@@ -48,12 +48,19 @@ type group struct {
 	unapplied
 	timers
 	calls   recentCalls
-	waiters []waiter      // oldest first
+	waiters []waiter      // by index
 	holds   bool          // requests wait in the vnode for view to change
 	changed chan struct{} // closed when view changes; nil unless somebody waits
 	saving  int           // saves that are not durable yet
 	untidy  bool          // the log store has applied entries
 	fetch   snapshotFetch
+	noRoom  [ring.MaxReplicas]diskRefusal // by member
+}
+
+// diskRefusal is a follower's refusal of entries for lack of space. The leader's retries renew it.
+type diskRefusal struct {
+	until time.Duration
+	text  string
 }
 
 // coreView is the part of a replica's state that requests wait for.
@@ -144,6 +151,9 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope) {
 		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
 		g.mu.Lock()
 		defer g.unlock()
+		if err == nil && f.Code == wire.DiskFull {
+			g.noRoom[e.To] = diskRefusal{g.clock() + idleTick, string(f.Body)}
+		}
 		if !answered {
 			g.core.Failed(&e)
 			return

@@ -90,6 +90,10 @@ func (g *group) serve(r *wire.Request) {
 		view = logView{overlay: g.overlay.upTo(commit.Index), mark: commit}
 	} else if g.repeat(r) {
 		return
+	} else if why := g.lacksRoom(ring.Majority(g.core.Config().Voters())); why != "" {
+		g.unlock()
+		g.fail(r, wire.DiskFull, "the command was not run"+why)
+		return
 	}
 	g.mu.Unlock()
 
@@ -118,6 +122,24 @@ func (g *group) serve(r *wire.Request) {
 		}
 		g.finish(w, term, 0, entry)
 	}
+}
+
+// lacksRoom returns the end of an error message if full disks leave fewer than need voters to store an
+// entry. mu is held.
+func (g *group) lacksRoom(need int) (why string) {
+	full, c := 0, g.core.Config()
+	for i, m := range c.Members[:c.Voters()] {
+		if x := &g.noRoom[i]; x.until > 0 && g.clock() < x.until && g.cfg.Up(m.Node) {
+			full, why = full+1, x.text
+		}
+	}
+	if full == 0 {
+		return ""
+	}
+	if up, _ := g.reachable(); up-full >= need {
+		return ""
+	}
+	return "; at another replica, " + why
 }
 
 // redirect answers a request to a replica that does not lead, or holds it for an election. It
@@ -238,7 +260,11 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 			g.core.Confirm(w.at)
 		}
 	}
-	g.waiters = append(g.waiters, w)
+	at := len(g.waiters)
+	for at > 0 && g.waiters[at-1].index > w.index { // a read does not wait for later writes
+		at--
+	}
+	g.waiters = slices.Insert(g.waiters, at, w)
 	g.saveAndUnlock(nil, nil)
 	g.applyIfMany()
 }
@@ -275,12 +301,12 @@ func (g *group) answerable(w *waiter) bool {
 	if need <= ring.Majority(voters) || w.code != wire.OK {
 		return true
 	}
-	stored := g.core.Copies(w.index)
-	if up, _ := g.reachable(); stored < need && up >= need && !g.v.late(w.r) {
+	stored, why := g.core.Copies(w.index), g.lacksRoom(need)
+	if up, _ := g.reachable(); stored < need && up >= need && why == "" && !g.v.late(w.r) {
 		return false
 	}
 	if stored < need {
-		w.code, w.reply = wire.QuorumNotMet, fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)", need, stored, need, voters)
+		w.code, w.reply = wire.QuorumNotMet, fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)%s", need, stored, need, voters, why)
 	}
 	return true
 }
