@@ -60,6 +60,10 @@ func newLAN(t *testing.T, hosts ...byte) *lan {
 	t.Cleanup(l.close)
 	for _, host := range append([]byte{lanHome}, hosts...) {
 		p, err := l.place(host)
+		for try := 0; errors.Is(err, unix.EBUSY) && host == lanHome && try < 255; try++ {
+			l.subnet[2]++ // another run has this one
+			p, err = l.place(host)
+		}
 		if err != nil {
 			t.Skipf("no network can be made here: %v", err)
 		}
@@ -101,13 +105,14 @@ func tunDevice(addr netip.Addr) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/net/tun: %w", err)
 	}
-	name := fmt.Sprintf("rc%d", os.Getpid())
+	name := fmt.Sprintf("rc%d", addr.As4()[2]) // one name for a subnet, so that no two runs share it
 	dev, err := unix.NewIfreq(name)
 	if err != nil {
 		return nil, err
 	}
 	dev.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
 	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, dev); err != nil {
+		unix.Close(fd)
 		return nil, fmt.Errorf("make a TUN device: %w", err)
 	}
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
