@@ -3,7 +3,7 @@
 # `make bench-peers` and `make bench-resp` do it. Peers that are Go modules and are not in the
 # module cache, when there is no network, are left out and said so.
 #
-#   peers.sh bench|resp   DURATION=3s  CALLERS=1,64,256  KEYS=100000  ONLY=ringcore,redis,nats,etcd,olric,resp
+#   peers.sh bench|resp   DURATION=3s  CALLERS=1,64,256  KEYS=100000  ONLY=ringcore,redis,nats,etcd,dragonboat,olric,resp
 #                         QUIET=15  TRIES=2  ROUNDS=1  PROCS=1  JSON=file  MARKDOWN=file  DIR=a folder on the disk to measure
 set -euo pipefail
 here=$(pwd)
@@ -19,9 +19,9 @@ go build -trimpath -o "$bin/ringcore" ./cmd/ringcore
 build() { (cd testdata/bench/peers && go build -trimpath -tags "$1" -o "$bin/peers" .); }
 if ! build "" 2>"$bin/error"; then
 	tags=
-	for peer in etcd nats olric; do
+	for peer in dragonboat etcd nats olric; do
 		# Only this peer beside those that are in the program anyway.
-		others=$(printf 'no%s\n' etcd nats olric | grep -v "^no$peer\$" | paste -sd,)
+		others=$(printf 'no%s\n' dragonboat etcd nats olric | grep -v "^no$peer\$" | paste -sd,)
 		build "$others" 2>/dev/null || tags=${tags:+$tags,}no$peer
 	done
 	if ! build "$tags"; then

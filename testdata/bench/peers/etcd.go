@@ -17,7 +17,7 @@ import (
 )
 
 func etcdSystem() system {
-	return system{name: "etcd", rival: true, title: "etcd 3.7, 3 nodes, fsync; linearizable gets", start: startEtcd}
+	return system{name: "etcd", rival: true, title: etcdTitle, start: startEtcd}
 }
 
 func serveEtcd(ctx context.Context, n *node) error {

@@ -1,8 +1,11 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
-// goal is a line of what Ringcore is to reach.
+// goal is a ratio that Ringcore is to reach against a peer in the same run.
 type goal struct {
 	What     string `json:"what"`
 	Bar      string `json:"bar"`
@@ -10,125 +13,96 @@ type goal struct {
 	Verdict  string `json:"verdict"` // met, missed, or not measured
 }
 
-// verdict is a goal that was measured.
-func verdict(met bool) string {
-	if met {
-		return "met"
-	}
-	return "**missed**"
+func newGoal(what, bound string, bar float64) goal {
+	return goal{What: what, Bar: fmt.Sprintf("%s %g times", bound, bar), Measured: "–", Verdict: "not measured"}
 }
 
-const unmeasured = "not measured"
-
-// add notes a goal: a figure and its bar, which it should reach from above or below. With
-// ok false something that it needs was not measured.
-func (r *report) add(ok bool, what, unit string, figure, bar float64, below bool) {
-	g := goal{What: what, Measured: "–", Verdict: unmeasured}
-	word, met := "at least", figure >= bar
-	if below {
-		word, met = "at most", figure <= bar
+func (g *goal) set(ratio float64, met bool) {
+	g.Measured, g.Verdict = fmt.Sprintf("%.2f times", ratio), "**missed**"
+	if met {
+		g.Verdict = "met"
 	}
-	g.Bar = fmt.Sprintf("%s %.3g%s", word, bar, unit)
-	if ok {
-		g.Measured, g.Verdict = fmt.Sprintf("%.3g%s", figure, unit), verdict(met)
+}
+
+// rateGoal adds the goal of at least bar times their throughput. A nil row was not measured.
+func (r *report) rateGoal(what string, ours, theirs *row, bar float64) {
+	g := newGoal(what, "at least", bar)
+	if ours != nil && theirs != nil {
+		ratio := ours.Rate / theirs.Rate
+		g.set(ratio, ratio >= bar)
 	}
 	r.Goals = append(r.Goals, g)
 }
 
-// judge holds what was measured against the goals.
+// cpuGoal adds the goal of at most bar times their server CPU per operation.
+func (r *report) cpuGoal(what string, ours, theirs *row, bar float64) {
+	g := newGoal(what, "at most", bar)
+	if ours != nil && theirs != nil {
+		ratio := ours.ServerCPU / theirs.ServerCPU
+		g.set(ratio, ratio <= bar)
+	}
+	r.Goals = append(r.Goals, g)
+}
+
+// judge compares the measurements with the goals.
 func (r *report) judge(o *options) {
 	if o.bench {
-		r.judgePuts()
-		r.judgeGets()
+		for _, callers := range []int{64, 256} {
+			r.judgeConsensus("put", exact, callers, 2)
+			r.judgeConsensus("get", linearizable, callers, 5)
+		}
+		r.judgeRedis(64, 3)
+		r.judgeRedis(256, 4)
+		r.judgeLonePut()
 	}
 	r.judgeRESP()
-	if o.bench {
-		for _, what := range []string{
-			"CPU of an operation at 1,024 partitions, and at 10 million records, to that at 64 and 100,000", "gets of 16 KiB and of 1 MiB, N=1",
-			"p99 of small gets beside a stream of 1 MiB values",
-		} {
-			r.Goals = append(r.Goals, goal{What: what, Bar: "see make bench-growth", Measured: "–", Verdict: unmeasured})
-		}
-	}
 }
 
-func (r *report) judgePuts() {
-	for _, b := range []struct {
-		callers         int
-		times, cpu, bad float64
-	}{{256, 3, 14, 20}, {64, 2, 22, 30}} {
-		ours := r.find(ringcoreTitle, "put", "", b.callers)
-		best := r.bestRival(b.callers)
-		ok, ratio, cpu := ours != nil && best != nil, 0.0, 0.0
-		what := fmt.Sprintf("put, %d callers: ops/s to the best replicated durable peer", b.callers)
-		if ok {
-			ratio = ours.Rate / best.Rate
-			what += " (" + best.System + ")"
-		}
-		if ours != nil {
-			cpu = ours.ServerCPU
-		}
-		r.add(ok, what, " times", ratio, b.times, false)
-		r.add(ours != nil, fmt.Sprintf("put, %d callers: server CPU", b.callers), " s/M", cpu, b.cpu, true)
-		r.add(ours != nil, fmt.Sprintf("put, %d callers: server CPU, the least that counts as done", b.callers), " s/M", cpu, b.bad, true)
-	}
-	ours := r.find(ringcoreTitle, "put", "", 1)
-	if ours == nil || len(r.Limits.Sync) == 0 {
-		r.add(false, "put, 1 caller: p50 to three fdatasync loops and two round trips", " times", 0, 1.5, true)
-		return
-	}
-	syncs, trips := mean(r.Limits.Sync), mean(r.Limits.Trip)
-	what := fmt.Sprintf("put, 1 caller: p50 of %.3f ms to three fdatasync loops (%.3f ms) and two round trips (%.3f ms each)", ours.P50, syncs, trips)
-	r.add(true, what, " times", ours.P50/(syncs+2*trips), 1.5, true)
-}
-
-// bestRival is the fastest peer whose puts are replicated and durable.
-func (r *report) bestRival(callers int) *row {
+// judgeConsensus compares with the fastest of the three Raft systems, if all were measured.
+// The gets of NATS count although they are not linearizable.
+func (r *report) judgeConsensus(op, detail string, callers int, bar float64) {
+	what := fmt.Sprintf("%s %s, %d callers: ops/s to the best of etcd, NATS KV and dragonboat", detail, op, callers)
 	var best *row
-	for i := range r.Rows {
-		if x := &r.Rows[i]; x.Rival && x.Op == "put" && x.Callers == callers && (best == nil || x.Rate > best.Rate) {
+	for _, title := range []string{etcdTitle, natsTitle, dragonboatTitle} {
+		x := r.find(title, op, "", callers)
+		if x == nil {
+			r.rateGoal(what, nil, nil, bar)
+			return
+		}
+		if best == nil || x.Rate > best.Rate {
 			best = x
 		}
 	}
-	return best
+	name, _, _ := strings.Cut(best.System, " ")
+	r.rateGoal(what+" ("+name+")", r.find(ringcoreTitle, op, detail, callers), best, bar)
 }
 
-func (r *report) judgeGets() {
-	for _, b := range []struct {
-		detail   string
-		times    float64
-		cpu      float64 // at 64 callers
-		cpuAt256 float64
-	}{
-		{detail: "R=1", times: 1.5, cpu: 7, cpuAt256: 5},
-		{detail: "R=2", times: 0.8, cpu: 13, cpuAt256: 10},
-	} {
-		for _, callers := range []int{64, 256} {
-			ours, redis := r.find(ringcoreTitle, "get", b.detail, callers), r.find(redisAlone, "get", "", callers)
-			ok, ratio, cpu, bar := ours != nil && redis != nil, 0.0, 0.0, b.cpu
-			if ok {
-				ratio = ours.Rate / redis.Rate
-			}
-			if ours != nil {
-				cpu = ours.ServerCPU
-			}
-			if callers == 256 {
-				bar = b.cpuAt256
-			}
-			r.add(ok, fmt.Sprintf("get %s, %d callers: ops/s to Redis alone", b.detail, callers), " times", ratio, b.times, false)
-			r.add(ours != nil, fmt.Sprintf("get %s, %d callers: server CPU", b.detail, callers), " s/M", cpu, bar, true)
-		}
+func (r *report) judgeRedis(callers int, getBar float64) {
+	ours, theirs := r.find(ringcoreTitle, "put", exact, callers), r.find(redisTitle, "put", "", callers)
+	r.rateGoal(fmt.Sprintf("exact put, %d callers: ops/s to Redis with two replicas and WAIT 1", callers), ours, theirs, 3)
+	r.cpuGoal(fmt.Sprintf("exact put, %d callers: server CPU to Redis with two replicas and WAIT 1", callers), ours, theirs, 0.5)
+	ours, theirs = r.find(ringcoreTitle, "get", linearizable, callers), r.find(redisAlone, "get", "", callers)
+	r.rateGoal(fmt.Sprintf("linearizable get, %d callers: ops/s to Redis alone", callers), ours, theirs, getBar)
+}
+
+// judgeLonePut compares the latency of a single caller with the limits of disk and loopback.
+func (r *report) judgeLonePut() {
+	const bar = 1.5
+	g := newGoal("exact put, 1 caller: p50 to three fdatasync loops and two round trips", "at most", bar)
+	if ours := r.find(ringcoreTitle, "put", exact, 1); ours != nil && len(r.Limits.Sync) > 0 {
+		syncs, trips := mean(r.Limits.Sync), mean(r.Limits.Trip)
+		g.What += fmt.Sprintf(" (%.3f + 2 × %.3f ms)", syncs, trips)
+		ratio := ours.P50 / (syncs + 2*trips)
+		g.set(ratio, ratio <= bar)
 	}
-	for _, b := range []struct {
-		op  string
-		cpu float64
-	}{{"put", 6}, {"get", 4}} {
-		for _, callers := range []int{64, 256} {
-			ours, cpu := r.find(ringcoreAlone, b.op, "", callers), 0.0
-			if ours != nil {
-				cpu = ours.ServerCPU
-			}
-			r.add(ours != nil, fmt.Sprintf("%s with N=1, %d callers: server CPU", b.op, callers), " s/M", cpu, b.cpu, true)
-		}
-	}
+	r.Goals = append(r.Goals, g)
+}
+
+func (r *report) judgeRESP() {
+	const pipeline = 16
+	how := fmt.Sprintf("Redis protocol, %d connections, -P %d: ", respConns, pipeline)
+	r.rateGoal(how+"linearizable gets to Redis",
+		r.resp(respRingcore, getLinearizable, pipeline), r.resp(respRedis, "get", pipeline), 1)
+	r.rateGoal(how+"exact sets to Redis with two replicas and WAIT 1",
+		r.resp(respRingcore, setAcked, pipeline), r.resp(respRedis, setAcked, pipeline), 1.5)
 }

@@ -74,7 +74,7 @@ func (o *options) measureCluster(ctx context.Context, r *report, s system, dir s
 			if row.Errors > 0 {
 				return fmt.Errorf("%s %s with %d callers: %d errors, for example: %s", op.op, op.detail, callers, row.Errors, row.LastError)
 			}
-			note("  %-4s %-4s %4d callers  %8.0f/s  p50 %7.3f ms  p99 %8.3f ms  server CPU %6.1f s/M  client %5.1f  others %2.0f %%",
+			note("  %-4s %-12s %4d callers  %8.0f/s  p50 %7.3f ms  p99 %8.3f ms  server CPU %6.1f s/M  client %5.1f  others %2.0f %%",
 				row.Op, row.Detail, callers, row.Rate, row.P50, row.P99, row.ServerCPU, row.ClientCPU, row.Others)
 			r.Rows = append(r.Rows, *row)
 		}

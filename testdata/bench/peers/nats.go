@@ -17,7 +17,7 @@ import (
 )
 
 func natsSystem() system {
-	return system{name: "nats", rival: true, title: "NATS 2.15 JetStream KV R3, sync_interval always; gets from any replica", start: startNATS}
+	return system{name: "nats", rival: true, title: natsTitle, start: startNATS}
 }
 
 func serveNATS(ctx context.Context, n *node) error {

@@ -8,7 +8,7 @@ import (
 )
 
 func natsSystem() system {
-	return system{name: "nats", title: "NATS 2.15 JetStream KV R3", missing: "its Go modules are not there"}
+	return system{name: "nats", title: natsTitle, missing: "its Go modules are not there"}
 }
 
 func serveNATS(context.Context, *node) error { return errors.New("built without NATS") }

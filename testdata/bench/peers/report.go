@@ -140,8 +140,8 @@ func (r *report) markdown(w io.Writer) {
 		fmt.Fprintf(w, "\nNot measured: %s.\n", m)
 	}
 	if len(r.Rows) > 0 {
-		r.table(w, "put", "")
-		r.table(w, "get", "R=1", "R=2")
+		r.table(w, "put", exact)
+		r.table(w, "get", linearizable, anyReplica)
 	}
 	r.respTable(w)
 	fmt.Fprintf(w, "\n| goal | bar | measured | |\n|---|---|---|---|\n")
@@ -166,12 +166,12 @@ func (r *report) disturbed() (n, all int) {
 }
 
 // table has the rows of an operation, and what ours is beside each with the same number
-// of callers: for puts as they are, for gets with each number of answers.
+// of callers, in each of its modes.
 func (r *report) table(w io.Writer, op string, details ...string) {
 	fmt.Fprintf(w, "\n| %s | callers | ops/s | p50 ms | p99 ms | server CPU | client CPU | others |", op)
 	rule := "|---|---|---|---|---|---|---|---|"
 	for _, d := range details {
-		fmt.Fprintf(w, " Ringcore%s to it: ops/s, CPU |", strings.TrimSuffix(" "+d, " "))
+		fmt.Fprintf(w, " Ringcore %s to it: ops/s, CPU |", d)
 		rule += "---|"
 	}
 	fmt.Fprintf(w, "\n%s\n", rule)

@@ -23,12 +23,13 @@ import (
 
 // The same connections, keys and pipelines for all; values are redis-benchmark's "VXK".
 const (
-	respConns     = 50
-	respKeys      = 100_000
-	respRingcore  = "Ringcore, 3 nodes, N=3, through one"
-	respRedis     = "Redis, primary + 2 replicas, appendfsync always"
-	setAcked      = "set, acknowledged by two"
-	respPipelines = 2
+	respConns       = 50
+	respKeys        = 100_000
+	respRingcore    = "Ringcore, 3 nodes, N=3, exact, through one"
+	respRedis       = "Redis, primary + 2 replicas, appendfsync always"
+	setAcked        = "set, acknowledged by two"
+	getLinearizable = "get linearizable"
+	respPipelines   = 2
 )
 
 // pipelines are how many commands are sent at a time.
@@ -57,7 +58,7 @@ func (o *options) measureRESP(ctx context.Context, r *report, work string) error
 		return err
 	}
 	err = o.respOf(ctx, r, c, respRingcore, procs[0].field("resp"), 0, []getKind{
-		{"get R=2", func() error { return setProps(ctx, procs[0].field("http"), "quorum") }},
+		{getLinearizable, func() error { return setProps(ctx, procs[0].field("http"), "quorum") }},
 		{"get R=1", func() error { return setProps(ctx, procs[0].field("http"), "one") }},
 	})
 	c.stop()
@@ -83,7 +84,7 @@ type getKind struct {
 	prepare func() error
 }
 
-// setProps sets how many replicas of bucket default, which is RESP's, answer a read.
+// setProps sets r of the bucket that RESP uses: "quorum" is linearizable, "one" reads any replica.
 func setProps(ctx context.Context, addr, r string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+addr+"/v1/buckets/default", strings.NewReader(`{"r":"`+r+`"}`))
 	if err != nil {
@@ -308,28 +309,4 @@ func (r *report) resp(system, op string, pipeline int) *row {
 		}
 	}
 	return nil
-}
-
-func (r *report) judgeRESP() {
-	for _, b := range []struct {
-		ours, theirs, what string
-		times              float64
-	}{
-		{setAcked, setAcked, "sets to a Redis primary with two replicas and WAIT 1", 0.8},
-		{"get R=1", "get", "gets with R=1 to Redis", 0.9},
-	} {
-		for _, p := range pipelines() {
-			ours, theirs := r.resp(respRingcore, b.ours, p), r.resp(respRedis, b.theirs, p)
-			ok, ratio := ours != nil && theirs != nil, 0.0
-			if ok {
-				ratio = ours.Rate / theirs.Rate
-			}
-			r.add(ok, fmt.Sprintf("Redis protocol, 50 connections, -P %d: %s", p, b.what), " times", ratio, b.times, false)
-		}
-	}
-	ours, rate := r.resp(respRingcore, "get R=1", 16), 0.0
-	if ours != nil {
-		rate = ours.Rate / 1000
-	}
-	r.add(ours != nil, "Redis protocol, 50 connections, -P 16: gets with R=1", " thousand/s", rate, 300, false)
 }

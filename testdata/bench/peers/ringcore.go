@@ -15,8 +15,15 @@ import (
 )
 
 const (
-	ringcoreTitle = "Ringcore, 3 nodes, N=3 W=2, fdatasync"
+	ringcoreTitle = "Ringcore, 3 nodes, N=3, fdatasync"
 	ringcoreAlone = "Ringcore, 3 nodes, N=1, fdatasync"
+)
+
+// The modes of operations on an exact bucket with three replicas.
+const (
+	exact        = "exact"        // a put that a majority has synced
+	linearizable = "linearizable" // the default get, answered by the leader
+	anyReplica   = "R=1"          // a get that may return an older value
 )
 
 // field is a field of the line with which a node of Ringcore says that it serves.
@@ -39,6 +46,9 @@ func ringcoreNodes(ctx context.Context, binary, dir string, replicas int) (procs
 		args := []string{"start", "--name", name, "--data-dir", "data", "--addr", "127.0.0.1:0", "--log-level", "warn"}
 		if i == 0 {
 			args = append(args, "--replicas", strconv.Itoa(replicas))
+			if replicas > 1 {
+				args = append(args, "--buckets", "exact")
+			}
 		} else {
 			args = append(args, "--join", procs[0].field("addr"))
 		}
@@ -123,7 +133,11 @@ func startRingcore(ctx context.Context, o *options, dir string, replicas int) (*
 			c.operations = putGet(get(1))
 			return nil
 		}
-		c.operations = []operation{{op: "put", target: get(1)}, {op: "get", detail: "R=1", target: get(1)}, {op: "get", detail: "R=2", target: get(2)}}
+		c.operations = []operation{
+			{op: "put", detail: exact, target: get(0)},
+			{op: "get", detail: linearizable, target: get(0)},
+			{op: "get", detail: anyReplica, target: get(1)},
+		}
 		return nil
 	})
 }

@@ -42,7 +42,9 @@ func serve(ctx context.Context, args []string) error {
 		}
 		n.ports = append(n.ports, port)
 	}
-	serve, ok := map[string]func(context.Context, *node) error{"etcd": serveEtcd, "nats": serveNATS, "olric": serveOlric, "echo": serveEcho}[args[0]]
+	serve, ok := map[string]func(context.Context, *node) error{
+		"dragonboat": serveDragonboat, "etcd": serveEtcd, "nats": serveNATS, "olric": serveOlric, "echo": serveEcho,
+	}[args[0]]
 	if !ok {
 		return fmt.Errorf("there is no server %q", args[0])
 	}
@@ -57,7 +59,14 @@ func serving(ctx context.Context) {
 
 // serveEcho sends back what comes.
 func serveEcho(ctx context.Context, n *node) error {
-	l, err := net.Listen("tcp", at(n.ports[0]))
+	return serveTCP(ctx, at(n.ports[0]), func(c net.Conn) {
+		_, _ = io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) // no splice: as a server does it
+	})
+}
+
+// serveTCP runs handle for each connection until ctx ends.
+func serveTCP(ctx context.Context, addr string, handle func(net.Conn)) error {
+	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err
 	}
@@ -72,7 +81,7 @@ func serveEcho(ctx context.Context, n *node) error {
 				defer c.Close()
 				stop := context.AfterFunc(ctx, func() { c.Close() })
 				defer stop()
-				_, _ = io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) // no splice: as a server does it
+				handle(c)
 			})
 		}
 	})

@@ -11,6 +11,13 @@ import (
 	"github.com/ringcore/ringcore/client/load"
 )
 
+// The peers that replicate with Raft. Each syncs its log before it acknowledges a put.
+const (
+	etcdTitle       = "etcd 3.7, 3 nodes, fsync; linearizable gets"
+	natsTitle       = "NATS 2.15 JetStream KV R3, sync_interval always; gets from any replica, not linearizable"
+	dragonboatTitle = "dragonboat 4, 3 nodes, 3 shards in memory, fsync; linearizable gets"
+)
+
 // system is something to measure.
 type system struct {
 	name    string // for --only; several systems may share one
@@ -70,6 +77,7 @@ func systems(o *options) []system {
 		{name: "redis", title: redisAlone, missing: redisMissing, start: startRedisAlone},
 		natsSystem(),
 		etcdSystem(),
+		dragonboatSystem(),
 		olricSystem(),
 	}
 }
