@@ -154,7 +154,9 @@ func (c *coverage) partition(ctx context.Context, p ring.Partition) {
 			tries = 0
 		}
 		if tries == coverTries || err == errTooFew && !c.patient() {
-			err = read.attempt(ctx, true)
+			if err = read.attempt(ctx, true); err == nil && !read.lacking {
+				return
+			}
 			c.r.log.Debug("partition not covered", "partition", p, "err", err)
 			break
 		}

@@ -12,6 +12,9 @@ import (
 // their order, which is also the order of preference for leadership. A forwarded operation may be
 // forwarded once more, around a cut link. Only the node that the caller has asked retries.
 
+// maxMaybes is more than failovers explain: the leader cannot tell whether the command has run.
+const maxMaybes = 6
+
 // lead begins a round of an exact operation. me is this node's slot, or -1.
 func (o *operation) lead(me int) {
 	k := len(o.slots)
@@ -104,7 +107,8 @@ func (o *operation) endRound() {
 	if up > 0 && up < need {
 		o.lastCode, o.lastText = wire.QuorumNotMet, notMet(o.quorumName(), up, need, voters)
 	}
-	if !o.retryBriefly() {
+	// A client that has waited for the links to break is better off with another node.
+	if up < need && o.origin != nil && time.Since(o.began) > patience || !o.retryBriefly() {
 		o.expire()
 	}
 }
@@ -123,10 +127,11 @@ func (o *operation) led(node ring.NodeID, code wire.Code, epoch uint64, body []b
 		o.askReplica(better)
 	case forwarded, v == final:
 		o.finish(code, body)
-	case code == wire.Overload:
+	case code == wire.Overload, v == unsure && o.ran && o.maybes == maxMaybes:
 		o.expire()
 	case v == unsure:
 		o.ran = o.op == wire.OpCommand
+		o.maybes++
 		o.endRound()
 	case code == wire.NotLeader, v == elsewhere && code != wire.DiskFull:
 		o.askReplica(better)

@@ -64,6 +64,7 @@ type operation struct {
 	superseded int    // times that a replica had a newer stamp
 	above      uint64 // the newest time among those stamps
 	tries      int
+	maybes     int         // replies to an exact operation that left its outcome open
 	nearby     bool        // already forwarded to a nearer node
 	left       bool        // this node deferred to other coordinators, and takes over if they fail
 	late       atomic.Bool // a live node timed out in this round

@@ -124,6 +124,8 @@ func TestFilesAreDescribed(t *testing.T) {
 		t.Fatal(err)
 	}
 	settled(t, nodes[0], n4)
+	setExact(t, nodes[0], true)
+	awaitConverted(t, nodes[0])
 	look(append(dirs, n4.cfg.Dir)...)
 	for _, path := range page.paths {
 		rare := strings.Contains(path, "/snapshots/") || strings.HasSuffix(path, ".aside") || strings.HasSuffix(path, ".tmp") || strings.Contains(path, "raft-<n>")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"hash/maphash"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -30,7 +31,10 @@ type overlay []loggedWrite
 type loggedWrite struct {
 	storage.Write
 	index uint64
+	hash  uint64 // of the key, which is elsewhere in memory
 }
+
+var overlaySeed = maphash.MakeSeed()
 
 // upTo returns the writes of the entries up to index.
 func (o overlay) upTo(index uint64) overlay {
@@ -42,8 +46,11 @@ func (o overlay) upTo(index uint64) overlay {
 
 // find returns the newest record under key, nil if there is none.
 func (o overlay) find(key []byte) *vnodes.Record {
-	for i := len(o) - 1; i >= 0; i-- {
-		if string(o[i].Key) == string(key) {
+	if len(o) == 0 {
+		return nil
+	}
+	for i, hash := len(o)-1, maphash.Bytes(overlaySeed, key); i >= 0; i-- {
+		if o[i].hash == hash && bytes.Equal(o[i].Key, key) {
 			return &o[i].Record
 		}
 	}
@@ -106,10 +113,10 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 			g.log.Error("log entry does not parse", "service", g.v.svc.Name, "partition", g.v.id.partition, "err", err)
 		}
 		if len(g.overlay) == cap(g.overlay) {
-			g.overlay = slices.Grow(g.overlay, 16)
+			g.overlay = slices.Grow(g.overlay, 32)
 		}
 		for _, w := range g.parsed {
-			g.overlay = append(g.overlay, loggedWrite{w, from + uint64(i)})
+			g.overlay = append(g.overlay, loggedWrite{w, from + uint64(i), maphash.Bytes(overlaySeed, w.Key)})
 		}
 		clear(g.parsed)
 	}
@@ -163,8 +170,9 @@ func (g *group) apply() {
 // may have taken further. A leader's own writes always are.
 func (g *group) missing(batch overlay, own bool) ([]storage.Write, error) {
 	writes := make([]storage.Write, 0, len(batch))
+	newest := g.v.store.MaxTime()
 	for _, w := range batch.newest() {
-		if !own {
+		if !own && w.Record.Stamp.Time <= newest {
 			have, err := g.v.store.LatestStamp(w.Key)
 			if err != nil {
 				return nil, err

@@ -19,6 +19,7 @@ const (
 	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
 	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
 	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
+	applyEvery    = 5 * busyTick
 	tidyAfter     = time.Second
 
 	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
@@ -37,6 +38,7 @@ type timers struct {
 	wantedUntil   time.Duration // a leader is wanted
 	handOverAt    time.Duration // when the last hand-over began
 	renewedAt     time.Duration // when a read last asked to renew the lease
+	applyTurn     time.Duration // see applyDue
 	relayUntil    time.Duration
 	relay         ring.NodeID // a member that reaches a leader
 	caughtUp      bool        // it once had all that a ready leader had committed
@@ -83,7 +85,7 @@ func (g *group) tick() {
 		g.core.NotSaved()
 	}
 	late := g.takeLate()
-	holds, unapplied := g.holds, g.view.commit > g.view.applied
+	holds, unapplied := g.holds, g.view.commit > g.view.applied && g.applyDue(now)
 	g.unlock()
 	for _, w := range late {
 		g.fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")
@@ -91,6 +93,14 @@ func (g *group) tick() {
 	if holds || unapplied && !(g.v.writesPromptly() && g.v.tryTurn(g.apply)) {
 		g.workSoon()
 	}
+}
+
+// applyDue reports whether it is time for a batch. The groups of a node take turns. mu is held.
+func (g *group) applyDue(now time.Duration) bool {
+	turn := (now + time.Duration(g.v.id.partition)*busyTick) / applyEvery
+	due := turn != g.applyTurn
+	g.applyTurn = turn
+	return due
 }
 
 // mayLead reports whether the slot has its records.
@@ -137,7 +147,11 @@ func (g *group) tickLeader(now time.Duration) (catchingUp bool) {
 	}
 	for i, m := range c.Members {
 		if i != g.core.Self() && g.cfg.Up(m.Node) {
-			g.core.Retry(i, now-busyTick/2)
+			quiet := 2 * busyTick // the next entry may bring the commit index along
+			if g.core.Follower(i).Failing {
+				quiet = busyTick / 2
+			}
+			g.core.Retry(i, now-quiet)
 			catchingUp = catchingUp || !g.core.Follower(i).Failing
 		}
 	}

@@ -80,6 +80,9 @@ func AppendProgram(dst []byte, p *Program) []byte {
 	return dst
 }
 
+// maxArguments bounds the memory of a parsed program, in which an empty argument grows 24 times.
+const maxArguments = 1 << 19
+
 // ParseProgram reads a Program that fills b.
 func ParseProgram(b []byte) (Program, error) {
 	d := decoder{rest: b}
@@ -87,8 +90,12 @@ func ParseProgram(b []byte) (Program, error) {
 	for n := d.count(); n > 0 && !d.failed; n-- {
 		p.Watches = append(p.Watches, Watch{Key: d.bytes(), Stamp: d.stamp(), Exists: d.flag()})
 	}
-	for len(d.rest) > 0 {
-		step := make(Step, d.count())
+	for args := 0; len(d.rest) > 0; {
+		n := d.count()
+		if args += n; args > maxArguments {
+			return Program{}, wire.Errorf(wire.TooLarge, "the commands for one partition have more than %d arguments: send fewer at a time", maxArguments)
+		}
+		step := make(Step, n)
 		for i := range step {
 			step[i] = d.bytes()
 		}
