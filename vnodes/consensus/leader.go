@@ -10,7 +10,9 @@ import (
 
 const (
 	requestBytes = 256 << 10 // of entries in one request, unless the first is longer
-	windowBytes  = 2 << 20   // of entries under way to one member
+	spareEntries = 64        // kept for a spare member at most, like the next
+	spareBytes   = 16 << 10
+	windowBytes  = 2 << 20 // of entries under way to one member
 )
 
 // leadership is the state of a leader in one term and gen.
@@ -20,6 +22,7 @@ type leadership struct {
 	wanted    time.Duration // a confirmation of this time or later is wanted
 	confirmed time.Duration // a majority has answered requests that were sent then or later
 	successor int           // the member being handed over to, or None
+	spare     int           // see SetSpare
 }
 
 // progress is what a leader knows of one member. While probing it sends one request at a time, to
@@ -41,7 +44,7 @@ type progress struct {
 func (r *Replica) becomeLeader() {
 	r.poll, r.leader, r.behind, r.hard.Memory = poll{}, r.self, false, Intact
 	last := r.Last()
-	r.lead = &leadership{members: make([]progress, len(r.config.Members)), first: last.Index + 1, wanted: never, successor: None}
+	r.lead = &leadership{members: make([]progress, len(r.config.Members)), first: last.Index + 1, wanted: never, successor: None, spare: None}
 	for i := range r.lead.members {
 		r.lead.members[i] = progress{next: last.Index + 1, probing: true, round: r.nextRound(), sent: never, heard: never}
 	}
@@ -102,9 +105,25 @@ func (r *Replica) Retry(i int, quiet time.Duration) {
 	}
 }
 
+// SetSpare makes this leader keep entries for member i until Retry, or until they fill a request.
+// None ends that.
+func (r *Replica) SetSpare(i int) { r.lead.spare = i }
+
+// mayWait reports whether nothing is urgent for a spare member.
+func (r *Replica) mayWait(p *progress) bool {
+	if p.probing || p.sent == never || p.sent < r.lead.wanted || r.HandingOver() || p.next <= r.log.base.Index {
+		return false
+	}
+	kept := r.log.after(p.next - 1)
+	return len(kept) < spareEntries && Size(kept) < spareBytes
+}
+
 // replicate appends the requests that the members are due.
 func (r *Replica) replicate(out []Envelope, now time.Duration) []Envelope {
 	for to := range r.lead.members {
+		if to == r.lead.spare && r.mayWait(&r.lead.members[to]) {
+			continue
+		}
 		for p := &r.lead.members[to]; to != r.me && !p.paused && !(p.probing && p.inFlight > 0); {
 			p.next = max(p.next, r.log.base.Index+1)
 			prev, entries := p.next-1, []Entry(nil)

@@ -67,6 +67,9 @@ type Envelope struct {
 	round uint32 // of the election, or of replication to this member
 }
 
+// Sent is when the request left the replica, if it is an Append.
+func (e *Envelope) Sent() time.Duration { return e.sent }
+
 // MaxData is the longest Data of an entry, so that a request fits into a frame.
 const MaxData = wire.MaxBody - 1<<10
 

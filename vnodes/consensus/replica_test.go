@@ -98,3 +98,22 @@ func TestFollowerWithAnOlderDiskCatchesUp(t *testing.T) {
 		t.Errorf("%s: %s", v, w)
 	}
 }
+
+func TestSpareFollowerGetsEntriesInBatches(t *testing.T) {
+	w := newLedWorld(3, 0)
+	leader, spare := w.nodes[a].r, w.nodes[c].r
+	before := leader.Last().Index
+	leader.SetSpare(c)
+	w.run(step{increment, a, 0}, step{increment, a, 0})
+	if leader.Commit().Index != before+2 || spare.Last().Index != before {
+		t.Errorf("the others commit without the spare: %s", w)
+	}
+	if w.run(step{retry, a, 0}); spare.Commit() != leader.Commit() {
+		t.Errorf("after Retry: %s", w)
+	}
+	w.run(step{crash, b, 0}, step{increment, a, 0})
+	leader.SetSpare(None)
+	if w.run(step{increment, a, 0}); leader.Commit().Index != before+4 {
+		t.Errorf("without the other follower: %s", w)
+	}
+}

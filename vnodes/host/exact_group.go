@@ -54,6 +54,7 @@ type group struct {
 	saving  int           // saves that are not durable yet
 	untidy  bool          // the log store has applied entries
 	fetch   snapshotFetch
+	spare   spareChoice
 	noRoom  [ring.MaxReplicas]diskRefusal // by member
 }
 
@@ -159,6 +160,9 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope) {
 			return
 		}
 		g.core.Receive(&e, &a)
+		if len(e.Entries) > 1 || len(e.Entries) == 1 && e.Index%4 == 0 { // a sample will do
+			g.spare.measured(e.To, g.clock()-e.Sent())
+		}
 		if a.Leader != consensus.None {
 			g.relay, g.relayUntil = to, g.clock()+relayTime
 		}

@@ -260,6 +260,9 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 			g.core.Confirm(w.at)
 		}
 	}
+	if voters := g.core.Config().Voters(); w.logged && w.r.Call.Copies(voters) > ring.Majority(voters) {
+		g.needAll()
+	}
 	at := len(g.waiters)
 	for at > 0 && g.waiters[at-1].index > w.index { // a read does not wait for later writes
 		at--

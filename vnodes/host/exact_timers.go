@@ -155,12 +155,15 @@ func (g *group) tickLeader(now time.Duration) (catchingUp bool) {
 			catchingUp = catchingUp || !g.core.Follower(i).Failing
 		}
 	}
+	g.core.SetSpare(consensus.None)
 	switch {
 	case g.core.HandingOver():
 		if now > g.handOverAt+handOverTime {
 			g.core.HandOver(consensus.None)
 		}
-	case before == 0 && g.core.Fitness == consensus.Fit, !g.core.Ready():
+	case !g.core.Ready():
+	case before == 0 && g.core.Fitness == consensus.Fit:
+		g.core.SetSpare(g.pickSpare(now))
 	case g.handOverAt > 0 && now < g.handOverAt+successorWait:
 	default:
 		g.core.Confirm(now - successorAge/2)

@@ -230,6 +230,9 @@ func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (
 	ctx, cancel := o.bound(ctx, defaultTimeout)
 	defer cancel()
 	if k.exact(bucket) && (o.Context.IsZero() || !k.siblings(bucket)) {
+		if err := k.roomForValue(ctx, bucket, key, &o); err != nil {
+			return Object{}, err
+		}
 		reply, err := k.command(ctx, bucket, key, &codec.Command{Op: codec.OpTake}, &o)
 		if err == nil {
 			r, err := codec.ParseResult(reply)
@@ -252,6 +255,18 @@ func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (
 	}
 	_, err = k.command(ctx, bucket, key, &codec.Command{Op: codec.OpDelete, Context: seen}, &o)
 	return old, err
+}
+
+// roomForValue fails if the key's value does not fit the caller's memory budget. A command that removes
+// the value cannot be refused afterwards.
+func (k *KV) roomForValue(ctx context.Context, bucket string, key []byte, o *Options) error {
+	budget := memory.AccountOf(ctx).Budget()
+	if budget.Take(codec.MaxValue) {
+		budget.Give(codec.MaxValue)
+		return nil
+	}
+	_, err := k.query(ctx, bucket, key, codec.QueryGet, o)
+	return err
 }
 
 // remove deletes a key blindly, including all siblings written before, seen or not.

@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"errors"
 	"reflect"
 	"testing"
 	"time"
@@ -47,5 +48,12 @@ func TestLineOfHash(t *testing.T) {
 	var read Line
 	if err := document.Line(b, &read); err != nil || !reflect.DeepEqual(read.Hash, h) {
 		t.Errorf("%q, %v", read.Hash, err)
+	}
+}
+
+func TestProgramOfEmptyArgumentsIsBounded(t *testing.T) {
+	p := Program{Steps: []Step{make(Step, maxArguments), make(Step, 1)}}
+	if _, err := ParseProgram(AppendProgram(nil, &p)); !errors.Is(err, &wire.Error{Code: wire.TooLarge}) {
+		t.Errorf("got %v, want too_large", err)
 	}
 }
