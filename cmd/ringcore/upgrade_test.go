@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -95,6 +96,14 @@ func TestUpgradeFrom(t *testing.T) {
 		t.Errorf("after the upgrade: %s", got)
 	}
 	uses(t, nodes[0], map[string]int{metadata.ExactCapability: 0})
+	until(t, "all members have committed their versions", func() error {
+		var list []admin.CapabilityView
+		err := nodes[0].get("/v1/capabilities", &list)
+		if err == nil && slices.ContainsFunc(list, func(k admin.CapabilityView) bool { return len(k.HeldBackBy) > 0 }) {
+			err = fmt.Errorf("%+v", list)
+		}
+		return err
+	})
 	nodes[0].ok("bucket", "set", "bench", "exact=true")
 	uses(t, nodes[1], map[string]int{metadata.ExactCapability: 1})
 	roll(t, nodes, nodes, func(*process) {})

@@ -184,6 +184,24 @@ func TestFollowerCatchesUpBySnapshot(t *testing.T) {
 	c.write(2, 2)
 }
 
+// Leaders do not keep in memory all that an absent follower misses.
+func TestEntriesForAnAbsentFollowerAreBounded(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	c := newLossCluster(t)
+	c.stop(2)
+	value := make([]byte, 1<<20)
+	for i := range 120 {
+		eventually(t, "put", func() error { return c.nodes[0].KV().Put(t.Context(), "large", loadKey(i%40), value, kv.Options{}) })
+	}
+	c.start(2, 0)
+	eventually(t, "the follower catches up", func() error {
+		if _, counts := c.nodes[2].core.Load().vnodes.Groups(); counts.Snapshots == 0 {
+			return errors.New("not by a snapshot")
+		}
+		return nil
+	})
+}
+
 // The survivor's records are all that is left, with or without its log.
 func TestExactBucketOutlivesTwoOfThreeNodes(t *testing.T) {
 	t.Parallel()

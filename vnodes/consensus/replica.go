@@ -226,6 +226,9 @@ func (r *Replica) nextRound() uint32 {
 	return r.round
 }
 
+// LogSize is about how many bytes the entries in memory take.
+func (r *Replica) LogSize() int { return r.log.size }
+
 // Compact drops applied entries that no member needs. It also drops those that a member may need, if
 // their time is before oldest or the log is larger than limit bytes.
 func (r *Replica) Compact(limit int, oldest uint64) {

@@ -34,11 +34,12 @@ type groups struct {
 	store     *logStore
 	restores  chan struct{} // a token for each snapshot being fetched
 
-	born     time.Time
-	wallLead atomic.Int64 // of the wall clock over the monotonic one, at the last reading
-	resumed  atomic.Int64 // when that last jumped: the machine may have been suspended
-	stopping atomic.Bool
-	counts   groupCounts
+	born      time.Time
+	wallLead  atomic.Int64 // of the wall clock over the monotonic one, at the last reading
+	resumed   atomic.Int64 // when that last jumped: the machine may have been suspended
+	stopping  atomic.Bool
+	keptBytes atomic.Int64 // of the entries in memory
+	counts    groupCounts
 
 	rejoining sync.Map // the vnodeIDs that have not caught up since the start
 

@@ -47,15 +47,16 @@ type group struct {
 	view coreView // as of the last unlock
 	unapplied
 	timers
-	calls   recentCalls
-	waiters []waiter      // by index
-	holds   bool          // requests wait in the vnode for view to change
-	changed chan struct{} // closed when view changes; nil unless somebody waits
-	saving  int           // saves that are not durable yet
-	untidy  bool          // the log store has applied entries
-	fetch   snapshotFetch
-	spare   spareChoice
-	noRoom  [ring.MaxReplicas]diskRefusal // by member
+	calls     recentCalls
+	waiters   []waiter      // by index
+	holds     bool          // requests wait in the vnode for view to change
+	changed   chan struct{} // closed when view changes; nil unless somebody waits
+	saving    int           // saves that are not durable yet
+	untidy    bool          // the log store has applied entries
+	fetch     snapshotFetch
+	spare     spareChoice
+	accounted int                           // its part of keptBytes
+	noRoom    [ring.MaxReplicas]diskRefusal // by member
 }
 
 // diskRefusal is a follower's refusal of entries for lack of space. The leader's retries renew it.
@@ -307,7 +308,8 @@ func (g *group) stop() {
 	}
 	g.mu.Lock()
 	active := g.core.Self() != consensus.None
-	if g.core.Configure(consensus.Config{}); !active || !g.untidy {
+	g.core.Configure(consensus.Config{})
+	if g.account(0); !active || !g.untidy {
 		g.unlock()
 		return
 	}

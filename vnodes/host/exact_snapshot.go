@@ -116,6 +116,8 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 	}
 	var b barrier
 	if ask.Records {
+		g.keepFor(keepTime)
+		defer g.keepFor(2 * time.Second)
 		b, err = g.snapshotPoint(f.Gen)
 	} else {
 		b, err = g.ownBarrier(ctx, f.Gen, false)

@@ -24,7 +24,7 @@ const (
 
 	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
 	// watermarks, so that no write is replayed after the tombstone that deleted it is gone.
-	keepBytes = 64 << 20 // for each service
+	keepBytes = 64 << 20 // for all groups
 	keepTime  = 30 * time.Second
 )
 
@@ -39,6 +39,7 @@ type timers struct {
 	handOverAt    time.Duration // when the last hand-over began
 	renewedAt     time.Duration // when a read last asked to renew the lease
 	applyTurn     time.Duration // see applyDue
+	keepUntil     time.Duration // a follower continues from a snapshot
 	relayUntil    time.Duration
 	relay         ring.NodeID // a member that reaches a leader
 	caughtUp      bool        // it once had all that a ready leader had committed
@@ -67,19 +68,17 @@ func (g *group) needsTick() bool {
 func (g *group) tick() {
 	g.mu.Lock()
 	now := g.clock()
-	limit := keepBytes / len(g.v.svc.vnodes)
 	g.core.Fitness = g.fitness(now)
 	switch {
 	case g.core.Self() == consensus.None:
 	case g.core.Leads():
-		if g.tickLeader(now) {
-			limit = maxUnapplied
-		}
+		g.tickLeader(now)
 	default:
 		g.tickFollower(now)
 	}
 	oldest := clockTime(g.now().Add(-min(keepTime, g.cfg.WatermarkLag/2)))
-	g.core.Compact(limit, oldest)
+	g.core.Compact(g.keepLimit(now), oldest)
+	g.account(g.core.LogSize())
 	g.calls.forget(clockTime(g.now().Add(-keepTime)))
 	if g.untidy && g.view.applied == g.core.Last().Index && now > g.savedAt+tidyAfter {
 		g.core.NotSaved()
@@ -93,6 +92,31 @@ func (g *group) tick() {
 	if holds || unapplied && !(g.v.writesPromptly() && g.v.tryTurn(g.apply)) {
 		g.workSoon()
 	}
+}
+
+// keepLimit is how many bytes of entries the group may keep: its share, unless there is room or a
+// snapshot depends on them. mu is held.
+func (g *group) keepLimit(now time.Duration) int {
+	if g.keptBytes.Load() < keepBytes || now < g.keepUntil {
+		return maxUnapplied
+	}
+	return keepBytes / len(g.v.svc.vnodes) / len(g.services)
+}
+
+// keepFor keeps entries beyond the group's share for d.
+func (g *group) keepFor(d time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.keepUntil = g.clock() + d
+}
+
+// account sets the group's part of keptBytes. mu is held.
+func (g *group) account(size int) {
+	if g.core.Self() == consensus.None {
+		size = 0 // it may never tick again
+	}
+	g.keptBytes.Add(int64(size - g.accounted))
+	g.accounted = size
 }
 
 // applyDue reports whether it is time for a batch. The groups of a node take turns. mu is held.
@@ -136,14 +160,13 @@ func (g *group) reachable() (up, before int) {
 	return up, before
 }
 
-// tickLeader retries followers and hands over to a better leader. It reports whether a follower is
-// catching up. mu is held.
-func (g *group) tickLeader(now time.Duration) (catchingUp bool) {
+// tickLeader retries followers and hands over to a better leader. mu is held.
+func (g *group) tickLeader(now time.Duration) {
 	c := g.core.Config()
 	up, before := g.reachable()
 	if up < ring.Majority(c.Voters()) || !g.mayLead() {
 		g.core.StepDown()
-		return false
+		return
 	}
 	for i, m := range c.Members {
 		if i != g.core.Self() && g.cfg.Up(m.Node) {
@@ -152,7 +175,6 @@ func (g *group) tickLeader(now time.Duration) (catchingUp bool) {
 				quiet = busyTick / 2
 			}
 			g.core.Retry(i, now-quiet)
-			catchingUp = catchingUp || !g.core.Follower(i).Failing
 		}
 	}
 	g.core.SetSpare(consensus.None)
@@ -173,7 +195,6 @@ func (g *group) tickLeader(now time.Duration) (catchingUp bool) {
 			g.counts.handOvers.Add(1)
 		}
 	}
-	return catchingUp
 }
 
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
