@@ -58,7 +58,7 @@ function byNode(app, all, silent) {
 export const vnodeTable = (app, vnodes) => table("Vnodes", Object.values(columns), vnodes.map((v) => row(app, v)));
 
 /** role is a replica's part in the log of an exact partition. */
-const role = (c) => c && badge({ leader: "info", follower: "none" }[c.role] ?? "warn", `${c.role}, term ${c.term}`);
+const role = (c) => c && h("span", { class: "wide" }, badge({ leader: "info", follower: "none" }[c.role] ?? "warn", `${c.role}, term ${c.term}`));
 
 /** leader describes a vnode or copy that leads. An idle one has no lease, which is normal. */
 export const leader = (app, { node, consensus: c }) => h("span", { class: "tags" }, nodeTag(app, node),
