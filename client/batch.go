@@ -2,7 +2,7 @@ package client
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"sync"
 	"time"
 
@@ -38,14 +38,10 @@ type batch struct {
 	idle    []*item // items not in use
 	links   []*link // that have something to write
 	scratch []byte
-	answers chan answer // replies to first tries; buffered for all items
-	carried chan *item  // items finished on their own goroutines; buffered likewise
+	answers chan answer // replies to first tries; see call.done
+	carried chan *item  // items finished on their own goroutines; buffered for all
 	workers sync.WaitGroup
 	bytes   int // under way
-
-	timer *time.Timer // fires when an item is due for a hedge or a timeout
-	armed bool
-	due   time.Time // when it goes off
 }
 
 // item is a request of a batch.
@@ -59,9 +55,7 @@ type item struct {
 	route route
 	try   try
 	left  time.Duration
-	hedge bool // another node is to be asked if this one is slow
 	link  *link
-	id    uint64
 	call  call
 
 	reply []byte // owned by the item's goroutine until it sends to carried
@@ -69,9 +63,7 @@ type item struct {
 }
 
 func newBatch() *batch {
-	t := time.NewTimer(time.Hour)
-	t.Stop()
-	return &batch{timer: t, answers: make(chan answer, batchInFlight), carried: make(chan *item, batchInFlight)}
+	return &batch{answers: make(chan answer, 2*batchInFlight), carried: make(chan *item, batchInFlight)}
 }
 
 // batch runs n requests and returns when all have ended. The whole takes as long as ctx allows,
@@ -87,8 +79,6 @@ func (c *Client) batch(ctx context.Context, n int, timeout time.Duration, ask fu
 	b.client, b.ctx, b.timeout, b.ask, b.end = c, ctx, timeout, ask, end
 	b.run(n)
 	b.workers.Wait()
-	b.timer.Stop()
-	b.armed = false
 	b.client, b.ctx, b.ask, b.end = nil, nil, nil, nil
 	c.batches.Put(b)
 }
@@ -114,8 +104,6 @@ func (b *batch) run(n int) {
 			b.take(&a)
 		case it := <-b.carried:
 			b.finish(it, it.reply, it.err)
-		case <-b.timer.C:
-			b.look()
 		case <-over:
 			over = nil
 			b.abandonAll()
@@ -155,22 +143,22 @@ func (b *batch) begin(i int) {
 	b.idle = b.idle[:len(b.idle)-1]
 	it.i, it.size = i, 0
 	it.route = route{}
-	it.route.tried = it.route.space[:0]
 	if err := b.ask(it); err != nil {
 		b.finish(it, nil, err)
 		return
 	}
-	it.request.deadline = deadline(b.ctx, b.timeout, b.client.cfg.Timeout)
+	now := time.Now()
+	it.request.deadline = b.client.deadline(b.ctx, now, b.timeout)
 	b.client.view.Load().identify(&it.request)
 	it.size = len(it.request.call.Key) + len(it.request.call.Body)
 	b.bytes += it.size
-	if !b.send(it) {
+	if !b.send(it, now) {
 		b.carry(it, nil)
 	}
 }
 
 // send makes the first try if that is possible without waiting; flush must follow.
-func (b *batch) send(it *item) bool {
+func (b *batch) send(it *item, now time.Time) bool {
 	c, r := b.client, &it.request
 	v := c.view.Load()
 	partition := v.ring.Locate(r.call.Bucket, r.call.Key)
@@ -187,13 +175,12 @@ func (b *batch) send(it *item) bool {
 	default:
 		return false
 	}
-	it.try = try{v, partition, p, time.Now(), time.Until(r.deadline) / 3}
-	it.left = r.attemptTimeout()
-	it.hedge = v.hedged(r) && it.left > hedgeAfter
+	it.try, it.left = try{v, partition, p, now}, r.attemptTimeout(now)
 	h := c.header(b.ctx, v, l, partition, r, it.left)
 	b.scratch = wire.AppendCall(b.scratch[:0], &r.call)
 	it.call = call{done: b.answers, item: it, body: b.scratch}
-	id, err := l.send(&h, &it.call)
+	it.call.schedule(now.Sub(c.born), it.left, v.hedged(r))
+	err := l.send(&h, &it.call)
 	if it.call.body == nil {
 		b.scratch = nil // the link shares it
 	}
@@ -202,12 +189,8 @@ func (b *batch) send(it *item) bool {
 		<-l.slots
 		return false
 	}
-	it.route.tried = append(it.route.tried, p)
-	it.link, it.id = l, id
+	it.link = l
 	b.wrote(l)
-	if due := it.try.begun.Add(min(it.left, hedgeAfter)); !b.armed || due.Before(b.due) {
-		b.arm(due)
-	}
 	return true
 }
 
@@ -236,12 +219,16 @@ func (b *batch) flush() {
 // take handles the reply to a first try.
 func (b *batch) take(a *answer) {
 	it := a.item
+	if errors.Is(a.err, errSlow) {
+		it.link.hedge(b.ctx, it.call.id, it.request, &it.route, it.try)
+		return
+	}
 	<-it.link.slots
 	it.link = nil
 	b.client.note(b.ctx, it.try.peer, a, it.left)
 	b.client.noteReplySize(&it.request, a)
-	if a.err == nil && a.frame.Code == wire.OK {
-		b.finish(it, a.frame.Body, nil)
+	if a.err == nil && a.code == wire.OK {
+		b.finish(it, a.body, nil)
 		return
 	}
 	b.carry(it, a)
@@ -255,13 +242,13 @@ func (b *batch) carry(it *item, a *answer) {
 	}
 	c, ctx, tried := b.client, b.ctx, a != nil
 	b.workers.Go(func() {
-		r, to, f := &it.request, &it.route, &first.frame
+		r, to := &it.request, &it.route
 		done, err := false, error(nil)
 		if tried {
-			done, err = c.judge(ctx, r, to, &it.try, f, first.err)
+			done, err = c.judge(ctx, r, to, &it.try, &first)
 		}
-		if it.reply, it.err = f.Body, err; !done {
-			it.reply, it.err = c.carry(ctx, r, to)
+		if it.reply, it.err = first.body, err; !done {
+			it.reply, it.err = c.carry(ctx, r, to, time.Now())
 		}
 		b.carried <- it
 	})
@@ -278,54 +265,11 @@ func (b *batch) finish(it *item, reply []byte, err error) {
 	b.idle = append(b.idle, it)
 }
 
-// look hedges slow items, times out overdue ones, and rearms the timer.
-func (b *batch) look() {
-	b.armed = false
-	var due time.Time
-	now := time.Now()
-	for _, it := range b.items {
-		if it.link == nil {
-			continue
-		}
-		at := it.try.begun.Add(it.left)
-		if !now.Before(at) {
-			b.giveUp(it, errLate)
-			continue
-		}
-		if slow := it.try.begun.Add(hedgeAfter); it.hedge && now.Before(slow) {
-			at = slow
-		} else if it.hedge {
-			it.hedge = false
-			more := &hedge{it.try.view, it.try.partition, &it.request, &it.route}
-			more.begin(b.ctx, it.link, it.id)
-		}
-		if due.IsZero() || at.Before(due) {
-			due = at
-		}
-	}
-	if !due.IsZero() {
-		b.arm(due)
-	}
-}
-
-// arm has look called at due.
-func (b *batch) arm(due time.Time) {
-	b.armed, b.due = true, due
-	b.timer.Reset(time.Until(due))
-}
-
-// giveUp fails the item's first try, unless its reply is already being delivered.
-func (b *batch) giveUp(it *item, why error) {
-	if it.link.forget(it.id) {
-		b.take(&answer{item: it, err: why})
-	}
-}
-
 // abandonAll fails all first tries, because ctx has ended.
 func (b *batch) abandonAll() {
 	for _, it := range b.items {
 		if it.link != nil {
-			b.giveUp(it, fmt.Errorf("%w: %w", errLate, b.ctx.Err()))
+			it.link.abandon(b.ctx, it.call.id)
 		}
 	}
 }

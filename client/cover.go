@@ -56,7 +56,6 @@ func (c *Client) Cover(ctx context.Context, service string, body []byte, o Cover
 		defer cancel()
 	}
 	q := &coverQuery{client: c, service: wire.ServiceID(service), body: wire.AppendCoverRequest(nil, &wire.CoverRequest{R: o.R, Body: body}), emit: emit}
-	q.route.tried = q.route.space[:0]
 	return q.run(ctx)
 }
 

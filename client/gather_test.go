@@ -35,7 +35,9 @@ func TestQueriesGather(t *testing.T) {
 		send := func(op wire.Op, n int) {
 			t.Helper()
 			for range n {
-				if _, err := l.send(&wire.Header{Kind: wire.KindRequest, Op: op}, newCall()); err != nil {
+				pending := newCall()
+				pending.schedule(0, never, false)
+				if err := l.send(&wire.Header{Kind: wire.KindRequest, Op: op}, pending); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait()

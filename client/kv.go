@@ -47,8 +47,7 @@ func (c *Client) Get(ctx context.Context, bucket string, key []byte, o ReadOptio
 
 func (c *Client) query(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o *ReadOptions) ([]byte, error) {
 	r := readRequest(bucket, key, codec.AppendQuery(nil, q), o)
-	r.deadline = deadline(ctx, o.Timeout, c.cfg.Timeout)
-	return c.do(ctx, &r)
+	return c.do(ctx, &r, o.Timeout)
 }
 
 // found reads a Result.
@@ -80,8 +79,7 @@ func foundIn(r *codec.Result) (Object, error) {
 
 func (c *Client) command(ctx context.Context, bucket string, key []byte, cmd *codec.Command, o *WriteOptions) ([]byte, error) {
 	r := writeRequest(bucket, key, codec.AppendCommand(make([]byte, 0, cmd.Size()), cmd), o)
-	r.deadline = deadline(ctx, o.Timeout, c.cfg.Timeout)
-	return c.do(ctx, &r)
+	return c.do(ctx, &r, o.Timeout)
 }
 
 // Put stores value under key. In a bucket with siblings it replaces only the values that o.Context has
@@ -105,7 +103,7 @@ func checkPut(bucket string, key, value []byte) error {
 
 // putIf runs a conditional put.
 func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec.Command, o *WriteOptions) error {
-	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, c.cfg.Timeout))
+	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx, time.Now(), o.Timeout))
 	defer cancel()
 	if c.view.Load().exact(bucket) {
 		reply, err := c.command(ctx, bucket, key, &cmd, o)
@@ -138,7 +136,7 @@ func (c *Client) Delete(ctx context.Context, bucket string, key []byte, o WriteO
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
-	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, c.cfg.Timeout))
+	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx, time.Now(), o.Timeout))
 	defer cancel()
 	if r := c.view.Load().ring; !o.IfUnchanged && (r.Exact(bucket) || r.N == 1 && o.Context.IsZero()) {
 		reply, err := c.command(ctx, bucket, key, &codec.Command{Op: codec.OpTake}, &o)

@@ -91,11 +91,11 @@ func (c *Client) learnFrom(p *peer) error {
 	}
 	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpRing, Cluster: v.check, Epoch: uint64(v.ring.Epoch)}
 	h.SetTimeout(learnTimeout)
-	a := l.roundTrip(c.ctx, &h, nil, limit, nil)
+	a := l.roundTrip(c.ctx, &h, nil, time.Now(), time.Until(limit), nil)
 	if a.err != nil {
 		return a.err
 	}
-	return c.adopt(a.frame)
+	return c.adopt(wire.Frame{Header: wire.Header{Code: a.code, Epoch: a.epoch}, Body: a.body})
 }
 
 // learnFromSeeds asks the addresses that the Client was opened with, each over a

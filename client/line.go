@@ -23,10 +23,18 @@ type line struct {
 
 func newLine(p *peer) line { return line{peer: p, dialing: make(chan struct{}, 1)} }
 
+// open returns the connection if it works, as far as is known; else nil.
+func (n *line) open() *link {
+	if l := n.link.Load(); l != nil && !l.broken() {
+		return l
+	}
+	return nil
+}
+
 // connect returns the connection, a new one if need be. Callers that find none wait for
 // the first of them, and share its failure. An error means that nothing was sent.
 func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
-	if l := n.link.Load(); l != nil && !l.broken() {
+	if l := n.open(); l != nil {
 		return l, nil
 	}
 	p := n.peer
@@ -39,7 +47,7 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: connect to %s: %w", errUnsent, p.name, ctx.Err())
 	}
-	if l := n.link.Load(); l != nil && !l.broken() {
+	if l := n.open(); l != nil {
 		return l, nil
 	}
 	if n.dialErr != nil && n.dialed.After(asked) {
@@ -106,7 +114,7 @@ func (c *Client) long(r *request) bool {
 
 // noteReplySize records the size of a successful query's reply.
 func (c *Client) noteReplySize(r *request, a *answer) {
-	if r.op == wire.OpQuery && a.err == nil && a.frame.Code == wire.OK {
-		c.lengths.note(r.call.Bucket, len(a.frame.Body))
+	if r.op == wire.OpQuery && a.err == nil && a.code == wire.OK {
+		c.lengths.note(r.call.Bucket, len(a.body))
 	}
 }

@@ -2,11 +2,9 @@ package client
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +30,7 @@ type link struct {
 	client *Client
 	peer   *peer
 	slots  chan struct{} // holds one element for each request under way
+	failed atomic.Bool   // err is set
 	heard  atomic.Bool   // the node has shown activity since the last tick
 	quiet  int           // consecutive ticks without activity; used only by tend
 	mute   int           // consecutive ticks with waiting callers and no new request; used only by tend
@@ -57,129 +56,33 @@ type link struct {
 	retired error  // if set, close with this error once no call is pending
 
 	pingedAt time.Time
-}
-
-// call waits for one reply. It is pooled, and put back only when nothing can send to done any more.
-type call struct {
-	done  chan answer // with room for the answer, so that the reader never blocks
-	query bool
-	item  *item // set for a request of a batch, which does its own flushing
-	timer *time.Timer
-	body  []byte // the encoded request; nil once the link shares it
-}
-
-type answer struct {
-	frame wire.Frame
-	err   error // the link broke
-	other bool  // another node gave it, to a hedge
-	item  *item // the call's item
-}
-
-// Failures of a link, by what happened to the request.
-var (
-	errUnsent = errors.New("the request was not sent")
-	errLost   = errors.New("the connection broke with the request under way")
-	errGoAway = errors.New("the node shuts down") // and has run no request that it has not answered
-	errLate   = errors.New("no answer in time")
-)
-
-func newCall() *call {
-	t := time.NewTimer(time.Hour)
-	t.Stop()
-	return &call{done: make(chan answer, 1), timer: t}
+	timer    *time.Timer   // calls expire
+	expiry   time.Duration // when it does; never if it is not set
 }
 
 func newLink(c *Client, p *peer, nc net.Conn) *link {
 	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, queue: new(wire.Queue), spare: new(wire.Queue)}
 	l.more.L = &l.mu
+	l.timer, l.expiry = time.AfterFunc(time.Hour, l.expire), never
+	l.timer.Stop()
 	l.socket, _ = nc.(socket.TryWriter)
 	return l
 }
 
-// roundTrip sends a request and waits until limit for its answer. An error wraps errUnsent,
-// errLost or errLate, the latter also if ctx ends. more, if not nil, hedges a slow request.
-func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, limit time.Time, more *hedge) answer {
-	c := l.client.calls.Get().(*call)
-	c.body = c.body[:0]
-	if body != nil {
-		c.body = wire.AppendCall(slices.Grow(c.body, body.Size()), body)
-	}
-	c.timer.Reset(time.Until(limit))
-	select {
-	case l.slots <- struct{}{}:
-	default:
-		select {
-		case l.slots <- struct{}{}:
-		case <-c.timer.C:
-			l.release(c)
-			return answer{err: fmt.Errorf("%w: too many are under way", errUnsent)}
-		case <-ctx.Done():
-			l.release(c)
-			return answer{err: fmt.Errorf("%w: %w", errUnsent, ctx.Err())}
-		}
-	}
-	defer func() { <-l.slots }()
-	id, err := l.send(h, c)
-	if err != nil {
-		l.release(c)
-		return answer{err: err}
-	}
-	return l.wait(ctx, id, c, limit, more)
-}
-
-func (l *link) wait(ctx context.Context, id uint64, c *call, limit time.Time, more *hedge) answer {
-	defer l.release(c)
-	if time.Until(limit) <= hedgeAfter {
-		more = nil
-	}
-	if more != nil {
-		c.timer.Reset(hedgeAfter)
-	}
-	for {
-		var late error
-		select {
-		case a := <-c.done:
-			return a
-		case <-c.timer.C:
-			if more != nil {
-				more.begin(ctx, l, id)
-				more = nil
-				c.timer.Reset(time.Until(limit))
-				continue
-			}
-			late = errLate
-		case <-ctx.Done():
-			late = fmt.Errorf("%w: %w", errLate, ctx.Err())
-		}
-		if !l.forget(id) {
-			return <-c.done // the reply is already being delivered
-		}
-		return answer{err: late}
-	}
-}
-
-// release gives c back. Nobody may send to c.done any more.
-func (l *link) release(c *call) {
-	c.timer.Stop() // from here on its channel is empty
-	if cap(c.body) > linkKeepBuffer {
-		c.body = nil
-	}
-	l.client.calls.Put(c)
-}
-
 // send queues the request that c holds, and writes it unless somebody else is about to.
-func (l *link) send(h *wire.Header, c *call) (id uint64, err error) {
+func (l *link) send(h *wire.Header, c *call) error {
 	l.mu.Lock()
 	if err := cmp.Or(l.err, l.spent()); err != nil {
 		l.mu.Unlock()
-		return 0, fmt.Errorf("%w: %w", errUnsent, err)
+		return fmt.Errorf("%w: %w", errUnsent, err)
 	}
-	c.query = h.Op == wire.OpQuery
+	c.query, h.Sent = h.Op == wire.OpQuery, wire.SentAt(c.sent)
 	write, shared := l.enqueue(h, c.body, c.item != nil || c.query && l.queries >= gatherFrom)
 	if shared {
 		c.body = nil
 	}
-	l.calls[h.ID] = c
+	c.id, l.calls[h.ID] = h.ID, c
+	l.expireBy(c.due)
 	l.asked = true
 	if c.query {
 		l.queries++
@@ -188,7 +91,7 @@ func (l *link) send(h *wire.Header, c *call) (id uint64, err error) {
 	if write {
 		l.Flush()
 	}
-	return h.ID, nil
+	return nil
 }
 
 // enqueue assigns a frame's id and queues it. It reports whether the caller must flush, and
@@ -196,7 +99,7 @@ func (l *link) send(h *wire.Header, c *call) (id uint64, err error) {
 // flush. l.mu is held.
 func (l *link) enqueue(h *wire.Header, body []byte, linger bool) (write, shared bool) {
 	l.last++
-	h.ID, h.Sent = l.last, wire.SentAt(time.Since(l.client.born))
+	h.ID = l.last
 	first := l.queue.Len() == 0
 	shared = l.queue.Share(h, body)
 	switch {
@@ -212,37 +115,8 @@ func (l *link) enqueue(h *wire.Header, body []byte, linger bool) (write, shared 
 	return write, shared
 }
 
-// takeCall removes a call, for an answer or because it is given up; nil if it is gone.
-// l.mu is held.
-func (l *link) takeCall(id uint64) *call {
-	c := l.calls[id]
-	if c == nil {
-		return nil
-	}
-	delete(l.calls, id)
-	if c.query {
-		l.queries--
-	}
-	return c
-}
-
-// forget gives up on an answer; false if it has been handed out already.
-func (l *link) forget(id uint64) bool {
-	l.mu.Lock()
-	mine, spent := l.takeCall(id) != nil, l.spent()
-	l.mu.Unlock()
-	if spent != nil {
-		l.fail(spent)
-	}
-	return mine
-}
-
 // broken reports whether no request can be sent any more.
-func (l *link) broken() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.err != nil
-}
+func (l *link) broken() bool { return l.failed.Load() }
 
 // retire closes the link with err as soon as no call is pending.
 func (l *link) retire(err error) {
@@ -272,6 +146,8 @@ func (l *link) fail(err error) {
 		return
 	}
 	l.err = err
+	l.failed.Store(true)
+	l.timer.Stop()
 	calls := l.calls
 	l.calls = nil
 	l.queue, l.rest, l.spare = new(wire.Queue), nil, nil
@@ -391,6 +267,6 @@ func (l *link) read() {
 			l.client.cork.Hold()
 		}
 		l.client.noteEpoch(f.Epoch)
-		l.deliver(f.ID, answer{frame: f})
+		l.deliver(f.ID, answer{code: f.Code, epoch: f.Epoch, body: f.Body})
 	}
 }

@@ -88,14 +88,11 @@ func fallbacks(sloppy, strict bool) (f wire.CallFlags) {
 }
 
 // deadline is when a call that begins now must be over.
-func deadline(ctx context.Context, timeouts ...time.Duration) time.Time {
-	var d time.Time
-	for _, t := range timeouts { // the first that is set
-		if t > 0 {
-			d = time.Now().Add(t)
-			break
-		}
+func (c *Client) deadline(ctx context.Context, now time.Time, timeout time.Duration) time.Time {
+	if timeout <= 0 {
+		timeout = c.cfg.Timeout
 	}
+	d := now.Add(timeout)
 	if limit, ok := ctx.Deadline(); ok && limit.Before(d) {
 		return limit
 	}

@@ -49,10 +49,7 @@ func (p *peer) line(long bool) *line {
 }
 
 // connected reports whether there is a connection that works, as far as is known.
-func (p *peer) connected() bool {
-	l := p.short.link.Load()
-	return l != nil && !l.broken()
-}
+func (p *peer) connected() bool { return p.short.open() != nil }
 
 // retire closes the open connections with err, once their pending requests are answered.
 func (p *peer) retire(err error) {

@@ -42,8 +42,7 @@ func (r *request) mayHaveRun(t *try) {
 
 // route is the retry state of a request.
 type route struct {
-	tried  []*peer // in this round
-	space  [4]*peer
+	tried  []*peer // without success, in this round
 	rounds int
 	ran    error // why it may have run already, though it is safe to try again
 	unmet  error // a coordinator that is up reached too few replicas
@@ -59,35 +58,35 @@ type try struct {
 	partition ring.Partition
 	peer      *peer
 	begun     time.Time
-	left      time.Duration // a third of the time that was left at its start
 }
 
 // do brings r to a node that holds its key and returns the reply, or an error
-// whose code is final.
-func (c *Client) do(ctx context.Context, r *request) ([]byte, error) {
+// whose code is final. A timeout of zero is Config.Timeout.
+func (c *Client) do(ctx context.Context, r *request, timeout time.Duration) ([]byte, error) {
+	now := time.Now()
+	r.deadline = c.deadline(ctx, now, timeout)
 	c.view.Load().identify(r)
-	var to route
-	to.tried = to.space[:0]
-	return c.carry(ctx, r, &to)
+	return c.carry(ctx, r, &route{}, now)
 }
 
-// carry is do, starting from the retry state to.
-func (c *Client) carry(ctx context.Context, r *request, to *route) ([]byte, error) {
-	for {
-		t, err := c.choose(ctx, r, to)
+// carry is do, starting from the retry state to. It takes the present time from its caller, because
+// reading the clock is a notable part of a request's cost.
+func (c *Client) carry(ctx context.Context, r *request, to *route, now time.Time) ([]byte, error) {
+	for ; ; now = time.Now() {
+		t, err := c.choose(ctx, r, to, now)
 		if err != nil {
 			return nil, err
 		}
-		f, err := c.attempt(ctx, t.view, t.peer, t.partition, r, to)
-		if done, err := c.judge(ctx, r, to, &t, &f, err); done {
-			return f.Body, err
+		a := c.attempt(ctx, r, to, &t)
+		if done, err := c.judge(ctx, r, to, &t, &a); done {
+			return a.body, err
 		}
 	}
 }
 
 // choose is the node to ask next. When all have been asked it waits for the next round.
-func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error) {
-	for {
+func (c *Client) choose(ctx context.Context, r *request, to *route, now time.Time) (try, error) {
+	for ; ; now = time.Now() {
 		v := c.view.Load()
 		partition := v.ring.Locate(r.call.Bucket, r.call.Key)
 		var p *peer
@@ -112,28 +111,30 @@ func (c *Client) choose(ctx context.Context, r *request, to *route) (try, error)
 			}
 			continue
 		}
-		to.tried = append(to.tried, p)
-		return try{v, partition, p, time.Now(), time.Until(r.deadline) / 3}, nil
+		return try{v, partition, p, now}, nil
 	}
 }
 
 // judge reports whether the request is finished after try t, and with which error. If not, it
 // records the outcome in to.
-func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wire.Frame, err error) (bool, error) {
-	switch {
-	case err == nil && f.Code == wire.OK:
+func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *answer) (bool, error) {
+	err := a.err
+	if err == nil && a.code == wire.OK {
 		if to.cutOff != nil && to.cutOff != t.peer {
 			to.cutOff.cutOff.Store(cutOffTicks)
 		}
 		return true, nil
-	case err == nil && f.Code == wire.Unauthenticated: // the next connection may present a renewed certificate
-		err, f.Body = &Error{Code: f.Code, Message: string(f.Body)}, nil
+	}
+	to.tried = append(to.tried, t.peer)
+	switch {
+	case err == nil && a.code == wire.Unauthenticated: // the next connection may present a renewed certificate
+		err, a.body = &Error{Code: a.code, Message: string(a.body)}, nil
 	case errors.Is(err, ErrUnauthenticated): // at the hello: the node may not know a new user yet, so the others are asked
 		to.denied = err
 	case err == nil:
-		e := &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
-		err, f.Body = e, nil
-		late := time.Since(t.begun) >= t.left*3/4
+		e := &Error{Code: a.code, Message: string(a.body), Epoch: a.epoch}
+		err, a.body = e, nil
+		late := time.Since(t.begun) >= r.deadline.Sub(t.begun)/4
 		switch {
 		case e.Code == wire.QuorumNotMet && r.repeatable():
 			// This coordinator may be the one that is cut off, so each is tried once. If it timed out on a
@@ -144,7 +145,7 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 			}
 			r.mayHaveRun(t)
 			return false, nil
-		case e.Code == wire.Unavailable && to.ran == nil && t.view.betterThan(t.peer, t.partition, f.Epoch, to.tried):
+		case e.Code == wire.Unavailable && to.ran == nil && t.view.betterThan(t.peer, t.partition, a.epoch, to.tried):
 			to.last = err
 			return false, nil
 		case e.Code == wire.Unavailable && late && t.view.toLeader(r): // it waited for a leader or a locked key
@@ -167,7 +168,7 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, f *wi
 		}
 	}
 	to.last = err
-	if f.Code == wire.Overload && !c.backoff(ctx, to, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
+	if a.code == wire.Overload && !c.backoff(ctx, to, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
 		return true, c.finalError(ctx, r, to)
 	}
 	return false, nil
@@ -181,33 +182,36 @@ func turnedAway(code wire.Code, r *request) bool {
 
 // attempt sends r to one node. A slow query is hedged if to is not nil. A node that is
 // unreachable or does not answer is avoided for a while.
-func (c *Client) attempt(ctx context.Context, v *view, p *peer, partition ring.Partition, r *request, to *route) (wire.Frame, error) {
-	left := r.attemptTimeout()
-	limit := time.Now().Add(left)
-	l, err := p.line(c.long(r)).connect(ctx, limit)
-	if err != nil {
-		if left >= attemptLeast || !errors.Is(err, context.DeadlineExceeded) {
-			c.blame(ctx, p)
+func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) answer {
+	now, left, line := t.begun, r.attemptTimeout(t.begun), t.peer.line(c.long(r))
+	l := line.open()
+	if l == nil {
+		var err error
+		if l, err = line.connect(ctx, now.Add(left)); err != nil {
+			if left >= attemptLeast || !errors.Is(err, context.DeadlineExceeded) {
+				c.blame(ctx, t.peer)
+			}
+			return answer{err: err}
 		}
-		return wire.Frame{}, err
+		now = time.Now()
 	}
 	if !r.sent.IsZero() {
 		r.call.Age = time.Since(r.sent) + time.Millisecond // rounded up
 	}
-	h := c.header(ctx, v, l, partition, r, left)
-	var more *hedge
-	if to != nil && v.hedged(r) {
-		more = &hedge{v, partition, r, to}
+	h := c.header(ctx, t.view, l, t.partition, r, left)
+	var hedge func(uint64)
+	if to != nil && t.view.hedged(r) {
+		hedge = func(id uint64) { l.hedge(ctx, id, *r, to, *t) }
 	}
-	a := l.roundTrip(ctx, &h, &r.call, limit, more)
-	c.note(ctx, p, &a, left)
+	a := l.roundTrip(ctx, &h, &r.call, now, left-now.Sub(t.begun), hedge)
+	c.note(ctx, t.peer, &a, left)
 	c.noteReplySize(r, &a)
-	return a.frame, a.err
+	return a
 }
 
-// attemptTimeout is how long one node may take.
-func (r *request) attemptTimeout() time.Duration {
-	left := time.Until(r.deadline)
+// attemptTimeout is how long one node may take from now.
+func (r *request) attemptTimeout(now time.Time) time.Duration {
+	left := r.deadline.Sub(now)
 	if r.safe {
 		left = min(left, max(left/3, attemptLeast))
 	}

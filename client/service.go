@@ -25,22 +25,22 @@ type Call struct {
 func (c *Client) Command(ctx context.Context, service string, call Call) ([]byte, error) {
 	r := request{
 		op: wire.OpCommand, service: wire.ServiceID(service), call: call.encode(),
-		safe: call.Blind, deadline: deadline(ctx, call.Timeout, c.cfg.Timeout),
+		safe: call.Blind,
 	}
 	if call.Blind {
 		r.call.Flags |= wire.CallBlind
 		r.call.ID = writeID()
 	}
-	return c.do(ctx, &r)
+	return c.do(ctx, &r, call.Timeout)
 }
 
 // Query runs a query of a service and returns the service's reply.
 func (c *Client) Query(ctx context.Context, service string, call Call) ([]byte, error) {
 	r := request{
 		op: wire.OpQuery, service: wire.ServiceID(service), call: call.encode(),
-		safe: true, deadline: deadline(ctx, call.Timeout, c.cfg.Timeout),
+		safe: true,
 	}
-	return c.do(ctx, &r)
+	return c.do(ctx, &r, call.Timeout)
 }
 
 func (c *Call) encode() wire.Call {

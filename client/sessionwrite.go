@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -37,7 +38,7 @@ func (s *Session) Delete(ctx context.Context, bucket string, key []byte, o Write
 		}
 		return old, err
 	}
-	ctx, cancel := context.WithDeadline(ctx, deadline(ctx, o.Timeout, s.client.cfg.Timeout))
+	ctx, cancel := context.WithDeadline(ctx, s.client.deadline(ctx, time.Now(), o.Timeout))
 	defer cancel()
 	old, err := s.Get(ctx, bucket, key, ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict, Timeout: o.Timeout})
 	if err != nil {
@@ -66,8 +67,7 @@ func (s *Session) PutMany(ctx context.Context, bucket string, writes []Write, o 
 // write makes a blind write, and remembers it.
 func (s *Session) write(ctx context.Context, bucket string, key []byte, cmd *codec.Command, o *WriteOptions) error {
 	r := writeRequest(bucket, key, codec.AppendCommand(make([]byte, 0, cmd.Size()), cmd), o)
-	r.deadline = deadline(ctx, o.Timeout, s.client.cfg.Timeout)
-	_, err := s.client.do(ctx, &r)
+	_, err := s.client.do(ctx, &r, o.Timeout)
 	if err == nil {
 		s.wrote(ring.HashKey(bucket, key), r.call.ID)
 	}

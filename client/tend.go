@@ -121,7 +121,8 @@ func (l *link) ping(again bool) {
 	if l.pinging == 0 {
 		l.pinging, l.pingedAt = l.last+1, time.Now()
 	}
-	if write, _ := l.enqueue(&wire.Header{Kind: wire.KindRequest, Op: wire.OpPing}, nil, false); write {
+	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, Sent: wire.SentAt(time.Since(l.client.born))}
+	if write, _ := l.enqueue(&h, nil, false); write {
 		l.dueLocked()
 	}
 }
@@ -156,7 +157,7 @@ func (c *Client) probe(p *peer) {
 	if err == nil {
 		h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing}
 		h.SetTimeout(probeTimeout)
-		err = l.roundTrip(ctx, &h, nil, limit, nil).err
+		err = l.roundTrip(ctx, &h, nil, time.Now(), time.Until(limit), nil).err
 	}
 	if err != nil {
 		p.failed()

@@ -69,8 +69,7 @@ func (c *Client) Increment(ctx context.Context, bucket string, key []byte, by in
 // run executes p in the partition of key.
 func (c *Client) run(ctx context.Context, bucket string, key []byte, p codec.Program, o *WriteOptions) ([]codec.Reply, error) {
 	r := writeRequest(bucket, key, p.Command(), o)
-	r.deadline = deadline(ctx, o.Timeout, c.cfg.Timeout)
-	reply, err := c.do(ctx, &r)
+	reply, err := c.do(ctx, &r, o.Timeout)
 	if err != nil {
 		return nil, c.explainOld(err)
 	}

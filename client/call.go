@@ -1,0 +1,196 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// call is a request that waits for its reply on a link. Whoever removes it from the link's calls
+// answers it. Times count from Client.born.
+type call struct {
+	done  chan answer // has room for errSlow and the answer, so that no sender blocks
+	id    uint64
+	query bool
+	item  *item  // set for a request of a batch, which does its own flushing
+	body  []byte // the encoded request; nil once the link shares it
+
+	sent  time.Duration
+	limit time.Duration // when it gets errLate
+	due   time.Duration // limit, or the earlier time at which it gets errSlow
+}
+
+type answer struct {
+	code  wire.Code
+	other bool // another node gave it, to a hedge
+	epoch uint64
+	body  []byte
+	err   error // there is no reply
+	item  *item // the call's item
+}
+
+// Failures of a link, by what happened to the request.
+var (
+	errUnsent = errors.New("the request was not sent")
+	errLost   = errors.New("the connection broke with the request under way")
+	errGoAway = errors.New("the node shuts down") // and has run no request that it has not answered
+	errLate   = errors.New("no answer in time")
+	errSlow   = errors.New("no answer yet") // time for a hedge; the answer follows
+)
+
+func newCall() *call { return &call{done: make(chan answer, 2)} }
+
+// schedule sets the times of a call that is sent now.
+func (c *call) schedule(now, timeout time.Duration, hedged bool) {
+	c.sent, c.limit = now, now+min(timeout, never-now)
+	if c.due = c.limit; hedged {
+		c.due = min(c.limit, now+hedgeAfter)
+	}
+}
+
+// roundTrip sends a request at the time now and waits for its answer. An error wraps errUnsent,
+// errLost or errLate, the latter also if ctx ends. hedge, if not nil, is called if the answer is slow.
+func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, now time.Time, timeout time.Duration, hedge func(id uint64)) answer {
+	c := l.client.calls.Get().(*call)
+	defer l.release(c)
+	c.schedule(now.Sub(l.client.born), timeout, hedge != nil)
+	if body != nil {
+		c.body = wire.AppendCall(slices.Grow(c.body, body.Size()), body)
+	}
+	if err := l.takeSlot(ctx, c); err != nil {
+		return answer{err: err}
+	}
+	defer func() { <-l.slots }()
+	if err := l.send(h, c); err != nil {
+		return answer{err: err}
+	}
+	for {
+		a := l.wait(ctx, c)
+		if !errors.Is(a.err, errSlow) {
+			return a
+		}
+		hedge(c.id)
+	}
+}
+
+// takeSlot waits until the link has room for c.
+func (l *link) takeSlot(ctx context.Context, c *call) error {
+	select {
+	case l.slots <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case l.slots <- struct{}{}:
+		now := time.Since(l.client.born)
+		c.schedule(now, c.limit-now, c.due < c.limit)
+		return nil
+	case <-time.After(c.limit - c.sent):
+		return fmt.Errorf("%w: too many are under way", errUnsent)
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", errUnsent, ctx.Err())
+	}
+}
+
+func (l *link) wait(ctx context.Context, c *call) answer {
+	if over := ctx.Done(); over != nil {
+		select {
+		case a := <-c.done:
+			return a
+		case <-over:
+			l.abandon(ctx, c.id)
+		}
+	}
+	return <-c.done
+}
+
+// abandon ends a call whose context has ended, unless it is answered already.
+func (l *link) abandon(ctx context.Context, id uint64) {
+	l.deliver(id, answer{err: fmt.Errorf("%w: %w", errLate, ctx.Err())})
+}
+
+// release returns c to the pool. Nobody may send to c.done any more.
+func (l *link) release(c *call) {
+	if c.body = c.body[:0]; cap(c.body) > linkKeepBuffer {
+		c.body = nil
+	}
+	l.client.calls.Put(c)
+}
+
+// deliver passes a to the caller waiting for request id, if there is one.
+func (l *link) deliver(id uint64, a answer) {
+	if a.code == wire.Unauthenticated {
+		l.replace(errCredentials)
+	}
+	l.mu.Lock()
+	c := l.takeCall(id)
+	trip, pinged := l.pinged(id)
+	spent := l.spent()
+	l.mu.Unlock()
+	if pinged {
+		l.peer.measured(trip)
+	}
+	if c != nil {
+		a.item = c.item
+		c.done <- a
+	}
+	if spent != nil {
+		l.fail(spent)
+	}
+}
+
+// takeCall removes a call; nil if it is gone. l.mu is held.
+func (l *link) takeCall(id uint64) *call {
+	c := l.calls[id]
+	if c == nil {
+		return nil
+	}
+	delete(l.calls, id)
+	if c.query {
+		l.queries--
+	}
+	return c
+}
+
+const (
+	never       = time.Duration(math.MaxInt64)
+	expirePause = time.Millisecond // the least time between two scans of a link's calls
+)
+
+// expireBy makes sure that expire runs no later than at. One timer serves all calls, and is rarely
+// moved, because a new call is usually due after the others. l.mu is held.
+func (l *link) expireBy(at time.Duration) {
+	if at < l.expiry {
+		l.expiry = at
+		l.timer.Reset(at - time.Since(l.client.born))
+	}
+}
+
+// expire notifies the calls that are slow, and ends those that are late.
+func (l *link) expire() {
+	var late []uint64
+	l.mu.Lock()
+	now, next := time.Since(l.client.born), never
+	for id, c := range l.calls {
+		if c.limit <= now {
+			late = append(late, id)
+			continue
+		}
+		if c.due <= now {
+			c.due = c.limit
+			c.done <- answer{err: errSlow, item: c.item}
+		}
+		next = min(next, c.due)
+	}
+	l.expiry = never
+	l.expireBy(max(next, now+expirePause))
+	l.mu.Unlock()
+	for _, id := range late {
+		l.deliver(id, answer{err: errLate})
+	}
+}
