@@ -41,10 +41,20 @@ func writeSynced(f *os.File, b []byte, at int64) error {
 	if len(b) == 0 {
 		return nil
 	}
-	return WriteThenSync(osFile{f}, b, at)
+	return WriteThenSync(&osFile{File: f}, b, at)
 }
 
 // writeBack starts writeback of a range. Errors are left for datasync to report.
 func writeBack(f *os.File, at, n int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), at, n, unix.SYNC_FILE_RANGE_WRITE)
+}
+
+// setDirect makes the reads and writes of f bypass the page cache, or use it again.
+func setDirect(f *os.File, on bool) error {
+	flags := 0
+	if on {
+		flags = unix.O_DIRECT
+	}
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, flags)
+	return err
 }

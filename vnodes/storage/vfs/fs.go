@@ -38,7 +38,8 @@ type File interface {
 	// Sync makes earlier writes durable.
 	Sync() error
 	// Commit writes b within the file's size and syncs it, through u if that is not nil. After an
-	// error the content of that range is unknown.
+	// error the content of that range is unknown. It is for logs: it may overwrite what follows b with
+	// zeros, and only Commit and Close may be called after it.
 	Commit(u *Ring, b []byte, at int64) error
 	// WriteBack starts writing a range to the disk and does not wait.
 	WriteBack(at, n int64)
@@ -47,9 +48,12 @@ type File interface {
 // OS is the operating system's FS.
 type OS struct{}
 
-type osFile struct{ *os.File }
+type osFile struct {
+	*os.File
+	direct directLog
+}
 
-func (f osFile) Size() (int64, error) {
+func (f *osFile) Size() (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
@@ -57,9 +61,8 @@ func (f osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-func (f osFile) Sync() error                              { return datasync(f.File) }
-func (f osFile) Commit(u *Ring, b []byte, at int64) error { return u.commit(f.File, b, at) }
-func (f osFile) WriteBack(at, n int64)                    { writeBack(f.File, at, n) }
+func (f *osFile) Sync() error           { return datasync(f.File) }
+func (f *osFile) WriteBack(at, n int64) { writeBack(f.File, at, n) }
 
 // WriteThenSync implements Commit with two calls.
 func WriteThenSync(f File, b []byte, at int64) error {
@@ -79,19 +82,15 @@ func (OS) Create(path string, size int64) (File, error) {
 		return nil, err
 	}
 	if size == 0 {
-		return osFile{f}, nil
+		return &osFile{File: f}, nil
 	}
-	zeros := make([]byte, min(size, 1<<20))
-	for at := int64(0); at < size && err == nil; at += int64(len(zeros)) {
-		_, err = f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at)
-	}
-	if err == nil {
+	if err = (&osFile{File: f}).fill(size); err == nil {
 		err = f.Sync()
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close(), os.Remove(path))
 	}
-	return osFile{f}, nil
+	return &osFile{File: f}, nil
 }
 
 // Open implements FS.
@@ -100,7 +99,7 @@ func (OS) Open(path string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f}, nil
+	return &osFile{File: f}, nil
 }
 
 // List implements FS.
