@@ -40,6 +40,7 @@ type groups struct {
 	stopping  atomic.Bool
 	keptBytes atomic.Int64 // of the entries in memory
 	counts    groupCounts
+	proposals proposals
 
 	rejoining sync.Map // the vnodeIDs that have not caught up since the start
 

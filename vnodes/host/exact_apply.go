@@ -19,9 +19,10 @@ const applyAt = 96
 // unapplied holds the writes of the entries that the records do not hold durably yet.
 type unapplied struct {
 	overlay  overlay
-	backlog  int    // bytes in overlay
-	applying uint64 // the index up to which a batch is on its way into the records; 0 for none
-	retryAt  uint64 // the index of the newest entry that was a retry
+	backlog  int            // bytes in overlay
+	applying uint64         // the index up to which a batch is on its way into the records; 0 for none
+	retryAt  uint64         // the index of the newest entry that was a retry
+	indexed  consensus.Mark // the last entry that overlay has followed, if known
 	parsed   []storage.Write
 }
 
@@ -96,6 +97,12 @@ func (o overlay) ascend(st storage.Store, from []byte, fn func(key []byte, r vno
 
 // index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
 func (g *group) index(from uint64, entries []consensus.Entry) {
+	if i := g.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == g.indexed.Term {
+		from, entries = from+i+1, entries[i+1:] // the logs match up to there
+	}
+	if g.indexed = (consensus.Mark{}); len(entries) > 0 {
+		g.indexed = consensus.Mark{Index: from + uint64(len(entries)) - 1, Term: entries[len(entries)-1].Term}
+	}
 	if kept := g.overlay.upTo(from - 1); len(kept) < len(g.overlay) {
 		g.overlay, g.backlog = slices.Clip(kept), kept.size()
 	}

@@ -52,6 +52,7 @@ type group struct {
 	holds     bool          // requests wait in the vnode for view to change
 	changed   chan struct{} // closed when view changes; nil unless somebody waits
 	saving    int           // saves that are not durable yet
+	gathering bool          // new entries wait for save; see proposals
 	untidy    bool          // the log store has applied entries
 	fetch     snapshotFetch
 	spare     spareChoice
@@ -121,7 +122,7 @@ func (g *group) unlock() {
 	if view.leading != g.view.leading {
 		due = g.leadershipChanged(due, now)
 	}
-	work := g.core.Self() != consensus.None && g.core.Dirty() && now >= g.saveAfter
+	work := g.core.Self() != consensus.None && g.core.Dirty() && now >= g.saveAfter && !g.gathering
 	if view != g.view {
 		g.view, work = view, work || g.holds
 		if g.changed != nil {
@@ -248,6 +249,16 @@ func (g *group) saveAndUnlock(r *wire.Request, reply []byte) {
 	}
 }
 
+// save sends and writes what is new. Worker only.
+func (g *group) save() {
+	g.mu.Lock()
+	if g.gathering = false; g.core.Self() == consensus.None {
+		g.unlock()
+		return
+	}
+	g.saveAndUnlock(nil, nil)
+}
+
 // workSoon has the worker call work.
 func (g *group) workSoon() {
 	if !g.queued.Swap(true) {
@@ -259,11 +270,9 @@ func (g *group) workSoon() {
 func (g *group) work() {
 	g.mu.Lock()
 	holds := g.holds
-	if g.holds = false; g.core.Self() == consensus.None {
-		g.unlock()
-	} else {
-		g.saveAndUnlock(nil, nil)
-	}
+	g.holds = false
+	g.mu.Unlock()
+	g.save()
 	g.apply()
 	if holds {
 		g.v.retryHeld()

@@ -45,7 +45,8 @@ type logStore struct {
 
 	mu     sync.Mutex // held while appending
 	store  storage.Store
-	made   bool // as logMadeKey
+	writer *storage.Mirrored // of store; nil before the first save
+	made   bool              // as logMadeKey
 	groups map[vnodeID]*storedLog
 	writes []storage.Write // reused, like keys
 	keys   []byte
@@ -59,6 +60,9 @@ type storedLog struct {
 	free    []uint32
 	used    uint32 // cells from here on are empty
 	rewrite bool   // the above is unreliable; the next Save has all entries
+
+	records []vnodes.Record // by cell, for the next flush
+	changed bool            // since the last one
 
 	start *groupState // what the group begins with; nil once it has
 }
@@ -242,10 +246,10 @@ func (ls *logStore) save(id vnodeID, change *consensus.Save, whole bool, done fu
 	ls.encode(id, s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index)
 	err := ls.create()
 	if err == nil {
-		err = storage.TryAppend(ls.store, ls.writes, done)
+		err = ls.writer.Append(ls.writes, done)
 	}
 	if s.rewrite = err != nil; s.rewrite {
-		s.used = used
+		s.used = max(s.used, used) // a flush may still store the change
 	}
 	clear(ls.writes)
 	return err
@@ -254,35 +258,68 @@ func (ls *logStore) save(id vnodeID, change *consensus.Save, whole bool, done fu
 // encode applies change to s, and sets ls.writes to the records that do the same to the store.
 func (ls *logStore) encode(id vnodeID, s *storedLog, change *consensus.Save, whole bool) {
 	ls.writes, ls.keys = ls.writes[:0], ls.keys[:0]
-	add := func(keySize int, cell uint32, r vnodes.Record) {
-		at, be := len(ls.keys), binary.BigEndian
-		ls.keys = be.AppendUint32(be.AppendUint16(be.AppendUint32(ls.keys, id.service), uint16(id.partition)), cell)
-		ls.writes = append(ls.writes, storage.Write{Key: ls.keys[at : at+keySize], Record: r})
+	s.changed = true
+	set := func(cell uint32, r vnodes.Record) {
+		for int(cell) >= len(s.records) {
+			s.records = append(s.records, emptyCell)
+		}
+		s.records[cell] = r
+		ls.add(id, cellKeySize, cell, r)
 	}
 	var truncated []uint32
 	if whole {
 		for cell := uint32(len(change.Entries)); cell < s.used; cell++ {
-			add(cellKeySize, cell, vnodes.Record{Flags: vnodes.FlagTombstone})
+			set(cell, emptyCell)
 		}
 		s.cells, s.free, s.used = nil, nil, 0
 	} else {
 		applied := int(min(change.Applied.Index-s.applied.Index, uint64(len(s.cells))))
-		s.free = append(s.free, s.cells[:applied]...)
+		for _, cell := range s.cells[:applied] {
+			s.records[cell], s.free = emptyCell, append(s.free, cell)
+		}
 		s.cells = slices.Delete(s.cells, 0, applied)
 		kept := change.From - change.Applied.Index - 1
 		s.cells, truncated = s.cells[:kept], append(truncated, s.cells[kept:]...)
 	}
 	if whole || s.hard != change.HardState || s.applied != change.Applied {
 		s.hard, s.applied = change.HardState, change.Applied
-		add(groupKeySize, 0, vnodes.Record{Value: s.header()})
+		ls.add(id, groupKeySize, 0, vnodes.Record{Value: s.header()})
 	}
 	for i, e := range change.Entries {
-		add(cellKeySize, s.nextCell(), vnodes.Record{Stamp: vnodes.Stamp{Time: e.Time, Node: change.From + uint64(i), ID: e.Term}, Value: e.Data})
+		set(s.nextCell(), vnodes.Record{Stamp: vnodes.Stamp{Time: e.Time, Node: change.From + uint64(i), ID: e.Term}, Value: e.Data})
 	}
 	for _, cell := range truncated {
-		add(cellKeySize, cell, vnodes.Record{Flags: vnodes.FlagTombstone})
+		set(cell, emptyCell)
 		s.free = append(s.free, cell)
 	}
+}
+
+var emptyCell = vnodes.Record{Flags: vnodes.FlagTombstone}
+
+// add appends a group's header or cell to ls.writes.
+func (ls *logStore) add(id vnodeID, keySize int, cell uint32, r vnodes.Record) {
+	at, be := len(ls.keys), binary.BigEndian
+	ls.keys = be.AppendUint32(be.AppendUint16(be.AppendUint32(ls.keys, id.service), uint16(id.partition)), cell)
+	ls.writes = append(ls.writes, storage.Write{Key: ls.keys[at : at+keySize], Record: r})
+}
+
+// mirror is the store's storage.Mirror.
+func (ls *logStore) mirror(take func([]storage.Write)) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.writes, ls.keys = nil, nil
+	for id, s := range ls.groups {
+		if !s.changed {
+			continue
+		}
+		ls.add(id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+		for cell, r := range s.records {
+			ls.add(id, cellKeySize, uint32(cell), r)
+		}
+		s.records, s.changed = slices.Clone(s.records[:s.used]), false
+	}
+	take(ls.writes)
+	ls.writes, ls.keys = nil, nil
 }
 
 // nextCell gives the next entry a cell.
@@ -300,6 +337,9 @@ func (s *storedLog) nextCell() (cell uint32) {
 func (ls *logStore) create() (err error) {
 	if ls.store == nil {
 		ls.store, err = ls.storage.Create(ls.identity(), logFile)
+	}
+	if err == nil && ls.writer == nil {
+		ls.writer = new(storage.NewMirrored(ls.store, ls.mirror))
 	}
 	if err == nil && !ls.made {
 		err = ls.journal.Set(logMadeKey, []byte{})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 
@@ -77,6 +78,12 @@ func TestLogStoreModel(t *testing.T) {
 				if saved[i] = true; rng.IntN(100) == 0 {
 					check(disk.Flush())
 				}
+			}
+			if start%2 == 1 { // a crash: the next start finds the last saves only in the log
+				crashed, thaw := testenv.TempDir(t), disk.Freeze()
+				check(os.CopyFS(crashed, os.DirFS(dir)))
+				thaw()
+				dir = crashed
 			}
 			check(ls.close())
 			check(disk.Close())

@@ -268,7 +268,12 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 		at--
 	}
 	g.waiters = slices.Insert(g.waiters, at, w)
-	g.saveAndUnlock(nil, nil)
+	if w.logged && len(data) <= promptSize && g.gather() {
+		g.index(w.index, g.core.After(w.index-1))
+		g.mu.Unlock()
+	} else {
+		g.saveAndUnlock(nil, nil)
+	}
 	g.applyIfMany()
 }
 

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -31,6 +32,7 @@ type diskStore struct {
 	pending   atomic.Int64 // size of active, for nextFlush
 	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
 	maxTime   uint64       // newest stamp time appended
+	mirror    Mirror       // nil unless the store is Mirrored; set under flushMu, before any append
 	state     fileState
 
 	id         Identity
@@ -52,13 +54,6 @@ func (s *diskStore) Append(writes []Write, done func(error)) {
 	if err := s.tryAppend(writes, done); err != nil {
 		s.disk.log.After(err, done)
 	}
-}
-
-// TryAppend is Append for a store of a Disk, for callers whose next writes must not follow a gap. It
-// returns a failure instead of passing it to done, unless the whole log has failed. writes may
-// change when it returns.
-func TryAppend(st Store, writes []Write, done func(error)) error {
-	return st.(*diskStore).tryAppend(writes, done)
 }
 
 func (s *diskStore) tryAppend(writes []Write, done func(error)) error {
@@ -89,8 +84,10 @@ func (s *diskStore) prepare(writes []Write) ([]byte, error) {
 	if len(writes) == 0 {
 		return nil, s.usable()
 	}
-	if err := s.disk.awaitMemory(); err != nil {
-		return nil, err
+	if s.mirror == nil {
+		if err := s.disk.awaitMemory(); err != nil {
+			return nil, err
+		}
 	}
 	payload := AppendWrites(s.payload[:0], writes)
 	if cap(payload) <= keptBuffer {
@@ -113,13 +110,21 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 	if err != nil {
 		return err
 	}
+	if s.mirror != nil {
+		s.active.first, s.active.last, writes = cmp.Or(s.active.first, at), at, nil
+	}
+	s.insert(writes, at)
+	return nil
+}
+
+// insert puts the writes of a log entry into the active memtable. The caller holds mu.
+func (s *diskStore) insert(writes []Write, at wal.Position) {
 	before, durable := s.active.bytes, s.disk.log.Durable()
 	for i := range writes {
 		s.active.set(writes[i].Key, &writes[i].Record, at, durable)
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
 	}
 	s.grown(before)
-	return nil
 }
 
 // grown accounts for the active memtable's growth from before bytes. The caller holds mu.

@@ -19,6 +19,7 @@
 //	diskstore*.go           one store: append, read, scan, digest
 //	memtable*.go            records that are not in the file yet
 //	flusher.go, flush*.go   when a memtable is flushed, and how
+//	mirrored.go             writes that bypass the memtable, for the consensus log
 //	filler.go               bulk load of a handoff, bypassing log and memtable
 //	bolt_*.go               bbolt files: page reader, checker, sequential writer
 //	scrub.go, quarantine.go, salvage.go   finding damage and rescuing records

@@ -15,7 +15,11 @@ func (s *diskStore) flush() error {
 	if err := s.load(); err != nil {
 		return s.fail(err)
 	}
-	w, err := s.rotate()
+	rotate := s.rotate
+	if s.mirror != nil {
+		rotate = s.rotateMirrored
+	}
+	w, err := rotate()
 	if w == nil || err != nil {
 		return err
 	}

@@ -1,0 +1,44 @@
+package host
+
+import "sync"
+
+// proposals holds back the new entries of leaders while a connection's requests are being read. The
+// commands for one partition then share a message to each follower and a write to the log.
+type proposals struct {
+	mu     sync.Mutex
+	groups []*group
+}
+
+// gather leaves the entry just proposed to the end of the current read; false if there is none. mu is
+// held.
+func (g *group) gather() bool {
+	if g.gathering {
+		return true
+	}
+	p := &g.proposals
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.groups) == 0 {
+		if g.cfg.Cork == nil || !g.cfg.Cork.Keep(g.groups.sendGathered) {
+			return false
+		}
+	}
+	p.groups, g.gathering = append(p.groups, g), true
+	return true
+}
+
+// sendGathered sends and saves the entries that were held back.
+func (gs *groups) sendGathered() {
+	p := &gs.proposals
+	p.mu.Lock()
+	batch := p.groups
+	p.groups = make([]*group, 0, len(batch))
+	p.mu.Unlock()
+	gs.cfg.Cork.Hold()
+	defer gs.cfg.Cork.Release()
+	for _, g := range batch {
+		if !g.v.tryTurn(g.save) {
+			g.workSoon()
+		}
+	}
+}
