@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -44,14 +45,20 @@ type logView struct {
 	expired uint64 // a time after mark that the call has seen pass
 }
 
-// newQuery returns the txn of a query, with an empty view.
+// queries recycles the txns of queries, which would be most of a read's garbage.
+var queries = sync.Pool{New: func() any { return &txn{log: new(logView)} }}
+
+// newQuery returns the txn of a query, with an empty view. endQuery must follow.
 func (g *group) newQuery() *txn {
-	both := new(struct {
-		tx   txn
-		view logView
-	})
-	both.tx.v, both.tx.log = g.v, &both.view
-	return &both.tx
+	tx := queries.Get().(*txn)
+	tx.v = g.v
+	return tx
+}
+
+func (t *txn) endQuery() {
+	*t.log = logView{}
+	*t = txn{log: t.log}
+	queries.Put(t)
 }
 
 // hold keeps r until the view changes. It releases mu. Worker only.
@@ -110,6 +117,7 @@ func (g *group) serve(r *wire.Request) {
 		g.command(w, term, &view)
 	case wire.OpRead:
 		tx := g.newQuery()
+		defer tx.endQuery()
 		*tx.log = view
 		w.code, w.reply = g.result(g.v.answerIn(tx, r))
 		g.finish(w, term, tx.log.expired, nil)
@@ -335,6 +343,7 @@ func (g *group) takeLate() (late []waiter) {
 // do; else it reports false.
 func (g *group) readNow(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	tx := g.newQuery()
+	defer tx.endQuery()
 	if tx.log.stale = r.Call.Stale(); !g.beginRead(tx.log) {
 		return 0, nil, false
 	}
