@@ -1,4 +1,4 @@
-//go:build !nodragonboat
+//go:build raft
 
 package main
 
@@ -38,9 +38,7 @@ func decodeRequest(b []byte) (op byte, key, value []byte) {
 
 func shardOf(key []byte) uint64 { return uint64(crc32.ChecksumIEEE(key)%dragonboatShards) + 1 }
 
-func dragonboatSystem() system {
-	return system{name: "dragonboat", rival: true, title: dragonboatTitle, start: startDragonboat}
-}
+func init() { peers["dragonboat"] = peer{serveDragonboat, connectDragonboat} }
 
 func serveDragonboat(ctx context.Context, n *node) error {
 	// The log always syncs. With one worker and one log, all shards share each fsync.
@@ -118,30 +116,27 @@ func (m mapMachine) RecoverFromSnapshot(r io.Reader, _ []statemachine.SnapshotFi
 
 func (mapMachine) Close() error { return nil }
 
-func startDragonboat(ctx context.Context, dir string) (*cluster, error) {
-	procs, ports, err := peerNodes(ctx, "dragonboat", dir, 2)
-	return finish(procs, err, func(c *cluster) error {
-		var clients []*rpcClient
-		c.close = func() {
-			for _, client := range clients {
-				client.close()
-			}
+func connectDragonboat(ctx context.Context, c *cluster, ports []int) error {
+	var clients []*rpcClient
+	c.close = func() {
+		for _, client := range clients {
+			client.close()
 		}
-		for _, port := range ports[3:] {
-			client, err := dialRPC(at(port))
-			if err != nil {
-				return err
-			}
-			clients = append(clients, client)
-		}
-		call := func(ctx context.Context, op byte, key, value []byte) error {
-			_, err := clients[shardOf(key)-1].call(ctx, encodeRequest(op, key, value))
+	}
+	for _, port := range ports[3:] {
+		client, err := dialRPC(at(port))
+		if err != nil {
 			return err
 		}
-		c.operations = putGet(load.Target{
-			Put: func(ctx context.Context, _ int, key, value []byte) error { return call(ctx, opPut, key, value) },
-			Get: func(ctx context.Context, _ int, key []byte) error { return call(ctx, opGet, key, nil) },
-		})
-		return nil
-	})
+		clients = append(clients, client)
+	}
+	call := func(ctx context.Context, op byte, key, value []byte) error {
+		_, err := clients[shardOf(key)-1].call(ctx, encodeRequest(op, key, value))
+		return err
+	}
+	c.target = load.Target{
+		Put: func(ctx context.Context, _ int, key, value []byte) error { return call(ctx, opPut, key, value) },
+		Get: func(ctx context.Context, _ int, key []byte) error { return call(ctx, opGet, key, nil) },
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-//go:build !noetcd
+//go:build raft
 
 package main
 
@@ -16,9 +16,7 @@ import (
 	"github.com/ringcore/ringcore/client/load"
 )
 
-func etcdSystem() system {
-	return system{name: "etcd", rival: true, title: etcdTitle, start: startEtcd}
-}
+func init() { peers["etcd"] = peer{serveEtcd, connectEtcd} }
 
 func serveEtcd(ctx context.Context, n *node) error {
 	cfg := embed.NewConfig()
@@ -48,28 +46,25 @@ func serveEtcd(ctx context.Context, n *node) error {
 	return nil
 }
 
-func startEtcd(ctx context.Context, dir string) (*cluster, error) {
-	procs, ports, err := peerNodes(ctx, "etcd", dir, 2)
-	return finish(procs, err, func(c *cluster) error {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{at(ports[3]), at(ports[4]), at(ports[5])}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
-		if err != nil {
+func connectEtcd(ctx context.Context, c *cluster, ports []int) error {
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{at(ports[3]), at(ports[4]), at(ports[5])}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+	if err != nil {
+		return err
+	}
+	c.close = func() { client.Close() }
+	t := load.Target{
+		Put: func(ctx context.Context, _ int, key, value []byte) error {
+			_, err := client.Put(ctx, string(key), string(value))
 			return err
-		}
-		c.close = func() { client.Close() }
-		t := load.Target{
-			Put: func(ctx context.Context, _ int, key, value []byte) error {
-				_, err := client.Put(ctx, string(key), string(value))
-				return err
-			},
-			Get: func(ctx context.Context, _ int, key []byte) error {
-				r, err := client.Get(ctx, string(key))
-				if err == nil && len(r.Kvs) != 1 {
-					err = errMissing
-				}
-				return err
-			},
-		}
-		c.operations = putGet(t)
-		return until(ctx, "etcd takes a put", func(ctx context.Context) bool { return t.Put(ctx, 0, []byte("k"), []byte("v")) == nil })
-	})
+		},
+		Get: func(ctx context.Context, _ int, key []byte) error {
+			r, err := client.Get(ctx, string(key))
+			if err == nil && len(r.Kvs) != 1 {
+				err = errMissing
+			}
+			return err
+		},
+	}
+	c.target = t
+	return until(ctx, "etcd takes a put", func(ctx context.Context) bool { return t.Put(ctx, 0, []byte("k"), []byte("v")) == nil })
 }

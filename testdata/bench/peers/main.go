@@ -1,10 +1,8 @@
-// Peers measures Ringcore beside the systems that users would pick instead: the same
-// workload, by one load generator, on three processes of each in turn. `make bench-peers`
-// and `make bench-resp` run it.
+// Peers measures Ringcore against its speed goals, each a ratio within one run. `make bench-peers` runs it.
+// It needs Linux.
 //
-//	peers bench --ringcore bin/ringcore --duration 3s --callers 1,64,256 --only ringcore,redis
-//	peers resp  --ringcore bin/ringcore
-//	peers serve etcd --node 1 --ports 4001,4002,… --dir D      started by bench
+//	peers --ringcore bin/ringcore --rows put,get
+//	peers serve etcd --node 1 --ports 4001,4002,…      a peer's server, started by the above
 package main
 
 import (
@@ -14,137 +12,157 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strconv"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 )
 
+// row is a benchmark that adds lines to the table.
+type row struct {
+	name    string
+	measure func(*bench, context.Context) error
+	dataSet string // consecutive rows with the same data set share their servers
+}
+
+var rows = []row{
+	{"put", (*bench).put, "small"},
+	{"get", (*bench).get, "small"},
+	{"resp", (*bench).resp, "small"},
+	{"raft", (*bench).raft, "raft"},
+	{"large", (*bench).large, "values"},
+	{"memory", (*bench).memory, "records"},
+	{"growth", (*bench).growth, "records"},
+	{"disk", (*bench).disk, "records"},
+	{"join", (*bench).join, "join"},
+}
+
+// bench is one run.
+type bench struct {
+	binary    string
+	dir       string
+	rows      []string // empty for all
+	duration  time.Duration
+	timeout   time.Duration
+	rounds    int
+	keys      int
+	records   int
+	joinMB    int
+	joinValue int
+	joinLoad  int
+	cgroup    string
+	json      string
+
+	report   report
+	work     string // the folder of the current data set
+	clusters map[string]*cluster
+	cleanups []func()
+}
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
 	}
 }
 
 func run(ctx context.Context, args []string) error {
-	if len(args) == 0 {
-		return errors.New("pass bench, resp or serve")
-	}
-	switch args[0] {
-	case "bench", "resp":
-		o, err := parse(args[0], args[1:])
-		if err != nil {
-			return err
-		}
-		return o.run(ctx)
-	case "serve":
+	if len(args) > 0 && args[0] == "serve" {
 		return serve(ctx, args[1:])
 	}
-	return fmt.Errorf("unknown command %q: pass bench, resp or serve", args[0])
-}
-
-// options are what one run measures and where it says so.
-type options struct {
-	ringcore string // the binary
-	dir      string // on the disk to measure
-	duration time.Duration
-	callers  []int
-	keys     int
-	only     map[string]bool // nil: all
-	quiet    float64         // percent that others may take of the machine before a measurement is tried again
-	tries    int
-	rounds   int // in each of which every system has its turn; the medians count
-	procs    int // GOMAXPROCS of the servers that are Go programs; Go's default if 0
-	json     string
-	markdown string
-	resp     bool // measure with the Redis protocol
-	bench    bool // measure with each system's Go client
-}
-
-func parse(command string, args []string) (*options, error) {
-	o := &options{}
-	fs := flag.NewFlagSet(command, flag.ContinueOnError)
-	fs.StringVar(&o.ringcore, "ringcore", "ringcore", "the binary")
-	fs.StringVar(&o.dir, "dir", "", "folder for the data, on the disk to measure; a temporary one if empty")
-	fs.DurationVar(&o.duration, "duration", 3*time.Second, "of one measurement")
-	callers := fs.String("callers", "1,64,256", "requests under way at a time")
-	fs.IntVar(&o.keys, "keys", 100_000, "how many keys")
-	only := fs.String("only", "", "systems to measure, with commas; all if empty")
-	fs.Float64Var(&o.quiet, "quiet", 15, "percent of the machine that others may take before a measurement is tried again")
-	fs.IntVar(&o.tries, "tries", 2, "how often it is tried")
-	fs.IntVar(&o.rounds, "rounds", 1, "how often all systems are measured in turns, on a machine that is now fast, now slow; the medians count")
-	fs.IntVar(&o.procs, "procs", 0, "processors of each server that is a Go program, as three share the machine; Go's default if 0")
-	fs.StringVar(&o.json, "json", "", "file for the results as JSON")
-	fs.StringVar(&o.markdown, "markdown", "", "file for the tables")
-	if err := fs.Parse(args); err != nil {
-		return nil, err
-	}
-	for s := range strings.SplitSeq(*callers, ",") {
-		n, err := strconv.Atoi(s)
-		if err != nil || n < 1 {
-			return nil, fmt.Errorf("--callers %q: pass for example 1,64,256", *callers)
-		}
-		o.callers = append(o.callers, n)
-	}
-	if *only != "" {
-		o.only = map[string]bool{}
-		for s := range strings.SplitSeq(*only, ",") {
-			o.only[s] = true
-		}
-	}
-	if o.keys < 1 || o.duration <= 0 || o.tries < 1 || o.rounds < 1 || fs.NArg() > 0 {
-		return nil, fmt.Errorf("--keys, --duration, --tries and --rounds are positive, and nothing follows: %q", fs.Args())
-	}
-	o.bench, o.resp = command == "bench", command == "resp" || o.wants("resp")
-	return o, nil
-}
-
-// wants reports whether a system is to be measured.
-func (o *options) wants(name string) bool { return o.only == nil || o.only[name] }
-
-// run measures, and prints the tables and the goals.
-func (o *options) run(ctx context.Context) error {
-	work, err := os.MkdirTemp(o.dir, "peers")
+	b, err := parse(args)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(work)
-	if o.procs > 0 {
-		if err := os.Setenv("GOMAXPROCS", strconv.Itoa(o.procs)); err != nil { // for the servers: this process has begun
-			return err
+	defer b.release()
+	b.report = report{Date: time.Now().UTC(), Machine: machine(), Rounds: b.rounds, Seconds: b.duration.Seconds()}
+	var failed error
+	dataSet := ""
+	for _, r := range rows {
+		if ctx.Err() != nil || len(b.rows) > 0 && !slices.Contains(b.rows, r.name) {
+			continue
 		}
-	}
-	r := &report{Procs: o.procs, Date: time.Now().UTC().Truncate(time.Second), Machine: machine(), Keys: o.keys, Seconds: o.duration.Seconds()}
-	err = o.measure(ctx, r, work)
-	r.judge(o)
-	return errors.Join(err, r.write(o)) // also what there is until an error or an interrupt
-}
-
-func (o *options) measure(ctx context.Context, r *report, work string) error {
-	defer func() { r.Rows, r.RESP = medians(r.Rows), medians(r.RESP) }() // also of what there is until an error
-	for r.Rounds = 0; r.Rounds < o.rounds; r.Rounds++ {
-		if err := o.round(ctx, r, work); err != nil {
-			return err
+		if r.dataSet != dataSet {
+			b.release()
 		}
-	}
-	return nil
-}
-
-func (o *options) round(ctx context.Context, r *report, work string) error {
-	if o.bench {
-		for _, s := range systems(o) {
-			if err := o.measureSystem(ctx, r, s, work); err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
+		dataSet = r.dataSet
+		if err := b.runRow(ctx, r); err != nil {
+			b.report.remark("not measured: %v", err)
+			if !errors.Is(err, errSkipped) {
+				failed, dataSet = errors.Join(failed, fmt.Errorf("row %s failed", r.name)), ""
 			}
 		}
 	}
-	if o.resp {
-		if err := o.measureRESP(ctx, r, work); err != nil {
-			return fmt.Errorf("resp: %w", err)
+	return errors.Join(failed, b.report.write(b.json))
+}
+
+// errSkipped marks a row that this machine cannot run.
+var errSkipped = errors.New("skipped")
+
+func (b *bench) runRow(ctx context.Context, r row) (err error) {
+	b.report.row = r.name
+	note("row %s", r.name)
+	if b.work == "" {
+		if b.work, err = os.MkdirTemp(b.dir, "peers"); err != nil {
+			return err
 		}
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
+	return r.measure(b, ctx)
+}
+
+// cleanup has release call f, after the functions that are added later.
+func (b *bench) cleanup(f func()) { b.cleanups = append(b.cleanups, f) }
+
+// release stops all servers and removes their data.
+func (b *bench) release() {
+	for _, f := range slices.Backward(b.cleanups) {
+		f()
+	}
+	if err := os.RemoveAll(b.work); err != nil {
+		note("%v", err)
+	}
+	b.work, b.cleanups, b.clusters = "", nil, map[string]*cluster{}
+}
+
+func parse(args []string) (b *bench, err error) {
+	var names []string
+	for _, r := range rows {
+		names = append(names, r.name)
+	}
+	b = &bench{}
+	fs := flag.NewFlagSet("peers", flag.ExitOnError)
+	list := fs.String("rows", "", "some of "+strings.Join(names, ",")+"; all if empty")
+	fs.StringVar(&b.binary, "ringcore", "bin/ringcore", "the binary")
+	fs.StringVar(&b.dir, "dir", "", "a folder on the disk to measure; the temporary folder if empty")
+	fs.DurationVar(&b.duration, "duration", time.Second, "of a turn; some rows use multiples")
+	fs.DurationVar(&b.timeout, "timeout", 10*time.Minute, "of a row")
+	fs.IntVar(&b.rounds, "rounds", 5, "turns of each side")
+	fs.IntVar(&b.keys, "keys", 100_000, "records in the small data set")
+	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth and disk")
+	fs.IntVar(&b.joinMB, "join-mb", 5000, "megabytes of values on each node before the join")
+	fs.IntVar(&b.joinValue, "join-value", 1000, "bytes of each of those values")
+	fs.IntVar(&b.joinLoad, "join-load", 20, "load during the join, in percent of the cluster's throughput")
+	fs.StringVar(&b.cgroup, "cgroup", "", "the folder of the cgroup below which the row disk limits memory; its own if empty")
+	fs.StringVar(&b.json, "json", "", "a file for the results as JSON")
+	_ = fs.Parse(args) // exits on errors
+	b.rows = strings.Fields(strings.ReplaceAll(*list, ",", " "))
+	for _, name := range b.rows {
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("unknown row %q: pass some of %s", name, strings.Join(names, ","))
+		}
+	}
+	if fs.NArg() > 0 {
+		return nil, fmt.Errorf("unexpected argument %q: see --help", fs.Arg(0))
+	}
+	if min(b.rounds, b.keys, b.records, b.joinMB, b.joinValue, b.joinLoad) < 1 || b.duration <= 0 {
+		return nil, errors.New("sizes, rounds, load and duration must be positive")
+	}
+	b.binary, err = filepath.Abs(b.binary)
+	return b, err
 }

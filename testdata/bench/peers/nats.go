@@ -1,4 +1,4 @@
-//go:build !nonats
+//go:build raft
 
 package main
 
@@ -16,9 +16,7 @@ import (
 	"github.com/ringcore/ringcore/client/load"
 )
 
-func natsSystem() system {
-	return system{name: "nats", rival: true, title: natsTitle, start: startNATS}
-}
+func init() { peers["nats"] = peer{serveNATS, connectNATS} }
 
 func serveNATS(ctx context.Context, n *node) error {
 	var routes []string
@@ -44,46 +42,43 @@ func serveNATS(ctx context.Context, n *node) error {
 	return nil
 }
 
-func startNATS(ctx context.Context, dir string) (*cluster, error) {
-	procs, ports, err := peerNodes(ctx, "nats", dir, 2)
-	return finish(procs, err, func(c *cluster) error {
-		var conns []*nats.Conn
-		c.close = func() {
-			for _, conn := range conns {
-				conn.Close()
-			}
+func connectNATS(ctx context.Context, c *cluster, ports []int) error {
+	var conns []*nats.Conn
+	c.close = func() {
+		for _, conn := range conns {
+			conn.Close()
 		}
-		// A connection to each server; callers are spread over them.
-		var buckets []jetstream.KeyValue
-		for i := range 3 {
-			conn, err := nats.Connect("nats://" + at(ports[3+i]))
-			if err != nil {
-				return err
-			}
-			conns = append(conns, conn)
-			js, err := jetstream.New(conn)
-			if err != nil {
-				return err
-			}
-			var kv jetstream.KeyValue
-			if err := until(ctx, "nats has a bucket", func(ctx context.Context) bool {
-				kv, err = js.CreateOrUpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "bench", Replicas: 3, Storage: jetstream.FileStorage})
-				return err == nil
-			}); err != nil {
-				return err
-			}
-			buckets = append(buckets, kv)
+	}
+	// A connection to each server; callers are spread over them.
+	var buckets []jetstream.KeyValue
+	for i := range 3 {
+		conn, err := nats.Connect("nats://" + at(ports[3+i]))
+		if err != nil {
+			return err
 		}
-		c.operations = putGet(load.Target{
-			Put: func(ctx context.Context, caller int, key, value []byte) error {
-				_, err := buckets[caller%len(buckets)].Put(ctx, string(key), value)
-				return err
-			},
-			Get: func(ctx context.Context, caller int, key []byte) error {
-				_, err := buckets[caller%len(buckets)].Get(ctx, string(key))
-				return err
-			},
-		})
-		return nil
-	})
+		conns = append(conns, conn)
+		js, err := jetstream.New(conn)
+		if err != nil {
+			return err
+		}
+		var kv jetstream.KeyValue
+		if err := until(ctx, "nats has a bucket", func(ctx context.Context) bool {
+			kv, err = js.CreateOrUpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "bench", Replicas: 3, Storage: jetstream.FileStorage})
+			return err == nil
+		}); err != nil {
+			return err
+		}
+		buckets = append(buckets, kv)
+	}
+	c.target = load.Target{
+		Put: func(ctx context.Context, caller int, key, value []byte) error {
+			_, err := buckets[caller%len(buckets)].Put(ctx, string(key), value)
+			return err
+		},
+		Get: func(ctx context.Context, caller int, key []byte) error {
+			_, err := buckets[caller%len(buckets)].Get(ctx, string(key))
+			return err
+		},
+	}
+	return nil
 }

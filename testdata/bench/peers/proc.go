@@ -15,19 +15,19 @@ import (
 
 // proc is a server that runs as a process of its own.
 type proc struct {
-	cmd   *exec.Cmd
-	log   string        // file with what it says on standard error
-	ready string        // the line with which it said that it serves
-	ended chan struct{} // closed when the process has ended
+	cmd     *exec.Cmd
+	log     string        // file with what it says on standard error
+	ready   string        // the line with which it said that it serves
+	readied chan string   // delivers that line
+	ended   chan struct{} // closed when the process has ended
 }
 
-// startProc starts a program in a folder, and waits until it prints a line that begins
-// with the word ready, or, if up is given, until that is true.
-func startProc(ctx context.Context, dir string, up func(context.Context) bool, name string, args ...string) (*proc, error) {
+// startProc starts a command in a folder.
+func startProc(dir string, command []string) (*proc, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	p := &proc{cmd: exec.Command(name, args...), log: filepath.Join(dir, "log"), ended: make(chan struct{})}
+	p := &proc{cmd: exec.Command(command[0], command[1:]...), log: filepath.Join(dir, "log"), readied: make(chan string, 1), ended: make(chan struct{})}
 	log, err := os.Create(p.log)
 	if err != nil {
 		return nil, err
@@ -39,33 +39,32 @@ func startProc(ctx context.Context, dir string, up func(context.Context) bool, n
 	}
 	p.cmd.Dir, p.cmd.Stderr = dir, log
 	// Ctrl-C is for us alone: we stop the servers.
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := p.cmd.Start(); err != nil {
 		return nil, err
 	}
-	ready := make(chan string, 1)
 	go func() {
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
-			if strings.HasPrefix(lines.Text(), "ready") && len(ready) == 0 {
-				ready <- lines.Text()
+			if strings.HasPrefix(lines.Text(), "ready") && len(p.readied) == 0 {
+				p.readied <- lines.Text()
 			}
 		}
 		_ = p.cmd.Wait()
 		close(p.ended)
 	}()
-	if up != nil {
-		err = p.until(ctx, name+" serves", up)
-		return p, err
-	}
+	return p, nil
+}
+
+// awaitReady waits for a line that begins with the word ready.
+func (p *proc) awaitReady(ctx context.Context) error {
 	select {
-	case p.ready = <-ready:
-		return p, nil
+	case p.ready = <-p.readied:
+		return nil
 	case <-p.ended:
-	case <-time.After(time.Minute):
 	case <-ctx.Done():
 	}
-	return p, fmt.Errorf("%s is not ready: %s", name, p.said())
+	return fmt.Errorf("%s is not ready: %s", p.cmd.Dir, p.said())
 }
 
 // said is the end of what the process says.
@@ -74,29 +73,27 @@ func (p *proc) said() string {
 	return string(b[max(0, len(b)-2000):])
 }
 
-// until waits for a condition, at most a minute.
-func (p *proc) until(ctx context.Context, what string, ok func(context.Context) bool) error {
-	return until(ctx, what, func(ctx context.Context) bool {
-		select {
-		case <-p.ended:
-			return false
-		default:
-			return ok(ctx)
-		}
-	})
+// megabytes reads a field of /proc/<pid>/status, such as VmRSS.
+func (p *proc) megabytes(field string) (float64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
+	if err != nil {
+		return 0, err
+	}
+	var kB float64
+	_, rest, _ := strings.Cut(string(status), field+":")
+	_, err = fmt.Sscan(rest, &kB)
+	return kB * 1024 / 1e6, err
 }
 
 func (p *proc) pid() int { return p.cmd.Process.Pid }
 
-func (p *proc) stop() {
-	_ = p.cmd.Process.Kill() // its data is removed
+func (p *proc) stop(signal os.Signal) {
+	_ = p.cmd.Process.Signal(signal) // it may have ended
 	<-p.ended
 }
 
-// until waits for a condition, at most a minute. A try has five seconds.
+// until waits for a condition. A try has five seconds.
 func until(ctx context.Context, what string, ok func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -109,7 +106,7 @@ func until(ctx context.Context, what string, ok func(context.Context) bool) erro
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("still not after a minute: %s", what)
+			return fmt.Errorf("wait until %s: %w", what, ctx.Err())
 		}
 	}
 }

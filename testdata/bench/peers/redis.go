@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
+	"os/exec"
 	"strconv"
 	"strings"
 
@@ -14,101 +14,76 @@ import (
 	"github.com/ringcore/ringcore/client/load"
 )
 
-const (
-	redisTitle = "Redis, primary + 2 replicas, WAIT 1, appendfsync always; gets from the primary"
-	redisAlone = "Redis alone, appendfsync always"
-)
-
-var errMissing = errors.New("a key that was put is not there")
-
-// redisServer starts one that syncs every write before it answers.
-func redisServer(ctx context.Context, dir string, port int, args ...string) (*proc, error) {
-	up := func(ctx context.Context) bool {
-		var d net.Dialer
-		c, err := d.DialContext(ctx, "tcp", at(port))
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
+// redis is a primary that holds records. If it has replicas, all servers sync every write.
+// A single one is only read, and keeps no files.
+func (b *bench) redis(ctx context.Context, replicas, records int) (*cluster, error) {
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		return nil, fmt.Errorf("%w: redis-server is not installed", errSkipped)
 	}
-	return startProc(ctx, dir, up, "redis-server", append([]string{
-		"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--logfile", "redis.log",
-	}, args...)...)
-}
-
-// redisServers starts a primary and some replicas, all of which sync every write, and
-// waits until the replicas follow.
-func redisServers(ctx context.Context, dir string, replicas int) (procs []*proc, primary string, err error) {
-	ports, err := freePorts(1 + replicas)
-	if err != nil {
-		return nil, "", err
-	}
-	for i, port := range ports {
-		var args []string
-		if i > 0 {
-			args = []string{"--replicaof", "127.0.0.1 " + strconv.Itoa(ports[0])}
+	return b.cluster(fmt.Sprintf("redis-%d-%d", 1+replicas, records), records, valueSize, func(c *cluster) error {
+		if err := startRedis(ctx, c, replicas); err != nil {
+			return err
 		}
-		p, err := redisServer(ctx, filepath.Join(dir, fmt.Sprint("n", i+1)), port, args...)
-		if p != nil {
-			procs = append(procs, p)
+		client := redis.NewClient(&redis.Options{Addr: c.addr, PoolSize: 512}) // a connection for each caller
+		c.target, c.close = redisTarget(client), func() { client.Close() }
+		if err := until(ctx, "Redis has its replicas", func(ctx context.Context) bool {
+			return strings.Count(client.Info(ctx, "replication").Val(), "state=online") == replicas
+		}); err != nil {
+			return err
 		}
-		if err != nil {
-			return procs, "", err
+		err := c.preload(ctx, func(keys, values [][]byte) error {
+			var pairs []any
+			for i := range keys {
+				pairs = append(pairs, keys[i], values[i])
+			}
+			return client.MSet(ctx, pairs...).Err()
+		})
+		if err != nil || replicas == 0 {
+			return err
 		}
-	}
-	c := redis.NewClient(&redis.Options{Addr: at(ports[0])})
-	defer c.Close()
-	return procs, at(ports[0]), until(ctx, "redis has its replicas", func(ctx context.Context) bool {
-		return strings.Count(c.Info(ctx, "replication").Val(), "state=online") == replicas
+		return c.target.Put(ctx, 0, load.Key(0), make([]byte, valueSize)) // waits for a replica to catch up
 	})
 }
 
-// startRedisReplicated is a put that is answered when the primary has synced it and one
-// replica has it.
-func startRedisReplicated(ctx context.Context, dir string) (*cluster, error) {
-	procs, primary, err := redisServers(ctx, dir, 2)
-	return finish(procs, err, func(c *cluster) error {
-		client := redisClient(primary)
-		c.close = func() { client.Close() }
-		c.operations = putGet(load.Target{Get: redisGet(client), Put: func(ctx context.Context, _ int, key, value []byte) error {
-			p := client.Pipeline()
+func startRedis(ctx context.Context, c *cluster, replicas int) error {
+	ports, err := freePorts(1 + replicas)
+	if err != nil {
+		return err
+	}
+	c.addr = at(ports[0])
+	for i, port := range ports {
+		command := []string{"redis-server", "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--save", ""}
+		if replicas > 0 {
+			command = append(command, "--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0")
+		}
+		if i > 0 {
+			command = append(command, "--replicaof", "127.0.0.1 "+strconv.Itoa(ports[0]))
+		}
+		if err := c.start(command...); err != nil {
+			return err
+		}
+	}
+	return until(ctx, "Redis listens", func(context.Context) bool {
+		conn, err := net.Dial("tcp", c.addr)
+		return err == nil && conn.Close() == nil
+	})
+}
+
+// redisTarget sends SET and WAIT 1 in one round trip.
+func redisTarget(c *redis.Client) load.Target {
+	return load.Target{
+		Get: func(ctx context.Context, _ int, key []byte) error { return c.Get(ctx, string(key)).Err() },
+		Put: func(ctx context.Context, _ int, key, value []byte) error {
+			p := c.Pipeline()
 			p.Set(ctx, string(key), value, 0)
 			wait := p.Do(ctx, "WAIT", 1, 5000)
 			if _, err := p.Exec(ctx); err != nil {
 				return err
 			}
-			if n, err := wait.Int(); err != nil || n < 1 {
-				return fmt.Errorf("a put reached %d replicas: %v", n, err)
+			if n, _ := wait.Int(); n < 1 {
+				return errors.New("a put reached no replica")
 			}
 			return nil
-		}})
-		return nil
-	})
-}
-
-func startRedisAlone(ctx context.Context, dir string) (*cluster, error) {
-	procs, primary, err := redisServers(ctx, dir, 0)
-	return finish(procs, err, func(c *cluster) error {
-		client := redisClient(primary)
-		c.close = func() { client.Close() }
-		c.operations = putGet(load.Target{Get: redisGet(client), Put: func(ctx context.Context, _ int, key, value []byte) error {
-			return client.Set(ctx, string(key), value, 0).Err()
-		}})
-		return nil
-	})
-}
-
-// redisClient has a connection for each caller.
-func redisClient(addr string) *redis.Client {
-	return redis.NewClient(&redis.Options{Addr: addr, PoolSize: 512})
-}
-
-func redisGet(c *redis.Client) func(context.Context, int, []byte) error {
-	return func(ctx context.Context, _ int, key []byte) error {
-		_, err := c.Get(ctx, string(key)).Bytes()
-		if errors.Is(err, redis.Nil) {
-			err = errMissing
-		}
-		return err
+		},
 	}
 }

@@ -6,25 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
 )
 
-const (
-	ringcoreTitle = "Ringcore, 3 nodes, N=3, fdatasync"
-	ringcoreAlone = "Ringcore, 3 nodes, N=1, fdatasync"
-)
-
-// The modes of operations on an exact bucket with three replicas.
-const (
-	exact        = "exact"        // a put that a majority has synced
-	linearizable = "linearizable" // the default get, answered by the leader
-	anyReplica   = "R=1"          // a get that may return an older value
-)
+const bucket = "bench"
 
 // field is a field of the line with which a node of Ringcore says that it serves.
 func (p *proc) field(name string) string {
@@ -36,41 +25,69 @@ func (p *proc) field(name string) string {
 	return ""
 }
 
-// ringcoreNodes starts three nodes and waits until nothing moves.
-func ringcoreNodes(ctx context.Context, binary, dir string, replicas int) (procs []*proc, err error) {
-	if binary, err = filepath.Abs(binary); err != nil {
-		return nil, err
-	}
-	for i := range 3 {
-		name := fmt.Sprint("n", i+1)
-		args := []string{"start", "--name", name, "--data-dir", "data", "--addr", "127.0.0.1:0", "--log-level", "warn"}
-		if i == 0 {
-			args = append(args, "--replicas", strconv.Itoa(replicas))
-			if replicas > 1 {
-				args = append(args, "--buckets", "exact")
+// ringcore is a cluster with default settings that holds records of a size.
+func (b *bench) ringcore(ctx context.Context, nodes, records, size int) (*cluster, error) {
+	return b.cluster(fmt.Sprintf("ringcore-%d-%d", nodes, records), records, size, func(c *cluster) error {
+		if err := b.grow(ctx, c, nodes); err != nil {
+			return err
+		}
+		if err := c.connect(ctx); err != nil {
+			return err
+		}
+		return c.preload(ctx, func(keys, values [][]byte) error {
+			writes := make([]client.Write, len(keys))
+			for i := range writes {
+				writes[i] = client.Write{Key: keys[i], Value: values[i]}
 			}
-		} else {
-			args = append(args, "--join", procs[0].field("addr"))
-		}
-		p, err := startProc(ctx, filepath.Join(dir, name), nil, binary, args...)
-		if p != nil {
-			procs = append(procs, p)
-		}
-		if err != nil {
-			return procs, err
-		}
-	}
-	for _, p := range procs {
-		if err := p.until(ctx, "ringcore settles", func(ctx context.Context) bool { return settled(ctx, p.field("http")) }); err != nil {
-			return procs, err
-		}
-	}
-	return procs, nil
+			return c.client.PutMany(ctx, bucket, writes, client.WriteOptions{})
+		})
+	})
 }
 
-// settled reports whether a node knows three members that are up and hold partitions, and
+// grow starts nodes until there are so many, and waits until no partition moves.
+func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
+	for i := len(c.procs); i < nodes; i++ {
+		command := []string{b.binary, "start", "--name", fmt.Sprint("n", i+1), "--data-dir", "data", "--addr", at(0), "--log-level", "warn"}
+		if i > 0 {
+			command = append(command, "--join", c.procs[0].field("addr"))
+		}
+		if err := c.start(command...); err != nil {
+			return err
+		}
+		if err := c.procs[i].awaitReady(ctx); err != nil {
+			return err
+		}
+	}
+	return until(ctx, "no partition moves", func(ctx context.Context) bool {
+		return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.field("http"), nodes) })
+	})
+}
+
+// connect opens the client of a Ringcore cluster.
+func (c *cluster) connect(ctx context.Context) error {
+	cl, err := client.Open(ctx, client.Config{Addrs: []string{c.procs[0].field("addr")}, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	c.client, c.target, c.close = cl, bucketTarget(cl, bucket), func() { cl.Close() }
+	return nil
+}
+
+func bucketTarget(c *client.Client, bucket string) load.Target {
+	return load.Target{
+		Put: func(ctx context.Context, _ int, key, value []byte) error {
+			return c.Put(ctx, bucket, key, value, client.WriteOptions{})
+		},
+		Get: func(ctx context.Context, _ int, key []byte) error {
+			_, err := c.Get(ctx, bucket, key, client.ReadOptions{})
+			return err
+		},
+	}
+}
+
+// settled reports whether a node knows n members that are up and hold partitions, and
 // nothing moves.
-func settled(ctx context.Context, addr string) bool {
+func settled(ctx context.Context, addr string, n int) bool {
 	var members []struct {
 		Status string
 		Up     bool
@@ -88,7 +105,7 @@ func settled(ctx context.Context, addr string) bool {
 			return false
 		}
 	}
-	return len(members) == 3 && len(moving.Active) == 0 && moving.Waiting == 0
+	return len(members) == n && len(moving.Active) == 0 && moving.Waiting == 0
 }
 
 // ask reads JSON from a node.
@@ -106,38 +123,4 @@ func ask(ctx context.Context, addr, path string, v any) error {
 		return fmt.Errorf("%s: %s", path, resp.Status)
 	}
 	return json.NewDecoder(resp.Body).Decode(v)
-}
-
-func startRingcore(ctx context.Context, o *options, dir string, replicas int) (*cluster, error) {
-	procs, err := ringcoreNodes(ctx, o.ringcore, dir, replicas)
-	return finish(procs, err, func(c *cluster) error {
-		var addrs []string
-		for _, p := range procs {
-			addrs = append(addrs, p.field("addr"))
-		}
-		cl, err := client.Open(ctx, client.Config{Addrs: addrs, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			return err
-		}
-		c.close = func() { cl.Close() }
-		put := func(ctx context.Context, _ int, key, value []byte) error {
-			return cl.Put(ctx, "bench", key, value, client.WriteOptions{})
-		}
-		get := func(r client.Quorum) load.Target {
-			return load.Target{Put: put, Get: func(ctx context.Context, _ int, key []byte) error {
-				_, err := cl.Get(ctx, "bench", key, client.ReadOptions{R: r})
-				return err
-			}}
-		}
-		if replicas == 1 {
-			c.operations = putGet(get(1))
-			return nil
-		}
-		c.operations = []operation{
-			{op: "put", detail: exact, target: get(0)},
-			{op: "get", detail: linearizable, target: get(0)},
-			{op: "get", detail: anyReplica, target: get(1)},
-		}
-		return nil
-	})
 }

@@ -1,8 +1,6 @@
-//go:build !nodragonboat
-
 package main
 
-// A TCP front for dragonboat, which is a library and has none. As with Ringcore's client, callers
+// A TCP front for dragonboat and bbolt, which are libraries. As with Ringcore's client, callers
 // share a connection to each node, replies come in any order, and waiting frames share a write.
 
 import (

@@ -5,12 +5,21 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
 )
+
+// peer is a system that this program serves itself.
+type peer struct {
+	serve   func(context.Context, *node) error
+	connect func(ctx context.Context, c *cluster, ports []int) error // sets c.target and c.close
+}
+
+// peers includes the Raft systems if the build tag raft is set. They take minutes to compile.
+var peers = map[string]peer{"bbolt": {serve: serveBolt}}
 
 // node is one process of a system that is a Go module.
 type node struct {
@@ -42,26 +51,17 @@ func serve(ctx context.Context, args []string) error {
 		}
 		n.ports = append(n.ports, port)
 	}
-	serve, ok := map[string]func(context.Context, *node) error{
-		"dragonboat": serveDragonboat, "etcd": serveEtcd, "nats": serveNATS, "olric": serveOlric, "echo": serveEcho,
-	}[args[0]]
+	p, ok := peers[args[0]]
 	if !ok {
 		return fmt.Errorf("there is no server %q", args[0])
 	}
-	return serve(ctx, n)
+	return p.serve(ctx, n)
 }
 
 // serving says that the node serves, and waits for the end.
 func serving(ctx context.Context) {
 	fmt.Println("ready")
 	<-ctx.Done()
-}
-
-// serveEcho sends back what comes.
-func serveEcho(ctx context.Context, n *node) error {
-	return serveTCP(ctx, at(n.ports[0]), func(c net.Conn) {
-		_, _ = io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) // no splice: as a server does it
-	})
 }
 
 // serveTCP runs handle for each connection until ctx ends.
@@ -89,4 +89,27 @@ func serveTCP(ctx context.Context, addr string, handle func(net.Conn)) error {
 	err = l.Close()
 	conns.Wait()
 	return err
+}
+
+// startPeer starts the nodes of a peer together, since some are ready only when they have met.
+func (c *cluster) startPeer(ctx context.Context, prefix []string, name string, nodes int, ports []int) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	var list []string
+	for _, p := range ports {
+		list = append(list, strconv.Itoa(p))
+	}
+	for i := range nodes {
+		if err := c.start(append(prefix, self, "serve", name, "--node", strconv.Itoa(i), "--ports", strings.Join(list, ","))...); err != nil {
+			return err
+		}
+	}
+	for _, p := range c.procs {
+		if err := p.awaitReady(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
