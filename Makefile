@@ -80,24 +80,19 @@ bench-backup: ## full and incremental backup, with and without load, and restore
 bench-list: ## time and memory to list a million keys; RECORDS=1000000 SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_LIST=$(or $(RECORDS),1000000) $(GO) test -count=1 -timeout 30m -run '^TestListBench$$' -v ./cmd/ringcore/
 
-bench-transfers: ## handoff rate and client latency while a fourth node joins and leaves; RECORDS=1000000 REPLICAS=1,3 ROUNDS=3 SOFT=1 DIR=…
-	$(if $(DIR),TMPDIR=$(DIR) )SOFT=$(SOFT) RINGCORE_BENCH_TRANSFERS=$(or $(RECORDS),1000000) RINGCORE_BENCH_REPLICAS=$(REPLICAS) RINGCORE_BENCH_ROUNDS=$(or $(ROUNDS),3) \
-		$(GO) test -count=1 -timeout 60m -run '^TestTransfersBench$$' -v ./cmd/ringcore/
-
 bench-overload: ## p99 of other callers while a vnode or node hangs; LENGTH=10s SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_OVERLOAD=$(or $(LENGTH),10s) $(GO) test -count=1 -timeout 10m -run '^Test(Overload|StoppedNode)Bench$$' -v ./internal/node/ ./cmd/ringcore/
 
-bench-peers: ## compare with Redis, NATS, etcd, dragonboat and olric; DURATION=3s CALLERS=1,64,256 ONLY=ringcore,redis,… ROUNDS=5 PROCS=1 JSON=… MARKDOWN=…
-	testdata/bench/peers.sh bench
+bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,join, more in peers.sh
+	testdata/bench/peers.sh
 
-bench-resp: ## redis-benchmark against Ringcore and against Redis with two replicas; DURATION=3s ROUNDS=5 JSON=… MARKDOWN=…
-	testdata/bench/peers.sh resp
+bench-resp: export ROWS = resp
+bench-growth: export ROWS = large,growth
+bench-transfers: export ROWS = join
+bench-resp bench-growth bench-transfers: bench-peers
 
 bench-guard: ## fail if CPU or allocations exceed testdata/bench/baseline.json by 15 %; UPDATE=1 writes it, SOFT=1
 	$(if $(UPDATE),RINGCORE_GUARD_UPDATE=1 $(GO) test -count=1 -run '^TestGuardBaseline$$' -v ./cmd/ringcore/,SOFT=$(SOFT) testdata/older.sh $$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json) TestGuardBench)
-
-bench-growth: ## the cost of 1,024 partitions, ten million records and large values; RECORDS=10000000 ONLY=operations,values SOFT=1 DIR=…
-	$(if $(DIR),TMPDIR=$(DIR) )SOFT=$(SOFT) RINGCORE_BENCH_GROWTH=$(or $(RECORDS),10000000) RINGCORE_BENCH_ONLY=$(ONLY) $(GO) test -count=1 -timeout 60m -run '^TestGrowthBench$$' -v ./cmd/ringcore/
 
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
 	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/ ./cmd/ringcore/

@@ -40,7 +40,7 @@ func (b *bench) join(ctx context.Context) error {
 		return err
 	}
 	note("the fourth node has joined")
-	files := filepath.Join(c.procs[3].cmd.Dir, "data", "vnodes")
+	files := c.procs[3].cmd.Dir
 	c.stop(os.Kill) // the copy has the machine to itself
 	size, took, err := copyFiles(files, b.work)
 	if err != nil {
@@ -75,7 +75,7 @@ func (b *bench) joinCluster(ctx context.Context) (*cluster, error) {
 	return c, c.awaitIdle(ctx)
 }
 
-// copyFiles copies the files below from, one by one, and syncs each. Each is read into the page cache
+// copyFiles copies the partitions' files below from and syncs each. Each is read into the page cache
 // first, which is not timed.
 func copyFiles(from, to string) (size int64, took time.Duration, err error) {
 	buf := make([]byte, 1<<20)
@@ -84,6 +84,9 @@ func copyFiles(from, to string) (size int64, took time.Duration, err error) {
 	}
 	syscall.Sync() // what the nodes have left to write or discard
 	err = eachFile(from, func(f *os.File) error {
+		if ok, err := filepath.Match("p*.bolt", filepath.Base(f.Name())); !ok {
+			return err
+		}
 		if _, err := pipe(io.Discard, f); err != nil {
 			return err
 		}
@@ -97,5 +100,8 @@ func copyFiles(from, to string) (size int64, took time.Duration, err error) {
 		size, took = size+n, took+time.Since(began)
 		return err
 	})
+	if err == nil && size == 0 {
+		err = fmt.Errorf("no partition files in %s", from)
+	}
 	return size, took, err
 }

@@ -16,8 +16,10 @@ func (b *bench) large(ctx context.Context) error {
 		return err
 	}
 	stream := load.Load{Target: bucketTarget(c.client, "large"), Callers: 1, Keys: values, Sizes: load.Size(size)}
-	if err := stream.Fill(ctx); err != nil {
-		return err
+	for i := range values {
+		if err := stream.Target.Put(ctx, 0, load.Key(i), make([]byte, size)); err != nil {
+			return err
+		}
 	}
 	small := c.side(load.Load{Op: "get", Callers: 64, Rate: perSecond})
 	streamed := map[string]samples{}
