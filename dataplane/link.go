@@ -17,7 +17,7 @@ type call struct {
 	done     func(wire.Frame, error)
 	deadline time.Duration // on the Peers' clock; 0 for none
 	taken    uint64        // how often the outbox had been taken when the call was queued
-	read     bool          // an OpRead
+	read     bool          // an OpRead or OpQuery
 }
 
 // lingerFrom is the number of reads in flight to a peer from which further reads stay queued
@@ -71,7 +71,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if !l.traces {
 		h.Trace = nil
 	}
-	c.taken, c.read = l.out.taken.Load(), h.Op == wire.OpRead
+	c.taken, c.read = l.out.taken.Load(), h.Op == wire.OpRead || h.Op == wire.OpQuery
 	l.pending[h.ID] = c
 	linger := c.read && l.reads >= lingerFrom
 	if c.read {

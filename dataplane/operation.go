@@ -76,7 +76,7 @@ type operation struct {
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
 	o.r.load.give(&o.call)
-	if o.from == "" && o.info.N > 0 { // from outside, and of a service of this node
+	if o.from == "" && o.info.N > 0 && !o.batch() { // from outside, and of a service of this node
 		o.r.meter.record(o.service, o.info.Name, o.op, &o.call, code, time.Since(o.began))
 	}
 	if o.span != nil {
@@ -84,6 +84,9 @@ func (o *operation) finish(code wire.Code, body []byte) {
 	}
 	o.to.Reply(code, uint64(o.r.rings.Ring().Epoch), body)
 }
+
+// batch reports whether the operation carries a writeBatch, whose commands are counted one by one.
+func (o *operation) batch() bool { return o.call.Flags&wire.CallBatch != 0 }
 
 // noHop reports whether the operation must not be forwarded: its sender does the routing.
 func (o *operation) noHop() bool { return o.flags&wire.FlagNoHop != 0 }
@@ -125,6 +128,8 @@ func (o *operation) plan() {
 		o.lead(me)
 	case o.ran && !o.repeatable():
 		o.finish(wire.Maybe, message("the command may have run, and only a leader could tell"))
+	case o.batch():
+		o.finish(wire.Refused, message("only exact buckets take batches"))
 	case me >= 0 && !o.slots[me].CatchingUp && !o.handsOver():
 		o.tried = 1 << me
 		o.coordinate(me)

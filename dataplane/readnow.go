@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // readNow is the fast path of most reads. It answers a query without an operation if one replica
@@ -12,44 +13,70 @@ import (
 // nothing was reported and the caller must start an operation. began and ended time the query;
 // outside means that no other node forwarded it.
 func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, outside bool) (a result, ended time.Time, ok bool) {
+	var t route
 	switch {
-	case op != wire.OpQuery, r.tracer != nil, r.last.Load(), r.drain(r.self):
-		return a, ended, false
 	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // other nodes may hold hints for the slot
 		return a, ended, false
-	case !deadline.IsZero() && !began.Before(deadline):
+	case op != wire.OpQuery, !deadline.IsZero() && !began.Before(deadline), !t.find(r, op, service, call):
 		return a, ended, false
 	}
-	info, ok := r.local.Service(service)
-	if !ok {
+	if a = t.read(t.ring.Locate(call.Bucket, call.Key), call.Key, call.Body, outside); !a.there {
 		return a, ended, false
 	}
-	c, props := *call, r.buckets(call.Bucket)
-	props.Fill(&c, true)
-	g := r.rings.Ring()
-	p := g.Locate(c.Bucket, c.Key)
-	slots := g.Replicas(p, info.N)
-	me, readable := slotIndex(slots, r.self), 0
+	if ended = time.Now(); outside {
+		r.meter.record(service, t.info.Name, wire.OpQuery, call, a.code, ended.Sub(began))
+	}
+	return a, ended, true
+}
+
+// route is what calls have in common that differ only in key and body.
+type route struct {
+	r       *Router
+	service uint32
+	info    wire.ServiceInfo
+	call    wire.Call // with the bucket's defaults
+	ring    *ring.Ring
+	exact   bool
+}
+
+// find sets t to the route of call. It reports false if each such call needs its own operation.
+func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call) (ok bool) {
+	if r.tracer != nil || r.last.Load() || r.drain(r.self) {
+		return false
+	}
+	if t.info, ok = r.local.Service(service); !ok {
+		return false
+	}
+	t.r, t.service, t.call, t.ring, t.exact = r, service, *call, r.rings.Ring(), t.info.IsExact(call.Bucket)
+	props := r.buckets(call.Bucket)
+	props.Fill(&t.call, op == wire.OpQuery)
+	return !t.ring.Policy.Services[t.info.Name].Changing()
+}
+
+// read runs a query of partition p on the local replica, under readNow's conditions. Otherwise it
+// returns the zero result.
+func (t *route) read(p ring.Partition, key, body []byte, outside bool) result {
+	g, c := t.ring, &t.call
+	slots := g.Replicas(p, t.info.N)
+	me, readable := slotIndex(slots, t.r.self), 0
 	for i := range slots {
 		if !slots[i].CatchingUp {
 			readable++
 		}
 	}
-	exact := info.IsExact(c.Bucket) && c.Copies(readable) <= readable
-	if me < 0 || g.Policy.Services[info.Name].Changing() || slots[me].CatchingUp || !exact && readQuorum(&info, &c, readable) != 1 {
-		return a, ended, false
+	exact := t.exact && c.Copies(readable) <= readable
+	if me < 0 || slots[me].CatchingUp || !exact && readQuorum(&t.info, c, readable) != 1 {
+		return result{}
 	}
-	code, reply, ok := r.local.ReadNow(wire.Request{
-		Op: wire.OpRead, Service: service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
-		Exact: exact, Hasty: outside, Call: c, // no deadline: the read completes within this call
+	c.Key, c.Body = key, body
+	code, reply, ok := t.r.local.ReadNow(wire.Request{
+		Op: wire.OpRead, Service: t.service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
+		Exact: exact, Hasty: outside, Call: *c, // no deadline: the read completes within this call
 	})
 	if !ok || judge(code) != final || replicaFails(code) && len(slots) > 1 {
-		return a, ended, false
+		return result{}
 	}
-	if ended = time.Now(); outside {
-		r.meter.record(service, info.Name, wire.OpQuery, call, code, ended.Sub(began))
-	}
-	return result{code, uint64(g.Epoch), reply, true}, ended, true
+	return result{code, uint64(g.Epoch), reply, true}
 }
 
 // readQuorum is how many of the readable slots must answer query c.

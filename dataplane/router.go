@@ -51,6 +51,8 @@ type RouterConfig struct {
 	// Draining reports whether a node is about to stop, so that others are preferred as coordinators
 	// and for reads. The rules for Up apply. Always false if nil.
 	Draining func(node ring.NodeID) bool
+	// Follows returns the leader that the local replica of p follows, or "". The rules for Up apply. It may be nil.
+	Follows func(service uint32, p ring.Partition) ring.NodeID
 	// Buckets returns the properties of a bucket. The rules for Up apply. It may be nil.
 	Buckets        func(bucket string) wire.BucketProps
 	Cork           *socket.Cork  // that of the node's connections; one of its own if nil
@@ -78,6 +80,7 @@ type Router struct {
 	counted func(holder ring.NodeID, service uint32, p ring.Partition) bool
 	members func() []ring.NodeID
 	drain   func(node ring.NodeID) bool
+	follows func(service uint32, p ring.Partition) ring.NodeID
 	buckets func(bucket string) wire.BucketProps
 	cork    *socket.Cork
 	log     *slog.Logger
@@ -86,6 +89,7 @@ type Router struct {
 
 	repairs readRepair
 	hedges  hedges
+	writes  writeBatcher
 
 	turn   atomic.Uint32 // spreads requests over equal nodes
 	last   atomic.Bool   // see LastCalls
@@ -146,8 +150,9 @@ func NewRouter(c RouterConfig) *Router {
 	}
 	r := &Router{
 		self: c.Self, rings: c.Rings, local: c.Local, peers: c.Peers, open: c.OpenStream, up: c.Up, absent: c.Absent, digests: c.Digests, held: c.Held, counted: c.Counted, members: c.Members, drain: c.Draining, buckets: c.Buckets,
-		cork: c.Cork, log: c.Logger, tracer: c.Tracer, timeout: c.DefaultTimeout,
+		cork: c.Cork, log: c.Logger, tracer: c.Tracer, timeout: c.DefaultTimeout, follows: c.Follows,
 	}
+	r.writes.queues = map[writeQueueID]*writeQueue{}
 	r.repairs.r, r.repairs.rec = r, c.Repairs
 	r.stop, r.cancel = context.WithCancel(context.Background())
 	r.pauses.born = time.Now()
@@ -273,7 +278,7 @@ func (r *Router) do(o *operation, parent *wire.Trace) {
 	props.Fill(&o.call, o.op == wire.OpQuery)
 	restores := o.call.Flags&wire.CallRestore != 0
 	if o.op == wire.OpCommand {
-		o.blind = restores || info.Blind != nil && info.Blind(o.call.Body)
+		o.blind = restores || !o.batch() && info.Blind != nil && info.Blind(o.call.Body)
 		if o.blind && o.waited {
 			// The sender may have retried elsewhere, and a run under a new stamp would overwrite later
 			// writes. A sender that is still waiting retries.

@@ -57,6 +57,15 @@ func (r *Router) serveCall(in inbound) {
 		r.refuse(in.to, errors.New("only nodes of the cluster may restore records"))
 		return
 	}
+	switch {
+	case c.Flags&wire.CallBatch == 0:
+	case in.from == "":
+		r.refuse(in.to, errors.New("only nodes of the cluster may send batches"))
+		return
+	case in.Op == wire.OpQuery:
+		r.serveReadBatch(in.Service, &c, in.to)
+		return
+	}
 	var budget *memory.Budget
 	if in.origin != nil {
 		budget = in.origin.conn.budget

@@ -110,6 +110,12 @@ const (
 	CallStrict CallFlags = 1 << 2 // only slots count
 	callAged   CallFlags = 1 << 6 // on the wire only: an age follows
 
+	// CallBatchable lets a router put the call into a batch. The call must be quick, depend only on records,
+	// and have a reply that does not share its key's memory. A command's reply must be a few bytes.
+	CallBatchable CallFlags = 1 << 3
+	// CallBatch marks a body of several BatchedCalls to an exact bucket. Only nodes may send it.
+	CallBatch CallFlags = 1 << 4
+
 	// CallRestore marks backup records for the request's partition. Only nodes may send it.
 	CallRestore CallFlags = 1 << 7
 )

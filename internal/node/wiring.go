@@ -243,6 +243,7 @@ func (c *core) openRouter() {
 		Up:       c.live.MaybeUp,
 		Held:     c.vnodes.Held,
 		Counted:  c.vnodes.Counted,
+		Follows:  c.vnodes.Follows,
 		Buckets:  c.bucket,
 		Logger:   c.n.log,
 		Members:  func() []ring.NodeID { return append(c.others(), c.self.ID) },

@@ -49,6 +49,9 @@ func (v *vnode) promptly(r *wire.Request) bool {
 	case wire.OpEffect, wire.OpConsensus:
 		return true
 	case wire.OpCommand:
+		if r.Call.Flags&wire.CallBatch != 0 {
+			return true
+		}
 		return r.Call.Flags&wire.CallRestore == 0 && v.svc.promptly(r.Call.Body) && (r.Exact || v.env.clock.prompt())
 	}
 	return false

@@ -158,6 +158,9 @@ func (x *running) run() (err error) {
 			err = x.v.env.panicked(x.v.svc, x.v.id.partition, why)
 		}
 	}()
+	if x.r.Call.Flags&wire.CallBatch != 0 {
+		return x.runBatch(*x.v.user.Load())
+	}
 	x.reply, err = (*x.v.user.Load()).Command(x.tx.user(x.r.Call.Bucket, x.r.Call.Key), x.r.Call.Body)
 	return err
 }

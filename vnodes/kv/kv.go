@@ -56,7 +56,7 @@ func (k *KV) Get(ctx context.Context, bucket string, key []byte, o Options) (Obj
 func (k *KV) GetAll(ctx context.Context, bucket string, keys [][]byte, o Options, each func(i int, obj Object, err error)) {
 	body := codec.AppendQuery(nil, codec.QueryGet)
 	call := func(i int) (wire.Call, error) {
-		return wire.Call{Bucket: bucket, Key: keys[i], Quorum: o.R, Primary: o.PR, Flags: o.flags(), Body: body}, codec.CheckKey(bucket, keys[i])
+		return wire.Call{Bucket: bucket, Key: keys[i], Quorum: o.R, Primary: o.PR, Flags: o.flags() | wire.CallBatchable, Body: body}, codec.CheckKey(bucket, keys[i])
 	}
 	together(ctx, &o, k.cluster.Queries, len(keys), call, func(i int, reply []byte, err error) {
 		var obj Object
@@ -84,7 +84,9 @@ func (k *KV) PutAll(ctx context.Context, bucket string, pairs []Pair, o Options,
 		if err := errors.Join(codec.CheckKey(bucket, p.Key), codec.CheckValue(p.Value)); err != nil {
 			return wire.Call{}, err
 		}
-		return commandCall(bucket, p.Key, &codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(p.Expires), Value: p.Value}, &o), nil
+		c := commandCall(bucket, p.Key, &codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(p.Expires), Value: p.Value}, &o)
+		c.Flags |= wire.CallBatchable
+		return c, nil
 	}
 	together(ctx, &o, k.cluster.Commands, len(pairs), call, func(i int, _ []byte, err error) { each(i, err) })
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"hash/maphash"
 	"io"
 	"net"
 	"slices"
@@ -15,9 +16,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
-	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
 // Bounds of a group of commands that are read before the first is answered.
@@ -42,11 +41,10 @@ type respConn struct {
 	seenPhase uint64        // by the server's watch, which owns it and seenAt
 	seenAt    time.Time
 
-	batch []*respCall // read and not yet answered
-	keys  [][]byte    // scratch buffer of getAll
-	pairs []Pair      // scratch buffer of setAll
-	bytes int         // charged for batch
-	out   []byte      // answers not yet written
+	batch      []*respCall // read and not yet answered
+	gets, sets []wire.Call // scratch buffers of getAll and setAll
+	bytes      int         // charged for batch
+	out        []byte      // answers not yet written
 
 	writeBy time.Time // write deadline: between half and all of stallTimeout ahead
 	atOnce  int       // GETs that are asked for at a time: fewer when their values are long
@@ -79,7 +77,13 @@ type respCall struct {
 	refused error          // why it was skipped instead of read; cmd and args are nil then
 	denied  *wire.Error    // why the client may not run it
 	put     codec.Envelope // set by isSet
+
+	buffer   respBuffer // holds a short command
+	reusable bool       // it is answered, and nothing refers to its arguments
 }
+
+// respCalls holds zero calls for reuse.
+var respCalls = sync.Pool{New: func() any { return new(respCall) }}
 
 func newRESPConn(s *respServer, nc net.Conn) *respConn {
 	c := &respConn{srv: s, nc: nc, id: s.nextID.Add(1), proto: 2, bucket: codec.DefaultBucket, atOnce: respBatch}
@@ -143,12 +147,13 @@ func (c *respConn) read() error {
 		}
 		in.most = c.limitUnauthenticated()
 		c.begun = true
-		args, err := in.command()
+		call := respCalls.Get().(*respCall)
+		args, err := in.command(&call.buffer)
 		c.begun = false
 		if err != nil {
 			return err
 		}
-		call := &respCall{ctx: c.reads, conn: c, args: args, size: in.size, refused: in.refused}
+		call.ctx, call.conn, call.args, call.size, call.refused = c.reads, c, args, in.size, in.refused
 		switch {
 		case call.refused != nil:
 		case len(args) == 0:
@@ -191,6 +196,12 @@ func (c *respConn) answer() error {
 		}
 		c.flushIfLong()
 		rest = rest[n:]
+	}
+	for _, call := range c.batch {
+		if call.reusable {
+			*call = respCall{}
+			respCalls.Put(call)
+		}
 	}
 	clear(c.batch)
 	err := c.write()
@@ -240,23 +251,25 @@ func runnable(calls []*respCall) int {
 	if !slices.ContainsFunc(calls, func(c *respCall) bool { return c.access() != respRead }) {
 		return len(calls)
 	}
-	written := map[string]bool{} // keys touched so far; true if written
+	written := make(map[uint64]bool, len(calls)) // by the hashes of the keys touched so far; a collision only ends the run
 	for i, call := range calls {
-		access := call.access()
+		access, keys := call.access(), call.keys()
 		if access&respAlone != 0 {
 			return i
 		}
-		for _, key := range call.keys() {
-			if wrote, seen := written[string(key)]; seen && (wrote || access == respWrite) {
+		for _, key := range keys {
+			if wrote, seen := written[maphash.Bytes(respSeed, key)]; seen && (wrote || access == respWrite) {
 				return i
 			}
 		}
-		for _, key := range call.keys() {
-			written[string(key)] = access == respWrite
+		for _, key := range keys {
+			written[maphash.Bytes(respSeed, key)] = access == respWrite
 		}
 	}
 	return len(calls)
 }
+
+var respSeed = maphash.MakeSeed()
 
 // run runs calls at once, waits for them and collects their answers. Plain reads and writes,
 // which a pipeline mostly has, go together; each of the others has a goroutine of its own.
@@ -314,96 +327,6 @@ func (c *respConn) othersWrite(call *respCall) bool {
 
 func alike(calls []*respCall, is func(*respCall) bool) bool {
 	return !slices.ContainsFunc(calls, func(call *respCall) bool { return !is(call) })
-}
-
-// isGet reports whether the call is a well-formed GET.
-func (c *respCall) isGet() bool {
-	return c.cmd != nil && c.denied == nil && c.cmd.name == "get" && c.cmd.takes(len(c.args))
-}
-
-// isSet reports whether the call is a plain put, and this node need not look first at what is
-// there. The value is noted in the call.
-func (c *respCall) isSet() (ok bool) {
-	if c.cmd == nil || c.denied != nil || !c.cmd.data.Is(engine.Writes) || c.kv().siblings(c.conn.bucket) {
-		return false
-	}
-	c.put, ok = c.plainPut(c.args)
-	return ok
-}
-
-// getAll runs GETs in groups of at least one, limited by the server's free slots and the size of
-// the values. Replies go to the connection's output if direct, else into the calls.
-func (c *respConn) getAll(calls []*respCall, direct bool) {
-	for len(calls) > 0 {
-		n := c.srv.enter(min(len(calls), c.atOnce))
-		if n == 0 {
-			c.stopped(calls, direct)
-			return
-		}
-		keys := c.keys[:0]
-		for _, call := range calls[:n] {
-			keys = append(keys, call.args[1])
-		}
-		got, told := 1, 0
-		c.srv.kv.GetAll(c.reads, c.bucket, keys, Options{}, func(i int, obj Object, err error) {
-			if told < i || n > 1 && direct && memory.Refused(err) {
-				return // it is asked for again when the replies before it are written
-			}
-			told++
-			got += len(obj.Value)
-			c.tell(calls[i], direct, func(call *respCall) {
-				switch {
-				case obj.Fields != nil:
-					call.error(engine.WrongType)
-				case err == nil:
-					call.bulk(obj.Value)
-				case noValue(keys[i], err):
-					call.null()
-				default:
-					call.fail(err)
-				}
-			})
-		})
-		c.srv.leave(n)
-		clear(keys)
-		c.keys = keys
-		c.atOnce = min(max(told*respValues/got, 1), respBatch)
-		if told < n {
-			c.atOnce = min(c.atOnce, max(told, 1))
-			_ = c.write() // if it fails the connection is closed, and the next one fails too
-		} else if direct {
-			c.flushIfLong()
-		}
-		calls = calls[told:]
-	}
-}
-
-// setAll is getAll for SETs.
-func (c *respConn) setAll(calls []*respCall, direct bool) {
-	for len(calls) > 0 {
-		n := c.srv.enter(len(calls))
-		if n == 0 {
-			c.stopped(calls, direct)
-			return
-		}
-		pairs := c.pairs[:0]
-		for _, call := range calls[:n] {
-			pairs = append(pairs, Pair{Key: call.args[1], Value: call.put.Value, Expires: codec.ExpiryTime(call.put.Expires)})
-		}
-		c.srv.kv.PutAll(c.srv.ctx, c.bucket, pairs, Options{}, func(i int, err error) {
-			c.tell(calls[i], direct, func(call *respCall) {
-				if err != nil {
-					call.fail(err)
-				} else {
-					call.ok()
-				}
-			})
-		})
-		c.srv.leave(n)
-		clear(pairs)
-		c.pairs = pairs
-		calls = calls[n:]
-	}
 }
 
 // stopped answers calls that are not run because the server stops.

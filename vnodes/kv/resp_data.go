@@ -2,7 +2,6 @@ package kv
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -21,9 +20,6 @@ const respFanOut = 32
 const respUpdateTimeout = 2500 * time.Millisecond
 
 func (c *respCall) kv() *KV { return c.conn.srv.kv }
-
-// noValue reports whether err says that key has no value. The empty key never has one.
-func noValue(key []byte, err error) bool { return errors.Is(err, ErrNotFound) || len(key) == 0 }
 
 // each calls f for 0 to n-1 and returns the first error. It works on as many at a
 // time as the server has slots to spare, and on one in any case.
@@ -117,7 +113,7 @@ func (c *respCall) runAsTransaction(ctx context.Context) (codec.Reply, error) {
 // runStep runs a command that cannot be split.
 func (c *respCall) runStep(ctx context.Context, step codec.Step) (codec.Reply, error) {
 	k, cmd, bucket := c.kv(), c.cmd.data, c.conn.bucket
-	if e, ok := c.plainPut(step); ok {
+	if e, ok := cmd.Put(step, c.conn.srv.cfg.now); ok && !c.needsLeaderClock(&e) {
 		err := k.Replace(ctx, bucket, step[1], e.Value, Options{Expires: codec.ExpiryTime(e.Expires)})
 		return engine.OK, err
 	}
@@ -138,12 +134,10 @@ func (c *respCall) runStep(ctx context.Context, step codec.Step) (codec.Reply, e
 	return x.run(step)
 }
 
-// plainPut returns the value if a blind put can take the place of step. In an exact bucket, a time
-// to live must count from the leader's clock instead.
-func (c *respCall) plainPut(step codec.Step) (codec.Envelope, bool) {
-	k, bucket := c.kv(), c.conn.bucket
-	e, ok := c.cmd.data.Put(step, c.conn.srv.cfg.now)
-	return e, ok && (e.Expires == 0 || k.n() == 1 || !k.runsPrograms(bucket))
+// needsLeaderClock reports whether a SET of e must run as a program instead of a put: in an exact
+// bucket, a time to live counts from the leader's clock.
+func (c *respCall) needsLeaderClock(e *codec.Envelope) bool {
+	return e.Expires != 0 && c.kv().n() > 1 && c.kv().runsPrograms(c.conn.bucket)
 }
 
 // checkExact says why a command with the flag Exact cannot run on bucket.

@@ -291,7 +291,7 @@ func FuzzRESPReader(f *testing.F) {
 		account := memory.NewAccount(memory.NewBudget(0))
 		in := respReader{r: r, reserve: account.Grow, release: account.Shrink}
 		for {
-			args, err := in.command()
+			args, err := in.command(new(respBuffer))
 			if err != nil {
 				return
 			}

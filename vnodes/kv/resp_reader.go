@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 )
 
@@ -24,7 +25,7 @@ type errRESP struct{ msg string }
 func (e *errRESP) Error() string { return "Protocol error: " + e.msg }
 
 // What a command and each of its arguments take in memory besides their bytes, about.
-const respCallSize, respArgSize = 192, 48
+const respCallSize, respArgSize = 352, 48
 
 // respReader reads commands, and reserves their memory before it allocates it.
 type respReader struct {
@@ -39,10 +40,19 @@ type respReader struct {
 	refused error // of reserve: the command was skipped, and the next one can be read
 }
 
-// command reads one command into memory of its own. It has no arguments if the line was empty
+// respBuffer has room for a short command.
+type respBuffer struct {
+	args  [3][]byte
+	bytes [96]byte
+}
+
+// command reads one command into buf or memory of its own. It has no arguments if the line was empty
 // or the command was refused.
-func (in *respReader) command() ([][]byte, error) {
+func (in *respReader) command(buf *respBuffer) ([][]byte, error) {
 	in.size, in.refused = 0, nil
+	if args, ok := in.buffered(buf); ok {
+		return args, nil
+	}
 	line, err := readLine(in.r)
 	switch {
 	case err != nil:
@@ -56,6 +66,46 @@ func (in *respReader) command() ([][]byte, error) {
 	args := in.args
 	in.args = nil
 	return args, err
+}
+
+// buffered is command for the usual case: a well-formed array of a few arguments that has arrived whole.
+func (in *respReader) buffered(buf *respBuffer) (args [][]byte, ok bool) {
+	const few = 16
+	input, _ := in.r.Peek(in.r.Buffered())
+	n, rest := cutLength(input, '*')
+	if n <= 0 || n > few {
+		return nil, false
+	}
+	args, total := slices.Grow(buf.args[:0], n), 0
+	for range n {
+		size, b := cutLength(rest, '$')
+		if size < 0 || len(b) < size+2 || b[size] != '\r' || b[size+1] != '\n' {
+			return nil, false
+		}
+		args, total, rest = append(args, b[:size]), total+size, b[size+2:]
+	}
+	if !in.grow(respCallSize + n*respArgSize + total) {
+		args, total = nil, 0
+	}
+	own := slices.Grow(buf.bytes[:0], total)
+	for i, arg := range args {
+		own = append(own, arg...)
+		args[i], own = slices.Clip(own), own[len(own):]
+	}
+	_, _ = in.r.Discard(len(input) - len(rest)) // they are buffered
+	return args, true
+}
+
+// cutLength reads a line of kind and up to five digits; n is -1 if b does not begin with one.
+func cutLength(b []byte, kind byte) (n int, rest []byte) {
+	i := 1
+	for ; i < min(len(b), 6) && '0' <= b[i] && b[i] <= '9'; i++ {
+		n = 10*n + int(b[i]-'0')
+	}
+	if i == 1 || len(b) < i+2 || b[0] != kind || b[i] != '\r' || b[i+1] != '\n' {
+		return -1, nil
+	}
+	return n, b[i+2:]
 }
 
 // grow reserves n more bytes. If that fails, it drops what has been read of the command.
