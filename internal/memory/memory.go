@@ -33,8 +33,13 @@ func Share(allowed int64) Shares {
 	}
 }
 
+// Cache is the part for often read records, outside Go's heap.
+func (s Shares) Cache() int64 { return s.Tables / 2 }
+
 // Heap is what is left for Go's heap.
-func (s Shares) Heap(allowed int64) int64 { return max(allowed-s.Tables*3/2-allowed/16, allowed/2) }
+func (s Shares) Heap(allowed int64) int64 {
+	return max(allowed-s.Tables*3/2-s.Cache()-allowed/16, allowed/2)
+}
 
 // Allowed is what this process may use: the least of GOMEMLIMIT, its control groups' limits and
 // the machine's memory, or math.MaxInt64 if none is known. It is read once.

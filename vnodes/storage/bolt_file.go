@@ -36,6 +36,7 @@ type boltFile struct {
 	file   *os.File              // bbolt's own handle
 	broken atomic.Pointer[error] // set once: what bbolt panicked with
 	newest newestTx
+	cache  *readCache // nil unless it is the file of a store
 
 	sharedMu sync.RWMutex // read-held while shared, or data, is in use
 	data     []byte       // the file, mapped for reading
@@ -45,8 +46,9 @@ type boltFile struct {
 
 // boltReader is a read transaction.
 type boltReader struct {
-	tx    *bbolt.Tx
-	pages boltPages // empty for the journal
+	tx     *bbolt.Tx
+	pages  boltPages    // empty for the journal
+	points *pointReader // may be nil
 }
 
 // createBolt durably creates a database at path, filled by init. The file gets its name only when
@@ -219,6 +221,7 @@ func (f *boltFile) share() error {
 	if err != nil {
 		return errors.Join(err, r.tx.Rollback())
 	}
+	r.points = newPointReader(&r.pages, f.file, f.cache)
 	f.shared = r
 	return nil
 }
@@ -241,6 +244,7 @@ func (f *boltFile) unshare(updating bool) {
 	f.sharedMu.Lock()
 	defer f.sharedMu.Unlock()
 	if f.updating = updating; f.shared != nil {
+		f.shared.points.close()
 		_ = f.shared.tx.Rollback()
 		f.shared = nil
 	}
@@ -301,6 +305,21 @@ func (f *boltFile) update(fn func(tx *bbolt.Tx) error) (err error) {
 	return nil
 }
 
+// residentBytes is the size up to which a file may stay in the process's resident set.
+const residentBytes = 2 << 20
+
+// releasePages unmaps the pages that scans and updates have touched. They stay in the page cache,
+// where they need no page tables and are cheaper to reclaim.
+func (f *boltFile) releasePages() {
+	_ = f.view(func(r *boltReader) error { // the next read reports an error
+		if size := r.tx.Size(); size > residentBytes && len(r.pages.data) > 0 {
+			emptyMemory(r.pages.data)
+			vfs.ReleaseMapped(f.db.Info().Data, size) // bbolt does not remap during a transaction
+		}
+		return nil
+	})
+}
+
 // catch, deferred, turns a panic of bbolt into ErrCorrupt.
 func (f *boltFile) catch(err *error) {
 	p := recover()
@@ -323,6 +342,9 @@ func closedError(err error) error {
 // so only the handle is closed and the mapping leaks.
 func (f *boltFile) close() error {
 	if f.broken.Load() != nil {
+		if f.shared != nil {
+			f.shared.points.close()
+		}
 		return errors.Join(unlock(f.file), f.file.Close())
 	}
 	f.unshare(false)

@@ -50,8 +50,8 @@ func defaultPageSize() int64 { return int64(os.Getpagesize()) }
 // and salvage all decode pages through it. bbolt's own reader trusts its pages, so that one
 // flipped bit can make it panic or silently miss records.
 //
-// An open store reads from mapped memory, from any number of goroutines. All other uses read
-// from a file, page by page, on one goroutine.
+// An open store reads from mapped memory or through a pointReader, from any number of goroutines.
+// All other uses read from a file, page by page, on one goroutine.
 type boltPages struct {
 	data    []byte      // the mapped file, or nil
 	file    io.ReaderAt // used if data is nil
@@ -151,10 +151,15 @@ func (p *boltPages) node(id uint64) (boltNode, error) {
 	if err != nil {
 		return n, err
 	}
-	if n.storedID() != id || n.overflow() >= p.count-id {
-		return n, corruptBolt("page %d has id %d and %d overflow pages", id, n.storedID(), n.overflow())
+	return n, p.check(&n)
+}
+
+// check validates the header of a page.
+func (p *boltPages) check(n *boltNode) error {
+	if n.storedID() != n.id || n.overflow() >= p.count-n.id {
+		return corruptBolt("page %d has id %d and %d overflow pages", n.id, n.storedID(), n.overflow())
 	}
-	return n, n.validate()
+	return n.validate()
 }
 
 func (n *boltNode) storedID() uint64 { return binary.NativeEndian.Uint64(n.b) }
@@ -252,6 +257,15 @@ func (n *boltNode) search(key []byte) (i int, equal bool) {
 		}
 	}
 	return low, false
+}
+
+// childFor is the element of a branch under which key belongs.
+func (n *boltNode) childFor(key []byte) int {
+	i, equal := n.search(key)
+	if !equal && i > 0 {
+		i--
+	}
+	return i
 }
 
 // bucket is the root of the tree of a bucket, of which value is what lies under its name.

@@ -22,17 +22,15 @@ type boltPath struct {
 func (p *boltPages) seek(path *boltPath, root boltNode, key []byte) (i int, equal bool, err error) {
 	path.depth = 0
 	for n := root; ; {
-		i, equal := n.search(key)
 		if n.leaf {
+			i, equal := n.search(key)
 			path.leaf = n
 			return i, equal, nil
 		}
 		if path.depth == boltMaxDepth {
 			return 0, false, corruptBolt("page %d lies too deep", n.id)
 		}
-		if !equal && i > 0 {
-			i--
-		}
+		i := n.childFor(key)
 		path.steps[path.depth] = boltStep{n, i}
 		path.depth++
 		if n, err = p.node(n.child(i)); err != nil {

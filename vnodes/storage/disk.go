@@ -60,7 +60,8 @@ type Disk struct {
 	logger        *slog.Logger
 	fsys          vfs.FS
 	log           *wal.Log
-	blocks        *blockPool   // of the memtables
+	blocks        *blockPool // of the memtables
+	cache         *readCache
 	clock         atomic.Int64 // logical time, for evicting the least recently used files
 	open          atomic.Int64 // files that are open
 	memtableBytes atomic.Int64 // bytes in all memtables
@@ -75,7 +76,7 @@ type Disk struct {
 	kick        chan struct{}  // wakes a flusher
 	tooManyOpen chan struct{}  // wakes tick to evict files
 	stop        chan struct{}  // closed by Close
-	wg          sync.WaitGroup // flushers, tick, watchSpace, scrub
+	wg          sync.WaitGroup // flushers, tick, watchSpace, scrub, releasePages
 
 	stallMu     sync.Mutex
 	stall       sync.Cond // on stallMu: memtables have shrunk, or waiting has become pointless
@@ -94,6 +95,9 @@ type blocked struct {
 	err  error
 	from wal.Position // the log is kept from here for a later replay; MaxPosition if not
 }
+
+// The indexes of all files take at most 1/indexShare of the allowed memory.
+const indexShare = 16
 
 // logDir is the directory of the log, beside those of the services.
 const logDir = "log"
@@ -122,6 +126,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
 	d.log = log
+	d.cache = newReadCache(memory.Shares{Tables: d.opts.MemtableBytes}.Cache(), memory.Allowed()/indexShare)
 	r.finish(damages)
 	d.checkSpace()
 	for range flushers {
@@ -130,6 +135,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 	d.wg.Go(d.tick)
 	d.wg.Go(d.watchSpace)
 	d.wg.Go(d.scrub)
+	d.wg.Go(d.releasePages)
 	return d, nil
 }
 
@@ -216,6 +222,7 @@ func (d *Disk) Close() error {
 		s.freeMemtables()
 	}
 	d.blocks.close()
+	d.cache.close()
 	errs = append(errs, d.log.Close())
 	return errors.Join(errs...)
 }

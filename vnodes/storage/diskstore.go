@@ -119,9 +119,9 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 
 // insert puts the writes of a log entry into the active memtable. The caller holds mu.
 func (s *diskStore) insert(writes []Write, at wal.Position) {
-	before, durable := s.active.bytes, s.disk.log.Durable()
+	before := s.active.bytes
+	s.active.setAll(writes, at, s.disk.log.Durable())
 	for i := range writes {
-		s.active.set(writes[i].Key, &writes[i].Record, at, durable)
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
 	}
 	s.grown(before)
@@ -283,7 +283,7 @@ func (s *diskStore) path() string {
 
 // nameError says which store err is about.
 func (s *diskStore) nameError(doing string, err error) error {
-	if err == nil || err == ErrClosed { //nolint:errorlint // ErrClosed alone needs no name
+	if err == nil || err == ErrClosed || err == ErrWouldBlock { //nolint:errorlint // these alone need no name
 		return err
 	}
 	s.mu.RLock()

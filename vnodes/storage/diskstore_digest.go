@@ -193,7 +193,9 @@ func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batc
 
 // digest returns the digest of the file's record under key, zero if there is none.
 func (r *boltReader) digest(key []byte) (d Digest, err error) {
-	stored, had, err := r.pages.find(key)
+	buf := pageBuffers.Get().(*pageBuffer)
+	defer pageBuffers.Put(buf)
+	stored, had, err := r.find(key, buf, true)
 	if !had {
 		return d, err
 	}

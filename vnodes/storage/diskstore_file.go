@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // storeFile is a store's bbolt file. It is opened on demand and evicted when idle.
@@ -55,7 +56,7 @@ func (f *storeFile) open(s *diskStore) error {
 
 // put makes b the open file. The caller holds mu, or has not shared f yet.
 func (f *storeFile) put(s *diskStore, b *boltFile) {
-	f.bolt = b
+	f.bolt, b.cache = b, s.disk.cache
 	f.used.Store(s.disk.clock.Add(1)) // most recently used
 	s.disk.fileOpened()
 }
@@ -99,6 +100,31 @@ func (f *storeFile) evict(s *diskStore) (bool, error) {
 	f.bolt = nil
 	s.disk.fileClosed()
 	return true, err
+}
+
+// releasePages is boltFile.releasePages, if the file is open and was used at or after a time of the
+// disk's clock.
+func (f *storeFile) releasePages(since int64) {
+	if f.used.Load() < since || !f.mu.TryRLock() {
+		return
+	}
+	defer f.mu.RUnlock()
+	if f.bolt != nil {
+		f.bolt.releasePages()
+	}
+}
+
+// releasePause is how long mapped pages stay resident.
+const releasePause = 5 * time.Second
+
+// releasePages keeps large files out of the resident set, until Close.
+func (d *Disk) releasePages() {
+	// A file is visited twice after its last use has begun, because that may still have been running.
+	for since, last := int64(0), int64(0); d.sleep(releasePause); since, last = last, d.clock.Load() {
+		for _, s := range d.allStores() {
+			s.file.releasePages(since)
+		}
+	}
 }
 
 // close closes the file permanently.

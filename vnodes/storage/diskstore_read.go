@@ -15,7 +15,7 @@ func (s *diskStore) Latest(key []byte) (vnodes.Record, bool, error) {
 	}
 	empty := s.emptyFileLocked()
 	s.mu.RUnlock()
-	return s.inFile(key, empty)
+	return s.inFile(key, empty, true)
 }
 
 // latestLocked looks key up in the memtables. The caller holds mu.
@@ -43,7 +43,7 @@ func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 	}
 	empty := s.emptyFileLocked()
 	s.mu.RUnlock()
-	return s.inFile(key, empty)
+	return s.inFile(key, empty, true)
 }
 
 // LatestStamp implements ScratchStore.
@@ -60,8 +60,10 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 		return vnodes.Stamp{}, nil
 	}
 	var stamp vnodes.Stamp
+	buf := pageBuffers.Get().(*pageBuffer)
+	defer pageBuffers.Put(buf)
 	err := s.view(func(b *boltReader) error {
-		stored, ok, err := b.pages.find(key)
+		stored, ok, err := b.find(key, buf, true)
 		if ok {
 			stamp, err = stampOf(key, stored, newest)
 		}
@@ -82,7 +84,18 @@ func stampOf(key, stored []byte, newest uint64) (vnodes.Stamp, error) {
 	return r.Stamp, err
 }
 
-func (s *diskStore) Get(key []byte) (vnodes.Record, bool, error) {
+func (s *diskStore) Get(key []byte) (vnodes.Record, bool, error) { return s.get(key, true) }
+
+// TryGet is st.Get for a goroutine that others wait for. If it can tell that the record's page is not
+// in memory, it starts loading it and fails with ErrWouldBlock.
+func TryGet(st Store, key []byte) (vnodes.Record, bool, error) {
+	if s, ok := st.(*diskStore); ok {
+		return s.get(key, false)
+	}
+	return st.Get(key)
+}
+
+func (s *diskStore) get(key []byte, wait bool) (vnodes.Record, bool, error) {
 	s.mu.RLock()
 	if s.closed {
 		s.mu.RUnlock()
@@ -99,7 +112,7 @@ func (s *diskStore) Get(key []byte) (vnodes.Record, bool, error) {
 	}
 	empty := s.emptyFileLocked()
 	s.mu.RUnlock()
-	return s.inFile(key, empty)
+	return s.inFile(key, empty, wait)
 }
 
 // emptyFileLocked reports whether the file is known to be empty, so that a read need not open it.
@@ -115,13 +128,15 @@ func found(key []byte, v version) (vnodes.Record, bool, error) {
 }
 
 // inFile looks key up in the file, unless that is empty.
-func (s *diskStore) inFile(key []byte, empty bool) (r vnodes.Record, ok bool, err error) {
+func (s *diskStore) inFile(key []byte, empty, wait bool) (r vnodes.Record, ok bool, err error) {
 	if empty {
 		return vnodes.Record{}, false, nil
 	}
+	buf := pageBuffers.Get().(*pageBuffer)
+	defer pageBuffers.Put(buf)
 	err = s.view(func(b *boltReader) error {
 		var stored []byte
-		if stored, ok, err = b.pages.find(key); ok {
+		if stored, ok, err = b.find(key, buf, wait); ok {
 			r, err = cloneRecord(key, stored)
 		}
 		return err

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"math"
+	"runtime"
+	"slices"
 
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
@@ -89,6 +91,46 @@ func (t *memtable) set(key []byte, r *vnodes.Record, at, durable wal.Position) {
 	hash := maphash.Bytes(hashSeed, key)
 	slot, had := t.find(key, hash)
 	t.put(key, hash, slot, had, r, at, durable)
+}
+
+// setAll is set for each of writes, in order.
+func (t *memtable) setAll(writes []Write, at, durable wal.Position) {
+	for part := range slices.Chunk(writes, prefetchKeys) {
+		t.prefetch(part)
+		for i := range part {
+			t.set(part[i].Key, &part[i].Record, at, durable)
+		}
+	}
+}
+
+const prefetchKeys = 32
+
+// prefetch loads what set will read for up to prefetchKeys writes. The loads of each loop do not
+// depend on each other, so the processor overlaps their cache misses.
+func (t *memtable) prefetch(writes []Write) {
+	if len(writes) < 2 || len(t.slots) == 0 {
+		return
+	}
+	var hashes, slots [prefetchKeys]uint64
+	mask, sum := uint64(len(t.slots)-1), byte(0)
+	for i := range writes {
+		hashes[i] = maphash.Bytes(hashSeed, writes[i].Key) >> 32
+	}
+	for i := range writes {
+		slots[i] = t.slots[hashes[i]&mask]
+	}
+	for i := range writes {
+		for next := hashes[i] + 1; slots[i] != 0 && slots[i]>>32 != hashes[i]; next++ {
+			slots[i] = t.slots[next&mask]
+		}
+	}
+	for _, s := range slots[:len(writes)] {
+		if s != 0 {
+			b := t.at(ref(s))
+			sum += b[0] + b[versionHeader+recordHeader]
+		}
+	}
+	runtime.KeepAlive(sum)
 }
 
 func (t *memtable) put(key []byte, hash uint64, slot int, had bool, r *vnodes.Record, at, durable wal.Position) {

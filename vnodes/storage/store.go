@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
@@ -69,6 +70,9 @@ type Digest struct {
 
 // ErrClosed is returned by a Store after Close or Drop.
 var ErrClosed = wal.ErrClosed
+
+// ErrWouldBlock is returned by TryGet.
+var ErrWouldBlock = vfs.ErrWouldBlock
 
 // ErrCorrupt reports a stored record or file whose checksum or identity does not match.
 var ErrCorrupt = errors.New("stored data is corrupt")
