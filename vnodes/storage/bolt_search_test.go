@@ -69,6 +69,7 @@ func TestFlippedWhileOpen(t *testing.T) {
 			if errors.Is(err, ErrCorrupt) {
 				noticed++
 			}
+			forgetLookups(st)
 			checkDamaged(t, what, st, model)
 			if _, err := f.WriteAt(content[at:at+1], int64(at)); err != nil {
 				t.Fatal(err)

@@ -70,8 +70,16 @@ func newReadCache(records, indexes int64) *readCache {
 	return c
 }
 
-// close frees the memory. All files must be closed.
-func (c *readCache) close() { unmapMemory(c.memory) }
+// close frees the memory. Nothing is cached afterwards.
+func (c *readCache) close() {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.ring, s.buckets = nil, nil
+		s.mu.Unlock()
+	}
+	unmapMemory(c.memory)
+}
 
 // get appends the stored form of a record to dst; nil if it is not cached.
 func (c *readCache) get(k cacheKey, dst []byte) []byte {
@@ -109,6 +117,9 @@ func (c *readCache) offer(k cacheKey, stored []byte) {
 	s := &c.shards[k.hash%cacheShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.ring == nil {
+		return
+	}
 	if s.buckets == nil {
 		s.buckets = make([]cacheBucket, len(s.ring)/bytesPerBucket)
 	}

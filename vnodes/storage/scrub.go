@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -32,10 +31,17 @@ func (d *Disk) Scrubbed() (records, size, passes int64) {
 func (d *Disk) Verify(name string) (found, err error) { return d.scrubFile(name, nil) }
 
 // scrub verifies all files and the log repeatedly, at a limited rate, until Close.
+//
+// The log is skipped while it is trimmed as it grows: the cure for its damage is a flush, and all
+// its records are about to get one.
 func (d *Disk) scrub() {
+	start, trimmed := d.log.Start(), time.Now()
 	for rest := scrubFirst; d.sleep(rest); {
 		began := time.Now()
-		if err := d.Scrub(); err != nil && !errors.Is(err, errStopped) {
+		if now := d.log.Start(); now != start {
+			start, trimmed = now, began
+		}
+		if err := d.scrubPass(began.Sub(trimmed) > 2*d.opts.FlushAge); err != nil && !errors.Is(err, errStopped) {
 			d.logger.Warn("scrub ended early", "err", err)
 		}
 		d.scrubs.passes.Add(1)
@@ -58,7 +64,9 @@ func (d *Disk) sleep(wait time.Duration) bool {
 var errStopped = errors.New("the disk is closing")
 
 // Scrub verifies all files and the log once. Damage is reported to Options.Damaged.
-func (d *Disk) Scrub() error {
+func (d *Disk) Scrub() error { return d.scrubPass(true) }
+
+func (d *Disk) scrubPass(withLog bool) error {
 	names, err := d.List()
 	if err != nil {
 		return err
@@ -68,6 +76,9 @@ func (d *Disk) Scrub() error {
 		if _, err := d.scrubFile(name, pace); err != nil {
 			return err
 		}
+	}
+	if !withLog {
+		return nil
 	}
 	return d.scrubLog(pace)
 }
@@ -172,6 +183,7 @@ type scrubLimiter struct {
 	disk  *Disk
 	began time.Time
 	done  int64
+	y     yielder
 }
 
 // wait accounts for n bytes read, and sleeps if the pass is ahead of its rate.
@@ -181,7 +193,7 @@ func (p *scrubLimiter) wait(n int) error {
 	}
 	p.done += int64(n)
 	p.disk.scrubs.bytes.Add(int64(n))
-	runtime.Gosched()
+	p.y.yield(n)
 	due := time.Duration(float64(p.done) / float64(p.disk.opts.ScrubBytes) * float64(time.Second))
 	if ahead := due - time.Since(p.began); ahead > 10*time.Millisecond && !p.disk.sleep(ahead) {
 		return errStopped

@@ -1,0 +1,118 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// forgetLookups drops the index and the cached records of a store.
+func forgetLookups(st *diskStore) {
+	_ = st.file.use(st, func(f *boltFile) error {
+		f.unshare(false)
+		return nil
+	})
+}
+
+// Lookups give the current records after each kind of flush, and seldom need the mapping, whatever
+// the keys have in common.
+func TestPointLookups(t *testing.T) {
+	long := strings.Repeat("-", 150) // makes the trees deep
+	for name, key := range map[string]func(i int) string{
+		"short":         func(i int) string { return fmt.Sprint(i) },
+		"common prefix": func(i int) string { return fmt.Sprint(long, i) },
+		"common middle": func(i int) string { return fmt.Sprint(i%7, long, i) },
+		"extreme bytes": func(i int) string { return strings.NewReplacer("0", "\x00", "1", "\xff").Replace(fmt.Sprintf("%b", i)) },
+		"no room":       func(i int) string { return fmt.Sprint(i, long) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const keys = 3000
+			st, _ := createDiskStore(t)
+			room := &st.disk.cache.indexRoom
+			if name == "no room" {
+				room.Store(0)
+			}
+			before, model, draw := room.Load(), map[string]string{}, rand.New(rand.NewPCG(1, 2))
+			for round, flush := range []func(*diskStore) error{(*diskStore).flush, updateNow, (*diskStore).flush} {
+				var writes []Write
+				for i := range keys / 2 {
+					k, size := key(draw.IntN(keys)), 100
+					if i%100 == 0 {
+						size = draw.IntN(2 * longPage)
+					}
+					model[k] = fmt.Sprint(round, i, strings.Repeat("v", size))
+					writes = append(writes, write(k, model[k], 1))
+				}
+				if err := errors.Join(appendSync(st, writes...), flush(st)); err != nil {
+					t.Fatal(err)
+				}
+				undecided, buf := 0, new(pageBuffer)
+				for i := range keys {
+					k := []byte(key(i))
+					for range 3 { // the last is from the cache
+						if r, _, err := st.Get(k); err != nil || string(r.Value) != model[string(k)] {
+							t.Fatalf("round %d, key %d: %.20q, %v", round, i, r.Value, err)
+						}
+					}
+					if st.view(func(r *boltReader) error { _, err := r.points.find(k, buf, true); return err }) != nil {
+						undecided++
+					}
+				}
+				if undecided > keys/5 {
+					t.Errorf("round %d: %d of %d lookups need the mapping", round, undecided, keys)
+				}
+			}
+			if before == 0 && room.Load() != 0 {
+				t.Errorf("the index took %d bytes without room", -room.Load())
+			}
+			if err := st.Close(); err != nil || room.Load() != before {
+				t.Errorf("after Close the index holds %d bytes; %v", before-room.Load(), err)
+			}
+		})
+	}
+}
+
+func TestReadCache(t *testing.T) {
+	c := newReadCache(1<<20, 0)
+	defer c.close()
+	read := func(version uint64, i int) (hit bool) {
+		k := newCacheKey(version, fmt.Append(nil, i))
+		want := appendRecord(nil, k.key, &vnodes.Record{Value: bytes.Repeat(k.key, i%100)})
+		got := c.get(k, nil)
+		if got == nil {
+			c.offer(k, want)
+		} else if !bytes.Equal(got, want) {
+			t.Fatalf("record %d is %q", i, got)
+		}
+		return got != nil
+	}
+	if got := [...]bool{read(1, 0), read(1, 0), read(1, 0), read(2, 0)}; got != [...]bool{2: true, 3: false} {
+		t.Errorf("hits of three reads, and of another version: %v", got)
+	}
+	const reads = 20_000 // they fill the rings five times
+	hits := 0
+	for i := range reads {
+		read(1, 100+i)
+		read(1, 100+i)
+		read(1, 100+i/2)
+		if read(1, i%100) {
+			hits++
+		}
+	}
+	if hits < reads*9/10 {
+		t.Errorf("%d of %d reads of hot records hit", hits, reads)
+	}
+	damaged := newCacheKey(1, []byte("damaged"))
+	for range 3 {
+		c.offer(damaged, make([]byte, 50))
+	}
+	if c.get(damaged, nil) != nil {
+		t.Error("a damaged record is cached")
+	}
+}
