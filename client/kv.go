@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -77,8 +79,14 @@ func foundIn(r *codec.Result) (Object, error) {
 	return obj, nil
 }
 
+// commandBuffers hold encoded commands. Each try sends a copy.
+var commandBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 func (c *Client) command(ctx context.Context, bucket string, key []byte, cmd *codec.Command, o *WriteOptions) ([]byte, error) {
-	r := writeRequest(bucket, key, codec.AppendCommand(make([]byte, 0, cmd.Size()), cmd), o)
+	body := commandBuffers.Get().(*[]byte)
+	defer commandBuffers.Put(body)
+	*body = codec.AppendCommand(slices.Grow((*body)[:0], cmd.Size()), cmd)
+	r := writeRequest(bucket, key, *body, o)
 	return c.do(ctx, &r, o.Timeout)
 }
 

@@ -9,8 +9,9 @@ import (
 type batch struct {
 	cork   *socket.Cork
 	frames *wire.Reader
-	also   *outbox // also flushed when a batch ends; may be nil
-	n      int     // frames of the present batch; 0 if the cork is not held
+	also   *outbox      // also flushed when a batch ends; may be nil
+	slot   *socket.Slot // is busy during a batch, so that its grace period starts only once; may be nil
+	n      int          // frames of the present batch; 0 if the cork is not held
 }
 
 // batchFrames is the most frames that are handled before their output is flushed.
@@ -25,6 +26,7 @@ func (b *batch) next() (wire.Frame, error) {
 	if err == nil {
 		if b.n == 0 {
 			b.cork.Hold()
+			b.slot.Begin()
 		}
 		b.n++
 	}
@@ -35,6 +37,7 @@ func (b *batch) next() (wire.Frame, error) {
 func (b *batch) end() {
 	if b.n > 0 {
 		b.n = 0
+		b.slot.End(socket.IdleGrace)
 		b.cork.Release()
 		if b.also != nil {
 			b.also.Flush()

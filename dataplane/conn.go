@@ -37,6 +37,8 @@ type conn struct {
 	transit     transit // reader only, like the next
 	lull        lull
 	spare       []Request // for short requests: an allocation serves several
+	free        *Request  // see Request.recycle
+	now         time.Time // a reading of the clock that is fresh enough for the next request; else zero
 	frames      *wire.Reader
 	timed       bool // reading has a deadline
 	budget      *memory.Budget
@@ -80,7 +82,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	n, err := c.c.Read(p)
 	if n > 0 {
-		c.lull.hear(time.Now())
+		c.now = time.Now()
+		c.lull.hear(c.now)
 	}
 	return n, err
 }
@@ -88,7 +91,7 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) read() error {
 	c.frames = wire.NewReader(c, c.maxBody)
 	c.frames.Limit(c.budget)
-	batch := batch{cork: c.out.cork, frames: c.frames}
+	batch := batch{cork: c.out.cork, frames: c.frames, slot: c.slot}
 	defer batch.end()
 	for {
 		f, err := batch.next()
@@ -103,6 +106,7 @@ func (c *conn) read() error {
 		if c.out.full.Load() { // back-pressure: the caller is not reading its replies
 			batch.end()
 			c.out.waitRoom()
+			c.now = time.Now()
 		}
 	}
 }
@@ -116,7 +120,10 @@ func (c *conn) take(f wire.Frame) error {
 		return net.ErrClosed
 	}
 	held, room := c.frames.Held()
-	now, r := time.Now(), c.request(len(f.Body))
+	now, r := c.now, c.request(len(f.Body))
+	if c.now = (time.Time{}); now.IsZero() {
+		now = time.Now()
+	}
 	r.Header, r.Body, r.From, r.conn, r.arrived, r.held = f.Header, f.Body, c.from, c, now, held
 	age := c.transit.age(now, f.Sent)
 	c.lull.hear(now)
@@ -180,6 +187,10 @@ func (c *conn) request(n int) *Request {
 	if n > spareBody {
 		return new(Request)
 	}
+	if r := c.free; r != nil {
+		c.free = nil
+		return r
+	}
 	if len(c.spare) == 0 {
 		c.spare = make([]Request, spareRequests)
 		if c.kind == wire.ConnPeer {
@@ -192,6 +203,13 @@ func (c *conn) request(n int) *Request {
 	r := &c.spare[0]
 	c.spare = c.spare[1:]
 	return r
+}
+
+// recycle passes r's memory and the present time on to the connection's next request. A handler
+// that has replied within Serve may call it as its last step.
+func (r *Request) recycle(now time.Time) {
+	r.conn.free, r.conn.now = r, now
+	*r = Request{replica: r.replica}
 }
 
 // reply queues the one answer to r.

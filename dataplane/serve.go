@@ -23,6 +23,7 @@ type inbound struct {
 
 // Serve answers a request that came over the network: OpCommand, OpQuery and
 // OpCover of clients and peers, OpEffect, OpConsensus, OpRead and OpHintStores of peers. It does not block.
+// It must run on the connection's reader, and req must not be used afterwards.
 func (r *Router) Serve(req *Request) {
 	if req.Op == wire.OpCover {
 		r.ServeCover(req)
@@ -69,8 +70,9 @@ func (r *Router) serveCall(in inbound) {
 	var budget *memory.Budget
 	if in.origin != nil {
 		budget = in.origin.conn.budget
-		if a, _, ok := r.readNow(in.Op, in.Service, &c, in.Flags, in.origin.arrived, in.deadline, in.from == ""); ok {
+		if a, ended, ok := r.readNow(in.Op, in.Service, &c, in.Flags, in.origin.arrived, in.deadline, in.from == ""); ok {
 			in.to.Reply(a.code, a.epoch, a.body)
+			in.origin.recycle(ended)
 			return
 		}
 	}

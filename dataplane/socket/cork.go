@@ -103,10 +103,12 @@ func (k *Cork) whileHeld(add func()) bool {
 }
 
 // Linger leaves o to the timer: its output is not urgent, and may leave with a later write.
+// Call it for the first frame of an empty queue.
 func (k *Cork) Linger(o Output) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !slices.Contains(k.lingering, o) {
+		k.overdue = slices.DeleteFunc(k.overdue, func(x Output) bool { return x == o }) // that output has left
 		k.lingering = append(k.lingering, o)
 		k.arm()
 	}

@@ -1,6 +1,7 @@
 package socket
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,6 +39,28 @@ func TestCorkKeeps(t *testing.T) {
 		k.Release()
 		if len(woken) != 0 {
 			t.Error("woken twice")
+		}
+	})
+}
+
+type countedOutput struct{ wakes atomic.Int32 }
+
+func (*countedOutput) Flush()  {}
+func (o *countedOutput) Wake() { o.wakes.Add(1) }
+
+func TestCorkTimesOnlyTheLatestLinger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, o := new(Cork), new(countedOutput)
+		for range 10 {
+			k.Linger(o)
+			time.Sleep(CorkTick * 3 / 4)
+		}
+		if n := o.wakes.Load(); n != 0 {
+			t.Errorf("%d wake-ups for output that had left", n)
+		}
+		time.Sleep(3 * CorkTick)
+		if n := o.wakes.Load(); n != 1 {
+			t.Errorf("%d wake-ups for the last output, want 1", n)
 		}
 	})
 }
