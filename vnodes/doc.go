@@ -16,7 +16,7 @@
 //   - queries over all partitions: [Coverer], [CoverMerger]
 //   - writes without a leader: [BlindCommander] for last-write-wins, or [Merger] for a rule of
 //     your own, with [Superseder] and [Expirer]; [Exacter] chooses by bucket
-//   - lower latency: [PromptCommander]
+//   - lower latency: [PromptCommander], and [PureQuerier] for more data than memory
 //   - restoring backups: [Placer], [Restorer]
 //   - lifecycle: [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
 //     [HandoffCanceller]

@@ -123,6 +123,14 @@ type PromptCommander interface {
 	Prompt(cmd []byte) bool
 }
 
+// PureQuerier marks a Querier whose queries keep nothing from a run in which Tx.Err is set. When such
+// a query needs a record from the disk, the read may fail at once and the query run again on the
+// vnode's goroutine. The connection's other requests then do not wait for the disk.
+type PureQuerier interface {
+	// PureQueries is never called.
+	PureQueries()
+}
+
 // The hooks, each optional. They run on the vnode's goroutine, or before it
 // starts and after it has ended. They run on every replica, and do not tell which one leads.
 type (

@@ -341,13 +341,18 @@ func (g *group) takeLate() (late []waiter) {
 
 // readNow answers a query beside the worker, if this replica holds the lease or a stale answer will
 // do; else it reports false.
-func (g *group) readNow(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
+func (g *group) readNow(r *wire.Request, noWait bool) (code wire.Code, reply []byte, ok bool) {
 	tx := g.newQuery()
 	defer tx.endQuery()
 	if tx.log.stale = r.Call.Stale(); !g.beginRead(tx.log) {
 		return 0, nil, false
 	}
-	code, reply = g.result(g.v.answerIn(tx, r))
+	tx.noWait = noWait
+	reply, err := g.v.answerIn(tx, r)
+	if tx.needsDisk() {
+		return 0, nil, false
+	}
+	code, reply = g.result(reply, err)
 	switch view := tx.log; {
 	case view.stale:
 		return code, reply, !view.unsure || !r.Hasty
@@ -387,7 +392,7 @@ func (g *group) beginRead(view *logView) bool {
 // it does not know, the leader is asked first, so that a write to all replicas is read from each.
 // Worker only.
 func (g *group) serveStale(r *wire.Request) {
-	if code, reply, ok := g.readNow(r); ok {
+	if code, reply, ok := g.readNow(r, false); ok {
 		r.Reply(code, g.epoch(), reply)
 		return
 	}

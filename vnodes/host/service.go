@@ -25,6 +25,7 @@ type service struct {
 	judge   vnodes.Superseder      // nil: by the stamp, without a Merger; never, with one
 	blind   vnodes.BlindCommander  // nil: every command reads
 	prompt  vnodes.PromptCommander // nil: no command is
+	pure    bool                   // it is a vnodes.PureQuerier
 	items   vnodes.CoverMerger     // nil: of coverage items the newest wins
 	solver  vnodes.Resolver        // nil: a query is answered by one replica
 	expirer vnodes.Expirer         // nil: no record goes out of date
@@ -51,6 +52,7 @@ func newService(s vnodes.Service, q int) (*service, error) {
 	svc.merger, _ = svc.proto.(vnodes.Merger)
 	svc.judge, _ = svc.proto.(vnodes.Superseder)
 	svc.blind, _ = svc.proto.(vnodes.BlindCommander)
+	_, svc.pure = svc.proto.(vnodes.PureQuerier)
 	svc.prompt, _ = svc.proto.(vnodes.PromptCommander)
 	svc.items, _ = svc.proto.(vnodes.CoverMerger)
 	svc.solver, _ = svc.proto.(vnodes.Resolver)

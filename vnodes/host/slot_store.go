@@ -158,6 +158,16 @@ func (s *slotStore) Get(key []byte) (vnodes.Record, bool, error) {
 	return r, ok, s.notice(err)
 }
 
+// tryGet is storage.TryGet.
+func (s *slotStore) tryGet(key []byte) (vnodes.Record, bool, error) {
+	st, err := s.get()
+	if st == nil {
+		return vnodes.Record{}, false, err
+	}
+	r, ok, err := storage.TryGet(st, key)
+	return r, ok, s.notice(err)
+}
+
 // Ascend implements Store.
 func (s *slotStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	st, err := s.get()
@@ -210,6 +220,12 @@ func (s *slotStore) MaxTime() uint64 {
 		return 0
 	}
 	return st.MaxTime()
+}
+
+// holdsNothingAfter reports whether the store is open and has no stamp later than t.
+func (s *slotStore) holdsNothingAfter(t uint64) bool {
+	st := s.inner.Load()
+	return st != nil && (*st).MaxTime() <= t
 }
 
 // Sync implements Store.

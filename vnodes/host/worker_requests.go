@@ -208,10 +208,14 @@ func (v *vnode) refuse(r *wire.Request, err error) {
 // query answers a readable read beside the worker; false if the worker must decide after all.
 func (v *vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	if r.Exact {
-		code, reply, ok = v.group.Load().readNow(r)
+		code, reply, ok = v.group.Load().readNow(r, v.svc.pure)
 		return code, reply, ok && v.servesStill()
 	}
-	reply, err := v.answer(r)
+	tx := &txn{v: v, noWait: v.svc.pure}
+	reply, err := v.answerIn(tx, r)
+	if tx.needsDisk() {
+		return 0, nil, false
+	}
 	if err != nil {
 		e := asError(err)
 		code, reply = e.Code, []byte(e.Message)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"hash/fnv"
 	"time"
 
@@ -26,6 +27,7 @@ type txn struct {
 	seen     *[]storage.Write // if not nil, collects the records read by key
 	log      *logView         // nil unless the call is exact
 	current  bool             // in a coverage call: the records hold all that was committed
+	noWait   bool             // in a query: a read that needs the disk fails it
 }
 
 var errPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallback does not hold this key")
@@ -40,6 +42,9 @@ func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
 
 // err is the first failure of the user's Tx.
 func (t *txn) err() error { return t.handle.Call().Err }
+
+// needsDisk reports whether a query was interrupted because of noWait.
+func (t *txn) needsDisk() bool { return errors.Is(t.err(), storage.ErrWouldBlock) }
 
 // partial reports whether a key that is missing here may exist on the owner. Coverage
 // calls ask a fallback only for what it holds.
@@ -77,6 +82,9 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 	}
 	if t.command != nil {
 		return t.v.store.Latest(key)
+	}
+	if t.noWait {
+		return t.v.store.tryGet(key)
 	}
 	return t.v.store.Get(key)
 }
@@ -207,13 +215,23 @@ func (t *txn) Write(key []byte, r vnodes.Record) error {
 	return nil
 }
 
-// replaces is the stamp of the record that a write under key replaces, zero for none.
+// replaces is the stamp of the record that a write under key replaces, zero if there is none or it
+// does not matter.
 func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
-	if len(t.writes) == 0 && (t.log == nil || t.log.overlay.find(key) == nil) {
-		return t.v.store.LatestStamp(key)
+	if w := t.written(key); w != nil {
+		return w.Record.Stamp, nil
 	}
-	r, _, err := t.Held(key)
-	return r.Stamp, err
+	if t.log != nil {
+		if r := t.log.overlay.find(key); r != nil {
+			return r.Stamp, nil
+		}
+		// The only replica reads anyway. It cannot be rebuilt, so it must refuse to overwrite a damaged
+		// record, which would fail the flush.
+		if c := t.v.gate.Load().voting; c != nil && c.Voters() > 1 && t.v.store.holdsNothingAfter(t.log.time) {
+			return vnodes.Stamp{}, nil
+		}
+	}
+	return t.v.store.LatestStamp(key)
 }
 
 // actor is Tx.Actor for the store id. It changes with each life of the clock, because times

@@ -56,6 +56,7 @@ var (
 	_ vnodes.Expirer         = vnode{}
 	_ vnodes.Resolver        = vnode{}
 	_ vnodes.BlindCommander  = vnode{}
+	_ vnodes.PureQuerier     = vnode{}
 	_ vnodes.PromptCommander = vnode{}
 	_ vnodes.Placer          = vnode{}
 	_ vnodes.Restorer        = vnode{}
@@ -104,6 +105,9 @@ func (v vnode) Blind(cmd []byte) bool { return codec.Blind(cmd) }
 func (v vnode) Prompt(cmd []byte) bool {
 	return !codec.IsTxn(cmd) && !codec.OpFeed.Is(cmd) && (!codec.OpRun.Is(cmd) || promptProgram(cmd[1:]))
 }
+
+// PureQueries implements vnodes.PureQuerier.
+func (v vnode) PureQueries() {}
 
 // Merge implements vnodes.Merger.
 func (v vnode) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {

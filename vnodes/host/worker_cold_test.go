@@ -1,0 +1,81 @@
+//go:build linux
+
+package host
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+const coldRecords = 2000
+
+// coldVnode fills its store on any command. A query reads the record that it names.
+type coldVnode struct{ declined *atomic.Int32 }
+
+func coldValue(key string) string { return strings.Repeat(key, 100) }
+
+func (coldVnode) Command(tx *vnodes.Tx, _ []byte) ([]byte, error) {
+	for i := range coldRecords {
+		tx.Put(fmt.Append(nil, i), []byte(coldValue(fmt.Sprint(i))))
+	}
+	return nil, nil
+}
+
+func (v coldVnode) Query(tx *vnodes.Tx, q []byte) ([]byte, error) {
+	r, _ := tx.Record(q)
+	if errors.Is(tx.Err(), storage.ErrWouldBlock) {
+		v.declined.Add(1)
+	}
+	return r.Value, nil
+}
+
+type pureColdVnode struct{ coldVnode }
+
+func (pureColdVnode) PureQueries() {}
+
+// Records that are not in the page cache are served. Only a pure query is interrupted for them.
+func TestColdReads(t *testing.T) {
+	for _, pure := range []bool{false, true} {
+		v := coldVnode{new(atomic.Int32)}
+		w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode {
+			if pure {
+				return pureColdVnode{v}
+			}
+			return v
+		})
+		n.mustPut("a", "all")
+		if err := n.m.Load().disk.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		f, err := os.Open(n.slotPath(partitionOf("a")))
+		if err == nil {
+			defer f.Close()
+		}
+		for i := 0; i < coldRecords && err == nil; i += 40 {
+			err = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+			key := fmt.Sprint(i)
+			if a := n.ask(request(wire.OpRead, w.ring(), "kv", "a", key)); a.code != wire.OK || string(a.body) != coldValue(key) {
+				t.Fatalf("record %d: %v", i, a)
+			}
+		}
+		switch declined := v.declined.Load(); {
+		case err != nil:
+			t.Fatal(err)
+		case !pure && declined > 0:
+			t.Errorf("%d queries that are not pure were interrupted", declined)
+		case pure && declined == 0:
+			t.Skip("no read had to wait on this file system")
+		}
+	}
+}
