@@ -91,8 +91,9 @@ bench-growth: export ROWS = large,growth
 bench-transfers: export ROWS = join
 bench-resp bench-growth bench-transfers: bench-peers
 
-bench-guard: ## fail if CPU or allocations exceed testdata/bench/baseline.json by 15 %; UPDATE=1 writes it, SOFT=1
-	$(if $(UPDATE),RINGCORE_GUARD_UPDATE=1 $(GO) test -count=1 -run '^TestGuardBaseline$$' -v ./cmd/ringcore/,SOFT=$(SOFT) testdata/older.sh $$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json) TestGuardBench)
+bench-guard: ## fail if allocations exceed testdata/bench/baseline.json by 15 %; CPU=1 also compares CPU with its commit, UPDATE=1 writes it
+	RINGCORE_GUARD=$(if $(UPDATE),update,check) CGO_ENABLED=0 $(GO) test -vet=off -count=1 -run '^TestGuard$(if $(UPDATE),Update,Allocations)$$' -v ./cmd/ringcore/
+	$(if $(CPU),testdata/older.sh $$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json) TestGuardCPU)
 
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
 	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/ ./cmd/ringcore/

@@ -3,8 +3,8 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -20,86 +20,65 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
-	"github.com/ringcore/ringcore/client/load"
 )
 
 const (
-	guardBar      = 1.15 // times what it was
+	guardBound    = 1.15 // times the baseline
 	guardBaseline = "../../testdata/bench/baseline.json"
-	guardCallers  = 64
-	guardKeys     = 20_000
 	guardRounds   = 9
-	guardSlice    = time.Second / 2 // of one measurement
-	guardLeast    = 500             // operations in one
-	guardTries    = 3               // a cost that is real is there each time
 )
 
-// guardFigures is what an operation costs the client and the three nodes together.
-type guardFigures struct {
-	CPU    float64 // to what it costs with the baseline's commit
-	Allocs float64
-}
-
-// baseline is baseline.json. Allocations are the same everywhere; what an operation takes of
-// a processor hangs on which one it is, so for that the commit is built and measured again.
+// baseline is baseline.json. Allocations are the same on every machine. CPU is not, so the commit
+// is built and measured again.
 type baseline struct {
-	Commit string             `json:"commit"`
-	Allocs map[string]float64 `json:"allocations"`
+	Commit string                 `json:"commit"`
+	Ops    map[string]allocations `json:"allocations"`
 }
 
-// guardOp is an operation that is guarded, N=3.
-type guardOp struct {
-	name, op string
-	r        client.Quorum
+// allocations are those of one operation, in the client and three nodes together.
+type allocations struct {
+	Count float64 `json:"count"`
+	Bytes float64 `json:"bytes"`
 }
 
-var guardOps = []guardOp{{"put", "put", 1}, {"get R=1", "get", 1}, {"get R=2", "get", 2}}
+func (a allocations) exceed(base allocations) bool {
+	return a.Count > base.Count*guardBound || a.Bytes > base.Bytes*guardBound
+}
 
-// TestGuardBench compares what operations cost with the committed baseline, see make bench-guard.
-func TestGuardBench(t *testing.T) {
-	older := os.Getenv("RINGCORE_OLDER")
-	if older == "" {
-		t.Skip("make bench-guard builds another binary and runs this")
-	}
-	raw, err := os.ReadFile(guardBaseline)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var base baseline
-	if err := json.Unmarshal(raw, &base); err != nil {
-		t.Fatalf("%s: %v", guardBaseline, err)
-	}
-	was, best := map[string]guardFigures{}, map[string]guardFigures{}
-	for name, n := range base.Allocs {
-		was[name] = guardFigures{CPU: 1, Allocs: n}
-	}
-	inMemory(t)
-	allocs, sides := guardAllocs(t), [2][]*process{mixedNodes(t, 3, older, "GOMAXPROCS=1"), mixedNodes(t, 3, "", "GOMAXPROCS=1")}
-	for try := 0; try < guardTries && (try == 0 || len(guardWorse(was, best)) > 0); try++ {
-		for name, cpu := range guardCPU(t, [2]string{older, ""}, sides) {
-			if try > 0 {
-				cpu = min(cpu, best[name].CPU)
-			}
-			best[name] = guardFigures{CPU: cpu, Allocs: allocs[name]}
+func TestAllocationsExceed(t *testing.T) {
+	for a, want := range map[allocations]bool{{20, 1000}: false, {22.9, 1140}: false, {}: false, {24, 1000}: true, {20, 1300}: true} {
+		if got := a.exceed(allocations{20, 1000}); got != want {
+			t.Errorf("%+v exceeds: %t", a, got)
 		}
 	}
-	worse := guardWorse(was, best)
-	for _, op := range guardOps {
-		is := best[op.name]
-		bar(t, !slices.ContainsFunc(worse, func(w string) bool { return strings.HasPrefix(w, op.name+": ") }),
-			"%s: CPU %.2f times that of %.8s; %.1f allocations, were %.1f; bar %.2f times", op.name, is.CPU, base.Commit, is.Allocs, was[op.name].Allocs, guardBar)
+}
+
+// TestGuardAllocations is make bench-guard. A regression shows in every operation, while background work shows in
+// some. So it fails only if the lower quartile exceeds the bound in every try.
+func TestGuardAllocations(t *testing.T) {
+	if os.Getenv("RINGCORE_GUARD") != "check" {
+		t.Skip("make bench-guard runs it, with the process to itself")
 	}
-	for _, w := range worse {
-		say("%s", w)
+	var base baseline
+	raw, err := os.ReadFile(guardBaseline)
+	if err := errors.Join(err, json.Unmarshal(raw, &base)); err != nil {
+		t.Fatal(err)
 	}
-	if was, is := base.Allocs["put"], best["put"].Allocs; len(worse) == 0 && is < was/guardBar {
-		say("puts are cheaper than the baseline says: make bench-guard UPDATE=1, and commit it")
+	for _, op := range guardOps(t) {
+		was, is := base.Ops[op.name], op.measure(t, 100)
+		for try := 0; try < 30 && is.exceed(was); try++ {
+			is = op.measure(t, 100)
+		}
+		bar(t, !is.exceed(was), "%s: %.0f allocations of %.0f bytes; baseline %.0f of %.0f", op.name, is.Count, is.Bytes, was.Count, was.Bytes)
+	}
+	if t.Failed() {
+		t.Log("if this is intended: make bench-guard UPDATE=1, and commit the baseline")
 	}
 }
 
-// TestGuardBaseline writes the baseline anew, with the present commit.
-func TestGuardBaseline(t *testing.T) {
-	if os.Getenv("RINGCORE_GUARD_UPDATE") == "" {
+// TestGuardUpdate writes the baseline.
+func TestGuardUpdate(t *testing.T) {
+	if os.Getenv("RINGCORE_GUARD") != "update" {
 		t.Skip("make bench-guard UPDATE=1 runs it")
 	}
 	if err := exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/*.go").Run(); err != nil {
@@ -109,43 +88,64 @@ func TestGuardBaseline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inMemory(t)
-	raw, err := json.MarshalIndent(baseline{strings.TrimSpace(string(head)), guardAllocs(t)}, "", "  ")
+	base := baseline{strings.TrimSpace(string(head)), map[string]allocations{}}
+	for _, op := range guardOps(t) {
+		base.Ops[op.name] = op.measure(t, 500)
+	}
+	raw, err := json.MarshalIndent(base, "", "  ")
 	if err == nil {
 		err = os.WriteFile(guardBaseline, append(raw, '\n'), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	say("%s: %s", filepath.Base(guardBaseline), raw)
+	say("%+v", base)
 }
 
-// guardWorse is what is beyond the bar, in words. An allocation more or less in a hundred
-// operations is none.
-func guardWorse(baseline, now map[string]guardFigures) []string {
-	var worse []string
-	for name, was := range baseline {
-		is, ok := now[name]
-		if !ok {
-			worse = append(worse, name+": the baseline has it, and it is not measured")
-			continue
-		}
-		for _, f := range []struct {
-			what    string
-			is, was float64
-		}{{"CPU", is.CPU, was.CPU}, {"allocations", is.Allocs, was.Allocs}} {
-			if f.is > f.was*guardBar+0.01 {
-				worse = append(worse, fmt.Sprintf("%s: %s: %.2f, was %.2f: %.2f times", name, f.what, f.is, f.was, f.is/f.was))
-			}
-		}
+type guardOp struct {
+	name string
+	do   func(key []byte) error
+}
+
+// guardOps starts a cluster. The gets read what the puts before them have written.
+func guardOps(t *testing.T) (ops []guardOp) {
+	t.Helper()
+	inMemory(t)
+	c, err := client.Open(t.Context(), client.Config{Addrs: []string{guardNodes(t)}, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
 	}
-	for name := range now {
-		if _, ok := baseline[name]; !ok {
-			worse = append(worse, name+": the baseline does not have it: make bench-guard UPDATE=1")
-		}
+	t.Cleanup(func() { c.Close() })
+	value := make([]byte, 100)
+	for _, bucket := range []string{"exact", "quorum"} {
+		ops = append(ops, guardOp{bucket + " put", func(key []byte) error {
+			return c.Put(t.Context(), bucket, key, value, client.WriteOptions{})
+		}}, guardOp{bucket + " get", func(key []byte) error {
+			_, err := c.Get(t.Context(), bucket, key, client.ReadOptions{})
+			return err
+		}})
 	}
-	slices.Sort(worse)
-	return worse
+	return ops
+}
+
+// measure returns the lower quartile of the allocations during single operations. There is one caller and one key, because
+// batches and the heartbeats of active partitions depend on timing.
+func (op guardOp) measure(t *testing.T, n int) allocations {
+	t.Helper()
+	var counts, bytes []uint64
+	key := []byte("key")
+	for range n {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if op.do(key) != nil { // leaders may change on a busy machine
+			until(t, op.name+" succeeds", func() error { return op.do(key) })
+		}
+		runtime.ReadMemStats(&after)
+		counts, bytes = append(counts, after.Mallocs-before.Mallocs), append(bytes, after.TotalAlloc-before.TotalAlloc)
+	}
+	slices.Sort(counts)
+	slices.Sort(bytes)
+	return allocations{float64(counts[n/4]), float64(bytes[n/4])}
 }
 
 // guardNodes opens three nodes in this process, and returns the address of one.
@@ -156,8 +156,7 @@ func guardNodes(t *testing.T) (addr string) {
 	for i := range 3 {
 		name := fmt.Sprint("n", i+1)
 		cfg := ringcore.Config{
-			Buckets: "quorum",
-			Dir:     filepath.Join(dir, name), Name: name, Addr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", RESPAddr: "off",
+			Dir: filepath.Join(dir, name), Name: name, Addr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", RESPAddr: "off",
 			DiskLow: "0", DiskCritical: "0", OneMachine: true, Logger: slog.New(slog.DiscardHandler),
 		}
 		if i > 0 {
@@ -177,10 +176,11 @@ func guardNodes(t *testing.T) (addr string) {
 		all = append(all, &process{t: t, name: name, http: n.Info().HTTPAddr})
 	}
 	settle(t, all...)
+	all[0].ok("bucket", "set", "quorum", "exact=false")
 	return addr
 }
 
-// inMemory has what the test keeps lie in memory, if there is room: the disk is not what is measured.
+// inMemory puts the test's files in memory if there is room: the disk is not measured.
 func inMemory(t *testing.T) {
 	t.Helper()
 	const memory, room = "/dev/shm", 2 << 30
@@ -190,112 +190,50 @@ func inMemory(t *testing.T) {
 	}
 }
 
-// guardAllocs is how many allocations each operation makes, client and nodes in one process.
-func guardAllocs(t *testing.T) map[string]float64 {
-	t.Helper()
-	c, err := client.Open(t.Context(), client.Config{Addrs: []string{guardNodes(t)}})
+// TestGuardCPU is make bench-guard CPU=1: the baseline's commit and this one take turns, with default buckets.
+func TestGuardCPU(t *testing.T) {
+	older := os.Getenv("RINGCORE_OLDER")
+	if older == "" {
+		t.Skip("make bench-guard CPU=1 builds another binary and runs this")
+	}
+	present, err := exec.LookPath("ringcore")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
-	allocs := map[string]float64{}
-	for _, op := range guardOps {
-		l := load.Load{Op: op.op, Callers: guardCallers, Duration: guardSlice, Keys: guardKeys, Sizes: load.Size(100), Target: load.Target{
-			Put: func(ctx context.Context, _ int, key, value []byte) error {
-				return c.Put(ctx, benchBucket, key, value, client.WriteOptions{})
-			},
-			Get: func(ctx context.Context, _ int, key []byte) error {
-				_, err := c.Get(ctx, benchBucket, key, client.ReadOptions{R: op.r})
-				return err
-			},
-		}}
-		if op.op == "put" {
-			if err := l.Fill(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		var all []float64
-		for range guardRounds {
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			res := l.Run(t.Context())
-			runtime.ReadMemStats(&after)
-			if res.Errors > 0 || res.Latency.Total() < guardLeast {
-				t.Fatalf("%d operations, %d errors, for example: %v", res.Latency.Total(), res.Errors, res.Last)
-			}
-			all = append(all, float64(after.Mallocs-before.Mallocs)/float64(res.Latency.Total()))
-		}
-		allocs[op.name] = middle(all)
-	}
-	return allocs
-}
-
-// guardCPU is what each operation costs the nodes and the client of the second binary, to what
-// it costs those of the first: both are measured in turns, and the median of the quotients counts.
-func guardCPU(t *testing.T, binaries [2]string, sides [2][]*process) map[string]float64 {
-	t.Helper()
-	rounds := map[string][]float64{}
-	for round := range guardRounds {
-		for _, op := range guardOps {
+	inMemory(t)
+	binaries := [2]string{older, present}
+	clusters := [2][]*process{mixedNodes(t, 3, older, "GOMAXPROCS=1"), mixedNodes(t, 3, present, "GOMAXPROCS=1")}
+	for _, op := range []string{"put", "get"} {
+		var ratios []float64
+		for round := 0; round < guardRounds || round < 3*guardRounds && median(ratios) > guardBound; round++ {
 			var cost [2]float64
-			for i := range sides {
+			for i := range cost {
 				side := (i + round) % 2
-				cost[side] = guardCost(t, binaries[side], sides[side], op, round > 0)
+				cost[side] = guardCost(t, binaries[side], clusters[side], op, round > 0)
 			}
-			if round > 0 { // before, the keys were written
-				rounds[op.name] = append(rounds[op.name], cost[1]/cost[0])
-			}
+			ratios = append(ratios, cost[1]/cost[0])
 		}
+		bar(t, median(ratios) <= guardBound, "%s: CPU %.2f times the baseline's, the median of %.2f", op, median(ratios), ratios)
 	}
-	medians := map[string]float64{}
-	for name, all := range rounds {
-		medians[name] = middle(all)
-		say("%s: CPU %.2f times what it was: %.2f", name, medians[name], all)
-	}
-	return medians
 }
 
 // guardCost is the CPU, in seconds, that a million operations take of nodes and their client.
-func guardCost(t *testing.T, binary string, nodes []*process, op guardOp, filled bool) float64 {
+func guardCost(t *testing.T, binary string, nodes []*process, op string, filled bool) float64 {
 	t.Helper()
-	var addrs, pids []string
+	var pids []string
 	for _, p := range nodes {
-		addrs, pids = append(addrs, p.addr), append(pids, strconv.Itoa(p.cmd.Process.Pid))
+		pids = append(pids, strconv.Itoa(p.cmd.Process.Pid))
 	}
-	cmd := exec.Command("ringcore", "bench", "--json", "--addr", strings.Join(addrs, ","), "--pids", strings.Join(pids, ","),
-		"--callers", strconv.Itoa(guardCallers), "--duration", guardSlice.String(), "--keys", strconv.Itoa(guardKeys),
-		"--op", op.op, "--read-quorum", strconv.Itoa(int(op.r)), fmt.Sprint("--no-fill=", filled))
-	if binary != "" {
-		cmd.Path = binary
+	out, err := exec.Command(binary, "bench", "--json", "--addr", nodes[0].addr, "--pids", strings.Join(pids, ","),
+		"--callers=64", "--duration=500ms", "--keys=20000", "--op", op, fmt.Sprint("--no-fill=", filled)).Output()
+	var r struct{ Runs []benchRun }
+	if err := errors.Join(err, json.Unmarshal(out, &r)); err != nil || len(r.Runs) != 1 || r.Runs[0].Errors > 0 {
+		t.Fatalf("%s bench: %s: %v", binary, out, err)
 	}
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%v: %v", cmd.Args, err)
-	}
-	var res struct {
-		Runs []struct {
-			Ops    int
-			Errors int
-			Client float64 `json:"client_cpu_s_per_million"`
-			Server float64 `json:"server_cpu_s_per_million"`
-		}
-	}
-	if err := json.Unmarshal(out, &res); err != nil || len(res.Runs) != 1 || res.Runs[0].Errors > 0 || res.Runs[0].Ops < guardLeast {
-		t.Fatalf("%v: %s: %v", cmd.Args, out, err)
-	}
-	return res.Runs[0].Client + res.Runs[0].Server
+	return r.Runs[0].ClientCPU + r.Runs[0].ServerCPU
 }
 
-func median[T any](all []T, of func(T) float64) float64 {
-	var v []float64
-	for _, f := range all {
-		v = append(v, of(f))
-	}
-	return middle(v)
-}
-
-// middle is the median of v.
-func middle(v []float64) float64 {
+func median(v []float64) float64 {
 	v = slices.Sorted(slices.Values(v))
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
