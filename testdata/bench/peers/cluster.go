@@ -61,7 +61,10 @@ func (c *cluster) stop(signal os.Signal) {
 		c.close()
 	}
 	for _, p := range c.procs {
-		p.stop(signal)
+		_ = p.cmd.Process.Signal(signal) // it may have ended
+	}
+	for _, p := range c.procs {
+		<-p.ended
 	}
 	c.close, c.procs = nil, nil
 }

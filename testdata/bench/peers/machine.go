@@ -113,6 +113,17 @@ func evict(dir string) error {
 	})
 }
 
+// pageCache is how many bytes of the files below dir are cached. It needs Linux 6.5.
+func pageCache(dir string) (size uint64, err error) {
+	err = eachFile(dir, func(f *os.File) error {
+		var s unix.Cachestat_t
+		err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &s, 0)
+		size += s.Cache * uint64(os.Getpagesize())
+		return err
+	})
+	return size, err
+}
+
 // memoryGroup creates a cgroup whose limit includes the page cache, and returns a command prefix that runs
 // a program in it. By default it is a child of this process's group. The parent is never changed.
 func (b *bench) memoryGroup(limit int64) (prefix []string, err error) {

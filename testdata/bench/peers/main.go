@@ -146,7 +146,7 @@ func parse(args []string) (b *bench, err error) {
 	fs.IntVar(&b.keys, "keys", 100_000, "records in the small data set")
 	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth and disk")
 	fs.IntVar(&b.joinMB, "join-mb", 5000, "megabytes of values on each node before the join")
-	fs.IntVar(&b.joinValue, "join-value", 1000, "bytes of each of those values")
+	fs.IntVar(&b.joinValue, "join-value", 850, "bytes of each of those values")
 	fs.IntVar(&b.joinLoad, "join-load", 20, "load during the join, in percent of the cluster's throughput")
 	fs.StringVar(&b.cgroup, "cgroup", "", "the folder of the cgroup below which the row disk limits memory; its own if empty")
 	fs.StringVar(&b.json, "json", "", "a file for the results as JSON")

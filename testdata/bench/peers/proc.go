@@ -87,11 +87,6 @@ func (p *proc) megabytes(field string) (float64, error) {
 
 func (p *proc) pid() int { return p.cmd.Process.Pid }
 
-func (p *proc) stop(signal os.Signal) {
-	_ = p.cmd.Process.Signal(signal) // it may have ended
-	<-p.ended
-}
-
 // until waits for a condition. A try has five seconds.
 func until(ctx context.Context, what string, ok func(context.Context) bool) error {
 	tick := time.NewTicker(100 * time.Millisecond)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
@@ -47,7 +48,14 @@ func (b *bench) ringcore(ctx context.Context, nodes, records, size int) (*cluste
 // grow starts nodes until there are so many, and waits until no partition moves.
 func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 	for i := len(c.procs); i < nodes; i++ {
-		command := []string{b.binary, "start", "--name", fmt.Sprint("n", i+1), "--data-dir", "data", "--addr", at(0), "--log-level", "warn"}
+		ports, err := freePorts(4) // fixed ones, for restart
+		if err != nil {
+			return err
+		}
+		command := []string{
+			b.binary, "start", "--name", fmt.Sprint("n", i+1), "--data-dir", "data",
+			"--addr", at(ports[0]), "--gossip-addr", at(ports[1]), "--http-addr", at(ports[2]), "--resp-addr", at(ports[3]),
+		}
 		if i > 0 {
 			command = append(command, "--join", c.procs[0].field("addr"))
 		}
@@ -61,6 +69,29 @@ func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 	return until(ctx, "no partition moves", func(ctx context.Context) bool {
 		return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.field("http"), nodes) })
 	})
+}
+
+// restart stops all nodes, calls between, and starts them again behind a command prefix.
+func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, between func([]*proc) error) error {
+	nodes := c.procs
+	c.stop(syscall.SIGTERM)
+	if err := between(nodes); err != nil {
+		return err
+	}
+	for _, p := range nodes {
+		if err := c.start(slices.Concat(prefix, p.cmd.Args)...); err != nil {
+			return err
+		}
+	}
+	for _, p := range c.procs {
+		if err := p.awaitReady(ctx); err != nil {
+			return err
+		}
+	}
+	if err := b.grow(ctx, c, len(nodes)); err != nil {
+		return err
+	}
+	return c.connect(ctx)
 }
 
 // connect opens the client of a Ringcore cluster.

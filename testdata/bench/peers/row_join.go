@@ -57,18 +57,20 @@ func (b *bench) join(ctx context.Context) error {
 	return nil
 }
 
-// joinCluster loads one node and adds two, which writes less than loading three.
+// joinCluster is three nodes that hold the records.
 func (b *bench) joinCluster(ctx context.Context) (*cluster, error) {
 	const reserve = 13e9 // commit logs, and the default of --disk-low
-	records := max(1, b.joinMB*1e6/b.joinValue)
+	const seeds = 2000   // some for each partition
+	records := max(seeds, b.joinMB*1e6/b.joinValue)
 	if err := b.needDisk(reserve + 5*records*(b.joinValue+64)); err != nil {
 		return nil, err
 	}
-	c, err := b.ringcore(ctx, 1, records, b.joinValue)
+	c, err := b.ringcore(ctx, 3, seeds, b.joinValue)
 	if err != nil {
 		return nil, err
 	}
-	if err := b.grow(ctx, c, 3); err != nil {
+	c.records = records
+	if err := b.restart(ctx, c, nil, func(nodes []*proc) error { return bulkLoad(ctx, nodes, records) }); err != nil {
 		return nil, err
 	}
 	note("three nodes hold the records")

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
-	"syscall"
 	"time"
 
 	"github.com/ringcore/ringcore/client/load"
@@ -50,8 +48,10 @@ func (b *bench) memory(ctx context.Context) error {
 		}
 		b.report.single(f.what+" MB, to Redis", f.goal, our, their)
 	}
-	b.report.remark("one node with %s records of %d bytes, after %s uniform gets; resident memory includes mapped files, "+
-		"but no other page cache", figure(float64(b.records)), valueSize, figure(s.ops))
+	b.report.remark("one node with %s records of %d bytes, after %s uniform gets", figure(float64(b.records)), valueSize, figure(s.ops))
+	if cached, err := pageCache(ours.dir); err == nil {
+		b.report.remark("the kernel also cached %d MB of the node's files, which are resident only where mapped", cached/1e6)
+	}
 	return nil
 }
 
@@ -159,16 +159,5 @@ func (b *bench) restartLimited(ctx context.Context, c *cluster, limit int64) err
 		return err
 	}
 	b.cleanup(func() { c.stop(os.Kill) }) // before the cgroup is removed
-	command := slices.Concat(prefix, c.procs[0].cmd.Args, []string{"--addr", c.procs[0].field("addr")})
-	c.stop(syscall.SIGTERM)
-	if err := evict(c.dir); err != nil {
-		return err
-	}
-	if err := c.start(command...); err != nil {
-		return err
-	}
-	if err := c.procs[0].awaitReady(ctx); err != nil {
-		return err
-	}
-	return c.connect(ctx)
+	return b.restart(ctx, c, prefix, func([]*proc) error { return evict(c.dir) })
 }

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringcore/ringcore/client/load"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+const partitions = 64 // the default
+
+// bulkLoad replaces the partition files of stopped nodes, which all hold every partition, with files of so many
+// records. Puts would write several times the bytes. Each record is a copy of the partition's newest.
+func bulkLoad(ctx context.Context, nodes []*proc, records int) error {
+	l := &bulkLoader{}
+	for i := range records {
+		key := load.Key(i)
+		p := ring.Locate(ring.HashKey(bucket, key), partitions)
+		l.keys[p] = append(l.keys[p], codec.RecordKey(bucket, key))
+	}
+	for _, keys := range l.keys {
+		slices.SortFunc(keys, bytes.Compare)
+	}
+	for _, n := range nodes {
+		if err := l.node(ctx, filepath.Join(n.cmd.Dir, "data")); err != nil {
+			return fmt.Errorf("bulk load: %w", err)
+		}
+	}
+	return nil
+}
+
+type bulkLoader struct {
+	keys   [partitions][][]byte
+	record [partitions]vnodes.Record // from the first node, so that the replicas are equal
+}
+
+func (l *bulkLoader) node(ctx context.Context, dir string) error {
+	id := storage.Identity{Service: "kv"}
+	raw, err := os.ReadFile(filepath.Join(dir, "node.json"))
+	if err := errors.Join(err, json.Unmarshal(raw, &id)); err != nil {
+		return err
+	}
+	disk, err := storage.OpenDisk(filepath.Join(dir, "clusters", id.ClusterID, "vnodes"), storage.Options{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(4)
+	for p := range partitions {
+		id := id
+		id.Partition = p
+		g.Go(func() error { return l.file(ctx, disk, id) })
+	}
+	return errors.Join(g.Wait(), disk.Close())
+}
+
+func (l *bulkLoader) file(ctx context.Context, disk *storage.Disk, id storage.Identity) error {
+	name, record := fmt.Sprintf("kv/p%04d.bolt", id.Partition), &l.record[id.Partition]
+	st, err := disk.Open(id, name)
+	if err := cmp.Or(err, ctx.Err()); err != nil {
+		return err
+	}
+	if record.Value == nil {
+		err = st.Ascend(nil, func(_ []byte, r vnodes.Record) bool {
+			if r.Stamp.Time > record.Stamp.Time {
+				*record = vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}
+			}
+			return true
+		})
+	}
+	if err := errors.Join(err, st.Drop()); err != nil {
+		return err
+	}
+	if st, err = disk.Fill(id, name); err != nil {
+		return err
+	}
+	var writes []storage.Write
+	for _, key := range l.keys[id.Partition] {
+		writes = append(writes, storage.Write{Key: key, Record: *record})
+	}
+	st.Append(writes, func(error) {}) // FinishFill reports errors
+	_, err = storage.FinishFill(st)
+	return err
+}
