@@ -81,14 +81,19 @@ func (w *window) start(from, to int) {
 		w.read(&t, from, to)
 		return
 	}
+	batched := make([]batchedCall, 0, batchFrames)
 	for i := from; i < to; i++ {
-		if found && t.batchable(&w.calls[i]) {
-			w.r.writes.add(&t, w, i)
+		if c := &w.calls[i]; found && t.batchable(c) {
+			batched = append(batched, batchedCall{uint16(i), uint16(t.ring.Locate(c.Bucket, c.Key))})
 		} else {
 			w.runAlone(i)
 		}
 	}
+	w.r.writes.add(&t, w, batched)
 }
+
+// batchedCall is a call of a window, and its partition.
+type batchedCall struct{ index, partition uint16 }
 
 func (t *route) batchable(c *wire.Call) bool {
 	return t.exact && c.Flags&wire.CallBatchable != 0 && len(c.Key)+len(c.Body) <= maxBatchable

@@ -15,11 +15,9 @@ const maxBatchReply = 256 << 10
 type readBatch struct {
 	w       *window
 	node    ring.NodeID
-	queries []batchedQuery
-	few     [12]batchedQuery // backs queries
+	queries []batchedCall
+	few     [12]batchedCall // backs queries
 }
-
-type batchedQuery struct{ index, partition uint16 }
 
 // read begins the queries from one index up to another.
 func (w *window) read(t *route, from, to int) {
@@ -30,7 +28,7 @@ func (w *window) read(t *route, from, to int) {
 		if w.refused.Load() {
 			w.runAlone(i)
 		} else if node := t.remoteLeader(p, c); node != "" {
-			batches = w.addQuery(batches, node, batchedQuery{uint16(i), uint16(p)})
+			batches = w.addQuery(batches, node, batchedCall{uint16(i), uint16(p)})
 		} else if a := t.read(p, w.queryKey(c), c.Body, true); a.there {
 			w.answer(i, a, w.age())
 		} else {
@@ -65,7 +63,7 @@ func (t *route) remoteLeader(p ring.Partition, c *wire.Call) ring.NodeID {
 	return t.r.follows(t.service, p)
 }
 
-func (w *window) addQuery(batches []*readBatch, node ring.NodeID, q batchedQuery) []*readBatch {
+func (w *window) addQuery(batches []*readBatch, node ring.NodeID, q batchedCall) []*readBatch {
 	for _, b := range batches {
 		if b.node == node {
 			b.queries = append(b.queries, q)

@@ -49,12 +49,17 @@ type batchedCommand struct {
 	index int
 }
 
-// add puts call i of w into a batch.
-func (x *writeBatcher) add(t *route, w *window, i int) {
-	c := &w.calls[i]
-	id := writeQueueID{c.Bucket, t.service, t.ring.Locate(c.Bucket, c.Key), t.call.Quorum, t.call.Primary}
+// add puts calls of w into batches.
+func (x *writeBatcher) add(t *route, w *window, calls []batchedCall) {
 	x.mu.Lock()
 	defer x.unlock(w.r, len(x.due))
+	for _, c := range calls {
+		x.enqueue(writeQueueID{t.call.Bucket, t.service, ring.Partition(c.partition), t.call.Quorum, t.call.Primary}, w, int(c.index))
+	}
+}
+
+// enqueue adds call i of w to a queue. mu is held.
+func (x *writeBatcher) enqueue(id writeQueueID, w *window, i int) {
 	q := x.queues[id]
 	if q == nil {
 		q = &writeQueue{id: id}
@@ -64,7 +69,7 @@ func (x *writeBatcher) add(t *route, w *window, i int) {
 		x.schedule(q)
 		q.open = newWriteBatch(q, w)
 	}
-	b := q.open
+	b, c := q.open, &w.calls[i]
 	b.op.call.Body = (&wire.BatchedCall{Partition: uint16(id.partition), Key: c.Key, Body: c.Body}).Append(b.op.call.Body)
 	b.commands = append(b.commands, batchedCommand{w, i})
 	if w.deadline.Before(b.op.deadline) {

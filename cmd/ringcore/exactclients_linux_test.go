@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"strconv"
 	"strings"
@@ -128,11 +129,11 @@ func (c exactRESPClient) do(ctx context.Context, keys []string, op exactOp) (res
 	}
 	switch key := keys[0]; {
 	case op.verb == "read":
-		result[0], err = c.Get(ctx, key).Int64()
+		result[0], err = c.pipelined(ctx, "get", key).Int64()
 	case op.verb == "add":
-		result[0], err = c.IncrBy(ctx, key, op.n).Result()
+		result[0], err = c.pipelined(ctx, "incrby", key, op.n).Int64()
 	case op.verb == "set":
-		err = c.Set(ctx, key, op.n, 0).Err()
+		err = c.pipelined(ctx, "set", key, op.n).Err()
 	case op.verb == "take":
 		result[0], err = c.GetDel(ctx, key).Int64()
 	case op.old != 0:
@@ -143,6 +144,20 @@ func (c exactRESPClient) do(ctx context.Context, keys []string, op exactOp) (res
 		}
 	}
 	return result, unless(goredis.Nil, err)
+}
+
+// pipelined runs a command. Half the time the same one follows on another key of the partition, so that
+// the node batches them.
+func (c exactRESPClient) pipelined(ctx context.Context, name, key string, args ...any) *goredis.Cmd {
+	p := c.Pipeline()
+	cmd := p.Do(ctx, append([]any{name, key}, args...)...)
+	if rand.IntN(2) == 0 {
+		p.Do(ctx, append([]any{name, "{" + key + "}"}, args...)...)
+	}
+	if _, err := p.Exec(ctx); cmd.Err() == nil && cmd.Val() == nil {
+		cmd.SetErr(err)
+	}
+	return cmd
 }
 
 func (c exactRESPClient) transact(ctx context.Context, keys []string, op exactOp) (result triple, err error) {

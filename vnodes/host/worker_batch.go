@@ -4,7 +4,11 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
+
+// maxBatchWrites bounds the bytes that a batch writes. Short commands may rewrite long records.
+const maxBatchWrites = 256 << 10
 
 // runBatch runs the commands of a call with wire.CallBatch as one. If any fails, nothing is written
 // and the sender runs them separately.
@@ -16,8 +20,8 @@ func (x *running) runBatch(user vnodes.Vnode) error {
 			return wire.Errorf(wire.Refused, "the batch is malformed")
 		}
 		reply, err := user.Command(x.tx.user(x.r.Call.Bucket, c.Key), c.Body)
-		if err != nil || x.tx.err() != nil {
-			return wire.Errorf(wire.Refused, "a command of the batch has failed")
+		if err != nil || x.tx.err() != nil || storage.MaxEncodedSize(x.tx.writes) > maxBatchWrites {
+			return wire.Errorf(wire.Refused, "a command of the batch has failed or writes too much")
 		}
 		x.reply = (&wire.BatchedReply{Body: reply}).Append(x.reply)
 	}

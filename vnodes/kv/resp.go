@@ -173,7 +173,12 @@ func (s *respServer) enter(n int) (slots int) {
 	case <-s.ctx.Done():
 		return 0
 	}
-	for slots = 1; slots < n && len(s.slots) < respInFlight*3/4; slots++ {
+	return 1 + s.takeSpare(n-1)
+}
+
+// takeSpare takes up to n slots outside the reserve, without waiting.
+func (s *respServer) takeSpare(n int) (slots int) {
+	for ; slots < n && len(s.slots) < respInFlight*3/4; slots++ {
 		select {
 		case s.slots <- struct{}{}:
 		default:

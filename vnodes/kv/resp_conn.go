@@ -76,7 +76,8 @@ type respCall struct {
 	size    int            // bytes charged for it
 	refused error          // why it was skipped instead of read; cmd and args are nil then
 	denied  *wire.Error    // why the client may not run it
-	put     codec.Envelope // set by isSet
+	put     codec.Envelope // set by isSet, like the next
+	blind   bool
 
 	buffer   respBuffer // holds a short command
 	reusable bool       // it is answered, and nothing refers to its arguments

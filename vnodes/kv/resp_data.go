@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,11 @@ const respFanOut = 32
 // respUpdateTimeout is the timeout of a read-modify-write command. After 3 s go-redis resends a command
 // by itself, and SET NX would then find the value of its first try.
 const respUpdateTimeout = 2500 * time.Millisecond
+
+// respShort is the size up to which a command may share a log entry with others.
+const respShort = 4 << 10
+
+var errLongAnswer = wire.Errorf(wire.TooLarge, "the values have more than %d bytes: ask for fewer keys at a time", respMaxAnswer)
 
 func (c *respCall) kv() *KV { return c.conn.srv.kv }
 
@@ -37,20 +43,11 @@ func (c *respCall) each(n int, f func(ctx context.Context, i int) error) error {
 		}
 		return nil
 	}
-	slots := c.conn.srv.slots
-	for range min(n, respFanOut) - 1 {
-		select {
-		case slots <- struct{}{}:
-			g.Go(func() error {
-				defer func() { <-slots }()
-				return work()
-			})
-			continue
-		default:
-		}
-		break
+	spare := c.conn.srv.takeSpare(min(n, respFanOut) - 1)
+	defer c.conn.srv.leave(spare)
+	for range 1 + spare { // the command itself has one
+		g.Go(work)
 	}
-	g.Go(work) // in the slot that the command itself has
 	return g.Wait()
 }
 
@@ -86,12 +83,15 @@ func (c *respCall) runPerKey(ctx context.Context, step codec.Step) (codec.Reply,
 			return reply, err
 		}
 	}
+	if cmd.Name == "mget" && !slices.ContainsFunc(step[1:], invalidKey) {
+		return c.mget(ctx, step[1:])
+	}
 	steps := cmd.Split(step)
 	replies := make([]codec.Reply, len(steps))
 	var size atomic.Int64
 	err := c.each(len(steps), func(ctx context.Context, i int) (err error) {
 		if replies[i], err = c.runStep(ctx, steps[i]); size.Add(int64(engine.Size(&replies[i]))) > respMaxAnswer {
-			err = wire.Errorf(wire.TooLarge, "the values have more than %d bytes: ask for fewer keys at a time", respMaxAnswer)
+			err = errLongAnswer
 		}
 		return err
 	})

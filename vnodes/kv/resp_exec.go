@@ -65,8 +65,7 @@ func (c *respConn) coalesce(calls []*respCall) (n int) {
 }
 
 func (c *respCall) isShortUpdate() bool {
-	const short = 4 << 10
-	return c.cmd != nil && c.cmd.data.Is(engine.Exact) && c.cmd.data.Every == 0 && c.cmd.takes(len(c.args)) && c.size <= short
+	return c.cmd != nil && c.cmd.data.Is(engine.Exact) && c.cmd.data.Every == 0 && c.cmd.takes(len(c.args)) && c.size <= respShort
 }
 
 // respPlan is a transaction, divided by bucket and partition.

@@ -1,33 +1,46 @@
 package kv
 
 import (
+	"cmp"
+	"context"
+	"slices"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
-// Most commands of a pipeline are GETs and SETs. They go to the router together, without a goroutine,
-// context or timer of their own.
+// Most commands of a pipeline are GETs and short writes. They go to the router together, without a
+// goroutine, context or timer of their own.
 
 var getQuery = codec.AppendQuery(nil, codec.QueryGet)
+
+func getCall(bucket string, key []byte) wire.Call {
+	return wire.Call{Bucket: bucket, Key: key, Flags: wire.CallBatchable, Body: getQuery}
+}
 
 // isGet reports whether the call is a valid GET.
 func (c *respCall) isGet() bool {
 	return c.cmd != nil && c.denied == nil && c.cmd.name == "get" && c.cmd.takes(len(c.args)) && c.hasValidKey()
 }
 
-// isSet reports whether the call only stores a valid value, whatever the key holds. It notes the value
-// in the call.
-func (c *respCall) isSet() (ok bool) {
-	if c.cmd == nil || c.denied != nil || !c.cmd.data.Is(engine.Writes) || c.kv().siblings(c.conn.bucket) {
+// isSet reports whether the call is a valid write of one key with a short reply, which takes one
+// request. It notes in the call whether the write is blind, and then its value.
+func (c *respCall) isSet() bool {
+	k, bucket := c.kv(), c.conn.bucket
+	if c.cmd == nil || c.denied != nil || !c.cmd.data.Is(engine.Writes) || k.siblings(bucket) {
 		return false
 	}
-	c.put, ok = c.cmd.data.Put(c.args, c.conn.srv.cfg.now)
-	return ok && c.hasValidKey() && len(c.put.Value) <= codec.MaxValue
+	if c.put, c.blind = c.cmd.data.Put(c.args, c.conn.srv.cfg.now); c.blind {
+		return c.hasValidKey() && len(c.put.Value) <= codec.MaxValue
+	}
+	return c.size <= respShort && c.cmd.data.RepliesBriefly(c.args) && c.hasValidKey() && k.n() > 1 && k.runsPrograms(bucket)
 }
 
-func (c *respCall) hasValidKey() bool { return len(c.args[1]) > 0 && len(c.args[1]) <= codec.MaxKey }
+func (c *respCall) hasValidKey() bool { return !invalidKey(c.args[1]) }
+
+func invalidKey(key []byte) bool { return len(key) == 0 || len(key) > codec.MaxKey }
 
 // getAll runs GETs in groups of at least one, limited by the server's free slots and the size of
 // the values. Replies go to the connection's output if direct, else into the calls.
@@ -55,7 +68,7 @@ func (c *respConn) getAll(calls []*respCall, direct bool) {
 func (c *respConn) getGroup(calls []*respCall, direct bool) (told, size int) {
 	c.gets = c.gets[:0]
 	for _, call := range calls {
-		c.gets = append(c.gets, wire.Call{Bucket: c.bucket, Key: call.args[1], Flags: wire.CallBatchable, Body: getQuery})
+		c.gets = append(c.gets, getCall(c.bucket, call.args[1]))
 	}
 	c.srv.kv.cluster.Queries(c.reads, codec.Service, c.gets, func(i int, reply []byte, err error) {
 		if told < i || err != nil && len(calls) > 1 && direct && memory.Refused(err) {
@@ -87,7 +100,34 @@ func (c *respCall) answerGet(reply []byte, err error) {
 	c.reusable = true
 }
 
-// setAll is getAll for SETs.
+// mget is MGET of valid keys in several partitions.
+func (c *respCall) mget(ctx context.Context, keys [][]byte) (all codec.Reply, failed error) {
+	spare := c.conn.srv.takeSpare(min(len(keys), respFanOut) - 1)
+	defer c.conn.srv.leave(spare)
+	all = codec.Reply{Kind: codec.ReplyArray, Items: make([]codec.Reply, 0, len(keys))}
+	calls, size := make([]wire.Call, 1+spare), 0
+	for group := range slices.Chunk(keys, len(calls)) {
+		for i, key := range group {
+			calls[i] = getCall(c.conn.bucket, key)
+		}
+		c.kv().cluster.Queries(ctx, codec.Service, calls[:len(group)], func(_ int, reply []byte, err error) {
+			r, malformed := codec.ParseResult(reply)
+			value := codec.Reply{Kind: codec.ReplyNull}
+			if e, exists := r.Newest(); exists && !e.Hash {
+				value = codec.Reply{Kind: codec.ReplyBulk, Bytes: e.Value}
+			}
+			all.Items, size, failed = append(all.Items, value), size+engine.Size(&value), cmp.Or(failed, err, malformed)
+		})
+		if size > respMaxAnswer {
+			return all, errLongAnswer
+		} else if failed != nil {
+			break
+		}
+	}
+	return all, failed
+}
+
+// setAll is getAll for the calls that isSet accepts.
 func (c *respConn) setAll(calls []*respCall, direct bool) {
 	for len(calls) > 0 {
 		n := c.srv.enter(len(calls))
@@ -95,22 +135,32 @@ func (c *respConn) setAll(calls []*respCall, direct bool) {
 			c.stopped(calls, direct)
 			return
 		}
-		c.sets = c.sets[:0]
-		for _, call := range calls[:n] {
-			c.sets = append(c.sets, call.setCall())
-		}
-		c.srv.kv.cluster.Commands(c.srv.ctx, codec.Service, c.sets, func(i int, reply []byte, err error) {
-			c.tell(calls[i], direct, func(call *respCall) { call.answerSet(reply, err) })
-		})
+		c.setGroup(calls[:n], direct)
 		c.srv.leave(n)
-		clear(c.sets)
 		calls = calls[n:]
 	}
 }
 
+func (c *respConn) setGroup(calls []*respCall, direct bool) {
+	ctx := c.srv.ctx
+	if slices.ContainsFunc(calls, func(call *respCall) bool { return !call.blind && call.timeout() == respUpdateTimeout }) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, respUpdateTimeout)
+		defer cancel()
+	}
+	c.sets = c.sets[:0]
+	for _, call := range calls {
+		c.sets = append(c.sets, call.setCall())
+	}
+	c.srv.kv.cluster.Commands(ctx, codec.Service, c.sets, func(i int, reply []byte, err error) {
+		c.tell(calls[i], direct, func(call *respCall) { call.answerSet(reply, err) })
+	})
+	clear(c.sets)
+}
+
 func (c *respCall) setCall() wire.Call {
 	call := wire.Call{Bucket: c.conn.bucket, Key: c.args[1]}
-	if c.needsLeaderClock(&c.put) {
+	if !c.blind || c.needsLeaderClock(&c.put) {
 		call.Body = new(oneStep(c.args)).Command()
 	} else {
 		call = commandCall(call.Bucket, call.Key, &codec.Command{Op: codec.OpPut, Expires: c.put.Expires, Value: c.put.Value}, &Options{})

@@ -11,7 +11,7 @@ import (
 )
 
 // Flags describe a command.
-type Flags uint8
+type Flags uint16
 
 // The flags.
 const (
@@ -20,6 +20,7 @@ const (
 	NoValue        // it needs only the type and expiry of a key
 	PerKey         // it treats each of its keys separately: see Split
 	Script         // it is EVAL
+	brief          // it writes, and replies with a number or a status
 	creates        // it may create its keys
 	strType        // its key must not hold a hash
 	hashType       // its key must not hold a string
@@ -43,7 +44,7 @@ func init() { // not an initializer, because EVAL refers to the table
 	for _, c := range []*Command{
 		{"get", 2, strType, 0, call.getString},
 		{"set", -3, stores, 0, call.set},
-		{"setnx", 3, stores, 0, call.setnx},
+		{"setnx", 3, stores | brief, 0, call.setnx},
 		{"setex", 4, stores, 0, call.set},
 		{"psetex", 4, stores, 0, call.set},
 		{"getset", 3, stores | strType, 0, call.getset},
@@ -55,14 +56,14 @@ func init() { // not an initializer, because EVAL refers to the table
 		{"strlen", 2, strType, 0, call.strlen},
 		{"getrange", 4, 0, 0, call.getrange},
 		{"append", 3, counts, 0, call.append},
-		{"incr", 2, stores | Exact, 0, call.incr},
-		{"decr", 2, stores | Exact, 0, call.incr},
-		{"incrby", 3, stores | Exact, 0, call.incr},
-		{"decrby", 3, stores | Exact, 0, call.incr},
+		{"incr", 2, stores | Exact | brief, 0, call.incr},
+		{"decr", 2, stores | Exact | brief, 0, call.incr},
+		{"incrby", 3, stores | Exact | brief, 0, call.incr},
+		{"decrby", 3, stores | Exact | brief, 0, call.incr},
 		{"incrbyfloat", 3, counts, 0, call.incrbyfloat},
 
-		{"del", -2, Writes | NoValue | PerKey, 1, call.del},
-		{"unlink", -2, Writes | NoValue | PerKey, 1, call.del},
+		{"del", -2, Writes | NoValue | PerKey | brief, 1, call.del},
+		{"unlink", -2, Writes | NoValue | PerKey | brief, 1, call.del},
 		{"exists", -2, NoValue | PerKey, 1, call.exists},
 		{"touch", -2, NoValue | PerKey, 1, call.exists},
 		{"type", 2, NoValue, 0, call.typeOf},
@@ -70,17 +71,17 @@ func init() { // not an initializer, because EVAL refers to the table
 		{"pttl", 2, NoValue, 0, call.ttl},
 		{"expiretime", 2, NoValue, 0, call.ttl},
 		{"pexpiretime", 2, NoValue, 0, call.ttl},
-		{"expire", -3, Writes, 0, call.expire},
-		{"pexpire", -3, Writes, 0, call.expire},
-		{"expireat", -3, Writes, 0, call.expire},
-		{"pexpireat", -3, Writes, 0, call.expire},
-		{"persist", 2, Writes, 0, call.persist},
+		{"expire", -3, Writes | brief, 0, call.expire},
+		{"pexpire", -3, Writes | brief, 0, call.expire},
+		{"expireat", -3, Writes | brief, 0, call.expire},
+		{"pexpireat", -3, Writes | brief, 0, call.expire},
+		{"persist", 2, Writes | brief, 0, call.persist},
 
-		{"hset", -4, stores | Exact, 0, call.hset},
-		{"hmset", -4, stores | Exact, 0, call.hset},
-		{"hsetnx", 4, edits, 0, call.hsetnx},
-		{"hdel", -3, Writes | Exact | hashType, 0, call.hdel},
-		{"hincrby", 4, stores | Exact, 0, call.hincrby},
+		{"hset", -4, stores | Exact | brief, 0, call.hset},
+		{"hmset", -4, stores | Exact | brief, 0, call.hset},
+		{"hsetnx", 4, edits | brief, 0, call.hsetnx},
+		{"hdel", -3, Writes | Exact | hashType | brief, 0, call.hdel},
+		{"hincrby", 4, stores | Exact | brief, 0, call.hincrby},
 		{"hincrbyfloat", 4, stores | Exact, 0, call.hincrbyfloat},
 		{"hget", 3, hashType, 0, call.hget},
 		{"hmget", -3, hashType, 0, call.hmget},
@@ -115,6 +116,15 @@ func Lookup(name []byte) *Command {
 func (c *Command) Is(f Flags) bool { return c != nil && c.Flags&f != 0 }
 
 func (c *Command) takes(args int) bool { return args == c.Arity || c.Arity < 0 && args >= -c.Arity }
+
+// RepliesBriefly reports whether step writes one key and replies with a few bytes.
+func (c *Command) RepliesBriefly(step codec.Step) bool {
+	if c.Name == "set" && c.takes(len(step)) {
+		a, problem := parseSet(c.Name, step, func() int64 { return 0 })
+		return problem == "" && !a.get
+	}
+	return c.Is(brief) && len(c.Keys(step)) == 1
+}
 
 // Keys returns the keys that step names; none if its arguments are malformed.
 func (c *Command) Keys(step codec.Step) (keys [][]byte) {
