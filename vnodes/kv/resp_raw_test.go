@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -286,22 +288,29 @@ func FuzzRESPReader(f *testing.F) {
 	f.Add([]byte("*2\r\n$3\r\nGET\r\n$1\r\na\r\n"))
 	f.Add([]byte("SET a \"x\\x41\"\r\n"))
 	f.Add([]byte("*1\r\n$9223372036854775807\r\n"))
+	f.Add([]byte("*4\r\n$3\r\nSET\r\n$0\r\n\r\n$02\r\n\r\n\r\n$100\r\n" + strings.Repeat("v", 100) + "\r\n*1\n$1\nx\r\n*1\r\n$1\r\nxy\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r := bufio.NewReaderSize(bytes.NewReader(b), respMaxInline)
-		account := memory.NewAccount(memory.NewBudget(0))
-		in := respReader{r: r, reserve: account.Grow, release: account.Shrink}
-		for {
-			args, err := in.command(new(respBuffer))
-			if err != nil {
-				return
-			}
-			total := 0
-			for _, a := range args {
-				total += len(a)
-			}
-			if total > len(b) {
-				t.Fatalf("%d bytes of arguments out of %d", total, len(b))
-			}
+		whole, slow := readArguments(bytes.NewReader(b)), readArguments(iotest.OneByteReader(bytes.NewReader(b)))
+		if total := len(bytes.Join(whole, nil)); total > len(b) {
+			t.Fatalf("%d bytes of arguments out of %d", total, len(b))
+		}
+		if len(b) < respShort && !slices.EqualFunc(whole, slow, bytes.Equal) { // a longer one may be refused
+			t.Fatalf("%q at once, %q byte by byte", whole, slow)
 		}
 	})
+}
+
+// readArguments returns the arguments of all commands before the first error.
+func readArguments(from io.Reader) (all [][]byte) {
+	account := memory.NewAccount(memory.NewBudget(0))
+	in := respReader{r: bufio.NewReaderSize(from, respMaxInline), reserve: account.Grow, release: account.Shrink}
+	for {
+		_, _ = in.r.Peek(1)
+		args, err := in.command(new(respBuffer))
+		if err != nil {
+			return all
+		}
+		all = append(all, args...)
+		account.Release()
+	}
 }
