@@ -17,7 +17,7 @@ const (
 	rewriteShare = 4
 	// A file over rewriteWaste times the size of its data is compacted.
 	rewriteWaste = 2
-	// gcTombstones is the least number of tombstones that justifies a compaction.
+	// gcTombstones is the least number of tombstones that justifies compacting a file of over rewritePages.
 	gcTombstones = 1000
 	// recordOverhead is what a record costs in a file besides key and value.
 	recordOverhead = recordHeader + boltElement
@@ -42,7 +42,8 @@ func (u *fileUse) needsCompaction(d *Digest, watermark func() uint64) bool {
 	if u.size > rewritePages*defaultPageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
 		return true
 	}
-	return d.Records-d.Live > max(d.Live/2, gcTombstones) && watermark() > u.watermark
+	tombstones, small := d.Records-d.Live, packedSize(d) < rewritePages*defaultPageSize()
+	return tombstones > d.Live/2 && (small || tombstones > gcTombstones) && watermark() > u.watermark
 }
 
 // needsCompaction reports whether the store's file is due for compaction.
