@@ -118,7 +118,7 @@ func (o *operation) led(node ring.NodeID, code wire.Code, epoch uint64, body []b
 	better := -1
 	if code == wire.NotLeader {
 		better = slotIndex(o.slots, ring.NodeID(body))
-	} else if len(body) > 0 {
+	} else if len(body) > 0 && (code != wire.Deadline || o.lastCode != code) { // the first to time out knows why
 		o.lastCode, o.lastText = code, body
 	}
 	forwarded := o.from != "" || o.noHop()

@@ -98,7 +98,8 @@ func (c *Cluster) Stop(n *ringcore.Node) {
 	}
 }
 
-// Restart reopens a stopped node with its data, on new ports.
+// Restart reopens a stopped node with its data, on new ports. Call [Cluster.Settle] before stopping another:
+// with memory storage, the node needs all other replicas to catch up.
 func (c *Cluster) Restart(n *ringcore.Node) *ringcore.Node {
 	c.t.Helper()
 	return c.open(n.Info().Name)
@@ -159,7 +160,7 @@ func (c *Cluster) open(name string) *ringcore.Node {
 }
 
 // Settle waits until the running nodes agree on members and ring, reach each other, and have finished all
-// transfers that do not need a stopped node.
+// transfers and catching up that do not need a stopped node.
 func (c *Cluster) Settle() {
 	c.t.Helper()
 	nodes := c.Nodes()
@@ -186,6 +187,12 @@ func atRest(ctx context.Context, n *ringcore.Node, running int) error {
 	}
 	if up != running {
 		return fmt.Errorf("%d of %d nodes are seen", up, running)
+	}
+	_, checks := view.Ready()
+	for _, check := range checks {
+		if check.Name == "slots" && !check.OK {
+			return errors.New(check.Detail)
+		}
 	}
 	moving, err := view.Transfers(ctx)
 	switch {

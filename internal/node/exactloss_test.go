@@ -40,7 +40,7 @@ func (c *lossCluster) stop(which ...int) {
 
 // start opens node i again, which finds the others through node seed.
 func (c *lossCluster) start(i, seed int) {
-	cfg := Config{Name: c.nodes[i].cfg.Name, Dir: c.nodes[i].cfg.Dir}
+	cfg := Config{Name: c.nodes[i].cfg.Name, Dir: c.nodes[i].cfg.Dir, Storage: c.nodes[i].cfg.Storage}
 	if seed != i {
 		cfg.Join = []string{c.nodes[seed].Info().Addr}
 	}
@@ -98,6 +98,20 @@ func (c *lossCluster) awaitRecovered(i int) {
 		groups, _ := m.Groups()
 		if len(groups) < 8 || len(m.Faults()) > 0 || slices.ContainsFunc(groups, func(g host.GroupStatus) bool { return g.Lost || g.Restoring }) {
 			return fmt.Errorf("%+v, %+v", groups, m.Faults())
+		}
+		return nil
+	})
+}
+
+// awaitApplied waits until n has caught up since its start, and its records hold all entries of its logs.
+func awaitApplied(t *testing.T, n *Node) {
+	t.Helper()
+	eventually(t, n.cfg.Name+" applies all entries", func() error {
+		m := n.core.Load().vnodes
+		recovering := m.Recovering()
+		groups, _ := m.Groups()
+		if recovering > 0 || slices.ContainsFunc(groups, func(g host.GroupStatus) bool { return g.Applied < g.Last }) {
+			return fmt.Errorf("%d slots recover: %+v", recovering, groups)
 		}
 		return nil
 	})
@@ -210,13 +224,7 @@ func TestExactBucketOutlivesTwoOfThreeNodes(t *testing.T) {
 			t.Parallel()
 			c := newLossCluster(t)
 			if lostLog {
-				eventually(t, "all entries are applied", func() error {
-					groups, _ := c.nodes[0].core.Load().vnodes.Groups()
-					if slices.ContainsFunc(groups, func(g host.GroupStatus) bool { return g.Applied < g.Last }) {
-						return fmt.Errorf("%+v", groups)
-					}
-					return nil
-				})
+				awaitApplied(t, c.nodes[0])
 			}
 			if c.stop(0, 1, 2); lostLog {
 				c.harm(0, "_consensus/log.bolt", os.Remove)

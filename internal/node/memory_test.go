@@ -2,15 +2,20 @@ package node
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // With memory storage, a node that is restarted has what the others have before it
 // counts for a read; a cluster that is restarted as a whole is empty and serves.
 func TestMemoryNodeCatchesUp(t *testing.T) {
-	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	dirs := []string{testenv.TempDir(t), testenv.TempDir(t), testenv.TempDir(t)}
 	start := func(i int, join ...string) *Node {
 		return testNode(t, Config{Name: fmt.Sprint("n", i+1), Dir: dirs[i], Storage: "memory", Join: join, Partitions: 16})
 	}
@@ -34,6 +39,9 @@ func TestMemoryNodeCatchesUp(t *testing.T) {
 		}
 		return nil
 	})
+	if groups, _ := n3.core.Load().vnodes.Groups(); len(groups) < 16 || slices.ContainsFunc(groups, func(g host.GroupStatus) bool { return g.Lost }) {
+		t.Fatalf("no slot is catching up, but some cannot vote: %+v", groups)
+	}
 	if err := n2.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -44,4 +52,29 @@ func TestMemoryNodeCatchesUp(t *testing.T) {
 	for i := range 100 {
 		mustGet(t, n1, fmt.Sprint("key", i), "value")
 	}
+}
+
+// A replica without its log cannot vote until all others are up. Requests say what they wait for.
+func TestMemoryNodeWaitsForAllReplicas(t *testing.T) {
+	t.Parallel()
+	c := &lossCluster{t: t, nodes: threeNodes(t, Config{Partitions: 8, Storage: "memory"})}
+	c.write(0, 3)
+	c.stop(1, 2)
+	c.start(2, 0)
+	eventually(t, "the error names the cause", func() error {
+		_, err := c.nodes[0].KV().Get(t.Context(), "default", loadKey(0), kv.Options{Timeout: 300 * time.Millisecond})
+		if text := fmt.Sprint(err); !strings.Contains(text, "no leader") && !strings.Contains(text, "no majority") {
+			return fmt.Errorf("it is %s", text)
+		}
+		return nil
+	})
+	c.start(1, 0)
+	eventually(t, "both catch up", func() error {
+		if n := c.metric(1, "slots_catching_up") + c.metric(2, "slots_catching_up"); n > 0 {
+			return fmt.Errorf("%d slots have not", n)
+		}
+		return nil
+	})
+	c.stop(0)
+	c.read(1)
 }

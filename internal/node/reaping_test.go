@@ -126,7 +126,10 @@ func TestTombstonesLeaveTheFiles(t *testing.T) {
 	if c, err := r.nodes[0].KV().Clear(t.Context(), "default", kv.Options{Timeout: 30 * time.Second}); err != nil || c.Deleted != keys {
 		t.Fatalf("clear: %+v, %v", c, err)
 	}
-	for i := range 2 { // what is deleted is in the files then
+	// A restart flushes what is applied. The rest would stay in a memtable for up to a minute.
+	awaitApplied(t, r.nodes[0])
+	awaitApplied(t, r.nodes[1])
+	for i := range 2 {
 		r.close(i)
 		r.open(i)
 	}
@@ -138,6 +141,7 @@ func TestTombstonesLeaveTheFiles(t *testing.T) {
 	r.open(2)
 	r.awaitNone(0)
 	r.awaitNone(1)
+	awaitApplied(t, r.nodes[2])
 	r.close(2) // it has got them just now, and has not written them to its files
 	r.open(2)
 	r.awaitNone(2)

@@ -16,9 +16,16 @@ func (m *Manager) Progress() []Progress {
 // Holding counts the hint stores that this node keeps for others.
 func (m *Manager) Holding() int { return len(m.fallbacks.all()) }
 
-// CatchingUp counts the slots that are still being filled after a restart with memory storage.
+// CatchingUp counts the slots that still lack records or their log after a restart with memory storage.
 func (m *Manager) CatchingUp() int {
-	return len(m.slots.matching(func(s slot) bool { return s.emptied }))
+	if !m.cfg.Memory {
+		return 0
+	}
+	slots := m.groups.behind()
+	for id := range m.slots.matching(func(s slot) bool { return s.emptied }) {
+		slots[id] = true
+	}
+	return len(slots)
 }
 
 // Vacant reports whether this node holds no slot file, hint or undecided session, so
