@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"bytes"
+	"context"
 	"net"
 	"testing"
 	"time"
@@ -22,6 +23,20 @@ func awaitTaken(t *testing.T, b *memory.Budget, ok func(int64) bool) {
 			t.Fatalf("%d bytes are taken", b.Taken())
 		}
 	}
+}
+
+// dialUnbuffered connects a client through a pipe. A socket's buffers would take an unknown share of the bytes.
+func dialUnbuffered(t *testing.T, n *testNode) net.Conn {
+	t.Helper()
+	near, far := net.Pipe()
+	t.Cleanup(func() { _ = near.Close() })
+	n.server.ServeConn(far)
+	dial := func(context.Context, string) (net.Conn, error) { return near, nil }
+	c, _, err := dialHello(soon(t), dial, n.id.Addr, wire.ConnClient, wire.Hello{Versions: [2]int{1, 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }
 
 func request(id uint64, size int) []byte {
@@ -48,10 +63,7 @@ func TestBudgetOfRequests(t *testing.T) {
 	n := serveTCP(t, "127.0.0.1:0", ServerConfig{Identity: identity("b"), Requests: echo, Budget: budget})
 	var stalled []net.Conn
 	for range 10 {
-		c, _, err := rawDial(t, n, wire.ConnClient, wire.Hello{Versions: [2]int{1, 1}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := dialUnbuffered(t, n)
 		half := request(1, 2<<20)
 		if _, err := c.Write(half[:len(half)*3/4]); err != nil {
 			t.Fatal(err)
@@ -85,14 +97,12 @@ func TestBudgetOfAnswers(t *testing.T) {
 	long := make([]byte, 1<<20)
 	n := serveTCP(t, "127.0.0.1:0", ServerConfig{Identity: identity("b"), Budget: budget, Requests: handlerFunc(func(r *Request) { r.Reply(wire.OK, 7, long) })})
 	for range 10 {
-		c, _, err := rawDial(t, n, wire.ConnClient, wire.Hello{Versions: [2]int{1, 1}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		var requests []byte
 		for id := range uint64(10) {
-			if _, err := c.Write(request(id, 10)); err != nil {
-				t.Fatal(err)
-			}
+			requests = append(requests, request(id, 10)...)
+		}
+		if _, err := dialUnbuffered(t, n).Write(requests); err != nil {
+			t.Fatal(err)
 		}
 	}
 	awaitTaken(t, budget, func(n int64) bool { return n > 7<<20 && n <= 8<<20 })

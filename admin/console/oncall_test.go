@@ -41,6 +41,7 @@ func drain(t *testing.T, p *page, n1 *ringcore.Node) {
 	p.confirm("Drain")
 	p.has(".hero", "n4 is drained")
 	p.has(".log-lines", "drain")
+	p.has(".event-list", "n4 is draining") // the event log may miss a drain that ends at once
 	s, err := n1.Admin().Status(t.Context())
 	must(t, err)
 	for _, m := range s.Members {
