@@ -101,6 +101,9 @@ func (o *operation) endRound() {
 	}
 	need := ring.Majority(voters)
 	if up >= need && o.lastCode != wire.DiskFull {
+		if o.lastCode == wire.OK {
+			o.lastCode, o.lastText = wire.NotLeader, message("partition %d has no leader: see ringcore cluster status", o.part)
+		}
 		o.again()
 		return
 	}
@@ -113,12 +116,17 @@ func (o *operation) endRound() {
 	}
 }
 
+// knowsDelay reports whether lastText says where the time went, which a later try that times out cannot.
+func (o *operation) knowsDelay() bool {
+	return o.lastCode == wire.NotLeader || o.lastCode == wire.Deadline
+}
+
 // led handles a replica's reply to an exact operation.
 func (o *operation) led(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
 	better := -1
 	if code == wire.NotLeader {
 		better = slotIndex(o.slots, ring.NodeID(body))
-	} else if len(body) > 0 && (code != wire.Deadline || o.lastCode != code) { // the first to time out knows why
+	} else if len(body) > 0 && (code != wire.Deadline || !o.knowsDelay()) {
 		o.lastCode, o.lastText = code, body
 	}
 	forwarded := o.from != "" || o.noHop()
