@@ -117,7 +117,7 @@ func (v *verdict) tell(t *testing.T) {
 
 // A healthy cluster passes; everything was read and listed.
 func TestCheckOfHealthyCluster(t *testing.T) {
-	nodes := threeNodes(t)
+	nodes := threeNodes(t, "--partitions", "16")
 	l := startCheck(t, nodes, nil)
 	<-time.After(2 * time.Second) // under load
 	v := l.verdict()

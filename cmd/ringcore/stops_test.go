@@ -14,7 +14,7 @@ import (
 func TestStopsAndLeavesUnderLoad(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("RINGCORE_SOAK_STOPS"))
 	rounds = max(rounds, 2)
-	nodes := threeNodes(t)
+	nodes := threeNodes(t, "--partitions", "16")
 	join := func(name string) *process {
 		return startProcess(t, name, "--join", nodes[0].addr, "--log-level", "warn")
 	}

@@ -39,7 +39,7 @@ func overwrite(t *testing.T, what string, nodes ...*Node) {
 // is down, and when the clock is right again.
 func TestAWrongClockCostsNobodyAnything(t *testing.T) {
 	var c wrongClock
-	n1 := testNode(t, Config{Name: "n1", Replicas: 3})
+	n1 := testNode(t, Config{Name: "n1", Partitions: 16, Replicas: 3})
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 	cfg := Config{Name: "n3", Dir: testenv.TempDir(t), Now: c.now, Join: []string{n1.Info().Addr}}
 	n3 := testNode(t, cfg)
@@ -74,7 +74,7 @@ func TestAWrongClockCostsNobodyAnything(t *testing.T) {
 func TestRecordsAheadOfTheTimeAreReplaced(t *testing.T) {
 	var c wrongClock
 	c.set(time.Hour)
-	cfg := Config{Name: "n1", Replicas: 3, Dir: testenv.TempDir(t), Now: c.now}
+	cfg := Config{Name: "n1", Partitions: 16, Replicas: 3, Dir: testenv.TempDir(t), Now: c.now}
 	n1 := testNode(t, cfg)
 	overwrite(t, "ahead", n1)
 	if err := n1.Close(); err != nil {

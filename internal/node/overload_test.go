@@ -96,8 +96,8 @@ func storm(ctx context.Context, callers int, nodes []*Node, seen *outcomes) *syn
 	var wg sync.WaitGroup
 	for i := range callers {
 		wg.Go(func() {
-			const off = 50 * time.Millisecond // as a client that is told of an overload backs off
-			<-time.After(rand.N(off))         // with jitter: they do not all call in one instant
+			const off = 250 * time.Millisecond // as a client that is told of an overload backs off
+			<-time.After(rand.N(off))          // with jitter: they do not all call in one instant
 			pause := time.NewTicker(off)
 			defer pause.Stop()
 			for ctx.Err() == nil {

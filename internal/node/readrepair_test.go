@@ -45,7 +45,7 @@ func (register) Resolve(_ []byte, replies [][]byte) ([]byte, error) {
 // others before it died. A read finds out, and the others get it without any other read.
 func TestReadRepairOfAnyService(t *testing.T) {
 	services := []vnodes.Service{{Name: "register", N: 3, New: func(ring.Partition) vnodes.Vnode { return register{} }}}
-	n1 := testNode(t, Config{Name: "n1", Replicas: 3, Services: services})
+	n1 := testNode(t, Config{Name: "n1", Partitions: 8, Replicas: 3, Services: services})
 	n2 := testNode(t, Config{Name: "n2", Services: services, Join: []string{n1.Info().Addr}})
 	n3 := testNode(t, Config{Name: "n3", Services: services, Join: []string{n1.Info().Addr}})
 	settled(t, n1, n2, n3)

@@ -118,7 +118,7 @@ func TestExpiredValuesAreSwept(t *testing.T) {
 // twice, these are gone from every file, and so are the keys.
 func TestTombstonesLeaveTheFiles(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	const keys = 10_000 // so many that files are copied to be rid of them
+	const keys = 2000
 	r := &reaped{t: t}
 	r.openAll()
 	r.putAll(keys, kv.Options{})

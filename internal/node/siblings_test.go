@@ -102,7 +102,7 @@ func wantShown(t *testing.T, n *Node, bucket, key string, want ...string) {
 }
 
 func TestSiblingsAppearAndAreResolvedThroughEveryDoor(t *testing.T) {
-	nodes := threeNodes(t, Config{})
+	nodes := threeNodes(t, Config{Partitions: 8})
 	if resp, body := web(t, nodes[1], "PUT", "/v1/buckets/default", `{"siblings":true}`); resp.StatusCode != 200 {
 		t.Fatalf("set the bucket: %d %s", resp.StatusCode, body)
 	}
@@ -300,7 +300,7 @@ func TestBucketsHaveQuorums(t *testing.T) {
 // A replica that has lost its records, and coordinates a key again, is taken for
 // another: what it writes is not swallowed as old (the original's kv679 family).
 func TestAReplicaThatLostItsRecordsIsAnother(t *testing.T) {
-	nodes := threeNodes(t, Config{Storage: "memory"})
+	nodes := threeNodes(t, Config{Partitions: 8, Storage: "memory"})
 	keepSiblings(t, nodes[0], "b", true)
 	put := func(n *Node, value string, seen *kv.Object) {
 		t.Helper()
@@ -354,7 +354,7 @@ func TestAReplicaThatLostItsRecordsIsAnother(t *testing.T) {
 // its own copy does not know, comes back to what the others have: nothing is
 // resurrected and nothing is lost.
 func TestADeleteOfSiblingsReachesWhoWasDown(t *testing.T) {
-	nodes := threeNodes(t, Config{})
+	nodes := threeNodes(t, Config{Partitions: 8})
 	keepSiblings(t, nodes[0], "b", true)
 	for i, key := range []string{"gone", "kept"} {
 		for j, n := range nodes {
@@ -399,7 +399,7 @@ func TestADeleteOfSiblingsReachesWhoWasDown(t *testing.T) {
 // While a bucket changes between its kinds under load, nothing acknowledged is lost:
 // each writer has keys of its own, and finds its last value whenever it looks.
 func TestChangesOfABucketsKindLoseNothing(t *testing.T) {
-	nodes := threeNodes(t, Config{})
+	nodes := threeNodes(t, Config{Partitions: 8})
 	stop := make(chan struct{})
 	var writers sync.WaitGroup
 	for w := range 6 {
