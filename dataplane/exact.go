@@ -101,9 +101,6 @@ func (o *operation) endRound() {
 	}
 	need := ring.Majority(voters)
 	if up >= need && o.lastCode != wire.DiskFull {
-		if o.lastCode == wire.OK {
-			o.lastCode, o.lastText = wire.NotLeader, message("partition %d has no leader: see ringcore cluster status", o.part)
-		}
 		o.again()
 		return
 	}
@@ -116,17 +113,12 @@ func (o *operation) endRound() {
 	}
 }
 
-// knowsDelay reports whether lastText says where the time went, which a later try that times out cannot.
-func (o *operation) knowsDelay() bool {
-	return o.lastCode == wire.NotLeader || o.lastCode == wire.Deadline
-}
-
 // led handles a replica's reply to an exact operation.
 func (o *operation) led(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
 	better := -1
 	if code == wire.NotLeader {
 		better = slotIndex(o.slots, ring.NodeID(body))
-	} else if len(body) > 0 && (code != wire.Deadline || !o.knowsDelay()) {
+	} else if len(body) > 0 {
 		o.lastCode, o.lastText = code, body
 	}
 	forwarded := o.from != "" || o.noHop()
@@ -136,6 +128,8 @@ func (o *operation) led(node ring.NodeID, code wire.Code, epoch uint64, body []b
 	case forwarded, v == final:
 		o.finish(code, body)
 	case code == wire.Overload, v == unsure && o.ran && o.maybes == maxMaybes:
+		o.expire()
+	case code == wire.Deadline && !time.Now().Before(o.deadline): // another try would only hide the cause
 		o.expire()
 	case v == unsure:
 		o.ran = o.op == wire.OpCommand

@@ -365,7 +365,7 @@ func (o *operation) expire() {
 		o.finish(wire.Maybe, text)
 	case o.lastCode == wire.Deadline, o.full():
 		o.finish(o.lastCode, text)
-	case (o.lastCode == wire.Maybe || o.lastCode == wire.NotLeader) && !time.Now().Before(o.deadline): // nothing was written
+	case o.lastCode == wire.Maybe && !time.Now().Before(o.deadline): // a query
 		o.finish(wire.Deadline, text)
 	case o.lastCode == wire.OK && !time.Now().Before(o.deadline):
 		o.finish(wire.Deadline, message("the deadline passed before a replica was asked"))

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -62,7 +63,7 @@ func TestMemoryNodeWaitsForAllReplicas(t *testing.T) {
 	c.stop(1, 2)
 	c.start(2, 0)
 	eventually(t, "the error names the cause", func() error {
-		_, err := c.nodes[0].KV().Get(t.Context(), "default", loadKey(0), kv.Options{Timeout: time.Second})
+		_, err := c.nodes[0].KV().Get(t.Context(), "default", loadKey(rand.N(lossKeys)), kv.Options{Timeout: time.Second})
 		if text := fmt.Sprint(err); !strings.Contains(text, "no leader") && !strings.Contains(text, "no majority") {
 			return fmt.Errorf("it is %s", text)
 		}
