@@ -77,6 +77,7 @@ func (c *boltChecker) tree(n boltNode, in bucketScope, low, high []byte, depth i
 		child, err := c.pages.node(n.child(i))
 		if err == nil {
 			err = c.tree(child, in, key, next, depth+1)
+			c.pages.recycle(&child)
 		}
 		if err != nil {
 			return err
@@ -110,7 +111,7 @@ func (c *boltChecker) element(n *boltNode, i int, key []byte, in bucketScope, de
 			return fmt.Errorf("page %d: %w", n.id, err)
 		}
 	case in.top == metaBucket && string(key) == stateKey:
-		c.state = n.bytes(at, size)
+		c.state = bytes.Clone(n.bytes(at, size))
 	case in.top == metaBucket && string(key) == treeKey && c.verify != nil:
 		_, err := verifyChecksum(treeKey, n.bytes(at, size))
 		return err

@@ -9,11 +9,11 @@ import (
 // branchIndex is a branch page in memory, reduced to eight bytes of each key. The indexes of a file
 // form a tree that grows as lookups pass its pages, up to about 0.4 % of the file's size.
 type branchIndex struct {
-	prefix   []byte // common to all keys of the page
+	prefix   []byte   // common to all keys of the page
+	inline   [40]byte // holds a short prefix
 	children []indexEntry
 	below    atomic.Pointer[[]indexSlot] // by child; nil while none is known to be a branch
 	fences   [indexFences]uint64         // the heads of evenly spaced children; they save cache misses
-	inline   [40]byte                    // holds a short prefix
 }
 
 const indexFences = 16
@@ -65,9 +65,12 @@ func (b *branchIndex) head(key []byte) uint64 {
 
 // search returns the child in which key belongs; false if only the whole keys can tell.
 func (b *branchIndex) search(key []byte) (i int, ok bool) {
+	fences := b.fences // loaded together with the prefix
 	head, f := b.head(key), 0
-	for f+1 < indexFences && b.fences[f+1] <= head {
-		f++
+	for _, fence := range fences[1:] {
+		if fence <= head {
+			f++
+		}
 	}
 	i = f * len(b.children) / indexFences
 	for i+1 < len(b.children) && b.children[i+1].head <= head {

@@ -17,7 +17,7 @@ import (
 // It avoids the file's mapping. A page fault stops one of Go's processors until the disk answers,
 // cannot be declined, and reads far more than the page.
 //
-// It decides the common cases only. Long keys, long values, gaps between leaves and all signs of
+// It decides the common cases only. Long keys, long values, gaps between branches and all signs of
 // damage are left to boltPages.find.
 type pointReader struct {
 	version uint64 // identifies its records in the cache
@@ -35,8 +35,8 @@ const (
 	longPage = 16 << 10
 )
 
-// pageBuffer holds a page, or a cached record, during a lookup.
-type pageBuffer [maxPageSize]byte
+// pageBuffer holds the pages of a lookup. A cached record takes the leaf's place.
+type pageBuffer struct{ leaf, parent, sibling [longPage]byte }
 
 var pageBuffers = sync.Pool{New: func() any { return new(pageBuffer) }}
 
@@ -44,7 +44,7 @@ var errUndecided = errors.New("the lookup needs the mapped file")
 
 // newPointReader returns nil if the file is not suited for one.
 func newPointReader(p *boltPages, file *os.File, cache *readCache) *pointReader {
-	if cache == nil || p.count < mappedPages || p.pageSize > maxPageSize || p.records.leaf || p.records.id == 0 {
+	if cache == nil || p.count < mappedPages || p.pageSize > longPage || p.records.leaf || p.records.id == 0 {
 		return nil
 	}
 	root := newBranchIndex(&p.records)
@@ -75,18 +75,20 @@ func (r *boltReader) find(key []byte, buf *pageBuffer, wait bool) (stored []byte
 // find returns the stored form of the record under key, nil if there is none.
 func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, error) {
 	id := newCacheKey(r.version, key)
-	if stored := r.cache.get(id, buf[:0]); stored != nil {
+	if stored := r.cache.get(id, buf.leaf[:0]); stored != nil {
 		return stored, nil
 	}
-	leaf, listed, err := r.leaf(key, buf, wait)
+	leaf, parent, err := r.leaf(key, &buf.leaf, wait)
 	if err != nil {
 		return nil, err
 	}
 	i, equal := leaf.search(key)
 	if !equal {
-		// Two intact neighbours in the right leaf prove that nothing lies between them.
-		if listed && leaf.intact(i-1) && leaf.intact(i) {
+		switch before := leaf.intact(i - 1); {
+		case before && leaf.intact(i): // nothing lies between two intact neighbours
 			return nil, nil
+		case before && i == leaf.n:
+			return nil, r.confirmGap(key, &leaf, parent, buf, wait)
 		}
 		return nil, errUndecided
 	}
@@ -96,6 +98,23 @@ func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, erro
 	}
 	r.cache.offer(id, stored)
 	return stored, nil
+}
+
+// confirmGap checks that key lies between leaf and its right sibling, as confirmAbsent does.
+func (r *pointReader) confirmGap(key []byte, leaf *boltNode, parentID uint64, buf *pageBuffer, wait bool) error {
+	parent, err := r.read(parentID, &buf.parent, wait)
+	if err != nil {
+		return err
+	}
+	i := parent.childFor(key)
+	if i+1 >= parent.n || leaf.within(parent.key(i), parent.key(i+1)) != nil {
+		return errUndecided
+	}
+	sibling, err := r.read(parent.child(i+1), &buf.sibling, wait)
+	if err == nil && sibling.within(parent.key(i+1), nil) != nil {
+		return errUndecided
+	}
+	return err
 }
 
 // intact reports whether element i of a leaf exists and is a valid record.
@@ -108,26 +127,29 @@ func (n *boltNode) intact(i int) bool {
 	return err == nil
 }
 
-// leaf reads the leaf in which key belongs. listed reports that it begins as its parent says.
-func (r *pointReader) leaf(key []byte, buf *pageBuffer, wait bool) (n boltNode, listed bool, err error) {
+// leaf reads the leaf in which key belongs, and indexes the branches on the way.
+func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n boltNode, parent uint64, err error) {
 	b, id := r.root, r.pages.records.id
 	for range boltMaxDepth {
 		i, ok := b.search(key)
 		if !ok {
 			if n, err = r.read(id, buf, wait); err != nil {
-				return n, false, err
+				return n, 0, err
 			}
 			i = min(n.childFor(key), i)
 		}
 		entry, next := b.children[i], b.child(i)
 		if next == nil {
 			if n, err = r.read(entry.page, buf, wait); err != nil {
-				return n, false, err
+				return n, 0, err
 			}
-			if listed = n.n > 0 && b.head(n.key(0)) == entry.head; n.leaf {
-				return n, listed, nil
+			if n.n == 0 || b.head(n.key(0)) != entry.head {
+				break
 			}
-			if next = newBranchIndex(&n); next == nil || !listed {
+			if n.leaf {
+				return n, id, nil
+			}
+			if next = newBranchIndex(&n); next == nil {
 				break
 			}
 			if r.cache.indexRoom.Load() > 0 && b.adopt(i, next) {
@@ -137,11 +159,11 @@ func (r *pointReader) leaf(key []byte, buf *pageBuffer, wait bool) (n boltNode, 
 		}
 		b, id = next, entry.page
 	}
-	return n, false, errUndecided
+	return n, 0, errUndecided
 }
 
 // read is boltPages.node, into buf.
-func (r *pointReader) read(id uint64, buf *pageBuffer, wait bool) (boltNode, error) {
+func (r *pointReader) read(id uint64, buf *[longPage]byte, wait bool) (boltNode, error) {
 	p := r.pages
 	n, at := boltNode{id: id, b: buf[:p.pageSize]}, int64(id)*p.pageSize
 	if id < 2 || id >= p.count {

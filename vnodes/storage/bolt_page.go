@@ -56,6 +56,7 @@ type boltPages struct {
 	data    []byte      // the mapped file, or nil
 	file    io.ReaderAt // used if data is nil
 	readErr error       // the first failure to read overflow pages from file
+	spare   [][]byte    // buffers for pages from file
 
 	pageSize int64
 	count    uint64   // pages in the file
@@ -131,7 +132,7 @@ func (p *boltPages) page(id uint64) (boltNode, error) {
 		n.b = p.data[at:]
 		n.b = n.b[:p.length(&n)]
 	} else {
-		n.b, n.rest = make([]byte, p.pageSize), p
+		n.b, n.rest = p.buffer(), p
 		if _, err := p.file.ReadAt(n.b, at); err != nil {
 			return n, corruptBolt("page %d: %w", id, err)
 		}
@@ -139,6 +140,18 @@ func (p *boltPages) page(id uint64) (boltNode, error) {
 	n.decodeHeader()
 	return n, nil
 }
+
+func (p *boltPages) buffer() (b []byte) {
+	last := len(p.spare) - 1
+	if last < 0 {
+		return make([]byte, p.pageSize)
+	}
+	b, p.spare = p.spare[last], p.spare[:last]
+	return b
+}
+
+// recycle takes back the buffer of a page that was read from file.
+func (p *boltPages) recycle(n *boltNode) { p.spare = append(p.spare, n.b) }
 
 // length is the size of n with its overflow pages, as far as they are inside the file.
 func (p *boltPages) length(n *boltNode) int64 {
