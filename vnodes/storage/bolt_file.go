@@ -311,11 +311,13 @@ const residentBytes = 2 << 20
 // releasePages unmaps the pages that scans and updates have touched. They stay in the page cache,
 // where they need no page tables and are cheaper to reclaim.
 func (f *boltFile) releasePages() {
+	if info, err := f.file.Stat(); err != nil || info.Size() <= residentBytes {
+		return
+	}
 	_ = f.view(func(r *boltReader) error { // the next read reports an error
-		if size := r.tx.Size(); size > residentBytes && len(r.pages.data) > 0 {
-			emptyMemory(r.pages.data)
-			vfs.ReleaseMapped(f.db.Info().Data, size) // bbolt does not remap during a transaction
-		}
+		emptyMemory(r.pages.data)
+		// bbolt does not remap during a transaction, and has mapped at least what that can reach.
+		vfs.ReleaseMapped(f.db.Info().Data, r.tx.Size())
 		return nil
 	})
 }

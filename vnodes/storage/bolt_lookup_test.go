@@ -13,8 +13,9 @@ import (
 
 // forgetLookups drops the index and the cached records of a store.
 func forgetLookups(st *diskStore) {
-	_ = st.file.use(st, func(f *boltFile) error {
-		f.unshare(false)
+	_ = st.view(func(r *boltReader) error {
+		r.points.version++
+		r.points.root.below.Store(nil)
 		return nil
 	})
 }
