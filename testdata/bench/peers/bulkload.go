@@ -39,6 +39,7 @@ func bulkLoad(ctx context.Context, nodes []*proc, records int) error {
 		if err := l.node(ctx, filepath.Join(n.cmd.Dir, "data")); err != nil {
 			return fmt.Errorf("bulk load: %w", err)
 		}
+		note("%s has its files", filepath.Base(n.cmd.Dir))
 	}
 	return nil
 }

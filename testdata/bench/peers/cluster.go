@@ -94,7 +94,7 @@ func (c *cluster) preload(ctx context.Context, put func(keys, values [][]byte) e
 	return cmp.Or(g.Wait(), ctx.Err())
 }
 
-// awaitIdle waits until the servers use less than a tenth of a processor each, for half a minute at most.
+// awaitIdle waits until the servers use less than a sixth of a processor each, for half a minute at most.
 func (c *cluster) awaitIdle(ctx context.Context) error {
 	const period = 500 * time.Millisecond
 	idle := side{c, func(ctx context.Context, d time.Duration) (sample, error) {
@@ -102,7 +102,7 @@ func (c *cluster) awaitIdle(ctx context.Context) error {
 		return sample{}, ctx.Err()
 	}}
 	for range 60 {
-		if s, err := idle.measure(ctx, period); err != nil || s.cpu < time.Duration(len(c.procs))*period/10 {
+		if s, err := idle.measure(ctx, period); err != nil || s.cpu < time.Duration(len(c.procs))*period/6 {
 			return err
 		}
 	}

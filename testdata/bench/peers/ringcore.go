@@ -91,7 +91,21 @@ func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, betwee
 	if err := b.grow(ctx, c, len(nodes)); err != nil {
 		return err
 	}
-	return c.connect(ctx)
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	note("restarted")
+	l := load.Load{Target: c.target, Keys: min(c.records, 1000), Sizes: load.Size(c.size)}
+	if err := until(ctx, "all partitions serve", func(ctx context.Context) bool { // a file is checked at its first use
+		err := l.Fill(ctx)
+		for i := 0; err == nil && i < l.Keys; i++ {
+			err = c.target.Get(ctx, 0, load.Key(c.records-1-i))
+		}
+		return err == nil
+	}); err != nil {
+		return err
+	}
+	return c.awaitIdle(ctx)
 }
 
 // connect opens the client of a Ringcore cluster.

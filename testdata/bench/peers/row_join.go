@@ -70,11 +70,7 @@ func (b *bench) joinCluster(ctx context.Context) (*cluster, error) {
 		return nil, err
 	}
 	c.records = records
-	if err := b.restart(ctx, c, nil, func(nodes []*proc) error { return bulkLoad(ctx, nodes, records) }); err != nil {
-		return nil, err
-	}
-	note("three nodes hold the records")
-	return c, c.awaitIdle(ctx)
+	return c, b.restart(ctx, c, nil, func(nodes []*proc) error { return bulkLoad(ctx, nodes, records) })
 }
 
 // copyFiles copies the partitions' files below from and syncs each. Each is read into the page cache
