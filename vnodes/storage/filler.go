@@ -8,23 +8,18 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-const (
-	// A filler syncs after fillTogether appends, half of a sender's window, or after fillWait. The
-	// syncs limit a transfer to the speed of the disk and bound its dirty pages.
-	fillTogether = 8
-	fillWait     = 20 * time.Millisecond
-)
+// fillSync is how many bytes a filler writes between syncs. It keeps the last sync short.
+const fillSync = 32 << 20
 
 // filler bulk-loads a store from sorted records by writing its bbolt file sequentially. It
 // bypasses the log, where it would delay other stores' writes, and the memtable.
 //
-//	Append, keys ascending → pages → fdatasync → done
+//	Append, keys ascending → pages → writeback → done
 //	empty or unordered Append, a read, FinishFill → the file is finished; a diskStore takes over
 //
 // Until it is finished the file has a temporary name, and a restart deletes it.
@@ -33,20 +28,17 @@ type filler struct {
 	id   Identity
 	name string
 
-	kick chan struct{} // makes the syncer sync now
-
-	mu       sync.Mutex // held over writes, but over no sync except the last
-	idle     sync.Cond  // on mu: syncing has become false
+	mu       sync.Mutex
 	out      vfs.File
 	w        *boltWriter
 	last     []byte // the last key
 	digest   Digest
 	tree     Tree
 	maxTime  uint64
-	waiting  []func(error) // Appends that are not synced
-	syncing  bool          // the syncer runs
-	finished Store         // once set, all calls go to it
-	failed   error         // why appends are refused
+	stored   []byte // scratch for a record
+	synced   int64  // bytes of the file
+	finished Store  // once set, all calls go to it
+	failed   error  // why appends are refused
 }
 
 // Fill creates a store for bulk loading. It is fastest while keys ascend, and becomes an ordinary
@@ -75,8 +67,7 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &filler{disk: d, id: id, name: name, out: out, w: newBoltWriter(out, defaultPageSize()), kick: make(chan struct{}, 1)}
-	f.idle.L = &f.mu
+	f := &filler{disk: d, id: id, name: name, out: out, w: newBoltWriter(out, defaultPageSize())}
 	f.w.begin(recordsBucket)
 	return f, nil
 }
@@ -92,16 +83,12 @@ func (f *filler) count(w *Write) {
 func (f *filler) Append(writes []Write, done func(error)) {
 	f.mu.Lock()
 	if f.finished == nil && f.failed == nil && len(writes) > 0 && f.ascending(writes) {
-		f.put(writes)
-		f.waiting = append(f.waiting, done)
-		if len(f.waiting) >= fillTogether {
-			signal(f.kick)
+		if err := f.put(writes); err != nil {
+			f.failed = f.nameError(err)
 		}
-		if !f.syncing {
-			f.syncing = true
-			go f.sync() // settle waits for it
-		}
+		err := f.failed
 		f.mu.Unlock()
+		done(err)
 		return
 	}
 	st, err := f.finishLocked()
@@ -125,59 +112,24 @@ func (f *filler) ascending(writes []Write) bool {
 	return CheckWrites(writes) == nil
 }
 
-func (f *filler) put(writes []Write) {
-	var stored []byte
+// put waits for the writeback of earlier appends. That limits a transfer to the speed of the disk, and
+// keeps the disk's queue short for the log.
+func (f *filler) put(writes []Write) error {
+	earlier := f.w.pushed
 	for i := range writes {
 		w := &writes[i]
-		stored = appendRecord(stored[:0], w.Key, &w.Record)
-		f.w.put(w.Key, stored)
+		f.stored = appendRecord(f.stored[:0], w.Key, &w.Record)
+		f.w.put(w.Key, f.stored)
 		f.count(w)
 	}
-}
-
-// sync is the syncer goroutine. It ends when no append is waiting.
-func (f *filler) sync() {
-	patience := time.NewTimer(fillWait)
-	defer patience.Stop()
-	for {
-		select {
-		case <-f.kick:
-		case <-patience.C:
-		}
-		patience.Reset(fillWait)
-		f.mu.Lock()
-		waiting := f.waiting
-		f.waiting = nil
-		if len(waiting) == 0 {
-			f.syncing = false
-			f.idle.Broadcast()
-			f.mu.Unlock()
-			return
-		}
-		err := f.failed
-		if err == nil {
-			f.w.flush()
-			err = f.w.err
-		}
-		f.mu.Unlock()
-		if err == nil {
-			err = f.out.Sync()
-		}
-		if err != nil {
-			f.fail(err)
-		}
-		for _, done := range waiting {
-			done(err)
-		}
+	switch {
+	case f.w.err != nil || f.w.pushed == earlier:
+		return f.w.err
+	case f.w.pushed-f.synced < fillSync:
+		return vfs.AwaitWriteBack(f.out, earlier)
 	}
-}
-
-func (f *filler) fail(err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.failed == nil {
-		f.failed = f.nameError(err)
-	}
+	f.synced = f.w.pushed
+	return f.out.Sync()
 }
 
 func (f *filler) nameError(err error) error { return fmt.Errorf("fill %s: %w", f.name, err) }
@@ -199,9 +151,6 @@ func (f *filler) finish() (Store, error) {
 }
 
 func (f *filler) finishLocked() (Store, error) {
-	waiting := f.waiting // the final sync covers them
-	f.waiting = nil
-	f.settle()
 	if f.finished == nil && f.failed == nil {
 		st, err := f.finishFile()
 		if err != nil {
@@ -210,18 +159,7 @@ func (f *filler) finishLocked() (Store, error) {
 			f.finished = st
 		}
 	}
-	for _, done := range waiting {
-		done(f.failed)
-	}
 	return f.finished, f.failed
-}
-
-// settle waits until the syncer has ended. The caller holds mu.
-func (f *filler) settle() {
-	for f.syncing {
-		signal(f.kick)
-		f.idle.Wait()
-	}
 }
 
 func (f *filler) finishFile() (Store, error) {
@@ -254,7 +192,6 @@ func (f *filler) finishFile() (Store, error) {
 func (f *filler) Sync() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.settle()
 	if f.finished != nil && f.failed == nil {
 		return f.finished.Sync()
 	}
@@ -311,7 +248,6 @@ func (f *filler) Drop() error {
 func (f *filler) end() (whole Store, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.settle()
 	if f.finished == nil && !errors.Is(f.failed, ErrClosed) {
 		err = errors.Join(f.out.Close(), vfs.RemoveDurably(f.disk.fsys, f.disk.path(f.name)+tempSuffix))
 	}

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"sync/atomic"
@@ -56,5 +57,13 @@ func setDirect(f *os.File, on bool) error {
 		flags = unix.O_DIRECT
 	}
 	_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, flags)
+	return err
+}
+
+func awaitWriteBack(f *os.File, n int64) error {
+	err := unix.SyncFileRange(int(f.Fd()), 0, n, unix.SYNC_FILE_RANGE_WAIT_BEFORE)
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINTR) { // as in some sandboxes
+		return nil
+	}
 	return err
 }

@@ -17,3 +17,5 @@ func writeSynced(f *os.File, b []byte, at int64) error { return WriteThenSync(&o
 func writeBack(*os.File, int64, int64) {}
 
 func setDirect(*os.File, bool) error { return errors.ErrUnsupported }
+
+func awaitWriteBack(*os.File, int64) error { return nil }

@@ -64,6 +64,15 @@ func (f *osFile) Size() (int64, error) {
 func (f *osFile) Sync() error           { return datasync(f.File) }
 func (f *osFile) WriteBack(at, n int64) { writeBack(f.File, at, n) }
 
+// AwaitWriteBack waits for what WriteBack has started in the first n bytes. It makes nothing durable.
+// A later Sync may not report its error again.
+func AwaitWriteBack(f File, n int64) error {
+	if f, ok := f.(*osFile); ok {
+		return awaitWriteBack(f.File, n)
+	}
+	return nil
+}
+
 // WriteThenSync implements Commit with two calls.
 func WriteThenSync(f File, b []byte, at int64) error {
 	if _, err := f.WriteAt(b, at); err != nil {
