@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -87,6 +88,37 @@ func (gs *groups) prepareLeave(ctx context.Context, s *Session, parts []*part) (
 	mark(true)
 	gs.handOver(ctx, slices.Clone(leaving))
 	return func() { mark(false) }, nil
+}
+
+// sealWhenMovable seals the vnode at a moment when export will succeed. A sealed replica applies nothing
+// more, so it must not be sealed with a long backlog.
+func (v *vnode) sealWhenMovable(ctx context.Context) error {
+	for {
+		movable := true
+		v.do(func(v *vnode) {
+			if g := v.group.Load(); g != nil {
+				g.apply()
+				movable = g.movable()
+			}
+			if movable {
+				v.change(serving, sealed)
+			}
+		})
+		if movable {
+			return nil
+		}
+		if !pause(ctx, time.Millisecond) {
+			return errors.New("too many writes are under way")
+		}
+	}
+}
+
+// movable reports whether few enough entries will be left when the batch under way is applied.
+func (g *group) movable() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	applied := min(max(g.core.Applied().Index, g.applying), g.core.Last().Index)
+	return consensus.Size(g.core.After(applied)) <= maxMovedLog
 }
 
 // export returns the state of a sealed slot's group, for the node to.

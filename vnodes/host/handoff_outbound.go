@@ -68,6 +68,11 @@ func (h *outbound) attempt(ctx context.Context) error {
 	if err := hs.failpoint(wire.SourceBegun); err != nil {
 		return err
 	}
+	folded, err := h.awaitFold(ctx)
+	if err != nil {
+		return err
+	}
+	defer folded()
 	if err := errors.Join(h.open(ctx), hs.failpoint(wire.SourceOpened)); err != nil {
 		return err
 	}
@@ -82,6 +87,7 @@ func (h *outbound) attempt(ctx context.Context) error {
 			return fmt.Errorf("send records: %w", err)
 		}
 	}
+	folded()
 	if err := hs.failpoint(wire.SourceFolded); err != nil {
 		return err
 	}
@@ -277,7 +283,7 @@ func (h *outbound) seal(ctx context.Context) error {
 	h.sealed = true
 	late := time.AfterFunc(h.source.cfg.SealTimeout, h.closeStreams)
 	defer late.Stop()
-	if err := errors.Join(h.change(serving, sealed), h.source.failpoint(wire.SourceSealed)); err != nil {
+	if err := errors.Join(h.pauseWrites(ctx), h.source.failpoint(wire.SourceSealed)); err != nil {
 		return err
 	}
 	if _, err := h.sendTails(ctx); err != nil {
@@ -304,6 +310,20 @@ func (h *outbound) seal(ctx context.Context) error {
 		}
 	}
 	return h.source.failpoint(wire.SourceReady)
+}
+
+// pauseWrites seals all vnodes.
+func (h *outbound) pauseWrites(ctx context.Context) error {
+	if h.d.session.Kind != ring.StepDrop { // a drop takes no log along
+		ctx, cancel := context.WithTimeout(ctx, h.source.cfg.SealTimeout/2)
+		defer cancel()
+		for _, x := range h.parts {
+			if err := x.v.sealWhenMovable(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return h.change(serving, sealed)
 }
 
 // change brings all vnodes from one phase to the next; those that have made the

@@ -5,12 +5,45 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
+
+// foldLarge is the file size from which a partition queues in awaitFold.
+const foldLarge = 4 << 20
+
+// awaitFold lets large partitions go to a target one at a time. Together they would be no faster, since
+// bulk work runs in turns; but each would collect a longer tail, and all would switch at once. done is idempotent.
+func (h *outbound) awaitFold(ctx context.Context) (done func(), err error) {
+	hs, s := h.source, &h.d.session
+	var size int64
+	for _, svc := range hs.involved(s, hs.rings.Ring()) {
+		if info, err := os.Stat(filepath.Join(hs.cfg.Dir, slotFile(svc, s.Partition))); err == nil {
+			size += info.Size()
+		}
+	}
+	resumed := h.d.records.Load() > 0 // its tails are growing
+	if size < foldLarge || resumed || s.Kind == ring.StepDrop {
+		return func() {}, nil
+	}
+	h.d.enter(phaseQueued)
+	entry, _ := hs.folding.LoadOrStore(s.To, make(chan struct{}, 1))
+	lock := entry.(chan struct{})
+	select {
+	case lock <- struct{}{}:
+		h.d.enter("begun")
+		held, done := context.WithCancel(ctx) // an abort frees the lock even if the vnode hangs
+		context.AfterFunc(held, func() { <-lock })
+		return done, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
 
 // fold sends all durable records after those that the target has acknowledged. The tail
 // collects what changes meanwhile.

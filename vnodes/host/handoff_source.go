@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -21,6 +22,8 @@ type handoffSource struct {
 	backfill  *backfill
 	waiter    *hintWaiter
 	cleaner   *cleaner
+
+	folding sync.Map // by target, a chan struct{} as a lock; see awaitFold
 }
 
 // schedule starts a driver for each open session that this node drives, and cancels those

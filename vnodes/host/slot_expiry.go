@@ -114,7 +114,7 @@ func (v *vnode) sweep(ctx context.Context, before time.Time) error {
 			whole = n < sweepChunk && size < sweepBytes
 			return whole
 		})
-		v.env.pacer.end(ctx, time.Since(began))
+		v.env.pacer.end(ctx, bulkExpiry*time.Since(began))
 		if err == nil && len(left) > 0 {
 			err = v.mergeFrom(kept, left)
 		}

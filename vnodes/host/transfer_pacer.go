@@ -11,7 +11,7 @@ import (
 
 // pacer keeps bulk work out of the way of requests. Bulk work runs in turns, one at a time
 // on a node. While requests arrive, here or at the sending node, each turn is followed by
-// a rest several times as long; longer if CPU is scarce or a slot is sealed.
+// a rest as long; longer if CPU is scarce or a slot is sealed.
 type pacer struct {
 	in, out throttle // the operator's limits on transfers
 
@@ -33,10 +33,11 @@ const (
 	bulkRest   = 200 * time.Millisecond  // the longest rest
 	bulkRound  = pipeTimeout / 4         // bounds the rests of all waiters together, so that no stream times out
 	bulkBytes  = 4 << 10                 // a smaller chunk needs no turn
-	bulkShare  = 5                       // ratio of rest to work
-	bulkScarce = 12                      // the ratio when CPU is scarce
+	bulkShare  = 1                       // ratio of rest to work
+	bulkScarce = 4                       // the ratio when CPU is scarce
 	bulkLate   = 1200 * time.Microsecond // waking this late means that CPU is scarce; timers alone add up to 1 ms
 	bulkSource = 2                       // weight of a source's work: its targets work while it rests
+	bulkExpiry = 4                       // weight of removing expired records, which nobody waits for
 	bulkCounts = 1000                    // most turns for one store's digest; its writers may be faster
 	bulkSeal   = 100 * time.Millisecond  // the longest wait for sealed slots
 

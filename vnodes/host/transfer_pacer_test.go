@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Bulk work rests several times as long as it has worked, if requests have come, and until
+// Bulk work rests as long as it has worked, if requests have come, and until
 // slots that change hands have done so.
 func TestBulkRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -30,10 +30,14 @@ func (p *Progress) Queued() bool { return p.Phase == phaseQueued }
 const phaseQueued = "queued"
 
 func (d *driver) progress() Progress {
-	return Progress{
+	p := Progress{
 		Session: d.session, Phase: *d.phase.Load(), Records: d.records.Load(), Bytes: d.bytes.Load(),
 		Total: d.total.Load(), Begun: d.begun, Still: time.Since(*d.beat.Load()), Speed: d.speed.read(time.Now()),
 	}
+	if p.Queued() {
+		p.Still = 0 // it is not stuck, however long those before it take
+	}
+	return p
 }
 
 func (d *driver) enter(phase string) {
