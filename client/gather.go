@@ -15,7 +15,8 @@ import (
 const (
 	gatherFrom  = 4 // queries in flight to a node, from which the next one lingers
 	gatherBytes = 64 << 10
-	gatherMost  = 128 // answers delivered under one hold of the cork
+	flushMost   = 512 << 10 // more bytes are left to the writer: a reader of short answers may be flushing
+	gatherMost  = 128       // answers delivered under one hold of the cork
 )
 
 // uncork ends a delivery of answers, and writes what was queued or has lingered for them.
@@ -32,7 +33,7 @@ func (l *link) Flush() {
 	defer l.mu.Unlock()
 	switch {
 	case l.err != nil || l.queue.Len() == 0:
-	case l.socket == nil || l.writing || l.rest != nil:
+	case l.socket == nil || l.writing || l.rest != nil || l.queue.Len() > flushMost:
 		l.dueLocked()
 	default:
 		batch := l.takeLocked()

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"syscall"
 )
@@ -71,7 +72,10 @@ func (k *Conn) Read(p []byte) (int, error) {
 	case k.in.n == 0 && len(p) > 0:
 		return 0, io.EOF
 	}
-	if k.in.n == piece {
+	if k.in.n >= piece/2 {
+		// This thread may have been the only one to poll the network. Gosched starts another, which
+		// serves short requests while this one is busy with a long one.
+		runtime.Gosched()
 		yield()
 	}
 	return k.in.n, nil

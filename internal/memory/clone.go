@@ -18,6 +18,7 @@ func Clone(b []byte) []byte {
 	if len(b) < longCopy {
 		return bytes.Clone(b)
 	}
+	runtime.Gosched() // has an idle thread poll the network meanwhile
 	copying <- struct{}{}
 	defer func() { <-copying }()
 	return bytes.Clone(b)

@@ -28,7 +28,6 @@ type diskStore struct {
 	closed    bool
 	loaded    bool         // id and state are known
 	failed    error        // why writes are refused
-	payload   []byte       // Append's encoding buffer
 	pending   atomic.Int64 // size of active, for nextFlush
 	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
 	maxTime   uint64       // newest stamp time appended
@@ -57,7 +56,9 @@ func (s *diskStore) Append(writes []Write, done func(error)) {
 }
 
 func (s *diskStore) tryAppend(writes []Write, done func(error)) error {
-	payload, err := s.prepare(writes)
+	buf := payloads.Get().(*[]byte)
+	defer payloads.Put(buf)
+	payload, err := s.prepare(writes, buf)
 	if err != nil {
 		return err
 	}
@@ -73,11 +74,14 @@ func (s *diskStore) tryAppend(writes []Write, done func(error)) error {
 	return err
 }
 
-// keptBuffer is the largest encoding buffer that a store reuses.
-const keptBuffer = 4 << 20
+// payloads are the encoding buffers of all stores. One for each would keep the size of its largest write.
+var payloads = sync.Pool{New: func() any { return new([]byte) }}
 
-// prepare waits for memtable memory and encodes writes for the log.
-func (s *diskStore) prepare(writes []Write) ([]byte, error) {
+// keptBuffer is the largest of them that is reused.
+const keptBuffer = 8 << 20
+
+// prepare waits for memtable memory and encodes writes for the log, in buf.
+func (s *diskStore) prepare(writes []Write, buf *[]byte) ([]byte, error) {
 	if err := CheckWrites(writes); err != nil {
 		return nil, err
 	}
@@ -89,9 +93,9 @@ func (s *diskStore) prepare(writes []Write) ([]byte, error) {
 			return nil, err
 		}
 	}
-	payload := AppendWrites(s.payload[:0], writes)
+	payload := AppendWrites((*buf)[:0], writes)
 	if cap(payload) <= keptBuffer {
-		s.payload = payload
+		*buf = payload
 	}
 	if int64(len(payload)) > wal.MaxPayload {
 		return nil, wire.Errorf(wire.TooLarge, "writes of %d bytes at once", len(payload))

@@ -120,7 +120,7 @@ func (l *Log) acknowledge(g *group, err error) {
 }
 
 // keptBuffer is the largest group buffer that is reused.
-const keptBuffer = 4 << 20
+const keptBuffer = 8 << 20
 
 func (l *Log) recycle(g *group) {
 	clear(g.acks)
