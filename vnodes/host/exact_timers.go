@@ -64,6 +64,9 @@ func (g *group) needsTick() bool {
 	return g.view.commit > g.view.applied || g.core.HandingOver()
 }
 
+// tickBacklog is the most bytes that a tick applies itself. It holds the cork, and other groups wait.
+const tickBacklog = 256 << 10
+
 // tick does all that depends on time.
 func (g *group) tick() {
 	g.mu.Lock()
@@ -85,11 +88,12 @@ func (g *group) tick() {
 	}
 	late := g.takeLate()
 	holds, unapplied := g.holds, g.view.commit > g.view.applied && g.applyDue(now)
+	short := g.backlog <= tickBacklog
 	g.unlock()
 	for _, w := range late {
 		g.fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")
 	}
-	if holds || unapplied && !(g.v.writesPromptly() && g.v.tryTurn(g.apply)) {
+	if holds || unapplied && !(short && g.v.writesPromptly() && g.v.tryTurn(g.apply)) {
 		g.workSoon()
 	}
 }

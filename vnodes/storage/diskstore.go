@@ -92,6 +92,7 @@ func (s *diskStore) prepare(writes []Write, buf *[]byte) ([]byte, error) {
 		if err := s.disk.awaitMemory(); err != nil {
 			return nil, err
 		}
+		s.disk.blocks.prefault(writes)
 	}
 	payload := AppendWrites((*buf)[:0], writes)
 	if cap(payload) <= keptBuffer {

@@ -73,6 +73,24 @@ func (p *blockPool) getLarge(n int) []byte {
 	return b[:n:n]
 }
 
+// prefault touches the mappings that getLarge will return for writes. Their page faults take
+// milliseconds, and would otherwise happen under the store's lock, where they stall reads.
+func (p *blockPool) prefault(writes []Write) {
+	var blocks [][]byte
+	for i := range writes {
+		if n := versionHeader + len(writes[i].Key) + recordHeader + len(writes[i].Record.Value); n > blockSize {
+			b := p.getLarge(n)
+			for at := 0; at < n; at += p.pageSize {
+				b[at] = 0
+			}
+			blocks = append(blocks, b)
+		}
+	}
+	if blocks != nil {
+		p.put(blocks)
+	}
+}
+
 // largeSize rounds n up to a size class, by less than 4 KiB or a quarter, so that mappings can be
 // reused. Untouched pages take no memory.
 func largeSize(n int) int {
