@@ -96,15 +96,16 @@ func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, betwee
 	}
 	note("restarted")
 	l := load.Load{Target: c.target, Keys: min(c.records, 1000), Sizes: load.Size(c.size)}
+	next := 0
 	if err := until(ctx, "all partitions serve", func(ctx context.Context) bool { // a file is checked at its first use
-		err := l.Fill(ctx)
-		for i := 0; err == nil && i < l.Keys; i++ {
-			err = c.target.Get(ctx, 0, load.Key(c.records-1-i))
+		for next < l.Keys && c.target.Get(ctx, 0, load.Key(c.records-1-next)) == nil {
+			next++
 		}
-		return err == nil
+		return next == l.Keys && l.Fill(ctx) == nil
 	}); err != nil {
 		return err
 	}
+	note("all partitions serve")
 	return c.awaitIdle(ctx)
 }
 
