@@ -118,6 +118,8 @@ func (x *traffic) do(what string, op func() error) {
 // answer, and nobody waits for longer than it takes to notice.
 func TestNodeFailsUnderLoad(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	// A failover takes several syncs in a row, and watchPauses cannot see a disk that others keep busy.
+	t.Setenv("TMPDIR", testenv.TempDir(t))
 	n1 := startProcess(t, "n1", "--replicas", "3")
 	nodes := []*process{n1, startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)}
 	settle(t, nodes...)
