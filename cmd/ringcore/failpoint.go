@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -96,6 +97,9 @@ func (a *ambush) sprung(p wire.Failpoint) []trap {
 		if t.point == p && (t.at == 0 || t.at == a.passed[p]) {
 			all = append(all, t)
 		}
+	}
+	if a.file != "" && slices.ContainsFunc(all, func(t trap) bool { return t.action == "stop" }) {
+		a.traps = nil // another goroutine could stop the process again, right after it is continued
 	}
 	if a.file != "" && len(all) > 0 {
 		if err := noteLine(a.file+".sprung", string(p)); err != nil { // before the process may be killed

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,5 +68,15 @@ func TestFailpointFile(t *testing.T) {
 	}
 	if sprung, err := os.ReadFile(file + ".sprung"); string(sprung) != "target-end\ntarget-end\n" {
 		t.Errorf("sprung: %q, %v", sprung, err)
+	}
+}
+
+func TestFailpointFileStopsOnce(t *testing.T) {
+	a := &ambush{file: filepath.Join(t.TempDir(), "traps"), passed: map[wire.Failpoint]int{}}
+	if err := os.WriteFile(a.file, fmt.Appendf(nil, "%s=stop,%s=stop", wire.FSMAbort, wire.FSMAborted), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if first, second := a.sprung(wire.FSMAbort), a.sprung(wire.FSMAborted); len(first) != 1 || len(second) != 0 {
+		t.Errorf("the actions are %v, then %v", first, second)
 	}
 }

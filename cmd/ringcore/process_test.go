@@ -187,7 +187,8 @@ func (p *process) ok(args ...string) string {
 
 // get asks p's HTTP API and decodes the JSON answer.
 func (p *process) get(path string, v any) error {
-	resp, err := http.Get("http://" + p.http + path)
+	c := http.Client{Timeout: 20 * time.Second} // the process may be stopped
+	resp, err := c.Get("http://" + p.http + path)
 	if err != nil {
 		return err
 	}

@@ -210,9 +210,7 @@ func (w *topology) foundAgain() {
 				Up   bool
 			}
 			if err := p.get("/v1/members", &all); err != nil {
-				if p.hasExited() { // a trap has just been sprung, or it is leaving
-					w.revive(i)
-				}
+				w.revive(i) // a trap may have just killed or stopped it
 				return err
 			}
 			for _, m := range all {
