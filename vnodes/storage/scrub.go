@@ -31,21 +31,27 @@ func (d *Disk) Scrubbed() (records, size, passes int64) {
 func (d *Disk) Verify(name string) (found, err error) { return d.scrubFile(name, nil) }
 
 // scrub verifies all files and the log repeatedly, at a limited rate, until Close.
-//
-// The log is skipped while it is trimmed as it grows: the cure for its damage is a flush, and all
-// its records are about to get one.
 func (d *Disk) scrub() {
-	start, trimmed := d.log.Start(), time.Now()
+	pass := d.scrubber(time.Now())
 	for rest := scrubFirst; d.sleep(rest); {
 		began := time.Now()
-		if now := d.log.Start(); now != start {
-			start, trimmed = now, began
-		}
-		if err := d.scrubPass(began.Sub(trimmed) > 2*d.opts.FlushAge); err != nil && !errors.Is(err, errStopped) {
+		if err := pass(began); err != nil && !errors.Is(err, errStopped) {
 			d.logger.Warn("scrub ended early", "err", err)
 		}
 		d.scrubs.passes.Add(1)
 		rest = max(d.opts.ScrubPause, 4*time.Since(began))
+	}
+}
+
+// scrubber returns a function that makes one pass. It skips a log that was trimmed lately: the cure
+// for its damage is a flush, and all its records are about to get one.
+func (d *Disk) scrubber(trimmed time.Time) func(now time.Time) error {
+	start := d.log.Start()
+	return func(now time.Time) error {
+		if at := d.log.Start(); at != start {
+			start, trimmed = at, now
+		}
+		return d.scrubPass(now.Sub(trimmed) > 2*d.opts.FlushAge)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
@@ -152,6 +153,34 @@ func TestScrubOfLog(t *testing.T) {
 		}
 		if err := model.miscounts(after); err != nil {
 			t.Errorf("byte %d: %v", at, err)
+		}
+	}
+}
+
+// Damage to the log is found, and cured by a flush, only once trimming has stopped.
+func TestScrubSkipsLogThatIsTrimmed(t *testing.T) {
+	t.Parallel()
+	d, _ := scrubbed(t, Options{SegmentBytes: 16 << 10, FlushAge: time.Hour})
+	st, opened := createNamed(t, d, testName), time.Now()
+	pass := d.scrubber(opened)
+	fillUpTo := func(segment uint64) {
+		for d.log.End().Segment() < segment {
+			if err := appendSync(st, write("k", strings.Repeat("v", 3000), 1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	fillUpTo(3)
+	if err := errors.Join(d.Flush(), d.trim()); err != nil {
+		t.Fatal(err)
+	}
+	damaged := d.log.End().Segment() + 1
+	fillUpTo(damaged + 2)
+	storagetest.FlipBit(t, segmentPath(d.dir, int(damaged)), 1000)
+	for _, age := range []time.Duration{3 * time.Hour, 4 * time.Hour, 6 * time.Hour} { // the first pass sees the trim
+		err := pass(opened.Add(age))
+		if cured := d.log.Start().Segment() > damaged; err != nil || cured != (age == 6*time.Hour) {
+			t.Errorf("after %v: cured is %t, error %v", age, cured, err)
 		}
 	}
 }
