@@ -21,6 +21,7 @@ func (x *running) runBatch(user vnodes.Vnode) error {
 		}
 		reply, err := user.Command(x.tx.user(x.r.Call.Bucket, c.Key), c.Body)
 		if err != nil || x.tx.err() != nil || storage.MaxEncodedSize(x.tx.writes) > maxBatchWrites {
+			x.tx.handle.Call().Err = nil // else it would be the result of every command
 			return wire.Errorf(wire.Refused, "a command of the batch has failed or writes too much")
 		}
 		x.reply = (&wire.BatchedReply{Body: reply}).Append(x.reply)
