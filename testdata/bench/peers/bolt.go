@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
@@ -36,6 +37,7 @@ func (b *bench) bolt(ctx context.Context) (*boltServer, error) {
 	if err != nil {
 		return nil, err
 	}
+	runtime.GC() // or the heap grows to twice the size of the keys during the measurement
 	s := &boltServer{limit: size / 4}
 	prefix, err := b.memoryGroup(s.limit)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -23,9 +24,22 @@ import (
 
 const partitions = 64 // the default
 
+// bulkLoaded is ringcore for data sets that puts would take many minutes to write.
+func (b *bench) bulkLoaded(ctx context.Context, nodes, records, size int) (*cluster, error) {
+	const seeds = 31 * partitions // so that each has some
+	b.report.remark("the large data set was written as compact files while the nodes were stopped")
+	c, err := b.ringcore(ctx, nodes, seeds, size)
+	if err != nil || c.records == records {
+		return c, err
+	}
+	c.records = records
+	return c, b.restart(ctx, c, nil, func(nodes []*proc) error { return bulkLoad(ctx, nodes, records) })
+}
+
 // bulkLoad replaces the partition files of stopped nodes, which all hold every partition, with files of so many
 // records. Puts would write several times the bytes. Each record is a copy of the partition's newest.
 func bulkLoad(ctx context.Context, nodes []*proc, records int) error {
+	defer runtime.GC() // frees the keys before anything is measured
 	l := &bulkLoader{}
 	for i := range records {
 		key := load.Key(i)

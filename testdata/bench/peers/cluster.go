@@ -83,7 +83,7 @@ func (c *cluster) preload(ctx context.Context, put func(keys, values [][]byte) e
 			values := make([]byte, len(keys)*c.size)
 			rand.Read(values)
 			for range 5 { // a saturated disk may make a batch time out
-				if err = put(keys, slices.Collect(slices.Chunk(values, c.size))); err == nil {
+				if err = put(keys, slices.Collect(slices.Chunk(values, c.size))); err == nil || ctx.Err() != nil {
 					break
 				}
 				note("preload: %v", err)

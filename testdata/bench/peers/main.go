@@ -32,8 +32,8 @@ var rows = []row{
 	{"resp", (*bench).resp, "small"},
 	{"raft", (*bench).raft, "raft"},
 	{"large", (*bench).large, "values"},
-	{"memory", (*bench).memory, "records"},
 	{"growth", (*bench).growth, "records"},
+	{"memory", (*bench).memory, "records"},
 	{"disk", (*bench).disk, "records"},
 	{"join", (*bench).join, "join"},
 }

@@ -60,17 +60,11 @@ func (b *bench) join(ctx context.Context) error {
 // joinCluster is three nodes that hold the records.
 func (b *bench) joinCluster(ctx context.Context) (*cluster, error) {
 	const reserve = 13e9 // commit logs, and the default of --disk-low
-	const seeds = 2000   // some for each partition
-	records := max(seeds, b.joinMB*1e6/b.joinValue)
+	records := max(1, b.joinMB*1e6/b.joinValue)
 	if err := b.needDisk(reserve + 5*records*(b.joinValue+64)); err != nil {
 		return nil, err
 	}
-	c, err := b.ringcore(ctx, 3, seeds, b.joinValue)
-	if err != nil {
-		return nil, err
-	}
-	c.records = records
-	return c, b.restart(ctx, c, nil, func(nodes []*proc) error { return bulkLoad(ctx, nodes, records) })
+	return b.bulkLoaded(ctx, 3, records, b.joinValue)
 }
 
 // copyFiles copies the partitions' files below from and syncs each. Each is read into the page cache

@@ -14,7 +14,7 @@ func (b *bench) manyRecords(ctx context.Context) (*cluster, error) {
 	if err := b.needDisk(3e9 + 5*valueSize*b.records); err != nil {
 		return nil, err
 	}
-	c, err := b.ringcore(ctx, 1, b.records, valueSize)
+	c, err := b.bulkLoaded(ctx, 1, b.records, valueSize)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (b *bench) memory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s, err := ours.side(load.Load{Op: "get", Callers: 64}).run(ctx, 5*b.duration)
+	s, err := ours.side(load.Load{Op: "mix", Reads: 50, Callers: 256}).run(ctx, 10*b.duration)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (b *bench) memory(ctx context.Context) error {
 		}
 		b.report.single(f.what+" MB, to Redis", f.goal, our, their)
 	}
-	b.report.remark("one node with %s records of %d bytes, after %s uniform gets", figure(float64(b.records)), valueSize, figure(s.ops))
+	b.report.remark("one node with %s records of %d bytes, after %s uniform gets and puts", figure(float64(b.records)), valueSize, figure(s.ops))
 	if cached, err := pageCache(ours.dir); err == nil {
 		b.report.remark("the kernel also cached %d MB of the node's files, which are resident only where mapped", cached/1e6)
 	}
