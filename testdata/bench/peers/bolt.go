@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"time"
 
@@ -37,7 +36,6 @@ func (b *bench) bolt(ctx context.Context) (*boltServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	runtime.GC() // or the heap grows to twice the size of the keys during the measurement
 	s := &boltServer{limit: size / 4}
 	prefix, err := b.memoryGroup(s.limit)
 	if err != nil {
@@ -89,18 +87,14 @@ func writeBolt(path string, records int) (size int64, err error) {
 		return 0, err
 	}
 	defer db.Close()
-	keys, value := make([][]byte, records), make([]byte, valueSize)
+	value := make([]byte, valueSize)
 	rand.Read(value)
-	for i := range keys {
-		keys[i] = load.Key(i)
-	}
-	slices.SortFunc(keys, bytes.Compare)
-	for batch := range slices.Chunk(keys, 10_000) {
+	for batch := range slices.Chunk(inKeyOrder(records), 10_000) {
 		if err := db.Update(func(tx *bbolt.Tx) error {
 			b, err := tx.CreateBucketIfNotExists([]byte(bucket))
 			for i := 0; err == nil && i < len(batch); i++ {
 				b.FillPercent = 1
-				err = b.Put(batch[i], value)
+				err = b.Put(load.Key(batch[i]), value)
 			}
 			return err
 		}); err != nil {

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -39,15 +38,10 @@ func (b *bench) bulkLoaded(ctx context.Context, nodes, records, size int) (*clus
 // bulkLoad replaces the partition files of stopped nodes, which all hold every partition, with files of so many
 // records. Puts would write several times the bytes. Each record is a copy of the partition's newest.
 func bulkLoad(ctx context.Context, nodes []*proc, records int) error {
-	defer runtime.GC() // frees the keys before anything is measured
 	l := &bulkLoader{}
-	for i := range records {
-		key := load.Key(i)
-		p := ring.Locate(ring.HashKey(bucket, key), partitions)
-		l.keys[p] = append(l.keys[p], codec.RecordKey(bucket, key))
-	}
-	for _, keys := range l.keys {
-		slices.SortFunc(keys, bytes.Compare)
+	for _, i := range inKeyOrder(records) {
+		p := ring.Locate(ring.HashKey(bucket, load.Key(i)), partitions)
+		l.keys[p] = append(l.keys[p], i)
 	}
 	for _, n := range nodes {
 		if err := l.node(ctx, filepath.Join(n.cmd.Dir, "data")); err != nil {
@@ -58,8 +52,22 @@ func bulkLoad(ctx context.Context, nodes []*proc, records int) error {
 	return nil
 }
 
+// inKeyOrder lists the numbers below n in the order of their keys: 0, 1, 10, 100, 11 and so on.
+func inKeyOrder(n int) []int {
+	all := make([]int, 1, n)
+	var visit func(from, to int)
+	visit = func(from, to int) {
+		for i := from; i < min(to, n); i++ {
+			all = append(all, i)
+			visit(10*i, 10*i+10)
+		}
+	}
+	visit(1, 10)
+	return all
+}
+
 type bulkLoader struct {
-	keys   [partitions][][]byte
+	keys   [partitions][]int
 	record [partitions]vnodes.Record // from the first node, so that the replicas are equal
 }
 
@@ -104,10 +112,13 @@ func (l *bulkLoader) file(ctx context.Context, disk *storage.Disk, id storage.Id
 		return err
 	}
 	var writes []storage.Write
-	for _, key := range l.keys[id.Partition] {
-		writes = append(writes, storage.Write{Key: key, Record: *record})
+	for batch := range slices.Chunk(l.keys[id.Partition], 4096) {
+		writes = writes[:0]
+		for _, i := range batch {
+			writes = append(writes, storage.Write{Key: codec.RecordKey(bucket, load.Key(i)), Record: *record})
+		}
+		st.Append(writes, func(error) {}) // copies sorted records; FinishFill reports errors
 	}
-	st.Append(writes, func(error) {}) // FinishFill reports errors
 	_, err = storage.FinishFill(st)
 	return err
 }
