@@ -11,13 +11,12 @@ import (
 
 // pacer keeps bulk work out of the way of requests. Bulk work runs in turns, one at a time
 // on a node. While requests arrive, here or at the sending node, each turn is followed by
-// a rest as long; longer if CPU is scarce or a slot is sealed.
+// a rest as long; longer while a slot is sealed.
 type pacer struct {
 	in, out throttle // the operator's limits on transfers
 
 	turn  chan struct{} // a lock: its holder works
 	debt  time.Duration // work not yet rested for; guarded by turn
-	share time.Duration // ratio of rest to work, bulkShare to bulkScarce; guarded by turn
 	asked atomic.Bool   // a request arrived here since the last turn
 	told  atomic.Bool   // a request arrived at a sending node since the last turn
 	busy  atomic.Bool   // asked, as of the last turn
@@ -28,18 +27,14 @@ type pacer struct {
 }
 
 const (
-	bulkLeast  = time.Millisecond        // less work is not worth a rest
-	bulkMost   = 20 * time.Millisecond   // a longer turn was probably preempted, and counts as this
-	bulkRest   = 200 * time.Millisecond  // the longest rest
-	bulkRound  = pipeTimeout / 4         // bounds the rests of all waiters together, so that no stream times out
-	bulkBytes  = 4 << 10                 // a smaller chunk needs no turn
-	bulkShare  = 1                       // ratio of rest to work
-	bulkScarce = 4                       // the ratio when CPU is scarce
-	bulkLate   = 1200 * time.Microsecond // waking this late means that CPU is scarce; timers alone add up to 1 ms
-	bulkSource = 2                       // weight of a source's work: its targets work while it rests
-	bulkExpiry = 4                       // weight of removing expired records, which nobody waits for
-	bulkCounts = 1000                    // most turns for one store's digest; its writers may be faster
-	bulkSeal   = 100 * time.Millisecond  // the longest wait for sealed slots
+	bulkLeast  = time.Millisecond       // less work is not worth a rest
+	bulkRest   = 20 * time.Millisecond  // the longest rest: a longer turn was probably preempted
+	bulkRound  = pipeTimeout / 4        // bounds the rests of all waiters together, so that no stream times out
+	bulkBytes  = 4 << 10                // a smaller chunk needs no turn
+	bulkSource = 2                      // weight of a source's work: its targets work while it rests
+	bulkExpiry = 5                      // weight of removing expired records, which nobody waits for
+	bulkCounts = 1000                   // most turns for one store's digest; its writers may be faster
+	bulkSeal   = 100 * time.Millisecond // the longest wait for sealed slots
 
 	// sealsAtOnce is how many slots a source seals at a time. More would compete for disk,
 	// raft and CPU, and lengthen the pause of every slot's writers.
@@ -50,7 +45,7 @@ func newPacer(rates func() (in, out int64)) *pacer {
 	return &pacer{
 		in:   throttle{limit: func() int64 { in, _ := rates(); return in }},
 		out:  throttle{limit: func() int64 { _, out := rates(); return out }},
-		turn: make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce), share: bulkShare,
+		turn: make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce),
 	}
 }
 
@@ -81,26 +76,15 @@ func (b *pacer) end(ctx context.Context, work time.Duration) {
 	if b.debt < bulkLeast {
 		return
 	}
-	rest := min(min(b.debt, bulkMost)*b.share, bulkRest, bulkRound/time.Duration(1+b.queue.Load()))
-	began := time.Now()
+	rest := min(b.debt, bulkRest, bulkRound/time.Duration(1+b.queue.Load()))
 	b.debt = 0
 	asked, told := b.asked.Swap(false), b.told.Swap(false)
 	b.busy.Store(asked)
 	if !asked && !told || !pause(ctx, rest) {
 		return
 	}
-	b.woke(time.Since(began) - rest)
 	for rested := time.Duration(0); b.sealed.Load() > 0 && rested < bulkSeal && pause(ctx, bulkLeast); rested += bulkLeast {
 	}
-}
-
-// woke adapts the rests to how late the last one ended: requests wait as long for a CPU.
-func (b *pacer) woke(late time.Duration) {
-	if late > bulkLate {
-		b.share = min(2*b.share, bulkScarce)
-		return
-	}
-	b.share = max(b.share-1, bulkShare)
 }
 
 // count brings the digest of st up to date in turns, so that its next Digest is quick.

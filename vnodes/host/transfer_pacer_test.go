@@ -25,28 +25,22 @@ func TestBulkRests(t *testing.T) {
 		if got := turn(5*time.Millisecond, func() {}); got != 0 {
 			t.Errorf("rested for %s though nobody asked", got)
 		}
-		if got := turn(5*time.Millisecond, b.note); got != bulkShare*5*time.Millisecond {
+		if got := turn(5*time.Millisecond, b.note); got != 5*time.Millisecond {
 			t.Errorf("rested for %s beside a request", got)
 		}
 		if got := turn(5*time.Millisecond, func() {}); got != 0 {
 			t.Errorf("rested for %s for a request of before", got)
 		}
-		for range 2 {
-			b.woke(2 * bulkLate)
+		if got := turn(time.Second, b.note); got != bulkRest {
+			t.Errorf("rested for %s after a preempted turn", got)
 		}
-		for want := bulkScarce; want > bulkScarce-3; want-- {
-			if got := turn(5*time.Millisecond, b.note); got != time.Duration(want)*5*time.Millisecond {
-				t.Errorf("rested for %s after two late ends, not %d times as long as it worked", got, want)
-			}
-		}
-		b.share = bulkShare
 		unseal := b.seal(time.Second)
 		time.AfterFunc(45*time.Millisecond, unseal)
 		if got := turn(5*time.Millisecond, b.note); got < 40*time.Millisecond || got > 42*time.Millisecond {
 			t.Errorf("rested for %s beside a seal of 40 ms", got)
 		}
 		b.seal(time.Hour)
-		if got := turn(5*time.Millisecond, b.note); got != bulkShare*5*time.Millisecond+bulkSeal {
+		if got := turn(5*time.Millisecond, b.note); got != 5*time.Millisecond+bulkSeal {
 			t.Errorf("rested for %s beside an endless seal", got)
 		}
 	})
