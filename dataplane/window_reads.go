@@ -125,8 +125,9 @@ func (r *Router) serveReadBatch(service uint32, batch *wire.Call, to wire.Replie
 		return
 	}
 	replies, size := make([]wire.BatchedReply, 0, 16), 0
-	for rest, ok := batch.Body, true; len(rest) > 0 && size < maxBatchReply; {
+	for rest := batch.Body; len(rest) > 0 && size < maxBatchReply; {
 		var c wire.BatchedCall
+		var ok bool
 		if rest, ok = c.Cut(rest); !ok || int(c.Partition) >= t.ring.Q() {
 			r.refuse(to, wire.ErrBody)
 			return

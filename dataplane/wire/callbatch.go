@@ -3,7 +3,7 @@ package wire
 import "encoding/binary"
 
 // BatchedCall is one of the calls in the body of a Call with the flag CallBatch. The reply to that
-// has a BatchedReply for each, in order.
+// has a BatchedReply for each, in order. A long reply to queries may end early.
 //
 //	u16 partition | uvarint len, key | uvarint len, body
 type BatchedCall struct {

@@ -14,8 +14,9 @@ const maxBatchWrites = 256 << 10
 // and the sender runs them separately.
 func (x *running) runBatch(user vnodes.Vnode) error {
 	x.reply = make([]byte, 0, 32)
-	for rest, ok := x.r.Call.Body, true; len(rest) > 0; {
+	for rest := x.r.Call.Body; len(rest) > 0; {
 		var c wire.BatchedCall
+		var ok bool
 		if rest, ok = c.Cut(rest); !ok || c.Partition != x.r.Partition {
 			return wire.Errorf(wire.Refused, "the batch is malformed")
 		}
