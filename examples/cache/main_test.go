@@ -122,7 +122,8 @@ func TestSweep(t *testing.T) {
 			t.Errorf("swept %d, want %d: %v", n, want, err)
 		}
 	}
-	if v, err := get(t.Context(), c.Node(1), "key1"); string(v) != "v" || err != nil {
+	// Not get, which takes a slow answer for a miss.
+	if v, err := getKey.Do(t.Context(), c.Node(1), "key1", struct{}{}); string(v) != "v" || err != nil {
 		t.Errorf("what had time left: %q, %v", v, err)
 	}
 }

@@ -168,18 +168,6 @@ func TestJoinByAMemberThatIsNotReady(t *testing.T) {
 		n = append(n, testNode(t, Config{Name: fmt.Sprint("n", i+1), Dir: dirs[i], Join: []string{n[0].Info().Addr}}))
 	}
 	settled(t, n...)
-	eventually(t, "three vote", func() error {
-		voters := 0
-		for _, m := range n[0].core.Load().meta.State().Members {
-			if m.Voter {
-				voters++
-			}
-		}
-		if voters != 3 {
-			return fmt.Errorf("%d", voters)
-		}
-		return nil
-	})
 	for _, x := range n {
 		if err := x.Close(); err != nil {
 			t.Fatal(err)

@@ -81,19 +81,33 @@ func eventually(t *testing.T, what string, ok func() error) {
 	t.Fatalf("%s: still not after a minute: %v", what, err)
 }
 
-// settled waits until every node knows that nothing moves any more.
+// settled waits until every node knows that nothing moves any more. Of three or more nodes, three
+// must vote, so that the test can stop any one.
 func settled(t *testing.T, nodes ...*Node) {
 	t.Helper()
+	var newest ring.Epoch // a follower may still have the settled state from before the last change
+	for _, n := range nodes {
+		if c := n.core.Load(); c != nil {
+			newest = max(newest, c.meta.State().Epoch)
+		}
+	}
 	for _, n := range nodes {
 		eventually(t, n.cfg.Name+" settled", func() error {
 			st := n.core.Load().meta.State()
-			if !st.Settled() {
-				return fmt.Errorf("target %v, %d transfers", st.Target != nil, len(st.Transfers))
+			if st.Epoch < newest || !st.Settled() {
+				return fmt.Errorf("epoch %d of %d, target %v, %d transfers", st.Epoch, newest, st.Target != nil, len(st.Transfers))
 			}
+			voters := 0
 			for _, m := range st.Members {
 				if m.Status == "joining" || m.Status == "leaving" {
 					return fmt.Errorf("%s is %s", m.Name, m.Status)
 				}
+				if m.Voter {
+					voters++
+				}
+			}
+			if len(nodes) >= 3 && voters < 3 {
+				return fmt.Errorf("%d voters", voters)
 			}
 			return nil
 		})

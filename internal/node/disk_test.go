@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,9 +9,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
-	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
 // filePage is the table of files in docs/formats.md.
@@ -88,7 +90,16 @@ func (p *filePage) saw(suffix string) error {
 // have no file that docs/formats.md does not describe.
 func TestFilesAreDescribed(t *testing.T) {
 	page := readFilePage(t)
-	nodes := threeNodes(t, Config{Buckets: "quorum", Partitions: 8})
+	var holding atomic.Bool // transfers keep their staging files until resume
+	held, resume := context.WithCancel(t.Context())
+	defer resume()
+	hold := func(p wire.Failpoint) error {
+		if p == wire.SourceFolded && holding.Load() {
+			<-held.Done()
+		}
+		return nil
+	}
+	nodes := threeNodes(t, Config{Buckets: "quorum", Partitions: 8, Failpoint: hold})
 	dirs := []string{nodes[0].cfg.Dir, nodes[1].cfg.Dir, nodes[2].cfg.Dir}
 	put := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -110,19 +121,14 @@ func TestFilesAreDescribed(t *testing.T) {
 		look(dirs[:2]...)
 		return page.saw("hints/p<n>.<node>.bolt")
 	})
-	testNode(t, Config{Name: "n3", Dir: dirs[2]})
-	slow, free := int64(256<<10), admin.LimitsRequest{Reset: true}
-	if _, err := nodes[0].view.SetLimits(t.Context(), admin.LimitsRequest{Limits: admin.Limits{BytesOut: slow}}); err != nil {
-		t.Fatal(err)
-	}
+	testNode(t, Config{Name: "n3", Dir: dirs[2], Failpoint: hold})
+	holding.Store(true)
 	n4 := testNode(t, Config{Name: "n4", Join: []string{nodes[0].Info().Addr}})
 	eventually(t, "partitions are on the way", func() error {
 		look(n4.cfg.Dir)
 		return page.saw(".staging")
 	})
-	if _, err := nodes[0].view.SetLimits(t.Context(), free); err != nil {
-		t.Fatal(err)
-	}
+	resume()
 	settled(t, nodes[0], n4)
 	setExact(t, nodes[0], true)
 	awaitConverted(t, nodes[0])

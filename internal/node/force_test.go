@@ -246,14 +246,6 @@ func TestLossIsReadBeforeACommit(t *testing.T) {
 		settled(t, nodes...)
 	}
 	n2, n3 := nodes[1], nodes[2]
-	eventually(t, "three vote", func() error {
-		for _, m := range n1.core.Load().meta.State().Members {
-			if !m.Voter {
-				return fmt.Errorf("%s does not", m.Name)
-			}
-		}
-		return nil
-	})
 	if err := n2.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -64,7 +64,8 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	walk.call(apiCall{node: n1, method: "PUT", path: "/v1/kv/default/watched", body: "v", want: 204})
 	changes()
 
-	for _, call := range slices.Concat(apiReads(n1, n3), apiKeys(n1), apiChanges(n1, n2, n3)) {
+	walk.unchangedRing(n3)
+	for _, call := range slices.Concat(apiReads(n1), apiKeys(n1), apiChanges(n1, n2, n3)) {
 		walk.call(call)
 	}
 	plan, err := n1.view.Plan(t.Context())
@@ -99,7 +100,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	}
 }
 
-func apiReads(n, alone *Node) []apiCall {
+func apiReads(n *Node) []apiCall {
 	get := func(path string) apiCall { return apiCall{node: n, method: "GET", path: path, want: 200} }
 	calls := []apiCall{{node: n, method: "GET", path: "/v1/ring", headers: []string{"If-None-Match", `"*"`}, want: 200}}
 	for _, path := range []string{
@@ -113,8 +114,22 @@ func apiReads(n, alone *Node) []apiCall {
 	for _, path := range []string{"/v1/preflist", "/v1/explain", "/v1/vnodes?partition=x", "/v1/kv/b?list=cats", "/v1/ping?timeout=never"} {
 		calls = append(calls, apiCall{node: n, method: "GET", path: path, want: 400})
 	}
-	epoch := alone.core.Load().meta.State().Epoch // of a cluster in which nothing happens
-	return append(calls, apiCall{node: alone, method: "GET", path: "/v1/ring", headers: []string{"If-None-Match", fmt.Sprintf(`"%d"`, epoch)}, want: 304})
+	return calls
+}
+
+// unchangedRing asks for the ring by its epoch, which background proposals may raise at any time.
+func (w *apiWalk) unchangedRing(n *Node) {
+	eventually(w.t, "the epoch stays for one request", func() error {
+		epoch := n.core.Load().epoch()
+		res, body := web(w.t, n, "GET", "/v1/ring", "", "If-None-Match", fmt.Sprintf(`"%d"`, epoch))
+		if n.core.Load().epoch() != epoch {
+			return errors.New("it has changed")
+		}
+		if err := w.check("GET", "/v1/ring", res, []byte(body)); err != nil || res.StatusCode != http.StatusNotModified {
+			w.t.Errorf("GET /v1/ring: %s (%v), want 304", res.Status, err)
+		}
+		return nil
+	})
 }
 
 func apiKeys(n *Node) []apiCall {

@@ -314,9 +314,29 @@ func TestCommandOutlivesItsCaller(t *testing.T) {
 		copy(other, fmt.Sprintf("%04d", i))
 	}
 	want := string(other)
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(50*time.Millisecond, cancel) // long before its deadline
-	if _, err := n.Command(ctx, "gated", wire.Call{Bucket: "b", Key: other, Body: body}); err == nil {
+	queued := func() (sum int) {
+		for _, v := range n.core.Load().vnodes.Vnodes() {
+			if v.Service == "gated" && v.Partition == p {
+				sum += v.Queue
+			}
+		}
+		return sum
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	before, ended := queued(), make(chan error, 1)
+	go func() {
+		_, err := n.Command(ctx, "gated", wire.Call{Bucket: "b", Key: other, Body: body})
+		ended <- err
+	}()
+	eventually(t, "the command is queued", func() error {
+		if queued() <= before {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	cancel()
+	if <-ended == nil {
 		t.Fatal("the vnode is not stuck")
 	}
 	copy(other, "zzzz")

@@ -7,27 +7,28 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // TestPlanIsCommittedWhilePartitionsMove: somebody reads a plan while what was committed before goes on, and commits
 // it. Another change that came in between still makes it another plan.
 func TestPlanIsCommittedWhilePartitionsMove(t *testing.T) {
-	n1 := testNode(t, Config{Name: "n1", Partitions: 16, Replicas: 1})
-	value := make([]byte, 20_000)
-	for i := range 64 {
-		if err := n1.KV().Put(t.Context(), "default", fmt.Appendf(nil, "key-%d", i), value, kv.Options{}); err != nil {
-			t.Fatal(err)
+	proceed := make(chan struct{}, 1) // lets one transfer run
+	defer close(proceed)
+	n1 := testNode(t, Config{Name: "n1", Partitions: 16, Replicas: 1, Failpoint: func(p wire.Failpoint) error {
+		if p == wire.SourceProposing {
+			<-proceed
 		}
-	}
-	limits := admin.Limits{BytesOut: 1 << 18, In: 1, Out: 1}
+		return nil
+	}})
+	limits := admin.Limits{In: 1, Out: 1}
 	if _, err := n1.view.SetLimits(t.Context(), admin.LimitsRequest{Limits: limits}); err != nil {
 		t.Fatal(err)
 	}
 	n2 := testNode(t, Config{Name: "n2", Join: []string{n1.Info().Addr}})
 	moved := func(most int) func() error {
 		return func() error {
-			if left := n1.core.Load().meta.State().WaitingSteps(); left == 0 || left > most {
+			st := n1.core.Load().meta.State()
+			if left := st.WaitingSteps(); len(st.Transfers) == 0 || left == 0 || left > most {
 				return fmt.Errorf("%d steps are to begin", left)
 			}
 			return nil
@@ -45,7 +46,9 @@ func TestPlanIsCommittedWhilePartitionsMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "another partition has moved", moved(n1.core.Load().meta.State().WaitingSteps()-1))
+	another := moved(n1.core.Load().meta.State().WaitingSteps() - 1)
+	proceed <- struct{}{}
+	eventually(t, "another partition has moved", another)
 	stage(3)
 	if err := n2.view.CommitPlan(t.Context(), read.Plan); !errors.Is(err, &wire.Error{Code: wire.Conflict}) {
 		t.Fatalf("a plan that nobody has read was committed: %v", err)

@@ -157,14 +157,21 @@ func TestJoinersAreChecked(t *testing.T) {
 	if members := n1.core.Load().meta.State().Members; len(members) != 1 {
 		t.Errorf("members: %+v", members)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
 	n3, err := Open(t.Context(), Config{Name: "n3", Dir: t.TempDir(), Addr: "127.0.0.1:0", Advertise: "127.0.0.2", Join: []string{n1.Info().Addr}, OneMachine: true, Logger: testLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n3.Close()
-	if err := n3.Ready(ctx); err == nil || !strings.Contains(err.Error(), "--advertise") {
-		t.Errorf("nobody listens where n3 sends the others: %v", err)
-	}
+	eventually(t, "n3 says that nobody listens at its advertised address", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		err := n3.Ready(ctx)
+		if err == nil {
+			t.Fatal("n3 has joined")
+		}
+		if !strings.Contains(err.Error(), "--advertise") {
+			return err
+		}
+		return nil
+	})
 }

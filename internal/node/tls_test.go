@@ -279,9 +279,12 @@ func TestGossipTakesOnlyTheRotatedKey(t *testing.T) {
 	before := n1.core.Load().meta.State()
 	noError(t, n1.view.RotateGossipKey(t.Context()))
 	eventually(t, "the new key", func() error { return gossipWith(n1.core.Load().meta.State()) })
-	if gossipWith(before) == nil {
-		t.Error("the old key still works")
-	}
+	eventually(t, "the old key is refused", func() error { // gossip gets its keys after the state has changed
+		if gossipWith(before) == nil {
+			return errors.New("it still works")
+		}
+		return nil
+	})
 }
 
 // A removed member could answer with forged metadata on a connection that the cluster has opened.
