@@ -20,6 +20,16 @@ func (n *simNode) round() {
 	m.antiEntropy.round(0)
 }
 
+// awaitComparable waits until the node's slot of p, open or not, has stopped waiting for hints.
+func (n *simNode) awaitComparable(p ring.Partition) {
+	n.w.t.Helper()
+	m := n.m.Load()
+	id := m.services[wire.ServiceID("kv")].slot(p)
+	n.w.until("the slot can be compared", func() bool {
+		return !m.slots.state(id).waits() && (n.phase(p) == serving || n.phase(p) == gone)
+	})
+}
+
 // compact has the node write a file anew for its slot of p.
 func (n *simNode) compact(p ring.Partition, at uint64) {
 	n.w.t.Helper()
@@ -211,13 +221,14 @@ func TestWatermarkWaits(t *testing.T) {
 		return deliver
 	})
 	w.node(4).start()
-	w.until("node 2 is recovering", func() bool { return w.node(2).phase(0) == serving || w.node(2).phase(0) == gone })
+	w.node(2).awaitComparable(0)
 	w.node(1).round()
 	if watermark(0) == 0 || watermark(compareP) > 0 {
 		t.Errorf("watermarks %+v while hints are kept for partition %d", w.state().watermarks, compareP)
 	}
 	w.net.setHook(nil)
 	w.settled()
+	w.node(2).awaitComparable(compareP)
 	w.node(1).round()
 	if watermark(compareP) == 0 {
 		t.Error("the watermark has not risen when the hints were delivered")
@@ -373,8 +384,7 @@ func (x *resurrection) end() {
 	x.w.settled()
 	x.clock.Add(5000)
 	for i := 1; i <= 3; i++ {
-		n := x.w.node(i)
-		x.w.until("slots serve", func() bool { return n.phase(compareP) == serving || n.phase(compareP) == gone })
+		x.w.node(i).awaitComparable(compareP)
 	}
 	x.w.node(1).compare(compareP)
 }

@@ -213,7 +213,7 @@ func TestCompareRetriesRecentRecords(t *testing.T) {
 func TestRepairRetriesRecentRecords(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2, 2, quickCompares, func(n *simNode) {
-		n.tunedBy(func(c *Config) { c.SettleTime, c.CompareEvery = time.Second, time.Hour })
+		n.tunedBy(func(c *Config) { c.SettleTime, c.CompareEvery = 3*time.Second, time.Hour }) // the write stays recent through a stall
 	})
 	a, b := w.node(1), w.node(2)
 	w.until("all have compared", func() bool {
@@ -340,12 +340,15 @@ func (*simMerger) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
 func TestCompareUnderTraffic(t *testing.T) {
 	w := newWorld(t, 3, 3, quickCompares)
 	tr := w.startTraffic("kv", 3, keysIn(compareP, 30))
-	for range 20 {
+	compared := 0
+	w.until("20 comparisons have run, and reads and writes beside them", func() bool {
 		m := w.node(1 + rand.IntN(3)).m.Load()
 		if _, err := m.comparer.compare(compareP); err != nil {
 			t.Error(err)
 		}
-	}
+		compared++
+		return compared >= 20 && tr.reads.Load() > 0 && tr.writes.Load() > int64(len(tr.keys))
+	})
 	tr.end()
 	pause(t.Context(), 5*time.Millisecond) // the settle time
 	w.node(1).compare(compareP)

@@ -19,7 +19,17 @@ func (n *simNode) cover(p ring.Partition, owner string, after []byte, each func(
 		Service: wire.ServiceID("kv"), Partition: uint16(p), Gen: uint64(r.Gen(p)), Epoch: uint64(r.Epoch),
 		For: owner, After: after,
 	}
-	return n.m.Load().Cover(context.Background(), c, func(it *wire.Item) error { return each(string(it.Key)) })
+	return n.coverCall(context.Background(), c, func(it *wire.Item) error { return each(string(it.Key)) })
+}
+
+// coverCall is Cover, retried while the slot polls for hints, as it does after a restart or a stall.
+func (n *simNode) coverCall(ctx context.Context, c *wire.CoverCall, emit func(*wire.Item) error) (err error) {
+	n.w.t.Helper()
+	n.w.until("the slot takes coverage calls", func() bool {
+		err = n.m.Load().Cover(ctx, c, emit)
+		return !errors.Is(err, &wire.Error{Code: wire.Unavailable}) || n.phase(ring.Partition(c.Partition)) == proposed
+	})
+	return err
 }
 
 func sortedKeys(p ring.Partition, count int) []string {
@@ -57,7 +67,7 @@ func TestCover(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	c := &wire.CoverCall{Service: wire.ServiceID("kv"), Partition: p, Gen: 1, Epoch: 1}
-	if err := n.m.Load().Cover(ctx, c, func(*wire.Item) error { t.Error("an item"); return nil }); err == nil {
+	if err := n.coverCall(ctx, c, func(*wire.Item) error { t.Error("an item"); return nil }); err == nil {
 		t.Error("no error although the caller has gone")
 	}
 }

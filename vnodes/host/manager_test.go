@@ -60,8 +60,8 @@ func TestHooks(t *testing.T) {
 	w.begin(move(p, 0, 1, 2))
 	w.until("refused", func() bool { return slices.Contains(heard(1), "refused") })
 	w.abort("s001")
-	refuse.Store(false)
 	w.until("the refused one is given up", func() bool { return len(w.node(1).m.Load().Progress()) == 0 })
+	refuse.Store(false)
 
 	var once atomic.Bool
 	w.net.setHook(func(f *passing) treatment { // one attempt fails, one is aborted

@@ -61,6 +61,7 @@ type simLink struct {
 	there    chan []byte
 	back     chan []byte
 	closed   chan struct{}
+	served   chan struct{} // closed when the dialled side has returned
 	once     sync.Once
 
 	mu     sync.Mutex
@@ -100,7 +101,7 @@ func (n *simNet) dial(ctx context.Context, from *simNode, to ring.NodeID) (Strea
 	}
 	l := &simLink{
 		net: n, from: from.id, to: to,
-		there: make(chan []byte, 256), back: make(chan []byte, 256), closed: make(chan struct{}),
+		there: make(chan []byte, 256), back: make(chan []byte, 256), closed: make(chan struct{}), served: make(chan struct{}),
 	}
 	m := target.m.Load()
 	if m == nil {
@@ -116,6 +117,7 @@ func (n *simNet) dial(ctx context.Context, from *simNode, to ring.NodeID) (Strea
 	target.streams.Add(1)
 	go func() {
 		defer target.streams.Done()
+		defer close(l.served)
 		defer l.close()
 		st := &simStream{link: l, answers: true}
 		if f, err := st.ReadFrame(); err == nil {
@@ -188,6 +190,9 @@ func (s *simStream) ReadFrame() (wire.Frame, error) {
 	case b := <-in:
 		return wire.ReadFrame(bytes.NewReader(b), wire.MaxBody)
 	case <-s.link.closed:
+		if len(in) > 0 { // sent just before the close
+			return s.ReadFrame()
+		}
 		return wire.Frame{}, io.EOF
 	case <-late:
 		return wire.Frame{}, os.ErrDeadlineExceeded
@@ -237,7 +242,15 @@ func (s *simStream) SetDeadline(t time.Time) error {
 	return nil
 }
 
+// Close waits for the other side of a comparison. That side counts against comparesServed until it
+// is scheduled again, so sequential comparisons could otherwise be refused as overload.
 func (s *simStream) Close() error {
 	s.link.close()
+	s.link.mu.Lock()
+	opened := s.link.opened
+	s.link.mu.Unlock()
+	if opened == wire.OpCompare && !s.answers {
+		<-s.link.served
+	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -36,7 +37,7 @@ func (n *simNode) folded(p ring.Partition, body []byte, each func(it *wire.Item)
 	r := n.w.ring()
 	c := &wire.CoverCall{Service: wire.ServiceID("kv"), Partition: uint16(p), Gen: uint64(r.Gen(p)), Epoch: uint64(r.Epoch), Fold: true, Body: body}
 	got := make(map[string]string)
-	err := n.m.Load().Cover(context.Background(), c, func(it *wire.Item) error {
+	err := n.coverCall(context.Background(), c, func(it *wire.Item) error {
 		if each != nil {
 			each(it)
 		}
@@ -197,7 +198,12 @@ func (n *simNode) restore(at string, writes ...storage.Write) answer {
 
 // Records of a backup are stored under new stamps, above their own and what is there.
 func TestRestoreStampsAnew(t *testing.T) {
-	w, n := oneNode(t, 0, func(ring.Partition) vnodes.Vnode { return pairs{} })
+	now := time.Now() // the clock stands still, so that a stamp too far ahead stays so
+	w := newWorld(t, 1, 1, func(n *simNode) {
+		n.services[0].New = func(ring.Partition) vnodes.Vnode { return pairs{} }
+		n.tune = func(c *Config) { c.Now = func() time.Time { return now } }
+	})
+	n := w.node(1)
 	const p = 3
 	at := keyIn(p, 0)
 	n.command(at, "set old b")

@@ -163,11 +163,11 @@ func TestCoverOfNothingEnds(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	c := &wire.CoverCall{Service: wire.ServiceID("kv"), Partition: 1, Gen: 1, Epoch: 1, Body: []byte("nothing")}
-	if err := n.m.Load().Cover(ctx, c, func(*wire.Item) error { return nil }); err != nil {
+	if err := n.coverCall(ctx, c, func(*wire.Item) error { return nil }); err != nil {
 		t.Error(err)
 	}
 	cancel()
-	if err := n.m.Load().Cover(ctx, c, func(*wire.Item) error { return nil }); !errors.Is(err, &wire.Error{Code: wire.Deadline}) {
+	if err := n.coverCall(ctx, c, func(*wire.Item) error { return nil }); !errors.Is(err, &wire.Error{Code: wire.Deadline}) {
 		t.Errorf("the caller has gone: %v", err)
 	}
 }
