@@ -83,20 +83,22 @@ func TestDamageIsNoticed(t *testing.T) {
 	for range 400 {
 		at, bit := draw.IntN(len(content)), byte(1)<<draw.IntN(8)
 		what := fmt.Sprintf("bit %#x of byte %d (page %d+%d)", bit, at, at/4096, at%4096)
-		damaged := bytes.Clone(content)
-		damaged[at] ^= bit
-		st, err := openCopy(t, origin, damaged)
-		if err != nil {
-			if !errors.Is(err, ErrCorrupt) {
-				t.Errorf("%s: %v", what, err)
+		t.Run(what, func(t *testing.T) { // closes and removes each copy before the next
+			damaged := bytes.Clone(content)
+			damaged[at] ^= bit
+			st, err := openCopy(t, origin, damaged)
+			if err != nil {
+				if !errors.Is(err, ErrCorrupt) {
+					t.Errorf("%s: %v", what, err)
+				}
+				return
 			}
-			continue
-		}
-		opened++
-		checkDamaged(t, what, st, model)
-		if err := st.Close(); err != nil {
-			t.Errorf("%s: close: %v", what, err)
-		}
+			opened++
+			checkDamaged(t, what, st, model)
+			if err := st.Close(); err != nil {
+				t.Errorf("%s: close: %v", what, err)
+			}
+		})
 	}
 	if opened < 100 {
 		t.Errorf("only %d of 400 damaged files could be opened", opened)

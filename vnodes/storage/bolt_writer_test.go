@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -73,7 +74,7 @@ func compareBolt(t testing.TB, path string, values map[string]string) {
 
 // bbolt reads what is written, finds nothing wrong, and goes on updating it.
 func TestBoltWriter(t *testing.T) {
-	dir, run := t.TempDir(), 0
+	dir, run := testenv.TempDir(t), 0
 	rapid.Check(t, func(rt *rapid.T) {
 		run++
 		path := filepath.Join(dir, fmt.Sprint(run))

@@ -6,18 +6,16 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
-// scarceOnce lets the next file that is made under directory find no descriptor.
-func scarceOnce(f *storagetest.FaultFS, folder string) {
-	var met atomic.Bool
+// denyDescriptors makes the creation of files in folder fail with EMFILE.
+func denyDescriptors(f *storagetest.FaultFS, folder string) {
 	f.Set(func(op, path string) error {
-		if op != "create" || filepath.Base(filepath.Dir(path)) != folder || met.Swap(true) {
+		if op != "create" || filepath.Base(filepath.Dir(path)) != folder {
 			return nil
 		}
 		return &os.PathError{Op: "open", Path: path, Err: syscall.EMFILE}
@@ -31,15 +29,16 @@ func TestOutOfDescriptors(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{FS: files, SegmentBytes: 8 << 10})
 	st := createStore(t, d).(*diskStore)
 	put(t, st, "a", "v", 1)
-	scarceOnce(files, "kv")
+	denyDescriptors(files, "kv")
 	if err := st.flush(); !errors.Is(err, syscall.EMFILE) {
 		t.Fatalf("a flush: %v", err)
 	}
+	files.Set(nil)
 	if err := st.flush(); err != nil {
 		t.Errorf("the next one: %v", err)
 	}
 
-	scarceOnce(files, logDir)
+	denyDescriptors(files, logDir)
 	var refused error
 	for i := 0; refused == nil && i < 100; i++ {
 		refused = appendSync(st, write(fmt.Sprint(i), strings.Repeat("v", 1000), 1))
@@ -47,6 +46,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	if !errors.Is(refused, syscall.EMFILE) || d.Err() != nil {
 		t.Fatalf("%v; the log: %v", refused, d.Err())
 	}
+	files.Set(nil)
 	storagetest.Until(t, "the log retries", func() bool {
 		return appendSync(st, write("later", strings.Repeat("v", 1000), 2)) == nil
 	})

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
@@ -27,10 +28,8 @@ func createDiskStore(t testing.TB) (*diskStore, string) {
 // openCopy opens a store whose file has content, with the log of origin.
 func openCopy(t testing.TB, origin *diskStore, content []byte) (Store, error) {
 	t.Helper()
-	dir := t.TempDir()
-	if err := os.CopyFS(filepath.Join(dir, logDir), os.DirFS(filepath.Join(origin.disk.dir, logDir))); err != nil {
-		t.Fatal(err)
-	}
+	dir := testenv.TempDir(t)
+	copyLive(t, filepath.Join(dir, logDir), filepath.Join(origin.disk.dir, logDir))
 	path := filepath.Join(dir, filepath.FromSlash(testName))
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -272,17 +271,27 @@ func createNamed(t testing.TB, d *Disk, name string) Store {
 // killedCopy is what lies in dir now: a killed process leaves no more.
 func killedCopy(t testing.TB, dir string) string {
 	t.Helper()
-	to := t.TempDir()
-	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
+	to := testenv.TempDir(t)
+	copyLive(t, to, dir)
+	return to
+}
+
+// copyLive copies a directory, and starts over if the log renames or removes a segment meanwhile.
+func copyLive(t testing.TB, to, from string) {
+	t.Helper()
+	err := os.CopyFS(to, os.DirFS(from))
+	for try := 0; errors.Is(err, os.ErrNotExist) && try < 100; try++ {
+		err = errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(from)))
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	return to
 }
 
 // A thousand stores, of which few have their file open, come back after a kill.
 func TestThousandStores(t *testing.T) {
 	const stores, limit = 1024, 32
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	d := openDisk(t, dir, Options{OpenFiles: limit, FlushAge: time.Hour}) // no file changes while they are copied
 	var all []Store
 	for i := range stores {
@@ -430,7 +439,7 @@ func TestLogIsMissing(t *testing.T) {
 
 // peekState reads what a bbolt transaction reads.
 func TestPeekState(t *testing.T) {
-	st, path := createDiskStore(t)
+	st := createStore(t, openDisk(t, testenv.TempDir(t), Options{FlushAge: time.Hour})).(*diskStore)
 	for i := range 300 {
 		put(t, st, fmt.Sprint(i), "v", uint64(i))
 		if i%100 == 50 {
@@ -443,7 +452,7 @@ func TestPeekState(t *testing.T) {
 	if err := st.view(func(r *boltReader) (err error) { want, err = readState(r.tx); return err }); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := peekState(path); got != want || err != nil || want.digest.Records != 251 {
+	if got, err := peekState(st.path()); got != want || err != nil || want.digest.Records != 251 {
 		t.Errorf("%+v, %v, not %+v", got, err, want)
 	}
 }

@@ -6,13 +6,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // A store that cannot be written keeps the log from its oldest record on. To write the
 // others again and again would not make that shorter.
 func TestFailedStoreForcesNoFlushes(t *testing.T) {
 	opts := Options{SegmentBytes: 16 << 10, LogBytes: 64 << 10, FlushAge: time.Hour}
-	d := openDisk(t, t.TempDir(), opts)
+	d := openDisk(t, testenv.TempDir(t), opts)
 	failed, st := createStore(t, d).(*diskStore), createNamed(t, d, "kv/p0009.bolt")
 	put(t, failed, "a", "v", 1)
 	_ = failed.fail(syscall.EIO)

@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -17,8 +19,8 @@ import (
 // only. Returned are what each store must hold, and the log's segments in order.
 func damagedLog(t *testing.T) (dir string, models []modelStore, segments []string) {
 	t.Helper()
-	origin := t.TempDir()
-	d := openDisk(t, origin, Options{SegmentBytes: 16 << 10})
+	origin := testenv.TempDir(t)
+	d := openDisk(t, origin, Options{SegmentBytes: 16 << 10, FlushAge: time.Hour})
 	draw := rand.New(rand.NewPCG(3, 4))
 	var stores []Store
 	for i := range 6 {

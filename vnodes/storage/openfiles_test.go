@@ -5,13 +5,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // However fast files are opened, no more stay open than twice the limit, and those
 // that are being opened.
 func TestOpenFilesStayFew(t *testing.T) {
 	const stores, limit, readers = 200, 4, 16
-	dir := t.TempDir()
+	dir := testenv.TempDir(t)
 	d := openDisk(t, dir, Options{OpenFiles: limit})
 	all := make([]Store, stores)
 	for i := range all {

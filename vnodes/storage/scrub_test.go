@@ -13,11 +13,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
 // scrubbed is a disk that notes what damage it tells of.
 func scrubbed(t *testing.T, opts Options) (d *Disk, told func() []error) {
+	t.Helper()
+	return scrubbedIn(t, t.TempDir(), opts)
+}
+
+func scrubbedIn(t *testing.T, dir string, opts Options) (d *Disk, told func() []error) {
 	t.Helper()
 	var mu sync.Mutex
 	var all []error
@@ -29,7 +35,7 @@ func scrubbed(t *testing.T, opts Options) (d *Disk, told func() []error) {
 			all = append(all, err)
 		}
 	}
-	return openDisk(t, t.TempDir(), opts), func() []error {
+	return openDisk(t, dir, opts), func() []error {
 		mu.Lock()
 		defer mu.Unlock()
 		return all
@@ -114,8 +120,8 @@ func TestScrubBesideFlushes(t *testing.T) {
 func TestScrubOfLog(t *testing.T) {
 	const segmentHeader = 128
 	for _, at := range []int{70, segmentHeader + 9, segmentHeader + 3000, -40} {
-		opts := Options{SegmentBytes: 16 << 10}
-		d, told := scrubbed(t, opts)
+		opts := Options{SegmentBytes: 16 << 10, FlushAge: time.Hour}
+		d, told := scrubbedIn(t, testenv.TempDir(t), opts)
 		st := createNamed(t, d, "kv/p0000.bolt")
 		model := modelStore{}
 		for i := range 600 {

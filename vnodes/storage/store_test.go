@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -23,7 +24,7 @@ const testName = "kv/p0012.bolt"
 // eachStorage runs test with every implementation.
 func eachStorage(t *testing.T, test func(t *testing.T, open func(testing.TB) Storage)) {
 	t.Run("disk", func(t *testing.T) {
-		test(t, func(t testing.TB) Storage { return openDisk(t, t.TempDir(), Options{}) })
+		test(t, func(t testing.TB) Storage { return openDisk(t, testenv.TempDir(t), Options{}) })
 	})
 	t.Run("memory", func(t *testing.T) { test(t, func(testing.TB) Storage { return MemoryStorage() }) })
 }
