@@ -64,6 +64,8 @@ func openBrowser(t *testing.T) *browser {
 		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,SpareRendererForSitePerProcess", // saves CPU
 		"--hide-scrollbars", "--force-device-scale-factor=1", "--user-data-dir="+t.TempDir(), "about:blank")
 	cmd.ExtraFiles = []*os.File{toRead, fromWrite} // its descriptors 3 and 4
+	// Its children inherit this pipe, so Wait also waits until they have stopped writing to the profile.
+	cmd.Stderr, cmd.WaitDelay = io.Discard, 10*time.Second
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("start %s: %v", chromium(), err)
 	}

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,7 +41,8 @@ type loadWriters struct {
 	t      *testing.T
 	stop   context.CancelFunc
 	ends   sync.WaitGroup
-	mu     sync.Mutex // held to note a write
+	spare  atomic.Bool // a quarter of the keys is no longer written
+	mu     sync.Mutex  // held to note a write
 	writes map[string][]written
 }
 
@@ -63,7 +65,11 @@ func startLoadWriters(t *testing.T, nodes []*process, n, keys int) *loadWriters 
 		w.ends.Go(func() {
 			random := rand.New(rand.NewPCG(1, uint64(i)))
 			for seq := 0; ctx.Err() == nil; seq++ {
-				key := fmt.Sprintf("w%d/%04d", i, random.IntN(keys))
+				among := keys
+				if w.spare.Load() {
+					among -= keys / 4
+				}
+				key := fmt.Sprintf("w%d/%04d", i, random.IntN(among))
 				if seq < keys {
 					key = fmt.Sprintf("w%d/%04d", i, seq)
 				}
@@ -71,7 +77,7 @@ func startLoadWriters(t *testing.T, nodes []*process, n, keys int) *loadWriters 
 				if random.IntN(5) == 0 {
 					value = ""
 				}
-				w.write(ctx, c, key, value)
+				w.write(t.Context(), c, key, value) // a canceled write could take effect after end
 			}
 		})
 	}
@@ -192,10 +198,12 @@ func TestBackupUnderLoad(t *testing.T) {
 	w.full(callers * keys)
 	n1.ok("backup", first)
 	n3.kill()
+	w.spare.Store(true) // some keys have one right value, however long the backup takes
 	from := time.Now()
 	n1.ok("backup", second, "--base", first)
 	to := time.Now()
 	w.end()
+	ended := time.Now()
 	n1.ok("backup", third, "--base", second)
 	n2.ok("backup", whole)
 
@@ -224,7 +232,7 @@ func TestBackupUnderLoad(t *testing.T) {
 		if !maps.Equal(a, b) || len(a) == 0 {
 			t.Errorf("%d records by three backups, %d by one", len(a), len(b))
 		}
-		w.check(inBucket(a, "load"), to, to)
+		w.check(inBucket(a, "load"), ended, ended)
 	})
 	t.Run("export and import", func(t *testing.T) { exportAndImport(t, n1, dir) })
 }

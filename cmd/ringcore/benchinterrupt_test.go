@@ -26,6 +26,7 @@ func TestInterruptedBenchTellsWhatItHas(t *testing.T) {
 		}
 		return nil
 	})
+	n1.awaitCommands(100 + 4) // each caller's last reply may be in transit
 	interrupt()
 	code := <-ended
 	var got benchResult

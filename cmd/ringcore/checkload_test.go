@@ -151,10 +151,10 @@ func TestCheckFindsOldFiles(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	<-time.After(time.Second) // so that there is something to keep
+	p.awaitCommands(500) // so that there is something to keep
 	copyDir(dir, dir+".old")
 	p.restart()
-	<-time.After(2 * time.Second) // so that there is something to lose
+	p.awaitCommands(1000) // so that there is something to lose
 	p.kill()
 	if err := exec.Command("mv", dir, dir+".new").Run(); err != nil {
 		t.Fatal(err)
@@ -167,4 +167,16 @@ func TestCheckFindsOldFiles(t *testing.T) {
 	if v.Verdict != "violated" || v.Faults["stale"]+v.Faults["resurrected"]+v.Faults["not_found"] == 0 || len(v.Violations) == 0 {
 		t.Errorf("the files of 2 s ago are back, and the verdict is %s: %v", v.Verdict, v.Faults)
 	}
+}
+
+// awaitCommands waits until p has answered n commands successfully since its start.
+func (p *process) awaitCommands(n float64) {
+	p.t.Helper()
+	until(p.t, p.name+" answers commands", func() error {
+		got, err := p.metric(`requests_total{code="ok",kind="command",service="kv"}`)
+		if err == nil && got < n {
+			err = fmt.Errorf("%v of %v", got, n)
+		}
+		return err
+	})
 }

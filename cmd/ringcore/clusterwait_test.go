@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -53,14 +54,19 @@ func TestProgressOfAChange(t *testing.T) {
 			if total := float64(before.TotalBytes); total < 0.7*want || total > 1.3*want || before.BytesPerS > 3*rate || before.ETAS < (before.TotalBytes-before.Bytes)/(3*rate) {
 				t.Errorf("%.0f bytes move at %d a second: %+v", want, rate, before)
 			}
-			printed := n1.ok("transfers")
-			status, _, _ := n1.ringcore("cluster", "status")
-			after := look().Change
-			for _, out := range []string{printed, status} {
-				figure := regexp.MustCompile(`; ([\d.]+)% done; .*/s; \w+ left`).FindStringSubmatch(out)
-				if figure == nil {
-					t.Fatalf("no progress in:\n%s", out)
-				}
+			for _, command := range [][]string{{"transfers"}, {"cluster", "status"}} {
+				var figure []string
+				until(t, "progress is printed", func() error { // a stalled transfer has no estimate
+					out, said, code := n1.ringcore(command...)
+					if code != exitOK && command[0] == "transfers" {
+						t.Fatalf("transfers: exit %d: %s", code, said)
+					}
+					if figure = regexp.MustCompile(`; ([\d.]+)% done; .*/s; \w+ left`).FindStringSubmatch(out); figure == nil {
+						return errors.New(out)
+					}
+					return nil
+				})
+				after := look().Change
 				if got, _ := strconv.ParseFloat(figure[1], 64); got < before.Percent || got > after.Percent {
 					t.Errorf("%v%% printed, between %v%% and %v%%", got, before.Percent, after.Percent)
 				}

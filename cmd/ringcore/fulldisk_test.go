@@ -42,12 +42,7 @@ func TestFullDisk(t *testing.T) {
 	free = ballast(t, disk, 0)
 	f.mustRefuse(<-refusals)
 	cancel()
-	until(t, "the disk is seen to be full", func() error {
-		if ok, detail := p.check("disk"); ok || !strings.HasPrefix(detail, "0 of") {
-			return errors.New(detail)
-		}
-		return nil
-	})
+	p.awaitNoRoom(disk)
 	mustBeFull(t, p)
 	f.check(t.Context())
 	free()
@@ -139,6 +134,7 @@ func TestOneFullDiskOfThree(t *testing.T) {
 	n2 := startProcess(t, "n2", "--join", n1.addr)
 	n3 := startProcess(t, "n3", "--join", n1.addr, "--data-dir", filepath.Join(disk, "n3"))
 	settle(t, n1, n2, n3)
+	awaitVoters(t, n1)
 	n1.ok("kv", "put", "small", "good")
 	free := ballast(t, disk, 0)
 	n3.awaitCheck("disk", false)
@@ -150,6 +146,7 @@ func TestOneFullDiskOfThree(t *testing.T) {
 		}
 	}
 	// Asking for all three, the caller is told why there are only two.
+	n3.awaitNoRoom(disk)
 	status, body, err := kvRequest(n1, http.MethodPut, "all?w=3", "x")
 	if err != nil || status != http.StatusServiceUnavailable || !strings.Contains(body, "quorum_not_met") || !strings.Contains(body, "the disk has 0 B free") {
 		t.Errorf("%d %s, %v", status, body, err)

@@ -309,3 +309,16 @@ func (p *process) awaitCheck(name string, want bool) {
 		return nil
 	})
 }
+
+// awaitNoRoom waits until p sees no free byte on disk. It adds to the ballast whatever p has
+// freed since, such as a log segment or a replaced file.
+func (p *process) awaitNoRoom(disk string) {
+	p.t.Helper()
+	until(p.t, "the disk is seen to be full", func() error {
+		ballast(p.t, disk, 0)
+		if ok, detail := p.check("disk"); ok || !strings.HasPrefix(detail, "0 of") {
+			return errors.New(detail)
+		}
+		return nil
+	})
+}

@@ -271,10 +271,7 @@ func TestHolderRestarts(t *testing.T) {
 	n1.kill()
 
 	n2.restart() // alone: it cannot know what n1 has
-	out, errOut, code := n2.ringcore("--timeout", "3s", "kv", "get", held)
-	if code == 0 || strings.Contains(errOut, "not found") || !strings.Contains(errOut, "--accept-loss") {
-		t.Errorf("get of a key that an absent holder has: exit %d, %q, %q", code, out, errOut)
-	}
+	n2.mustRefuseGet(held, "3s", "--accept-loss")
 	n2.kill()
 	n2.start(append(n2.places(), "--accept-loss")...)
 	n2.awaitReady()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -47,4 +48,20 @@ func owner(t *testing.T, p *process, key string) string {
 		t.Fatalf("preference list of %s: %v %v", key, list, err)
 	}
 	return list[0].Node
+}
+
+// mustRefuseGet checks that kv get fails with why. It asks again only if the command has timed
+// out before the refusal arrived.
+func (p *process) mustRefuseGet(key, timeout, why string) {
+	p.t.Helper()
+	until(p.t, "the get is refused", func() error {
+		out, said, code := p.ringcore("--timeout", timeout, "kv", "get", key)
+		if code == exitTimeout && !strings.Contains(said, why) {
+			return errors.New(said)
+		}
+		if code == exitOK || strings.Contains(said, "not found") || !strings.Contains(said, why) {
+			p.t.Errorf("get %s at %s: exit %d, %q, %q; want %q", key, p.name, code, out, said, why)
+		}
+		return nil
+	})
 }

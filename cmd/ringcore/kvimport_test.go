@@ -107,7 +107,7 @@ func TestInterruptedImportGoesOn(t *testing.T) {
 	sent := text.String()[:text.Len()/2]
 	half := io.MultiReader(strings.NewReader(sent), readerFunc(func([]byte) (int, error) {
 		until(t, "some keys are put", func() error {
-			if len(i.values()) < 200 {
+			if put := i.values(); len(put) < 200 || put["b 0"] == "" {
 				return errors.New("not yet")
 			}
 			return nil

@@ -237,6 +237,7 @@ func TestDeadNode(t *testing.T) {
 	n2, n3 := startProcess(t, "n2", "--join", n1.addr), startProcess(t, "n3", "--join", n1.addr)
 	settle(t, n1, n2, n3)
 	putFaultKeys(t, n1)
+	awaitVoters(t, n1)
 	n1.mustRefuse("n2 answers", "cluster", "down", "n2", "--commit")
 	n1.mustRefuse("n2 answers", "cluster", "force-remove", "n2", "--stopped", "--commit")
 

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"sync/atomic"
+	"syscall"
 	"testing"
 )
 
@@ -40,6 +42,10 @@ func freeAddr(t testing.TB) string {
 }
 
 func allFree(first, n int) bool {
+	if runtime.GOOS == "linux" { // elsewhere net.Listen may take this lock itself
+		syscall.ForkLock.RLock() // a child forked now would hold the port until its exec
+		defer syscall.ForkLock.RUnlock()
+	}
 	for port := first; port < first+n; port++ {
 		ln, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err != nil {

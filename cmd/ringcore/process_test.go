@@ -97,15 +97,11 @@ func (p *process) readyLine(line string, ready chan struct{}) {
 	if len(fields) == 0 || fields[0] != "ready" {
 		return
 	}
+	addrs := map[string]*string{"addr": &p.addr, "http": &p.http, "resp": &p.resp}
 	for _, f := range fields[1:] {
 		key, value, _ := strings.Cut(f, "=")
-		switch key {
-		case "addr":
-			p.addr = value
-		case "http":
-			p.http = value
-		case "resp":
-			p.resp = value
+		if addr := addrs[key]; addr != nil && *addr != value { // a load may read it during a restart in place
+			*addr = value
 		}
 	}
 	close(ready)

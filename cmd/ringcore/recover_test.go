@@ -61,15 +61,21 @@ func recoverable(t *testing.T, size int) []*process {
 		nodes = append(nodes, startProcess(t, fmt.Sprint("n", i+1), args...))
 	}
 	settle(t, nodes...)
+	awaitVoters(t, nodes[0])
+	saved(t, nodes...) // a change that the recovered node has not heard of sets the others apart
+	return nodes
+}
+
+// awaitVoters waits until p knows of three voters: only then does raft survive the loss of any node.
+func awaitVoters(t *testing.T, p *process) {
+	t.Helper()
 	until(t, "three voters", func() error {
-		_, _, voters, err := raftOf(nodes[0])
+		_, _, voters, err := raftOf(p)
 		if err == nil && len(voters) != 3 {
 			err = fmt.Errorf("voters %v", voters)
 		}
 		return err
 	})
-	saved(t, nodes...) // a change that the recovered node has not heard of sets the others apart
-	return nodes
 }
 
 // again starts a stopped node where it was, and does not wait until it serves.
@@ -237,6 +243,7 @@ func TestRecoveredWithoutUs(t *testing.T) {
 		p.again()
 		p.awaitExit(exitFailed)
 	}
+	inGeneration(t, 1, left)
 	epoch, leader, voters, err := raftOf(left)
 	if err != nil || epoch.Generation() != 1 || leader != left.name || !slices.Equal(voters, []string{left.name}) {
 		t.Errorf("epoch %d, leader %s, voters %v, %v", epoch, leader, voters, err)

@@ -215,10 +215,7 @@ func TestTutorialHandoff(t *testing.T) {
 		other = stay[1]
 	}
 	holder.kill()
-	out, errOut, code := other.ringcore("--timeout", "1s", "kv", "get", "key0")
-	if code == 0 || strings.Contains(errOut, "not found") || !strings.Contains(errOut, "unavailable") {
-		t.Errorf("get of a key whose only holder is dead: exit %d, %q, %q", code, out, errOut)
-	}
+	other.mustRefuseGet("key0", "1s", "unavailable")
 	other.ok("kv", "put", "key0", "newvalue")
 	if got := other.ok("kv", "get", "key0"); got != "newvalue" {
 		t.Errorf("get from the fallback: %q", got)
