@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -94,78 +95,82 @@ func TestFallbacksCountAsAsked(t *testing.T) {
 }
 
 func TestRequestsGoStraightToTheOwner(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	for i := range 100 {
-		key := fmt.Sprint(i)
-		before := f.owner(key, 0).count(wire.OpCommand)
-		put(t, c, key, "v")
-		if f.owner(key, 0).count(wire.OpCommand) != before+1 {
-			t.Fatalf("key %q did not go to its owner", key)
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
+		for i := range 100 {
+			key := fmt.Sprint(i)
+			before := f.owner(key, 0).count(wire.OpCommand)
+			put(t, c, key, "v")
+			if f.owner(key, 0).count(wire.OpCommand) != before+1 {
+				t.Fatalf("key %q did not go to its owner", key)
+			}
 		}
-	}
-	pong, err := c.Ping(t.Context(), []byte("7"))
-	want := ring.Locate(ring.HashKey(codec.DefaultBucket, []byte("7")), fakeQ)
-	if err != nil || pong.Partition != want || !strings.HasPrefix(pong.Node, "n") {
-		t.Fatalf("ping: %+v, %v; want partition %d", pong, err, want)
-	}
+		pong, err := c.Ping(t.Context(), []byte("7"))
+		want := ring.Locate(ring.HashKey(codec.DefaultBucket, []byte("7")), fakeQ)
+		if err != nil || pong.Partition != want || !strings.HasPrefix(pong.Node, "n") {
+			t.Fatalf("ping: %+v, %v; want partition %d", pong, err, want)
+		}
+	})
 }
 
 // What several replicas answer together one of them is asked for, whatever the key, until it
 // has enough to do.
 func TestReadsOfAQuorumGoToOneNode(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	for i := range 50 {
-		put(t, c, fmt.Sprint(i), "v") // connects to all
-	}
-	var before, asked [3]int
-	read := func(r Quorum) {
-		for i, n := range f.nodes {
-			before[i] = n.count(wire.OpQuery)
-		}
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
 		for i := range 50 {
-			if _, err := c.Get(t.Context(), "b", []byte(fmt.Sprint(i)), ReadOptions{R: r}); err != nil {
-				t.Fatal(err)
+			put(t, c, fmt.Sprint(i), "v") // connects to all
+		}
+		var before, asked [3]int
+		read := func(r Quorum) {
+			for i, n := range f.nodes {
+				before[i] = n.count(wire.OpQuery)
+			}
+			for i := range 50 {
+				if _, err := c.Get(t.Context(), "b", []byte(fmt.Sprint(i)), ReadOptions{R: r}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for i, n := range f.nodes {
+				asked[i] = n.count(wire.OpQuery) - before[i]
 			}
 		}
-		for i, n := range f.nodes {
-			asked[i] = n.count(wire.OpQuery) - before[i]
+		if read(One); slices.Contains(asked[:], 0) {
+			t.Errorf("for one replica's word: %v", asked)
 		}
-	}
-	if read(One); slices.Contains(asked[:], 0) {
-		t.Errorf("for one replica's word: %v", asked)
-	}
-	one, all := c.view.Load(), *c.view.Load()
-	all.quorums = map[string]wire.BucketProps{"b": {R: 1}}
-	c.view.Store(&all)
-	if read(wire.QuorumDefault); slices.Contains(asked[:], 0) {
-		t.Errorf("for one replica's word, as the bucket has it: %v", asked)
-	}
-	c.view.Store(one)
-	if q := (request{op: wire.OpQuery, service: wire.ServiceID("counter")}); one.quorumRead(&q) {
-		t.Error("a service that may not make one answer of several is asked as if it did")
-	}
-	read(Majority)
-	lead := slices.Index(asked[:], 50)
-	if lead < 0 {
-		t.Fatalf("for that of a majority: %v", asked)
-	}
-	busy := c.view.Load().peers[f.nodes[lead].id].short.link.Load()
-	for range leadMost {
-		busy.slots <- struct{}{}
-	}
-	if read(Majority); asked[lead] > 0 || !slices.Contains(asked[:], 50) {
-		t.Errorf("when node %d is busy: %v", lead, asked)
-	}
-	for range leadMost {
-		<-busy.slots
-	}
+		one, all := c.view.Load(), *c.view.Load()
+		all.quorums = map[string]wire.BucketProps{"b": {R: 1}}
+		c.view.Store(&all)
+		if read(wire.QuorumDefault); slices.Contains(asked[:], 0) {
+			t.Errorf("for one replica's word, as the bucket has it: %v", asked)
+		}
+		c.view.Store(one)
+		if q := (request{op: wire.OpQuery, service: wire.ServiceID("counter")}); one.quorumRead(&q) {
+			t.Error("a service that may not make one answer of several is asked as if it did")
+		}
+		read(Majority)
+		lead := slices.Index(asked[:], 50)
+		if lead < 0 {
+			t.Fatalf("for that of a majority: %v", asked)
+		}
+		busy := c.view.Load().peers[f.nodes[lead].id].short.link.Load()
+		for range leadMost {
+			busy.slots <- struct{}{}
+		}
+		if read(Majority); asked[lead] > 0 || !slices.Contains(asked[:], 50) {
+			t.Errorf("when node %d is busy: %v", lead, asked)
+		}
+		for range leadMost {
+			<-busy.slots
+		}
+	})
 }
 
 func TestManyCallersShareOneConnection(t *testing.T) {
 	f := newCluster(t, 1, 1)
-	c := f.client()
+	c := f.open(Config{Timeout: time.Minute})
 	var wg sync.WaitGroup
 	for i := range 2000 {
 		wg.Go(func() {
@@ -208,28 +213,30 @@ func TestLearnsTheRing(t *testing.T) {
 
 // A node that leaves is not asked any more, and what it was asked for is still answered.
 func TestNodeThatLeavesAnswers(t *testing.T) {
-	f := newCluster(t, 3, 1)
-	c := f.client()
-	put(t, c, "a", "1")
-	from := f.owner("a", 0)
-	l := c.view.Load().peers[from.id].short.link.Load()
-	from.set(func() { from.slow = 300 * time.Millisecond })
-	answered := make(chan error, 1)
-	go func() {
-		_, err := c.Command(t.Context(), "kv", Call{Bucket: "b", Key: []byte("a"), Body: codec.AppendCommand(nil, &codec.Command{Op: codec.OpTake})})
-		answered <- err
-	}()
-	eventually(t, "it is under way", func() bool { return from.count(wire.OpCommand) == 2 })
-	f.mu.Lock()
-	f.left = from
-	f.mu.Unlock()
-	f.change(func(*ring.Ring) {})
-	c.noteEpoch(2)
-	eventually(t, "the node has left", func() bool { return c.view.Load().peers[from.id] == nil })
-	if err := <-answered; err != nil {
-		t.Errorf("what was under way: %v", err)
-	}
-	eventually(t, "the connection is closed", l.broken)
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 1)
+		c := f.client()
+		put(t, c, "a", "1")
+		from := f.owner("a", 0)
+		l := c.view.Load().peers[from.id].short.link.Load()
+		from.set(func() { from.slow = 300 * time.Millisecond })
+		answered := make(chan error, 1)
+		go func() {
+			_, err := c.Command(t.Context(), "kv", Call{Bucket: "b", Key: []byte("a"), Body: codec.AppendCommand(nil, &codec.Command{Op: codec.OpTake})})
+			answered <- err
+		}()
+		eventually(t, "it is under way", func() bool { return from.count(wire.OpCommand) == 2 })
+		f.mu.Lock()
+		f.left = from
+		f.mu.Unlock()
+		f.change(func(*ring.Ring) {})
+		c.noteEpoch(2)
+		eventually(t, "the node has left", func() bool { return c.view.Load().peers[from.id] == nil })
+		if err := <-answered; err != nil {
+			t.Errorf("what was under way: %v", err)
+		}
+		eventually(t, "the connection is closed", l.broken)
+	})
 }
 
 // Each node is replaced by another one while the client asks for nothing.
@@ -276,93 +283,105 @@ func TestTriesAgainWhatDidNotRun(t *testing.T) {
 }
 
 func TestFinalErrorsAreNotTriedAgain(t *testing.T) {
-	for code, want := range map[wire.Code]error{
-		wire.Unavailable: ErrUnavailable, wire.TooLarge: ErrTooLarge, wire.Corrupt: &Error{Code: wire.Corrupt},
-	} {
-		f := newCluster(t, 3, 3)
-		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return code, "reached 1 of 2" })
-		c := f.client()
-		_, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{})
-		if !errors.Is(err, want) || errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "reached 1 of 2") {
-			t.Errorf("%v: %v", code, err)
+	synctest.Test(t, func(t *testing.T) {
+		for code, want := range map[wire.Code]error{
+			wire.Unavailable: ErrUnavailable, wire.TooLarge: ErrTooLarge, wire.Corrupt: &Error{Code: wire.Corrupt},
+		} {
+			f := bubbleCluster(t, 3, 3)
+			f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return code, "reached 1 of 2" })
+			c := f.client()
+			_, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{})
+			if !errors.Is(err, want) || errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "reached 1 of 2") {
+				t.Errorf("%v: %v", code, err)
+			}
+			total := 0
+			for _, n := range f.nodes {
+				total += n.count(wire.OpQuery)
+			}
+			if total != 1 {
+				t.Errorf("%v: asked %d times", code, total)
+			}
 		}
-		total := 0
-		for _, n := range f.nodes {
-			total += n.count(wire.OpQuery)
-		}
-		if total != 1 {
-			t.Errorf("%v: asked %d times", code, total)
-		}
-	}
+	})
 }
 
 // A coordinator that reaches too few replicas may be the one that is cut off: each
 // node is asked once before that is the answer. What may not run twice is told at once.
 func TestQuorumNotMetIsAskedElsewhere(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	cut := f.owner("a", 0)
-	f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
-		if n == cut {
-			return wire.QuorumNotMet, "reached 1 of 2"
-		}
-		return wire.OK, ""
-	})
-	put(t, c, "a", "1")
-	wantValue(t, c, "a", "1")
-	_, err := c.Command(t.Context(), "kv", Call{Bucket: "b", Key: []byte("a"), Body: []byte("x")})
-	if !errors.Is(err, ErrQuorum) {
-		t.Errorf("a command that reads: %v", err)
-	}
-
-	f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.QuorumNotMet, "reached 1 of 2" })
-	asked := func() (total int) {
-		for _, n := range f.nodes {
-			total += n.count(wire.OpQuery)
-		}
-		return total
-	}
-	for _, code := range []wire.Code{wire.Overload, wire.Unavailable, wire.DiskFull} { // of nodes that did not run it
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
+		cut := f.owner("a", 0)
 		f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
 			if n == cut {
 				return wire.QuorumNotMet, "reached 1 of 2"
 			}
-			return code, ""
+			return wire.OK, ""
 		})
-		err := c.Put(t.Context(), "b", []byte("a"), []byte("2"), WriteOptions{Timeout: 50 * time.Millisecond})
-		if !errors.Is(err, ErrQuorum) && !errors.Is(err, ErrMaybe) { // the latter if the time is over while a node is asked
-			t.Errorf("one replica has stored it, and the others say %v: %v", code, err)
+		put(t, c, "a", "1")
+		wantValue(t, c, "a", "1")
+		_, err := c.Command(t.Context(), "kv", Call{Bucket: "b", Key: []byte("a"), Body: []byte("x")})
+		if !errors.Is(err, ErrQuorum) {
+			t.Errorf("a command that reads: %v", err)
 		}
-	}
-	f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.QuorumNotMet, "reached 1 of 2" })
-	before := asked()
-	if _, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{}); !errors.Is(err, ErrQuorum) || !strings.Contains(err.Error(), "reached 1 of 2") {
-		t.Errorf("get: %v", err)
-	}
-	if n := asked() - before; n != 3 {
-		t.Errorf("asked %d times", n)
-	}
+
+		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.QuorumNotMet, "reached 1 of 2" })
+		asked := func() (total int) {
+			for _, n := range f.nodes {
+				total += n.count(wire.OpQuery)
+			}
+			return total
+		}
+		for _, code := range []wire.Code{wire.Overload, wire.Unavailable, wire.DiskFull} { // of nodes that did not run it
+			f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
+				if n == cut {
+					return wire.QuorumNotMet, "reached 1 of 2"
+				}
+				return code, ""
+			})
+			err := c.Put(t.Context(), "b", []byte("a"), []byte("2"), WriteOptions{Timeout: 50 * time.Millisecond})
+			if !errors.Is(err, ErrQuorum) && !errors.Is(err, ErrMaybe) { // the latter if the time is over while a node is asked
+				t.Errorf("one replica has stored it, and the others say %v: %v", code, err)
+			}
+		}
+		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.QuorumNotMet, "reached 1 of 2" })
+		before := asked()
+		if _, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{}); !errors.Is(err, ErrQuorum) || !strings.Contains(err.Error(), "reached 1 of 2") {
+			t.Errorf("get: %v", err)
+		}
+		if n := asked() - before; n != 3 {
+			t.Errorf("asked %d times", n)
+		}
+	})
 }
 
 // A coordinator that has waited for a replica which is there, and reached too few all the
 // same, is asked again as long as there is time: a slot that moves holds its requests until
 // the outcome is known.
 func TestQuorumNotMetAfterLongIsAskedAgain(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	put(t, c, "a", "1")
-	var asked atomic.Int64
-	f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
-		if asked.Add(1) > 3 {
-			return wire.OK, ""
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
+		put(t, c, "a", "1")
+		delay := func(d time.Duration) {
+			for _, n := range f.nodes {
+				n.set(func() { n.slow = d })
+			}
 		}
-		<-time.After(400 * time.Millisecond) // as one that waits until its deadline
-		return wire.QuorumNotMet, "reached 1 of 2"
+		delay(400 * time.Millisecond) // the first coordinator waits almost until its deadline
+		var asked atomic.Int64
+		f.setRefuse(func(_ *node, frame *wire.Frame) (wire.Code, string) {
+			if frame.Op != wire.OpQuery || asked.Add(1) > 3 {
+				return wire.OK, ""
+			}
+			delay(0)
+			return wire.QuorumNotMet, "reached 1 of 2"
+		})
+		got, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{Timeout: 1500 * time.Millisecond})
+		if err != nil || string(got.Value) != "1" {
+			t.Errorf("get: %q, %v, after %d questions", got.Value, err, asked.Load())
+		}
 	})
-	got, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{Timeout: 1500 * time.Millisecond})
-	if err != nil || string(got.Value) != "1" {
-		t.Errorf("get: %q, %v, after %d questions", got.Value, err, asked.Load())
-	}
 }
 
 // A node that is none of the replicas any more, and is cut off, is not the last word: the
@@ -391,15 +410,17 @@ func TestFormerReplicaThatIsCutOff(t *testing.T) {
 }
 
 func TestOverloadEndsAtTheDeadline(t *testing.T) {
-	f := newCluster(t, 1, 1)
-	f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.Overload, "full" })
-	err := f.client().Put(t.Context(), "b", []byte("a"), nil, WriteOptions{Timeout: 50 * time.Millisecond})
-	if !errors.Is(err, ErrOverload) {
-		t.Fatalf("put: %v", err)
-	}
-	if n := f.nodes[0].count(wire.OpCommand); n < 2 || n > 40 {
-		t.Fatalf("asked %d times in 50 ms", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 1, 1)
+		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.Overload, "full" })
+		err := f.client().Put(t.Context(), "b", []byte("a"), nil, WriteOptions{Timeout: 50 * time.Millisecond})
+		if !errors.Is(err, ErrOverload) {
+			t.Fatalf("put: %v", err)
+		}
+		if n := f.nodes[0].count(wire.OpCommand); n < 2 || n > 40 {
+			t.Fatalf("asked %d times in 50 ms", n)
+		}
+	})
 }
 
 func TestOverloadIsReturnedAtOnceIfAsked(t *testing.T) {
@@ -462,20 +483,22 @@ func TestGoesOnWithoutANodeThatIsDown(t *testing.T) {
 
 // The owner takes requests and answers none: others are asked in time.
 func TestGoesOnWithoutANodeThatHangs(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	put(t, c, "a", "1")
-	f.owner("a", 0).set(func() { f.owner("a", 0).mute = true })
-	start := time.Now()
-	obj, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{R: One, Timeout: 3 * time.Second})
-	if err != nil || string(obj.Value) != "1" || time.Since(start) > 2*time.Second {
-		t.Fatalf("get after %v: %q, %v", time.Since(start), obj.Value, err)
-	}
-	asked := f.owner("a", 0).count(wire.OpQuery)
-	wantValue(t, c, "a", "1")
-	if f.owner("a", 0).count(wire.OpQuery) != asked {
-		t.Fatal("the node that hangs is asked again at once")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
+		put(t, c, "a", "1")
+		f.owner("a", 0).set(func() { f.owner("a", 0).mute = true })
+		start := time.Now()
+		obj, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{R: One, Timeout: 3 * time.Second})
+		if err != nil || string(obj.Value) != "1" || time.Since(start) > 2*time.Second {
+			t.Fatalf("get after %v: %q, %v", time.Since(start), obj.Value, err)
+		}
+		asked := f.owner("a", 0).count(wire.OpQuery)
+		wantValue(t, c, "a", "1")
+		if f.owner("a", 0).count(wire.OpQuery) != asked {
+			t.Fatal("the node that hangs is asked again at once")
+		}
+	})
 }
 
 // The connection breaks after the command ran: a blind write is sent again under
@@ -516,36 +539,38 @@ func mapValues(m map[uint64]int) func(func(int) bool) {
 }
 
 func TestWritesWithoutAnAnswerInTimeAreMaybe(t *testing.T) {
-	f := newCluster(t, 1, 1)
-	c := f.client()
-	put(t, c, "a", "0")
-	f.nodes[0].set(func() { f.nodes[0].mute = true })
-	err := c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{Timeout: 20 * time.Millisecond})
-	if !errors.Is(err, ErrMaybe) || !errors.Is(err, ErrDeadline) {
-		t.Errorf("put: %v", err)
-	}
-	if e, ok := asError(err); !ok || e.Code != wire.Maybe {
-		t.Errorf("put: its code is that of %v", e)
-	}
-	if _, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{Timeout: 20 * time.Millisecond}); !errors.Is(err, ErrDeadline) {
-		t.Errorf("get: %v", err)
-	}
-	for range 50 { // who is told that the time is over finds it so
-		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		_, err := c.Get(ctx, "b", []byte("a"), ReadOptions{})
-		if ctx.Err() == nil || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrDeadline) {
-			t.Fatalf("get: %v, its context: %v", err, ctx.Err())
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 1, 1)
+		c := f.client()
+		put(t, c, "a", "0")
+		f.nodes[0].set(func() { f.nodes[0].mute = true })
+		err := c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{Timeout: 20 * time.Millisecond})
+		if !errors.Is(err, ErrMaybe) || !errors.Is(err, ErrDeadline) {
+			t.Errorf("put: %v", err)
 		}
+		if e, ok := asError(err); !ok || e.Code != wire.Maybe {
+			t.Errorf("put: its code is that of %v", e)
+		}
+		if _, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{Timeout: 20 * time.Millisecond}); !errors.Is(err, ErrDeadline) {
+			t.Errorf("get: %v", err)
+		}
+		for range 50 { // who is told that the time is over finds it so
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, err := c.Get(ctx, "b", []byte("a"), ReadOptions{})
+			if ctx.Err() == nil || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrDeadline) {
+				t.Fatalf("get: %v, its context: %v", err, ctx.Err())
+			}
+			cancel()
+		}
+		if !c.view.Load().order[0].usable() {
+			t.Error("the node is shunned because callers were in a hurry")
+		}
+		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-	}
-	if !c.view.Load().order[0].usable() {
-		t.Error("the node is shunned because callers were in a hurry")
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := c.Get(ctx, "b", []byte("a"), ReadOptions{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("get by a caller that has gone: %v", err)
-	}
+		if _, err := c.Get(ctx, "b", []byte("a"), ReadOptions{}); !errors.Is(err, context.Canceled) {
+			t.Errorf("get by a caller that has gone: %v", err)
+		}
+	})
 }
 
 // Nobody can be reached: that is unavailable, and nothing was sent.
@@ -600,30 +625,32 @@ func TestOpen(t *testing.T) {
 }
 
 func TestCloseEndsWhatIsUnderWay(t *testing.T) {
-	f := newCluster(t, 1, 1)
-	c := f.client()
-	f.nodes[0].set(func() { f.nodes[0].mute = true })
-	errs := make(chan error, 2)
-	go func() {
-		_, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{})
-		errs <- err
-	}()
-	go func() { errs <- c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{}) }()
-	eventually(t, "both are sent", func() bool {
-		return f.nodes[0].count(wire.OpQuery) == 1 && f.nodes[0].count(wire.OpCommand) == 1
-	})
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if err := <-errs; err == nil || errors.Is(err, ErrNotFound) {
-			t.Errorf("a request ends with %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 1, 1)
+		c := f.client()
+		f.nodes[0].set(func() { f.nodes[0].mute = true })
+		errs := make(chan error, 2)
+		go func() {
+			_, err := c.Get(t.Context(), "b", []byte("a"), ReadOptions{})
+			errs <- err
+		}()
+		go func() { errs <- c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{}) }()
+		eventually(t, "both are sent", func() bool {
+			return f.nodes[0].count(wire.OpQuery) == 1 && f.nodes[0].count(wire.OpCommand) == 1
+		})
+		if err := c.Close(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if err := c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{}); !errors.Is(err, ErrClosed) {
-		t.Errorf("after Close: %v", err)
-	}
-	_ = c.Close()
+		for range 2 {
+			if err := <-errs; err == nil || errors.Is(err, ErrNotFound) {
+				t.Errorf("a request ends with %v", err)
+			}
+		}
+		if err := c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{}); !errors.Is(err, ErrClosed) {
+			t.Errorf("after Close: %v", err)
+		}
+		_ = c.Close()
+	})
 }
 
 func BenchmarkGet(b *testing.B) {

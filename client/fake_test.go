@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -29,6 +30,7 @@ const (
 type cluster struct {
 	t     *testing.T
 	nodes []*node
+	dial  func(context.Context, string) (net.Conn, error) // TCP if nil
 
 	mu    sync.Mutex
 	ring  *ring.Ring
@@ -97,7 +99,13 @@ func unstarted(t *testing.T, n, replicas int) *cluster {
 
 func (c *cluster) client() *Client {
 	c.t.Helper()
-	cl, err := Open(c.t.Context(), Config{Addrs: []string{c.nodes[0].address()}})
+	return c.open(Config{})
+}
+
+func (c *cluster) open(cfg Config) *Client {
+	c.t.Helper()
+	cfg.Addrs, cfg.Dial = []string{c.nodes[0].address()}, c.dial
+	cl, err := Open(c.t.Context(), cfg)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -58,22 +59,24 @@ func TestExactReadsGoToTheFirstReplica(t *testing.T) {
 
 // Otherwise each step of a transaction would wait for that node to give up.
 func TestCutOffLeaderIsAvoided(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
-	c, cut := f.client(), f.owner("a", 0)
-	f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
-		if n == cut {
-			return wire.QuorumNotMet, "reached 1 of 2"
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
+		c, cut := f.client(), f.owner("a", 0)
+		f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
+			if n == cut {
+				return wire.QuorumNotMet, "reached 1 of 2"
+			}
+			return wire.OK, ""
+		})
+		asksIt := func() bool {
+			before := cut.count(wire.OpCommand)
+			put(t, c, "a", "1")
+			return cut.count(wire.OpCommand) > before
 		}
-		return wire.OK, ""
+		eventually(t, "the node is avoided", func() bool { return !asksIt() })
+		eventually(t, "it is tried again", asksIt)
 	})
-	asksIt := func() bool {
-		before := cut.count(wire.OpCommand)
-		put(t, c, "a", "1")
-		return cut.count(wire.OpCommand) > before
-	}
-	eventually(t, "the node is avoided", func() bool { return !asksIt() })
-	eventually(t, "it is tried again", asksIt)
 }
 
 // A service without a leader answers every retry with Maybe, which must not hide why the first try failed.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -51,59 +52,61 @@ func wantSession(t *testing.T, f *cluster, s *Session, want string, queries int)
 }
 
 func TestSessionReadsItsWrites(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	s, key := c.Session(), []byte("k")
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
+		s, key := c.Session(), []byte("k")
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	must(s.Put(t.Context(), "b", key, []byte("1"), WriteOptions{W: One}))
-	wantSession(t, f, s, "1", 1) // the answer shows it
-	f.lag()
-	must(s.Put(t.Context(), "b", key, []byte("2"), WriteOptions{}))
-	wantValueOne(t, c, "1")
-	wantSession(t, f, s, "2", 2)
-	wantSession(t, f, s, "2", 2) // the replica is still behind what was seen
-	f.lag()
-	wantSession(t, f, s, "2", 1)
-	put(t, c, "k", "3") // of somebody else: it is seen sometime
-	wantSession(t, f, s, "2", 1)
-	f.lag()
-	wantSession(t, f, s, "3", 1)
+		must(s.Put(t.Context(), "b", key, []byte("1"), WriteOptions{W: One}))
+		wantSession(t, f, s, "1", 1) // the answer shows it
+		f.lag()
+		must(s.Put(t.Context(), "b", key, []byte("2"), WriteOptions{}))
+		wantValueOne(t, c, "1")
+		wantSession(t, f, s, "2", 2)
+		wantSession(t, f, s, "2", 2) // the replica is still behind what was seen
+		f.lag()
+		wantSession(t, f, s, "2", 1)
+		put(t, c, "k", "3") // of somebody else: it is seen sometime
+		wantSession(t, f, s, "2", 1)
+		f.lag()
+		wantSession(t, f, s, "3", 1)
 
-	must(s.Put(t.Context(), "b", key, []byte("4"), WriteOptions{}))
-	put(t, c, "k", "5")
-	f.lag()
-	wantSession(t, f, s, "5", 2) // has replaced it; only a majority can say that
-	wantSession(t, f, s, "5", 1)
+		must(s.Put(t.Context(), "b", key, []byte("4"), WriteOptions{}))
+		put(t, c, "k", "5")
+		f.lag()
+		wantSession(t, f, s, "5", 2) // has replaced it; only a majority can say that
+		wantSession(t, f, s, "5", 1)
 
-	if old, err := s.Delete(t.Context(), "b", key, WriteOptions{}); err != nil || string(old.Value) != "5" {
-		t.Fatal(old, err)
-	}
-	wantValueOne(t, c, "5")
-	wantSession(t, f, s, "", 2)
-	f.lag()
-	wantSession(t, f, s, "", 1)
+		if old, err := s.Delete(t.Context(), "b", key, WriteOptions{}); err != nil || string(old.Value) != "5" {
+			t.Fatal(old, err)
+		}
+		wantValueOne(t, c, "5")
+		wantSession(t, f, s, "", 2)
+		f.lag()
+		wantSession(t, f, s, "", 1)
 
-	must(s.Put(t.Context(), "b", key, []byte("6"), WriteOptions{Expires: time.UnixMilli(1)}))
-	must(s.Put(t.Context(), "b", key, []byte("7"), WriteOptions{}))
-	wantSession(t, f, s, "7", 1) // of two writes an answer cannot show that it knows both: a majority is asked at once
+		must(s.Put(t.Context(), "b", key, []byte("6"), WriteOptions{Expires: time.UnixMilli(1)}))
+		must(s.Put(t.Context(), "b", key, []byte("7"), WriteOptions{}))
+		wantSession(t, f, s, "7", 1) // of two writes an answer cannot show that it knows both: a majority is asked at once
 
-	err := s.PutMany(t.Context(), "b", []Write{{Key: key, Value: []byte("8")}, {Key: []byte("other"), Value: []byte("9")}}, WriteOptions{})
-	must(err)
-	results, err := s.GetMany(t.Context(), "b", [][]byte{key, []byte("other"), []byte("none")}, one)
-	if err != nil || string(results[0].Value) != "8" || string(results[1].Value) != "9" || !errors.Is(results[2].Err, ErrNotFound) {
-		t.Errorf("%+v, %v", results, err)
-	}
-	if err := s.Put(t.Context(), "b", nil, nil, WriteOptions{}); !errors.Is(err, &Error{Code: wire.BadRequest}) {
-		t.Error(err)
-	}
-	if _, err := s.Get(t.Context(), "b", nil, one); !errors.Is(err, &Error{Code: wire.BadRequest}) {
-		t.Error(err)
-	}
+		err := s.PutMany(t.Context(), "b", []Write{{Key: key, Value: []byte("8")}, {Key: []byte("other"), Value: []byte("9")}}, WriteOptions{})
+		must(err)
+		results, err := s.GetMany(t.Context(), "b", [][]byte{key, []byte("other"), []byte("none")}, one)
+		if err != nil || string(results[0].Value) != "8" || string(results[1].Value) != "9" || !errors.Is(results[2].Err, ErrNotFound) {
+			t.Errorf("%+v, %v", results, err)
+		}
+		if err := s.Put(t.Context(), "b", nil, nil, WriteOptions{}); !errors.Is(err, &Error{Code: wire.BadRequest}) {
+			t.Error(err)
+		}
+		if _, err := s.Get(t.Context(), "b", nil, one); !errors.Is(err, &Error{Code: wire.BadRequest}) {
+			t.Error(err)
+		}
+	})
 }
 
 // wantValueOne reads what the node that is asked first has.
@@ -145,42 +148,44 @@ func TestSessionsWritesAreStrong(t *testing.T) {
 // When a majority knows less than was seen all are asked, and their word counts: what has
 // expired or was deleted leaves no trace in the end. If they cannot be reached the read fails.
 func TestSessionSeesWhatIsGoneForGood(t *testing.T) {
-	f := newCluster(t, 3, 3)
-	c := f.client()
-	s := c.Session()
-	clear := func() {
-		f.mu.Lock()
-		clear(f.data)
-		f.mu.Unlock()
-	}
-	put(t, c, "k", "1")
-	wantSession(t, f, s, "1", 1)
-	clear()
-	f.setRefuse(func(_ *node, fr *wire.Frame) (wire.Code, string) {
-		if call, err := wire.ParseCall(fr.Body); err == nil && call.Primary == All {
-			return wire.QuorumNotMet, "reached 2 of 3"
+	synctest.Test(t, func(t *testing.T) {
+		f := bubbleCluster(t, 3, 3)
+		c := f.client()
+		s := c.Session()
+		clear := func() {
+			f.mu.Lock()
+			clear(f.data)
+			f.mu.Unlock()
 		}
-		return wire.OK, ""
-	})
-	if _, err := s.Get(t.Context(), "b", []byte("k"), one); !errors.Is(err, ErrQuorum) {
-		t.Errorf("all replicas are needed: %v", err)
-	}
-	f.setRefuse(nil)
-	wantSession(t, f, s, "", 3)
-	wantSession(t, f, s, "", 1)
+		put(t, c, "k", "1")
+		wantSession(t, f, s, "1", 1)
+		clear()
+		f.setRefuse(func(_ *node, fr *wire.Frame) (wire.Code, string) {
+			if call, err := wire.ParseCall(fr.Body); err == nil && call.Primary == All {
+				return wire.QuorumNotMet, "reached 2 of 3"
+			}
+			return wire.OK, ""
+		})
+		if _, err := s.Get(t.Context(), "b", []byte("k"), one); !errors.Is(err, ErrQuorum) {
+			t.Errorf("all replicas are needed: %v", err)
+		}
+		f.setRefuse(nil)
+		wantSession(t, f, s, "", 3)
+		wantSession(t, f, s, "", 1)
 
-	if err := c.Put(t.Context(), "b", []byte("k"), []byte("2"), WriteOptions{Expires: time.Now().Add(time.Hour)}); err != nil {
-		t.Fatal(err)
-	}
-	wantSession(t, f, s, "2", 1)
-	f.mu.Lock()
-	for k, r := range f.data { // as the nodes' clocks say
-		f.data[k] = codec.Result{State: codec.Deleted, Stamp: r.Stamp}
-	}
-	f.mu.Unlock()
-	wantSession(t, f, s, "", 1)
-	clear()
-	wantSession(t, f, s, "", 1)
+		if err := c.Put(t.Context(), "b", []byte("k"), []byte("2"), WriteOptions{Expires: time.Now().Add(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		wantSession(t, f, s, "2", 1)
+		f.mu.Lock()
+		for k, r := range f.data { // as the nodes' clocks say
+			f.data[k] = codec.Result{State: codec.Deleted, Stamp: r.Stamp}
+		}
+		f.mu.Unlock()
+		wantSession(t, f, s, "", 1)
+		clear()
+		wantSession(t, f, s, "", 1)
+	})
 }
 
 // Whatever a Session forgets, it reads what it has written.

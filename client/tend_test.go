@@ -13,32 +13,28 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// bubbleClient is a client of three replicas, for a test in a bubble: the nodes are
-// reached through pipes.
-func bubbleClient(t *testing.T, cfg Config) (*cluster, *Client) {
-	f := unstarted(t, 3, 3)
+// bubbleCluster is newCluster for a synctest bubble: the nodes are reached through pipes. Tests that
+// count requests or set short timeouts need it, because in real time a stall causes hedges and pings.
+func bubbleCluster(t *testing.T, n, replicas int) *cluster {
+	f := unstarted(t, n, replicas)
 	for _, n := range f.nodes {
 		n.addr, n.conns, n.seen = n.name, map[net.Conn]bool{}, map[wire.Op]int{}
+		t.Cleanup(n.wg.Wait)
 	}
-	cfg.Addrs = []string{"n1"}
-	cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+	f.dial = func(_ context.Context, addr string) (net.Conn, error) {
 		n := f.nodes[addr[1]-'1']
 		here, there := net.Pipe()
 		n.set(func() { n.conns[there] = true })
 		n.wg.Go(func() { n.serve(there) })
 		return here, nil
 	}
-	c, err := Open(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = c.Close()
-		for _, n := range f.nodes {
-			n.wg.Wait()
-		}
-	})
-	return f, c
+	return f
+}
+
+// bubbleClient is a client of a bubbleCluster of three replicas.
+func bubbleClient(t *testing.T, cfg Config) (*cluster, *Client) {
+	f := bubbleCluster(t, 3, 3)
+	return f, f.open(cfg)
 }
 
 // A node that hangs is left within a second: what may run twice goes to another node,

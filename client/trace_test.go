@@ -16,7 +16,9 @@ func TestTraceTravels(t *testing.T) {
 	at := f.nodes[0]
 	arrived := make(chan *wire.Trace, 1)
 	f.setRefuse(func(_ *node, r *wire.Frame) (wire.Code, string) {
-		arrived <- r.Trace
+		if r.Op != wire.OpPing {
+			arrived <- r.Trace
+		}
 		return wire.OK, ""
 	})
 	sampled := ParseTrace("00-0102030405060708090a0b0c0d0e0f10-0102030405060708-01")
