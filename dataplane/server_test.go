@@ -165,6 +165,7 @@ func TestHalfFrames(t *testing.T) {
 	}
 	closedByServer(t, c)
 
+	n = serveTCP(t, "127.0.0.1:0", ServerConfig{Identity: identity("b"), Requests: echo}) // with time for a whole hello
 	half, _, err := rawDial(t, n, wire.ConnPeer, identity("a").hello("b"))
 	if err != nil {
 		t.Fatal(err)

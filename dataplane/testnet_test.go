@@ -70,6 +70,7 @@ func dialPeers(t testing.TB, cfg PeersConfig, nodes ...*testNode) *Peers {
 			return "", false
 		}
 	}
+	cfg.DialTimeout = orDefault(cfg.DialTimeout, 20*time.Second)
 	p := NewPeers(cfg)
 	t.Cleanup(func() { _ = p.Close() })
 	return p

@@ -15,6 +15,7 @@ func TestFigures(t *testing.T) {
 	b := c.join("b", a)
 	d := c.join("c", a)
 	a.settled(3, 3)
+	b.settled(3, 3)
 	c.eventually("leader that all know", func() bool { return b.store.Figures().LeaderKnown && d.store.Figures().LeaderKnown })
 	c.eventually("log that all have applied", func() bool {
 		f := a.store.Figures()

@@ -42,6 +42,20 @@ func (c *cluster) during(f func()) perNode {
 	return perNode{float64(c.sent.messages.Load()-m) / n, float64(c.sent.bytes.Load()-b) / n}
 }
 
+// idleCost is what an idle second costs each node. It takes the median of several periods, so that
+// a stall of the process does not count.
+func (c *cluster) idleCost() perNode {
+	const periods = 3
+	var messages, bytes []float64
+	for range periods {
+		cost := c.during(func() { <-time.After(time.Second) })
+		messages, bytes = append(messages, cost.messages), append(bytes, cost.bytes)
+	}
+	slices.Sort(messages)
+	slices.Sort(bytes)
+	return perNode{messages[periods/2], bytes[periods/2]}
+}
+
 // joinAll has nodes admitted at once, each through another one.
 func (c *cluster) joinAll(names []string) {
 	var wg sync.WaitGroup
@@ -133,7 +147,7 @@ func (c *cluster) ringSpread(f func()) (all []time.Duration) {
 // whatever their number: nothing grows with its square.
 func TestManyNodes(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	const idleFor, changes, changeBound = time.Second, 9, 15 * time.Second
+	const changes, changeBound = 9, 15 * time.Second
 	idle, change := make(map[int]perNode), make(map[int]perNode)
 	sizes := []int{7, 14} // 50 take too long for every run
 	if os.Getenv("RINGCORE_SOAK_NODES") != "" {
@@ -161,10 +175,7 @@ func TestManyNodes(t *testing.T) {
 					t.Errorf("%s holds %d of 192 slots", id, share.Slots)
 				}
 			}
-			idle[size] = c.during(func() {
-				timer := time.NewTimer(idleFor)
-				<-timer.C
-			})
+			idle[size] = c.idleCost()
 			var seen []time.Duration
 			var messages, bytes []float64
 			for i := range changes {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -152,27 +153,29 @@ func TestRunEndsWithAFailedWrite(t *testing.T) {
 		}, syscall.EIO, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			under := &faultyDisk{raftDisk: raft.NewInmemStore()}
-			d, _ := openRunDisk(t, under)
-			if err := d.StoreLogs([]*raft.Log{entry(1, 1), entry(2, 1)}); err != nil {
-				t.Fatal(err)
-			}
-			heal := c.fault(under)
-			if err := d.StoreLogs([]*raft.Log{entry(3, 1), entry(4, 1)}); !errors.Is(err, c.want) {
-				t.Errorf("it says %v, want %v", err, c.want)
-			}
-			<-d.over
-			heal()
-			if err := d.StoreLog(entry(5, 2)); !errors.Is(err, errRunOver) {
-				t.Errorf("the next write: %v", err)
-			}
-			if err := d.DeleteRange(1, 2); !errors.Is(err, errRunOver) {
-				t.Errorf("entries are deleted: %v", err)
-			}
-			d.wait()
-			if last, err := under.LastIndex(); last != c.last || err != nil {
-				t.Errorf("the last entry is %d, %v, want %d", last, err, c.last)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				under := &faultyDisk{raftDisk: raft.NewInmemStore()}
+				d, _ := openRunDisk(t, under)
+				if err := d.StoreLogs([]*raft.Log{entry(1, 1), entry(2, 1)}); err != nil {
+					t.Fatal(err)
+				}
+				heal := c.fault(under)
+				if err := d.StoreLogs([]*raft.Log{entry(3, 1), entry(4, 1)}); !errors.Is(err, c.want) {
+					t.Errorf("it says %v, want %v", err, c.want)
+				}
+				<-d.over
+				heal()
+				if err := d.StoreLog(entry(5, 2)); !errors.Is(err, errRunOver) {
+					t.Errorf("the next write: %v", err)
+				}
+				if err := d.DeleteRange(1, 2); !errors.Is(err, errRunOver) {
+					t.Errorf("entries are deleted: %v", err)
+				}
+				d.wait()
+				if last, err := under.LastIndex(); last != c.last || err != nil {
+					t.Errorf("the last entry is %d, %v, want %d", last, err, c.last)
+				}
+			})
 		})
 	}
 }

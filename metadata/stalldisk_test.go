@@ -142,7 +142,7 @@ func TestAppendFailsBehindDeletedEntries(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.tune = func(cfg *Config) { cfg.VoterPatience = -1 }
-	c.faulty()
+	disks := c.faulty()
 	n1 := c.birth("n1", 8)
 	n2 := c.join("n2", n1)
 	n3 := c.join("n3", n2)
@@ -151,12 +151,17 @@ func TestAppendFailsBehindDeletedEntries(t *testing.T) {
 	var others []*node
 	for _, n := range []*node{n1, n2, n3} {
 		if n != old {
-			n.kill()
+			c.eventually("follower with the whole log", func() bool { return n.store.raft().LastIndex() == old.store.raft().LastIndex() })
+			disks[nodeName(n.id)].tapEntries(func([]*raft.Log) error { return syscall.EIO })
 			others = append(others, n)
 		}
 	}
-	old.store.raft().Apply([]byte("{}"), time.Second) // written here, and nowhere else
-	c.eventually("no leader", func() bool { return !old.store.raft().leads() })
+	last := old.store.raft().LastIndex()
+	old.store.raft().Apply([]byte("{}"), patience) // before the others stop, which may outlast the lease
+	c.eventually("entry that only the leader has", func() bool { return old.store.raft().LastIndex() > last })
+	for _, n := range others {
+		n.kill()
+	}
 	old.kill()
 	for i, n := range others {
 		others[i] = c.start(nodeName(n.id), nil)
@@ -361,9 +366,12 @@ func TestCloseHasALimit(t *testing.T) {
 	c := newCluster(t)
 	disks := c.faulty()
 	n := c.birth("n1", 8)
-	n.settled(1, 1)
+	c.eventually("leader", n.store.Leading)
+	tried := disks["n1"].tried()
 	release := disks["n1"].stall()
 	t.Cleanup(release)
+	n.store.raft().Barrier(patience)
+	c.eventually("write that hangs", func() bool { return disks["n1"].tried() > tried })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	begun := time.Now()

@@ -31,6 +31,9 @@ func pair(t *testing.T) (*Conn, *net.TCPConn) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _, _ = c.Close(), other.Close() })
+	if err := c.(*net.TCPConn).SetWriteBuffer(128 << 10); err != nil { // or the kernel may grow it between two writes
+		t.Fatal(err)
+	}
 	return Direct(c).(*Conn), other.(*net.TCPConn)
 }
 

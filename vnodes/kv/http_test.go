@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/admin/problem"
@@ -270,17 +271,19 @@ func TestHTTPListOutOfTime(t *testing.T) {
 	for i := range 40 {
 		w.put(fmt.Sprintf("/v1/kv/b/k%d", i), "v")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	listed := 0
-	cover, err := w.f.kv().Keys(ctx, "b", Options{}, func(*Entry) error {
-		listed++
-		<-ctx.Done()
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		listed := 0
+		cover, err := w.f.kv().Keys(ctx, "b", Options{}, func(*Entry) error {
+			listed++
+			<-ctx.Done()
+			return nil
+		})
+		if e, ok := errors.AsType[*wire.Error](err); !ok || e.Code != wire.Deadline || cover.Complete || len(cover.Missing) == 0 || listed == 0 {
+			t.Errorf("%d keys, %+v, %v", listed, cover, err)
+		}
 	})
-	if e, ok := errors.AsType[*wire.Error](err); !ok || e.Code != wire.Deadline || cover.Complete || len(cover.Missing) == 0 || listed == 0 {
-		t.Errorf("%d keys, %+v, %v", listed, cover, err)
-	}
 }
 
 func TestHTTPClear(t *testing.T) {

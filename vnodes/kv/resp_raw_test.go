@@ -27,7 +27,7 @@ func rawRESP(t *testing.T, addr string) (net.Conn, *bufio.Reader) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(2 * time.Minute)); err != nil { // for up to thousands of round trips
 		t.Fatal(err)
 	}
 	return c, bufio.NewReader(c)

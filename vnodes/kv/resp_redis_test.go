@@ -163,9 +163,20 @@ func sameAnswer(command, got, want string) bool {
 	}
 	if command == "exec" {
 		a, b := strings.Fields(got), strings.Fields(want)
-		return slices.EqualFunc(a, b, func(a, b string) bool { return a == b || near(strings.Trim(a, "*[]"), strings.Trim(b, "*[]")) })
+		return slices.EqualFunc(a, b, func(a, b string) bool {
+			x, y := strings.Trim(a, "*[]"), strings.Trim(b, "*[]")
+			return a == b || near(x, y) || sameTTL(x, y)
+		})
 	}
-	return near(got, want)
+	return near(got, want) || command == "ttl" && sameTTL(got, want)
+}
+
+// sameTTL reports whether both answers are the same multiple of 100 seconds, less the few that have passed.
+func sameTTL(got, want string) bool {
+	a, errA := strconv.Atoi(strings.TrimPrefix(got, ":"))
+	b, errB := strconv.Atoi(strings.TrimPrefix(want, ":"))
+	set := (max(a, b) + 99) / 100 * 100
+	return errA == nil && errB == nil && set > 0 && min(a, b) >= set-5
 }
 
 func brackets(r rune) bool { return strings.ContainsRune("*[] ", r) }

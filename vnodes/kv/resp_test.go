@@ -38,7 +38,7 @@ func serveRESP(t *testing.T, f *fakeCluster) string {
 
 func redisClient(t *testing.T, addr string, proto int) *redis.Client {
 	t.Helper()
-	c := redis.NewClient(&redis.Options{Addr: addr, Protocol: proto, ClientName: "tester", MaxRetries: -1})
+	c := redis.NewClient(&redis.Options{Addr: addr, Protocol: proto, ClientName: "tester", MaxRetries: -1, ReadTimeout: time.Minute})
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,7 +115,7 @@ func TestWrongVnodes(t *testing.T) {
 		{"Merge", of(3, merger{greatest}), "has replaced it by"},
 		{"Merge", of(3, stamper{older: true}), "not that of the newer one"},
 		{"Merge", of(3, stamper{}), "not that of the newer one"},
-		{"Merge", of(3, moody{}), "must depend on nothing else"},
+		{"Merge", of(3, moody{merges: new(atomic.Int64)}), "must depend on nothing else"},
 		{"Merge", of(3, reviver{}), "has replaced it by"},
 		{"Concurrent", of(3, maxCount{}), "an update is lost"},
 		{"Concurrent", of(3, newestLog{}), "an update is lost"},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -164,22 +165,18 @@ func (v stamper) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
 	return merged
 }
 
-// moody is a set that lists its words as they come out of a map.
-type moody struct{ set }
+// moody is a set whose merge depends on how many came before it.
+type moody struct {
+	set
+	merges *atomic.Int64
+}
 
 func (v moody) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
 	merged := v.set.Merge(key, have, incoming)
 	if sameRecord(&have, &incoming) {
 		return merged
 	}
-	words := make(map[string]bool)
-	for _, w := range bytes.Fields(merged.Value) {
-		words[string(w)] = true
-	}
-	merged.Value = nil
-	for w := range words {
-		merged.Value = append(append(merged.Value, w...), ' ')
-	}
+	merged.Value = strconv.AppendInt(merged.Value, v.merges.Add(1), 10)
 	return merged
 }
 
