@@ -30,8 +30,8 @@ type conns struct {
 	stopBacklog func()                  // releases the nextBacklog iterator
 	crowded     atomic.Bool             // a new connection is waiting for a slot
 
-	mu   sync.Mutex             // guards open
-	open map[net.Conn]time.Time // since when each is idle; zero if a request is under way
+	mu   sync.Mutex       // guards open
+	open map[net.Conn]int // how often closeIdle has found each idle; -1 if a request is under way
 }
 
 // maxUnread limits how much unread request body is drained after a connection's last response.
@@ -39,7 +39,7 @@ const maxUnread = 256 << 10
 
 func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
 	last, noMore := iter.Pull(socket.Last(ln))
-	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), stopped: stopped, closing: closing, nextBacklog: last, stopBacklog: noMore, open: map[net.Conn]time.Time{}}
+	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), stopped: stopped, closing: closing, nextBacklog: last, stopBacklog: noMore, open: map[net.Conn]int{}}
 }
 
 // Accept waits for a connection and a free slot. At shutdown it returns the connections in the
@@ -136,16 +136,16 @@ func (l *conns) trackState(c net.Conn, s http.ConnState) {
 	case http.StateClosed, http.StateHijacked:
 		delete(l.open, c)
 	case http.StateActive:
-		l.open[c] = time.Time{}
+		l.open[c] = -1
 	default:
-		l.open[c] = time.Now()
+		l.open[c] = 0
 	}
 }
 
 // drain waits until all connections have closed or ctx ends. Idle connections get a grace period,
 // since the next request may be in transit.
 func (l *conns) drain(ctx context.Context) {
-	look := time.NewTicker(idleGrace / 20)
+	look := time.NewTicker(idleGrace / idleChecks)
 	defer look.Stop()
 	for l.closeIdle() > 0 {
 		select {
@@ -156,14 +156,20 @@ func (l *conns) drain(ctx context.Context) {
 	}
 }
 
+// idleChecks is the number of checks that make up idleGrace. Elapsed time would include a pause of the
+// process, after which requests lie unread in their sockets.
+const idleChecks = 20
+
 // closeIdle closes the connections idle for idleGrace, and returns how many remain.
 func (l *conns) closeIdle() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c, since := range l.open {
-		if !since.IsZero() && time.Since(since) >= idleGrace {
+	for c, checks := range l.open {
+		if checks >= idleChecks {
 			delete(l.open, c)
 			_ = c.Close()
+		} else if checks >= 0 {
+			l.open[c]++
 		}
 	}
 	return len(l.open)
