@@ -176,8 +176,11 @@ func atRest(ctx context.Context, n *ringcore.Node, running int) error {
 	if err != nil {
 		return err
 	}
-	up := 0
+	up, voters := 0, 0
 	for _, m := range members {
+		if m.Voter {
+			voters++
+		}
 		if m.Up {
 			up++
 		}
@@ -200,6 +203,8 @@ func atRest(ctx context.Context, n *ringcore.Node, running int) error {
 		return err
 	case up < len(members):
 		return nil // what needs those that are down cannot move
+	case up >= 3 && voters < 3:
+		return fmt.Errorf("only %d nodes are raft voters", voters)
 	case len(moving.Active)+moving.Waiting > 0:
 		return fmt.Errorf("%d transfers are under way, %d wait", len(moving.Active), moving.Waiting)
 	}
