@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -14,11 +15,10 @@ import (
 // call is a request that waits for its reply on a link. Whoever removes it from the link's calls
 // answers it. Times count from Client.born.
 type call struct {
-	done  chan answer // has room for errSlow and the answer, so that no sender blocks
-	id    uint64
-	query bool
-	item  *item  // set for a request of a batch, which does its own flushing
-	body  []byte // the encoded request; nil once the link shares it
+	done chan answer // has room for errSlow and the answer, so that no sender blocks
+	id   uint64
+	item *item  // set for a request of a batch, which does its own flushing
+	body []byte // the encoded request; nil once the link shares it
 
 	sent  time.Duration
 	limit time.Duration // when it gets errLate
@@ -32,6 +32,8 @@ type answer struct {
 	body  []byte
 	err   error // there is no reply
 	item  *item // the call's item
+
+	woken *sync.WaitGroup // the reader that waits for the caller to run; may be nil
 }
 
 // Failures of a link, by what happened to the request.
@@ -71,6 +73,10 @@ func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, n
 	}
 	for {
 		a := l.wait(ctx, c)
+		if a.woken != nil {
+			a.woken.Done()
+			a.woken = nil
+		}
 		if !errors.Is(a.err, errSlow) {
 			return a
 		}
@@ -128,7 +134,8 @@ func (l *link) deliver(id uint64, a answer) {
 		l.replace(errCredentials)
 	}
 	l.mu.Lock()
-	c := l.takeCall(id)
+	c := l.calls[id]
+	delete(l.calls, id)
 	trip, pinged := l.pinged(id)
 	spent := l.spent()
 	l.mu.Unlock()
@@ -136,25 +143,14 @@ func (l *link) deliver(id uint64, a answer) {
 		l.peer.measured(trip)
 	}
 	if c != nil {
-		a.item = c.item
+		if a.item = c.item; a.woken != nil && c.item == nil {
+			a.woken.Add(1)
+		}
 		c.done <- a
 	}
 	if spent != nil {
 		l.fail(spent)
 	}
-}
-
-// takeCall removes a call; nil if it is gone. l.mu is held.
-func (l *link) takeCall(id uint64) *call {
-	c := l.calls[id]
-	if c == nil {
-		return nil
-	}
-	delete(l.calls, id)
-	if c.query {
-		l.queries--
-	}
-	return c
 }
 
 const (

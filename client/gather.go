@@ -1,19 +1,17 @@
 package client
 
 import (
-	"runtime"
-
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
 // Most of the cost of a small request is its system call, so requests are gathered:
 //
 //   - a caller writes its own request, together with what others have queued;
-//   - a reader holds the client's cork while it delivers answers, and then writes the next
-//     requests of the callers that it has woken;
-//   - a query lingers until its node's next answer if a few are in flight to it already.
+//   - a reader holds the client's cork until the callers that it has woken have run, and then
+//     writes their next requests;
+//   - a request lingers until its node's next answer if a few are in flight to it already.
 const (
-	gatherFrom  = 4 // queries in flight to a node, from which the next one lingers
+	gatherFrom  = 4 // requests in flight to a node, from which the next one lingers
 	gatherBytes = 64 << 10
 	flushMost   = 512 << 10 // more bytes are left to the writer: a reader of short answers may be flushing
 	gatherMost  = 128       // answers delivered under one hold of the cork
@@ -21,7 +19,7 @@ const (
 
 // uncork ends a delivery of answers, and writes what was queued or has lingered for them.
 func (l *link) uncork() {
-	runtime.Gosched() // the woken callers run first
+	l.woken.Wait()
 	l.client.cork.Release()
 	l.Flush()
 }

@@ -11,10 +11,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Queries are written at once while few are under way, and gather behind those; commands
-// take them along, so does the reader when it has handed out answers, and the watch when
-// none come.
-func TestQueriesGather(t *testing.T) {
+// Requests are written at once while few are under way, and gather behind those. The reader writes
+// them when the callers that it has woken have run, and the cork's timer when no answer comes.
+func TestRequestsGather(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nc, other := net.Pipe()
 		c := &Client{born: time.Now()}
@@ -57,26 +56,23 @@ func TestQueriesGather(t *testing.T) {
 		}
 		send(wire.OpQuery, gatherFrom)
 		wrote(1, 1, 1, 1)
-		send(wire.OpQuery, 3)
-		wrote()
-		send(wire.OpCommand, 1)
-		wrote(4)
 		send(wire.OpQuery, 2)
+		send(wire.OpCommand, 1)
 		wrote()
 		c.cork.Hold()
+		woken := l.calls[1]
+		l.deliver(1, answer{woken: &l.woken})
+		both.Go(l.uncork)
 		send(wire.OpCommand, 1)
 		wrote()
-		l.uncork()
-		wrote(3)
+		(<-woken.done).woken.Done()
+		wrote(4)
 		send(wire.OpQuery, 2)
 		wrote()
 		time.Sleep(2 * socket.CorkTick)
 		wrote(2)
 		for id := range l.last {
 			l.deliver(id+1, answer{})
-		}
-		if l.queries != 0 {
-			t.Errorf("%d queries are under way when all are answered", l.queries)
 		}
 		send(wire.OpQuery, 1)
 		wrote(1)

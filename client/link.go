@@ -36,6 +36,8 @@ type link struct {
 	mute   int           // consecutive ticks with waiting callers and no new request; used only by tend
 	told   uint64        // id of the newest request when mute was reset
 
+	woken sync.WaitGroup // callers that have an answer and have not run since
+
 	socket socket.TryWriter // nc, if it supports non-blocking writes; else nil
 	traces bool             // the node reads traces
 
@@ -48,7 +50,6 @@ type link struct {
 	kept    bool        // a write is scheduled, with the cork or the writer goroutine
 	due     bool        // the writer goroutine must do the next write
 	calls   map[uint64]*call
-	queries int    // how many of calls are queries
 	last    uint64 // id of the newest request
 	asked   bool   // a request was sent since the last tick
 	pinging uint64 // id of the ping under way, sent at pingedAt; 0 if none is
@@ -76,17 +77,14 @@ func (l *link) send(h *wire.Header, c *call) error {
 		l.mu.Unlock()
 		return fmt.Errorf("%w: %w", errUnsent, err)
 	}
-	c.query, h.Sent = h.Op == wire.OpQuery, wire.SentAt(c.sent)
-	write, shared := l.enqueue(h, c.body, c.item != nil || c.query && l.queries >= gatherFrom)
+	h.Sent = wire.SentAt(c.sent)
+	write, shared := l.enqueue(h, c.body, c.item != nil || len(l.calls) >= gatherFrom)
 	if shared {
 		c.body = nil
 	}
 	c.id, l.calls[h.ID] = h.ID, c
 	l.expireBy(c.due)
 	l.asked = true
-	if c.query {
-		l.queries++
-	}
 	l.mu.Unlock()
 	if write {
 		l.Flush()
@@ -267,6 +265,6 @@ func (l *link) read() {
 			l.client.cork.Hold()
 		}
 		l.client.noteEpoch(f.Epoch)
-		l.deliver(f.ID, answer{code: f.Code, epoch: f.Epoch, body: f.Body})
+		l.deliver(f.ID, answer{code: f.Code, epoch: f.Epoch, body: f.Body, woken: &l.woken})
 	}
 }
