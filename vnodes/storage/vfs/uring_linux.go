@@ -64,10 +64,9 @@ type uringResult struct {
 
 // From linux/io_uring.h.
 const (
-	uringNothing    = 0      // IORING_OP_NOP
-	uringWrite      = 23     // IORING_OP_WRITE
-	uringAsync      = 1 << 4 // IOSQE_ASYNC
-	uringOneMapping = 1      // IORING_FEAT_SINGLE_MMAP
+	uringNothing    = 0  // IORING_OP_NOP
+	uringWrite      = 23 // IORING_OP_WRITE
+	uringOneMapping = 1  // IORING_FEAT_SINGLE_MMAP
 	uringEntriesAt  = 0x10000000
 )
 
@@ -169,7 +168,7 @@ func (u *Ring) take(uintptr) bool {
 func (u *Ring) commit(f *os.File, b []byte, at int64) error {
 	for u != nil && !u.refused && len(b) > 0 {
 		n, err := u.do(uringEntry{
-			op: uringWrite, flags: uringAsync, fd: int32(f.Fd()), offset: uint64(at),
+			op: uringWrite, fd: int32(f.Fd()), offset: uint64(at),
 			addr: uint64(uintptr(unsafe.Pointer(&b[0]))), length: uint32(min(len(b), maxCall)), opFlags: unix.RWF_DSYNC,
 		})
 		runtime.KeepAlive(b)

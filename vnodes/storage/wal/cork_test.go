@@ -3,42 +3,7 @@ package wal
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 )
-
-// Entries that come one after the other are never waited for; of many some are let
-// gather, for about as long as a sync takes, and no longer when they stop to come.
-func TestCommitDelay(t *testing.T) {
-	now := time.Unix(1, 0)
-	var g commitDelay
-	feed := func(n int, every time.Duration, times int) {
-		for range times {
-			now = now.Add(every)
-			g.took(n, now)
-			g.synced(200 * time.Microsecond)
-		}
-	}
-	feed(1, 400*time.Microsecond, 1000)
-	if d := g.wait(); d != 0 {
-		t.Errorf("a lone caller waits %v", d)
-	}
-	feed(20, 400*time.Microsecond, 1000)
-	if d := g.wait(); d < 190*time.Microsecond || d > 210*time.Microsecond {
-		t.Errorf("many wait %v, a sync takes 200µs", d)
-	}
-	feed(1, 20*time.Millisecond, 3)
-	if d := g.wait(); d != 0 {
-		t.Errorf("the first after a pause waits %v", d)
-	}
-	for range 1000 {
-		g.synced(time.Second)
-	}
-	feed(1000, time.Millisecond, 100)
-	g.sync = time.Second
-	if d := g.wait(); d != delayMax {
-		t.Errorf("on a slow disk entries wait %v", d)
-	}
-}
 
 // countingCork keeps what it is asked to until the test lets go.
 type countingCork struct {
@@ -76,20 +41,5 @@ func testLogUsesCork(t *testing.T) {
 		if <-done != 1 {
 			t.Error("those who wait were told without the cork")
 		}
-	}
-}
-
-// A sleep lasts as long as it should, whoever does it.
-func TestTimer(t *testing.T) {
-	a := newTimer()
-	for _, by := range []*timer{a, a, nil} {
-		begun := time.Now()
-		by.sleep(2 * time.Millisecond)
-		if took := time.Since(begun); took < 2*time.Millisecond {
-			t.Errorf("it took %v", took)
-		}
-	}
-	if err := a.close(); err != nil {
-		t.Error(err)
 	}
 }

@@ -28,9 +28,7 @@ type Log struct {
 	wake                     func() // wakes the writer
 
 	durable      atomic.Uint64 // see Durable
-	delay        commitDelay   // this field and the next four belong to the writer
-	uring        *vfs.Ring     // nil if unavailable, as is timer
-	timer        *timer
+	uring        *vfs.Ring     // nil if unavailable; this field and the next two belong to the writer
 	commits      uint
 	blockingTime time.Duration // duration of the last commit without the ring
 
@@ -236,7 +234,7 @@ func (l *Log) Close() error {
 	l.segmentReady.Broadcast()
 	l.mu.Unlock()
 	l.wg.Wait()
-	errs := []error{l.failed, l.active.file.Close(), l.uring.Close(), l.timer.close()}
+	errs := []error{l.failed, l.active.file.Close(), l.uring.Close()}
 	if l.next != nil {
 		errs = append(errs, l.next.file.Close())
 	}

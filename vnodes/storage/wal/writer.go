@@ -11,7 +11,7 @@ import (
 func (l *Log) start() {
 	l.work.L, l.segmentReady.L = &l.mu, &l.mu
 	l.wake = l.work.Signal
-	l.uring, l.timer = vfs.OpenRing(), newTimer()
+	l.uring = vfs.OpenRing()
 	l.wg.Go(l.write)
 }
 
@@ -48,18 +48,8 @@ func (l *Log) take() []*group {
 	for len(l.groups) == 0 && !l.closed {
 		l.work.Wait()
 	}
-	if d := l.delay.wait(); d > 0 && !l.closed {
-		l.mu.Unlock()
-		l.timer.sleep(d)
-		l.mu.Lock()
-	}
 	groups := l.groups
 	l.groups = nil
-	n := 0
-	for _, g := range groups {
-		n += len(g.acks)
-	}
-	l.delay.took(n, time.Now())
 	return groups
 }
 
@@ -78,14 +68,8 @@ func (l *Log) commit(g *group) error {
 	by := l.uring
 	if l.commits++; l.blockingTime < fastSync || l.commits%probeEvery == 0 {
 		by = nil
+		defer func(begun time.Time) { l.blockingTime = time.Since(begun) }(time.Now())
 	}
-	begun := time.Now()
-	defer func() {
-		took := time.Since(begun)
-		if l.delay.synced(took); by == nil {
-			l.blockingTime = took
-		}
-	}()
 	if err := g.segment.file.Commit(by, g.buf, g.offset); err != nil {
 		return fmt.Errorf("commit log: %w", err)
 	}
