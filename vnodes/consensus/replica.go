@@ -120,7 +120,7 @@ func (r *Replica) Dirty() bool { return r.hard != r.written || r.unsaved <= r.lo
 func (r *Replica) Unsaved() Save {
 	from := max(r.unsaved, r.applied+1)
 	r.written, r.unsaved = r.hard, r.log.last()+1
-	return Save{HardState: r.hard, Applied: r.Applied(), From: from, Entries: r.log.after(from - 1)}
+	return Save{HardState: r.hard, Applied: r.Applied(), From: from, Entries: r.log.after(from - 1), All: r.log.after(r.applied)}
 }
 
 // NotSaved makes the next Save include all that a restart needs.

@@ -95,6 +95,7 @@ type Save struct {
 	Applied Mark
 	From    uint64 // Entries replace all stored entries from this index on
 	Entries []Entry
+	All     []Entry // those after Applied; they end with Entries
 }
 
 // Receipt identifies a Save to [Replica.Saved].

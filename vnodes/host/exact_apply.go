@@ -2,10 +2,10 @@ package host
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"hash/maphash"
 	"slices"
+	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -23,16 +23,26 @@ type unapplied struct {
 	applying uint64         // the index up to which a batch is on its way into the records; 0 for none
 	retryAt  uint64         // the index of the newest entry that was a retry
 	indexed  consensus.Mark // the last entry that overlay has followed, if known
-	parsed   []storage.Write
+	newest   uint64         // no write of the overlay has a later stamp
 }
 
 // overlay is writes in log order. Its elements never change, so a copy of the slice is a snapshot.
 type overlay []loggedWrite
 
 type loggedWrite struct {
-	storage.Write
-	index uint64
-	hash  uint64 // of the key, which is elsewhere in memory
+	encoded []byte // by storage.AppendWrite, in its entry
+	index   uint64
+	hash    uint64 // of the key
+}
+
+func (l *loggedWrite) decode() (w storage.Write) {
+	_, _ = storage.CutWrite(l.encoded, &w) // index has checked it
+	return w
+}
+
+func (l *loggedWrite) key() []byte {
+	key, _, _ := wire.CutBytes(l.encoded)
+	return key
 }
 
 var overlaySeed = maphash.MakeSeed()
@@ -45,39 +55,47 @@ func (o overlay) upTo(index uint64) overlay {
 	return o
 }
 
-// find returns the newest record under key, nil if there is none.
-func (o overlay) find(key []byte) *vnodes.Record {
+// find returns the newest record under key, false if there is none.
+func (o overlay) find(key []byte) (vnodes.Record, bool) {
 	if len(o) == 0 {
-		return nil
+		return vnodes.Record{}, false
 	}
 	for i, hash := len(o)-1, maphash.Bytes(overlaySeed, key); i >= 0; i-- {
-		if o[i].hash == hash && bytes.Equal(o[i].Key, key) {
-			return &o[i].Record
+		if o[i].hash == hash && bytes.Equal(o[i].key(), key) {
+			return o[i].decode().Record, true
 		}
 	}
-	return nil
+	return vnodes.Record{}, false
 }
 
 func (o overlay) size() (n int) {
 	for i := range o {
-		n += len(o[i].Key) + len(o[i].Record.Value) + storage.MinWriteSize
+		n += len(o[i].encoded)
 	}
 	return n
 }
 
-// newest returns the newest write of each key, in key order.
-func (o overlay) newest() []*loggedWrite {
-	sorted := make([]*loggedWrite, len(o))
+// appendWrites appends the writes in log order. It leaves out most of those that a later one replaces.
+func (o overlay) appendWrites(to []storage.Write) []storage.Write {
+	var last [512]int32 // by hash
 	for i := range o {
-		sorted[i] = &o[i]
+		last[o[i].hash%uint64(len(last))] = int32(i)
 	}
-	slices.SortFunc(sorted, func(a, b *loggedWrite) int { return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(b.index, a.index)) })
-	return slices.CompactFunc(sorted, func(a, b *loggedWrite) bool { return bytes.Equal(a.Key, b.Key) })
+	for i := range o {
+		l := &o[last[o[i].hash%uint64(len(last))]]
+		if l == &o[i] || l.hash != o[i].hash || !bytes.Equal(l.key(), o[i].key()) {
+			to = append(to, o[i].decode())
+		}
+	}
+	return to
 }
 
 // ascend is Store.Ascend over st with o laid on top.
 func (o overlay) ascend(st storage.Store, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	above := slices.DeleteFunc(o.newest(), func(w *loggedWrite) bool { return bytes.Compare(w.Key, from) < 0 })
+	above := slices.DeleteFunc(o.appendWrites(nil), func(w storage.Write) bool { return bytes.Compare(w.Key, from) < 0 })
+	slices.Reverse(above)
+	slices.SortStableFunc(above, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
+	above = slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
 	more := true
 	err := st.Ascend(from, func(key []byte, r vnodes.Record) bool {
 		for ; more && len(above) > 0 && bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
@@ -115,20 +133,28 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 		if o.retry {
 			g.retryAt = from + uint64(i)
 		}
-		var err error
-		if g.parsed, err = storage.ParseWritesInto(g.parsed[:0], writes); err != nil {
+		if err := g.addWrites(from+uint64(i), writes); err != nil {
 			g.log.Error("log entry does not parse", "service", g.v.svc.Name, "partition", g.v.id.partition, "err", err)
 		}
-		if len(g.overlay) == cap(g.overlay) {
-			g.overlay = slices.Grow(g.overlay, 32)
-		}
-		for _, w := range g.parsed {
-			g.overlay = append(g.overlay, loggedWrite{w, from + uint64(i), maphash.Bytes(overlaySeed, w.Key)})
-		}
-		clear(g.parsed)
 	}
 	g.backlog += g.overlay[before:].size()
 	g.v.logged.Store(int32(len(g.overlay) + g.backlog/(maxUncommitted/applyAt)))
+}
+
+// addWrites adds the encoded writes of an entry to the overlay, all or none. mu is held.
+func (g *group) addWrites(index uint64, writes []byte) error {
+	if len(g.overlay) == cap(g.overlay) {
+		g.overlay = slices.Grow(g.overlay, 32)
+	}
+	before := g.overlay
+	err := storage.EachWrite(writes, func(key []byte, stamp vnodes.Stamp, encoded []byte) {
+		g.overlay = append(g.overlay, loggedWrite{encoded, index, maphash.Bytes(overlaySeed, key)})
+		g.newest = max(g.newest, stamp.Time)
+	})
+	if err != nil {
+		g.overlay = before
+	}
+	return err
 }
 
 // trimOverlay drops the writes of applied entries. mu is held.
@@ -165,7 +191,17 @@ func (g *group) apply() {
 	g.mu.Unlock()
 
 	g.env.clock.ObserveTrusted(commit.Time)
-	writes, err := g.missing(batch, own)
+	buf := writeBuffers.Get().(*[]storage.Write)
+	*buf = batch.appendWrites(*buf)
+	defer func() {
+		clear(*buf)
+		*buf = (*buf)[:0]
+		writeBuffers.Put(buf)
+	}()
+	writes, err := *buf, error(nil)
+	if !own { // a leader's own writes are always newer
+		writes, err = g.missing(writes)
+	}
 	if err != nil || len(batch) == 0 {
 		g.applied(commit, err)
 		return
@@ -173,24 +209,21 @@ func (g *group) apply() {
 	g.v.append(writes, func(err error) { g.applied(commit, err) })
 }
 
-// missing returns the writes of batch that are newer than the records, which snapshots and repairs
-// may have taken further. A leader's own writes always are.
-func (g *group) missing(batch overlay, own bool) ([]storage.Write, error) {
-	writes := make([]storage.Write, 0, len(batch))
+var writeBuffers = sync.Pool{New: func() any { return new([]storage.Write) }}
+
+// missing keeps the writes that are newer than the records, which snapshots and repairs may have taken
+// further.
+func (g *group) missing(writes []storage.Write) (kept []storage.Write, err error) {
 	newest := g.v.store.MaxTime()
-	for _, w := range batch.newest() {
-		if !own && w.Record.Stamp.Time <= newest {
-			have, err := g.v.store.LatestStamp(w.Key)
-			if err != nil {
-				return nil, err
-			}
-			if have.Compare(w.Record.Stamp) >= 0 {
-				continue
-			}
+	kept = slices.DeleteFunc(writes, func(w storage.Write) bool {
+		if err != nil || w.Record.Stamp.Time > newest {
+			return false
 		}
-		writes = append(writes, w.Write)
-	}
-	return writes, nil
+		var have vnodes.Stamp
+		have, err = g.v.store.LatestStamp(w.Key)
+		return have.Compare(w.Record.Stamp) >= 0
+	})
+	return kept, err
 }
 
 // applied ends the batch up to m.

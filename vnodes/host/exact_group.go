@@ -32,15 +32,15 @@ type voting struct {
 // vnode's worker.
 type group struct {
 	*groups
-	v *vnode
+	v      *vnode
+	stored *storedLog
 
 	busy    atomic.Bool // it is in groups.busy
 	queued  atomic.Bool // work is in the worker's inbox
 	leaving atomic.Bool // the slot is about to move
 
-	renewed     atomic.Uint64     // the term in which the user's vnode serves
-	request     consensus.Request // reused by the worker, like the next
-	commandView logView
+	renewed atomic.Uint64     // the term in which the user's vnode serves
+	request consensus.Request // reused by the worker
 
 	mu   sync.Mutex // held for arithmetic only; released by unlock
 	core *consensus.Replica
@@ -80,8 +80,8 @@ func (v *vnode) joinGroup() *group {
 		return g
 	}
 	gs := v.workers.groups
-	start := gs.store.take(v.id)
-	g := &group{groups: gs, v: v, calls: start.Calls, core: consensus.New(gs.node, start.State, max(start.stopped.Sub(gs.born), 0))}
+	stored, start := gs.store.take(v.id)
+	g := &group{groups: gs, v: v, stored: stored, calls: start.Calls, core: consensus.New(gs.node, start.State, max(start.stopped.Sub(gs.born), 0))}
 	g.core.NotSaved()
 	g.index(start.Applied.Index+1, start.Entries)
 	g.heard = gs.clock()
@@ -227,7 +227,7 @@ func (g *group) saveAndUnlock(r *wire.Request, reply []byte) {
 	if g.saving++; g.saving == 1 {
 		g.savedAt = g.clock()
 	}
-	g.untidy = change.From > change.Applied.Index+1 || len(change.Entries) > 0
+	g.untidy = len(change.All) > 0
 	whole, receipt := !g.untidy, change.Receipt()
 	g.unlock()
 	done := func(err error) {
@@ -244,7 +244,7 @@ func (g *group) saveAndUnlock(r *wire.Request, reply []byte) {
 			g.reply(r, reply, unwritten(err))
 		}
 	}
-	if err := g.store.save(g.v.id, &change, whole, done); err != nil {
+	if err := g.store.save(g.stored, &change, whole, done); err != nil {
 		done(err)
 	}
 }

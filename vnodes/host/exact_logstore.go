@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/bits"
 	"path"
 	"slices"
 	"sync"
@@ -23,7 +24,7 @@ import (
 //	service u32 | partition u16             term, gen, settled, applied index, term, time: u64 | memory u8 | vote
 //	service u32 | partition u16 | cell u32  an entry's data; its time, index and term are the stamp
 //
-// A cell is reused once its entry is applied, so the store stays small.
+// A group's cells form a ring: each is reused once its entry is applied, so the store stays small.
 const logFile = "_consensus/log.bolt"
 
 // Keys of the journal.
@@ -36,6 +37,7 @@ const (
 	groupKeySize = 6
 	cellKeySize  = groupKeySize + 4
 	headerSize   = 6*8 + 1
+	leastCells   = 16
 )
 
 // logStore makes the groups' state durable. With memory storage it stores nothing.
@@ -54,15 +56,17 @@ type logStore struct {
 
 // storedLog is what the store holds of one group.
 type storedLog struct {
+	id      vnodeID
 	hard    consensus.HardState
 	applied consensus.Mark
-	cells   []uint32 // of the entries after applied
-	free    []uint32
-	used    uint32 // cells from here on are empty
-	rewrite bool   // the above is unreliable; the next Save has all entries
+	entries []consensus.Entry // after applied
+	origin  uint64            // the index of the entry that has begun the ring, in cell 0
+	cells   uint32            // of the ring; a power of two
+	used    uint32            // cells from here on are empty
+	rewrite bool              // the store may differ from the above
 
-	records []vnodes.Record // by cell, for the next flush
-	changed bool            // since the last one
+	changed bool   // since the last flush
+	touched uint32 // cells from here on have not changed since then
 
 	start *groupState // what the group begins with; nil once it has
 }
@@ -173,7 +177,7 @@ func (s *storedLog) parseHeader(b []byte) {
 func (ls *logStore) of(id vnodeID) *storedLog {
 	s := ls.groups[id]
 	if s == nil {
-		s = &storedLog{rewrite: true}
+		s = &storedLog{id: id, rewrite: true}
 		ls.groups[id] = s
 	}
 	return s
@@ -198,8 +202,8 @@ func (ls *logStore) unfinished(svc *service, p ring.Partition) bool {
 	return s.start != nil && (len(s.start.Entries) > 0 || s.start.Memory != consensus.Intact)
 }
 
-// take returns the state that the slot's group begins with. Its first Save must have all entries.
-func (ls *logStore) take(id vnodeID) *groupState {
+// take returns the slot's log, and the state that its group begins with.
+func (ls *logStore) take(id vnodeID) (*storedLog, *groupState) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if ls.groups[id] == nil && !ls.lost {
@@ -208,7 +212,7 @@ func (ls *logStore) take(id vnodeID) *groupState {
 	s := ls.of(id)
 	start := cmp.Or(s.start, lostState())
 	s.start, s.rewrite = nil, true
-	return start
+	return s, start
 }
 
 // replace durably sets the state of a slot whose vnode is not running.
@@ -218,8 +222,11 @@ func (ls *logStore) replace(svc *service, p ring.Partition, state *groupState) e
 		return nil // it would begin like this anyway
 	}
 	done := make(chan error, 1)
-	save := consensus.Save{HardState: state.HardState, Applied: state.Applied, From: state.Applied.Index + 1, Entries: state.Entries}
-	err := ls.save(id, &save, true, func(err error) { done <- err })
+	ls.mu.Lock()
+	s := ls.of(id)
+	ls.mu.Unlock()
+	save := consensus.Save{HardState: state.HardState, Applied: state.Applied, All: state.Entries}
+	err := ls.save(s, &save, true, func(err error) { done <- err })
 	if err == nil {
 		err = <-done
 	}
@@ -228,22 +235,21 @@ func (ls *logStore) replace(svc *service, p ring.Partition, state *groupState) e
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.of(id).start = state
+	s.start = state
 	return nil
 }
 
 // save writes a group's change. If it returns nil, done is called when that and all earlier ones
-// are durable. With whole, change has all entries, and the other cells are emptied.
-func (ls *logStore) save(id vnodeID, change *consensus.Save, whole bool, done func(error)) error {
+// are durable. With whole, it writes all entries and empties the other cells.
+func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done func(error)) error {
 	if ls.cfg.Memory {
 		done(nil)
 		return nil
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	s := ls.of(id)
 	used := s.used
-	ls.encode(id, s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index)
+	ls.encode(s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index || len(change.All) > int(s.cells))
 	err := ls.create()
 	if err == nil {
 		err = ls.writer.Append(ls.writes, done)
@@ -256,42 +262,39 @@ func (ls *logStore) save(id vnodeID, change *consensus.Save, whole bool, done fu
 }
 
 // encode applies change to s, and sets ls.writes to the records that do the same to the store.
-func (ls *logStore) encode(id vnodeID, s *storedLog, change *consensus.Save, whole bool) {
+func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
 	ls.writes, ls.keys = ls.writes[:0], ls.keys[:0]
-	s.changed = true
-	set := func(cell uint32, r vnodes.Record) {
-		for int(cell) >= len(s.records) {
-			s.records = append(s.records, emptyCell)
-		}
-		s.records[cell] = r
-		ls.add(id, cellKeySize, cell, r)
+	from, before := change.From, s.last()
+	changed := whole || s.hard != change.HardState || s.applied != change.Applied
+	if s.hard, s.applied, s.entries = change.HardState, change.Applied, change.All; len(s.entries) == 0 {
+		s.entries = nil // frees the applied ones
 	}
-	var truncated []uint32
+	if s.changed, s.touched = true, max(s.touched, s.used); changed {
+		ls.add(s.id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+	}
 	if whole {
-		for cell := uint32(len(change.Entries)); cell < s.used; cell++ {
-			set(cell, emptyCell)
+		for cell := uint32(len(s.entries)); cell < s.used; cell++ {
+			ls.add(s.id, cellKeySize, cell, emptyCell)
 		}
-		s.cells, s.free, s.used = nil, nil, 0
-	} else {
-		applied := int(min(change.Applied.Index-s.applied.Index, uint64(len(s.cells))))
-		for _, cell := range s.cells[:applied] {
-			s.records[cell], s.free = emptyCell, append(s.free, cell)
-		}
-		s.cells = slices.Delete(s.cells, 0, applied)
-		kept := change.From - change.Applied.Index - 1
-		s.cells, truncated = s.cells[:kept], append(truncated, s.cells[kept:]...)
+		from, before = s.applied.Index+1, 0
+		s.origin, s.used, s.cells = from, 0, max(leastCells, uint32(2)<<bits.Len(uint(len(s.entries))))
 	}
-	if whole || s.hard != change.HardState || s.applied != change.Applied {
-		s.hard, s.applied = change.HardState, change.Applied
-		ls.add(id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+	for index := from; index <= max(s.last(), before); index++ { // those after last were truncated
+		cell := uint32(index-s.origin) & (s.cells - 1)
+		s.used = max(s.used, cell+1)
+		ls.add(s.id, cellKeySize, cell, s.record(index))
 	}
-	for i, e := range change.Entries {
-		set(s.nextCell(), vnodes.Record{Stamp: vnodes.Stamp{Time: e.Time, Node: change.From + uint64(i), ID: e.Term}, Value: e.Data})
+}
+
+func (s *storedLog) last() uint64 { return s.applied.Index + uint64(len(s.entries)) }
+
+// record is the content of the cell of an index after applied.
+func (s *storedLog) record(index uint64) vnodes.Record {
+	if index > s.last() {
+		return emptyCell
 	}
-	for _, cell := range truncated {
-		set(cell, emptyCell)
-		s.free = append(s.free, cell)
-	}
+	e := &s.entries[index-s.applied.Index-1]
+	return vnodes.Record{Stamp: vnodes.Stamp{Time: e.Time, Node: index, ID: e.Term}, Value: e.Data}
 }
 
 var emptyCell = vnodes.Record{Flags: vnodes.FlagTombstone}
@@ -313,24 +316,18 @@ func (ls *logStore) mirror(take func([]storage.Write)) {
 			continue
 		}
 		ls.add(id, groupKeySize, 0, vnodes.Record{Value: s.header()})
-		for cell, r := range s.records {
-			ls.add(id, cellKeySize, uint32(cell), r)
+		first := s.applied.Index + 1
+		for cell := range max(s.touched, s.used) {
+			r := emptyCell
+			if cell < s.cells {
+				r = s.record(first + uint64((cell-uint32(first-s.origin))&(s.cells-1)))
+			}
+			ls.add(id, cellKeySize, cell, r)
 		}
-		s.records, s.changed = slices.Clone(s.records[:s.used]), false
+		s.changed, s.touched = false, 0
 	}
 	take(ls.writes)
 	ls.writes, ls.keys = nil, nil
-}
-
-// nextCell gives the next entry a cell.
-func (s *storedLog) nextCell() (cell uint32) {
-	if n := len(s.free); n > 0 {
-		cell, s.free = s.free[n-1], s.free[:n-1]
-	} else {
-		cell, s.used = s.used, s.used+1
-	}
-	s.cells = append(s.cells, cell)
-	return cell
 }
 
 // create makes the store at its first use. mu is held.

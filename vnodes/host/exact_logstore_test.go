@@ -24,7 +24,7 @@ func randomSave(rng *rand.Rand, s *consensus.State, all bool) consensus.Save {
 		s.Applied, s.Entries = consensus.Mark{Index: rng.Uint64N(s.Applied.Index + 20), Term: s.Term, Time: rng.Uint64N(1000)}, nil
 	case 1, 2: // another leader truncates the log
 		s.Term++
-		s.Vote, s.Entries = ring.NodeID(fmt.Sprint(rng.IntN(1000))), s.Entries[:n]
+		s.Vote, s.Entries = ring.NodeID(fmt.Sprint(rng.IntN(1000))), slices.Clip(s.Entries[:n])
 	case 3:
 		s.Gen, s.Settled, s.Vote, s.Memory = s.Gen+1, s.Gen, "", consensus.Memory(rng.IntN(3))
 	}
@@ -36,11 +36,11 @@ func randomSave(rng *rand.Rand, s *consensus.State, all bool) consensus.Save {
 	if all || rng.IntN(10) == 0 {
 		kept = 0
 	}
-	for range rng.IntN(4) {
+	for range rng.IntN(4) + rng.IntN(30)/29*rng.IntN(10*leastCells) {
 		data := slices.Repeat(fmt.Append(nil, rng.Int()), rng.IntN(3))
 		s.Entries = append(s.Entries, consensus.Entry{Term: s.Term + 1, Time: rng.Uint64N(3), Data: data})
 	}
-	return consensus.Save{HardState: s.HardState, Applied: s.Applied, From: s.Applied.Index + 1 + uint64(kept), Entries: s.Entries[kept:]}
+	return consensus.Save{HardState: s.HardState, Applied: s.Applied, From: s.Applied.Index + 1 + uint64(kept), Entries: s.Entries[kept:], All: s.Entries}
 }
 
 func TestLogStoreModel(t *testing.T) {
@@ -65,8 +65,11 @@ func TestLogStoreModel(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			logs := make([]*storedLog, len(model))
 			for i, want := range model {
-				if diff := cmp.Diff(want, ls.take(id(i)).State, cmpopts.EquateEmpty()); diff != "" {
+				var loaded *groupState
+				logs[i], loaded = ls.take(id(i))
+				if diff := cmp.Diff(want, loaded.State, cmpopts.EquateEmpty()); diff != "" {
 					t.Errorf("seed %d, start %d, group %d (-saved +loaded):\n%s", seed, start, i, diff)
 				}
 			}
@@ -74,7 +77,7 @@ func TestLogStoreModel(t *testing.T) {
 			for range rng.IntN(300) {
 				i, whole := rng.IntN(len(model)), rng.IntN(20) == 0
 				save := randomSave(rng, &model[i], whole || !saved[i])
-				check(ls.save(id(i), &save, whole, check))
+				check(ls.save(logs[i], &save, whole, check))
 				if saved[i] = true; rng.IntN(100) == 0 {
 					check(disk.Flush())
 				}

@@ -37,6 +37,7 @@ type logView struct {
 	overlay     overlay // lies on top of the records
 	uncommitted overlay // of a stale read: may be acknowledged already
 	mark        consensus.Mark
+	newest      uint64 // of a command: no write of overlay has a later stamp
 	stale       bool
 
 	time    uint64 // of a command: its latest stamp
@@ -59,6 +60,20 @@ func (t *txn) endQuery() {
 	*t.log = logView{}
 	*t = txn{log: t.log}
 	queries.Put(t)
+}
+
+// exactCommand is recycled too, since nothing refers to it once its entry is made.
+type exactCommand struct {
+	running
+	view logView
+}
+
+var exactCommands = sync.Pool{New: func() any { return new(exactCommand) }}
+
+func (x *exactCommand) end() {
+	clear(x.tx.writes)
+	*x = exactCommand{running: running{tx: txn{writes: x.tx.writes[:0], replaced: x.tx.replaced[:0]}}}
+	exactCommands.Put(x)
 }
 
 // hold keeps r until the view changes. It releases mu. Worker only.
@@ -92,7 +107,7 @@ func (g *group) serve(r *wire.Request) {
 		g.hold(r)
 		return
 	}
-	view := logView{overlay: g.overlay, mark: g.core.Last()}
+	view := logView{overlay: g.overlay, mark: g.core.Last(), newest: g.newest}
 	if r.Op != wire.OpCommand {
 		view = logView{overlay: g.overlay.upTo(commit.Index), mark: commit}
 	} else if g.repeat(r) {
@@ -224,14 +239,14 @@ func (g *group) command(w waiter, term uint64, view *logView) {
 		g.failErr(r, err)
 		return
 	}
-	x := v.newCommand(r)
-	g.commandView = *view
-	defer func() { g.commandView = logView{} }()
-	x.tx.log = &g.commandView
+	x := exactCommands.Get().(*exactCommand)
+	defer x.end()
+	x.v, x.r, x.view = v, r, *view
+	x.tx.v, x.tx.command, x.tx.log = v, &x.running, &x.view
 	x.tx.log.time = max(view.mark.Time, clockTime(g.now()), v.tooOld(newWrite))
 	err := x.execute()
 	if w.code, w.reply = g.result(x.reply, err); err != nil {
-		x.tx.writes = nil
+		x.tx.writes = slices.Delete(x.tx.writes, 0, len(x.tx.writes))
 	}
 	// The final outcome of a retry is logged even without writes: its original may still arrive.
 	o := outcome{id: r.Call.ID, retry: r.Call.Age > 0, code: w.code, reply: w.reply}

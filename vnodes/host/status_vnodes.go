@@ -160,9 +160,10 @@ func (v *vnode) copyOf(key []byte) Copy {
 	c := Copy{For: v.id.fallback, State: v.gate.Load().phase.word(), Group: v.groupStatus()}
 	if g := v.group.Load(); g != nil { // an acknowledged write may be only in the log yet
 		g.mu.Lock()
-		c.Record = g.overlay.find(key)
+		r, ok := g.overlay.find(key)
 		g.mu.Unlock()
-		if c.Record != nil {
+		if ok {
+			c.Record = &r
 			return c
 		}
 	}

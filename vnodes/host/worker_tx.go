@@ -75,8 +75,10 @@ func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 	if view := t.log; view != nil {
 		view.reads++
-		view.unsure = view.unsure || view.uncommitted.find(key) != nil
-		if r := view.overlay.find(key); r != nil {
+		if _, ok := view.uncommitted.find(key); ok {
+			view.unsure = true
+		}
+		if r, ok := view.overlay.find(key); ok {
 			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
 		}
 	}
@@ -222,13 +224,13 @@ func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
 		return w.Record.Stamp, nil
 	}
 	if t.log != nil {
-		if r := t.log.overlay.find(key); r != nil {
-			return r.Stamp, nil
-		}
 		// The only replica reads anyway. It cannot be rebuilt, so it must refuse to overwrite a damaged
 		// record, which would fail the flush.
-		if c := t.v.gate.Load().voting; c != nil && c.Voters() > 1 && t.v.store.holdsNothingAfter(t.log.time) {
+		if c := t.v.gate.Load().voting; c != nil && c.Voters() > 1 && t.log.newest <= t.log.time && t.v.store.holdsNothingAfter(t.log.time) {
 			return vnodes.Stamp{}, nil
+		}
+		if r, ok := t.log.overlay.find(key); ok {
+			return r.Stamp, nil
 		}
 	}
 	return t.v.store.LatestStamp(key)

@@ -14,8 +14,10 @@ import (
 // concurrent use. Returned slices belong to the caller; slices passed in must not change
 // afterwards.
 type Store interface {
-	// Append applies writes atomically and in call order. They replace existing records: merging is
-	// up to the caller. It blocks only for back-pressure. done is called once, in append order, when
+	// Append applies writes atomically and in call order. They replace existing records, and earlier
+	// writes of the same key: merging is up to the caller. writes itself is not kept.
+	//
+	// It blocks only for back-pressure. done is called once, in append order, when
 	// the writes are durable or have failed, as they do if CheckWrites rejects them. It may run on
 	// another goroutine or inside Append, and must not block.
 	Append(writes []Write, done func(error))

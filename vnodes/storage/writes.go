@@ -3,6 +3,7 @@ package storage
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -43,32 +44,60 @@ func ParseWrites(b []byte) ([]Write, error) { return ParseWritesInto([]Write{}, 
 
 // ParseWritesInto is ParseWrites, reusing the capacity of writes.
 func ParseWritesInto(writes []Write, b []byte) ([]Write, error) {
-	n, width := binary.Uvarint(b)
-	if width <= 0 {
-		return nil, fmt.Errorf("count of writes: %w", wire.ErrBody)
+	n, b, err := cutCount(b)
+	if err != nil {
+		return nil, err
 	}
-	b = b[width:]
-	if n > uint64(len(b)/MinWriteSize) {
-		return nil, fmt.Errorf("%d writes in %d bytes: %w", n, len(b), wire.ErrBody)
-	}
-	if n > uint64(cap(writes)) {
-		writes = make([]Write, n)
-	}
-	writes = writes[:n]
-	var err error
+	writes = slices.Grow(writes[:0], n)[:n]
 	for i := range writes {
-		if b, err = cutWrite(b, &writes[i]); err != nil {
+		if b, err = CutWrite(b, &writes[i]); err != nil {
 			return nil, fmt.Errorf("write %d of %d: %w", i+1, n, err)
 		}
 	}
-	if len(b) > 0 {
-		return nil, fmt.Errorf("%d bytes behind the last write: %w", len(b), wire.ErrBody)
+	if err := checkEnd(b); err != nil {
+		return nil, err
 	}
 	return writes, nil
 }
 
-// cutWrite reads the first write of b into w and returns what follows it.
-func cutWrite(b []byte, w *Write) ([]byte, error) {
+// EachWrite is ParseWrites for a caller that keeps the writes encoded, as by AppendWrite.
+func EachWrite(b []byte, fn func(key []byte, stamp vnodes.Stamp, encoded []byte)) error {
+	n, b, err := cutCount(b)
+	if err != nil {
+		return err
+	}
+	for i := range n {
+		var w Write
+		rest, err := CutWrite(b, &w)
+		if err != nil {
+			return fmt.Errorf("write %d of %d: %w", i+1, n, err)
+		}
+		fn(w.Key, w.Record.Stamp, b[:len(b)-len(rest)])
+		b = rest
+	}
+	return checkEnd(b)
+}
+
+func cutCount(b []byte) (count int, rest []byte, err error) {
+	n, width := binary.Uvarint(b)
+	if width <= 0 {
+		return 0, nil, fmt.Errorf("count of writes: %w", wire.ErrBody)
+	}
+	if rest = b[width:]; n > uint64(len(rest)/MinWriteSize) {
+		return 0, nil, fmt.Errorf("%d writes in %d bytes: %w", n, len(rest), wire.ErrBody)
+	}
+	return int(n), rest, nil
+}
+
+func checkEnd(rest []byte) error {
+	if len(rest) > 0 {
+		return fmt.Errorf("%d bytes behind the last write: %w", len(rest), wire.ErrBody)
+	}
+	return nil
+}
+
+// CutWrite reads the first write of b into w and returns what follows it.
+func CutWrite(b []byte, w *Write) ([]byte, error) {
 	key, b, ok := wire.CutBytes(b)
 	if !ok || len(key) == 0 || len(b) < 1+wire.StampSize {
 		return nil, wire.ErrBody
