@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // heapRoom is how many bytes a node may allocate between two garbage collections, or as
@@ -40,6 +41,11 @@ func giveHeapRoom(getenv func(string) string) (end func()) {
 	h := &roomyHeap{was: debug.SetGCPercent(100), percent: 100}
 	allowed := memory.Allowed() // Go does not know of a container's limit
 	h.wasLimit = debug.SetMemoryLimit(memory.Share(allowed).Heap(allowed))
+	if memory.Share(allowed).Ample() {
+		// Go has no setting for this. It reuses the addresses of an allocation once that is collected.
+		system.AdviseHugePages(make([]byte, 2*heapRoom))
+		runtime.GC()
+	}
 	h.collected()
 	return h.end
 }

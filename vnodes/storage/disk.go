@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -126,7 +127,11 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
 	d.log = log
-	d.cache = newReadCache(memory.Shares{Tables: d.opts.MemtableBytes}.Cache(), memory.Allowed()/indexShare)
+	shares := memory.Shares{Tables: d.opts.MemtableBytes}
+	d.cache = newReadCache(shares.Cache(), memory.Allowed()/indexShare)
+	if d.blocks.huge = shares.Ample(); d.blocks.huge {
+		system.AdviseHugePages(d.cache.memory)
+	}
 	r.finish(damages)
 	d.checkSpace()
 	for range flushers {

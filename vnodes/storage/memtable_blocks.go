@@ -4,13 +4,15 @@ import (
 	"math/bits"
 	"os"
 	"sync"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // blockSize is the unit in which memtables allocate.
 const blockSize = 32 << 10
 
-// regionBlocks is how many blocks are mapped at a time.
-const regionBlocks = 32
+// regionBlocks is how many blocks are mapped at a time: one huge page.
+const regionBlocks = 64
 
 // blockPool allocates memtable memory outside the Go heap. On the heap it would count twice,
 // through the garbage collector's target, although its lifetime is known exactly.
@@ -18,6 +20,7 @@ const regionBlocks = 32
 // A reader must hold the store's lock or be its flush, and must copy what it keeps.
 type blockPool struct {
 	pageSize int          // of the machine
+	huge     bool         // regions after the first get huge pages
 	release  func([]byte) // emptyMemory; tests simulate other page sizes
 
 	mu      sync.Mutex
@@ -42,7 +45,9 @@ func (p *blockPool) get() []byte {
 	defer p.mu.Unlock()
 	if len(p.free) == 0 && len(p.empty) == 0 {
 		r := mapMemory(regionBlocks * blockSize)
-		p.regions = append(p.regions, r)
+		if p.regions = append(p.regions, r); p.huge && len(p.regions) > 1 {
+			system.AdviseHugePages(r)
+		}
 		for at := 0; at < len(r); at += blockSize {
 			p.empty = append(p.empty, r[at:at+blockSize:at+blockSize])
 		}
