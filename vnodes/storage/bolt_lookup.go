@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -12,7 +11,7 @@ import (
 
 // pointReader looks up single records in one version of a file:
 //
-//	record cache → index of the branch pages → one read of a leaf
+//	index of the branch pages → one read of a leaf
 //
 // It avoids the file's mapping. A page fault stops one of Go's processors until the disk answers,
 // cannot be declined, and reads far more than the page.
@@ -20,7 +19,6 @@ import (
 // It decides the common cases only. Long keys, long values, gaps between branches and all signs of
 // damage are left to boltPages.find.
 type pointReader struct {
-	version uint64 // identifies its records in the cache
 	cache   *readCache
 	file    *vfs.RandomReader
 	pages   *boltPages
@@ -35,7 +33,7 @@ const (
 	longPage = 16 << 10
 )
 
-// pageBuffer holds the pages of a lookup. A cached record takes the leaf's place.
+// pageBuffer holds the pages of a lookup.
 type pageBuffer struct{ leaf, parent, sibling [longPage]byte }
 
 var pageBuffers = sync.Pool{New: func() any { return new(pageBuffer) }}
@@ -51,7 +49,7 @@ func newPointReader(p *boltPages, file *os.File, cache *readCache) *pointReader 
 	if root == nil {
 		return nil
 	}
-	return &pointReader{version: rand.Uint64(), cache: cache, file: vfs.NewRandomReader(file), pages: p, root: root}
+	return &pointReader{cache: cache, file: vfs.NewRandomReader(file), pages: p, root: root}
 }
 
 // close gives up the index. No lookup may be running.
@@ -74,10 +72,6 @@ func (r *boltReader) find(key []byte, buf *pageBuffer, wait bool) (stored []byte
 
 // find returns the stored form of the record under key, nil if there is none.
 func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, error) {
-	id := newCacheKey(r.version, key)
-	if stored := r.cache.get(id, buf.leaf[:0]); stored != nil {
-		return stored, nil
-	}
 	leaf, parent, err := r.leaf(key, &buf.leaf, wait)
 	if err != nil {
 		return nil, err
@@ -96,7 +90,6 @@ func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, erro
 	if stored == nil {
 		return nil, errUndecided
 	}
-	r.cache.offer(id, stored)
 	return stored, nil
 }
 

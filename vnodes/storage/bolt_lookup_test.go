@@ -2,10 +2,14 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringcore/ringcore/vnodes"
@@ -13,8 +17,10 @@ import (
 
 // forgetLookups drops the index and the cached records of a store.
 func forgetLookups(st *diskStore) {
+	st.mu.Lock()
+	st.cached++
+	st.mu.Unlock()
 	_ = st.view(func(r *boltReader) error {
-		r.points.version++
 		r.points.root.below.Store(nil)
 		return nil
 	})
@@ -85,7 +91,7 @@ func TestReadCache(t *testing.T) {
 	read := func(version uint64, i int) (hit bool) {
 		k := newCacheKey(version, fmt.Append(nil, i))
 		want := appendRecord(nil, k.key, &vnodes.Record{Value: bytes.Repeat(k.key, i%100)})
-		got := c.get(k, nil)
+		got := c.get(k)
 		if got == nil {
 			c.offer(k, want)
 		} else if !bytes.Equal(got, want) {
@@ -109,11 +115,59 @@ func TestReadCache(t *testing.T) {
 	if hits < reads*9/10 {
 		t.Errorf("%d of %d reads of hot records hit", hits, reads)
 	}
-	damaged := newCacheKey(1, []byte("damaged"))
-	for range 3 {
-		c.offer(damaged, make([]byte, 50))
+	k := newCacheKey(3, []byte("updated"))
+	if c.update(k, []byte("absent")); c.get(k) != nil {
+		t.Error("an update has added a record")
 	}
-	if c.get(damaged, nil) != nil {
-		t.Error("a damaged record is cached")
+	for range 3 {
+		c.offer(k, []byte("first"))
+	}
+	for _, stored := range []string{"equal", "of another length"} {
+		if c.update(k, []byte(stored)); string(c.get(k)) != stored {
+			t.Errorf("updated to %q, it is %q", stored, c.get(k))
+		}
+	}
+	if c.update(k, make([]byte, maxCacheEntry)); c.get(k) != nil {
+		t.Errorf("updated to a long record, it is %q", c.get(k))
+	}
+}
+
+// A reader never gets an older record than was appended, although flushes change the file under the cache.
+func TestCacheFollowsFlushes(t *testing.T) {
+	st, _ := createDiskStore(t)
+	const keys = 4
+	var padding []Write // small files are not cached
+	for i := range 2 * mappedPages {
+		padding = append(padding, write(fmt.Sprint("padding", i), strings.Repeat("v", 3000), 1))
+	}
+	if err := appendSync(st, padding...); err != nil {
+		t.Fatal(err)
+	}
+	var written [keys]atomic.Uint64
+	var readers sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	defer readers.Wait()
+	defer stop()
+	for range 2 {
+		readers.Go(func() {
+			for i := 0; ctx.Err() == nil; i = (i + 1) % keys {
+				want := written[i].Load()
+				if r, _, err := st.Get(fmt.Append(nil, i)); err != nil || r.Stamp.Time < want {
+					t.Errorf("key %d has time %d after %d was written: %v", i, r.Stamp.Time, want, err)
+					return
+				}
+				runtime.Gosched()
+			}
+		})
+	}
+	for n := uint64(1); n <= 60; n++ {
+		flush := []func(*diskStore) error{(*diskStore).flush, updateNow}[n/7%2]
+		if err := appendSync(st, write(fmt.Sprint(n%keys), strings.Repeat("v", int(n%3)*maxCacheEntry/2), n)); err != nil {
+			t.Fatal(err)
+		}
+		written[n%keys].Store(n)
+		if err := flush(st); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -12,8 +12,9 @@ import (
 // readCache keeps often read records of a Disk's files, outside the Go heap. The page cache spends
 // a whole page on each such record.
 //
-// Records are cached under the version of their file, so nothing is ever invalidated. A record is
-// admitted on its second recent read, which keeps those that are read once from displacing others.
+// A record is admitted on its second recent read, which keeps those that are read once from displacing
+// others. A flush updates the records that it replaces. A store drops all of its own by changing the
+// version under which they are cached.
 type readCache struct {
 	shards    [cacheShards]cacheShard
 	memory    []byte
@@ -81,13 +82,46 @@ func (c *readCache) close() {
 	unmapMemory(c.memory)
 }
 
-// get appends the stored form of a record to dst; nil if it is not cached.
-func (c *readCache) get(k cacheKey, dst []byte) []byte {
+// get returns a copy of the stored form of a record; nil if it is not cached.
+func (c *readCache) get(k cacheKey) []byte {
 	s := &c.shards[k.hash%cacheShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.buckets == nil {
+	slot, stored := s.find(k)
+	if slot == nil {
 		return nil
+	}
+	stored = append(make([]byte, 0, len(stored)), stored...)
+	if s.age(*slot) > uint64(len(s.ring))*3/4 { // it would soon be overwritten
+		*slot = s.append(k, stored)
+	}
+	return stored
+}
+
+// update replaces a record if it is cached.
+func (c *readCache) update(k cacheKey, stored []byte) {
+	s := &c.shards[k.hash%cacheShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch slot, old := s.find(k); {
+	case slot == nil:
+	case len(old) == len(stored):
+		copy(old, stored)
+	case k.fits(stored):
+		*slot = s.append(k, stored)
+	default:
+		*slot &= positionMask // no key has the tag 0
+	}
+}
+
+func (k cacheKey) fits(stored []byte) bool {
+	return cacheHeader+len(k.key)+len(stored) <= maxCacheEntry
+}
+
+// find returns a record's slot and its stored form in the ring; nil if it is not cached.
+func (s *cacheShard) find(k cacheKey) (slot *uint64, stored []byte) {
+	if s.buckets == nil {
+		return nil, nil
 	}
 	b, size, le := s.bucket(k), uint64(len(s.ring)), binary.LittleEndian
 	for i, slot := range &b.slots {
@@ -97,21 +131,16 @@ func (c *readCache) get(k cacheKey, dst []byte) []byte {
 		}
 		e := s.ring[(s.end-age)%size:]
 		middle := cacheHeader + int(le.Uint16(e[8:]))
-		if le.Uint64(e) != k.version || !bytes.Equal(e[cacheHeader:middle], k.key) {
-			continue
+		if le.Uint64(e) == k.version && bytes.Equal(e[cacheHeader:middle], k.key) {
+			return &b.slots[i], e[middle:][:le.Uint16(e[10:])]
 		}
-		dst = append(dst, e[middle:][:le.Uint16(e[10:])]...)
-		if age > size*3/4 { // it would soon be overwritten
-			b.slots[i] = s.append(k, dst)
-		}
-		return dst
 	}
-	return nil
+	return nil, nil
 }
 
-// offer notes that a record was read from its file, and caches it if it qualifies.
+// offer notes that a verified record was read from its file, and caches it if it qualifies.
 func (c *readCache) offer(k cacheKey, stored []byte) {
-	if cacheHeader+len(k.key)+len(stored) > maxCacheEntry {
+	if !k.fits(stored) {
 		return
 	}
 	s := &c.shards[k.hash%cacheShards]
@@ -129,8 +158,8 @@ func (c *readCache) offer(k cacheKey, stored []byte) {
 		b.seen[0] = k.tag()
 		return
 	}
-	if _, err := parseRecord(k.key, stored); err != nil {
-		return // the reader reports it
+	if slot, _ := s.find(k); slot != nil { // another reader was faster
+		return
 	}
 	oldest := 0
 	for i, slot := range &b.slots {

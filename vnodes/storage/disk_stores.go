@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,7 @@ import (
 func (d *Disk) path(name string) string { return filepath.Join(d.dir, filepath.FromSlash(name)) }
 
 func (d *Disk) newStore(name string) *diskStore {
-	return &diskStore{disk: d, name: name, active: newMemtable(d.blocks)}
+	return &diskStore{disk: d, name: name, active: newMemtable(d.blocks), cached: rand.Uint64()}
 }
 
 // Create implements Storage.

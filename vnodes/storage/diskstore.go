@@ -16,7 +16,7 @@ import (
 
 // diskStore is a Store of a Disk. Reads search from newest to oldest:
 //
-//	active memtable → immutable memtable, while it is being flushed → file
+//	active memtable → immutable memtable, while it is being flushed → cache → file
 //
 // Get and Ascend see a record in a memtable only once its log entry is durable.
 type diskStore struct {
@@ -32,6 +32,7 @@ type diskStore struct {
 	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
 	maxTime   uint64       // newest stamp time appended
 	mirror    Mirror       // nil unless the store is Mirrored; set under flushMu, before any append
+	cached    uint64       // the version of its records in the disk's cache
 	state     fileState
 
 	id         Identity

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -13,9 +14,7 @@ func (s *diskStore) Latest(key []byte) (vnodes.Record, bool, error) {
 		defer s.mu.RUnlock()
 		return found(key, v)
 	}
-	empty := s.emptyFileLocked()
-	s.mu.RUnlock()
-	return s.inFile(key, empty, true)
+	return s.inFileAndUnlock(key, true)
 }
 
 // latestLocked looks key up in the memtables. The caller holds mu.
@@ -41,9 +40,7 @@ func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 		}
 		return r, err == nil, err
 	}
-	empty := s.emptyFileLocked()
-	s.mu.RUnlock()
-	return s.inFile(key, empty, true)
+	return s.inFileAndUnlock(key, true)
 }
 
 // LatestStamp implements ScratchStore.
@@ -110,9 +107,7 @@ func (s *diskStore) get(key []byte, wait bool) (vnodes.Record, bool, error) {
 		defer s.mu.RUnlock()
 		return found(key, v)
 	}
-	empty := s.emptyFileLocked()
-	s.mu.RUnlock()
-	return s.inFile(key, empty, wait)
+	return s.inFileAndUnlock(key, wait)
 }
 
 // emptyFileLocked reports whether the file is known to be empty, so that a read need not open it.
@@ -127,24 +122,53 @@ func found(key []byte, v version) (vnodes.Record, bool, error) {
 	return r, err == nil, err
 }
 
-// inFile looks key up in the file, unless that is empty.
-func (s *diskStore) inFile(key []byte, empty, wait bool) (r vnodes.Record, ok bool, err error) {
-	if empty {
-		return vnodes.Record{}, false, nil
+// inFileAndUnlock looks key up in the cache and the file. The caller has read-locked mu.
+func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok bool, err error) {
+	id, generation, empty, closed := newCacheKey(s.cached, key), s.generation, s.emptyFileLocked(), s.closed
+	s.mu.RUnlock()
+	switch {
+	case closed:
+		return r, false, ErrClosed
+	case empty:
+		return r, false, nil
 	}
-	buf := pageBuffers.Get().(*pageBuffer)
-	defer pageBuffers.Put(buf)
-	err = s.view(func(b *boltReader) error {
-		var stored []byte
-		if stored, ok, err = b.find(key, buf, wait); ok {
-			r, err = cloneRecord(key, stored)
-		}
-		return err
-	})
-	if err != nil {
+	stored, worthCaching := s.disk.cache.get(id), false
+	if ok = stored != nil; !ok {
+		buf := pageBuffers.Get().(*pageBuffer)
+		defer pageBuffers.Put(buf)
+		err = s.view(func(b *boltReader) (err error) {
+			stored, ok, err = b.find(key, buf, wait)
+			stored, worthCaching = memory.Clone(stored), b.points != nil
+			return err
+		})
+	}
+	if ok && err == nil {
+		r, err = ownRecord(key, stored)
+	}
+	if !ok || err != nil {
 		return vnodes.Record{}, false, s.nameError("read", err)
 	}
-	return r, ok, nil
+	if worthCaching {
+		s.mu.RLock()
+		if s.generation == generation { // else a flush may have replaced it
+			s.disk.cache.offer(id, stored)
+		}
+		s.mu.RUnlock()
+	}
+	return r, true, nil
+}
+
+// updateCache brings the cache up to date with a memtable that the file holds now. The memtable still
+// hides the old records.
+func (s *diskStore) updateCache(t *memtable) {
+	s.mu.Lock()
+	s.generation++ // reads of the old file are not cached any more
+	version := s.cached
+	s.mu.Unlock()
+	for number := range uint32(len(t.keys)) {
+		v := t.newest(number)
+		s.disk.cache.update(newCacheKey(version, v.key), v.stored)
+	}
 }
 
 // view runs fn in a read transaction of the file.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"math/rand/v2"
 	"os"
 
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -117,11 +118,15 @@ func (s *diskStore) write(w *flushJob) error {
 // install publishes the flushed file and frees the immutable memtable. The caller holds
 // installMu.
 func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
+	if w.t != nil && !w.collected {
+		s.updateCache(w.t)
+	}
 	s.mu.Lock()
 	s.immutable, s.state, s.use = nil, *state, use
 	s.generation++
 	if w.collected {
 		s.active.uncount() // its delta may refer to a collected tombstone
+		s.cached = rand.Uint64()
 	}
 	s.mu.Unlock()
 	if w.t != nil {

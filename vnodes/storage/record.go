@@ -52,12 +52,13 @@ func parseRecord(key, b []byte) (vnodes.Record, error) {
 }
 
 // cloneRecord is parseRecord with a copy of the value.
-func cloneRecord(key, b []byte) (vnodes.Record, error) {
+func cloneRecord(key, b []byte) (vnodes.Record, error) { return ownRecord(key, memory.Clone(b)) }
+
+// ownRecord is parseRecord of memory that the record may keep and change.
+func ownRecord(key, b []byte) (vnodes.Record, error) {
 	r, err := parseRecord(key, b)
 	if len(r.Value) > 0 {
-		own := memory.Clone(b)
-		bridge.SetBuffer(&r, own)
-		r.Value = own[recordHeader:]
+		bridge.SetBuffer(&r, b)
 	}
 	return r, err
 }
