@@ -17,7 +17,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 	switch {
 	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // other nodes may hold hints for the slot
 		return a, ended, false
-	case op != wire.OpQuery, !deadline.IsZero() && !began.Before(deadline), !t.find(r, op, service, call):
+	case op != wire.OpQuery, !deadline.IsZero() && !began.Before(deadline), !t.find(r, op, service, call, began):
 		return a, ended, false
 	}
 	if a = t.read(t.ring.Locate(call.Bucket, call.Key), call.Key, call.Body, outside); !a.there {
@@ -37,10 +37,11 @@ type route struct {
 	call    wire.Call // with the bucket's defaults
 	ring    *ring.Ring
 	exact   bool
+	began   time.Time
 }
 
 // find sets t to the route of call. It reports false if each such call needs its own operation.
-func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call) (ok bool) {
+func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call, began time.Time) (ok bool) {
 	if r.tracer != nil || r.last.Load() || r.drain(r.self) {
 		return false
 	}
@@ -48,6 +49,7 @@ func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call) (ok
 		return false
 	}
 	t.r, t.service, t.call, t.ring, t.exact = r, service, *call, r.rings.Ring(), t.info.IsExact(call.Bucket)
+	t.began = began
 	props := r.buckets(call.Bucket)
 	props.Fill(&t.call, op == wire.OpQuery)
 	return !t.ring.Policy.Services[t.info.Name].Changing()
@@ -71,7 +73,7 @@ func (t *route) read(p ring.Partition, key, body []byte, outside bool) result {
 	c.Key, c.Body = key, body
 	code, reply, ok := t.r.local.ReadNow(wire.Request{
 		Op: wire.OpRead, Service: t.service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
-		Exact: exact, Hasty: outside, Call: *c, // no deadline: the read completes within this call
+		Exact: exact, Hasty: outside, Arrived: t.began, Call: *c, // no deadline: the read completes within this call
 	})
 	if !ok || judge(code) != final || replicaFails(code) && len(slots) > 1 {
 		return result{}

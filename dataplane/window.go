@@ -76,7 +76,7 @@ func (w *window) start(from, to int) {
 		defer w.r.cork.Release()
 	}
 	var t route
-	found := (several || w.op == wire.OpQuery) && w.began.Before(w.deadline) && t.find(w.r, w.op, w.service, &w.calls[from])
+	found := (several || w.op == wire.OpQuery) && w.began.Before(w.deadline) && t.find(w.r, w.op, w.service, &w.calls[from], w.began)
 	if found && w.op == wire.OpQuery {
 		w.read(&t, from, to)
 		return

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -22,6 +23,7 @@ type readBatch struct {
 // read begins the queries from one index up to another.
 func (w *window) read(t *route, from, to int) {
 	batches := make([]*readBatch, 0, 8)
+	var took time.Duration // of the first local read, and near enough for the others
 	for i := from; i < to; i++ {
 		c := &w.calls[i]
 		p := t.ring.Locate(c.Bucket, c.Key)
@@ -30,7 +32,10 @@ func (w *window) read(t *route, from, to int) {
 		} else if node := t.remoteLeader(p, c); node != "" {
 			batches = w.addQuery(batches, node, batchedCall{uint16(i), uint16(p)})
 		} else if a := t.read(p, w.queryKey(c), c.Body, true); a.there {
-			w.answer(i, a, w.age())
+			if took == 0 {
+				took = w.age()
+			}
+			w.answer(i, a, took)
 		} else {
 			w.runAlone(i)
 		}
@@ -120,7 +125,7 @@ func (b *readBatch) answered(f wire.Frame, err error) {
 // serveReadBatch answers another node's readBatch.
 func (r *Router) serveReadBatch(service uint32, batch *wire.Call, to wire.Replier) {
 	var t route
-	if !t.find(r, wire.OpQuery, service, batch) {
+	if !t.find(r, wire.OpQuery, service, batch, time.Now()) {
 		to.Reply(wire.Unavailable, uint64(r.rings.Ring().Epoch), message("this node takes no batches at the moment"))
 		return
 	}

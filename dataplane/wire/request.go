@@ -19,6 +19,7 @@ type Request struct {
 	Effect    []byte // OpEffect: opaque outside package vnodes
 	For       string // with FlagFallback: the node id that is stood in for
 	Deadline  time.Time
+	Arrived   time.Time // OpRead: a time since its caller has made it; may be zero
 	FirstSent time.Time // of an exact command that has an Age
 	Caller    Caller    // OpCommand: may be nil
 	Above     uint64    // OpCommand: what it writes is stamped above this time, which another replica holds

@@ -72,14 +72,13 @@ func (e *env) usesLog(svc *service) bool {
 // clock is the time that replicas go by.
 func (gs *groups) clock() time.Duration { return time.Since(gs.born) }
 
-// leaseClock is clock for relying on a lease. The monotonic clock stands still while the machine is
-// suspended, so a jump of the wall clock ends all leases.
-func (gs *groups) leaseClock() time.Duration {
-	t := time.Now()
+// leaseClock converts t, a result of time.Now, for relying on a lease. The monotonic clock stands still
+// while the machine is suspended, so a jump of the wall clock ends all leases.
+func (gs *groups) leaseClock(t time.Time) time.Duration {
 	now := t.Sub(gs.born)
 	lead := t.UnixNano() - gs.born.UnixNano() - int64(now)
 	if time.Duration(lead-gs.wallLead.Load()).Abs() > 10*time.Millisecond {
-		gs.resumed.Store(int64(now))
+		gs.resumed.Store(int64(gs.clock()))
 		gs.wallLead.Store(lead)
 	}
 	return now

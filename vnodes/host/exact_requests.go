@@ -278,7 +278,7 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 		w.index = last.Index
 	}
 	if w.logged = data != nil; !w.logged {
-		if w.at = g.leaseClock(); !g.leased(g.core.Confirmed(), w.at) {
+		if w.at = g.leaseClock(time.Now()); !g.leased(g.core.Confirmed(), w.at) {
 			g.counts.leaseMisses.Add(1)
 			g.core.Confirm(w.at)
 		}
@@ -359,7 +359,7 @@ func (g *group) takeLate() (late []waiter) {
 func (g *group) readNow(r *wire.Request, noWait bool) (code wire.Code, reply []byte, ok bool) {
 	tx := g.newQuery()
 	defer tx.endQuery()
-	if tx.log.stale = r.Call.Stale(); !g.beginRead(tx.log) {
+	if tx.log.stale = r.Call.Stale(); !g.beginRead(tx.log, r.Arrived) {
 		return 0, nil, false
 	}
 	tx.noWait = noWait
@@ -380,8 +380,12 @@ func (g *group) readNow(r *wire.Request, noWait bool) (code wire.Code, reply []b
 	}
 }
 
-// beginRead fills in the view of a query; false if it needs a lease that this replica lacks.
-func (g *group) beginRead(view *logView) bool {
+// beginRead fills in the view of a query; false if it needs a lease that this replica lacks. A lease
+// at the query's arrival will do: no other leader has acknowledged a write that preceded the query.
+func (g *group) beginRead(view *logView, arrived time.Time) bool {
+	if arrived.IsZero() {
+		arrived = time.Now()
+	}
 	g.mu.Lock()
 	view.mark = g.core.Commit()
 	view.overlay = g.overlay.upTo(view.mark.Index)
@@ -392,7 +396,7 @@ func (g *group) beginRead(view *logView) bool {
 		g.mu.Unlock()
 		return view.stale
 	}
-	now, confirmed := g.leaseClock(), g.core.Confirmed()
+	now, confirmed := g.leaseClock(arrived), g.core.Confirmed()
 	if now-consensus.SafeLease/2 > max(confirmed, g.renewedAt) {
 		g.renewedAt = now
 		g.core.Confirm(now)
