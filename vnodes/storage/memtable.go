@@ -18,7 +18,8 @@ import (
 // not scan.
 //
 // Keys are numbered in order of arrival. The versions of a key form a list, newest first. Each
-// repeats the key, so that a lookup has only two cache misses. A version is, in little endian:
+// repeats the key, so that a lookup has only two cache misses. One that no reader needs any more is
+// overwritten by the next of its size, so that updates take no further memory. A version is, in little endian:
 //
 //	position u64 | previous version, ref u32 | length of the stored form, and in the top bit: counted, u32 |
 //	number of the key u32 | its length u32 | key | stored form
@@ -124,10 +125,18 @@ func (t *memtable) prefetch(writes []Write) {
 			slots[i] = t.slots[next&mask]
 		}
 	}
-	for _, s := range slots[:len(writes)] {
+	var older [prefetchKeys]ref
+	for i, s := range slots[:len(writes)] {
 		if s != 0 {
 			b := t.at(ref(s))
-			sum += b[0] + b[versionHeader+recordHeader]
+			sum += b[versionHeader+recordHeader]
+			older[i] = ref(binary.LittleEndian.Uint32(b[8:]))
+		}
+	}
+	for _, p := range older[:len(writes)] {
+		if p != 0 {
+			b := t.at(p)
+			sum += b[0] + b[min(64, len(b)-1)] + b[min(128, len(b)-1)]
 		}
 	}
 	runtime.KeepAlive(sum)
@@ -137,21 +146,22 @@ func (t *memtable) put(key []byte, hash uint64, slot int, had bool, r *vnodes.Re
 	if had {
 		before := ref(t.slots[slot])
 		number := t.number(before)
-		p, v := t.allocVersion(key, number, r, at)
-		old := t.version(before)
+		old, unused := t.version(before), ref(0)
+		if old.at < durable { // no reader needs older versions
+			unused = old.before
+			t.cut(before)
+		}
+		p, v := t.addVersion(unused, key, number, r, at)
 		if old.counted {
 			count := t.tally()
 			count.remove(key, digestOf(key, old.stored))
 			count.add(key, digestOf(key, v))
 			t.mark(p)
 		}
-		if old.at < durable {
-			t.cut(before) // no reader needs older versions
-		}
 		t.setBefore(p, before)
 		t.keys[number], t.slots[slot] = p, slotOf(hash, p)
 	} else {
-		p, _ := t.allocVersion(key, uint32(len(t.keys)), r, at)
+		p, _ := t.addVersion(0, key, uint32(len(t.keys)), r, at)
 		t.addKey(hash, p)
 	}
 	if t.first == 0 || at < t.first {
@@ -280,10 +290,15 @@ func (t *memtable) number(p ref) uint32 { return binary.LittleEndian.Uint32(t.at
 // newest is the newest version under the key with a number.
 func (t *memtable) newest(number uint32) version { return t.version(t.keys[number]) }
 
-// allocVersion stores a version of r and returns its ref and stored form.
-func (t *memtable) allocVersion(key []byte, number uint32, r *vnodes.Record, at wal.Position) (ref, []byte) {
+// addVersion stores a version of r and returns its ref and stored form. p is an unused version of key, or 0.
+func (t *memtable) addVersion(p ref, key []byte, number uint32, r *vnodes.Record, at wal.Position) (ref, []byte) {
 	n, before := recordHeader+len(r.Value), versionHeader+len(key)
-	p, b := t.alloc(before + n)
+	var b []byte
+	if p != 0 && len(t.version(p).stored) == n {
+		b = t.at(p)[:before+n]
+	} else {
+		p, b = t.alloc(before + n)
+	}
 	binary.LittleEndian.PutUint64(b, uint64(at))
 	binary.LittleEndian.PutUint32(b[8:], 0)
 	binary.LittleEndian.PutUint32(b[12:], uint32(n))

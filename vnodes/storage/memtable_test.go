@@ -107,6 +107,29 @@ func TestTableLikeModel(t *testing.T) {
 	})
 }
 
+// Updates of a key reuse its memory, but never that of the version that readers see.
+func TestUpdatesReuseVersions(t *testing.T) {
+	pool := newBlockPool()
+	defer pool.close()
+	for _, size := range []int{100, blockSize} {
+		tab, key := newMemtable(pool), []byte("k")
+		var settled int64
+		for at := wal.Position(1); at < 1000; at++ {
+			durable := at - at%4/3 // at times the previous version is not durable yet
+			tab.set(key, &vnodes.Record{Stamp: vnodes.Stamp{Time: uint64(at)}, Value: make([]byte, size)}, at, durable)
+			v, _ := tab.visible(key, durable)
+			if r, err := parseRecord(key, v.stored); at > 1 && (err != nil || r.Stamp.Time != uint64(durable-1)) {
+				t.Fatalf("before %d, readers see version %d: %v", durable, r.Stamp.Time, err)
+			}
+			if at%4 == 1 && at > 1 && tab.bytes != settled {
+				t.Fatalf("version %d of %d bytes has grown the memtable from %d to %d", at, size, settled, tab.bytes)
+			}
+			settled = tab.bytes
+		}
+		tab.free()
+	}
+}
+
 // Memory of memtables is used again, and goes when it is not needed.
 func TestBlocksComeBack(t *testing.T) {
 	pool := newBlockPool()
