@@ -186,6 +186,15 @@ func (s *slotStore) Digest() storage.Digest {
 	return st.Digest()
 }
 
+// estimate is storage.Estimate.
+func (s *slotStore) estimate() storage.Digest {
+	st, _ := s.get() // vnode.check reports an error
+	if st == nil {
+		return storage.Digest{}
+	}
+	return storage.Estimate(st)
+}
+
 // CountSome implements storage.Counter.
 func (s *slotStore) CountSome() (more bool) {
 	st, _ := s.get()

@@ -39,11 +39,13 @@ type Load struct {
 
 // Vnodes lists this node's vnodes: the slots of the ring, and what else is open. It opens
 // no file for that.
-func (m *Manager) Vnodes() []VnodeInfo {
+func (m *Manager) Vnodes() []VnodeInfo { return m.list((*slotStore).Digest) }
+
+func (m *Manager) list(digest func(*slotStore) storage.Digest) []VnodeInfo {
 	r := m.slots.ring()
 	var all []VnodeInfo
 	for _, v := range m.workers.all() {
-		all = append(all, v.info(r))
+		all = append(all, v.info(r, digest))
 	}
 	for _, svc := range m.services {
 		for p := range r.Assignments {
@@ -67,10 +69,10 @@ func (m *Manager) unused(svc *service, p ring.Partition) *storage.Digest {
 	return &storage.Digest{}
 }
 
-// Load sums up this node's vnodes.
+// Load sums up this node's vnodes. Sizes are as storage.Estimate gives them, here and in Sizes.
 func (m *Manager) Load() Load {
 	var sum Load
-	for _, v := range m.Vnodes() {
+	for _, v := range m.list((*slotStore).estimate) {
 		sum.Queue += v.Queue
 		sum.Deepest = max(sum.Deepest, v.Queue)
 		if v.State != "idle" {
@@ -92,7 +94,7 @@ func (m *Manager) Load() Load {
 }
 
 // info looks at v from outside its worker.
-func (v *vnode) info(r *ring.Ring) VnodeInfo {
+func (v *vnode) info(r *ring.Ring, digest func(*slotStore) storage.Digest) VnodeInfo {
 	g := v.gate.Load()
 	i := VnodeInfo{
 		Service: v.svc.Name, Partition: v.id.partition, Slot: -1, For: v.id.fallback, State: g.phase.word(), Reason: g.reason,
@@ -103,7 +105,7 @@ func (v *vnode) info(r *ring.Ring) VnodeInfo {
 		i.Slot = place
 	}
 	if v.store.opened() && v.check() == nil {
-		i.Digest = new(v.store.Digest())
+		i.Digest = new(digest(v.store))
 	}
 	return i
 }
@@ -204,7 +206,7 @@ func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 			if werr != nil || v.gate.Load().phase == catching || v.check() != nil {
 				continue
 			}
-			d := v.store.Digest()
+			d := v.store.estimate()
 			sizes[p] = SlotSize{Records: d.Records, Bytes: d.Bytes}
 		}
 	}

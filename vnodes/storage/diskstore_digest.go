@@ -20,6 +20,38 @@ func (s *diskStore) Digest() Digest {
 	return d
 }
 
+// countedBytes is the size of file up to which Estimate is exact: its lookups are cheap.
+const countedBytes = 8 << 20
+
+// Estimate is st.Digest for reports, without the sum. In a large file it looks up only a sample of
+// the unflushed records, since each may cost a read of the disk.
+func Estimate(st Store) (d Digest) {
+	s, ok := st.(*diskStore)
+	if ok {
+		s.mu.RLock()
+		ok = s.use.size > countedBytes
+		s.mu.RUnlock()
+	}
+	if !ok {
+		d = st.Digest()
+		d.Sum = 0
+		return d
+	}
+	s.countSome(countBatch)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	d = s.state.digest
+	for _, t := range [...]*memtable{s.immutable, s.active} {
+		if t != nil && t.uncounted < len(t.keys) {
+			scale := func(n int64) int64 {
+				return int64(float64(n) * (float64(len(t.keys)) / float64(len(t.keys)-t.uncounted)))
+			}
+			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: scale(t.delta.Bytes)})
+		}
+	}
+	return Digest{Records: d.Records, Live: max(d.Live, 0), Bytes: max(d.Bytes, 0)}
+}
+
 // Tree counts as Digest does.
 func (s *diskStore) Tree() (t Tree, err error) {
 	if _, err = s.sums(&t); err != nil {
@@ -67,7 +99,9 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 }
 
 // CountSome implements Counter. It does not wait for a flush.
-func (s *diskStore) CountSome() (more bool) {
+func (s *diskStore) CountSome() (more bool) { return s.countSome(countStep) }
+
+func (s *diskStore) countSome(left int) (more bool) {
 	if !s.installMu.TryRLock() {
 		return false
 	}
@@ -75,7 +109,6 @@ func (s *diskStore) CountSome() (more bool) {
 	s.mu.RLock()
 	generation := s.generation
 	s.mu.RUnlock()
-	left := countStep
 	for _, immutable := range []bool{true, false} {
 		n, err := s.count(immutable, generation, left)
 		if err != nil {

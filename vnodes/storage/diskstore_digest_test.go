@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -134,4 +135,34 @@ func TestAwaitCopy(t *testing.T) {
 			t.Errorf("%d records are to be sent, which are gone then", n)
 		}
 	})
+}
+
+// In a large file, Estimate looks up only a sample of the unflushed records.
+func TestEstimate(t *testing.T) {
+	st, _ := createDiskStore(t)
+	put := func(from, to, step int) {
+		t.Helper()
+		var writes []Write
+		for i := from; i < to; i += step {
+			writes = append(writes, write(fmt.Sprint(i*7919%20000), strings.Repeat("v", 2000), 1))
+		}
+		if err := appendSync(st, writes...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put(0, 10000, 2)
+	if got, want := Estimate(st), st.Digest(); got.Records != want.Records || got.Bytes != want.Bytes {
+		t.Errorf("with a small file: %+v, want %+v", got, want)
+	}
+	if err := st.flush(); err != nil {
+		t.Fatal(err)
+	}
+	put(0, 4000, 1) // half of them are new
+	got := Estimate(st)
+	if counted := 4000 - st.active.uncounted; counted > countBatch {
+		t.Errorf("%d records were looked up", counted)
+	}
+	if want := st.Digest(); want.Records != 7000 || got.Records != want.Records || max(got.Bytes-want.Bytes, want.Bytes-got.Bytes) > want.Bytes/100 {
+		t.Errorf("%+v, want about %+v", got, want)
+	}
 }
