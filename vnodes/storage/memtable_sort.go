@@ -116,8 +116,14 @@ type excerpt struct {
 	truncated bool
 }
 
-// read replaces p with about a chunk of t's durable versions, starting at key. t must be ordered.
+// read replaces p with some of t's durable versions, starting at key: a chunk at first, and then twice
+// as many as the last chunk had use for. t must be ordered.
 func (p *excerpt) read(t *memtable, key []byte, durable wal.Position) {
+	most := chunkRecords
+	if p.truncated {
+		used, _ := slices.BinarySearchFunc(p.items, key, func(k storedRecord, key []byte) int { return bytes.Compare(k.key, key) })
+		most = min(most, 2*used+4)
+	}
 	p.items, p.buf, p.truncated = p.items[:0], p.buf[:0], false
 	if t == nil {
 		return
@@ -138,7 +144,7 @@ func (p *excerpt) read(t *memtable, key []byte, durable wal.Position) {
 		if !durably {
 			continue
 		}
-		if len(p.items) > chunkRecords || len(p.buf) > chunkBytes {
+		if len(p.items) > most || len(p.buf) > chunkBytes {
 			p.truncated = true
 			return
 		}
