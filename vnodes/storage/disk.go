@@ -63,6 +63,7 @@ type Disk struct {
 	log           *wal.Log
 	blocks        *blockPool // of the memtables
 	cache         *readCache
+	reclaimer     *vfs.Reclaimer
 	clock         atomic.Int64 // logical time, for evicting the least recently used files
 	open          atomic.Int64 // files that are open
 	memtableBytes atomic.Int64 // bytes in all memtables
@@ -77,7 +78,7 @@ type Disk struct {
 	kick        chan struct{}  // wakes a flusher
 	tooManyOpen chan struct{}  // wakes tick to evict files
 	stop        chan struct{}  // closed by Close
-	wg          sync.WaitGroup // flushers, tick, watchSpace, scrub, releasePages
+	wg          sync.WaitGroup // flushers, tick, watchSpace, scrub, reclaimer, releasePages
 
 	stallMu     sync.Mutex
 	stall       sync.Cond // on stallMu: memtables have shrunk, or waiting has become pointless
@@ -109,7 +110,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1), stop: make(chan struct{}),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
 	}
-	d.blocks = newBlockPool()
+	d.blocks, d.reclaimer = newBlockPool(), vfs.NewReclaimer()
 	d.logger, d.fsys, d.stall.L = d.opts.Logger, d.opts.FS, &d.stallMu
 	d.space.check = make(chan struct{}, 1)
 	if err := d.fsys.MakeDir(dir); err != nil {
@@ -121,7 +122,8 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
 	log, damages, err := wal.Open(filepath.Join(dir, logDir), wal.Options{
-		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4,
+		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, Reclaimer: d.reclaimer,
+		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4,
 	}, r.replay)
 	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
@@ -140,6 +142,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 	d.wg.Go(d.tick)
 	d.wg.Go(d.watchSpace)
 	d.wg.Go(d.scrub)
+	d.wg.Go(func() { d.reclaimer.Run(d.stop, func() bool { return d.Space().Level != Roomy }) })
 	d.wg.Go(d.releasePages)
 	return d, nil
 }
@@ -228,6 +231,7 @@ func (d *Disk) Close() error {
 	}
 	d.blocks.close()
 	d.cache.close()
+	d.reclaimer.Close()
 	errs = append(errs, d.log.Close())
 	return errors.Join(errs...)
 }

@@ -215,7 +215,8 @@ func (s *diskStore) discard() error {
 	s.dropping.Store(true)
 	s.lockFlush()
 	defer s.flushMu.Unlock()
-	err := errors.Join(s.file.close(s), vfs.RemoveDurably(s.disk.fsys, s.path()))
+	path := s.path()
+	err := s.disk.reclaimer.Delete(path, func() error { return errors.Join(s.file.close(s), vfs.RemoveDurably(s.disk.fsys, path)) })
 	if err != nil {
 		return s.nameError("remove", err)
 	}

@@ -33,15 +33,20 @@ func (s *diskStore) rewrite(w *flushJob) error {
 		}
 		return err
 	}
+	return s.disk.reclaimer.Delete(path, func() error { return s.replaceFile(path, f, w, &state) })
+}
+
+// replaceFile renames f, the result of w, to path and closes the file that was there.
+func (s *diskStore) replaceFile(path string, f *boltFile, w *flushJob, state *fileState) error {
 	s.installMu.Lock()
-	if err := vfs.RenameDurably(s.disk.fsys, part, path); err != nil {
+	if err := vfs.RenameDurably(s.disk.fsys, path+tempSuffix, path); err != nil {
 		s.installMu.Unlock()
 		// Either file may have the name now. Not wrapping err makes the failure permanent.
 		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.close()) //nolint:errorlint // see above
 	}
 	old, err := s.file.replace(s, f)
 	size := fileSize(path)
-	s.install(w, &state, fileUse{size: size, rewritten: size, watermark: w.watermark})
+	s.install(w, state, fileUse{size: size, rewritten: size, watermark: w.watermark})
 	s.installMu.Unlock()
 	if old != nil {
 		err = errors.Join(err, old.close())

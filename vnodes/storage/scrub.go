@@ -120,17 +120,17 @@ func (d *Disk) scrubOnce(name string, pace *scrubLimiter, last bool) (found erro
 	if err != nil {
 		return nil, false, fmt.Errorf("scrub %s: %w", name, err)
 	}
+	still := func() bool {
+		now, err := os.Stat(d.path(name))
+		return err == nil && os.SameFile(now, info)
+	}
 	switch {
 	case errors.Is(found, errStopped) || d.stopping():
 		return nil, false, errStopped
 	case found == nil:
 		return nil, false, nil
-	case changed && !last:
+	case (changed || !still()) && !last: // a file that was replaced is being truncated
 		return found, true, nil
-	}
-	still := func() bool {
-		now, err := os.Stat(d.path(name))
-		return err == nil && os.SameFile(now, info)
 	}
 	if still() && d.opts.Damaged != nil {
 		d.opts.Damaged(name, still, fmt.Errorf("scrub of %s: %w", name, found))

@@ -24,8 +24,9 @@ type Log struct {
 	id                       ID
 	segmentBytes, spareBytes int64
 	log                      *slog.Logger
-	cork                     Cork   // may be nil
-	wake                     func() // wakes the writer
+	cork                     Cork           // may be nil
+	reclaimer                *vfs.Reclaimer // may be nil
+	wake                     func()         // wakes the writer
 
 	durable      atomic.Uint64 // see Durable
 	uring        *vfs.Ring     // nil if unavailable; this field and the next two belong to the writer

@@ -19,11 +19,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// Options configure a Log. Only Cork and SpareBytes may be zero.
+// Options configure a Log. Only Cork, Reclaimer and SpareBytes may be zero.
 type Options struct {
 	FS           vfs.FS
 	Logger       *slog.Logger
 	Cork         Cork
+	Reclaimer    *vfs.Reclaimer
 	SegmentBytes int64 // segments double in size up to this; a longer entry gets a longer one
 	SpareBytes   int64 // total size of trimmed segments kept for reuse
 }
@@ -63,7 +64,7 @@ func Open(dir string, opts Options, visit func(stream uint64, at Position, paylo
 	}
 	l := &Log{
 		fsys: opts.FS, dir: dir, segmentBytes: opts.SegmentBytes, spareBytes: opts.SpareBytes,
-		log: opts.Logger, cork: opts.Cork, broken: make(chan struct{}), spaceLeft: -1, oldest: 1,
+		log: opts.Logger, cork: opts.Cork, reclaimer: opts.Reclaimer, broken: make(chan struct{}), spaceLeft: -1, oldest: 1,
 	}
 	if i := lastBegun(found); i >= 0 {
 		l.id, l.oldest = found[i].info.log, found[i].info.oldest

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"time"
 
@@ -168,7 +167,6 @@ func (l *Log) Trim(p Position) error {
 
 // removeSpares deletes the old segments that are not worth keeping.
 func (l *Log) removeSpares() error {
-	removed := false
 	for {
 		l.mu.Lock()
 		spares, total := l.spares(), int64(0)
@@ -178,20 +176,15 @@ func (l *Log) removeSpares() error {
 		keep := total <= l.spareBytes && !l.lowSpace && len(spares) > 0 && spares[0].length == l.segmentBytes
 		if len(spares) == 0 || keep {
 			l.mu.Unlock()
-			break
+			return nil
 		}
 		s := spares[0]
 		l.old = l.old[1:]
 		l.mu.Unlock()
-		if err := l.fsys.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := l.reclaimer.Delete(s.path, func() error { return vfs.RemoveDurably(l.fsys, s.path) }); err != nil {
 			return fmt.Errorf("remove a segment of the commit log: %w", err)
 		}
-		removed = true
 	}
-	if !removed {
-		return nil
-	}
-	return l.fsys.SyncDir(l.dir)
 }
 
 // retryPause is the delay before creating a segment is retried.
