@@ -1,4 +1,4 @@
 // Package system hides differences between operating systems in file locking, replacement, syncing,
-// memory and errors. Windows is supported for development only: by its documentation it gives the same guarantees,
+// memory, scheduling and errors. Windows is supported for development only: by its documentation it gives the same guarantees,
 // except for SyncDir.
 package system

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -72,6 +73,7 @@ func (b *pacer) begin(ctx context.Context) (began time.Time, ok bool) {
 // end rests in proportion to work if requests are arriving, and gives up the turn.
 func (b *pacer) end(ctx context.Context, work time.Duration) {
 	defer func() { <-b.turn }()
+	system.Yield()
 	b.debt += work
 	if b.debt < bulkLeast {
 		return

@@ -67,7 +67,10 @@ func (s *diskStore) tryAppend(writes []Write, done func(error)) error {
 		s.disk.log.After(nil, done)
 		return nil
 	}
+	var y yielder
+	y.yield(len(payload) / 4)
 	for sum := wal.Checksum(payload); err == nil; err = s.disk.log.AwaitSegment(len(payload)) {
+		y.yield(len(payload) / 4)
 		if err = s.enter(writes, payload, sum, done); err != wal.ErrNoSegment { //nolint:errorlint // it is never wrapped
 			break
 		}

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -182,6 +182,6 @@ const (
 func (y *yielder) yield(n int) {
 	if *y += yielder(n + yieldRecord); *y >= yieldBytes {
 		*y = 0
-		runtime.Gosched()
+		system.Yield()
 	}
 }

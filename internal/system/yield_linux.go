@@ -1,0 +1,41 @@
+package system
+
+import (
+	"os"
+	"runtime"
+	"sync"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Yield lets goroutines run that wait for the network. Long computations call it a few times per
+// millisecond.
+//
+// runtime.Gosched does not do that: Go polls the network only when no goroutine is runnable, or every
+// 10 ms. So Yield waits in the poller itself, for an event that it has just caused.
+func Yield() {
+	signalled := false
+	e := yieldEvent()
+	if e == nil || e.Read(func(fd uintptr) (done bool) {
+		if done, signalled = signalled, true; !done {
+			one := uint64(1) // each write is a new edge, so the counter need not be read
+			_, _, errno := unix.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(&one)), unsafe.Sizeof(one))
+			done = errno != 0
+		}
+		return done
+	}) != nil {
+		runtime.Gosched()
+	}
+}
+
+// yieldEvent is an eventfd; nil if there is none. Like the poller, it is the process's.
+var yieldEvent = sync.OnceValue(func() syscall.RawConn {
+	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+	if err != nil {
+		return nil
+	}
+	e, _ := os.NewFile(uintptr(fd), "yield").SyscallConn() // fails only for a nil file
+	return e
+})
