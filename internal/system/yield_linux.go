@@ -10,12 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Yield lets goroutines run that wait for the network. Long computations call it a few times per
-// millisecond.
-//
-// runtime.Gosched does not do that: Go polls the network only when no goroutine is runnable, or every
-// 10 ms. So Yield waits in the poller itself, for an event that it has just caused.
-func Yield() {
+// yield lets goroutines run that wait for the network. runtime.Gosched does not: Go polls the network
+// only when no goroutine is runnable, or every 10 ms. So yield waits in the poller itself, for an event
+// that it has just caused.
+func yield() {
 	signalled := false
 	e := yieldEvent()
 	if e == nil || e.Read(func(fd uintptr) (done bool) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// With all processors busy, a goroutine whose input has arrived runs within a few calls of Yield. With
+// With all processors busy, a goroutine whose input has arrived runs within a few calls of yield. With
 // runtime.Gosched it takes thousands.
 func TestYieldPollsTheNetwork(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -36,7 +36,32 @@ func TestYieldPollsTheNetwork(t *testing.T) {
 			if yields == 100 {
 				t.Fatalf("byte %d is not read after %d calls", sent, yields)
 			}
-			Yield()
+			yield()
 		}
+	}
+}
+
+// Goroutines that never block make each yield take 10 ms, so there must be few.
+func TestYielderIsNotStarved(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	var stop atomic.Bool
+	var busy sync.WaitGroup
+	busy.Go(func() {
+		for !stop.Load() {
+			runtime.Gosched()
+		}
+	})
+	defer busy.Wait()
+	defer stop.Store(true)
+	var y Yielder
+	yields := 0
+	for range 400 {
+		before := y.bytes
+		if y.After(yieldBytes); y.bytes <= before {
+			yields++
+		}
+	}
+	if yields > 200 {
+		t.Errorf("%d yields in 400 steps", yields)
 	}
 }

@@ -4,5 +4,4 @@ package system
 
 import "runtime"
 
-// Yield lets other goroutines run. Long computations call it a few times per millisecond.
-func Yield() { runtime.Gosched() }
+func yield() { runtime.Gosched() }

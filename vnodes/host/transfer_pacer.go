@@ -16,12 +16,13 @@ import (
 type pacer struct {
 	in, out throttle // the operator's limits on transfers
 
-	turn  chan struct{} // a lock: its holder works
-	debt  time.Duration // work not yet rested for; guarded by turn
-	asked atomic.Bool   // a request arrived here since the last turn
-	told  atomic.Bool   // a request arrived at a sending node since the last turn
-	busy  atomic.Bool   // asked, as of the last turn
-	queue atomic.Int32  // goroutines waiting for the turn
+	turn    chan struct{}  // a lock: its holder works
+	debt    time.Duration  // work not yet rested for; guarded by turn
+	yielder system.Yielder // guarded by turn
+	asked   atomic.Bool    // a request arrived here since the last turn
+	told    atomic.Bool    // a request arrived at a sending node since the last turn
+	busy    atomic.Bool    // asked, as of the last turn
+	queue   atomic.Int32   // goroutines waiting for the turn
 
 	sealed atomic.Int32  // slots whose writers are paused
 	seals  chan struct{} // a semaphore of sealsAtOnce
@@ -32,6 +33,7 @@ const (
 	bulkRest   = 20 * time.Millisecond  // the longest rest: a longer turn was probably preempted
 	bulkRound  = pipeTimeout / 4        // bounds the rests of all waiters together, so that no stream times out
 	bulkBytes  = 4 << 10                // a smaller chunk needs no turn
+	bulkTurn   = 128 << 10              // about the bytes of a turn
 	bulkSource = 2                      // weight of a source's work: its targets work while it rests
 	bulkExpiry = 5                      // weight of removing expired records, which nobody waits for
 	bulkCounts = 1000                   // most turns for one store's digest; its writers may be faster
@@ -73,7 +75,7 @@ func (b *pacer) begin(ctx context.Context) (began time.Time, ok bool) {
 // end rests in proportion to work if requests are arriving, and gives up the turn.
 func (b *pacer) end(ctx context.Context, work time.Duration) {
 	defer func() { <-b.turn }()
-	system.Yield()
+	b.yielder.After(bulkTurn)
 	b.debt += work
 	if b.debt < bulkLeast {
 		return

@@ -39,7 +39,7 @@ type diskStore struct {
 	name       string
 	open       bool // held by a caller of Open or Create; guarded by Disk.mu
 	use        fileUse
-	generation uint64 // rises when a memtable is rotated or flushed; scans and digests then retry
+	generation uint64 // rises when a memtable is rotated or flushed; scans and digests then retry, and reads are not cached
 
 	file storeFile
 
@@ -67,10 +67,7 @@ func (s *diskStore) tryAppend(writes []Write, done func(error)) error {
 		s.disk.log.After(nil, done)
 		return nil
 	}
-	var y yielder
-	y.yield(len(payload) / 4)
 	for sum := wal.Checksum(payload); err == nil; err = s.disk.log.AwaitSegment(len(payload)) {
-		y.yield(len(payload) / 4)
 		if err = s.enter(writes, payload, sum, done); err != wal.ErrNoSegment { //nolint:errorlint // it is never wrapped
 			break
 		}

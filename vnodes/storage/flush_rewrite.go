@@ -169,19 +169,8 @@ func (s *diskStore) throttle(n int) {
 	s.disk.sleep(time.Second * time.Duration(n) / flushRate)
 }
 
-// yielder makes a flush yield the processor regularly, so that it does not delay requests.
-type yielder int
+// yielder keeps a flush or the scrub from delaying requests.
+type yielder struct{ system.Yielder }
 
-// A flush yields every yieldBytes. Each record counts yieldRecord bytes extra.
-const (
-	yieldBytes  = 64 << 10
-	yieldRecord = 256
-)
-
-// yield accounts for a record of n bytes.
-func (y *yielder) yield(n int) {
-	if *y += yielder(n + yieldRecord); *y >= yieldBytes {
-		*y = 0
-		system.Yield()
-	}
-}
+// yield accounts for a record of n bytes. Handling it costs about as much as 256 more.
+func (y *yielder) yield(n int) { y.After(n + 256) }
