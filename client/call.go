@@ -135,7 +135,9 @@ func (l *link) deliver(id uint64, a answer) {
 	}
 	l.mu.Lock()
 	c := l.calls[id]
-	delete(l.calls, id)
+	if delete(l.calls, id); c != nil && id > l.overdue {
+		l.recent--
+	}
 	trip, pinged := l.pinged(id)
 	spent := l.spent()
 	l.mu.Unlock()

@@ -84,6 +84,7 @@ func (l *link) Wake() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.queue.Len() > 0 {
+		l.recent, l.overdue = 0, l.last // the calls in flight are slow: others do not wait for them
 		l.dueLocked()
 	}
 }

@@ -71,8 +71,15 @@ func TestRequestsGather(t *testing.T) {
 		wrote()
 		time.Sleep(2 * socket.CorkTick)
 		wrote(2)
+		send(wire.OpQuery, gatherFrom+1) // the slow ones no longer count
+		wrote(1, 1, 1, 1)
+		l.Flush()
+		wrote(1)
 		for id := range l.last {
 			l.deliver(id+1, answer{})
+		}
+		if l.recent != 0 {
+			t.Errorf("%d requests are under way when all are answered", l.recent)
 		}
 		send(wire.OpQuery, 1)
 		wrote(1)

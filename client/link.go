@@ -50,6 +50,8 @@ type link struct {
 	kept    bool        // a write is scheduled, with the cork or the writer goroutine
 	due     bool        // the writer goroutine must do the next write
 	calls   map[uint64]*call
+	recent  int    // how many of calls have ids above overdue
+	overdue uint64 // the newest id when requests last lingered in vain
 	last    uint64 // id of the newest request
 	asked   bool   // a request was sent since the last tick
 	pinging uint64 // id of the ping under way, sent at pingedAt; 0 if none is
@@ -78,13 +80,14 @@ func (l *link) send(h *wire.Header, c *call) error {
 		return fmt.Errorf("%w: %w", errUnsent, err)
 	}
 	h.Sent = wire.SentAt(c.sent)
-	write, shared := l.enqueue(h, c.body, c.item != nil || len(l.calls) >= gatherFrom)
+	write, shared := l.enqueue(h, c.body, c.item != nil || l.recent >= gatherFrom)
 	if shared {
 		c.body = nil
 	}
 	c.id, l.calls[h.ID] = h.ID, c
 	l.expireBy(c.due)
 	l.asked = true
+	l.recent++
 	l.mu.Unlock()
 	if write {
 		l.Flush()
