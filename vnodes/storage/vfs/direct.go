@@ -15,6 +15,7 @@ const directBlock = 4096
 // directLog is the state of a file's commits.
 type directLog struct {
 	begun     bool
+	inline    bool   // see writesInline
 	buf       []byte // begins with the block that holds end; nil if the file uses the page cache
 	end, size int64
 }
@@ -27,7 +28,7 @@ func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 		f.beginDirect(at)
 	}
 	if d.buf == nil {
-		return u.commit(f.File, b, at)
+		return u.commit(f.File, b, at, false)
 	}
 	head := int(at % directBlock)
 	used := head + len(b)
@@ -40,7 +41,7 @@ func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 		}
 		copy(d.buf[head:], b)
 		clear(d.buf[used:length])
-		if err := u.commit(f.File, d.buf[:length], start); !errors.Is(err, syscall.EINVAL) { // else the disk has larger blocks
+		if err := u.commit(f.File, d.buf[:length], start, d.inline); !errors.Is(err, syscall.EINVAL) { // else the disk has larger blocks
 			copy(d.buf, d.buf[used-used%directBlock:used])
 			d.end += int64(len(b))
 			return err
@@ -50,7 +51,7 @@ func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 	if err := setDirect(f.File, false); err != nil {
 		return err
 	}
-	return u.commit(f.File, b, at)
+	return u.commit(f.File, b, at, false)
 }
 
 // beginDirect prepares direct commits from offset at on, if it can.
@@ -62,7 +63,7 @@ func (f *osFile) beginDirect(at int64) {
 		_, err = f.ReadAt(buf[:head], at-head)
 	}
 	if err == nil && setDirect(f.File, true) == nil {
-		f.direct.buf, f.direct.end, f.direct.size = buf, at, size
+		f.direct.buf, f.direct.end, f.direct.size, f.direct.inline = buf, at, size, writesInline(f.File)
 	}
 }
 

@@ -64,9 +64,10 @@ type uringResult struct {
 
 // From linux/io_uring.h.
 const (
-	uringNothing    = 0  // IORING_OP_NOP
-	uringWrite      = 23 // IORING_OP_WRITE
-	uringOneMapping = 1  // IORING_FEAT_SINGLE_MMAP
+	uringNothing    = 0      // IORING_OP_NOP
+	uringWrite      = 23     // IORING_OP_WRITE
+	uringAsync      = 1 << 4 // IOSQE_ASYNC
+	uringOneMapping = 1      // IORING_FEAT_SINGLE_MMAP
 	uringEntriesAt  = 0x10000000
 )
 
@@ -164,11 +165,16 @@ func (u *Ring) take(uintptr) bool {
 	return false
 }
 
-// commit writes b at offset at of f and syncs that part. b must not be on a stack.
-func (u *Ring) commit(f *os.File, b []byte, at int64) error {
+// commit writes b at offset at of f and syncs that part. b must not be on a stack. Unless inline is set,
+// a kernel thread makes the write; see writesInline.
+func (u *Ring) commit(f *os.File, b []byte, at int64, inline bool) error {
+	var flags uint8
+	if !inline {
+		flags = uringAsync
+	}
 	for u != nil && !u.refused && len(b) > 0 {
 		n, err := u.do(uringEntry{
-			op: uringWrite, fd: int32(f.Fd()), offset: uint64(at),
+			op: uringWrite, flags: flags, fd: int32(f.Fd()), offset: uint64(at),
 			addr: uint64(uintptr(unsafe.Pointer(&b[0]))), length: uint32(min(len(b), maxCall)), opFlags: unix.RWF_DSYNC,
 		})
 		runtime.KeepAlive(b)
@@ -193,3 +199,10 @@ func (u *Ring) commit(f *os.File, b []byte, at int64) error {
 
 // maxCall is the most that one call writes.
 const maxCall = 1 << 30
+
+// writesInline reports whether submitting a direct write to f returns before its sync. Other file systems
+// may sync within the call, which would stop one of Go's processors.
+func writesInline(f *os.File) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(int(f.Fd()), &fs) == nil && (fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC)
+}

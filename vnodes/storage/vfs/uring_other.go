@@ -14,4 +14,6 @@ func OpenRing() *Ring { return nil }
 func (*Ring) Close() error { return nil }
 
 // commit writes b at offset at of f and syncs it.
-func (*Ring) commit(f *os.File, b []byte, at int64) error { return writeSynced(f, b, at) }
+func (*Ring) commit(f *os.File, b []byte, at int64, _ bool) error { return writeSynced(f, b, at) }
+
+func writesInline(*os.File) bool { return false }
