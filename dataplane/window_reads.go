@@ -23,7 +23,6 @@ type readBatch struct {
 // read begins the queries from one index up to another.
 func (w *window) read(t *route, from, to int) {
 	batches := make([]*readBatch, 0, 8)
-	var took time.Duration // of the first local read, and near enough for the others
 	for i := from; i < to; i++ {
 		c := &w.calls[i]
 		p := t.ring.Locate(c.Bucket, c.Key)
@@ -32,10 +31,7 @@ func (w *window) read(t *route, from, to int) {
 		} else if node := t.remoteLeader(p, c); node != "" {
 			batches = w.addQuery(batches, node, batchedCall{uint16(i), uint16(p)})
 		} else if a := t.read(p, w.queryKey(c), c.Body, true); a.there {
-			if took == 0 {
-				took = w.age()
-			}
-			w.answer(i, a, took)
+			w.answer(i, a, w.age())
 		} else {
 			w.runAlone(i)
 		}

@@ -94,7 +94,7 @@ func loadMetrics(load *host.Load) []admin.Metric {
 		gauge("vnodes_queued", "Requests and tasks that wait for a vnode.", float64(load.Queue)),
 		gauge("vnodes_queued_deepest", "Length of the longest vnode queue.", float64(load.Deepest)),
 		gauge("vnodes_busy", "Vnodes stuck in one request.", float64(load.Busy)),
-		gauge("records", "Records of this node's slots whose files are open, tombstones included.", float64(load.Records)),
+		gauge("records", "Records of this node's slots whose files are open, tombstones included. The last minute's change of a large file is estimated.", float64(load.Records)),
 		gauge("records_bytes", "Keys and values of these records.", float64(load.Bytes)),
 	}
 }

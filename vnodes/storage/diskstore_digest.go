@@ -23,8 +23,8 @@ func (s *diskStore) Digest() Digest {
 // countedBytes is the size of file up to which Estimate is exact: its lookups are cheap.
 const countedBytes = 8 << 20
 
-// Estimate is st.Digest for reports, without the sum. In a large file it looks up only a sample of
-// the unflushed records, since each may cost a read of the disk.
+// Estimate is st.Digest for reports, without the sum. In a large file it looks up only some more of
+// the unflushed records, since each may cost a read of the disk, and assumes that the rest are alike.
 func Estimate(st Store) (d Digest) {
 	s, ok := st.(*diskStore)
 	if ok {
@@ -37,7 +37,7 @@ func Estimate(st Store) (d Digest) {
 		d.Sum = 0
 		return d
 	}
-	s.countSome(countBatch)
+	s.countSample()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	d = s.state.digest
@@ -46,10 +46,26 @@ func Estimate(st Store) (d Digest) {
 			scale := func(n int64) int64 {
 				return int64(float64(n) * (float64(len(t.keys)) / float64(len(t.keys)-t.uncounted)))
 			}
-			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: scale(t.delta.Bytes)})
+			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: min(scale(t.delta.Bytes), t.bytes)})
 		}
 	}
 	return Digest{Records: d.Records, Live: max(d.Live, 0), Bytes: max(d.Bytes, 0)}
+}
+
+// countSample counts one batch of each memtable, unless a flush is changing the file.
+func (s *diskStore) countSample() {
+	if !s.installMu.TryRLock() {
+		return
+	}
+	defer s.installMu.RUnlock()
+	s.mu.RLock()
+	generation := s.generation
+	s.mu.RUnlock()
+	for _, immutable := range []bool{true, false} {
+		if _, err := s.count(immutable, generation, countBatch); err != nil {
+			_ = s.fail(err)
+		}
+	}
 }
 
 // Tree counts as Digest does.
@@ -99,9 +115,7 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 }
 
 // CountSome implements Counter. It does not wait for a flush.
-func (s *diskStore) CountSome() (more bool) { return s.countSome(countStep) }
-
-func (s *diskStore) countSome(left int) (more bool) {
+func (s *diskStore) CountSome() (more bool) {
 	if !s.installMu.TryRLock() {
 		return false
 	}
@@ -109,6 +123,7 @@ func (s *diskStore) countSome(left int) (more bool) {
 	s.mu.RLock()
 	generation := s.generation
 	s.mu.RUnlock()
+	left := countStep
 	for _, immutable := range []bool{true, false} {
 		n, err := s.count(immutable, generation, left)
 		if err != nil {
