@@ -16,7 +16,8 @@ type chunk struct {
 	last  []byte // key of the last record
 	more  bool   // the chunk was full before the records ended
 
-	excerpts [2]excerpt // buffers for a diskStore's memtables
+	excerpts  [2]excerpt // buffers for a diskStore's memtables
+	unflushed int        // how many of their records the last chunk took; the next copies about as many
 }
 
 func (c *chunk) reset() {
@@ -49,7 +50,7 @@ func (c *chunk) copy(b []byte) []byte {
 
 // ascend implements Store.Ascend with fill, which fills an empty chunk starting at a key.
 func ascend(from []byte, fill func(c *chunk, from []byte) error, fn func(key []byte, r vnodes.Record) bool) error {
-	var c chunk
+	c := chunk{unflushed: chunkRecords}
 	var next []byte
 	for {
 		c.reset()

@@ -12,10 +12,10 @@ func (s *diskStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) boo
 }
 
 // fill fills c with durable records starting at from, merging memtables and file. It retries if a
-// flush intervenes.
+// flush intervenes, or if it has copied too few records of the memtables.
 func (s *diskStore) fill(c *chunk, from []byte) error {
-	for {
-		newer, generation, err := s.readMemtables(from, &c.excerpts)
+	for most := min(2*c.unflushed+8, chunkRecords); ; most = chunkRecords {
+		newer, generation, err := s.readMemtables(from, &c.excerpts, most)
 		if err != nil {
 			return err
 		}
@@ -25,7 +25,7 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 		s.mu.RLock()
 		again := s.generation != generation
 		s.mu.RUnlock()
-		if !again {
+		if !again && (most == chunkRecords || !newer.truncated || c.unflushed < len(newer.items)) {
 			return nil
 		}
 		c.reset()
@@ -34,7 +34,7 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 
 // readMemtables copies durable records of both memtables, starting at from, and returns them
 // merged, with the generation.
-func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt) (excerpt, uint64, error) {
+func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt, most int) (excerpt, uint64, error) {
 	s.mu.RLock()
 	for !s.active.ordered() || !s.immutable.ordered() {
 		s.mu.RUnlock()
@@ -46,8 +46,8 @@ func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt) (excerpt, uint
 		return excerpt{}, 0, ErrClosed
 	}
 	durable := s.disk.log.Durable()
-	pages[0].read(s.active, from, durable)
-	pages[1].read(s.immutable, from, durable)
+	pages[0].read(s.active, from, durable, most)
+	pages[1].read(s.immutable, from, durable, most)
 	return mergeExcerpts(&pages[0], &pages[1]), s.generation, nil
 }
 
@@ -72,6 +72,7 @@ func (s *diskStore) fillFrom(c *chunk, from []byte, newer excerpt) error {
 		return err
 	}
 	m.rest()
+	c.unflushed = len(newer.items) - len(m.newer.items)
 	return m.err
 }
 

@@ -116,14 +116,9 @@ type excerpt struct {
 	truncated bool
 }
 
-// read replaces p with some of t's durable versions, starting at key: a chunk at first, and then twice
-// as many as the last chunk had use for. t must be ordered.
-func (p *excerpt) read(t *memtable, key []byte, durable wal.Position) {
-	most := chunkRecords
-	if p.truncated {
-		used, _ := slices.BinarySearchFunc(p.items, key, func(k storedRecord, key []byte) int { return bytes.Compare(k.key, key) })
-		most = min(most, 2*used+4)
-	}
+// read replaces p with t's durable versions from key on: about most of them, and a chunk's bytes. t must
+// be ordered.
+func (p *excerpt) read(t *memtable, key []byte, durable wal.Position, most int) {
 	p.items, p.buf, p.truncated = p.items[:0], p.buf[:0], false
 	if t == nil {
 		return

@@ -81,7 +81,7 @@ func TestTableLikeModel(t *testing.T) {
 						want = append(want, key)
 					}
 				}
-				p.read(tab, from, durable)
+				p.read(tab, from, durable, chunkRecords)
 				if !p.truncated && len(p.items) != len(want) || p.truncated && len(p.items) == 0 {
 					rt.Fatalf("%d of %d keys, cut %v", len(p.items), len(want), p.truncated)
 				}
