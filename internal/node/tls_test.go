@@ -248,19 +248,20 @@ func TestCertificateWarnings(t *testing.T) {
 
 	secure, err := client.LoadTLS(ca)
 	noError(t, err)
-	for range 2 {
+	expiry := float64(n.tls.files.Leaf().NotAfter.Unix())
+	eventually(t, "a session is resumed", func() error { // a handshake that Close cuts off discards its session
 		c, err := client.Open(t.Context(), client.Config{Addrs: []string{n.Info().Addr}, TLS: secure})
 		noError(t, err)
 		c.Close()
-	}
-	got := make(map[string]float64)
-	for _, m := range n.view.Metrics() {
-		got[m.Name+m.Labels["file"]+m.Labels["result"]] = m.Value
-	}
-	expiry := float64(n.tls.files.Leaf().NotAfter.Unix())
-	if got["tls_certificate_expiry_timestamp_secondsnode.crt"] != expiry || got["tls_reload_failing"] != 1 || got["tls_handshakes_totalresumed"] == 0 {
-		t.Errorf("metrics: %v", got)
-	}
+		got := make(map[string]float64)
+		for _, m := range n.view.Metrics() {
+			got[m.Name+m.Labels["file"]+m.Labels["result"]] = m.Value
+		}
+		if got["tls_certificate_expiry_timestamp_secondsnode.crt"] != expiry || got["tls_reload_failing"] != 1 || got["tls_handshakes_totalresumed"] == 0 {
+			return fmt.Errorf("metrics: %v", got)
+		}
+		return nil
+	})
 }
 
 func TestGossipTakesOnlyTheRotatedKey(t *testing.T) {
