@@ -3,7 +3,6 @@ package host
 import (
 	"bytes"
 	"context"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -19,17 +18,28 @@ import (
 //
 // Because clocks differ, a record is swept only after it has been expired for SweepEvery,
 // and never by a node that reaches no other member: its clock may be far ahead.
+//
+// A vnode notes when the records expire that it writes. Those that it opens with are unknown, so it surveys
+// them once. That is a sweep which is slow, since it mostly finds nothing, and which makes way for the others.
 
 const (
 	sweepChunk = 1000    // records that are looked at in a turn of bulk work
 	sweepBytes = 1 << 20 // of their keys and values
 	sweepShare = 20      // after a sweep a vnode rests this many times as long
+
+	// While requests arrive, a turn is followed by a rest this many times as long.
+	sweepRest  = 4
+	surveyRest = 100 // if it has found nothing
 )
 
 // expirations tracks when a vnode's records expire.
 type expirations struct {
-	soonest atomic.Int64 // in ms since 1970; 0: not known; math.MaxInt64: none does
-	rest    time.Time    // no sweep before this; used by the sweeper only
+	soonest atomic.Int64 // of the noted records, in ms since 1970; 0 if none expires
+
+	// Used by the sweeper only.
+	rest     time.Time // no sweep before this
+	surveyed bool      // all records are noted
+	next     []byte    // the key at which the survey continues
 }
 
 // note records that a record expires at t, unless t is zero.
@@ -39,35 +49,40 @@ func (o *expirations) note(t time.Time) {
 	}
 	for ms := max(t.UnixMilli(), 1); ; {
 		known := o.soonest.Load()
-		if known <= ms || o.soonest.CompareAndSwap(known, ms) {
+		if known != 0 && known <= ms || o.soonest.CompareAndSwap(known, ms) {
 			return
 		}
 	}
 }
 
+// due reports whether it is time to sweep noted records that had expired at before.
+func (o *expirations) due(before time.Time) bool {
+	soonest := o.soonest.Load()
+	return soonest != 0 && soonest <= before.UnixMilli() && !time.Now().Before(o.rest)
+}
+
 // sweepExpired periodically sweeps the vnodes that have expired records, until Close.
 func (t *slotTable) sweepExpired() {
 	every := t.cfg.SweepEvery
-	for {
+	untilNext := func() time.Duration {
 		now := t.now()
-		if !pause(t.ctx, now.Truncate(every).Add(every).Sub(now)) {
-			return
-		}
+		return now.Truncate(every).Add(every).Sub(now)
+	}
+	for pause(t.ctx, untilNext()) {
 		if !t.transfers.Alone() && !slices.ContainsFunc(t.transfers.Others(), t.cfg.Up) {
 			continue
 		}
 		t.openOneIdle()
 		before := t.now().Truncate(every).Add(-every)
-		for _, v := range t.all() {
-			if v.svc.expirer == nil || v.expirations.soonest.Load() > before.UnixMilli() || time.Now().Before(v.expirations.rest) {
-				continue
+		all := slices.DeleteFunc(t.all(), func(v *vnode) bool { return v.svc.expirer == nil })
+		for _, v := range all {
+			if v.expirations.due(before) {
+				v.swept(v.sweep(t.ctx, before))
 			}
-			began := time.Now()
-			if err := v.sweep(t.ctx, before); err != nil {
-				t.log.Debug("not swept", "service", v.svc.Name, "partition", v.id.partition, "err", err)
-				v.expirations.soonest.Store(0)
-			}
-			v.expirations.rest = time.Now().Add(sweepShare * time.Since(began))
+		}
+		end := time.Now().Add(untilNext() * 9 / 10)
+		for _, v := range all {
+			v.swept(v.survey(t.ctx, before, end))
 		}
 	}
 }
@@ -86,41 +101,64 @@ func (t *slotTable) openOneIdle() {
 	}
 }
 
+// swept takes the outcome of a sweep or survey.
+func (v *vnode) swept(err error) {
+	if err != nil {
+		v.env.log.Debug("not swept", "service", v.svc.Name, "partition", v.id.partition, "err", err)
+		v.expirations.surveyed, v.expirations.next = false, nil
+	}
+}
+
 // sweep replaces the records that had expired at before.
-func (v *vnode) sweep(ctx context.Context, before time.Time) error {
-	v.expirations.soonest.Store(math.MaxInt64) // what is appended from here on is noted
-	if err := v.store.Sync(); err != nil {     // and what was before is seen
-		return err
+func (v *vnode) sweep(ctx context.Context, before time.Time) (err error) {
+	o, began := &v.expirations, time.Now()
+	o.soonest.Store(0)   // what is appended from here on is noted
+	err = v.store.Sync() // and what was before is seen
+	for o.surveyed, o.next = false, nil; err == nil && !o.surveyed; {
+		err = v.sweepTurn(ctx, before, sweepRest)
 	}
-	var from []byte
-	for whole := false; !whole; {
-		began, ok := v.env.pacer.begin(ctx)
-		if !ok {
-			return ctx.Err()
-		}
-		var left []storage.Write
-		n, size := 0, 0
-		whole = true
-		err := v.store.Ascend(from, func(key []byte, r vnodes.Record) bool {
-			n, size = n+1, size+len(key)+len(r.Value)
-			from = append(append(from[:0], key...), 0)
-			at := v.svc.expires(r)
-			if !at.IsZero() && !at.After(before) {
-				r = v.svc.expire(r, before)
-				left = append(left, storage.Write{Key: bytes.Clone(key), Record: r})
-				at = v.svc.expires(r)
-			}
-			v.expirations.note(at)
-			whole = n < sweepChunk && size < sweepBytes
-			return whole
-		})
-		v.env.pacer.end(ctx, bulkExpiry*time.Since(began))
-		if err == nil && len(left) > 0 {
-			err = v.mergeFrom(kept, left)
-		}
-		if err != nil {
-			return err
-		}
+	o.rest = time.Now().Add(sweepShare * time.Since(began))
+	return err
+}
+
+// survey continues the vnode's first sweep, until end.
+func (v *vnode) survey(ctx context.Context, before, end time.Time) (err error) {
+	for o := &v.expirations; err == nil && !o.surveyed && time.Now().Before(end); {
+		err = v.sweepTurn(ctx, before, surveyRest)
 	}
-	return nil
+	return err
+}
+
+// sweepTurn sweeps the next records. If none has expired, it rests for rest times as long as that took.
+func (v *vnode) sweepTurn(ctx context.Context, before time.Time, rest time.Duration) error {
+	began, ok := v.env.pacer.begin(ctx)
+	if !ok {
+		return ctx.Err()
+	}
+	var left []storage.Write
+	o, n, size, more := &v.expirations, 0, 0, true
+	err := v.store.Ascend(o.next, func(key []byte, r vnodes.Record) bool {
+		at := v.svc.expires(r)
+		if !at.IsZero() && !at.After(before) {
+			r = v.svc.expire(r, before)
+			left = append(left, storage.Write{Key: bytes.Clone(key), Record: r})
+			at = v.svc.expires(r)
+		}
+		o.note(at)
+		n, size = n+1, size+len(key)+len(r.Value)
+		if more = n < sweepChunk && size < sweepBytes; !more {
+			o.next = append(bytes.Clone(key), 0)
+		}
+		return more
+	})
+	o.surveyed = more
+	took := time.Since(began)
+	v.env.pacer.end(ctx, took)
+	if err == nil && len(left) > 0 {
+		err, rest = v.mergeFrom(kept, left), sweepRest
+	}
+	if v.env.pacer.busy.Load() { // outside the turn, which transfers need
+		pause(ctx, min(rest*took, v.env.cfg.SweepEvery/100))
+	}
+	return err
 }

@@ -35,7 +35,6 @@ const (
 	bulkBytes  = 4 << 10                // a smaller chunk needs no turn
 	bulkTurn   = 128 << 10              // about the bytes of a turn
 	bulkSource = 2                      // weight of a source's work: its targets work while it rests
-	bulkExpiry = 5                      // weight of removing expired records, which nobody waits for
 	bulkCounts = 1000                   // most turns for one store's digest; its writers may be faster
 	bulkSeal   = 100 * time.Millisecond // the longest wait for sealed slots
 
