@@ -52,17 +52,20 @@ func Estimate(st Store) (d Digest) {
 	return Digest{Records: d.Records, Live: max(d.Live, 0), Bytes: max(d.Bytes, 0)}
 }
 
-// countSample counts one batch of each memtable, unless a flush is changing the file.
+// countSample counts some records of each memtable, unless a flush is changing the file.
 func (s *diskStore) countSample() {
 	if !s.installMu.TryRLock() {
 		return
 	}
 	defer s.installMu.RUnlock()
 	s.mu.RLock()
-	generation := s.generation
+	generation, sample := s.generation, countBatch
+	if len(s.active.keys)-s.active.uncounted >= countBatch { // enough for an estimate
+		sample /= 16
+	}
 	s.mu.RUnlock()
 	for _, immutable := range []bool{true, false} {
-		if _, err := s.count(immutable, generation, countBatch); err != nil {
+		if _, err := s.count(immutable, generation, sample); err != nil {
 			_ = s.fail(err)
 		}
 	}
@@ -103,7 +106,7 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 		}
 		s.mu.RUnlock()
 		for _, immutable := range []bool{true, false} {
-			s.installMu.RLock()
+			s.awaitInstall()
 			_, err := s.count(immutable, generation, math.MaxInt)
 			s.installMu.RUnlock()
 			if err != nil {
@@ -112,6 +115,13 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 			}
 		}
 	}
+}
+
+// awaitInstall read-locks installMu. An update that holds it is hurried meanwhile.
+func (s *diskStore) awaitInstall() {
+	s.flushWaiters.Add(1)
+	defer s.flushWaiters.Add(-1)
+	s.installMu.RLock()
 }
 
 // CountSome implements Counter. It does not wait for a flush.
@@ -141,7 +151,7 @@ func (s *diskStore) CountSome() (more bool) {
 // it is valid.
 func (s *diskStore) fileTree(tree *Tree) (generation uint64, err error) {
 	if tree != nil {
-		s.installMu.RLock()
+		s.awaitInstall()
 		defer s.installMu.RUnlock()
 	}
 	s.mu.RLock()
@@ -171,7 +181,7 @@ type uncounted struct {
 func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted int, err error) {
 	for from, more := 0, true; more && counted < limit; {
 		var batch []uncounted
-		batch, from, more = s.uncounted(immutable, generation, from)
+		batch, from, more = s.uncounted(immutable, generation, from, min(limit-counted, countBatch))
 		if len(batch) == 0 {
 			continue
 		}
@@ -215,15 +225,15 @@ func (s *diskStore) memtable(immutable bool) *memtable {
 	return s.active
 }
 
-// uncounted returns up to countBatch uncounted keys, starting at key number from.
-func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batch []uncounted, next int, more bool) {
+// uncounted returns up to most uncounted keys, starting at key number from.
+func (s *diskStore) uncounted(immutable bool, generation uint64, from, most int) (batch []uncounted, next int, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t := s.memtable(immutable)
 	if t == nil || s.generation != generation || t.uncounted == 0 {
 		return nil, 0, false
 	}
-	for next = from; next < len(t.keys) && len(batch) < countBatch; next++ {
+	for next = from; next < len(t.keys) && len(batch) < most; next++ {
 		v := t.newest(uint32(next))
 		if v.counted {
 			continue

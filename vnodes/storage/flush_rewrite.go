@@ -161,13 +161,15 @@ func (c *merger) collects(r *vnodes.Record) bool {
 // flushRate limits a background rewrite, in bytes per second, to keep the log's syncs fast.
 const flushRate = 64 << 20
 
-// throttle sleeps for n bytes at flushRate, unless the flush is urgent or awaited.
+// throttle sleeps for n bytes at flushRate, unless the flush is hurried.
 func (s *diskStore) throttle(n int) {
-	if s.flushWaiters.Load() > 0 || s.disk.urgent() {
-		return
+	if !s.hurried() {
+		s.disk.sleep(time.Second * time.Duration(n) / flushRate)
 	}
-	s.disk.sleep(time.Second * time.Duration(n) / flushRate)
 }
+
+// hurried reports whether the store's flush is awaited or urgent.
+func (s *diskStore) hurried() bool { return s.flushWaiters.Load() > 0 || s.disk.urgent() }
 
 // yielder keeps a flush or the scrub from delaying requests.
 type yielder struct{ system.Yielder }

@@ -168,6 +168,36 @@ func rewriteNow(s *diskStore, watermark uint64) error {
 	return s.runFlush(w)
 }
 
+// An update makes short transactions, unless somebody waits for it.
+func TestUpdateIsGentle(t *testing.T) {
+	const records = 1000
+	st, _ := createDiskStore(t)
+	commits := func(value string) int64 {
+		t.Helper()
+		var writes []Write
+		for i := range records {
+			writes = append(writes, write(fmt.Sprint(i), value, 1))
+		}
+		before := int64(0)
+		err := st.view(func(r *boltReader) error { before = int64(r.tx.ID()); return nil })
+		if err := errors.Join(err, appendSync(st, writes...), updateNow(st)); err != nil {
+			t.Fatal(err)
+		}
+		holds(t, st, fmt.Sprint(records-1), value)
+		return st.file.bolt.newest.seen() - before
+	}
+	if n := commits("short"); n != records/(updateRecords/gentleShare)+1 {
+		t.Errorf("%d transactions for short values", n)
+	}
+	if n := commits(strings.Repeat("long", 2500)); n < records*10_000/(updateBytes/gentleShare)*9/10 {
+		t.Errorf("%d transactions for long values", n)
+	}
+	st.flushWaiters.Add(1)
+	if n := commits("awaited"); n != 1 {
+		t.Errorf("%d transactions in a hurry", n)
+	}
+}
+
 // An update of several transactions that stops half way leaves a store that counts
 // right, and can be tried again; so does a crash there.
 func TestUpdateHalfDone(t *testing.T) {

@@ -2,13 +2,17 @@ package storage
 
 import (
 	"errors"
+	"time"
 
 	"go.etcd.io/bbolt"
 )
 
-// updateBatch is how many records go into a file in one transaction, which holds
-// every page that it touches in memory.
-const updateBatch = 8192
+// Limits of one transaction, which holds every page that it touches in memory. Its commit writes them all
+// at once, and the log's syncs wait behind that. So a flush that can take its time makes short ones.
+const (
+	updateRecords, updateBytes = 8192, 32 << 20
+	gentleShare                = 64
+)
 
 // update writes the records in place, in several transactions. Only the last advances the covered
 // log position, so after a crash all records are replayed, which is idempotent.
@@ -18,8 +22,8 @@ func (s *diskStore) update(w *flushJob) error {
 	return s.file.use(s, func(f *boltFile) error {
 		state := s.state // only flushes change it
 		for rest := w.order; len(rest) > 0; {
-			next := state
-			part := rest[:min(len(rest), updateBatch)]
+			next, began := state, time.Now()
+			part := w.nextTransaction(rest, s.hurried())
 			rest = rest[len(part):]
 			if len(rest) == 0 {
 				next.maxTime, next.covered = w.state.maxTime, w.state.covered
@@ -28,13 +32,31 @@ func (s *diskStore) update(w *flushJob) error {
 				s.installPartial(w, &state)
 				return err
 			}
-			state = next
+			if state = next; len(rest) > 0 && !s.hurried() {
+				s.disk.sleep(min(time.Since(began), longestRest))
+			}
 		}
 		use := s.use // only flushes change it
 		use.size = fileSize(s.path())
 		s.install(w, &state, use)
 		return nil
 	})
+}
+
+// longestRest bounds the pause after a transaction, during which nobody can hurry the flush.
+const longestRest = 20 * time.Millisecond
+
+// nextTransaction returns the first of the key numbers: as many as one transaction takes.
+func (w *flushJob) nextTransaction(numbers []uint32, hurried bool) []uint32 {
+	records, size := updateRecords, updateBytes
+	if !hurried {
+		records, size = records/gentleShare, size/gentleShare
+	}
+	n := 0
+	for ; n < min(len(numbers), records) && size > 0; n++ {
+		size -= len(w.t.newest(numbers[n]).stored)
+	}
+	return numbers[:n]
 }
 
 // put writes some records and updates state and the hash tree.
