@@ -18,23 +18,26 @@ import (
 type Shares struct {
 	Messages int64 // long requests and answers under way, of all listeners
 	Tables   int64 // records that are not in their files yet, outside Go's heap; at times half as much again
+	Cache    int64 // often read records, outside Go's heap
 }
 
 const (
 	fullMessages, leastMessages = 256 << 20, 32 << 20
 	fullTables, leastTables     = 192 << 20, 16 << 20
+	fullCache                   = 256 << 20
 )
 
 // Share is for a process that may use so many bytes.
 func Share(allowed int64) Shares {
-	return Shares{
+	s := Shares{
 		Messages: min(max(allowed/8, leastMessages), fullMessages),
 		Tables:   min(max(allowed/8, leastTables), fullTables),
 	}
+	// A cached record takes far less than its page does in the page cache, so the cache gets what a heap of
+	// half the memory leaves.
+	s.Cache = min(max(allowed/2-s.Tables*3/2-allowed/16, s.Tables/2), fullCache)
+	return s
 }
-
-// Cache is the part for often read records, outside Go's heap.
-func (s Shares) Cache() int64 { return s.Tables / 2 }
 
 // Ample reports whether the shares are at their largest. Only then are huge pages worth the memory that
 // they waste.
@@ -42,7 +45,7 @@ func (s Shares) Ample() bool { return s.Tables >= fullTables }
 
 // Heap is what is left for Go's heap.
 func (s Shares) Heap(allowed int64) int64 {
-	return max(allowed-s.Tables*3/2-s.Cache()-allowed/16, allowed/2)
+	return max(allowed-s.Tables*3/2-s.Cache-allowed/16, allowed/2)
 }
 
 // Allowed is what this process may use: the least of GOMEMLIMIT, its control groups' limits and

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // checkBolt walks all trees of a file and reports, wrapping ErrCorrupt, anything that would
@@ -14,7 +15,7 @@ import (
 // If verify is not nil, it is called with every record, and the hash tree's checksum is
 // checked. Otherwise long values are not read.
 func checkBolt(r io.ReaderAt, size int64, verify func(key []byte, leaf *boltNode, i int) error) error {
-	p, err := readPages(r, size)
+	p, err := readPages(&readAhead{r: r}, size)
 	if err != nil {
 		return err
 	}
@@ -123,4 +124,34 @@ func (c *boltChecker) element(n *boltNode, i int, key []byte, in bucketScope, de
 func ordered(low, key, high []byte, strict bool) bool {
 	cmp := bytes.Compare(low, key)
 	return (cmp < 0 || cmp == 0 && !strict) && (high == nil || bytes.Compare(key, high) < 0)
+}
+
+// readAhead serves consecutive short reads from one long one. Most leaves of a file lie in key order.
+type readAhead struct {
+	r       io.ReaderAt
+	window  []byte
+	at, end int64 // where the window begins, and where the last read has ended
+	run     int   // bytes that were read consecutively
+}
+
+const readAheadBytes = 128 << 10
+
+func (a *readAhead) ReadAt(b []byte, at int64) (int, error) {
+	if at != a.end {
+		a.run = 0
+	}
+	a.end, a.run = at+int64(len(b)), a.run+len(b)
+	if at >= a.at && a.end <= a.at+int64(len(a.window)) {
+		return copy(b, a.window[at-a.at:]), nil
+	}
+	size := min(a.run, readAheadBytes) // little is wasted where the pages are scattered
+	if size <= len(b) {
+		return a.r.ReadAt(b, at)
+	}
+	a.window = slices.Grow(a.window[:0], size)[:size]
+	n, _ := a.r.ReadAt(a.window, at) // an error may concern what follows b
+	if a.window, a.at = a.window[:n], at; n < len(b) {
+		return a.r.ReadAt(b, at)
+	}
+	return copy(b, a.window), nil
 }

@@ -49,7 +49,7 @@ func newPointReader(p *boltPages, file *os.File, cache *readCache) *pointReader 
 	if root == nil {
 		return nil
 	}
-	return &pointReader{cache: cache, file: vfs.NewRandomReader(file), pages: p, root: root}
+	return &pointReader{cache: cache, file: vfs.NewRandomReader(file, &cache.misses), pages: p, root: root}
 }
 
 // close gives up the index. No lookup may be running.

@@ -99,8 +99,8 @@ func TestReadCache(t *testing.T) {
 		}
 		return got != nil
 	}
-	if got := [...]bool{read(1, 0), read(1, 0), read(1, 0), read(2, 0)}; got != [...]bool{2: true, 3: false} {
-		t.Errorf("hits of three reads, and of another version: %v", got)
+	if got := [...]bool{read(1, 0), read(1, 0), read(2, 0)}; got != [...]bool{false, true, false} {
+		t.Errorf("hits of two reads, and of another version: %v", got)
 	}
 	const reads = 20_000 // they fill the rings five times
 	hits := 0
@@ -114,6 +114,9 @@ func TestReadCache(t *testing.T) {
 	}
 	if hits < reads*9/10 {
 		t.Errorf("%d of %d reads of hot records hit", hits, reads)
+	}
+	if got := [...]bool{read(4, 0), read(4, 0), read(4, 0)}; got != [...]bool{2: true} {
+		t.Errorf("hits of three reads in a full cache: %v", got)
 	}
 	k := newCacheKey(3, []byte("updated"))
 	if c.update(k, []byte("absent")); c.get(k) != nil {

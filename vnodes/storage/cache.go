@@ -7,18 +7,21 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
 // readCache keeps often read records of a Disk's files, outside the Go heap. The page cache spends
 // a whole page on each such record.
 //
-// A record is admitted on its second recent read, which keeps those that are read once from displacing
-// others. A flush updates the records that it replaces. A store drops all of its own by changing the
+// Once the cache is full, a record is admitted on its second recent read, which keeps those that are read
+// once from displacing others. A flush updates the records that it replaces. A store drops all of its own by changing the
 // version under which they are cached.
 type readCache struct {
 	shards    [cacheShards]cacheShard
 	memory    []byte
 	indexRoom atomic.Int64 // bytes left for branch indexes
+	misses    vfs.Misses   // of the page cache
 }
 
 const (
@@ -153,7 +156,7 @@ func (c *readCache) offer(k cacheKey, stored []byte) {
 		s.buckets = make([]cacheBucket, len(s.ring)/bytesPerBucket)
 	}
 	b := s.bucket(k)
-	if !slices.Contains(b.seen[:], k.tag()) {
+	if full := s.end >= 2*uint64(len(s.ring)); full && !slices.Contains(b.seen[:], k.tag()) {
 		copy(b.seen[1:], b.seen[:])
 		b.seen[0] = k.tag()
 		return

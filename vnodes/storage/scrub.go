@@ -216,7 +216,9 @@ type pacedReader struct {
 func (p *pacedReader) ReadAt(b []byte, at int64) (int, error) {
 	n, err := p.r.ReadAt(b, at)
 	if p.pace != nil && err == nil {
-		err = p.pace.wait(n)
+		if err := p.pace.wait(n); err != nil {
+			return 0, err
+		}
 	}
 	return n, err
 }

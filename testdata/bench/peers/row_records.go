@@ -142,9 +142,10 @@ func (b *bench) disk(ctx context.Context) error {
 	for _, c := range []struct {
 		name        string
 		zipf, least float64
-	}{{"uniform", 0, 0.9}, {"zipf 0.99", 0.99, 2}} {
+		warmUp      time.Duration // a cache of records fills slowly
+	}{{"uniform", 0, 0.9, 6 * b.duration}, {"zipf 0.99", 0.99, 2, 30 * b.duration}} {
 		l := load.Load{Op: "get", Callers: 64, Zipf: c.zipf}
-		if err := warmUp(ctx, 6*b.duration, ours.side(l), theirs.embedded(l)); err != nil {
+		if err := warmUp(ctx, c.warmUp, ours.side(l), theirs.embedded(l)); err != nil {
 			return err
 		}
 		s, err := b.turns(ctx, b.duration, ours.side(l), theirs.embedded(l), theirs.side(l))

@@ -16,20 +16,40 @@ type RandomReader struct {
 	fd       uintptr
 	blocking atomic.Bool // the system cannot tell whether a read would wait
 	file     *os.File
+	misses   *Misses
 }
 
+// Misses tells whether most recent reads of a disk's files have missed the page cache. Its updates may be lost.
+type Misses struct{ score atomic.Int32 }
+
+const missesRemembered = 16
+
+func (m *Misses) note(missed bool) {
+	if score := m.score.Load(); missed && score < missesRemembered {
+		m.score.Store(score + 1)
+	} else if !missed && score > 0 {
+		m.score.Store(score - 1)
+	}
+}
+
+func (m *Misses) likely() bool { return m.score.Load() > missesRemembered/2 }
+
 // NewRandomReader returns a reader of f.
-func NewRandomReader(f *os.File) *RandomReader {
-	r := &RandomReader{fd: f.Fd(), file: f}
+func NewRandomReader(f *os.File, misses *Misses) *RandomReader {
+	r := &RandomReader{fd: f.Fd(), file: f, misses: misses}
 	adviseRandom(r.fd)
 	return r
 }
 
-// Read fills b, which is not empty, from an offset. If wait is false and the data is known not to be
-// in the page cache, it starts loading it and returns ErrWouldBlock.
+// Read fills b, which is not empty, from an offset. If wait is false, it returns ErrWouldBlock for data
+// that is not in the page cache, or probably not: finding out starts the disk's read, which is costly too.
 func (r *RandomReader) Read(b []byte, at int64, wait bool) error {
 	if !r.blocking.Load() {
+		if !wait && r.misses.likely() {
+			return ErrWouldBlock
+		}
 		err := readCached(r.fd, b, at)
+		r.misses.note(errors.Is(err, ErrWouldBlock))
 		if wait && errors.Is(err, ErrWouldBlock) {
 			// Others can start their reads meanwhile. That is cheaper than blocking a thread for each.
 			runtime.Gosched()
