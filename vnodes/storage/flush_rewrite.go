@@ -61,7 +61,8 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 		return state, err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	c := merger{w: newBoltWriter(out, defaultPageSize()), job: w, order: w.order, state: w.state, dropping: &s.dropping}
+	c := merger{w: newBoltWriter(out, defaultPageSize()), job: w, state: w.state, dropping: &s.dropping}
+	c.continueWith(w.order)
 	c.w.pace = s.throttle
 	if err := s.view(c.records); err != nil {
 		return state, err
@@ -77,6 +78,7 @@ type merger struct {
 	w     *boltWriter
 	job   *flushJob
 	order []uint32  // the memtable's remaining keys
+	next  []byte    // the first of them; nil if none is left
 	state fileState // of the new file
 	tree  Tree      // of the new file
 	err   error
@@ -105,8 +107,8 @@ func (c *merger) fromFile(key, stored []byte) bool {
 		c.err = ErrClosed
 		return false
 	}
-	for len(c.order) > 0 {
-		n := bytes.Compare(c.job.t.key(c.order[0]), key)
+	for c.next != nil {
+		n := bytes.Compare(c.next, key)
 		if n < 0 {
 			c.fromMemtable(nil, nil)
 			continue
@@ -132,7 +134,7 @@ func (c *merger) fromFile(key, stored []byte) bool {
 // fromMemtable takes the memtable's next record. If key is not nil, it replaces old.
 func (c *merger) fromMemtable(key, old []byte) {
 	v := c.job.t.newest(c.order[0])
-	c.order = c.order[1:]
+	c.continueWith(c.order[1:])
 	if key != nil {
 		r, err := parseRecord(key, old)
 		if c.err = err; err != nil {
@@ -147,6 +149,13 @@ func (c *merger) fromMemtable(key, old []byte) {
 		c.w.put(key, v.stored)
 	}
 	c.y.yield(len(v.stored))
+}
+
+// continueWith sets the memtable's remaining keys.
+func (c *merger) continueWith(order []uint32) {
+	if c.order, c.next = order, nil; len(order) > 0 {
+		c.next = c.job.t.key(order[0])
+	}
 }
 
 func (c *merger) count() tally { return tally{&c.state.digest, &c.tree} }

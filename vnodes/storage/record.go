@@ -25,9 +25,10 @@ const checksumSize = 4
 
 // checksum is CRC-32C over key and b, so that a value under a wrong key is noticed.
 func checksum(key, b []byte) uint32 {
-	table := crc32.MakeTable(crc32.Castagnoli)
-	return crc32.Update(crc32.Checksum(key, table), table, b)
+	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, b)
 }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // appendRecord appends the stored form of r, the record under key, to dst.
 func appendRecord(dst, key []byte, r *vnodes.Record) []byte {

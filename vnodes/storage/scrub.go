@@ -176,7 +176,7 @@ func (d *Disk) verify(key []byte, leaf *boltNode, i int) error {
 	}
 	sum := checksum(key, first[checksumSize:])
 	for done := int64(scrubPiece); done < size; done += scrubPiece {
-		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), leaf.bytes(at+done, min(size-done, scrubPiece)))
+		sum = crc32.Update(sum, castagnoli, leaf.bytes(at+done, min(size-done, scrubPiece)))
 	}
 	if sum != binary.BigEndian.Uint32(first) {
 		return fmt.Errorf("checksum of record %s: %w", shortKey(key), ErrCorrupt)

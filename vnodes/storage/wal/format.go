@@ -62,7 +62,7 @@ type segmentInfo struct {
 	oldest      uint64
 }
 
-func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // append appends both copies of the header.
 func (h *segmentInfo) append(dst []byte) []byte {
@@ -75,7 +75,7 @@ func (h *segmentInfo) append(dst []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint64(b, h.oldest)
 	b = append(b, make([]byte, headerCopy-len(b))...)
-	binary.BigEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli()))
+	binary.BigEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
 	return append(append(dst, b...), b...)
 }
 
@@ -84,7 +84,7 @@ func parseHeader(b []byte, number uint64) (segmentInfo, bool) {
 	be := binary.BigEndian
 	for ; len(b) >= headerCopy; b = b[headerCopy:] {
 		c := b[:headerCopy]
-		if be.Uint32(c) != crc32.Checksum(c[4:], castagnoli()) || be.Uint32(c[4:]) != logVersion ||
+		if be.Uint32(c) != crc32.Checksum(c[4:], castagnoli) || be.Uint32(c[4:]) != logVersion ||
 			be.Uint64(c[8:]) != logMagic || be.Uint64(c[32:]) != number {
 			continue
 		}
@@ -101,7 +101,7 @@ func newerHeader(b []byte) error {
 	be := binary.BigEndian
 	for ; len(b) >= headerCopy; b = b[headerCopy:] {
 		c := b[:headerCopy]
-		if v := be.Uint32(c[4:]); v > logVersion && be.Uint64(c[8:]) == logMagic && be.Uint32(c) == crc32.Checksum(c[4:], castagnoli()) {
+		if v := be.Uint32(c[4:]); v > logVersion && be.Uint64(c[8:]) == logMagic && be.Uint32(c) == crc32.Checksum(c[4:], castagnoli) {
 			return fmt.Errorf("it was made by a newer version of this software (format %d, this version knows %d): start the newer version again", v, logVersion)
 		}
 	}
@@ -113,12 +113,12 @@ func entrySeed(log ID, number uint64) uint32 {
 	var b [24]byte
 	copy(b[:], log[:])
 	binary.BigEndian.PutUint64(b[16:], number)
-	return crc32.Checksum(b[:], castagnoli())
+	return crc32.Checksum(b[:], castagnoli)
 }
 
 // checksumAt returns the checksum of offset, as u32, followed by b.
 func checksumAt(seed uint32, offset int64, b []byte) uint32 {
-	table, sum := castagnoli(), ^seed
+	table, sum := castagnoli, ^seed
 	for shift := 24; shift >= 0; shift -= 8 { // by hand: a slice passed to crc32 would escape
 		sum = table[byte(sum)^byte(offset>>shift)] ^ sum>>8
 	}
@@ -194,4 +194,4 @@ func decodeFoot(b []byte, seed uint32, at int64) (start int64, stream uint64, ok
 }
 
 // Checksum is the sum that Append takes. Callers compute it outside their locks.
-func Checksum(payload []byte) uint32 { return crc32.Checksum(payload, castagnoli()) }
+func Checksum(payload []byte) uint32 { return crc32.Checksum(payload, castagnoli) }

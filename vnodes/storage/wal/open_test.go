@@ -28,7 +28,7 @@ func TestLogOfNewerVersion(t *testing.T) {
 		}
 		for _, header := range [][]byte{b[:headerCopy], b[headerCopy:segmentHeader]} {
 			binary.BigEndian.PutUint32(header[4:], logVersion+1)
-			binary.BigEndian.PutUint32(header, crc32.Checksum(header[4:], castagnoli()))
+			binary.BigEndian.PutUint32(header, crc32.Checksum(header[4:], castagnoli))
 		}
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)

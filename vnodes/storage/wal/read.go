@@ -135,7 +135,7 @@ func verifyEntry(r *bufio.Reader, seed uint32, at int64) (size int64, ok bool) {
 	sum := uint32(0)
 	for left := h.length; ok && left > 0; left -= scrubBuffer {
 		b, ok = next(min(left, scrubBuffer))
-		sum = crc32.Update(sum, castagnoli(), b)
+		sum = crc32.Update(sum, castagnoli, b)
 	}
 	if !ok || sum != h.payloadSum {
 		return 0, false

@@ -65,7 +65,7 @@ func (s *segmentScan) valid(at int64) (head, bool) {
 	next := at + entrySize + h.length
 	start, stream, ok := parseFoot(s.b, s.seed, next)
 	ok = ok && start == at && stream == h.stream &&
-		crc32.Checksum(s.b[at+entryHead:next-entryFoot], castagnoli()) == h.payloadSum
+		crc32.Checksum(s.b[at+entryHead:next-entryFoot], castagnoli) == h.payloadSum
 	return h, ok
 }
 
