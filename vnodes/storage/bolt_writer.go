@@ -257,7 +257,7 @@ func (w *boltWriter) flush() {
 // write appends b to the file.
 func (w *boltWriter) write(b []byte) {
 	for len(b) > 0 {
-		part := b[:min(len(b), 4*boltBuffer)]
+		part := b[:min(len(b), boltBuffer*9/8)]
 		if w.err == nil {
 			_, w.err = w.f.WriteAt(part, w.at)
 		}

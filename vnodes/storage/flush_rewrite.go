@@ -63,7 +63,10 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 	defer func() { err = errors.Join(err, out.Close()) }()
 	c := merger{w: newBoltWriter(out, defaultPageSize()), job: w, state: w.state, dropping: &s.dropping}
 	c.continueWith(w.order)
-	c.w.pace = s.throttle
+	c.w.pace = func(n int) {
+		c.y.After(n)
+		s.throttle(n)
+	}
 	if err := s.view(c.records); err != nil {
 		return state, err
 	}

@@ -120,7 +120,7 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 	switch {
 	case size > d.opts.MemtableBytes/memtableShare, largest != nil && d.memtableBytes.Load() > d.opts.MemtableBytes:
 		due = largest
-	case d.logTooLong() && oldest != nil:
+	case d.logLength() > d.opts.LogBytes && oldest != nil:
 		due = oldest
 	}
 	if due == nil {
@@ -198,14 +198,11 @@ func (d *Disk) freed(n int64) {
 
 // urgent reports whether flushes should run unthrottled.
 func (d *Disk) urgent() bool {
-	return d.flushWaiters.Load() > 0 || d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logTooLong()
+	return d.flushWaiters.Load() > 0 || d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
 }
 
-// logTooLong reports whether the log exceeds LogBytes, not counting the pinned part, which no
-// flush can free.
-func (d *Disk) logTooLong() bool {
-	return d.log.SizeBefore(wal.Position(d.pinnedLog.Load())) > d.opts.LogBytes
-}
+// logLength is the size of the log without its pinned part, which no flush can free.
+func (d *Disk) logLength() int64 { return d.log.SizeBefore(wal.Position(d.pinnedLog.Load())) }
 
 // stallBytes is the total memtable size at which Append blocks.
 func (o *Options) stallBytes() int64 { return o.MemtableBytes * 3 / 2 }

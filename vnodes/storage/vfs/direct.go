@@ -4,6 +4,8 @@ import (
 	"errors"
 	"syscall"
 	"unsafe"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // A log is written once and seldom read, so it bypasses the page cache where the file system allows.
@@ -70,11 +72,13 @@ func (f *osFile) beginDirect(at int64) {
 // fill writes size bytes of zeros. Its writes are short, because the log's commits queue behind them.
 func (f *osFile) fill(size int64) error {
 	zeros, at := aligned(int(min(size, 256<<10))), int64(0)
+	var y system.Yielder
 	write := func() error {
 		for ; at < size; at += int64(len(zeros)) {
 			if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
 				return err
 			}
+			y.After(len(zeros))
 		}
 		return nil
 	}
