@@ -107,7 +107,7 @@ func (s *Space) next(before Level) Level {
 	return Roomy
 }
 
-// watchSpace checks free space until Close.
+// watchSpace checks free space, and frees what the log no longer needs, until Close.
 func (d *Disk) watchSpace() {
 	t := time.NewTicker(min(spaceTick, d.opts.FlushAge))
 	defer t.Stop()
@@ -119,6 +119,9 @@ func (d *Disk) watchSpace() {
 		case <-d.space.check:
 		}
 		d.checkSpace()
+		if err := d.log.RemoveSpares(); err != nil {
+			d.logger.Warn("spare segment not removed", "err", err)
+		}
 	}
 }
 

@@ -201,8 +201,10 @@ func (d *Disk) urgent() bool {
 	return d.flushWaiters.Load() > 0 || d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
 }
 
-// logLength is the size of the log without its pinned part, which no flush can free.
-func (d *Disk) logLength() int64 { return d.log.SizeBefore(wal.Position(d.pinnedLog.Load())) }
+// logLength is the size of the log without what no flush can free: its spare segments and its pinned part.
+func (d *Disk) logLength() int64 {
+	return d.log.SizeBetween(d.log.Start(), wal.Position(d.pinnedLog.Load()))
+}
 
 // stallBytes is the total memtable size at which Append blocks.
 func (o *Options) stallBytes() int64 { return o.MemtableBytes * 3 / 2 }

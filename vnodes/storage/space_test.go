@@ -73,7 +73,7 @@ func TestFullDiskShortensLog(t *testing.T) {
 	room.Free.Store(1)
 	storagetest.Until(t, "all is in the files", func() bool { return d.memtableBytes.Load() == 0 })
 	storagetest.Until(t, "no old segment is kept", func() bool {
-		return d.log.SizeBefore(d.log.End()) == 0
+		return d.log.SizeBetween(0, d.log.End()) == 0
 	})
 	if s := d.Stats(); s.Checkpoints == 0 || s.CheckpointTime == 0 || s.TableBytes != 0 || s.LogBytes != d.log.Size() {
 		t.Errorf("%+v", s)

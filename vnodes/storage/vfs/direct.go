@@ -2,10 +2,9 @@ package vfs
 
 import (
 	"errors"
+	"sync"
 	"syscall"
 	"unsafe"
-
-	"github.com/ringcore/ringcore/internal/system"
 )
 
 // A log is written once and seldom read, so it bypasses the page cache where the file system allows.
@@ -20,6 +19,17 @@ type directLog struct {
 	inline    bool   // see writesInline
 	buf       []byte // begins with the block that holds end; nil if the file uses the page cache
 	end, size int64
+}
+
+// directBuffers passes the buffer of one segment on to the next.
+var directBuffers = sync.Pool{New: func() any { return new(aligned(directBlock)) }}
+
+func (f *osFile) Close() error {
+	if buf := f.direct.buf; buf != nil {
+		f.direct.buf = nil
+		directBuffers.Put(&buf)
+	}
+	return f.File.Close()
 }
 
 // Commit writes whole blocks. It returns to the page cache for good at the first write that cannot be
@@ -59,7 +69,7 @@ func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 // beginDirect prepares direct commits from offset at on, if it can.
 func (f *osFile) beginDirect(at int64) {
 	f.direct.begun = true
-	buf, head := aligned(directBlock), at%directBlock
+	buf, head := *directBuffers.Get().(*[]byte), at%directBlock
 	size, err := f.Size()
 	if err == nil {
 		_, err = f.ReadAt(buf[:head], at-head)
@@ -72,13 +82,11 @@ func (f *osFile) beginDirect(at int64) {
 // fill writes size bytes of zeros. Its writes are short, because the log's commits queue behind them.
 func (f *osFile) fill(size int64) error {
 	zeros, at := aligned(int(min(size, 256<<10))), int64(0)
-	var y system.Yielder
 	write := func() error {
 		for ; at < size; at += int64(len(zeros)) {
 			if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
 				return err
 			}
-			y.After(len(zeros))
 		}
 		return nil
 	}

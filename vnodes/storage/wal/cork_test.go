@@ -1,6 +1,9 @@
 package wal
 
 import (
+	"bytes"
+	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 )
@@ -42,4 +45,31 @@ func testLogUsesCork(t *testing.T) {
 			t.Error("those who wait were told without the cork")
 		}
 	}
+}
+
+// What collects during a sync is written in groups of bounded size, and acknowledged in order.
+func TestGroupsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const entries, size = 10, groupBytes / 3
+		dir, cork, opts := t.TempDir(), &countingCork{}, testOptions()
+		opts.Cork, opts.SegmentBytes = cork, 4*groupBytes
+		l, _, _ := openLog(t, dir, opts)
+		must(t, l.AwaitSegment(int(opts.SegmentBytes)))
+		synctest.Wait() // the writer sleeps
+		var durable []Position
+		want := map[Position]string{}
+		for i := range entries {
+			payload := bytes.Repeat([]byte{byte(i)}, size)
+			at, err := l.Append(testStream, payload, Checksum(payload), func(error) { durable = append(durable, l.Durable()) })
+			must(t, err)
+			want[at] = string(payload)
+		}
+		must(t, l.Close())
+		if commits := slices.Compact(slices.Clone(durable)); len(durable) != entries || !slices.IsSorted(durable) || len(commits) != entries/2 {
+			t.Errorf("acknowledged at %v", durable)
+		}
+		if _, got, damages := openLog(t, dir, testOptions()); !maps.Equal(got, want) || len(damages) > 0 {
+			t.Errorf("replayed %d entries, want %d; damage %v", len(got), len(want), damages)
+		}
+	})
 }

@@ -37,9 +37,9 @@ type Log struct {
 	work         sync.Cond  // the writer waits for groups, or for the end
 	segmentReady sync.Cond  // appenders wait for a segment
 	groups       []*group   // not taken by the writer; the last one grows
-	freeGroups   []*group   // for reuse
 	active       *segment   // takes entries
 	offset       int64      // in active: of the next entry
+	rolled       time.Time  // when active was begun
 	next         *segment   // ready to be the active one, nil if there is none
 	old          []*segment // full or ended, oldest first
 	oldest       uint64     // number of the first untrimmed segment
@@ -70,6 +70,19 @@ type group struct {
 	offset  int64 // where buf goes
 	buf     []byte
 	acks    []ack
+}
+
+// grow makes room for size more bytes; false if the group is full. append would grow a long buffer in many
+// small steps.
+func (g *group) grow(size int64) bool {
+	need := int64(len(g.buf)) + size
+	if need > groupBytes {
+		return size == 0
+	}
+	if need > int64(cap(g.buf)) {
+		g.buf = append(make([]byte, 0, min(4*need, groupBytes)), g.buf...)
+	}
+	return true
 }
 
 // ack is a callback that waits for a group. If err is set, it replaces the group's result.
@@ -104,7 +117,7 @@ func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)
 		}
 		l.roll()
 	}
-	g := l.group()
+	g := l.group(size)
 	g.buf = appendEntry(g.buf, l.active.seed, l.offset, g.offset, stream, payload, sum)
 	g.acks = append(g.acks, ack{done: done})
 	at := positionOf(l.active.number, l.offset)
@@ -127,7 +140,7 @@ func (l *Log) After(err error, done func(error)) {
 		done(err)
 		return
 	}
-	g := l.group()
+	g := l.group(0)
 	g.acks = append(g.acks, ack{done, err})
 	l.mu.Unlock()
 }
@@ -147,15 +160,19 @@ func (l *Log) usable() error {
 	return l.failed
 }
 
-// group returns the open group, or starts one and wakes the writer. The caller holds mu.
-func (l *Log) group() *group {
-	if n := len(l.groups); n > 0 && l.groups[n-1].segment == l.active {
+// groupBytes bounds a group of several entries. A sync costs little beside writing that much, and buffers
+// of this size can be reused.
+const groupBytes = 4 << 20
+
+var freeGroups = sync.Pool{New: func() any { return new(group) }}
+
+// group returns the open group if that has room for size bytes, or starts one and wakes the writer. The
+// caller holds mu.
+func (l *Log) group(size int64) *group {
+	if n := len(l.groups); n > 0 && l.groups[n-1].segment == l.active && l.groups[n-1].grow(size) {
 		return l.groups[n-1]
 	}
-	g := new(group)
-	if n := len(l.freeGroups); n > 0 {
-		g, l.freeGroups = l.freeGroups[n-1], l.freeGroups[:n-1]
-	}
+	g := freeGroups.Get().(*group)
 	g.segment, g.offset = l.active, l.offset
 	l.groups = append(l.groups, g)
 	if l.cork == nil || !l.cork.Keep(l.wake) {
@@ -168,8 +185,8 @@ func (l *Log) group() *group {
 func (l *Log) roll() {
 	info := segmentInfo{log: l.id, number: l.next.number, previousEnd: l.offset, oldest: l.oldest}
 	l.old = append(l.old, l.active)
-	l.active, l.next, l.offset = l.next, nil, 0
-	g := l.group()
+	l.active, l.next, l.offset, l.rolled = l.next, nil, 0, time.Now()
+	g := l.group(0)
 	g.buf = info.append(g.buf)
 	l.offset = segmentHeader
 }
@@ -208,22 +225,22 @@ func (l *Log) Err() error {
 }
 
 // Size is the size of all segments.
-func (l *Log) Size() int64 { return l.SizeBefore(MaxPosition) }
+func (l *Log) Size() int64 { return l.SizeBetween(0, MaxPosition) }
 
-// SizeBefore is the size of the segments before that of p.
-func (l *Log) SizeBefore(p Position) (total int64) {
+// SizeBetween is the size of the segments from that of from, up to but without that of to.
+func (l *Log) SizeBetween(from, to Position) (total int64) {
+	add := func(s *segment) {
+		if s != nil && s.number >= from.Segment() && s.number < to.Segment() {
+			total += s.length
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.old {
-		if s.number < p.Segment() {
-			total += s.length
-		}
+		add(s)
 	}
-	for _, s := range [...]*segment{l.active, l.next} {
-		if s != nil && s.number < p.Segment() {
-			total += s.length
-		}
-	}
+	add(l.active)
+	add(l.next)
 	return total
 }
 

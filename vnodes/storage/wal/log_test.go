@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -86,6 +88,25 @@ func TestReplayAfterTrim(t *testing.T) {
 	if !maps.Equal(got, want) || len(damages) > 0 || again.ID() != l.ID() {
 		t.Errorf("replayed %d entries, want %d; damage %v", len(got), len(want), damages)
 	}
+}
+
+// A busy log keeps its trimmed segments for reuse, and an idle one only SpareBytes of them.
+func TestSparesOfABusyLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts := testOptions()
+		opts.SpareBytes = opts.SegmentBytes
+		l, _, _ := openLog(t, t.TempDir(), opts)
+		spares := func() int64 { return l.SizeBetween(0, l.Start()) / opts.SegmentBytes }
+		fillTo(t, l, 9)
+		must(t, l.Trim(positionOf(9, 0)))
+		if spares() < 7 { // one may be the next segment already
+			t.Errorf("a busy log keeps %d of 8 segments", spares())
+		}
+		time.Sleep(busyTime) // of the bubble
+		if must(t, l.RemoveSpares()); spares() != 1 {
+			t.Errorf("an idle log keeps %d segments", spares())
+		}
+	})
 }
 
 // Scrub and Open both find a flipped bit in any part of an entry, and Open names its stream.

@@ -26,7 +26,7 @@ type Options struct {
 	Cork         Cork
 	Reclaimer    *vfs.Reclaimer
 	SegmentBytes int64 // segments double in size up to this; a longer entry gets a longer one
-	SpareBytes   int64 // total size of trimmed segments kept for reuse
+	SpareBytes   int64 // total size of trimmed segments that an idle log keeps for reuse; if 0, a busy one keeps none either
 }
 
 // replay is the state of reading the log in Open.
@@ -267,7 +267,7 @@ func (l *Log) resume(found []foundSegment) error {
 			return err
 		}
 	}
-	if err := l.removeSpares(); err != nil {
+	if err := l.RemoveSpares(); err != nil {
 		return err
 	}
 	s, err := l.newSegment(number, l.MinSegment())

@@ -162,18 +162,23 @@ func (l *Log) Trim(p Position) error {
 	l.mu.Lock()
 	l.oldest = max(l.oldest, oldest)
 	l.mu.Unlock()
-	return l.removeSpares()
+	return l.RemoveSpares()
 }
 
-// removeSpares deletes the old segments that are not worth keeping.
-func (l *Log) removeSpares() error {
+// A log that has begun a segment within busyTime keeps all its spares. It will soon need them, and a new
+// segment is written twice: first with zeros.
+const busyTime = 3 * time.Second
+
+// RemoveSpares deletes the trimmed segments that are not worth keeping. Call it every few seconds.
+func (l *Log) RemoveSpares() error {
 	for {
 		l.mu.Lock()
 		spares, total := l.spares(), int64(0)
 		for _, s := range spares {
 			total += s.length
 		}
-		keep := total <= l.spareBytes && !l.lowSpace && len(spares) > 0 && spares[0].length == l.segmentBytes
+		needed := total <= l.spareBytes || l.spareBytes > 0 && time.Since(l.rolled) < busyTime
+		keep := needed && !l.lowSpace && len(spares) > 0 && spares[0].length == l.segmentBytes
 		if len(spares) == 0 || keep {
 			l.mu.Unlock()
 			return nil

@@ -34,7 +34,7 @@ func (l *Log) write() {
 				l.durable.Store(uint64(positionOf(g.segment.number, g.offset+int64(len(g.buf)))))
 			}
 			l.acknowledge(g, err)
-			l.recycle(g)
+			g.recycle()
 		}
 	}
 }
@@ -103,18 +103,9 @@ func (l *Log) acknowledge(g *group, err error) {
 	}
 }
 
-// keptBuffer is the largest group buffer that is reused.
-const keptBuffer = 8 << 20
-
-func (l *Log) recycle(g *group) {
+func (g *group) recycle() {
 	clear(g.acks)
-	g.acks, g.buf, g.segment = g.acks[:0], g.buf[:0], nil
-	if cap(g.buf) > keptBuffer {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.freeGroups) < 4 {
-		l.freeGroups = append(l.freeGroups, g)
+	if g.acks, g.buf, g.segment = g.acks[:0], g.buf[:0], nil; cap(g.buf) <= 2*groupBytes {
+		freeGroups.Put(g)
 	}
 }
