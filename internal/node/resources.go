@@ -25,13 +25,19 @@ func (n *Node) setLimits() {
 		"resp_clients", conns.RESP, "http_clients", conns.HTTP, "node_clients", conns.Clients, "request_memory_mib", shares.Messages>>20)
 }
 
-// checkFileReserve warns if the file descriptors not reserved for clients may be too few for the
-// stores.
-func (n *Node) checkFileReserve(stores int) {
-	if need := stores + otherFiles; need > socket.Files()-socket.ProcessLimits().Total() {
+// Bounds of the store files that stay open. Each has two mappings, of which Linux allows 65,530.
+const leastStoreFiles, mostStoreFiles = 128, 8192
+
+// storeFiles returns how many files of stores may stay open, and warns if the descriptors that are not
+// reserved for clients are too few for all. Opening one again reads all of it.
+func (n *Node) storeFiles(stores int) int {
+	room := socket.Files() - socket.ProcessLimits().Total() - otherFiles
+	if stores > room {
 		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",
-			"open_files", socket.Files(), "needed", 2*need)
+			"open_files", socket.Files(), "needed", 2*(stores+otherFiles))
+		room /= 2 // until some are closed, twice as many may be open
 	}
+	return min(max(room, leastStoreFiles), mostStoreFiles)
 }
 
 // tryPark parks conn if there is room, and reports whether it did.

@@ -188,8 +188,9 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		store := kv.WithRing(kv.Service(0, c.self.ID, c.siblings), c.meta.Ring)
 		services = append([]vnodes.Service{kv.WithExact(store, c.exact)}, services...)
 	}
+	openFiles := 0
 	if c.n.cfg.Storage != "memory" {
-		c.n.checkFileReserve(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions
+		openFiles = c.n.storeFiles(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions
 	}
 	low, critical, err := c.n.cfg.diskThresholds()
 	if err != nil {
@@ -201,6 +202,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Dir:          dir,
 		Memory:       c.n.cfg.Storage == "memory",
 		Fresh:        fresh,
+		OpenFiles:    openFiles,
 		Services:     services,
 		Rings:        rings{c},
 		Transfers:    transfers{c},

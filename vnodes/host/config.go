@@ -107,6 +107,7 @@ type Config struct {
 	SettleTime  time.Duration // how long an acknowledged write may be in flight; 5 s if zero
 	SweepEvery  time.Duration // interval and grace period of the expiry sweep; 1 min if zero
 	ScrubBytes  int64         // scrubbed per second; 16 MiB if zero
+	OpenFiles   int           // how many stores keep their files open; 128 if zero
 
 	CompareEvery   time.Duration // interval of anti-entropy; 10 min if zero, off if negative
 	CompareBytes   int64         // exchanged by comparisons per second; 16 MiB if zero

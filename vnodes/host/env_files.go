@@ -106,7 +106,7 @@ func (e *env) openFiles() (err error) {
 
 func (e *env) diskOptions() storage.Options {
 	return storage.Options{
-		Logger: e.log, ScrubBytes: e.cfg.ScrubBytes, GCWatermark: e.collectBelow,
+		Logger: e.log, ScrubBytes: e.cfg.ScrubBytes, OpenFiles: e.cfg.OpenFiles, GCWatermark: e.collectBelow,
 		Low: e.cfg.DiskLow, Critical: e.cfg.DiskCritical, FS: e.cfg.files, Cork: e.cfg.Cork,
 		Damaged: func(name string, still func() bool, err error) {
 			e.faults.report(report{name: name, err: err, still: still})
