@@ -79,3 +79,37 @@ func TestColdReads(t *testing.T) {
 		}
 	}
 }
+
+type promptColdVnode struct{ coldVnode }
+
+func (promptColdVnode) Prompt([]byte) bool { return true }
+
+// While reads wait for the disk, writes leave the connection's goroutine, whose other requests would wait too.
+func TestWritesAreNotPromptWhileReadsWait(t *testing.T) {
+	w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode { return promptColdVnode{coldVnode{new(atomic.Int32)}} })
+	n.mustPut("a", "all")
+	m, write := n.m.Load(), request(wire.OpEffect, w.ring(), "kv", "a", "")
+	v := m.services[wire.ServiceID("kv")].vnodes[partitionOf("a")].Load()
+	if err := m.disk.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	f, err := os.Open(n.slotPath(partitionOf("a")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	for i := 0; i < coldRecords; i++ {
+		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
+			t.Fatal(err)
+		}
+		n.ask(request(wire.OpRead, w.ring(), "kv", "a", fmt.Sprint(i)))
+		if prompt := v.promptly(write); m.disk.ReadsWait() {
+			if prompt {
+				t.Error("a write is prompt")
+			}
+			w.until("writes are prompt again without reads", func() bool { return v.promptly(write) })
+			return
+		}
+	}
+	t.Skip("no read had to wait on this file system")
+}

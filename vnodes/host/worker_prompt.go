@@ -8,7 +8,8 @@ import (
 
 // A prompt request runs on the connection's reader goroutine, which saves waking the
 // worker. It does so only if the worker is idle and its inbox empty, which keeps requests
-// in order, and only if it will not wait for a file, for memtable room or for the clock.
+// in order, and only if it will not wait for a file, for memtable room or for the clock, and
+// probably not for a read of the disk.
 
 // promptSize is the most bytes that a prompt request brings: copying more takes long.
 const promptSize = 32 << 10
@@ -43,6 +44,9 @@ func (v *vnode) promptly(r *wire.Request) bool {
 		return false
 	}
 	if !v.writesPromptly() || (r.Exact || r.Op == wire.OpConsensus) && v.group.Load() == nil {
+		return false
+	}
+	if r.Op != wire.OpConsensus && v.env.disk != nil && v.env.disk.ReadsWait() { // the others may read what they replace
 		return false
 	}
 	switch r.Op {

@@ -92,6 +92,9 @@ func TryGet(st Store, key []byte) (vnodes.Record, bool, error) {
 	return st.Get(key)
 }
 
+// ReadsWait reports whether most reads of files have to wait for the disk at present.
+func (d *Disk) ReadsWait() bool { return d.cache.misses.Likely() }
+
 func (s *diskStore) get(key []byte, wait bool) (vnodes.Record, bool, error) {
 	s.mu.RLock()
 	if s.closed {

@@ -61,6 +61,7 @@ func (d *Disk) tick() {
 		case <-t.C:
 			d.clock.Add(1)
 			d.blocks.shrink()
+			d.cache.misses.Forget()
 			d.wake()
 			d.stall.Broadcast() // the log may have failed
 		}

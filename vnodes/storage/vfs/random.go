@@ -32,7 +32,11 @@ func (m *Misses) note(missed bool) {
 	}
 }
 
-func (m *Misses) likely() bool { return m.score.Load() > missesRemembered/2 }
+// Forget must be called periodically, since reads may cease.
+func (m *Misses) Forget() { m.score.Store(0) }
+
+// Likely reports whether the next read will probably miss.
+func (m *Misses) Likely() bool { return m.score.Load() > missesRemembered/2 }
 
 // NewRandomReader returns a reader of f.
 func NewRandomReader(f *os.File, misses *Misses) *RandomReader {
@@ -45,7 +49,7 @@ func NewRandomReader(f *os.File, misses *Misses) *RandomReader {
 // that is not in the page cache, or probably not: finding out starts the disk's read, which is costly too.
 func (r *RandomReader) Read(b []byte, at int64, wait bool) error {
 	if !r.blocking.Load() {
-		if !wait && r.misses.likely() {
+		if !wait && r.misses.Likely() {
 			return ErrWouldBlock
 		}
 		err := readCached(r.fd, b, at)
