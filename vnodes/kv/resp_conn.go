@@ -47,7 +47,7 @@ type respConn struct {
 	out        []byte      // answers not yet written
 
 	writeBy time.Time // write deadline: between half and all of stallTimeout ahead
-	atOnce  int       // GETs that are asked for at a time: fewer when their values are long
+	atOnce  int       // reads that are asked for at a time: fewer when their values are long
 
 	begun bool // a command has been read in part
 

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
-// Most commands of a pipeline are GETs and short writes. They go to the router together, without a
+// Most commands of a pipeline are reads of one key and short writes. They go to the router together, without a
 // goroutine, context or timer of their own.
 
 var getQuery = codec.AppendQuery(nil, codec.QueryGet)
@@ -20,30 +20,45 @@ func getCall(bucket string, key []byte) wire.Call {
 	return wire.Call{Bucket: bucket, Key: key, Flags: wire.CallBatchable, Body: getQuery}
 }
 
-// isGet reports whether the call is a valid GET.
+// isGet reports whether the call is a valid read of one key, which takes one request.
 func (c *respCall) isGet() bool {
-	return c.cmd != nil && c.denied == nil && c.cmd.name == "get" && c.cmd.takes(len(c.args)) && c.hasValidKey()
+	if c.cmd == nil || c.denied != nil || c.cmd.data == nil || c.cmd.data.Is(engine.Writes) || !c.cmd.takes(len(c.args)) {
+		return false
+	}
+	return (c.cmd.name == "get" || len(c.cmd.data.Keys(c.args)) == 1 && c.isShortProgram()) && c.hasValidKey()
+}
+
+// isShortProgram reports whether the call can run at a leader, and share a request with others.
+func (c *respCall) isShortProgram() bool {
+	return c.size <= respShort && c.kv().n() > 1 && c.kv().runsPrograms(c.conn.bucket)
+}
+
+func (c *respCall) getCall() wire.Call {
+	call := getCall(c.conn.bucket, c.args[1])
+	if c.cmd.name != "get" {
+		call.Body = new(oneStep(c.args)).Query()
+	}
+	return call
 }
 
 // isSet reports whether the call is a valid write of one key with a short reply, which takes one
 // request. It notes in the call whether the write is blind, and then its value.
 func (c *respCall) isSet() bool {
-	k, bucket := c.kv(), c.conn.bucket
-	if c.cmd == nil || c.denied != nil || !c.cmd.data.Is(engine.Writes) || k.siblings(bucket) {
+	if c.cmd == nil || c.denied != nil || !c.cmd.data.Is(engine.Writes) || c.kv().siblings(c.conn.bucket) {
 		return false
 	}
 	if c.put, c.blind = c.cmd.data.Put(c.args, c.conn.srv.cfg.now); c.blind {
 		return c.hasValidKey() && len(c.put.Value) <= codec.MaxValue
 	}
-	return c.size <= respShort && c.cmd.data.RepliesBriefly(c.args) && c.hasValidKey() && k.n() > 1 && k.runsPrograms(bucket)
+	return c.isShortProgram() && c.cmd.data.RepliesBriefly(c.args) && c.hasValidKey()
 }
 
 func (c *respCall) hasValidKey() bool { return !invalidKey(c.args[1]) }
 
 func invalidKey(key []byte) bool { return len(key) == 0 || len(key) > codec.MaxKey }
 
-// getAll runs GETs in groups of at least one, limited by the server's free slots and the size of
-// the values. Replies go to the connection's output if direct, else into the calls.
+// getAll runs the calls that isGet accepts in groups of at least one, limited by the server's free slots
+// and the size of the values. Replies go to the connection's output if direct, else into the calls.
 func (c *respConn) getAll(calls []*respCall, direct bool) {
 	for len(calls) > 0 {
 		n := c.srv.enter(min(len(calls), c.atOnce))
@@ -64,11 +79,11 @@ func (c *respConn) getAll(calls []*respCall, direct bool) {
 	}
 }
 
-// getGroup runs GETs at once. It returns how many it has answered, and the size of their values.
+// getGroup runs reads at once. It returns how many it has answered, and the size of their values.
 func (c *respConn) getGroup(calls []*respCall, direct bool) (told, size int) {
 	c.gets = c.gets[:0]
 	for _, call := range calls {
-		c.gets = append(c.gets, getCall(c.bucket, call.args[1]))
+		c.gets = append(c.gets, call.getCall())
 	}
 	c.srv.kv.cluster.Queries(c.reads, codec.Service, c.gets, func(i int, reply []byte, err error) {
 		if told < i || err != nil && len(calls) > 1 && direct && memory.Refused(err) {
@@ -83,6 +98,10 @@ func (c *respConn) getGroup(calls []*respCall, direct bool) (told, size int) {
 }
 
 func (c *respCall) answerGet(reply []byte, err error) {
+	if c.cmd.name != "get" {
+		c.answerProgram(reply, err)
+		return
+	}
 	var r codec.Result
 	if err == nil {
 		r, err = codec.ParseResult(reply)
@@ -153,7 +172,7 @@ func (c *respConn) setGroup(calls []*respCall, direct bool) {
 		c.sets = append(c.sets, call.setCall())
 	}
 	c.srv.kv.cluster.Commands(ctx, codec.Service, c.sets, func(i int, reply []byte, err error) {
-		c.tell(calls[i], direct, func(call *respCall) { call.answerSet(reply, err) })
+		c.tell(calls[i], direct, func(call *respCall) { call.answerProgram(reply, err) })
 	})
 	clear(c.sets)
 }
@@ -169,8 +188,8 @@ func (c *respCall) setCall() wire.Call {
 	return call
 }
 
-// answerSet takes the reply of a program, or the empty one of a put.
-func (c *respCall) answerSet(reply []byte, err error) {
+// answerProgram takes the reply of a program, or the empty one of a put.
+func (c *respCall) answerProgram(reply []byte, err error) {
 	replies := []codec.Reply{engine.OK}
 	if err == nil && len(reply) > 0 {
 		replies, err = new(oneStep(c.args)).ParseReplies(reply)

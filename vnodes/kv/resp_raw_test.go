@@ -147,6 +147,18 @@ func TestRESPPipeline(t *testing.T) {
 	wantBytes(t, r, out.String()+":51\r\n+OK\r\n:0\r\n")
 }
 
+// In an exact bucket, all reads of one key go to the cluster together, as GETs do.
+func TestRESPPipelineOfReads(t *testing.T) {
+	for command, answer := range map[string]string{"HGET wide%d f": "$-1", "HGETALL wide%d": "*0", "EXISTS wide%d": ":0", "TTL wide%d": ":-2"} {
+		t.Run(command, func(t *testing.T) {
+			f := newExactFake()
+			if testWide(t, f, command, answer, true); f.together != 64 {
+				t.Errorf("%d at a time", f.together)
+			}
+		})
+	}
+}
+
 // testWide sends 64 times command, each on a key of its own, and wants answer to each. If any
 // reaches the cluster, all must be there before one is answered.
 func testWide(t *testing.T, f *fakeCluster, command, answer string, reaches bool) {
