@@ -150,20 +150,20 @@ func (bf *backfill) servePull(ctx context.Context, st Stream, f *wire.Frame) err
 		}
 		end.Partial = end.Partial || !whole
 		h.Service = svc.id
-		b := batch{limit: bf.cfg.ChunkBytes, flush: func(writes []storage.Write) error {
+		o := chunker{limit: bf.cfg.ChunkBytes, flush: func(o *chunker) error {
 			if err := bf.failpoint(wire.PullChunk); err != nil {
 				return err
 			}
-			if !bf.pacer.out.pass(ctx, storage.BytesOf(writes)) {
+			if !bf.pacer.out.pass(ctx, o.bytes) {
 				return ctx.Err()
 			}
-			end.Records[name] += int64(len(writes))
-			return writeFrame(st, &h, storage.AppendWrites(nil, writes))
+			end.Records[name] += int64(o.records)
+			return writeFrame(st, &h, o.body())
 		}}
-		if err := v.store.Ascend(nil, b.add); err != nil {
+		if err := v.store.Ascend(nil, o.add); err != nil {
 			return err
 		}
-		if err := b.end(); err != nil {
+		if err := o.end(); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"sync"
@@ -24,6 +25,8 @@ type pointReader struct {
 	pages   *boltPages
 	root    *branchIndex
 	indexed atomic.Int64 // its part of cache.indexRoom
+
+	last atomic.Pointer[[]byte] // the file's last key, once a lookup has come near it
 }
 
 const (
@@ -72,6 +75,9 @@ func (r *boltReader) find(key []byte, buf *pageBuffer, wait bool) (stored []byte
 
 // find returns the stored form of the record under key, nil if there is none.
 func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, error) {
+	if last := r.last.Load(); last != nil && bytes.Compare(key, *last) > 0 { // as when keys ascend
+		return nil, nil
+	}
 	leaf, parent, err := r.leaf(key, &buf.leaf, wait)
 	if err != nil {
 		return nil, err
@@ -100,6 +106,11 @@ func (r *pointReader) confirmGap(key []byte, leaf *boltNode, parentID uint64, bu
 		return err
 	}
 	i := parent.childFor(key)
+	if i+1 >= parent.n && r.last.Load() == nil {
+		if last := r.pages.lastKey(); last != nil {
+			r.last.Store(&last)
+		}
+	}
 	if i+1 >= parent.n || leaf.within(parent.key(i), parent.key(i+1)) != nil {
 		return errUndecided
 	}

@@ -85,6 +85,33 @@ func TestPointLookups(t *testing.T) {
 	}
 }
 
+// Once a lookup has passed the file's last key, further ones beyond it read nothing. That ends with a flush.
+func TestLookupsBeyondTheLastKey(t *testing.T) {
+	st, _ := createDiskStore(t)
+	for round, flush := range []func(*diskStore) error{(*diskStore).flush, updateNow} {
+		key := func(i int) string { return fmt.Sprintf("%05d", 2000*round+i) }
+		var writes []Write
+		for i := range 2000 {
+			writes = append(writes, write(key(i), strings.Repeat("v", 100), 1))
+		}
+		if err := errors.Join(appendSync(st, writes...), flush(st)); err != nil {
+			t.Fatal(err)
+		}
+		if _, ok, err := st.Get([]byte(key(2000))); ok || err != nil {
+			t.Fatalf("round %d: a key beyond the last: %v, %v", round, ok, err)
+		}
+		err := st.view(func(r *boltReader) error {
+			_, err := r.points.find([]byte(key(2001)), nil, true) // it needs no buffer
+			return err
+		})
+		if err != nil {
+			t.Errorf("round %d: %v", round, err)
+		}
+		holds(t, st, key(0), strings.Repeat("v", 100))
+		holds(t, st, key(1999), strings.Repeat("v", 100))
+	}
+}
+
 func TestReadCache(t *testing.T) {
 	c := newReadCache(1<<20, 0)
 	defer c.close()

@@ -122,6 +122,19 @@ func (p *boltPages) find(key []byte) (record []byte, ok bool, err error) {
 	}
 }
 
+// afterAll sorts after every key of a page.
+var afterAll = bytes.Repeat([]byte{0xff}, keySegment+1)
+
+// lastKey returns a copy of the last key of the records' tree; nil if there is none, or a sign of damage.
+func (p *boltPages) lastKey() []byte {
+	var path boltPath
+	i, _, err := p.seek(&path, p.records, afterAll)
+	if err != nil || i == 0 || i < path.leaf.n || !path.leaf.intact(i-1) || p.confirmAbsent(&path, i, nil) != nil {
+		return nil
+	}
+	return bytes.Clone(path.leaf.key(i - 1))
+}
+
 // lookup returns the value of a key that must exist in the tree under root.
 func (p *boltPages) lookup(root boltNode, key string) ([]byte, error) {
 	var path boltPath
