@@ -135,13 +135,25 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 	return g.sendRecords(answer.st, f, ask.After)
 }
 
+// quietChunks is how many chunks' worth of old records a snapshot skips before it sends an empty chunk.
+// Without those, its stream would time out in a large partition that has few new ones.
+const quietChunks = 128
+
+// sendRecords sends the records that are stamped after a time.
 func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64) error {
 	h := wire.Header{Kind: wire.KindChunk, Op: f.Op, ID: f.ID, Partition: f.Partition}
-	out := batch{limit: g.cfg.ChunkBytes, flush: func(writes []storage.Write) error {
-		return writeFrame(st, &h, storage.AppendWrites(nil, writes))
-	}}
+	out := chunker{limit: g.cfg.ChunkBytes, flush: func(o *chunker) error { return writeFrame(st, &h, o.body()) }}
 	if g.v.store.MaxTime() > after {
-		err := g.v.store.Ascend(nil, func(key []byte, r vnodes.Record) bool { return r.Stamp.Time <= after || out.add(key, r) })
+		skipped := 0
+		err := g.v.store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+			if r.Stamp.Time > after {
+				return out.add(key, r)
+			}
+			if skipped += len(key) + len(r.Value); skipped >= quietChunks*g.cfg.ChunkBytes {
+				skipped, out.err = 0, writeFrame(st, &h, storage.AppendWrites(nil, nil))
+			}
+			return out.err == nil
+		})
 		if err = errors.Join(err, out.end()); err != nil {
 			return err
 		}
