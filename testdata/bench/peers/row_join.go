@@ -28,7 +28,7 @@ func (b *bench) join(ctx context.Context) error {
 		}
 	}
 	l.Rate = max(1, rate(most)*float64(b.joinLoad)/100)
-	before, err := runLoad(ctx, l, 15*b.duration)
+	before, err := runLoad(ctx, l, 60*b.duration) // long enough for each memtable to be flushed
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,8 @@ func (b *bench) growth(ctx context.Context) error {
 	what := fmt.Sprintf(", CPU µs with %s records, to %s", figure(float64(b.records)), figure(float64(b.keys)))
 	l := load.Load{Op: "get", Callers: 64}
 	cache := func(f *os.File) error { _, err := io.Copy(io.Discard, f); return err } // the row disk measures misses
-	if err := errors.Join(eachFile(many.dir, cache), warmUp(ctx, 2*b.duration, many.side(l), few.side(l))); err != nil {
+	// The warm-up fills the cache of records.
+	if err := errors.Join(eachFile(many.dir, cache), warmUp(ctx, 15*b.duration, many.side(l), few.side(l))); err != nil {
 		return err
 	}
 	s, err := b.turns(ctx, b.duration, many.side(l), few.side(l))
