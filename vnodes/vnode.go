@@ -59,8 +59,9 @@ type Merger interface {
 }
 
 // Expirer is a Merger whose records expire, wholly or in part, such as values with a time to
-// live. The toolkit removes expired data some minutes late; until then the vnode must hide it.
-// The methods must be pure functions and may be called from any goroutine.
+// live. The toolkit removes expired data some minutes late, or hours after a large node has started;
+// until then the vnode must hide it. The methods must be pure functions and may be called from any
+// goroutine.
 type Expirer interface {
 	// Expires returns when the first part of r expires; zero for never.
 	Expires(r Record) time.Time

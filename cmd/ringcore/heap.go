@@ -39,6 +39,7 @@ func giveHeapRoom(getenv func(string) string) (end func()) {
 		return func() {}
 	}
 	h := &roomyHeap{was: debug.SetGCPercent(100), percent: 100}
+	memory.Dedicate()
 	allowed := memory.Allowed() // Go does not know of a container's limit
 	h.wasLimit = debug.SetMemoryLimit(memory.Share(allowed).Heap(allowed))
 	if memory.Share(allowed).Ample() {

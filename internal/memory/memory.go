@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Shares are the parts that a node may use. With 2 GiB or more each has its full size.
@@ -28,16 +29,26 @@ const (
 )
 
 // Share is for a process that may use so many bytes.
-func Share(allowed int64) Shares {
+func Share(allowed int64) Shares { return share(allowed, dedicated.Load()) }
+
+func share(allowed int64, dedicated bool) Shares {
 	s := Shares{
 		Messages: min(max(allowed/8, leastMessages), fullMessages),
 		Tables:   min(max(allowed/8, leastTables), fullTables),
 	}
-	// A cached record takes far less than its page does in the page cache, so the cache gets what a heap of
-	// half the memory leaves.
-	s.Cache = min(max(allowed/2-s.Tables*3/2-allowed/16, s.Tables/2), fullCache)
+	if s.Cache = s.Tables / 2; dedicated {
+		// A cached record takes far less than its page does in the page cache, so the cache gets what a heap of
+		// half the memory leaves.
+		s.Cache = min(max(allowed/2-s.Tables*3/2-allowed/16, s.Cache), fullCache)
+	}
 	return s
 }
+
+// Dedicate declares that the process runs one node and limits its heap to Shares.Heap. The node then takes
+// more memory outside the heap.
+func Dedicate() { dedicated.Store(true) }
+
+var dedicated atomic.Bool
 
 // Ample reports whether the shares are at their largest. Only then are huge pages worth the memory that
 // they waste.

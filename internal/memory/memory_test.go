@@ -39,7 +39,10 @@ func TestLimits(t *testing.T) {
 
 func TestSharesFit(t *testing.T) {
 	for allowed := int64(128 << 20); allowed < 64<<30; allowed += allowed / 8 {
-		s := Share(allowed)
+		if s := share(allowed, false); s.Cache != s.Tables/2 {
+			t.Errorf("beside an unlimited heap, of %d bytes: %+v", allowed, s)
+		}
+		s := share(allowed, true)
 		if heap := s.Heap(allowed); heap+s.Tables*3/2+s.Cache+allowed/16 > allowed+1 || heap < allowed/2 || s.Cache < min(allowed/5, fullCache) {
 			t.Errorf("of %d bytes: %+v, and a heap of %d", allowed, s, heap)
 		}

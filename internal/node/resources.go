@@ -32,12 +32,14 @@ const leastStoreFiles, mostStoreFiles = 128, 8192
 // reserved for clients are too few for all. Opening one again reads all of it.
 func (n *Node) storeFiles(stores int) int {
 	room := socket.Files() - socket.ProcessLimits().Total() - otherFiles
-	if stores > room {
+	open := room / 2 // until some are closed, twice as many may be open
+	if stores < room {
+		open = max(open, stores+1) // with that of the consensus log
+	} else {
 		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",
-			"open_files", socket.Files(), "needed", 2*(stores+otherFiles))
-		room /= 2 // until some are closed, twice as many may be open
+			"open_files", socket.Files(), "needed", 2*(stores+1+otherFiles))
 	}
-	return min(max(room, leastStoreFiles), mostStoreFiles)
+	return min(max(open, leastStoreFiles), mostStoreFiles)
 }
 
 // tryPark parks conn if there is room, and reports whether it did.

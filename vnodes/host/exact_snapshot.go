@@ -137,7 +137,7 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 
 // quietChunks is how many chunks' worth of old records a snapshot skips before it sends an empty chunk.
 // Without those, its stream would time out in a large partition that has few new ones.
-const quietChunks = 128
+const quietChunks = 32
 
 // sendRecords sends the records that are stamped after a time.
 func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64) error {

@@ -101,11 +101,10 @@ func (t *slotTable) openOneIdle() {
 	}
 }
 
-// swept takes the outcome of a sweep or survey.
+// swept takes the outcome of a sweep or survey. After a failure the next survey continues it.
 func (v *vnode) swept(err error) {
 	if err != nil {
 		v.env.log.Debug("not swept", "service", v.svc.Name, "partition", v.id.partition, "err", err)
-		v.expirations.surveyed, v.expirations.next = false, nil
 	}
 }
 
@@ -136,26 +135,30 @@ func (v *vnode) sweepTurn(ctx context.Context, before time.Time, rest time.Durat
 		return ctx.Err()
 	}
 	var left []storage.Write
+	var next []byte
 	o, n, size, more := &v.expirations, 0, 0, true
 	err := v.store.Ascend(o.next, func(key []byte, r vnodes.Record) bool {
 		at := v.svc.expires(r)
 		if !at.IsZero() && !at.After(before) {
 			r = v.svc.expire(r, before)
+			r.Value = bytes.Clone(r.Value) // r itself comes back if that has failed
 			left = append(left, storage.Write{Key: bytes.Clone(key), Record: r})
 			at = v.svc.expires(r)
 		}
 		o.note(at)
 		n, size = n+1, size+len(key)+len(r.Value)
 		if more = n < sweepChunk && size < sweepBytes; !more {
-			o.next = append(bytes.Clone(key), 0)
+			next = append(bytes.Clone(key), 0)
 		}
 		return more
 	})
-	o.surveyed = more
 	took := time.Since(began)
 	v.env.pacer.end(ctx, took)
 	if err == nil && len(left) > 0 {
 		err, rest = v.mergeFrom(kept, left), sweepRest
+	}
+	if err == nil {
+		o.surveyed, o.next = more, next
 	}
 	if v.env.pacer.busy.Load() { // outside the turn, which transfers need
 		pause(ctx, min(rest*took, v.env.cfg.SweepEvery/100))

@@ -30,7 +30,8 @@ const lockTimeout = time.Second
 // again.
 //
 // Readers share one read transaction, because beginning one costs more than a lookup. During an
-// update, which may have to remap the file, each begins its own.
+// update, which may have to remap the file, each begins its own. Lookups need none then: an update leaves
+// the pages of the version before it alone.
 type boltFile struct {
 	db     *bbolt.DB
 	file   *os.File              // bbolt's own handle
@@ -42,6 +43,7 @@ type boltFile struct {
 	data     []byte       // the file, mapped for reading
 	shared   *boltReader  // nil until the first read after an update
 	updating bool
+	previous *boltReader // during an update: what shared was, without its transaction; may be nil
 }
 
 // boltReader is a read transaction.
@@ -161,7 +163,10 @@ func (f *boltFile) open(path string, readOnly bool) (err error) {
 }
 
 // view runs fn in a read transaction. fn must copy what it keeps.
-func (f *boltFile) view(fn func(r *boltReader) error) (err error) {
+func (f *boltFile) view(fn func(r *boltReader) error) error { return f.read(fn, false) }
+
+// read is view. With lookup, fn must use nothing but find, and may get the version before a running update.
+func (f *boltFile) read(fn func(r *boltReader) error, lookup bool) (err error) {
 	if e := f.broken.Load(); e != nil {
 		return *e
 	}
@@ -169,9 +174,11 @@ func (f *boltFile) view(fn func(r *boltReader) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	f.sharedMu.RLock()
 	for f.shared == nil {
-		updating := f.updating
-		if updating {
+		if f.updating {
 			defer f.sharedMu.RUnlock()
+			if lookup && f.previous != nil {
+				return fn(f.previous)
+			}
 			return f.viewAlone(fn)
 		}
 		f.sharedMu.RUnlock()
@@ -244,9 +251,12 @@ func (f *boltFile) unshare(updating bool) {
 	f.sharedMu.Lock()
 	defer f.sharedMu.Unlock()
 	if f.updating = updating; f.shared != nil {
-		f.shared.points.close()
 		_ = f.shared.tx.Rollback()
-		f.shared = nil
+		f.previous, f.shared = f.shared, nil
+	}
+	if !updating && f.previous != nil {
+		f.previous.points.close()
+		f.previous = nil
 	}
 }
 
@@ -284,6 +294,9 @@ func (f *boltFile) update(fn func(tx *bbolt.Tx) error) (err error) {
 	}
 	defer f.catch(&err)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	if f.cache != nil {
+		_ = f.share() // for lookups; after a failure they begin their own transactions, and report it
+	}
 	f.unshare(true)
 	defer f.unshare(false)
 	seen := f.newest.seen()

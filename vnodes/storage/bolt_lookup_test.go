@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"go.etcd.io/bbolt"
+
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -109,6 +111,34 @@ func TestLookupsBeyondTheLastKey(t *testing.T) {
 		}
 		holds(t, st, key(0), strings.Repeat("v", 100))
 		holds(t, st, key(1999), strings.Repeat("v", 100))
+	}
+}
+
+// During an update, lookups keep their index and stay away from the mapping, where they could not be declined.
+func TestLookupsDuringAnUpdate(t *testing.T) {
+	st, _ := createDiskStore(t)
+	value := strings.Repeat("v", 100)
+	var writes []Write
+	for i := range 2000 {
+		writes = append(writes, write(fmt.Sprint(i), value, 1))
+	}
+	if err := errors.Join(appendSync(st, writes...), st.flush()); err != nil {
+		t.Fatal(err)
+	}
+	room := st.disk.cache.indexRoom.Load()
+	for round := range 3 { // later ones reuse the pages that earlier ones have freed
+		err := st.file.bolt.update(func(tx *bbolt.Tx) error {
+			return errors.Join(writeTree(tx, new(Tree)), st.lookup(func(r *boltReader) error {
+				stored, err := r.points.find(fmt.Append(nil, 500*round), new(pageBuffer), true)
+				if !strings.HasSuffix(string(stored), value) {
+					t.Errorf("round %d: %q", round, stored)
+				}
+				return err
+			}))
+		})
+		if err != nil || st.disk.cache.indexRoom.Load() != room {
+			t.Errorf("round %d: %v; the index keeps %d bytes", round, err, room-st.disk.cache.indexRoom.Load())
+		}
 	}
 }
 

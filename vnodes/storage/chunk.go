@@ -1,10 +1,6 @@
 package storage
 
-import (
-	"sync"
-
-	"github.com/ringcore/ringcore/vnodes"
-)
+import "github.com/ringcore/ringcore/vnodes"
 
 // A chunk is full with this many records or bytes, whichever comes first; one
 // record is always taken.
@@ -22,15 +18,6 @@ type chunk struct {
 
 	excerpts  [2]excerpt // buffers for a diskStore's memtables
 	unflushed int        // how many of their records the last chunk took; the next copies about as many
-}
-
-var chunks = sync.Pool{New: func() any { return new(chunk) }}
-
-// release keeps c for another scan, unless long records have made it large.
-func (c *chunk) release() {
-	if max(cap(c.buf), cap(c.excerpts[0].buf), cap(c.excerpts[1].buf)) <= 4*chunkBytes {
-		chunks.Put(c)
-	}
 }
 
 func (c *chunk) reset() {
@@ -63,12 +50,11 @@ func (c *chunk) copy(b []byte) []byte {
 
 // ascend implements Store.Ascend with fill, which fills an empty chunk starting at a key.
 func ascend(from []byte, fill func(c *chunk, from []byte) error, fn func(key []byte, r vnodes.Record) bool) error {
-	c := chunks.Get().(*chunk)
-	defer c.release()
+	c := chunk{unflushed: chunkRecords}
 	var next []byte
 	for {
 		c.reset()
-		if err := fill(c, from); err != nil {
+		if err := fill(&c, from); err != nil {
 			return err
 		}
 		// Computed first, because fn may change the slices.

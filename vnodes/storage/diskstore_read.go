@@ -59,7 +59,7 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	var stamp vnodes.Stamp
 	buf := pageBuffers.Get().(*pageBuffer)
 	defer pageBuffers.Put(buf)
-	err := s.view(func(b *boltReader) error {
+	err := s.lookup(func(b *boltReader) error {
 		stored, ok, err := b.find(key, buf, true)
 		if ok {
 			stamp, err = stampOf(key, stored, newest)
@@ -139,7 +139,7 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 	if ok = stored != nil; !ok {
 		buf := pageBuffers.Get().(*pageBuffer)
 		defer pageBuffers.Put(buf)
-		err = s.view(func(b *boltReader) (err error) {
+		err = s.lookup(func(b *boltReader) (err error) {
 			stored, ok, err = b.find(key, buf, wait)
 			stored, worthCaching = memory.Clone(stored), b.points != nil
 			return err
@@ -177,4 +177,9 @@ func (s *diskStore) updateCache(t *memtable) {
 // view runs fn in a read transaction of the file.
 func (s *diskStore) view(fn func(r *boltReader) error) error {
 	return s.file.use(s, func(f *boltFile) error { return f.view(fn) })
+}
+
+// lookup is view for finding a key that no memtable holds, and that a running flush therefore leaves alone.
+func (s *diskStore) lookup(fn func(r *boltReader) error) error {
+	return s.file.use(s, func(f *boltFile) error { return f.read(fn, true) })
 }

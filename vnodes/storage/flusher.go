@@ -199,7 +199,8 @@ func (d *Disk) freed(n int64) {
 
 // urgent reports whether flushes should run unthrottled.
 func (d *Disk) urgent() bool {
-	return d.flushWaiters.Load() > 0 || d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
+	return d.flushWaiters.Load() > 0 || d.stopping() || d.Space().Level == Critical ||
+		d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
 }
 
 // logLength is the size of the log without what no flush can free: its spare segments and its pinned part.
