@@ -261,6 +261,8 @@ func TestRecordsFarAheadAreCompared(t *testing.T) {
 	w.node(1).mustPut(key, "older")
 	w.node(2).mustPut(key, "older too")
 	w.node(1).has(compareP, far)
-	w.node(1).round()
-	w.node(2).mustGet(key, "ahead")
+	w.until("a round brings the record", func() bool { // the first may find the other too young to judge
+		w.node(1).round()
+		return string(w.node(2).get(key).body) == "ahead"
+	})
 }
