@@ -3,9 +3,6 @@ package kv
 import (
 	"bytes"
 	"context"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -78,7 +75,7 @@ func entries(op codec.CoverOp, e *Entry, it *wire.Item, emit func(*Entry) error)
 }
 
 const (
-	clearWorkers   = 64  // deletes under way at once
+	clearAtOnce    = 256 // deletes under way
 	clearMaxFailed = 100 // failed keys that are named; the others are counted
 )
 
@@ -91,30 +88,29 @@ type Cleared struct {
 	Err      error    // why the first of them failed
 }
 
-// Clear lists the keys of a bucket and deletes each with a quorum write. It skips and reports what it
-// cannot reach.
+// Clear lists the keys of a bucket and deletes each blindly, with all its siblings. It skips and reports
+// what it cannot reach.
 func (k *KV) Clear(ctx context.Context, bucket string, o Options) (Cleared, error) {
 	ctx, cancel := o.bound(ctx, defaultCoverTimeout)
 	defer cancel()
-	var (
-		mu  sync.Mutex // guards out while deletes run; held for a few instructions
-		out Cleared
-		g   errgroup.Group
-	)
-	g.SetLimit(clearWorkers)
+	var out Cleared
+	var keys [][]byte
 	one := Options{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: defaultTimeout}
+	remove := func() { // they are listed by partition, so they share few log entries
+		together(ctx, &one, k.cluster.Commands, len(keys), func(i int) (wire.Call, error) {
+			c := commandCall(bucket, keys[i], &codec.Command{Op: codec.OpDelete}, &one)
+			c.Flags |= wire.CallBatchable
+			return c, nil
+		}, func(i int, _ []byte, err error) { out.count(keys[i], err) })
+		keys = keys[:0]
+	}
 	cover, err := k.Keys(ctx, bucket, o, func(e *Entry) error {
-		key := bytes.Clone(e.Key)
-		g.Go(func() error {
-			err := k.remove(ctx, bucket, key, &one)
-			mu.Lock()
-			defer mu.Unlock()
-			out.count(key, err)
-			return nil
-		})
+		if keys = append(keys, bytes.Clone(e.Key)); len(keys) == clearAtOnce {
+			remove()
+		}
 		return ctx.Err()
 	})
-	_ = g.Wait() // the deletes report to out
+	remove()
 	out.Coverage = cover
 	out.Complete = cover.Complete && out.Failed == 0
 	return out, err

@@ -271,14 +271,6 @@ func (k *KV) roomForValue(ctx context.Context, bucket string, key []byte, o *Opt
 	return err
 }
 
-// remove deletes a key blindly, including all siblings written before, seen or not.
-func (k *KV) remove(ctx context.Context, bucket string, key []byte, o *Options) error {
-	ctx, cancel := o.bound(ctx, defaultTimeout)
-	defer cancel()
-	_, err := k.command(ctx, bucket, key, &codec.Command{Op: codec.OpDelete}, o)
-	return err
-}
-
 // ownerAway reports that a reading command did not run because only the owner may
 // run it. A fallback, if there is one, still reads and takes blind writes.
 func ownerAway(err error) bool {

@@ -234,6 +234,9 @@ func TestListsAndClear(t *testing.T) {
 		if err != nil || !res.Complete || res.Deleted != 300 || res.Failed != 0 {
 			t.Fatalf("clear: %+v, %v", res, err)
 		}
+		if f.together != 300 {
+			t.Errorf("%d deletes have shared a call of the cluster", f.together)
+		}
 		if left := list(t, k); len(left) != 0 {
 			t.Fatalf("left after clear: %q", left)
 		}

@@ -168,7 +168,7 @@ func TestExpireLooksAgain(t *testing.T) {
 				return
 			}
 			if between = false; deleted {
-				if err := k.remove(ctx, "b", []byte("a"), &Options{}); err != nil {
+				if _, err := k.command(ctx, "b", []byte("a"), &codec.Command{Op: codec.OpDelete}, &Options{}); err != nil {
 					t.Error(err)
 				}
 				return
