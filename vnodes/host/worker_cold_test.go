@@ -44,8 +44,12 @@ type pureColdVnode struct{ coldVnode }
 
 func (pureColdVnode) PureQueries() {}
 
+// onDisk keeps the test's files out of tmpfs, where no read ever waits.
+func onDisk(t *testing.T) { t.Setenv("RINGCORE_TEST_TMPFS", "") }
+
 // Records that are not in the page cache are served. Only a pure query is interrupted for them.
 func TestColdReads(t *testing.T) {
+	onDisk(t)
 	for _, pure := range []bool{false, true} {
 		v := coldVnode{new(atomic.Int32)}
 		w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode {
@@ -86,6 +90,7 @@ func (promptColdVnode) Prompt([]byte) bool { return true }
 
 // While reads wait for the disk, writes leave the connection's goroutine, whose other requests would wait too.
 func TestWritesAreNotPromptWhileReadsWait(t *testing.T) {
+	onDisk(t)
 	w, n := oneNode(t, 1, func(ring.Partition) vnodes.Vnode { return promptColdVnode{coldVnode{new(atomic.Int32)}} })
 	n.mustPut("a", "all")
 	m, write := n.m.Load(), request(wire.OpEffect, w.ring(), "kv", "a", "")
