@@ -26,7 +26,7 @@ type pointReader struct {
 	root    *branchIndex
 	indexed atomic.Int64 // its part of cache.indexRoom
 
-	last atomic.Pointer[[]byte] // the file's last key, once a lookup has come near it
+	last atomic.Pointer[[]byte] // the file's last key, once a lookup has passed the end of a branch
 }
 
 const (
@@ -106,12 +106,11 @@ func (r *pointReader) confirmGap(key []byte, leaf *boltNode, parentID uint64, bu
 		return err
 	}
 	i := parent.childFor(key)
-	if i+1 >= parent.n && r.last.Load() == nil {
-		if last := r.pages.lastKey(); last != nil {
-			r.last.Store(&last)
-		}
+	if i+1 >= parent.n {
+		r.learnLast()
+		return errUndecided
 	}
-	if i+1 >= parent.n || leaf.within(parent.key(i), parent.key(i+1)) != nil {
+	if leaf.within(parent.key(i), parent.key(i+1)) != nil {
 		return errUndecided
 	}
 	sibling, err := r.read(parent.child(i+1), &buf.sibling, wait)
@@ -119,6 +118,16 @@ func (r *pointReader) confirmGap(key []byte, leaf *boltNode, parentID uint64, bu
 		return errUndecided
 	}
 	return err
+}
+
+// learnLast sets last, unless it is known or the file's end is damaged.
+func (r *pointReader) learnLast() {
+	if r.last.Load() != nil {
+		return
+	}
+	if last := r.pages.lastKey(); last != nil {
+		r.last.Store(&last)
+	}
 }
 
 // intact reports whether element i of a leaf exists and is a valid record.

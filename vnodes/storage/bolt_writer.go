@@ -49,8 +49,9 @@ type boltElements struct {
 const (
 	// boltFill is the fill factor of pages, in sixteenths. The rest is left for updates in place.
 	boltFill = 15
-	// boltBuffer is the approximate size of one write.
+	// The buffer is written once it holds boltBuffer bytes. A write has boltWrite at most.
 	boltBuffer = 256 << 10
+	boltWrite  = boltBuffer * 9 / 8
 	// boltLong is the size from which a value is written directly, bypassing the buffer.
 	boltLong       = 32 << 10
 	boltFreePage   = 0x10
@@ -59,7 +60,7 @@ const (
 )
 
 // boltBuffers recycles the writers' buffers.
-var boltBuffers = sync.Pool{New: func() any { b := make([]byte, 0, boltBuffer*9/8); return &b }}
+var boltBuffers = sync.Pool{New: func() any { b := make([]byte, 0, boltWrite); return &b }}
 
 // newBoltWriter returns a writer for the empty file f.
 func newBoltWriter(f vfs.File, pageSize int64) *boltWriter {
@@ -257,7 +258,7 @@ func (w *boltWriter) flush() {
 // write appends b to the file.
 func (w *boltWriter) write(b []byte) {
 	for len(b) > 0 {
-		part := b[:min(len(b), boltBuffer*9/8)]
+		part := b[:min(len(b), boltWrite)]
 		if w.err == nil {
 			_, w.err = w.f.WriteAt(part, w.at)
 		}

@@ -15,8 +15,8 @@ import (
 // a whole page on each such record.
 //
 // Once the cache is full, a record is admitted on its second recent read, which keeps those that are read
-// once from displacing others. A flush updates the records that it replaces. A store drops all of its own by changing the
-// version under which they are cached.
+// once from displacing others. A flush updates the records that it replaces. A store drops all of its
+// own by changing the version under which they are cached.
 type readCache struct {
 	shards    [cacheShards]cacheShard
 	memory    []byte

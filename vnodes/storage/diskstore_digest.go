@@ -52,20 +52,17 @@ func Estimate(st Store) (d Digest) {
 	return Digest{Records: d.Records, Live: max(d.Live, 0), Bytes: max(d.Bytes, 0)}
 }
 
-// countSample counts some records of each memtable, unless a flush is changing the file.
+// countSample counts one batch of each memtable, unless a flush is changing the file.
 func (s *diskStore) countSample() {
 	if !s.installMu.TryRLock() {
 		return
 	}
 	defer s.installMu.RUnlock()
 	s.mu.RLock()
-	generation, sample := s.generation, countBatch
-	if len(s.active.keys)-s.active.uncounted >= countBatch { // enough for an estimate
-		sample /= 16
-	}
+	generation := s.generation
 	s.mu.RUnlock()
 	for _, immutable := range []bool{true, false} {
-		if _, err := s.count(immutable, generation, sample); err != nil {
+		if _, err := s.count(immutable, generation, countBatch); err != nil {
 			_ = s.fail(err)
 		}
 	}
@@ -181,7 +178,7 @@ type uncounted struct {
 func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted int, err error) {
 	for from, more := 0, true; more && counted < limit; {
 		var batch []uncounted
-		batch, from, more = s.uncounted(immutable, generation, from, min(limit-counted, countBatch))
+		batch, from, more = s.uncounted(immutable, generation, from)
 		if len(batch) == 0 {
 			continue
 		}
@@ -225,15 +222,15 @@ func (s *diskStore) memtable(immutable bool) *memtable {
 	return s.active
 }
 
-// uncounted returns up to most uncounted keys, starting at key number from.
-func (s *diskStore) uncounted(immutable bool, generation uint64, from, most int) (batch []uncounted, next int, more bool) {
+// uncounted returns up to countBatch uncounted keys, starting at key number from.
+func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batch []uncounted, next int, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t := s.memtable(immutable)
 	if t == nil || s.generation != generation || t.uncounted == 0 {
 		return nil, 0, false
 	}
-	for next = from; next < len(t.keys) && len(batch) < most; next++ {
+	for next = from; next < len(t.keys) && len(batch) < countBatch; next++ {
 		v := t.newest(uint32(next))
 		if v.counted {
 			continue

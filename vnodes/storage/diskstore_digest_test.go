@@ -59,7 +59,7 @@ func TestDropWhileCounted(t *testing.T) {
 	st, _ := createDiskStore(t)
 	put(t, st, "a", "v", 1)
 	generation := st.generation
-	if batch, _, _ := st.uncounted(false, generation, 0, countBatch); len(batch) != 1 {
+	if batch, _, _ := st.uncounted(false, generation, 0); len(batch) != 1 {
 		t.Fatalf("%d keys to count", len(batch))
 	}
 	if err := st.Drop(); err != nil {

@@ -61,8 +61,7 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 		return state, err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	c := merger{w: newBoltWriter(out, defaultPageSize()), job: w, state: w.state, dropping: &s.dropping}
-	c.continueWith(w.order)
+	c := merger{w: newBoltWriter(out, defaultPageSize()), job: w, order: w.order, state: w.state, dropping: &s.dropping}
 	c.w.pace = func(n int) {
 		c.y.After(n)
 		s.throttle(n)
@@ -81,7 +80,6 @@ type merger struct {
 	w     *boltWriter
 	job   *flushJob
 	order []uint32  // the memtable's remaining keys
-	next  []byte    // the first of them; nil if none is left
 	state fileState // of the new file
 	tree  Tree      // of the new file
 	err   error
@@ -110,8 +108,8 @@ func (c *merger) fromFile(key, stored []byte) bool {
 		c.err = ErrClosed
 		return false
 	}
-	for c.next != nil {
-		n := bytes.Compare(c.next, key)
+	for len(c.order) > 0 {
+		n := bytes.Compare(c.job.t.key(c.order[0]), key)
 		if n < 0 {
 			c.fromMemtable(nil, nil)
 			continue
@@ -137,7 +135,7 @@ func (c *merger) fromFile(key, stored []byte) bool {
 // fromMemtable takes the memtable's next record. If key is not nil, it replaces old.
 func (c *merger) fromMemtable(key, old []byte) {
 	v := c.job.t.newest(c.order[0])
-	c.continueWith(c.order[1:])
+	c.order = c.order[1:]
 	if key != nil {
 		r, err := parseRecord(key, old)
 		if c.err = err; err != nil {
@@ -152,13 +150,6 @@ func (c *merger) fromMemtable(key, old []byte) {
 		c.w.put(key, v.stored)
 	}
 	c.y.yield(len(v.stored))
-}
-
-// continueWith sets the memtable's remaining keys.
-func (c *merger) continueWith(order []uint32) {
-	if c.order, c.next = order, nil; len(order) > 0 {
-		c.next = c.job.t.key(order[0])
-	}
 }
 
 func (c *merger) count() tally { return tally{&c.state.digest, &c.tree} }

@@ -199,7 +199,7 @@ func (d *Disk) freed(n int64) {
 
 // urgent reports whether flushes should run unthrottled.
 func (d *Disk) urgent() bool {
-	return d.flushWaiters.Load() > 0 || d.stopping() || d.Space().Level == Critical ||
+	return d.flushWaiters.Load() > 0 || d.stopping() || d.Full() ||
 		d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
 }
 

@@ -217,7 +217,7 @@ func (p *pacedReader) ReadAt(b []byte, at int64) (int, error) {
 	n, err := p.r.ReadAt(b, at)
 	if p.pace != nil && err == nil {
 		if err := p.pace.wait(n); err != nil {
-			return 0, err
+			return 0, err // readAhead ignores the error of a read that brought enough
 		}
 	}
 	return n, err

@@ -118,11 +118,11 @@ func entrySeed(log ID, number uint64) uint32 {
 
 // checksumAt returns the checksum of offset, as u32, followed by b.
 func checksumAt(seed uint32, offset int64, b []byte) uint32 {
-	table, sum := castagnoli, ^seed
+	sum := ^seed
 	for shift := 24; shift >= 0; shift -= 8 { // by hand: a slice passed to crc32 would escape
-		sum = table[byte(sum)^byte(offset>>shift)] ^ sum>>8
+		sum = castagnoli[byte(sum)^byte(offset>>shift)] ^ sum>>8
 	}
-	return crc32.Update(^sum, table, b)
+	return crc32.Update(^sum, castagnoli, b)
 }
 
 // appendEntry appends the entry that lies at offset, in a write that begins at group.
