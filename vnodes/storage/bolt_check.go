@@ -15,16 +15,8 @@ import (
 // If verify is not nil, it is called with every record, and the hash tree's checksum is
 // checked. Otherwise long values are not read.
 func checkBolt(r io.ReaderAt, size int64, verify func(key []byte, leaf *boltNode, i int) error) error {
-	p, err := readPages(&readAhead{r: r}, size)
-	if err != nil {
-		return err
-	}
-	c := boltChecker{pages: p, used: make([]bool, p.count), verify: verify}
-	root, err := p.node(p.root)
-	if err == nil {
-		err = c.tree(root, bucketScope{}, nil, nil, 0)
-	}
-	if err = cmp.Or(p.readErr, err); err != nil || c.state == nil {
+	c := boltChecker{verify: verify}
+	if err := c.file(&readAhead{r: r}, size); err != nil || c.state == nil {
 		return err
 	}
 	state, err := decodeFileState(c.state)
@@ -34,7 +26,15 @@ func checkBolt(r io.ReaderAt, size int64, verify func(key []byte, leaf *boltNode
 	return err
 }
 
+// checkAllButRecords is checkBolt for the few pages of a store's file that bbolt itself reads: all but those
+// below the root of the records.
+func checkAllButRecords(r io.ReaderAt, size int64) error {
+	c := boltChecker{shallow: true}
+	return c.file(r, size)
+}
+
 type boltChecker struct {
+	shallow bool // skips the records
 	pages   *boltPages
 	verify  func(key []byte, leaf *boltNode, i int) error
 	used    []bool // by page id
@@ -46,6 +46,18 @@ type boltChecker struct {
 type bucketScope struct {
 	top    string // the top-level bucket; empty in the tree that lists those
 	prefix []byte // the key prefix that the nested buckets stand for; see keySegment
+}
+
+func (c *boltChecker) file(r io.ReaderAt, size int64) (err error) {
+	if c.pages, err = readPages(r, size); err != nil {
+		return err
+	}
+	c.used = make([]bool, c.pages.count)
+	root, err := c.pages.node(c.pages.root)
+	if err == nil {
+		err = c.tree(root, bucketScope{}, nil, nil, 0)
+	}
+	return cmp.Or(c.pages.readErr, err)
 }
 
 // tree checks n and its subtree, whose keys must be in [low, high); nil is no bound.
@@ -95,7 +107,7 @@ func (c *boltChecker) element(n *boltNode, i int, key []byte, in bucketScope, de
 		return corruptBolt("value %d of page %d is out of bounds", i, n.id)
 	case nested:
 		root, err := c.pages.bucket(n.bytes(at, size))
-		if err != nil {
+		if err != nil || c.shallow && in.top == "" && string(key) == recordsBucket {
 			return err
 		}
 		if in.top == "" {

@@ -5,7 +5,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 )
 
 // countedReader counts the reads of a file, and their bytes.
@@ -43,27 +42,4 @@ func TestReadAhead(t *testing.T) {
 	if file := readAll(func(i int) int { return i * 7 % pages }); file.bytes > len(content)+3*pageSize {
 		t.Errorf("%d bytes were read for %d scattered ones", file.bytes, len(content))
 	}
-}
-
-// Large files are opened a few at a time, one of any size alone, and small ones at once.
-func TestOpenLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const large = 2 * residentBytes
-		l, entered := newOpenLimit(2*large), make(chan struct{})
-		leaveFirst, leaveSecond := l.enter(large), l.enter(large)
-		go func() {
-			defer l.enter(100 * large)()
-			close(entered)
-		}()
-		leaveFirst()
-		synctest.Wait()
-		select {
-		case <-entered:
-			t.Error("a huge file is opened beside another")
-		default:
-		}
-		l.enter(residentBytes)()
-		leaveSecond()
-		<-entered
-	})
 }

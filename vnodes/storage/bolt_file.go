@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -81,44 +80,6 @@ func createBolt(fsys vfs.FS, path string, init func(tx *bbolt.Tx) error) (*boltF
 		return nil, errors.Join(err, f.close())
 	}
 	return f, nil
-}
-
-// openBolt opens the database at path after checking its structure. The error
-// wraps fs.ErrNotExist or ErrCorrupt.
-func openBolt(path string) (*boltFile, error) {
-	if err := inspectBolt(path); err != nil {
-		return nil, err
-	}
-	return mapBolt(path, false)
-}
-
-// inspectBolt checks the file's structure under a shared lock. When bbolt opens a file for
-// writing it scans it in a goroutine of its own, whose panic could not be recovered.
-func inspectBolt(path string) error {
-	f, err := mapBolt(path, true)
-	if err != nil {
-		return cmp.Or(checkLength(path), err)
-	}
-	info, err := f.file.Stat()
-	if err == nil {
-		err = checkBolt(f.file, info.Size(), nil)
-	}
-	return errors.Join(err, f.close())
-}
-
-// checkLength reports a file that ends within its meta pages. bbolt refuses such a file with
-// errors that do not identify damage.
-func checkLength(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close() //nolint:errcheck // read only
-	m, err := readBoltMeta(f, 0)
-	if size := fileSize(path); err == nil && size < 2*m.pageSize {
-		err = corruptBolt("%d bytes long", size)
-	}
-	return err
 }
 
 // mapBolt opens path without checking it. Unless readOnly, a missing file is created.

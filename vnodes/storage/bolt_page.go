@@ -68,6 +68,13 @@ type boltPages struct {
 type boltMeta struct {
 	pageSize          int64
 	root, count, txid uint64
+	freeList          uint64 // the page that lists the free ones; beyond count if there is none
+}
+
+// hasEmptyFreeList reports whether the file has an intact list of free pages, with none in it.
+func (m *boltMeta) hasEmptyFreeList(r io.ReaderAt) bool {
+	n, err := (&boltPages{file: r, pageSize: m.pageSize, count: m.count}).page(m.freeList)
+	return err == nil && n.storedID() == n.id && n.flags() == boltFreePage && n.n == 0 && n.overflow() == 0
 }
 
 // readBoltMeta reads the meta page at an offset.
@@ -77,7 +84,9 @@ func readBoltMeta(r io.ReaderAt, at int64) (boltMeta, error) {
 	if _, err := r.ReadAt(b, at+boltPageHeader); err != nil {
 		return boltMeta{}, corruptBolt("meta page %d: %w", min(at, 1), err)
 	}
-	m := boltMeta{pageSize: int64(ne.Uint32(b[8:])), root: ne.Uint64(b[16:]), count: ne.Uint64(b[40:]), txid: ne.Uint64(b[48:])}
+	m := boltMeta{
+		pageSize: int64(ne.Uint32(b[8:])), root: ne.Uint64(b[16:]), freeList: ne.Uint64(b[32:]), count: ne.Uint64(b[40:]), txid: ne.Uint64(b[48:]),
+	}
 	h := fnv.New64a()
 	_, _ = h.Write(b[:56]) // never fails
 	if ne.Uint32(b) != boltMagic || ne.Uint32(b[4:]) != boltVersion || ne.Uint64(b[56:]) != h.Sum64() || m.pageSize < minPageSize {

@@ -296,7 +296,7 @@ func (w *boltWriter) finishFile() error {
 	pages := uint64(w.at) / uint64(w.pageSize)
 	w.at = 0
 	for txid := range uint64(2) {
-		w.meta(txid, root, pages)
+		w.meta(boltMeta{root: root, freeList: boltFreeListID, count: pages, txid: txid})
 	}
 	w.alloc(boltFreePage, 0, boltPageHeader)
 	w.flush()
@@ -312,14 +312,32 @@ func (w *boltWriter) finishFile() error {
 	return nil
 }
 
-// meta writes the meta page of a transaction.
-func (w *boltWriter) meta(txid, root, pages uint64) {
+// commitEmptyFreeList appends an empty list of free pages to a file whose newest transaction is m, and
+// commits it. A crash may undo that, until bbolt's next commit has synced the file.
+func commitEmptyFreeList(f vfs.File, m boltMeta) error {
+	w := boltWriter{f: f, pageSize: int(m.pageSize), at: int64(m.count) * m.pageSize}
+	m.freeList, _ = w.alloc(boltFreePage, 0, boltPageHeader)
+	if _, err := f.WriteAt(w.buf, w.at); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	m.count, m.txid = m.count+1, m.txid+1
+	w.buf, w.at = nil, int64(m.txid%2)*m.pageSize
+	w.meta(m)
+	_, err := f.WriteAt(w.buf, w.at)
+	return err
+}
+
+// meta appends the meta page of a transaction to the buffer.
+func (w *boltWriter) meta(tx boltMeta) {
 	_, b := w.alloc(boltMetaPage, 0, boltPageHeader+boltMetaSize)
 	m := binary.NativeEndian.AppendUint32(b[:0], boltMagic)
 	for _, v := range [...]uint32{boltVersion, uint32(w.pageSize), 0} {
 		m = binary.NativeEndian.AppendUint32(m, v)
 	}
-	for _, v := range [...]uint64{root, 0, boltFreeListID, pages, txid} {
+	for _, v := range [...]uint64{tx.root, 0, tx.freeList, tx.count, tx.txid} {
 		m = binary.NativeEndian.AppendUint64(m, v)
 	}
 	h := fnv.New64a()

@@ -64,7 +64,6 @@ type Disk struct {
 	blocks        *blockPool // of the memtables
 	cache         *readCache
 	reclaimer     *vfs.Reclaimer
-	opening       *openLimit
 	clock         atomic.Int64 // logical time, for evicting the least recently used files
 	open          atomic.Int64 // files that are open
 	memtableBytes atomic.Int64 // bytes in all memtables
@@ -111,7 +110,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1), stop: make(chan struct{}),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
 	}
-	d.blocks, d.reclaimer, d.opening = newBlockPool(), vfs.NewReclaimer(), newOpenLimit(memory.Allowed()/openShare)
+	d.blocks, d.reclaimer = newBlockPool(), vfs.NewReclaimer()
 	d.logger, d.fsys, d.stall.L = d.opts.Logger, d.opts.FS, &d.stallMu
 	d.space.check = make(chan struct{}, 1)
 	if err := d.fsys.MakeDir(dir); err != nil {

@@ -2,14 +2,11 @@ package storage
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 )
 
 // storeFile is a store's bbolt file. It is opened on demand and evicted when idle.
@@ -49,36 +46,12 @@ func (f *storeFile) open(s *diskStore) error {
 	if f.bolt != nil {
 		return nil
 	}
-	defer s.disk.opening.enter(fileSize(s.path()))()
-	b, err := openBolt(s.path())
+	b, err := openStoreFile(s.disk.fsys, s.path())
 	if err != nil {
 		return err
 	}
 	f.put(s, b)
 	return nil
-}
-
-// openLimit bounds the bytes of the files that are being opened. Opening reads a file twice: our check does
-// so in sequence, and then bbolt page by page, to find the free ones. If the file has left the page cache in
-// between, that takes far longer, and each page fault stops one of Go's processors.
-type openLimit struct {
-	bytes int64
-	room  *semaphore.Weighted
-}
-
-// openShare is the part of the allowed memory that openLimit admits.
-const openShare = 16
-
-func newOpenLimit(bytes int64) *openLimit { return &openLimit{bytes, semaphore.NewWeighted(bytes)} }
-
-// enter waits until a file of size bytes may be opened. A small one does not queue behind large ones.
-func (l *openLimit) enter(size int64) (leave func()) {
-	if size <= residentBytes {
-		return func() {}
-	}
-	size = min(size, l.bytes)
-	_ = l.room.Acquire(context.Background(), size) // fails only if the context ends
-	return func() { l.room.Release(size) }
 }
 
 // put makes b the open file. The caller holds mu, or has not shared f yet.

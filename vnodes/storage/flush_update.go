@@ -28,7 +28,11 @@ func (s *diskStore) update(w *flushJob) error {
 			if len(rest) == 0 {
 				next.maxTime, next.covered = w.state.maxTime, w.state.covered
 			}
-			if err := f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) }); err != nil {
+			err := f.view(func(r *boltReader) error { return w.checkPaths(r, part) })
+			if err == nil {
+				err = f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) })
+			}
+			if err != nil {
 				s.installPartial(w, &state)
 				return err
 			}
@@ -57,6 +61,20 @@ func (w *flushJob) nextTransaction(numbers []uint32, hurried bool) []uint32 {
 		size -= len(w.t.newest(numbers[n]).stored)
 	}
 	return numbers[:n]
+}
+
+// checkPaths calls checkPath for some of the key numbers.
+func (w *flushJob) checkPaths(r *boltReader, numbers []uint32) error {
+	buf := pageBuffers.Get().(*pageBuffer)
+	defer pageBuffers.Put(buf)
+	var y yielder
+	for _, number := range numbers {
+		if err := r.checkPath(w.t.key(number), buf); err != nil {
+			return err
+		}
+		y.yield(int(r.pages.pageSize))
+	}
+	return nil
 }
 
 // put writes some records and updates state and the hash tree.

@@ -97,7 +97,7 @@ func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, betwee
 	note("restarted")
 	l := load.Load{Target: c.target, Keys: min(c.records, 1000), Sizes: load.Size(c.size)}
 	next := 0
-	if err := until(ctx, "all partitions serve", func(ctx context.Context) bool { // a file is checked at its first use
+	if err := until(ctx, "all partitions serve", func(ctx context.Context) bool { // a file opens at its first use
 		for next < l.Keys && c.target.Get(ctx, 0, load.Key(c.records-1-next)) == nil {
 			next++
 		}
