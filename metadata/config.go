@@ -34,6 +34,10 @@ type Config struct {
 	Timing        Timing       // LAN if zero
 	Logger        *slog.Logger // slog.Default() if nil
 
+	// Publishing, if not nil, is called with each new State just before it becomes visible, one at a time. It
+	// must neither block nor call the Store.
+	Publishing func(*State)
+
 	Failpoint func(wire.Failpoint) error // test hook; see wire.Failpoint
 
 	disk func(raftDisk) raftDisk // test hook that wraps the disk; may be nil

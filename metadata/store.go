@@ -155,6 +155,9 @@ func (s *Store) publish(st *State) bool {
 	if have := s.current.Load(); st.Epoch <= have.Epoch || st.ClusterID != have.ClusterID || st.Generation() != have.Generation() {
 		return false
 	}
+	if s.cfg.Publishing != nil {
+		s.cfg.Publishing(st)
+	}
 	s.current.Store(st)
 	s.remember(st)
 	close(s.changed)

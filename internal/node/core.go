@@ -45,7 +45,8 @@ type core struct {
 	book      *addressBook
 	view      *view.Cluster
 
-	fetching atomic.Bool // newer metadata is being fetched
+	gossipKeys gossipKeys
+	fetching   atomic.Bool // newer metadata is being fetched
 
 	ctx    context.Context // ends when the core closes
 	cancel context.CancelFunc

@@ -19,7 +19,6 @@ func (c *core) watchState() {
 		changed := c.meta.Changed()
 		st := c.meta.State()
 		if seen == nil || st.Epoch != seen.Epoch {
-			c.useGossipKeys(st)
 			c.gossip.AnnounceEpoch(uint64(st.Epoch))
 			publish(&c.n.hub, seen, st)
 			seen = st

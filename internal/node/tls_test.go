@@ -277,15 +277,14 @@ func TestGossipTakesOnlyTheRotatedKey(t *testing.T) {
 		_, err = g.Join([]string{n2.Info().GossipAddr})
 		return err
 	}
-	before := n1.core.Load().meta.State()
-	noError(t, n1.view.RotateGossipKey(t.Context()))
-	eventually(t, "the new key", func() error { return gossipWith(n1.core.Load().meta.State()) })
-	eventually(t, "the old key is refused", func() error { // gossip gets its keys after the state has changed
+	for range 5 {
+		before := n1.core.Load().meta.State()
+		noError(t, n1.view.RotateGossipKey(t.Context()))
 		if gossipWith(before) == nil {
-			return errors.New("it still works")
+			t.Fatal("the old key still works")
 		}
-		return nil
-	})
+		noError(t, gossipWith(n1.core.Load().meta.State()))
+	}
 }
 
 // A removed member could answer with forged metadata on a connection that the cluster has opened.

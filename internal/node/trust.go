@@ -173,13 +173,3 @@ func (c *core) recordKey() {
 		}
 	})
 }
-
-// useGossipKeys gives gossip the keys of st.
-func (c *core) useGossipKeys(st *metadata.State) {
-	if !st.Current(c.self.ID) {
-		return // former members get no keys
-	}
-	if err := c.gossip.SetKeys(st.GossipKey, st.Keys.SpareGossip); err != nil {
-		c.n.log.Error("gossip keys not installed", "err", err)
-	}
-}

@@ -144,6 +144,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		VoterPatience: c.n.cfg.VoterPatience,
 		Logger:        c.n.log,
 		Capabilities:  c.caps.own,
+		Publishing:    c.useGossipKeys,
 		Failpoint:     c.n.cfg.Failpoint,
 	}, first)
 	if err != nil {
@@ -179,6 +180,7 @@ func (c *core) openGossip(who dataplane.Identity) error {
 		return fmt.Errorf("open gossip on %s: %w", c.n.cfg.GossipAddr, err)
 	}
 	c.gossip = g
+	c.beginGossipKeys()
 	return nil
 }
 
