@@ -62,6 +62,10 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 	if w.pages() < rewritePages {
 		return true, nil
 	}
+	// A sample of a file that is not in the page cache reads far more than so few keys touch.
+	if most := int64(len(w.order)) + w.t.bytes/defaultPageSize(); most*rewriteShare < packedSize(&w.state.digest)/defaultPageSize() {
+		return false, nil
+	}
 	err = s.view(func(r *boltReader) error {
 		touched, fresh, err := r.pages.estimate(w)
 		rewrite = (touched+fresh)*rewriteShare > float64(packedSize(&w.state.digest)/r.pages.pageSize)+fresh

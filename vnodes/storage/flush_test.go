@@ -168,6 +168,31 @@ func rewriteNow(s *diskStore, watermark uint64) error {
 	return s.runFlush(w)
 }
 
+// A flush of a few keys decides on an update without sampling the file.
+func TestFewKeysNeedNoSample(t *testing.T) {
+	d := openDisk(t, t.TempDir(), Options{})
+	largeStore(t, d)
+	st := openStore(t, d).(*diskStore)
+	if err := rewriteNow(st, 0); err != nil { // else a compaction is due
+		t.Fatal(err)
+	}
+	put(t, st, numberedKey(1), "new", 3)
+	put(t, st, numberedKey(1000), "new", 3)
+	st.flushMu.Lock()
+	defer st.flushMu.Unlock()
+	w, err := st.rotate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.order = w.t.sorted(0, len(w.t.keys))
+	if closed, err := st.file.evict(st); !closed || err != nil {
+		t.Fatalf("the file was not closed: %v", err)
+	}
+	if rewrite, err := st.worthRewriting(w); rewrite || err != nil || st.file.bolt != nil {
+		t.Errorf("rewrite %v, file opened %v; %v", rewrite, st.file.bolt != nil, err)
+	}
+}
+
 // An update makes short transactions, unless somebody waits for it.
 func TestUpdateIsGentle(t *testing.T) {
 	const records = 1000

@@ -2,9 +2,11 @@ package storage
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
+	"golang.org/x/sync/errgroup"
 )
 
 // Limits of one transaction, which holds every page that it touches in memory. Its commit writes them all
@@ -22,13 +24,13 @@ func (s *diskStore) update(w *flushJob) error {
 	return s.file.use(s, func(f *boltFile) error {
 		state := s.state // only flushes change it
 		for rest := w.order; len(rest) > 0; {
-			next, began := state, time.Now()
-			part := w.nextTransaction(rest, s.hurried())
+			next, began, hurried := state, time.Now(), s.hurried()
+			part := w.nextTransaction(rest, hurried)
 			rest = rest[len(part):]
 			if len(rest) == 0 {
 				next.maxTime, next.covered = w.state.maxTime, w.state.covered
 			}
-			err := f.view(func(r *boltReader) error { return w.checkPaths(r, part) })
+			err := w.checkPaths(f, part, hurried)
 			if err == nil {
 				err = f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) })
 			}
@@ -63,18 +65,31 @@ func (w *flushJob) nextTransaction(numbers []uint32, hurried bool) []uint32 {
 	return numbers[:n]
 }
 
+// updateReads is how many pages an update reads at a time if it is in a hurry. They may not be in memory.
+const updateReads = 16
+
 // checkPaths calls checkPath for some of the key numbers.
-func (w *flushJob) checkPaths(r *boltReader, numbers []uint32) error {
-	buf := pageBuffers.Get().(*pageBuffer)
-	defer pageBuffers.Put(buf)
-	var y yielder
-	for _, number := range numbers {
-		if err := r.checkPath(w.t.key(number), buf); err != nil {
-			return err
-		}
-		y.yield(int(r.pages.pageSize))
+func (w *flushJob) checkPaths(f *boltFile, numbers []uint32, parallel bool) error {
+	each := len(numbers)
+	if parallel {
+		each = each/updateReads + 1
 	}
-	return nil
+	var readers errgroup.Group
+	for some := range slices.Chunk(numbers, each) {
+		readers.Go(func() error {
+			buf := pageBuffers.Get().(*pageBuffer)
+			defer pageBuffers.Put(buf)
+			return f.view(func(r *boltReader) (err error) {
+				var y yielder
+				for i := 0; i < len(some) && err == nil; i++ {
+					err = r.checkPath(w.t.key(some[i]), buf)
+					y.yield(int(r.pages.pageSize))
+				}
+				return err
+			})
+		})
+	}
+	return readers.Wait()
 }
 
 // put writes some records and updates state and the hash tree.
