@@ -51,6 +51,8 @@ type (
 	Expirer = vnodes.Expirer
 	// CoverMerger merges the coverage items of two replicas, for a vnode that is a Merger.
 	CoverMerger = vnodes.CoverMerger
+	// CoverPruner keeps a coverage query away from the partitions that it does not concern.
+	CoverPruner = vnodes.CoverPruner
 	// Resolver combines the replies of several replicas to a query.
 	Resolver = vnodes.Resolver
 	// BlindCommander tells which commands do not read what they replace.

@@ -115,7 +115,9 @@ func (r *Router) cover(ctx context.Context, id uint32, info wire.ServiceInfo, bo
 	for range min(opts.Parallel, q) {
 		readers.Go(func() {
 			for p := next.Add(1) - 1; int(p) < q; p = next.Add(1) - 1 {
-				c.partition(run, ring.Partition(p))
+				if info.Prune == nil || !info.Prune(body, uint16(p)) {
+					c.partition(run, ring.Partition(p))
+				}
 			}
 		})
 	}

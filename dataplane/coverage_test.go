@@ -71,6 +71,24 @@ func TestCoverComplete(t *testing.T) {
 	}
 }
 
+// A pruned partition is not asked, and is not missing if its node is down.
+func TestCoverPrunes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 1, withOwners(abc("a"), "b"), "a", "b")
+		c.fill(1, "a", "b")
+		c.info.Prune = func(_ []byte, p uint16) bool { return p != 3 }
+		owner := c.nodes["a"].router.rings.Ring().Owner(3)
+		for id, n := range c.nodes {
+			n.down.Store(id != owner)
+		}
+		got, res, err := c.cover(t.Context(), owner, CoverOptions{})
+		wantOK(t, err)
+		if len(got) != 1 || len(got[3]) != 1 || !res.Complete {
+			t.Errorf("%v, %+v", got, res)
+		}
+	})
+}
+
 // The newest version of a key wins, a tombstone too, and from any majority.
 func TestCoverMergesVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

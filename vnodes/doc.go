@@ -13,7 +13,7 @@
 // A vnode opts into more by implementing further interfaces:
 //
 //   - reads: [Querier], and [Resolver] to combine the replies of replicas
-//   - queries over all partitions: [Coverer], [CoverMerger]
+//   - queries over all partitions: [Coverer], [CoverMerger], [CoverPruner]
 //   - writes without a leader: [BlindCommander] for last-write-wins, or [Merger] for a rule of
 //     your own, with [Superseder] and [Expirer]; [Exacter] chooses by bucket
 //   - lower latency: [PromptCommander], and [PureQuerier] for more data than memory

@@ -46,6 +46,14 @@ type Coverer interface {
 	Cover(tx *Tx, req []byte, emit func(Item) error) error
 }
 
+// CoverPruner is a Coverer with queries that concern only some partitions. The others are not asked,
+// and need not be available.
+type CoverPruner interface {
+	// Prune reports whether Cover would emit nothing for req in partition p, whatever that holds. It must
+	// be a pure function.
+	Prune(req []byte, p ring.Partition) bool
+}
+
 // Item is one piece of a coverage answer.
 type Item = wire.Item
 

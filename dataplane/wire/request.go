@@ -96,6 +96,8 @@ type ServiceInfo struct {
 	MergeItems func(body []byte, a, b *Item) (Item, error)
 	// MergeFold is the same for an OpFold.
 	MergeFold func(body []byte, a, b *Item) (Item, error)
+	// Prune reports whether the coverage query body need not ask a partition; nil if it asks all.
+	Prune func(body []byte, partition uint16) bool
 }
 
 // IsExact reports whether requests to bucket go to the partition's leader.

@@ -64,6 +64,12 @@ func newService(s vnodes.Service, q int) (*service, error) {
 	if svc.items != nil {
 		svc.info.MergeItems = svc.mergeItems
 	}
+	if pruner, ok := svc.proto.(vnodes.CoverPruner); ok {
+		svc.info.Prune = func(req []byte, p uint16) bool {
+			defer func() { _ = recover() }() // the partition is asked then
+			return pruner.Prune(req, ring.Partition(p))
+		}
+	}
 	svc.info.MergeFold = svc.mergeFold
 	if e, ok := svc.proto.(vnodes.Exacter); ok {
 		svc.info.Exact = e.Exact

@@ -38,6 +38,7 @@ type fakeCluster struct {
 	actor, settled uint64                                     // what Tx says
 	calls          int                                        // commands and queries
 	together       int                                        // of these, those that came several at a time
+	covered        int                                        // partitions that coverage queries have read
 	down           map[ring.Partition]bool                    // cannot be covered
 	refuse         func(op wire.Op, c *wire.Call) error       // may be nil
 	before         func(ctx context.Context, call *wire.Call) // runs without mu; may be nil
@@ -167,7 +168,11 @@ func (f *fakeCluster) Cover(ctx context.Context, service string, body []byte, r 
 	var missing []ring.Partition
 	for p := range f.parts {
 		p := ring.Partition(p)
+		if (vnode{}).Prune(body, p) {
+			continue
+		}
 		f.mu.Lock()
+		f.covered++
 		down, v := f.down[p], f.vnode(p)
 		tx := &fakeTx{f: f, now: f.clock, records: maps.Clone(f.parts[p])}
 		f.mu.Unlock()

@@ -20,6 +20,10 @@ import (
 //
 // A cursor has at most 50 bits, so it survives clients that store numbers as floats. 0 is both the start
 // and the end.
+//
+// Records are stored in key order, so a step reads its whole partition, however narrow its range. To keep
+// a scan linear, a step therefore takes half a partition if one reply can hold that. Only the first is
+// always short.
 const (
 	scanBits     = 44
 	scanEnd      = uint64(1) << scanBits
@@ -27,6 +31,7 @@ const (
 	scanShift    = 64 - scanBits // from a hash's upper 64 bits to a position
 	scanMinKeys  = 1024          // a step returns up to that many keys, however few are asked for
 	scanMaxCount = 100_000
+	scanMaxBytes = 2 << 20 // of keys beyond those asked for
 )
 
 type scanCursor struct {
@@ -37,12 +42,25 @@ type scanCursor struct {
 func parseScanCursor(c uint64, q int) (scanCursor, error) {
 	s := scanCursor{position: c >> scanExpBits, exp: c & (1<<scanExpBits - 1)}
 	if c == 0 {
-		s.exp = scanBits - uint64(bits.Len(uint(q))-1) // one partition
+		s.exp = partitionExp(q)
 	}
 	if s.position >= scanEnd || s.exp > scanBits {
 		return s, wire.Errorf(wire.BadRequest, "invalid cursor")
 	}
 	return s, nil
+}
+
+// partitionExp is log2 of the width of one of q partitions.
+func partitionExp(q int) uint64 { return scanBits - uint64(bits.Len(uint(q))-1) }
+
+// window returns the range of the next step.
+func (s scanCursor) window(bucket string, count, q int) scanWindow {
+	w := scanWindow{bucket: bucket, from: s.position, end: min(s.position+1<<s.exp, scanEnd), least: max(count, scanMinKeys)}
+	if w.most = w.least; s.exp < partitionExp(q) {
+		w.most = scanMaxCount
+		w.end = min(w.end, (s.position|(1<<partitionExp(q)-1))+1) // within one partition
+	}
+	return w
 }
 
 func (s scanCursor) encode() uint64 {
@@ -64,7 +82,7 @@ func (k *KV) Scan(ctx context.Context, bucket string, cursor uint64, count int, 
 	defer cancel()
 	count = min(max(count, 1), scanMaxCount)
 	for len(keys) < count && s.position < scanEnd {
-		w := scanWindow{bucket: bucket, from: s.position, end: min(s.position+1<<s.exp, scanEnd), max: max(count, scanMinKeys)}
+		w := s.window(bucket, count, q)
 		full := w.end
 		if err := k.scanStep(ctx, &w, q, o); err != nil {
 			return nil, 0, err
@@ -99,18 +117,18 @@ func (k *KV) scanStep(ctx context.Context, w *scanWindow, q int, o Options) erro
 	if err == nil && !cover.Complete {
 		err = incomplete(&cover)
 	}
-	w.trim(w.max)
+	w.trim(w.limit())
 	return err
 }
 
 // scanWindow collects the keys at positions from up to end. If there are more
-// than max, it moves end down and keeps the first of them.
+// than its limit, it moves end down and keeps the first of them.
 type scanWindow struct {
-	bucket    string
-	from, end uint64
-	max       int
-	keys      []scanKey
-	bytes     int // of keys
+	bucket      string
+	from, end   uint64
+	least, most int // bounds of its limit
+	keys        []scanKey
+	bytes       int // of keys
 }
 
 type scanKey struct {
@@ -124,9 +142,15 @@ func (w *scanWindow) add(key []byte, x uint64) {
 	}
 	w.keys = append(w.keys, scanKey{x, bytes.Clone(key)})
 	w.bytes += len(key)
-	if len(w.keys) > 2*w.max {
-		w.trim(w.max)
+	if len(w.keys) > 2*w.limit() {
+		w.trim(w.limit())
 	}
+}
+
+// limit is how many keys w keeps.
+func (w *scanWindow) limit() int {
+	average := w.bytes/max(len(w.keys), 1) + 1
+	return min(max(scanMaxBytes/average, w.least), w.most)
 }
 
 // trim keeps about the first n keys: all that share a position, or none of them.

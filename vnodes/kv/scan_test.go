@@ -60,6 +60,28 @@ func TestScanSeesEveryKeyOnce(t *testing.T) {
 	}
 }
 
+// A scan reads each partition about twice, however many keys it has, and its replies stay bounded.
+func TestScanIsLinear(t *testing.T) {
+	for _, c := range []struct{ keys, size, passes, most int }{
+		{keys: 80_000, size: 8, passes: 3, most: 6000},
+		{keys: 24_000, size: 2000, passes: 6, most: scanMaxBytes / 2000},
+	} {
+		f := newFake(1)
+		k := f.kv()
+		for i := range c.keys {
+			put(t, k, fmt.Sprintf("%0*d", c.size, i), "v")
+		}
+		first, _, err := k.Scan(t.Context(), "b", 0, 10, Options{})
+		if err != nil || len(first) > scanMinKeys || f.covered != 1 {
+			t.Errorf("%+v: the first step has %d keys from %d partitions; %v", c, len(first), f.covered, err)
+		}
+		seen, most := scanAll(t, k, 10, func(int) {})
+		if len(seen) != c.keys || most > c.most || f.covered > c.passes*fakeQ {
+			t.Errorf("%+v: %d keys seen, %d at once, in %d reads of a partition", c, len(seen), most, f.covered)
+		}
+	}
+}
+
 // Keys that are there throughout are seen once, whatever comes and goes meanwhile.
 func TestScanWhileKeysComeAndGo(t *testing.T) {
 	k := newFake(1).kv()

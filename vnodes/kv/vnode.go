@@ -51,6 +51,7 @@ type vnode struct {
 var (
 	_ vnodes.Querier         = vnode{}
 	_ vnodes.Coverer         = vnode{}
+	_ vnodes.CoverPruner     = vnode{}
 	_ vnodes.Merger          = vnode{}
 	_ vnodes.Superseder      = vnode{}
 	_ vnodes.Expirer         = vnode{}
@@ -96,6 +97,12 @@ func (v vnode) Query(tx *vnodes.Tx, q []byte) ([]byte, error) { return v.query(t
 // Cover implements vnodes.Coverer.
 func (v vnode) Cover(tx *vnodes.Tx, req []byte, emit func(vnodes.Item) error) error {
 	return v.cover(tx, req, emit)
+}
+
+// Prune implements vnodes.CoverPruner.
+func (v vnode) Prune(req []byte, p ring.Partition) bool {
+	c, err := codec.ParseCover(req)
+	return err == nil && !c.Touches(uint16(p))
 }
 
 // Blind implements vnodes.BlindCommander.
