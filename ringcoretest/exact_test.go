@@ -154,3 +154,69 @@ func TestOneReplicaOfThreeAnswersOnlyStaleReads(t *testing.T) {
 	c.Restart(nodes[1])
 	ringcoretest.Eventually(t, "a majority is back", func() error { return expect(nodes[0].Query, ringcore.Call{Key: key}, 2) })
 }
+
+// rounds writes the same number under many keys, and checks in commands and queries that a scan shows one number.
+// A query pauses at its first record until a few commands have run, if they can.
+type rounds struct{ ran chan struct{} }
+
+const roundKeys = 100
+
+func (r rounds) Command(tx *ringcore.Tx, _ []byte) ([]byte, error) {
+	select {
+	case r.ran <- struct{}{}:
+	default:
+	}
+	old, err := r.scan(tx, 0)
+	if err != nil {
+		return nil, err
+	}
+	next := binary.BigEndian.AppendUint64(nil, binary.BigEndian.Uint64(old)+1)
+	for i := range roundKeys {
+		tx.Put([]byte{byte(i)}, next)
+	}
+	return next, nil
+}
+
+func (r rounds) Query(tx *ringcore.Tx, _ []byte) ([]byte, error) { return r.scan(tx, 4) }
+
+func (r rounds) scan(tx *ringcore.Tx, await int) ([]byte, error) {
+	seen, last := map[string]int{}, make([]byte, 8)
+	tx.Ascend(nil, func(_ []byte, record ringcore.Record) bool {
+		for ; await > 0; await-- {
+			select {
+			case <-r.ran:
+			case <-time.After(5 * time.Millisecond):
+			}
+		}
+		seen[string(record.Value)]++
+		copy(last, record.Value)
+		return true
+	})
+	if len(seen) > 0 && seen[string(last)] != roundKeys {
+		return nil, fmt.Errorf("the scan shows %v", seen)
+	}
+	return last, nil
+}
+
+func TestScanSeesOneState(t *testing.T) {
+	v := rounds{make(chan struct{})}
+	c := ringcoretest.Start(t, 3, ringcore.Config{Partitions: 8, Services: []ringcore.Service{
+		{Name: "counter", New: func(ringcore.Partition) ringcore.Vnode { return v }},
+	}})
+	call := ringcore.Call{Key: []byte("key")}
+	var stop atomic.Bool
+	var readers sync.WaitGroup
+	defer func() { stop.Store(true); readers.Wait() }()
+	readers.Go(func() {
+		for !stop.Load() && !t.Failed() {
+			if _, err := c.Node(1).Query(context.Background(), "counter", call); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for n := uint64(1); n <= 200 && !t.Failed(); n++ {
+		if err := expect(c.Node(0).Command, call, n); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

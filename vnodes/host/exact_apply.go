@@ -90,14 +90,17 @@ func (o overlay) appendWrites(to []storage.Write) []storage.Write {
 	return to
 }
 
-// ascend is Store.Ascend over st with o laid on top.
-func (o overlay) ascend(st storage.Store, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+// scan is the type of Store.Ascend.
+type scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
+
+// ascend is a scan of the records, with o laid on top.
+func (o overlay) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	above := slices.DeleteFunc(o.appendWrites(nil), func(w storage.Write) bool { return bytes.Compare(w.Key, from) < 0 })
 	slices.Reverse(above)
 	slices.SortStableFunc(above, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
 	above = slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
 	more := true
-	err := st.Ascend(from, func(key []byte, r vnodes.Record) bool {
+	err := records(from, func(key []byte, r vnodes.Record) bool {
 		for ; more && len(above) > 0 && bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
 			more = fn(above[0].Key, above[0].Record)
 		}

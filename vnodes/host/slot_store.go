@@ -177,6 +177,15 @@ func (s *slotStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) boo
 	return s.notice(st.Ascend(from, fn))
 }
 
+// ascendShort is storage.AscendShort.
+func (s *slotStore) ascendShort(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	st, err := s.get()
+	if st == nil {
+		return err
+	}
+	return s.notice(storage.AscendShort(st, from, fn))
+}
+
 // Digest implements Store.
 func (s *slotStore) Digest() storage.Digest {
 	st, _ := s.get() // vnode.check reports an error

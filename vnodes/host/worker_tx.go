@@ -127,7 +127,10 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 	if view := t.log; view != nil {
 		view.reads += 2
 		view.unsure = len(view.uncommitted) > 0
-		return view.overlay.ascend(t.v.store, from, fn)
+		if view.stale {
+			return view.overlay.ascend(t.v.store.Ascend, from, fn)
+		}
+		return view.overlay.ascend(t.v.store.ascendShort, from, fn) // the log makes it a snapshot
 	}
 	if t.stop == nil {
 		return t.v.store.Ascend(from, fn)

@@ -9,8 +9,12 @@ const (
 	chunkBytes   = 256 << 10
 )
 
+// shortChunk is the size of the first chunk of AscendShort, in records. Each further one is twice as large.
+const shortChunk = 4
+
 // chunk is a copy of consecutive records, so that a scan's callback runs without locks.
 type chunk struct {
+	most  int    // records that it takes, up to chunkRecords
 	buf   []byte // what the items' slices point to
 	items []Write
 	last  []byte // key of the last record
@@ -28,7 +32,7 @@ func (c *chunk) reset() {
 // add copies r, the record under key, into c. It returns false, and takes
 // nothing, if c is full.
 func (c *chunk) add(key []byte, r *vnodes.Record) bool {
-	if len(c.items) == chunkRecords || len(c.buf) >= chunkBytes {
+	if len(c.items) == c.most || len(c.buf) >= chunkBytes {
 		c.more = true
 		return false
 	}
@@ -48,13 +52,27 @@ func (c *chunk) copy(b []byte) []byte {
 	return c.buf[start:len(c.buf):len(c.buf)]
 }
 
-// ascend implements Store.Ascend with fill, which fills an empty chunk starting at a key.
-func ascend(from []byte, fill func(c *chunk, from []byte) error, fn func(key []byte, r vnodes.Record) bool) error {
-	c := chunk{unflushed: chunkRecords}
+// chunkSource is a Store that is scanned in chunks.
+type chunkSource interface {
+	// fill fills an empty chunk with durable records, starting at a key.
+	fill(c *chunk, from []byte) error
+}
+
+// AscendShort is st.Ascend for a caller that may want only a few records, and needs no snapshot of even those.
+func AscendShort(st Store, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if s, ok := st.(chunkSource); ok {
+		return ascend(s, shortChunk, from, fn)
+	}
+	return st.Ascend(from, fn)
+}
+
+// ascend implements Store.Ascend, beginning with a chunk of so many records.
+func ascend(s chunkSource, first int, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	c := chunk{most: first, unflushed: first}
 	var next []byte
-	for {
+	for ; ; c.most = min(2*c.most, chunkRecords) {
 		c.reset()
-		if err := fill(&c, from); err != nil {
+		if err := s.fill(&c, from); err != nil {
 			return err
 		}
 		// Computed first, because fn may change the slices.

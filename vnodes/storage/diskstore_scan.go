@@ -8,13 +8,13 @@ import (
 )
 
 func (s *diskStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return ascend(from, s.fill, fn)
+	return ascend(s, chunkRecords, from, fn)
 }
 
 // fill fills c with durable records starting at from, merging memtables and file. It retries if a
 // flush intervenes, or if it has copied too few records of the memtables.
 func (s *diskStore) fill(c *chunk, from []byte) error {
-	for most := min(2*c.unflushed+8, chunkRecords); ; most = chunkRecords {
+	for most := min(2*c.unflushed+8, c.most); ; most = c.most {
 		newer, generation, err := s.readMemtables(from, &c.excerpts, most)
 		if err != nil {
 			return err
@@ -25,7 +25,7 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 		s.mu.RLock()
 		again := s.generation != generation
 		s.mu.RUnlock()
-		if !again && (most == chunkRecords || !newer.truncated || c.unflushed < len(newer.items)) {
+		if !again && (most == c.most || !newer.truncated || c.unflushed < len(newer.items)) {
 			return nil
 		}
 		c.reset()

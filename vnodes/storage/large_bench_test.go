@@ -70,8 +70,8 @@ func (l *largeDisk) put(p int, row func() int) {
 	l.stores[p].Append(l.batch[:], func(error) {})
 }
 
-// BenchmarkRecords is what the engine spends on a get, a batch of puts, and a flush that replaces a
-// tenth of a file's records.
+// BenchmarkRecords is what the engine spends on a get, a range of ten records, a batch of puts, and a flush
+// that replaces a tenth of a file's records.
 func BenchmarkRecords(b *testing.B) {
 	l := openLargeDisk(b)
 	b.Run("get", func(b *testing.B) {
@@ -84,6 +84,18 @@ func BenchmarkRecords(b *testing.B) {
 			}
 		}
 	})
+	for name, scan := range map[string]func(Store, []byte, func([]byte, vnodes.Record) bool) error{"range": Store.Ascend, "short range": AscendShort} {
+		b.Run(name, func(b *testing.B) {
+			var key []byte
+			for b.Loop() {
+				p, left := rand.IntN(benchVnodes), 10
+				key = largeKey(key, p, l.anyRow())
+				if err := scan(l.stores[p], key, func([]byte, vnodes.Record) bool { left--; return left > 0 }); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 	b.Run("flush", func(b *testing.B) {
 		var spent time.Duration
 		for b.Loop() {

@@ -101,7 +101,7 @@ func (s *memStore) Get(key []byte) (vnodes.Record, bool, error) {
 }
 
 func (s *memStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return ascend(from, s.fill, fn)
+	return ascend(s, chunkRecords, from, fn)
 }
 
 func (s *memStore) fill(c *chunk, from []byte) error {

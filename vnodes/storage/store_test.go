@@ -203,6 +203,9 @@ func TestStoreLikeModel(t *testing.T) {
 					if !slices.EqualFunc(want, got, equalWrites) {
 						rt.Fatalf("a fold from %s shows %d records, not %d, or others", shortKey(from), len(got), len(want))
 					}
+					if got := collect(t, shortScans{st}, from); !slices.EqualFunc(want, got, equalWrites) {
+						rt.Fatalf("AscendShort from %s shows %d records, not %d, or others", shortKey(from), len(got), len(want))
+					}
 				},
 				"reopen": func(rt *rapid.T) {
 					if err := st.Close(); err != nil {
@@ -360,6 +363,32 @@ func TestAscendWhileWriting(t *testing.T) {
 			t.Errorf("%d of %d stable records seen; %v", seen, stable, err)
 		}
 	})
+}
+
+// shortScans is a Store whose Ascend is AscendShort.
+type shortScans struct{ Store }
+
+func (s shortScans) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	return AscendShort(s.Store, from, fn)
+}
+
+// A short scan reads little beyond what it is asked for, here not as far as a damaged record.
+func TestAscendShortReadsLittle(t *testing.T) {
+	st, path := createDiskStore(t)
+	var writes []Write
+	for i := range chunkRecords {
+		writes = append(writes, write(fmt.Sprintf("k%04d", i), fmt.Sprintf("<value %04d>", i), 1))
+	}
+	if err := errors.Join(appendSync(st, writes...), st.flush()); err != nil {
+		t.Fatal(err)
+	}
+	patch(t, path, []byte("<value 0030>"), []byte("<value 0031>"))
+	upTo := func(last string) error {
+		return AscendShort(st, nil, func(key []byte, _ vnodes.Record) bool { return string(key) < last })
+	}
+	if before, behind := upTo("k0010"), upTo("k0040"); before != nil || !errors.Is(behind, ErrCorrupt) {
+		t.Errorf("before the damage: %v; behind it: %v", before, behind)
+	}
 }
 
 func TestAscendStops(t *testing.T) {
