@@ -57,7 +57,7 @@ type coverage struct {
 	hints   map[ring.Partition][]coverPart                        // the hint stores when the query began
 	silent  []ring.NodeID                                         // nodes that did not list their hint stores
 
-	turn chan struct{} // semaphore of one around emit; a slow emit slows the query
+	turn turnLock // held around emit; a slow emit slows the query
 	emit func(CoverItem) error
 
 	mu       sync.Mutex // held for a few instructions
@@ -104,7 +104,7 @@ func (r *Router) cover(ctx context.Context, id uint32, info wire.ServiceInfo, bo
 	run, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.stop, cancel)()
-	c := &coverage{r: r, service: id, name: info.Name, n: info.N, r1: opts.R, body: body, emit: emit, turn: make(chan struct{}, 1), cancel: cancel, merge: info.MergeItems}
+	c := &coverage{r: r, service: id, name: info.Name, n: info.N, r1: opts.R, body: body, emit: emit, cancel: cancel, merge: info.MergeItems}
 	c.hints, c.silent = r.hintStores(run, id)
 	if opts.Parallel <= 0 {
 		opts.Parallel = defaultParallel
@@ -179,17 +179,37 @@ func (c *coverage) patient() bool {
 	return time.Now().Before(c.patience)
 }
 
+// turnLock is a mutex that may be held for long: a synctest bubble regards its waiters as idle. A channel
+// would do that too, but switch goroutines for every item.
+type turnLock struct {
+	mu    sync.Mutex
+	free  sync.Cond
+	taken bool
+}
+
+func (l *turnLock) Lock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.free.L = &l.mu; l.taken; {
+		l.free.Wait()
+	}
+	l.taken = true
+}
+
+func (l *turnLock) Unlock() {
+	l.mu.Lock()
+	l.taken = false
+	l.mu.Unlock()
+	l.free.Signal()
+}
+
 // errEnded says that the query has failed for good.
 var errEnded = errors.New("the query has ended")
 
 // deliver hands an item to the query's caller.
 func (c *coverage) deliver(ctx context.Context, it CoverItem) error {
-	select {
-	case c.turn <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	defer func() { <-c.turn }()
+	c.turn.Lock()
+	defer c.turn.Unlock()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -33,7 +33,7 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 	defer cancel()
 	defer context.AfterFunc(r.stop, cancel)()
 	c := &coverage{
-		r: r, service: id, name: info.Name, n: info.N, body: body, fold: true, merge: info.MergeFold, turn: make(chan struct{}, 1), cancel: cancel,
+		r: r, service: id, name: info.Name, n: info.N, body: body, fold: true, merge: info.MergeFold, cancel: cancel,
 		emit: func(it CoverItem) error { return emit(&it.Item) },
 	}
 	found, silent := r.hintStores(run, id)

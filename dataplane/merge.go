@@ -73,6 +73,7 @@ func merge(sources []source, at *position, combine combiner, deliver func(source
 			return err
 		}
 	}
+	var merged wire.Item
 	for {
 		w := newest(heads)
 		if w < 0 {
@@ -80,8 +81,7 @@ func merge(sources []source, at *position, combine combiner, deliver func(source
 		}
 		it := heads[w]
 		if combine != nil {
-			merged, err := combined(heads, w, combine)
-			if err != nil {
+			if err := combined(&merged, heads, w, combine); err != nil {
 				return err
 			}
 			it = &merged
@@ -101,20 +101,23 @@ func merge(sources []source, at *position, combine combiner, deliver func(source
 	}
 }
 
-// combined merges all heads that have the key of head w.
-func combined(heads []*wire.Item, w int, combine combiner) (wire.Item, error) {
-	it := *heads[w]
-	for i, other := range heads {
-		if i == w || other == nil || !bytes.Equal(other.Key, heads[w].Key) {
+// combined merges all heads that have the key of head w into it. Most are equal, and need no merge.
+func combined(it *wire.Item, heads []*wire.Item, w int, combine combiner) (err error) {
+	*it = *heads[w]
+	for _, other := range heads {
+		if other == nil || !bytes.Equal(other.Key, heads[w].Key) || sameVersion(other, heads[w]) {
 			continue
 		}
-		var err error
-		if it, err = combine(&it, other); err != nil {
-			return it, err
+		if *it, err = combine(it, other); err != nil {
+			return err
 		}
 	}
 	it.Key = heads[w].Key
-	return it, nil
+	return nil
+}
+
+func sameVersion(a, b *wire.Item) bool {
+	return a.Stamp == b.Stamp && a.Deleted == b.Deleted && bytes.Equal(a.Value, b.Value)
 }
 
 // newest is the source whose head has the smallest key, and of those that share it

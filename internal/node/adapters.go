@@ -163,8 +163,10 @@ func (k kvCluster) runBatch(calls []wire.Call, each func(i int, reply []byte, er
 func (k kvCluster) Cover(ctx context.Context, service string, body []byte, r wire.Quorum,
 	emit func(p ring.Partition, node ring.NodeID, it *wire.Item) error,
 ) (bool, []ring.Partition, error) {
+	var item wire.Item // one allocation for all
 	result, err := k.n.Cover(ctx, service, body, dataplane.CoverOptions{R: r}, func(it dataplane.CoverItem) error {
-		return emit(it.Partition, it.Node, &it.Item)
+		item = it.Item
+		return emit(it.Partition, it.Node, &item)
 	})
 	return result.Complete, result.Missing, err
 }

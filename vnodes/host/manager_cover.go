@@ -45,6 +45,7 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 			coverer = (*v.user.Load()).(vnodes.Coverer)
 		}
 		_, err = v.call(func() ([]byte, error) {
+			var item vnodes.Item // one allocation for all
 			user := tx.user("", nil)
 			tx.handle.Call().After = c.After
 			return nil, coverer.Cover(user, c.Body, func(it vnodes.Item) error {
@@ -54,7 +55,8 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 				if err := ctx.Err(); err != nil {
 					return err
 				}
-				return emit(&it)
+				item = it
+				return emit(&item)
 			})
 		})
 	}
