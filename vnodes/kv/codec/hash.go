@@ -2,6 +2,7 @@ package codec
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,15 +41,40 @@ func AppendHash(dst []byte, h Hash) []byte {
 
 // ParseHash reads a Hash that fills b.
 func ParseHash(b []byte) (Hash, error) {
-	var h Hash
-	d := decoder{rest: b}
-	for len(d.rest) > 0 {
-		h = append(h, Field{d.bytes(), d.bytes()})
+	n := 0
+	if err := ScanHash(b, func(_, _ []byte) bool { n++; return true }); err != nil || n == 0 {
+		return nil, err
 	}
-	if d.failed {
-		return nil, wire.Errorf(wire.Corrupt, "a hash of %d bytes does not parse", len(b))
+	h := make(Hash, 0, n)
+	err := ScanHash(b, func(name, value []byte) bool { h = append(h, Field{name, value}); return true })
+	return h, err
+}
+
+// ScanHash calls fn with the fields of the Hash that fills b, until it returns false.
+func ScanHash(b []byte, fn func(name, value []byte) bool) error {
+	for at := 0; at < len(b); {
+		name, nameEnd := span(b, at)
+		value, end := span(b, nameEnd)
+		if end > len(b) {
+			return wire.Errorf(wire.Corrupt, "a hash of %d bytes does not parse", len(b))
+		}
+		if at = end; !fn(b[name:nameEnd:nameEnd], b[value:end:end]) {
+			break
+		}
 	}
-	return h, nil
+	return nil
+}
+
+// span locates the bytes that follow a uvarint length at an offset of b. They end beyond b if it is malformed.
+func span(b []byte, at int) (from, to int) {
+	if at < len(b) && b[at] < 0x80 {
+		return at + 1, at + 1 + int(b[at])
+	}
+	length, n := binary.Uvarint(b[min(at, len(b)):])
+	if n <= 0 || length > uint64(len(b)) {
+		return 0, len(b) + 1
+	}
+	return at + n, at + n + int(length)
 }
 
 // Check reports a Hash that cannot be stored.

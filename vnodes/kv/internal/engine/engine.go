@@ -159,7 +159,7 @@ func (s *state) result(replies []codec.Reply) Result {
 		w := codec.Write{Key: e.key, Deleted: !e.exists, Event: e.event}
 		w.Expires, w.Value = e.expires, e.value
 		if e.hash != nil {
-			w.Hash, w.Value = true, codec.AppendHash(nil, e.hash.all())
+			w.Hash, w.Value = true, e.hash.encode()
 		}
 		res.Writes = append(res.Writes, w)
 	}

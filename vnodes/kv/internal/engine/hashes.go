@@ -7,8 +7,10 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// hash is a decoded hash. A nil *hash reads as an empty one.
+// hash is the fields of a key. A nil *hash reads as an empty one. Decoding costs far more than a search, so a few
+// reads do without.
 type hash struct {
+	encoded  []byte     // nil once it is decoded into fields
 	fields   codec.Hash // a deleted field has a nil Value
 	count    int        // of the others
 	size     int        // of the others
@@ -20,12 +22,22 @@ type hash struct {
 const linearSearches = 8
 
 func parseHash(b []byte) (*hash, error) {
-	fields, err := codec.ParseHash(b)
-	h := &hash{fields: fields}
-	for _, f := range fields {
-		h.account(f, +1)
+	h := &hash{encoded: b}
+	return h, codec.ScanHash(b, func(name, value []byte) bool {
+		h.account(codec.Field{Name: name, Value: value}, +1)
+		return true
+	})
+}
+
+func (h *hash) decode() {
+	if h.encoded != nil {
+		h.fields = make(codec.Hash, 0, h.count+1)
+		_ = codec.ScanHash(h.encoded, func(name, value []byte) bool { // parseHash has reported an error
+			h.fields = append(h.fields, codec.Field{Name: name, Value: value})
+			return true
+		})
+		h.encoded = nil
 	}
-	return h, err
 }
 
 func (h *hash) account(f codec.Field, sign int) {
@@ -37,9 +49,7 @@ func (h *hash) account(f codec.Field, sign int) {
 
 // find returns the position of a field, or -1.
 func (h *hash) find(name []byte) int {
-	if h == nil {
-		return -1
-	}
+	h.decode()
 	if h.searches++; h.searches <= linearSearches {
 		return slices.IndexFunc(h.fields, func(f codec.Field) bool { return f.Value != nil && bytes.Equal(f.Name, name) })
 	}
@@ -55,7 +65,25 @@ func (h *hash) find(name []byte) int {
 	return -1
 }
 
-func (h *hash) get(name []byte) ([]byte, bool) {
+func (h *hash) has(name []byte) bool {
+	_, ok := h.get(name)
+	return ok
+}
+
+func (h *hash) get(name []byte) (value []byte, ok bool) {
+	if h == nil {
+		return nil, false
+	}
+	if h.encoded != nil && h.searches < linearSearches {
+		h.searches++
+		_ = codec.ScanHash(h.encoded, func(n, v []byte) bool { // parseHash has reported an error
+			if ok = bytes.Equal(n, name); ok {
+				value = v
+			}
+			return !ok
+		})
+		return value, ok
+	}
 	if i := h.find(name); i >= 0 {
 		return h.fields[i].Value, true
 	}
@@ -87,10 +115,17 @@ func (h *hash) all() codec.Hash {
 	if h == nil {
 		return nil
 	}
-	if h.count < len(h.fields) {
+	if h.decode(); h.count < len(h.fields) {
 		h.fields, h.index = slices.DeleteFunc(h.fields, func(f codec.Field) bool { return f.Value == nil }), nil
 	}
 	return h.fields
+}
+
+func (h *hash) encode() []byte {
+	if h.encoded != nil {
+		return h.encoded
+	}
+	return codec.AppendHash(make([]byte, 0, h.size-12*h.count), h.all()) // most lengths take a byte or two
 }
 
 // setField writes a field of e, which is not a string. A hash that grows too large ends the program.
@@ -127,7 +162,7 @@ func (c call) hset() codec.Reply {
 }
 
 func (c call) hsetnx() codec.Reply {
-	if c.key().hash.find(c.args[2]) >= 0 {
+	if c.key().hash.has(c.args[2]) {
 		return integer(0)
 	}
 	return c.hset()
@@ -136,7 +171,7 @@ func (c call) hsetnx() codec.Reply {
 func (c call) hdel() codec.Reply {
 	e, deleted := c.key(), 0
 	for _, name := range c.args[2:] {
-		if e.hash.find(name) >= 0 {
+		if e.hash.has(name) {
 			e.hash.set(name, nil)
 			e.event = c.name
 			deleted++
@@ -150,7 +185,7 @@ func (c call) hdel() codec.Reply {
 
 func (c call) hget() codec.Reply { return optional(c.key().hash.get(c.args[2])) }
 
-func (c call) hexists() codec.Reply { return flag(c.key().hash.find(c.args[2]) >= 0) }
+func (c call) hexists() codec.Reply { return flag(c.key().hash.has(c.args[2])) }
 
 func (c call) hstrlen() codec.Reply { return integer(len(c.hget().Bytes)) }
 
