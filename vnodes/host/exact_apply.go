@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"context"
 	"hash/maphash"
 	"slices"
@@ -24,96 +23,6 @@ type unapplied struct {
 	retryAt  uint64         // the index of the newest entry that was a retry
 	indexed  consensus.Mark // the last entry that overlay has followed, if known
 	newest   uint64         // no write of the overlay has a later stamp
-}
-
-// overlay is writes in log order. Its elements never change, so a copy of the slice is a snapshot.
-type overlay []loggedWrite
-
-type loggedWrite struct {
-	encoded []byte // by storage.AppendWrite, in its entry
-	index   uint64
-	hash    uint64 // of the key
-}
-
-func (l *loggedWrite) decode() (w storage.Write) {
-	_, _ = storage.CutWrite(l.encoded, &w) // index has checked it
-	return w
-}
-
-func (l *loggedWrite) key() []byte {
-	key, _, _ := wire.CutBytes(l.encoded)
-	return key
-}
-
-var overlaySeed = maphash.MakeSeed()
-
-// upTo returns the writes of the entries up to index.
-func (o overlay) upTo(index uint64) overlay {
-	for len(o) > 0 && o[len(o)-1].index > index {
-		o = o[:len(o)-1]
-	}
-	return o
-}
-
-// find returns the newest record under key, false if there is none.
-func (o overlay) find(key []byte) (vnodes.Record, bool) {
-	if len(o) == 0 {
-		return vnodes.Record{}, false
-	}
-	for i, hash := len(o)-1, maphash.Bytes(overlaySeed, key); i >= 0; i-- {
-		if o[i].hash == hash && bytes.Equal(o[i].key(), key) {
-			return o[i].decode().Record, true
-		}
-	}
-	return vnodes.Record{}, false
-}
-
-func (o overlay) size() (n int) {
-	for i := range o {
-		n += len(o[i].encoded)
-	}
-	return n
-}
-
-// appendWrites appends the writes in log order. It leaves out most of those that a later one replaces.
-func (o overlay) appendWrites(to []storage.Write) []storage.Write {
-	var last [512]int32 // by hash
-	for i := range o {
-		last[o[i].hash%uint64(len(last))] = int32(i)
-	}
-	for i := range o {
-		l := &o[last[o[i].hash%uint64(len(last))]]
-		if l == &o[i] || l.hash != o[i].hash || !bytes.Equal(l.key(), o[i].key()) {
-			to = append(to, o[i].decode())
-		}
-	}
-	return to
-}
-
-// scan is the type of Store.Ascend.
-type scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
-
-// ascend is a scan of the records, with o laid on top.
-func (o overlay) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	above := slices.DeleteFunc(o.appendWrites(nil), func(w storage.Write) bool { return bytes.Compare(w.Key, from) < 0 })
-	slices.Reverse(above)
-	slices.SortStableFunc(above, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
-	above = slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
-	more := true
-	err := records(from, func(key []byte, r vnodes.Record) bool {
-		for ; more && len(above) > 0 && bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
-			more = fn(above[0].Key, above[0].Record)
-		}
-		if len(above) > 0 && bytes.Equal(above[0].Key, key) {
-			r, above = above[0].Record, above[1:]
-		}
-		more = more && fn(key, r)
-		return more
-	})
-	for ; err == nil && more && len(above) > 0; above = above[1:] {
-		more = fn(above[0].Key, above[0].Record)
-	}
-	return err
 }
 
 // index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.

@@ -32,20 +32,6 @@ func (w *waiter) unanswered(code wire.Code) wire.Code {
 	return code
 }
 
-// logView is how an exact call sees the log.
-type logView struct {
-	overlay     overlay // lies on top of the records
-	uncommitted overlay // of a stale read: may be acknowledged already
-	mark        consensus.Mark
-	newest      uint64 // of a command: no write of overlay has a later stamp
-	stale       bool
-
-	time    uint64 // of a command: its latest stamp
-	reads   int    // of the store
-	unsure  bool   // a stale read has touched an uncommitted write
-	expired uint64 // a time after mark that the call has seen pass
-}
-
 // queries recycles the txns of queries, which would be most of a read's garbage.
 var queries = sync.Pool{New: func() any { return &txn{log: new(logView)} }}
 

@@ -78,7 +78,7 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 		if _, ok := view.uncommitted.find(key); ok {
 			view.unsure = true
 		}
-		if r, ok := view.overlay.find(key); ok {
+		if r, ok := view.find(key); ok {
 			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
 		}
 	}
@@ -232,7 +232,7 @@ func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
 		if c := t.v.gate.Load().voting; c != nil && c.Voters() > 1 && t.log.newest <= t.log.time && t.v.store.holdsNothingAfter(t.log.time) {
 			return vnodes.Stamp{}, nil
 		}
-		if r, ok := t.log.overlay.find(key); ok {
+		if r, ok := t.log.find(key); ok {
 			return r.Stamp, nil
 		}
 	}
