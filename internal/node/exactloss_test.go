@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -196,6 +198,57 @@ func TestFollowerCatchesUpBySnapshot(t *testing.T) {
 	c.start(1, 2) // its log is older, so the former follower leads
 	c.read(2)
 	c.write(2, 2)
+}
+
+// A follower stops amid writes, each of a new key. It gets all that it has missed, without a scan of each partition.
+func TestCatchUpNeedsNoScan(t *testing.T) {
+	t.Parallel()
+	keepsNoEntries := tuning{watermarkLag: time.Millisecond}
+	c := &lossCluster{t: t, nodes: threeNodes(t, Config{Partitions: 8, Buckets: "exact"}, keepsNoEntries)}
+	c.write(0, 3)
+	var written atomic.Int64
+	ctx, stop := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	defer func() { stop(); writers.Wait() }()
+	for range 16 {
+		writers.Go(func() {
+			for ctx.Err() == nil {
+				key := loadKey(int(written.Add(1)))
+				for c.nodes[0].KV().Put(t.Context(), "new", key, key, kv.Options{}) != nil && t.Context().Err() == nil {
+					continue
+				}
+			}
+		})
+	}
+	writeMore := func() {
+		from := written.Load()
+		eventually(t, "writes", func() error {
+			if n := written.Load() - from; n < 2000 {
+				return fmt.Errorf("only %d", n)
+			}
+			return nil
+		})
+	}
+	counts := func(i int) host.GroupCounts { _, n := c.nodes[i].core.Load().vnodes.Groups(); return n }
+	writeMore()
+	scans := counts(0).Scans + counts(1).Scans
+	c.stop(2)
+	writeMore()
+	stop()
+	writers.Wait()
+	awaitApplied(t, c.nodes[0])
+	awaitApplied(t, c.nodes[1])
+	c.start(2, 0)
+	awaitApplied(t, c.nodes[2])
+	for i := range int(written.Load()) {
+		key := loadKey(i + 1)
+		if obj, err := c.nodes[2].KV().Get(t.Context(), "new", key, kv.Options{R: 1}); err != nil || string(obj.Value) != string(key) {
+			t.Fatalf("%s of %d is %q: %v", key, written.Load(), obj.Value, err)
+		}
+	}
+	if scans = counts(0).Scans + counts(1).Scans - scans; counts(2).Snapshots < 4 || scans > counts(2).Snapshots/2 { // a new leader may lack keys
+		t.Errorf("%d snapshots took %d scans", counts(2).Snapshots, scans)
+	}
 }
 
 // Leaders do not keep in memory all that an absent follower misses.

@@ -93,6 +93,7 @@ func (c *Cluster) exactMetrics() []admin.Metric {
 		counter("exact_hand_overs_total", "Leadership transfers that this node has begun.", float64(counts.HandOvers)),
 		counter("exact_lease_misses_total", "Reads that had to ask a majority.", float64(counts.LeaseMisses)),
 		counter("exact_repeated_replies_total", "Retried commands that got their first reply again.", float64(counts.Repeated)),
+		counter("exact_snapshot_scans_total", "Snapshots for which this node has read a whole partition.", float64(counts.Scans)),
 		counter("exact_snapshots_total", "Snapshots that this node has restored.", float64(counts.Snapshots)),
 	}
 }

@@ -168,6 +168,16 @@ func (r *Replica) appendRequest(prev uint64, entries []Entry) Request {
 	return q
 }
 
+// Outran reports whether this replica leads, and has dropped entries that a member may lack.
+func (r *Replica) Outran() bool {
+	for i := 0; r.lead != nil && i < len(r.lead.members); i++ {
+		if i != r.me && r.lead.members[i].match < r.log.base.Index {
+			return true
+		}
+	}
+	return false
+}
+
 // sharedIndex is the index up to which no member will be sent entries.
 func (r *Replica) sharedIndex() uint64 {
 	shared := r.commit

@@ -104,7 +104,10 @@ func (r *Replica) Applied() Mark { return r.log.mark(r.applied) }
 // SetApplied reports that the records durably hold the entries up to index.
 func (r *Replica) SetApplied(index uint64) { r.applied = max(r.applied, min(index, r.commit)) }
 
-// After returns the entries after index, which is from Applied to Last. They never change.
+// Base identifies the entry before the oldest that the log holds.
+func (r *Replica) Base() Mark { return r.log.base }
+
+// After returns the entries after index, which is from Base to Last. They never change.
 func (r *Replica) After(index uint64) []Entry { return r.log.after(index) }
 
 // State is what another node needs to replace this replica, which must take no part any more.

@@ -34,13 +34,14 @@ type groups struct {
 	store     *logStore
 	restores  chan struct{} // a token for each snapshot being fetched
 
-	born      time.Time
-	wallLead  atomic.Int64 // of the wall clock over the monotonic one, at the last reading
-	resumed   atomic.Int64 // when that last jumped: the machine may have been suspended
-	stopping  atomic.Bool
-	keptBytes atomic.Int64 // of the entries in memory
-	counts    groupCounts
-	proposals proposals
+	born        time.Time
+	wallLead    atomic.Int64 // of the wall clock over the monotonic one, at the last reading
+	resumed     atomic.Int64 // when that last jumped: the machine may have been suspended
+	stopping    atomic.Bool
+	keptBytes   atomic.Int64 // of the entries in memory
+	missedBytes atomic.Int64 // of the keys that followers have missed
+	counts      groupCounts
+	proposals   proposals
 
 	rejoining sync.Map // the vnodeIDs that have not caught up since the start
 
@@ -51,7 +52,7 @@ type groups struct {
 
 // groupCounts count since the manager was opened.
 type groupCounts struct {
-	elections, handOvers, snapshots, repeated, leaseMisses atomic.Int64
+	elections, handOvers, snapshots, scans, repeated, leaseMisses atomic.Int64
 }
 
 func newGroups(e *env, store *logStore) *groups {

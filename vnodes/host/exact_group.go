@@ -55,6 +55,7 @@ type group struct {
 	gathering bool          // new entries wait for save; see proposals
 	untidy    bool          // the log store has applied entries
 	fetch     snapshotFetch
+	missed    missed
 	spare     spareChoice
 	accounted int                           // its part of keptBytes
 	noRoom    [ring.MaxReplicas]diskRefusal // by member

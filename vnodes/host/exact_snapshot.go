@@ -18,9 +18,10 @@ import (
 // barrierAsk is the body of OpBarrier. The leader of the header's gen answers with a barrier, then
 // with chunks of records if they are asked for, and an empty last one.
 type barrierAsk struct {
-	Service string `json:"service"`
-	Records bool   `json:"records,omitempty"`
-	After   uint64 `json:"after,omitempty"` // only records stamped later
+	Service string    `json:"service"`
+	Records bool      `json:"records,omitempty"`
+	After   uint64    `json:"after,omitempty"` // only records stamped later
+	Log     *logOffer `json:"log,omitempty"`   // with records; an older leader ignores it
 }
 
 // barrier is a position in the log, no earlier than any entry that was committed when it was asked
@@ -84,15 +85,15 @@ func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barri
 	return b, err
 }
 
-// snapshotPoint returns the position that a leader's records hold. It does not wait for a commit, which may
-// need the very follower that asks for the snapshot.
-func (g *group) snapshotPoint(gen uint64) (barrier, error) {
+// snapshotPoint returns the position that a leader's records hold, and the result of missedBy. It does not wait
+// for a commit, which may need the very follower that asks for the snapshot.
+func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, map[string]struct{}, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.core.Leads() || g.core.Config().Gen != gen {
-		return barrier{}, wire.Errorf(wire.NotLeader, "")
+		return barrier{}, nil, wire.Errorf(wire.NotLeader, "")
 	}
-	return barrier{Mark: g.core.Applied(), Leading: g.core.Hard().Term, Calls: g.calls.clone()}, nil
+	return barrier{Mark: g.core.Applied(), Leading: g.core.Hard().Term, Calls: g.calls.clone()}, g.missedBy(o), nil
 }
 
 // serveBarrier answers OpBarrier.
@@ -115,10 +116,11 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 		return err
 	}
 	var b barrier
+	var keys map[string]struct{}
 	if ask.Records {
 		g.keepFor(keepTime)
 		defer g.keepFor(2 * time.Second)
-		b, err = g.snapshotPoint(f.Gen)
+		b, keys, err = g.snapshotPoint(f.Gen, ask.Log)
 	} else {
 		b, err = g.ownBarrier(ctx, f.Gen, false)
 	}
@@ -132,20 +134,20 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 	if err != nil || !ask.Records {
 		return err
 	}
-	return g.sendRecords(answer.st, f, ask.After)
+	return g.sendRecords(answer.st, f, ask.After, keys)
 }
 
 // quietChunks is how many chunks' worth of old records a snapshot skips before it sends an empty chunk.
 // Without those, its stream would time out in a large partition that has few new ones.
 const quietChunks = 32
 
-// sendRecords sends the records that are stamped after a time.
-func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64) error {
+// sendRecords sends the records that are stamped after a time: those under keys, or all if keys is nil.
+func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64, keys map[string]struct{}) error {
 	h := wire.Header{Kind: wire.KindChunk, Op: f.Op, ID: f.ID, Partition: f.Partition}
 	out := chunker{limit: g.cfg.ChunkBytes, flush: func(o *chunker) error { return writeFrame(st, &h, o.body()) }}
 	if g.v.store.MaxTime() > after {
 		skipped := 0
-		err := g.v.store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+		send := func(key []byte, r vnodes.Record) bool {
 			if r.Stamp.Time > after {
 				return out.add(key, r)
 			}
@@ -153,7 +155,14 @@ func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64) error {
 				skipped, out.err = 0, writeFrame(st, &h, storage.AppendWrites(nil, nil))
 			}
 			return out.err == nil
-		})
+		}
+		var err error
+		if keys != nil {
+			err = ascendKeys(g.v.store, keys, send)
+		} else {
+			g.counts.scans.Add(1)
+			err = g.v.store.Ascend(nil, send)
+		}
 		if err = errors.Join(err, out.end()); err != nil {
 			return err
 		}
@@ -258,7 +267,7 @@ func (g *group) fetchSnapshot(now time.Duration) {
 		return
 	}
 	from, gen := c.Members[leader].Node, c.Gen
-	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled)}
+	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled), Log: g.offerLog()}
 	g.fetch.running = g.tasks.spawn(func() {
 		ctx, cancel := context.WithCancel(g.ctx)
 		defer cancel()

@@ -36,7 +36,7 @@ func TestSnapshotIsNotSilent(t *testing.T) {
 	after := v.store.MaxTime()
 	n.mustPut("a", "new")
 	var st chunkCounter
-	err := (&group{groups: m.groups, v: v}).sendRecords(&st, &wire.Frame{}, after)
+	err := (&group{groups: m.groups, v: v}).sendRecords(&st, &wire.Frame{}, after, nil)
 	if err != nil || st.records != 1 || st.chunks < 200*10/quietChunks/2 {
 		t.Errorf("%d records in %d chunks, %v", st.records, st.chunks, err)
 	}

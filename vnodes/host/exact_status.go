@@ -27,6 +27,7 @@ type GroupCounts struct {
 	Elections   int64 `json:"elections"`    // won here
 	HandOvers   int64 `json:"hand_overs"`   // begun here
 	Snapshots   int64 `json:"snapshots"`    // restored here
+	Scans       int64 `json:"scans"`        // snapshots for which a partition was read in full here
 	Repeated    int64 `json:"repeated"`     // retries that got their first reply
 	LeaseMisses int64 `json:"lease_misses"` // reads that had to ask a majority
 }
@@ -39,7 +40,7 @@ func (m *Manager) Groups() (all []GroupStatus, counts GroupCounts) {
 		}
 	}
 	c := &m.groups.counts
-	return all, GroupCounts{c.elections.Load(), c.handOvers.Load(), c.snapshots.Load(), c.repeated.Load(), c.leaseMisses.Load()}
+	return all, GroupCounts{c.elections.Load(), c.handOvers.Load(), c.snapshots.Load(), c.scans.Load(), c.repeated.Load(), c.leaseMisses.Load()}
 }
 
 // groupStatus is nil unless v takes part in a group.

@@ -80,7 +80,7 @@ func (g *group) tick() {
 		g.tickFollower(now)
 	}
 	oldest := clockTime(g.now().Add(-min(keepTime, g.cfg.WatermarkLag/2)))
-	g.core.Compact(g.keepLimit(now), oldest)
+	g.compact(g.keepLimit(now), oldest)
 	g.account(g.core.LogSize())
 	g.calls.forget(clockTime(g.now().Add(-keepTime)))
 	if g.untidy && g.view.applied == g.core.Last().Index && now > g.savedAt+tidyAfter {
@@ -261,6 +261,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 		due = append(due, w)
 	}
 	g.waiters, g.heard = nil, now
+	g.forgetMissed()
 	if g.core.Leads() {
 		g.wantedUntil = 0
 		g.counts.elections.Add(1)

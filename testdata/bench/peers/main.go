@@ -35,6 +35,7 @@ var rows = []row{
 	{"growth", (*bench).growth, "records"},
 	{"memory", (*bench).memory, "records"},
 	{"disk", (*bench).disk, "records"},
+	{"reboot", (*bench).reboot, "reboot"},
 	{"join", (*bench).join, "join"},
 }
 
@@ -144,7 +145,7 @@ func parse(args []string) (b *bench, err error) {
 	fs.DurationVar(&b.timeout, "timeout", 10*time.Minute, "of a row")
 	fs.IntVar(&b.rounds, "rounds", 5, "turns of each side")
 	fs.IntVar(&b.keys, "keys", 100_000, "records in the small data set")
-	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth and disk")
+	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth, disk and reboot")
 	fs.IntVar(&b.joinMB, "join-mb", 5000, "megabytes of values on each node before the join")
 	fs.IntVar(&b.joinValue, "join-value", 850, "bytes of each of those values")
 	fs.IntVar(&b.joinLoad, "join-load", 20, "load during the join, in percent of the cluster's throughput")
