@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -30,10 +31,11 @@ type exchange struct {
 
 // CompareTally is what a comparison has found.
 type CompareTally struct {
-	Compared int64 `json:"compared"` // records listed and compared one by one; those in equal leaves are not
-	Sent     int64 `json:"sent"`     // records that the other replica lacked or had older
-	Received int64 `json:"received"` // records that this replica lacked or had older
-	young    int64 // records that differ and are too young to tell
+	Compared int64         `json:"compared"` // records listed and compared one by one; those in equal leaves are not
+	Sent     int64         `json:"sent"`     // records that the other replica lacked or had older
+	Received int64         `json:"received"` // records that this replica lacked or had older
+	young    int64         // records that differ and are too young to tell
+	listing  time.Duration // spent in listing records
 }
 
 func (t *CompareTally) add(o CompareTally) {
@@ -41,6 +43,7 @@ func (t *CompareTally) add(o CompareTally) {
 	t.Sent += o.Sent
 	t.Received += o.Received
 	t.young += o.young
+	t.listing += o.listing
 }
 
 // Moved counts the records that went either way.
@@ -109,6 +112,7 @@ func (c *exchange) run() error {
 	if _, err := c.slot.open(); err != nil {
 		return err
 	}
+	defer func(began time.Time) { c.tally.listing = time.Since(began) }(time.Now())
 	for from, more := []byte(nil), true; more; {
 		b, err := c.ask(append(append([]byte{askHeads}, c.leaves[:]...), from...))
 		if err != nil {
@@ -142,10 +146,12 @@ func (c *exchange) ask(body []byte) ([]byte, error) {
 	return f.Body, err
 }
 
-// compareTrees narrows c.leaves to those that differ in every round.
+// compareTrees narrows c.leaves to those that differ in every round. A listing reads the whole slot on both
+// sides, so the rounds go on for about as long as that would take, or until no write can be in flight any more.
 func (c *exchange) compareTrees() error {
-	for round := range treeRounds {
-		if round > 0 && !pause(c.comparer.ctx, min(treePause, c.comparer.cfg.SettleTime)) {
+	began, settle := time.Now(), c.comparer.cfg.SettleTime
+	for round := 0; round < treeRounds || time.Since(began) < min(c.slot.scanTime(), settle); round++ {
+		if round > 0 && !pause(c.comparer.ctx, min(treePause*time.Duration(max(round-1, 1)), settle)) {
 			return c.comparer.ctx.Err()
 		}
 		own, err := c.slot.tree()

@@ -16,15 +16,15 @@ import (
 //	driver                                    other
 //	request OpCompare  compareOpen (JSON)     OK, or why not
 //	request  'T' | tree                       the leaves that differ
-//	…                                         again, until none does, or some do three times
+//	…                                         again, until none does, or some do each time
 //	request  'H' | leaves | key               heads of its records in these leaves behind the key
 //	request  'G' | keys                       those records
 //	chunk    writes                           OK when they are merged, and durable
 //	…
 //
 // So both hold one page of heads and one chunk of records in memory, however many
-// there are. A leaf that differs because a write is under way does not do so three
-// times; if it does, that record is too young to be listed as differing.
+// there are. A leaf that differs because a write is under way does not do so each
+// time; if it does, that record is too young to be listed as differing.
 const (
 	askTree    = 'T'
 	askHeads   = 'H'
@@ -32,12 +32,14 @@ const (
 )
 
 const (
-	treeRounds  = 3 // tree comparisons before records are listed
-	treePause   = 50 * time.Millisecond
-	headsAtOnce = 4096    // heads in a page
-	headBytes   = 1 << 20 // about the longest page
-	scanAtOnce  = 1 << 16 // records looked at for one page
-	fetchAtOnce = 512     // records asked for at once
+	treeRounds  = 3                     // tree comparisons before records are listed, at least
+	treePause   = 50 * time.Millisecond // grows by as much with each further round
+	scanRate    = 100 << 20             // bytes per second, to guess how long a listing takes
+	scanBytes   = 64 << 20              // of the records looked at for one page
+	headsAtOnce = 4096                  // heads in a page
+	headBytes   = 1 << 20               // about the longest page
+	scanAtOnce  = 1 << 16               // records looked at for one page
+	fetchAtOnce = 512                   // records asked for at once
 )
 
 // compareOpen opens a comparison.
@@ -112,19 +114,19 @@ func parseHeads(b []byte) (p headPage, err error) {
 // pageOfHeads is the encoded headPage of the store's records in leaves behind from.
 func pageOfHeads(st storage.Store, leaves *storage.Leaves, from []byte) ([]byte, error) {
 	var heads, next []byte
-	count, scanned := 0, 0
+	count, scanned, size := 0, 0, 0
 	full := false
 	err := st.Ascend(keyAfter(from), func(key []byte, r vnodes.Record) bool {
 		if full {
 			return false // there is more behind next
 		}
-		scanned++
+		scanned, size = scanned+1, size+len(r.Value)
 		if leaves.Holds(key) {
 			h := headOf(key, &r)
 			heads = h.append(heads)
 			count++
 		}
-		if full = count == headsAtOnce || scanned == scanAtOnce || len(heads) >= headBytes; full {
+		if full = count == headsAtOnce || scanned == scanAtOnce || size >= scanBytes || len(heads) >= headBytes; full {
 			next = append(next[:0], key...)
 		}
 		return true

@@ -13,6 +13,7 @@ const (
 	urgentTries  = 20  // after that it waits for the next round
 	roundShare   = 0.9 // of the interval, over which a round is spread
 	mergeRounds  = 3   // most passes over a partition's replicas
+	listingRest  = 4   // a round rests that many times as long as a listing that found nothing
 	urgentTick   = 250 * time.Millisecond
 )
 
@@ -122,7 +123,11 @@ func (ae *antiEntropy) round(every time.Duration) {
 		if o.whole() {
 			watermarks.add(p, o.gen)
 		}
-		if !pause(ae.ctx, time.Until(begun.Add(rest))) {
+		wait := time.Until(begun.Add(rest))
+		if o.tally.Moved() == 0 { // a key that is written all the time causes such a listing in every round
+			wait = max(wait, listingRest*o.tally.listing)
+		}
+		if !pause(ae.ctx, wait) {
 			return
 		}
 	}

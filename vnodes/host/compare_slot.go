@@ -32,6 +32,8 @@ func (s *comparedSlot) begin() error {
 		return wire.Errorf(wire.Unavailable, "partition %d is moving", s.p)
 	case s.slots.ring().Policy.Pending[s.slots.node] != 0: // it might pass on a record that was deleted
 		return wire.Errorf(wire.Unavailable, "partition %d is being converted", s.p)
+	case s.slots.workers.groups.catchesUp(s.svc.slot(s.p)): // the trees would differ, and both sides scan in vain
+		return wire.Errorf(wire.NotReadable, "this replica is catching up with its leader")
 	}
 	if v := s.svc.vnodes[s.p].Load(); v != nil {
 		ctx, cancel := context.WithTimeout(s.slots.ctx, idleWait)
@@ -96,6 +98,15 @@ func (s *comparedSlot) tree() (storage.Tree, error) {
 		return storage.Tree{}, err
 	}
 	return v.store.Tree()
+}
+
+// scanTime is a guess at how long it takes to read the slot's records; 0 if it is idle, or requests wait.
+func (s *comparedSlot) scanTime() time.Duration {
+	if s.v == nil || s.pull {
+		return 0
+	}
+	d := s.v.store.estimate()
+	return time.Duration(float64(d.Bytes+64*d.Records) / scanRate * float64(time.Second))
 }
 
 // idleTree returns a store's hash tree without opening it, if it has no file or is not in use.

@@ -79,6 +79,19 @@ func (gs *groups) behind() map[vnodeID]bool {
 	return all
 }
 
+// catchesUp reports whether the slot has yet to get entries or a snapshot that it has missed.
+func (gs *groups) catchesUp(id vnodeID) bool {
+	if _, marked := gs.rejoining.Load(id); marked {
+		return true
+	}
+	v := gs.services[id.service].vnodes[id.partition].Load()
+	if v == nil {
+		return false
+	}
+	s := v.groupStatus()
+	return s != nil && s.Restoring
+}
+
 // followsLeader reports whether the slot's group has a leader that is up.
 func (gs *groups) followsLeader(id vnodeID) bool {
 	v := gs.services[id.service].vnodes[id.partition].Load()
