@@ -54,7 +54,7 @@ func openAfter(path string, prepare func(f *os.File, size int64) error) (*boltFi
 }
 
 // forgetFreePages commits an empty list of free pages to the file, unless it has one. The pages that were
-// free, about as many as one transaction writes, stay unused until the file is rewritten.
+// free stay unused until the file is rewritten. They count as waste, so compaction bounds them.
 func forgetFreePages(fsys vfs.FS, path string, f *os.File) (err error) {
 	m, err := currentBoltMeta(f)
 	if err != nil || m.hasEmptyFreeList(f) {

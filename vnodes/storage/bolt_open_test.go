@@ -95,19 +95,32 @@ func TestLargeFileOpensUnread(t *testing.T) {
 	}
 }
 
-// bbolt would follow the cycle until the stack overflows.
-func TestUpdateRefusesACycle(t *testing.T) {
+// bbolt would follow a cycle until the stack overflows, and free the pages that a leaf wrongly claims.
+func TestUpdateChecksItsPath(t *testing.T) {
 	origin, _ := largeStore(t, openDisk(t, t.TempDir(), Options{}))
-	content := storagetest.ReadFile(t, origin.path())
-	root := pagesOf(t, content).records
-	binary.NativeEndian.PutUint64(root.b[boltPageHeader+8:], root.id)
-	st, err := openCopy(t, origin, content)
-	if err != nil {
-		t.Fatal(err)
-	}
-	put(t, st, numberedKey(0), "new", 3)
-	if err := updateNow(st.(*diskStore)); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("the update: %v", err)
+	for name, damage := range map[string]func(path *boltPath){
+		"cycle": func(path *boltPath) {
+			binary.NativeEndian.PutUint64(path.steps[0].node.b[boltPageHeader+8:], path.steps[0].node.id)
+		},
+		"overflow": func(path *boltPath) { binary.NativeEndian.PutUint32(path.leaf.b[12:], 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			content := storagetest.ReadFile(t, origin.path())
+			p := pagesOf(t, content)
+			var path boltPath
+			if _, _, err := p.seek(&path, p.records, []byte(numberedKey(10))); err != nil {
+				t.Fatal(err)
+			}
+			damage(&path)
+			st, err := openCopy(t, origin, content)
+			if err != nil {
+				t.Fatal(err)
+			}
+			put(t, st, numberedKey(10), "new", 3)
+			if err := updateNow(st.(*diskStore)); !errors.Is(err, ErrCorrupt) {
+				t.Errorf("the update: %v", err)
+			}
+		})
 	}
 }
 

@@ -181,7 +181,26 @@ func (p *boltPages) check(n *boltNode) error {
 	if n.storedID() != n.id || n.overflow() >= p.count-n.id {
 		return corruptBolt("page %d has id %d and %d overflow pages", n.id, n.storedID(), n.overflow())
 	}
-	return n.validate()
+	if err := n.validate(); err != nil || n.overflow() == 0 {
+		return err
+	}
+	// bbolt frees a page with its overflow, so too much of that would have it overwrite others.
+	if n.end() < int64(n.overflow())*p.pageSize {
+		return corruptBolt("page %d has %d overflow pages for %d bytes", n.id, n.overflow(), n.end())
+	}
+	return nil
+}
+
+// end is the offset at which the last element's data ends.
+func (n *boltNode) end() int64 {
+	if n.n == 0 {
+		return boltPageHeader
+	}
+	at, size := n.keySpan(n.n - 1)
+	if n.leaf {
+		at, size, _ = n.valueSpan(n.n - 1)
+	}
+	return at + size
 }
 
 func (n *boltNode) storedID() uint64 { return binary.NativeEndian.Uint64(n.b) }

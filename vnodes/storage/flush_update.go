@@ -70,6 +70,9 @@ const updateReads = 16
 
 // checkPaths calls checkPath for some of the key numbers.
 func (w *flushJob) checkPaths(f *boltFile, numbers []uint32, parallel bool) error {
+	if err := f.view(func(*boltReader) error { return nil }); err != nil { // begins the transaction that the readers share
+		return err
+	}
 	each := len(numbers)
 	if parallel {
 		each = each/updateReads + 1
