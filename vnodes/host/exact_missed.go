@@ -1,7 +1,6 @@
 package host
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/internal/memory"
@@ -13,14 +12,13 @@ import (
 // missed is the keys of the entries that a leader has dropped although a follower lacks them. With those, a
 // snapshot costs as much as the follower has missed; without, it scans the partition.
 type missed struct {
-	since  consensus.Mark      // it has the keys of all dropped entries after this one
-	keys   map[string]struct{} // nil if it has not begun, or has given up
-	bytes  int                 // its part of groups.missedBytes
-	gaveUp bool                // until no follower lacks a dropped entry
+	since  consensus.Mark // it has the keys of all dropped entries after this one
+	keys   *keySet        // nil if it has not begun, or has given up
+	gaveUp bool           // until no follower lacks a dropped entry
 }
 
 const (
-	missedKeyBytes = 48       // of memory for a key, besides its length
+	missedKeyBytes = 64       // of memory for a key, besides its length
 	maxMissedBytes = 64 << 20 // for all groups, and at most 1/missedShare of the memory
 	missedShare    = 32
 	maxOfferBytes  = 1 << 20 // of the keys in a logOffer
@@ -39,11 +37,11 @@ func (g *group) compact(limit int, oldest uint64) {
 	case m.gaveUp:
 		return
 	case m.keys == nil:
-		m.since, m.keys = base, map[string]struct{}{}
+		m.since, m.keys = base, &keySet{has: map[string]struct{}{}}
 	}
-	added := addKeys(m.keys, entries[:g.core.Base().Index-base.Index])
-	m.bytes += added
-	if added > 0 && g.missedBytes.Add(int64(added)) > min(maxMissedBytes, memory.Allowed()/missedShare) {
+	before := m.keys.bytes
+	eachKey(entries[:g.core.Base().Index-base.Index], m.keys.add)
+	if added := m.keys.bytes - before; added > 0 && g.missedBytes.Add(int64(added)) > min(maxMissedBytes, memory.Allowed()/missedShare) {
 		g.forgetMissed()
 		m.gaveUp = true
 	}
@@ -51,25 +49,33 @@ func (g *group) compact(limit int, oldest uint64) {
 
 // forgetMissed frees the missed keys. mu is held.
 func (g *group) forgetMissed() {
-	if g.missed.bytes > 0 {
-		g.missedBytes.Add(-int64(g.missed.bytes))
+	if g.missed.keys != nil {
+		g.missedBytes.Add(-int64(g.missed.keys.bytes))
 	}
 	g.missed = missed{}
 }
 
-// addKeys adds the keys that entries write, and returns the memory that the new ones take.
-func addKeys(keys map[string]struct{}, entries []consensus.Entry) (added int) {
+// keySet is distinct keys.
+type keySet struct {
+	has   map[string]struct{}
+	list  []string // only grows, so a copy of the slice is a snapshot
+	bytes int      // of memory
+}
+
+func (s *keySet) add(key []byte) {
+	if _, ok := s.has[string(key)]; !ok {
+		k := string(key)
+		s.has[k], s.list, s.bytes = struct{}{}, append(s.list, k), s.bytes+missedKeyBytes+len(k)
+	}
+}
+
+// eachKey calls fn with the keys that entries write.
+func eachKey(entries []consensus.Entry, fn func(key []byte)) {
 	for i := range entries {
 		if _, writes, ok := cutOutcome(entries[i].Data); ok {
-			_ = storage.EachWrite(writes, func(key []byte, _ vnodes.Stamp, _ []byte) { // index has reported an error
-				if _, ok := keys[string(key)]; !ok {
-					keys[string(key)] = struct{}{}
-					added += missedKeyBytes + len(key)
-				}
-			})
+			_ = storage.EachWrite(writes, func(key []byte, _ vnodes.Stamp, _ []byte) { fn(key) }) // index has reported an error
 		}
 	}
-	return added
 }
 
 // logOffer describes the end of a follower's log, which it discards for a snapshot.
@@ -94,25 +100,34 @@ func (g *group) offerLog() *logOffer {
 	return o
 }
 
-// missedBy returns the keys of all applied entries that the follower has not applied, and perhaps more; nil if
-// they are not known. mu is held.
-func (g *group) missedBy(o *logOffer) map[string]struct{} {
+// missedKeys names the keys of all applied entries that a follower has not applied, and perhaps more.
+type missedKeys struct {
+	offered [][]byte
+	dropped []string
+	kept    []consensus.Entry
+}
+
+// missedBy returns nil if the keys are not known. mu is held.
+func (g *group) missedBy(o *logOffer) *missedKeys {
 	m := &g.missed
 	// A later entry of the same term, or of this leader's, shows that the follower's log has the entry since.
 	if o == nil || m.keys == nil || o.Last.Index < m.since.Index || o.Last.Term != m.since.Term && o.Last.Term != g.core.Hard().Term {
 		return nil
 	}
-	keys, base := maps.Clone(m.keys), g.core.Base().Index
-	addKeys(keys, g.core.After(base)[:g.core.Applied().Index-base])
-	for _, key := range o.Keys {
-		keys[string(key)] = struct{}{}
-	}
-	return keys
+	base := g.core.Base().Index
+	return &missedKeys{o.Keys, m.keys.list, g.core.After(base)[:g.core.Applied().Index-base]}
 }
 
-// ascendKeys is a scan of the records under some keys.
-func ascendKeys(st storage.Store, keys map[string]struct{}, fn func(key []byte, r vnodes.Record) bool) error {
-	for _, key := range slices.Sorted(maps.Keys(keys)) {
+// ascend is a scan of the records under the keys.
+func (m *missedKeys) ascend(st storage.Store, fn func(key []byte, r vnodes.Record) bool) error {
+	keys := slices.Clone(m.dropped)
+	add := func(key []byte) { keys = append(keys, string(key)) }
+	for _, key := range m.offered {
+		add(key)
+	}
+	eachKey(m.kept, add)
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
 		if r, ok, err := st.Get([]byte(key)); err != nil || ok && !fn([]byte(key), r) {
 			return err
 		}

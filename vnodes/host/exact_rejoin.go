@@ -79,17 +79,21 @@ func (gs *groups) behind() map[vnodeID]bool {
 	return all
 }
 
-// catchesUp reports whether the slot has yet to get entries or a snapshot that it has missed.
+// catchesUp reports whether the slot is about to get what it has missed from a leader. It is false where that
+// may never happen: for a lost log, or without a leader.
 func (gs *groups) catchesUp(id vnodeID) bool {
-	if _, marked := gs.rejoining.Load(id); marked {
-		return true
-	}
+	_, rejoins := gs.rejoining.Load(id)
 	v := gs.services[id.service].vnodes[id.partition].Load()
-	if v == nil {
-		return false
+	if v == nil || v.group.Load() == nil {
+		return rejoins
 	}
-	s := v.groupStatus()
-	return s != nil && s.Restoring
+	return v.group.Load().catchesUp(rejoins)
+}
+
+func (g *group) catchesUp(rejoins bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return rejoins && g.core.Hard().Memory == consensus.Intact || g.core.NeedsSnapshot() && (g.fetch.running || g.clock() < g.heard+leaderSilence)
 }
 
 // followsLeader reports whether the slot's group has a leader that is up.

@@ -87,7 +87,7 @@ func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barri
 
 // snapshotPoint returns the position that a leader's records hold, and the result of missedBy. It does not wait
 // for a commit, which may need the very follower that asks for the snapshot.
-func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, map[string]struct{}, error) {
+func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, *missedKeys, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.core.Leads() || g.core.Config().Gen != gen {
@@ -116,7 +116,7 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 		return err
 	}
 	var b barrier
-	var keys map[string]struct{}
+	var keys *missedKeys
 	if ask.Records {
 		g.keepFor(keepTime)
 		defer g.keepFor(2 * time.Second)
@@ -142,7 +142,7 @@ func (gs *groups) serveBarrier(ctx context.Context, answer *answerer, f *wire.Fr
 const quietChunks = 32
 
 // sendRecords sends the records that are stamped after a time: those under keys, or all if keys is nil.
-func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64, keys map[string]struct{}) error {
+func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64, keys *missedKeys) error {
 	h := wire.Header{Kind: wire.KindChunk, Op: f.Op, ID: f.ID, Partition: f.Partition}
 	out := chunker{limit: g.cfg.ChunkBytes, flush: func(o *chunker) error { return writeFrame(st, &h, o.body()) }}
 	if g.v.store.MaxTime() > after {
@@ -158,7 +158,7 @@ func (g *group) sendRecords(st Stream, f *wire.Frame, after uint64, keys map[str
 		}
 		var err error
 		if keys != nil {
-			err = ascendKeys(g.v.store, keys, send)
+			err = keys.ascend(g.v.store, send)
 		} else {
 			g.counts.scans.Add(1)
 			err = g.v.store.Ascend(nil, send)

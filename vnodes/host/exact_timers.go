@@ -209,6 +209,9 @@ func (g *group) tickFollower(now time.Duration) {
 		g.campaign(now)
 	}
 	if g.core.NeedsSnapshot() {
+		if !g.fetch.running && now > g.heard+leaderSilence { // its leader may have stepped down
+			g.wantLeader(now)
+		}
 		g.fetchSnapshot(now)
 	}
 }
