@@ -190,7 +190,10 @@ type turnLock struct {
 func (l *turnLock) Lock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.free.L = &l.mu; l.taken; {
+	if l.free.L == nil {
+		l.free.L = &l.mu
+	}
+	for l.taken {
 		l.free.Wait()
 	}
 	l.taken = true
