@@ -39,6 +39,9 @@ func (b *bench) large(ctx context.Context) error {
 	}
 	b.report.compare("p99 ms of small gets beside 1 MiB gets, to alone", goal{Most: 2}, p99, s[1], s[0])
 	b.report.compare("p99 ms of small gets beside 1 MiB puts, to alone", goal{Most: 4}, p99, s[2], s[0])
+	if tail := median(s[0].each(p99)) / median(s[0].each(p50)); tail > 8 {
+		b.report.remark("the p99 alone is %.0f times the median, so noise flatters these ratios; repeat this row when it is quiet", tail)
+	}
 	b.report.remark("one node, one client, %d small gets/s; one caller got %.0f MiB/s or put %.0f MiB/s",
 		perSecond, median(streamed["get"].each(rate)), median(streamed["put"].each(rate)))
 	return nil
