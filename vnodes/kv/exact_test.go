@@ -122,10 +122,11 @@ func TestExactCommandsAreRefusedElsewhere(t *testing.T) {
 func TestHashesOverHTTP(t *testing.T) {
 	f := newExactFake()
 	p := dialPeer(t, serveRESP(t, f))
-	for fields, body := range map[string]string{
-		"z 1 Z \xff": `{"z":"1","Z":{"base64":"/w=="}}`,
-		"\xff 1":     `[[{"base64":"/w=="},"1"]]`,
+	for _, c := range []struct{ fields, body string }{ // the last one stays, for the checks below
+		{"z 1 Z \xff", `{"z":"1","Z":{"base64":"/w=="}}`},
+		{"\xff 1", `[[{"base64":"/w=="},"1"]]`},
 	} {
+		fields, body := c.fields, c.body
 		p.want("del k;hmset k "+fields, "+OK")
 		want := p.ask("hgetall", "k")
 		if w := serveKey(f, "DELETE", ""); w.Body.String() != body || w.Header().Get(TypeHeader) != "hash" {
