@@ -225,6 +225,7 @@ func TestDeletesDuringAReplace(t *testing.T) {
 			inTurn(t, keys, func(i int) error {
 				return n1.KV().Put(t.Context(), "default", loadKey(i), []byte(value), kv.Options{})
 			})
+			awaitApplied(t, n2) // else its first chunk may be sent, and held, while writes are paused
 			n3 := testNode(t, Config{Name: "n3"})
 			if err := n3.StageJoin(t.Context(), n1.Info().Addr, false); err != nil {
 				t.Fatal(err)
