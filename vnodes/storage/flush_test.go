@@ -168,6 +168,17 @@ func rewriteNow(s *diskStore, watermark uint64) error {
 	return s.runFlush(w)
 }
 
+// beginFlush returns the sorted job of the active memtable. The caller holds flushMu.
+func beginFlush(t *testing.T, st *diskStore) *flushJob {
+	t.Helper()
+	w, err := st.rotate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.order = w.t.sorted(0, len(w.t.keys))
+	return w
+}
+
 // A flush of a few keys decides on an update without sampling the file.
 func TestFewKeysNeedNoSample(t *testing.T) {
 	d := openDisk(t, t.TempDir(), Options{})
@@ -180,11 +191,7 @@ func TestFewKeysNeedNoSample(t *testing.T) {
 	put(t, st, numberedKey(1000), "new", 3)
 	st.flushMu.Lock()
 	defer st.flushMu.Unlock()
-	w, err := st.rotate()
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.order = w.t.sorted(0, len(w.t.keys))
+	w := beginFlush(t, st)
 	if closed, err := st.file.evict(st); !closed || err != nil {
 		t.Fatalf("the file was not closed: %v", err)
 	}
@@ -260,13 +267,9 @@ func halfUpdate(t *testing.T, st *diskStore, want Digest) {
 	t.Helper()
 	st.flushMu.Lock()
 	defer st.flushMu.Unlock()
-	w, err := st.rotate()
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.order = w.t.sorted(0, len(w.t.keys))
+	w := beginFlush(t, st)
 	state := st.state
-	err = st.file.use(st, func(f *boltFile) error {
+	err := st.file.use(st, func(f *boltFile) error {
 		return f.update(func(tx *bbolt.Tx) error { return w.put(tx, w.order[:100], &state) })
 	})
 	if err != nil {

@@ -29,6 +29,7 @@ func parseHash(b []byte) (*hash, error) {
 	})
 }
 
+// decode is codec.ParseHash without its pass to count the fields.
 func (h *hash) decode() {
 	if h.encoded != nil {
 		h.fields = make(codec.Hash, 0, h.count+1)
@@ -125,7 +126,7 @@ func (h *hash) encode() []byte {
 	if h.encoded != nil {
 		return h.encoded
 	}
-	return codec.AppendHash(make([]byte, 0, h.size-12*h.count), h.all()) // most lengths take a byte or two
+	return codec.AppendHash(make([]byte, 0, h.size), h.all())
 }
 
 // setField writes a field of e, which is not a string. A hash that grows too large ends the program.
