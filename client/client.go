@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
 
@@ -34,11 +35,10 @@ type Client struct {
 	lengths  lengths
 	watchers feed.Pool
 
-	mu     sync.Mutex // held to add or remove a link, and to close
-	links  map[*link]struct{}
-	closed bool
+	mu    sync.Mutex         // held to add or remove a link, and to close
+	links map[*link]struct{} // nil once closed
 
-	goroutines sync.WaitGroup // learn, tend, two for each link, one for each probe or hedge
+	goroutines system.Group // learn, tend, two for each link, one for each probe or hedge
 }
 
 // Open connects to the cluster and fetches its ring. It tries all addresses until one answers or ctx ends;
@@ -85,7 +85,7 @@ func (c *Client) find(ctx context.Context) error {
 			c.log.Info("no member of the cluster answers yet, trying on", "err", err)
 		}
 		why = err
-		pause(ctx, learnPause)
+		system.Sleep(ctx, learnPause)
 	}
 }
 
@@ -93,7 +93,7 @@ func (c *Client) find(ctx context.Context) error {
 // idempotent.
 func (c *Client) Close() error {
 	c.mu.Lock()
-	c.closed = true
+	c.goroutines.Stop()
 	links := c.links
 	c.links = nil
 	c.mu.Unlock()
@@ -101,7 +101,7 @@ func (c *Client) Close() error {
 	for l := range links {
 		l.fail(ErrClosed)
 	}
-	c.goroutines.Wait()
+	c.goroutines.Close()
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (c *Client) Close() error {
 func (c *Client) start(l *link) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed {
+	if c.links == nil {
 		return false
 	}
 	c.links[l] = struct{}{}
@@ -120,17 +120,6 @@ func (c *Client) start(l *link) bool {
 		delete(c.links, l)
 		c.mu.Unlock()
 	})
-	return true
-}
-
-// spawn runs f on a goroutine that Close waits for; false if the Client is closed.
-func (c *Client) spawn(f func()) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return false
-	}
-	c.goroutines.Go(f)
 	return true
 }
 
@@ -157,24 +146,7 @@ func (c *Client) noteEpoch(epoch uint64) {
 }
 
 // learnSoon wakes the learner. It never blocks.
-func (c *Client) learnSoon() {
-	select {
-	case c.wake <- struct{}{}:
-	default: // it is awake already
-	}
-}
-
-// pause waits for d; false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func (c *Client) learnSoon() { system.Wake(c.wake) }
 
 // asError finds the *Error in err.
 func asError(err error) (*Error, bool) { return errors.AsType[*Error](err) }

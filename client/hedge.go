@@ -25,7 +25,7 @@ func (l *link) hedge(ctx context.Context, id uint64, r request, to *route, t try
 	t.peer, t.begun = p, time.Now()
 	// The caller may change them once it has an answer.
 	r.call.Key, r.call.Body = slices.Clone(r.call.Key), bytes.Clone(r.call.Body)
-	l.client.spawn(func() {
+	l.client.goroutines.Go(func() {
 		if a := l.client.attempt(ctx, &r, nil, &t); a.err == nil && conclusive(a.code) {
 			a.other = true
 			l.deliver(id, a)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 const (
@@ -37,7 +38,7 @@ func (c *Client) learn() {
 		} else {
 			d = learnPause
 		}
-		if !pause(c.ctx, d) {
+		if !system.Sleep(c.ctx, d) {
 			return
 		}
 		if c.behind() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // abandonWait is how long a failed TryLock waits for the release of its lock.
@@ -38,7 +39,7 @@ func (c *Client) Lock(ctx context.Context, bucket string, key []byte, ttl time.D
 		if !errors.Is(err, ErrUnmet) {
 			return l, err
 		}
-		if !pause(ctx, backoffDelay(round)) {
+		if !system.Sleep(ctx, backoffDelay(round)) {
 			return nil, fmt.Errorf("%w: %w", err, ctx.Err())
 		}
 	}
@@ -90,7 +91,7 @@ func (l *Lock) readFence(ctx context.Context) error {
 func (l *Lock) abandon(ctx context.Context) {
 	released, done := context.WithTimeout(context.Background(), abandonWait)
 	defer done()
-	started := l.client.spawn(func() {
+	started := l.client.goroutines.Go(func() {
 		defer done()
 		err := l.client.Transact(context.WithoutCancel(ctx), func(tx *Tx) error {
 			value, err := tx.Get(l.bucket, l.key)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -64,7 +65,7 @@ func (p *peer) retire(err error) {
 func (p *peer) failed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.probeAt = time.Now().Add(min(probeFirst<<min(p.failures, 10), probeMost))
+	p.probeAt = time.Now().Add(system.Backoff{First: probeFirst, Limit: probeMost}.Delay(p.failures))
 	p.failures++
 	p.down.Store(true)
 }

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -293,13 +293,12 @@ func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) boo
 	if time.Until(deadline) <= d || c.ctx.Err() != nil {
 		return false
 	}
-	return pause(ctx, d)
+	return system.Sleep(ctx, d)
 }
 
 // backoffDelay returns a random pause that grows with round.
 func backoffDelay(round int) time.Duration {
-	d := min(backoffFirst<<min(round, 10), backoffMost)
-	return d/2 + rand.N(d)
+	return system.Jitter(system.Backoff{First: backoffFirst, Limit: backoffMost}.Delay(round))
 }
 
 // finalError returns the error with which a request gives up.

@@ -142,7 +142,7 @@ func (c *Client) probeDown(now time.Time) {
 		if p.cutOff.Load() > 0 {
 			p.cutOff.Add(-1)
 		}
-		if p.probeDue(now) && !c.spawn(func() { c.probe(p) }) {
+		if p.probeDue(now) && !c.goroutines.Go(func() { c.probe(p) }) {
 			p.probed()
 		}
 	}

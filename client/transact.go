@@ -33,7 +33,7 @@ func (c *Client) Transact(ctx context.Context, fn func(tx *Tx) error) error {
 		Ring:     func() *ring.Ring { return c.view.Load().ring },
 		Commands: c.sender(wire.OpCommand),
 		Queries:  c.sender(wire.OpQuery),
-		Go:       func(f func()) { c.spawn(f) },
+		Go:       func(f func()) { c.goroutines.Go(f) },
 	}
 	return c.explainOld(coordinator.Transact(ctx, fn))
 }
