@@ -208,7 +208,7 @@ func (b *batch) wrote(l *link) {
 // flush writes what was sent.
 func (b *batch) flush() {
 	for i, l := range b.links {
-		l.Flush()
+		l.out.Flush()
 		b.links[i] = nil
 	}
 	b.links = b.links[:0]

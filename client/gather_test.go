@@ -59,10 +59,12 @@ func TestRequestsGather(t *testing.T) {
 		send(wire.OpQuery, 2)
 		send(wire.OpCommand, 1)
 		wrote()
-		c.cork.Hold()
 		woken := l.calls[1]
-		l.deliver(1, answer{woken: &l.woken})
-		both.Go(l.uncork)
+		both.Go(l.read)
+		if _, err := other.Write(wire.AppendFrame(nil, &wire.Header{Kind: wire.KindReply, ID: 1}, nil)); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
 		send(wire.OpCommand, 1)
 		wrote()
 		(<-woken.done).woken.Done()
@@ -73,7 +75,7 @@ func TestRequestsGather(t *testing.T) {
 		wrote(2)
 		send(wire.OpQuery, gatherFrom+1) // the slow ones no longer count
 		wrote(1, 1, 1, 1)
-		l.Flush()
+		l.out.Flush()
 		wrote(1)
 		for id := range l.last {
 			l.deliver(id+1, answer{})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -59,11 +58,7 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnsent, err)
 	}
-	l := newLink(p.client, p, nc)
-	l.traces = slices.Contains(hello.Caps, wire.CapTrace)
-	off := p.client.off
-	*l.queue = wire.Queue{Batches: slices.Contains(hello.Caps, wire.CapBatch) && !off.Has(fastpath.FrameBatches), Copies: off.Has(fastpath.SharedBodies)}
-	*l.spare = *l.queue
+	l := newLink(p.client, p, nc, hello.Caps...)
 	if !p.client.start(l) {
 		_ = nc.Close()
 		return nil, fmt.Errorf("%w: %w", errUnsent, ErrClosed)

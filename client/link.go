@@ -5,27 +5,30 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/outbox"
 )
 
 // Bounds of one connection.
 const (
-	linkInFlight     = 1000    // requests without an answer; further ones wait. A node takes 1024.
-	linkKeepBuffer   = 1 << 20 // a longer write buffer is not kept
-	linkWriteTimeout = 30 * time.Second
-	linkWriteWaited  = 5 * time.Millisecond // a slower write was blocked until the node read
-	linkWritePiece   = 128 << 10            // bytes of a long batch per write call
+	linkInFlight   = 1000    // requests without an answer; further ones wait. A node takes 1024.
+	linkKeepBuffer = 1 << 20 // a longer request buffer is not kept
+	gatherFrom     = 4       // requests in flight to a node, from which the next one lingers
 )
 
-// link is a connection to one node, shared by all callers. A caller writes all queued frames in
-// one system call (see gather.go), and a writer goroutine does the writes that would block. A
-// reader goroutine delivers the replies.
+// link is a connection to one node, shared by all callers. A writer goroutine runs its outbox, and a reader
+// goroutine delivers the replies. Requests share system calls in three ways:
+//
+//   - a caller writes its own request, together with what others have queued;
+//   - the reader holds the client's cork until the callers that it has woken have run, and then
+//     writes their next requests;
+//   - a request lingers until its node's next answer if a few are in flight to it already.
 type link struct {
 	nc     net.Conn
 	client *Client
@@ -39,17 +42,10 @@ type link struct {
 
 	woken sync.WaitGroup // callers that have an answer and have not run since
 
-	socket socket.TryWriter // nc, if it supports non-blocking writes; else nil
-	traces bool             // the node reads traces
+	out    *outbox.Outbox
+	traces bool // the node reads traces
 
-	mu      sync.Mutex  // held to queue a frame or look up a call, never across I/O
-	more    sync.Cond   // due, or the link is broken
-	queue   *wire.Queue // frames to be written
-	rest    *wire.Queue // unwritten part of the last batch, sent before queue; may be nil
-	spare   *wire.Queue // replaces queue when that is taken; nil while it is being written
-	writing bool        // a write is in progress
-	kept    bool        // a write is scheduled, with the cork or the writer goroutine
-	due     bool        // the writer goroutine must do the next write
+	mu      sync.Mutex // held to queue a frame or look up a call, never across I/O
 	calls   map[uint64]*call
 	recent  int    // how many of calls have ids above overdue
 	overdue uint64 // the newest id when requests last lingered in vain
@@ -64,15 +60,20 @@ type link struct {
 	expiry   time.Duration // when it does; never if it is not set
 }
 
-func newLink(c *Client, p *peer, nc net.Conn) *link {
-	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, queue: new(wire.Queue), spare: new(wire.Queue)}
-	l.more.L = &l.mu
+// newLink returns the link over nc to a node that has announced caps.
+func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
+	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, traces: slices.Contains(caps, wire.CapTrace)}
+	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Caps: caps, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
 	l.timer, l.expiry = time.AfterFunc(time.Hour, l.expire), never
 	l.timer.Stop()
-	if !c.off.Has(fastpath.InlineWrites) {
-		l.socket, _ = nc.(socket.TryWriter)
-	}
 	return l
+}
+
+// ignoreSlowCalls keeps further requests from lingering behind those in flight now.
+func (l *link) ignoreSlowCalls() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recent, l.overdue = 0, l.last
 }
 
 // send queues the request that c holds, and writes it unless somebody else is about to.
@@ -82,8 +83,9 @@ func (l *link) send(h *wire.Header, c *call) error {
 		l.mu.Unlock()
 		return fmt.Errorf("%w: %w", errUnsent, err)
 	}
-	h.Sent = wire.SentAt(c.sent)
-	write, shared := l.enqueue(h, c.body, c.item != nil || l.recent >= gatherFrom && !l.client.off.Has(fastpath.Linger))
+	l.last++
+	h.ID, h.Sent = l.last, wire.SentAt(c.sent)
+	flush, shared := l.out.Push(h, c.body, c.item != nil || l.recent >= gatherFrom && !l.client.off.Has(fastpath.Linger))
 	if shared {
 		c.body = nil
 	}
@@ -92,31 +94,10 @@ func (l *link) send(h *wire.Header, c *call) error {
 	l.asked = true
 	l.recent++
 	l.mu.Unlock()
-	if write {
-		l.Flush()
+	if flush {
+		l.out.Flush()
 	}
 	return nil
-}
-
-// enqueue assigns a frame's id and queues it. It reports whether the caller must flush, and
-// whether body is shared and must not be changed. A lingering frame waits for the reader's next
-// flush. l.mu is held.
-func (l *link) enqueue(h *wire.Header, body []byte, linger bool) (write, shared bool) {
-	l.last++
-	h.ID = l.last
-	first := l.queue.Len() == 0
-	shared = l.queue.Share(h, body)
-	switch {
-	case l.kept:
-	case linger && l.queue.Len() < gatherBytes:
-		if first {
-			l.client.cork.Linger(l)
-		}
-	default:
-		l.kept = l.client.cork.Defer(l)
-		write = !l.kept
-	}
-	return write, shared
 }
 
 // broken reports whether no request can be sent any more.
@@ -154,8 +135,7 @@ func (l *link) fail(err error) {
 	l.timer.Stop()
 	calls := l.calls
 	l.calls = nil
-	l.queue, l.rest, l.spare = new(wire.Queue), nil, nil
-	l.more.Signal()
+	l.out.Close()
 	l.mu.Unlock()
 	l.peer.unmeasured()
 	l.client.learnSoon() // even when idle: once all known nodes are replaced, none is left to ask
@@ -169,69 +149,6 @@ func (l *link) fail(err error) {
 	}
 }
 
-// write is the writer's goroutine.
-func (l *link) write() {
-	for {
-		batch, ok := l.take()
-		if !ok {
-			return
-		}
-		if l.try(batch); batch.Len() > 0 {
-			if err := l.put(batch); err != nil {
-				l.fail(fmt.Errorf("write to %s: %w", l.peer.name, err))
-				return
-			}
-		}
-		l.mu.Lock()
-		l.wroteLocked(batch)
-		l.mu.Unlock()
-	}
-}
-
-// take waits until there is something for the writer, and takes it; false if the link is
-// broken.
-func (l *link) take() (*wire.Queue, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for l.err == nil {
-		switch {
-		case !l.due || l.writing:
-			l.more.Wait()
-		case l.rest != nil:
-			batch := l.rest
-			l.rest, l.writing = nil, true
-			l.due = l.queue.Len() > 0
-			l.kept = l.due
-			return batch, true
-		case l.queue.Len() == 0:
-			l.due, l.kept = false, false
-		default:
-			return l.takeLocked(), true
-		}
-	}
-	return nil, false
-}
-
-// put writes batch in pieces. A piece that blocked and then completed is a sign of life, on a
-// slow link perhaps the only one for a while.
-func (l *link) put(batch *wire.Queue) error {
-	for batch.Len() > 0 {
-		piece := batch.Pieces()[0]
-		piece = piece[:min(len(piece), linkWritePiece)]
-		begun := time.Now()
-		if err := l.nc.SetWriteDeadline(begun.Add(linkWriteTimeout)); err != nil {
-			return err
-		}
-		if _, err := l.nc.Write(piece); err != nil {
-			return err
-		}
-		if batch.Skip(len(piece)); batch.Len() > 0 && time.Since(begun) > linkWriteWaited {
-			l.heard.Store(true)
-		}
-	}
-	return l.nc.SetWriteDeadline(time.Time{}) // the deadline would also apply to try
-}
-
 // Read records that the node sent something, once per read and not per frame.
 func (l *link) Read(p []byte) (int, error) {
 	n, err := l.nc.Read(p)
@@ -241,22 +158,19 @@ func (l *link) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// write is the writer's goroutine.
+func (l *link) write() {
+	if err := l.out.Run(); err != nil {
+		l.fail(fmt.Errorf("write to %s: %w", l.peer.name, err))
+	}
+}
+
 // read is the reader's goroutine.
 func (l *link) read() {
-	frames := wire.NewReader(l, wire.MaxBody)
-	n := 0 // replies delivered under the current hold of the cork
-	end := func() {
-		if n > 0 {
-			n = 0
-			l.uncork()
-		}
-	}
-	defer end()
+	batch := outbox.Batch{Frames: wire.NewReader(l, wire.MaxBody), Out: l.out, Ending: l.woken.Wait}
+	defer batch.End()
 	for {
-		if n == gatherMost || !frames.Ready() {
-			end()
-		}
-		f, err := frames.Read()
+		f, err := batch.Next()
 		if err == nil && f.Kind != wire.KindReply {
 			err = fmt.Errorf("a frame of kind %d where a reply was expected", f.Kind)
 		}
@@ -266,9 +180,6 @@ func (l *link) read() {
 		if err != nil {
 			l.fail(fmt.Errorf("read from %s: %w", l.peer.name, err))
 			return
-		}
-		if n++; n == 1 {
-			l.client.cork.Hold()
 		}
 		l.client.noteEpoch(f.Epoch)
 		l.deliver(f.ID, answer{code: f.Code, epoch: f.Epoch, body: f.Body, woken: &l.woken})

@@ -118,13 +118,11 @@ func (l *link) ping(again bool) {
 	if l.err != nil || l.pinging != 0 && !again {
 		return
 	}
-	if l.pinging == 0 {
-		l.pinging, l.pingedAt = l.last+1, time.Now()
+	if l.last++; l.pinging == 0 {
+		l.pinging, l.pingedAt = l.last, time.Now()
 	}
-	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, Sent: wire.SentAt(time.Since(l.client.born))}
-	if write, _ := l.enqueue(&h, nil, false); write {
-		l.dueLocked()
-	}
+	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, ID: l.last, Sent: wire.SentAt(time.Since(l.client.born))}
+	_ = l.out.Offer(&h, nil, false) // fails only if the link is breaking
 }
 
 // pinged reports whether id is the outstanding ping's, and its round-trip time. l.mu is held.

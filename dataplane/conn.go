@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -29,7 +30,7 @@ type conn struct {
 	opened  time.Time
 	check   uint32 // short form of this node's cluster id
 	log     *slog.Logger
-	out     *outbox
+	out     *outbox.Outbox
 	slot    *socket.Slot    // nil for a peer, which is never evicted
 	ctx     context.Context // done when the connection is gone
 
@@ -58,12 +59,12 @@ func (c *conn) serve(cancel context.CancelFunc) error {
 	var writer sync.WaitGroup
 	var writeErr error
 	writer.Go(func() {
-		writeErr = c.out.run()
+		writeErr = c.out.Run()
 		_ = c.c.Close() // wakes the reader
 	})
 	err := c.read()
 	cancel()
-	c.out.close()
+	c.out.Close()
 	_ = c.c.Close()
 	writer.Wait()
 	return errors.Join(err, writeErr)
@@ -93,10 +94,10 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) read() error {
 	c.frames = wire.NewReader(c, c.maxBody)
 	c.frames.Limit(c.budget)
-	batch := batch{cork: c.out.cork, frames: c.frames, slot: c.slot}
-	defer batch.end()
+	batch := outbox.Batch{Frames: c.frames, Out: c.out, Slot: c.slot}
+	defer batch.End()
 	for {
-		f, err := batch.next()
+		f, err := batch.Next()
 		if err != nil {
 			return fmt.Errorf("read request: %w", err)
 		}
@@ -105,9 +106,9 @@ func (c *conn) read() error {
 			c.budget.Give(held)
 			return err
 		}
-		if c.out.full.Load() { // back-pressure: the caller is not reading its replies
-			batch.end()
-			c.out.waitRoom()
+		if c.out.Full() { // back-pressure: the caller is not reading its replies
+			batch.End()
+			c.out.WaitRoom()
 			c.now = time.Now()
 		}
 	}
@@ -229,8 +230,8 @@ func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
 	if len(body) > wire.MaxBody {
 		h.Code, body = wire.TooLarge, []byte("the answer is longer than a frame may be")
 	}
-	if c.out.force(&h, body) == errFull {
+	if c.out.Force(&h, body) == outbox.ErrFull {
 		h.Code = wire.Maybe
-		_ = c.out.force(&h, []byte("the reply was dropped: unread replies take up all the memory that they may")) // short: fails only without a reader
+		_ = c.out.Force(&h, []byte("the reply was dropped: unread replies take up all the memory that they may")) // short: fails only without a reader
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -59,7 +60,7 @@ func TestCoverSlowReaderStopsReplicas(t *testing.T) {
 		synctest.Wait()
 		// Queued and being written, and of each of 2 replicas of 8 partitions a chunk that
 		// is being merged, one that is being sent and one that fills.
-		const most = 2*(maxChunksQueued+2*chunkSize) + 8*2*3*chunkSize
+		const most = 2*(256<<10+2*chunkSize) + 8*2*3*chunkSize
 		if held := given.Load() * 1000; held > most || given.Load() == 0 {
 			t.Errorf("%d bytes are under way, %d may be", held, most)
 		}
@@ -117,7 +118,7 @@ func TestCoverVanishedReader(t *testing.T) {
 			if how == "closes" {
 				wantOK(t, client.Close())
 			} else {
-				time.Sleep(writeTimeout)
+				time.Sleep(outbox.WriteTimeout)
 			}
 			synctest.Wait()
 			if covers := x.router.covers.Load(); covers != 0 || given.Load() > 8*2*1000 {

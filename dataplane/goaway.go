@@ -44,7 +44,7 @@ func (s *Server) sendGoAways() int {
 		}
 		c.goAway.sent = true
 		h := wire.Header{Kind: wire.KindReply, Flags: wire.FlagLast, Code: wire.ShuttingDown, ID: math.MaxUint64, Cluster: c.check}
-		_ = c.out.force(&h, nil) // fails only if the caller has gone
+		_ = c.out.Force(&h, nil) // fails only if the caller has gone
 	}
 	return len(s.callers)
 }

@@ -17,18 +17,12 @@ const (
 	maxNonMemberBody = 1 << 20 // bytes of a request of a node that is no member
 
 	maxQueued           = 16 << 20  // bytes that wait to be written; one frame may go past it
-	maxLinger           = 64 << 10  // queued bytes from which frames no longer linger
-	maxFlush            = 512 << 10 // queued bytes that the goroutine releasing the cork writes itself
-	maxChunksQueued     = 256 << 10 // queued bytes at which the next chunk of a long answer waits
 	maxPeerQueued       = 64 << 20  // maxQueued for a peer
 	maxRequestBytes     = 64 << 20  // bytes of the requests under way on an accepted connection
 	maxPeerRequestBytes = 256 << 20 // maxRequestBytes for a peer
-	longAnswers         = 4         // times maxQueued: past it an answer longer than shortAnswer is dropped
-	shortAnswer         = 4 << 10
 
 	keepBuffer = 1 << 20 // a longer write buffer is given back after use
 	readBuffer = 64 << 10
-	writePiece = 128 << 10 // bytes of a long batch per write call
 
 	defaultMaxConns        = 4096
 	defaultMaxInFlight     = 1024
@@ -39,10 +33,8 @@ const (
 const (
 	defaultHelloTimeout = 5 * time.Second
 	defaultDialTimeout  = time.Second
-	nonMemberTimeout    = 10 * time.Second     // of CallStranger, unless its context says less
-	readTimeout         = 30 * time.Second     // for the next bytes of a long request that has begun
-	writeTimeout        = 30 * time.Second     // for one write: then the other side has stopped reading
-	writeWaited         = 5 * time.Millisecond // a slower write was blocked until the other side read
+	nonMemberTimeout    = 10 * time.Second // of CallStranger, unless its context says less
+	readTimeout         = 30 * time.Second // for the next bytes of a long request that has begun
 
 	tendEvery  = 50 * time.Millisecond  // how late a deadline or a hung peer may be noticed
 	redialWait = 250 * time.Millisecond // between two attempts to reach a peer that is not up

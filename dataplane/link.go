@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -30,9 +31,9 @@ const lingerFrom = 4
 type link struct {
 	node  ring.NodeID
 	c     net.Conn
-	out   *outbox
+	out   *outbox.Outbox
 	saw   func(ring.NodeID, uint64)
-	heard atomic.Bool // bytes have come in since tick last looked
+	heard atomic.Bool // the peer has sent or read something since tick last looked
 	quiet int         // ticks since the last sign of the peer; used only by tick
 	asked int         // quiet ticks with a ping outstanding or the queue full
 	mute  int         // ticks since the last request was sent, while any is unanswered
@@ -76,7 +77,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if !l.traces {
 		h.Trace = nil
 	}
-	c.taken, c.read = l.out.taken.Load(), h.Op == wire.OpRead || h.Op == wire.OpQuery
+	c.taken, c.read = l.out.Writes(), h.Op == wire.OpRead || h.Op == wire.OpQuery
 	l.pending[h.ID] = c
 	linger := c.read && l.reads >= lingerFrom && !l.off.Has(fastpath.Linger)
 	if c.read {
@@ -84,14 +85,14 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	}
 	l.mu.Unlock()
 
-	err := l.out.offer(h, body, linger)
+	err := l.out.Offer(h, body, linger)
 	if err == nil {
 		return nil
 	}
 	if _, mine := l.remove(h.ID); !mine {
 		return nil // already removed, and done was called
 	}
-	if err == errFull {
+	if err == outbox.ErrFull {
 		return wire.Errorf(wire.Overload, "%d bytes wait to be written to node %s", maxPeerQueued, l.node)
 	}
 	return wire.Errorf(wire.Unavailable, "the connection to node %s broke", l.node)
@@ -113,7 +114,7 @@ func (l *link) remove(id uint64) (call, bool) {
 func (l *link) run() error {
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		_ = l.out.run()
+		_ = l.out.Run()
 		_ = l.c.Close() // wakes the reader
 	})
 	err := l.read()
@@ -131,7 +132,7 @@ func (l *link) close(why error) {
 		l.why = why
 	}
 	l.mu.Unlock()
-	l.out.close()
+	l.out.Close()
 	_ = l.c.Close()
 }
 
@@ -145,11 +146,11 @@ func (l *link) Read(p []byte) (int, error) {
 }
 
 func (l *link) read() error {
-	batch := batch{cork: l.out.cork, frames: wire.NewReader(l, wire.MaxBody), also: l.out}
-	defer batch.end()
+	batch := outbox.Batch{Frames: wire.NewReader(l, wire.MaxBody), Out: l.out}
+	defer batch.End()
 	defer l.noteUnreached(false)
 	for {
-		f, err := batch.next()
+		f, err := batch.Next()
 		if err != nil {
 			return fmt.Errorf("read answer: %w", err)
 		}
@@ -174,7 +175,7 @@ func (l *link) fail(cause error) {
 	pending := l.pending
 	l.pending = nil
 	l.mu.Unlock()
-	taken := l.out.taken.Load()
+	taken := l.out.Writes()
 	maybe := wire.Errorf(wire.Maybe, "the connection to node %s broke: %v", l.node, cause)
 	unsent := wire.Errorf(wire.Unavailable, "the connection to node %s ended before the request was accepted: %v", l.node, cause)
 	for _, c := range pending {
@@ -216,7 +217,7 @@ type linkHealth struct {
 
 // tick is to be called every tendEvery.
 func (l *link) tick() linkHealth {
-	heard, drained := l.heard.Swap(false), l.out.drain.Swap(false)
+	heard := l.heard.Swap(false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mute++
@@ -224,12 +225,12 @@ func (l *link) tick() linkHealth {
 		l.mute, l.told = 0, l.id
 	}
 	p := linkHealth{wanted: len(l.pending) > 0, mute: time.Duration(l.mute)*tendEvery >= pingAfter}
-	if heard || drained {
+	if heard {
 		l.quiet, l.asked = 0, 0
 		return p
 	}
 	l.quiet++
-	if l.pings > 0 || l.out.full.Load() { // a full queue has no room for a ping, and counts as one
+	if l.pings > 0 || l.out.Full() { // a full queue has no room for a ping, and counts as one
 		l.asked++
 	}
 	p.silence = time.Duration(l.quiet) * tendEvery

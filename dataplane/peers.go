@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -291,10 +292,10 @@ func (p *Peers) list() []*peer {
 
 func (p *Peers) newLink(node ring.NodeID, c net.Conn, theirs *wire.Hello) *link {
 	l := &link{
-		node: node, c: c, out: newOutbox(c, p.cfg.Cork, maxPeerQueued), saw: p.cfg.SawEpoch, max: p.cfg.MaxInFlight, off: p.cfg.Off,
+		node: node, c: c, saw: p.cfg.SawEpoch, max: p.cfg.MaxInFlight, off: p.cfg.Off,
 		pending: make(map[uint64]call), traces: slices.Contains(theirs.Caps, wire.CapTrace), digests: slices.Contains(theirs.Caps, wire.CapDigest),
 	}
-	l.out.configure(theirs.Caps, p.cfg.Off)
+	l.out = outbox.New(c, outbox.Config{Cork: p.cfg.Cork, Caps: theirs.Caps, Off: p.cfg.Off, Limit: maxPeerQueued, Progress: &l.heard})
 	return l
 }
 

@@ -59,7 +59,7 @@ func (r *Request) Chunk(body []byte, last bool) error {
 	if last {
 		h.Flags = wire.FlagLast
 	}
-	return r.conn.out.wait(&h, body)
+	return r.conn.out.Wait(&h, body)
 }
 
 // Context is done when the connection is gone, the deadline has passed or the

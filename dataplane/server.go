@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -250,9 +251,10 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 	defer cancel()
 	c := &conn{
 		c: nc, kind: kind, from: from, handler: s.cfg.Requests, epoch: s.cfg.Epoch,
-		check: wire.ClusterCheck(s.cfg.Identity.ClusterID), log: s.log, out: newOutbox(nc, s.cfg.Cork, maxQueued), ctx: ctx, budget: s.cfg.Budget,
+		check: wire.ClusterCheck(s.cfg.Identity.ClusterID), log: s.log, ctx: ctx, budget: s.cfg.Budget,
 		maxInFlight: int64(s.cfg.MaxInFlight), maxBytes: maxRequestBytes, maxBody: s.cfg.MaxBody, slot: nc.slot.Load(),
 	}
+	limit := maxQueued
 	switch kind {
 	case wire.ConnPeer:
 		if s.cfg.SawPeer != nil {
@@ -260,14 +262,13 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 		}
 		c.clocks, c.budget, c.slot = s.cfg.Clocks, c.budget.ForMembers(), nil
 		c.live, c.opened = s.cfg.Liveness, time.Now()
-		c.out.max, c.maxInFlight, c.maxBytes = maxPeerQueued, int64(s.cfg.MaxPeerInFlight), maxPeerRequestBytes
+		limit, c.maxInFlight, c.maxBytes = maxPeerQueued, int64(s.cfg.MaxPeerInFlight), maxPeerRequestBytes
 	case wire.ConnClient:
 		c.from, c.session, c.need = "", s.session(nc, hello), s.cfg.Need
 	case wire.ConnStrange:
 		c.handler, c.maxBody = s.cfg.Strangers, min(c.maxBody, maxNonMemberBody)
 	}
-	c.out.budget = c.budget
-	c.out.configure(hello.Caps, s.cfg.Off)
+	c.out = outbox.New(nc.Conn, outbox.Config{Cork: s.cfg.Cork, Caps: hello.Caps, Off: s.cfg.Off, Limit: limit, Budget: c.budget})
 	if now := time.Now(); hello.Sent > 0 {
 		c.transit.age(now, hello.Sent)
 		c.lull.begin(now)

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -326,7 +328,7 @@ func TestChunkFailsWhenTheConnectionIsGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = c.Close()
-		if err := receive(t, done); !errors.Is(err, errClosed) {
+		if err := receive(t, done); !errors.Is(err, outbox.ErrClosed) {
 			t.Fatalf("chunk: %v", err)
 		}
 	})
@@ -353,6 +355,42 @@ func TestStrangers(t *testing.T) {
 		n.stop()
 		if _, err = CallStranger(soon(t), n.id.Addr, self, wire.OpIntroduce, nil); err == nil {
 			t.Fatal("nobody answered, and no error")
+		}
+	})
+}
+
+// Answers that cannot be kept are replaced, never lost: each request gets one.
+func TestLongAnswersAreReplaced(t *testing.T) {
+	simulate(t, func(t *testing.T, w *testNet) {
+		const requests = 100
+		h := newHolder()
+		n := w.serve(ServerConfig{Requests: h})
+		c, _, err := rawDial(t, n, wire.ConnClient, wire.Hello{Versions: [2]int{1, 1}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var sent []byte
+		for i := range requests + 1 {
+			sent = wire.AppendFrame(sent, &wire.Header{Kind: wire.KindRequest, Op: wire.OpQuery, ID: uint64(i)}, nil)
+		}
+		if _, err := c.Write(sent); err != nil {
+			t.Fatal(err)
+		}
+		receive(t, h.held).Reply(wire.OK, 0, make([]byte, wire.MaxBody+1))
+		body := bytes.Repeat([]byte{1}, 2<<20)
+		for range requests {
+			receive(t, h.held).Reply(wire.OK, 0, body)
+		}
+		codes := map[wire.Code]int{}
+		for range requests + 1 {
+			f, err := wire.ReadFrame(c, wire.MaxBody)
+			if err != nil {
+				t.Fatal(err)
+			}
+			codes[f.Code]++
+		}
+		if codes[wire.TooLarge] != 1 || codes[wire.OK] < 32 || codes[wire.Maybe] == 0 {
+			t.Fatalf("answers %v", codes)
 		}
 	})
 }

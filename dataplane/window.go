@@ -13,6 +13,9 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
+// corkedCalls is the most calls that begin before their output is flushed.
+const corkedCalls = 128
+
 // maxBatchable is the size of key and body up to which a call joins a batch.
 const maxBatchable = 4 << 10
 
@@ -49,7 +52,7 @@ func (r *Router) together(ctx context.Context, op wire.Op, service string, calls
 		w.account = memory.AccountOf(ctx)
 	}
 	for from, to := 0, 0; from < len(calls); from = to {
-		for to < min(len(calls), from+batchFrames) && sameRoute(&calls[from], &calls[to]) {
+		for to < min(len(calls), from+corkedCalls) && sameRoute(&calls[from], &calls[to]) {
 			to++
 		}
 		w.start(from, to)
@@ -82,7 +85,7 @@ func (w *window) start(from, to int) {
 		w.read(&t, from, to)
 		return
 	}
-	batched := make([]batchedCall, 0, batchFrames)
+	batched := make([]batchedCall, 0, corkedCalls)
 	for i := from; i < to; i++ {
 		if span := w.startSpan(i); span != nil {
 			w.run(i, span)

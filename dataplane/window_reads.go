@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"net"
 	"slices"
 	"time"
 
@@ -84,7 +85,7 @@ func (w *window) addQuery(batches []*readBatch, node ring.NodeID, q batchedCall)
 func (b *readBatch) send(t *route) {
 	w := b.w
 	if !w.r.up(b.node) || w.r.drain(b.node) {
-		b.answered(wire.Frame{}, errClosed)
+		b.answered(wire.Frame{}, net.ErrClosed)
 		return
 	}
 	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpQuery, Service: w.service, Epoch: uint64(t.ring.Epoch)}
