@@ -32,10 +32,10 @@ linters:
             - pkg: github.com/hashicorp/memberlist
               desc: memberlist is imported in dataplane only
         bolt:
-          files: ["$all", "!**/vnodes/storage/*.go", "!**/metadata/raft*.go"]
+          files: ["$all", "!**/vnodes/storage/internal/bolt/*.go", "!**/vnodes/storage/pagesize_test.go", "!**/metadata/raft*.go"]
           deny:
             - pkg: go.etcd.io/bbolt
-              desc: bbolt is imported in vnodes/storage only; raft's log is opened with its options
+              desc: bbolt is imported in vnodes/storage/internal/bolt only; raft's log is opened with its options
         storage:
           files: ["$all", "!**/vnodes/*.go", "!**/vnodes/**/*.go"]
           deny:

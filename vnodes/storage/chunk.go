@@ -1,6 +1,9 @@
 package storage
 
-import "github.com/ringcore/ringcore/vnodes"
+import (
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
+)
 
 // A chunk is full with this many records or bytes, whichever comes first; one
 // record is always taken.
@@ -20,8 +23,8 @@ type chunk struct {
 	last  []byte // key of the last record
 	more  bool   // the chunk was full before the records ended
 
-	excerpts  [2]excerpt // buffers for a diskStore's memtables
-	unflushed int        // how many of their records the last chunk took; the next copies about as many
+	excerpts  [2]memtable.Excerpt // buffers for a diskStore's memtables
+	unflushed int                 // how many of their records the last chunk took; the next copies about as many
 }
 
 func (c *chunk) reset() {

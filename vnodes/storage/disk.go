@@ -2,6 +2,7 @@ package storage
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,7 +17,9 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/cache"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -63,8 +66,9 @@ type Disk struct {
 	logger        *slog.Logger
 	fsys          vfs.FS
 	log           *wal.Log
-	blocks        *blockPool // of the memtables
-	cache         *readCache
+	blocks        *memtable.Pool // of the memtables
+	cache         *cache.Cache
+	index         bolt.Index
 	reclaimer     *vfs.Reclaimer
 	clock         atomic.Int64 // logical time, for evicting the least recently used files
 	open          atomic.Int64 // files that are open
@@ -77,9 +81,10 @@ type Disk struct {
 	pinnedLog    atomic.Uint64 // position from which failed or blocked stores pin the log; set by nextFlush
 	scrubs       scrubCounts
 
-	kick        chan struct{}  // wakes a flusher
-	tooManyOpen chan struct{}  // wakes tick to evict files
-	stop        chan struct{}  // closed by Close
+	kick        chan struct{}   // wakes a flusher
+	tooManyOpen chan struct{}   // wakes tick to evict files
+	ctx         context.Context // ended by Close
+	stop        context.CancelFunc
 	wg          sync.WaitGroup // flushers, tick, watchSpace, scrub, reclaimer, releasePages
 
 	stallMu     sync.Mutex
@@ -118,7 +123,7 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 	d.wg.Go(d.tick)
 	d.wg.Go(d.watchSpace)
 	d.wg.Go(d.scrub)
-	d.wg.Go(func() { d.reclaimer.Run(d.stop, func() bool { return d.Space().Level != Roomy }) })
+	d.wg.Go(func() { d.reclaimer.Run(d.ctx.Done(), func() bool { return d.Space().Level != Roomy }) })
 	d.wg.Go(d.releasePages)
 	return d, nil
 }
@@ -126,10 +131,16 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 // recoverDisk is OpenDisk without the background work: only the log runs.
 func recoverDisk(dir string, opts Options) (*Disk, error) {
 	d := &Disk{
-		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1), stop: make(chan struct{}),
+		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
 	}
-	d.blocks, d.reclaimer = newBlockPool(), vfs.NewReclaimer()
+	d.ctx, d.stop = context.WithCancel(context.Background())
+	shares := memory.Share(memory.Allowed())
+	if opts.MemtableBytes != 0 {
+		shares = memory.Shares{Tables: opts.MemtableBytes, Cache: opts.MemtableBytes / 2}
+	}
+	huge := shares.Ample() && !opts.Off.Has(fastpath.HugePages)
+	d.blocks, d.reclaimer = memtable.NewPool(huge), vfs.NewReclaimer()
 	d.logger, d.fsys, d.stall.L = d.opts.Logger, d.opts.FS, &d.stallMu
 	d.space.check = make(chan struct{}, 1)
 	if err := d.fsys.MakeDir(dir); err != nil {
@@ -147,16 +158,9 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
-	d.log = log
-	shares := memory.Share(memory.Allowed())
-	if opts.MemtableBytes != 0 {
-		shares = memory.Shares{Tables: opts.MemtableBytes, Cache: opts.MemtableBytes / 2}
-	}
-	d.cache = newReadCache(shares.Cache, memory.Allowed()/indexShare)
-	d.cache.noIndex = opts.Off.Has(fastpath.PageIndex)
-	if d.blocks.huge = shares.Ample() && !opts.Off.Has(fastpath.HugePages); d.blocks.huge {
-		system.AdviseHugePages(d.cache.memory)
-	}
+	d.log, d.cache = log, cache.New(shares.Cache, huge)
+	d.index.Room.Store(memory.Allowed() / indexShare)
+	d.index.Off = opts.Off.Has(fastpath.PageIndex)
 	r.finish(damages)
 	d.checkSpace()
 	return d, nil
@@ -235,7 +239,7 @@ func (d *Disk) Close() error {
 	d.stallClosed = true
 	d.stall.Broadcast()
 	d.stallMu.Unlock()
-	close(d.stop)
+	d.stop()
 	d.wg.Wait()
 	errs := []error{d.Flush(), d.trim()} // before the memtables are freed: trim consults them
 	stores := d.allStores()
@@ -244,8 +248,8 @@ func (d *Disk) Close() error {
 		errs = append(errs, s.file.close(s))
 		s.freeMemtables()
 	}
-	d.blocks.close()
-	d.cache.close()
+	d.blocks.Close()
+	d.cache.Close()
 	d.reclaimer.Close()
 	errs = append(errs, d.log.Close())
 	return errors.Join(errs...)

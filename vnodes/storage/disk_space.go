@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -113,7 +114,7 @@ func (d *Disk) watchSpace() {
 	defer t.Stop()
 	for {
 		select {
-		case <-d.stop:
+		case <-d.ctx.Done():
 			return
 		case <-t.C:
 		case <-d.space.check:
@@ -127,7 +128,7 @@ func (d *Disk) watchSpace() {
 
 // requestSpaceCheck makes watchSpace check now.
 func (d *Disk) requestSpaceCheck() {
-	signal(d.space.check)
+	system.Wake(d.space.check)
 }
 
 // checkSpace measures free space and acts on a change of level. It must not run concurrently.

@@ -10,13 +10,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
 func (d *Disk) path(name string) string { return filepath.Join(d.dir, filepath.FromSlash(name)) }
 
 func (d *Disk) newStore(name string) *diskStore {
-	return &diskStore{disk: d, name: name, active: newMemtable(d.blocks), cached: rand.Uint64()}
+	return &diskStore{disk: d, name: name, active: newTable(d.blocks), cached: rand.Uint64()}
 }
 
 // Create implements Storage.
@@ -31,7 +32,7 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	s.id, s.open, s.loaded = id, true, true
 	// Durable, not End: after a crash, positions that were not durable are used again.
 	s.state = fileState{file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
-	f, err := createStoreFile(d.fsys, d.path(name), id, &s.state)
+	f, err := createFile(d.fsys, d.path(name), bolt.Records, metaValues(id, &s.state, nil))
 	if err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
 	}
@@ -271,10 +272,6 @@ func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	if used {
 		return t, false
 	}
-	stored, err := peekMeta(d.path(name), treeKey)
-	if err != nil {
-		return t, false // damaged or empty: Open will tell which
-	}
-	b, err := verifyChecksum(treeKey, stored)
-	return t, err == nil && t.Parse(b)
+	b, err := bolt.PeekMeta(d.path(name), bolt.TreeKey)
+	return t, err == nil && t.Parse(b) // otherwise it is damaged or empty: Open will tell which
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -24,8 +23,8 @@ type diskStore struct {
 	// Fields used by every read and write come first, to share cache lines.
 	disk      *Disk
 	mu        sync.RWMutex // taken before the log's lock; never held over I/O
-	active    *memtable
-	immutable *memtable
+	active    *table
+	immutable *table
 	closed    bool
 	loaded    bool         // id and state are known
 	failed    error        // why writes are refused
@@ -95,7 +94,7 @@ func (s *diskStore) prepare(writes []Write, buf *[]byte) ([]byte, error) {
 		if err := s.disk.awaitMemory(); err != nil {
 			return nil, err
 		}
-		s.disk.blocks.prefault(writes)
+		s.disk.blocks.Prefault(len(writes), func(i int) int { return len(writes[i].Key) + len(writes[i].Record.Value) })
 	}
 	payload := AppendWrites((*buf)[:0], writes)
 	if cap(payload) <= keptBuffer {
@@ -119,7 +118,8 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 		return err
 	}
 	if s.mirror != nil {
-		s.active.first, s.active.last, writes = cmp.Or(s.active.first, at), at, nil
+		s.active.Cover(at)
+		writes = nil
 	}
 	s.insert(writes, at)
 	return nil
@@ -127,7 +127,7 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 
 // insert puts the writes of a log entry into the active memtable. The caller holds mu.
 func (s *diskStore) insert(writes []Write, at wal.Position) {
-	before := s.active.bytes
+	before := s.active.Bytes()
 	s.active.setAll(writes, at, s.disk.log.Durable())
 	for i := range writes {
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
@@ -140,8 +140,8 @@ func (s *diskStore) grown(before int64) {
 	if s.since.Load() == 0 {
 		s.since.Store(time.Now().UnixNano())
 	}
-	s.pending.Store(s.active.bytes)
-	s.disk.grown(s, s.active.bytes-before)
+	s.pending.Store(s.active.Bytes())
+	s.disk.grown(s, s.active.Bytes()-before)
 }
 
 // usable returns an error if the store is closed or has failed.
@@ -249,9 +249,9 @@ func (s *diskStore) memoryLocked() int64 {
 	if s.failed != nil {
 		return 0
 	}
-	n := s.active.bytes
+	n := s.active.Bytes()
 	if s.immutable != nil {
-		n += s.immutable.bytes
+		n += s.immutable.Bytes()
 	}
 	return n
 }
@@ -276,9 +276,9 @@ func (s *diskStore) oldestUnflushed() (wal.Position, bool) {
 	defer s.mu.RUnlock()
 	switch {
 	case s.immutable != nil:
-		return s.immutable.first, true
-	case s.active.first != 0:
-		return s.active.first, true
+		return s.immutable.First(), true
+	case s.active.First() != 0:
+		return s.active.First(), true
 	}
 	return 0, false
 }

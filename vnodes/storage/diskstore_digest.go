@@ -1,10 +1,70 @@
 package storage
 
-import "math"
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
+)
 
 // A store's digest and hash tree are those of its file plus a delta for each memtable. To count a
 // new record, the one it replaces must be looked up in the file. That is deferred until Digest or
 // Tree is called, or until the flush, so that writes do not pay for it.
+
+// table is a memtable with its delta. The keys that are counted are marked.
+type table struct {
+	memtable.Table
+	delta   Digest
+	tree    *Tree  // delta of the hash tree; nil while nothing is counted
+	maxTime uint64 // the store's maxTime at rotation
+}
+
+func newTable(pool *memtable.Pool) *table { return &table{Table: memtable.New(pool)} }
+
+// free empties t. No reader may be left.
+func (t *table) free() {
+	t.Free()
+	t.delta, t.tree = Digest{}, nil
+}
+
+// setAll is Set for each of writes, in order.
+func (t *table) setAll(writes []Write, at, durable wal.Position) {
+	var keys [memtable.PrefetchKeys][]byte
+	for part := range slices.Chunk(writes, len(keys)) {
+		for i := range part {
+			keys[i] = part[i].Key
+		}
+		t.Prefetch(keys[:len(part)])
+		for i, key := range keys[:len(part)] {
+			if old, stored := t.Set(key, &part[i].Record, at, durable); old != nil {
+				t.count(key, digestOf(key, old), stored)
+			}
+		}
+	}
+}
+
+// count adds to the delta that stored replaces a record with the digest old.
+func (t *table) count(key []byte, old Digest, stored []byte) {
+	if t.tree == nil {
+		t.tree = new(Tree)
+	}
+	count := tally{&t.delta, t.tree}
+	count.remove(key, old)
+	count.add(key, digestOf(key, stored))
+}
+
+func (t *table) uncounted() int { return t.Len() - t.Marked() }
+
+// uncount discards the delta.
+func (t *table) uncount() {
+	if t.tree != nil {
+		t.UnmarkAll()
+		t.delta, t.tree = Digest{}, nil
+	}
+}
 
 const (
 	countBatch = 256            // lookups per acquisition of the lock
@@ -41,12 +101,12 @@ func Estimate(st Store) (d Digest) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	d = s.state.digest
-	for _, t := range [...]*memtable{s.immutable, s.active} {
-		if t != nil && t.uncounted < len(t.keys) {
+	for _, t := range [...]*table{s.immutable, s.active} {
+		if t != nil && t.Marked() > 0 {
 			scale := func(n int64) int64 {
-				return int64(float64(n) * (float64(len(t.keys)) / float64(len(t.keys)-t.uncounted)))
+				return int64(float64(n) * (float64(t.Len()) / float64(t.Marked())))
 			}
-			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: min(scale(t.delta.Bytes), t.bytes)})
+			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: min(scale(t.delta.Bytes), t.Bytes())})
 		}
 	}
 	return Digest{Records: d.Records, Live: max(d.Live, 0), Bytes: max(d.Bytes, 0)}
@@ -85,11 +145,11 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 		}
 		s.mu.RLock()
 		d, uncounted := s.state.digest, 0
-		tables := [...]*memtable{s.immutable, s.active}
+		tables := [...]*table{s.immutable, s.active}
 		for _, t := range tables {
 			if t != nil {
 				d.sum(t.delta)
-				uncounted += t.uncounted
+				uncounted += t.uncounted()
 			}
 		}
 		if uncounted == 0 && s.generation == generation {
@@ -161,7 +221,7 @@ func (s *diskStore) fileTree(tree *Tree) (generation uint64, err error) {
 		*tree = Tree{}
 		return generation, nil
 	}
-	err = s.view(func(r *boltReader) error { return readTree(r.tx, tree) })
+	err = s.view(func(r *bolt.Reader) error { return readTree(r, tree) })
 	return generation, s.nameError("read", err)
 }
 
@@ -182,11 +242,11 @@ func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted
 		if len(batch) == 0 {
 			continue
 		}
-		err := s.view(func(r *boltReader) error {
+		err := s.view(func(r *bolt.Reader) error {
 			for i := range batch {
 				if b := &batch[i]; !b.known {
 					var err error
-					if b.old, err = r.digest(b.key); err != nil {
+					if b.old, err = fileDigest(r, b.key); err != nil {
 						return err
 					}
 				}
@@ -202,8 +262,8 @@ func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted
 			for i := range batch {
 				b := &batch[i]
 				// The key may have a newer version by now, which replaces the same record.
-				if p := t.keys[b.number]; !t.version(p).counted {
-					t.count(b.key, p, b.old)
+				if t.Mark(b.number) {
+					t.count(b.key, b.old, t.Newest(b.number).Stored)
 				}
 			}
 		} else {
@@ -215,7 +275,7 @@ func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted
 }
 
 // memtable is the immutable memtable or the active one. The caller holds mu.
-func (s *diskStore) memtable(immutable bool) *memtable {
+func (s *diskStore) memtable(immutable bool) *table {
 	if immutable {
 		return s.immutable
 	}
@@ -227,36 +287,30 @@ func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batc
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t := s.memtable(immutable)
-	if t == nil || s.generation != generation || t.uncounted == 0 {
+	if t == nil || s.generation != generation || t.uncounted() == 0 {
 		return nil, 0, false
 	}
-	for next = from; next < len(t.keys) && len(batch) < countBatch; next++ {
-		v := t.newest(uint32(next))
-		if v.counted {
+	for next = from; next < t.Len() && len(batch) < countBatch; next++ {
+		v := t.Newest(uint32(next))
+		if v.Marked {
 			continue
 		}
-		u := uncounted{number: uint32(next), key: append([]byte(nil), v.key...)}
-		if !immutable {
-			if v, ok := s.immutable.latest(u.key); ok {
-				u.old, u.known = digestOf(u.key, v.stored), true
+		u := uncounted{number: uint32(next), key: bytes.Clone(v.Key)}
+		if !immutable && s.immutable != nil {
+			if v, ok := s.immutable.Latest(u.key); ok {
+				u.old, u.known = digestOf(u.key, v.Stored), true
 			}
 		}
 		batch = append(batch, u)
 	}
-	return batch, next, next < len(t.keys)
+	return batch, next, next < t.Len()
 }
 
-// digest returns the digest of the file's record under key, zero if there is none.
-func (r *boltReader) digest(key []byte) (d Digest, err error) {
-	buf := pageBuffers.Get().(*pageBuffer)
-	defer pageBuffers.Put(buf)
-	stored, had, err := r.find(key, buf, true)
-	if !had {
-		return d, err
-	}
-	record, err := parseRecord(key, stored)
-	if err == nil {
-		d = recordDigest(key, &record)
-	}
+// fileDigest returns the digest of the file's record under key, zero if there is none.
+func fileDigest(r *bolt.Reader, key []byte) (d Digest, err error) {
+	err = r.Find(key, true, func(stored []byte) (err error) {
+		d, err = verifiedDigest(key, stored)
+		return err
+	})
 	return d, err
 }

@@ -43,7 +43,7 @@ func TestDigestIsCountedAhead(t *testing.T) {
 			inner = filled.(*filler).finished.(*diskStore)
 		}
 		inner.mu.RLock()
-		left := inner.active.uncounted
+		left := inner.active.uncounted()
 		inner.mu.RUnlock()
 		if left > 0 {
 			t.Errorf("%s: %d keys are left to count", name, left)
@@ -161,7 +161,7 @@ func TestEstimate(t *testing.T) {
 	}
 	put(0, 4000, 1) // half of them are new
 	got := Estimate(st)
-	if counted := 4000 - st.active.uncounted; counted > countBatch {
+	if counted := 4000 - st.active.uncounted(); counted > countBatch {
 		t.Errorf("%d records were looked up", counted)
 	}
 	if want := st.Digest(); want.Records != 7000 || got.Records != want.Records || max(got.Bytes-want.Bytes, want.Bytes-got.Bytes) > want.Bytes/100 {

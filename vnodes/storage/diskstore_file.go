@@ -7,6 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
 // storeFile is a store's bbolt file. It is opened on demand and evicted when idle.
@@ -15,12 +18,12 @@ type storeFile struct {
 	pinned atomic.Bool  // not to be evicted; see pin
 
 	mu     sync.RWMutex // read-held while the file is in use
-	bolt   *boltFile    // nil: not open
+	bolt   *bolt.File   // nil: not open
 	closed bool
 }
 
 // use runs fn with the file of s open.
-func (f *storeFile) use(s *diskStore, fn func(*boltFile) error) error {
+func (f *storeFile) use(s *diskStore, fn func(*bolt.File) error) error {
 	f.mu.RLock()
 	for !f.usable() {
 		f.mu.RUnlock()
@@ -38,7 +41,7 @@ func (f *storeFile) use(s *diskStore, fn func(*boltFile) error) error {
 }
 
 // usable reports whether the file is open and mapped. The caller holds mu.
-func (f *storeFile) usable() bool { return f.bolt != nil && !f.bolt.unmapped.Load() }
+func (f *storeFile) usable() bool { return f.bolt != nil && !f.bolt.Unmapped() }
 
 func (f *storeFile) open(s *diskStore) error {
 	f.mu.Lock()
@@ -52,7 +55,7 @@ func (f *storeFile) open(s *diskStore) error {
 	if err := f.release(s); err != nil {
 		return err
 	}
-	b, err := openStoreFile(s.disk.fsys, s.path())
+	b, err := bolt.OpenStore(s.disk.fsys, s.path())
 	if err != nil {
 		return err
 	}
@@ -61,8 +64,9 @@ func (f *storeFile) open(s *diskStore) error {
 }
 
 // put makes b the open file. The caller holds mu, or has not shared f yet.
-func (f *storeFile) put(s *diskStore, b *boltFile) {
-	f.bolt, b.ofStore, b.cache = b, true, s.disk.cache
+func (f *storeFile) put(s *diskStore, b *bolt.File) {
+	f.bolt = b
+	b.UseIndex(&s.disk.index)
 	f.used.Store(s.disk.clock.Add(1)) // most recently used
 	s.disk.fileOpened()
 }
@@ -70,7 +74,7 @@ func (f *storeFile) put(s *diskStore, b *boltFile) {
 // pin keeps the file open until unpin. During a rewrite, reopening it by name could find its
 // replacement, which is locked. The caller holds flushMu.
 func (f *storeFile) pin(s *diskStore) error {
-	return f.use(s, func(*boltFile) error {
+	return f.use(s, func(*bolt.File) error {
 		f.pinned.Store(true)
 		return nil
 	})
@@ -80,11 +84,11 @@ func (f *storeFile) unpin() { f.pinned.Store(false) }
 
 // replace waits for readers and makes b the open file. It returns the old one, if it was open,
 // for the caller to close outside the lock.
-func (f *storeFile) replace(s *diskStore, b *boltFile) (old *boltFile, err error) {
+func (f *storeFile) replace(s *diskStore, b *bolt.File) (old *bolt.File, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
-		return nil, errors.Join(ErrClosed, b.close())
+		return nil, errors.Join(ErrClosed, b.Close())
 	}
 	if old = f.bolt; old != nil {
 		s.disk.fileClosed()
@@ -99,13 +103,13 @@ func (f *storeFile) evict(s *diskStore) (bool, error) {
 		return false, nil
 	}
 	defer f.mu.Unlock()
-	if f.bolt == nil || f.pinned.Load() || f.bolt.broken.Load() != nil {
+	if f.bolt == nil || f.pinned.Load() || f.bolt.Broken() {
 		return false, nil
 	}
 	return true, f.release(s)
 }
 
-// releasePages is boltFile.releasePages, if the file is open and was used at or after a time of the
+// releasePages is bolt.File.ReleasePages, if the file is open and was used at or after a time of the
 // disk's clock.
 func (f *storeFile) releasePages(since int64) {
 	if f.used.Load() < since || !f.mu.TryRLock() {
@@ -113,7 +117,7 @@ func (f *storeFile) releasePages(since int64) {
 	}
 	defer f.mu.RUnlock()
 	if f.bolt != nil {
-		f.bolt.releasePages()
+		f.bolt.ReleasePages()
 	}
 }
 
@@ -123,7 +127,7 @@ const releasePause = 5 * time.Second
 // releasePages keeps large files out of the resident set, until Close.
 func (d *Disk) releasePages() {
 	// A file is visited twice after its last use has begun, because that may still have been running.
-	for since, last := int64(0), int64(0); d.sleep(releasePause); since, last = last, d.clock.Load() {
+	for since, last := int64(0), int64(0); system.Sleep(d.ctx, releasePause); since, last = last, d.clock.Load() {
 		for _, s := range d.allStores() {
 			s.file.releasePages(since)
 		}
@@ -143,7 +147,7 @@ func (f *storeFile) release(s *diskStore) error {
 	if f.bolt == nil {
 		return nil
 	}
-	err := f.bolt.close()
+	err := f.bolt.Close()
 	f.bolt = nil
 	s.disk.fileClosed()
 	return err
@@ -152,7 +156,7 @@ func (f *storeFile) release(s *diskStore) error {
 // fileOpened counts an open file, and requests eviction if there are too many.
 func (d *Disk) fileOpened() {
 	if d.open.Add(1) > int64(d.opts.OpenFiles) {
-		signal(d.tooManyOpen)
+		system.Wake(d.tooManyOpen)
 	}
 }
 

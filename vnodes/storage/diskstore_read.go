@@ -6,6 +6,10 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/cache"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 func (s *diskStore) Latest(key []byte) (vnodes.Record, bool, error) {
@@ -19,11 +23,11 @@ func (s *diskStore) Latest(key []byte) (vnodes.Record, bool, error) {
 }
 
 // latestLocked looks key up in the memtables. The caller holds mu.
-func (s *diskStore) latestLocked(key []byte) (version, bool) {
-	if v, ok := s.active.latest(key); ok {
-		return v, true
+func (s *diskStore) latestLocked(key []byte) (memtable.Version, bool) {
+	if v, ok := s.active.Latest(key); ok || s.immutable == nil {
+		return v, ok
 	}
-	return s.immutable.latest(key)
+	return s.immutable.Latest(key)
 }
 
 // LatestIn implements ScratchStore.
@@ -32,7 +36,7 @@ func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 	v, ok := s.latestLocked(key)
 	if ok {
 		defer s.mu.RUnlock()
-		r, err := parseRecord(key, v.stored)
+		r, err := record.Parse(key, v.Stored)
 		if n := len(r.Value); n > maxScratch {
 			r.Value = bytes.Clone(r.Value)
 		} else if n > 0 {
@@ -51,21 +55,18 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	newest, empty := s.maxTime, s.emptyFileLocked()
 	if ok {
 		defer s.mu.RUnlock()
-		return recordOf(v.stored).Stamp, nil // not verified: it has never left memory
+		return record.Unverified(v.Stored).Stamp, nil // not verified: it has never left memory
 	}
 	s.mu.RUnlock()
 	if empty {
 		return vnodes.Stamp{}, nil
 	}
 	var stamp vnodes.Stamp
-	buf := pageBuffers.Get().(*pageBuffer)
-	defer pageBuffers.Put(buf)
-	err := s.lookup(func(b *boltReader) error {
-		stored, ok, err := b.find(key, buf, true)
-		if ok {
+	err := s.lookup(func(b *bolt.Reader) error {
+		return b.Find(key, true, func(stored []byte) (err error) {
 			stamp, err = stampOf(key, stored, newest)
-		}
-		return err
+			return err
+		})
 	})
 	return stamp, s.nameError("read", err)
 }
@@ -73,12 +74,12 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 // stampOf returns the stamp of a stored record. It skips the checksum of a long record whose time
 // is plausible, that is, not after newest.
 func stampOf(key, stored []byte, newest uint64) (vnodes.Stamp, error) {
-	if len(stored) > recordHeader+maxScratch {
-		if stamp := recordOf(stored).Stamp; stamp.Time <= newest {
+	if len(stored) > record.Header+maxScratch {
+		if stamp := record.Unverified(stored).Stamp; stamp.Time <= newest {
 			return stamp, nil
 		}
 	}
-	r, err := parseRecord(key, stored)
+	r, err := record.Parse(key, stored)
 	return r.Stamp, err
 }
 
@@ -94,7 +95,7 @@ func TryGet(st Store, key []byte) (vnodes.Record, bool, error) {
 }
 
 // ReadsWait reports whether most reads of files have to wait for the disk at present.
-func (d *Disk) ReadsWait() bool { return d.cache.misses.Likely() }
+func (d *Disk) ReadsWait() bool { return d.index.Misses.Likely() }
 
 func (s *diskStore) get(key []byte, wait bool) (vnodes.Record, bool, error) {
 	s.mu.RLock()
@@ -103,9 +104,9 @@ func (s *diskStore) get(key []byte, wait bool) (vnodes.Record, bool, error) {
 		return vnodes.Record{}, false, ErrClosed
 	}
 	durable := s.disk.log.Durable()
-	v, ok := s.active.visible(key, durable)
-	if !ok {
-		v, ok = s.immutable.visible(key, durable)
+	v, ok := s.active.Visible(key, durable)
+	if !ok && s.immutable != nil {
+		v, ok = s.immutable.Visible(key, durable)
 	}
 	if ok {
 		defer s.mu.RUnlock()
@@ -121,14 +122,14 @@ func (s *diskStore) emptyFileLocked() bool {
 }
 
 // found returns a verified copy of v.
-func found(key []byte, v version) (vnodes.Record, bool, error) {
-	r, err := cloneRecord(key, v.stored)
+func found(key []byte, v memtable.Version) (vnodes.Record, bool, error) {
+	r, err := record.Clone(key, v.Stored)
 	return r, err == nil, err
 }
 
 // inFileAndUnlock looks key up in the cache and the file. The caller has read-locked mu.
 func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok bool, err error) {
-	id, generation, empty, closed := newCacheKey(s.cached, key), s.generation, s.emptyFileLocked(), s.closed
+	id, generation, empty, closed := cache.NewKey(s.cached, key), s.generation, s.emptyFileLocked(), s.closed
 	s.mu.RUnlock()
 	switch {
 	case closed:
@@ -136,18 +137,17 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 	case empty:
 		return r, false, nil
 	}
-	stored, worthCaching := s.disk.cache.get(id), false
+	stored, worthCaching := s.disk.cache.Get(id), false
 	if ok = stored != nil; !ok {
-		buf := pageBuffers.Get().(*pageBuffer)
-		defer pageBuffers.Put(buf)
-		err = s.lookup(func(b *boltReader) (err error) {
-			stored, ok, err = b.find(key, buf, wait)
-			stored, worthCaching = memory.Clone(stored), b.points != nil
-			return err
+		err = s.lookup(func(b *bolt.Reader) error {
+			return b.Find(key, wait, func(found []byte) error {
+				stored, ok, worthCaching = memory.Clone(found), true, b.Indexed()
+				return nil
+			})
 		})
 	}
 	if ok && err == nil {
-		r, err = ownRecord(key, stored)
+		r, err = record.Own(key, stored)
 	}
 	if !ok || err != nil {
 		return vnodes.Record{}, false, s.nameError("read", err)
@@ -155,7 +155,7 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 	if worthCaching && !s.disk.opts.Off.Has(fastpath.RecordCache) {
 		s.mu.RLock()
 		if s.generation == generation { // else a flush may have replaced it
-			s.disk.cache.offer(id, stored)
+			s.disk.cache.Offer(id, stored)
 		}
 		s.mu.RUnlock()
 	}
@@ -164,23 +164,23 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 
 // updateCache brings the cache up to date with a memtable that the file holds now. The memtable still
 // hides the old records.
-func (s *diskStore) updateCache(t *memtable) {
+func (s *diskStore) updateCache(t *table) {
 	s.mu.Lock()
 	s.generation++ // reads of the old file are not cached any more
 	version := s.cached
 	s.mu.Unlock()
-	for number := range uint32(len(t.keys)) {
-		v := t.newest(number)
-		s.disk.cache.update(newCacheKey(version, v.key), v.stored)
+	for number := range uint32(t.Len()) {
+		v := t.Newest(number)
+		s.disk.cache.Update(cache.NewKey(version, v.Key), v.Stored)
 	}
 }
 
 // view runs fn in a read transaction of the file.
-func (s *diskStore) view(fn func(r *boltReader) error) error {
-	return s.file.use(s, func(f *boltFile) error { return f.view(fn) })
+func (s *diskStore) view(fn func(r *bolt.Reader) error) error {
+	return s.file.use(s, func(f *bolt.File) error { return f.View(fn) })
 }
 
 // lookup is view for finding a key that no memtable holds, and that a running flush therefore leaves alone.
-func (s *diskStore) lookup(fn func(r *boltReader) error) error {
-	return s.file.use(s, func(f *boltFile) error { return f.read(fn, true) })
+func (s *diskStore) lookup(fn func(r *bolt.Reader) error) error {
+	return s.file.use(s, func(f *bolt.File) error { return f.Lookup(fn) })
 }

@@ -5,6 +5,9 @@ import (
 	"cmp"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 func (s *diskStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
@@ -25,7 +28,7 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 		s.mu.RLock()
 		again := s.generation != generation
 		s.mu.RUnlock()
-		if !again && (most == c.most || !newer.truncated || c.unflushed < len(newer.items)) {
+		if !again && (most == c.most || !newer.Truncated || c.unflushed < len(newer.Items)) {
 			return nil
 		}
 		c.reset()
@@ -34,60 +37,64 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 
 // readMemtables copies durable records of both memtables, starting at from, and returns them
 // merged, with the generation.
-func (s *diskStore) readMemtables(from []byte, pages *[2]excerpt, most int) (excerpt, uint64, error) {
+func (s *diskStore) readMemtables(from []byte, pages *[2]memtable.Excerpt, most int) (memtable.Excerpt, uint64, error) {
 	s.mu.RLock()
-	for !s.active.ordered() || !s.immutable.ordered() {
+	for !s.active.Ordered() || s.immutable != nil && !s.immutable.Ordered() {
 		s.mu.RUnlock()
 		s.order()
 		s.mu.RLock()
 	}
 	defer s.mu.RUnlock()
 	if s.closed {
-		return excerpt{}, 0, ErrClosed
+		return memtable.Excerpt{}, 0, ErrClosed
 	}
 	durable := s.disk.log.Durable()
-	pages[0].read(s.active, from, durable, most)
-	pages[1].read(s.immutable, from, durable, most)
-	return mergeExcerpts(&pages[0], &pages[1]), s.generation, nil
+	var immutable *memtable.Table
+	if s.immutable != nil {
+		immutable = &s.immutable.Table
+	}
+	pages[0].Read(&s.active.Table, from, durable, most, chunkBytes)
+	pages[1].Read(immutable, from, durable, most, chunkBytes)
+	return memtable.Merge(&pages[0], &pages[1]), s.generation, nil
 }
 
 // order sorts the next batch of each memtable's keys.
 func (s *diskStore) order() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.active.order()
+	s.active.Order()
 	if s.immutable != nil {
-		s.immutable.order()
+		s.immutable.Order()
 	}
 }
 
 // fillFrom merges newer with the file's records into c, until c is full or a truncated newer
 // ends.
-func (s *diskStore) fillFrom(c *chunk, from []byte, newer excerpt) error {
+func (s *diskStore) fillFrom(c *chunk, from []byte, newer memtable.Excerpt) error {
 	m := chunkMerge{c: c, newer: newer}
-	err := s.view(func(r *boltReader) error {
-		return cmp.Or(r.pages.walk(from, m.older), m.err)
+	err := s.view(func(r *bolt.Reader) error {
+		return cmp.Or(r.Walk(from, m.older), m.err)
 	})
 	if err != nil {
 		return err
 	}
 	m.rest()
-	c.unflushed = len(newer.items) - len(m.newer.items)
+	c.unflushed = len(newer.Items) - len(m.newer.Items)
 	return m.err
 }
 
 // chunkMerge merges the file's records with an excerpt of the memtables.
 type chunkMerge struct {
 	c     *chunk
-	newer excerpt
+	newer memtable.Excerpt
 	full  bool // c takes no more
 	err   error
 }
 
 // older takes the next record of the file; false if that ends the chunk.
 func (m *chunkMerge) older(key, stored []byte) bool {
-	for len(m.newer.items) > 0 {
-		switch n := bytes.Compare(m.newer.items[0].key, key); {
+	for len(m.newer.Items) > 0 {
+		switch n := bytes.Compare(m.newer.Items[0].Key, key); {
 		case n < 0:
 			if !m.takeNewer() {
 				return false
@@ -98,7 +105,7 @@ func (m *chunkMerge) older(key, stored []byte) bool {
 		}
 		break
 	}
-	if len(m.newer.items) == 0 && m.newer.truncated {
+	if len(m.newer.Items) == 0 && m.newer.Truncated {
 		m.end()
 		return false
 	}
@@ -107,22 +114,22 @@ func (m *chunkMerge) older(key, stored []byte) bool {
 
 // rest takes the memtable records after the file's last key.
 func (m *chunkMerge) rest() {
-	for m.err == nil && !m.full && len(m.newer.items) > 0 {
+	for m.err == nil && !m.full && len(m.newer.Items) > 0 {
 		m.takeNewer()
 	}
-	if m.err == nil && !m.full && m.newer.truncated {
+	if m.err == nil && !m.full && m.newer.Truncated {
 		m.end()
 	}
 }
 
 func (m *chunkMerge) takeNewer() bool {
-	k := m.newer.items[0]
-	m.newer.items = m.newer.items[1:]
-	return m.take(k.key, k.stored)
+	k := m.newer.Items[0]
+	m.newer.Items = m.newer.Items[1:]
+	return m.take(k.Key, k.Stored)
 }
 
 func (m *chunkMerge) take(key, stored []byte) bool {
-	r, err := parseRecord(key, stored)
+	r, err := record.Parse(key, stored)
 	if m.err = err; err != nil {
 		return false
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
 // createDiskStore is an empty store of a Disk of its own, and the path of its file.
@@ -447,7 +448,7 @@ func TestPeekState(t *testing.T) {
 		}
 	}
 	var want fileState
-	if err := st.view(func(r *boltReader) (err error) { want, err = readState(r.tx); return err }); err != nil {
+	if err := st.view(func(r *bolt.Reader) (err error) { want, err = readState(r); return err }); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := peekState(st.path()); got != want || err != nil || want.digest.Records != 251 {

@@ -13,15 +13,20 @@
 // # Files
 //
 //	storage.go, store.go    the contract
-//	record.go, writes.go    encodings of one record and of a batch
+//	record.go, writes.go    a record's digest; the encoding of a batch
 //	format.go               what a store's file holds besides records
 //	disk*.go, recovery.go   Disk: opening, log replay, stores by name, free space
 //	diskstore*.go           one store: append, read, scan, digest
-//	memtable*.go            records that are not in the file yet
 //	flusher.go, flush*.go   when a memtable is flushed, and how
 //	mirrored.go             writes that bypass the memtable, for the consensus log
 //	filler.go               bulk load of a handoff, bypassing log and memtable
-//	bolt_*.go               bbolt files: opening, commits, page reader, lookup index, checkers, sequential writer
-//	cache.go                often read records of the files
-//	scrub.go, quarantine.go, salvage.go   finding damage and rescuing records
+//	scrub.go, quarantine.go finding damage and rescuing records
+//
+// # Parts
+//
+//	wal, vfs                the commit log; the file system
+//	internal/record         the stored form of a record
+//	internal/memtable       records that are not in the file yet
+//	internal/bolt           bbolt files: reader, writer and checker
+//	internal/cache          often read records of the files
 package storage

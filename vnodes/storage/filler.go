@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"sync"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -30,7 +29,7 @@ type filler struct {
 
 	mu       sync.Mutex
 	out      vfs.File
-	w        *boltWriter
+	w        *bolt.Writer
 	last     []byte // the last key
 	digest   Digest
 	tree     Tree
@@ -55,21 +54,11 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	if err := errors.Join(checkName(name), d.log.Err()); err != nil {
 		return nil, err
 	}
-	path := d.path(name)
-	if _, err := os.Lstat(path); err == nil {
-		return nil, fs.ErrExist
-	}
-	dir := filepath.Dir(path)
-	if err := d.fsys.MakeDir(dir); err != nil {
-		return nil, err
-	}
-	out, err := d.fsys.Create(path+tempSuffix, 0)
+	out, err := createTemp(d.fsys, d.path(name))
 	if err != nil {
 		return nil, err
 	}
-	f := &filler{disk: d, id: id, name: name, out: out, w: newBoltWriter(out, defaultPageSize())}
-	f.w.begin(recordsBucket)
-	return f, nil
+	return &filler{disk: d, id: id, name: name, out: out, w: bolt.NewWriter(out, bolt.Records)}, nil
 }
 
 // count adds w to the file's digest and hash tree.
@@ -115,20 +104,20 @@ func (f *filler) ascending(writes []Write) bool {
 // put waits for the writeback of earlier appends. That limits a transfer to the speed of the disk, and
 // keeps the disk's queue short for the log.
 func (f *filler) put(writes []Write) error {
-	earlier := f.w.pushed
+	earlier := f.w.Pushed()
 	for i := range writes {
 		w := &writes[i]
-		f.stored = appendRecord(f.stored[:0], w.Key, &w.Record)
-		f.w.put(w.Key, f.stored)
+		f.stored = record.Append(f.stored[:0], w.Key, &w.Record)
+		f.w.Put(w.Key, f.stored)
 		f.count(w)
 	}
 	switch {
-	case f.w.err != nil || f.w.pushed == earlier:
-		return f.w.err
-	case f.w.pushed-f.synced < fillSync:
+	case f.w.Err() != nil || f.w.Pushed() == earlier:
+		return f.w.Err()
+	case f.w.Pushed()-f.synced < fillSync:
 		return vfs.AwaitWriteBack(f.out, earlier)
 	}
-	f.synced = f.w.pushed
+	f.synced = f.w.Pushed()
 	return f.out.Sync()
 }
 
@@ -169,15 +158,15 @@ func (f *filler) finishFile() (Store, error) {
 	// The log has no entries for this file yet.
 	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	part := d.path(f.name) + tempSuffix
-	if err := errors.Join(f.w.finishStore(f.id, &s.state, &f.tree), f.out.Close()); err != nil {
+	if err := errors.Join(f.w.Finish(metaValues(f.id, &s.state, &f.tree)), f.out.Close()); err != nil {
 		return nil, err
 	}
-	b, err := mapBolt(part, false)
+	b, err := bolt.OpenUnchecked(part)
 	if err != nil {
 		return nil, err
 	}
 	if err := vfs.RenameDurably(d.fsys, part, d.path(f.name)); err != nil {
-		return nil, errors.Join(err, b.close())
+		return nil, errors.Join(err, b.Close())
 	}
 	s.use.size = fileSize(d.path(f.name))
 	s.use.rewritten = s.use.size

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
 const filledName = "kv/p0012.s1.staging"
@@ -52,8 +53,8 @@ func TestFillInOrder(t *testing.T) {
 	}
 	note(fillWith(t, st, 0, 500)...)
 	long := []Write{
-		write("long"+string(bytes.Repeat([]byte{'a'}, keySegment)), "1", 1000),
-		write("long"+string(bytes.Repeat([]byte{'a'}, keySegment))+"b", "2", 1001),
+		write("long"+string(bytes.Repeat([]byte{'a'}, bolt.KeySegment)), "1", 1000),
+		write("long"+string(bytes.Repeat([]byte{'a'}, bolt.KeySegment))+"b", "2", 1001),
 		write("z", "", 1002),
 	}
 	if err := appendSync(st, long...); err != nil {

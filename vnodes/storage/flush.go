@@ -5,8 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 
-	bolterrors "go.etcd.io/bbolt/errors"
-
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -26,7 +25,7 @@ func (s *diskStore) flush() error {
 	if w == nil || err != nil {
 		return err
 	}
-	if w.t != nil && w.t.last >= s.disk.log.Durable() {
+	if w.t != nil && w.t.Last() >= s.disk.log.Durable() {
 		if err := s.disk.log.Sync(); err != nil {
 			return err
 		}
@@ -53,7 +52,7 @@ func (s *diskStore) runFlush(w *flushJob) error {
 
 // flushJob describes one flush.
 type flushJob struct {
-	t         *memtable // nil for a compaction alone
+	t         *table    // nil for a compaction alone
 	order     []uint32  // t's key numbers, sorted by key
 	state     fileState // the file's state afterwards, but with the old digest
 	watermark uint64    // tombstones below it are left out of a new file
@@ -71,8 +70,8 @@ func (s *diskStore) rotate() (*flushJob, error) {
 	if s.failed != nil {
 		return nil, s.failed
 	}
-	if s.immutable == nil && s.active.first != 0 {
-		s.immutable, s.active = s.active, newMemtable(s.disk.blocks)
+	if s.immutable == nil && s.active.First() != 0 {
+		s.immutable, s.active = s.active, newTable(s.disk.blocks)
 		s.immutable.maxTime = s.maxTime
 		s.generation++
 		s.pending.Store(0)
@@ -86,16 +85,16 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		}
 		return w, nil
 	}
-	w.state.maxTime, w.state.covered = w.t.maxTime, w.t.last+1
+	w.state.maxTime, w.state.covered = w.t.maxTime, w.t.Last()+1
 	return w, nil
 }
 
 // write puts the records of w into the file.
 func (s *diskStore) write(w *flushJob) error {
 	if w.t != nil {
-		w.order = w.t.sorted(0, len(w.t.keys))
+		w.order = w.t.Sorted()
 		s.mu.Lock()
-		w.t.runs = [][]uint32{w.order}
+		w.t.SetOrder(w.order)
 		s.mu.Unlock()
 	}
 	rewrite, err := s.worthRewriting(w)
@@ -133,7 +132,7 @@ func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 	}
 	s.mu.Unlock()
 	if w.t != nil {
-		freed := w.t.bytes
+		freed := w.t.Bytes()
 		w.t.free() // readers hold mu, so none is left
 		s.disk.freed(freed)
 	}
@@ -159,7 +158,7 @@ func fileSize(path string) int64 {
 
 // fail makes the store refuse all further writes, unless err is retryable.
 func (s *diskStore) fail(err error) error {
-	if vfs.IsRetryable(err) || errors.Is(err, bolterrors.ErrInvalidMapping) { // the next use reopens an unmapped file
+	if vfs.IsRetryable(err) || errors.Is(err, bolt.ErrUnmapped) { // the next use reopens an unmapped file
 		return err
 	}
 	s.mu.Lock()

@@ -3,6 +3,9 @@ package storage
 import (
 	"bytes"
 	"errors"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // A flush either rewrites the file sequentially (flush_rewrite.go) or updates it in place
@@ -20,14 +23,14 @@ const (
 	// gcTombstones is the least number of tombstones that justifies compacting a file of over rewritePages.
 	gcTombstones = 1000
 	// recordOverhead is what a record costs in a file besides key and value.
-	recordOverhead = recordHeader + boltElement
+	recordOverhead = record.Header + bolt.ElementSize
 	// sampleKeys is the sample size of estimate.
 	sampleKeys = 64
 )
 
 // packedSize estimates the size of a file with these records after a rewrite.
 func packedSize(d *Digest) int64 {
-	return (d.Bytes + recordOverhead*d.Records) * 16 / boltFill
+	return (d.Bytes + recordOverhead*d.Records) * 16 / bolt.Fill
 }
 
 // fileUse is the in-memory state for deciding when to compact a file.
@@ -40,10 +43,10 @@ type fileUse struct {
 
 // needsCompaction reports whether a rewrite would free enough pages or tombstones.
 func (u *fileUse) needsCompaction(d *Digest, watermark func() uint64) bool {
-	if u.damaged || u.size > rewritePages*defaultPageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
+	if u.damaged || u.size > rewritePages*bolt.PageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
 		return true
 	}
-	tombstones, small := d.Records-d.Live, packedSize(d) < rewritePages*defaultPageSize()
+	tombstones, small := d.Records-d.Live, packedSize(d) < rewritePages*bolt.PageSize()
 	return tombstones > d.Live/2 && (small || tombstones > gcTombstones) && watermark() > u.watermark
 }
 
@@ -61,12 +64,12 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 		return true, nil
 	}
 	// A sample of a file that is not in the page cache reads far more than so few keys touch.
-	if most := int64(len(w.order)) + w.t.bytes/defaultPageSize(); most*rewriteShare < packedSize(&w.state.digest)/defaultPageSize() {
+	if most := int64(len(w.order)) + w.t.Bytes()/bolt.PageSize(); most*rewriteShare < packedSize(&w.state.digest)/bolt.PageSize() {
 		return false, nil
 	}
-	err = s.view(func(r *boltReader) error {
-		touched, fresh, err := r.pages.estimate(w)
-		rewrite = (touched+fresh)*rewriteShare > float64(packedSize(&w.state.digest)/r.pages.pageSize)+fresh
+	err = s.view(func(r *bolt.Reader) error {
+		touched, fresh, err := w.estimate(r)
+		rewrite = (touched+fresh)*rewriteShare > float64(packedSize(&w.state.digest)/r.PageSize())+fresh
 		return err
 	})
 	if errors.Is(err, ErrCorrupt) {
@@ -77,28 +80,28 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 
 // pages is how many pages the file will have, at most.
 func (w *flushJob) pages() int64 {
-	return (packedSize(&w.state.digest) + w.t.bytes) / defaultPageSize()
+	return (packedSize(&w.state.digest) + w.t.Bytes()) / bolt.PageSize()
 }
 
 // estimate returns how many existing pages an update would touch, and how many it would add. It
 // samples pairs of adjacent memtable keys and counts the file's records between them.
-func (p *boltPages) estimate(w *flushJob) (touched, fresh float64, err error) {
+func (w *flushJob) estimate(r *bolt.Reader) (touched, fresh float64, err error) {
 	n := len(w.order)
-	perPage := max(int(float64(p.pageSize)*float64(w.state.digest.Records)/float64(max(packedSize(&w.state.digest), 1))), 1)
+	perPage := max(int(float64(r.PageSize())*float64(w.state.digest.Records)/float64(max(packedSize(&w.state.digest), 1))), 1)
 	switch n {
 	case 0:
 		return 0, 0, nil
 	case 1:
-		return max(1, float64(w.length(0))/float64(p.pageSize)), 0, nil
+		return max(1, float64(w.length(0))/float64(r.PageSize())), 0, nil
 	}
 	samples := min(sampleKeys, n-1)
 	apart, absent, length := 0, 0, w.length(n-1)
 	for i := range samples {
 		at := i * (n - 1) / samples
 		length += w.length(at)
-		key, next := w.t.key(w.order[at]), w.t.key(w.order[at+1])
+		key, next := w.t.Key(w.order[at]), w.t.Key(w.order[at+1])
 		between, there := 0, false
-		err := p.walk(key, func(k, _ []byte) bool {
+		err := r.Walk(key, func(k, _ []byte) bool {
 			there = there || bytes.Equal(k, key)
 			if between == perPage || bytes.Compare(k, next) >= 0 {
 				return false
@@ -116,13 +119,13 @@ func (p *boltPages) estimate(w *flushJob) (touched, fresh float64, err error) {
 	}
 	part := float64(n-1) / float64(samples)
 	touched = 1 + part*float64(apart)/float64(perPage)
-	brings := float64(n) * float64(length) / float64(samples+1) / float64(p.pageSize)
+	brings := float64(n) * float64(length) / float64(samples+1) / float64(r.PageSize())
 	fresh = brings * float64(absent) / float64(samples)
 	return max(touched, brings-fresh), fresh, nil // a long record has many pages
 }
 
 // length estimates the size in a file of record i in key order.
 func (w *flushJob) length(i int) int {
-	v := w.t.newest(w.order[i])
-	return boltElement + len(v.key) + len(v.stored)
+	v := w.t.Newest(w.order[i])
+	return bolt.ElementSize + len(v.Key) + len(v.Stored)
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -22,9 +24,9 @@ func (s *diskStore) rewrite(w *flushJob) error {
 	path := s.path()
 	part := path + tempSuffix
 	state, err := s.copyTo(part, w)
-	var f *boltFile
+	var f *bolt.File
 	if err == nil {
-		f, err = mapBolt(part, false)
+		f, err = bolt.OpenUnchecked(part)
 	}
 	if err != nil {
 		_ = s.disk.fsys.Remove(part) // or the next start does
@@ -37,12 +39,12 @@ func (s *diskStore) rewrite(w *flushJob) error {
 }
 
 // replaceFile renames f, the result of w, to path and closes the file that was there.
-func (s *diskStore) replaceFile(path string, f *boltFile, w *flushJob, state *fileState) error {
+func (s *diskStore) replaceFile(path string, f *bolt.File, w *flushJob, state *fileState) error {
 	s.installMu.Lock()
 	if err := vfs.RenameDurably(s.disk.fsys, path+tempSuffix, path); err != nil {
 		s.installMu.Unlock()
 		// Either file may have the name now. Not wrapping err makes the failure permanent.
-		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.close()) //nolint:errorlint // see above
+		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.Close()) //nolint:errorlint // see above
 	}
 	old, err := s.file.replace(s, f)
 	size := fileSize(path)
@@ -50,7 +52,7 @@ func (s *diskStore) replaceFile(path string, f *boltFile, w *flushJob, state *fi
 	s.install(w, state, fileUse{size: size, rewritten: size, watermark: w.watermark})
 	s.installMu.Unlock()
 	if old != nil {
-		err = errors.Join(err, old.close())
+		err = errors.Join(err, old.Close())
 	}
 	return err
 }
@@ -62,8 +64,8 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 		return state, err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	c := merger{w: newBoltWriter(out, defaultPageSize()), job: w, order: w.order, state: w.state, dropping: &s.dropping}
-	c.w.pace = func(n int) {
+	c := merger{w: bolt.NewWriter(out, bolt.Records), job: w, order: w.order, state: w.state, dropping: &s.dropping}
+	c.w.Pace = func(n int) {
 		c.y.After(n)
 		s.throttle(n)
 	}
@@ -77,15 +79,12 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 	if err != nil {
 		return state, err
 	}
-	if err := c.w.finishStore(s.id, &c.state, &c.tree); err != nil {
-		return state, err
-	}
-	return c.state, nil
+	return c.state, c.w.Finish(metaValues(s.id, &c.state, &c.tree))
 }
 
 // merger merges the records of a file with those of a memtable.
 type merger struct {
-	w     *boltWriter
+	w     *bolt.Writer
 	job   *flushJob
 	order []uint32  // the memtable's remaining keys
 	state fileState // of the new file
@@ -96,22 +95,21 @@ type merger struct {
 	dropping *atomic.Bool // the store is being dropped
 }
 
-func (c *merger) file(r *boltReader) error {
-	if err := readTree(r.tx, &c.tree); err != nil {
+func (c *merger) file(r *bolt.Reader) error {
+	if err := readTree(r, &c.tree); err != nil {
 		return err
 	}
-	return c.records(r.pages.walk)
+	return c.records(r.Walk)
 }
 
 func (c *merger) records(walk func(from []byte, fn func(key, stored []byte) bool) error) error {
-	c.w.begin(recordsBucket)
 	if err := walk(nil, c.fromFile); err != nil {
 		return err
 	}
 	for c.err == nil && len(c.order) > 0 {
 		c.fromMemtable(nil, nil)
 	}
-	return errors.Join(c.err, c.w.err)
+	return errors.Join(c.err, c.w.Err())
 }
 
 // fromFile takes a record of the old file; false if the copy has failed.
@@ -121,18 +119,18 @@ func (c *merger) fromFile(key, stored []byte) bool {
 		return false
 	}
 	for len(c.order) > 0 {
-		n := bytes.Compare(c.job.t.key(c.order[0]), key)
+		n := bytes.Compare(c.job.t.Key(c.order[0]), key)
 		if n < 0 {
 			c.fromMemtable(nil, nil)
 			continue
 		}
 		if n == 0 {
 			c.fromMemtable(key, stored)
-			return c.err == nil && c.w.err == nil
+			return c.err == nil && c.w.Err() == nil
 		}
 		break
 	}
-	r, err := parseRecord(key, stored)
+	r, err := record.Parse(key, stored)
 	if c.err = err; err != nil {
 		return false
 	}
@@ -141,31 +139,31 @@ func (c *merger) fromFile(key, stored []byte) bool {
 		return true
 	}
 	c.put(key, stored)
-	return c.w.err == nil
+	return c.w.Err() == nil
 }
 
 // fromMemtable takes the memtable's next record. If key is not nil, it replaces old.
 func (c *merger) fromMemtable(key, old []byte) {
-	v := c.job.t.newest(c.order[0])
+	v := c.job.t.Newest(c.order[0])
 	c.order = c.order[1:]
 	if key != nil {
-		r, err := parseRecord(key, old)
+		d, err := verifiedDigest(key, old)
 		if c.err = err; err != nil {
 			return
 		}
-		c.count().remove(key, recordDigest(key, &r))
+		c.count().remove(key, d)
 	} else {
-		key = v.key
+		key = v.Key
 	}
-	if r := recordOf(v.stored); !c.collects(&r) {
-		c.count().add(key, digestOf(key, v.stored))
-		c.put(key, v.stored)
+	if r := record.Unverified(v.Stored); !c.collects(&r) {
+		c.count().add(key, digestOf(key, v.Stored))
+		c.put(key, v.Stored)
 	}
-	c.y.yield(len(v.stored))
+	c.y.yield(len(v.Stored))
 }
 
 func (c *merger) put(key, stored []byte) {
-	if c.w.put(key, stored); c.job.copy != nil {
+	if c.w.Put(key, stored); c.job.copy != nil {
 		c.job.copy.add(key, stored)
 	}
 }
@@ -185,7 +183,7 @@ const flushRate = 64 << 20
 // throttle sleeps for n bytes at flushRate, unless the flush is hurried.
 func (s *diskStore) throttle(n int) {
 	if !s.hurried() {
-		s.disk.sleep(time.Second * time.Duration(n) / flushRate)
+		system.Sleep(s.disk.ctx, time.Second*time.Duration(n)/flushRate)
 	}
 }
 

@@ -12,12 +12,13 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
 
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -93,7 +94,7 @@ func TestRewriteLikeModel(t *testing.T) {
 			"append": func(rt *rapid.T) {
 				writes := make([]Write, rapid.IntRange(1, 40).Draw(rt, "count"))
 				for i := range writes {
-					writes[i] = Write{Key: drawStoreKey(rt), Record: drawRecord(rt)}
+					writes[i] = Write{Key: storagetest.DrawKey(rt), Record: storagetest.DrawRecord(rt)}
 					model[string(writes[i].Key)] = writes[i].Record
 				}
 				if err := appendSync(st, writes...); err != nil {
@@ -106,8 +107,7 @@ func TestRewriteLikeModel(t *testing.T) {
 				}
 			},
 			"update": func(rt *rapid.T) {
-				err := s.file.use(s, func(f *boltFile) error { f.db.NoSync = true; return nil })
-				if err := errors.Join(err, updateNow(s)); err != nil {
+				if err := updateNow(s); err != nil {
 					rt.Fatal(err)
 				}
 			},
@@ -123,10 +123,10 @@ func TestRewriteLikeModel(t *testing.T) {
 				if want, got := model.from(nil), collect(t, st, nil); !slices.EqualFunc(want, got, equalWrites) {
 					rt.Fatalf("a fold shows %d records, not %d, or others", len(got), len(want))
 				}
-				key := drawStoreKey(rt)
+				key := storagetest.DrawKey(rt)
 				got, ok, err := st.Get(key)
-				if want, has := model[string(key)]; ok != has || err != nil || !equalRecords(want, got) {
-					rt.Fatalf("%s: %+v, %v, %v, not %+v", shortKey(key), got, ok, err, want)
+				if want, has := model[string(key)]; ok != has || err != nil || !storagetest.EqualRecords(want, got) {
+					rt.Fatalf("%s: %+v, %v, %v, not %+v", record.ShortKey(key), got, ok, err, want)
 				}
 			},
 		})
@@ -141,7 +141,7 @@ func updateNow(s *diskStore) error {
 	if err != nil || w == nil || w.t == nil {
 		return err
 	}
-	w.order = w.t.sorted(0, len(w.t.keys))
+	w.order = w.t.Sorted()
 	return s.update(w)
 }
 
@@ -173,7 +173,7 @@ func beginFlush(t *testing.T, st *diskStore) *flushJob {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.order = w.t.sorted(0, len(w.t.keys))
+	w.order = w.t.Sorted()
 	return w
 }
 
@@ -198,6 +198,12 @@ func TestFewKeysNeedNoSample(t *testing.T) {
 	}
 }
 
+// commitOf counts the transactions of the file at path.
+func commitOf(t *testing.T, path string) int64 {
+	t.Helper()
+	return int64(bolt.Commit(bytes.NewReader(storagetest.ReadFile(t, path))))
+}
+
 // An update makes short transactions, unless somebody waits for it.
 func TestUpdateIsGentle(t *testing.T) {
 	const records = 1000
@@ -208,13 +214,12 @@ func TestUpdateIsGentle(t *testing.T) {
 		for i := range records {
 			writes = append(writes, write(fmt.Sprint(i), value, 1))
 		}
-		before := int64(0)
-		err := st.view(func(r *boltReader) error { before = int64(r.tx.ID()); return nil })
-		if err := errors.Join(err, appendSync(st, writes...), updateNow(st)); err != nil {
+		before := commitOf(t, st.path())
+		if err := errors.Join(appendSync(st, writes...), updateNow(st)); err != nil {
 			t.Fatal(err)
 		}
 		holds(t, st, fmt.Sprint(records-1), value)
-		return st.file.bolt.newest.seen() - before
+		return commitOf(t, st.path()) - before
 	}
 	if n := commits("short"); n != records/(updateRecords/gentleShare)+1 {
 		t.Errorf("%d transactions for short values", n)
@@ -267,8 +272,8 @@ func halfUpdate(t *testing.T, st *diskStore, want Digest) {
 	defer st.flushMu.Unlock()
 	w := beginFlush(t, st)
 	state := st.state
-	err := st.file.use(st, func(f *boltFile) error {
-		return f.update(func(tx *bbolt.Tx) error { return w.put(tx, w.order[:100], &state) })
+	err := st.file.use(st, func(f *bolt.File) error {
+		return w.commit(f, w.order[:100], false, &state)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -2,11 +2,10 @@ package storage
 
 import (
 	"errors"
-	"slices"
 	"time"
 
-	"go.etcd.io/bbolt"
-	"golang.org/x/sync/errgroup"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
 // Limits of one transaction, which holds every page that it touches in memory. Its commit writes them all
@@ -21,7 +20,7 @@ const (
 func (s *diskStore) update(w *flushJob) error {
 	s.installMu.Lock()
 	defer s.installMu.Unlock()
-	return s.file.use(s, func(f *boltFile) error {
+	return s.file.use(s, func(f *bolt.File) error {
 		state := s.state // only flushes change it
 		for rest := w.order; len(rest) > 0; {
 			next, began, hurried := state, time.Now(), s.hurried()
@@ -30,16 +29,12 @@ func (s *diskStore) update(w *flushJob) error {
 			if len(rest) == 0 {
 				next.maxTime, next.covered = w.state.maxTime, w.state.covered
 			}
-			err := w.checkPaths(f, part, hurried)
-			if err == nil {
-				err = f.update(func(tx *bbolt.Tx) error { return w.put(tx, part, &next) })
-			}
-			if err != nil {
+			if err := w.commit(f, part, hurried, &next); err != nil {
 				s.installPartial(w, &state)
 				return err
 			}
 			if state = next; len(rest) > 0 && !s.hurried() {
-				s.disk.sleep(min(time.Since(began), longestRest))
+				system.Sleep(s.disk.ctx, min(time.Since(began), longestRest))
 			}
 		}
 		use := s.use // only flushes change it
@@ -60,48 +55,22 @@ func (w *flushJob) nextTransaction(numbers []uint32, hurried bool) []uint32 {
 	}
 	n := 0
 	for ; n < min(len(numbers), records) && size > 0; n++ {
-		size -= len(w.t.newest(numbers[n]).stored)
+		size -= len(w.t.Newest(numbers[n]).Stored)
 	}
 	return numbers[:n]
 }
 
-// updateReads is how many pages an update reads at a time if it is in a hurry. They may not be in memory.
-const updateReads = 16
-
-// checkPaths checks the pages that an update of some of the key numbers reads.
-func (w *flushJob) checkPaths(f *boltFile, numbers []uint32, parallel bool) error {
-	if err := f.view(func(r *boltReader) error { return (&pathChecker{r: r}).meta() }); err != nil { // also begins the transaction that the readers share
-		return err
+// commit runs put in a transaction.
+func (w *flushJob) commit(f *bolt.File, numbers []uint32, hurried bool, state *fileState) error {
+	keys := make([][]byte, len(numbers))
+	for i, number := range numbers {
+		keys[i] = w.t.Key(number)
 	}
-	each := len(numbers)
-	if parallel {
-		each = each/updateReads + 1
-	}
-	var readers errgroup.Group
-	for some := range slices.Chunk(numbers, each) {
-		readers.Go(func() error {
-			buf := pageBuffers.Get().(*pageBuffer)
-			defer pageBuffers.Put(buf)
-			return f.view(func(r *boltReader) (err error) {
-				var y yielder
-				paths := pathChecker{r: r, buf: buf}
-				for i := 0; i < len(some) && err == nil; i++ {
-					err = paths.record(w.t.key(some[i]))
-					y.yield(int(r.pages.pageSize))
-				}
-				return err
-			})
-		})
-	}
-	return readers.Wait()
+	return f.UpdateRecords(keys, hurried, func(tx *bolt.Tx) error { return w.put(tx, numbers, state) })
 }
 
 // put writes some records and updates state and the hash tree.
-func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
-	records, err := fileBucket(tx, recordsBucket)
-	if err != nil {
-		return err
-	}
+func (w *flushJob) put(tx *bolt.Tx, numbers []uint32, state *fileState) error {
 	var tree Tree
 	if err := readTree(tx, &tree); err != nil {
 		return err
@@ -109,22 +78,22 @@ func (w *flushJob) put(tx *bbolt.Tx, numbers []uint32, state *fileState) error {
 	count := tally{&state.digest, &tree}
 	var y yielder
 	for _, number := range numbers {
-		v := w.t.newest(number)
-		key := v.key
-		old, had, err := findKey(records, key)
+		v := w.t.Newest(number)
+		old, err := tx.Swap(v.Key, v.Stored)
 		if err != nil {
 			return err
 		}
-		if had {
-			count.remove(key, recordDigest(key, &old))
+		if old != nil {
+			d, err := verifiedDigest(v.Key, old)
+			if err != nil {
+				return err
+			}
+			count.remove(v.Key, d)
 		}
-		count.add(key, digestOf(key, v.stored))
-		if err := putKey(records, key, v.stored); err != nil {
-			return err
-		}
-		y.yield(len(v.stored))
+		count.add(v.Key, digestOf(v.Key, v.Stored))
+		y.yield(len(v.Stored))
 	}
-	return errors.Join(writeState(tx, state), writeTree(tx, &tree))
+	return errors.Join(tx.SetValue(bolt.Meta, bolt.StateKey, state.encode()), tx.SetValue(bolt.Meta, bolt.TreeKey, tree.Append(nil)))
 }
 
 // installPartial publishes the state after an incomplete update. The memtable's delta was

@@ -4,6 +4,7 @@ import (
 	"hash/fnv"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -21,7 +22,7 @@ const retryPause = time.Second
 func (d *Disk) runFlusher() {
 	for {
 		select {
-		case <-d.stop:
+		case <-d.ctx.Done():
 			return
 		case <-d.kick:
 		}
@@ -43,9 +44,7 @@ func (d *Disk) runFlusher() {
 }
 
 // wake wakes a flusher, if one sleeps.
-func (d *Disk) wake() {
-	signal(d.kick)
-}
+func (d *Disk) wake() { system.Wake(d.kick) }
 
 // tick does periodic work: it wakes a flusher for old memtables, releases memory and evicts
 // files.
@@ -54,14 +53,14 @@ func (d *Disk) tick() {
 	defer t.Stop()
 	for {
 		select {
-		case <-d.stop:
+		case <-d.ctx.Done():
 			return
 		case <-d.tooManyOpen:
 			d.evictFiles()
 		case <-t.C:
 			d.clock.Add(1)
-			d.blocks.shrink()
-			d.cache.misses.Forget()
+			d.blocks.Shrink()
+			d.index.Misses.Forget()
 			d.wake()
 			d.stall.Broadcast() // the log may have failed
 		}
@@ -235,11 +234,3 @@ func (d *Disk) awaitMemory() error {
 
 // HasHeadroom reports whether the memtables are well below the size at which Append blocks.
 func (d *Disk) HasHeadroom() bool { return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 }
-
-// signal sends to ch, which has a buffer of one, without blocking.
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default: // already signalled
-	}
-}

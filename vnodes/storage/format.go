@@ -5,27 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 
-	"go.etcd.io/bbolt"
-
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
-)
-
-// The buckets of a store's file, and the keys in its meta bucket. See addChecksum for their
-// values.
-const (
-	recordsBucket = "records"
-	metaBucket    = "meta"
-	identityKey   = "identity" // Identity as JSON
-	stateKey      = "state"    // fileState
-	treeKey       = "tree"     // Tree; sorts last, so that startup need not read it
 )
 
 // fileState describes a store's file. Every flush writes it.
@@ -54,13 +42,13 @@ func (s *fileState) encode() []byte {
 	return append(b, s.log[:]...)
 }
 
-func decodeFileState(stored []byte) (fileState, error) {
-	b, err := verifyChecksum(stateKey, stored)
+// decodeFileState decodes the result of reading the state.
+func decodeFileState(b []byte, err error) (fileState, error) {
 	if err != nil {
 		return fileState{}, err
 	}
 	if len(b) != fileStateSize {
-		return fileState{}, corruptBolt("state of %d bytes", len(b))
+		return fileState{}, bolt.Corrupt("state of %d bytes", len(b))
 	}
 	u := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 	return fileState{
@@ -69,19 +57,8 @@ func decodeFileState(stored []byte) (fileState, error) {
 	}, nil
 }
 
-func fileBucket(tx *bbolt.Tx, name string) (*bbolt.Bucket, error) {
-	if b := tx.Bucket([]byte(name)); b != nil {
-		return b, nil
-	}
-	return nil, corruptBolt("no bucket %q", name)
-}
-
-func readIdentity(tx *bbolt.Tx) (Identity, error) {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
-		return Identity{}, err
-	}
-	b, err := verifyChecksum(identityKey, meta.Get([]byte(identityKey)))
+func readIdentity(r *bolt.Reader) (Identity, error) {
+	b, err := r.Value(bolt.Meta, bolt.IdentityKey)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -92,56 +69,18 @@ func readIdentity(tx *bbolt.Tx) (Identity, error) {
 	return id, nil
 }
 
-func writeState(tx *bbolt.Tx, state *fileState) error {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
-		return err
-	}
-	return meta.Put([]byte(stateKey), addChecksum(stateKey, state.encode()))
+// transaction is a bolt.Reader or a bolt.Tx.
+type transaction interface {
+	Value(bucket, key string) ([]byte, error)
 }
 
-func readState(tx *bbolt.Tx) (fileState, error) {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
-		return fileState{}, err
-	}
-	return decodeFileState(meta.Get([]byte(stateKey)))
+func readState(tx transaction) (fileState, error) {
+	return decodeFileState(tx.Value(bolt.Meta, bolt.StateKey))
 }
 
-// peekState reads the state of the file at path in a few small reads, without bbolt.
+// peekState reads the state of the file at path without opening it as a database.
 func peekState(path string) (fileState, error) {
-	stored, err := peekMeta(path, stateKey)
-	if err != nil {
-		return fileState{}, err
-	}
-	return decodeFileState(stored)
-}
-
-// peekMeta is readMetaValue for the file at path.
-func peekMeta(path, key string) (stored []byte, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	return readMetaValue(f, info.Size(), key)
-}
-
-// readMetaValue returns the value under key in the meta bucket of a file of size bytes.
-func readMetaValue(r io.ReaderAt, size int64, key string) ([]byte, error) {
-	p, err := readPages(r, size)
-	if err != nil {
-		return nil, err
-	}
-	meta, err := p.topBucket(metaBucket)
-	if err != nil {
-		return nil, err
-	}
-	return p.lookup(meta, key)
+	return decodeFileState(bolt.PeekMeta(path, bolt.StateKey))
 }
 
 // load reads the file's identity and state, once.
@@ -154,11 +93,11 @@ func (s *diskStore) load() error {
 	}
 	var id Identity
 	var state fileState
-	err := s.view(func(r *boltReader) (err error) {
-		if id, err = readIdentity(r.tx); err != nil {
+	err := s.view(func(r *bolt.Reader) (err error) {
+		if id, err = readIdentity(r); err != nil {
 			return err
 		}
-		state, err = readState(r.tx)
+		state, err = readState(r)
 		return err
 	})
 	if err != nil {
@@ -186,26 +125,28 @@ func (d *Disk) checkState(state *fileState) error {
 	return nil
 }
 
-// createStoreFile durably creates the file of an empty store. It gets its name only when it is
-// complete.
-func createStoreFile(fsys vfs.FS, path string, id Identity, state *fileState) (*boltFile, error) {
+// createTemp creates the file that will be renamed to path, which must not exist.
+func createTemp(fsys vfs.FS, path string) (vfs.File, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return nil, fs.ErrExist
 	}
 	if err := fsys.MakeDir(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
-	part := path + tempSuffix
-	out, err := fsys.Create(part, 0)
+	return fsys.Create(path+tempSuffix, 0)
+}
+
+// createFile durably creates a file with an empty bucket, and opens it. It gets its name only when it is complete.
+func createFile(fsys vfs.FS, path, bucket string, meta map[string][]byte) (*bolt.File, error) {
+	out, err := createTemp(fsys, path)
 	if err != nil {
 		return nil, err
 	}
-	w := newBoltWriter(out, defaultPageSize())
-	w.begin(recordsBucket)
-	err = errors.Join(w.finishStore(id, state, nil), out.Close())
-	var f *boltFile
+	part := path + tempSuffix
+	err = errors.Join(bolt.NewWriter(out, bucket).Finish(meta), out.Close())
+	var f *bolt.File
 	if err == nil {
-		f, err = mapBolt(part, false)
+		f, err = bolt.OpenUnchecked(part)
 	}
 	if err != nil {
 		_ = fsys.Remove(part) // or the next start does
@@ -213,53 +154,34 @@ func createStoreFile(fsys vfs.FS, path string, id Identity, state *fileState) (*
 	}
 	if err := vfs.RenameDurably(fsys, part, path); err != nil {
 		_ = fsys.Remove(path) // it is empty; a retry creates it again
-		return nil, errors.Join(err, f.close())
+		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
 
-// finishStore writes the meta bucket and completes the file. tree is nil for a new store.
-func (w *boltWriter) finishStore(id Identity, state *fileState, tree *Tree) error {
-	b, err := json.Marshal(id)
-	if err != nil {
-		return err
-	}
-	w.begin(metaBucket)
-	w.put([]byte(identityKey), addChecksum(identityKey, b))
-	w.put([]byte(stateKey), addChecksum(stateKey, state.encode()))
+// metaValues returns what a store's file holds besides records. tree is nil for a new store.
+func metaValues(id Identity, state *fileState, tree *Tree) map[string][]byte {
+	identity, _ := json.Marshal(id) // strings and a number: it cannot fail
+	values := map[string][]byte{bolt.IdentityKey: identity, bolt.StateKey: state.encode()}
 	if tree != nil {
-		w.put([]byte(treeKey), addChecksum(treeKey, tree.Append(nil)))
+		values[bolt.TreeKey] = tree.Append(nil)
 	}
-	return w.finishFile()
-}
-
-// writeTree stores the file's hash tree.
-func writeTree(tx *bbolt.Tx, t *Tree) error {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
-		return err
-	}
-	return meta.Put([]byte(treeKey), addChecksum(treeKey, t.Append(nil)))
+	return values
 }
 
 // readTree reads the file's hash tree. A file that has never been flushed has none.
-func readTree(tx *bbolt.Tx, t *Tree) error {
-	meta, err := fileBucket(tx, metaBucket)
-	if err != nil {
+func readTree(tx transaction, t *Tree) error {
+	b, err := tx.Value(bolt.Meta, bolt.TreeKey)
+	switch {
+	case err != nil || t.Parse(b):
 		return err
+	case b != nil:
+		return bolt.Corrupt("a hash tree of %d bytes", len(b))
 	}
-	stored := meta.Get([]byte(treeKey))
-	if stored == nil {
-		*t = Tree{}
-		state, err := readState(tx)
-		if err == nil && state.digest.Live != 0 {
-			err = corruptBolt("%d live records and no hash tree", state.digest.Live)
-		}
-		return err
-	}
-	b, err := verifyChecksum(treeKey, stored)
-	if err == nil && !t.Parse(b) {
-		err = corruptBolt("a hash tree of %d bytes", len(b))
+	*t = Tree{}
+	state, err := readState(tx)
+	if err == nil && state.digest.Live != 0 {
+		err = bolt.Corrupt("%d live records and no hash tree", state.digest.Live)
 	}
 	return err
 }

@@ -18,10 +18,8 @@ func (d *Disk) Freeze() (thaw func()) {
 
 // Freeze is Disk.Freeze for the journal.
 func (j *Journal) Freeze() (thaw func()) {
-	if j.file != nil {
-		if tx, err := j.file.db.Begin(true); err == nil {
-			return func() { _ = tx.Rollback() }
-		}
+	if j.file == nil {
+		return func() {}
 	}
-	return func() {}
+	return j.file.Freeze()
 }

@@ -11,8 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"go.etcd.io/bbolt"
-
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -20,7 +19,7 @@ import (
 // only what is durable; concurrent changes share one sync. A change that finds the disk
 // full fails alone; any other failure is permanent. It is safe for concurrent use.
 type Journal struct {
-	file *boltFile // nil: in memory
+	file *bolt.File // nil: in memory
 
 	mu      sync.Mutex        // held for map operations, never over I/O
 	values  map[string][]byte // what is durable
@@ -36,7 +35,7 @@ type Journal struct {
 // would free space.
 const journalPages = 64
 
-// journalBucket is the only bucket of the file. Its values carry checksums.
+// journalBucket is the only bucket of the file.
 const journalBucket = "journal"
 
 // Change sets Key to Value, or deletes it if Value is nil.
@@ -56,20 +55,20 @@ func Raise(key string, n uint64) Change {
 // OpenJournal opens or creates the journal at path. A journal that is missing next to store files
 // is ErrCorrupt: only it records which files are complete and which times were issued.
 func OpenJournal(path string) (*Journal, error) {
-	f, err := openBolt(path)
+	f, err := bolt.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = createJournal(path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	if err := vfs.Reserve(path, journalPages*int64(f.db.Info().PageSize)); err != nil && !vfs.IsDiskFull(err) {
-		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.close()))
+	if err := vfs.Reserve(path, journalPages*f.PageSize()); err != nil && !vfs.IsDiskFull(err) {
+		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.Close()))
 	}
 	j := MemoryJournal()
 	j.file = f
-	if err := f.view(func(r *boltReader) error { return j.load(r.tx) }); err != nil {
-		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.close()))
+	if err := f.View(j.load); err != nil {
+		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.Close()))
 	}
 	return j, nil
 }
@@ -77,15 +76,15 @@ func OpenJournal(path string) (*Journal, error) {
 // ReadJournal returns an in-memory copy of the journal at path, empty if there is none.
 func ReadJournal(path string) (*Journal, error) {
 	j := MemoryJournal()
-	f, err := mapBolt(path, true)
+	f, err := bolt.OpenReadOnly(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return j, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	err = f.view(func(r *boltReader) error { return j.load(r.tx) })
-	if err = errors.Join(err, f.close()); err != nil {
+	err = f.View(j.load)
+	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, fmt.Errorf("read journal: %w", err)
 	}
 	return j, nil
@@ -96,7 +95,7 @@ func MemoryJournal() *Journal {
 	return &Journal{values: make(map[string][]byte), broken: make(chan struct{})}
 }
 
-func createJournal(path string) (*boltFile, error) {
+func createJournal(path string) (*bolt.File, error) {
 	orphans, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*", "*.bolt"))
 	if err != nil {
 		return nil, err
@@ -104,27 +103,12 @@ func createJournal(path string) (*boltFile, error) {
 	if len(orphans) > 0 {
 		return nil, fmt.Errorf("%s is missing and %s is there: %w", filepath.Base(path), filepath.Base(orphans[0]), ErrCorrupt)
 	}
-	return createBolt(vfs.OS{}, path, func(tx *bbolt.Tx) error {
-		_, err := tx.CreateBucket([]byte(journalBucket))
-		return err
-	})
+	return createFile(vfs.OS{}, path, journalBucket, nil)
 }
 
 // load reads everything into memory.
-func (j *Journal) load(tx *bbolt.Tx) error {
-	b, err := fileBucket(tx, journalBucket)
-	if err != nil {
-		return err
-	}
-	return b.ForEach(func(k, v []byte) error {
-		key := string(k)
-		value, err := verifyChecksum(key, v)
-		if err != nil {
-			return err
-		}
-		j.values[key] = bytes.Clone(value)
-		return nil
-	})
+func (j *Journal) load(r *bolt.Reader) error {
+	return r.Values(journalBucket, func(key string, value []byte) { j.values[key] = bytes.Clone(value) })
 }
 
 // Get returns the value under key. The caller must not change it.
@@ -180,7 +164,7 @@ func (j *Journal) Close() error {
 	if j.file == nil {
 		return nil
 	}
-	return j.file.close()
+	return j.file.Close()
 }
 
 // Set durably sets key, or deletes it if value is nil.
@@ -250,18 +234,9 @@ func (j *Journal) commit(changes []Change) error {
 	if j.file == nil {
 		return nil
 	}
-	return j.file.update(func(tx *bbolt.Tx) error {
-		b, err := fileBucket(tx, journalBucket)
-		if err != nil {
-			return err
-		}
+	return j.file.Update(func(tx *bolt.Tx) error {
 		for _, c := range changes {
-			if c.Value == nil {
-				err = b.Delete([]byte(c.Key))
-			} else {
-				err = b.Put([]byte(c.Key), addChecksum(c.Key, c.Value))
-			}
-			if err != nil {
+			if err := tx.SetValue(journalBucket, c.Key, c.Value); err != nil {
 				return err
 			}
 		}

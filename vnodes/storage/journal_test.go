@@ -14,7 +14,7 @@ import (
 func TestJournalGroups(t *testing.T) {
 	path := filepath.Join(testenv.TempDir(t), "journal.bolt")
 	j := openTestJournal(t, path)
-	before := journalTx(t, j)
+	before := commitOf(t, path)
 	var wg sync.WaitGroup
 	for i := range 64 {
 		wg.Go(func() {
@@ -26,7 +26,7 @@ func TestJournalGroups(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := journalTx(t, j) - before; n >= 256 {
+	if n := commitOf(t, path) - before; n >= 256 {
 		t.Errorf("%d transactions for 256 changes", n)
 	}
 	if err := j.Close(); err != nil {
@@ -35,16 +35,6 @@ func TestJournalGroups(t *testing.T) {
 	if n := len(openTestJournal(t, path).Keys("kv/")); n != 256 {
 		t.Errorf("%d of 256 files", n)
 	}
-}
-
-func journalTx(t *testing.T, j *Journal) int {
-	t.Helper()
-	tx, err := j.file.db.Begin(false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = tx.Rollback() }()
-	return tx.ID()
 }
 
 func TestJournalMissing(t *testing.T) {

@@ -1,6 +1,10 @@
 package storage
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+)
 
 // Mirrored writes to a store whose owner keeps the changed records in memory anyway, and overwrites
 // most of them before a flush. Writes go only to the log, and a flush asks the owner for the result.
@@ -30,11 +34,11 @@ type fileCopy struct {
 	keys, stored [][]byte
 }
 
-func (c *fileCopy) read(r *boltReader) error {
-	if err := readTree(r.tx, &c.tree); err != nil {
+func (c *fileCopy) read(r *bolt.Reader) error {
+	if err := readTree(r, &c.tree); err != nil {
 		return err
 	}
-	return r.pages.walk(nil, c.add)
+	return r.Walk(nil, c.add)
 }
 
 func (c *fileCopy) add(key, stored []byte) bool {
@@ -65,8 +69,8 @@ func (m Mirrored) Append(writes []Write, done func(error)) error { return m.s.tr
 func (s *diskStore) rotateMirrored() (w *flushJob, err error) {
 	s.mirror(func(writes []Write) {
 		s.mu.Lock()
-		if s.active.first != 0 && s.failed == nil { // else they come from appends that failed
-			s.insert(writes, s.active.last)
+		if s.active.First() != 0 && s.failed == nil { // else they come from appends that failed
+			s.insert(writes, s.active.Last())
 		}
 		s.mu.Unlock()
 		w, err = s.rotate()

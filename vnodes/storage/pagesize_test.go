@@ -119,7 +119,7 @@ func TestSalvageOfOtherPageSizes(t *testing.T) {
 			}
 			return nil
 		}))
-		if err != nil || !maps.EqualFunc(got, model, equalRecords) {
+		if err != nil || !maps.EqualFunc(got, model, storagetest.EqualRecords) {
 			t.Errorf("salvaged %d of %d records: %v", len(got), len(model), err)
 		}
 	})
@@ -139,25 +139,6 @@ func TestJournalOfOtherPageSizes(t *testing.T) {
 		}
 		if j, err := ReadJournal(path); err != nil || j.Uint64("a") != 7 || j.Uint64("b") != 8 {
 			t.Errorf("the journal lost a key: %v", err)
-		}
-	})
-}
-
-// Releasing a free memtable block leaves its neighbours intact.
-func TestBlocksSmallerThanPages(t *testing.T) {
-	forPageSizes(t, func(t *testing.T, size int) {
-		p := newBlockPool()
-		defer p.close()
-		used, free := p.get(), p.get() // the last two blocks of the region; free comes first
-		region := p.regions[0]
-		p.pageSize, p.release = size, func(b []byte) { // as madvise, which rounds the length up
-			clear(region[len(region)-2*blockSize:][:max(len(b), size)])
-		}
-		used[0] = 1
-		p.put([][]byte{free})
-		p.shrink()
-		if used[0] != 1 {
-			t.Error("a block in use was zeroed")
 		}
 	})
 }

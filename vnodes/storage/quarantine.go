@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -125,4 +126,26 @@ func (d *Disk) ListQuarantined() ([]string, error) {
 func (d *Disk) Has(name string) bool {
 	_, err := os.Lstat(d.path(name))
 	return err == nil
+}
+
+// Salvage calls take with the records of a quarantined store whose checksums match, from its file
+// and from the log. They come in no order and include old versions, so the caller must merge
+// them. The file's records with keys of 16 KiB or more are not found.
+func (d *Disk) Salvage(a *Quarantined, take func([]Write) error) error {
+	err := bolt.Salvage(a.path, func(found []bolt.Found) error {
+		writes := make([]Write, len(found))
+		for i, f := range found {
+			writes[i] = Write(f)
+		}
+		return take(writes)
+	})
+	if err != nil || a.file == 0 {
+		return err
+	}
+	return d.log.Scan(a.file, a.from, func(_ wal.Position, payload []byte) error {
+		if writes, err := ParseWrites(payload); err == nil {
+			return take(writes)
+		}
+		return nil
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
@@ -69,11 +70,7 @@ func (d *Disk) syncedState(name string) (state fileState, err error) {
 	if err != nil {
 		return state, err
 	}
-	stored, err := readMetaValue(f, size, stateKey)
-	if err != nil {
-		return state, err
-	}
-	return decodeFileState(stored)
+	return decodeFileState(bolt.ReadMeta(f, size, bolt.StateKey))
 }
 
 // add registers the file under name for replay.
@@ -129,7 +126,7 @@ func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
 		return
 	}
 	for i := range writes {
-		s.active.replay(writes[i].Key, &writes[i].Record, at)
+		s.active.Replay(writes[i].Key, &writes[i].Record, at)
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
 	}
 }
@@ -152,10 +149,10 @@ func (r *recovery) finish(damages []wal.Damage) {
 			d.logger.Error("store lacks records that it acknowledged", "name", s.name, "err", d.blocked[s.name].err)
 			continue
 		}
-		if s.active.first != 0 {
+		if s.active.First() != 0 {
 			s.since.Store(time.Now().UnixNano())
-			s.pending.Store(s.active.bytes)
-			d.memtableBytes.Add(s.active.bytes)
+			s.pending.Store(s.active.Bytes())
+			d.memtableBytes.Add(s.active.Bytes())
 			d.stores[s.name] = s
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
 // residentKiB is how much of a file is in the resident set, over all its mappings.
@@ -26,7 +27,7 @@ func residentKiB(t *testing.T, path string) (total int) {
 func TestLargeFilesAreNotResident(t *testing.T) {
 	st, path := createDiskStore(t)
 	var writes []Write
-	for i := range 2 * residentBytes / 1000 {
+	for i := range 2 * bolt.ResidentBytes / 1000 {
 		writes = append(writes, write(fmt.Sprint(i), strings.Repeat("v", 1000), 1))
 	}
 	if err := errors.Join(appendSync(st, writes...), st.flush(), appendSync(st, writes[:500]...), updateNow(st)); err != nil {
@@ -39,7 +40,7 @@ func TestLargeFilesAreNotResident(t *testing.T) {
 			t.Fatalf("%s: %v", w.Key, err)
 		}
 	}
-	if n := residentKiB(t, path); n<<10 > residentBytes {
+	if n := residentKiB(t, path); n<<10 > bolt.ResidentBytes {
 		t.Errorf("%d KiB are resident", n)
 	}
 }

@@ -1,21 +1,21 @@
 package storage
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
 const (
 	scrubFirst = 2 * time.Second // after the start, before the first pass
 	scrubTries = 3               // attempts at a changing file; the last one blocks its flushes
-	scrubPiece = 256 << 10       // bytes of a long value that are read at a time
 )
 
 // scrubCounts are what the scrub has read.
@@ -33,7 +33,7 @@ func (d *Disk) Verify(name string) (found, err error) { return d.scrubFile(name,
 // scrub verifies all files and the log repeatedly, at a limited rate, until Close.
 func (d *Disk) scrub() {
 	pass := d.scrubber(time.Now())
-	for rest := scrubFirst; d.sleep(rest); {
+	for rest := scrubFirst; system.Sleep(d.ctx, rest); {
 		began := time.Now()
 		if err := pass(began); err != nil && !errors.Is(err, errStopped) {
 			d.logger.Warn("scrub ended early", "err", err)
@@ -52,18 +52,6 @@ func (d *Disk) scrubber(trimmed time.Time) func(now time.Time) error {
 			start, trimmed = at, now
 		}
 		return d.scrubPass(now.Sub(trimmed) > 2*d.opts.FlushAge)
-	}
-}
-
-// sleep waits; false if the disk closes.
-func (d *Disk) sleep(wait time.Duration) bool {
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-d.stop:
-		return false
 	}
 }
 
@@ -151,42 +139,15 @@ type liveFile interface {
 // checkLive verifies f. If an update was committed meanwhile, changed is true and found proves nothing.
 func (d *Disk) checkLive(f liveFile, pace *scrubLimiter) (info fs.FileInfo, changed bool, found, err error) {
 	// The meta page comes first: a size from before its commit would make the file look truncated.
-	before, _ := currentBoltMeta(f) // checkBolt reports the error
+	before := bolt.Commit(f)
 	if info, err = f.Stat(); err != nil {
 		return nil, false, nil, err
 	}
-	found = checkBolt(&pacedReader{f, pace}, info.Size(), d.verify)
-	after, _ := currentBoltMeta(f)
-	return info, before != after, found, nil
+	found = bolt.Check(&pacedReader{f, pace}, info.Size(), func() { d.scrubs.records.Add(1) })
+	return info, bolt.Commit(f) != before, found, nil
 }
 
-func (d *Disk) stopping() bool {
-	select {
-	case <-d.stop:
-		return true
-	default:
-		return false
-	}
-}
-
-// verify checks and counts the record at element i of a leaf.
-func (d *Disk) verify(key []byte, leaf *boltNode, i int) error {
-	d.scrubs.records.Add(1)
-	at, size, _ := leaf.valueSpan(i)
-	first := leaf.bytes(at, min(size, scrubPiece))
-	if len(first) < scrubPiece {
-		_, err := parseRecord(key, first)
-		return err
-	}
-	sum := checksum(key, first[checksumSize:])
-	for done := int64(scrubPiece); done < size; done += scrubPiece {
-		sum = crc32.Update(sum, castagnoli, leaf.bytes(at+done, min(size-done, scrubPiece)))
-	}
-	if sum != binary.BigEndian.Uint32(first) {
-		return fmt.Errorf("checksum of record %s: %w", shortKey(key), ErrCorrupt)
-	}
-	return nil
-}
+func (d *Disk) stopping() bool { return d.ctx.Err() != nil }
 
 // scrubLimiter limits one pass to Options.ScrubBytes.
 type scrubLimiter struct {
@@ -205,7 +166,7 @@ func (p *scrubLimiter) wait(n int) error {
 	p.disk.scrubs.bytes.Add(int64(n))
 	p.y.yield(n)
 	due := time.Duration(float64(p.done) / float64(p.disk.opts.ScrubBytes) * float64(time.Second))
-	if ahead := due - time.Since(p.began); ahead > 10*time.Millisecond && !p.disk.sleep(ahead) {
+	if ahead := due - time.Since(p.began); ahead > 10*time.Millisecond && !system.Sleep(p.disk.ctx, ahead) {
 		return errStopped
 	}
 	return nil
@@ -221,7 +182,7 @@ func (p *pacedReader) ReadAt(b []byte, at int64) (int, error) {
 	n, err := p.r.ReadAt(b, at)
 	if p.pace != nil && err == nil {
 		if err := p.pace.wait(n); err != nil {
-			return 0, err // readAhead ignores the error of a read that brought enough
+			return 0, err // bolt.Check ignores the error of a read that brought enough
 		}
 	}
 	return n, err

@@ -15,6 +15,8 @@ import (
 
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // scrubbed is a disk that notes what damage it tells of.
@@ -48,7 +50,7 @@ func TestScrubFindsDamage(t *testing.T) {
 	d, told := scrubbed(t, Options{})
 	st := createNamed(t, d, "kv/p0000.bolt")
 	long := strings.Repeat("long value ", 200_000)
-	for _, w := range []Write{write("a", long, 1), write(strings.Repeat("k", 3*keySegment), "of a long key", 1), write("z", "<short>", 1)} {
+	for _, w := range []Write{write("a", long, 1), write(strings.Repeat("k", 3*bolt.KeySegment), "of a long key", 1), write("z", "<short>", 1)} {
 		if err := appendSync(st, w); err != nil {
 			t.Fatal(err)
 		}
@@ -70,10 +72,10 @@ func TestScrubFindsDamage(t *testing.T) {
 		}
 		storagetest.FlipBit(t, path, at)
 	}
-	at := bytes.Index(storagetest.ReadFile(t, path), []byte(treeKey)) + len(treeKey) + 2*checksumSize
+	at := bytes.Index(storagetest.ReadFile(t, path), []byte(bolt.TreeKey)) + len(bolt.TreeKey) + 2*record.ChecksumSize
 	storagetest.FlipBit(t, path, at)
 	scrubNow(t, d)
-	if errs := told(); len(errs) != 4 || !errors.Is(errs[3], ErrCorrupt) || !strings.Contains(errs[3].Error(), treeKey) {
+	if errs := told(); len(errs) != 4 || !errors.Is(errs[3], ErrCorrupt) || !strings.Contains(errs[3].Error(), bolt.TreeKey) {
 		t.Errorf("the hash tree: %v", errs)
 	}
 	storagetest.FlipBit(t, path, at)

@@ -18,6 +18,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
 const (
@@ -190,7 +191,7 @@ func (s *soakSlot) compare(st Store) error {
 		switch {
 		case err != nil:
 			return err
-		case !ok || !found || !equalRecords(have, want) || !equalRecords(one, want):
+		case !ok || !found || !storagetest.EqualRecords(have, want) || !storagetest.EqualRecords(one, want):
 			return fmt.Errorf("after %d batches %s is %v %q, a get %v %q, not %v %q", n, key,
 				have.Stamp.Time, firstBytes(have.Value), one.Stamp.Time, firstBytes(one.Value), want.Stamp.Time, firstBytes(want.Value))
 		}

@@ -1,11 +1,11 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
 
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
@@ -70,4 +70,4 @@ func checkName(name string) error {
 }
 
 // errOpen reports a second opening of one store.
-var errOpen = errors.New("it is open already")
+var errOpen = bolt.ErrLocked

@@ -16,10 +16,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"go.etcd.io/bbolt"
-
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -353,7 +353,7 @@ type fileBench struct {
 }
 
 type fileLoop struct {
-	f     *boltFile
+	f     *bolt.File
 	queue chan fileWrites
 }
 
@@ -365,10 +365,7 @@ type fileWrites struct {
 func newFileBench(t *testing.T, dir string, keys int) *fileBench {
 	b := new(fileBench)
 	for i := range b.files {
-		f, err := createBolt(vfs.OS{}, filepath.Join(dir, fmt.Sprintf("p%04d.bolt", i)), func(tx *bbolt.Tx) error {
-			_, err := tx.CreateBucket([]byte(recordsBucket))
-			return err
-		})
+		f, err := createFile(vfs.OS{}, filepath.Join(dir, fmt.Sprintf("p%04d.bolt", i)), bolt.Records, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -390,12 +387,11 @@ func (l *fileLoop) run() {
 		for range len(l.queue) {
 			batch = append(batch, <-l.queue)
 		}
-		err := l.f.update(func(tx *bbolt.Tx) error {
-			b := tx.Bucket([]byte(recordsBucket))
+		err := l.f.Update(func(tx *bolt.Tx) error {
 			for _, w := range batch {
 				for i := range w.writes {
 					key, r := w.writes[i].Key, &w.writes[i].Record
-					if err := b.Put(key, appendRecord(nil, key, r)); err != nil {
+					if _, err := tx.Swap(key, record.Append(nil, key, r)); err != nil {
 						return err
 					}
 				}
@@ -419,7 +415,7 @@ func (b *fileBench) close(t *testing.T) {
 	}
 	b.wg.Wait()
 	for _, l := range b.files {
-		if err := l.f.close(); err != nil {
+		if err := l.f.Close(); err != nil {
 			t.Error(err)
 		}
 	}

@@ -1,9 +1,8 @@
 package storage
 
 import (
-	"errors"
-
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -77,7 +76,7 @@ var ErrClosed = wal.ErrClosed
 var ErrWouldBlock = vfs.ErrWouldBlock
 
 // ErrCorrupt reports a stored record or file whose checksum or identity does not match.
-var ErrCorrupt = errors.New("stored data is corrupt")
+var ErrCorrupt = record.ErrCorrupt
 
 // Identity is stamped inside a vnode's file; a file in the wrong place is refused.
 type Identity struct {

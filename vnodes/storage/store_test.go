@@ -16,6 +16,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 var testID = Identity{ClusterID: "c1", NodeID: "00000000000000ff", Service: "kv", Partition: 12}
@@ -146,20 +148,8 @@ func (m modelStore) from(key []byte) []Write {
 	return all
 }
 
-func equalRecords(a, b vnodes.Record) bool {
-	return a.Stamp == b.Stamp && a.Flags == b.Flags && bytes.Equal(a.Value, b.Value)
-}
-
 func equalWrites(a, b Write) bool {
-	return bytes.Equal(a.Key, b.Key) && equalRecords(a.Record, b.Record)
-}
-
-// drawStoreKey draws from few keys, so that they meet; some are longer than what
-// bbolt takes, with beginnings in common.
-func drawStoreKey(t *rapid.T) []byte {
-	key := rapid.StringOfN(rapid.RuneFrom([]rune("ab\x00")), 1, 3, -1).Draw(t, "key")
-	long := rapid.SampledFrom([]int{0, 0, 0, 0, keySegment - 2, keySegment - 1, keySegment, 2 * keySegment, 4 * keySegment}).Draw(t, "long")
-	return []byte(strings.Repeat("b", long) + key)
+	return bytes.Equal(a.Key, b.Key) && storagetest.EqualRecords(a.Record, b.Record)
 }
 
 func TestStoreLikeModel(t *testing.T) {
@@ -180,7 +170,7 @@ func TestStoreLikeModel(t *testing.T) {
 				"append": func(rt *rapid.T) {
 					writes := make([]Write, rapid.IntRange(1, 4).Draw(rt, "count"))
 					for i := range writes {
-						writes[i] = Write{Key: drawStoreKey(rt), Record: drawRecord(rt)}
+						writes[i] = Write{Key: storagetest.DrawKey(rt), Record: storagetest.DrawRecord(rt)}
 						model[string(writes[i].Key)] = writes[i].Record
 						maxTime = max(maxTime, writes[i].Record.Stamp.Time)
 					}
@@ -191,35 +181,35 @@ func TestStoreLikeModel(t *testing.T) {
 					})
 				},
 				"latest": func(rt *rapid.T) {
-					key := drawStoreKey(rt)
+					key := storagetest.DrawKey(rt)
 					got, ok, err := st.Latest(key)
 					want, has := model[string(key)]
-					if ok != has || err != nil || !equalRecords(want, got) {
-						rt.Fatalf("%s: %+v, %v, %v, not %+v", shortKey(key), got, ok, err, want)
+					if ok != has || err != nil || !storagetest.EqualRecords(want, got) {
+						rt.Fatalf("%s: %+v, %v, %v, not %+v", record.ShortKey(key), got, ok, err, want)
 					}
 				},
 				"get": func(rt *rapid.T) {
 					if err := st.Sync(); err != nil {
 						rt.Fatal(err)
 					}
-					key := drawStoreKey(rt)
+					key := storagetest.DrawKey(rt)
 					got, ok, err := st.Get(key)
 					want, has := model[string(key)]
-					if ok != has || err != nil || !equalRecords(want, got) {
-						rt.Fatalf("%s: %+v, %v, %v, not %+v", shortKey(key), got, ok, err, want)
+					if ok != has || err != nil || !storagetest.EqualRecords(want, got) {
+						rt.Fatalf("%s: %+v, %v, %v, not %+v", record.ShortKey(key), got, ok, err, want)
 					}
 				},
 				"ascend": func(rt *rapid.T) {
 					if err := st.Sync(); err != nil {
 						rt.Fatal(err)
 					}
-					from := drawStoreKey(rt)
+					from := storagetest.DrawKey(rt)
 					want, got := model.from(from), collect(t, st, from)
 					if !slices.EqualFunc(want, got, equalWrites) {
-						rt.Fatalf("a fold from %s shows %d records, not %d, or others", shortKey(from), len(got), len(want))
+						rt.Fatalf("a fold from %s shows %d records, not %d, or others", record.ShortKey(from), len(got), len(want))
 					}
 					if got := collect(t, shortScans{st}, from); !slices.EqualFunc(want, got, equalWrites) {
-						rt.Fatalf("AscendShort from %s shows %d records, not %d, or others", shortKey(from), len(got), len(want))
+						rt.Fatalf("AscendShort from %s shows %d records, not %d, or others", record.ShortKey(from), len(got), len(want))
 					}
 				},
 				"reopen": func(rt *rapid.T) {

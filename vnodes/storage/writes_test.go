@@ -10,13 +10,14 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
 func TestWritesCodec(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		writes := make([]Write, rapid.IntRange(0, 5).Draw(t, "count"))
 		for i := range writes {
-			writes[i] = Write{Key: drawKey(t), Record: drawRecord(t)}
+			writes[i] = Write{Key: drawKey(t), Record: storagetest.DrawRecord(t)}
 		}
 		b := AppendWrites([]byte("before"), writes)[len("before"):]
 		got, err := ParseWrites(b)

@@ -1,0 +1,188 @@
+package bolt
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
+)
+
+// Check walks all trees of a file and reports, wrapping record.ErrCorrupt, anything that would
+// mislead bbolt: bad page headers, pages used twice, elements out of bounds or out of order.
+// In a store's file it also compares the number of records with the stored state.
+//
+// If verified is not nil, the checksums of the records and of the hash tree are checked too, and
+// it is called for each record. Otherwise long values are not read.
+func Check(r io.ReaderAt, size int64, verified func()) error {
+	c := checker{verified: verified}
+	if err := c.file(&readAhead{r: r}, size); err != nil || c.state == nil {
+		return err
+	}
+	state, err := verifyChecksum(StateKey, c.state)
+	switch {
+	case err != nil:
+		return err
+	case len(state) < 8:
+		return Corrupt("state of %d bytes", len(state))
+	case binary.BigEndian.Uint64(state) != c.records:
+		return Corrupt("it holds %d records of %d", c.records, binary.BigEndian.Uint64(state))
+	}
+	return nil
+}
+
+// Commit identifies the newest transaction of a file, or is 0 if that cannot be read. Check takes no lock, so what it
+// finds proves nothing if Commit changes meanwhile.
+func Commit(r io.ReaderAt) uint64 {
+	m, err := currentMetaPage(r)
+	if err != nil {
+		return 0
+	}
+	return m.txid + 1
+}
+
+// checkAllButRecords is Check for the few pages of a store's file that bbolt itself reads: all but those
+// below the root of the records.
+func checkAllButRecords(r io.ReaderAt, size int64) error {
+	c := checker{shallow: true}
+	return c.file(r, size)
+}
+
+type checker struct {
+	shallow  bool // skips the records
+	pages    *pager
+	verified func()
+	used     []bool // by page id
+	records  uint64
+	state    []byte // the value under StateKey, nil until it is found
+}
+
+// bucketScope says which bucket a tree belongs to.
+type bucketScope struct {
+	top    string // the top-level bucket; empty in the tree that lists those
+	prefix []byte // the key prefix that the nested buckets stand for; see KeySegment
+}
+
+func (c *checker) file(r io.ReaderAt, size int64) (err error) {
+	if c.pages, err = readPages(r, size); err != nil {
+		return err
+	}
+	c.used = make([]bool, c.pages.count)
+	root, err := c.pages.node(c.pages.root)
+	if err == nil {
+		err = c.tree(root, bucketScope{}, nil, nil, 0)
+	}
+	return cmp.Or(c.pages.readErr, err)
+}
+
+// tree checks n and its subtree, whose keys must be in [low, high); nil is no bound.
+func (c *checker) tree(n node, in bucketScope, low, high []byte, depth int) error {
+	if depth > maxDepth {
+		return Corrupt("page %d lies too deep", n.id)
+	}
+	for id := n.id; id != 0 && id <= n.id+n.overflow(); id++ {
+		if c.used[id] {
+			return Corrupt("page %d is used twice", id)
+		}
+		c.used[id] = true
+	}
+	for i := range n.n {
+		key := n.key(i)
+		if len(key) == 0 || !ordered(low, key, high, i > 0) {
+			return Corrupt("element %d of page %d is out of order", i, n.id)
+		}
+		low = key
+		if n.leaf {
+			if err := c.element(&n, i, key, in, depth); err != nil {
+				return err
+			}
+			continue
+		}
+		next := high
+		if i+1 < n.n {
+			next = n.key(i + 1)
+		}
+		child, err := c.pages.node(n.child(i))
+		if err == nil {
+			err = c.tree(child, in, key, next, depth+1)
+			c.pages.recycle(&child)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// element checks element i of a leaf.
+func (c *checker) element(n *node, i int, key []byte, in bucketScope, depth int) error {
+	at, size, nested := n.valueSpan(i)
+	switch {
+	case !n.contains(at, size):
+		return Corrupt("value %d of page %d is out of bounds", i, n.id)
+	case nested:
+		root, err := c.pages.bucket(n.bytes(at, size))
+		if err != nil || c.shallow && in.top == "" && string(key) == Records {
+			return err
+		}
+		if in.top == "" {
+			in.top = string(key)
+		} else {
+			in.prefix = fullKey(in.prefix, key)
+		}
+		return c.tree(root, in, nil, nil, depth+1)
+	case in.top == Records:
+		if c.records++; c.verified == nil {
+			return nil
+		}
+		c.verified()
+		if err := record.Verify(fullKey(in.prefix, key), size, func(from, length int64) []byte { return n.bytes(at+from, length) }); err != nil {
+			return fmt.Errorf("page %d: %w", n.id, err)
+		}
+	case in.top == Meta && string(key) == StateKey:
+		c.state = bytes.Clone(n.bytes(at, size))
+	case in.top == Meta && string(key) == TreeKey && c.verified != nil:
+		_, err := verifyChecksum(TreeKey, n.bytes(at, size))
+		return err
+	}
+	return nil
+}
+
+// ordered reports whether low <= key < high, with low < key if strict.
+func ordered(low, key, high []byte, strict bool) bool {
+	cmp := bytes.Compare(low, key)
+	return (cmp < 0 || cmp == 0 && !strict) && (high == nil || bytes.Compare(key, high) < 0)
+}
+
+// readAhead serves consecutive short reads from one long one. Most leaves of a file lie in key order.
+type readAhead struct {
+	r       io.ReaderAt
+	window  []byte
+	at, end int64 // where the window begins, and where the last read has ended
+	run     int   // bytes that were read consecutively
+}
+
+const readAheadBytes = 128 << 10
+
+func (a *readAhead) ReadAt(b []byte, at int64) (int, error) {
+	if at != a.end {
+		a.run = 0
+	}
+	a.end, a.run = at+int64(len(b)), a.run+len(b)
+	if at >= a.at && a.end <= a.at+int64(len(a.window)) {
+		return copy(b, a.window[at-a.at:]), nil
+	}
+	size := min(a.run, readAheadBytes) // little is wasted where the pages are scattered
+	if size <= len(b) {
+		return a.r.ReadAt(b, at)
+	}
+	a.window = slices.Grow(a.window[:0], size)[:size]
+	n, _ := a.r.ReadAt(a.window, at) // an error may concern what follows b
+	if a.window, a.at = a.window[:n], at; n < len(b) {
+		return a.r.ReadAt(b, at)
+	}
+	return copy(b, a.window), nil
+}

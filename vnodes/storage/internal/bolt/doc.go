@@ -1,0 +1,22 @@
+// Package bolt reads, writes and checks bbolt files without trusting them: damage is an error that wraps
+// record.ErrCorrupt, never a panic or a wrong answer. It is the only package of the storage that imports bbolt.
+//
+// A store's file has two buckets, [Records] and [Meta]. The journal's has one bucket of values.
+//
+// A [Writer] makes a new file from sorted records. A [File] is an open one: a [Reader] finds and walks records, and a
+// [Tx] updates them in place. [Check], [PeekMeta] and [Salvage] need no open File.
+//
+// The package has no goroutine that outlives a call. It knows nothing of the log or of what the values mean, except
+// that the state begins with the number of records.
+//
+// # Files
+//
+//	page.go                 the format, and the one decoder of pages
+//	open.go, file.go        opening and closing; the transaction that readers share
+//	tx.go, value.go         what transactions do; values with checksums
+//	search.go               searching and walking the mapped file
+//	lookup.go, index.go     lookups without the mapping
+//	path.go, commit.go      what keeps bbolt's own update safe
+//	writer.go               sequential writing
+//	check.go, salvage.go    finding damage and rescuing records
+package bolt

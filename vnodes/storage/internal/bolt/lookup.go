@@ -1,0 +1,197 @@
+package bolt
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+)
+
+// Index is what the lookups in all files of a disk share.
+type Index struct {
+	Room   atomic.Int64 // bytes left for the indexes of branch pages
+	Misses vfs.Misses   // of the page cache
+	Off    bool         // all lookups search the files' mappings
+}
+
+// pointReader looks up single records in one version of a file:
+//
+//	index of the branch pages → one read of a leaf
+//
+// It avoids the file's mapping. A page fault stops one of Go's processors until the disk answers,
+// cannot be declined, and reads far more than the page.
+//
+// It decides the common cases only. Long keys, long values, gaps between branches and all signs of
+// damage are left to pager.find.
+type pointReader struct {
+	index   *Index
+	file    *vfs.RandomReader
+	pages   *pager
+	root    *branchIndex
+	indexed atomic.Int64 // its part of index.Room
+
+	last atomic.Pointer[[]byte] // the file's last key, once a lookup has passed the end of a branch
+}
+
+const (
+	// A file of fewer than mappedPages pages is searched faster in its mapping.
+	mappedPages = 32
+	// longPage is the size above which a page with overflow is not worth copying.
+	longPage = 16 << 10
+)
+
+// pageBuffer holds the pages of a lookup.
+type pageBuffer struct{ leaf, parent, sibling [longPage]byte }
+
+var pageBuffers = sync.Pool{New: func() any { return new(pageBuffer) }}
+
+var errUndecided = errors.New("the lookup needs the mapped file")
+
+// newPointReader returns nil if the file is not suited for one.
+func newPointReader(p *pager, file *os.File, index *Index) *pointReader {
+	if index == nil || index.Off || p.count < mappedPages || p.pageSize > longPage || p.records.leaf || p.records.id == 0 {
+		return nil
+	}
+	root := newBranchIndex(&p.records)
+	if root == nil {
+		return nil
+	}
+	return &pointReader{index: index, file: vfs.NewRandomReader(file, &index.Misses), pages: p, root: root}
+}
+
+// close gives up the index. No lookup may be running.
+func (r *pointReader) close() {
+	if r != nil {
+		r.index.Room.Add(r.indexed.Swap(0))
+	}
+}
+
+// find returns the stored form of the record under key, nil if there is none.
+func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, error) {
+	if last := r.last.Load(); last != nil && bytes.Compare(key, *last) > 0 { // as when keys ascend
+		return nil, nil
+	}
+	leaf, parent, err := r.leaf(key, &buf.leaf, wait)
+	if err != nil {
+		return nil, err
+	}
+	i, equal := leaf.search(key)
+	if !equal {
+		switch before := leaf.intact(i - 1); {
+		case before && leaf.intact(i): // nothing lies between two intact neighbours
+			return nil, nil
+		case before && i == leaf.n:
+			return nil, r.confirmGap(key, &leaf, parent, buf, wait)
+		}
+		return nil, errUndecided
+	}
+	stored, _ := leaf.value(i)
+	if stored == nil {
+		return nil, errUndecided
+	}
+	return stored, nil
+}
+
+// confirmGap checks that key lies between leaf and its right sibling, as confirmAbsent does.
+func (r *pointReader) confirmGap(key []byte, leaf *node, parentID uint64, buf *pageBuffer, wait bool) error {
+	parent, err := r.read(parentID, &buf.parent, wait)
+	if err != nil {
+		return err
+	}
+	i := parent.childFor(key)
+	if i+1 >= parent.n {
+		r.learnLast()
+		return errUndecided
+	}
+	if leaf.within(parent.key(i), parent.key(i+1)) != nil {
+		return errUndecided
+	}
+	sibling, err := r.read(parent.child(i+1), &buf.sibling, wait)
+	if err == nil && sibling.within(parent.key(i+1), nil) != nil {
+		return errUndecided
+	}
+	return err
+}
+
+// learnLast sets last, unless it is known or the file's end is damaged.
+func (r *pointReader) learnLast() {
+	if r.last.Load() != nil {
+		return
+	}
+	if last := r.pages.lastKey(); last != nil {
+		r.last.Store(&last)
+	}
+}
+
+// intact reports whether element i of a leaf exists and is a valid record.
+func (n *node) intact(i int) bool {
+	if i < 0 || i >= n.n {
+		return false
+	}
+	stored, _ := n.value(i)
+	_, err := record.Parse(n.key(i), stored)
+	return err == nil
+}
+
+// leaf reads the leaf in which key belongs, and indexes the branches on the way.
+func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, parent uint64, err error) {
+	b, id := r.root, r.pages.records.id
+	for range maxDepth {
+		i, ok := b.search(key)
+		if !ok {
+			if n, err = r.read(id, buf, wait); err != nil {
+				return n, 0, err
+			}
+			i = min(n.childFor(key), i)
+		}
+		entry, next := b.children[i], b.child(i)
+		if next == nil {
+			if n, err = r.read(entry.page, buf, wait); err != nil {
+				return n, 0, err
+			}
+			if n.n == 0 || b.head(n.key(0)) != entry.head {
+				break
+			}
+			if n.leaf {
+				return n, id, nil
+			}
+			if next = newBranchIndex(&n); next == nil {
+				break
+			}
+			if r.index.Room.Load() > 0 && b.adopt(i, next) {
+				r.index.Room.Add(-next.size())
+				r.indexed.Add(next.size())
+			}
+		}
+		b, id = next, entry.page
+	}
+	return n, 0, errUndecided
+}
+
+// read is pager.node, into buf.
+func (r *pointReader) read(id uint64, buf *[longPage]byte, wait bool) (node, error) {
+	p := r.pages
+	n, at := node{id: id, b: buf[:p.pageSize]}, int64(id)*p.pageSize
+	if id < 2 || id >= p.count {
+		return n, errUndecided
+	}
+	err := r.file.Read(n.b, at, wait)
+	if length := p.length(&n); err == nil && length > p.pageSize {
+		if length > longPage {
+			return n, errUndecided
+		}
+		n.b = buf[:length]
+		err = r.file.Read(n.b[p.pageSize:], at+p.pageSize, wait)
+	}
+	if errors.Is(err, vfs.ErrWouldBlock) {
+		return n, err
+	}
+	if n.decodeHeader(); err != nil || p.check(&n) != nil {
+		return n, errUndecided
+	}
+	return n, nil
+}
