@@ -121,7 +121,7 @@ mutants: ## put known faults into the product, and check that the random run fin
 	LIMIT=$(LIMIT) testdata/mutants/run.sh $(ONLY)
 
 soak-crash: ## the storage engine's random tests at full length, then kill -9 of whole nodes at random moments; ROUNDS=300
-	RINGCORE_SOAK_ROUNDS=$(or $(ROUNDS),300) $(GO) test -count=1 -timeout 60m ./vnodes/storage/
+	RINGCORE_SOAK_ROUNDS=$(or $(ROUNDS),300) $(GO) test -count=1 -timeout 60m ./vnodes/storage/ ./vnodes/storage/internal/bolt/
 	RINGCORE_SOAK_ROUNDS=$(or $(ROUNDS),300) $(GO) test -count=1 -timeout 60m -run '^TestSoakNode$$' -v ./cmd/ringcore/
 
 soak-feed: ## watchers follow a join, a kill -9 and a leave, and may miss nothing; CHANGES=100000
