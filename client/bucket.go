@@ -1,10 +1,9 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"sync"
 
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -19,12 +18,10 @@ func (c *Client) Keys(ctx context.Context, bucket string, o CoverOptions, emit f
 // Values is like Keys, with the values. A key with siblings is emitted once for each, newest first.
 func (c *Client) Values(ctx context.Context, bucket string, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	return c.list(ctx, codec.CoverValues, bucket, o, func(it *Item) error {
-		values, err := codec.ListedValues(it.Value)
-		for i := 0; i < len(values) && err == nil; i++ {
-			it.Value = values[i].Display()
-			err = emit(it)
-		}
-		return err
+		return kvcall.EachValue(it.Value, func(value []byte) error {
+			it.Value = value
+			return emit(it)
+		})
 	})
 }
 
@@ -34,11 +31,6 @@ func (c *Client) list(ctx context.Context, op codec.CoverOp, bucket string, o Co
 	}
 	return c.Cover(ctx, codec.Service, codec.AppendCover(nil, &codec.Cover{Op: op, Bucket: bucket}), o, emit)
 }
-
-const (
-	clearWorkers   = 64  // deletes under way at once
-	clearMaxFailed = 100 // failed keys that are named; the others are counted
-)
 
 // Cleared is the result of a Clear.
 type Cleared struct {
@@ -53,40 +45,19 @@ type Cleared struct {
 // cannot reach. o.Timeout applies to each delete. The whole call runs until ctx ends, or for a minute if
 // ctx has no deadline.
 func (c *Client) Clear(ctx context.Context, bucket string, o WriteOptions) (Cleared, error) {
-	var (
-		mu      sync.Mutex // guards out while deletes run; held for a few instructions
-		out     Cleared
-		workers sync.WaitGroup
-		slots   = make(chan struct{}, clearWorkers)
-	)
+	each := WriteOptions{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: o.Timeout}
+	x := kvcall.Clearer{Delete: func(keys [][]byte, done func(int, error)) {
+		writes := make([]Write, len(keys))
+		for i, key := range keys {
+			writes[i] = Write{Key: key, Delete: true}
+		}
+		c.writeMany(ctx, bucket, writes, &each, func(i int, _ uint64, err error) { done(i, err) })
+	}}
 	cover, err := c.Keys(ctx, bucket, CoverOptions{}, func(it *Item) error {
-		key := bytes.Clone(it.Key)
-		slots <- struct{}{} // every worker ends by its deadline
-		workers.Go(func() {
-			_, err := c.command(ctx, bucket, key, &codec.Command{Op: codec.OpDelete}, &o)
-			mu.Lock()
-			out.count(key, err)
-			mu.Unlock()
-			<-slots
-		})
+		x.Add(it.Key)
 		return ctx.Err()
 	})
-	workers.Wait()
-	out.Coverage = cover
-	out.Complete = cover.Complete && out.Failed == 0
-	return out, err
-}
-
-func (c *Cleared) count(key []byte, err error) {
-	if err == nil {
-		c.Deleted++
-		return
-	}
-	c.Failed++
-	if len(c.Keys) < clearMaxFailed {
-		c.Keys = append(c.Keys, key)
-	}
-	if c.Err == nil {
-		c.Err = err
-	}
+	x.Flush()
+	cover.Complete = cover.Complete && x.Failed == 0
+	return Cleared{Coverage: cover, Deleted: x.Deleted, Failed: x.Failed, Keys: x.Keys, Err: x.Err}, err
 }

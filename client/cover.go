@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -47,14 +48,8 @@ type CoverOptions struct {
 // each partition. It stops at the first error of emit and returns it, or returns ErrDeadline on timeout.
 // It uses a separate connection, so a slow emit does not delay other requests.
 func (c *Client) Cover(ctx context.Context, service string, body []byte, o CoverOptions, emit func(*Item) error) (Coverage, error) {
-	if _, ok := ctx.Deadline(); !ok || o.Timeout > 0 {
-		if o.Timeout <= 0 {
-			o.Timeout = defaultCoverTimeout
-		}
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, defaultCoverTimeout)
+	defer cancel()
 	q := &coverQuery{client: c, service: wire.ServiceID(service), body: wire.AppendCoverRequest(nil, &wire.CoverRequest{R: o.R, Body: body}), emit: emit}
 	return q.run(ctx)
 }

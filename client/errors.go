@@ -1,6 +1,9 @@
 package client
 
-import "github.com/ringcore/ringcore/dataplane/wire"
+import (
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
+)
 
 // Error is a failure with a code; use errors.As to get it. errors.Is compares codes, so the variables
 // below match the errors that the cluster returns.
@@ -25,7 +28,7 @@ const (
 // repeat it only if it is idempotent.
 var (
 	// ErrNotFound: a read quorum agrees that the key has no value.
-	ErrNotFound error = &Error{Code: wire.NotFound, Message: "the key has no value"}
+	ErrNotFound error = kvcall.ErrNotFound
 	// ErrUnavailable: the data may exist and cannot be reached now.
 	ErrUnavailable error = &Error{Code: wire.Unavailable}
 	// ErrQuorum: fewer replicas answered than asked. A write may survive on those that did.

@@ -3,12 +3,12 @@ package client
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -29,10 +29,12 @@ type Object struct {
 	Fields map[string][]byte
 }
 
-// Sibling is one of several values of a key.
-type Sibling struct {
-	Value   []byte
-	Expires time.Time // zero for never
+// Sibling is one of several values of a key, with the fields Value and Expires.
+type Sibling = kvcall.Sibling
+
+// object returns its arguments with the client's Context.
+func object(o kvcall.Object, err error) (Object, error) {
+	return Object{Value: o.Value, Expires: o.Expires, Context: Context{o.Context}, Siblings: o.Siblings, Fields: o.Fields}, err
 }
 
 // Get reads a key. It returns ErrNotFound if the key has no value.
@@ -40,43 +42,12 @@ func (c *Client) Get(ctx context.Context, bucket string, key []byte, o ReadOptio
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
-	reply, err := c.query(ctx, bucket, key, codec.QueryGet, &o)
-	if err != nil {
-		return Object{}, err
-	}
-	return found(reply)
+	return object(kvcall.ParseObject(c.query(ctx, bucket, key, codec.QueryGet, &o)))
 }
 
 func (c *Client) query(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o *ReadOptions) ([]byte, error) {
 	r := readRequest(bucket, key, codec.AppendQuery(nil, q), o)
 	return c.do(ctx, &r, o.Timeout)
-}
-
-// found reads a Result.
-func found(reply []byte) (Object, error) {
-	r, err := codec.ParseResult(reply)
-	if err != nil {
-		return Object{}, err
-	}
-	return foundIn(&r)
-}
-
-// foundIn is r as an Object.
-func foundIn(r *codec.Result) (Object, error) {
-	switch {
-	case !r.Exists():
-		return Object{}, ErrNotFound
-	case r.State == codec.Live && !r.Hash:
-		return Object{Value: r.Value, Expires: codec.ExpiryTime(r.Expires), Context: Context{r.Context()}}, nil
-	}
-	values := r.Values()
-	obj := Object{Value: values[0].Display(), Fields: values[0].Fields(), Expires: codec.ExpiryTime(values[0].Expires), Context: Context{r.Context()}}
-	if len(values) > 1 {
-		for _, v := range values {
-			obj.Siblings = append(obj.Siblings, Sibling{Value: v.Display(), Expires: codec.ExpiryTime(v.Expires)})
-		}
-	}
-	return obj, nil
 }
 
 // commandBuffers hold encoded commands. Each try sends a copy.
@@ -93,45 +64,33 @@ func (c *Client) command(ctx context.Context, bucket string, key []byte, cmd *co
 // Put stores value under key. In a bucket with siblings it replaces only the values that o.Context has
 // seen.
 func (c *Client) Put(ctx context.Context, bucket string, key, value []byte, o WriteOptions) error {
-	if err := checkPut(bucket, key, value); err != nil {
+	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return err
 	}
-	cmd := codec.Command{Op: codec.OpPut, Context: o.Context.seen, Expires: codec.Expiry(o.Expires), Value: value}
-	if cond := o.cond(); cond != 0 {
-		cmd.Op, cmd.Cond = codec.OpPutIf, cond
-		return c.putIf(ctx, bucket, key, cmd, &o)
+	if o.cond() == 0 {
+		_, err := c.command(ctx, bucket, key, new(o.put(value)), &o)
+		return err
 	}
-	_, err := c.command(ctx, bucket, key, &cmd, &o)
-	return err
-}
-
-func checkPut(bucket string, key, value []byte) error {
-	return errors.Join(codec.CheckKey(bucket, key), codec.CheckValue(value))
-}
-
-// putIf runs a conditional put.
-func (c *Client) putIf(ctx context.Context, bucket string, key []byte, cmd codec.Command, o *WriteOptions) error {
-	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx, time.Now(), o.Timeout))
+	ctx, cancel := c.bound(ctx, o.Timeout)
 	defer cancel()
-	if c.view.Load().exact(bucket) {
-		reply, err := c.command(ctx, bucket, key, &cmd, o)
-		if err != nil {
-			return err
-		}
-		out, err := codec.ParseOutcome(reply)
-		if err == nil && !out.Applied {
-			return ErrUnmet
-		}
-		return err
+	return putIf(c.key(ctx, bucket, key, o), new(o.put(value)))
+}
+
+// key returns the way to a key for a write of several requests.
+func (c *Client) key(ctx context.Context, bucket string, key []byte, o WriteOptions) *kvcall.Key {
+	r := c.view.Load().ring
+	return &kvcall.Key{
+		Exact: r.Exact(bucket), Single: r.N == 1,
+		Query: func(q codec.QueryOp) ([]byte, error) {
+			return c.query(ctx, bucket, key, q, &ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict})
+		},
+		Command: func(cmd *codec.Command) ([]byte, error) { return c.command(ctx, bucket, key, cmd, &o) },
 	}
-	seen, err := c.query(ctx, bucket, key, codec.QueryStat, &ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict})
-	if err != nil {
-		return err
-	}
-	_, done, err := codec.PutIf(cmd, seen, func(try *codec.Command) ([]byte, error) {
-		return c.command(ctx, bucket, key, try, o)
-	})
-	if err == nil && !done {
+}
+
+func putIf(k *kvcall.Key, cmd *codec.Command) error {
+	out, err := k.PutIf(cmd, codec.QueryStat)
+	if err == nil && !out.Applied {
 		return ErrUnmet
 	}
 	return err
@@ -144,38 +103,17 @@ func (c *Client) Delete(ctx context.Context, bucket string, key []byte, o WriteO
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
-	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx, time.Now(), o.Timeout))
+	ctx, cancel := c.bound(ctx, o.Timeout)
 	defer cancel()
-	if r := c.view.Load().ring; !o.IfUnchanged && (r.Exact(bucket) || r.N == 1 && o.Context.IsZero()) {
-		reply, err := c.command(ctx, bucket, key, &codec.Command{Op: codec.OpTake}, &o)
-		if err == nil {
-			return found(reply)
-		}
-		if r.Exact(bucket) || !blindOnly(err) {
-			return Object{}, err
-		}
+	k := c.key(ctx, bucket, key, o)
+	if !o.IfUnchanged {
+		return object(k.Delete(o.Context.seen, k.Exact || o.Context.IsZero()))
 	}
-	old, err := c.Get(ctx, bucket, key, ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict})
-	if err != nil {
-		return Object{}, err
+	old, err := object(kvcall.ParseObject(k.Query(codec.QueryGet)))
+	if err == nil { // storing a value that has expired deletes the key
+		err = putIf(k, &codec.Command{Op: codec.OpPutIf, Cond: codec.IfUnchanged | codec.IfExists, Context: o.Context.seen, Expires: 1})
 	}
-	if o.IfUnchanged { // storing a value that has expired deletes the key
-		cmd := codec.Command{Op: codec.OpPutIf, Cond: codec.IfUnchanged | codec.IfExists, Context: o.Context.seen, Expires: 1}
-		return old, c.putIf(ctx, bucket, key, cmd, &o)
-	}
-	seen := o.Context
-	if seen.IsZero() {
-		seen = old.Context
-	}
-	_, err = c.command(ctx, bucket, key, &codec.Command{Op: codec.OpDelete, Context: seen.seen}, &o)
 	return old, err
-}
-
-// blindOnly reports that a reading command did not run because only a blind one
-// may: the owner is away, or there are several replicas by now.
-func blindOnly(err error) bool {
-	e, ok := asError(err)
-	return ok && (e.Code == wire.Unavailable || e.Code == wire.NotReadable || e.Code == wire.Refused)
 }
 
 // Pong says who answered a Ping.

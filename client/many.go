@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -18,7 +19,7 @@ type Result struct {
 // set stores the outcome of a read in o.
 func (o *Result) set(r *codec.Result, err error) {
 	if o.Err = err; err == nil {
-		o.Object, o.Err = foundIn(r)
+		o.Object, o.Err = object(kvcall.ObjectOf(r))
 	}
 }
 
@@ -131,7 +132,7 @@ func (c *Client) writeMany(ctx context.Context, bucket string, list []Write, o *
 		if o.cond() != 0 || !o.Context.IsZero() {
 			return errBatchOptions
 		}
-		if err := checkPut(bucket, w.Key, w.Value); err != nil {
+		if err := kvcall.CheckPut(bucket, w.Key, w.Value); err != nil {
 			return err
 		}
 		cmd := codec.Command{Op: codec.OpPut, Context: w.Context.seen, Expires: expires, Value: w.Value}
@@ -147,20 +148,15 @@ func (c *Client) writeMany(ctx context.Context, bucket string, list []Write, o *
 
 // readRequest is a query of the key/value service; it has no deadline yet.
 func readRequest(bucket string, key, body []byte, o *ReadOptions) request {
-	return request{
-		op: wire.OpQuery, service: kvService, safe: true,
-		call: wire.Call{Bucket: bucket, Key: key, Quorum: o.R, Primary: o.PR, Flags: fallbacks(o.Sloppy, o.Strict), Body: body},
-	}
+	quorums := kvcall.Options{R: o.R, PR: o.PR, Flags: kvcall.Fallbacks(o.Sloppy, o.Strict)}
+	return request{op: wire.OpQuery, service: kvService, safe: true, call: quorums.Query(bucket, key, body)}
 }
 
 // writeRequest is a command of the key/value service; it has no deadline yet.
 func writeRequest(bucket string, key, body []byte, o *WriteOptions) request {
-	r := request{
-		op: wire.OpCommand, service: kvService, safe: codec.Blind(body),
-		call: wire.Call{Bucket: bucket, Key: key, Quorum: o.W, Primary: o.PW, Flags: fallbacks(o.Sloppy, o.Strict), Body: body},
-	}
+	quorums := kvcall.Options{W: o.W, PW: o.PW, Flags: kvcall.Fallbacks(o.Sloppy, o.Strict)}
+	r := request{op: wire.OpCommand, service: kvService, safe: codec.Blind(body), call: quorums.Command(bucket, key, body)}
 	if r.safe {
-		r.call.Flags |= wire.CallBlind
 		r.call.ID = writeID()
 	}
 	return r

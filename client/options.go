@@ -76,15 +76,18 @@ func (o *WriteOptions) cond() codec.Cond {
 	return c
 }
 
-// fallbacks says whether fallbacks count; neither leaves it to the bucket.
-func fallbacks(sloppy, strict bool) (f wire.CallFlags) {
-	if sloppy {
-		f |= wire.CallSloppy
+// put returns the command that stores value, under o's conditions.
+func (o *WriteOptions) put(value []byte) codec.Command {
+	c := codec.Command{Op: codec.OpPut, Cond: o.cond(), Context: o.Context.seen, Expires: codec.Expiry(o.Expires), Value: value}
+	if c.Cond != 0 {
+		c.Op = codec.OpPutIf
 	}
-	if strict {
-		f |= wire.CallStrict
-	}
-	return f
+	return c
+}
+
+// bound gives ctx the deadline of a call of several requests.
+func (c *Client) bound(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithDeadline(ctx, c.deadline(ctx, time.Now(), timeout))
 }
 
 // deadline is when a call that begins now must be over.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 )
 
 // Call is a command or query for a custom service.
@@ -44,5 +45,5 @@ func (c *Client) Query(ctx context.Context, service string, call Call) ([]byte, 
 }
 
 func (c *Call) encode() wire.Call {
-	return wire.Call{Bucket: c.Bucket, Key: c.Key, Quorum: c.Quorum, Primary: c.Primary, Flags: fallbacks(c.Sloppy, c.Strict), Body: c.Body}
+	return wire.Call{Bucket: c.Bucket, Key: c.Key, Quorum: c.Quorum, Primary: c.Primary, Flags: kvcall.Fallbacks(c.Sloppy, c.Strict), Body: c.Body}
 }

@@ -74,7 +74,7 @@ type sessionRead struct {
 
 // Get is [Client.Get] with the Session's guarantees.
 func (s *Session) Get(ctx context.Context, bucket string, key []byte, o ReadOptions) (Object, error) {
-	ctx, cancel := context.WithDeadline(ctx, s.client.deadline(ctx, time.Now(), o.Timeout))
+	ctx, cancel := s.client.bound(ctx, o.Timeout)
 	defer cancel()
 	var got Result
 	s.read(ctx, bucket, [][]byte{key}, &o, func(_ int, r *codec.Result, err error) { got.set(r, err) })

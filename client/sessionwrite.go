@@ -1,10 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"time"
 
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -19,10 +20,10 @@ func (s *Session) Put(ctx context.Context, bucket string, key, value []byte, o W
 		}
 		return err
 	}
-	if err := checkPut(bucket, key, value); err != nil {
+	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return err
 	}
-	return s.write(ctx, bucket, key, &codec.Command{Op: codec.OpPut, Context: o.Context.seen, Expires: codec.Expiry(o.Expires), Value: value}, &o)
+	return s.write(ctx, bucket, key, new(o.put(value)), &o)
 }
 
 // Delete is like [Client.Delete], but reads as [Session.Get] does and waits for at least a majority.
@@ -38,17 +39,13 @@ func (s *Session) Delete(ctx context.Context, bucket string, key []byte, o Write
 		}
 		return old, err
 	}
-	ctx, cancel := context.WithDeadline(ctx, s.client.deadline(ctx, time.Now(), o.Timeout))
+	ctx, cancel := s.client.bound(ctx, o.Timeout)
 	defer cancel()
 	old, err := s.Get(ctx, bucket, key, ReadOptions{Sloppy: o.Sloppy, Strict: o.Strict, Timeout: o.Timeout})
 	if err != nil {
 		return Object{}, err
 	}
-	seen := o.Context
-	if seen.IsZero() {
-		seen = old.Context
-	}
-	return old, s.write(ctx, bucket, key, &codec.Command{Op: codec.OpDelete, Context: seen.seen}, &o)
+	return old, s.write(ctx, bucket, key, &codec.Command{Op: codec.OpDelete, Context: cmp.Or(o.Context, old.Context).seen}, &o)
 }
 
 // PutMany is like [Client.PutMany], but each write waits for at least a majority.
@@ -66,7 +63,7 @@ func (s *Session) PutMany(ctx context.Context, bucket string, writes []Write, o 
 
 // write makes a blind write, and remembers it.
 func (s *Session) write(ctx context.Context, bucket string, key []byte, cmd *codec.Command, o *WriteOptions) error {
-	r := writeRequest(bucket, key, codec.AppendCommand(make([]byte, 0, cmd.Size()), cmd), o)
+	r := writeRequest(bucket, key, kvcall.Encode(cmd), o)
 	_, err := s.client.do(ctx, &r, o.Timeout)
 	if err == nil {
 		s.wrote(ring.HashKey(bucket, key), r.call.ID)

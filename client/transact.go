@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/txn"
@@ -24,11 +25,8 @@ type Tx = txn.Tx
 // A transaction that writes needs the write role in all its buckets. It is cheapest if its keys share a
 // bucket and a {tag}.
 func (c *Client) Transact(ctx context.Context, fn func(tx *Tx) error) error {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.cfg.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := kvcall.Bound(ctx, 0, c.cfg.Timeout)
+	defer cancel()
 	coordinator := txn.Coordinator{
 		Ring:     func() *ring.Ring { return c.view.Load().ring },
 		Commands: c.sender(wire.OpCommand),

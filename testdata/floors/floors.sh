@@ -26,7 +26,7 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|memory|network|outbox|system)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|kvcall|memory|network|outbox|system)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
@@ -39,7 +39,7 @@ never 'ringcore/vnodes(/[^ ]*)?' 'ringcore|ringcore/(admin|client|cmd|dataplane|
 only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge" 'what users write does not depend on what runs it'
 never 'ringcore/vnodes/(host|storage[^ ]*)' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
 report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")
-never 'ringcore/vnodes/storage/[^ ]*' 'ringcore/vnodes(/storage)?' 'the log and the file system know no records'
+never 'ringcore/vnodes/storage/(wal|vfs)' 'ringcore/vnodes(/storage)?' 'the log and the file system know no records'
 never 'ringcore/admin' 'ringcore|ringcore/(client|cmd|dataplane|metadata|vnodes)' 'admin sees a node as an interface'
 never 'ringcore' 'ringcore/(client|cmd|cli|internal/cli/)[^ ]*' 'a node is no client and no command'
 report 'the subjects of the command line do not know each other' < <(
@@ -47,7 +47,7 @@ report 'the subjects of the command line do not know each other' < <(
 
 door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog)' 'ringcore/metadata' 'raft has one door, metadata'
 door 'github.com/hashicorp/memberlist' 'ringcore/dataplane' 'memberlist has one door, dataplane'
-door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
+door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
 door 'github.com/prometheus/[^ /]+' 'ringcore/(admin|internal/cli/[^ ]*)' 'Prometheus is for admin and the command line'

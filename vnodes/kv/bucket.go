@@ -1,10 +1,10 @@
 package kv
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -67,18 +67,11 @@ func entries(op codec.CoverOp, e *Entry, it *wire.Item, emit func(*Entry) error)
 	case op == codec.CoverKeys:
 		return emit(e)
 	}
-	values, err := codec.ListedValues(it.Value)
-	for i := 0; i < len(values) && err == nil; i++ {
-		e.Value = values[i].Display()
-		err = emit(e)
-	}
-	return err
+	return kvcall.EachValue(it.Value, func(value []byte) error {
+		e.Value = value
+		return emit(e)
+	})
 }
-
-const (
-	clearAtOnce    = 256 // deletes under way
-	clearMaxFailed = 100 // failed keys that are named; the others are counted
-)
 
 // Cleared is the result of a Clear.
 type Cleared struct {
@@ -94,39 +87,17 @@ type Cleared struct {
 func (k *KV) Clear(ctx context.Context, bucket string, o Options) (Cleared, error) {
 	ctx, cancel := o.bound(ctx, defaultCoverTimeout)
 	defer cancel()
-	var out Cleared
-	var keys [][]byte
 	one := Options{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: caller.DefaultTimeout}
-	remove := func() { // they are listed by partition, so they share few log entries
-		together(ctx, &one, k.cluster.Commands, len(keys), func(i int) (wire.Call, error) {
-			c := caller.CommandCall(bucket, keys[i], &codec.Command{Op: codec.OpDelete}, one.request())
-			c.Flags |= wire.CallBatchable
-			return c, nil
-		}, func(i int, _ []byte, err error) { out.count(keys[i], err) })
-		keys = keys[:0]
-	}
+	body := kvcall.Encode(&codec.Command{Op: codec.OpDelete})
+	x := kvcall.Clearer{Delete: func(keys [][]byte, done func(int, error)) {
+		call := func(i int) (wire.Call, error) { return one.request().Command(bucket, keys[i], body), nil }
+		together(ctx, &one, k.cluster.Commands, len(keys), call, func(i int, _ []byte, err error) { done(i, err) })
+	}}
 	cover, err := k.Keys(ctx, bucket, o, func(e *Entry) error {
-		if keys = append(keys, bytes.Clone(e.Key)); len(keys) == clearAtOnce {
-			remove()
-		}
+		x.Add(e.Key)
 		return ctx.Err()
 	})
-	remove()
-	out.Coverage = cover
-	out.Complete = cover.Complete && out.Failed == 0
-	return out, err
-}
-
-func (c *Cleared) count(key []byte, err error) {
-	if err == nil {
-		c.Deleted++
-		return
-	}
-	c.Failed++
-	if len(c.Keys) < clearMaxFailed {
-		c.Keys = append(c.Keys, key)
-	}
-	if c.Err == nil {
-		c.Err = err
-	}
+	x.Flush()
+	cover.Complete = cover.Complete && x.Failed == 0
+	return Cleared{Coverage: cover, Deleted: x.Deleted, Failed: x.Failed, Keys: x.Keys, Err: x.Err}, err
 }

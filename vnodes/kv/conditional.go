@@ -2,10 +2,10 @@ package kv
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 )
@@ -22,35 +22,13 @@ type Outcome struct {
 // PutIf replaces all values of key if cond holds, and returns the previous object. In a quorum
 // bucket with several replicas, two concurrent conditional writes may both succeed.
 func (k *KV) PutIf(ctx context.Context, bucket string, key, value []byte, cond codec.Cond, o Options) (Outcome, error) {
-	if err := errors.Join(codec.CheckKey(bucket, key), codec.CheckValue(value)); err != nil {
+	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return Outcome{}, err
 	}
 	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
 	defer cancel()
 	c := codec.Command{Op: codec.OpPutIf, Cond: cond, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value, Hash: o.hash}
-	if !k.call.Exact(bucket) || cond&codec.KeepValue != 0 {
-		return k.putIf(ctx, bucket, key, c, &o)
-	}
-	reply, err := k.call.Command(ctx, bucket, key, &c, o.request())
-	if err != nil {
-		return Outcome{}, err
-	}
-	return outcome(reply)
-}
-
-// putIf is PutIf in a quorum bucket.
-func (k *KV) putIf(ctx context.Context, bucket string, key []byte, c codec.Command, o *Options) (Outcome, error) {
-	seen, err := k.call.Query(ctx, bucket, key, codec.QueryGet, o.request())
-	if err != nil {
-		return Outcome{}, err
-	}
-	old, done, err := codec.PutIf(c, seen, func(try *codec.Command) ([]byte, error) {
-		return k.call.Command(ctx, bucket, key, try, o.request())
-	})
-	if err != nil {
-		return Outcome{}, err
-	}
-	return outcomeOf(done, &old), nil
+	return outcome(k.call.Key(ctx, bucket, key, o.request()).PutIf(&c, codec.QueryGet))
 }
 
 // Expire sets the expiry of key's newest value and drops its siblings. A zero at removes the expiry.
@@ -61,29 +39,16 @@ func (k *KV) Expire(ctx context.Context, bucket string, key []byte, at time.Time
 	}
 	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
 	defer cancel()
-	if !k.call.Exact(bucket) {
-		return k.putIf(ctx, bucket, key, codec.Command{Op: codec.OpPutIf, Cond: codec.KeepValue, Expires: codec.Expiry(at)}, &o)
-	}
-	reply, err := k.call.Command(ctx, bucket, key, &codec.Command{Op: codec.OpExpire, Expires: codec.Expiry(at)}, o.request())
+	return outcome(k.call.Key(ctx, bucket, key, o.request()).Expire(codec.Expiry(at)))
+}
+
+func outcome(r codec.Outcome, err error) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	return outcome(reply)
-}
-
-// outcome reads the reply of a reading command.
-func outcome(reply []byte) (Outcome, error) {
-	r, err := codec.ParseOutcome(reply)
-	if err != nil {
-		return Outcome{}, err
+	out := Outcome{Applied: r.Applied}
+	if old, err := object(kvcall.ObjectOf(&r.Old)); err == nil {
+		out.Old = &old
 	}
-	return outcomeOf(r.Applied, &r.Old), nil
-}
-
-func outcomeOf(applied bool, old *codec.Result) Outcome {
-	out := Outcome{Applied: applied}
-	if obj, err := found(old); err == nil {
-		out.Old = &obj
-	}
-	return out
+	return out, nil
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -17,16 +18,8 @@ func (k *KV) Watch(ctx context.Context, bucket string, prefix []byte, from feed.
 	if err := k.call.CheckPrograms(bucket); err != nil {
 		return nil, err
 	}
-	cluster := feed.Cluster{
-		Ring: k.cluster.Ring(),
-		Commands: func(ctx context.Context, calls []wire.Call, each func(int, []byte, error)) {
-			k.cluster.Commands(ctx, codec.Service, calls, each)
-		},
-		Queries: func(ctx context.Context, calls []wire.Call, each func(int, []byte, error)) {
-			k.cluster.Queries(ctx, codec.Service, calls, each)
-		},
-	}
-	return k.watchers.Open(ctx, cluster, bucket, prefix, from)
+	c := k.call.Coordinator(kvcall.Options{})
+	return k.watchers.Open(ctx, feed.Cluster{Ring: c.Ring(), Commands: c.Commands, Queries: c.Queries}, bucket, prefix, from)
 }
 
 // feedWork bounds the records that one request of a watcher reads, since writes may wait for it.

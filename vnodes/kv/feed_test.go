@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 )
 
 // feedTest is a bucket of a fake cluster, in a synctest bubble.
@@ -47,7 +47,7 @@ func (t feedTest) do(commands ...string) {
 			step = append(step, []byte(word))
 		}
 		part := codec.Part{Bucket: "b", Key: step[1], Program: codec.Program{Steps: []codec.Step{step}, Strict: true}}
-		_, err := t.f.kv().call.Run(t.Context(), part, caller.Options{})
+		_, err := t.f.kv().call.Run(t.Context(), part, kvcall.Options{})
 		t.is(err, nil)
 	}
 }

@@ -30,7 +30,7 @@ func (k *KV) HTTPHandler() http.Handler {
 // httpRoutes are the operations, by path and method. HEAD is where GET is.
 var httpRoutes = map[string]map[string]func(*KV, http.ResponseWriter, *http.Request, Options) error{
 	"/v1/kv/{bucket}/{key}": {http.MethodGet: (*KV).httpGet, http.MethodPut: (*KV).httpPut, http.MethodDelete: (*KV).httpDelete},
-	"/v1/kv/{bucket}":       {http.MethodGet: (*KV).httpListing, http.MethodDelete: (*KV).httpClear},
+	"/v1/kv/{bucket}":       {http.MethodGet: (*KV).httpList, http.MethodDelete: (*KV).httpClear},
 	"/v1/ping":              {http.MethodGet: (*KV).httpPing},
 }
 
@@ -140,15 +140,6 @@ func (k *KV) httpDelete(w http.ResponseWriter, r *http.Request, o Options) error
 		return err
 	}
 	return writeObject(w, old)
-}
-
-// httpListing lists a bucket. For HEAD it sends only the headers.
-func (k *KV) httpListing(w http.ResponseWriter, r *http.Request, _ Options) error {
-	if r.Method == http.MethodHead && r.URL.Query().Has("list") {
-		w.Header().Set("Content-Type", NDJSON)
-		return nil
-	}
-	return k.httpList(w, r)
 }
 
 func (k *KV) httpClear(w http.ResponseWriter, r *http.Request, o Options) error {

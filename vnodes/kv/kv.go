@@ -3,10 +3,10 @@ package kv
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNotFound is returned when a read quorum agrees that a key has no value.
-var ErrNotFound error = &wire.Error{Code: wire.NotFound, Message: "the key has no value"}
+var ErrNotFound error = kvcall.ErrNotFound
 
 // Object is the result of reading a key.
 type Object struct {
@@ -30,11 +30,10 @@ type Object struct {
 	Fields map[string][]byte
 }
 
-// Sibling is one of several values of a key.
-type Sibling struct {
-	Value   []byte
-	Expires time.Time // zero for never
-}
+// Sibling is one of several values of a key, with the fields Value and Expires.
+type Sibling = kvcall.Sibling
+
+func object(o kvcall.Object, err error) (Object, error) { return Object(o), err }
 
 // KV is the in-process API of the key/value service. It is safe for concurrent use.
 type KV struct {
@@ -51,23 +50,17 @@ func New(c Cluster, n func() int, siblings func(bucket string) bool) *KV {
 
 // Get reads a key: ErrNotFound if it has no value.
 func (k *KV) Get(ctx context.Context, bucket string, key []byte, o Options) (Object, error) {
-	return k.read(ctx, bucket, key, codec.QueryGet, o)
+	return object(kvcall.ParseObject(k.call.Query(ctx, bucket, key, codec.QueryGet, o.request())))
 }
 
 // GetAll reads several keys, at a lower cost than separate Gets. It calls each with the results, in order.
 func (k *KV) GetAll(ctx context.Context, bucket string, keys [][]byte, o Options, each func(i int, obj Object, err error)) {
 	body := codec.AppendQuery(nil, codec.QueryGet)
 	call := func(i int) (wire.Call, error) {
-		return wire.Call{Bucket: bucket, Key: keys[i], Quorum: o.R, Primary: o.PR, Flags: o.flags() | wire.CallBatchable, Body: body}, codec.CheckKey(bucket, keys[i])
+		return o.request().Query(bucket, keys[i], body), codec.CheckKey(bucket, keys[i])
 	}
 	together(ctx, &o, k.cluster.Queries, len(keys), call, func(i int, reply []byte, err error) {
-		var obj Object
-		if err == nil {
-			var r codec.Result
-			if r, err = codec.ParseResult(reply); err == nil {
-				obj, err = found(&r)
-			}
-		}
+		obj, err := object(kvcall.ParseObject(reply, err))
 		each(i, obj, err)
 	})
 }
@@ -83,12 +76,11 @@ type Pair struct {
 func (k *KV) PutAll(ctx context.Context, bucket string, pairs []Pair, o Options, each func(i int, err error)) {
 	call := func(i int) (wire.Call, error) {
 		p := &pairs[i]
-		if err := errors.Join(codec.CheckKey(bucket, p.Key), codec.CheckValue(p.Value)); err != nil {
+		if err := kvcall.CheckPut(bucket, p.Key, p.Value); err != nil {
 			return wire.Call{}, err
 		}
-		c := caller.CommandCall(bucket, p.Key, &codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(p.Expires), Value: p.Value}, o.request())
-		c.Flags |= wire.CallBatchable
-		return c, nil
+		c := codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(p.Expires), Value: p.Value}
+		return o.request().Command(bucket, p.Key, kvcall.Encode(&c)), nil
 	}
 	together(ctx, &o, k.cluster.Commands, len(pairs), call, func(i int, _ []byte, err error) { each(i, err) })
 }
@@ -110,6 +102,7 @@ func together(ctx context.Context, o *Options, run func(context.Context, string,
 			wrong[i] = err
 			continue
 		}
+		c.Flags |= wire.CallBatchable
 		calls = append(calls, c)
 	}
 	next := 0
@@ -128,39 +121,13 @@ func together(ctx context.Context, o *Options, run func(context.Context, string,
 
 // Stat is Get without the value.
 func (k *KV) Stat(ctx context.Context, bucket string, key []byte, o Options) (Object, error) {
-	return k.read(ctx, bucket, key, codec.QueryStat, o)
-}
-
-func (k *KV) read(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o Options) (Object, error) {
-	r, err := k.call.Result(ctx, bucket, key, q, o.request())
-	if err != nil {
-		return Object{}, err
-	}
-	return found(&r)
-}
-
-// found is r as an Object: ErrNotFound if there is no value.
-func found(r *codec.Result) (Object, error) {
-	e, exists := r.Newest()
-	if !exists {
-		return Object{}, ErrNotFound
-	}
-	obj := Object{Value: e.Display(), Fields: e.Fields(), Expires: codec.ExpiryTime(e.Expires), Context: r.Context()}
-	if r.State == codec.Live {
-		return obj, nil
-	}
-	if values := r.Object.Values(); len(values) > 1 {
-		for _, v := range values {
-			obj.Siblings = append(obj.Siblings, Sibling{Value: v.Display(), Expires: codec.ExpiryTime(v.Expires)})
-		}
-	}
-	return obj, nil
+	return object(kvcall.ParseObject(k.call.Query(ctx, bucket, key, codec.QueryStat, o.request())))
 }
 
 // Put stores value under key. In a bucket with siblings it replaces only the values that o.Context has
 // seen.
 func (k *KV) Put(ctx context.Context, bucket string, key, value []byte, o Options) error {
-	if err := errors.Join(codec.CheckKey(bucket, key), codec.CheckValue(value)); err != nil {
+	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return err
 	}
 	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
@@ -194,32 +161,13 @@ func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (
 	}
 	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
 	defer cancel()
-	if k.call.Exact(bucket) && (o.Context.IsZero() || !k.call.Siblings(bucket)) {
+	all := o.Context.IsZero() || !k.call.Siblings(bucket)
+	if all && k.call.Exact(bucket) {
 		if err := k.roomForValue(ctx, bucket, key, &o); err != nil {
 			return Object{}, err
 		}
-		reply, err := k.call.Command(ctx, bucket, key, &codec.Command{Op: codec.OpTake}, o.request())
-		if err == nil {
-			r, err := codec.ParseResult(reply)
-			if err != nil {
-				return Object{}, err
-			}
-			return found(&r)
-		}
-		if !k.call.LeftToFallback(bucket, err) {
-			return Object{}, err
-		}
 	}
-	old, err := k.Get(ctx, bucket, key, o)
-	if err != nil {
-		return Object{}, err
-	}
-	seen := o.Context
-	if seen.IsZero() {
-		seen = old.Context
-	}
-	_, err = k.call.Command(ctx, bucket, key, &codec.Command{Op: codec.OpDelete, Context: seen}, o.request())
-	return old, err
+	return object(k.call.Key(ctx, bucket, key, o.request()).Delete(o.Context, all))
 }
 
 // roomForValue fails if the key's value does not fit the caller's memory budget. A command that removes
@@ -246,14 +194,8 @@ func (k *KV) Ping(ctx context.Context, bucket string, key []byte, o Options) (Po
 	if len(key) == 0 {
 		key = []byte(rand.Text())
 	}
-	if err := codec.CheckKey(bucket, key); err != nil {
-		return Pong{}, err
-	}
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
-	defer cancel()
-	reply, err := k.cluster.Query(ctx, codec.Service, wire.Call{
-		Bucket: bucket, Key: key, Quorum: max(o.R, 1), Primary: o.PR, Flags: o.flags(), Body: codec.AppendQuery(nil, codec.QueryPing),
-	})
+	o.R = max(o.R, 1)
+	reply, err := k.call.Query(ctx, bucket, key, codec.QueryPing, o.request())
 	if err != nil {
 		return Pong{}, err
 	}

@@ -56,10 +56,11 @@ type listing struct {
 	names   map[ring.NodeID]string
 }
 
-func (k *KV) httpList(w http.ResponseWriter, r *http.Request) error {
-	o, err := httpOptions(r)
-	if err != nil {
-		return err
+// httpList lists a bucket. For HEAD it sends only the headers.
+func (k *KV) httpList(w http.ResponseWriter, r *http.Request, o Options) error {
+	if r.Method == http.MethodHead && r.URL.Query().Has("list") {
+		w.Header().Set("Content-Type", NDJSON)
+		return nil
 	}
 	l := &listing{kv: k, rc: http.NewResponseController(w), w: w, names: map[ring.NodeID]string{}}
 	l.buf = bufio.NewWriterSize(flushWriter{w, l.rc}, listBuffer)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 )
 
 // defaultCoverTimeout applies to a whole bucket if neither the context nor the options set a timeout.
@@ -29,22 +29,11 @@ type Options struct {
 
 // bound gives ctx the call's deadline.
 func (o *Options) bound(ctx context.Context, standard time.Duration) (context.Context, context.CancelFunc) {
-	return caller.Bound(ctx, o.Timeout, standard)
+	return kvcall.Bound(ctx, o.Timeout, standard)
 }
 
-func (o *Options) request() caller.Options {
-	return caller.Options{R: o.R, W: o.W, PR: o.PR, PW: o.PW, Flags: o.flags(), Timeout: o.Timeout}
-}
-
-func (o *Options) flags() wire.CallFlags {
-	var f wire.CallFlags
-	if o.Sloppy {
-		f |= wire.CallSloppy
-	}
-	if o.Strict {
-		f |= wire.CallStrict
-	}
-	return f
+func (o *Options) request() kvcall.Options {
+	return kvcall.Options{R: o.R, W: o.W, PR: o.PR, PW: o.PW, Flags: kvcall.Fallbacks(o.Sloppy, o.Strict), Timeout: o.Timeout}
 }
 
 // ParseTimeout reads a duration such as 500ms or 2s, or a number of milliseconds.

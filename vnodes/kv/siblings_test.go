@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 )
 
 // keeping runs test on buckets that keep siblings, on one replica and on three.
@@ -169,7 +169,7 @@ func TestExpireLooksAgain(t *testing.T) {
 				return
 			}
 			if between = false; deleted {
-				if _, err := k.call.Command(ctx, "b", []byte("a"), &codec.Command{Op: codec.OpDelete}, caller.Options{}); err != nil {
+				if _, err := k.call.Command(ctx, "b", []byte("a"), &codec.Command{Op: codec.OpDelete}, kvcall.Options{}); err != nil {
 					t.Error(err)
 				}
 				return

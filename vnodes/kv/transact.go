@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/txn"
@@ -41,6 +42,6 @@ func (k *KV) Increment(ctx context.Context, bucket string, key []byte, by int64,
 // that the node's replicas hold under codec.LockTableKey.
 func Resolve(ctx context.Context, k *KV, local func() [][]byte, log *slog.Logger) {
 	locks := func() []codec.Lock { return parseLockTables(local()) }
-	resolver := txn.Resolver{Coordinator: k.call.Coordinator(caller.Options{}), Locks: locks, Log: log}
+	resolver := txn.Resolver{Coordinator: k.call.Coordinator(kvcall.Options{}), Locks: locks, Log: log}
 	resolver.Run(ctx)
 }

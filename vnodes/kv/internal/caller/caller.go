@@ -3,12 +3,12 @@
 package caller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -31,26 +31,11 @@ type Caller struct {
 	Siblings func(bucket string) bool // whether concurrent values are kept
 }
 
-// Options are the quorums and the timeout of a request; see kv.Options.
-type Options struct {
-	R, W, PR, PW wire.Quorum
-	Flags        wire.CallFlags
-	Timeout      time.Duration
-}
-
 // DefaultTimeout applies if neither the context nor the options set one.
 const DefaultTimeout = 5 * time.Second
 
-// Bound gives ctx the timeout or, if that is zero and ctx has no deadline, the standard one.
-func Bound(ctx context.Context, timeout, standard time.Duration) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok && timeout <= 0 {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, cmp.Or(max(timeout, 0), standard))
-}
-
 // Result is Query, decoded.
-func (k *Caller) Result(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o Options) (codec.Result, error) {
+func (k *Caller) Result(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o kvcall.Options) (codec.Result, error) {
 	reply, err := k.Query(ctx, bucket, key, q, o)
 	if err != nil {
 		return codec.Result{}, err
@@ -59,15 +44,13 @@ func (k *Caller) Result(ctx context.Context, bucket string, key []byte, q codec.
 }
 
 // Query asks for the encoded codec.Result of a key.
-func (k *Caller) Query(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o Options) ([]byte, error) {
+func (k *Caller) Query(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o kvcall.Options) ([]byte, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return nil, err
 	}
-	ctx, cancel := Bound(ctx, o.Timeout, DefaultTimeout)
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, DefaultTimeout)
 	defer cancel()
-	reply, err := k.Cluster.Query(ctx, codec.Service, wire.Call{
-		Bucket: bucket, Key: key, Quorum: o.R, Primary: o.PR, Flags: o.Flags, Body: codec.AppendQuery(nil, q),
-	})
+	reply, err := k.Cluster.Query(ctx, codec.Service, o.Query(bucket, key, codec.AppendQuery(nil, q)))
 	if err == nil && q == codec.QueryGet {
 		err = memory.AccountOf(ctx).Grow(len(reply))
 	}
@@ -75,18 +58,17 @@ func (k *Caller) Query(ctx context.Context, bucket string, key []byte, q codec.Q
 }
 
 // Command sends c to the key's vnode.
-func (k *Caller) Command(ctx context.Context, bucket string, key []byte, c *codec.Command, o Options) ([]byte, error) {
-	return k.Cluster.Command(ctx, codec.Service, CommandCall(bucket, key, c, o))
+func (k *Caller) Command(ctx context.Context, bucket string, key []byte, c *codec.Command, o kvcall.Options) ([]byte, error) {
+	return k.Cluster.Command(ctx, codec.Service, o.Command(bucket, key, kvcall.Encode(c)))
 }
 
-// CommandCall returns the call that carries c.
-func CommandCall(bucket string, key []byte, c *codec.Command, o Options) wire.Call {
-	flags := o.Flags
-	if c.Op == codec.OpPut || c.Op == codec.OpDelete {
-		flags |= wire.CallBlind
+// Key returns the way to a key for an operation of several requests.
+func (k *Caller) Key(ctx context.Context, bucket string, key []byte, o kvcall.Options) *kvcall.Key {
+	return &kvcall.Key{
+		Exact: k.Cluster.Ring().Exact(bucket), Single: k.Replicas() == 1,
+		Query:   func(q codec.QueryOp) ([]byte, error) { return k.Query(ctx, bucket, key, q, o) },
+		Command: func(c *codec.Command) ([]byte, error) { return k.Command(ctx, bucket, key, c, o) },
 	}
-	body := codec.AppendCommand(make([]byte, 0, c.Size()), c)
-	return wire.Call{Bucket: bucket, Key: key, Quorum: o.W, Primary: o.PW, Flags: flags, Body: body}
 }
 
 // LeftToFallback reports that a reading command did not run because the only replica is away. In a quorum

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
@@ -40,7 +41,7 @@ func (x *optimistic) Get(key []byte) (_ codec.Result, err error) {
 		if x.cmd.Is(engine.NoValue) {
 			q = codec.QueryStat
 		}
-		if x.seen, err = x.k.Query(x.ctx, x.bucket, key, q, Options{}); err != nil {
+		if x.seen, err = x.k.Query(x.ctx, x.bucket, key, q, kvcall.Options{}); err != nil {
 			return codec.Result{}, err
 		}
 	}
@@ -75,11 +76,11 @@ func (x *optimistic) run(step codec.Step) (codec.Reply, error) {
 // reply is to be computed from that.
 func (x *optimistic) delete(key []byte) (taken bool, err error) {
 	if x.k.Replicas() == 1 {
-		if x.seen, err = x.k.Command(x.ctx, x.bucket, key, &codec.Command{Op: codec.OpTake}, Options{}); !x.k.LeftToFallback(x.bucket, err) {
+		if x.seen, err = x.k.Command(x.ctx, x.bucket, key, &codec.Command{Op: codec.OpTake}, kvcall.Options{}); !x.k.LeftToFallback(x.bucket, err) {
 			return true, err
 		}
 	}
-	_, err = x.k.Command(x.ctx, x.bucket, key, &codec.Command{Op: codec.OpDelete, Context: x.old.Context()}, Options{})
+	_, err = x.k.Command(x.ctx, x.bucket, key, &codec.Command{Op: codec.OpDelete, Context: x.old.Context()}, kvcall.Options{})
 	return false, err
 }
 
@@ -87,7 +88,7 @@ func (x *optimistic) delete(key []byte) (taken bool, err error) {
 func (x *optimistic) put(w *codec.Write) (applied bool, err error) {
 	reply, err := x.k.Command(x.ctx, x.bucket, w.Key, &codec.Command{
 		Op: codec.OpPutIf, Cond: codec.IfUnchanged, Context: x.old.Context(), Expires: w.Expires, Value: w.Value, Hash: w.Hash,
-	}, Options{})
+	}, kvcall.Options{})
 	if err != nil {
 		return false, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
@@ -60,8 +61,8 @@ func (k *Caller) NotExact(bucket string, err error) bool {
 }
 
 // Run runs a program in its partition: as a query, unless it may write or is a script, which may take long.
-func (k *Caller) Run(ctx context.Context, part codec.Part, o Options) ([]codec.Reply, error) {
-	ctx, cancel := Bound(ctx, o.Timeout, DefaultTimeout)
+func (k *Caller) Run(ctx context.Context, part codec.Part, o kvcall.Options) ([]codec.Reply, error) {
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, DefaultTimeout)
 	defer cancel()
 	p, call, send := &part.Program, wire.Call{Bucket: part.Bucket, Key: part.Key}, k.Cluster.Query
 	// With one replica, a query of several keys could see a part of a concurrent command.

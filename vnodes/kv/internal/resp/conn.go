@@ -289,10 +289,7 @@ func (c *conn) run(calls []*request) {
 		c.setAll(calls, true)
 		return
 	case len(calls) == 1:
-		call := calls[0]
-		call.reply = reply{b: c.out, proto: c.proto}
-		call.do()
-		c.out, call.b = call.b, nil
+		c.tell(calls[0], true, (*request).do)
 		return
 	}
 	var wg sync.WaitGroup

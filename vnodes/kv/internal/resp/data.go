@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
@@ -189,7 +190,7 @@ func (c *request) runAtVnode(ctx context.Context, step codec.Step) (codec.Reply,
 	if key == nil {
 		return reply, err
 	}
-	replies, err := c.kv().Run(ctx, codec.Part{Bucket: c.conn.bucket, Key: key, Program: caller.OneStep(step)}, caller.Options{Timeout: c.timeout()})
+	replies, err := c.kv().Run(ctx, codec.Part{Bucket: c.conn.bucket, Key: key, Program: caller.OneStep(step)}, kvcall.Options{Timeout: c.timeout()})
 	if err != nil {
 		return reply, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -193,7 +194,7 @@ func (t *plan) commit(ctx context.Context) error {
 // transact is commit for a caller that has one of the server's slots.
 func (t *plan) transact(ctx context.Context) (err error) {
 	const perPart, longest = 200 * time.Millisecond, 20 * time.Second
-	o := caller.Options{Timeout: min(updateTimeout+time.Duration(len(t.parts)+len(t.stages)-2)*perPart, longest)}
+	o := kvcall.Options{Timeout: min(updateTimeout+time.Duration(len(t.parts)+len(t.stages)-2)*perPart, longest)}
 	if len(t.stages) > 1 {
 		return t.runStages(ctx, o)
 	}

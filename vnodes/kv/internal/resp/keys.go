@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
@@ -108,7 +108,7 @@ func (c *request) randomKey() {
 // ofType returns the keys whose values are of the given type.
 func (c *request) ofType(keys [][]byte, kind string) ([][]byte, error) {
 	err := c.each(len(keys), func(ctx context.Context, i int) error {
-		r, err := c.kv().Result(ctx, c.conn.bucket, keys[i], codec.QueryStat, caller.Options{})
+		r, err := c.kv().Result(ctx, c.conn.bucket, keys[i], codec.QueryStat, kvcall.Options{})
 		if e, exists := r.Newest(); !exists || e.Type() != kind {
 			keys[i] = nil
 		}

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
 
@@ -150,7 +150,7 @@ func (c *request) versions(keys [][]byte) ([]watchedKey, error) {
 	}
 	versions := make([]watchedKey, len(keys))
 	return versions, c.each(len(keys), func(ctx context.Context, i int) error {
-		r, err := c.kv().Result(ctx, c.conn.bucket, keys[i], codec.QueryStat, caller.Options{})
+		r, err := c.kv().Result(ctx, c.conn.bucket, keys[i], codec.QueryStat, kvcall.Options{})
 		versions[i] = watchedKey{c.conn.bucket, codec.WatchOf(keys[i], &r)}
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -199,7 +200,7 @@ func (c *request) setCall() wire.Call {
 	if !c.blind || c.needsLeaderClock(&c.put) {
 		call.Body = new(caller.OneStep(c.args)).Command()
 	} else {
-		call = caller.CommandCall(call.Bucket, call.Key, &codec.Command{Op: codec.OpPut, Expires: c.put.Expires, Value: c.put.Value}, caller.Options{})
+		call = kvcall.Options{}.Command(call.Bucket, call.Key, kvcall.Encode(&codec.Command{Op: codec.OpPut, Expires: c.put.Expires, Value: c.put.Value}))
 	}
 	call.Flags |= wire.CallBatchable
 	return call

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
@@ -63,8 +64,8 @@ func (t *plan) addSpan(call *request, bucket string) ([]plannedStep, error) {
 }
 
 // runStages is transact for a plan of several stages.
-func (t *plan) runStages(ctx context.Context, o caller.Options) error {
-	ctx, cancel := caller.Bound(ctx, o.Timeout, caller.DefaultTimeout)
+func (t *plan) runStages(ctx context.Context, o kvcall.Options) error {
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, caller.DefaultTimeout)
 	defer cancel()
 	for _, stage := range t.stages[1:] {
 		for i, steps := range stage.steps {
