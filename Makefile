@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-resp bench-guard bench-growth pgo anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-guard bench-growth pgo anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -95,6 +95,9 @@ bench-overload: ## p99 of other callers while a vnode or node hangs; LENGTH=10s 
 
 bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,reboot,join, more in peers.sh
 	testdata/bench/peers.sh
+
+bench-fastpaths: ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
+	FASTPATHS='$(or $(FASTPATHS),all)' ROUNDS=$(or $(ROUNDS),40) DURATION=$(or $(DURATION),100ms) RECORDS=$(or $(RECORDS),4000000) testdata/bench/peers.sh
 
 bench-resp: export ROWS = resp
 bench-growth: export ROWS = large,growth

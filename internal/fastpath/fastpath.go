@@ -1,7 +1,8 @@
 // Package fastpath names the optimizations that have a general path beside them, so that tests and benchmarks can
 // turn each off. A switch changes how long an answer takes, never the answer.
 //
-// A node gets its switches in node.Env, and a Go client in the context of Open; see [With].
+// A node gets its switches in node.Env. A Go client, and a node in a process of its own, get them in the context of Open;
+// see [With]. make bench-fastpaths measures what each gains.
 package fastpath
 
 import (
@@ -41,6 +42,8 @@ const (
 	PageIndex   // gets search the file's mapping, and fill no record cache
 	RecordCache // each get that misses the memtables reads the file
 	HugePages   // memtables and the record cache use ordinary pages
+	DirectIO    // the commit log is written through the page cache
+	IOUring     // the commit log is written by blocking system calls
 
 	// The RESP server.
 	RESPBatches    // each command of a pipeline, and each key of an MGET, has a goroutine
@@ -63,7 +66,7 @@ var names = []string{
 	"cork", "inline-writes", "linger", "frame-batches", "shared-bodies",
 	"read-now", "read-batches", "write-batches", "digests",
 	"inline-reads", "prompt-commands", "proposal-batches", "spare-follower", "leases",
-	"page-index", "record-cache", "huge-pages",
+	"page-index", "record-cache", "huge-pages", "direct-io", "io-uring",
 	"resp-batches", "resp-coalescing",
 	"client-batches", "long-line",
 	"hedges",
@@ -134,7 +137,7 @@ func Random(r *rand.Rand) (o Off) {
 
 type contextKey struct{}
 
-// With returns a context for client.Open, which keeps the switches out of the client's public Config.
+// With returns a context for Open of a client or node, which keeps the switches out of the public Config.
 func With(ctx context.Context, o Off) context.Context { return context.WithValue(ctx, contextKey{}, o) }
 
 // From returns the set that With has put into ctx, or the empty one.

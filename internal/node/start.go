@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/view"
 )
@@ -15,7 +16,9 @@ import (
 // Open starts a node in cfg.Dir: it resumes the cluster that it belongs to, or
 // makes one of its own, or, with cfg.Join, begins to join another in the
 // background; see Ready. Close stops it.
-func Open(ctx context.Context, cfg Config) (*Node, error) { return OpenIn(ctx, cfg, Env{}) }
+func Open(ctx context.Context, cfg Config) (*Node, error) {
+	return OpenIn(ctx, cfg, Env{Off: fastpath.From(ctx)})
+}
 
 // OpenIn is Open with parts of the node's surroundings replaced.
 func OpenIn(ctx context.Context, cfg Config, env Env) (*Node, error) {

@@ -3,6 +3,7 @@
 #
 #   ROWS=put,get,resp,raft,large,memory,growth,disk,reboot,join  DURATION=1s  ROUNDS=5  TIMEOUT=10m  JSON=file  DIR=folder
 #   KEYS=100000  RECORDS=10000000  JOIN_MB=5000  JOIN_VALUE=850  JOIN_LOAD=20  CGROUP=folder
+#   FASTPATHS=all  REFERENCE=binary  (make bench-fastpaths)
 set -euo pipefail
 root=$(dirname "$0")/../..
 bin=$(mktemp -d)
@@ -12,12 +13,12 @@ go build -C "$root" -trimpath -o "$bin/ringcore" ./cmd/ringcore
 
 # If etcd, NATS and dragonboat cannot be downloaded, their row is skipped.
 build() { go build -C "$root/testdata/bench/peers" -trimpath -o "$bin/peers" "$@"; }
-if [[ ${ROWS:-raft} != *raft* ]] || ! build -tags raft; then
+if [[ -n ${FASTPATHS:-} || ${ROWS:-raft} != *raft* ]] || ! build -tags raft; then
 	build
 fi
 
 args=(--ringcore "$bin/ringcore")
-for name in ROWS DURATION ROUNDS TIMEOUT JSON DIR KEYS RECORDS JOIN_MB JOIN_VALUE JOIN_LOAD CGROUP; do
+for name in ROWS DURATION ROUNDS TIMEOUT JSON DIR KEYS RECORDS JOIN_MB JOIN_VALUE JOIN_LOAD CGROUP FASTPATHS REFERENCE; do
 	flag=${name,,}
 	[ -z "${!name:-}" ] || args+=("--${flag//_/-}" "${!name}")
 done

@@ -178,7 +178,7 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.Default()
 	}
 	if o.FS == nil {
-		o.FS = vfs.OS{}
+		o.FS = vfs.OS{Off: o.Off}
 	}
 	return o
 }

@@ -24,15 +24,9 @@ var ErrFailpoint = errors.New("a test's failpoint")
 
 // failpoints is the hook that a test asks for; nil without one.
 func failpoints(getenv func(string) string) (func(wire.Failpoint) error, error) {
-	text := getenv(FailpointEnv)
+	text, err := testSetting(getenv, FailpointEnv, "has the node fail")
 	if text == "" {
-		return nil, nil
-	}
-	if getenv(base.TestEnv) != "1" {
-		return nil, &base.Failure{
-			Code: base.ExitRefused, Err: errors.New(FailpointEnv + " is set, which has the node fail"),
-			Hint: "unset it; for a test, set " + base.TestEnv + "=1 too",
-		}
+		return nil, err
 	}
 	a := &failpointHook{passed: make(map[wire.Failpoint]int)}
 	if file, named := strings.CutPrefix(text, "file:"); named {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 func openNode(ctx context.Context, cfg ringcore.Config) (base.RunningNode, error) {
@@ -55,13 +56,17 @@ file.`,
 			if err := applyTestSettings(a.Getenv, &cfg); err != nil {
 				return err
 			}
+			off, err := testOff(a.Getenv)
+			if err != nil {
+				return err
+			}
 			traced, err := s.trace.Open(a.Getenv, &cfg)
 			if err != nil {
 				return err
 			}
 			defer traced()
-			defer giveHeapRoom(a.Getenv)()
-			ctx, done := a.standing(cmd.Context(), cfg.Logger)
+			defer giveHeapRoom(a.Getenv, off)()
+			ctx, done := a.standing(fastpath.With(cmd.Context(), off), cfg.Logger)
 			defer done()
 			return Start(ctx, a.App, Node{cfg, s.listen, s.drainTimeout})
 		},
@@ -87,6 +92,18 @@ func applyTestSettings(getenv func(string) string, cfg *ringcore.Config) error {
 		cfg.Failpoint = failpoint
 	}
 	return ApplyTestVersion(getenv, cfg)
+}
+
+// testSetting returns an environment variable of tests, and refuses it outside a test. effect says what it does.
+func testSetting(getenv func(string) string, name, effect string) (string, error) {
+	text := getenv(name)
+	if text != "" && getenv(base.TestEnv) != "1" {
+		return "", &base.Failure{
+			Code: base.ExitRefused, Err: fmt.Errorf("%s is set, which %s", name, effect),
+			Hint: "unset it; for a test, set " + base.TestEnv + "=1 too",
+		}
+	}
+	return text, nil
 }
 
 // Node says how to run one node.

@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"errors"
 	"strings"
 	"time"
 
@@ -14,15 +13,9 @@ const TestClockEnv = "RINGCORE_TEST_CLOCK"
 // testClock is the wall clock that a test asks for: wrong by SHIFT once the process
 // has run for AFTER. It is nil, which stands for the right one, without such a test.
 func testClock(getenv func(string) string, started time.Time) (func() time.Time, error) {
-	text := getenv(TestClockEnv)
+	text, err := testSetting(getenv, TestClockEnv, "gives the node a wrong clock")
 	if text == "" {
-		return nil, nil
-	}
-	if getenv(base.TestEnv) != "1" {
-		return nil, &base.Failure{
-			Code: base.ExitRefused, Err: errors.New(TestClockEnv + " is set, which gives the node a wrong clock"),
-			Hint: "unset it; for a test, set " + base.TestEnv + "=1 too",
-		}
+		return nil, err
 	}
 	shiftText, afterText, late := strings.Cut(text, "@")
 	shift, err := time.ParseDuration(shiftText)

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -19,15 +20,10 @@ const (
 
 // ApplyTestVersion gives cfg the version and the capabilities that a test has set.
 func ApplyTestVersion(getenv func(string) string, cfg *ringcore.Config) error {
-	version, claims := getenv(TestVersionEnv), getenv(TestCapabilitiesEnv)
-	if version+claims == "" {
-		return nil
-	}
-	if getenv(base.TestEnv) != "1" {
-		return &base.Failure{
-			Code: base.ExitRefused, Err: errors.New(TestVersionEnv + " or " + TestCapabilitiesEnv + " is set, with which the node says what it is not"),
-			Hint: "unset it; for a test, set " + base.TestEnv + "=1 too",
-		}
+	version, versionErr := testSetting(getenv, TestVersionEnv, "has the node claim another version")
+	claims, claimsErr := testSetting(getenv, TestCapabilitiesEnv, "has the node claim other capabilities")
+	if err := cmp.Or(versionErr, claimsErr); err != nil {
+		return err
 	}
 	if version != "" {
 		cfg.Version = version

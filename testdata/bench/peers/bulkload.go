@@ -21,11 +21,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-const partitions = 64 // the default
+const (
+	partitions = 64              // the default
+	seeds      = 31 * partitions // records before a bulk load, so that each partition has some
+)
 
 // bulkLoaded is ringcore for data sets that puts would take many minutes to write.
 func (b *bench) bulkLoaded(ctx context.Context, nodes, records, size int) (*cluster, error) {
-	const seeds = 31 * partitions // so that each has some
 	b.report.remark("the large data set was written as compact files while the nodes were stopped")
 	c, err := b.ringcore(ctx, nodes, seeds, size)
 	if err != nil || c.records == records {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 const valueSize = 100
@@ -30,6 +31,8 @@ type cluster struct {
 	close         func()         // closes the client
 	client        *client.Client // of Ringcore
 	addr          string         // of Redis' primary
+	binary        string         // of Ringcore; the run's if empty
+	off           fastpath.Off   // in Ringcore's nodes and client
 }
 
 // cluster returns the cluster of a name, which start sets up at the first call. It runs until release.

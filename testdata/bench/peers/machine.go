@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/ringcore/ringcore/client/load"
 )
 
 // cpuUsage is CPU time until now.
@@ -24,6 +22,9 @@ type cpuUsage struct {
 	own, servers time.Duration
 	busy, all    time.Duration // of the machine; all includes idle time
 }
+
+// cpuClock is clock_getcpuclockid(3). The ticks of /proc are too coarse for short turns.
+func cpuClock(pid int) int32 { return int32(^pid<<3 | 2) }
 
 func usage(servers []*proc) (u cpuUsage, err error) {
 	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
@@ -34,11 +35,11 @@ func usage(servers []*proc) (u cpuUsage, err error) {
 		u.own += time.Duration(r.Utime.Nano() + r.Stime.Nano())
 	}
 	for _, p := range servers {
-		t, err := load.CPUTime(p.pid())
-		if err != nil {
-			return u, err
+		var t unix.Timespec
+		if err := unix.ClockGettime(cpuClock(p.pid()), &t); err != nil {
+			return u, fmt.Errorf("CPU time of process %d: %w", p.pid(), err)
 		}
-		u.servers += t
+		u.servers += time.Duration(t.Nano())
 	}
 	stat, err := os.ReadFile("/proc/stat")
 	if err != nil {

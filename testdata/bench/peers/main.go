@@ -2,6 +2,7 @@
 // It needs Linux.
 //
 //	peers --ringcore bin/ringcore --rows put,get
+//	peers --ringcore bin/ringcore --fastpaths all      each fast path on against off; `make bench-fastpaths`
 //	peers serve etcd --node 1 --ports 4001,4002,…      a peer's server, started by the above
 package main
 
@@ -54,6 +55,8 @@ type bench struct {
 	joinLoad  int
 	cgroup    string
 	json      string
+	trials    string
+	reference string
 
 	report   report
 	work     string // the folder of the current data set
@@ -81,6 +84,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	defer b.release()
 	b.report = report{Date: time.Now().UTC(), Machine: machine(), Rounds: b.rounds, Seconds: b.duration.Seconds()}
+	if b.trials != "" {
+		return b.fastPaths(ctx)
+	}
 	var failed error
 	dataSet := ""
 	for _, r := range rows {
@@ -151,6 +157,8 @@ func parse(args []string) (b *bench, err error) {
 	fs.IntVar(&b.joinLoad, "join-load", 20, "load during the join, in percent of the cluster's throughput")
 	fs.StringVar(&b.cgroup, "cgroup", "", "the folder of the cgroup below which the row disk limits memory; its own if empty")
 	fs.StringVar(&b.json, "json", "", "a file for the results as JSON")
+	fs.StringVar(&b.trials, "fastpaths", "", "instead of the rows, measure fast paths: all, or trials like 'cork=get-64,put-64 linger,cork=get-256'")
+	fs.StringVar(&b.reference, "reference", "", "the binary of the side that has a fast path off, if it is another one")
 	_ = fs.Parse(args) // exits on errors
 	b.rows = strings.Fields(strings.ReplaceAll(*list, ",", " "))
 	for _, name := range b.rows {

@@ -20,6 +20,7 @@ type sample struct {
 	ops               float64
 	elapsed, p50, p99 time.Duration
 	cpu               time.Duration // of the servers
+	own               time.Duration // CPU of the load
 	others            float64       // the share of the machine that neither load nor servers used
 }
 
@@ -86,8 +87,8 @@ func (s side) measure(ctx context.Context, d time.Duration) (sample, error) {
 		return r, fmt.Errorf("%s: %w", filepath.Base(s.servers.dir), err)
 	}
 	after, err := usage(s.servers.procs)
-	r.cpu = after.servers - before.servers
-	r.others = float64(after.busy-before.busy-(after.own-before.own)-r.cpu) / float64(after.all-before.all)
+	r.cpu, r.own = after.servers-before.servers, after.own-before.own
+	r.others = float64(after.busy-before.busy-r.own-r.cpu) / float64(after.all-before.all)
 	return r, err
 }
 

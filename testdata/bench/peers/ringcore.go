@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 const bucket = "bench"
@@ -29,20 +31,27 @@ func (p *proc) field(name string) string {
 // ringcore is a cluster with default settings that holds records of a size.
 func (b *bench) ringcore(ctx context.Context, nodes, records, size int) (*cluster, error) {
 	return b.cluster(fmt.Sprintf("ringcore-%d-%d", nodes, records), records, size, func(c *cluster) error {
-		if err := b.grow(ctx, c, nodes); err != nil {
-			return err
-		}
-		if err := c.connect(ctx); err != nil {
-			return err
-		}
-		return c.preload(ctx, func(keys, values [][]byte) error {
-			writes := make([]client.Write, len(keys))
-			for i := range writes {
-				writes[i] = client.Write{Key: keys[i], Value: values[i]}
-			}
-			return c.client.PutMany(ctx, bucket, writes, client.WriteOptions{})
-		})
+		return b.startRingcore(ctx, c, nodes)
 	})
+}
+
+// startRingcore starts the nodes of c and its client, and writes its records.
+func (b *bench) startRingcore(ctx context.Context, c *cluster, nodes int) error {
+	if err := b.grow(ctx, c, nodes); err != nil {
+		return err
+	}
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	return c.preload(ctx, func(keys, values [][]byte) error { return c.putMany(ctx, bucket, keys, values) })
+}
+
+func (c *cluster) putMany(ctx context.Context, bucket string, keys, values [][]byte) error {
+	writes := make([]client.Write, len(keys))
+	for i := range writes {
+		writes[i] = client.Write{Key: keys[i], Value: values[i]}
+	}
+	return c.client.PutMany(ctx, bucket, writes, client.WriteOptions{})
 }
 
 // grow starts nodes until there are so many, and waits until no partition moves.
@@ -53,7 +62,8 @@ func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 			return err
 		}
 		command := []string{
-			b.binary, "start", "--name", fmt.Sprint("n", i+1), "--data-dir", "data",
+			"env", "RINGCORE_TEST=1", "RINGCORE_TEST_OFF=" + c.off.String(),
+			cmp.Or(c.binary, b.binary), "start", "--name", fmt.Sprint("n", i+1), "--data-dir", "data",
 			"--addr", at(ports[0]), "--gossip-addr", at(ports[1]), "--http-addr", at(ports[2]), "--resp-addr", at(ports[3]),
 		}
 		if i > 0 {
@@ -111,7 +121,7 @@ func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, betwee
 
 // connect opens the client of a Ringcore cluster.
 func (c *cluster) connect(ctx context.Context) error {
-	cl, err := client.Open(ctx, client.Config{Addrs: []string{c.procs[0].field("addr")}, Logger: slog.New(slog.DiscardHandler)})
+	cl, err := client.Open(fastpath.With(ctx, c.off), client.Config{Addrs: []string{c.procs[0].field("addr")}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}

@@ -76,17 +76,9 @@ func (b *bench) respGets(c *cluster, addr string) side {
 
 // respSets sets every key once, and returns a load of pipelined sets.
 func (b *bench) respSets(c *cluster, addr string, wait bool) (side, error) {
-	var conns []*respConn
-	for range respConns {
-		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			return side{}, err
-		}
-		b.cleanup(func() { conn.Close() })
-		if err := conn.SetDeadline(time.Now().Add(b.timeout)); err != nil {
-			return side{}, err
-		}
-		conns = append(conns, &respConn{conn: conn, in: bufio.NewReader(conn), wait: wait})
+	conns, err := b.dialRESP(addr, respConns, wait)
+	if err != nil {
+		return side{}, err
 	}
 	for next := 0; next < b.keys; {
 		if err := conns[0].set(min(1000, b.keys-next), func() int { next++; return next - 1 }); err != nil {
@@ -102,6 +94,21 @@ func (b *bench) respSets(c *cluster, addr string, wait bool) (side, error) {
 		s.ops *= respPipeline
 		return s, err
 	}}, nil
+}
+
+func (b *bench) dialRESP(addr string, n int, wait bool) (conns []*respConn, err error) {
+	for range n {
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		b.cleanup(func() { conn.Close() })
+		if err := conn.SetDeadline(time.Now().Add(b.timeout)); err != nil {
+			return nil, err
+		}
+		conns = append(conns, &respConn{conn: conn, in: bufio.NewReader(conn), wait: wait})
+	}
+	return conns, nil
 }
 
 type respConn struct {

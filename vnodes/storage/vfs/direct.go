@@ -36,7 +36,7 @@ func (f *osFile) Close() error {
 // direct.
 func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 	d := &f.direct
-	if !d.begun {
+	if !d.begun && !f.cached {
 		f.beginDirect(at)
 	}
 	if d.buf == nil {
@@ -90,7 +90,7 @@ func (f *osFile) fill(size int64) error {
 		}
 		return nil
 	}
-	if setDirect(f.File, true) == nil {
+	if !f.cached && setDirect(f.File, true) == nil {
 		if err := write(); err != nil && !errors.Is(err, syscall.EINVAL) { // else the rest is not aligned
 			return err
 		}

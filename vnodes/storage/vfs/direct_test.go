@@ -6,17 +6,25 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 // Commits of any length follow a plain write, up to an end that may be in the middle of a block. A
 // reader that uses the page cache sees each.
 func TestCommitsInSequence(t *testing.T) {
+	for _, off := range []fastpath.Off{0, fastpath.DirectIO} {
+		t.Run(off.String(), func(t *testing.T) { commitInSequence(t, OS{Off: off}) })
+	}
+}
+
+func commitInSequence(t *testing.T, fsys OS) {
 	u := OpenRing()
 	defer u.Close() //nolint:errcheck // TestCommitOfAGroup checks it
 	for _, size := range []int{1000, 16 * directBlock, 16*directBlock + 77} {
 		random := rand.NewChaCha8([32]byte{})
 		want, path := make([]byte, size), filepath.Join(t.TempDir(), "segment")
-		f, err := OS{}.Create(path, int64(size))
+		f, err := fsys.Create(path, int64(size))
 		if err != nil {
 			t.Fatal(err)
 		}

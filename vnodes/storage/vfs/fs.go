@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/system"
 )
 
@@ -46,12 +47,17 @@ type File interface {
 }
 
 // OS is the operating system's FS.
-type OS struct{}
+type OS struct {
+	Off fastpath.Off // set by tests
+}
 
 type osFile struct {
 	*os.File
 	direct directLog
+	cached bool // it never bypasses the page cache
 }
+
+func (o OS) file(f *os.File) *osFile { return &osFile{File: f, cached: o.Off.Has(fastpath.DirectIO)} }
 
 func (f *osFile) Size() (int64, error) {
 	info, err := f.Stat()
@@ -85,30 +91,30 @@ func WriteThenSync(f File, b []byte, at int64) error {
 }
 
 // Create writes the zeros: a sparse file would allocate blocks during every sync.
-func (OS) Create(path string, size int64) (File, error) {
+func (o OS) Create(path string, size int64) (File, error) {
 	f, err := system.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	if size == 0 {
-		return &osFile{File: f}, nil
+		return o.file(f), nil
 	}
-	if err = (&osFile{File: f}).fill(size); err == nil {
+	if err = o.file(f).fill(size); err == nil {
 		err = f.Sync()
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close(), os.Remove(path))
 	}
-	return &osFile{File: f}, nil
+	return o.file(f), nil
 }
 
 // Open implements FS.
-func (OS) Open(path string) (File, error) {
+func (o OS) Open(path string) (File, error) {
 	f, err := system.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{File: f}, nil
+	return o.file(f), nil
 }
 
 // List implements FS.

@@ -5,13 +5,14 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
 func (l *Log) start() {
 	l.work.L, l.segmentReady.L = &l.mu, &l.mu
 	l.wake = l.work.Signal
-	if _, real := l.fsys.(vfs.OS); real {
+	if fsys, real := l.fsys.(vfs.OS); real && !fsys.Off.Has(fastpath.IOUring) {
 		l.uring = vfs.OpenRing()
 	}
 	l.wg.Go(l.write)

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringcore/ringcore/internal/fastpath"
+)
+
+// allTrials pairs each fast path with the loads that it was built for. A path is kept only if it gains 5 % on one of
+// them. The first trial turns nothing off, and so shows the noise.
+const allTrials = `
+	none=get-64,put-64
+	cork=get-64 inline-writes=get-1 linger=put-64,resp-get-50 shared-bodies=huge-get-2
+	read-now=get-256 read-batches=resp-get-50 write-batches=resp-set-50 digests=large-quorum-get-16
+	inline-reads=get-64 prompt-commands=put-64 proposal-batches=hot-put-64 spare-follower=put-256 leases=get-64
+	page-index=cold-get-64 record-cache=cold-zipf-64 huge-pages=put-256 direct-io=put-1 io-uring=put-1
+	resp-batches=resp-get-50 resp-coalescing=resp-incr-50
+	client-batches=get-many-4 long-line=beside-large-1
+	hedges=silent-node-256
+`
+
+// fastPaths prints a line for each load of each trial.
+func (b *bench) fastPaths(ctx context.Context) error {
+	if b.trials == "all" {
+		b.trials = allTrials
+	}
+	fmt.Printf("%s. Ratios of on to off: the median of %d pairs of turns of %s, and its 95 %% interval.\n\n", machine(), b.rounds, b.duration)
+	fmt.Println("| fast path | load | ops/s | throughput | CPU per operation | p99 |\n|---|---|--:|--:|--:|--:|")
+	for trial := range strings.FieldsSeq(b.trials) {
+		if err := b.runRow(ctx, row{name: trial, measure: func(b *bench, ctx context.Context) error { return b.trial(ctx, trial) }}); err != nil {
+			return fmt.Errorf("%s: %w", trial, err)
+		}
+		b.release()
+	}
+	return nil
+}
+
+// trial starts two clusters, one of them with some fast paths off, and has them take turns under each load.
+func (b *bench) trial(ctx context.Context, trial string) error {
+	paths, names, _ := strings.Cut(trial, "=")
+	off, err := fastpath.Parse(paths)
+	if err != nil {
+		return err
+	}
+	pair := []*cluster{{dir: filepath.Join(b.work, "on")}, {dir: filepath.Join(b.work, "off"), off: off, binary: b.reference}}
+	for _, c := range pair {
+		b.cleanup(func() { c.stop(os.Kill) })
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		w, err := parseWorkload(name)
+		if err != nil {
+			return err
+		}
+		var starts errgroup.Group
+		for _, c := range pair {
+			if c.procs == nil {
+				c.records, c.size = seeds, valueSize
+				starts.Go(func() error { return b.startRingcore(ctx, c, w.nodes) })
+			}
+		}
+		if err := starts.Wait(); err != nil {
+			return err
+		}
+		sides := make([]side, len(pair))
+		for i, c := range pair {
+			if sides[i], err = w.prepare(b, ctx, c, w.callers); err != nil {
+				return err
+			}
+		}
+		if err := warmUp(ctx, max(w.warmUp, b.duration), sides...); err != nil {
+			return err
+		}
+		s, err := b.turns(ctx, b.duration, sides...)
+		if err != nil {
+			return err
+		}
+		allCPU := func(s sample) float64 { return (s.cpu + s.own).Seconds() / s.ops }
+		fmt.Printf("| %s | %s | %s | %s | %s | %s |\n", paths, name, figure(median(s[0].each(rate))),
+			estimate(rate, s[0], s[1]), estimate(allCPU, s[0], s[1]), estimate(p99, s[0], s[1]))
+	}
+	return nil
+}
+
+// estimate formats the median of the ratios of paired turns, and its 95 % confidence interval by the sign test.
+func estimate(of func(sample) float64, on, off samples) string {
+	ratios := on.each(of)
+	for i := range ratios {
+		ratios[i] /= of(off[i])
+	}
+	slices.Sort(ratios)
+	n := float64(len(ratios))
+	outside := max(int(n/2-0.98*math.Sqrt(n)), 0)
+	return fmt.Sprintf("%.2f (%.2f-%.2f)", median(ratios), ratios[outside], ratios[len(ratios)-1-outside])
+}
