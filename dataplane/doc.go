@@ -1,17 +1,13 @@
-// Package dataplane carries requests from clients and between nodes: connections, gossip, liveness,
-// routing, quorums and coverage.
+// Package dataplane carries requests from clients and between nodes. It has four parts, each a package under
+// dataplane/internal that documents its types' fields and methods:
 //
-//   - A [Server] accepts connections on the node port. By their type, it passes a [Request]
-//     to a [Handler], a bulk [Stream] to a [StreamHandler], or the connection to raft.
-//   - [Peers] keeps one multiplexed connection to each other node, dialled on demand, and
-//     opens Streams for bulk data.
-//   - [Gossip] learns which nodes are probably alive, their addresses and their epochs.
-//   - [Liveness] combines gossip with the outcomes of requests to decide which nodes are up.
-//   - A [Router] coordinates commands, queries and coverage. It reaches vnodes through [Local].
+//   - transport: a [Server] accepts connections, [Peers] sends requests to other nodes, and [Liveness] tells which
+//     are up.
+//   - gossip: a [Gossip] learns which nodes are probably alive, their addresses and their epochs.
+//   - routing: brings a command or query to the replicas of its key, and waits for its quorum.
+//   - coverage: reads all partitions of a service.
 //
-// A Server owns the goroutines of accepted connections. Peers owns two per dialled connection and one for
-// pings and redials; Gossip owns one for its callbacks. Each Close waits for them. A request needs no
-// goroutine or timer of its own, and every queue is bounded.
+// A [Router] joins routing and coverage to the transport. It reaches this node's vnodes through [Local].
 //
-// The package never changes ownership. It validates all input, including lengths and the peer's hello.
+// The data plane never changes ownership.
 package dataplane

@@ -8,6 +8,9 @@ import (
 
 // Sleep waits for d or until ctx ends, and reports whether ctx goes on.
 func Sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 { // expired timers in a synctest bubble can crash the race detector
+		return ctx.Err() == nil
+	}
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -1,0 +1,158 @@
+package coverage
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+const (
+	maxQueries      = 64   // that a node coordinates at a time
+	maxParts        = 1024 // of other nodes' queries, each on a connection of its own
+	defaultParallel = 8
+	maxTries        = 12 // attempts at one partition without a single new key
+)
+
+// CoverOptions say how a coverage query runs.
+type CoverOptions struct {
+	R        wire.Quorum // slots of each partition to read; by default n-W+1 with the W of a majority
+	Parallel int         // partitions at a time; 8 if zero
+}
+
+// CoverItem is one item of a coverage query and where it was found. Its slices
+// are valid only during the call that hands it over.
+type CoverItem struct {
+	Partition ring.Partition
+	Node      ring.NodeID
+	Item      wire.Item
+}
+
+// CoverResult says what a coverage query has seen.
+type CoverResult struct {
+	Complete bool             // every partition was read to its end, including hints that counted for a quorum
+	Missing  []ring.Partition // the others, in order; some of their items may have been emitted
+	Reduced  bool             // too few slots were read to see every acknowledged write
+}
+
+// FrameStream is one bulk conversation with a peer. It belongs to one goroutine,
+// but for Close, which may come from any and makes the other calls fail.
+type FrameStream interface {
+	ReadFrame() (wire.Frame, error)
+	WriteFrame(h *wire.Header, body []byte) error
+	Flush() error
+	Close() error
+}
+
+// Config configures a Coverage. dataplane.RouterConfig documents the fields.
+type Config struct {
+	*cluster.View
+	OpenStream func(ctx context.Context, node ring.NodeID) (FrameStream, error)
+	Counted    func(holder ring.NodeID, service uint32, p ring.Partition) bool // may be nil
+}
+
+// Coverage runs a node's coverage queries, and serves its parts of those of others. It is safe for concurrent use.
+type Coverage struct {
+	Config
+	queries, parts atomic.Int32 // under way
+
+	stop       context.Context // ends with Close
+	cancel     context.CancelFunc
+	goroutines system.Group // one for each query of a client
+}
+
+// New returns a Coverage; its owner must Close it.
+func New(cfg Config) *Coverage {
+	c := &Coverage{Config: cfg}
+	c.stop, c.cancel = context.WithCancel(context.Background())
+	return c
+}
+
+// Close ends all queries, and returns when those of clients have been answered.
+func (c *Coverage) Close() {
+	c.goroutines.Stop()
+	c.cancel()
+	c.goroutines.Close()
+}
+
+// admit counts a query, or refuses it. The caller decrements c.queries when it ends.
+func (c *Coverage) admit() error {
+	if c.queries.Add(1) > maxQueries {
+		c.queries.Add(-1)
+		return wire.Errorf(wire.Overload, "%d coverage queries are under way at this node", maxQueries)
+	}
+	return nil
+}
+
+// Cover asks every partition of a service for its part of the answer to body, and
+// calls emit with the items: those of one partition in key order, each key once in
+// its newest version (or merged, see wire.ServiceInfo), deleted ones left out;
+// partitions in any order and mixed. emit is not called by two goroutines at a time; as
+// long as it takes, replicas wait.
+//
+// What other nodes keep as hints counts too. A replica that fails is replaced while the
+// query runs. When ctx's deadline passes, what was not read is missing. The error is
+// emit's, or ctx's if it was cancelled, or a *wire.Error if nothing was asked at all or the
+// service keeps refusing the request.
+func (c *Coverage) Cover(ctx context.Context, service string, body []byte, opts CoverOptions, emit func(CoverItem) error) (CoverResult, error) {
+	id := wire.ServiceID(service)
+	info, ok := c.Local.Service(id)
+	if !ok {
+		return CoverResult{}, wire.Errorf(wire.BadRequest, "this node knows no service %q", service)
+	}
+	if err := c.admit(); err != nil {
+		return CoverResult{}, err
+	}
+	defer c.queries.Add(-1)
+	return c.cover(ctx, id, info, body, opts, emit)
+}
+
+func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, body []byte, opts CoverOptions, emit func(CoverItem) error) (CoverResult, error) {
+	if need := cluster.CoverQuorum(opts.R, info.N); need > info.N {
+		return CoverResult{}, &wire.Error{Code: wire.QuorumNotMet, Message: string(cluster.TooMany("r", need, info.N))}
+	}
+	partitions := c.Rings.Ring().Q()
+	for p := range ring.Partition(partitions) {
+		if why, unserved := c.Missing(id, p); unserved {
+			return CoverResult{}, wire.Errorf(wire.Unavailable, "%s", why)
+		}
+	}
+	q := &query{c: c, service: id, info: info, r: opts.R, body: body, merge: info.MergeItems, emit: emit}
+	run, end := q.begin(ctx)
+	defer end()
+	if opts.Parallel <= 0 {
+		opts.Parallel = defaultParallel
+	}
+	var next atomic.Int32
+	var readers sync.WaitGroup
+	for range min(opts.Parallel, partitions) {
+		readers.Go(func() {
+			for p := next.Add(1) - 1; int(p) < partitions; p = next.Add(1) - 1 {
+				if info.Prune == nil || !info.Prune(body, uint16(p)) {
+					q.partition(run, ring.Partition(p))
+				}
+			}
+		})
+	}
+	readers.Wait()
+	slices.Sort(q.missing)
+	res := CoverResult{
+		Complete: len(q.missing) == 0, Missing: q.missing,
+		Reduced: cluster.CoverQuorum(opts.R, info.N) < cluster.CoverQuorum(wire.QuorumDefault, info.N),
+	}
+	switch {
+	case q.failed != nil:
+		return res, q.failed
+	case errors.Is(ctx.Err(), context.Canceled):
+		return res, ctx.Err()
+	case c.stop.Err() != nil && !res.Complete:
+		return res, wire.Errorf(wire.ShuttingDown, "the node shuts down")
+	}
+	return res, nil
+}

@@ -1,0 +1,132 @@
+package coverage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// query is one Cover or Fold. Each partition is read by one of its goroutines, which end before the call returns.
+type query struct {
+	c       *Coverage
+	cancel  context.CancelFunc // ends the readers
+	service uint32
+	info    wire.ServiceInfo
+	r       wire.Quorum
+	body    []byte
+	fold    bool                                                  // read raw records, not the service's items
+	merge   func(body []byte, a, b *wire.Item) (wire.Item, error) // nil: the newest wins
+	hints   map[ring.Partition][]origin                           // the hint stores when the query began
+	silent  []ring.NodeID                                         // nodes that did not list their hint stores
+
+	turn system.LongLock // held around emit; a slow emit slows the query
+	emit func(CoverItem) error
+
+	mu        sync.Mutex // held for a few instructions
+	failed    error      // of emit, or of merge
+	missing   []ring.Partition
+	graceEnds time.Time // wait for down nodes until then; zero until the first wait
+}
+
+// begin lists the hint stores, and returns the context of the query's readers. end must follow.
+func (q *query) begin(ctx context.Context) (run context.Context, end func()) {
+	run, q.cancel = context.WithCancel(ctx)
+	unhook := context.AfterFunc(q.c.stop, q.cancel)
+	q.hints, q.silent = q.c.hintStores(run, q.service)
+	return run, func() { unhook(); q.cancel() }
+}
+
+func (q *query) newReader(p ring.Partition) *partitionReader {
+	read := &partitionReader{q: q, p: p, hints: q.hints[p]}
+	read.noteUnreadHints(q.silent...)
+	return read
+}
+
+// partition reads p to its end, retrying while attempts make progress. If that fails, it emits
+// what can be read and marks p missing.
+func (q *query) partition(ctx context.Context, p ring.Partition) {
+	read := q.newReader(p)
+	for tries := 0; ctx.Err() == nil; tries++ {
+		before := read.items
+		err := read.attempt(ctx, false)
+		if err == nil && read.hintsUnread {
+			break
+		}
+		if err == nil {
+			return
+		}
+		if read.items > before {
+			tries = 0
+		}
+		if tries == maxTries || err == errTooFew && !q.inGrace() {
+			if err = read.attempt(ctx, true); err == nil && !read.hintsUnread {
+				return
+			}
+			q.c.Log.Debug("partition not covered", "partition", p, "err", err)
+			break
+		}
+		read.prepareRetry(ctx, err, tries)
+	}
+	q.mu.Lock()
+	q.missing = append(q.missing, p)
+	q.mu.Unlock()
+}
+
+// inGrace reports whether to keep waiting for down nodes, which may have joined or returned unnoticed.
+func (q *query) inGrace() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.graceEnds.IsZero() {
+		q.graceEnds = time.Now().Add(cluster.Grace)
+	}
+	return time.Now().Before(q.graceEnds)
+}
+
+// errEnded says that the query has failed for good.
+var errEnded = errors.New("the query has ended")
+
+// deliver hands an item to the query's caller.
+func (q *query) deliver(ctx context.Context, it CoverItem) error {
+	q.turn.Lock()
+	defer q.turn.Unlock()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err := q.emit(it); err != nil {
+		return q.fail(err)
+	}
+	return nil
+}
+
+// fail ends the query with err, unless it has failed before.
+func (q *query) fail(err error) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.failed == nil {
+		q.failed = err
+	}
+	q.cancel()
+	return errEnded
+}
+
+// combiner is the service's merge of items; nil if the newest wins. Its failure ends
+// the query.
+func (q *query) combiner() combiner {
+	if q.merge == nil {
+		return nil
+	}
+	return func(a, b *wire.Item) (wire.Item, error) {
+		it, err := q.merge(q.body, a, b)
+		if err == nil {
+			return it, nil
+		}
+		return it, q.fail(fmt.Errorf("merge two versions of an item: %w", err))
+	}
+}

@@ -1,0 +1,228 @@
+package gossip
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// delegate implements memberlist's callbacks. They run under memberlist's locks, so they must
+// not block or call it back. Events for the Gossip's owner are coalesced to the latest per node,
+// which bounds them without losing the current state.
+type delegate struct {
+	cfg        *GossipConfig
+	meta       atomic.Pointer[[]byte]
+	alive      atomic.Int64 // nodes, this one included
+	broadcasts memberlist.TransmitLimitedQueue
+	more       chan struct{} // capacity 1: events are pending
+	counters   counters
+
+	mu       sync.Mutex // held for a few instructions
+	nodes    map[ring.NodeID]nodeEvent
+	epoch    epochEvent // the highest heard of or announced
+	notified uint64     // the last epoch handled by notify
+}
+
+// nodeEvent is the latest that is known of a node.
+type nodeEvent struct {
+	intro wire.Introduction
+	alive bool
+}
+
+// epochEvent says that node has a ring of that epoch.
+//
+//	kind u8 = 1 | epoch u64 | rest: node id
+type epochEvent struct {
+	node  ring.NodeID
+	epoch uint64
+}
+
+const epochKind = 1
+
+func newDelegate(cfg *GossipConfig) (*delegate, error) {
+	d := &delegate{cfg: cfg, more: make(chan struct{}, 1), nodes: make(map[ring.NodeID]nodeEvent)}
+	d.broadcasts.RetransmitMult = 3
+	d.broadcasts.NumNodes = func() int { return int(d.alive.Load()) }
+	return d, d.setSelf(cfg.Self)
+}
+
+func (d *delegate) setSelf(self wire.Introduction) error {
+	self.NodeID = string(d.cfg.Identity.NodeID)
+	meta, err := encodeMeta(self)
+	if err != nil {
+		return err
+	}
+	d.meta.Store(&meta)
+	return nil
+}
+
+// NodeMeta implements memberlist.Delegate.
+func (d *delegate) NodeMeta(int) []byte { return *d.meta.Load() }
+
+// GetBroadcasts implements memberlist.Delegate.
+func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
+	return d.broadcasts.GetBroadcasts(overhead, limit)
+}
+
+// NotifyMsg implements memberlist.Delegate: an epoch has come.
+func (d *delegate) NotifyMsg(b []byte) { d.heardEpoch(b) }
+
+// LocalState implements memberlist.Delegate. Each full exchange carries the highest epoch, so a node that
+// was cut off learns it.
+func (d *delegate) LocalState(bool) []byte {
+	d.counters.exchanges.Add(1)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.epoch.encode()
+}
+
+// MergeRemoteState implements memberlist.Delegate.
+func (d *delegate) MergeRemoteState(b []byte, _ bool) { d.heardEpoch(b) }
+
+// NotifyAlive implements memberlist.AliveDelegate: an error makes memberlist ignore
+// what it has heard of the node.
+func (d *delegate) NotifyAlive(n *memberlist.Node) error {
+	if node := ring.NodeID(n.Name); node != d.cfg.Identity.NodeID && !d.cfg.Known(node) {
+		return fmt.Errorf("no member of cluster %s", d.cfg.Identity.ClusterID)
+	}
+	_, err := introduction(n)
+	return err
+}
+
+// NotifyJoin implements memberlist.EventDelegate.
+func (d *delegate) NotifyJoin(n *memberlist.Node) {
+	d.alive.Add(1)
+	d.heardNode(n, true)
+}
+
+// NotifyLeave implements memberlist.EventDelegate.
+func (d *delegate) NotifyLeave(n *memberlist.Node) {
+	d.alive.Add(-1)
+	d.counters.gone.Add(1)
+	d.heardNode(n, false)
+}
+
+// NotifyUpdate implements memberlist.EventDelegate.
+func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.heardNode(n, true) }
+
+// introduction reads a node's meta data, which must be about itself.
+func introduction(n *memberlist.Node) (wire.Introduction, error) {
+	var in wire.Introduction
+	if err := json.Unmarshal(n.Meta, &in); err != nil {
+		return in, fmt.Errorf("read introduction: %w", err)
+	}
+	if in.NodeID != n.Name {
+		return in, fmt.Errorf("introduction of node %q under the name %q", in.NodeID, n.Name)
+	}
+	in.GossipAddr = n.Address()
+	return in, nil
+}
+
+func (d *delegate) heardNode(n *memberlist.Node, alive bool) {
+	in, err := introduction(n)
+	if err != nil || n.Name == string(d.cfg.Identity.NodeID) {
+		return
+	}
+	d.mu.Lock()
+	d.nodes[ring.NodeID(n.Name)] = nodeEvent{in, alive}
+	d.mu.Unlock()
+	system.Wake(d.more)
+}
+
+// heardEpoch rebroadcasts and reports a member's epoch, if it is a new highest.
+func (d *delegate) heardEpoch(b []byte) {
+	if e, ok := parseEpoch(b); ok && d.cfg.Known(e.node) {
+		d.announce(e.node, e.epoch)
+	}
+}
+
+// announce spreads that node has epoch, if that is news.
+func (d *delegate) announce(node ring.NodeID, epoch uint64) {
+	d.mu.Lock()
+	if epoch <= d.epoch.epoch {
+		d.mu.Unlock()
+		return
+	}
+	d.epoch = epochEvent{node, epoch}
+	message := d.epoch.encode()
+	d.mu.Unlock()
+	d.broadcasts.QueueBroadcast(epochBroadcast(message))
+	system.Wake(d.more)
+}
+
+// notify calls the owner's callbacks until ctx ends, on a goroutine of the Gossip.
+func (d *delegate) notify(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.more:
+		}
+		d.mu.Lock()
+		nodes, epoch := d.nodes, d.epoch
+		d.nodes = make(map[ring.NodeID]nodeEvent)
+		news := epoch.epoch > d.notified && epoch.node != d.cfg.Identity.NodeID
+		d.notified = epoch.epoch
+		d.mu.Unlock()
+		for _, n := range nodes {
+			d.cfg.OnNode(n.intro, n.alive)
+		}
+		if news {
+			d.cfg.OnEpoch(epoch.node, epoch.epoch)
+		}
+	}
+}
+
+func (e epochEvent) encode() []byte {
+	if e.epoch == 0 {
+		return nil
+	}
+	b := binary.BigEndian.AppendUint64([]byte{epochKind}, e.epoch)
+	return append(b, e.node...)
+}
+
+func parseEpoch(b []byte) (epochEvent, bool) {
+	if len(b) < 10 || b[0] != epochKind {
+		return epochEvent{}, false
+	}
+	return epochEvent{ring.NodeID(b[9:]), binary.BigEndian.Uint64(b[1:])}, true
+}
+
+// epochBroadcast is an encoded epochEvent on its way; the newest replaces the others.
+type epochBroadcast []byte
+
+// Name, Invalidates, Message and Finished implement memberlist.NamedBroadcast.
+func (b epochBroadcast) Name() string { return "epoch" }
+
+// Invalidates is not called for a named broadcast, which replaces the one of the same name.
+func (b epochBroadcast) Invalidates(memberlist.Broadcast) bool { return true }
+
+// Message returns the payload.
+func (b epochBroadcast) Message() []byte { return b }
+
+// Finished does nothing.
+func (b epochBroadcast) Finished() {}
+
+// encodeMeta encodes an Introduction as node metadata. It omits the cluster and the gossip
+// address, which memberlist knows, the epoch, which changes too often, and the generation, which
+// the epoch contains.
+func encodeMeta(n wire.Introduction) ([]byte, error) {
+	n.ClusterID, n.GossipAddr, n.Epoch, n.Generation = "", "", 0, wire.Generation{}
+	meta, err := json.Marshal(n)
+	if err != nil {
+		return nil, fmt.Errorf("encode introduction: %w", err)
+	}
+	if len(meta) >= memberlist.MetaMaxSize { // memberlist panics
+		return nil, fmt.Errorf("this node's name and addresses take %d bytes in gossip, less than %d are allowed", len(meta), memberlist.MetaMaxSize)
+	}
+	return meta, nil
+}

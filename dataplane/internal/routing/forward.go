@@ -1,0 +1,153 @@
+package routing
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// forward passes the operation to the next node that can coordinate it.
+func (o *operation) forward() {
+	if o.Forsaken() {
+		o.endAbandoned()
+		return
+	}
+	i := o.candidate()
+	if i < 0 {
+		if o.deferred {
+			o.deferred = false
+			o.retry() // coordinate here after all: the others may think this node down, or the nearer one is gone
+			return
+		}
+		if o.late.Load() || o.lastCode == wire.NotReadable && o.ring.Policy.Changed != 0 {
+			o.retry() // a live replica is waiting for a transfer, an election or a conversion, which will end
+			return
+		}
+		// An owner with a full disk or queue is up, so no fallback may replace it, and an immediate retry would
+		// add load. If every coordinator reported too few replicas, they have already waited.
+		if o.full() || o.lastCode == wire.QuorumNotMet || o.ownerDownNoHints() || !o.askFallback() && (o.allReplicasDown() || !o.retryBriefly()) {
+			o.expire()
+		}
+		return
+	}
+	o.pass(i)
+}
+
+// pass has the node of slot i coordinate the operation.
+func (o *operation) pass(i int) {
+	o.tried |= 1 << i
+	if o.encoded == nil {
+		o.encoded = wire.AppendCall(nil, &o.call)
+	}
+	if o.op == wire.OpQuery && len(o.slots) > 1 {
+		o.relay(i)
+		return
+	}
+	o.send(o.slots[i].Node, 0, o.encoded, o.answered)
+}
+
+// candidate returns a readable slot whose node is up and untried, or -1. Queries rotate among equal slots.
+// Commands always go to the first, because two coordinators of one key would supersede each other.
+// Draining nodes come last.
+func (o *operation) candidate() int {
+	last := -1
+	k := len(o.slots)
+	start := 0
+	if k > 1 && o.op == wire.OpQuery && !o.exact {
+		start = int(o.r.turn.Add(1) % uint32(k))
+	}
+	for j := range k {
+		i := (start + j) % k
+		node := o.slots[i].Node
+		if o.tried&(1<<i) == 0 && !o.slots[i].CatchingUp && node != o.r.Self && (o.ownerUp || o.r.Up(node)) {
+			if !o.r.Draining(node) {
+				return i
+			}
+			last = i
+		}
+	}
+	return last
+}
+
+// send forwards the operation to node. answered receives the result.
+func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answered func(ring.NodeID, wire.Code, uint64, []byte)) {
+	if !o.exact || o.from != "" {
+		flags |= wire.FlagNoHop
+	}
+	if o.info.N == 1 && flags&wire.FlagFallback == 0 && o.r.Held(node, o.service, o.part) {
+		flags |= wire.FlagHeld
+	}
+	h := wire.Header{
+		Kind: wire.KindRequest, Op: o.op, Service: o.service, Partition: uint16(o.part),
+		Flags: flags, Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
+	}
+	begun, until := time.Now(), o.tryDeadline()
+	done := func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
+		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {
+			o.late.Store(true)
+		}
+		answered(node, code, epoch, body)
+	}
+	done = o.traced(&h, node, done)
+	o.r.Peers.Send(node, h, body, until, done)
+}
+
+// tryDeadline leaves time for another node if there is one and the operation may run twice.
+func (o *operation) tryDeadline() time.Time {
+	if o.exact || !o.repeatable() || len(o.slots) == 1 && o.info.N > 1 {
+		return o.deadline
+	}
+	return time.Now().Add(time.Until(o.deadline) / 2)
+}
+
+// answered handles the reply of a local or remote coordinator.
+func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
+	v := judge(code)
+	if v != final && o.lastCode != wire.QuorumNotMet && !(code == wire.Unavailable && o.full()) { // keep the most actionable reason
+		o.lastCode, o.lastText = code, body
+	}
+	switch {
+	case v == replan:
+		o.ownerUp = o.ownerUp || code == wire.OwnerUp
+		o.noteEpoch(ring.Epoch(epoch), node)
+		o.retry()
+	case code == wire.QuorumNotMet && node != o.r.Self && o.repeatable() && !o.noHop():
+		o.lastCode, o.lastText = code, body
+		o.ran = true
+		o.forward() // that coordinator may be the one that is cut off
+	case v == final, v == unsure && !o.repeatable(), o.noHop():
+		o.finish(code, body)
+	default:
+		o.ran = o.ran || v == unsure
+		o.forward()
+	}
+}
+
+// full reports whether a live replica rejected the operation for lack of disk or queue space.
+func (o *operation) full() bool { return o.lastCode == wire.DiskFull || o.lastCode == wire.Overload }
+
+// longAbsence is how long requests wait for a node that is absent, while fallbacks get ready. They always
+// wait for one that is down but not absent, since it may have returned unnoticed; see Config.Absent.
+const longAbsence = time.Second
+
+// longAbsent reports whether waiting for node is pointless.
+func (r *Router) longAbsent(node ring.NodeID) bool { return r.Absent(node) >= longAbsence }
+
+// allReplicasDown reports whether every node that has a slot is long absent.
+func (o *operation) allReplicasDown() bool {
+	for i := range o.slots {
+		if node := o.slots[i].Node; o.r.Reachable(node) || !o.r.longAbsent(node) {
+			return false
+		}
+	}
+	return true
+}
+
+// ownerDownNoHints reports whether asking a fallback is pointless: the owner has been absent long enough for
+// any hint lease to be known, and there is none.
+func (o *operation) ownerDownNoHints() bool {
+	return o.op == wire.OpQuery && o.info.N == 1 && !o.noHop() && o.allReplicasDown() && !o.r.Held(o.slots[0].Node, o.service, o.part)
+}

@@ -1,0 +1,260 @@
+package routing
+
+import (
+	"bytes"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// operation is one command or query in flight.
+//
+//	plan ─this node coordinates→ write or read ─→ finish
+//	  │  └another node does→ forward ─next candidate→ … ─→ finish
+//	  └──←─ retry: fetch the ring, wait a little ←── any of them
+//
+// It needs no lock: one attempt runs at a time, and only the goroutine that completes it continues the
+// operation.
+type operation struct {
+	r        *Router
+	op       wire.Op // OpCommand or OpQuery
+	flags    wire.Flags
+	blind    bool // a command that may run twice under its id
+	service  uint32
+	info     wire.ServiceInfo
+	call     wire.Call
+	deadline time.Time
+	to       wire.Replier
+	part     ring.Partition
+	origin   Origin        // nil if the caller is in this process
+	transit  time.Duration // as origin tells, like the next
+	delayed  bool
+	received []byte         // the call as it came over the network; else nil
+	budget   *memory.Budget // of the listener that the caller came through; nil for none
+	began    time.Time
+	from     ring.NodeID // the forwarding node and its epoch; empty for a client's request
+	epoch    ring.Epoch
+	span     wire.Span // nil unless it is traced
+
+	// The present round: one ring, each of its nodes tried at most once.
+	planned       time.Time
+	ring          *ring.Ring
+	slots         []ring.Replica
+	exact         bool      // the leader serves it; see exact.go
+	once          bool      // it is for an exact bucket's only replica, which has no log by which to recognize a retry
+	tried         uint8     // bit i: the node in slot i
+	askedFallback bool      // the fallback was asked
+	lastCode      wire.Code // why the last attempt failed, for the caller
+	lastText      []byte
+	encoded       []byte
+
+	// Over all rounds.
+	ran        bool   // some try may have run
+	ownerUp    bool   // a fallback reaches the owner: ask it although it seems down
+	superseded int    // times that a replica had a newer stamp
+	above      uint64 // the newest time among those stamps
+	tries      int
+	maybes     int         // replies to an exact operation that left its outcome open
+	nearby     bool        // already forwarded to a nearer node
+	deferred   bool        // this node deferred to other coordinators, and takes over if they fail
+	late       atomic.Bool // a live node timed out in this round
+	graceEnds  time.Time   // retry until then if no node is reachable; zero until that first happens
+	newest     ring.Epoch  // the newest epoch heard of, and from whom
+	newestFrom ring.NodeID
+}
+
+// finish answers the caller and ends the operation.
+func (o *operation) finish(code wire.Code, body []byte) {
+	o.r.load.give(&o.call)
+	if o.from == "" && o.info.N > 0 && !o.batch() { // from outside, and of a service of this node
+		o.r.Meter.Record(o.service, o.info.Name, o.op, &o.call, code, time.Since(o.began))
+	}
+	o.reply(code, body)
+}
+
+// reply answers the caller, also of an operation that was not admitted.
+func (o *operation) reply(code wire.Code, body []byte) {
+	if o.span != nil {
+		o.span.End(code)
+	}
+	o.to.Reply(code, o.r.Epoch(), body)
+}
+
+// batch reports whether the operation carries a writeBatch, whose commands are counted one by one.
+func (o *operation) batch() bool { return o.call.Flags&wire.CallBatch != 0 }
+
+// noHop reports whether the operation must not be forwarded: its sender does the routing.
+func (o *operation) noHop() bool { return o.flags&wire.FlagNoHop != 0 }
+
+// repeatable reports whether the operation may run twice, or at a fallback.
+func (o *operation) repeatable() bool { return o.blind && !o.once || o.op == wire.OpQuery }
+
+// plan begins a round with the newest ring.
+func (o *operation) plan() {
+	if o.planned = o.began; o.tries > 0 || o.ran {
+		o.planned = time.Now()
+	}
+	if !o.planned.Before(o.deadline) {
+		o.expire()
+		return
+	}
+	if o.Forsaken() {
+		o.endAbandoned()
+		return
+	}
+	o.ring = o.r.Rings.Ring()
+	if o.tries > 0 || o.ring.Policy.Changed != 0 {
+		o.info, _ = o.r.Local.Service(o.service) // its replicas may have changed
+	}
+	if o.exact = o.info.IsExact(o.call.Bucket); o.exact {
+		o.slots = o.ring.Replicas(o.part, o.info.N)
+	} else {
+		o.slots = o.ring.Slots(o.info.Name, o.part, o.info.N)
+	}
+	o.once = o.info.N == 1 && o.call.Flags&wire.CallRestore == 0 && o.info.Exact != nil && o.info.Exact(o.call.Bucket)
+	o.tried, o.askedFallback = 0, false
+	o.late.Store(false)
+	if why, unserved := o.r.Missing(o.service, o.part); unserved {
+		o.lastCode, o.lastText = wire.Unavailable, []byte(why)
+		if !o.retryBriefly() { // a node may just have started with the service
+			o.expire()
+		}
+		return
+	}
+	if o.flags&wire.FlagFallback != 0 {
+		o.serveAsFallback()
+		return
+	}
+	me := cluster.SlotIndex(o.slots, o.r.Self)
+	switch {
+	case o.exact:
+		o.planExact(me)
+	case o.ran && !o.repeatable():
+		o.finish(wire.Maybe, message("the command may have run, and only a leader could tell"))
+	case o.batch():
+		o.finish(wire.Refused, message("only exact buckets take batches"))
+	case me >= 0 && !o.slots[me].CatchingUp && !o.handsOver():
+		o.tried = 1 << me
+		o.coordinate(me)
+	case o.noHop():
+		o.decline(me)
+	default:
+		o.forward()
+	}
+}
+
+// handsOver reports whether this draining node should forward the operation. It does so once; if no other
+// node takes it, this one coordinates.
+func (o *operation) handsOver() bool {
+	if o.tries > 0 || o.noHop() || !o.r.Draining(o.r.Self) {
+		return false
+	}
+	i := o.candidate()
+	return i >= 0 && !o.r.Draining(o.slots[i].Node)
+}
+
+// coordinate runs the operation with this node, in slot me, as its coordinator.
+func (o *operation) coordinate(me int) {
+	if o.op == wire.OpQuery {
+		o.read(me)
+		return
+	}
+	o.write(me)
+}
+
+// decline rejects a forwarded operation that this node cannot coordinate, after checking the sender's
+// ring.
+func (o *operation) decline(me int) {
+	switch {
+	case o.epoch > o.ring.Epoch && o.tries == 0:
+		o.noteEpoch(o.epoch, o.from)
+		o.retry()
+	case o.epoch > o.ring.Epoch:
+		o.finish(wire.Behind, message("this node could not fetch the ring of epoch %d", o.epoch))
+	case me >= 0:
+		o.finish(wire.NotReadable, message("the slot is catching up"))
+	default:
+		o.finish(wire.Moved, message("this node has no slot of partition %d", o.part))
+	}
+}
+
+// retryBriefly retries briefly before reporting that no node is reachable, since a node may have joined or
+// returned unnoticed.
+func (o *operation) retryBriefly() bool {
+	now := time.Now()
+	if o.graceEnds.IsZero() {
+		o.graceEnds = now.Add(min(cluster.Grace, time.Until(o.deadline)/2))
+	}
+	if !now.Before(o.graceEnds) {
+		return false
+	}
+	o.retry()
+	return true
+}
+
+// noteEpoch records that node has the ring of epoch.
+func (o *operation) noteEpoch(epoch ring.Epoch, node ring.NodeID) {
+	if epoch > o.newest && node != o.r.Self {
+		o.newest, o.newestFrom = epoch, node
+	}
+}
+
+// expire tells the caller that no node answered: at the deadline, or before it
+// when there is no node left to ask.
+func (o *operation) expire() {
+	text := o.lastText
+	if len(text) == 0 {
+		text = message("no replica of partition %d could be reached", o.part)
+	}
+	if why, _ := o.r.Missing(o.service, o.part); !bytes.Contains(text, []byte(why)) {
+		text = message("%s; %s", text, why)
+	}
+	switch {
+	case o.lastCode == wire.QuorumNotMet:
+		o.finish(o.lastCode, text)
+	case o.lastCode == wire.ClockAhead && o.ran:
+		o.finish(wire.QuorumNotMet, append(text[:len(text):len(text)], "; the clocks of the nodes differ by over 500 ms: set them"...))
+	case o.ran && o.op == wire.OpCommand:
+		o.finish(wire.Maybe, text)
+	case o.lastCode == wire.Deadline, o.full():
+		o.finish(o.lastCode, text)
+	case o.lastCode == wire.Maybe && !time.Now().Before(o.deadline): // a query
+		o.finish(wire.Deadline, text)
+	case o.lastCode == wire.OK && !time.Now().Before(o.deadline):
+		o.finish(wire.Deadline, message("the deadline passed before a replica was asked"))
+	default:
+		o.finish(wire.Unavailable, text)
+	}
+}
+
+// retry starts another round, after fetching any newer ring. Without one, it backs off first.
+func (o *operation) retry() {
+	last := o.ring.Epoch
+	started := o.r.goroutines.Go(func() {
+		o.r.CatchUp(o.r.stop, o.newest, o.newestFrom, o.deadline)
+		if o.r.Rings.Ring().Epoch == last || o.tries > 2 {
+			if !o.r.backOff(o.tries, o.deadline) {
+				o.giveUp()
+				return
+			}
+		}
+		o.tries++
+		o.plan()
+	})
+	if !started {
+		o.giveUp()
+	}
+}
+
+// giveUp ends the operation because the router is closing.
+func (o *operation) giveUp() {
+	if o.ran && o.op == wire.OpCommand {
+		o.finish(wire.Maybe, message("the node shuts down"))
+		return
+	}
+	o.finish(wire.ShuttingDown, message("the node shuts down"))
+}

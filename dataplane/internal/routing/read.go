@@ -1,0 +1,265 @@
+package routing
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// hedgeAfter is how long a replica may take before another one is asked too.
+const hedgeAfter = 30 * time.Millisecond
+
+// readTurn is how many consecutive reads prefer the same peers, so that a batch shares its writes.
+const readTurn = 64
+
+// read is one attempt at a query by its coordinator. It asks as many readable
+// slots as must answer, this node first, and one more for each that fails or is slow.
+// A sloppy one asks fallbacks last, for what they hold for slots that are down.
+type read struct {
+	o         *operation
+	slots     []ring.Replica
+	me        int
+	need      int
+	needPR    int           // how many of them must be primaries
+	fallbacks []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
+	head      wire.Header   // header template for an OpRead; Slot is set per replica
+	body      []byte        // the encoded call; nil until a peer is asked
+	own       own           // guarded by mu
+
+	mu         sync.Mutex              // held for arithmetic only, never across a call out
+	order      [ring.MaxReplicas]uint8 // slots to ask, in this order
+	up         int                     // order[:up] are slots whose nodes are up; fallbacks follow
+	n, next    int                     // the length of order, and the next entry to ask
+	want       int                     // need, and one more for each hedge
+	open       int                     // asked and not answered
+	replies    [][]byte                // collected if need > 1; initially backed by room
+	room       [2][]byte
+	missing    int       // NotFound replies
+	slotted    int       // OK and NotFound replies from primaries
+	code       wire.Code // of the last replica that failed, or of one that is overloaded
+	outdated   bool      // a replica knows another ring
+	closed     bool
+	held       int // bytes charged to the budget for the local reply
+	text       []byte
+	newest     ring.Epoch
+	newestFrom ring.NodeID
+}
+
+// read coordinates a query from slot me.
+func (o *operation) read(me int) {
+	q := &read{o: o, slots: o.slots, me: me}
+	readable := q.choose()
+	q.need, q.needPR = readQuorum(&o.info, &o.call, readable), cluster.PrimaryQuorum(o.call.Primary, readable)
+	switch {
+	case q.needPR > readable:
+		o.finish(wire.QuorumNotMet, cluster.TooMany("pr", q.needPR, readable))
+		return
+	case q.need > readable:
+		o.finish(wire.QuorumNotMet, cluster.TooMany("r", q.need, readable))
+		return
+	case q.need > 1 && !o.info.Resolves:
+		o.finish(wire.BadRequest, message("service %s cannot make one answer of several: use r=1", o.info.Name))
+		return
+	case q.need > q.n, q.needPR > q.up:
+		if !o.retryBriefly() {
+			o.finish(wire.QuorumNotMet, q.notMet(q.n, q.up))
+		}
+		return
+	}
+	q.head = wire.Header{
+		Kind: wire.KindRequest, Op: wire.OpRead, Service: o.service, Partition: uint16(o.part),
+		Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
+	}
+	if cluster.Rising(o.ring, o.info.Name) {
+		q.confirmAndStart()
+		return
+	}
+	q.start()
+}
+
+// start asks the first replicas.
+func (q *read) start() {
+	q.want, q.replies = q.need, q.room[:0]
+	q.askReplicas()
+	if q.canHedge() && !q.o.r.Off.Has(fastpath.Hedges) {
+		q.o.r.hedges.add(q)
+	}
+}
+
+// choose fills order with this node and the other readable slots that are up,
+// which take turns. It returns how many slots are readable, up or not.
+func (q *read) choose() (readable int) {
+	k := len(q.slots)
+	q.order[0], q.n = uint8(q.me), 1
+	start := 0
+	if k > 2 {
+		start = int(q.o.r.turn.Add(1) / readTurn % uint32(k))
+	}
+	for j := range k {
+		i := (start + j) % k
+		if q.slots[i].CatchingUp {
+			continue
+		}
+		readable++
+		if i != q.me && q.o.r.Up(q.slots[i].Node) {
+			q.order[q.n] = uint8(i)
+			q.n++
+		}
+	}
+	q.up = q.n
+	if q.o.call.Flags&wire.CallSloppy != 0 && q.up < readable {
+		q.addFallbacks()
+	}
+	return readable
+}
+
+// addFallbacks appends the fallbacks of the slots that are down to the read order.
+func (q *read) addFallbacks() {
+	o := q.o
+	for _, t := range o.ring.PreferencesOf(o.part, len(q.slots), o.r.Up).Targets {
+		i := cluster.SlotIndex(q.slots, t.For)
+		// A node may have gone down since the read was planned.
+		if t.Fallback && !q.slots[i].CatchingUp && !slices.Contains(q.order[:q.n], uint8(i)) {
+			if q.fallbacks == nil {
+				q.fallbacks = make([]ring.NodeID, len(q.slots))
+			}
+			q.fallbacks[i] = t.Node
+			q.order[q.n] = uint8(i)
+			q.n++
+		}
+	}
+}
+
+// askReplicas asks more replicas until enough replies have arrived or are pending.
+func (q *read) askReplicas() {
+	for {
+		q.mu.Lock()
+		if q.closed || q.next == q.n || len(q.replies)+q.missing+q.open >= q.want {
+			q.mu.Unlock()
+			return
+		}
+		i := int(q.order[q.next])
+		q.next++
+		q.open++
+		q.mu.Unlock()
+		q.ask(i)
+	}
+}
+
+// confirmAndStart starts a read that was planned during a rise, or plans it again if that has ended.
+func (q *read) confirmAndStart() {
+	o := q.o
+	started := o.r.goroutines.Go(func() {
+		ctx, cancel := context.WithDeadline(o.r.stop, o.deadline)
+		defer cancel()
+		err := o.r.ConfirmRing(ctx, q.slots, readQuorum(&o.info, &o.call, len(q.slots)))
+		switch {
+		case o.r.Rings.Ring().Gen(o.part) != o.ring.Gen(o.part):
+			o.retry()
+		case err == nil:
+			q.start()
+		case !time.Now().Before(o.deadline) || !o.retryBriefly():
+			o.finish(wire.QuorumNotMet, []byte(cluster.AsError(err).Message))
+		}
+	})
+	if !started {
+		o.giveUp()
+	}
+}
+
+// isFallback reports whether a fallback is asked for slot i.
+func (q *read) isFallback(i int) bool { return q.fallbacks != nil && q.fallbacks[i] != "" }
+
+func (q *read) ask(i int) {
+	if i == q.me {
+		q.askHere()
+		return
+	}
+	node, h, body := q.slots[i].Node, q.head, q.encoded()
+	h.Slot = uint8(i)
+	if q.isFallback(i) {
+		call := q.o.call
+		call.For = string(node)
+		node, h.Flags, body = q.fallbacks[i], wire.FlagFallback, wire.AppendCall(nil, &call)
+	}
+	done := func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
+		q.answered(i, node, code, epoch, body)
+	}
+	done = q.o.traced(&h, node, done)
+	if !q.isFallback(i) {
+		body, done = q.withDigest(node, &h, body, done)
+	}
+	q.o.r.Peers.Send(node, h, body, q.o.deadline, done)
+}
+
+// encoded returns the call to send to peers, reusing the received bytes if there are any. Defaults filled
+// in since then concern only the coordinator.
+func (q *read) encoded() []byte {
+	if q.o.received != nil && q.o.call.For == "" {
+		return q.o.received
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.body == nil {
+		q.body = wire.AppendCall(nil, &q.o.call)
+	}
+	return q.body
+}
+
+// canHedge reports whether the read is still open and has a replica left to ask.
+func (q *read) canHedge() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return !q.closed && q.next < q.n
+}
+
+// slow hedges the read by asking one more replica, if one is needed and left.
+func (q *read) slow() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed || q.next == q.n {
+		return false
+	}
+	q.want++
+	return true
+}
+
+// askHere asks this node's own vnode, which may answer at once.
+func (q *read) askHere() {
+	req := wire.Request{
+		Op: wire.OpRead, Service: q.head.Service, Partition: q.head.Partition, Gen: q.head.Gen, Epoch: q.head.Epoch,
+		Flags: q.o.flags & wire.FlagHeld, Call: q.o.call,
+	}
+	if q.o.span == nil {
+		if code, reply, ok := q.o.r.Local.ReadNow(req); ok {
+			q.Reply(code, req.Epoch, reply)
+			return
+		}
+	}
+	later := req
+	later.Deadline, later.Replier = q.o.deadline, q
+	q.o.r.dispatch(&later, q.o.parent(), wire.SpanInside, "")
+}
+
+// Reply handles the local vnode's reply.
+func (q *read) Reply(code wire.Code, epoch uint64, body []byte) {
+	if q.need > 1 && len(body) > wire.LongBody && q.chargeOrClose(len(body)) {
+		q.o.finish(wire.Overload, []byte(memory.Refusal().Message))
+		return
+	}
+	if code == wire.OK && q.need > 1 && len(body) >= digestFrom && !q.o.r.Off.Has(fastpath.Digests) {
+		own := own{body, appendDigest(nil, body)}
+		q.mu.Lock()
+		q.own = own
+		q.mu.Unlock()
+	}
+	q.answered(q.me, q.o.r.Self, code, epoch, body)
+}

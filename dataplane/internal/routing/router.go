@@ -1,0 +1,147 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/internal/meter"
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Config configures a Router. Only View is required; dataplane.RouterConfig documents the fields.
+type Config struct {
+	*cluster.View
+	Reconciler Reconciler
+	Absent     func(ring.NodeID) time.Duration
+	Digests    func(ring.NodeID) bool
+	Held       func(owner ring.NodeID, service uint32, p ring.Partition) bool
+	Follows    func(service uint32, p ring.Partition) ring.NodeID
+	Buckets    func(bucket string) wire.BucketProps
+	Cork       *socket.Cork
+	Off        fastpath.Off
+	Tracer     wire.Tracer
+}
+
+// Router routes requests to the vnodes that serve their keys, and replies once the requested
+// quorum has. It is safe for concurrent use.
+type Router struct {
+	Config
+	Meter meter.Meter // of the requests that have ended
+
+	repairs readRepair
+	hedges  hedges
+	writes  writeBatcher
+	load    load
+	turn    atomic.Uint32 // spreads requests over equal nodes
+	last    atomic.Bool   // see LastCalls
+
+	stop       context.Context // ends with Close
+	cancel     context.CancelFunc
+	goroutines system.Group
+}
+
+// New returns a Router; its owner must Close it.
+func New(c Config) *Router {
+	if c.Absent == nil {
+		c.Absent = func(ring.NodeID) time.Duration { return 0 }
+	}
+	if c.Digests == nil {
+		c.Digests = func(ring.NodeID) bool { return false }
+	}
+	if c.Held == nil {
+		c.Held = func(ring.NodeID, uint32, ring.Partition) bool { return false }
+	}
+	if c.Buckets == nil {
+		c.Buckets = func(string) wire.BucketProps { return wire.BucketProps{} }
+	}
+	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
+	r := &Router{Config: c}
+	r.repairs.r, r.writes.queues = r, map[writeQueueID]*writeQueue{}
+	r.stop, r.cancel = context.WithCancel(context.Background())
+	return r
+}
+
+// LastCalls makes new operations fail with ShuttingDown, so that callers try another node. Call
+// it before closing the connections; see Idle.
+func (r *Router) LastCalls() { r.last.Store(true) }
+
+// Idle returns when all operations under way are answered, or after limit.
+func (r *Router) Idle(limit time.Duration) {
+	for end := time.Now().Add(limit); r.load.operations.Load() > 0 && time.Now().Before(end); {
+		time.Sleep(2 * time.Millisecond)
+	}
+}
+
+// Close fails the requests that are waiting for a retry, and returns when their callers have
+// been answered. Requests at a vnode or a peer end when that replies.
+func (r *Router) Close() {
+	r.goroutines.Stop()
+	r.cancel()
+	r.goroutines.Close()
+}
+
+// backOff waits before another try, at most until the deadline; false if the router closes.
+func (r *Router) backOff(tries int, deadline time.Time) bool {
+	return system.Sleep(r.stop, min(cluster.Backoff(tries), time.Until(deadline)))
+}
+
+// do admits o and begins its first round. It ends o's span, if there is one.
+func (r *Router) do(o *operation) {
+	if r.last.Load() {
+		o.reply(wire.ShuttingDown, []byte("the node shuts down"))
+		return
+	}
+	if err := r.load.take(&o.call); err != nil {
+		o.reply(err.Code, []byte(err.Message))
+		return
+	}
+	if o.origin == nil {
+		o.began = time.Now()
+	}
+	info, ok := r.Local.Service(o.service)
+	switch {
+	case !ok:
+		o.finish(wire.BadRequest, message("this node knows no such service"))
+		return
+	case o.op != wire.OpCommand && o.op != wire.OpQuery:
+		o.finish(wire.BadRequest, message("operation %d is neither a command nor a query", o.op))
+		return
+	}
+	o.info = info
+	props := r.Buckets(o.call.Bucket)
+	props.Fill(&o.call, o.op == wire.OpQuery)
+	restores := o.call.Flags&wire.CallRestore != 0
+	if o.op == wire.OpCommand {
+		o.blind = restores || !o.batch() && info.Blind != nil && info.Blind(o.call.Body)
+		if o.blind && o.delayed {
+			// The sender may have retried elsewhere, and a run under a new stamp would overwrite later
+			// writes. A sender that is still waiting retries.
+			o.finish(wire.Deadline, message("command dropped: the node or its connection was paused"))
+			return
+		}
+		if o.ran = o.call.Age > 0; o.call.ID == 0 {
+			o.call.ID = max(rand.Uint64(), 1)
+		}
+	}
+	if o.deadline.IsZero() {
+		o.deadline = time.Now().Add(r.Timeout)
+	}
+	if !restores {
+		o.part = r.Rings.Ring().Locate(o.call.Bucket, o.call.Key)
+	}
+	o.plan()
+}
+
+// answerTime is the most of a caller's timeout that is reserved for the reply's transit.
+const answerTime = 100 * time.Millisecond
+
+// early returns a time shortly before end, so that a reply sent then arrives before the deadline.
+func early(end time.Time) time.Time { return end.Add(-min(time.Until(end)/10, answerTime)) }

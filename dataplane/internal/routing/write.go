@@ -1,0 +1,266 @@
+package routing
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+const (
+	maxSuperseded   = 20                    // reruns of a blind command after a replica reports a newer stamp
+	immediateReruns = 3                     // how many of those reruns skip the backoff
+	distantAfter    = 50 * time.Millisecond // a replica that takes this long to answer counts as distant
+	maxRedirects    = 4                     // times that one slot's effect is sent again because the slot moved
+
+	// countFor is how long a failed write waits for outstanding replies, so that its error can say how many
+	// replicas have it.
+	countFor = 20 * time.Millisecond
+)
+
+// slotState is the progress of replicating a write's effect to one slot.
+//
+//	waiting → acked
+//	   └────→ failed → hinting → hinted
+//
+// A slot whose node comes back while the caller waits is waiting once more.
+type slotState uint8
+
+const (
+	waiting slotState = iota
+	acked
+	failed  // for good, without a hint
+	hinting // the effect is being stored as a hint
+	hinted
+)
+
+// write is a coordinator's attempt at a command. The local vnode runs it, the other slots merge
+// its effect, and fallbacks store hints for slots that miss it. It lives until every slot has an
+// outcome, which may be after the caller was answered.
+type write struct {
+	o      *operation
+	r      *Router
+	ring   *ring.Ring
+	k, me  int // the number of slots, and the one that runs the command; -1 if it has run before
+	need   int // W: acknowledgements required; fallbacks count if sloppy
+	needPW int // PW: acknowledgements required from primaries
+	part   ring.Partition
+	sloppy bool
+	fresh  wire.Header // header template for the effect; Slot is set per replica
+	until  time.Time
+	req    wire.Request // the request to the local vnode, which owns it until it replies
+
+	readable int // while the replica count changes, how many slots serve reads; else 0. See cluster.Rising
+
+	mu          sync.Mutex // held for arithmetic only
+	effect      []byte     // nil until the command has run; immutable then
+	reply       []byte
+	written     wire.Written                  // set by the vnode, to retract the write; may be nil
+	nodes       [ring.MaxReplicas]ring.NodeID // the node of each slot; updated if the slot moves
+	state       [ring.MaxReplicas]slotState
+	hintNode    [ring.MaxReplicas]ring.NodeID // the fallback for each slot, all distinct; empty for none or this node
+	redirects   [ring.MaxReplicas]uint8
+	clockAhead  bool                   // a replica's clock and this node's are too far apart
+	full        []byte                 // the message of a replica whose disk or queue is full
+	unreachable [ring.MaxReplicas]bool // slots whose nodes could not be reached, see write_retry.go
+	waits       bool                   // waiting for those nodes to return
+	waited      bool
+	counting    *time.Timer
+	counted     bool // countFor has passed
+	closed      bool // the operation has ended, or continues without this attempt
+	abandoned   bool // given up, usually for another attempt: store no hints
+}
+
+// write coordinates a command from slot me.
+func (o *operation) write(me int) {
+	w := o.newWrite(me)
+	if w == nil {
+		return
+	}
+	w.req = wire.Request{
+		Op: wire.OpCommand, Service: o.service, Partition: uint16(o.part), Gen: w.fresh.Gen, Epoch: w.fresh.Epoch,
+		Flags: o.flags & wire.FlagHeld, Call: o.call, Deadline: o.deadline, Caller: o, Above: o.above, Replier: w,
+		Hasty: o.tries == 0 && w.k > 1 && o.candidate() >= 0, // first round only: later, the other nodes were not ready either
+	}
+	if w.k > 1 {
+		w.req.Spreader = w
+	}
+	o.r.dispatch(&w.req, o.parent(), wire.SpanInside, "")
+}
+
+// newWrite returns an attempt under o's ring. If its quorum cannot be met, it ends o and returns nil.
+func (o *operation) newWrite(me int) *write {
+	k := len(o.slots)
+	w := &write{
+		o: o, r: o.r, ring: o.ring, k: k, me: me, part: o.part, until: o.deadline,
+		need: cluster.Quorum(o.call.Quorum, k), needPW: cluster.PrimaryQuorum(o.call.Primary, k),
+		sloppy: o.call.Flags&wire.CallSloppy != 0,
+	}
+	if count := o.ring.Policy.Services[o.info.Name]; count.Changing() {
+		w.readable = min(count.Readable(), k)
+	}
+	switch {
+	case w.needPW > k:
+		o.finish(wire.QuorumNotMet, cluster.TooMany("pw", w.needPW, k))
+		return nil
+	case w.need > k:
+		o.finish(wire.QuorumNotMet, cluster.TooMany("w", w.need, k))
+		return nil
+	}
+	for i := range k {
+		w.nodes[i] = o.slots[i].Node
+	}
+	w.fresh = wire.Header{
+		Kind: wire.KindRequest, Op: wire.OpEffect, Service: o.service, Partition: uint16(o.part),
+		Flags: wire.FlagFresh, Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
+	}
+	if o.call.Flags&wire.CallRestore != 0 {
+		w.fresh.Flags = 0 // replicas merge these records, so a newer stamp does not supersede them
+	}
+	return w
+}
+
+// Spread sends the effect to the other slots.
+func (w *write) Spread(effect, reply []byte) {
+	w.mu.Lock()
+	w.effect, w.reply = effect, reply
+	if w.req.Ahead {
+		w.fresh.Flags |= wire.FlagAhead
+	}
+	if w.req.Reserve {
+		w.fresh.Flags |= wire.FlagReserve
+	}
+	w.written = w.req.Written
+	nodes := w.nodes
+	w.mu.Unlock()
+	for i := range w.k {
+		switch node := nodes[i]; {
+		case i == w.me:
+		case !w.r.Reachable(node):
+			w.missed(i, true)
+		default:
+			w.send(i, node, w.fresh, w.until)
+		}
+	}
+}
+
+// send sends the effect to slot i.
+func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
+	if h.Slot = uint8(i); node == w.r.Self { // see replicateToNewSlots
+		w.r.Ask(node, h, &wire.Call{}, w.effect, until, func(code wire.Code, _ uint64, _ []byte) {
+			if code == wire.OK {
+				w.mark(i, acked)
+			} else {
+				w.mark(i, failed)
+			}
+		})
+		return
+	}
+	done := func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
+		w.replicated(i, node, code, epoch, body)
+	}
+	done = w.o.traced(&h, node, done)
+	w.r.Peers.Send(node, h, w.effect, until, done)
+}
+
+// Reply handles the local vnode's reply.
+func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
+	w.mu.Lock()
+	ran, closed := w.effect != nil, w.closed
+	w.closed = closed || code != wire.OK || !ran
+	w.mu.Unlock()
+	switch {
+	case closed:
+	case code == wire.OK && ran:
+		w.mark(w.me, acked)
+	case code == wire.OK: // nothing to replicate, or nobody to replicate it to
+		w.o.finish(wire.OK, body)
+	case ran:
+		w.o.answered(w.r.Self, wire.Maybe, epoch, body)
+	default:
+		w.o.deferred = w.req.Hasty && code == wire.NotReadable
+		w.o.answered(w.r.Self, code, epoch, body)
+	}
+}
+
+// replicated handles slot i's reply to the effect.
+func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
+	switch code {
+	case wire.OK:
+		w.mark(i, acked)
+	case wire.Superseded:
+		w.superseded(i, body)
+	case wire.Moved, wire.Stale, wire.Behind:
+		w.moved(i, node, code, ring.Epoch(epoch))
+	case wire.ClockAhead:
+		w.mu.Lock()
+		w.clockAhead = true
+		w.mu.Unlock()
+		w.mark(i, failed)
+	case wire.DiskFull, wire.Overload:
+		w.mu.Lock()
+		w.full = fmt.Appendf(nil, "; node %s: %s", node, body)
+		w.mu.Unlock()
+		w.missed(i, false)
+	default:
+		w.missed(i, code == wire.Unavailable || code == wire.Maybe || code == wire.ShuttingDown)
+	}
+}
+
+// superseded handles a newer stamp at slot i. A blind command runs again above that stamp, here or, if i
+// is distant, on its node. Any other command fails. If the caller was already answered, the newer record
+// stays.
+func (w *write) superseded(i int, body []byte) {
+	stamp, err := wire.ParseStamp(body)
+	switch {
+	case err != nil:
+		w.mark(i, failed)
+	case !w.o.blind && w.abandon(false):
+		w.o.finish(wire.QuorumNotMet, []byte("a replica holds a newer version, which this command has not seen: read it, and decide anew"))
+	case w.o.blind && w.abandon(true):
+		w.r.Local.Observe(stamp)
+		w.o.above = max(w.o.above, stamp.Time) // even if Observe rejected it as too far ahead
+		switch {
+		case w.o.nearer(i):
+			w.o.nearby, w.o.deferred = true, true
+			w.o.pass(i)
+		case w.o.superseded > immediateReruns:
+			w.o.retry() // the key is contended: back off
+		default:
+			w.o.plan()
+		}
+	default: // the caller has been answered
+		w.mark(i, failed)
+	}
+}
+
+// abandon closes this attempt, so that another may follow. It returns false if the attempt is
+// already closed, or the operation was superseded too often.
+func (w *write) abandon(superseded bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed || superseded && w.o.superseded == maxSuperseded {
+		return false
+	}
+	w.closed, w.abandoned = true, true
+	w.o.ran = true
+	if superseded {
+		w.o.superseded++
+	}
+	return true
+}
+
+// slotOf is the slot of node, -1 if it has none. It is called with mu held.
+func (w *write) slotOf(node ring.NodeID) int { return slices.Index(w.nodes[:w.k], node) }
+
+// nearer reports whether a blind command that slot i superseded should be forwarded there, because the
+// round trip is so slow that a retry from here would probably be superseded again.
+func (o *operation) nearer(i int) bool {
+	x := o.slots[i]
+	return !o.nearby && time.Since(o.planned) >= distantAfter && !o.noHop() && !o.Forsaken() && !x.CatchingUp && o.r.Up(x.Node) && !o.r.Draining(x.Node)
+}

@@ -1,0 +1,150 @@
+package routing
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// mark sets the state of slot i and re-evaluates the quorum.
+func (w *write) mark(i int, s slotState) {
+	w.mu.Lock()
+	w.state[i] = s
+	w.mu.Unlock()
+	w.checkQuorum()
+}
+
+// checkQuorum answers the caller as soon as the outcome is certain. It follows every change of a slot's state.
+func (w *write) checkQuorum() {
+	switch d := w.decide(); {
+	case d.met:
+		w.o.finish(wire.OK, w.reply)
+	case d.next != nil:
+		w.replicateToNewSlots(d.next)
+	case d.why != nil:
+		w.quorumFailed(d)
+	}
+}
+
+// decision is how an attempt ends. The zero value says that it goes on, or has ended before.
+type decision struct {
+	met        bool
+	next       *ring.Ring // the slots have changed: replicate to those of this ring
+	why, full  []byte     // which quorum is not met, and the message of a full replica, if any
+	clockAhead bool
+}
+
+// decide closes the attempt if its outcome is certain.
+//
+// A command that is not blind also waits for the local disk. It read the local copy; if a crash lost its
+// write here, the next command would read the same old value and the two would count as one. A blind
+// command read nothing, and its stamp is never reissued.
+func (w *write) decide() (d decision) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed {
+		return d
+	}
+	got, open, spare, spareOpen := w.count()
+	read, readOpen, needRead := w.readableQuorum()
+	met := got >= w.needPW && got+spare >= w.need && read >= needRead
+	lost := got+open < w.needPW || got+open+spare+spareOpen < w.need || read+readOpen < needRead
+	durable := w.me < 0 || w.state[w.me] == acked
+	if !lost || !durable {
+		w.closed = met && (w.o.blind && w.readable == 0 || durable)
+		return decision{met: w.closed}
+	}
+	switch d.next = w.recounted(); {
+	case d.next != nil:
+		w.closed = true
+	case open > 0 && !w.counted:
+		if w.counting == nil {
+			w.counting = time.AfterFunc(countFor, w.countEnds)
+		}
+	case !w.await(got, spare):
+		w.closed, d = true, decision{why: w.notMet(got, spare), full: w.full, clockAhead: w.clockAhead}
+	}
+	return d
+}
+
+// count returns the acknowledged and the pending slots (got, open), and for a sloppy write the
+// same for fallbacks (spare, spareOpen). No node counts twice.
+func (w *write) count() (got, open, spare, spareOpen int) {
+	for i := range w.k {
+		switch w.state[i] {
+		case acked:
+			got++
+		case waiting:
+			open++
+		case hinting:
+			spareOpen++
+		case hinted:
+			if w.hintNode[i] != "" {
+				spare++
+			}
+		}
+	}
+	if !w.sloppy {
+		return got, open, 0, 0
+	}
+	return got, open, spare, spareOpen
+}
+
+// readableQuorum counts the acknowledged and the pending slots among those that serve reads while the count
+// changes, and says how many the write needs. It is called with mu held.
+func (w *write) readableQuorum() (got, open, need int) {
+	if w.readable == 0 || w.sloppy {
+		return 0, 0, 0
+	}
+	for _, s := range w.state[:w.readable] {
+		switch s {
+		case acked:
+			got++
+		case waiting:
+			open++
+		}
+	}
+	return got, open, min(cluster.Quorum(w.o.call.Quorum, w.readable), w.readable)
+}
+
+// countEnds stops waiting for replies and reports the current count.
+func (w *write) countEnds() {
+	w.mu.Lock()
+	w.counted = true
+	w.mu.Unlock()
+	w.checkQuorum()
+}
+
+// notMet describes which quorum is not met by got slots and, if they count, spare fallbacks. It is called
+// with mu held.
+func (w *write) notMet(got, spare int) []byte {
+	if read, _, need := w.readableQuorum(); read < need {
+		return cluster.NotMet("w", read, need, w.readable)
+	}
+	if got < w.needPW {
+		return cluster.NotMet("pw", got, w.needPW, w.k)
+	}
+	return cluster.NotMet("w", got+spare, w.need, w.k)
+}
+
+// quorumFailed ends an attempt that missed its quorum. If replicas rejected this node's clock, a blind
+// command goes to another coordinator. The code is never Overload,
+// which would promise that nothing ran.
+func (w *write) quorumFailed(d decision) {
+	if d.clockAhead && w.written != nil {
+		w.written.Retract() // its future stamp would hide later writes
+	}
+	switch {
+	case d.clockAhead && w.o.blind:
+		w.o.ran = true
+		w.o.answered(w.r.Self, wire.ClockAhead, uint64(w.ring.Epoch), d.why)
+		return
+	case w.o.Forsaken(): // this node did not wait for returning replicas; the next coordinator will
+		w.o.ran = true
+		w.o.endAbandoned()
+		return
+	}
+	w.o.finish(wire.QuorumNotMet, append(d.why, d.full...))
+}

@@ -1,0 +1,191 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/outbox"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// conn is an accepted multiplexed connection from a peer, a client or a non-member node.
+type conn struct {
+	server  *Server
+	c       net.Conn
+	kind    byte
+	from    ring.NodeID
+	opened  time.Time
+	handler Handler
+	out     *outbox.Outbox
+	slot    *socket.Slot    // nil for a peer, which is never evicted
+	session *auth.Session   // nil for a node, and without security
+	ctx     context.Context // done when the connection is gone
+
+	frames  *wire.Reader // reader only, like the next two
+	timed   bool         // reading has a deadline
+	transit transit
+	silence silence
+
+	budget      *memory.Budget
+	maxInFlight int64
+	maxBytes    int64        // of the bodies of requests under way
+	inFlight    atomic.Int64 // requests without an answer yet
+	bytes       atomic.Int64 // of their bodies
+	goAway      goAway
+}
+
+// serve reads requests until the connection ends, and says why it did. It owns
+// the writer's goroutine, and closes c.
+func (c *conn) serve(cancel context.CancelFunc) error {
+	var writer sync.WaitGroup
+	var writeErr error
+	writer.Go(func() {
+		writeErr = c.out.Run()
+		_ = c.c.Close() // wakes the reader
+	})
+	err := c.read()
+	cancel()
+	c.out.Close()
+	_ = c.c.Close()
+	writer.Wait()
+	return errors.Join(err, writeErr)
+}
+
+// Read records activity on the connection. A long request may take any time, as long as some
+// bytes arrive every readTimeout.
+func (c *conn) Read(p []byte) (int, error) {
+	if long := c.frames.Long(); long || c.timed {
+		var until time.Time
+		if long {
+			until = time.Now().Add(readTimeout)
+		}
+		if err := c.c.SetReadDeadline(until); err != nil {
+			return 0, err
+		}
+		c.timed = long
+	}
+	n, err := c.c.Read(p)
+	if n > 0 {
+		c.silence.note(time.Now())
+	}
+	return n, err
+}
+
+func (c *conn) read() error {
+	batch := outbox.Batch{Frames: c.frames, Out: c.out, Slot: c.slot}
+	defer batch.End()
+	for {
+		f, err := batch.Next()
+		if err != nil {
+			return fmt.Errorf("read request: %w", err)
+		}
+		if err := c.handle(f); err != nil {
+			held, _ := c.frames.Held()
+			c.budget.Give(held)
+			return err
+		}
+		if c.out.Full() { // back-pressure: the caller is not reading its replies
+			batch.End()
+			c.out.WaitRoom()
+		}
+	}
+}
+
+// handle checks one frame and passes it on; an error closes the connection.
+func (c *conn) handle(f wire.Frame) error {
+	if f.Kind != wire.KindRequest {
+		return fmt.Errorf("frame of kind %d where a request was expected", f.Kind)
+	}
+	if !c.slot.Begin() {
+		return net.ErrClosed
+	}
+	held, room := c.frames.Held()
+	now := time.Now()
+	age := c.transit.age(now, f.Sent)
+	c.silence.note(now) // the frame may come from the reader's buffer
+	r := &Request{Header: f.Header, Body: f.Body, From: c.from, conn: c, held: held, arrived: now, transit: age, delayed: c.silence.overlaps(now, age)}
+	late := f.TimeoutMS > 0 && age >= f.Timeout()
+	if late && age > longTransit {
+		return fmt.Errorf("request dropped: %v in transit exceed its timeout", age)
+	}
+	if f.TimeoutMS > 0 {
+		r.Deadline = now.Add(f.Timeout() - age)
+	}
+	inFlight, bytes := c.inFlight.Add(1), c.bytes.Add(int64(len(r.Body)))
+	c.goAway.unanswered.Add(1)
+	denied, cfg := c.authorize(r), &c.server.cfg
+	switch {
+	case c.kind == wire.ConnPeer && f.Cluster != c.server.check:
+		return fmt.Errorf("frame of cluster check %08x on a connection of %08x", f.Cluster, c.server.check)
+	case denied != nil && room: // without room the body was skipped
+		r.Reply(denied.Code, 0, []byte(denied.Message))
+	case c.kind == wire.ConnClient && f.Cluster != c.server.check && f.Cluster != 0:
+		r.Reply(wire.WrongCluster, cfg.Epoch(), []byte("the request is meant for another cluster"))
+	case f.Op == wire.OpPing && c.kind == wire.ConnPeer && cfg.Clocks != nil:
+		r.Reply(wire.OK, cfg.Epoch(), cfg.Clocks.report())
+	case f.Op == wire.OpPing && c.kind != wire.ConnStrange:
+		r.Reply(wire.OK, cfg.Epoch(), nil)
+	case c.goAway.refusing.Load():
+		r.Reply(wire.ShuttingDown, cfg.Epoch(), []byte(errGoAway.Error()))
+	case late:
+		r.Reply(wire.Deadline, cfg.Epoch(), []byte("the deadline passed before the request arrived"))
+	case !room || !c.charge(r, bytes):
+		r.Reply(wire.Overload, cfg.Epoch(), []byte(memory.Refusal().Message))
+	case inFlight > c.maxInFlight || bytes > c.maxBytes:
+		r.Reply(wire.Overload, cfg.Epoch(), []byte("too many requests under way on this connection"))
+	default:
+		c.handler.Serve(r)
+	}
+	return nil
+}
+
+// charge takes a body of medium length from the budget if the connection has more than its
+// allowance under way. The reader has charged long bodies.
+func (c *conn) charge(r *Request, underWay int64) bool {
+	if r.held > 0 || len(r.Body) <= freeBody || underWay <= memory.Allowance {
+		return true
+	}
+	if !c.budget.Take(len(r.Body)) {
+		return false
+	}
+	r.held = len(r.Body)
+	return true
+}
+
+// reply queues the one answer to r.
+func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
+	defer c.goAway.unanswered.Add(-1)
+	c.slot.End(socket.IdleGrace)
+	c.inFlight.Add(-1)
+	c.bytes.Add(-int64(len(r.Body)))
+	c.budget.Give(r.held)
+	h := r.answer(wire.KindReply)
+	h.Code, h.Epoch = code, epoch
+	if c.callerUnreachable() {
+		h.Flags |= wire.FlagUnreached
+	}
+	if len(body) > wire.MaxBody {
+		h.Code, body = wire.TooLarge, []byte("the answer is longer than a frame may be")
+	}
+	if c.out.Force(&h, body) == outbox.ErrFull {
+		h.Code = wire.Maybe
+		_ = c.out.Force(&h, []byte("the reply was dropped: unread replies take up all the memory that they may")) // short: fails only without a reader
+	}
+}
+
+// authorize decides whether the client may make r now. It allows what nodes ask.
+func (c *conn) authorize(r *Request) *wire.Error {
+	if c.session == nil {
+		return nil
+	}
+	return c.session.Allow(c.server.cfg.Need(r))
+}

@@ -1,0 +1,208 @@
+package transport
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/outbox"
+)
+
+// call is one request that this node has sent, or will send when it is connected.
+type call struct {
+	done     func(wire.Frame, error)
+	deadline time.Duration // on the Peers' clock; 0 for none
+	writes   uint64        // of the outbox, when the call was queued
+	read     bool          // an OpRead or OpQuery
+}
+
+// lingerFrom is the number of reads in flight to a peer from which further reads stay queued
+// until a reply arrives. They then share one system call and one wakeup, in each direction.
+const lingerFrom = 4
+
+// link is a live outbound connection to a peer. The goroutine that removes an entry from pending calls its
+// done, so done runs exactly once.
+type link struct {
+	peer      *peer
+	c         net.Conn
+	out       *outbox.Outbox
+	traces    bool        // the peer reads traces
+	digests   bool        // the peer supports digest reads
+	unreached bool        // as the peer's last reply said; reader only
+	heard     atomic.Bool // the peer has sent or read something since the last tick
+	ticks     linkTicks
+
+	mu      sync.Mutex // held for a few instructions, never while done is called
+	id      uint64     // the last request's
+	pending map[uint64]call
+	reads   int // pending reads
+	pings   int // pending pings
+	closed  bool
+	why     error // why this side ended the connection, if it did
+}
+
+func newLink(p *peer, c net.Conn, caps []string) *link {
+	cfg := &p.own.cfg
+	l := &link{peer: p, c: c, pending: make(map[uint64]call), traces: slices.Contains(caps, wire.CapTrace), digests: slices.Contains(caps, wire.CapDigest)}
+	l.out = outbox.New(c, outbox.Config{Cork: cfg.Cork, Caps: caps, Off: cfg.Off, Limit: maxPeerQueued, Progress: &l.heard})
+	return l
+}
+
+// send queues a request. If it returns an error the request surely does not run
+// and done has not been, and will not be, called.
+func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
+	if h.Op == wire.OpRead && h.Flags&wire.FlagDigest != 0 && !l.digests {
+		return wire.Errorf(wire.Unavailable, "node %s is of another version now", l.peer.node)
+	}
+	if !l.traces {
+		h.Trace = nil
+	}
+	linger, refusal := l.add(h, c)
+	if refusal != nil {
+		return refusal
+	}
+	err := l.out.Offer(h, body, linger)
+	if err == nil {
+		return nil
+	}
+	if _, mine := l.remove(h.ID); !mine {
+		return nil // already removed, and done was called
+	}
+	if err == outbox.ErrFull {
+		return wire.Errorf(wire.Overload, "%d bytes wait to be written to node %s", maxPeerQueued, l.peer.node)
+	}
+	return wire.Errorf(wire.Unavailable, "the connection to node %s broke", l.peer.node)
+}
+
+// add makes c pending under a new id, which it puts into h.
+func (l *link) add(h *wire.Header, c call) (linger bool, refusal *wire.Error) {
+	cfg := &l.peer.own.cfg
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.closed:
+		return false, wire.Errorf(wire.Unavailable, "the connection to node %s broke", l.peer.node)
+	case len(l.pending) >= cfg.MaxInFlight:
+		return false, wire.Errorf(wire.Overload, "%d requests are under way to node %s", cfg.MaxInFlight, l.peer.node)
+	}
+	l.id++
+	h.ID, c.writes, c.read = l.id, l.out.Writes(), h.Op == wire.OpRead || h.Op == wire.OpQuery
+	if l.pending[h.ID] = c; c.read {
+		l.reads++
+	}
+	return c.read && l.reads > lingerFrom && !cfg.Off.Has(fastpath.Linger), nil
+}
+
+func (l *link) remove(id uint64) (call, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, ok := l.pending[id]
+	delete(l.pending, id)
+	if c.read {
+		l.reads--
+	}
+	return c, ok
+}
+
+// run serves the connection until it breaks and says why; fail must follow. It
+// owns the writer's goroutine.
+func (l *link) run() error {
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		_ = l.out.Run()
+		_ = l.c.Close() // wakes the reader
+	})
+	err := l.read()
+	l.close(err)
+	writer.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.why
+}
+
+// close ends run soon, for the reason why. It may be called again.
+func (l *link) close(why error) {
+	l.mu.Lock()
+	if l.why == nil {
+		l.why = why
+	}
+	l.mu.Unlock()
+	l.out.Close()
+	_ = l.c.Close()
+}
+
+// Read records that the peer sent something, once per read and not per frame.
+func (l *link) Read(p []byte) (int, error) {
+	n, err := l.c.Read(p)
+	if n > 0 {
+		l.heard.Store(true)
+	}
+	return n, err
+}
+
+func (l *link) read() error {
+	batch := outbox.Batch{Frames: wire.NewReader(l, wire.MaxBody), Out: l.out}
+	defer batch.End()
+	defer l.noteUnreached(false)
+	for {
+		f, err := batch.Next()
+		if err != nil {
+			return fmt.Errorf("read answer: %w", err)
+		}
+		if f.Kind != wire.KindReply {
+			return fmt.Errorf("frame of kind %d where an answer was expected", f.Kind)
+		}
+		if f.Code == wire.ShuttingDown && f.Flags&wire.FlagLast != 0 {
+			return errGoAway
+		}
+		l.peer.own.cfg.SawEpoch(l.peer.node, f.Epoch)
+		l.noteUnreached(f.Flags&wire.FlagUnreached != 0)
+		if c, ok := l.remove(f.ID); ok { // else its deadline has passed
+			c.done(f, nil)
+		}
+	}
+}
+
+// fail ends every pending call: those that may have been written with Maybe.
+func (l *link) fail(cause error) {
+	l.mu.Lock()
+	l.closed = true
+	pending := l.pending
+	l.pending = nil
+	l.mu.Unlock()
+	writes := l.out.Writes()
+	maybe := wire.Errorf(wire.Maybe, "the connection to node %s broke: %v", l.peer.node, cause)
+	unsent := wire.Errorf(wire.Unavailable, "the connection to node %s ended before the request was accepted: %v", l.peer.node, cause)
+	for _, c := range pending {
+		if c.writes == writes || errors.Is(cause, errGoAway) {
+			c.done(wire.Frame{}, unsent)
+		} else {
+			c.done(wire.Frame{}, maybe)
+		}
+	}
+}
+
+// expire ends the calls whose deadline has passed.
+func (l *link) expire(now time.Duration) {
+	l.mu.Lock()
+	var late []call
+	for id, c := range l.pending {
+		if c.deadline != 0 && c.deadline <= now {
+			late = append(late, c)
+			delete(l.pending, id)
+			if c.read {
+				l.reads--
+			}
+		}
+	}
+	l.mu.Unlock()
+	for _, c := range late {
+		c.done(wire.Frame{}, wire.Errorf(wire.Deadline, "node %s has not answered in time", l.peer.node))
+	}
+}

@@ -1,0 +1,184 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// monitor expires deadlines, pings silent peers and probes down ones, until Close. It is the one
+// timer for all requests.
+func (p *Peers) monitor() {
+	wrong := false // whether this node's wall clock is off
+	tick := time.NewTimer(system.UntilTick(tickEvery))
+	defer tick.Stop()
+	nextProbe, nextClock := p.now(), p.now()
+	for {
+		changed := p.liveness.Changed()
+		select {
+		case <-p.ctx.Done():
+			return
+		case <-changed: // gossip may think a peer dead that answers us: ask it now
+			nextProbe = p.now()
+		case <-tick.C:
+			tick.Reset(system.UntilTick(tickEvery))
+			now := p.now()
+			idle := idlePings
+			for _, x := range p.list() { // in another order each time
+				if x.tick(now, idle > 0) {
+					idle--
+				}
+			}
+		}
+		if now := p.now(); now >= nextProbe {
+			nextProbe = now + redialWait
+			p.probe()
+		}
+		if now := p.now(); p.cfg.Clocks != nil {
+			if now >= nextClock {
+				nextClock = now + clockEvery
+				p.sampleClocks()
+			}
+			wrong = p.adjustClocks(wrong)
+		}
+	}
+}
+
+// AwaitTime returns when this node has learned the cluster time, when no peer is up, or after a
+// second. In the last two cases the node keeps its own estimate.
+func (p *Peers) AwaitTime(ctx context.Context) {
+	p.probe()
+	p.cfg.Clocks.await(ctx, func() bool { return slices.ContainsFunc(p.cfg.Members(), p.liveness.MaybeUp) })
+}
+
+// sampleClocks asks members what time it is: all of them until this node is sure of it, then some.
+func (p *Peers) sampleClocks() {
+	up := slices.DeleteFunc(slices.Clone(p.cfg.Members()), func(node ring.NodeID) bool { return !p.liveness.Up(node) }) // others are probed
+	if p.cfg.Clocks.isSure() && len(up) > clocksAsked {
+		rand.Shuffle(len(up), func(i, j int) { up[i], up[j] = up[j], up[i] })
+		up = up[:clocksAsked]
+	}
+	for _, node := range up {
+		p.peer(node).sampleClock()
+	}
+}
+
+// adjustClocks adjusts the cluster time. It returns whether this node's wall clock is off, and
+// logs when that changes.
+func (p *Peers) adjustClocks(wrong bool) bool {
+	members := p.cfg.Members()
+	if members == nil {
+		return wrong
+	}
+	p.cfg.Clocks.adjust(members)
+	off := p.cfg.Clocks.Offset()
+	now := off.Abs() > clockSlack
+	switch {
+	case now && !wrong:
+		p.cfg.Logger.Warn("wall clock differs from the members' median: set it", "elapsed", off)
+	case wrong && !now:
+		p.cfg.Logger.Info("wall clock is right again", "elapsed", off)
+	}
+	return now
+}
+
+// probe probes every member that is not up, and redials those that came up during a pending dial.
+func (p *Peers) probe() {
+	for _, node := range p.cfg.Members() {
+		if p.liveness.Up(node) {
+			p.peer(node).redial()
+			continue
+		}
+		if _, known := p.cfg.Resolve(node); known {
+			p.peer(node).probe()
+		}
+	}
+}
+
+// tick expires overdue calls, pings a silent peer and disconnects a hung one. A peer without
+// pending requests is pinged only if idle is set; asked reports such a ping.
+func (p *peer) tick(now time.Duration, idle bool) (asked bool) {
+	p.mu.Lock()
+	l := p.link
+	late := p.expireWaiting(now)
+	p.mu.Unlock()
+	for _, w := range late {
+		w.done(wire.Frame{}, wire.Errorf(wire.Deadline, "no connection to node %s in time", p.node))
+	}
+	if l == nil {
+		return false
+	}
+	l.expire(now)
+	busy := l.countTick()
+	switch t := &l.ticks; {
+	case t.silent >= hungAfter && t.pinged >= hungAfter-pingAfter:
+		l.close(fmt.Errorf("nothing received for %v, not even the reply to a ping", t.silent))
+	case t.mute >= pingAfter: // the peer may soon consider us gone; see silence
+		l.ping(true)
+	case t.silent >= pingAfter && (busy || idle):
+		l.ping(false)
+		return !busy
+	}
+	return false
+}
+
+// linkTicks are a link's timers, used only by the monitor. They advance by ticks, so that a node that was itself
+// suspended, and has unread input, does not consider all its peers dead.
+type linkTicks struct {
+	silent time.Duration // since the last sign of the peer
+	pinged time.Duration // the part of silent with a ping outstanding or the queue full
+	mute   time.Duration // since the last request was sent, while any is unanswered
+	lastID uint64        // of that request
+}
+
+// countTick advances l.ticks, and reports whether a request is waiting for its reply.
+func (l *link) countTick() (busy bool) {
+	heard, t := l.heard.Swap(false), &l.ticks
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if t.mute += tickEvery; len(l.pending) <= l.pings || l.id != t.lastID {
+		t.mute, t.lastID = 0, l.id
+	}
+	if t.silent += tickEvery; heard {
+		t.silent, t.pinged = 0, 0
+	} else if l.pings > 0 || l.out.Full() { // a full queue has no room for a ping, and counts as one
+		t.pinged += tickEvery
+	}
+	return len(l.pending) > 0
+}
+
+// ping sends a ping, unless one is outstanding and it is not meant as a keepalive. The reply marks the peer as up,
+// and is a sample of its clock.
+func (l *link) ping(keepalive bool) {
+	if l.countPing(1) > 1 && !keepalive {
+		l.countPing(-1)
+		return
+	}
+	p, node, sent := l.peer.own, l.peer.node, time.Now()
+	done := func(f wire.Frame, err error) {
+		if l.countPing(-1); err != nil {
+			return
+		}
+		if p.liveness.Worked(node); p.cfg.Clocks != nil {
+			p.cfg.Clocks.record(node, f.Body, sent)
+		}
+	}
+	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, Cluster: p.check, Epoch: p.cfg.Epoch(), Sent: wire.SentAt(p.now())}
+	if l.send(&h, nil, call{done: done}) != nil {
+		l.countPing(-1)
+	}
+}
+
+// countPing adds n to the pending pings, and returns their number.
+func (l *link) countPing(n int) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pings += n
+	return l.pings
+}

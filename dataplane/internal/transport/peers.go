@@ -1,0 +1,233 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// PeersConfig configures Peers. Identity and Resolve are required.
+type PeersConfig struct {
+	Identity Identity
+	// Resolve tells where a node listens now; false if it is not known.
+	Resolve  func(ring.NodeID) (addr string, ok bool)
+	Liveness *Liveness // told what works and what fails; a new one if nil
+	// Members lists the nodes to probe while they are not up; by default, those known to Liveness.
+	// It is called on the monitor's goroutine, and returns nil, not an empty list, while the members
+	// are unknown.
+	Members func() []ring.NodeID
+	Clocks  *Clocks       // if not nil, receives samples of the members' clocks twice a second
+	Epoch   func() uint64 // of this node's ring, for headers that bring none
+	// SawEpoch is told the epoch of every answer, on the connection's reader: it must be cheap.
+	SawEpoch func(from ring.NodeID, epoch uint64)
+	// Refuse, if not nil, says why a request for a service must not go to node, or a stream if service is 0.
+	// It must be cheap, and returns "" to let it pass.
+	Refuse func(node ring.NodeID, service uint32) string
+	Cork   *socket.Cork // that of the node's Server; one of its own if nil
+	Off    fastpath.Off // set by tests
+	Logger *slog.Logger // slog.Default() if nil
+
+	DialTimeout time.Duration // for connecting and the hello together; 1s if 0
+	MaxInFlight int           // requests under way to one peer; 16384 if 0
+	// Connect opens a connection; through Identity.Network if nil.
+	Connect func(ctx context.Context, addr string) (net.Conn, error)
+}
+
+func (c PeersConfig) withDefaults() PeersConfig {
+	if c.Liveness == nil {
+		c.Liveness = NewLiveness(c.Identity.NodeID)
+	}
+	if c.Members == nil {
+		c.Members = c.Liveness.Down
+	}
+	if c.Refuse == nil {
+		c.Refuse = func(ring.NodeID, uint32) string { return "" }
+	}
+	if c.Epoch == nil {
+		c.Epoch = func() uint64 { return 0 }
+	}
+	if c.SawEpoch == nil {
+		c.SawEpoch = func(ring.NodeID, uint64) {}
+	}
+	if c.Connect == nil {
+		c.Connect = c.Identity.dial
+	}
+	c.Logger, c.Cork = cmp.Or(c.Logger, slog.Default()), cmp.Or(c.Cork, new(socket.Cork))
+	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
+	c.MaxInFlight = cmp.Or(c.MaxInFlight, defaultMaxPeerInFlight)
+	return c
+}
+
+// Peers are the other nodes of the cluster as this node reaches them.
+type Peers struct {
+	cfg      PeersConfig
+	liveness *Liveness
+	check    uint32
+	born     time.Time // now counts from here
+	ctx      context.Context
+	cancel   context.CancelFunc
+	conns    connSet // streams and raft connections; links close themselves
+
+	mu    sync.RWMutex // held to find or add a peer
+	peers map[ring.NodeID]*peer
+
+	goroutines system.Group // monitor, and one for each link or dial
+}
+
+// NewPeers returns Peers without connections, and starts their monitor. Its owner must Close it.
+func NewPeers(cfg PeersConfig) *Peers {
+	cfg = cfg.withDefaults()
+	p := &Peers{
+		cfg: cfg, liveness: cfg.Liveness,
+		check: wire.ClusterCheck(cfg.Identity.ClusterID), born: time.Now(),
+		peers: make(map[ring.NodeID]*peer),
+	}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.goroutines.Go(p.monitor)
+	return p
+}
+
+// now is the Peers' clock, a monotonic one.
+func (p *Peers) now() time.Duration { return time.Since(p.born) }
+
+// Send queues a request for node. done is called exactly once, from any
+// goroutine, perhaps before Send returns; it must not block. It gets the answer,
+// whatever its code, or a *wire.Error of this node's own: Unavailable or Overload
+// if the request surely did not run, Maybe if it may have, Deadline if the
+// deadline passed first, which says nothing of whether it ran, TooLarge.
+//
+// The header's kind, id, cluster and timeout are filled in, its epoch if 0. A
+// zero deadline means none. body must not be changed afterwards: done may have been called,
+// at the deadline, before it is written.
+func (p *Peers) Send(node ring.NodeID, h wire.Header, body []byte, deadline time.Time, done func(wire.Frame, error)) {
+	if err := p.send(node, &h, body, deadline, done); err != nil {
+		done(wire.Frame{}, err)
+	}
+}
+
+func (p *Peers) send(node ring.NodeID, h *wire.Header, body []byte, deadline time.Time, done func(wire.Frame, error)) *wire.Error {
+	if len(body) > wire.MaxBody {
+		return wire.Errorf(wire.TooLarge, "the request is %d bytes long, %d are allowed", len(body), wire.MaxBody)
+	}
+	if h.Service != 0 {
+		if why := p.cfg.Refuse(node, h.Service); why != "" {
+			return wire.Errorf(wire.Unavailable, "%s", why)
+		}
+	}
+	c := call{done: done}
+	now := p.now()
+	if !deadline.IsZero() {
+		left := time.Until(deadline) // deadline may have no monotonic reading
+		if left <= 0 {
+			return wire.Errorf(wire.Deadline, "the deadline passed before the request to node %s was sent", node)
+		}
+		h.SetTimeout(left)
+		c.deadline = max(now+left, 1)
+	}
+	h.Kind, h.Cluster, h.Sent = wire.KindRequest, p.check, wire.SentAt(now)
+	if h.Epoch == 0 {
+		h.Epoch = p.cfg.Epoch()
+	}
+	return p.peer(node).send(h, body, c)
+}
+
+// Saw notes that node has connected to this one. If it was not up it is dialled at once: a
+// starting node connects before it serves, and in a rolling restart the next node may stop right
+// after. Any goroutine may call it; it does not block.
+func (p *Peers) Saw(node ring.NodeID) {
+	if !p.liveness.Up(node) {
+		p.peer(node).dialNow()
+	}
+}
+
+// peer finds or adds the peer of that id.
+func (p *Peers) peer(node ring.NodeID) *peer {
+	p.mu.RLock()
+	found := p.peers[node]
+	p.mu.RUnlock()
+	if found != nil {
+		return found
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.peers[node] == nil {
+		p.peers[node] = &peer{node: node, own: p}
+	}
+	return p.peers[node]
+}
+
+// Call sends a request and waits for its answer. An answer whose code is not OK
+// comes back as *wire.Error, with the frame besides; else the errors are Send's,
+// or ctx's if it ended first, when the request may still run.
+func (p *Peers) Call(ctx context.Context, node ring.NodeID, h wire.Header, body []byte) (wire.Frame, error) {
+	var reply wire.Frame
+	done := make(chan error, 1)
+	deadline, _ := ctx.Deadline()
+	p.Send(node, h, body, deadline, func(f wire.Frame, err error) { reply = f; done <- err })
+	select {
+	case err := <-done:
+		return reply, cmp.Or(err, answerError(&reply))
+	case <-ctx.Done():
+		return wire.Frame{}, context.Cause(ctx)
+	}
+}
+
+// answerError is the error that an answer stands for; nil if it is OK.
+func answerError(f *wire.Frame) error {
+	if f.Code == wire.OK {
+		return nil
+	}
+	return &wire.Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
+}
+
+// Close breaks all connections, also those that Stream and Dial gave out, and
+// waits until done was called for all requests. Later ones are Unavailable.
+func (p *Peers) Close() error {
+	p.goroutines.Stop()
+	p.cancel()
+	p.conns.close()
+	for _, x := range p.list() {
+		x.stop()
+	}
+	p.goroutines.Close()
+	return nil
+}
+
+func (p *Peers) list() []*peer {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return slices.Collect(maps.Values(p.peers))
+}
+
+// broke notes that the connection to node broke or could not be made.
+func (p *Peers) broke(node ring.NodeID, err error) {
+	if p.ctx.Err() != nil {
+		return
+	}
+	if p.liveness.Up(node) {
+		p.cfg.Logger.Info("peer lost", "peer", node, "err", err)
+	}
+	p.liveness.Failed(node)
+}
+
+// Digests reports whether the current connection to node supports digest reads.
+func (p *Peers) Digests(node ring.NodeID) bool {
+	x := p.peer(node)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.link != nil && x.link.digests
+}
+
+// Disconnect closes the connection for requests to node, whose answers are not to be believed any more.
+func (p *Peers) Disconnect(node ring.NodeID) { p.peer(node).stop() }

@@ -1,0 +1,201 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/outbox"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// ServerConfig holds a Server's handlers and limits. A nil handler refuses the connections that
+// it would serve.
+type ServerConfig struct {
+	Identity  Identity
+	Requests  Handler                // peer and client connections; OpPing is answered without it
+	Streams   StreamHandler          // stream connections
+	Strangers Handler                // connections of nodes that are no members
+	Member    func(ring.NodeID) bool // whether the node may connect as a peer; nobody if nil
+	Epoch     func() uint64          // of this node's ring, for the answers that the Server itself gives
+	Clocks    *Clocks                // what peers are told of this node's time; nothing if nil
+	Liveness  *Liveness              // of the node's Peers, to tell peers that it cannot reach them; may be nil
+	// OtherGeneration is told of nodes of this cluster that are of another generation and
+	// were refused for it, on the connection's goroutine: it must not block. May be nil.
+	OtherGeneration func(ring.NodeID, wire.Generation)
+	// SawPeer is told of each node that has connected as a peer, on the connection's
+	// goroutine: it must not block. May be nil.
+	SawPeer func(ring.NodeID)
+	Cork    *socket.Cork   // that of the node's Peers; one of its own if nil
+	Off     fastpath.Off   // set by tests
+	Budget  *memory.Budget // of long requests and answers; no limit if nil
+	Logger  *slog.Logger   // slog.Default() if nil
+
+	// Auth checks clients; all are served if nil. Need, which it requires, names the operation
+	// of a client's request and what that needs.
+	Auth *auth.Guard
+	Need func(*Request) (op string, need auth.Need)
+
+	// Enroll answers a join token's request for a certificate, from addr. It may block, and be nil.
+	Enroll func(ctx context.Context, addr string, request []byte) ([]byte, *wire.Error)
+
+	MaxConns        int           // open connections of each kind, within socket.ProcessLimits; 4096 if 0
+	MaxInFlight     int           // requests in flight per client or non-member connection; 1024 if 0
+	MaxPeerInFlight int           // requests under way on a peer's connection; 16384 if 0
+	MaxBody         int           // bytes of a request's body; wire.MaxBody if 0
+	HelloTimeout    time.Duration // from accept to the end of the hello; 5s if 0
+}
+
+func (c ServerConfig) withDefaults() ServerConfig {
+	if c.Member == nil {
+		c.Member = func(ring.NodeID) bool { return false }
+	}
+	if c.Epoch == nil {
+		c.Epoch = func() uint64 { return 0 }
+	}
+	c.Logger, c.Cork = cmp.Or(c.Logger, slog.Default()), cmp.Or(c.Cork, new(socket.Cork))
+	c.MaxConns = cmp.Or(c.MaxConns, defaultMaxConns)
+	c.MaxInFlight = cmp.Or(c.MaxInFlight, defaultMaxInFlight)
+	c.MaxPeerInFlight = cmp.Or(c.MaxPeerInFlight, defaultMaxPeerInFlight)
+	c.MaxBody = cmp.Or(c.MaxBody, wire.MaxBody)
+	c.HelloTimeout = cmp.Or(c.HelloTimeout, defaultHelloTimeout)
+	return c
+}
+
+// Server serves the connections of one TCP port. The listener's owner accepts them and passes them in, so
+// a node can replace its Server, when it changes clusters, without closing the listener.
+type Server struct {
+	cfg    ServerConfig
+	check  uint32 // short form of the cluster id
+	conns  connSet
+	limits admission
+	raft   *raftListener
+	ctx    context.Context // done when the Server closes
+	cancel context.CancelFunc
+
+	pauses silence // of this process; see watchPauses
+
+	mu      sync.Mutex         // held to add, remove or visit callers
+	callers map[*conn]struct{} // connections of clients and peers
+
+	goroutines system.Group // watchPauses, and one for each connection that is not raft's
+}
+
+// NewServer returns a Server that is ready for connections. Its owner must Close it.
+func NewServer(cfg ServerConfig) *Server {
+	cfg = cfg.withDefaults()
+	s := &Server{
+		cfg: cfg, check: wire.ClusterCheck(cfg.Identity.ClusterID), limits: newAdmission(cfg.MaxConns),
+		raft: newRaftListener(cfg.Identity.Addr), callers: map[*conn]struct{}{},
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.pauses.begin(time.Now())
+	s.goroutines.Go(s.watchPauses)
+	return s
+}
+
+// ServeConn takes c over. It returns at once, unless too many handshakes are under way: then
+// it waits until one ends or can be evicted.
+func (s *Server) ServeConn(c net.Conn) {
+	slot := s.limits.handshakes.Wait(s.ctx.Done(), socket.HandshakeGrace, func() { socket.Abort(c) })
+	if t, ok := s.conns.add(c); ok {
+		if t.slot.Store(slot); s.goroutines.Go(func() { s.serve(t) }) {
+			return
+		}
+	}
+	s.cfg.Logger.Debug("connection refused", "peer", c.RemoteAddr(), "err", "the server is closed")
+	slot.Release()
+	_ = c.Close()
+}
+
+// RaftListener gives out raft's connections after their hello. Closing it refuses
+// later ones; the Server closes those given out when it closes.
+func (s *Server) RaftListener() net.Listener { return s.raft }
+
+// Disconnect closes the connections that node has opened to a Server with a Trust.
+func (s *Server) Disconnect(node ring.NodeID) {
+	for _, c := range s.conns.list() {
+		if from := c.node.Load(); from != nil && *from == node {
+			_ = c.Close()
+		}
+	}
+}
+
+// Close closes all connections and waits until nothing runs for them any more. It
+// may be called again.
+func (s *Server) Close() error {
+	s.cancel()
+	_ = s.raft.Close()
+	s.conns.close()
+	s.goroutines.Close()
+	return nil
+}
+
+// serve handles one connection until it ends.
+func (s *Server) serve(c *tracked) {
+	kind, hello, err := s.handshake(c)
+	if err == nil {
+		from := ring.NodeID(hello.NodeID)
+		switch kind {
+		case wire.ConnEnroll:
+			err = s.serveEnroll(c)
+		case wire.ConnRaft:
+			if s.raft.give(raftConn(c, &hello)) {
+				return // raft closes it, or Close
+			}
+		case wire.ConnStream:
+			s.cfg.Streams.ServeStream(s.ctx, newStream(c, from, s.check, s.cfg.MaxBody))
+		default:
+			err = s.serveRequests(c, kind, &hello)
+		}
+	}
+	_ = c.Close()
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
+		s.cfg.Logger.Debug("connection closed", "peer", c.RemoteAddr(), "kind", string(rune(kind)), "err", err)
+	}
+}
+
+// serveRequests serves a multiplexed connection until it ends.
+func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error {
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	c := &conn{
+		server: s, c: nc, kind: kind, from: ring.NodeID(hello.NodeID), opened: time.Now(), handler: s.cfg.Requests, ctx: ctx,
+		budget: s.cfg.Budget, slot: nc.slot.Load(), maxInFlight: int64(s.cfg.MaxInFlight), maxBytes: maxRequestBytes,
+	}
+	queued, maxBody := maxQueued, s.cfg.MaxBody
+	switch kind {
+	case wire.ConnPeer:
+		if s.cfg.SawPeer != nil {
+			s.cfg.SawPeer(c.from)
+		}
+		c.budget, c.slot = c.budget.ForMembers(), nil
+		queued, c.maxInFlight, c.maxBytes = maxPeerQueued, int64(s.cfg.MaxPeerInFlight), maxPeerRequestBytes
+	case wire.ConnClient:
+		c.from, c.session = "", s.session(nc, hello)
+	case wire.ConnStrange:
+		c.handler, maxBody = s.cfg.Strangers, min(maxBody, maxNonMemberBody)
+	}
+	c.out = outbox.New(nc.Conn, outbox.Config{Cork: s.cfg.Cork, Caps: hello.Caps, Off: s.cfg.Off, Limit: queued, Budget: c.budget})
+	c.frames = wire.NewReader(c, maxBody)
+	c.frames.Limit(c.budget)
+	if hello.Sent > 0 {
+		c.transit.age(c.opened, hello.Sent)
+		c.silence.begin(c.opened)
+	}
+	if kind != wire.ConnStrange {
+		defer s.addCaller(c)()
+	}
+	return c.serve(cancel)
+}
