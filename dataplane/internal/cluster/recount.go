@@ -22,39 +22,24 @@ func Rising(g *ring.Ring, service string) bool {
 
 // ConfirmRing returns when this node's ring is as new as those of need of the slots.
 func (v *View) ConfirmRing(ctx context.Context, slots []ring.Replica, need int) error {
-	deadline := v.Deadline(ctx)
-	type answer struct {
-		node  ring.NodeID
-		epoch ring.Epoch
-		err   error
-	}
-	answers, asked := make(chan answer, len(slots)), 0
+	var pings []Exchange
+	got, deadline := 0, v.Deadline(ctx)
 	for _, s := range slots {
-		switch {
-		case s.Node == v.Self:
-			answers <- answer{node: s.Node}
-		case v.Up(s.Node):
-			v.Peers.Send(s.Node, wire.Header{Op: wire.OpPing}, nil, deadline, func(f wire.Frame, err error) {
-				answers <- answer{s.Node, ring.Epoch(f.Epoch), err}
-			})
-		default:
-			continue
+		if s.Node == v.Self {
+			got++
+		} else if v.Up(s.Node) {
+			pings = append(pings, Exchange{Node: s.Node})
 		}
-		asked++
 	}
-	got := 0
-	for ; got < need && asked > 0; asked-- {
-		select {
-		case a := <-answers: // each comes by the deadline
-			if v.CatchUp(ctx, a.epoch, a.node, deadline); a.err == nil && a.epoch <= v.Rings.Ring().Epoch {
-				got++
+	if got >= need {
+		return nil
+	}
+	for x := range v.AskAll(ctx, wire.Header{Op: wire.OpPing}, nil, pings, deadline) {
+		if v.CatchUp(ctx, x.Epoch, x.Node, deadline); x.Epoch <= v.Rings.Ring().Epoch {
+			if got++; got == need {
+				return nil
 			}
-		case <-ctx.Done():
-			asked = 0
 		}
 	}
-	if got < need {
-		return wire.Errorf(wire.QuorumNotMet, "%s, while the service gains replicas", NotMet("r", got, need, len(slots)))
-	}
-	return nil
+	return wire.Errorf(wire.QuorumNotMet, "%s, while the service gains replicas", NotMet("r", got, need, len(slots)))
 }

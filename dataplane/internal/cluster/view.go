@@ -3,11 +3,9 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -65,18 +63,6 @@ func (v *View) Deadline(ctx context.Context) time.Time {
 	return time.Now().Add(v.Timeout)
 }
 
-// Ask sends body to a peer. If node is this one, it dispatches call locally, with body as the effect.
-func (v *View) Ask(node ring.NodeID, h wire.Header, call *wire.Call, body []byte, until time.Time, done wire.ReplyFunc) {
-	if node == v.Self {
-		v.Local.Dispatch(&wire.Request{
-			Op: h.Op, Service: h.Service, Partition: h.Partition, Flags: h.Flags, Gen: h.Gen, Epoch: h.Epoch,
-			Call: *call, Effect: body, Deadline: until, Replier: done,
-		})
-		return
-	}
-	v.Peers.Send(node, h, body, until, func(f wire.Frame, err error) { done(Outcome(f, err)) })
-}
-
 // CatchUp fetches the ring of epoch from a node that has it, if it is newer than this node's. It blocks, at most
 // until the deadline or the end of ctx.
 func (v *View) CatchUp(ctx context.Context, epoch ring.Epoch, from ring.NodeID, deadline time.Time) {
@@ -88,25 +74,4 @@ func (v *View) CatchUp(ctx context.Context, epoch ring.Epoch, from ring.NodeID, 
 	if err := v.Rings.Fetch(ctx, epoch, from); err != nil {
 		v.Log.Debug("ring not fetched", "epoch", epoch, "peer", from, "err", err)
 	}
-}
-
-// Outcome converts the result of Sender.Send to a code, an epoch and a body.
-func Outcome(f wire.Frame, err error) (wire.Code, uint64, []byte) {
-	if err == nil {
-		return f.Code, f.Epoch, f.Body
-	}
-	e := AsError(err)
-	switch e.Code {
-	case wire.Unavailable, wire.Overload, wire.TooLarge:
-		return e.Code, e.Epoch, []byte(e.Message)
-	}
-	return wire.Maybe, e.Epoch, []byte(e.Message)
-}
-
-// AsError gives err a code: its own, or Internal.
-func AsError(err error) *wire.Error {
-	if e, ok := errors.AsType[*wire.Error](err); ok {
-		return e
-	}
-	return &wire.Error{Code: wire.Internal, Message: err.Error()}
 }

@@ -14,30 +14,6 @@ type source interface {
 	close() // may be called again
 }
 
-// primed is a source whose first item, or end, was prefetched.
-type primed struct {
-	source
-	first *wire.Item
-	err   error
-}
-
-// prime fetches the first item of s.
-func prime(s source) (source, error) {
-	p := &primed{source: s}
-	if p.first, p.err = s.next(); p.err != nil && p.err != io.EOF {
-		return s, p.err
-	}
-	return p, nil
-}
-
-func (p *primed) next() (*wire.Item, error) {
-	if it := p.first; it != nil || p.err != nil {
-		p.first = nil
-		return it, p.err
-	}
-	return p.source.next()
-}
-
 // sourceError says which source of a merge failed.
 type sourceError struct {
 	source int
@@ -61,18 +37,49 @@ func (p *position) advance(key []byte) { p.begun, p.key = true, append(p.key[:0]
 // combiner merges two versions of an item.
 type combiner func(a, b *wire.Item) (wire.Item, error)
 
-// merge delivers each key after at, once and in order. It passes the newest version, or all
-// versions combined, and the source of the newest. Tombstones are included, for deliver to drop.
-// at advances after each successful delivery. A failure of a source is a *sourceError.
-//
-// There is one source per replica read, so a linear search for the smallest key beats a heap.
-func merge(sources []source, at *position, combine combiner, deliver func(source int, it *wire.Item) error) error {
-	heads := make([]*wire.Item, len(sources))
-	for i := range sources {
-		if err := advance(sources, heads, i, at); err != nil {
+// merger merges the sources of one partition. There is one per replica read, so a linear search for the smallest key
+// beats a heap. A failure of a source is a *sourceError.
+type merger struct {
+	at      *position // advances after each successful delivery
+	sources []source
+	heads   []*wire.Item // the next item of each source that has been started; nil at its end
+}
+
+// start fetches the first item of each source that was added since the last call.
+func (m *merger) start() error {
+	for len(m.heads) < len(m.sources) {
+		m.heads = append(m.heads, nil)
+		if err := m.advance(len(m.heads) - 1); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// advance moves source i to its first item after m.at.
+func (m *merger) advance(i int) error {
+	for {
+		it, err := m.sources[i].next()
+		switch {
+		case err == io.EOF:
+			m.heads[i] = nil
+			return nil
+		case err != nil:
+			return &sourceError{i, err}
+		case !m.at.passed(it.Key):
+			m.heads[i] = it
+			return nil
+		}
+	}
+}
+
+// run delivers each key after m.at, once and in order. It passes the newest version, or all versions combined, and the
+// source of the newest. Tombstones are included, for deliver to drop.
+func (m *merger) run(combine combiner, deliver func(source int, it *wire.Item) error) error {
+	if err := m.start(); err != nil {
+		return err
+	}
+	heads, at := m.heads, m.at
 	var merged wire.Item
 	for {
 		w := newest(heads)
@@ -94,7 +101,7 @@ func merge(sources []source, at *position, combine combiner, deliver func(source
 			if heads[i] == nil || !at.passed(heads[i].Key) {
 				continue
 			}
-			if err := advance(sources, heads, i, at); err != nil {
+			if err := m.advance(i); err != nil {
 				return err
 			}
 		}
@@ -137,21 +144,4 @@ func newest(heads []*wire.Item) int {
 		w = i
 	}
 	return w
-}
-
-// advance moves source i to its first item after at; its head is nil at the end.
-func advance(sources []source, heads []*wire.Item, i int, at *position) error {
-	for {
-		it, err := sources[i].next()
-		switch {
-		case err == io.EOF:
-			heads[i] = nil
-			return nil
-		case err != nil:
-			return &sourceError{i, err}
-		case !at.passed(it.Key):
-			heads[i] = it
-			return nil
-		}
-	}
 }

@@ -80,7 +80,7 @@ func TestMergeProperty(t *testing.T) {
 				}
 				sources[i] = s
 			}
-			err := merge(sources, &at, nil, func(_ int, it *wire.Item) error {
+			err := (&merger{at: &at, sources: sources}).run(nil, func(_ int, it *wire.Item) error {
 				got = append(got, wire.Item{Key: bytes.Clone(it.Key), Stamp: it.Stamp, Deleted: it.Deleted, Value: bytes.Clone(it.Value)})
 				return nil
 			})
@@ -105,7 +105,7 @@ func TestMergeStopsWhereDeliverFails(t *testing.T) {
 	list := []wire.Item{{Key: []byte("a")}, {Key: []byte("b")}, {Key: []byte("c")}}
 	var at position
 	stop := errors.New("stop")
-	err := merge([]source{&listSource{list: list, err: io.EOF}}, &at, nil, func(_ int, it *wire.Item) error {
+	err := (&merger{at: &at, sources: []source{&listSource{list: list, err: io.EOF}}}).run(nil, func(_ int, it *wire.Item) error {
 		if string(it.Key) == "b" {
 			return stop
 		}
@@ -129,7 +129,7 @@ func TestMergeCombines(t *testing.T) {
 	rule := func(a, b *wire.Item) (wire.Item, error) { return joined(nil, a, b) }
 	var got []string
 	var at position
-	err := merge(sources, &at, rule, func(from int, it *wire.Item) error {
+	err := (&merger{at: &at, sources: sources}).run(rule, func(from int, it *wire.Item) error {
 		got = append(got, fmt.Sprintf("%d %s=%s", from, it.Key, it.Value))
 		return nil
 	})
@@ -147,7 +147,7 @@ func BenchmarkMerge(b *testing.B) {
 	for b.Loop() {
 		var at position
 		sources := []source{&listSource{list: list, err: io.EOF}, &listSource{list: list, err: io.EOF}}
-		if err := merge(sources, &at, nil, func(int, *wire.Item) error { return nil }); err != nil {
+		if err := (&merger{at: &at, sources: sources}).run(nil, func(int, *wire.Item) error { return nil }); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -111,21 +111,20 @@ func (a *partitionReader) read(ctx context.Context) error {
 	if a.at.begun {
 		call.After = slices.Clone(a.at.key)
 	}
-	sources := make([]source, len(a.parts))
+	m := merger{at: &a.at}
 	for i, part := range a.parts {
 		s, err := a.open(ctx, part, call)
-		if err == nil {
-			defer s.close()
-			if part.hintsFor != "" {
-				s, err = prime(s)
-			}
-		}
 		if err != nil {
 			return &sourceError{i, err}
 		}
-		sources[i] = s
+		defer s.close()
+		if m.sources = append(m.sources, s); part.hintsFor != "" {
+			if err := m.start(); err != nil { // before any slot is opened
+				return err
+			}
+		}
 	}
-	return merge(sources, &a.at, a.q.combiner(), func(i int, it *wire.Item) error {
+	return m.run(a.q.combiner(), func(i int, it *wire.Item) error {
 		a.items++
 		if it.Deleted {
 			return nil

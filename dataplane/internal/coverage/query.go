@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -129,4 +130,32 @@ func (q *query) combiner() combiner {
 		}
 		return it, q.fail(fmt.Errorf("merge two versions of an item: %w", err))
 	}
+}
+
+// hintsWait is the timeout for listing a node's hint stores. It exceeds the time to detect a hung node.
+const hintsWait = time.Second
+
+// hintStores asks every live node for its hint stores of a service. Those of silent nodes cannot
+// be read. With one replica, the owner must then refuse the query. With several, only writes
+// whose quorum counted a fallback can be missed; see Config.Counted.
+func (c *Coverage) hintStores(ctx context.Context, service uint32) (found map[ring.Partition][]origin, silent []ring.NodeID) {
+	var requests []cluster.Exchange
+	for _, node := range c.Members() {
+		if silent = append(silent, node); c.Reachable(node) {
+			requests = append(requests, cluster.Exchange{Node: node})
+		}
+	}
+	found = make(map[ring.Partition][]origin)
+	for x := range c.AskAll(ctx, wire.Header{Op: wire.OpHintStores, Service: service}, new(wire.Call), requests, time.Now().Add(hintsWait)) {
+		silent = slices.DeleteFunc(silent, func(node ring.NodeID) bool { return node == x.Node })
+		stores, err := wire.ParseHintStores(x.Body)
+		if err != nil {
+			c.Log.Warn("list of hints not understood", "peer", x.Node, "err", err)
+		}
+		for _, s := range stores {
+			p := ring.Partition(s.Partition)
+			found[p] = append(found[p], origin{x.Node, ring.NodeID(s.For)})
+		}
+	}
+	return found, silent
 }

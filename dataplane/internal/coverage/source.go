@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -61,7 +61,8 @@ func (s *localSource) close() { s.stop() }
 // not wanted yet is held up by its connection.
 type remoteSource struct {
 	stream FrameStream
-	watch  *streamWatch
+	view   *cluster.View
+	node   ring.NodeID
 	unhook func() bool
 	rest   []byte // of the chunk
 	last   bool   // no chunk follows
@@ -75,10 +76,10 @@ func (c *Coverage) newRemoteSource(ctx context.Context, node ring.NodeID, call *
 		return nil, fmt.Errorf("open stream: %w", err)
 	}
 	s := &remoteSource{
-		stream: stream, watch: &streamWatch{peers: c.Peers, node: node, stream: stream},
+		stream: stream, view: c.View, node: node,
 		unhook: context.AfterFunc(ctx, func() { _ = stream.Close() }),
 	}
-	s.watch.begin()
+	defer s.watch()()
 	h := wire.Header{
 		Kind: wire.KindRequest, Op: wire.OpCover, ID: 1, Service: call.Service, Partition: call.Partition,
 		Gen: call.Gen, Epoch: call.Epoch,
@@ -93,7 +94,6 @@ func (c *Coverage) newRemoteSource(ctx context.Context, node ring.NodeID, call *
 	if err == nil {
 		err = stream.Flush()
 	}
-	s.watch.end()
 	if err != nil {
 		s.close()
 		return nil, fmt.Errorf("ask for items: %w", err)
@@ -116,9 +116,8 @@ func (s *remoteSource) next() (*wire.Item, error) {
 }
 
 func (s *remoteSource) read() error {
-	s.watch.begin()
+	defer s.watch()()
 	f, err := s.stream.ReadFrame()
-	s.watch.end()
 	switch {
 	case err != nil:
 		return fmt.Errorf("read items: %w", noEOF(err))
@@ -136,68 +135,26 @@ func (s *remoteSource) close() {
 	_ = s.stream.Close()
 }
 
-// streamWatch closes a stream whose peer is silent while something is awaited of it.
-type streamWatch struct {
-	peers  cluster.Sender
-	node   ring.NodeID
-	stream FrameStream
-
-	mu     sync.Mutex // held for a few instructions
-	timer  *time.Timer
-	waits  uint64 // numbers the waits, so that a late reply to a ping is ignored
-	waited time.Duration
-	on     bool
+// watch closes the stream if the peer hangs or stalls before stop is called.
+func (s *remoteSource) watch() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	timer := time.AfterFunc(probeAfter, func() {
+		for waited := probeAfter; waited < stallAfter && s.ping(ctx) && system.Sleep(ctx, probeAfter); {
+			waited += probeAfter
+		}
+		if ctx.Err() == nil {
+			_ = s.stream.Close()
+		}
+	})
+	return func() { timer.Stop(); cancel() }
 }
 
-func (w *streamWatch) begin() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.on, w.waited = true, 0
-	w.waits++
-	if w.timer == nil {
-		w.timer = time.AfterFunc(probeAfter, w.probe)
-	} else {
-		w.timer.Reset(probeAfter)
+// ping reports whether the peer answers in time.
+func (s *remoteSource) ping(ctx context.Context) bool {
+	for range s.view.AskAll(ctx, wire.Header{Op: wire.OpPing}, nil, []cluster.Exchange{{Node: s.node}}, time.Now().Add(probeAfter)) {
+		return true
 	}
-}
-
-func (w *streamWatch) end() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.on = false
-	w.timer.Stop()
-}
-
-// probe pings the silent peer.
-func (w *streamWatch) probe() {
-	w.mu.Lock()
-	this := w.waits
-	w.waited += probeAfter
-	stalled := w.waited >= stallAfter
-	on := w.on
-	w.mu.Unlock()
-	switch {
-	case !on:
-	case stalled:
-		_ = w.stream.Close()
-	default:
-		w.peers.Send(w.node, wire.Header{Op: wire.OpPing}, nil, time.Now().Add(probeAfter), func(_ wire.Frame, err error) {
-			w.probed(this, err)
-		})
-	}
-}
-
-// probed handles the result of a ping sent during the given wait.
-func (w *streamWatch) probed(wait uint64, err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch {
-	case !w.on || w.waits != wait:
-	case err != nil:
-		_ = w.stream.Close()
-	default:
-		w.timer.Reset(probeAfter)
-	}
+	return false
 }
 
 // noEOF keeps the end of a broken stream apart from the end of its items.

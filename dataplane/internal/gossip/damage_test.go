@@ -102,9 +102,9 @@ func TestDamagedGossipIsDropped(t *testing.T) {
 		udp, err := w.machine("b").Start().ListenPacket(t.Context(), w.machine("b").Addr(0))
 		wantOK(t, err)
 		sendPacket := func(packet []byte) {
-			want := a.delegate.counters.packetsIn.Load() + 1
+			want := a.Figures().PacketsIn + 1
 			_, err := udp.WriteTo(packet, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(a.Addr())))
-			if time.Sleep(time.Millisecond); err != nil || a.delegate.counters.packetsIn.Load() != want {
+			if time.Sleep(time.Millisecond); err != nil || a.Figures().PacketsIn != want {
 				t.Fatalf("the packet is not read: %v", err)
 			}
 		}

@@ -79,7 +79,7 @@ func (d *delegate) NotifyMsg(b []byte) { d.heardEpoch(b) }
 // LocalState implements memberlist.Delegate. Each full exchange carries the highest epoch, so a node that
 // was cut off learns it.
 func (d *delegate) LocalState(bool) []byte {
-	d.counters.exchanges.Add(1)
+	d.counters.update(func(f *GossipFigures) { f.Exchanges++ })
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.epoch.encode()
@@ -107,7 +107,7 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) {
 // NotifyLeave implements memberlist.EventDelegate.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	d.alive.Add(-1)
-	d.counters.gone.Add(1)
+	d.counters.update(func(f *GossipFigures) { f.Gone++ })
 	d.heardNode(n, false)
 }
 

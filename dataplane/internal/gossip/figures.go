@@ -2,7 +2,7 @@ package gossip
 
 import (
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -28,26 +28,22 @@ type GossipFigures struct {
 	PacketsIn, PacketsOut, BytesIn, BytesOut uint64 // of UDP
 }
 
-// counters holds the counters behind GossipFigures.
+// counters guards the GossipFigures that are counted.
 type counters struct {
-	gone, failed, tcpOnly, suspected, exchanges atomic.Uint64
-	probes                                      [meter.Buckets]atomic.Uint64
-	probeNanos                                  atomic.Uint64
-	packetsIn, packetsOut, bytesIn, bytesOut    atomic.Uint64
+	mu      sync.Mutex
+	figures GossipFigures
+}
+
+func (c *counters) update(change func(*GossipFigures)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.figures)
 }
 
 // Figures returns this node's gossip statistics.
-func (g *Gossip) Figures() GossipFigures {
-	c := &g.delegate.counters
-	x := GossipFigures{
-		Alive: g.list.NumMembers(), Health: g.list.GetHealthScore(), Queued: g.delegate.broadcasts.NumQueued(),
-		Gone: c.gone.Load(), Failed: c.failed.Load(), TCPOnly: c.tcpOnly.Load(), Suspected: c.suspected.Load(), Exchanges: c.exchanges.Load(),
-		ProbesTook: time.Duration(c.probeNanos.Load()).Seconds(),
-		PacketsIn:  c.packetsIn.Load(), PacketsOut: c.packetsOut.Load(), BytesIn: c.bytesIn.Load(), BytesOut: c.bytesOut.Load(),
-	}
-	for i := range x.Probes {
-		x.Probes[i] = c.probes[i].Load()
-	}
+func (g *Gossip) Figures() (x GossipFigures) {
+	g.delegate.counters.update(func(f *GossipFigures) { x = *f })
+	x.Alive, x.Health, x.Queued = g.list.NumMembers(), g.list.GetHealthScore(), g.delegate.broadcasts.NumQueued()
 	return x
 }
 
@@ -55,11 +51,11 @@ func (g *Gossip) Figures() GossipFigures {
 func (c *counters) countLog(text string) {
 	switch {
 	case strings.HasSuffix(text, "has failed, no acks received"):
-		c.failed.Add(1)
+		c.update(func(f *GossipFigures) { f.Failed++ })
 	case strings.Contains(text, "over TCP but UDP probes failed"):
-		c.tcpOnly.Add(1)
+		c.update(func(f *GossipFigures) { f.TCPOnly++ })
 	case strings.HasPrefix(text, "Refuting a suspect message"), strings.HasPrefix(text, "Refuting a dead message"):
-		c.suspected.Add(1)
+		c.update(func(f *GossipFigures) { f.Suspected++ })
 	}
 }
 
@@ -68,6 +64,5 @@ func (d *delegate) AckPayload() []byte { return nil }
 
 // NotifyPingComplete implements memberlist.PingDelegate.
 func (d *delegate) NotifyPingComplete(_ *memberlist.Node, took time.Duration, _ []byte) {
-	d.counters.probes[meter.BucketOf(took)].Add(1)
-	d.counters.probeNanos.Add(uint64(max(0, took)))
+	d.counters.update(func(f *GossipFigures) { f.Probes[meter.BucketOf(took)]++; f.ProbesTook += max(0, took).Seconds() })
 }

@@ -54,7 +54,7 @@ func TestGossipTold(t *testing.T) {
 	l.Print("[WARN] memberlist: Refuting a suspect message (from: b)")
 	l.Print("[WARN] memberlist: Refuting a dead message (from: b)")
 	l.Print("[WARN] memberlist: Was able to connect to b over TCP but UDP probes failed, network may be misconfigured")
-	if c.suspected.Load() != 2 || c.tcpOnly.Load() != 1 || c.failed.Load() != 0 {
-		t.Errorf("%d, %d, %d", c.suspected.Load(), c.tcpOnly.Load(), c.failed.Load())
+	if c.figures.Suspected != 2 || c.figures.TCPOnly != 1 || c.figures.Failed != 0 {
+		t.Errorf("%d, %d, %d", c.figures.Suspected, c.figures.TCPOnly, c.figures.Failed)
 	}
 }

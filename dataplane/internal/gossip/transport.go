@@ -92,8 +92,7 @@ func (t *netTransport) readPackets() {
 			t.pauseAfter("read packet", err)
 			continue
 		}
-		t.counters.packetsIn.Add(1)
-		t.counters.bytesIn.Add(uint64(n))
+		t.counters.update(func(f *GossipFigures) { f.PacketsIn++; f.BytesIn += uint64(n) })
 		if !acceptsPacket(buf[:n]) {
 			t.log.Printf("[ERR] memberlist: packet dropped: %v %s", errVersion, memberlist.LogAddress(from))
 			continue
@@ -153,8 +152,7 @@ func (t *netTransport) WriteTo(b []byte, to string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	t.counters.packetsOut.Add(1)
-	t.counters.bytesOut.Add(uint64(len(b)))
+	t.counters.update(func(f *GossipFigures) { f.PacketsOut++; f.BytesOut += uint64(len(b)) })
 	_, err = t.udp.WriteTo(b, addr)
 	return time.Now(), err
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -25,52 +24,32 @@ func (r *Router) Do(op wire.Op, service uint32, call wire.Call, flags wire.Flags
 // Its error wraps a *wire.Error, and that of ctx if it ends first: then the command may have run. The call's
 // body must never change.
 func (r *Router) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
-	return r.wait(ctx, &operation{op: wire.OpCommand, service: wire.ServiceID(service), call: call}, wire.Maybe)
+	return r.single(ctx, wire.OpCommand, service, call, 0)
 }
 
 // Query runs a query and waits for its reply, as Command does.
 func (r *Router) Query(ctx context.Context, service string, call wire.Call) ([]byte, error) {
-	return r.wait(ctx, &operation{op: wire.OpQuery, service: wire.ServiceID(service), call: call}, wire.Deadline)
+	return r.single(ctx, wire.OpQuery, service, call, 0)
 }
 
-// wait runs o and waits for its reply, or until ctx ends: then the error's code is late.
-func (r *Router) wait(ctx context.Context, o *operation, late wire.Code) ([]byte, error) {
+// single runs a call in a window of its own, unless the local replica answers at once. p matters only to a restore.
+func (r *Router) single(ctx context.Context, op wire.Op, service string, call wire.Call, p ring.Partition) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, notStarted(err)
 	}
-	o.call.Key = bytes.Clone(o.call.Key) // o, or a reply, may outlive its caller's use of it
-	if o.span = r.startSpan(r.traceOf(ctx), wire.SpanInside, o.op, o.service, &o.call, ""); o.span == nil {
-		if a := r.readNow(o.op, o.service, &o.call, 0, time.Now(), time.Time{}, true); a.ended {
+	id := wire.ServiceID(service)
+	span := r.startSpan(r.traceOf(ctx), wire.SpanInside, op, id, &call, "")
+	if span == nil && op == wire.OpQuery {
+		call.Key = bytes.Clone(call.Key) // the reply may refer to it
+		if a := r.readNow(op, id, &call, 0, time.Now(), time.Time{}, true); a.ended {
 			return a.reply()
 		}
 	}
-	end, bounded := ctx.Deadline()
-	if !bounded {
-		var cancel context.CancelFunc
-		end = time.Now().Add(r.Timeout)
-		ctx, cancel = context.WithDeadline(ctx, end)
-		defer cancel()
-	}
-	answer := make(chan result, 1)
-	o.r, o.deadline, o.budget = r, early(end), memory.AccountOf(ctx).Budget()
-	o.to = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { answer <- result{code, epoch, body, true} })
-	r.do(o)
-	select {
-	case a := <-answer:
-		return a.reply()
-	case <-ctx.Done():
-	}
-	select {
-	case a := <-answer: // prefer a result that arrived at the same time
-		return a.reply()
-	default:
-	}
-	return nil, stoppedWaiting(late, ctx.Err())
-}
-
-// stoppedWaiting is the error of a caller whose context has ended; it wraps why.
-func stoppedWaiting(code wire.Code, why error) error {
-	return fmt.Errorf("%w: %w", wire.Errorf(code, "the caller stopped waiting"), why)
+	w := r.newWindow(ctx, op, service, []wire.Call{call})
+	w.restored, w.account = p, nil // the caller accounts for a single reply
+	w.run(0, span)
+	w.wait(ctx)
+	return w.result(ctx, 0)
 }
 
 // result is how an operation ended.
@@ -93,12 +72,12 @@ func (a *result) reply() ([]byte, error) {
 // goroutines nor timers of their own. Exact ones with wire.CallBatchable share requests too.
 // The calls' bodies must never change.
 func (r *Router) Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
-	r.inWindows(ctx, wire.OpCommand, service, calls, wire.Maybe, each)
+	r.inWindows(ctx, wire.OpCommand, service, calls, each)
 }
 
 // Queries is Commands for queries, with Query's errors.
 func (r *Router) Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
-	r.inWindows(ctx, wire.OpQuery, service, calls, wire.Deadline, each)
+	r.inWindows(ctx, wire.OpQuery, service, calls, each)
 }
 
 // Limits of one batch of calls. A window fits into the queue of a single vnode.
@@ -109,7 +88,7 @@ const (
 )
 
 // inWindows runs calls a window at a time, so that a long batch does not overload the cluster.
-func (r *Router) inWindows(ctx context.Context, op wire.Op, service string, calls []wire.Call, late wire.Code, each func(i int, reply []byte, err error)) {
+func (r *Router) inWindows(ctx context.Context, op wire.Op, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
 	_, bounded := ctx.Deadline()
 	began := time.Now()
 	for from := 0; from < len(calls); {
@@ -123,9 +102,14 @@ func (r *Router) inWindows(ctx context.Context, op wire.Op, service string, call
 			}
 			return
 		}
-		window := firstWindow(calls[from:])
-		r.together(ctx, op, service, window, late, func(i int, reply []byte, err error) { each(from+i, reply, err) })
-		from += len(window)
+		w := r.newWindow(ctx, op, service, firstWindow(calls[from:]))
+		w.startAll()
+		w.wait(ctx)
+		for i := range w.answers {
+			reply, err := w.result(ctx, i)
+			each(from+i, reply, err)
+		}
+		from += len(w.answers)
 	}
 }
 
@@ -146,9 +130,7 @@ func notStarted(why error) error {
 // are, as new writes, and returns when a majority of its replicas has them durably.
 // Its error is a *wire.Error; it may be called again after any. The records are written in the mode of bucket.
 func (r *Router) Restore(ctx context.Context, service, bucket string, p ring.Partition, records []byte) error {
-	_, err := r.wait(ctx, &operation{
-		op: wire.OpCommand, service: wire.ServiceID(service), part: p,
-		call: wire.Call{Bucket: bucket, Quorum: wire.QuorumMajority, Primary: 1, Flags: wire.CallRestore | wire.CallBlind | wire.CallStrict, Body: records},
-	}, wire.Deadline)
+	call := wire.Call{Bucket: bucket, Quorum: wire.QuorumMajority, Primary: 1, Flags: wire.CallRestore | wire.CallBlind | wire.CallStrict, Body: records}
+	_, err := r.single(ctx, wire.OpCommand, service, call, p)
 	return err
 }

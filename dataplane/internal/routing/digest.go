@@ -2,12 +2,10 @@ package routing
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Replicas usually agree. A coordinator that has one long reply sends its digest with the next read, and a
@@ -33,27 +31,19 @@ type own struct {
 	digest []byte
 }
 
-// withDigest turns a read of node into a digest read, if the local reply is long. It wraps done,
-// which still receives the full reply.
-func (q *read) withDigest(node ring.NodeID, h *wire.Header, body []byte, done func(wire.Frame, error)) ([]byte, func(wire.Frame, error)) {
-	q.mu.Lock()
-	own := q.own
-	q.mu.Unlock()
-	if own.reply == nil || digestSize+len(body) > wire.MaxBody || !q.o.r.Digests(node) {
-		return body, done
-	}
-	h.Flags |= wire.FlagDigest
-	return slices.Concat(own.digest, body), func(f wire.Frame, err error) {
+// expand returns the receiver of the answer to o's digest. It passes the full reply to done.
+func (o own) expand(done wire.ReplyFunc) wire.ReplyFunc {
+	return func(code wire.Code, epoch uint64, body []byte) {
 		switch {
-		case err != nil || f.Code != wire.OK:
-		case len(f.Body) == 0:
-			f.Body = own.reply
-		case f.Body[0] == digestElse:
-			f.Body = f.Body[1:]
+		case code != wire.OK:
+		case len(body) == 0:
+			body = o.reply
+		case body[0] == digestElse:
+			body = body[1:]
 		default:
-			f.Code, f.Body = wire.Internal, message("an answer to a digest of form %d", f.Body[0])
+			code, body = wire.Internal, message("the answer to a digest has the unknown form %d", body[0])
 		}
-		done(f, err)
+		done(code, epoch, body)
 	}
 }
 

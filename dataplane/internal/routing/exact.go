@@ -24,11 +24,11 @@ func (o *operation) planExact(me int) {
 		o.finish(wire.QuorumNotMet, cluster.TooMany(o.quorumName(), need, k))
 	case me >= 0 && !o.slots[me].CatchingUp:
 		o.tried = 1 << me
-		o.r.dispatch(&wire.Request{
+		o.dispatch(&wire.Request{
 			Op: o.vnodeOp(), Service: o.service, Partition: uint16(o.part), Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
 			Call: o.agedCall(), FirstSent: o.firstSent(), Deadline: o.deadline, Caller: o, Replier: (*ownReplica)(o),
 			Exact: true, Hasty: o.tries == 0 && o.from == "",
-		}, o.parent(), wire.SpanInside, "")
+		})
 	case o.from != "" || o.noHop():
 		o.decline(me)
 	default:

@@ -188,6 +188,10 @@ func (x *fakeNode) deliver(to ring.NodeID, h wire.Header, body []byte, deadline 
 		done(wire.Frame{}, wire.Errorf(wire.Unavailable, "node %s is down", to))
 		return
 	}
+	if h.Op == wire.OpPing { // the transport answers it
+		done(reply(wire.OK, c.nodes[to].router.Epoch(), nil), nil)
+		return
+	}
 	c.nodes[to].router.Serve(Inbound{h, body, x.id, deadline, nil, wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
 		done(wire.Frame{Header: wire.Header{Code: code, Epoch: epoch}, Body: body}, nil)
 	})})

@@ -77,8 +77,8 @@ func (o *operation) serveAsFallback() {
 
 // runAsFallback runs the operation on what this node holds for the owner, call.For.
 func (o *operation) runAsFallback(call wire.Call) {
-	req := &wire.Request{
-		Op: wire.OpCommand, Service: o.service, Partition: uint16(o.part), Flags: wire.FlagFallback,
+	o.dispatch(&wire.Request{
+		Op: o.vnodeOp(), Service: o.service, Partition: uint16(o.part), Flags: wire.FlagFallback,
 		Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
 		Call: call, For: call.For, Deadline: o.deadline, Caller: o,
 		Replier: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
@@ -88,9 +88,5 @@ func (o *operation) runAsFallback(call wire.Call) {
 			}
 			o.answered(o.r.Self, code, epoch, body)
 		}),
-	}
-	if o.op == wire.OpQuery {
-		req.Op = wire.OpRead
-	}
-	o.r.dispatch(req, o.parent(), wire.SpanInside, "")
+	})
 }

@@ -3,7 +3,6 @@ package routing
 import (
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -79,20 +78,13 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 	if o.info.N == 1 && flags&wire.FlagFallback == 0 && o.r.Held(node, o.service, o.part) {
 		flags |= wire.FlagHeld
 	}
-	h := wire.Header{
-		Kind: wire.KindRequest, Op: o.op, Service: o.service, Partition: uint16(o.part),
-		Flags: flags, Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
-	}
 	begun, until := time.Now(), o.tryDeadline()
-	done := func(f wire.Frame, err error) {
-		code, epoch, body := cluster.Outcome(f, err)
+	o.ask(node, o.header(o.op, flags), body, until, func(code wire.Code, epoch uint64, body []byte) {
 		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {
 			o.late.Store(true)
 		}
 		answered(node, code, epoch, body)
-	}
-	done = o.traced(&h, node, done)
-	o.r.Peers.Send(node, h, body, until, done)
+	})
 }
 
 // tryDeadline leaves time for another node if there is one and the operation may run twice.

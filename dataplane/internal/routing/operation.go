@@ -93,6 +93,15 @@ func (o *operation) noHop() bool { return o.flags&wire.FlagNoHop != 0 }
 // repeatable reports whether the operation may run twice, or at a fallback.
 func (o *operation) repeatable() bool { return o.blind && !o.once || o.op == wire.OpQuery }
 
+// header returns the header of a request of this round.
+func (o *operation) header(op wire.Op, flags wire.Flags) wire.Header {
+	return header(op, flags, o.service, o.ring, o.part)
+}
+
+func header(op wire.Op, flags wire.Flags, service uint32, g *ring.Ring, p ring.Partition) wire.Header {
+	return wire.Header{Kind: wire.KindRequest, Op: op, Flags: flags, Service: service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch)}
+}
+
 // plan begins a round with the newest ring.
 func (o *operation) plan() {
 	if o.planned = o.began; o.tries > 0 || o.ran {
@@ -139,7 +148,11 @@ func (o *operation) plan() {
 		o.finish(wire.Refused, message("only exact buckets take batches"))
 	case me >= 0 && !o.slots[me].CatchingUp && !o.handsOver():
 		o.tried = 1 << me
-		o.coordinate(me)
+		if o.op == wire.OpQuery {
+			o.read(me)
+		} else {
+			o.write(me)
+		}
 	case o.noHop():
 		o.decline(me)
 	default:
@@ -155,15 +168,6 @@ func (o *operation) handsOver() bool {
 	}
 	i := o.candidate()
 	return i >= 0 && !o.r.Draining(o.slots[i].Node)
-}
-
-// coordinate runs the operation with this node, in slot me, as its coordinator.
-func (o *operation) coordinate(me int) {
-	if o.op == wire.OpQuery {
-		o.read(me)
-		return
-	}
-	o.write(me)
 }
 
 // decline rejects a forwarded operation that this node cannot coordinate, after checking the sender's
@@ -236,11 +240,9 @@ func (o *operation) retry() {
 	last := o.ring.Epoch
 	started := o.r.goroutines.Go(func() {
 		o.r.CatchUp(o.r.stop, o.newest, o.newestFrom, o.deadline)
-		if o.r.Rings.Ring().Epoch == last || o.tries > 2 {
-			if !o.r.backOff(o.tries, o.deadline) {
-				o.giveUp()
-				return
-			}
+		if (o.r.Rings.Ring().Epoch == last || o.tries > 2) && !o.r.backOff(o.tries, o.deadline) {
+			o.giveUp()
+			return
 		}
 		o.tries++
 		o.plan()

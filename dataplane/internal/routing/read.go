@@ -30,26 +30,25 @@ type read struct {
 	needPR    int           // how many of them must be primaries
 	fallbacks []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
 	head      wire.Header   // header template for an OpRead; Slot is set per replica
-	body      []byte        // the encoded call; nil until a peer is asked
-	own       own           // guarded by mu
+	body      []byte        // the encoded call; guarded by mu, like the next
+	own       own
 
-	mu         sync.Mutex              // held for arithmetic only, never across a call out
-	order      [ring.MaxReplicas]uint8 // slots to ask, in this order
-	up         int                     // order[:up] are slots whose nodes are up; fallbacks follow
-	n, next    int                     // the length of order, and the next entry to ask
-	want       int                     // need, and one more for each hedge
-	open       int                     // asked and not answered
-	replies    [][]byte                // collected if need > 1; initially backed by room
-	room       [2][]byte
-	missing    int       // NotFound replies
-	slotted    int       // OK and NotFound replies from primaries
-	code       wire.Code // of the last replica that failed, or of one that is overloaded
-	outdated   bool      // a replica knows another ring
-	closed     bool
-	held       int // bytes charged to the budget for the local reply
-	text       []byte
-	newest     ring.Epoch
-	newestFrom ring.NodeID
+	mu       sync.Mutex              // held for arithmetic only, never across a call out
+	order    [ring.MaxReplicas]uint8 // slots to ask, in this order
+	up       int                     // order[:up] are slots whose nodes are up; fallbacks follow
+	n, next  int                     // the length of order, and the next entry to ask
+	want     int                     // need, and one more for each hedge
+	open     int                     // asked and not answered
+	replies  [][]byte                // collected if need > 1; initially backed by room
+	room     [2][]byte
+	missing  int       // NotFound replies
+	slotted  int       // OK and NotFound replies from primaries
+	code     wire.Code // of the last replica that failed, or of one that is overloaded
+	outdated bool      // a replica knows another ring
+	closed   bool
+	held     int // bytes charged to the budget for the local reply
+	text     []byte
+	hedging  *time.Timer // nil until a hedge is scheduled
 }
 
 // read coordinates a query from slot me.
@@ -73,10 +72,7 @@ func (o *operation) read(me int) {
 		}
 		return
 	}
-	q.head = wire.Header{
-		Kind: wire.KindRequest, Op: wire.OpRead, Service: o.service, Partition: uint16(o.part),
-		Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
-	}
+	q.head = o.header(wire.OpRead, 0)
 	if cluster.Rising(o.ring, o.info.Name) {
 		q.confirmAndStart()
 		return
@@ -88,9 +84,24 @@ func (o *operation) read(me int) {
 func (q *read) start() {
 	q.want, q.replies = q.need, q.room[:0]
 	q.askReplicas()
-	if q.canHedge() && !q.o.r.Off.Has(fastpath.Hedges) {
-		q.o.r.hedges.add(q)
+	q.hedgeLater()
+}
+
+// hedgeLater has one more replica asked after hedgeAfter, if the read is still open then.
+func (q *read) hedgeLater() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.closed && q.next < q.n && !q.o.r.Off.Has(fastpath.Hedges) {
+		q.hedging = time.AfterFunc(hedgeAfter, q.hedge)
 	}
+}
+
+func (q *read) hedge() {
+	q.mu.Lock()
+	q.want++
+	q.mu.Unlock()
+	q.askReplicas()
+	q.hedgeLater()
 }
 
 // choose fills order with this node and the other readable slots that are up,
@@ -177,59 +188,39 @@ func (q *read) confirmAndStart() {
 // isFallback reports whether a fallback is asked for slot i.
 func (q *read) isFallback(i int) bool { return q.fallbacks != nil && q.fallbacks[i] != "" }
 
+// ask sends the query to slot i, or to its fallback.
 func (q *read) ask(i int) {
 	if i == q.me {
 		q.askHere()
 		return
 	}
-	node, h, body := q.slots[i].Node, q.head, q.encoded()
-	h.Slot = uint8(i)
+	node, h, call := q.slots[i].Node, q.head, q.o.call
+	if h.Slot = uint8(i); q.isFallback(i) {
+		node, h.Flags, call.For = q.fallbacks[i], wire.FlagFallback, string(node)
+	}
+	done := wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { q.answered(i, node, code, epoch, body) })
 	if q.isFallback(i) {
-		call := q.o.call
-		call.For = string(node)
-		node, h.Flags, body = q.fallbacks[i], wire.FlagFallback, wire.AppendCall(nil, &call)
+		q.o.ask(node, h, wire.AppendCall(nil, &call), q.o.deadline, done)
+		return
 	}
-	done := func(f wire.Frame, err error) {
-		code, epoch, body := cluster.Outcome(f, err)
-		q.answered(i, node, code, epoch, body)
+	body, own := q.encoded()
+	if own.reply != nil && digestSize+len(body) <= wire.MaxBody && q.o.r.Digests(node) {
+		h.Flags, body, done = wire.FlagDigest, slices.Concat(own.digest, body), own.expand(done)
 	}
-	done = q.o.traced(&h, node, done)
-	if !q.isFallback(i) {
-		body, done = q.withDigest(node, &h, body, done)
-	}
-	q.o.r.Peers.Send(node, h, body, q.o.deadline, done)
+	q.o.ask(node, h, body, q.o.deadline, done)
 }
 
-// encoded returns the call to send to peers, reusing the received bytes if there are any. Defaults filled
-// in since then concern only the coordinator.
-func (q *read) encoded() []byte {
-	if q.o.received != nil && q.o.call.For == "" {
-		return q.o.received
-	}
+// encoded returns the call to send to peers, and this node's reply if that has a digest. It reuses the received bytes
+// if there are any: defaults filled in since then concern only the coordinator.
+func (q *read) encoded() ([]byte, own) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.body == nil {
+	if q.o.received != nil && q.o.call.For == "" {
+		q.body = q.o.received
+	} else if q.body == nil {
 		q.body = wire.AppendCall(nil, &q.o.call)
 	}
-	return q.body
-}
-
-// canHedge reports whether the read is still open and has a replica left to ask.
-func (q *read) canHedge() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return !q.closed && q.next < q.n
-}
-
-// slow hedges the read by asking one more replica, if one is needed and left.
-func (q *read) slow() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.closed || q.next == q.n {
-		return false
-	}
-	q.want++
-	return true
+	return q.body, q.own
 }
 
 // askHere asks this node's own vnode, which may answer at once.
@@ -246,20 +237,32 @@ func (q *read) askHere() {
 	}
 	later := req
 	later.Deadline, later.Replier = q.o.deadline, q
-	q.o.r.dispatch(&later, q.o.parent(), wire.SpanInside, "")
+	q.o.dispatch(&later)
 }
 
 // Reply handles the local vnode's reply.
 func (q *read) Reply(code wire.Code, epoch uint64, body []byte) {
-	if q.need > 1 && len(body) > wire.LongBody && q.chargeOrClose(len(body)) {
+	if code == wire.OK && q.need > 1 && len(body) >= digestFrom && !q.keep(body) {
 		q.o.finish(wire.Overload, []byte(memory.Refusal().Message))
 		return
 	}
-	if code == wire.OK && q.need > 1 && len(body) >= digestFrom && !q.o.r.Off.Has(fastpath.Digests) {
-		own := own{body, appendDigest(nil, body)}
-		q.mu.Lock()
-		q.own = own
-		q.mu.Unlock()
-	}
 	q.answered(q.me, q.o.r.Self, code, epoch, body)
+}
+
+// keep digests this node's reply, and charges a long one while it waits for those of other replicas. If there is no
+// room it closes the attempt, and returns false.
+func (q *read) keep(reply []byte) bool {
+	var kept own
+	if !q.o.r.Off.Has(fastpath.Digests) {
+		kept = own{reply, appendDigest(nil, reply)}
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.own = kept; q.closed || len(reply) <= wire.LongBody {
+		return true
+	}
+	if q.closed = !q.o.budget.Take(len(reply)); !q.closed {
+		q.held = len(reply)
+	}
+	return !q.closed
 }

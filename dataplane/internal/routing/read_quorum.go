@@ -2,26 +2,13 @@ package routing
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
-
-// chargeOrClose charges this node's own reply while it waits for those of other replicas. If there is no room it
-// closes the attempt, and returns true.
-func (q *read) chargeOrClose(n int) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.closed {
-		return false
-	}
-	if q.closed = !q.o.budget.Take(n); !q.closed {
-		q.held = n
-	}
-	return q.closed
-}
 
 // readStep is what follows a replica's reply.
 type readStep uint8
@@ -44,9 +31,8 @@ func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, b
 	case resolveAll:
 		q.resolve()
 	case notFound:
-		repair := q.differing()
+		q.repairIfDifferent()
 		q.o.finish(wire.NotFound, body)
-		q.o.r.repairs.add(repair)
 	case tooFew:
 		q.quorumFailed(q.notMet(len(q.replies), q.slotted))
 	}
@@ -87,6 +73,9 @@ func (q *read) record(i int, node ring.NodeID, code wire.Code, epoch uint64, bod
 	}
 	q.closed = true
 	q.o.budget.Give(q.held)
+	if q.hedging != nil {
+		q.hedging.Stop()
+	}
 	return step
 }
 
@@ -97,32 +86,21 @@ func (q *read) fail(node ring.NodeID, code wire.Code, epoch ring.Epoch, body []b
 	}
 	if judge(code) == replan {
 		q.outdated = true
-		if epoch > q.newest {
-			q.newest, q.newestFrom = epoch, node
-		}
+		q.o.noteEpoch(epoch, node)
 	}
 }
 
-// differing returns the read repair that the replies require, or nil if they agree.
-func (q *read) differing() *repair {
-	if len(q.replies) == 0 {
-		return nil
+// repairIfDifferent schedules a read repair unless the replies agree.
+func (q *read) repairIfDifferent() {
+	if slices.ContainsFunc(q.replies, func(reply []byte) bool { return q.missing > 0 || !bytes.Equal(reply, q.replies[0]) }) {
+		q.o.repairLater()
 	}
-	for _, reply := range q.replies[1:] {
-		if !bytes.Equal(reply, q.replies[0]) {
-			return q.o.r.repairs.note(q.o)
-		}
-	}
-	if q.missing > 0 {
-		return q.o.r.repairs.note(q.o)
-	}
-	return nil
 }
 
 // resolve has the service combine the replies, and answers the caller.
 func (q *read) resolve() {
 	o := q.o
-	defer o.r.repairs.add(q.differing())
+	q.repairIfDifferent()
 	reply, err := o.r.Local.Resolve(o.service, o.part, o.call.Body, q.replies)
 	if err != nil {
 		e := cluster.AsError(err)
@@ -138,7 +116,6 @@ func (q *read) quorumFailed(why []byte) {
 	switch {
 	case q.outdated:
 		o.lastCode, o.lastText = q.code, q.text
-		o.noteEpoch(q.newest, q.newestFrom)
 		o.retry()
 	case len(q.slots) == 1:
 		o.answered(o.r.Self, q.code, 0, q.text)

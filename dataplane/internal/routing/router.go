@@ -37,7 +37,6 @@ type Router struct {
 	Meter meter.Meter // of the requests that have ended
 
 	repairs readRepair
-	hedges  hedges
 	writes  writeBatcher
 	load    load
 	turn    atomic.Uint32 // spreads requests over equal nodes
@@ -64,7 +63,8 @@ func New(c Config) *Router {
 	}
 	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
 	r := &Router{Config: c}
-	r.repairs.r, r.writes.queues = r, map[writeQueueID]*writeQueue{}
+	r.repairs.keys, r.repairs.running = map[repairKey]struct{}{}, make(chan struct{}, repairsAtOnce)
+	r.writes.queues = map[writeQueueID]*writeQueue{}
 	r.stop, r.cancel = context.WithCancel(context.Background())
 	return r
 }

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -50,11 +51,6 @@ func vnodeName(op wire.Op) string {
 	return "vnode read"
 }
 
-// about returns the attributes of the operation's spans.
-func (o *operation) about(kind wire.SpanKind, peer ring.NodeID) wire.SpanInfo {
-	return wire.SpanInfo{Kind: kind, Service: o.info.Name, Partition: int(o.part), Peer: string(peer)}
-}
-
 // startSpan offers a call to the tracer, and returns its span; nil if it is not sampled. Each call is
 // offered once, before its path is chosen: only a sampled one gives up the fast paths. from is the
 // node that forwarded it, if any; such a call never starts a new trace.
@@ -73,22 +69,32 @@ func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, s
 	return r.Tracer.Start(parent, name, wire.SpanInfo{Kind: kind, Service: info.Name, Partition: partition, Peer: string(from)})
 }
 
-// traced starts a child span if the operation is traced. It puts the span's context in h, and
-// wraps done to end the span.
-func (o *operation) traced(h *wire.Header, node ring.NodeID, done func(wire.Frame, error)) func(wire.Frame, error) {
-	if o.span == nil {
-		return done
+// ask sends a request of o to a peer, in a child span if o is traced.
+func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time.Time, done wire.ReplyFunc) {
+	if o.span != nil {
+		about := wire.SpanInfo{Kind: wire.SpanClient, Service: o.info.Name, Partition: int(o.part), Peer: string(node)}
+		if s := o.r.Tracer.Start(o.span.Trace(), traceName(h.Op, h.Flags), about); s != nil {
+			h.Trace, done = s.Trace(), ending(s, done)
+		}
 	}
-	s := o.r.Tracer.Start(o.span.Trace(), traceName(h.Op, h.Flags), o.about(wire.SpanClient, node))
-	if s == nil {
-		return done
-	}
-	h.Trace = s.Trace()
-	return func(f wire.Frame, err error) {
-		code, _, _ := cluster.Outcome(f, err)
+	o.r.Peers.Send(node, h, body, until, func(f wire.Frame, err error) { done(cluster.Outcome(f, err)) })
+}
+
+// ending returns a receiver that ends s, and passes the reply on.
+func ending(s wire.Span, to wire.Replier) wire.ReplyFunc {
+	return func(code wire.Code, epoch uint64, body []byte) {
 		s.End(code)
-		done(f, err)
+		to.Reply(code, epoch, body)
 	}
+}
+
+// dispatch passes a request of o to the local vnode.
+func (o *operation) dispatch(q *wire.Request) {
+	var parent *wire.Trace
+	if o.span != nil {
+		parent = o.span.Trace()
+	}
+	o.r.dispatch(q, parent, wire.SpanInside, "")
 }
 
 // dispatch passes q to the local vnode, in a child span if parent is sampled.
@@ -96,20 +102,9 @@ func (r *Router) dispatch(q *wire.Request, parent *wire.Trace, kind wire.SpanKin
 	if parent.Sampled() && r.Tracer != nil {
 		info, _ := r.Local.Service(q.Service)
 		s := r.Tracer.Start(parent, vnodeName(q.Op), wire.SpanInfo{Kind: kind, Service: info.Name, Partition: int(q.Partition), Peer: string(from)})
-		if to := q.Replier; s != nil {
-			q.Replier = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
-				s.End(code)
-				to.Reply(code, epoch, body)
-			})
+		if s != nil {
+			q.Replier = ending(s, q.Replier)
 		}
 	}
 	r.Local.Dispatch(q)
-}
-
-// parent returns the trace context for child spans; nil if the operation is not traced.
-func (o *operation) parent() *wire.Trace {
-	if o.span == nil {
-		return nil
-	}
-	return o.span.Trace()
 }

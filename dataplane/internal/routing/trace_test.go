@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -63,14 +64,15 @@ func TestWhatIsTraced(t *testing.T) {
 		t.Error("the context's trace is not found")
 	}
 
-	o, h := &operation{r: &Router{}}, wire.Header{}
-	done := func(wire.Frame, error) {}
+	o, q, begun := &operation{r: r}, &wire.Request{Replier: wire.ReplyFunc(func(wire.Code, uint64, []byte) {})}, len(rec.begun)
+	r.Peers = node
+	untraced := testing.AllocsPerRun(100, func() { r.Ask("b", wire.Header{}, nil, nil, time.Time{}, q.Replier.(wire.ReplyFunc)) })
 	n := testing.AllocsPerRun(100, func() {
-		o.traced(&h, "b", done)
-		_ = o.parent()
+		o.ask("b", wire.Header{}, nil, time.Time{}, q.Replier.(wire.ReplyFunc))
+		o.dispatch(q)
 	})
-	if n > 0 || h.Trace != nil {
-		t.Errorf("%v allocations, %+v", n, h)
+	if n > untraced || len(rec.begun) > begun {
+		t.Errorf("%v allocations, %v without tracing; begun %v", n, untraced, rec.begun)
 	}
 }
 

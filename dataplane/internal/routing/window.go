@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // corkedCalls is the most calls that begin before their output is flushed.
@@ -22,14 +24,17 @@ const maxBatchable = 4 << 10
 // window is calls of one caller that run at once. Each is read from the local replica, joins a
 // batch, or has its own operation. One that a batch leaves unanswered gets an operation then.
 type window struct {
-	r               *Router
-	op              wire.Op
-	service         uint32
-	name            string // of the service
-	began, deadline time.Time
-	parent          *wire.Trace
-	account         *memory.Account // is charged for the replies to queries; may be nil
-	refused         atomic.Bool     // a reply found no memory: further queries are not begun
+	r          *Router
+	op         wire.Op
+	service    uint32
+	name       string         // of the service
+	began, end time.Time      // of the caller's wait
+	deadline   time.Time      // of the calls, a little before end
+	restored   ring.Partition // of a call with CallRestore, which has no key
+	budget     *memory.Budget // of the operations; may be nil
+	parent     *wire.Trace
+	account    *memory.Account // is charged for the replies to queries; may be nil
+	refused    atomic.Bool     // a reply found no memory: further queries are not begun
 
 	mu      sync.Mutex  // held for a few instructions
 	calls   []wire.Call // the caller's memory; nil once it has stopped waiting
@@ -38,34 +43,38 @@ type window struct {
 	done    chan struct{} // closed by the last result; nil until the caller waits
 }
 
-// together runs calls at once. Those that have no answer when ctx ends get an error of code late.
-func (r *Router) together(ctx context.Context, op wire.Op, service string, calls []wire.Call, late wire.Code, each func(i int, reply []byte, err error)) {
+func (r *Router) newWindow(ctx context.Context, op wire.Op, service string, calls []wire.Call) *window {
 	w := &window{
-		r: r, op: op, service: wire.ServiceID(service), name: service, began: time.Now(), parent: r.traceOf(ctx),
+		r: r, op: op, service: wire.ServiceID(service), name: service, began: time.Now(), end: r.Deadline(ctx), parent: r.traceOf(ctx),
 		calls: calls, answers: make([]result, len(calls)), left: len(calls),
 	}
-	end, ok := ctx.Deadline()
-	if !ok {
-		end = w.began.Add(r.Timeout)
-	}
-	if w.deadline = early(end); op == wire.OpQuery {
+	if w.deadline = early(w.end); op == wire.OpQuery {
 		w.account = memory.AccountOf(ctx)
+		w.budget = w.account.Budget()
 	}
-	for from, to := 0, 0; from < len(calls); from = to {
-		for to < min(len(calls), from+corkedCalls) && sameRoute(&calls[from], &calls[to]) {
+	return w
+}
+
+// startAll begins the calls, in runs that have the same route.
+func (w *window) startAll() {
+	for from, to := 0, 0; from < len(w.calls); from = to {
+		for to < min(len(w.calls), from+corkedCalls) && sameRoute(&w.calls[from], &w.calls[to]) {
 			to++
 		}
 		w.start(from, to)
 	}
-	w.wait(ctx, end)
-	for i := range w.answers {
-		if a := &w.answers[i]; a.ended {
-			reply, err := a.reply()
-			each(i, reply, err)
-		} else {
-			each(i, nil, stoppedWaiting(late, cmp.Or(ctx.Err(), context.DeadlineExceeded)))
-		}
+}
+
+// result returns the outcome of call i, after wait.
+func (w *window) result(ctx context.Context, i int) ([]byte, error) {
+	if a := &w.answers[i]; a.ended {
+		return a.reply()
 	}
+	code := wire.Deadline
+	if w.op == wire.OpCommand {
+		code = wire.Maybe
+	}
+	return nil, fmt.Errorf("%w: %w", wire.Errorf(code, "the caller stopped waiting"), cmp.Or(ctx.Err(), context.DeadlineExceeded))
 }
 
 func sameRoute(a, b *wire.Call) bool {
@@ -134,7 +143,7 @@ func (w *window) run(i int, span wire.Span) {
 	w.mu.Unlock()
 	call.Flags &^= wire.CallBatchable
 	w.r.do(&operation{
-		r: w.r, op: w.op, service: w.service, call: call, deadline: w.deadline, budget: w.account.Budget(), span: span,
+		r: w.r, op: w.op, service: w.service, call: call, deadline: w.deadline, budget: w.budget, part: w.restored, span: span,
 		to: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { w.answer(i, result{code, epoch, body, true}, 0) }),
 	})
 }
@@ -168,13 +177,13 @@ func (w *window) answer(i int, a result, took time.Duration) {
 	}
 }
 
-// wait returns when all results are in, at end, or when ctx ends. The answers do not change after that.
-func (w *window) wait(ctx context.Context, end time.Time) {
+// wait returns when all results are in, at w.end, or when ctx ends. The answers do not change after that.
+func (w *window) wait(ctx context.Context) {
 	w.mu.Lock()
 	if w.left > 0 {
 		w.done = make(chan struct{})
 		w.mu.Unlock()
-		late := time.NewTimer(time.Until(end))
+		late := time.NewTimer(time.Until(w.end))
 		select {
 		case <-w.done:
 		case <-late.C:

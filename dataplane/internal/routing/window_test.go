@@ -58,7 +58,7 @@ func (l *manualLeader) start(op wire.Op, keys ...string) {
 		calls = append(calls, wire.Call{Bucket: "b", Key: fmt.Append(nil, "{p}", key), Flags: wire.CallBatchable})
 	}
 	l.callers.Go(func() {
-		l.router.inWindows(l.t.Context(), op, "s", calls, wire.Maybe, func(i int, reply []byte, err error) {
+		l.router.inWindows(l.t.Context(), op, "s", calls, func(i int, reply []byte, err error) {
 			if string(reply) != keys[i] {
 				l.t.Errorf("%s: %q, %v", keys[i], reply, err)
 			}

@@ -89,7 +89,7 @@ func (o *operation) write(me int) {
 	if w.k > 1 {
 		w.req.Spreader = w
 	}
-	o.r.dispatch(&w.req, o.parent(), wire.SpanInside, "")
+	o.dispatch(&w.req)
 }
 
 // newWrite returns an attempt under o's ring. If its quorum cannot be met, it ends o and returns nil.
@@ -114,10 +114,7 @@ func (o *operation) newWrite(me int) *write {
 	for i := range k {
 		w.nodes[i] = o.slots[i].Node
 	}
-	w.fresh = wire.Header{
-		Kind: wire.KindRequest, Op: wire.OpEffect, Service: o.service, Partition: uint16(o.part),
-		Flags: wire.FlagFresh, Gen: uint64(o.ring.Gen(o.part)), Epoch: uint64(o.ring.Epoch),
-	}
+	w.fresh = o.header(wire.OpEffect, wire.FlagFresh)
 	if o.call.Flags&wire.CallRestore != 0 {
 		w.fresh.Flags = 0 // replicas merge these records, so a newer stamp does not supersede them
 	}
@@ -160,12 +157,7 @@ func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 		})
 		return
 	}
-	done := func(f wire.Frame, err error) {
-		code, epoch, body := cluster.Outcome(f, err)
-		w.replicated(i, node, code, epoch, body)
-	}
-	done = w.o.traced(&h, node, done)
-	w.r.Peers.Send(node, h, w.effect, until, done)
+	w.o.ask(node, h, w.effect, until, func(code wire.Code, epoch uint64, body []byte) { w.replicated(i, node, code, epoch, body) })
 }
 
 // Reply handles the local vnode's reply.

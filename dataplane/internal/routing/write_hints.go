@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -46,15 +45,13 @@ func (w *write) hint(i int, node, hintNode ring.NodeID) {
 	if w.sloppy {
 		h.Flags |= wire.FlagCounts
 	}
-	body := appendHint(nil, node, w.effect)
-	done := w.o.traced(&h, hintNode, func(f wire.Frame, err error) {
-		if code, _, _ := cluster.Outcome(f, err); code != wire.OK {
+	w.o.ask(hintNode, h, appendHint(nil, node, w.effect), w.hintDeadline(), func(code wire.Code, _ uint64, _ []byte) {
+		if code != wire.OK {
 			w.hintLocally(i, node)
 			return
 		}
 		w.hintEnds(i, hinted, hintNode)
 	})
-	w.r.Peers.Send(hintNode, h, body, w.hintDeadline(), done)
 }
 
 // hintLocally stores the hint for node in slot i on this node. It does not count towards the

@@ -21,11 +21,12 @@ type connSet struct {
 // tracked is a connection that leaves its set when it is closed.
 type tracked struct {
 	net.Conn
-	set  *connSet
-	slot atomic.Pointer[socket.Slot] // nil if this node has dialled
-	node atomic.Pointer[ring.NodeID] // the node that the caller claims to be; set only with a Trust
-	once sync.Once
-	err  error
+	set    *connSet
+	slot   atomic.Pointer[socket.Slot] // nil if this node has dialled
+	node   atomic.Pointer[ring.NodeID] // the node that the caller claims to be; set only with a Trust
+	caller atomic.Pointer[conn]        // set if a client or a peer sends requests on it
+	once   sync.Once
+	err    error
 }
 
 // add takes c into the set; false if the set is closed, c is then the

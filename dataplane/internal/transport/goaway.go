@@ -20,7 +20,7 @@ var errGoAway = errors.New("the node shuts down")
 type goAway struct {
 	unanswered atomic.Int64 // requests whose reply is not queued yet; raised before refusing is read
 	refusing   atomic.Bool  // no further request runs
-	sent       bool         // under the Server's mu
+	sent       atomic.Bool
 }
 
 // GoAway refuses further requests of clients and peers, lets those under way finish, and returns
@@ -32,29 +32,17 @@ func (s *Server) GoAway(limit time.Duration) {
 }
 
 // sendGoAways tells the callers that have all their replies, and returns how many are connected.
-func (s *Server) sendGoAways() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.callers {
-		c.goAway.refusing.Store(true)
-		if c.goAway.sent || c.goAway.unanswered.Load() > 0 {
+func (s *Server) sendGoAways() (connected int) {
+	for _, t := range s.conns.list() {
+		c := t.caller.Load()
+		if c == nil {
 			continue
 		}
-		c.goAway.sent = true
-		h := wire.Header{Kind: wire.KindReply, Flags: wire.FlagLast, Code: wire.ShuttingDown, ID: math.MaxUint64, Cluster: s.check}
-		_ = c.out.Force(&h, nil) // fails only if the caller has gone
+		connected++
+		if c.goAway.refusing.Store(true); c.goAway.unanswered.Load() == 0 && !c.goAway.sent.Swap(true) {
+			h := wire.Header{Kind: wire.KindReply, Flags: wire.FlagLast, Code: wire.ShuttingDown, ID: math.MaxUint64, Cluster: s.check}
+			_ = c.out.Force(&h, nil) // fails only if the caller has gone
+		}
 	}
-	return len(s.callers)
-}
-
-// addCaller registers c for a go-away until remove is called.
-func (s *Server) addCaller(c *conn) (remove func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.callers[c] = struct{}{}
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.callers, c)
-	}
+	return connected
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
@@ -86,9 +85,6 @@ type Server struct {
 
 	pauses silence // of this process; see watchPauses
 
-	mu      sync.Mutex         // held to add, remove or visit callers
-	callers map[*conn]struct{} // connections of clients and peers
-
 	goroutines system.Group // watchPauses, and one for each connection that is not raft's
 }
 
@@ -97,7 +93,7 @@ func NewServer(cfg ServerConfig) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{
 		cfg: cfg, check: wire.ClusterCheck(cfg.Identity.ClusterID), limits: newAdmission(cfg.MaxConns),
-		raft: newRaftListener(cfg.Identity.Addr), callers: map[*conn]struct{}{},
+		raft: newRaftListener(cfg.Identity.Addr),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.pauses.begin(time.Now())
@@ -195,7 +191,7 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 		c.silence.begin(c.opened)
 	}
 	if kind != wire.ConnStrange {
-		defer s.addCaller(c)()
+		nc.caller.Store(c)
 	}
 	return c.serve(cancel)
 }
