@@ -9,14 +9,13 @@ const sharedBody = 8 << 10
 // Frames are stored as pieces: runs of bytes copied into the queue's buffer, interleaved with
 // long bodies that are not copied.
 type Queue struct {
-	Batches bool // the receiver supports CapBatch
+	Batches bool // has no effect: each frame is written by itself
 	Copies  bool // Share copies long bodies too
 
 	pieces [][]byte // finished pieces, in order
 	first  int      // index of the first unwritten piece
 	short  []byte   // buffer of copied bytes; pieces point into it, or into its earlier allocations
 	cut    int      // how much of short is already in pieces
-	last   batch
 	size   int
 }
 
@@ -26,10 +25,7 @@ func (q *Queue) Len() int { return q.size }
 // Append adds a frame. It copies body.
 func (q *Queue) Append(h *Header, body []byte) {
 	before := len(q.short)
-	if !q.join(h, body) {
-		q.seal()
-		q.short = AppendFrame(q.short, h, body)
-	}
+	q.short = AppendFrame(q.short, h, body)
 	q.size += len(q.short) - before
 }
 
@@ -40,7 +36,6 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 		q.Append(h, body)
 		return false
 	}
-	q.seal()
 	before := len(q.short)
 	q.short = appendHeader(q.short, h, body)
 	q.pieces = append(q.pieces, q.short[q.cut:], body)
@@ -54,7 +49,6 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 
 // Pieces returns the buffers to write, in order. They are valid until the queue changes.
 func (q *Queue) Pieces() [][]byte {
-	q.seal()
 	if q.cut < len(q.short) {
 		q.pieces = append(q.pieces, q.short[q.cut:])
 		q.cut = len(q.short)

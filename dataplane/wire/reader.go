@@ -45,7 +45,7 @@ type Reader struct {
 	from, to int    // buf[from:to] is read but not consumed
 	slab     []byte // what is left for short bodies
 	nextSlab int    // its size
-	batch    Frame  // the unconsumed rest of the current batch
+	batch    batch
 
 	budget  Budget
 	long    bool // a long body is being read
@@ -81,7 +81,7 @@ func (r *Reader) Ready() bool {
 // says that it ended between two frames.
 func (r *Reader) Read() (Frame, error) {
 	if len(r.batch.Body) > 0 {
-		return r.short()
+		return r.batch.next()
 	}
 	var f Frame
 	if err := r.fill(HeaderSize); err != nil {
@@ -111,16 +111,10 @@ func (r *Reader) Read() (Frame, error) {
 	}
 	r.eager = max(r.eager, n)
 	if f.Kind == KindBatch {
-		r.batch = f
-		return r.short()
+		r.batch.Frame = f
+		return r.batch.next()
 	}
 	return f, f.cutTrailer(trailer)
-}
-
-// short hands out the next frame of the batch.
-func (r *Reader) short() (f Frame, err error) {
-	f, r.batch.Body, err = cutShort(&r.batch.Header, r.batch.Body)
-	return f, err
 }
 
 // fill reads until n bytes are buffered; they must fit in buf.
