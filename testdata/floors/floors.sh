@@ -36,6 +36,8 @@ only 'ringcore/client/(history|load)' 'nothing' 'histories and loads stand on th
 never 'ringcore/metadata' 'ringcore|ringcore/(admin|client|cmd|dataplane|vnodes)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/dataplane' 'ringcore|ringcore/(admin|client|cmd|metadata|vnodes)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/vnodes(/[^ ]*)?' 'ringcore|ringcore/(admin|client|cmd|dataplane|metadata)' 'metadata, dataplane and vnodes do not know each other'
+never 'ringcore/dataplane/internal/(routing|coverage)' 'ringcore/dataplane/internal/(routing|coverage|transport|gossip)' 'routing and coverage know neither each other nor a connection'
+never 'ringcore/dataplane/internal/(transport|gossip)' 'ringcore/dataplane/internal/(routing|coverage|cluster)' 'connections know no routes'
 only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge" 'what users write does not depend on what runs it'
 never 'ringcore/vnodes/(host|storage[^ ]*)' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
 report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")
@@ -46,7 +48,7 @@ report 'the subjects of the command line do not know each other' < <(
 	grep -E '^ringcore/internal/cli/[^ ]* ringcore/internal/cli/' <<<"$direct" | grep -vE '/commands |/base$|/serve .*/otlp$')
 
 door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog)' 'ringcore/metadata' 'raft has one door, metadata'
-door 'github.com/hashicorp/memberlist' 'ringcore/dataplane' 'memberlist has one door, dataplane'
+door 'github.com/hashicorp/memberlist' 'ringcore/dataplane/internal/gossip' 'memberlist has one door, gossip'
 door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
