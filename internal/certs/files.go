@@ -183,11 +183,8 @@ func writeFile(path string, b []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = f.Write(b)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+	if err := system.Install(f, path, errors.Join(err, f.Chmod(mode))); err != nil {
+		return err
 	}
 	return system.SyncDir(dir)
 }

@@ -3,9 +3,40 @@ package system
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 )
+
+// ReplaceFile atomically and durably makes b the content of path, which only its owner may read. It writes path.tmp
+// first, so only one writer may use path at a time.
+func ReplaceFile(path string, b []byte) error {
+	tmp, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = tmp.Write(b)
+	if err = Install(tmp, path, err); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// Install syncs and closes tmp, and renames it to path. If that fails, or writing tmp has failed with writeErr, it
+// removes tmp instead. The new name is durable after SyncDir.
+func Install(tmp *os.File, path string, writeErr error) error {
+	err := writeErr
+	if err == nil {
+		err = tmp.Sync()
+	}
+	if err = errors.Join(err, tmp.Close()); err == nil {
+		err = os.Rename(tmp.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(tmp.Name()))
+	}
+	return nil
+}
 
 // SyncDir makes creations, renames and removals in dir durable. It retries for a while if file
 // descriptors run out, because the caller cannot undo a rename.

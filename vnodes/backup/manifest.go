@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -116,19 +117,10 @@ type sums map[string]string
 // encode is how sha256sum writes them, by name.
 func (s sums) encode() []byte {
 	var b bytes.Buffer
-	for _, name := range sortedKeys(s) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
 		fmt.Fprintf(&b, "%s  %s\n", s[name], name)
 	}
 	return b.Bytes()
-}
-
-func sortedKeys(s sums) []string {
-	names := make([]string, 0, len(s))
-	for name := range s {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }
 
 // parseSums undoes encode; nothing else is good.
@@ -187,7 +179,7 @@ func Open(dir string) (*Set, error) {
 	if err := s.check(); err != nil {
 		return nil, damaged("%s: %w", manifestName, err)
 	}
-	if names := s.files(); !slices.Equal(names, sortedKeys(s.sums)) {
+	if names := s.files(); !slices.Equal(names, slices.Sorted(maps.Keys(s.sums))) {
 		return nil, damaged("%s and %s do not name the same files", manifestName, sumsName)
 	}
 	return s, nil

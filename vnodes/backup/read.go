@@ -6,8 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -156,7 +158,7 @@ func (c Chain) Records(service string, p int, begin func() error, emit func(*wir
 // hash trees and its manifest. count is called with the bytes of each record, and ends
 // it by an error; step after each partition.
 func (s *Set) Verify(count func(bytes int) error, step func()) error {
-	for _, name := range sortedKeys(s.sums) {
+	for _, name := range slices.Sorted(maps.Keys(s.sums)) {
 		if err := s.verifySum(name); err != nil {
 			return err
 		}

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package vfs
+package system
 
 // Reserve does nothing here: a full disk may delay what is written to the file.
 func Reserve(string, int64) error { return nil }
