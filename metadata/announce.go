@@ -5,20 +5,20 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // announce commits this node's profile if the cluster's record differs, as after a start with
 // new addresses or another version. It ends once the record is from this run, on refusal, or when the Store
 // closes.
 func (s *Store) announce() {
-	defer s.wg.Done()
 	for try := 0; s.ctx.Err() == nil; try++ {
 		changed := s.Changed()
 		known, member := s.State().Member(s.self)
 		profile := s.profile()
 		switch {
 		case !member: // a joiner's State lists it, so this State is stale: wait for a newer one
-			s.sleep(s.ctx, s.waits.tick)
+			system.Sleep(s.ctx, s.waits.tick)
 			continue
 		case known.Gone(), sameProfile(&known, &profile) && known.Incarnation >= profile.Incarnation:
 			return
@@ -42,7 +42,7 @@ func (s *Store) announce() {
 			return
 		}
 		if err != nil {
-			s.sleep(s.ctx, backoff(try))
+			system.Sleep(s.ctx, backoff.Delay(try))
 		}
 	}
 }

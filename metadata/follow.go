@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -31,23 +32,22 @@ type watchReply struct {
 // follow keeps State current by watching another member whenever raft does not deliver it. It
 // ends with the Store.
 func (s *Store) follow() {
-	defer s.wg.Done()
 	for fails := 0; s.ctx.Err() == nil; {
 		if s.raftDelivers() {
-			s.sleep(s.ctx, untilTick(s.waits.tick))
+			system.Sleep(s.ctx, system.UntilTick(s.waits.tick))
 			fails = 0
 			continue
 		}
 		others := s.others()
 		if len(others) == 0 {
-			s.sleep(s.ctx, untilTick(s.waits.tick))
+			system.Sleep(s.ctx, system.UntilTick(s.waits.tick))
 			continue
 		}
 		if err := s.watch(others[fails%len(others)]); err == nil {
 			fails = 0
 			continue
 		}
-		s.sleep(s.ctx, backoff(fails))
+		system.Sleep(s.ctx, backoff.Delay(fails))
 		fails++
 	}
 }

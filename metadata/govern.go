@@ -7,14 +7,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // govern keeps raft's voters and the State in step while this node leads: it
 // promotes, demotes, and marks exiting members as left. It ends with the Store.
 func (s *Store) govern() {
-	defer s.wg.Done()
-	tick := time.NewTimer(untilTick(s.waits.tick))
+	tick := time.NewTimer(system.UntilTick(s.waits.tick))
 	defer tick.Stop()
 	quiet := silence{patience: s.cfg.VoterPatience}
 	for {
@@ -27,7 +27,7 @@ func (s *Store) govern() {
 		}
 		select {
 		case <-tick.C:
-			tick.Reset(untilTick(s.waits.tick))
+			tick.Reset(system.UntilTick(s.waits.tick))
 		case <-s.ctx.Done():
 			return
 		}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"net"
 	"slices"
@@ -16,12 +14,11 @@ import (
 // hclogger lets raft log through slog. Raft logs routine events, such as an unreachable peer, as
 // errors, so each level is lowered by one.
 type hclogger struct {
-	log     *slog.Logger
-	name    string
-	implied []any
+	hclog.Logger // does nothing, in the methods that raft does not call
+	log          *slog.Logger
 }
 
-var _ hclog.Logger = hclogger{}
+func newHCLogger(log *slog.Logger) hclogger { return hclogger{hclog.NewNullLogger(), log} }
 
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
@@ -35,16 +32,12 @@ func slogLevel(l hclog.Level) slog.Level {
 	return slog.LevelDebug - 4
 }
 
-func (h hclogger) enabled(l hclog.Level) bool {
-	return h.log.Enabled(context.Background(), slogLevel(l))
-}
-
 // Log implements hclog.Logger.
 func (h hclogger) Log(l hclog.Level, msg string, args ...any) {
 	if slices.ContainsFunc(args, isClosed) {
 		l = hclog.Info // we closed the connection ourselves
 	}
-	if !h.enabled(l) {
+	if !h.log.Enabled(context.Background(), slogLevel(l)) {
 		return
 	}
 	out := slices.Clone(args)
@@ -87,63 +80,8 @@ func (h hclogger) Warn(msg string, args ...any) { h.Log(hclog.Warn, msg, args...
 // Error implements hclog.Logger.
 func (h hclogger) Error(msg string, args ...any) { h.Log(hclog.Error, msg, args...) }
 
-// IsTrace implements hclog.Logger.
-func (h hclogger) IsTrace() bool { return h.enabled(hclog.Trace) }
-
-// IsDebug implements hclog.Logger.
-func (h hclogger) IsDebug() bool { return h.enabled(hclog.Debug) }
-
-// IsInfo implements hclog.Logger.
-func (h hclogger) IsInfo() bool { return h.enabled(hclog.Info) }
-
-// IsWarn implements hclog.Logger.
-func (h hclogger) IsWarn() bool { return h.enabled(hclog.Warn) }
-
-// IsError implements hclog.Logger.
-func (h hclogger) IsError() bool { return h.enabled(hclog.Error) }
-
-// ImpliedArgs implements hclog.Logger.
-func (h hclogger) ImpliedArgs() []any { return h.implied }
+// Named implements hclog.Logger. Names are not logged: there is one raft.
+func (h hclogger) Named(string) hclog.Logger { return h }
 
 // With implements hclog.Logger.
-func (h hclogger) With(args ...any) hclog.Logger {
-	return hclogger{h.log.With(args...), h.name, slices.Concat(h.implied, args)}
-}
-
-// Name implements hclog.Logger.
-func (h hclogger) Name() string { return h.name }
-
-// Named implements hclog.Logger. Names are not logged: there is one raft.
-func (h hclogger) Named(name string) hclog.Logger { return hclogger{h.log, name, h.implied} }
-
-// ResetNamed implements hclog.Logger.
-func (h hclogger) ResetNamed(name string) hclog.Logger { return h.Named(name) }
-
-// SetLevel implements hclog.Logger; slog's handler decides instead.
-func (h hclogger) SetLevel(hclog.Level) {}
-
-// GetLevel implements hclog.Logger.
-func (h hclogger) GetLevel() hclog.Level {
-	for l := hclog.Trace; l < hclog.Error; l++ {
-		if h.enabled(l) {
-			return l
-		}
-	}
-	return hclog.Error
-}
-
-// StandardLogger implements hclog.Logger.
-func (h hclogger) StandardLogger(opts *hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(h.StandardWriter(opts), "", 0)
-}
-
-// StandardWriter implements hclog.Logger.
-func (h hclogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return hclogWriter{h} }
-
-// hclogWriter logs each write as one message.
-type hclogWriter struct{ log hclogger }
-
-func (w hclogWriter) Write(b []byte) (int, error) {
-	w.log.Info("output", "text", string(b))
-	return len(b), nil
-}
+func (h hclogger) With(args ...any) hclog.Logger { return newHCLogger(h.log.With(args...)) }

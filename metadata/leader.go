@@ -6,14 +6,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // lead looks after the ring while this node leads raft: on every change of State,
 // and at every tick because nodes come and go without one. It ends with the Store.
 func (s *Store) lead() {
-	defer s.wg.Done()
-	tick := time.NewTimer(untilTick(s.waits.tick))
+	tick := time.NewTimer(system.UntilTick(s.waits.tick))
 	defer tick.Stop()
 	watch := newStallWatch(s.waits.stalled)
 	var caughtUp *raftNode // the run of raft that leads, when all that earlier leaders committed is applied here
@@ -40,7 +40,7 @@ func (s *Store) lead() {
 		select {
 		case <-changed:
 		case <-tick.C:
-			tick.Reset(untilTick(s.waits.tick))
+			tick.Reset(system.UntilTick(s.waits.tick))
 		case <-s.ctx.Done():
 			return
 		}

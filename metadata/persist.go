@@ -68,33 +68,15 @@ func saveState(dir string, e *encodedState) error {
 	if err != nil {
 		return fmt.Errorf("encode state: %w", err)
 	}
-	path := filepath.Join(dir, stateFile)
-	if err := writeSynced(path+".tmp", b); err != nil {
-		return fmt.Errorf("write state: %w", err)
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return fmt.Errorf("write state: %w", err)
-	}
-	if err := system.SyncDir(dir); err != nil {
+	if err := system.ReplaceFile(filepath.Join(dir, stateFile), b); err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}
 	return nil
 }
 
-// writeSynced writes a file, readable by its owner only, and syncs it.
-func writeSynced(path string, b []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
 // persist writes each newest State to state.json until the Store closes, then once
 // more. States that come while one is being written are coalesced.
 func (s *Store) persist() {
-	defer s.wg.Done()
 	written := s.loaded
 	for more := true; more; {
 		select {
@@ -110,18 +92,10 @@ func (s *Store) persist() {
 		if err := saveState(s.cfg.Dir, e); err != nil {
 			s.log.Error("state not saved", "epoch", e.state.Epoch, "err", err)
 			pause = persistRetry
-			s.wakePersist()
+			system.Wake(s.wake)
 		} else {
 			written = e.state.Epoch
 		}
-		s.sleep(s.ctx, pause) // not at all when closing
-	}
-}
-
-// wakePersist tells persist that there is something to write.
-func (s *Store) wakePersist() {
-	select {
-	case s.wake <- struct{}{}:
-	default: // woken already; it will read the newest State
+		system.Sleep(s.ctx, pause) // not at all when closing
 	}
 }

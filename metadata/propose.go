@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 const (
 	proposeTimeout   = 10 * time.Second // for callers whose context has no deadline
-	backoffFirst     = 10 * time.Millisecond
-	backoffMost      = 250 * time.Millisecond
-	majorityPatience = 2 * time.Second // how long to wait for a lost majority of voters
-	maxHops          = 1               // a proposal is passed on at most once
+	majorityPatience = 2 * time.Second  // how long to wait for a lost majority of voters
+	maxHops          = 1                // a proposal is passed on at most once
 )
+
+// backoff is the wait after a failed request to the leader.
+var backoff = system.Backoff{First: 10 * time.Millisecond, Limit: 250 * time.Millisecond}
 
 // proposal is the JSON body of OpPropose.
 type proposal struct {
@@ -58,7 +60,7 @@ func (s *Store) Propose(ctx context.Context, c Command) error {
 			return err
 		}
 		if hint = next; hint == "" || try > 0 {
-			s.sleep(ctx, backoff(try))
+			s.sleep(ctx, backoff.Delay(try))
 		}
 		switch {
 		case s.ctx.Err() != nil:
@@ -140,9 +142,6 @@ func retry(err error) (again bool, leader ring.NodeID) {
 	}
 	return true, ""
 }
-
-// backoff is the wait after the n-th failed try.
-func backoff(n int) time.Duration { return min(backoffFirst<<min(n, 8), backoffMost) }
 
 // proposeTo picks the node to try: this one if it leads, else whom the last answer
 // named, else the leader that is known, else the members in turn.

@@ -76,7 +76,7 @@ func raftFolder(dir string, generation uint64) string {
 // openRaft opens the folder of st's generation. If st founds that generation this node
 // becomes the only voter of a new raft, unless one is there already.
 func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Logger) (_ *raftHome, err error) {
-	dir, hlog := raftFolder(cfg.Dir, st.Generation().N), hclogger{log: log}
+	dir, hlog := raftFolder(cfg.Dir, st.Generation().N), newHCLogger(log)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make raft's folder: %w", err)
 	}
@@ -89,7 +89,7 @@ func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Lo
 			err = errors.Join(err, h.bolt.Close())
 		}
 	}()
-	if err := reserveFile(h.path, raftRoom); err != nil && !diskFull(err) {
+	if err := system.Reserve(h.path, raftRoom); err != nil && !system.IsDiskFull(err) {
 		return nil, fmt.Errorf("make room for the raft log: %w", err)
 	}
 	if h.snaps, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, hlog); err != nil {
@@ -126,7 +126,7 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 		}
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	hlog := hclogger{log: h.log}
+	hlog := newHCLogger(h.log)
 	n := &raftNode{home: h, disk: newRunDisk(ctx, h.ctx, h.disk, h.waits.hung, h.log), fsm: f, stop: stop, ended: make(chan struct{})}
 	if hook := h.cfg.BeforeWrite; hook != nil {
 		n.disk.before = func() error { return hook(h.path) }

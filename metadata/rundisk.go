@@ -110,7 +110,7 @@ func (d *runDisk) write(do func() error) error {
 			_ = d.fail(err) // before the next one has its turn
 		}
 		done <- err
-		for diskFull(err) && pause(d.home, fullRetry) {
+		for system.IsDiskFull(err) && system.Sleep(d.home, fullRetry) {
 			err = d.try(do)
 		}
 	})
@@ -154,10 +154,10 @@ func (d *runDisk) SetUint64(key []byte, value uint64) error {
 // raft's goroutine once the run is stopped.
 func (d *runDisk) writeStable(write func() error) error {
 	err := d.try(write)
-	if diskFull(err) {
+	if system.IsDiskFull(err) {
 		d.log.Warn("raft waits for room on the disk: the ring cannot change", "err", err)
 	}
-	for diskFull(err) && pause(d.ctx, fullRetry) {
+	for system.IsDiskFull(err) && system.Sleep(d.ctx, fullRetry) {
 		err = d.try(write)
 	}
 	if err != nil {
@@ -168,21 +168,4 @@ func (d *runDisk) writeStable(write func() error) error {
 		runtime.Goexit()
 	}
 	return nil
-}
-
-// diskFull reports whether err may go away when there is room on the disk.
-func diskFull(err error) bool {
-	return system.IsDiskFull(err)
-}
-
-// pause waits for d, and reports whether ctx goes on.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 func noRoom(err error) error { return &os.PathError{Op: "write", Path: "log.bolt", Err: err} }
@@ -109,7 +110,7 @@ func TestTermThatCannotBeWritten(t *testing.T) {
 					t.Fatal("it does not wait")
 				case <-time.After(time.Second):
 				}
-				if d.isOver() == diskFull(fault) {
+				if d.isOver() == system.IsDiskFull(fault) {
 					t.Errorf("the run is over: %t", d.isOver())
 				}
 				end()

@@ -3,6 +3,8 @@ package metadata
 import (
 	"errors"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // raft returns the current run of raft or, between runs, the stopped one, which refuses everything.
@@ -25,7 +27,6 @@ const restartPause = time.Second
 
 // keepRaft begins a new run when one could not write; see runDisk. It ends with the Store.
 func (s *Store) keepRaft() {
-	defer s.wg.Done()
 	for {
 		old := s.raft()
 		select {
@@ -38,8 +39,8 @@ func (s *Store) keepRaft() {
 		if err := old.close(); err != nil {
 			s.log.Warn("raft not closed", "err", err)
 		}
-		if !errors.Is(cause, errHungDisk) && !diskFull(cause) {
-			s.sleep(s.ctx, restartPause)
+		if !errors.Is(cause, errHungDisk) && !system.IsDiskFull(cause) {
+			system.Sleep(s.ctx, restartPause)
 		}
 		for s.ctx.Err() == nil {
 			err := s.beginRaft()
@@ -48,7 +49,7 @@ func (s *Store) keepRaft() {
 				break
 			}
 			s.log.Error("raft cannot begin anew", "err", err)
-			s.sleep(s.ctx, restartPause)
+			system.Sleep(s.ctx, restartPause)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -84,8 +85,7 @@ func Open(cfg Config, first *State) (*Store, error) {
 		return nil, errors.Join(err, s.home.close())
 	}
 	for _, run := range []func(){s.persist, s.follow, s.announce, s.lead, s.govern, s.keepRaft} {
-		s.wg.Add(1)
-		go run()
+		s.wg.Go(run)
 	}
 	return s, nil
 }
@@ -165,7 +165,7 @@ func (s *Store) publish(st *State) bool {
 	s.remember(st)
 	close(s.changed)
 	s.changed = make(chan struct{})
-	s.wakePersist()
+	system.Wake(s.wake)
 	return true
 }
 
@@ -284,12 +284,6 @@ func (s *Store) Yield() error {
 		return nil
 	}
 	return errors.New("hand leadership over: no other voter answers")
-}
-
-// untilTick returns the time until the next multiple of d. Periodic tasks align to it, so an
-// idle process wakes once for all of them.
-func untilTick(d time.Duration) time.Duration {
-	return d - time.Duration(time.Now().UnixNano()%int64(d))
 }
 
 // sleep waits for d, or until ctx or the Store ends.

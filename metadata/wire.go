@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // raftWire wraps raft's transport for one run. It records leader contact, resumes replication as
@@ -79,7 +81,7 @@ var errAway = errors.New("the follower does not answer")
 func (w *raftWire) awaitReturn(id raft.ServerID, term uint64) bool {
 	for failed := time.Now(); ; {
 		r := w.raft.Load()
-		if !pause(w.ctx, w.tick) || w.handing.Load() > 0 || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !follows(r, id) {
+		if !system.Sleep(w.ctx, w.tick) || w.handing.Load() > 0 || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !follows(r, id) {
 			return false
 		}
 		if w.contacts.answered(id) < time.Since(failed) {
