@@ -67,21 +67,17 @@ type Backups interface {
 
 func (a *api) backupRoutes() []route {
 	return []route{
-		{"GET", "/v1/backup", "the services, buckets and ring size that a backup covers", a.getBackup},
+		{"GET", "/v1/backup", "the services, buckets and ring size that a backup covers", answer(a.getBackup)},
 		{"POST", "/v1/backup/{service}/{partition}", "the partition's records, for a backup; the body is the hash tree of those it has, or nothing", a.postBackup},
 		{"GET", "/v1/export/{partition}", "?bucket=B: the partition's keys and what they hold, a line of JSON each; of all buckets if none is named", a.getExport},
 		{"POST", "/v1/restore/{service}/{partition}", "?of=64: stores the records of a partition of a ring of 64, 16 MiB at most", a.postRestore},
 	}
 }
 
-func (a *api) getBackup(w http.ResponseWriter, r *http.Request) {
+func (a *api) getBackup(r *http.Request) (any, error) {
 	view, err := a.node.Backup(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Services = orEmpty(view.Services)
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }
 
 // postBackup streams a partition's records. An error before the first byte is a problem

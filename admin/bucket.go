@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -14,30 +13,19 @@ type BucketView struct {
 	wire.BucketProps
 }
 
-func (a *api) getBuckets(w http.ResponseWriter, r *http.Request) {
+func (a *api) getBuckets(r *http.Request) (any, error) {
 	buckets, err := a.node.Buckets(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, orEmpty(buckets))
+	return orEmpty(buckets), err
 }
 
-func (a *api) getBucket(w http.ResponseWriter, r *http.Request) {
-	props, err := a.node.Bucket(r.Context(), r.PathValue("bucket"))
-	writeResult(w, r, props, err)
+func (a *api) getBucket(r *http.Request) (any, error) {
+	return a.node.Bucket(r.Context(), r.PathValue("bucket"))
 }
 
-func (a *api) putBucket(w http.ResponseWriter, r *http.Request) {
-	var change wire.BucketChange
-	if err := readJSON(w, r, &change); err != nil {
-		problem.Write(w, r, err)
-		return
-	}
+func (a *api) putBucket(r *http.Request, change wire.BucketChange) (any, error) {
 	name := r.PathValue("bucket")
 	a.log.Info("change of a bucket asked for", "bucket", name)
-	props, err := a.node.SetBucket(r.Context(), name, change)
-	writeResult(w, r, props, err)
+	return a.node.SetBucket(r.Context(), name, change)
 }
 
 // slashBucket calls next for the bucket named "/". http.ServeMux treats its escaped form, %2F, as a

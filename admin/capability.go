@@ -1,10 +1,6 @@
 package admin
 
-import (
-	"net/http"
-
-	"github.com/ringcore/ringcore/admin/problem"
-)
+import "net/http"
 
 // CapabilityView is one entry of the answer to GET /v1/capabilities: a versioned feature. Version 0
 // means unsupported.
@@ -17,11 +13,7 @@ type CapabilityView struct {
 	HeldBackBy []string       `json:"held_back_by,omitempty"` // members that have committed a lower version than another, or than this node supports
 }
 
-func (a *api) getCapabilities(w http.ResponseWriter, r *http.Request) {
+func (a *api) getCapabilities(r *http.Request) (any, error) {
 	list, err := a.node.Capabilities(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, orEmpty(list))
+	return orEmpty(list), err
 }

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -99,15 +98,14 @@ type NodeCheck struct {
 	Check
 }
 
-func (a *api) getStatus(w http.ResponseWriter, r *http.Request) {
+func (a *api) getStatus(r *http.Request) (any, error) {
 	s, err := a.node.Status(r.Context())
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return nil, err
 	}
 	s.Assess()
 	s.Failing = readable(r, s.Failing)
-	writeJSON(w, http.StatusOK, s)
+	return s, nil
 }
 
 // Assess derives the health, its causes and the advice from the other fields. It may be called again.

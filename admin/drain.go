@@ -3,7 +3,6 @@ package admin
 import (
 	"net/http"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -21,38 +20,31 @@ type drained struct {
 
 // postDrain starts or ends this node's drain. It refuses requests that name another node.
 func (a *api) postDrain(on bool) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		var req DrainRequest
-		err := readJSON(w, r, &req)
-		switch {
-		case err != nil:
-		case req.Node != "" && req.Node != a.node.Name():
-			err = wire.Errorf(wire.Refused, "this is node %s: ask %s itself, at its http address in /v1/members", a.node.Name(), req.Node)
-		default:
-			a.log.Info("drain asked for", "node", a.node.Name(), "draining", on)
-			err = a.node.Drain(r.Context(), on)
+	return accept(func(r *http.Request, req DrainRequest) (any, error) {
+		if req.Node != "" && req.Node != a.node.Name() {
+			return nil, wire.Errorf(wire.Refused, "this is node %s: ask %s itself, at its http address in /v1/members", a.node.Name(), req.Node)
 		}
-		if err != nil {
-			problem.Write(w, r, err)
-			return
+		a.log.Info("drain asked for", "node", a.node.Name(), "draining", on)
+		if err := a.node.Drain(r.Context(), on); err != nil {
+			return nil, err
 		}
-		a.answerDrain(w, r, a.node.Name(), on)
-	}
+		return a.drained(r, a.node.Name(), on), nil
+	})
 }
 
-// answerDrain confirms a drain or its end, and names the majorities that need a draining node.
-func (a *api) answerDrain(w http.ResponseWriter, r *http.Request, node string, on bool) {
-	answer := drained{Draining: on, Node: node}
+// drained confirms a drain or its end, and names the majorities that need a draining node.
+func (a *api) drained(r *http.Request, node string, on bool) drained {
+	d := drained{Draining: on, Node: node}
 	if on {
 		s, err := a.node.Status(r.Context())
 		if err != nil {
-			answer.Warning = "it is not known whether a stop would end a majority: " + err.Error()
+			d.Warning = "it is not known whether a stop would end a majority: " + err.Error()
 		}
 		for i := range s.Needed {
 			if s.Needed[i].Node == node {
-				answer.Warning = s.Needed[i].Warning()
+				d.Warning = s.Needed[i].Warning()
 			}
 		}
 	}
-	writeJSON(w, http.StatusOK, answer)
+	return d
 }

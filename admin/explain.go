@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -111,15 +110,11 @@ func (a *api) preflist(ctx context.Context, q url.Values, n int) ([]PreflistEntr
 	return list, err
 }
 
-func (a *api) getExplain(w http.ResponseWriter, r *http.Request) {
+func (a *api) getExplain(r *http.Request) (any, error) {
 	view, err := a.explain(r.Context(), r.URL.Query())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Preflist, view.Copies = orEmpty(view.Preflist), orEmpty(view.Copies)
 	for i := range view.Copies {
 		view.Copies[i].Values = orEmpty(view.Copies[i].Values)
 	}
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -17,18 +16,10 @@ type GossipKeys interface {
 // rotateRequest is the body of POST /v1/cluster/rotate-gossip-key.
 type rotateRequest struct{}
 
-func (a *api) postRotateGossipKey(w http.ResponseWriter, r *http.Request) {
-	err := readJSON(w, r, &rotateRequest{})
-	switch keys, ok := a.node.(GossipKeys); {
-	case err != nil:
-	case ok:
-		err = keys.RotateGossipKey(r.Context())
-	default:
-		err = wire.Errorf(wire.NotSupported, "this node has no gossip key")
+func (a *api) postRotateGossipKey(r *http.Request, _ rotateRequest) (any, error) {
+	keys, ok := a.node.(GossipKeys)
+	if !ok {
+		return nil, wire.Errorf(wire.NotSupported, "this node has no gossip key")
 	}
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, committed{true})
+	return committed{true}, keys.RotateGossipKey(r.Context())
 }

@@ -2,9 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -13,7 +10,6 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/document"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -209,33 +205,4 @@ func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 // writers without a connection.
 func setReadDeadline(w http.ResponseWriter, t time.Time) {
 	_ = http.NewResponseController(w).SetReadDeadline(t)
-}
-
-// readJSON reads the one JSON document of r's body into v. Unknown fields and
-// anything behind the document are refused. The error is a *wire.Error.
-func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, request.MaxJSON))
-	if err == nil {
-		err = document.Strict(b, v)
-	}
-	if err == nil {
-		callerOf(r).body = v
-		setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body
-		return nil
-	}
-	if refused, ok := errors.AsType[*wire.Error](err); ok {
-		return refused
-	}
-	if tooLong, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return wire.Errorf(wire.TooLarge, "the body is longer than %d bytes", tooLong.Limit)
-	}
-	return wire.Errorf(wire.BadRequest, "the body: %v", err)
-}
-
-// writeJSON answers 200 or another status with v.
-func writeJSON(w http.ResponseWriter, status int, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // an error means that the client has gone
 }

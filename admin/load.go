@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -94,42 +93,33 @@ type VnodeView struct {
 // insightRoutes returns the routes served by Insights.
 func (a *api) insightRoutes() []route {
 	return []route{
-		{"GET", "/v1/load", "requests, latencies, queues, records and disk space of each node", a.getLoad},
-		{"GET", "/v1/vnodes", "?node=N&service=S&partition=P: state, queue, latency and size of vnodes", a.getVnodes},
-		{"GET", "/v1/explain", "?bucket=B&key=K: where a key belongs, and what each node holds of it", a.getExplain},
+		{"GET", "/v1/load", "requests, latencies, queues, records and disk space of each node", answer(a.getLoad)},
+		{"GET", "/v1/vnodes", "?node=N&service=S&partition=P: state, queue, latency and size of vnodes", answer(a.getVnodes)},
+		{"GET", "/v1/explain", "?bucket=B&key=K: where a key belongs, and what each node holds of it", answer(a.getExplain)},
 	}
 }
 
-func (a *api) getLoad(w http.ResponseWriter, r *http.Request) {
+func (a *api) getLoad(r *http.Request) (any, error) {
 	view, err := a.node.Load(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Nodes, view.BucketUS, view.Silent = orEmpty(view.Nodes), orEmpty(view.BucketUS), orEmpty(view.Silent)
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
 		n.Commands.Buckets, n.Queries.Buckets = orEmpty(n.Commands.Buckets), orEmpty(n.Queries.Buckets)
 	}
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }
 
-func (a *api) getVnodes(w http.ResponseWriter, r *http.Request) {
+func (a *api) getVnodes(r *http.Request) (any, error) {
 	form := r.URL.Query()
 	q := VnodesQuery{Node: form.Get("node"), Service: form.Get("service")}
 	if s := form.Get("partition"); s != "" {
 		p, err := strconv.Atoi(s)
 		if err != nil || p < 0 {
-			problem.Write(w, r, wire.Errorf(wire.BadRequest, "partition is %q; it is a number from 0 on", s))
-			return
+			return nil, wire.Errorf(wire.BadRequest, "partition is %q; it is a number from 0 on", s)
 		}
 		q.Partition = &p
 	}
 	view, err := a.node.Vnodes(r.Context(), q)
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Vnodes, view.Silent = orEmpty(view.Vnodes), orEmpty(view.Silent)
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/internal/auth"
 )
 
@@ -109,14 +108,13 @@ func (l *logins) remove(r *http.Request) {
 	}
 }
 
-func (a *api) getSession(w http.ResponseWriter, r *http.Request) {
+func (a *api) getSession(r *http.Request) (any, error) {
 	s := callerOf(r).session
 	grant, err := s.Grant()
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, SessionView{s.Name(), string(grant.Role), orEmpty(grant.Buckets), orEmpty(grant.Services)})
+	return SessionView{s.Name(), string(grant.Role), orEmpty(grant.Buckets), orEmpty(grant.Services)}, nil
 }
 
 // postSession sets a cookie for a token. A cookie cannot get another one: it would never expire.
@@ -126,7 +124,7 @@ func (a *api) postSession(w http.ResponseWriter, r *http.Request) {
 		c.Value, c.MaxAge = a.logins.add(s), int(loginLifetime.Seconds())
 		http.SetCookie(w, c)
 	}
-	a.getSession(w, r)
+	answer(a.getSession)(w, r)
 }
 
 func (a *api) deleteSession(w http.ResponseWriter, r *http.Request) {

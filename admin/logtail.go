@@ -13,7 +13,6 @@ const (
 	tailEntries  = 1000
 	tailText     = 4 << 10 // bytes of one attribute's value, or a message: the rest is cut off
 	tailAttrs    = 32      // attributes per entry
-	tailLag      = 256     // entries that a reader may be behind
 	cutOff       = "…"
 	tailMinLevel = slog.LevelInfo
 )
@@ -39,7 +38,7 @@ type LogTail struct {
 	mu   sync.Mutex // held to add an entry or a reader, never while anything is written
 	ring []LogEntry // the latest; entry Seq is at (Seq - 1) % tailEntries
 	last uint64     // Seq of the newest; 0 before the first
-	subs map[chan LogEntry]struct{}
+	live fanOut[LogEntry]
 }
 
 // Handler wraps next. It keeps the entries at level Info or above, and any others that next
@@ -49,22 +48,12 @@ func (t *LogTail) Handler(next slog.Handler) slog.Handler { return &tailHandler{
 // Follow returns the entries after since that are still kept, and a channel of those that
 // follow. The channel is closed when ctx ends, or when its reader lags.
 func (t *LogTail) Follow(ctx context.Context, since uint64) ([]LogEntry, <-chan LogEntry) {
-	ch := make(chan LogEntry, tailLag)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if since > t.last {
 		since = 0 // the number is from before a restart
 	}
-	if t.subs == nil {
-		t.subs = make(map[chan LogEntry]struct{})
-	}
-	t.subs[ch] = struct{}{}
-	context.AfterFunc(ctx, func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.drop(ch)
-	})
-	return t.after(since), ch
+	return t.after(since), t.live.subscribe(ctx)
 }
 
 // Last returns the newest n entries, oldest first.
@@ -86,14 +75,6 @@ func (t *LogTail) after(since uint64) (kept []LogEntry) {
 	return kept
 }
 
-// drop closes ch if it is still there. The caller holds mu.
-func (t *LogTail) drop(ch chan LogEntry) {
-	if _, ok := t.subs[ch]; ok {
-		delete(t.subs, ch)
-		close(ch)
-	}
-}
-
 func (t *LogTail) add(e LogEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,13 +85,7 @@ func (t *LogTail) add(e LogEntry) {
 	} else {
 		t.ring[(e.Seq-1)%tailEntries] = e
 	}
-	for ch := range t.subs {
-		select {
-		case ch <- e:
-		default:
-			t.drop(ch)
-		}
-	}
+	t.live.publish(e)
 }
 
 // tailHandler is the slog.Handler that feeds a LogTail.

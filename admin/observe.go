@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
@@ -86,33 +85,28 @@ type NodeLogView struct {
 
 func (a *api) observerRoutes() []route {
 	return []route{
-		{"GET", "/v1/cluster/events", "the event log: failures, leaders, commits, moves, users", a.getEventLog},
-		{"GET", "/v1/history", "an hour of each node's main figures", a.getHistory},
-		{"GET", "/v1/traffic", "rates and errors by bucket, hot keys, slow requests", a.getTraffic},
-		{"GET", "/v1/usage", "the buckets that have keys, and their sizes", a.getUsage},
-		{"GET", "/v1/nodes/{node}/log", "the last entries of a member's log", a.getNodeLog},
+		{"GET", "/v1/cluster/events", "the event log: failures, leaders, commits, moves, users", answer(a.getEventLog)},
+		{"GET", "/v1/history", "an hour of each node's main figures", answer(a.getHistory)},
+		{"GET", "/v1/traffic", "rates and errors by bucket, hot keys, slow requests", answer(a.getTraffic)},
+		{"GET", "/v1/usage", "the buckets that have keys, and their sizes", answer(a.getUsage)},
+		{"GET", "/v1/nodes/{node}/log", "the last entries of a member's log", answer(a.getNodeLog)},
 		{"POST", "/v1/nodes/{node}/drain", "drains a member", a.postNodeDrain(true)},
 		{"POST", "/v1/nodes/{node}/resume", "ends a member's drain", a.postNodeDrain(false)},
 	}
 }
 
-func (a *api) getEventLog(w http.ResponseWriter, r *http.Request) {
-	view, err := a.eventLog(r)
-	writeResult(w, r, view, err)
-}
-
-func (a *api) eventLog(r *http.Request) (EventLogView, error) {
+func (a *api) getEventLog(r *http.Request) (any, error) {
 	limit, err := request.Limit(r, 100, EventsKept)
 	if err != nil {
-		return EventLogView{}, err
+		return nil, err
 	}
 	since, err := sinceParam(r)
 	if err != nil {
-		return EventLogView{}, err
+		return nil, err
 	}
 	node, kind := r.URL.Query().Get("node"), r.URL.Query().Get("kind")
 	if kind != "" && !slices.Contains(eventKinds, kind) {
-		return EventLogView{}, wire.Errorf(wire.BadRequest, "kind is %.40q: it can be %s", kind, strings.Join(eventKinds, ", "))
+		return nil, wire.Errorf(wire.BadRequest, "kind is %.40q: it can be %s", kind, strings.Join(eventKinds, ", "))
 	}
 	view, err := a.node.EventLog(r.Context())
 	seesUsers := callerOf(r).session.May(auth.ClusterAdmin())
@@ -139,35 +133,32 @@ func sinceParam(r *http.Request) (time.Time, error) {
 	return since, nil
 }
 
-func (a *api) getHistory(w http.ResponseWriter, r *http.Request) {
+func (a *api) getHistory(r *http.Request) (any, error) {
 	since, err := sinceParam(r)
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return nil, err
 	}
 	view, err := a.node.History(r.Context(), r.URL.Query().Get("node"), since)
 	view.Nodes, view.Silent = orEmpty(view.Nodes), orEmpty(view.Silent)
-	writeResult(w, r, view, err)
+	return view, err
 }
 
-func (a *api) getNodeLog(w http.ResponseWriter, r *http.Request) {
+func (a *api) getNodeLog(r *http.Request) (any, error) {
 	limit, err := request.Limit(r, 200, tailEntries)
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return nil, err
 	}
 	view, err := a.node.NodeLog(r.Context(), r.PathValue("node"), limit)
 	view.Entries = orEmpty(view.Entries)
-	writeResult(w, r, view, err)
+	return view, err
 }
 
 func (a *api) postNodeDrain(on bool) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+	return answer(func(r *http.Request) (any, error) {
 		node := r.PathValue("node")
 		if err := a.node.DrainNode(r.Context(), node, on); err != nil {
-			problem.Write(w, r, err)
-			return
+			return nil, err
 		}
-		a.answerDrain(w, r, node, on)
-	}
+		return a.drained(r, node, on), nil
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -100,6 +99,11 @@ type cleared struct {
 	Cleared bool `json:"cleared"`
 }
 
+// committed is the answer to a change that took effect at once.
+type committed struct {
+	Committed bool `json:"committed"`
+}
+
 // staged is the answer to a change that was staged.
 type staged struct {
 	Committed bool   `json:"committed"`
@@ -117,28 +121,31 @@ func (a *api) planRoutes() []route {
 		{"POST", "/v1/cluster/force-replace", `{"old":"n2","new":"n4","stopped":true}: removes a lost member and gives its slots to new`, a.postChange("force-replace")},
 		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"}, {"replicas":3} or {"service":"counter","replicas":3}: changes one setting`, a.postChange("set")},
 		{"POST", "/v1/cluster/remove-service", `{"service":"counter"}: deletes a service that no live member runs, and its data on all members; "commit":true needs "accept_loss":true`, a.postChange("remove-service")},
-		{"GET", "/v1/cluster/plan", "what the staged changes would do", a.getPlan},
-		{"DELETE", "/v1/cluster/plan", "discards the staged changes", a.deletePlan},
-		{"POST", "/v1/cluster/commit", `{"plan":"hash"}: makes the staged changes`, a.postCommit},
-		{"POST", "/v1/cluster/rotate-gossip-key", "{}: replaces the key that encrypts gossip", a.postRotateGossipKey},
+		{"GET", "/v1/cluster/plan", "what the staged changes would do", answer(a.getPlan)},
+		{"DELETE", "/v1/cluster/plan", "discards the staged changes", answer(a.deletePlan)},
+		{"POST", "/v1/cluster/commit", `{"plan":"hash"}: makes the staged changes`, accept(a.postCommit)},
+		{"POST", "/v1/cluster/rotate-gossip-key", "{}: replaces the key that encrypts gossip", accept(a.postRotateGossipKey)},
 	}
 }
 
 func (a *api) postChange(kind string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		req := ChangeRequest{}
-		err := readJSON(w, r, &req)
+	return accept(func(r *http.Request, req ChangeRequest) (any, error) {
 		req.Kind = kind
-		if err == nil {
-			err = req.check()
+		if err := req.check(); err != nil {
+			return nil, err
 		}
-		var hash string
-		if err == nil {
-			a.log.Info("change asked for", "kind", kind, "node", req.Node+req.Old, "service", req.Service)
-			hash, err = a.node.Change(r.Context(), req)
-		}
-		answerStaged(w, r, req.Commit, hash, err)
+		a.log.Info("change asked for", "kind", kind, "node", req.Node+req.Old, "service", req.Service)
+		hash, err := a.node.Change(r.Context(), req)
+		return changed(req.Commit, hash), err
+	})
+}
+
+func (a *api) postJoin(r *http.Request, req JoinRequest) (any, error) {
+	if req.Seed == "" {
+		return nil, wire.Errorf(wire.BadRequest, `whom to join? pass "seed":"host:port" of any member`)
 	}
+	a.log.Info("join asked for", "peer", req.Seed)
+	return changed(req.Commit, ""), a.node.Join(r.Context(), req)
 }
 
 // check refuses a request that lacks what its kind needs.
@@ -178,46 +185,29 @@ func (c *ChangeRequest) checkSet() error {
 	return nil
 }
 
-func answerStaged(w http.ResponseWriter, r *http.Request, commit bool, hash string, err error) {
-	switch {
-	case err != nil:
-		problem.Write(w, r, err)
-	case commit:
-		writeJSON(w, http.StatusOK, committed{true})
-	default:
-		writeJSON(w, http.StatusOK, staged{Staged: true, Plan: hash})
+// changed is the answer to a change that was committed, or staged in the plan with that hash.
+func changed(commit bool, hash string) any {
+	if commit {
+		return committed{true}
 	}
+	return staged{Staged: true, Plan: hash}
 }
 
-func (a *api) getPlan(w http.ResponseWriter, r *http.Request) {
+func (a *api) getPlan(r *http.Request) (any, error) {
 	view, err := a.node.Plan(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Changes, view.Members = orEmpty(view.Changes), orEmpty(view.Members)
 	view.Warnings, view.Transfers = orEmpty(view.Warnings), orEmpty(view.Transfers)
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }
 
-func (a *api) deletePlan(w http.ResponseWriter, r *http.Request) {
-	if err := a.node.ClearPlan(r.Context()); err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, cleared{true})
+func (a *api) deletePlan(r *http.Request) (any, error) {
+	return cleared{true}, a.node.ClearPlan(r.Context())
 }
 
-func (a *api) postCommit(w http.ResponseWriter, r *http.Request) {
-	var req commitRequest
-	err := readJSON(w, r, &req)
-	switch {
-	case err != nil:
-	case req.Plan == "":
-		err = wire.Errorf(wire.BadRequest, `which plan? pass "plan":"hash" as GET /v1/cluster/plan shows it`)
-	default:
-		a.log.Info("commit of the plan asked for", "plan", req.Plan)
-		err = a.node.CommitPlan(r.Context(), req.Plan)
+func (a *api) postCommit(r *http.Request, req commitRequest) (any, error) {
+	if req.Plan == "" {
+		return nil, wire.Errorf(wire.BadRequest, `which plan? pass "plan":"hash" as GET /v1/cluster/plan shows it`)
 	}
-	answerChange(w, r, err)
+	a.log.Info("commit of the plan asked for", "plan", req.Plan)
+	return committed{true}, a.node.CommitPlan(r.Context(), req.Plan)
 }

@@ -69,16 +69,12 @@ func (a *api) postRepair(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusAccepted, started)
 }
 
-func (a *api) getRepairs(w http.ResponseWriter, r *http.Request) {
+func (a *api) getRepairs(r *http.Request) (any, error) {
 	view, err := a.node.Repairs(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Repairs, view.Compared = orEmpty(view.Repairs), orEmpty(view.Compared)
 	for i := range view.Repairs {
 		r := &view.Repairs[i]
 		r.Unreached, r.Errors = orEmpty(r.Unreached), orEmpty(r.Errors)
 	}
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }

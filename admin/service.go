@@ -22,9 +22,9 @@ type ServiceView struct {
 	Removed   bool     `json:"removed,omitempty"`    // it is listed only until all members have deleted its data
 }
 
-func (a *api) getServices(w http.ResponseWriter, r *http.Request) {
+func (a *api) getServices(r *http.Request) (any, error) {
 	list, err := a.node.Services(r.Context())
-	writeResult(w, r, orEmpty(list), err)
+	return orEmpty(list), err
 }
 
 // waitForServices adds causes and advice for the services that some members do not run.

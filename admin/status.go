@@ -87,54 +87,32 @@ func (a *api) getRing(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, view)
 }
 
-func (a *api) getMembers(w http.ResponseWriter, r *http.Request) {
+func (a *api) getMembers(r *http.Request) (any, error) {
 	members, err := a.node.Members(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, orEmpty(members))
+	return orEmpty(members), err
 }
 
-func (a *api) getTransfers(w http.ResponseWriter, r *http.Request) {
+func (a *api) getTransfers(r *http.Request) (any, error) {
 	view, err := a.node.Transfers(r.Context())
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
 	view.Active = orEmpty(view.Active)
-	writeJSON(w, http.StatusOK, view)
+	return view, err
 }
 
-func (a *api) getPreflist(w http.ResponseWriter, r *http.Request) {
+func (a *api) getPreflist(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	if !q.Has("key") {
-		problem.Write(w, r, wire.Errorf(wire.BadRequest, "which key? pass ?key=K"))
-		return
+		return nil, wire.Errorf(wire.BadRequest, "which key? pass ?key=K")
 	}
 	n := 0
 	if s := q.Get("n"); s != "" {
 		var err error
 		if n, err = strconv.Atoi(s); err != nil || n < 1 || n > ring.MaxReplicas {
-			problem.Write(w, r, wire.Errorf(wire.BadRequest, "n is %q; it can be 1 to %d", s, ring.MaxReplicas))
-			return
+			return nil, wire.Errorf(wire.BadRequest, "n is %q; it can be 1 to %d", s, ring.MaxReplicas)
 		}
 	}
 	list, err := a.preflist(r.Context(), q, n)
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, orEmpty(list))
+	return orEmpty(list), err
 }
 
 // defaultBucket is meant where none is named.
 const defaultBucket = "default"
-
-// orEmpty makes an absent list [] in JSON, not null.
-func orEmpty[T any](list []T) []T {
-	if list == nil {
-		return []T{}
-	}
-	return list
-}

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -70,6 +72,58 @@ func (all *streamSet) open(w http.ResponseWriter, r *http.Request, limit int) (s
 		cancel()
 		all.running.Add(-1)
 	}}, true
+}
+
+// serveStream runs fn on an event stream.
+func (a *api) serveStream(w http.ResponseWriter, r *http.Request, fn func(stream) error) {
+	s, ok := a.streams.open(w, r, a.streams.limit)
+	if !ok {
+		return
+	}
+	defer s.close()
+	if err := fn(s); err != nil {
+		a.log.Debug("event stream ended", "peer", r.RemoteAddr, "err", err)
+	}
+}
+
+// getEvents streams the hub's events. A lagging client is disconnected; after it reconnects it should reload the views.
+func (a *api) getEvents(w http.ResponseWriter, r *http.Request) {
+	a.serveStream(w, r, func(s stream) error {
+		return relay(s, nil, a.node.Events(s.ctx), func(e Event) error { return s.event("event: "+e.Type, e.Data) })
+	})
+}
+
+// relay sends first, then what comes from more, until the client disconnects, the server closes or more is closed.
+func relay[T any](s stream, first []T, more <-chan T, send func(T) error) error {
+	err := s.send("retry: 2000\n\n")
+	for i := 0; i < len(first) && err == nil; i++ {
+		err = send(first[i])
+	}
+	beat := time.NewTicker(streamBeat)
+	defer beat.Stop()
+	for err == nil {
+		select {
+		case v, open := <-more:
+			if !open {
+				return nil
+			}
+			err = send(v)
+		case <-beat.C:
+			err = s.send(": still here\n\n")
+		case <-s.ctx.Done():
+			return nil
+		}
+	}
+	return err
+}
+
+// event sends an event: its first fields, then data as JSON.
+func (s stream) event(fields string, data any) error {
+	b, err := json.Marshal(data)
+	if err != nil {
+		return fmt.Errorf("encode an event: %w", err)
+	}
+	return s.send(fmt.Sprintf("%s\ndata: %s\n\n", fields, b))
 }
 
 // unbuffered asks a proxy such as nginx to pass the response on as it comes.

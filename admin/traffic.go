@@ -114,15 +114,15 @@ func readable[T ofBucket](r *http.Request, list []T) []T {
 	return orEmpty(slices.DeleteFunc(list, func(x T) bool { return !session.May(x.need()) }))
 }
 
-func (a *api) getTraffic(w http.ResponseWriter, r *http.Request) {
+func (a *api) getTraffic(r *http.Request) (any, error) {
 	view, err := a.node.Traffic(r.Context(), r.URL.Query().Get("node"))
 	view.Buckets, view.Silent = readable(r, view.Buckets), orEmpty(view.Silent)
 	view.HotKeys, view.Slow = firstOf(readable(r, view.HotKeys), hotKeysShown), firstOf(readable(r, view.Slow), slowShown)
-	writeResult(w, r, view, err)
+	return view, err
 }
 
-func (a *api) getUsage(w http.ResponseWriter, r *http.Request) {
+func (a *api) getUsage(r *http.Request) (any, error) {
 	view, err := a.node.Usage(r.Context())
 	view.Buckets = readable(r, view.Buckets)
-	writeResult(w, r, view, err)
+	return view, err
 }

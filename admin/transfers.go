@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -64,41 +63,33 @@ type EndedView struct {
 	Seconds   float64   `json:"seconds"`
 }
 
-func (a *api) getLimits(w http.ResponseWriter, r *http.Request) {
+func (a *api) getLimits(r *http.Request) (any, error) {
 	view, err := a.node.Transfers(r.Context())
-	answerLimits(w, r, view.Limits, err)
+	return view.Limits, err
 }
 
-func (a *api) postLimits(w http.ResponseWriter, r *http.Request) {
-	req, err := readLimits(w, r)
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	a.log.Info("change of transfers' limits asked for", "node", req.Node)
-	view, err := a.node.SetLimits(r.Context(), req)
-	answerLimits(w, r, view, err)
-}
-
-// readLimits decodes a LimitsRequest. It rejects an explicit 0, which would silently change nothing
+// limitsBody is a LimitsRequest that tells an explicit 0 from an absent limit. That would silently change nothing,
 // although the caller may have meant to pause transfers.
-func readLimits(w http.ResponseWriter, r *http.Request) (LimitsRequest, error) {
-	var body struct {
-		Node     string `json:"node"`
-		Reset    bool   `json:"reset"`
-		In       *int   `json:"in"`
-		Out      *int   `json:"out"`
-		Pair     *int   `json:"pair"`
-		BytesIn  *int64 `json:"bytes_in"`
-		BytesOut *int64 `json:"bytes_out"`
-	}
-	if err := readJSON(w, r, &body); err != nil {
-		return LimitsRequest{}, err
-	}
+type limitsBody struct {
+	Node     string `json:"node"`
+	Reset    bool   `json:"reset"`
+	In       *int   `json:"in"`
+	Out      *int   `json:"out"`
+	Pair     *int   `json:"pair"`
+	BytesIn  *int64 `json:"bytes_in"`
+	BytesOut *int64 `json:"bytes_out"`
+}
+
+func (a *api) postLimits(r *http.Request, body limitsBody) (any, error) {
 	req := LimitsRequest{Node: body.Node, Reset: body.Reset}
-	return req, errors.Join(
+	err := errors.Join(
 		copyLimit("in", body.In, &req.In), copyLimit("out", body.Out, &req.Out), copyLimit("pair", body.Pair, &req.Pair),
 		copyLimit("bytes_in", body.BytesIn, &req.BytesIn), copyLimit("bytes_out", body.BytesOut, &req.BytesOut))
+	if err != nil {
+		return nil, err
+	}
+	a.log.Info("change of transfers' limits asked for", "node", req.Node)
+	return a.node.SetLimits(r.Context(), req)
 }
 
 // copyLimit copies a limit that is present in the request, and rejects 0.
@@ -113,24 +104,10 @@ func copyLimit[T int | int64](name string, from, to *T) error {
 	return nil
 }
 
-func answerLimits(w http.ResponseWriter, r *http.Request, view LimitsView, err error) {
-	if err != nil {
-		problem.Write(w, r, err)
-		return
+func (a *api) postAbort(r *http.Request, req AbortRequest) (any, error) {
+	if req.Session == "" {
+		return nil, wire.Errorf(wire.BadRequest, `which transfer? pass "session" of /v1/transfers`)
 	}
-	writeJSON(w, http.StatusOK, view)
-}
-
-func (a *api) postAbort(w http.ResponseWriter, r *http.Request) {
-	var req AbortRequest
-	err := readJSON(w, r, &req)
-	switch {
-	case err != nil:
-	case req.Session == "":
-		err = wire.Errorf(wire.BadRequest, `which transfer? pass "session" of /v1/transfers`)
-	default:
-		a.log.Info("abort of a transfer asked for", "transfer", req.Session)
-		err = a.node.AbortTransfer(r.Context(), req)
-	}
-	answerChange(w, r, err)
+	a.log.Info("abort of a transfer asked for", "transfer", req.Session)
+	return committed{true}, a.node.AbortTransfer(r.Context(), req)
 }

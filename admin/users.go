@@ -4,8 +4,6 @@ import (
 	"context"
 	"net/http"
 	"time"
-
-	"github.com/ringcore/ringcore/admin/problem"
 )
 
 // Users manage who may use a secure cluster. A change returns when every member that is
@@ -52,47 +50,30 @@ type UserRemoved struct {
 
 func (a *api) userRoutes() []route {
 	return []route{
-		{"GET", "/v1/users", "the users that have a token", a.getUsers},
-		{"POST", "/v1/users", `{"name":"app","role":"write","buckets":["carts"]}: adds a user and returns its token`, a.postUser},
-		{"POST", "/v1/users/{name}/rotate", "replaces the user's token", a.postRotate},
-		{"DELETE", "/v1/users/{name}", "revokes the user's token and client certificates", a.deleteUser},
-		{"GET", "/v1/session", "the caller's name and role", a.getSession},
+		{"GET", "/v1/users", "the users that have a token", answer(a.getUsers)},
+		{"POST", "/v1/users", `{"name":"app","role":"write","buckets":["carts"]}: adds a user and returns its token`, accept(a.postUser)},
+		{"POST", "/v1/users/{name}/rotate", "replaces the user's token", answer(a.postRotate)},
+		{"DELETE", "/v1/users/{name}", "revokes the user's token and client certificates", answer(a.deleteUser)},
+		{"GET", "/v1/session", "the caller's name and role", answer(a.getSession)},
 		{"POST", "/v1/session", "logs a browser in: sets a cookie for the bearer token", a.postSession},
 		{"DELETE", "/v1/session", "logs a browser out", a.deleteSession},
 	}
 }
 
-func (a *api) getUsers(w http.ResponseWriter, r *http.Request) {
+func (a *api) getUsers(r *http.Request) (any, error) {
 	users, err := a.node.Users(r.Context())
-	writeResult(w, r, orEmpty(users), err)
+	return orEmpty(users), err
 }
 
-func (a *api) postUser(w http.ResponseWriter, r *http.Request) {
-	var req UserRequest
-	if err := readJSON(w, r, &req); err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	token, err := a.node.AddUser(r.Context(), req)
-	writeResult(w, r, token, err)
+func (a *api) postUser(r *http.Request, req UserRequest) (any, error) {
+	return a.node.AddUser(r.Context(), req)
 }
 
 // postRotate, like deleteUser, may revoke the token of its own request, which must go on.
-func (a *api) postRotate(w http.ResponseWriter, r *http.Request) {
-	token, err := a.node.RotateUser(context.WithoutCancel(r.Context()), r.PathValue("name"))
-	writeResult(w, r, token, err)
+func (a *api) postRotate(r *http.Request) (any, error) {
+	return a.node.RotateUser(context.WithoutCancel(r.Context()), r.PathValue("name"))
 }
 
-func (a *api) deleteUser(w http.ResponseWriter, r *http.Request) {
-	removed, err := a.node.RemoveUser(context.WithoutCancel(r.Context()), r.PathValue("name"))
-	writeResult(w, r, removed, err)
-}
-
-// writeResult answers with err, or else with v.
-func writeResult(w http.ResponseWriter, r *http.Request, v any, err error) {
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, v)
+func (a *api) deleteUser(r *http.Request) (any, error) {
+	return a.node.RemoveUser(context.WithoutCancel(r.Context()), r.PathValue("name"))
 }
