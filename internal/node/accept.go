@@ -38,7 +38,7 @@ func (n *Node) accept() {
 		}
 		if err != nil {
 			n.log.Warn("connection not accepted", "err", err)
-			pause(context.Background(), 50*time.Millisecond) // probably out of file descriptors
+			system.Sleep(context.Background(), 50*time.Millisecond) // probably out of file descriptors
 			continue
 		}
 		if c := n.core.Load(); c != nil {

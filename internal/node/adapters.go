@@ -16,15 +16,6 @@ import (
 // Metadata, data plane and vnodes do not import each other. Each declares interfaces for what it
 // needs, and the adapters in this file implement them.
 
-// rings is the metadata as dataplane and vnodes see it.
-type rings struct{ c *core }
-
-func (r rings) Ring() *ring.Ring         { return r.c.meta.Ring() }
-func (r rings) Changed() <-chan struct{} { return r.c.meta.Changed() }
-func (r rings) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) error {
-	return r.c.meta.Fetch(ctx, epoch, from)
-}
-
 // caller carries metadata's requests to other nodes.
 type caller struct{ c *core }
 

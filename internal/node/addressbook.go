@@ -13,6 +13,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -90,11 +92,13 @@ func (c *core) resolve(id ring.NodeID) (string, bool) {
 
 // introduction returns this node's identity and addresses.
 func (c *core) introduction() wire.Introduction {
-	return wire.Introduction{
-		ClusterID: c.clusterID, NodeID: string(c.self.ID), Name: c.self.Name, Addr: c.self.Addr,
-		GossipAddr: c.self.GossipAddr, HTTPAddr: c.self.HTTPAddr, RESPAddr: c.self.RESPAddr,
-		Generation: c.generation,
-	}
+	i := introductionOf(&c.self)
+	i.ClusterID, i.Generation = c.clusterID, c.generation
+	return i
+}
+
+func introductionOf(m *metadata.Member) wire.Introduction {
+	return wire.Introduction{NodeID: string(m.ID), Name: m.Name, Addr: m.Addr, GossipAddr: m.GossipAddr, HTTPAddr: m.HTTPAddr, RESPAddr: m.RESPAddr}
 }
 
 // onGossipNode is called when gossip finds a node alive or gone.
@@ -114,7 +118,7 @@ func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 	if !c.hasMeta.Load() || epoch <= c.epoch() || c.fetching.Swap(true) {
 		return
 	}
-	started := c.spawn(func() {
+	started := c.tasks.Go(func() {
 		defer c.fetching.Store(false)
 		ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second)
 		defer cancel()
@@ -132,7 +136,7 @@ func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 // those already reached, which would otherwise dial the old address.
 func (c *core) discoverMembers() {
 	c.rememberFormer()
-	c.spawn(c.checkSelf)
+	c.tasks.Go(c.checkSelf)
 	defer c.book.former.close()
 	told := make(map[ring.NodeID]bool)
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
@@ -150,7 +154,7 @@ func (c *core) discoverMembers() {
 		}
 		c.updateFormer(len(missing) > 0)
 		c.warnIfIsolated()
-		if !pause(c.ctx, wait) {
+		if !system.Sleep(c.ctx, wait) {
 			return
 		}
 	}

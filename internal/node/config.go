@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -78,9 +79,7 @@ func (c Config) withDefaults() (Config, error) {
 	if err := wire.CheckName(c.Name); err != nil {
 		return c, fmt.Errorf("node name (--name) %w", err)
 	}
-	if c.Addr == "" {
-		c.Addr = "127.0.0.1:7400"
-	}
+	c.Addr = cmp.Or(c.Addr, "127.0.0.1:7400")
 	c.Join, c.HTTPHosts = trimmed(c.Join), trimmed(c.HTTPHosts)
 	if err := c.checkAddrs(); err != nil { // first: the default ports derive from Addr
 		return c, err
@@ -97,18 +96,8 @@ func (c Config) withDefaults() (Config, error) {
 			*a.addr = next
 		}
 	}
-	if c.Partitions == 0 {
-		c.Partitions = ring.DefaultPartitions
-	}
-	if c.Replicas == 0 {
-		c.Replicas = ring.DefaultReplicas
-	}
-	if c.Weight == 0 {
-		c.Weight = 1
-	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Partitions, c.Replicas = cmp.Or(c.Partitions, ring.DefaultPartitions), cmp.Or(c.Replicas, ring.DefaultReplicas)
+	c.Weight, c.Logger = cmp.Or(c.Weight, 1), cmp.Or(c.Logger, slog.Default())
 	if err := c.withJoinToken(); err != nil {
 		return c, err
 	}
@@ -225,12 +214,8 @@ func (c *Config) diskThresholds() (low, critical storage.Mark, err error) {
 }
 
 func loopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return false
-	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	host := hostOf(addr)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // portAfter adds n to the port of addr. Port 0 (any free port) stays 0.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -50,9 +50,7 @@ type core struct {
 
 	ctx    context.Context // ends when the core closes
 	cancel context.CancelFunc
-	taskMu sync.RWMutex // held to add a task, so that none begins after close has
-	closed bool
-	tasks  sync.WaitGroup
+	tasks  system.Group
 }
 
 // watchStorage stops the node when the commit log or the journal fails, since writes would no
@@ -74,7 +72,8 @@ func (c *core) close() error {
 	if c.router != nil {
 		c.vnodes.HandOver()
 	}
-	c.cancelTasks()
+	c.tasks.Stop()
+	c.cancel()
 	var errs []error
 	if c.gossip != nil {
 		if err := c.gossip.Leave(200 * time.Millisecond); err != nil { // peers will detect the stop anyway
@@ -103,7 +102,7 @@ func (c *core) close() error {
 	if c.gossip != nil {
 		errs = append(errs, c.gossip.Close())
 	}
-	c.tasks.Wait()
+	c.tasks.Close()
 	if c.meta != nil {
 		errs = append(errs, c.meta.Close())
 	}
@@ -118,17 +117,6 @@ func (c *core) epoch() uint64 {
 		return 0
 	}
 	return uint64(c.meta.Ring().Epoch)
-}
-
-// spawn runs fn in a goroutine that close waits for. It returns false once close has begun.
-func (c *core) spawn(fn func()) bool {
-	c.taskMu.RLock()
-	defer c.taskMu.RUnlock()
-	if c.closed {
-		return false
-	}
-	c.tasks.Go(fn)
-	return true
 }
 
 // isMember reports whether id may connect. Former members may, so that they learn that they have
@@ -160,11 +148,3 @@ func (c *core) others() []ring.NodeID {
 }
 
 func (c *core) name(id ring.NodeID) string { return c.meta.State().NameOf(id) }
-
-// cancelTasks tells the core's goroutines to end, and prevents new ones.
-func (c *core) cancelTasks() {
-	c.taskMu.Lock()
-	c.closed = true
-	c.taskMu.Unlock()
-	c.cancel()
-}

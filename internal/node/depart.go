@@ -18,10 +18,13 @@ func (c *core) depart(me *metadata.Member) {
 	case replaced: // the next core decides
 	case me.Home && home != "":
 		n.revertStagedJoin(c)
-	case me.Forced:
-		n.forceRemoved(me.Name)
+	case me.Forced: // its data is stale
+		n.saveLeft(true)
+		n.fail(forceRemovedError(me.Name, n.dir.path))
 	default:
-		n.finishLeave()
+		n.log.Info("this node has left the cluster")
+		n.saveLeft(false)
+		n.stop()
 	}
 }
 
@@ -32,10 +35,7 @@ func (n *Node) revertStagedJoin(c *core) {
 	if n.closed || n.core.Load() != c {
 		return
 	}
-	n.core.Store(nil)
-	if err := c.close(); err != nil {
-		n.log.Warn("staged cluster not closed cleanly", "err", err)
-	}
+	n.closeCore(c)
 	next := *n.id
 	next.ClusterID, next.Home, next.Join = n.id.Home, "", nil
 	err := n.dir.save(&next)
@@ -48,9 +48,7 @@ func (n *Node) revertStagedJoin(c *core) {
 		return
 	}
 	n.log.Info("the staged join was cleared, this node is back in its own cluster", "cluster", next.ClusterID)
-	if err := os.RemoveAll(n.dir.cluster(c.clusterID)); err != nil {
-		n.log.Warn("folder of the cluster not joined not removed", "err", err)
-	}
+	n.removeCluster(c.clusterID)
 }
 
 // finishStagedJoin deletes the previous cluster's data once the staged join is committed.
@@ -68,21 +66,24 @@ func (n *Node) finishStagedJoin(c *core) {
 		return
 	}
 	n.id = &next
-	if err := os.RemoveAll(n.dir.cluster(home)); err != nil {
-		n.log.Warn("former cluster's folder not removed", "err", err)
+	n.removeCluster(home)
+}
+
+// removeCluster deletes the folder of a cluster that the node no longer belongs to.
+func (n *Node) removeCluster(id string) {
+	if err := os.RemoveAll(n.dir.cluster(id)); err != nil {
+		n.log.Warn("former cluster's folder not removed", "cluster", id, "err", err)
 	}
 }
 
-// forceRemoved stops a node that an operator has force-removed. Its data is stale.
-func (n *Node) forceRemoved(name string) {
+// saveLeft records that the node's membership has ended, so that it does not start again.
+func (n *Node) saveLeft(forced bool) {
 	n.lifecycle.Lock()
-	n.id.Left, n.id.Forced = true, true
-	err := n.dir.save(n.id)
-	n.lifecycle.Unlock()
-	if err != nil {
-		n.log.Error("the removal is not noted on disk", "err", err)
+	defer n.lifecycle.Unlock()
+	n.id.Left, n.id.Forced = true, forced
+	if err := n.dir.save(n.id); err != nil {
+		n.log.Error("the end of the membership is not noted on disk", "err", err)
 	}
-	n.fail(forceRemovedError(name, n.dir.path))
 }
 
 func forceRemovedError(name, dir string) error {

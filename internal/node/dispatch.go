@@ -71,7 +71,7 @@ func (c *core) serveView(r *dataplane.Request) {
 func (c *core) servePeer(r *dataplane.Request, serve func(*dataplane.Request)) {
 	if r.From == "" {
 		r.Reply(wire.Refused, c.epoch(), []byte("only nodes may ask this"))
-	} else if !c.spawn(func() { serve(r) }) {
+	} else if !c.tasks.Go(func() { serve(r) }) {
 		r.Reply(wire.ShuttingDown, c.epoch(), nil)
 	}
 }
@@ -150,7 +150,7 @@ func (h nonMembers) Serve(r *dataplane.Request) {
 		body, err := json.Marshal(me)
 		c.answer(r, body, err)
 	case wire.OpJoin:
-		if !c.spawn(func() { c.serveJoin(r) }) {
+		if !c.tasks.Go(func() { c.serveJoin(r) }) {
 			r.Reply(wire.ShuttingDown, 0, nil)
 		}
 	default:

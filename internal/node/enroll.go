@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -64,7 +65,7 @@ func (n *Node) enroll(ctx context.Context) error {
 			return wire.Errorf(wire.Refused, "%v", err)
 		}
 		n.logNotJoined(err.Error())
-		if !pause(ctx, wait) {
+		if !system.Sleep(ctx, wait) {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

@@ -17,8 +17,8 @@ func (n *Node) HoldLifecycle() (release func()) {
 // StopCoreTasks ends the goroutines of the core, and waits for them.
 func (n *Node) StopCoreTasks() {
 	c := n.core.Load()
-	c.cancelTasks()
-	c.tasks.Wait()
+	c.cancel()
+	c.tasks.Close()
 }
 
 // SawEpoch acts as if a member had sent a frame with the epoch.

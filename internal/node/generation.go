@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -73,7 +74,7 @@ func (n *Node) followGeneration(c *core, from ring.NodeID) {
 			return
 		}
 		n.log.Info("newer generation not followed yet", "peer", from, "err", err)
-		if !pause(n.ctx, wait) {
+		if !system.Sleep(n.ctx, wait) {
 			return
 		}
 	}
@@ -131,10 +132,7 @@ func (n *Node) moveGeneration(c *core, reply metadata.JoinReply) error {
 	if n.closed || n.core.Load() != c {
 		return nil
 	}
-	n.core.Store(nil)
-	if err := c.close(); err != nil {
-		n.log.Warn("former generation not closed cleanly", "err", err)
-	}
+	n.closeCore(c)
 	if err := c.meta.State().Follows(next, c.vnodes.HeldEpoch()); err != nil { // both are final now that c is closed
 		n.markStale(err)
 		return nil

@@ -111,9 +111,7 @@ func (d *dataDir) newIdentity() (*identity, error) {
 		return nil, fmt.Errorf("%s holds a cluster's data but no node.json: restore that file, or start on an empty directory", d.path)
 	}
 	var b [8]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		return nil, err
-	}
+	_, _ = rand.Read(b[:]) // never fails
 	return &identity{Format: dirFormat, NodeID: ring.NodeID(hex.EncodeToString(b[:]))}, nil
 }
 
@@ -123,21 +121,8 @@ func (d *dataDir) save(id *identity) error {
 	if err != nil {
 		return err
 	}
-	tmp := filepath.Join(d.path, "node.json.tmp")
-	if err := writeSynced(tmp, append(b, '\n')); err != nil {
+	if err := system.ReplaceFile(filepath.Join(d.path, "node.json"), append(b, '\n')); err != nil {
 		return fmt.Errorf("save the node's identity: %w", err)
 	}
-	if err := os.Rename(tmp, filepath.Join(d.path, "node.json")); err != nil {
-		return fmt.Errorf("save the node's identity: %w", err)
-	}
-	return system.SyncDir(d.path)
-}
-
-func writeSynced(path string, b []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	return errors.Join(err, f.Sync(), f.Close())
+	return nil
 }

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -37,7 +37,7 @@ func (n *Node) joinBy(ctx context.Context, intent *joinIntent) error {
 	if err == nil || definitive(err, true) {
 		return err
 	}
-	if !n.spawn(n.resumeJoin) {
+	if !n.tasks.Go(n.resumeJoin) {
 		return wire.Errorf(wire.ShuttingDown, "the node is stopping; it resumes the join when it is started again")
 	}
 	return wire.Errorf(wire.Maybe, "the cluster has not answered (%v): this node serves nothing and goes on asking until it has; see its members", err)
@@ -136,7 +136,7 @@ func (n *Node) resumeJoin() {
 			return
 		}
 		n.logNotJoined(err.Error())
-		if !pause(n.ctx, wait) {
+		if !system.Sleep(n.ctx, wait) {
 			return
 		}
 	}
@@ -236,11 +236,8 @@ func (n *Node) switchCluster(reply metadata.JoinReply) error {
 		next.Home = n.id.ClusterID
 	}
 	if c := n.core.Load(); c == nil || c.clusterID != reply.ClusterID {
-		n.core.Store(nil)
 		if c != nil {
-			if err := c.close(); err != nil {
-				n.log.Warn("former cluster not closed cleanly", "err", err)
-			}
+			n.closeCore(c)
 		}
 		if err := n.openCore(reply.ClusterID, first); err != nil {
 			return err
@@ -258,9 +255,7 @@ func (n *Node) switchCluster(reply metadata.JoinReply) error {
 	if old == "" || old == reply.ClusterID || next.Home != "" {
 		return nil
 	}
-	if err := os.RemoveAll(n.dir.cluster(old)); err != nil {
-		n.log.Warn("former cluster's folder not removed", "err", err)
-	}
+	n.removeCluster(old)
 	return nil
 }
 

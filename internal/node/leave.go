@@ -25,14 +25,14 @@ func (c *core) watchState() {
 		}
 		me, ok := st.Member(c.self.ID)
 		if ok && me.Status == metadata.StatusLeft {
-			c.n.spawn(func() { c.depart(&me) })
+			c.n.tasks.Go(func() { c.depart(&me) })
 			return
 		}
 		switch {
 		case ok && me.Staged:
 			staged = true
 		case ok && staged:
-			c.n.spawn(func() { c.n.finishStagedJoin(c) })
+			c.n.tasks.Go(func() { c.n.finishStagedJoin(c) })
 			staged = false
 		}
 		var again <-chan time.Time
@@ -67,20 +67,6 @@ func (c *core) tryExit(st *metadata.State) {
 	if err := c.meta.Propose(ctx, metadata.Exit(c.self.ID)); err != nil {
 		c.n.log.Info("exit not accepted yet", "err", err)
 	}
-}
-
-// finishLeave persists the completed leave and stops the node. It runs on a goroutine that Close
-// waits for, so it closes asynchronously.
-func (n *Node) finishLeave() {
-	n.log.Info("this node has left the cluster")
-	n.lifecycle.Lock()
-	n.id.Left = true
-	err := n.dir.save(n.id)
-	n.lifecycle.Unlock()
-	if err != nil {
-		n.log.Error("the leave is not noted on disk", "err", err)
-	}
-	n.stop()
 }
 
 // publish tells subscribers what is new in st.

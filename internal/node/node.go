@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
@@ -44,8 +43,8 @@ type Node struct {
 
 	ctx    context.Context // ends at Close
 	cancel context.CancelFunc
-	tasks  sync.WaitGroup
-	mu     sync.Mutex // held to add a task, and to replace changed
+	tasks  system.Group
+	mu     sync.Mutex // held to replace changed
 
 	admitting sync.RWMutex // read-locked while admitting a node, to keep this one from joining elsewhere
 
@@ -53,7 +52,7 @@ type Node struct {
 	// goroutines, so those must not take it. Nor does anything that only reads, or serves a connection.
 	lifecycle system.LongLock
 	id        *identity            // guarded by lifecycle
-	closed    bool                 // written under both lifecycle and mu
+	closed    bool                 // guarded by lifecycle
 	member    atomic.Bool          // id names a cluster
 	core      atomic.Pointer[core] // nil while the node belongs to no cluster
 	joining   atomic.Bool          // commands are refused: the node is on its way to another cluster
@@ -109,28 +108,6 @@ func (n *Node) self() metadata.Member {
 func (n *Node) Info() Info {
 	m := n.self()
 	return Info{Name: m.Name, ID: m.ID, Addr: m.Addr, GossipAddr: m.GossipAddr, HTTPAddr: m.HTTPAddr, RESPAddr: m.RESPAddr}
-}
-
-// spawn runs fn in a goroutine that Close waits for. It returns false once Close has begun.
-func (n *Node) spawn(fn func()) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.closed {
-		return false
-	}
-	n.tasks.Go(fn)
-	return true
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // KV is the key/value service as this node offers it; nil without it.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // A new or changed DNS name, such as a pod's, may take half a minute to propagate.
@@ -34,7 +35,7 @@ func (n *Node) awaitNames(ctx context.Context) {
 			if !told {
 				n.log.Warn("waiting until this name is known and this machine's", "flag", l.flag, "host", host, "err", err)
 			}
-			if !pause(ctx, nameRetry) {
+			if !system.Sleep(ctx, nameRetry) {
 				return
 			}
 		}
@@ -56,7 +57,7 @@ func (c *core) checkSelf() {
 				"addr", c.self.Addr, "there", i.Name, "err", err)
 			return
 		}
-		if !pause(c.ctx, verifyRetry) {
+		if !system.Sleep(c.ctx, verifyRetry) {
 			return
 		}
 	}

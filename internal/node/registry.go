@@ -209,7 +209,7 @@ func (r *registry) follow() {
 		changed := c.meta.Changed()
 		err := c.vnodes.ApplyRemovals()
 		if errors.Is(err, host.ErrReopen) {
-			c.n.spawn(func() { c.n.reopen(c, err) })
+			c.n.tasks.Go(func() { c.n.reopen(c, err) })
 			return
 		}
 		if err != nil && c.ctx.Err() == nil {
@@ -302,10 +302,7 @@ func (n *Node) reopen(c *core, why error) {
 		return
 	}
 	n.log.Warn("reopening the node's data", "err", why)
-	n.core.Store(nil)
-	if err := c.close(); err != nil {
-		n.log.Warn("cluster not closed cleanly", "err", err)
-	}
+	n.closeCore(c)
 	if err := n.openCore(c.clusterID, nil); err != nil {
 		n.fail(fmt.Errorf("%w, and reopening it has failed: %w", why, err))
 	}

@@ -47,7 +47,7 @@ func (n *Node) storeFiles(stores int) int {
 // tryPark parks conn if there is room, and reports whether it did.
 func (n *Node) tryPark(conn net.Conn) bool {
 	slot := n.parked.Wait(n.ctx.Done(), socket.HandshakeGrace, func() { socket.Abort(conn) })
-	return slot != nil && n.spawn(func() {
+	return slot != nil && n.tasks.Go(func() {
 		defer slot.Release()
 		n.park(conn)
 	})

@@ -1,13 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/view"
@@ -79,14 +79,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	if n.id.ClusterID == "" {
 		self := n.self()
-		me := introduceReply{wire.Introduction{
-			NodeID:     string(self.ID),
-			Name:       self.Name,
-			Addr:       self.Addr,
-			GossipAddr: self.GossipAddr,
-			HTTPAddr:   self.HTTPAddr,
-			RESPAddr:   self.RESPAddr,
-		}, self.Incarnation}
+		me := introduceReply{introductionOf(&self), self.Incarnation}
 		n.preJoin = dataplane.NewServer(dataplane.ServerConfig{
 			Identity:  dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()},
 			Strangers: preJoin{me},
@@ -126,10 +119,7 @@ func (n *Node) loadIdentity() error {
 	if id.Outlived != "" {
 		return staleError(n.dir.path, id.Outlived)
 	}
-	storage := n.cfg.Storage
-	if storage == "" {
-		storage = "disk"
-	}
+	storage := cmp.Or(n.cfg.Storage, "disk")
 	if id.Storage != "" && id.Storage != storage {
 		return fmt.Errorf("this node keeps its records on %s, not %s: start it with --storage %s, or on an empty directory", id.Storage, storage, id.Storage)
 	}

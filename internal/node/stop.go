@@ -41,9 +41,8 @@ func (n *Node) stop() {
 func (n *Node) Close() error {
 	if !n.closing.Swap(true) {
 		n.lifecycle.Lock()
-		n.mu.Lock()
 		n.closed = true
-		n.mu.Unlock()
+		n.tasks.Stop()
 		n.lifecycle.Unlock()
 		n.cancel()
 		errs := []error{n.listeners.close()} // first: requests in flight need the other components
@@ -54,7 +53,7 @@ func (n *Node) Close() error {
 		if n.preJoin != nil {
 			errs = append(errs, n.preJoin.Close())
 		}
-		n.tasks.Wait()
+		n.tasks.Close()
 		if c := n.core.Load(); c != nil {
 			errs = append(errs, c.close())
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/view"
 )
 
@@ -90,7 +91,7 @@ func hostOf(addr string) string {
 // reloadCerts follows the files until the node closes, and logs each new warning once.
 func (n *Node) reloadCerts() {
 	logged := make(map[string]bool)
-	for pause(n.ctx, reloadEvery) {
+	for system.Sleep(n.ctx, reloadEvery) {
 		if changed, _ := n.tls.files.Reload(); changed { // the error is among the warnings
 			n.log.Info("certificates reloaded", "expires", n.tls.files.Leaf().NotAfter)
 		}

@@ -28,6 +28,6 @@ func (n *Node) resolveTransactions() {
 // Go runs the cleanup of a transaction in the background, unless the node is stopping.
 func (k kvCluster) Go(f func()) {
 	if c := k.n.core.Load(); c != nil {
-		c.spawn(f)
+		c.tasks.Go(f)
 	}
 }

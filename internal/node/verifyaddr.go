@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -28,7 +29,7 @@ func (c *core) addrAnnounced(id ring.NodeID, addr string) {
 	c.book.former.vacate(addr)
 	c.book.mu.Lock()
 	defer c.book.mu.Unlock()
-	if _, looking := c.book.unverified[id]; looking || c.spawn(func() { c.verifyAddr(id) }) {
+	if _, looking := c.book.unverified[id]; looking || c.tasks.Go(func() { c.verifyAddr(id) }) {
 		c.book.unverified[id] = addr
 	}
 }
@@ -45,7 +46,7 @@ func (c *core) verifyAddr(id ring.NodeID) {
 			c.verifiedGeneration(id, i.Generation)
 		}
 		if err != nil && time.Since(begun) < verifyTimeout {
-			if !pause(c.ctx, verifyRetry) {
+			if !system.Sleep(c.ctx, verifyRetry) {
 				return
 			}
 			continue

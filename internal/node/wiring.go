@@ -34,6 +34,14 @@ func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	return nil
 }
 
+// closeCore closes the current core, before another is opened. n.lifecycle is held.
+func (n *Node) closeCore(c *core) {
+	n.core.Store(nil)
+	if err := c.close(); err != nil {
+		n.log.Warn("cluster not closed cleanly", "cluster", c.clusterID, "err", err)
+	}
+}
+
 func (c *core) open(first *metadata.State) error {
 	dir := c.n.dir.cluster(c.clusterID)
 	who := dataplane.Identity{ClusterID: c.clusterID, NodeID: c.self.ID, Addr: c.self.Addr, Network: c.n.env.Network}
@@ -215,7 +223,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Fresh:        fresh,
 		OpenFiles:    openFiles,
 		Services:     services,
-		Rings:        rings{c},
+		Rings:        c.meta,
 		Transfers:    transfers{c},
 		Registry:     c.registry,
 		Dialer:       dialer{c},
@@ -253,7 +261,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 func (c *core) openRouter() {
 	c.router = dataplane.NewRouter(dataplane.RouterConfig{
 		Self:     c.self.ID,
-		Rings:    rings{c},
+		Rings:    c.meta,
 		Local:    c.vnodes,
 		Peers:    c.peers,
 		Up:       c.live.MaybeUp,
@@ -282,7 +290,7 @@ func (c *core) openView() {
 		Live:       c.live,
 		Gossip:     c.gossip,
 		Dir:        c.n.dir.path,
-		Spawn:      func(fn func(context.Context)) { c.spawn(func() { fn(c.ctx) }) },
+		Spawn:      func(fn func(context.Context)) { c.tasks.Go(func() { fn(c.ctx) }) },
 		Clocks:     c.clocks,
 		Log:        c.n.log,
 		Guard:      c.n.guard,

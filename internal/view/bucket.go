@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -66,9 +67,7 @@ func (c *Cluster) awaitEpoch(ctx context.Context, epoch uint64) {
 	defer cancel()
 	for _, id := range c.others() {
 		for c.Live.Up(id) && c.epochOf(ctx, id) < epoch {
-			select {
-			case <-time.After(5 * time.Millisecond):
-			case <-ctx.Done():
+			if !system.Sleep(ctx, 5*time.Millisecond) {
 				return
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -56,7 +57,7 @@ func (c *Cluster) openEvents(dir string) {
 func (v *View) keepEvents(ctx context.Context, c *Cluster) {
 	r := recorder{v: v, c: c, said: make(map[string]recorded)}
 	for running := true; running; r.tick++ {
-		if running = pause(ctx, eventTick); running {
+		if running = system.Sleep(ctx, eventTick); running {
 			r.step(ctx)
 		}
 		if err := c.events.save(); err != nil {

@@ -199,12 +199,6 @@ func dropKVCopies(held map[ring.NodeID][]admin.CopyView, slots []ring.Replica) {
 
 // copyViews lists the copies in slot order, including unreachable ones, followed by hints.
 func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.CopyView) []admin.CopyView {
-	name := func(id string) string {
-		if id == "" {
-			return ""
-		}
-		return c.name(ring.NodeID(id))
-	}
 	all := []admin.CopyView{}
 	for i, x := range slots {
 		if slices.ContainsFunc(held[x.Node], func(cv admin.CopyView) bool { return cv.For == "" }) {
@@ -223,7 +217,7 @@ func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.C
 			if cv.For != "" && !cv.Found && cv.Error == "" {
 				continue // hints of other keys
 			}
-			cv.Node, cv.For, cv.By = c.name(id), name(cv.For), name(cv.By)
+			cv.Node, cv.For, cv.By = c.name(id), c.name(ring.NodeID(cv.For)), c.name(ring.NodeID(cv.By))
 			all = append(all, cv)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -25,9 +26,7 @@ func (v *View) RotateGossipKey(ctx context.Context) error {
 		epoch := uint64(c.Meta.State().Epoch)
 		for _, id := range c.others() {
 			for c.Live.Up(id) && !c.hasEpoch(ctx, id, epoch) {
-				select {
-				case <-time.After(20 * time.Millisecond):
-				case <-ctx.Done():
+				if !system.Sleep(ctx, 20*time.Millisecond) {
 					return wire.Errorf(wire.Deadline, "%s has not got the new gossip key: see to that node, and rotate again", c.name(id))
 				}
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 const (
@@ -92,10 +93,7 @@ func replaceJSON[T any](path string, lines ...T) error {
 	for i := 0; i < len(lines) && err == nil; i++ {
 		err = json.NewEncoder(f).Encode(lines[i])
 	}
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return os.Rename(f.Name(), path)
+	return system.Install(f, path, err)
 }
 
 // keepHistory takes a sample at each multiple of historyStep in cluster time, until ctx ends.
@@ -104,7 +102,7 @@ func (c *Cluster) keepHistory(ctx context.Context) {
 	for {
 		now := c.Clocks.Now()
 		next := now.Add(historyStep + historyStep/5).Truncate(historyStep) // cluster time slews, so a timer may fire early
-		if !pause(ctx, next.Sub(now)) {
+		if !system.Sleep(ctx, next.Sub(now)) {
 			return
 		}
 		after := c.readCounters()

@@ -75,13 +75,7 @@ func (c *Cluster) requests() (commands, queries admin.RequestsView) {
 func (c *Cluster) loads(ctx context.Context, body string) (loads map[ring.NodeID]nodeLoad, silent []string) {
 	loads = askOthers[nodeLoad](ctx, c, wire.OpLoad, []byte(body)...)
 	loads[c.Self.ID] = c.ownLoad(body == askVnodes)
-	for _, id := range c.others() {
-		if _, said := loads[id]; !said && c.Live.Up(id) {
-			silent = append(silent, c.name(id))
-		}
-	}
-	slices.Sort(silent)
-	return loads, silent
+	return loads, unanswered(c, loads)
 }
 
 // Load returns the load of each node.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
@@ -98,26 +98,13 @@ func askMember[T any](ctx context.Context, v *View, c *Cluster, m *metadata.Memb
 
 // askMembers puts q to several members at once. It returns their answers by name, and who gave none.
 func askMembers[T any](ctx context.Context, v *View, c *Cluster, members []metadata.Member, q question) (answers map[string]T, silent []string) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var asked sync.WaitGroup
-	answers = make(map[string]T)
-	for _, m := range members {
-		asked.Go(func() {
-			answer, err := askMember[T](ctx, v, c, &m, q)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				silent = append(silent, m.Name)
-			} else {
-				answers[m.Name] = answer
-			}
-		})
+	byName := make(map[string]*metadata.Member)
+	for i := range members {
+		byName[members[i].Name] = &members[i]
 	}
-	asked.Wait()
-	slices.Sort(silent)
-	return answers, silent
+	names := slices.Sorted(maps.Keys(byName))
+	answers = askEach(ctx, reportTimeout, names, func(ctx context.Context, name string) (T, error) { return askMember[T](ctx, v, c, byName[name], q) })
+	return answers, slices.DeleteFunc(names, func(name string) bool { _, said := answers[name]; return said })
 }
 
 // selectMembers returns the current member with that name or id, or all if node is empty.
@@ -159,14 +146,4 @@ func (v *View) NodeLog(ctx context.Context, node string, limit int) (admin.NodeL
 func (v *View) DrainNode(ctx context.Context, node string, on bool) error {
 	_, err := askNamed[struct{}](ctx, v, node, drainTimeout, question{What: "drain", On: on})
 	return err
-}
-
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,27 +14,45 @@ import (
 // askOthers sends op to all other live members, and returns the replies that arrive within a
 // second.
 func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
+	return askEach(ctx, time.Second, live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
+		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
+		if err == nil {
+			err = json.Unmarshal(f.Body, &answer)
+		}
+		return answer, err
+	})
+}
+
+// askEach calls ask for all of whom at once, and returns the answers of the calls that succeed.
+func askEach[K comparable, T any](ctx context.Context, timeout time.Duration, whom []K, ask func(context.Context, K) (T, error)) map[K]T {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	answers := make(map[ring.NodeID]T)
-	for _, node := range c.others() {
-		if !c.Live.Up(node) {
-			continue
-		}
+	answers := make(map[K]T)
+	for _, who := range whom {
 		asked.Go(func() {
-			f, err := c.Peers.Call(ctx, node, wire.Header{Op: op}, body)
-			var answer T
-			if err == nil && json.Unmarshal(f.Body, &answer) == nil {
+			if answer, err := ask(ctx, who); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				answers[node] = answer
+				answers[who] = answer
 			}
 		})
 	}
 	asked.Wait()
 	return answers
+}
+
+// unanswered names the live members that answers lacks, sorted.
+func unanswered[T any](c *Cluster, answers map[ring.NodeID]T) (names []string) {
+	for _, id := range c.others() {
+		if _, said := answers[id]; !said && c.Live.Up(id) {
+			names = append(names, c.name(id))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Answer is the other end of askOthers: it returns this node's share of a view, to be sent

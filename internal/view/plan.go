@@ -123,14 +123,8 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 
 func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin.PlanView {
 	pv := admin.PlanView{Warnings: o.Warnings, LosesData: len(o.Losses) > 0}
-	nameIf := func(id ring.NodeID) string {
-		if id == "" {
-			return ""
-		}
-		return c.name(id)
-	}
 	for _, x := range o.Changes {
-		pc := admin.PlanChange{Kind: string(x.Kind), Node: nameIf(x.Node), New: nameIf(x.New), Zone: x.Zone, About: x.Words(c.name)}
+		pc := admin.PlanChange{Kind: string(x.Kind), Node: c.name(x.Node), New: c.name(x.New), Zone: x.Zone, About: x.Words(c.name)}
 		switch x.Kind {
 		case metadata.ChangeWeight:
 			pc.Weight = x.Number
@@ -147,7 +141,7 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 		})
 	}
 	for _, t := range o.Transfers {
-		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: nameIf(t.From), To: nameIf(t.To), Partitions: t.Partitions}
+		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: c.name(t.From), To: c.name(t.To), Partitions: t.Partitions}
 		if t.Size != nil {
 			pt.Records, pt.Bytes = &t.Size.Records, &t.Size.Bytes
 		}

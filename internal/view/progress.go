@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -229,7 +230,7 @@ func (c *Cluster) changeWaitsFor(st *metadata.State, active []host.Progress) str
 // publishProgress sends subscribers the progress of a change every second, until ctx ends.
 func (v *View) publishProgress(ctx context.Context, c *Cluster) {
 	var finished ring.Epoch // the latest change known to be done; refills go on after the ring has settled
-	for pause(ctx, time.Second) {
+	for system.Sleep(ctx, time.Second) {
 		st := c.Meta.State()
 		if !v.hub.HasSubscribers() || st.Settled() && st.Roster == finished {
 			continue

@@ -75,12 +75,8 @@ func (c *Cluster) repairScope(req *admin.RepairRequest) ([]ring.Partition, error
 	case req.Partition != nil:
 		return []ring.Partition{ring.Partition(*req.Partition)}, nil
 	case req.Node != "":
-		st := c.Meta.State()
-		m, ok := st.MemberByName(req.Node)
-		if !ok {
-			m, ok = st.Member(ring.NodeID(req.Node))
-		}
-		if !ok || m.Gone() {
+		m, err := c.member(req.Node)
+		if err != nil || m.Gone() {
 			return nil, c.noMember(wire.BadRequest, req.Node)
 		}
 		node = m.ID

@@ -68,11 +68,8 @@ func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]
 		return nil, err
 	}
 	r := c.Meta.Ring()
-	if n == 0 {
-		n = r.N
-	}
 	list := []admin.PreflistEntry{}
-	for _, t := range r.PreferenceList(r.Position(bucket, key), n, c.Live.Up).Targets {
+	for _, t := range r.PreferenceList(r.Position(bucket, key), cmp.Or(n, r.N), c.Live.Up).Targets {
 		e := admin.PreflistEntry{
 			Partition: int(t.Partition), Index: t.Partition.Index(r.Q()), Slot: t.Slot, Node: c.name(t.Node), Role: admin.RolePrimary,
 		}

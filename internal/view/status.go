@@ -192,11 +192,6 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 	slices.SortFunc(s.Hints, func(a, b admin.HintsView) int { return cmp.Compare(a.For, b.For) })
 	slices.SortStableFunc(s.Slots, func(a, b admin.SlotsView) int { return cmp.Compare(a.Node, b.Node) })
 	slices.SortStableFunc(s.Checks, func(a, b admin.NodeCheck) int { return cmp.Compare(a.Node, b.Node) })
-	for _, id := range c.others() {
-		if _, said := nodes[id]; !said && c.Live.Up(id) {
-			s.Silent = append(s.Silent, c.name(id))
-		}
-	}
-	slices.Sort(s.Silent)
+	s.Silent = unanswered(c, nodes)
 	slices.Sort(s.Warnings)
 }
