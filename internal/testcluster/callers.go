@@ -57,21 +57,6 @@ func (c *Cluster) options() kv.Options {
 	return kv.Options{Timeout: patience}
 }
 
-// Leader returns the node that leads the partition of a key in an exact bucket.
-func (c *Cluster) Leader(key string) (leader *node.Node) {
-	c.t.Helper()
-	Eventually(c.t, "the partition of "+key+" has a leader", func() error {
-		n := c.Node(0)
-		_, readErr := n.KV().Get(c.t.Context(), Bucket, []byte(key), c.options()) // an idle partition elects one now
-		x, err := n.Admin().Explain(c.t.Context(), Bucket, []byte(key))
-		if leader = c.Named(x.Leader); leader == nil {
-			return errors.Join(errors.New("none that runs"), readErr, err)
-		}
-		return nil
-	})
-	return leader
-}
-
 // Change commits a change of the cluster through the first running node.
 func (c *Cluster) Change(req admin.ChangeRequest) {
 	c.t.Helper()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // LeaderOf returns the node that runs the commands of a key in any exact service, or in one with a single replica.
@@ -71,4 +72,10 @@ func (c *Cluster) find(accept func(*node.Node) bool) *node.Node {
 		}
 	}
 	return nil
+}
+
+// Leader is LeaderOf a key in Bucket of the key/value service.
+func (c *Cluster) Leader(key string) *node.Node {
+	c.t.Helper()
+	return c.LeaderOf(codec.Service, Bucket, key)
 }
