@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -80,6 +81,36 @@ func TestProgramsConfigHasTheDefaults(t *testing.T) {
 	for _, want := range []string{`storage +"memory" +default`, `partitions +16 +default`, `replicas +3 +default`, `zone +"b" +RINGCORE_ZONE`, `rate +7 +/`} {
 		if !regexp.MustCompile(want).MatchString(got.stdout) || rate != 7 {
 			t.Errorf("no %s, or the rate is %d: %+v", want, rate, got)
+		}
+	}
+}
+
+func TestSettingsWithoutACommandHintAtStart(t *testing.T) {
+	for line, want := range map[string]string{
+		"--data-dir x":          "hint: to run a node: counter start --data-dir x; see counter --help\n",
+		"--insecure --name=a":   "hint: to run a node: counter start --insecure --name=a; see counter --help\n",
+		"--no-such-setting":     "hint: see counter --help\n",
+		"kv get k --data-dir x": "hint: see counter kv get --help\n",
+	} {
+		if got := runProgram(t.Context(), base.Program{Name: "counter"}, nil, strings.Fields(line)...); got.code != base.ExitUsage || !strings.HasSuffix(got.err, want) {
+			t.Errorf("%s: %+v, want %q", line, got, want)
+		}
+	}
+}
+
+func TestKVCommandsSayThatThereIsNoKV(t *testing.T) {
+	n, err := ringcore.Open(t.Context(), ringcore.Config{
+		Dir: t.TempDir(), Name: "n1", Addr: "127.0.0.1:0", Partitions: 8, OneMachine: true, WithoutKV: true, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = n.Close() }()
+	const want = "counter: this cluster runs no kv service\nhint: counter service list shows the services that it runs\n"
+	for _, line := range []string{"kv put k v", "kv get k", "kv delete k", "kv keys", "kv clear --yes", "ping"} {
+		got := runProgram(t.Context(), base.Program{Name: "counter"}, map[string]string{"RINGCORE_ENDPOINT": n.Info().HTTPAddr}, strings.Fields(line)...)
+		if got.code != base.ExitFailed || got.err != want {
+			t.Errorf("%s: %+v", line, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -25,6 +26,10 @@ func (p *ProblemError) Error() string {
 	return fmt.Sprintf("%s (%s)", p.detail, p.Code)
 }
 
+// missingKVRoute matches how a node without the key/value service answers a request for it, in all versions. The code
+// is that of a missing key.
+var missingKVRoute = regexp.MustCompile(`^(not_found: )?there is no /v1/(kv/|ping;)`)
+
 // Refusal makes the failure of an answer of status 400 and above.
 func Refusal(res *http.Response, body []byte) error {
 	var doc struct {
@@ -37,6 +42,9 @@ func Refusal(res *http.Response, body []byte) error {
 	if json.Unmarshal(body, &doc) != nil || doc.Code == "" {
 		p.detail = "the node answered " + res.Status
 		return &Failure{Code: ExitFailed, Err: p, Hint: "is that endpoint the HTTP address of a Ringcore node?"}
+	}
+	if doc.Code == wire.NotFound.String() && missingKVRoute.MatchString(doc.Detail) {
+		return &Failure{Code: ExitFailed, Err: errors.New("this cluster runs no kv service"), Hint: "ringcore service list shows the services that it runs"}
 	}
 	p.Code = doc.Code
 	p.detail = strings.TrimPrefix(doc.Detail, doc.Code+": ")

@@ -44,6 +44,9 @@ func (a *App) unknownFlagHint(cmd *cobra.Command, unknown *pflag.NotExistError) 
 		return "a value that begins with - stands at the end, behind --"
 	}
 	name := unknown.GetSpecifiedName()
+	if start, _, _ := cmd.Root().Find([]string{"start"}); !cmd.HasParent() && start.Flags().Lookup(name) != nil {
+		return "to run a node: " + commandLine(slices.Concat([]string{"start"}, a.args))
+	}
 	if meant := foreignFlags[name]; meant != "" {
 		return "did you mean " + meant + "?"
 	}
@@ -61,11 +64,16 @@ func (a *App) valueHint(value string) string {
 	if at < 0 || slices.ContainsFunc(a.args[at+1:], func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		return "values that begin with - stand at the end, behind all flags and --"
 	}
-	line := "ringcore"
-	for _, arg := range slices.Concat(a.args[:at], []string{"--"}, a.args[at:]) {
+	return "behind -- stand values only: " + commandLine(slices.Concat(a.args[:at], []string{"--"}, a.args[at:]))
+}
+
+// commandLine is the command with these arguments, for a shell.
+func commandLine(args []string) string {
+	line := stockName
+	for _, arg := range args {
 		line += " " + ShellWord(arg)
 	}
-	return "behind -- stand values only: " + line
+	return line
 }
 
 // ShellWord is arg as a shell reads it as one word.
