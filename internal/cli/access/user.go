@@ -17,7 +17,7 @@ import (
 
 func (a *app) userCommand() *cobra.Command {
 	return base.Group("user", "Manage the users of a secure cluster and their tokens",
-		a.userAdd(), a.Watchable(a.userList()), a.userRotate(), a.userRemove())
+		a.userAdd(), a.userList(), a.userRotate(), a.userRemove())
 }
 
 // userNameArg accepts one argument that can be a user's name.
@@ -90,25 +90,18 @@ func (a *app) printNewToken(ctx context.Context, path string, req any) error {
 }
 
 func (a *app) userList() *cobra.Command {
-	return &cobra.Command{
-		Use:   "list",
-		Short: "List the users that have a token",
-		Long:  "List the users that have a token. Client certificates are made offline, so the cluster cannot list them.",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/users", func(users []admin.UserView) error {
-				var rows [][]string
-				for _, u := range users {
-					buckets, services, unnamed := strings.Join(u.Buckets, ","), strings.Join(u.Services, ","), "-"
-					if buckets == "" && services == "" {
-						unnamed = "(all)"
-					}
-					rows = append(rows, []string{u.Name, u.Role, cmp.Or(buckets, unnamed), cmp.Or(services, unnamed), u.Issued.Format(time.RFC3339)})
+	return base.ShowCommand(a.App, "list", "List the users that have a token",
+		"List the users that have a token. Client certificates are made offline, so the cluster cannot list them.", "/v1/users", func(users []admin.UserView) error {
+			var rows [][]string
+			for _, u := range users {
+				buckets, services, unnamed := strings.Join(u.Buckets, ","), strings.Join(u.Services, ","), "-"
+				if buckets == "" && services == "" {
+					unnamed = "(all)"
 				}
-				return base.PrintTable(a.Out, "NAME ROLE BUCKETS SERVICES ISSUED", rows, "ISSUED")
-			})
-		},
-	}
+				rows = append(rows, []string{u.Name, u.Role, cmp.Or(buckets, unnamed), cmp.Or(services, unnamed), u.Issued.Format(time.RFC3339)})
+			}
+			return base.PrintTable(a.Out, "NAME ROLE BUCKETS SERVICES ISSUED", rows, "ISSUED")
+		})
 }
 
 func (a *app) userRemove() *cobra.Command {
@@ -119,12 +112,8 @@ func (a *app) userRemove() *cobra.Command {
 			"in ringcore user list. A certificate made more than a minute after the removal is accepted again.",
 		Args: userNameArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
 			var removed admin.UserRemoved
-			if err := api.Call(cmd.Context(), http.MethodDelete, "/v1/users/"+args[0], struct{}{}, &removed); err != nil {
+			if err := a.Call(cmd.Context(), http.MethodDelete, "/v1/users/"+args[0], struct{}{}, &removed); err != nil {
 				return err
 			}
 			if !removed.HadToken {

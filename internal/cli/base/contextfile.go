@@ -2,7 +2,6 @@ package base
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // clusterContext says how to reach one cluster. It holds the paths of secrets, never secrets.
@@ -90,13 +90,9 @@ func (f *contextFile) save() error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(tmp.Name()) }()
 	e := toml.NewEncoder(tmp)
 	e.Indent = ""
-	if err := errors.Join(e.Encode(f), tmp.Sync(), tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tmp.Name(), path)
+	return system.Install(tmp, path, e.Encode(f))
 }
 
 func (f *contextFile) names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }

@@ -40,12 +40,7 @@ func Mark(b bool) string {
 }
 
 // Dash stands for an empty cell.
-func Dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func Dash(s string) string { return cmp.Or(s, "-") }
 
 // LocalTime formats t in the local time zone.
 func LocalTime(t time.Time) string { return t.Local().Format(time.DateTime) }

@@ -154,14 +154,7 @@ func (c *APIClient) Stream(ctx context.Context, r Request, read func(io.Reader) 
 
 // Get reads the JSON document at path into v.
 func (c *APIClient) Get(ctx context.Context, path string, query url.Values, v any) error {
-	_, body, err := c.Do(ctx, Request{Method: "GET", Path: path, Query: query})
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("the answer to GET %s is not what was expected: %w", path, err)
-	}
-	return nil
+	return c.decode(ctx, Request{Method: http.MethodGet, Path: path, Query: query}, v)
 }
 
 // Post sends v as JSON, and reads the answer into answer, unless that is nil.
@@ -169,18 +162,23 @@ func (c *APIClient) Post(ctx context.Context, path string, v, answer any) error 
 	return c.Call(ctx, http.MethodPost, path, v, answer)
 }
 
-// Call is post with another method.
+// Call is Post with another method.
 func (c *APIClient) Call(ctx context.Context, method, path string, v, answer any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	_, body, err = c.Do(ctx, Request{Method: method, Path: path, Body: body})
-	if err != nil || answer == nil {
+	return c.decode(ctx, Request{Method: method, Path: path, Body: body}, answer)
+}
+
+// decode sends r, and reads the JSON document of its answer into v, unless that is nil.
+func (c *APIClient) decode(ctx context.Context, r Request, v any) error {
+	_, body, err := c.Do(ctx, r)
+	if err != nil || v == nil {
 		return err
 	}
-	if err := json.Unmarshal(body, answer); err != nil {
-		return fmt.Errorf("the answer to %s %s is not what was expected: %w", method, path, err)
+	if err := json.Unmarshal(body, v); err != nil {
+		return fmt.Errorf("the answer to %s %s is not what was expected: %w", r.Method, r.Path, err)
 	}
 	return nil
 }

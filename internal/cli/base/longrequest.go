@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // Limits of a request that streams one partition.
@@ -22,12 +24,7 @@ func Retry(ctx context.Context, fn func() error) error {
 		if err == nil || ctx.Err() != nil || tries == partTries || refused && (f.Code == ExitRefused || f.Code == ExitUsage) {
 			return err
 		}
-		pause := time.NewTimer(time.Duration(tries) * 150 * time.Millisecond)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
-		pause.Stop()
+		system.Sleep(ctx, time.Duration(tries)*150*time.Millisecond)
 	}
 }
 

@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/internal/document"
 )
@@ -50,6 +53,14 @@ func Show[T any](ctx context.Context, a *App, path string, print func(T) error) 
 	return print(view)
 }
 
+// ShowCommand is a command without arguments that runs Show, with --watch. long may be empty.
+func ShowCommand[T any](a *App, use, short, long, path string, print func(T) error) *cobra.Command {
+	return a.Watchable(&cobra.Command{
+		Use: use, Short: short, Long: long, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return Show(cmd.Context(), a, path, print) },
+	})
+}
+
 // Done is the one line that a command prints that changed something.
 func (a *App) Done(what string, result any) error {
 	if a.JSON() {
@@ -71,13 +82,18 @@ func (a *App) Stdin(ctx context.Context) io.Reader {
 	return r
 }
 
-// Post sends a change and prints said when it is done.
-func (a *App) Post(ctx context.Context, path string, body any, said string) error {
+// Call sends body as JSON, and reads the answer into answer, unless that is nil.
+func (a *App) Call(ctx context.Context, method, path string, body, answer any) error {
 	api, err := a.API()
 	if err != nil {
 		return err
 	}
-	if err := api.Post(ctx, path, body, nil); err != nil {
+	return api.Call(ctx, method, path, body, answer)
+}
+
+// Post sends a change and prints said when it is done.
+func (a *App) Post(ctx context.Context, path string, body any, said string) error {
+	if err := a.Call(ctx, http.MethodPost, path, body, nil); err != nil {
 		return err
 	}
 	return a.Done(said, map[string]bool{"committed": true})

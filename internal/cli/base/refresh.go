@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // WatchEvery is the default interval for polling a cluster.
@@ -45,10 +47,7 @@ func (f *watchFlags) poll(ctx context.Context, step func() error) error {
 		if err := step(); err != nil && ctx.Err() == nil {
 			return err
 		}
-		select {
-		case <-time.After(f.interval):
-		case <-ctx.Done():
-		}
+		system.Sleep(ctx, f.interval)
 	}
 	return nil
 }

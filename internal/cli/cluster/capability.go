@@ -13,23 +13,17 @@ import (
 )
 
 func (a *app) clusterCapabilities() *cobra.Command {
-	return &cobra.Command{
-		Use:   "capabilities",
-		Short: "Show the capabilities in use, and which members hold them back",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/capabilities", func(list []admin.CapabilityView) error {
-				var rows [][]string
-				for _, k := range list {
-					var can []string
-					for name, version := range k.Members {
-						can = append(can, fmt.Sprintf("%s:%d", name, version))
-					}
-					slices.Sort(can)
-					rows = append(rows, []string{k.Name, strconv.Itoa(k.InUse), strconv.Itoa(k.Common), base.Mark(k.Lasting), base.Dash(strings.Join(k.HeldBackBy, ",")), strings.Join(can, ",")})
+	return base.ShowCommand(a.App, "capabilities", "Show the capabilities in use, and which members hold them back",
+		"", "/v1/capabilities", func(list []admin.CapabilityView) error {
+			var rows [][]string
+			for _, k := range list {
+				var can []string
+				for name, version := range k.Members {
+					can = append(can, fmt.Sprintf("%s:%d", name, version))
 				}
-				return base.PrintTable(a.Out, "NAME IN-USE COMMON LASTING HELD-BACK-BY MEMBERS", rows, "MEMBERS")
-			})
-		},
-	}
+				slices.Sort(can)
+				rows = append(rows, []string{k.Name, strconv.Itoa(k.InUse), strconv.Itoa(k.Common), base.Mark(k.Lasting), base.Dash(strings.Join(k.HeldBackBy, ",")), strings.Join(can, ",")})
+			}
+			return base.PrintTable(a.Out, "NAME IN-USE COMMON LASTING HELD-BACK-BY MEMBERS", rows, "MEMBERS")
+		})
 }

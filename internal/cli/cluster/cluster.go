@@ -11,26 +11,17 @@ import (
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	return base.Group("cluster", "Inspect and change the cluster's membership",
-		a.Watchable(a.clusterStatus()), a.Watchable(a.clusterMembers()), a.Watchable(a.clusterCapabilities()),
-		a.clusterJoin(), a.clusterLeave(),
-		a.clusterDown(), a.clusterForceRemove(), a.clusterReplace(), a.clusterForceReplace(),
-		a.clusterSet(), a.Watchable(a.clusterPlan()), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
-	)
+	return base.Group("cluster", "Inspect and change the cluster's membership", append(a.memberChanges(),
+		a.Watchable(a.clusterStatus()), a.clusterMembers(), a.clusterCapabilities(),
+		a.clusterJoin(), a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
+	)...)
 }
 
 func (a *app) clusterMembers() *cobra.Command {
-	return &cobra.Command{
-		Use:   "members",
-		Short: "List the members and their shares of the ring",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/members", func(members []admin.MemberView) error {
-				return base.PrintTable(a.Out, memberHeader, memberRows(members),
-					"ID", "RESP", "PENDING", "WEIGHT", "HTTP", "ZONE", "SLOTS")
-			})
-		},
-	}
+	return base.ShowCommand(a.App, "members", "List the members and their shares of the ring", "", "/v1/members", func(members []admin.MemberView) error {
+		return base.PrintTable(a.Out, memberHeader, memberRows(members),
+			"ID", "RESP", "PENDING", "WEIGHT", "HTTP", "ZONE", "SLOTS")
+	})
 }
 
 const memberHeader = "NAME ID STATUS UP ADDR HTTP RESP ZONE WEIGHT OWNED SLOTS PENDING RAFT"

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 
@@ -39,16 +41,12 @@ func (a *app) postStaged(ctx context.Context, path string, body any, commit bool
 	if commit {
 		return a.Post(ctx, path, body, said)
 	}
-	api, err := a.API()
-	if err != nil {
-		return err
-	}
 	var answer struct {
 		Committed bool   `json:"committed"`
 		Staged    bool   `json:"staged"`
 		Plan      string `json:"plan"`
 	}
-	if err := api.Post(ctx, path, body, &answer); err != nil {
+	if err := a.Call(ctx, http.MethodPost, path, body, &answer); err != nil {
 		return err
 	}
 	next := "nothing has changed yet: ringcore cluster plan shows what would, ringcore cluster commit makes it so, clear forgets it"
@@ -76,68 +74,44 @@ func (a *app) changing(use, short, long, path string, fill func(req *admin.Chang
 	return cmd, req
 }
 
-func (a *app) clusterLeave() *cobra.Command {
-	cmd, _ := a.changing("leave NODE", "Hand off a member's slots and remove it", "", "/v1/cluster/leave",
-		func(req *admin.ChangeRequest, args []string) (string, error) {
+// memberChange is a command that changes a member, NODE, or puts NEW in the place of OLD. said is the
+// format of its result, with NODE, or with NEW and OLD.
+func (a *app) memberChange(use, short, long, said string, forces bool) *cobra.Command {
+	verb, _, _ := strings.Cut(use, " ")
+	cmd, req := a.changing(use, short, long, "/v1/cluster/"+verb, func(req *admin.ChangeRequest, args []string) (string, error) {
+		if len(args) == 1 {
 			req.Node = args[0]
-			return args[0] + " is leaving; ringcore transfers shows how it goes", nil
-		})
+			return fmt.Sprintf(said, req.Node), nil
+		}
+		req.Old, req.New = args[0], args[1]
+		return fmt.Sprintf(said, req.New, req.Old), nil
+	})
+	if forces { // only the operator can know that the member is stopped, so the request always says whether it is
+		req.Stopped = cmd.Flags().Bool("stopped", false, "the node is stopped, and will not be started again on its data")
+		cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "with --commit: proceed even if data is lost permanently")
+	}
 	return cmd
 }
 
-func (a *app) clusterDown() *cobra.Command {
-	cmd, _ := a.changing("down NODE", "Mark a member as down",
-		"It keeps what it owns, and counts as a member; it is up again as soon as it is seen.", "/v1/cluster/down",
-		func(req *admin.ChangeRequest, args []string) (string, error) {
-			req.Node = args[0]
-			return args[0] + " is marked as down", nil
-		})
-	return cmd
-}
-
-const stoppedHelp = "the node is stopped, and will not be started again on its data"
-
-func (a *app) clusterForceRemove() *cobra.Command {
-	cmd, req := a.changing("force-remove NODE", "Remove a lost member without handoff",
-		"Other nodes take its slots and fill them from the remaining replicas. Data that\n"+
-			"has no other replica is lost: with --commit that requires --accept-loss.\nThe node must be stopped, or it would keep serving stale data.", "/v1/cluster/force-remove",
-		func(req *admin.ChangeRequest, args []string) (string, error) {
-			req.Node = args[0]
-			return args[0] + " is removed; ringcore transfers shows how its slots are filled", nil
-		})
-	forcing(cmd, req)
-	return cmd
-}
-
-// forcing adds the flags of a change that takes a member out without its help. That it is
-// stopped is for the operator to say, so it is always said, one way or the other.
-func forcing(cmd *cobra.Command, req *admin.ChangeRequest) {
-	req.Stopped = new(bool)
-	cmd.Flags().BoolVar(req.Stopped, "stopped", false, stoppedHelp)
-	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "with --commit: proceed even if data is lost permanently")
-}
-
-func (a *app) clusterReplace() *cobra.Command {
-	cmd, req := a.changing("replace OLD NEW", "Hand off all slots of OLD to NEW, and remove OLD",
-		"NEW is a member that has no slots yet: one whose join is staged. Nothing else moves. If OLD cannot be\n"+
-			"reached, --stopped makes it a force-replace.", "/v1/cluster/replace",
-		func(req *admin.ChangeRequest, args []string) (string, error) {
-			req.Old, req.New = args[0], args[1]
-			return args[1] + " takes over from " + args[0] + "; ringcore transfers shows how it goes", nil
-		})
-	forcing(cmd, req)
-	return cmd
-}
-
-func (a *app) clusterForceReplace() *cobra.Command {
-	cmd, req := a.changing("force-replace OLD NEW", "Give the slots of a lost member to another",
-		"Like force-remove, but NEW, which has no slots yet, takes them all, and nothing else moves.", "/v1/cluster/force-replace",
-		func(req *admin.ChangeRequest, args []string) (string, error) {
-			req.Old, req.New = args[0], args[1]
-			return args[1] + " has the slots of " + args[0] + "; ringcore transfers shows how they are filled", nil
-		})
-	forcing(cmd, req)
-	return cmd
+func (a *app) memberChanges() []*cobra.Command {
+	return []*cobra.Command{
+		a.memberChange("leave NODE", "Hand off a member's slots and remove it", "",
+			"%s is leaving; ringcore transfers shows how it goes", false),
+		a.memberChange("down NODE", "Mark a member as down",
+			"It keeps what it owns, and counts as a member; it is up again as soon as it is seen.",
+			"%s is marked as down", false),
+		a.memberChange("force-remove NODE", "Remove a lost member without handoff",
+			"Other nodes take its slots and fill them from the remaining replicas. Data that\n"+
+				"has no other replica is lost: with --commit that requires --accept-loss.\nThe node must be stopped, or it would keep serving stale data.",
+			"%s is removed; ringcore transfers shows how its slots are filled", true),
+		a.memberChange("replace OLD NEW", "Hand off all slots of OLD to NEW, and remove OLD",
+			"NEW is a member that has no slots yet: one whose join is staged. Nothing else moves. If OLD cannot be\n"+
+				"reached, --stopped makes it a force-replace.",
+			"%s takes over from %s; ringcore transfers shows how it goes", true),
+		a.memberChange("force-replace OLD NEW", "Give the slots of a lost member to another",
+			"Like force-remove, but NEW, which has no slots yet, takes them all, and nothing else moves.",
+			"%s has the slots of %s; ringcore transfers shows how they are filled", true),
+	}
 }
 
 func (a *app) clusterSet() *cobra.Command {

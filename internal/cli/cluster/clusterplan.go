@@ -14,14 +14,7 @@ import (
 )
 
 func (a *app) clusterPlan() *cobra.Command {
-	return &cobra.Command{
-		Use:   "plan",
-		Short: "Show what the staged changes would do",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/cluster/plan", func(plan admin.PlanView) error { return a.printPlan(&plan) })
-		},
-	}
+	return base.ShowCommand(a.App, "plan", "Show what the staged changes would do", "", "/v1/cluster/plan", func(plan admin.PlanView) error { return a.printPlan(&plan) })
 }
 
 func (a *app) printPlan(p *admin.PlanView) error {

@@ -14,6 +14,6 @@ func Commands(shared *base.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{
 		a.pingCommand(), a.clusterCommand(), a.ringCommand(), a.nodeCommand(), a.serviceCommand(), a.repairCommand(),
-		a.Watchable(a.transfersCommand()), a.Watchable(a.repairsCommand()), a.Watchable(a.checkCommand()),
+		a.Watchable(a.transfersCommand()), a.repairsCommand(), a.Watchable(a.checkCommand()),
 	}
 }

@@ -40,7 +40,9 @@ func (a *app) checkCommand() *cobra.Command {
 			if format != "text" && format != "nagios" {
 				return base.Usagef("pass --format text or nagios; for JSON, -o json", "unknown format %q", format)
 			}
-			h, err := a.health(cmd)
+			var s admin.StatusView
+			err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s)
+			h := healthOf(&s)
 			if err != nil && format == "nagios" {
 				h, err = health{State: "unknown", Reasons: []string{err.Error()}}, nil
 			}
@@ -62,19 +64,6 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&format, "format", "text", "text or nagios")
 	return cmd
-}
-
-// health asks the cluster how it does.
-func (a *app) health(cmd *cobra.Command) (health, error) {
-	api, err := a.API()
-	if err != nil {
-		return health{}, err
-	}
-	var s admin.StatusView
-	if err := api.Get(cmd.Context(), "/v1/cluster/status", nil, &s); err != nil {
-		return health{}, err
-	}
-	return healthOf(&s), nil
 }
 
 // healthOf grades a status.

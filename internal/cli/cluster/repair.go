@@ -49,14 +49,7 @@ anti-entropy.`,
 }
 
 func (a *app) repairsCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "repairs",
-		Short: "List running and finished repairs",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/repairs", func(view admin.RepairsView) error { return a.printRepairs(view.Repairs) })
-		},
-	}
+	return base.ShowCommand(a.App, "repairs", "List running and finished repairs", "", "/v1/repairs", func(view admin.RepairsView) error { return a.printRepairs(view.Repairs) })
 }
 
 // repair begins a repair and, if it is to, waits for its end.

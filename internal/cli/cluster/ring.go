@@ -12,25 +12,18 @@ import (
 )
 
 func (a *app) ringCommand() *cobra.Command {
-	return base.Group("ring", "Inspect the ring", a.Watchable(a.ringStatus()), a.Watchable(a.ringPreflist()), a.ringSimulate())
+	return base.Group("ring", "Inspect the ring", a.ringStatus(), a.Watchable(a.ringPreflist()), a.ringSimulate())
 }
 
 func (a *app) ringStatus() *cobra.Command {
-	return &cobra.Command{
-		Use:   "status",
-		Short: "Draw who owns which partition",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/ring", func(view admin.RingView) error {
-				r, err := ringOf(&view)
-				if err != nil {
-					return err
-				}
-				_, err = fmt.Fprint(a.Out, ring.Figure(r, func(id ring.NodeID) string { return string(id) }))
-				return err
-			})
-		},
-	}
+	return base.ShowCommand(a.App, "status", "Draw who owns which partition", "", "/v1/ring", func(view admin.RingView) error {
+		r, err := ringOf(&view)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprint(a.Out, ring.Figure(r, func(id ring.NodeID) string { return string(id) }))
+		return err
+	})
 }
 
 // ringOf makes a ring of its view. The nodes' names stand in for their ids.
@@ -62,16 +55,12 @@ func (a *app) ringPreflist() *cobra.Command {
 		Example: "  ringcore ring preflist k1 -n 3\n  ringcore ring preflist kitchen --service chat",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
 			query := f.Query(cmd, args[0])
 			if cmd.Flags().Changed("n") {
 				query.Set("n", strconv.Itoa(n))
 			}
 			list := []admin.PreflistEntry{}
-			if err := api.Get(cmd.Context(), "/v1/preflist", query, &list); err != nil {
+			if err := a.Get(cmd.Context(), "/v1/preflist", query, &list); err != nil {
 				return err
 			}
 			for _, e := range list {

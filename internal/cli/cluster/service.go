@@ -11,36 +11,30 @@ import (
 )
 
 func (a *app) serviceCommand() *cobra.Command {
-	return base.Group("service", "List services, change their replicas, remove them", a.Watchable(a.serviceList()), a.serviceSet(), a.serviceRemove())
+	return base.Group("service", "List services, change their replicas, remove them", a.serviceList(), a.serviceSet(), a.serviceRemove())
 }
 
 func (a *app) serviceList() *cobra.Command {
-	return &cobra.Command{
-		Use:   "list",
-		Short: "List the services, their replicas, the members that run them, and those that a change waits for",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/services", func(services []admin.ServiceView) error {
-				var rows [][]string
-				for _, s := range services {
-					replicas := strconv.Itoa(s.Replicas)
-					if s.Follows {
-						replicas += " (cluster)"
-					}
-					if s.Removed {
-						replicas = "(removed)"
-					}
-					names := func(nodes []string) string { return base.Dash(strings.Join(nodes, ",")) }
-					running, missing := names(s.Nodes), names(s.Missing)
-					if !s.Removed && len(s.Nodes)+len(s.Missing) == 0 { // older versions do not say
-						running, missing = "unknown", "unknown"
-					}
-					rows = append(rows, []string{s.Name, replicas, names(s.Waiting), running, missing})
+	return base.ShowCommand(a.App, "list", "List the services, their replicas, the members that run them, and those that a change waits for",
+		"", "/v1/services", func(services []admin.ServiceView) error {
+			var rows [][]string
+			for _, s := range services {
+				replicas := strconv.Itoa(s.Replicas)
+				if s.Follows {
+					replicas += " (cluster)"
 				}
-				return base.PrintTable(a.Out, "SERVICE REPLICAS WAITING-FOR RUNS-ON MISSING-ON", rows)
-			})
-		},
-	}
+				if s.Removed {
+					replicas = "(removed)"
+				}
+				names := func(nodes []string) string { return base.Dash(strings.Join(nodes, ",")) }
+				running, missing := names(s.Nodes), names(s.Missing)
+				if !s.Removed && len(s.Nodes)+len(s.Missing) == 0 { // older versions do not say
+					running, missing = "unknown", "unknown"
+				}
+				rows = append(rows, []string{s.Name, replicas, names(s.Waiting), running, missing})
+			}
+			return base.PrintTable(a.Out, "SERVICE REPLICAS WAITING-FOR RUNS-ON MISSING-ON", rows)
+		})
 }
 
 func (a *app) serviceSet() *cobra.Command {

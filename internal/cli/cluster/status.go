@@ -45,14 +45,11 @@ func (a *app) clusterStatus() *cobra.Command {
 			"  unavailable  some partitions have no majority of readable replicas; exit code 3\n\n" + statusColumns,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
 			var s admin.StatusView
-			if err := api.Get(cmd.Context(), "/v1/cluster/status", nil, &s); err != nil {
+			if err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s); err != nil {
 				return err
 			}
+			var err error
 			if a.JSON() {
 				err = a.PrintJSON(s)
 			} else {

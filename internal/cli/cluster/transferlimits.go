@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 
@@ -29,18 +29,15 @@ the cluster's metadata. Running transfers continue at the new rate.`,
 		Example: "  ringcore transfers set --in 4 --out 4\n  ringcore transfers set --rate-out 20MiB --node n2\n  ringcore transfers set --rate-in none\n  ringcore transfers set --node n2 --reset",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
 			if err := f.check(cmd.Flags().Changed); err != nil {
 				return err
 			}
 			var view admin.LimitsView
+			var err error
 			if cmd.Flags().NFlag() == 0 || f.req == (admin.LimitsRequest{}) {
-				err = api.Get(cmd.Context(), "/v1/transfers/limits", nil, &view)
+				err = a.Get(cmd.Context(), "/v1/transfers/limits", nil, &view)
 			} else {
-				err = api.Post(cmd.Context(), "/v1/transfers/limits", f.req, &view)
+				err = a.Call(cmd.Context(), http.MethodPost, "/v1/transfers/limits", f.req, &view)
 			}
 			if err != nil {
 				return err
@@ -130,13 +127,9 @@ func (a *app) transfersAbortCommand() *cobra.Command {
 		Short: "Abort a transfer; it is retried automatically",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
 			req := admin.AbortRequest{Session: args[0], Reason: reason}
 			var result any
-			if err := api.Post(cmd.Context(), "/v1/transfers/abort", req, &result); err != nil {
+			if err := a.Call(cmd.Context(), http.MethodPost, "/v1/transfers/abort", req, &result); err != nil {
 				return err
 			}
 			return a.Done(fmt.Sprintf("transfer %s is aborted", args[0]), result)
@@ -144,24 +137,4 @@ func (a *app) transfersAbortCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the transfer history")
 	return cmd
-}
-
-// transfersEnded prints the transfers that have ended, the newest last.
-func (a *app) transfersEnded(ctx context.Context, api *base.APIClient) error {
-	view, err := transfers(ctx, api)
-	if err != nil {
-		return err
-	}
-	if a.JSON() {
-		return a.PrintJSON(view.Ended)
-	}
-	var rows [][]string
-	for _, e := range slices.Backward(view.Ended) {
-		rows = append(rows, []string{
-			e.Session, strconv.Itoa(e.Partition), strconv.Itoa(e.Slot), e.Kind, base.Dash(e.From), base.Dash(e.To), e.Outcome,
-			strconv.FormatInt(e.Records, 10), base.Size(e.Bytes), fmt.Sprintf("%.2f s", e.Seconds), base.Dash(e.Reason),
-		})
-	}
-	return base.PrintTable(a.Out, "SESSION PARTITION SLOT KIND FROM TO OUTCOME RECORDS BYTES TOOK REASON", rows,
-		"SESSION", "SLOT", "RECORDS", "KIND", "BYTES")
 }

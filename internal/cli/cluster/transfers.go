@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -23,12 +24,12 @@ func (a *app) transfersCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if ended {
-				return a.transfersEnded(cmd.Context(), api)
-			}
 			view, err := transfers(cmd.Context(), api)
 			if err != nil {
 				return err
+			}
+			if ended {
+				return a.printEnded(view)
 			}
 			if a.JSON() {
 				return a.PrintJSON(view)
@@ -56,6 +57,22 @@ func (a *app) printTransfers(v admin.TransfersView) error {
 	}
 	_, err := fmt.Fprintln(a.Out, transfersLine(&v))
 	return err
+}
+
+// printEnded prints the transfers that have ended, the newest last.
+func (a *app) printEnded(view admin.TransfersView) error {
+	if a.JSON() {
+		return a.PrintJSON(view.Ended)
+	}
+	var rows [][]string
+	for _, e := range slices.Backward(view.Ended) {
+		rows = append(rows, []string{
+			e.Session, strconv.Itoa(e.Partition), strconv.Itoa(e.Slot), e.Kind, base.Dash(e.From), base.Dash(e.To), e.Outcome,
+			strconv.FormatInt(e.Records, 10), base.Size(e.Bytes), fmt.Sprintf("%.2f s", e.Seconds), base.Dash(e.Reason),
+		})
+	}
+	return base.PrintTable(a.Out, "SESSION PARTITION SLOT KIND FROM TO OUTCOME RECORDS BYTES TOOK REASON", rows,
+		"SESSION", "SLOT", "RECORDS", "KIND", "BYTES")
 }
 
 // transfersLine sums the transfers up, with the progress of the whole change if there is one.

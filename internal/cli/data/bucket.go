@@ -164,12 +164,8 @@ func propHint(name string) string {
 
 // exactByDefault asks for the cluster's default mode of buckets.
 func (a *app) exactByDefault(ctx context.Context) (bool, error) {
-	api, err := a.API()
-	if err != nil {
-		return false, err
-	}
 	var view admin.RingView
-	err = api.Get(ctx, "/v1/ring", nil, &view)
+	err := a.Get(ctx, "/v1/ring", nil, &view)
 	return view.ExactBuckets, err
 }
 

@@ -147,13 +147,7 @@ func (a *app) kvGet(f *kvFlags) *cobra.Command {
 		Use:   "get KEY",
 		Short: "Print a value",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			res, body, err := a.kv(cmd, f, "GET", args[0], nil)
-			if err != nil {
-				return err
-			}
-			return a.printValue(f, args[0], res, body)
-		},
+		RunE:  func(cmd *cobra.Command, args []string) error { return a.printValue(cmd, f, "GET", args[0]) },
 	}
 	f.addRead(cmd)
 	f.addSloppy(cmd)
@@ -165,13 +159,7 @@ func (a *app) kvDelete(f *kvFlags) *cobra.Command {
 		Use:   "delete KEY",
 		Short: "Delete a key and print its old value",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			res, body, err := a.kv(cmd, f, "DELETE", args[0], nil)
-			if err != nil {
-				return err
-			}
-			return a.printValue(f, args[0], res, body)
-		},
+		RunE:  func(cmd *cobra.Command, args []string) error { return a.printValue(cmd, f, "DELETE", args[0]) },
 	}
 	f.addWrite(cmd)
 	f.addContext(cmd, "the causal context of a read: in a bucket with siblings only what that showed is removed")
@@ -203,8 +191,12 @@ func (a *app) kv(cmd *cobra.Command, f *kvFlags, method, key string, body []byte
 	return res, value, err
 }
 
-// printValue prints a value, and all of them if there are siblings.
-func (a *app) printValue(f *kvFlags, key string, res *http.Response, body []byte) error {
+// printValue runs a request about key, and prints the value in the answer; all of them if there are siblings.
+func (a *app) printValue(cmd *cobra.Command, f *kvFlags, method, key string) error {
+	res, body, err := a.kv(cmd, f, method, key, nil)
+	if err != nil {
+		return err
+	}
 	if res.StatusCode == http.StatusMultipleChoices {
 		return a.printSiblings(f, key, res, body)
 	}
@@ -221,7 +213,7 @@ func (a *app) printValue(f *kvFlags, key string, res *http.Response, body []byte
 		}
 		return a.PrintJSON(doc)
 	}
-	_, err := a.Out.Write(append(body, '\n'))
+	_, err = a.Out.Write(append(body, '\n'))
 	return err
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -74,16 +75,8 @@ func (a *app) exportTo(ctx context.Context, x *exporting, name string) error {
 		return err
 	}
 	x.out.Reset(tmp)
-	err = a.export(ctx, x)
-	if err == nil {
-		err = tmp.Sync()
-	}
-	err = errors.Join(err, tmp.Close())
-	if err == nil {
-		err = os.Rename(tmp.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
+	if err := system.Install(tmp, name, a.export(ctx, x)); err != nil {
+		return err
 	}
 	return a.Done(fmt.Sprintf("%d keys in %s", x.p.Records.Load(), name), map[string]any{"file": name, "keys": x.p.Records.Load()})
 }

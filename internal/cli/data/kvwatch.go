@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 const (
@@ -73,10 +74,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 			w.Note("reconnecting: %v", err)
 		}
 		w.broken, api.Endpoints = true, slices.Concat(api.Endpoints[1:], api.Endpoints[:1])
-		select {
-		case <-time.After(watchRetry):
-		case <-ctx.Done():
-		}
+		system.Sleep(ctx, watchRetry)
 	}
 }
 

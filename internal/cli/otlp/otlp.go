@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // Bounds of an exporter.
@@ -45,8 +46,9 @@ type exporter struct {
 	client http.Client
 
 	queue   chan *span
-	dropped atomic.Uint64      // since they were last told
-	quit    chan struct{}      // closed by Close
+	dropped atomic.Uint64   // since they were last told
+	open    context.Context // ended by Close
+	quit    context.CancelFunc
 	abort   context.CancelFunc // ends the request under way
 	done    chan struct{}      // closed by run
 	told    time.Time          // when run has last complained
@@ -57,10 +59,11 @@ func newExporter(target otelTarget, node string, ratio float64, log *slog.Logger
 	e := &exporter{
 		target: target, node: node, ratio: ratio, log: log,
 		client: http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: target.tls}, Timeout: target.timeout, CheckRedirect: sameCollector},
-		queue:  make(chan *span, spanQueue), quit: make(chan struct{}), done: make(chan struct{}),
+		queue:  make(chan *span, spanQueue), done: make(chan struct{}),
 	}
 	ctx, abort := context.WithCancel(context.Background())
 	e.abort = abort
+	e.open, e.quit = context.WithCancel(ctx)
 	go e.run(ctx)
 	return e
 }
@@ -75,7 +78,7 @@ func sameCollector(next *http.Request, via []*http.Request) error {
 
 // Close sends what there is. The node has closed before.
 func (e *exporter) Close() {
-	close(e.quit)
+	e.quit()
 	late := time.AfterFunc(exportLast, e.abort)
 	<-e.done
 	late.Stop()
@@ -137,7 +140,7 @@ func (e *exporter) run(ctx context.Context) {
 				continue
 			}
 		case <-tick.C:
-		case <-e.quit:
+		case <-e.open.Done():
 			for len(e.queue) > 0 {
 				batch = append(batch, <-e.queue)
 			}
@@ -154,10 +157,9 @@ func (e *exporter) run(ctx context.Context) {
 // send exports a batch. If the collector is away, or asks for patience, it is tried again for a while, as long as there is
 // room for the spans that come meanwhile and the node is not closing; then the batch is dropped.
 func (e *exporter) send(ctx context.Context, batch []*span) {
-	began, pause := time.Now(), retryFirst
+	began, backoff := time.Now(), system.Backoff{First: retryFirst, Limit: retryLongest}
 	wait, err := e.post(ctx, batch)
-	for err != nil && wait >= 0 && time.Since(began)+wait < retryFor && len(e.queue) < cap(e.queue)/2 && e.pause(max(wait, pause/2+rand.N(pause))) {
-		pause = min(2*pause, retryLongest)
+	for err != nil && wait >= 0 && time.Since(began)+wait < retryFor && len(e.queue) < cap(e.queue)/2 && system.Sleep(e.open, max(wait, backoff.Next())) {
 		wait, err = e.post(ctx, batch)
 	}
 	if err != nil {
@@ -167,16 +169,6 @@ func (e *exporter) send(ctx context.Context, batch []*span) {
 		e.told = time.Now()
 		e.dropped.Add(-n)
 		e.log.Warn("spans dropped: the collector does not take them", "items", n, "err", err)
-	}
-}
-
-// pause waits; false if Close has been called.
-func (e *exporter) pause(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-e.quit:
-		return false
 	}
 }
 
