@@ -6,9 +6,7 @@ import (
 	gometrics "runtime/metrics"
 	"sync"
 
-	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/system"
 )
 
 // heapRoom is how many bytes a node may allocate between two garbage collections, or as
@@ -17,8 +15,8 @@ import (
 // doubled, eight times a second under load, and that took a seventh of a node's CPU.
 const heapRoom = 64 << 20
 
-// leastHeap is what Go takes a heap for that is smaller.
-const leastHeap = 4 << 20
+// minHeap is the runtime's minimum heap size.
+const minHeap = 4 << 20
 
 // roomyHeap is told of the end of each garbage collection, and says when the next is due.
 type roomyHeap struct {
@@ -35,7 +33,7 @@ type collection struct{ _ [64]byte }
 
 // giveHeapRoom begins to keep heapRoom, unless who started this process has decided
 // otherwise. The heap is the process's: one node has it to itself.
-func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
+func giveHeapRoom(getenv func(string) string) (end func()) {
 	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
@@ -43,11 +41,6 @@ func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
 	memory.Dedicate()
 	allowed := memory.Allowed() // Go does not know of a container's limit
 	h.wasLimit = debug.SetMemoryLimit(memory.Share(allowed).Heap(allowed))
-	if memory.Share(allowed).Ample() && !off.Has(fastpath.HugePages) {
-		// Go has no setting for this. It reuses the addresses of an allocation once that is collected.
-		system.AdviseHugePages(make([]byte, 2*heapRoom))
-		runtime.GC()
-	}
 	h.collected()
 	return h.end
 }
@@ -60,7 +53,7 @@ func (h *roomyHeap) collected() {
 	}
 	live := []gometrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	gometrics.Read(live)
-	percent := max(100, int(100*heapRoom/max(live[0].Value.Uint64(), leastHeap)))
+	percent := max(100, int(100*heapRoom/max(live[0].Value.Uint64(), minHeap)))
 	if 8*max(percent-h.percent, h.percent-percent) > h.percent { // else it is not worth stopping all for
 		h.percent = percent
 		debug.SetGCPercent(percent)
