@@ -1,9 +1,6 @@
 package client
 
-import (
-	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/kvcall"
-)
+import "github.com/ringcore/ringcore/dataplane/wire"
 
 // Error is a failure with a code; use errors.As to get it. errors.Is compares codes, so the variables
 // below match the errors that the cluster returns.
@@ -28,7 +25,7 @@ const (
 // repeat it only if it is idempotent.
 var (
 	// ErrNotFound: a read quorum agrees that the key has no value.
-	ErrNotFound error = kvcall.ErrNotFound
+	ErrNotFound error = &Error{Code: wire.NotFound, Message: "the key has no value"}
 	// ErrUnavailable: the data may exist and cannot be reached now.
 	ErrUnavailable error = &Error{Code: wire.Unavailable}
 	// ErrQuorum: fewer replicas answered than asked. A write may survive on those that did.

@@ -32,8 +32,11 @@ type Object struct {
 // Sibling is one of several values of a key, with the fields Value and Expires.
 type Sibling = kvcall.Sibling
 
-// object returns its arguments with the client's Context.
+// object returns its arguments with the client's Context and ErrNotFound.
 func object(o kvcall.Object, err error) (Object, error) {
+	if err == kvcall.ErrNotFound { //nolint:errorlint // callers may compare with ==
+		err = ErrNotFound
+	}
 	return Object{Value: o.Value, Expires: o.Expires, Context: Context{o.Context}, Siblings: o.Siblings, Fields: o.Fields}, err
 }
 
