@@ -99,8 +99,12 @@ linters:
       # A test's story may be long, and does not need to say what it does not check.
       - path: _test\.go
         linters: [funlen, errcheck]
+      # Aliases are documented where they point, and the host's harness is test code.
+      - path: vnodes/host/(aliases\.go|internal/hosttest/)
+        linters: [revive]
+        text: exported
       # vnodetest and ringcoretest are imported by tests.
-      - path: (vnodes/vnodetest|vnodes/internal/storagetest|internal/(testenv|sim|testcluster|workload)|ringcoretest)/
+      - path: (vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/(testenv|sim|testcluster|workload)|ringcoretest)/
         linters: [depguard]
         text: testing
 

@@ -18,7 +18,7 @@ build: ## build bin/ringcore
 # Three packages run at a time: tests of real processes mostly wait, and simulations fill two cores beside them.
 # The slowest start first. Lint runs go vet. TESTFLAGS=-json, for example, adds flags to go test.
 testflags = -vet=off -p 3 $(TESTFLAGS)
-slowest = ./cmd/ringcore ./internal/stories/... ./internal/node ./vnodes/host
+slowest = ./cmd/ringcore ./internal/stories/... ./internal/node ./vnodes/host/...
 
 # Packages that are sequential, or only use what others test under the race detector.
 sequential = examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(certs|document|view)
@@ -55,7 +55,7 @@ bench: ## puts and gets against three local processes; REPLICAS=3 DURATION=5s CA
 	testdata/bench/three-nodes.sh
 
 soak-outages: ## simulated nodes fail and return in random order; ROUNDS=20
-	$(GO) test -count=$(or $(ROUNDS),20) -timeout 60m -run '^TestRandomOutages$$' ./vnodes/host/
+	$(GO) test -count=$(or $(ROUNDS),20) -timeout 60m -run '^TestRandomOutages$$' ./vnodes/host/internal/hints/
 
 soak-stalls: ## stall or fill a raft follower's disk for 5 s, then close a node; ROUNDS=10
 	RINGCORE_SOAK_STALLS=$(or $(ROUNDS),10) $(GO) test -count=1 -timeout 30m -run '^TestFollowerWithoutDisk$$' -v ./metadata/
@@ -112,7 +112,7 @@ pgo: ## renew cmd/ringcore/default.pgo, the profile by which the binary is optim
 	testdata/bench/pgo.sh
 
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
-	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/ ./internal/stories/failures/
+	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/internal/repair/ ./internal/stories/failures/
 
 soak-changes: ## change modes, replica counts and members under load: plain, with a node down, with a full disk
 	RINGCORE_SOAK_CHANGES=1 $(GO) test -count=1 -timeout 30m -run '^TestChangesUnderLoad$$' -v ./internal/stories/members/

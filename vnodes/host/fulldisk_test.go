@@ -1,9 +1,6 @@
-package host
+package host_test
 
 import (
-	"errors"
-	"fmt"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,7 +9,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -20,76 +19,36 @@ import (
 // told when their deadline has passed.
 func TestStalledNodeReads(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 1, 1)
-		n := w.node(1)
-		n.mustPut("a", "1")
+		w := hosttest.NewWorld(t, 1, 1)
+		n := w.Node(1)
+		n.MustPut("a", "1")
 		n.SetDisk(func(d *sim.Disk) { d.Hung = true })
 		defer n.HealDisk()
-		waits, _ := n.send(request(wire.OpCommand, w.ring(), "kv", "a", "put 2"))
+		waits, _ := n.Send(hosttest.Request(wire.OpCommand, w.Ring(), "kv", "a", "put 2"))
 		time.Sleep(time.Millisecond)
-		if got := n.get("a"); string(got.body) != "1" {
+		if got := n.Get("a"); string(got.Body) != "1" {
 			t.Errorf("read: %v", got)
 		}
-		late := request(wire.OpCommand, w.ring(), "kv", "a", "put 3")
+		late := hosttest.Request(wire.OpCommand, w.Ring(), "kv", "a", "put 3")
 		late.Deadline = time.Now().Add(-time.Millisecond)
-		if got := n.ask(late); got.code != wire.Deadline {
+		if got := n.Ask(late); got.Code != wire.Deadline {
 			t.Errorf("%v", got)
 		}
 		n.HealDisk()
-		if got := <-waits; got.code != wire.OK {
+		if got := <-waits; got.Code != wire.OK {
 			t.Errorf("%v", got)
 		}
-		if got := n.get("a"); string(got.body) != "2" {
+		if got := n.Get("a"); string(got.Body) != "2" {
 			t.Errorf("read: %v", got)
 		}
 	})
 }
 
-// A journal on a full disk refuses what finds no room, and only that. What it
-// took is there, now and after it is opened again.
-func TestJournalOnFullDisk(t *testing.T) {
-	dir := storagetest.SmallDisk(t, 2048)
-	path := filepath.Join(dir, "journal.bolt")
-	j := openTestJournal(t, path)
-	free := storagetest.FillDisk(t, dir)
-	for i := range 200 { // from the room that it has kept
-		if err := j.SetCeiling(uint64(i)); err != nil {
-			t.Fatalf("ceiling %d: %v", i, err)
-		}
-	}
-	long := strings.Repeat("n", 500)
-	var marked []string
-	var refused error
-	for i := 0; refused == nil && i < 2000; i++ {
-		name := fmt.Sprintf("kv/%s-%04d", long, i)
-		if refused = j.MarkFile(name); refused == nil {
-			marked = append(marked, name)
-		}
-	}
-	if !errors.Is(refused, syscall.ENOSPC) || asError(refused).Code != wire.DiskFull {
-		t.Fatalf("%d files noted: %v", len(marked), refused)
-	}
-	if err := j.Err(); err != nil {
-		t.Fatalf("the journal has failed for good: %v", err)
-	}
-	free()
-	if err := j.MarkFile("kv/later"); err != nil {
-		t.Fatalf("with room: %v", err)
-	}
-	if err := j.Close(); err != nil {
-		t.Fatal(err)
-	}
-	j = openTestJournal(t, path)
-	if n := len(j.Files()); n != len(marked)+1 || !j.HasFile("kv/later") || j.Ceiling() != 199 {
-		t.Errorf("%d files, %d were noted; ceiling %d", n, len(marked)+1, j.Ceiling())
-	}
-}
-
 // setFree says how much of its disk is free, and returns when the node has seen it.
-func (n *simNode) setFree(free int64) {
-	n.w.t.Helper()
+func setFree(n *hosttest.Node, free int64) {
+	n.World.T.Helper()
 	n.SetDisk(func(d *sim.Disk) { d.Free = free })
-	n.w.until("the room is seen", func() bool { return n.m.Load().disk.Space().Free == free })
+	n.World.Until("the room is seen", func() bool { return n.Host.Load().Env.Disk.Space().Free == free })
 }
 
 // lowRoom is below the default low mark, and above the critical one.
@@ -99,50 +58,50 @@ const lowRoom = sim.DiskSize * 9 / 100
 // room all goes on, without a restart. The operator is told once each.
 func TestFullDiskRefusesWrites(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 1, 1)
-		n := w.node(1)
-		m := n.m.Load()
-		n.mustPut("a", "1")
-		ran := n.command("a", "ran")
-		digest, at := m.workers.all()[0].store.Digest(), m.disk.Stats().LogEnd
+		w := hosttest.NewWorld(t, 1, 1)
+		n := w.Node(1)
+		m := n.Host.Load()
+		n.MustPut("a", "1")
+		ran := n.Command("a", "ran")
+		digest, at := m.Slots.WithFallbacks()[0].Store.Digest(), m.Env.Disk.Stats().LogEnd
 
-		n.setFree(1 << 20)
-		w.until("the level is critical", func() bool { return m.disk.Space().Level == storage.Critical })
+		setFree(n, 1<<20)
+		w.Until("the level is critical", func() bool { return m.Env.Disk.Space().Level == storage.Critical })
 		for _, cmd := range []string{"put 2", "append x", "fail"} {
-			got := n.command("a", cmd)
-			if got.code != wire.DiskFull || got.effect != nil || !strings.Contains(string(got.body), "1024 KiB free") {
+			got := n.Command("a", cmd)
+			if got.Code != wire.DiskFull || got.Effect != nil || !strings.Contains(string(got.Body), "1024 KiB free") {
 				t.Errorf("%s: %v", cmd, got)
 			}
 		}
-		if got := n.effect("a", vnodes.Record{Stamp: vnodes.Stamp{Time: m.clock.last + 1, Node: 9}, Value: []byte("3")}, 0); got.code != wire.DiskFull {
+		if got := n.Effect("a", vnodes.Record{Stamp: vnodes.Stamp{Time: m.Env.Clock.Latest() + 1, Node: 9}, Value: []byte("3")}, 0); got.Code != wire.DiskFull {
 			t.Errorf("effect: %v", got)
 		}
-		if got := n.get("a"); string(got.body) != "1" {
+		if got := n.Get("a"); string(got.Body) != "1" {
 			t.Errorf("read: %v", got)
 		}
-		if err := m.workers.all()[0].mergeWait([]storage.Write{write("a", "4", 1<<60)}); asError(err).Code != wire.DiskFull {
+		if err := m.Slots.WithFallbacks()[0].MergeFrom(slot.FromHints, []storage.Write{hosttest.Write("a", "4", 1<<60)}); env.AsError(err).Code != wire.DiskFull {
 			t.Errorf("chunk: %v", err)
 		}
-		if d, p := m.workers.all()[0].store.Digest(), m.disk.Stats().LogEnd; d != digest || p.Segment() == at.Segment() && p != at && m.disk.Stats().Checkpoints == 0 {
+		if d, p := m.Slots.WithFallbacks()[0].Store.Digest(), m.Env.Disk.Stats().LogEnd; d != digest || p.Segment() == at.Segment() && p != at && m.Env.Disk.Stats().Checkpoints == 0 {
 			t.Errorf("%+v at %v, was %+v at %v", d, p, digest, at)
 		}
-		if got := m.disk.Stats().Refused; got != 5 {
+		if got := m.Env.Disk.Stats().Refused; got != 5 {
 			t.Errorf("%d refusals are counted", got)
 		}
 
-		if got := n.command("a", "del"); got.code != wire.OK {
+		if got := n.Command("a", "del"); got.Code != wire.OK {
 			t.Errorf("del: %v", got)
 		}
 
 		n.HealDisk()
-		w.until("there is room", func() bool { return m.disk.Space().Level == storage.Roomy })
-		n.mustPut("a", "5")
+		w.Until("there is room", func() bool { return m.Env.Disk.Space().Level == storage.Roomy })
+		n.MustPut("a", "5")
 		// The user's vnode keeps no trace of what was refused: it is a new one, which has run the delete, the put and this.
-		if got := n.command("a", "ran"); string(ran.body) != "2" || string(got.body) != "3" {
-			t.Errorf("the vnode counts %s commands", got.body)
+		if got := n.Command("a", "ran"); string(ran.Body) != "2" || string(got.Body) != "3" {
+			t.Errorf("the vnode counts %s commands", got.Body)
 		}
 		for text, times := range map[string]int{"disk almost full": 1, "the disk has room again": 1} {
-			if got := strings.Count(n.log.String(), text); got != times {
+			if got := strings.Count(n.Log.String(), text); got != times {
 				t.Errorf("%q is logged %d times", text, got)
 			}
 		}
@@ -152,24 +111,24 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 // A partition does not move to a node whose disk is low; it does when there is room.
 func TestLowDiskRefusesHandoff(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 2, 1)
-		a, b := w.node(1), w.node(2)
+		w := hosttest.NewWorld(t, 2, 1)
+		a, b := w.Node(1), w.Node(2)
 		const p = 2
-		a.fill(p, 50)
-		b.setFree(lowRoom)
-		s := w.begin(move(p, 0, 1, 2))
-		w.until("the target has refused", func() bool { return strings.Contains(a.log.String(), "disk_full: the partition was not taken") })
-		if w.state().ended[s.ID] {
+		a.Fill(p, 50)
+		setFree(b, lowRoom)
+		s := w.Begin(hosttest.Move(p, 0, 1, 2))
+		w.Until("the target has refused", func() bool { return strings.Contains(a.Log.String(), "disk_full: the partition was not taken") })
+		if w.State().Ended[s.ID] {
 			t.Fatal("the partition has moved")
 		}
-		a.mustPut(keyIn(p, 0), "meanwhile")
-		if got := b.m.Load().disk.Stats(); got.Refused == 0 || got.Space.Level != storage.Low {
+		a.MustPut(hosttest.KeyIn(p, 0), "meanwhile")
+		if got := b.Host.Load().Env.Disk.Stats(); got.Refused == 0 || got.Space.Level != storage.Low {
 			t.Errorf("%+v", got)
 		}
 		b.HealDisk()
-		w.committed(s)
-		w.settled()
-		if got := b.get(keyIn(p, 0)); string(got.body) != "meanwhile" {
+		w.Committed(s)
+		w.Settled()
+		if got := b.Get(hosttest.KeyIn(p, 0)); string(got.Body) != "meanwhile" {
 			t.Errorf("%v", got)
 		}
 	})
@@ -178,17 +137,17 @@ func TestLowDiskRefusesHandoff(t *testing.T) {
 // A node whose disk is full can hand off partitions, which frees space.
 func TestFullDiskHandsOff(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 2, 1)
-		a, b := w.node(1), w.node(2)
+		w := hosttest.NewWorld(t, 2, 1)
+		a, b := w.Node(1), w.Node(2)
 		const p = 2
-		a.fill(p, 50)
-		a.setFree(1)
-		if got := a.put(keyIn(p, 0), "refused"); got.code != wire.DiskFull {
+		a.Fill(p, 50)
+		setFree(a, 1)
+		if got := a.Put(hosttest.KeyIn(p, 0), "refused"); got.Code != wire.DiskFull {
 			t.Fatal(got)
 		}
-		w.do(move(p, 0, 1, 2))
-		b.filled(p, 50)
-		b.mustPut(keyIn(p, 0), "taken")
+		w.Do(hosttest.Move(p, 0, 1, 2))
+		b.Filled(p, 50)
+		b.MustPut(hosttest.KeyIn(p, 0), "taken")
 	})
 }
 
@@ -196,8 +155,8 @@ func TestFullDiskHandsOff(t *testing.T) {
 // the old one has in its fields may not be so.
 func TestVnodeIsRenewedWithoutRoom(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 1, 1)
-		n := w.node(1)
+		w := hosttest.NewWorld(t, 1, 1)
+		n := w.Node(1)
 		noRoom := func(op, path string) error {
 			if op == "rename" && strings.HasSuffix(path, ".bolt") {
 				return syscall.ENOSPC
@@ -205,54 +164,54 @@ func TestVnodeIsRenewedWithoutRoom(t *testing.T) {
 			return nil
 		}
 		n.SetDisk(func(d *sim.Disk) { d.Fault = noRoom })
-		if got := n.command("a", "put 1"); got.code != wire.DiskFull {
+		if got := n.Command("a", "put 1"); got.Code != wire.DiskFull {
 			t.Fatal(got)
 		}
 		n.HealDisk()
-		if got := n.command("a", "ran"); string(got.body) != "1" {
-			t.Errorf("the vnode counts %s commands", got.body)
+		if got := n.Command("a", "ran"); string(got.Body) != "1" {
+			t.Errorf("the vnode counts %s commands", got.Body)
 		}
-		n.mustPut("a", "2")
+		n.MustPut("a", "2")
 	})
 }
 
 // A slot is not filled on a node whose disk is low, until there is room.
 func TestLowDiskIsNotFilled(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 2, 1, func(n *simNode) { n.services = []vnodes.Service{simService("kv", 3)} })
+		w := hosttest.NewWorld(t, 2, 1, func(n *hosttest.Node) { n.Services = []vnodes.Service{hosttest.Service("kv", 3)} })
 		const p = 1
-		w.node(1).fill(p, 20)
-		b := w.node(2)
-		b.setFree(lowRoom)
-		s := w.begin(add(p, 1, 2))
-		w.until("the slot was not filled", func() bool { return strings.Contains(b.log.String(), "the slot was not filled") })
+		w.Node(1).Fill(p, 20)
+		b := w.Node(2)
+		setFree(b, lowRoom)
+		s := w.Begin(hosttest.Add(p, 1, 2))
+		w.Until("the slot was not filled", func() bool { return strings.Contains(b.Log.String(), "the slot was not filled") })
 		b.HealDisk()
-		w.committed(s)
-		w.settled()
-		b.filled(p, 20)
+		w.Committed(s)
+		w.Settled()
+		b.Filled(p, 20)
 	})
 }
 
 // Hints wait while their owner's disk is full, and come when it has room.
 func TestHintsWaitForRoom(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 2, 1)
-		a, b := w.node(1), w.node(2)
-		a.setFree(1 << 20)
-		key := keyIn(3, 0)
-		req := request(wire.OpEffect, w.ring(), "kv", key, "")
-		req.Flags, req.For = wire.FlagFallback, string(a.id)
+		w := hosttest.NewWorld(t, 2, 1)
+		a, b := w.Node(1), w.Node(2)
+		setFree(a, 1<<20)
+		key := hosttest.KeyIn(3, 0)
+		req := hosttest.Request(wire.OpEffect, w.Ring(), "kv", key, "")
+		req.Flags, req.For = wire.FlagFallback, string(a.ID)
 		req.Effect = storage.AppendWrites(nil, []storage.Write{{Key: []byte(key), Record: vnodes.Record{Stamp: vnodes.Stamp{Time: 1 << 50, Node: 9}, Value: []byte("hint")}}})
-		if got := b.ask(req); got.code != wire.OK {
+		if got := b.Ask(req); got.Code != wire.OK {
 			t.Fatal(got)
 		}
-		w.until("the owner has refused", func() bool { return strings.Contains(a.log.String(), "the records were not taken") })
-		if b.m.Load().Holding() != 1 {
+		w.Until("the owner has refused", func() bool { return strings.Contains(a.Log.String(), "the records were not taken") })
+		if b.Host.Load().Holding() != 1 {
 			t.Fatal("the hint is gone")
 		}
 		a.HealDisk()
-		w.settled()
-		if got := a.get(key); string(got.body) != "hint" {
+		w.Settled()
+		if got := a.Get(key); string(got.Body) != "hint" {
 			t.Errorf("%v", got)
 		}
 	})

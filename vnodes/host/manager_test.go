@@ -1,4 +1,4 @@
-package host
+package host_test
 
 import (
 	"context"
@@ -13,11 +13,13 @@ import (
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // hooked notes the calls of its hooks.
 type hooked struct {
-	simVnode
+	hosttest.Vnode
 	note   func(string)
 	refuse *atomic.Bool
 }
@@ -43,52 +45,52 @@ func TestHooks(t *testing.T) {
 		var mu sync.Mutex
 		calls := make(map[ring.NodeID][]string)
 		var refuse atomic.Bool
-		w := newWorld(t, 2, 1, func(n *simNode) {
+		w := hosttest.NewWorld(t, 2, 1, func(n *hosttest.Node) {
 			note := func(s string) {
 				mu.Lock()
 				defer mu.Unlock()
-				calls[n.id] = append(calls[n.id], s)
+				calls[n.ID] = append(calls[n.ID], s)
 			}
-			n.services = []vnodes.Service{{Name: "kv", New: func(ring.Partition) vnodes.Vnode { return &hooked{note: note, refuse: &refuse} }}}
+			n.Services = []vnodes.Service{{Name: "kv", New: func(ring.Partition) vnodes.Vnode { return &hooked{note: note, refuse: &refuse} }}}
 		})
 		heard := func(i int) []string {
 			mu.Lock()
 			defer mu.Unlock()
-			return slices.Clone(calls[nodeID(i)])
+			return slices.Clone(calls[hosttest.NodeID(i)])
 		}
 		const p = 1
-		w.node(1).fill(p, 3)
+		w.Node(1).Fill(p, 3)
 		refuse.Store(true)
-		w.begin(move(p, 0, 1, 2))
-		w.until("refused", func() bool { return slices.Contains(heard(1), "refused") })
-		w.abort("s001")
-		w.until("the refused one is given up", func() bool { return len(w.node(1).m.Load().Progress()) == 0 })
+		w.Begin(hosttest.Move(p, 0, 1, 2))
+		w.Until("refused", func() bool { return slices.Contains(heard(1), "refused") })
+		w.Abort("s001")
+		w.Until("the refused one is given up", func() bool { return len(w.Node(1).Host.Load().Progress()) == 0 })
 		refuse.Store(false)
 
 		var once atomic.Bool
-		w.net.setHook(func(f *passing) treatment { // one attempt fails, one is aborted
-			if f.end() && !once.Swap(true) {
-				return sever
+		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment { // one attempt fails, one is aborted
+			if f.End() && !once.Swap(true) {
+				return hosttest.Sever
 			}
-			if f.end() && len(w.state().ended) == 1 {
-				w.abort("s002")
+			if f.End() && len(w.State().Ended) == 1 {
+				w.Abort("s002")
 			}
-			return deliver
+			return hosttest.Deliver
 		})
-		w.begin(move(p, 0, 1, 2))
-		w.until("aborted", func() bool { return len(w.state().ended) == 2 })
-		w.settled()
-		w.do(move(p, 0, 1, 2))
+		w.Begin(hosttest.Move(p, 0, 1, 2))
+		w.Until("aborted", func() bool { return len(w.State().Ended) == 2 })
+		w.Settled()
+		w.Do(hosttest.Move(p, 0, 1, 2))
 		got := slices.DeleteFunc(heard(1), func(s string) bool { return s == "refused" })
 		want := []string{"opened", "starting", "cancelled", "starting", "cancelled", "starting", "finished", "close", "dropped"}
 		if !slices.Equal(got, want) {
 			t.Errorf("the source's hooks: %v\nwant %v", got, want)
 		}
-		w.node(2).stop()
+		w.Node(2).Stop()
 		if got := heard(2); !slices.Equal(got, []string{"opened", "close"}) {
 			t.Errorf("the target's hooks: %v", got)
 		}
-		w.node(2).start()
+		w.Node(2).Start()
 	})
 }
 
@@ -96,43 +98,43 @@ func TestHooks(t *testing.T) {
 // is left running (TestMain looks), and everybody is answered.
 func TestClose(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w := newWorld(t, 3, 1, smallChunks, func(n *simNode) { n.services = []vnodes.Service{simService("kv", 3)} })
-		w.net.setHook(func(f *passing) treatment {
-			if f.n < 6 && f.opened == wire.OpHandoff || f.n < 2 {
-				return deliver
+		w := hosttest.NewWorld(t, 3, 1, hosttest.SmallChunks, func(n *hosttest.Node) { n.Services = []vnodes.Service{hosttest.Service("kv", 3)} })
+		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment {
+			if f.N < 6 && f.Opened == wire.OpHandoff || f.N < 2 {
+				return hosttest.Deliver
 			}
-			return lose
+			return hosttest.Lose
 		})
 		for p := range ring.Partition(4) {
-			w.node(1).fill(p, 50)
+			w.Node(1).Fill(p, 50)
 		}
-		for _, s := range []ring.Step{move(0, 0, 1, 2), move(1, 0, 1, 3), add(2, 1, 2)} {
-			w.begin(s)
+		for _, s := range []ring.Step{hosttest.Move(0, 0, 1, 2), hosttest.Move(1, 0, 1, 3), hosttest.Add(2, 1, 2)} {
+			w.Begin(s)
 		}
-		w.node(1).mustHint(keyIn(3, 0), "x", 2)
-		w.until("all of them are at work", func() bool {
-			return len(w.node(1).m.Load().Progress()) >= 2 && len(w.node(2).m.Load().Progress()) == 1
+		w.Node(1).MustHint(hosttest.KeyIn(3, 0), "x", 2)
+		w.Until("all of them are at work", func() bool {
+			return len(w.Node(1).Host.Load().Progress()) >= 2 && len(w.Node(2).Host.Load().Progress()) == 1
 		})
-		w.node(1).sealSlot(3, serving, sealed)
-		m := w.node(1).m.Load()
-		held := make(chan answer, 1)
-		r := request(wire.OpCommand, w.ring(), "kv", keyIn(3, 0), "put x")
-		r.Replier = wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) { held <- answer{code: code, body: body} })
+		w.Node(1).SealSlot(3, slot.Serving, slot.Sealed)
+		m := w.Node(1).Host.Load()
+		held := make(chan hosttest.Answer, 1)
+		r := hosttest.Request(wire.OpCommand, w.Ring(), "kv", hosttest.KeyIn(3, 0), "put x")
+		r.Replier = wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) { held <- hosttest.Answer{Code: code, Body: body} })
 		m.Dispatch(r)
 		began := time.Now()
 		for i := 1; i <= 3; i++ {
-			w.node(i).stop()
+			w.Node(i).Stop()
 		}
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("closing took %v", took)
 		}
-		if got := <-held; got.code != wire.ShuttingDown {
+		if got := <-held; got.Code != wire.ShuttingDown {
 			t.Errorf("the held request: %v", got)
 		}
 		for _, op := range []wire.Op{wire.OpCommand, wire.OpRead} {
 			for p := range ring.Partition(8) {
 				done := make(chan wire.Code, 1)
-				r := request(op, w.ring(), "kv", keyIn(p, 0), "put x")
+				r := hosttest.Request(op, w.Ring(), "kv", hosttest.KeyIn(p, 0), "put x")
 				r.Replier = wire.ReplyFunc(func(code wire.Code, _ uint64, _ []byte) { done <- code })
 				m.Dispatch(r)
 				if code := <-done; code == wire.OK {
@@ -140,5 +142,18 @@ func TestClose(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// The world works at all.
+func TestSim(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		w := hosttest.NewWorld(t, 2, 1)
+		w.Node(1).MustPut("a", "1")
+		w.Node(1).MustGet("a", "1")
+		w.Node(2).MustRefuse("a", wire.Moved)
+		w.Do(hosttest.Move(hosttest.PartitionOf("a"), 0, 1, 2))
+		w.Node(2).MustGet("a", "1")
+		w.Node(1).MustRefuse("a", wire.Moved)
 	})
 }

@@ -1,4 +1,4 @@
-package host
+package host_test
 
 import (
 	"bytes"
@@ -14,8 +14,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -23,7 +27,7 @@ import (
 // randomWalk changes a ring at random while streams break, proposals get lost and
 // nodes crash.
 type randomWalk struct {
-	w       *world
+	w       *hosttest.World
 	rnd     *rand.Rand
 	crashes bool
 	damages bool
@@ -39,34 +43,34 @@ func (r *randomWalk) step() {
 	case n < 60:
 		r.begin()
 	case n < 65:
-		if open := r.w.state().open; len(open) > 0 {
-			_ = r.w.end(open[r.rnd.IntN(len(open))].ID, false) // or it is committed first
+		if open := r.w.State().Open; len(open) > 0 {
+			_ = r.w.End(open[r.rnd.IntN(len(open))].ID, false) // or it is committed first
 		}
 	case n < 70 && r.crashes:
 		r.crash()
 	case n < 80 && r.damages:
 		r.damage()
 	case n < 72 && r.crashes:
-		n := r.w.node(1 + r.rnd.IntN(len(r.w.nodes)))
-		r.rebuilt += n.m.Load().FaultCounts().Rebuilt
-		n.restart()
+		n := r.w.Node(1 + r.rnd.IntN(len(r.w.Nodes)))
+		r.rebuilt += n.Host.Load().FaultCounts().Rebuilt
+		n.Restart()
 	default:
-		pause(r.w.t.Context(), time.Duration(r.rnd.IntN(20))*time.Millisecond)
+		system.Sleep(r.w.T.Context(), time.Duration(r.rnd.IntN(20))*time.Millisecond)
 	}
 }
 
 // begin opens a session for some partition that has none.
 func (r *randomWalk) begin() {
-	st := r.w.state()
-	p := ring.Partition(r.rnd.IntN(simQ))
-	for _, s := range st.open {
+	st := r.w.State()
+	p := ring.Partition(r.rnd.IntN(hosttest.Q))
+	for _, s := range st.Open {
 		if s.Partition == p {
 			return
 		}
 	}
-	list := st.ring.Assignments[p].Replicas
-	other := nodeID(1 + r.rnd.IntN(len(r.w.nodes)))
-	in := st.ring.Place(p, other)
+	list := st.Ring.Assignments[p].Replicas
+	other := hosttest.NodeID(1 + r.rnd.IntN(len(r.w.Nodes)))
+	in := st.Ring.Place(p, other)
 	i := r.rnd.IntN(len(list))
 	step := ring.Step{Partition: p, Slot: i, From: list[i].Node, To: other}
 	switch n := r.rnd.IntN(10); {
@@ -81,46 +85,46 @@ func (r *randomWalk) begin() {
 	default:
 		return
 	}
-	r.w.begin(step)
+	r.w.Begin(step)
 	r.begun++
 }
 
 // crash kills a node and starts it again with metadata that may be old.
 func (r *randomWalk) crash() {
-	n := r.w.node(1 + r.rnd.IntN(len(r.w.nodes)))
-	r.rebuilt += n.m.Load().FaultCounts().Rebuilt
-	n.crash()
+	n := r.w.Node(1 + r.rnd.IntN(len(r.w.Nodes)))
+	r.rebuilt += n.Host.Load().FaultCounts().Rebuilt
+	n.Crash()
 	r.crashed++
-	pause(r.w.t.Context(), time.Duration(r.rnd.IntN(30))*time.Millisecond)
-	r.w.mu.Lock()
-	st := r.w.states[max(len(r.w.states)-1-r.rnd.IntN(6), 0)]
-	r.w.mu.Unlock()
-	n.startAt(st)
+	system.Sleep(r.w.T.Context(), time.Duration(r.rnd.IntN(30))*time.Millisecond)
+	r.w.Mu.Lock()
+	st := r.w.States[max(len(r.w.States)-1-r.rnd.IntN(6), 0)]
+	r.w.Mu.Unlock()
+	n.StartAt(st)
 }
 
 // damage kills a node and flips a bit in one of its files, of a partition with more
 // replicas. Not twice in one partition: nobody may know of the first time yet.
 func (r *randomWalk) damage() {
-	now, p := r.w.ring(), ring.Partition(r.rnd.IntN(simQ))
+	now, p := r.w.Ring(), ring.Partition(r.rnd.IntN(hosttest.Q))
 	list := slices.DeleteFunc(slices.Clone(now.Replicas(p, 3)), func(x ring.Replica) bool { return x.CatchingUp })
 	if r.hurt[p] || len(list) < 2 {
 		return
 	}
-	n := r.w.nodes[list[r.rnd.IntN(len(list))].Node]
-	if err := n.m.Load().disk.Flush(); err != nil && !errors.Is(err, storage.ErrCorrupt) { // it may meet what was damaged before
-		r.w.t.Error(err)
+	n := r.w.Nodes[list[r.rnd.IntN(len(list))].Node]
+	if err := n.Host.Load().Env.Disk.Flush(); err != nil && !errors.Is(err, storage.ErrCorrupt) { // it may meet what was damaged before
+		r.w.T.Error(err)
 	}
-	r.rebuilt += n.m.Load().FaultCounts().Rebuilt
-	n.crash()
+	r.rebuilt += n.Host.Load().FaultCounts().Rebuilt
+	n.Crash()
 	path := filepath.Join(n.Dir(), "all", fmt.Sprintf("p%04d.bolt", p))
-	busy := slices.ContainsFunc(r.w.state().open, func(s Session) bool { return s.Partition == p })
-	if content, err := os.ReadFile(path); err == nil && !busy && r.w.ring().Gen(p) == now.Gen(p) { // it may have moved away meanwhile
+	busy := slices.ContainsFunc(r.w.State().Open, func(s journal.Session) bool { return s.Partition == p })
+	if content, err := os.ReadFile(path); err == nil && !busy && r.w.Ring().Gen(p) == now.Gen(p) { // it may have moved away meanwhile
 		r.hurt[p] = true
 		for _, at := range usedByte(r.rnd, content) {
-			storagetest.FlipBit(r.w.t, path, at)
+			storagetest.FlipBit(r.w.T, path, at)
 		}
 	}
-	n.start()
+	n.Start()
 }
 
 // usedByte is where a byte of a record lies in a store's file, old copies of its page
@@ -149,20 +153,20 @@ func usedByte(rnd *rand.Rand, content []byte) []int {
 
 // misfortune breaks streams and loses proposals.
 func (r *randomWalk) misfortune() {
-	r.w.net.setHook(func(*passing) treatment {
+	r.w.Net.SetHook(func(*hosttest.Passing) hosttest.Treatment {
 		if rand.IntN(150) == 0 {
-			return sever
+			return hosttest.Sever
 		}
-		return deliver
+		return hosttest.Deliver
 	})
-	r.w.setFate(func(*simNode, Session) fate {
+	r.w.SetFate(func(*hosttest.Node, journal.Session) hosttest.Fate {
 		switch n := rand.IntN(20); {
 		case n < 2:
-			return lostBefore
+			return hosttest.LostBefore
 		case n < 4:
-			return lostAfter
+			return hosttest.LostAfter
 		}
-		return applied
+		return hosttest.Applied
 	})
 }
 
@@ -175,14 +179,14 @@ func TestRandomWalk(t *testing.T) {
 	limit, err := strconv.Atoi(os.Getenv("RINGCORE_SOAK_TRANSFERS"))
 	if err != nil {
 		for _, storage := range kinds {
-			subtest(t, storage, func(t *testing.T) { walkRandomly(t, storage, 4, 2) })
+			hosttest.Subtest(t, storage, func(t *testing.T) { walkRandomly(t, storage, 4, 2) })
 		}
 		return
 	}
 	committed := 0
 	for i := 0; committed < limit && !t.Failed(); i++ {
 		storage, nodes := kinds[i%len(kinds)], 3+i%4
-		subtest(t, fmt.Sprintf("%s %d", storage, i), func(t *testing.T) { committed += walkRandomly(t, storage, nodes, 1+i%3) })
+		hosttest.Subtest(t, fmt.Sprintf("%s %d", storage, i), func(t *testing.T) { committed += walkRandomly(t, storage, nodes, 1+i%3) })
 	}
 	t.Logf("%d transfers committed", committed)
 }
@@ -199,7 +203,7 @@ func (r *randomWalk) done(elapsed time.Duration) bool {
 
 // committed counts the transfers that were.
 func (r *randomWalk) committed() (n int) {
-	for _, c := range r.w.state().ended {
+	for _, c := range r.w.State().Ended {
 		if c {
 			n++
 		}
@@ -211,41 +215,41 @@ func (r *randomWalk) committed() (n int) {
 func walkRandomly(t *testing.T, storage string, nodes, replicas int) (committed int) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	w := newWorld(t, nodes, replicas, quickRepairs, func(n *simNode) {
-		n.memory = storage == "memory"
-		n.services = []vnodes.Service{simService("one", 1), simService("all", 3)}
+	w := hosttest.NewWorld(t, nodes, replicas, hosttest.QuickRepairs, func(n *hosttest.Node) {
+		n.Memory = storage == "memory"
+		n.Services = []vnodes.Service{hosttest.Service("one", 1), hosttest.Service("all", 3)}
 	})
-	w.guardOwners()
+	w.GuardOwners()
 	var keys []string
-	for p := range ring.Partition(simQ) {
-		keys = append(keys, keysIn(p, 12)...)
+	for p := range ring.Partition(hosttest.Q) {
+		keys = append(keys, hosttest.KeysIn(p, 12)...)
 	}
-	one, all := w.startTraffic("one", 1, keys), w.startTraffic("all", 3, keys)
+	one, all := w.StartTraffic("one", 1, keys), w.StartTraffic("all", 3, keys)
 	r := &randomWalk{w: w, rnd: rand.New(rand.NewPCG(seed, 0)), crashes: storage != "memory"}
 	r.damages, r.hurt = storage == "damaged disk", make(map[ring.Partition]bool)
 	r.misfortune()
 	for begun := time.Now(); !r.done(time.Since(begun)) && !t.Failed(); {
 		r.step()
 	}
-	w.net.setHook(nil)
-	w.setFate(nil)
+	w.Net.SetHook(nil)
+	w.SetFate(nil)
 	rebuilt := r.heal()
-	w.settled()
-	one.end()
-	all.end()
+	w.Settled()
+	one.End()
+	all.End()
 	committed = r.committed()
 	t.Logf("%d sessions, %d committed, %d crashes, %d and %d writes, %d and %d reads; %d copies damaged, %d rebuilt", r.begun, committed, r.crashed,
-		one.writes.Load(), all.writes.Load(), one.reads.Load(), all.reads.Load(), len(r.hurt), rebuilt)
+		one.Writes.Load(), all.Writes.Load(), one.Reads.Load(), all.Reads.Load(), len(r.hurt), rebuilt)
 	if r.damages && len(r.hurt) == 0 && replicas > 1 {
 		t.Error("nothing was damaged")
 	}
 	if committed < leastCommitted {
 		t.Error("hardly anything has moved")
 	}
-	for _, n := range w.nodes {
-		if text := n.log.String(); strings.Contains(text, "level=ERROR") && !r.damages {
+	for _, n := range w.Nodes {
+		if text := n.Log.String(); strings.Contains(text, "level=ERROR") && !r.damages {
 			i := strings.Index(text, "level=ERROR")
-			t.Errorf("node %s: %s", n.id, text[i:min(len(text), i+300)])
+			t.Errorf("node %s: %s", n.ID, text[i:min(len(text), i+300)])
 		}
 	}
 	r.complete()
@@ -257,14 +261,14 @@ func (r *randomWalk) heal() (rebuilt int64) {
 	if !r.damages {
 		return 0
 	}
-	for _, n := range r.w.nodes {
-		scrubNow(r.w.t, n.m.Load().disk)
+	for _, n := range r.w.Nodes {
+		hosttest.ScrubNow(r.w.T, n.Host.Load().Env.Disk)
 	}
-	r.w.until("all damage is gone", func() bool {
+	r.w.Until("all damage is gone", func() bool {
 		rebuilt = r.rebuilt
-		for _, n := range r.w.nodes {
-			rebuilt += n.m.Load().FaultCounts().Rebuilt
-			if len(n.m.Load().Faults()) > 0 {
+		for _, n := range r.w.Nodes {
+			rebuilt += n.Host.Load().FaultCounts().Rebuilt
+			if len(n.Host.Load().Faults()) > 0 {
 				return false
 			}
 		}
@@ -275,21 +279,21 @@ func (r *randomWalk) heal() (rebuilt int64) {
 
 // complete checks that every readable replica confirms what it has.
 func (r *randomWalk) complete() {
-	now := r.w.ring()
+	now := r.w.Ring()
 	for p := range now.Assignments {
 		p := ring.Partition(p)
 		for _, x := range now.Replicas(p, 3) {
 			if x.CatchingUp {
-				r.w.t.Errorf("partition %d is still being filled on %s", p, x.Node)
+				r.w.T.Errorf("partition %d is still being filled on %s", p, x.Node)
 			}
-			m := r.w.nodes[x.Node].m.Load()
+			m := r.w.Nodes[x.Node].Host.Load()
 			for _, name := range []string{"one", "all"} {
-				svc := m.services[wire.ServiceID(name)]
-				if !within(now.Place(p, x.Node), svc.replicas(now)) {
+				svc := m.Env.Services[wire.ServiceID(name)]
+				if !svc.PlacedOn(now, p, x.Node) {
 					continue
 				}
-				r.w.until(fmt.Sprintf("%s confirms partition %d of %s", x.Node, p, name), func() bool {
-					return r.w.node(1).m.Load().confirmer.ask(r.w.t.Context(), svc, now, p, x.Node) == nil
+				r.w.Until(fmt.Sprintf("%s confirms partition %d of %s", x.Node, p, name), func() bool {
+					return transfer.Confirm(r.w.T.Context(), r.w.Node(1).Host.Load().Slots, svc, now, p, x.Node) == nil
 				})
 			}
 		}

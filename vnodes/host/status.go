@@ -2,27 +2,32 @@ package host
 
 import (
 	"path/filepath"
-	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Progress lists the transfers that this node drives now, and the refills that it has queued.
-func (m *Manager) Progress() []Progress {
-	return append(m.drivers.progress(), m.backfill.progress()...)
+func (m *Manager) Progress() []transfer.Progress {
+	return append(m.jobs.Progress(), m.repair.Progress()...)
 }
 
 // Holding counts the hint stores that this node keeps for others.
-func (m *Manager) Holding() int { return len(m.fallbacks.all()) }
+func (m *Manager) Holding() int { return len(m.hints.All()) }
 
 // CatchingUp counts the slots that still lack records or their log after a restart with memory storage.
 func (m *Manager) CatchingUp() int {
-	if !m.cfg.Memory {
+	if !m.env.Config.Memory {
 		return 0
 	}
-	slots := m.groups.behind()
-	for id := range m.slots.matching(func(s slot) bool { return s.emptied }) {
+	slots := m.groups.Behind()
+	for id := range m.slots.Matching(func(s slot.State) bool { return s.Emptied }) {
 		slots[id] = true
 	}
 	return len(slots)
@@ -32,105 +37,64 @@ func (m *Manager) CatchingUp() int {
 // service, so that it may leave the cluster.
 func (m *Manager) Vacant() bool {
 	// Files are checked last: hints and staged records can still become slot files.
-	return m.checkNoneIdle() == nil && m.fallbacks.idle() && len(m.staging.all()) == 0 && len(m.slots.proposed()) == 0 && len(m.journal.Files()) == 0
+	return m.env.CheckNoneIdle() == nil && m.hints.Idle() && m.handoffs.Empty() && len(m.slots.Proposed()) == 0 && len(m.env.Journal.Files()) == 0
 }
 
 // Repairs reports what this node has compared.
-func (m *Manager) Repairs() RepairReport { return m.antiEntropy.report() }
+func (m *Manager) Repairs() repair.RepairReport { return m.repair.Report() }
 
 // Faults lists this node's files that are damaged or being rebuilt, by name. It includes
 // everything found by a scrub pass that has ended.
-func (m *Manager) Faults() []Fault { return m.rebuilder.list() }
-
-// FaultCounts are what has been done about damage since the manager was opened.
-type FaultCounts struct {
-	Scrubbed      int64 // records read by the scrub
-	ScrubbedBytes int64 // of files and log
-	Passes        int64 // of the scrub
-	Found         int64 // files found damaged
-	Rebuilding    int64 // slots that are being rebuilt now
-	Quarantined   int64 // quarantined files
-	Rebuilt       int64 // slots that were rebuilt
-	Failed        int64 // failed attempts to rebuild a slot
-}
+func (m *Manager) Faults() []env.Fault { return m.repair.ListFaults() }
 
 // FaultCounts counts damage and what was done about it.
-func (m *Manager) FaultCounts() FaultCounts {
-	c := FaultCounts{Found: m.faults.found.Load(), Rebuilt: m.rebuilder.rebuilt.Load(), Failed: m.rebuilder.failed.Load()}
-	if m.disk != nil {
-		c.Scrubbed, c.ScrubbedBytes, c.Passes = m.disk.Scrubbed()
-	}
-	c.Rebuilding = int64(len(m.slots.matching(func(s slot) bool { return s.stage != repairFound })))
-	c.Quarantined = c.Rebuilding
-	return c
-}
-
-// CompareCounts are what anti-entropy has done since the manager was opened.
-type CompareCounts struct {
-	Done     int64         // partitions compared with all replicas that are up
-	Failed   int64         // failed attempts, which are retried
-	Compared int64         // records compared one by one
-	Sent     int64         // records sent because another replica lacked them or had them older
-	Received int64         // the other way
-	Late     int64         // records not taken because they are older than their partition's watermark
-	Floors   int64         // watermarks raised
-	Oldest   time.Duration // longest time since a partition was last compared; 0 if none was
-}
+func (m *Manager) FaultCounts() repair.FaultCounts { return m.repair.FaultCounts() }
 
 // CompareCounts reports the counters of anti-entropy.
-func (m *Manager) CompareCounts() CompareCounts {
-	n := &m.comparer.counts
-	c := CompareCounts{
-		Done: n.done.Load(), Failed: n.failed.Load(), Compared: n.compared.Load(), Sent: n.sent.Load(),
-		Received: n.received.Load(), Late: m.workers.tooOld.Load(), Floors: m.gc.raised.Load(),
-	}
-	for _, at := range m.comparer.lastCompared() {
-		c.Oldest = max(c.Oldest, m.now().Sub(at))
-	}
-	return c
+func (m *Manager) CompareCounts() repair.CompareCounts { return m.repair.CompareCounts() }
+
+// Groups describes the replicas of exact partitions that were used since the start.
+func (m *Manager) Groups() (all []exact.GroupStatus, counts exact.GroupCounts) {
+	return m.groups.Statuses()
 }
 
 // Stats reports on the disk that holds the vnodes' files; false for memory storage.
 func (m *Manager) Stats() (storage.DiskStats, bool) {
-	if m.disk == nil {
+	if m.env.Disk == nil {
 		return storage.DiskStats{}, false
 	}
-	return m.disk.Stats(), true
+	return m.env.Disk.Stats(), true
 }
 
 // StorageFailed is closed when the node can acknowledge no more writes until it restarts;
 // StorageErr says why. It is nil for memory storage.
 func (m *Manager) StorageFailed() <-chan struct{} {
-	if m.disk == nil {
+	if m.env.Disk == nil {
 		return nil
 	}
-	return m.disk.Failed()
+	return m.env.Disk.Failed()
 }
 
 // StorageErr is why the commit log has failed, nil if it has not.
 func (m *Manager) StorageErr() error {
-	if m.disk == nil {
+	if m.env.Disk == nil {
 		return nil
 	}
-	return m.disk.Err()
+	return m.env.Disk.Err()
 }
 
 // JournalFailed is closed when the journal takes no more changes until the node restarts;
 // JournalErr says why.
-func (m *Manager) JournalFailed() <-chan struct{} { return m.journal.Failed() }
+func (m *Manager) JournalFailed() <-chan struct{} { return m.env.Journal.Failed() }
 
 // JournalErr is why the journal has failed, nil if it has not.
-func (m *Manager) JournalErr() error { return m.journal.Err() }
+func (m *Manager) JournalErr() error { return m.env.Journal.Err() }
 
 // HeldEpoch is the newest epoch that this node has acted on. After a crash it may be above the
 // metadata's. It may be called after Close.
-func (m *Manager) HeldEpoch() ring.Epoch { return m.journal.Epoch() }
+func (m *Manager) HeldEpoch() ring.Epoch { return m.env.Journal.Epoch() }
 
 // HeldEpoch reads that epoch from the directory of a closed Manager; 0 if there is no journal.
 func HeldEpoch(dir string) (ring.Epoch, error) {
-	j, err := storage.ReadJournal(filepath.Join(dir, "journal.bolt"))
-	if err != nil {
-		return 0, err
-	}
-	return ring.Epoch(j.Uint64(epochKey)), nil
+	return journal.ReadEpoch(filepath.Join(dir, journal.File))
 }

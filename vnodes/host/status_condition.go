@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // Condition is what an operator should know of this node's vnodes; nothing, when all is well.
@@ -38,23 +41,25 @@ type SilentSlots struct {
 const Behind = "behind"
 
 // Lacks reports whether records may be missing in s: elsewhere they are needed.
-func (s *SilentSlots) Lacks() bool { return s.State == catching.silence() || s.State == lost.silence() }
+func (s *SilentSlots) Lacks() bool {
+	return s.State == silence(slot.Catching) || s.State == silence(slot.Lost)
+}
 
 // Condition reports the hints that this node holds and its slots that answer no reads.
 func (m *Manager) Condition() Condition {
 	hints := make(map[ring.NodeID]HeldHints)
-	for _, v := range m.workers.all() {
-		if node := v.id.fallback; node != "" {
+	for _, v := range m.slots.WithFallbacks() {
+		if node := v.ID.Fallback; node != "" {
 			h := hints[node]
 			h.For = node
 			h.Slots++
-			if v.check() == nil {
-				h.Records += v.store.Digest().Records
+			if v.Check() == nil {
+				h.Records += v.Store.Digest().Records
 			}
 			hints[node] = h
 		}
 	}
-	c := Condition{Slots: m.slots.silent(m.groups.behind()), Unelected: m.groups.unelected()}
+	c := Condition{Slots: m.silent(), Unelected: m.groups.Unelected()}
 	for _, node := range slices.Sorted(maps.Keys(hints)) {
 		c.Hints = append(c.Hints, hints[node])
 	}
@@ -62,31 +67,31 @@ func (m *Manager) Condition() Condition {
 }
 
 // silent covers all slots of this node, including those that no request has opened yet.
-func (t *slotTable) silent(behind map[vnodeID]bool) (all []SilentSlots) {
+func (m *Manager) silent() (all []SilentSlots) {
 	type cause struct {
 		service, state, reason string
 		added                  bool
 	}
 	silent := make(map[cause][]ring.Partition)
-	r := t.ring()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, svc := range t.services {
-		for i := range r.Assignments {
-			p := ring.Partition(i)
-			g := t.gateLocked(svc, r, p)
-			if v := svc.vnodes[p].Load(); v != nil && g.phase != gone && v.gate.Load().phase == lost {
-				g = *v.gate.Load()
+	r, behind := m.slots.Ring(), m.groups.Behind()
+	for _, svc := range m.env.Services {
+		for p := range ring.Partition(r.Q()) {
+			if !svc.PlacedOn(r, p, m.env.Node) {
+				continue
 			}
-			state := g.phase.silence()
-			if w := t.states[svc.slot(p)].hints; g.phase == recovering && !w.all && !w.held && w.why == "" {
-				state = "" // only checking whether there are hints, which takes one round trip
+			g := m.slots.Gate(svc, p)
+			if v := m.slots.Get(svc, p); v != nil && v.Gate().Phase == slot.Lost {
+				g = *v.Gate()
 			}
-			if state == "" && behind[svc.slot(p)] && svc.placedOn(r, p, t.node) {
-				state, g.reason = Behind, ""
+			state := silence(g.Phase)
+			if g.Phase == slot.Recovering && m.hints.Checking(svc.Slot(p)) {
+				state = ""
+			}
+			if state == "" && behind[svc.Slot(p)] {
+				state, g.Reason = Behind, ""
 			}
 			if state != "" {
-				at := cause{svc.Name, state, g.reason, r.Assignments[p].Replicas[r.Place(p, t.node)].CatchingUp}
+				at := cause{svc.Name, state, g.Reason, r.Assignments[p].Replicas[r.Place(p, m.env.Node)].CatchingUp}
 				silent[at] = append(silent[at], p)
 			}
 		}
@@ -100,27 +105,24 @@ func (t *slotTable) silent(behind map[vnodeID]bool) (all []SilentSlots) {
 	return all
 }
 
-// discoveryTime is how long after the start a member that is not up may just not have been reached yet.
-const discoveryTime = 5 * time.Second
-
 // Recovering counts the slots that have not served since this node started, because they
 // wait for hints or copy records or log entries from other replicas. Slots that depend on a member that
 // is down or does not run their service are left out: waiting does not help them.
 func (m *Manager) Recovering() (slots int) {
-	r := m.slots.ring()
-	allUp := func(id vnodeID) bool {
-		return !slices.ContainsFunc(r.Replicas(id.partition, m.services[id.service].replicas(r)), func(x ring.Replica) bool {
-			return time.Since(m.waiter.started) > discoveryTime && !m.cfg.Up(x.Node) || m.cfg.Registry.Lacks(x.Node, id.service)
+	r := m.slots.Ring()
+	allUp := func(id service.VnodeID) bool {
+		return !slices.ContainsFunc(r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r)), func(x ring.Replica) bool {
+			return time.Since(m.started) > env.DiscoveryTime && !m.env.Config.Up(x.Node) || m.env.Config.Registry.Lacks(x.Node, id.Service)
 		})
 	}
-	waiting := make(map[vnodeID]bool)
-	for id, s := range m.slots.matching(func(s slot) bool { return s.emptied || s.hints.all && s.hints.why == "" }) {
-		if !s.emptied || allUp(id) {
+	waiting := make(map[service.VnodeID]bool)
+	for id, s := range m.slots.Matching(func(s slot.State) bool { return s.Emptied || s.Waits }) {
+		if s.Emptied && allUp(id) || !s.Emptied && m.hints.SinceRestart(id) {
 			waiting[id] = true
 		}
 	}
-	for key := range m.groups.rejoining.Range {
-		if id, _ := key.(vnodeID); allUp(id) || m.groups.followsLeader(id) {
+	for _, id := range m.groups.RejoiningSlots() {
+		if allUp(id) || m.groups.FollowsLeader(id) {
 			waiting[id] = true
 		}
 	}
@@ -129,13 +131,13 @@ func (m *Manager) Recovering() (slots int) {
 
 // silence is why a slot in phase p answers no read, in a word; empty if it does, or does again
 // within a moment.
-func (p phase) silence() string {
+func silence(p slot.Phase) string {
 	switch p {
-	case catching:
+	case slot.Catching:
 		return "catching up"
-	case recovering:
+	case slot.Recovering:
 		return "waiting"
-	case lost:
+	case slot.Lost:
 		return "lost"
 	}
 	return ""

@@ -7,23 +7,26 @@ import (
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // VnodeInfo is the status of one vnode.
 type VnodeInfo struct {
-	Service   string          `json:"service"`
-	Partition ring.Partition  `json:"partition"`
-	Slot      int             `json:"slot"`             // in the partition's list; -1 for a fallback, or one that is to go
-	For       ring.NodeID     `json:"for,omitempty"`    // a fallback's: the node that it stands in for
-	State     string          `json:"state"`            // serving, switching, catching up, waiting, lost, gone, or idle: not used since the start
-	Reason    string          `json:"reason,omitempty"` // of waiting and lost
-	Queue     int             `json:"queue"`            // requests and tasks that wait for the worker
-	Busy      bool            `json:"busy,omitempty"`   // the worker has been with one of them for too long
-	Requests  uint64          `json:"requests"`         // that came, since the vnode was opened
-	Latency   time.Duration   `json:"latency_ns"`       // from a request's arrival to its reply, smoothed; 0 if none was timed
-	Digest    *storage.Digest `json:"digest,omitempty"` // nil while its file is not open, or cannot be read
-	Group     *GroupStatus    `json:"group,omitempty"`  // nil unless its log is in use
+	Service   string             `json:"service"`
+	Partition ring.Partition     `json:"partition"`
+	Slot      int                `json:"slot"`             // in the partition's list; -1 for a fallback, or one that is to go
+	For       ring.NodeID        `json:"for,omitempty"`    // a fallback's: the node that it stands in for
+	State     string             `json:"state"`            // serving, switching, catching up, waiting, lost, gone, or idle: not used since the start
+	Reason    string             `json:"reason,omitempty"` // of waiting and lost
+	Queue     int                `json:"queue"`            // requests and tasks that wait for the worker
+	Busy      bool               `json:"busy,omitempty"`   // the worker has been with one of them for too long
+	Requests  uint64             `json:"requests"`         // that came, since the vnode was opened
+	Latency   time.Duration      `json:"latency_ns"`       // from a request's arrival to its reply, smoothed; 0 if none was timed
+	Digest    *storage.Digest    `json:"digest,omitempty"` // nil while its file is not open, or cannot be read
+	Group     *exact.GroupStatus `json:"group,omitempty"`  // nil unless its log is in use
 }
 
 // Load adds up a node's vnodes.
@@ -39,19 +42,19 @@ type Load struct {
 
 // Vnodes lists this node's vnodes: the slots of the ring, and what else is open. It opens
 // no file for that.
-func (m *Manager) Vnodes() []VnodeInfo { return m.list((*slotStore).Digest) }
+func (m *Manager) Vnodes() []VnodeInfo { return m.list((*slot.Store).Digest) }
 
-func (m *Manager) list(digest func(*slotStore) storage.Digest) []VnodeInfo {
-	r := m.slots.ring()
+func (m *Manager) list(digest func(*slot.Store) storage.Digest) []VnodeInfo {
+	r := m.slots.Ring()
 	var all []VnodeInfo
-	for _, v := range m.workers.all() {
-		all = append(all, v.info(r, digest))
+	for _, v := range m.slots.WithFallbacks() {
+		all = append(all, m.info(v, r, digest))
 	}
-	for _, svc := range m.services {
+	for _, svc := range m.env.Services {
 		for p := range r.Assignments {
 			p := ring.Partition(p)
-			if place := r.Place(p, m.node); within(place, svc.replicas(r)) && svc.vnodes[p].Load() == nil {
-				all = append(all, VnodeInfo{Service: svc.Name, Partition: p, Slot: place, State: "idle", Digest: m.unused(svc, p)})
+			if svc.PlacedOn(r, p, m.env.Node) && m.slots.Get(svc, p) == nil {
+				all = append(all, VnodeInfo{Service: svc.Name, Partition: p, Slot: r.Place(p, m.env.Node), State: "idle", Digest: m.unused(svc, p)})
 			}
 		}
 	}
@@ -62,8 +65,8 @@ func (m *Manager) list(digest func(*slotStore) storage.Digest) []VnodeInfo {
 }
 
 // unused is the digest of a slot that was never written to; nil if it was.
-func (m *Manager) unused(svc *service, p ring.Partition) *storage.Digest {
-	if m.journal.HasFile(slotFile(svc, p)) {
+func (m *Manager) unused(svc *service.Service, p ring.Partition) *storage.Digest {
+	if m.env.Journal.HasFile(svc.File(p)) {
 		return nil
 	}
 	return &storage.Digest{}
@@ -72,7 +75,7 @@ func (m *Manager) unused(svc *service, p ring.Partition) *storage.Digest {
 // Load sums up this node's vnodes. Sizes are as storage.Estimate gives them, here and in Sizes.
 func (m *Manager) Load() Load {
 	var sum Load
-	for _, v := range m.list((*slotStore).estimate) {
+	for _, v := range m.list((*slot.Store).Estimate) {
 		sum.Queue += v.Queue
 		sum.Deepest = max(sum.Deepest, v.Queue)
 		if v.State != "idle" {
@@ -94,82 +97,77 @@ func (m *Manager) Load() Load {
 }
 
 // info looks at v from outside its worker.
-func (v *vnode) info(r *ring.Ring, digest func(*slotStore) storage.Digest) VnodeInfo {
-	g := v.gate.Load()
+func (m *Manager) info(v *slot.Vnode, r *ring.Ring, digest func(*slot.Store) storage.Digest) VnodeInfo {
+	g := v.Gate()
 	i := VnodeInfo{
-		Service: v.svc.Name, Partition: v.id.partition, Slot: -1, For: v.id.fallback, State: g.phase.word(), Reason: g.reason,
-		Queue: v.inbox.len(), Busy: v.stuck.Load(), Requests: v.meter.requests.Load(), Latency: time.Duration(v.meter.smoothed.Load()),
-		Group: v.groupStatus(),
+		Service: v.Service.Name, Partition: v.ID.Partition, Slot: -1, For: v.ID.Fallback, State: stateOf(g.Phase), Reason: g.Reason,
+		Busy: v.Stuck(), Group: exact.StatusOf(v),
 	}
-	if place := r.Place(v.id.partition, v.env.node); v.id.fallback == "" && within(place, v.svc.replicas(r)) {
-		i.Slot = place
+	i.Queue, i.Requests, i.Latency = v.Load()
+	if v.ID.Fallback == "" && v.Service.PlacedOn(r, v.ID.Partition, m.env.Node) {
+		i.Slot = r.Place(v.ID.Partition, m.env.Node)
 	}
-	if v.store.opened() && v.check() == nil {
-		i.Digest = new(digest(v.store))
+	if v.Store.Opened() && v.Check() == nil {
+		i.Digest = new(digest(v.Store))
 	}
 	return i
 }
 
-// word is p for people.
-func (p phase) word() string {
+// stateOf is p for people.
+func stateOf(p slot.Phase) string {
 	switch p {
-	case serving:
+	case slot.Serving:
 		return "serving"
-	case sealed, proposed:
+	case slot.Sealed, slot.Proposed:
 		return "switching"
-	case gone:
+	case slot.Gone:
 		return "gone"
 	}
-	return p.silence()
+	return silence(p)
 }
 
 // Copy is what one vnode of this node holds under a key, readable or not.
 type Copy struct {
-	For    ring.NodeID    // of a hint: whose it is; else empty
-	State  string         // as VnodeInfo's
-	Record *vnodes.Record // nil if it holds none
-	Err    error          // why that is not known
-	Group  *GroupStatus   // as VnodeInfo's
+	For    ring.NodeID        // of a hint: whose it is; else empty
+	State  string             // as VnodeInfo's
+	Record *vnodes.Record     // nil if it holds none
+	Err    error              // why that is not known
+	Group  *exact.GroupStatus // as VnodeInfo's
 }
 
 // Copies are what this node holds under the key of a record: in its own slot, if it has one,
 // and as hints for others. The durable records are meant; nothing is repaired or merged.
 func (m *Manager) Copies(service string, p ring.Partition, key []byte) []Copy {
 	var all []Copy
-	for _, svc := range m.services {
-		if svc.Name != service || int(p) >= len(svc.vnodes) {
+	for _, svc := range m.env.Services {
+		if svc.Name != service || int(p) >= svc.Partitions {
 			continue
 		}
-		r := m.slots.ring()
-		if svc.placedOn(r, p, m.node) {
-			v, werr := m.slots.open(svc, p, 0)
+		r := m.slots.Ring()
+		if svc.PlacedOn(r, p, m.env.Node) {
+			v, werr := m.slots.Open(svc, p, 0)
 			if werr != nil {
 				all = append(all, Copy{State: "lost", Err: werr})
 			} else {
-				all = append(all, v.copyOf(key))
+				all = append(all, copyOf(v, key))
 			}
 		}
-		for _, v := range m.workers.all() {
-			if v.svc == svc && v.id.partition == p && v.id.fallback != "" {
-				all = append(all, v.copyOf(key))
+		for _, v := range m.slots.WithFallbacks() {
+			if v.Service == svc && v.ID.Partition == p && v.ID.Fallback != "" {
+				all = append(all, copyOf(v, key))
 			}
 		}
 	}
 	return all
 }
 
-func (v *vnode) copyOf(key []byte) Copy {
-	c := Copy{For: v.id.fallback, State: v.gate.Load().phase.word(), Group: v.groupStatus()}
-	if g := v.group.Load(); g != nil { // an acknowledged write may be only in the log yet
-		g.mu.Lock()
-		r, ok := g.overlay.find(key)
-		g.mu.Unlock()
-		if ok {
-			c.Record = &r
-			return c
-		}
+func copyOf(v *slot.Vnode, key []byte) Copy {
+	c := Copy{For: v.ID.Fallback, State: stateOf(v.Gate().Phase), Group: exact.StatusOf(v)}
+	if r, ok := exact.LoggedRecord(v, key); ok { // an acknowledged write may be only in the log yet
+		c.Record = &r
+		return c
 	}
-	r, found, err := v.store.Get(key)
+	r, found, err := v.Store.Get(key)
 	switch {
 	case err != nil:
 		c.Err = err
@@ -188,25 +186,25 @@ type SlotSize struct {
 // Sizes tells what this node's slots hold, by service and partition. A slot that cannot
 // be read, or is not complete, is not in it.
 func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
-	all := make(map[string]map[ring.Partition]SlotSize, len(m.services))
-	r := m.slots.ring()
-	for _, svc := range m.services {
+	all := make(map[string]map[ring.Partition]SlotSize, len(m.env.Services))
+	r := m.slots.Ring()
+	for _, svc := range m.env.Services {
 		sizes := make(map[ring.Partition]SlotSize)
 		all[svc.Name] = sizes
 		for p := range r.Assignments {
 			p := ring.Partition(p)
-			if !svc.placedOn(r, p, m.node) {
+			if !svc.PlacedOn(r, p, m.env.Node) {
 				continue
 			}
-			if svc.vnodes[p].Load() == nil && !m.journal.HasFile(slotFile(svc, p)) {
+			if m.slots.Get(svc, p) == nil && !m.env.Journal.HasFile(svc.File(p)) {
 				sizes[p] = SlotSize{} // never written
 				continue
 			}
-			v, werr := m.slots.open(svc, p, 0)
-			if werr != nil || v.gate.Load().phase == catching || v.check() != nil {
+			v, werr := m.slots.Open(svc, p, 0)
+			if werr != nil || v.Gate().Phase == slot.Catching || v.Check() != nil {
 				continue
 			}
-			d := v.store.estimate()
+			d := v.Store.Estimate()
 			sizes[p] = SlotSize{Records: d.Records, Bytes: d.Bytes}
 		}
 	}
@@ -232,24 +230,24 @@ func (m *Manager) Records() (int64, error) {
 			total += d.Live
 		}
 	}
-	for _, v := range m.workers.all() {
-		total += v.store.Digest().Live
+	for _, v := range m.slots.WithFallbacks() {
+		total += v.Store.Digest().Live
 	}
-	r := m.slots.ring()
-	for _, svc := range m.services {
+	r := m.slots.Ring()
+	for _, svc := range m.env.Services {
 		for p := range r.Assignments {
 			p := ring.Partition(p)
-			if svc.vnodes[p].Load() != nil || !m.journal.HasFile(slotFile(svc, p)) {
+			if m.slots.Get(svc, p) != nil || !m.env.Journal.HasFile(svc.File(p)) {
 				continue
 			}
-			v, err := m.slots.open(svc, p, 0)
+			v, err := m.slots.Open(svc, p, 0)
 			if err != nil {
 				return 0, err
 			}
-			if err := v.check(); err != nil {
+			if err := v.Check(); err != nil {
 				return 0, err
 			}
-			total += v.store.Digest().Live
+			total += v.Store.Digest().Live
 		}
 	}
 	return total, nil

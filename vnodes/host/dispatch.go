@@ -1,0 +1,165 @@
+package host
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+)
+
+// Dispatch hands r to its vnode without blocking; see wire.Request.Reply. Reads and prompt
+// requests run on the calling goroutine when they can.
+func (m *Manager) Dispatch(r *wire.Request) {
+	svc := m.env.Services[r.Service]
+	if svc == nil {
+		m.env.Fail(r, wire.BadRequest, "unknown service")
+		return
+	}
+	switch {
+	case int(r.Partition) >= svc.Partitions:
+		m.env.Fail(r, wire.BadRequest, "no such partition")
+		return
+	case r.Op == wire.OpHintStores:
+		m.env.Reply(r, m.hints.ListStores(svc), nil)
+		return
+	case m.frozen.Load() && r.Op != wire.OpRead:
+		m.env.Fail(r, wire.Unavailable, "this node is joining another cluster")
+		return
+	}
+	m.hints.CheckRequest(svc, r)
+	if r.Op != wire.OpBarrier && (r.Op != wire.OpConsensus || len(r.Effect) > heartbeatSize) {
+		m.env.Pacer.Note()
+	}
+	if r.Flags&wire.FlagFallback != 0 {
+		m.hints.Dispatch(svc, r)
+		return
+	}
+	switch v, err := m.slots.Open(svc, ring.Partition(r.Partition), r.Gen); {
+	case err == nil:
+		v.Dispatch(r)
+	case env.AsError(err).Code == wire.Behind:
+		m.slots.FetchAndRetry(r)
+	default:
+		m.env.FailErr(r, err)
+	}
+}
+
+// ReadNow answers r, an OpRead, if its vnode is open and need not be waited for, as Dispatch
+// would; else it reports false, and nothing has happened.
+func (m *Manager) ReadNow(r wire.Request) (code wire.Code, reply []byte, ok bool) {
+	svc := m.env.Services[r.Service]
+	if svc == nil || int(r.Partition) >= svc.Partitions || r.Flags&wire.FlagHeld != 0 {
+		return 0, nil, false
+	}
+	m.hints.CheckRequest(svc, &r)
+	if v := m.slots.Get(svc, ring.Partition(r.Partition)); v != nil {
+		return v.ReadNow(&r)
+	}
+	return 0, nil, false
+}
+
+// Cover runs one vnode's part of a coverage query, or of a fold: emit is called with its items
+// in key order, tombstones included, from the calling goroutine.
+func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.Item) error) error {
+	svc, p := m.env.Services[c.Service], ring.Partition(c.Partition)
+	if svc == nil || int(p) >= svc.Partitions {
+		return wire.Errorf(wire.BadRequest, "unknown service or partition")
+	}
+	if _, ok := svc.Proto.(vnodes.Coverer); !ok && !c.Fold {
+		return wire.Errorf(wire.BadRequest, "service %s answers no coverage queries", svc.Name)
+	}
+	if c.For != "" {
+		v := m.hints.Get(service.VnodeID{Service: svc.ID, Partition: p, Fallback: ring.NodeID(c.For)})
+		if v == nil { // they went to their owner, which may have been read before they arrived
+			return &wire.Error{Code: wire.Moved, Message: "there are no such hints here", Epoch: m.env.Epoch()}
+		}
+		return v.Cover(ctx, c, false, emit)
+	}
+	m.hints.CheckPause()
+	v, err := m.slots.OpenForCover(ctx, svc, c)
+	if err != nil {
+		return err
+	}
+	current := false
+	if svc.Plain && !c.Fold && exact.UsesLog(m.env, svc) {
+		current = m.groups.CatchUp(ctx, svc, p) == nil
+		if v.Gate().Phase == slot.Gone {
+			return &wire.Error{Code: wire.Moved, Epoch: m.env.Epoch()}
+		}
+	}
+	if !current {
+		if err := exact.AwaitLogged(ctx, v); err != nil {
+			return err
+		}
+	}
+	return v.Cover(ctx, c, current, emit)
+}
+
+// ServeStream answers a stream that another node has opened with the request first. It returns
+// when the stream has ended.
+func (m *Manager) ServeStream(ctx context.Context, st env.Stream, first wire.Frame) {
+	if !m.env.Tasks.Enter() {
+		return
+	}
+	defer m.env.Tasks.Leave()
+	stop := context.AfterFunc(m.env.Ctx, func() { _ = st.Close() })
+	defer stop()
+	in := transfer.NewInbound(m.env, st, first)
+	var err error
+	switch serve := m.handlers[first.Op]; {
+	case int(first.Partition) >= m.env.Rings.Ring().Q():
+		err = wire.Errorf(wire.BadRequest, "no such partition")
+	case serve == nil:
+		err = wire.Errorf(wire.BadRequest, "operation %d on a stream", first.Op)
+	default:
+		err = serve(ctx, in)
+	}
+	if err != nil {
+		in.Fail(&first, err)
+	}
+}
+
+// Follows returns the leader that this node's replica of p follows; "" if it leads or knows none.
+func (m *Manager) Follows(service uint32, p ring.Partition) ring.NodeID {
+	return m.groups.Followed(m.env.Services[service], p)
+}
+
+// Observe moves the node's clock past a stamp that a replica has shown, unless that is
+// further ahead than the clock may go.
+func (m *Manager) Observe(s wire.Stamp) {
+	if err := m.env.Clock.Observe(s.Time); err != nil {
+		m.env.Log.Debug("a replica's stamp is far ahead", "err", err)
+	}
+}
+
+// Held reports whether some node may hold hints for owner's slot of p, as far as
+// this one has been told. It is cheap, and may be called from any goroutine.
+func (m *Manager) Held(owner ring.NodeID, service uint32, p ring.Partition) bool {
+	svc := m.env.Services[service]
+	return svc != nil && m.hints.Held(owner, svc, p)
+}
+
+// Counted reports whether holder may keep hints for a slot of p that a quorum has counted,
+// as far as this node has been told. It may be called as Held may.
+func (m *Manager) Counted(holder ring.NodeID, service uint32, p ring.Partition) bool {
+	svc := m.env.Services[service]
+	return svc != nil && m.hints.Counted(holder, svc, p)
+}
+
+// Suspect schedules a comparison of p, because a replica is known to have missed a write.
+func (m *Manager) Suspect(p ring.Partition) { m.repair.Suspect(p) }
+
+// Repair starts comparing every record of the partitions with their other replicas, in
+// the background. Repairs reports how far it has come.
+func (m *Manager) Repair(id string, partitions []ring.Partition) {
+	m.repair.Repair(id, partitions)
+}
+
+// heartbeatSize is the most bytes of a consensus request without writes.
+const heartbeatSize = 40

@@ -1,0 +1,157 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// followRing installs every ring that comes into force and starts the work that it calls for, until Close.
+func (m *Manager) followRing() {
+	for {
+		changed := m.env.Rings.Changed()
+		m.install()
+		if m.slots.Ring().Epoch == 0 {
+			m.env.Log.Warn("waiting for metadata as new as this node has seen before", "epoch", m.env.Journal.Epoch())
+			if !m.awaitRing(changed) {
+				return
+			}
+			continue
+		}
+		m.handoffs.Schedule()
+		select {
+		case <-changed:
+		case <-m.jobs.Ended:
+		case <-m.env.Ctx.Done():
+			return
+		}
+	}
+}
+
+// awaitRing asks the other members for a ring at least as new as the pinned epoch. It returns
+// when there may be one; false at Close.
+func (m *Manager) awaitRing(changed <-chan struct{}) bool {
+	e := m.env
+	for wait := (system.Backoff{First: 20 * time.Millisecond, Limit: time.Second}); ; {
+		ctx, cancel := context.WithTimeout(e.Ctx, slot.FetchTimeout)
+		err := e.Rings.Fetch(ctx, e.Journal.Epoch(), "")
+		cancel()
+		if err == nil {
+			return e.Ctx.Err() == nil
+		}
+		select {
+		case <-changed:
+			return true
+		default:
+		}
+		if !wait.Sleep(e.Ctx) {
+			return false
+		}
+	}
+}
+
+// install makes the ring in force the one that gates check. Before a slot that is new here serves, it gets its data
+// or is made to wait for it.
+func (m *Manager) install() {
+	for _, a := range m.switchRing() {
+		a.Wait()
+	}
+}
+
+// switchRing does the part of install that needs the ownership lock. It returns the data that has arrived.
+func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
+	m.slots.Ownership.Lock()
+	defer m.slots.Ownership.Unlock()
+	e := m.env
+	pinned := e.Journal.Epoch() // read first: it only rises to rings that were in force
+	old, r := m.slots.Ring(), e.Rings.Ring()
+	if r.Epoch <= old.Epoch || r.Epoch < pinned || e.Ctx.Err() != nil {
+		return nil
+	}
+	highest := uint64(0)
+	for p := range ring.Partition(r.Q()) {
+		watermark, _ := e.Config.GCWatermarks.Watermark(p)
+		highest = max(highest, watermark)
+	}
+	e.Clock.ObserveTrusted(highest)                      // no write may be stamped below a GC watermark
+	if old.Epoch == 0 && len(e.Transfers.Others()) > 0 { // this node may have missed something
+		m.repair.AfterRestart(r)
+		m.hints.WaitAfterRestart(r)
+	}
+	var changed []ring.Partition
+	recounted := old.N != r.N || !maps.Equal(old.Policy.Services, r.Policy.Services) // these raise no gen
+	var arriving sync.WaitGroup
+	for p := range ring.Partition(r.Q()) {
+		if old.Gen(p) != r.Gen(p) {
+			changed = append(changed, p)
+			if a := m.handoffs.Committed(r, p); a != nil {
+				arrivals = append(arrivals, a)
+				arriving.Go(func() { m.takeOver(old, r, p, a); a.Settle() }) // in parallel, to share journal syncs
+				continue
+			}
+			m.takeOver(old, r, p, nil)
+		} else if recounted {
+			changed = append(changed, p)
+		}
+	}
+	arriving.Wait()
+	m.slots.SetRing(r)
+	for _, svc := range e.Services {
+		for _, p := range changed {
+			m.slots.RefreshGate(svc, p)
+		}
+	}
+	for _, a := range arrivals {
+		a.Open()
+	}
+	return arrivals
+}
+
+// takeOver prepares the slots of p that ring r gives to this node and old did not. a is the
+// data that was handed over, nil if none.
+func (m *Manager) takeOver(old, r *ring.Ring, p ring.Partition, a *handoff.Arrival) {
+	for _, svc := range m.env.Services {
+		if !svc.PlacedOn(r, p, m.env.Node) {
+			continue
+		}
+		had := svc.PlacedOn(old, p, m.env.Node)
+		if !had {
+			m.hints.WaitAsSuccessor(svc, r, p)
+		}
+		fills, err := m.repair.NoticeForced(svc, old, r, p, a.Brings(svc))
+		switch {
+		case err != nil:
+		case fills || had:
+			continue
+		case a.Brings(svc):
+			err = a.Activate(svc, r)
+		case old.Epoch > 0: // at the start, existing slots need nothing
+			err = m.startEmpty(svc, r, p)
+		}
+		if m.slots.SetLost(svc, p, err); err != nil && a.Brings(svc) {
+			a.Fail(svc)
+		}
+	}
+}
+
+var errNoData = errors.New("no transfer has delivered it")
+
+// startEmpty prepares a slot that has come without data. That is an error unless the slot is being added.
+func (m *Manager) startEmpty(svc *service.Service, r *ring.Ring, p ring.Partition) error {
+	if err := m.env.Journal.PinEpoch(r.Epoch); err != nil {
+		return err
+	}
+	if r.Assignments[p].Replicas[r.Place(p, m.env.Node)].CatchingUp {
+		return m.slots.Drop(svc, p) // a leftover file is stale
+	}
+	// Journaled, so that the empty slot does not pass for complete after a restart either.
+	return errors.Join(errNoData, m.env.Journal.MarkFile(svc.File(p)))
+}

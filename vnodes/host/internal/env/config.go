@@ -1,0 +1,111 @@
+package env
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+)
+
+// Config says how a Manager runs. Only Logger, Now and the tuning may be zero.
+type Config struct {
+	ClusterID    string
+	Node         ring.NodeID
+	Dir          string // folder of the vnodes' files; unused with Memory
+	Memory       bool   // records live in memory only
+	Fresh        bool   // the node is new or has just joined, so missing files are expected
+	Services     []vnodes.Service
+	Rings        Rings
+	Transfers    Transfers
+	GCWatermarks GCWatermarks // GC watermarks; they never rise if nil
+	Registry     Registry     // the cluster's services; optional
+	Dialer       Dialer
+	Sender       Sender      // needed by exact services with replicas on other nodes
+	Draining     func() bool // whether other replicas should lead; optional
+	NoLeases     bool        // every exact read asks a majority, whatever the clocks do
+	Up           func(ring.NodeID) bool
+	Mutual       func(ring.NodeID) bool // whether the node is up and can connect to this one; Up if nil
+	OneWay       func(ring.NodeID) bool // whether only one direction of the link with the node works; never if nil
+	UpChanged    func() <-chan struct{} // closed when Up next changes; optional
+	Logger       *slog.Logger           // slog.Default() if nil
+	Now          func() time.Time       // time.Now if nil: the wall clock
+	Cork         storage.Cork           // batches the writing of replies; optional
+	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
+
+	DiskLow      storage.Mark // free space below which partitions do not move here
+	DiskCritical storage.Mark // free room below which writes are refused
+
+	BucketService string // the service whose buckets have their modes in ring.Policy; none if empty
+
+	Capability func(name string) int // what Tx.Capability says; always 0 if nil
+
+	AcceptLoss bool  // slots with one replica serve without unreachable hints
+	HintBytes  int64 // hint bytes sent per second; 64 MiB if zero
+
+	// Rates returns the current limits on transfers, in bytes per second. Nil, or less than 1,
+	// means no limit.
+	Rates func() (in, out int64)
+
+	StallTime   time.Duration // a session without progress is aborted after this; 1 min if zero
+	SealTimeout time.Duration // how long a seal waits for READY; 2 s if zero
+	ChunkBytes  int           // of a handoff chunk; 128 KiB if zero
+	SettleTime  time.Duration // how long an acknowledged write may be in flight; 5 s if zero
+	SweepEvery  time.Duration // interval and grace period of the expiry sweep; 1 min if zero
+	ScrubBytes  int64         // scrubbed per second; 16 MiB if zero
+	OpenFiles   int           // how many stores keep their files open; 128 if zero
+
+	CompareEvery   time.Duration // interval of anti-entropy; 10 min if zero, off if negative
+	CompareBytes   int64         // exchanged by comparisons per second; 16 MiB if zero
+	WatermarkLag   time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero
+	RepairPatience time.Duration // how long Repair retries one partition; 30 s if zero
+
+	Tracer wire.Tracer // traces handoffs; optional
+
+	Failpoint func(wire.Failpoint) error // of a test; see there
+	Off       fastpath.Off               // set by tests
+	Files     vfs.FS                     // of tests; the operating system's if nil
+}
+
+// withDefaults returns c with its zero fields filled in.
+func (c Config) withDefaults() Config {
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.Draining == nil {
+		c.Draining = func() bool { return false }
+	}
+	if c.OneWay == nil {
+		c.OneWay = func(ring.NodeID) bool { return false }
+	}
+	if c.Mutual == nil {
+		c.Mutual = c.Up
+	}
+	if c.Rates == nil {
+		c.Rates = func() (in, out int64) { return 0, 0 }
+	}
+	if c.GCWatermarks == nil {
+		c.GCWatermarks = noWatermarks{}
+	}
+	if c.Registry == nil {
+		c.Registry = noRegistry{}
+	}
+	c.NoLeases = c.NoLeases || c.Off.Has(fastpath.Leases)
+	c.SealTimeout = cmp.Or(c.SealTimeout, 2*time.Second)
+	c.StallTime = cmp.Or(c.StallTime, time.Minute)
+	c.ChunkBytes = cmp.Or(c.ChunkBytes, 128<<10)
+	c.HintBytes = cmp.Or(c.HintBytes, 64<<20)
+	c.SettleTime = cmp.Or(c.SettleTime, 5*time.Second)
+	c.SweepEvery = cmp.Or(c.SweepEvery, time.Minute)
+	c.CompareEvery = cmp.Or(c.CompareEvery, 10*time.Minute)
+	c.CompareBytes = cmp.Or(c.CompareBytes, 16<<20)
+	c.WatermarkLag = cmp.Or(c.WatermarkLag, time.Minute)
+	c.RepairPatience = cmp.Or(c.RepairPatience, 30*time.Second)
+	return c
+}

@@ -1,0 +1,206 @@
+package env
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+)
+
+// Env is what all parts share: configuration, files, and leaf facilities that call no
+// part. Its fields do not change after Open.
+type Env struct {
+	Config    Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Node      ring.NodeID
+	Rings     Rings
+	Transfers Transfers
+	Services  map[uint32]*service.Service
+
+	filesAtStart []string // the slot files in the journal, sorted
+
+	Journal *journal.Journal
+	Storage storage.Storage
+	Disk    *storage.Disk // nil with memory storage
+	Clock   *clock.Clock
+	Stamps  *clock.Stamper
+	Faults  *Faults
+	Pacer   *Pacer
+
+	Ctx    context.Context // ends at Stop
+	cancel context.CancelFunc
+	Tasks  system.Group // every goroutine of the host except the vnodes' workers
+}
+
+// Open fills in the defaults of cfg, checks its services and opens the files.
+func Open(cfg Config) (*Env, error) {
+	cfg = cfg.withDefaults()
+	if _, err := strconv.ParseUint(string(cfg.Node), 16, 64); err != nil {
+		return nil, fmt.Errorf("node id %q: must be 16 hexadecimal digits", cfg.Node)
+	}
+	e := &Env{
+		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: cfg.Rings, Transfers: cfg.Transfers,
+		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
+	}
+	if err := e.register(cfg.Services); err != nil {
+		return nil, err
+	}
+	if err := e.openFiles(); err != nil {
+		return nil, err
+	}
+	e.Ctx, e.cancel = context.WithCancel(context.Background())
+	return e, nil
+}
+
+// Stop ends Ctx and waits for all tasks.
+func (e *Env) Stop() {
+	e.Tasks.Stop()
+	e.cancel()
+	e.Tasks.Close()
+}
+
+// Close closes the clock and the files, after Stop.
+func (e *Env) Close() error { return errors.Join(e.Clock.Close(), e.closeFiles()) }
+
+func (e *Env) register(services []vnodes.Service) error {
+	r := e.Rings.Ring()
+	for i, s := range services {
+		svc, err := service.New(s, i, r.Q())
+		if err != nil {
+			return err
+		}
+		if other := e.Services[svc.ID]; other != nil {
+			return fmt.Errorf("service %s: its id is that of service %s; choose another name", s.Name, other.Name)
+		}
+		e.Services[svc.ID] = svc
+	}
+	return nil
+}
+
+// ServiceNamed returns a service that another node asks for.
+func (e *Env) ServiceNamed(name string) (*service.Service, error) {
+	if svc := e.Services[wire.ServiceID(name)]; svc != nil {
+		return svc, nil
+	}
+	return nil, wire.Errorf(wire.Refused, "service %s is not registered on this node; start it with the same services as the others", name)
+}
+
+// Observe moves the clock past a time seen in records of svc, unless that may be a fallback's.
+func (e *Env) Observe(svc *service.Service, t uint64) {
+	if svc.Replicas(e.Rings.Ring()) == 1 {
+		e.Stamps.ObserveSole(t)
+		return
+	}
+	e.Clock.ObserveTrusted(t)
+}
+
+// DiscoveryTime is how long after the start a member that is not up may just not have been reached yet.
+const DiscoveryTime = 5 * time.Second
+
+// Epoch is that of the ring in force.
+func (e *Env) Epoch() uint64 { return uint64(e.Rings.Ring().Epoch) }
+
+// Fail answers r with an error code.
+func (e *Env) Fail(r *wire.Request, code wire.Code, message string) {
+	r.Reply(code, e.Epoch(), []byte(message))
+}
+
+// FailErr answers r with err.
+func (e *Env) FailErr(r *wire.Request, err error) {
+	coded := AsError(err)
+	e.Fail(r, coded.Code, coded.Message)
+}
+
+// Reply answers r with body, or with err if that is not nil.
+func (e *Env) Reply(r *wire.Request, body []byte, err error) {
+	if err != nil {
+		e.FailErr(r, err)
+		return
+	}
+	r.Reply(wire.OK, e.Epoch(), body)
+}
+
+// AsError gives err a code: its own if it has one.
+func AsError(err error) *wire.Error {
+	if we, ok := errors.AsType[*wire.Error](err); ok {
+		return we
+	}
+	switch {
+	case errors.Is(err, storage.ErrClosed):
+		return wire.Errorf(wire.Moved, "the vnode has stopped here")
+	case errors.Is(err, storage.ErrDiskFull), vfs.IsDiskFull(err):
+		return wire.Errorf(wire.DiskFull, "%v", err)
+	case errors.Is(err, storage.ErrCorrupt):
+		return wire.Errorf(wire.Corrupt, "%v", err)
+	case errors.Is(err, clock.ErrAhead):
+		return wire.Errorf(wire.ClockAhead, "%v", err)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return wire.Errorf(wire.Deadline, "%v", err)
+	}
+	return wire.Errorf(wire.Internal, "%v", err)
+}
+
+// Failpoint tells a test that a step has reached p. An error ends the step there.
+func (e *Env) Failpoint(p wire.Failpoint) error {
+	if e.Config.Failpoint == nil {
+		return nil
+	}
+	return e.Config.Failpoint(p)
+}
+
+// Moving reports whether a transfer of p is open.
+func (e *Env) Moving(p ring.Partition) bool {
+	for _, s := range e.Transfers.Sessions() {
+		if s.Partition == p {
+			return true
+		}
+	}
+	return false
+}
+
+// IsMember reports whether node is a member, up or not.
+func (e *Env) IsMember(node ring.NodeID) bool {
+	return node == e.Node || slices.Contains(e.Transfers.Others(), node)
+}
+
+// Guard runs a user's function; a panic becomes an error and is logged.
+func (e *Env) Guard(svc *service.Service, p ring.Partition, fn func() ([]byte, error)) (reply []byte, err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			reply, err = nil, e.Panicked(svc, p, why)
+		}
+	}()
+	return fn()
+}
+
+// Panicked logs a panic of user code and turns it into an error.
+func (e *Env) Panicked(svc *service.Service, p ring.Partition, why any) error {
+	e.Log.Error("vnode panicked", "service", svc.Name, "partition", p, "err", why, "stack", string(debug.Stack()))
+	return fmt.Errorf("%w: %v", service.ErrPanicked, why)
+}
+
+// Involved are the services whose data s moves under ring r.
+func (e *Env) Involved(s *journal.Session, r *ring.Ring) []*service.Service {
+	var all []*service.Service
+	for _, svc := range e.Services {
+		if s.Moves(svc.Replicas(r)) {
+			all = append(all, svc)
+		}
+	}
+	return all
+}

@@ -1,0 +1,219 @@
+package env
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// VnodeOfFile returns the slot or fallback that the file name belongs to.
+func (e *Env) VnodeOfFile(name string) (*service.Service, service.VnodeID, bool) {
+	dir, file, _ := strings.Cut(name, "/")
+	svc := e.Services[wire.ServiceID(dir)]
+	stem, isBolt := strings.CutSuffix(file, ".bolt")
+	if svc == nil || svc.Name != dir || !isBolt {
+		return nil, service.VnodeID{}, false
+	}
+	id := service.VnodeID{Service: svc.ID}
+	hint, isHint := strings.CutPrefix(stem, "hints/")
+	if isHint {
+		part, node, _ := strings.Cut(hint, ".")
+		stem, id.Fallback = part, ring.NodeID(node)
+	}
+	p, ok := partitionNamed(svc, stem)
+	id.Partition = p
+	return svc, id, ok
+}
+
+// partitionNamed parses the partition in a file name.
+func partitionNamed(svc *service.Service, s string) (ring.Partition, bool) {
+	var p ring.Partition
+	n, err := fmt.Sscanf(s, "p%04d", &p)
+	return p, n == 1 && err == nil && int(p) < svc.Partitions
+}
+
+// Identity is what the file of a slot, or of the hints for fallback's slot, says of itself.
+func (e *Env) Identity(svc *service.Service, p ring.Partition, fallback ring.NodeID) storage.Identity {
+	return storage.Identity{
+		ClusterID: e.Config.ClusterID, NodeID: string(e.Node), Service: svc.Name, Partition: int(p), For: string(fallback),
+	}
+}
+
+func (e *Env) openFiles() (err error) {
+	path := filepath.Join(e.Config.Dir, journal.File)
+	_, missing := os.Stat(path)
+	if e.Config.Memory {
+		e.Journal = journal.Memory()
+	} else if e.Journal, err = journal.Open(path); err != nil {
+		return fmt.Errorf("open the vnodes' journal: %w", err)
+	}
+	if len(e.Journal.Keys(journal.ReplicasPrefix)) == 0 && e.Journal.Uint64(journal.RemovedKey) == 0 { // it is new
+		if err := e.restoreInventory(); err != nil {
+			return errors.Join(err, e.Journal.Close())
+		}
+	}
+	e.filesAtStart = e.Journal.Files()
+	if e.Clock, err = clock.New(e.Node, e.Now, e.Journal); err != nil {
+		return errors.Join(err, e.Journal.Close())
+	}
+	e.Stamps = clock.NewStamper(e.Clock)
+	e.Stamps.AwaitWallClock()
+	if e.Config.Memory {
+		e.Storage = storage.MemoryStorage()
+		return nil
+	}
+	if missing != nil && !e.Transfers.Alone() {
+		if err := e.Journal.Set(journal.NewcomerKey, []byte{}); err != nil {
+			return errors.Join(err, e.Journal.Close())
+		}
+	}
+	if e.Disk, err = storage.OpenDisk(e.Config.Dir, e.diskOptions()); err != nil {
+		return errors.Join(err, e.Journal.Close())
+	}
+	e.Storage = e.Disk
+	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
+	if missing != nil && !e.Config.Fresh {
+		if err := e.markFilesMissing(); err != nil {
+			return errors.Join(err, e.closeFiles())
+		}
+	}
+	return nil
+}
+
+// HadFile reports whether a slot had a file when the node started.
+func (e *Env) HadFile(svc *service.Service, p ring.Partition) bool {
+	_, found := slices.BinarySearch(e.filesAtStart, svc.File(p))
+	return found
+}
+
+func (e *Env) diskOptions() storage.Options {
+	return storage.Options{
+		Logger: e.Log, ScrubBytes: e.Config.ScrubBytes, OpenFiles: e.Config.OpenFiles, GCWatermark: e.CollectBelow,
+		Low: e.Config.DiskLow, Critical: e.Config.DiskCritical, FS: e.Config.Files, Cork: e.Config.Cork, Off: e.Config.Off,
+		Damaged: func(name string, still func() bool, err error) {
+			e.Faults.Report(Report{Name: name, Err: err, Still: still})
+		},
+	}
+}
+
+// PinReplicas journals the N of new services and gives the others the N of their first
+// registration: with another, new slots would be empty and answer "not found".
+func (e *Env) PinReplicas() error {
+	for _, svc := range e.Services {
+		n, err := e.Journal.Replicas(svc.Name, svc.N)
+		if err != nil {
+			return fmt.Errorf("note the replicas of service %s: %w", svc.Name, err)
+		}
+		r := e.Rings.Ring()
+		asked := cmp.Or(svc.N, r.N)
+		svc.N = n
+		if has := svc.Replicas(r); has != asked {
+			e.Log.Warn("a service's N counts only at its first registration; use ringcore service set to change its replicas",
+				"service", svc.Name, "replicas", has, "n", asked)
+		}
+	}
+	return nil
+}
+
+// markFilesMissing journals that every slot of this node must have a file. It is called when
+// the whole directory is gone, because an empty slot would deny acknowledged writes.
+func (e *Env) markFilesMissing() error {
+	e.Log.Error("the directory of the vnodes is missing; its slots are unavailable here", "dir", e.Config.Dir)
+	if err := e.Journal.Set(journal.LogLostKey, []byte{}); err != nil {
+		return err
+	}
+	if err := e.PinReplicas(); err != nil {
+		return err
+	}
+	r := e.Rings.Ring()
+	for _, svc := range e.AllServices() {
+		for p := range r.Assignments {
+			p := ring.Partition(p)
+			if !svc.PlacedOn(r, p, e.Node) {
+				continue
+			}
+			if err := e.Journal.MarkFile(svc.File(p)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (e *Env) closeFiles() error {
+	if e.Disk == nil {
+		return e.Journal.Close()
+	}
+	return errors.Join(e.Disk.Close(), e.Journal.Close())
+}
+
+// LogFailed reports whether the commit log has failed, which stops the node.
+func (e *Env) LogFailed() bool {
+	if e.Disk == nil {
+		return false
+	}
+	select {
+	case <-e.Disk.Failed():
+		return true
+	default:
+		return false
+	}
+}
+
+// Writable refuses a write while the disk has no room.
+func (e *Env) Writable(doing string) error {
+	if e.Disk == nil {
+		return nil
+	}
+	return e.Disk.Writable(doing)
+}
+
+// HasRoomFor refuses to take about size bytes from another node if that would leave too little
+// room.
+func (e *Env) HasRoomFor(doing string, size int64) error {
+	if e.Disk == nil {
+		return nil
+	}
+	return e.Disk.Takes(doing, size)
+}
+
+// CollectBelow is the stamp time below which a store's tombstones may be collected, 0 if
+// unknown. Tombstones only guard against older records from other nodes, so a lone node needs
+// none.
+func (e *Env) CollectBelow(id storage.Identity) uint64 {
+	switch {
+	case id.For != "":
+		return 0
+	case e.Moving(ring.Partition(id.Partition)):
+		return 0 // a handoff's digests include tombstones
+	case e.Transfers.Alone():
+		return e.Clock.Latest() + 1
+	}
+	_, reap := e.Config.GCWatermarks.Watermark(ring.Partition(id.Partition))
+	return reap
+}
+
+// TakesRecords refuses hints and the records of other replicas while the disk is full. Requests wait for a
+// conversion, so that may use all the space that flushes do not need.
+func (e *Env) TakesRecords() error {
+	if e.Disk != nil && e.Rings.Ring().Policy.Pending[e.Node] != 0 {
+		if space := e.Disk.Space(); space.Free > space.Reserve {
+			return nil
+		}
+	}
+	return e.Writable("the records were not taken")
+}
+
+// DiskFull reports whether writes are refused for lack of room.
+func (e *Env) DiskFull() bool { return e.Disk != nil && e.Disk.Full() }

@@ -1,0 +1,126 @@
+package env
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Pacer keeps bulk work out of the way of requests. Bulk work runs in turns, one at a time
+// on a node. While requests arrive, here or at the sending node, each turn is followed by
+// a rest as long; longer while a slot is sealed.
+type Pacer struct {
+	In, Out Throttle  // the operator's limits on transfers
+	Hints   *Throttle // on hints that are delivered
+
+	turn    chan struct{}  // a lock: its holder works
+	debt    time.Duration  // work not yet rested for; guarded by turn
+	yielder system.Yielder // guarded by turn
+	asked   atomic.Bool    // a request arrived here since the last turn
+	Told    atomic.Bool    // a request arrived at a sending node since the last turn
+	Busy    atomic.Bool    // asked, as of the last turn
+	queue   atomic.Int32   // goroutines waiting for the turn
+
+	sealed atomic.Int32  // slots whose writers are paused
+	seals  chan struct{} // a semaphore of sealsAtOnce
+}
+
+const (
+	bulkLeast  = time.Millisecond       // less work is not worth a rest
+	bulkRest   = 20 * time.Millisecond  // the longest rest: a longer turn was probably preempted
+	bulkRound  = StreamTimeout / 4      // bounds the rests of all waiters together, so that no stream times out
+	bulkTurn   = 128 << 10              // about the bytes of a turn
+	bulkCounts = 1000                   // most turns for one store's digest; its writers may be faster
+	bulkSeal   = 100 * time.Millisecond // the longest wait for sealed slots
+
+	// sealsAtOnce is how many slots a source seals at a time. More would compete for disk,
+	// raft and CPU, and lengthen the pause of every slot's writers.
+	sealsAtOnce = 2
+)
+
+func newPacer(rates func() (in, out int64), hintBytes int64) *Pacer {
+	return &Pacer{
+		Hints: FixedThrottle(hintBytes),
+		In:    Throttle{limit: func() int64 { in, _ := rates(); return in }},
+		Out:   Throttle{limit: func() int64 { _, out := rates(); return out }},
+		turn:  make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce),
+	}
+}
+
+// Note records that a request has arrived. It loads first, to keep the cache line shared.
+func (b *Pacer) Note() {
+	if !b.asked.Load() {
+		b.asked.Store(true)
+	}
+}
+
+// Begin waits for the turn; false if ctx has ended. The caller must not block on others during
+// its turn, and must call End.
+func (b *Pacer) Begin(ctx context.Context) (began time.Time, ok bool) {
+	b.queue.Add(1)
+	defer b.queue.Add(-1)
+	select {
+	case b.turn <- struct{}{}:
+		return time.Now(), true
+	case <-ctx.Done():
+		return time.Time{}, false
+	}
+}
+
+// End rests in proportion to work if requests are arriving, and gives up the turn.
+func (b *Pacer) End(ctx context.Context, work time.Duration) {
+	defer func() { <-b.turn }()
+	b.yielder.After(bulkTurn)
+	b.debt += work
+	if b.debt < bulkLeast {
+		return
+	}
+	rest := min(b.debt, bulkRest, bulkRound/time.Duration(1+b.queue.Load()))
+	b.debt = 0
+	asked, told := b.asked.Swap(false), b.Told.Swap(false)
+	b.Busy.Store(asked)
+	if !asked && !told || !system.Sleep(ctx, rest) {
+		return
+	}
+	for rested := time.Duration(0); b.sealed.Load() > 0 && rested < bulkSeal && system.Sleep(ctx, bulkLeast); rested += bulkLeast {
+	}
+}
+
+// Count brings the digest of st up to date in turns, so that its next Digest is quick.
+func (b *Pacer) Count(ctx context.Context, st storage.Store) {
+	c, more := st.(storage.Counter)
+	for turns := 0; more && turns < bulkCounts; turns++ {
+		began, ok := b.Begin(ctx)
+		if !ok {
+			return
+		}
+		more = c.CountSome()
+		b.End(ctx, time.Since(began))
+	}
+}
+
+// Seal holds back bulk work while a slot's writers are paused: until unseal, which is
+// idempotent, or for most.
+func (b *Pacer) Seal(most time.Duration) (unseal func()) {
+	b.sealed.Add(1)
+	unseal = sync.OnceFunc(func() { b.sealed.Add(-1) })
+	time.AfterFunc(most, unseal)
+	return unseal
+}
+
+// SealInTurn is Seal for a source; it waits until few enough slots are sealed. false if
+// ctx has ended.
+func (b *Pacer) SealInTurn(ctx context.Context, most time.Duration) (unseal func(), ok bool) {
+	select {
+	case b.seals <- struct{}{}:
+	case <-ctx.Done():
+		return nil, false
+	}
+	calm, leave := b.Seal(most), sync.OnceFunc(func() { <-b.seals })
+	time.AfterFunc(most, leave)
+	return func() { calm(); leave() }, true
+}

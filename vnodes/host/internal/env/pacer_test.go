@@ -1,0 +1,47 @@
+package env
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Bulk work rests as long as it has worked, if requests have come, and until
+// slots that change hands have done so.
+func TestBulkRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newPacer(nil, 0)
+		turn := func(work time.Duration, during func()) (rested time.Duration) {
+			began, ok := b.Begin(t.Context())
+			if !ok {
+				t.Fatal("no turn")
+			}
+			time.Sleep(work) // of the bubble
+			during()
+			worked := time.Now()
+			b.End(t.Context(), worked.Sub(began))
+			return time.Since(worked)
+		}
+		if got := turn(5*time.Millisecond, func() {}); got != 0 {
+			t.Errorf("rested for %s though nobody asked", got)
+		}
+		if got := turn(5*time.Millisecond, b.Note); got != 5*time.Millisecond {
+			t.Errorf("rested for %s beside a request", got)
+		}
+		if got := turn(5*time.Millisecond, func() {}); got != 0 {
+			t.Errorf("rested for %s for a request of before", got)
+		}
+		if got := turn(time.Second, b.Note); got != bulkRest {
+			t.Errorf("rested for %s after a preempted turn", got)
+		}
+		unseal := b.Seal(time.Second)
+		time.AfterFunc(45*time.Millisecond, unseal)
+		if got := turn(5*time.Millisecond, b.Note); got < 40*time.Millisecond || got > 42*time.Millisecond {
+			t.Errorf("rested for %s beside a seal of 40 ms", got)
+		}
+		b.Seal(time.Hour)
+		if got := turn(5*time.Millisecond, b.Note); got != 5*time.Millisecond+bulkSeal {
+			t.Errorf("rested for %s beside an endless seal", got)
+		}
+	})
+}

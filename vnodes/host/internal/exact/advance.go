@@ -1,0 +1,227 @@
+package exact
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// advance runs change under mu. Then, outside mu, it sends the messages and replies that the replica's new state
+// calls for, and schedules its work.
+func (g *group) advance(change func()) {
+	g.advanceIf(func() bool { change(); return true })
+}
+
+// advanceIf is advance, but sends nothing if change reports false.
+func (g *group) advanceIf(change func() bool) {
+	g.mu.Lock()
+	if !change() {
+		g.mu.Unlock()
+		return
+	}
+	var envelopes [4]consensus.Envelope
+	var replies [4]waiter
+	out := g.takeOutput(envelopes[:0], replies[:0])
+	g.mu.Unlock()
+
+	for i := range out.envelopes {
+		g.send(out.members[out.envelopes[i].To].Node, out.envelopes[i], out.flags)
+	}
+	for i := range out.replies {
+		w := &out.replies[i]
+		w.r.Reply(w.code, g.Epoch(), w.reply)
+	}
+	if out.work {
+		g.workSoon()
+	}
+	if out.tick && !g.busy.Swap(true) {
+		g.set.tickSoon(g)
+	}
+}
+
+// output is what a change of the replica calls for.
+type output struct {
+	envelopes  []consensus.Envelope
+	members    []ring.Replica // whom they are for
+	flags      wire.Flags
+	replies    []waiter
+	work, tick bool
+}
+
+// takeOutput brings view up to date, and returns the output in the given buffers. mu is held.
+func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (out output) {
+	now := g.uptime()
+	out.replies = g.takeDue(replies) // first: Outbox may complete a hand-over
+	out.envelopes, out.members = g.core.Outbox(envelopes, now), g.core.Config().Members
+	view := coreView{leader: g.core.Leader(), commit: g.core.Commit().Index, applied: g.core.Applied().Index}
+	view.gone = g.v.Gate().Phase == slot.Gone
+	if g.core.Leads() {
+		view.leading = g.core.Hard().Term
+	}
+	if view.leading != g.view.leading {
+		out.replies = g.leadershipChanged(out.replies, now)
+	}
+	out.work = g.core.Self() != consensus.None && g.core.Dirty() && now >= g.saveAfter && !g.gathering
+	if view != g.view {
+		g.view, out.work = view, out.work || g.holds
+		if g.changed != nil {
+			close(g.changed)
+			g.changed = nil
+		}
+	}
+	out.tick = !g.busy.Load() && g.needsTick()
+	if len(out.envelopes) > 0 && g.majorityLacksRoom() != "" {
+		out.flags = wire.FlagReserve
+	}
+	return out
+}
+
+var errDown = errors.New("the node is down")
+
+// send sends a request to another replica, and has the core take its response.
+func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
+	done := func(f wire.Frame, err error) {
+		e := e // keeps the captured copy inside the closure
+		var a consensus.Response
+		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
+		g.advance(func() {
+			if err == nil && f.Code == wire.DiskFull {
+				g.noRoom[e.To] = diskRefusal{g.uptime(), string(f.Body)}
+			}
+			if answered {
+				g.received(to, &e, &a)
+			} else {
+				g.core.Failed(&e)
+			}
+		})
+	}
+	if !g.Config.Up(to) {
+		done(wire.Frame{}, errDown)
+		return
+	}
+	q := e.Request
+	h := wire.Header{Op: wire.OpConsensus, Service: g.v.ID.Service, Partition: uint16(g.v.ID.Partition), Gen: q.Gen, Flags: flags}
+	g.Config.Sender.Send(to, h, q.Encode(), time.Now().Add(peerTimeout), done)
+}
+
+// received takes a node's response to e. mu is held.
+func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.Response) {
+	if a.Fitness != consensus.Unfit {
+		g.noRoom[e.To] = diskRefusal{}
+	}
+	g.core.Receive(e, a)
+	if len(e.Entries) > 1 || len(e.Entries) == 1 && e.Index%4 == 0 { // a sample will do
+		g.spare.measured(e.To, g.uptime()-e.Sent())
+	}
+	if a.Leader != consensus.None {
+		g.relay, g.relayUntil = from, g.uptime()+relayTime
+	}
+}
+
+// Handle answers another replica's request, once what it has changed is durable. Worker only.
+func (g *group) Handle(r *wire.Request) {
+	q := &g.request
+	defer func() { clear(q.Entries) }()
+	if q.Gen = r.Gen; q.Parse(r.Effect) != nil {
+		g.Fail(r, wire.BadRequest, "malformed consensus request")
+		return
+	}
+	// A full disk still takes a new leader's empty entry, so that reads go on.
+	hasData := slices.ContainsFunc(q.Entries, func(e consensus.Entry) bool { return len(e.Data) > 0 })
+	if hasData && q.Flags&consensus.Ready != 0 && r.Flags&wire.FlagReserve == 0 {
+		if err := g.Writable("the write was not taken"); err != nil {
+			g.FailErr(r, err)
+			return
+		}
+	}
+	var a consensus.Response
+	var change unsaved
+	now, ok := g.uptime(), false
+	g.advance(func() {
+		if hasData && g.backlog >= maxUnapplied && g.view.commit != g.view.applied {
+			return
+		}
+		if a, ok = g.core.Handle(q, now); ok {
+			g.handled(q, &a, now)
+			g.takeUnsaved(&change, g.saving > 0) // the response may rest on a save that is under way
+		}
+	})
+	if !ok {
+		g.Fail(r, wire.Unavailable, "this replica takes no part at the moment")
+		return
+	}
+	g.write(&change, r, a.Encode())
+	g.applyIfMany()
+}
+
+// unsaved is a change of the replica on its way to the log store. The zero value is none.
+type unsaved struct {
+	consensus.Save
+	taken bool
+}
+
+// takeUnsaved takes what the log store lacks, for write. With always it does so even if that is nothing. mu is held.
+func (g *group) takeUnsaved(change *unsaved, always bool) {
+	if !always && !g.core.Dirty() {
+		return
+	}
+	change.Save, change.taken = g.core.Unsaved(), true
+	g.index(change.From, change.Entries)
+	if g.saving++; g.saving == 1 {
+		g.savedAt = g.uptime()
+	}
+	g.untidy = len(change.All) > 0
+}
+
+// write stores a change. When that and all earlier ones are durable it sends reply to r, unless r is nil.
+// Worker only.
+func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
+	if !change.taken {
+		if r != nil {
+			g.Reply(r, reply, nil)
+		}
+		return
+	}
+	receipt := change.Receipt()
+	done := func(err error) {
+		g.advance(func() {
+			g.saving--
+			if g.savedAt = g.uptime(); err == nil {
+				g.core.Saved(receipt)
+			} else {
+				g.core.NotSaved()
+				g.saveAfter = g.savedAt + idleTick
+			}
+		})
+		if r != nil {
+			g.Reply(r, reply, slot.Unwritten(err))
+		}
+	}
+	if err := g.set.store.save(g.stored, &change.Save, len(change.All) == 0, done); err != nil {
+		done(err)
+	}
+}
+
+// advanceAndSave is advance, and then writes what is unsaved if change reports true. Worker only.
+func (g *group) advanceAndSave(change func() bool) {
+	var changed unsaved
+	g.advance(func() {
+		if change() {
+			g.takeUnsaved(&changed, false)
+		}
+	})
+	g.write(&changed, nil, nil)
+}
+
+// save sends and writes what is new. Worker only.
+func (g *group) save() {
+	g.advanceAndSave(func() bool {
+		g.gathering = false
+		return g.core.Self() != consensus.None
+	})
+}

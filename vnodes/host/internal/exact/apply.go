@@ -1,0 +1,200 @@
+package exact
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// applyAt is how many writes may wait for a tick before they are applied. Reads search them in turn.
+const applyAt = 96
+
+// unapplied holds the writes of the entries that the records do not hold durably yet.
+type unapplied struct {
+	overlay  slot.Overlay
+	backlog  int            // bytes in overlay
+	applying uint64         // the index up to which a batch is on its way into the records; 0 for none
+	retryAt  uint64         // the index of the newest entry that was a retry
+	indexed  consensus.Mark // the last entry that overlay has followed, if known
+	newest   uint64         // no write of the overlay has a later stamp
+}
+
+// index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
+func (g *group) index(from uint64, entries []consensus.Entry) {
+	if i := g.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == g.indexed.Term {
+		from, entries = from+i+1, entries[i+1:] // the logs match up to there
+	}
+	if g.indexed = (consensus.Mark{}); len(entries) > 0 {
+		g.indexed = consensus.Mark{Index: from + uint64(len(entries)) - 1, Term: entries[len(entries)-1].Term}
+	}
+	if kept := g.overlay.UpTo(from - 1); len(kept) < len(g.overlay) {
+		g.overlay, g.backlog = slices.Clip(kept), kept.Size()
+	}
+	before := len(g.overlay)
+	for i := range entries {
+		o, writes, ok := cutOutcome(entries[i].Data)
+		if !ok {
+			continue
+		}
+		if o.retry {
+			g.retryAt = from + uint64(i)
+		}
+		newest, err := g.overlay.Add(from+uint64(i), writes)
+		if g.newest = max(g.newest, newest); err != nil {
+			g.Log.Error("log entry does not parse", "service", g.v.Service.Name, "partition", g.v.ID.Partition, "err", err)
+		}
+	}
+	g.backlog += g.overlay[before:].Size()
+	g.logged.Store(int32(len(g.overlay) + g.backlog/(maxUncommitted/applyAt)))
+}
+
+// trimOverlay drops the writes of applied entries. mu is held.
+func (g *group) trimOverlay() {
+	applied := g.overlay.UpTo(g.core.Applied().Index)
+	g.overlay, g.backlog = g.overlay[len(applied):], g.backlog-applied.Size()
+	if len(g.overlay) == 0 {
+		g.overlay = nil
+	}
+	g.logged.Store(int32(len(g.overlay)))
+}
+
+// Unfinished reports whether the log has writes that the records lack.
+func (g *group) Unfinished() bool { return g.logged.Load() > 0 }
+
+// applyIfMany is apply if the overlay has grown long. Worker only.
+func (g *group) applyIfMany() {
+	if g.logged.Load() >= applyAt && g.v.Store.IsOpen() {
+		g.apply()
+	}
+}
+
+// apply puts the committed writes into the records, in one batch. Worker only.
+func (g *group) apply() {
+	g.mu.Lock()
+	commit := g.core.Commit()
+	if g.applying != 0 || commit.Index == g.core.Applied().Index || g.core.Self() == consensus.None || g.uptime() < g.applyAfter {
+		g.mu.Unlock()
+		return
+	}
+	batch := g.overlay.UpTo(commit.Index)
+	serves := g.view.leading != 0 && g.renewed.Load() == g.view.leading // the user's vnode has seen the log
+	g.applying = commit.Index
+	g.mu.Unlock()
+
+	g.Clock.ObserveTrusted(commit.Time)
+	buf := writeBuffers.Get().(*[]storage.Write)
+	*buf = batch.AppendWrites(*buf)
+	defer func() {
+		clear(*buf)
+		*buf = (*buf)[:0]
+		writeBuffers.Put(buf)
+	}()
+	writes, err := g.missing(*buf)
+	if err != nil || len(batch) == 0 {
+		g.applied(commit, err)
+		return
+	}
+	if !serves {
+		g.v.Changed(writes)
+	}
+	g.v.Append(writes, func(err error) { g.applied(commit, err) })
+}
+
+var writeBuffers = sync.Pool{New: func() any { return new([]storage.Write) }}
+
+// missing keeps the writes that are newer than the records, which snapshots, repairs and the writes of a
+// bucket that has turned quorum may have taken further.
+func (g *group) missing(writes []storage.Write) (kept []storage.Write, err error) {
+	newest := g.v.Store.MaxTime()
+	kept = slices.DeleteFunc(writes, func(w storage.Write) bool {
+		if err != nil || w.Record.Stamp.Time > newest {
+			return false
+		}
+		var have vnodes.Stamp
+		have, err = g.v.Store.LatestStamp(w.Key)
+		return have.Compare(w.Record.Stamp) >= 0
+	})
+	return kept, err
+}
+
+// applied ends the batch up to m.
+func (g *group) applied(m consensus.Mark, err error) { g.advance(func() { g.endBatch(m, err) }) }
+
+// endBatch does the work of applied. mu is held.
+func (g *group) endBatch(m consensus.Mark, err error) {
+	g.applying = 0
+	if err != nil {
+		g.applyAfter = g.uptime() + idleTick
+		return
+	}
+	from := g.core.Applied().Index
+	if m.Index <= from || m.Index > g.core.Commit().Index {
+		return // the log has restarted meanwhile
+	}
+	if entries := g.core.After(from)[:m.Index-from]; entries[len(entries)-1].Term == m.Term {
+		for i := range entries {
+			g.calls.add(&entries[i])
+		}
+		g.core.SetApplied(m.Index)
+		g.trimOverlay()
+	}
+}
+
+// AwaitLogged returns when the writes that v's log has now are in the records, or are known not to
+// be committed.
+func AwaitLogged(ctx context.Context, v *slot.Vnode) error {
+	g := groupOf(v)
+	if g == nil || !g.Unfinished() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*leaderSilence)
+	defer cancel()
+	g.mu.Lock()
+	last := g.core.Last().Index
+	g.mu.Unlock()
+	if err := g.await(ctx, func() bool {
+		return len(g.overlay) == 0 || g.overlay[0].Index > last || g.core.Self() == consensus.None
+	}); err != nil {
+		return wire.Errorf(wire.Unavailable, "partition %d has undecided writes and no leader: %v", v.ID.Partition, err)
+	}
+	if g.keepsUpTo(last) {
+		return wire.Errorf(wire.Moved, "the partition is about to move")
+	}
+	return nil
+}
+
+func (g *group) keepsUpTo(index uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.overlay.UpTo(index)) > 0
+}
+
+// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older.
+func (gs *Groups) UnappliedBefore(t uint64) (all []ring.Partition) {
+	for _, g := range gs.all() {
+		g.mu.Lock()
+		if len(g.overlay) > 0 && g.core.After(g.core.Applied().Index)[0].Time <= t {
+			all = append(all, g.v.ID.Partition)
+		}
+		g.mu.Unlock()
+	}
+	return all
+}
+
+// LoggedRecord returns the newest record under key that v has only in its log; false if there is none.
+func LoggedRecord(v *slot.Vnode, key []byte) (vnodes.Record, bool) {
+	g := groupOf(v)
+	if g == nil {
+		return vnodes.Record{}, false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.overlay.Find(key)
+}

@@ -1,0 +1,30 @@
+package exact
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+func TestGroupAwaitEndsWhenTheSlotHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &group{set: newGroups(nil), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New("a", consensus.State{}, 0)}
+		setGate := func(to slot.Gate) { g.v.SetGate(to); g.Configure(&to) }
+		setGate(slot.Gate{Phase: slot.Proposed})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		ended := make(chan error)
+		go func() { ended <- g.await(ctx, func() bool { return false }) }()
+		synctest.Wait()
+		setGate(slot.Gate{Phase: slot.Gone})
+		if err := <-ended; env.AsError(err).Code != wire.Moved {
+			t.Errorf("got %v, want moved", err)
+		}
+	})
+}

@@ -1,0 +1,21 @@
+// Package exact replicates slots through a log, so that their commands run exactly once and in one order. It gives
+// package consensus, which is a pure state machine, its clock, network and disk.
+//
+// A group is one slot's replica of the log, and implements slot.Log. [Groups] is what the groups of a node share.
+//
+//	requests.go   a leader runs a request on top of the log; another replica redirects it
+//	waiters.go    it proposes the writes, and holds the reply until they are committed
+//	advance.go    sends what the replica has to say, answers other replicas, and saves
+//	apply.go      committed writes go into the records in batches; until then they lie in an overlay
+//	calls.go      the format of an entry, and the outcomes that are kept for retries
+//	logstore.go   one store for the logs of all groups
+//	timers.go     ticks; election.go and handover.go say who leads
+//	snapshot.go   a follower that lacks dropped entries copies the leader's newer records
+//	transfer.go   how a log follows a move, an add and a drop
+//
+// # Concurrency
+//
+// A group's mutex guards the replica, and is never held while sending, replying or writing. Whatever may give the
+// replica something to say runs in group.advance, which sends it after unlocking. Responses and ticks enter on any
+// goroutine; whatever writes to a store runs in the vnode's turn. Two tasks tick all groups.
+package exact

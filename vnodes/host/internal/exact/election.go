@@ -1,0 +1,153 @@
+package exact
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// mayLead reports whether the slot has its records.
+func (g *group) mayLead() bool {
+	now := g.v.Gate()
+	return now.Phase == slot.Serving || now.Phase == slot.Recovering || now.Retiring
+}
+
+func (g *group) fitness(now time.Duration) consensus.Fitness {
+	switch {
+	case g.v.Gate().Retiring: // it may have the longest log, so it can win, but only to hand over
+		return consensus.Unfit
+	case !g.mayLead(), g.cutOff(), g.set.stopping.Load(), g.leaving.Load(), g.v.Stuck(), g.Faults.Has(g.v.Store.Name),
+		g.DiskFull(), g.saving > 0 && now > g.savedAt+slowSave,
+		g.saveAfter+g.applyAfter > 0 && now < max(g.saveAfter, g.applyAfter)+slowSave:
+		return consensus.Unfit
+	case g.Config.Draining(), !g.core.Leads() && g.hasOneWayLink(), now < warmUp && !g.calls.covers(g.Now().Add(-callsSkew)):
+		return consensus.Reluctant
+	}
+	return consensus.Fit
+}
+
+// reachable counts the voters that are up, and those of them that precede this one. mu is held.
+func (g *group) reachable() (up, before int) {
+	c := g.core.Config()
+	for i, m := range c.Members[:c.Voters()] {
+		if i == g.core.Self() || g.Config.Up(m.Node) {
+			if up++; i < g.core.Self() {
+				before++
+			}
+		}
+	}
+	return up, before
+}
+
+// cutOff reports whether too few voters for a majority are connected with this one in both directions.
+// Their requests could not reach it as a leader, or it could not replicate them. mu is held.
+func (g *group) cutOff() bool {
+	c, mutual := g.core.Config(), 0
+	for i, m := range c.Members[:c.Voters()] {
+		if i == g.core.Self() || g.Config.Mutual(m.Node) {
+			mutual++
+		}
+	}
+	return mutual < ring.Majority(c.Voters())
+}
+
+// hasOneWayLink reports whether the link with another voter works in one direction only. Leadership is not
+// handed back to such a replica, because the other end would call the next election. mu is held.
+func (g *group) hasOneWayLink() bool {
+	c := g.core.Config()
+	return slices.ContainsFunc(c.Members[:c.Voters()], func(m ring.Replica) bool { return g.Config.OneWay(m.Node) })
+}
+
+// wantLeader campaigns until this replica hears from a leader, for a while. Replicas take turns in
+// their order. mu is held.
+func (g *group) wantLeader(now time.Duration) {
+	if now >= g.wantedUntil {
+		_, before := g.reachable()
+		g.campaignAfter = max(g.campaignAfter, now+time.Duration(before)*campaignStep)
+	}
+	g.wantedUntil = now + leaderSilence
+	g.campaign(now)
+}
+
+// doubtLeader notes that a request was sent on to a leader that this replica cannot ask. If such requests keep
+// coming and the leader stays silent, it has stepped down, and a new one is wanted. mu is held.
+func (g *group) doubtLeader(now time.Duration) {
+	if g.namedFirst <= g.heard || now > g.namedLast+electionTime {
+		g.namedFirst = now
+	}
+	if g.namedLast = now; now > g.namedFirst+electionTime {
+		g.wantLeader(now)
+	}
+}
+
+func (g *group) campaign(now time.Duration) {
+	if now < g.campaignAfter || g.saving > 0 || g.core.Campaigning() && now < g.campaignAfter+electionTime ||
+		!g.mayLead() && g.core.Hard().Memory != consensus.Lost || g.core.Candidate() && now < g.savedAt+leaderSilence {
+		return
+	}
+	if up, _ := g.reachable(); up < ring.Majority(g.core.Config().Voters()) || now < g.relayUntil-relayTime/2 {
+		return // it cannot win, or another member has just named a leader
+	}
+	g.campaignAfter = now + campaignStep/2 + rand.N(campaignStep)
+	if !g.core.Campaigning() {
+		g.failedOver = g.core.Leader() != consensus.None
+	}
+	g.core.Campaign(now)
+}
+
+// handled sets the timers after another replica's request. mu is held.
+func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Duration) {
+	if q.Kind == consensus.Vote { // the winner may hand over before the next tick
+		g.core.Fitness = g.fitness(now)
+	}
+	switch {
+	case q.Kind == consensus.Append && a.Term == q.Term:
+		g.heard, g.wantedUntil = now, 0
+		if leader := g.core.Config().Members[q.From].Node; !g.Config.Up(leader) {
+			g.relay, g.relayUntil = leader, now+consensus.LeaseTime // the router tries it through the other replicas
+		}
+		g.caughtUp = g.caughtUp || a.OK && q.Flags&consensus.Ready != 0 && a.Commit >= q.Commit
+		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.core.Self())*campaignStep
+	case q.Kind == consensus.TakeOver:
+		g.wantedUntil, g.campaignAfter, g.failedOver = now+leaderSilence, now+campaignStep, false
+	case q.Kind != consensus.PreVote && q.Kind != consensus.Vote:
+	case a.OK && q.Kind == consensus.Vote:
+		g.campaignAfter = now + electionTime
+	case a.OK && q.From < g.core.Self() && q.Term > g.yieldedIn && !g.core.Candidate():
+		// Two candidates would split the vote. It yields only once a term, since the other may be unable to win.
+		g.core.StepDown()
+		g.yieldedIn, g.campaignAfter = q.Term, max(g.campaignAfter, now+electionTime/2)
+	case a.Leader == consensus.None:
+		if g.core.AheadOf(q) {
+			g.wantLeader(now) // that candidate may be unable to win
+		}
+	case a.Leader != g.core.Self() && (a.Leader != g.core.Leader() || !g.Config.Up(g.core.Config().Members[a.Leader].Node)):
+		a.Leader = consensus.None // the candidate must not relay requests here
+	}
+}
+
+// leadershipChanged adds the waiters of a former leader to due. mu is held.
+func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
+	for _, w := range g.waiters {
+		w.code, w.reply = w.unanswered(wire.NotLeader), nil
+		due = append(due, w)
+	}
+	g.waiters, g.heard = nil, now
+	g.forgetMissed()
+	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+successorWait; {
+	case g.core.Leads():
+		g.wantedUntil = 0
+		g.set.counts.elections.Add(1)
+		if handingOver { // the successor could not win, and needs time to find out why
+			g.handOverAt = now
+		}
+	case handingOver:
+		g.campaignAfter = now + electionTime
+	}
+	return due
+}

@@ -1,0 +1,43 @@
+package exact
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+)
+
+const QuietChunks = quietChunks
+
+// Elect has v's replica campaign as after a hand-over, when no request waits for it, and returns once it is ready.
+func Elect(ctx context.Context, v *slot.Vnode) error {
+	g := groupOf(v)
+	g.advance(func() { g.core.Campaign(g.uptime()) })
+	return g.await(ctx, g.core.Ready)
+}
+
+// SendRecords sends the records of a snapshot.
+func SendRecords(e *env.Env, v *slot.Vnode, in *transfer.Inbound, after uint64) error {
+	return (&group{Env: e, set: newGroups(e), v: v}).sendRecords(in, after, nil)
+}
+
+// newTestGroup returns the group of a serving slot that nodes a, b and c replicate, without a vnode behind it.
+func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
+	e := &env.Env{Node: self, Now: time.Now, Faults: new(env.Faults), Config: env.Config{
+		Up:       func(id ring.NodeID) bool { return slices.Contains(up, id) },
+		Mutual:   func(id ring.NodeID) bool { return slices.Contains(mutual, id) },
+		OneWay:   func(ring.NodeID) bool { return false },
+		Draining: func() bool { return false },
+	}}
+	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New(self, consensus.State{}, 0)}
+	g.v.SetGate(slot.Gate{Phase: slot.Serving})
+	g.core.Configure(consensus.Config{Gen: 1, Members: []ring.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}})
+	return g
+}
+
+var everybody = []ring.NodeID{"a", "b", "c"}

@@ -1,0 +1,176 @@
+package exact
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+const (
+	peerTimeout    = 5 * time.Second
+	maxUncommitted = 2 << 20  // bytes of entries; a leader holds further commands
+	maxUnapplied   = 32 << 20 // bytes of entries; a replica takes no more
+)
+
+// group runs a slot's consensus.Replica: it sends its requests, stores its state and applies its
+// entries. Responses and timers enter on any goroutine. Whatever writes to a store runs in the
+// vnode's worker.
+type group struct {
+	*env.Env
+	set    *Groups
+	v      *slot.Vnode
+	stored *storedLog
+
+	busy    atomic.Bool  // it is in groups.busy
+	queued  atomic.Bool  // work is in the worker's inbox
+	leaving atomic.Bool  // the slot is about to move
+	logged  atomic.Int32 // about how many writes the log has and the records lack; 0 if none
+
+	renewed atomic.Uint64     // the term in which the user's vnode serves
+	request consensus.Request // reused by the worker
+
+	mu   sync.Mutex // held for arithmetic only; core changes in advance
+	core *consensus.Replica
+	view coreView // as of the last advance
+	unapplied
+	timers
+	inherited consensus.Mark // the last entry when the user's vnode was replaced
+	calls     recentCalls
+	waiters   []waiter      // by index
+	holds     bool          // requests wait in the vnode for view to change
+	changed   chan struct{} // closed when view changes; nil unless somebody waits
+	saving    int           // saves that are not durable yet
+	gathering bool          // new entries wait for save; see proposals
+	untidy    bool          // the log store has applied entries
+	fetch     snapshotFetch
+	missed    missed
+	spare     spareChoice
+	accounted int                           // its part of keptBytes
+	noRoom    [ring.MaxReplicas]diskRefusal // by member
+}
+
+// coreView is the part of a replica's state that requests wait for.
+type coreView struct {
+	leading         uint64 // the term that it leads, or 0
+	leader          int
+	commit, applied uint64
+	gone            bool // the slot has moved, so no more entries arrive
+}
+
+// Begin implements slot.Logs.
+func (gs *Groups) Begin(v *slot.Vnode) slot.Log {
+	stored, start, stopped := gs.store.take(v.ID)
+	if gs.slots.WasSole(v.Service, v.ID.Partition, start.Gen) {
+		start.Former = 1
+	}
+	g := &group{
+		Env: gs.Env, set: gs, v: v, stored: stored, calls: recentCalls(start.Calls),
+		core: consensus.New(gs.Node, start.State, max(stopped.Sub(gs.born), 0)),
+	}
+	g.core.NotSaved()
+	g.index(start.Applied.Index+1, start.Entries)
+	g.heard = gs.uptime()
+	g.Configure(v.Gate())
+	return g
+}
+
+func (g *group) uptime() time.Duration { return g.set.uptime() }
+
+// UserReplaced implements slot.Log.
+func (g *group) UserReplaced() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.inherited = g.core.Last()
+}
+
+// Configure makes the group follow the gate. While the slot moves, its state does not change.
+// Worker only.
+func (g *group) Configure(to *slot.Gate) {
+	var c consensus.Config
+	if to.Voting != nil && to.TakesWrites() {
+		c = to.Voting.Config
+	}
+	if to.Voting != nil && to.Voting.Sole && g.renewed.Swap(0) != 0 {
+		g.v.MarkStale() // others may have led since the user's vnode last served
+	}
+	g.advance(func() {
+		g.core.Configure(c)
+		g.core.Fitness = g.fitness(g.uptime())
+	})
+}
+
+// workSoon has the worker call work.
+func (g *group) workSoon() {
+	if !g.queued.Swap(true) {
+		g.v.Post(func(*slot.Vnode) { g.queued.Store(false); g.work() })
+	}
+}
+
+// work saves and applies what is due, and gives held requests another try. Worker only.
+func (g *group) work() {
+	g.mu.Lock()
+	holds := g.holds
+	g.holds = false
+	g.mu.Unlock()
+	g.save()
+	g.apply()
+	if holds {
+		g.v.RetryHeld()
+	}
+}
+
+// await returns when done, which is called under mu whenever the view has changed, reports true.
+func (g *group) await(ctx context.Context, done func() bool) error {
+	for {
+		var finished bool
+		var view coreView
+		var changed chan struct{}
+		g.advanceIf(func() bool {
+			if finished = done(); !finished && g.changed == nil {
+				g.changed = make(chan struct{})
+			}
+			view, changed = g.view, g.changed
+			return !finished
+		})
+		switch {
+		case finished:
+			return nil
+		case view.gone:
+			return wire.Errorf(wire.Moved, "the partition has moved")
+		case view.commit > view.applied:
+			g.workSoon()
+		}
+		select {
+		case <-changed:
+		case <-g.v.Stopped():
+			return storage.ErrClosed
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Stop applies what is committed, so that the next start has little to do, and ends the group.
+// Worker only.
+func (g *group) Stop() {
+	if g.apply(); g.v.Gate().TakesWrites() && g.Unfinished() {
+		_ = g.v.Store.Sync() // after a failure the entries stay in the log
+	}
+	g.advanceAndSave(func() bool {
+		active := g.core.Self() != consensus.None
+		g.core.Configure(consensus.Config{})
+		if g.account(0); !active || !g.untidy {
+			return false
+		}
+		g.core.NotSaved()
+		return true
+	})
+}

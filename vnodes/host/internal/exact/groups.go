@@ -1,0 +1,217 @@
+package exact
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// Capability is in use once a cluster has had an exact bucket.
+const Capability = "exact"
+
+const (
+	busyTick = 20 * time.Millisecond  // for groups with work to do: entries are applied in batches
+	idleTick = 200 * time.Millisecond // for all others
+)
+
+// Groups is what the consensus groups of a node share. A group is the replicated log of one slot.
+type Groups struct {
+	*env.Env
+	slots    *slot.Table
+	store    *logStore
+	restores chan struct{} // a token for each snapshot being fetched
+
+	born        time.Time
+	wallLead    atomic.Int64 // of the wall clock over the monotonic one, at the last reading
+	resumed     atomic.Int64 // when that last jumped: the machine may have been suspended
+	stopping    atomic.Bool
+	keptBytes   atomic.Int64 // of the entries in memory
+	missedBytes atomic.Int64 // of the keys that followers have missed
+	counts      groupCounts
+	proposals   proposals
+
+	rejoining sync.Map // the slots that have not caught up since the start
+
+	mu    sync.Mutex
+	busy  []*group
+	woken chan struct{}
+}
+
+// groupCounts count since the manager was opened.
+type groupCounts struct {
+	elections, handOvers, snapshots, scans, repeated, leaseMisses atomic.Int64
+}
+
+// Open reads the stored logs. No group begins before its slot needs it.
+func Open(slots *slot.Table) (*Groups, error) {
+	store, err := openLogStore(slots.Env)
+	if err != nil {
+		return nil, err
+	}
+	gs := newGroups(slots.Env)
+	gs.slots, gs.store = slots, store
+	return gs, nil
+}
+
+func newGroups(e *env.Env) *Groups {
+	return &Groups{Env: e, born: time.Now(), restores: make(chan struct{}, 4), woken: make(chan struct{}, 1)}
+}
+
+// Start starts the ticks.
+func (gs *Groups) Start() {
+	gs.beginRejoin()
+	gs.Tasks.Go(gs.runBusy)
+	gs.Tasks.Go(gs.runIdle)
+}
+
+// Close closes the log store, after all vnodes have stopped.
+func (gs *Groups) Close() error { return gs.store.close() }
+
+// UsesLog reports whether some records of svc may be written through the log.
+func UsesLog(e *env.Env, svc *service.Service) bool {
+	switch {
+	case svc.Info.Exact == nil || svc.Replicas(e.Rings.Ring()) == 1:
+		return false
+	case svc.Merger == nil || e.Config.Capability != nil && e.Config.Capability(Capability) > 0:
+		return true
+	}
+	return svc.Info.Exact("")
+}
+
+// uptime is the time that replicas go by.
+func (gs *Groups) uptime() time.Duration { return time.Since(gs.born) }
+
+// leaseClock converts t, a result of time.Now, for relying on a lease. The monotonic clock stands still
+// while the machine is suspended, so a jump of the wall clock ends all leases.
+func (gs *Groups) leaseClock(t time.Time) time.Duration {
+	now := t.Sub(gs.born)
+	lead := t.UnixNano() - gs.born.UnixNano() - int64(now)
+	if time.Duration(lead-gs.wallLead.Load()).Abs() > 10*time.Millisecond {
+		gs.resumed.Store(int64(gs.uptime()))
+		gs.wallLead.Store(lead)
+	}
+	return now
+}
+
+// leased reports whether a leader that was confirmed at one time was still the only one at another.
+func (gs *Groups) leased(confirmed, at time.Duration) bool {
+	return confirmed >= at || !gs.Config.NoLeases && at < confirmed+consensus.SafeLease && int64(confirmed) >= gs.resumed.Load()
+}
+
+// all lists the groups that have begun.
+func (gs *Groups) all() (all []*group) {
+	for _, v := range gs.slots.All() {
+		if g := groupOf(v); g != nil {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// groupOf returns the group of v; nil if v is nil, or its group has not begun.
+func groupOf(v *slot.Vnode) (g *group) {
+	if v != nil {
+		g, _ = v.Log().(*group)
+	}
+	return g
+}
+
+// Unfinished implements slot.Logs.
+func (gs *Groups) Unfinished(svc *service.Service, p ring.Partition) bool {
+	return gs.store.unfinished(svc, p)
+}
+
+// Reset implements slot.Logs.
+func (gs *Groups) Reset(svc *service.Service, p ring.Partition, lost bool) error {
+	if lost {
+		return gs.store.replace(svc, p, lostState(), time.Time{})
+	}
+	return gs.store.replace(svc, p, new(journal.LogState), time.Time{})
+}
+
+// Forget empties the logs of a service that is removed.
+func (gs *Groups) Forget(svc *service.Service) error {
+	for p := range ring.Partition(gs.Rings.Ring().Q()) {
+		if gs.store.has(svc.Slot(p)) {
+			if err := gs.Reset(svc, p, false); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// tickSoon puts g into the next busy tick.
+func (gs *Groups) tickSoon(g *group) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if gs.busy = append(gs.busy, g); len(gs.busy) == 1 {
+		system.Wake(gs.woken)
+	}
+}
+
+// runBusy ticks the groups that ask for it, until Close.
+func (gs *Groups) runBusy() {
+	for {
+		select {
+		case <-gs.woken:
+		case <-gs.Ctx.Done():
+		}
+		if !system.Sleep(gs.Ctx, system.UntilTick(busyTick)) {
+			return
+		}
+		gs.mu.Lock()
+		busy := gs.busy
+		gs.busy = nil
+		gs.mu.Unlock()
+		for _, g := range busy {
+			g.busy.Store(false)
+		}
+		gs.tick(busy)
+	}
+}
+
+// runIdle ticks the other groups, and opens the slots whose logs need attention, until Close.
+func (gs *Groups) runIdle() {
+	var seen *ring.Ring
+	for system.Sleep(gs.Ctx, system.UntilTick(idleTick)) {
+		if r := gs.slots.Ring(); r != seen {
+			seen = r
+			gs.openUnfinished(r)
+		}
+		gs.tickRejoin(seen)
+		gs.tick(slices.DeleteFunc(gs.all(), func(g *group) bool { return g.busy.Load() }))
+	}
+}
+
+func (gs *Groups) openUnfinished(r *ring.Ring) {
+	for _, svc := range gs.Services {
+		for p := range r.Assignments {
+			if p := ring.Partition(p); svc.PlacedOn(r, p, gs.Node) && gs.store.unfinished(svc, p) {
+				if v, err := gs.slots.Open(svc, p, 0); err == nil { // else a rebuild opens it
+					v.Post(func(v *slot.Vnode) { v.JoinLog() })
+				}
+			}
+		}
+	}
+}
+
+// tick ticks the groups in one batch, so that they share writes to the network and the disk.
+func (gs *Groups) tick(batch []*group) {
+	if cork := gs.Config.Cork; cork != nil && len(batch) > 1 {
+		cork.Hold()
+		defer cork.Release()
+	}
+	for _, g := range batch {
+		g.tick()
+	}
+}

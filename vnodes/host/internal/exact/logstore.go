@@ -1,0 +1,353 @@
+package exact
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/bits"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// logFile is the store in which all groups of a node keep their consensus.State:
+//
+//	service u32 | partition u16             term, gen, settled, applied index, term, time: u64 | memory u8 | vote
+//	service u32 | partition u16 | cell u32  an entry's data; its time, index and term are the stamp
+//
+// A group's cells form a ring: each is reused once its entry is applied, so the store stays small.
+const logFile = "_consensus/log.bolt"
+
+const (
+	groupKeySize = 6
+	cellKeySize  = groupKeySize + 4
+	headerSize   = 6*8 + 1
+	leastCells   = 16
+)
+
+// logStore makes the groups' state durable. With memory storage it stores nothing.
+type logStore struct {
+	*env.Env
+	lost bool // as journal.LogLostKey
+
+	mu     sync.Mutex // held while appending
+	store  storage.Store
+	writer *storage.Mirrored // of store
+	made   bool              // as journal.LogMadeKey
+	groups map[service.VnodeID]*storedLog
+	writes []storage.Write // reused, like keys
+	keys   []byte
+}
+
+// storedLog is what the store holds of one group.
+type storedLog struct {
+	id      service.VnodeID
+	hard    consensus.HardState
+	applied consensus.Mark
+	entries []consensus.Entry // after applied
+	origin  uint64            // the index of the entry that has begun the ring, in cell 0
+	cells   uint32            // of the ring; a power of two
+	used    uint32            // cells from here on are empty
+	rewrite bool              // the store may differ from the above
+
+	changed bool   // since the last flush
+	touched uint32 // cells from here on have not changed since then
+
+	start   *journal.LogState // what the group begins with; nil once it has
+	stopped time.Time         // when that was last in use, at the latest; zero for before this start
+}
+
+// lostState is the state of a replica that has lost its log or its records.
+func lostState() *journal.LogState {
+	return &journal.LogState{State: consensus.State{HardState: consensus.HardState{Memory: consensus.Lost}}}
+}
+
+func openLogStore(e *env.Env) (*logStore, error) {
+	ls := &logStore{Env: e, groups: make(map[service.VnodeID]*storedLog)}
+	if e.Config.Memory {
+		ls.lost = !e.Config.Fresh
+		return ls, nil
+	}
+	_, ls.made = e.Journal.Get(journal.LogMadeKey)
+	err := ls.load()
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && !ls.made:
+		err = nil
+	case missing, errors.Is(err, storage.ErrCorrupt):
+		e.Log.Error("the consensus log is lost; exact partitions recover it from all other replicas", "file", logFile, "err", err)
+		err = ls.discard()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open the consensus log: %w", errors.Join(err, ls.close()))
+	}
+	_, ls.lost = e.Journal.Get(journal.LogLostKey)
+	ls.takeOver()
+	return ls, nil
+}
+
+func (ls *logStore) identity() storage.Identity {
+	return storage.Identity{ClusterID: ls.Config.ClusterID, NodeID: string(ls.Node), Service: path.Dir(logFile)}
+}
+
+// discard deletes a damaged store.
+func (ls *logStore) discard() error {
+	clear(ls.groups)
+	if err := ls.Journal.Set(journal.LogLostKey, []byte{}); err != nil {
+		return err
+	}
+	if st := ls.store; st != nil {
+		ls.store = nil
+		return st.Drop()
+	}
+	return ls.Storage.Remove(logFile)
+}
+
+func (ls *logStore) load() (err error) {
+	if ls.store, err = ls.Storage.Open(ls.identity(), logFile); err != nil {
+		return err
+	}
+	// The scan below skips records that the commit log replaces. Damage in one would fail every flush.
+	if damage, err := ls.Disk.Verify(logFile); damage != nil || err != nil {
+		return errors.Join(damage, err)
+	}
+	entries := make(map[*storedLog]map[uint64]consensus.Entry)
+	err = ls.store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+		s := ls.of(service.VnodeID{Service: binary.BigEndian.Uint32(key), Partition: ring.Partition(binary.BigEndian.Uint16(key[4:]))})
+		switch {
+		case len(key) == groupKeySize: // it precedes the group's cells
+			s.parseHeader(r.Value)
+			entries[s] = make(map[uint64]consensus.Entry)
+		case !r.Deleted():
+			s.used = binary.BigEndian.Uint32(key[groupKeySize:]) + 1
+			if r.Stamp.Node > s.applied.Index && entries[s] != nil {
+				entries[s][r.Stamp.Node] = consensus.Entry{Term: r.Stamp.ID, Time: r.Stamp.Time, Data: bytes.Clone(r.Value)}
+			}
+		}
+		return true
+	})
+	for _, s := range ls.groups {
+		s.start = &journal.LogState{State: consensus.State{HardState: s.hard, Applied: s.applied}, Calls: journal.Calls{Since: s.applied.Time}}
+		for i := range uint64(len(entries[s])) {
+			s.start.Entries = append(s.start.Entries, entries[s][s.applied.Index+1+i])
+		}
+		if entries[s] == nil || slices.ContainsFunc(s.start.Entries, func(e consensus.Entry) bool { return e.Term == 0 }) {
+			return errors.Join(err, fmt.Errorf("records are missing: %w", storage.ErrCorrupt))
+		}
+	}
+	return err
+}
+
+func (s *storedLog) numbers() [6]*uint64 {
+	return [...]*uint64{&s.hard.Term, &s.hard.Gen, &s.hard.Settled, &s.applied.Index, &s.applied.Term, &s.applied.Time}
+}
+
+func (s *storedLog) header() []byte {
+	b := make([]byte, 0, headerSize+len(s.hard.Vote))
+	for _, n := range s.numbers() {
+		b = binary.BigEndian.AppendUint64(b, *n)
+	}
+	return append(append(b, byte(s.hard.Memory)), s.hard.Vote...)
+}
+
+func (s *storedLog) parseHeader(b []byte) {
+	for i, n := range s.numbers() {
+		*n = binary.BigEndian.Uint64(b[8*i:])
+	}
+	s.hard.Memory, s.hard.Vote = consensus.Memory(b[headerSize-1]), ring.NodeID(b[headerSize:])
+}
+
+// of returns the group's record, making it if there is none. mu is held.
+func (ls *logStore) of(id service.VnodeID) *storedLog {
+	s := ls.groups[id]
+	if s == nil {
+		s = &storedLog{id: id, rewrite: true}
+		ls.groups[id] = s
+	}
+	return s
+}
+
+// has reports whether there is state for the slot.
+func (ls *logStore) has(id service.VnodeID) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.groups[id] != nil
+}
+
+// unfinished reports whether the slot's group has not begun, and has entries to apply or lost state
+// to recover.
+func (ls *logStore) unfinished(svc *service.Service, p ring.Partition) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	s := ls.groups[svc.Slot(p)]
+	if s == nil {
+		return ls.lost && UsesLog(ls.Env, svc)
+	}
+	return s.start != nil && (len(s.start.Entries) > 0 || s.start.Memory != consensus.Intact)
+}
+
+// take returns the slot's log, the state that its group begins with, and when that was last in use.
+func (ls *logStore) take(id service.VnodeID) (_ *storedLog, _ *journal.LogState, stopped time.Time) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.groups[id] == nil && !ls.lost {
+		ls.of(id).start = new(journal.LogState)
+	}
+	s := ls.of(id)
+	start := cmp.Or(s.start, lostState())
+	stopped = s.stopped
+	s.start, s.stopped, s.rewrite = nil, time.Time{}, true
+	return s, start, stopped
+}
+
+// replace durably sets the state of a slot whose vnode is not running.
+func (ls *logStore) replace(svc *service.Service, p ring.Partition, state *journal.LogState, stopped time.Time) error {
+	id := svc.Slot(p)
+	if !ls.has(id) && state.Term == 0 && (!UsesLog(ls.Env, svc) || ls.lost == (state.Memory == consensus.Lost)) {
+		return nil // it would begin like this anyway
+	}
+	done := make(chan error, 1)
+	ls.mu.Lock()
+	s := ls.of(id)
+	ls.mu.Unlock()
+	save := consensus.Save{HardState: state.HardState, Applied: state.Applied, All: state.Entries}
+	err := ls.save(s, &save, true, func(err error) { done <- err })
+	if err == nil {
+		err = <-done
+	}
+	if err != nil {
+		return fmt.Errorf("write the consensus log: %w", err)
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	s.start, s.stopped = state, stopped
+	return nil
+}
+
+// save writes a group's change. If it returns nil, done is called when that and all earlier ones
+// are durable. With whole, it writes all entries and empties the other cells.
+func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done func(error)) error {
+	if ls.Config.Memory {
+		done(nil)
+		return nil
+	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	used := s.used
+	ls.encode(s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index || len(change.All) > int(s.cells))
+	err := ls.create()
+	if err == nil {
+		err = ls.writer.Append(ls.writes, done)
+	}
+	if s.rewrite = err != nil; s.rewrite {
+		s.used = max(s.used, used) // a flush may still store the change
+	}
+	clear(ls.writes)
+	return err
+}
+
+// encode applies change to s, and sets ls.writes to the records that do the same to the store.
+func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
+	ls.writes, ls.keys = ls.writes[:0], ls.keys[:0]
+	from, before := change.From, s.last()
+	changed := whole || s.hard != change.HardState || s.applied != change.Applied
+	if s.hard, s.applied, s.entries = change.HardState, change.Applied, change.All; len(s.entries) == 0 {
+		s.entries = nil // frees the applied ones
+	}
+	if s.changed, s.touched = true, max(s.touched, s.used); changed {
+		ls.add(s.id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+	}
+	if whole {
+		for cell := uint32(len(s.entries)); cell < s.used; cell++ {
+			ls.add(s.id, cellKeySize, cell, emptyCell)
+		}
+		from, before = s.applied.Index+1, 0
+		s.origin, s.used, s.cells = from, 0, max(leastCells, uint32(2)<<bits.Len(uint(len(s.entries))))
+	}
+	for index := from; index <= max(s.last(), before); index++ { // those after last were truncated
+		cell := uint32(index-s.origin) & (s.cells - 1)
+		s.used = max(s.used, cell+1)
+		ls.add(s.id, cellKeySize, cell, s.record(index))
+	}
+}
+
+func (s *storedLog) last() uint64 { return s.applied.Index + uint64(len(s.entries)) }
+
+// record is the content of the cell of an index after applied.
+func (s *storedLog) record(index uint64) vnodes.Record {
+	if index > s.last() {
+		return emptyCell
+	}
+	e := &s.entries[index-s.applied.Index-1]
+	return vnodes.Record{Stamp: vnodes.Stamp{Time: e.Time, Node: index, ID: e.Term}, Value: e.Data}
+}
+
+var emptyCell = vnodes.Record{Flags: vnodes.FlagTombstone}
+
+// add appends a group's header or cell to ls.writes.
+func (ls *logStore) add(id service.VnodeID, keySize int, cell uint32, r vnodes.Record) {
+	at, be := len(ls.keys), binary.BigEndian
+	ls.keys = be.AppendUint32(be.AppendUint16(be.AppendUint32(ls.keys, id.Service), uint16(id.Partition)), cell)
+	ls.writes = append(ls.writes, storage.Write{Key: ls.keys[at : at+keySize], Record: r})
+}
+
+// mirror is the store's storage.Mirror.
+func (ls *logStore) mirror(take func([]storage.Write)) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.writes, ls.keys = nil, nil
+	for id, s := range ls.groups {
+		if !s.changed {
+			continue
+		}
+		ls.add(id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+		first := s.applied.Index + 1
+		for cell := range max(s.touched, s.used) {
+			r := emptyCell
+			if cell < s.cells {
+				r = s.record(first + uint64((cell-uint32(first-s.origin))&(s.cells-1)))
+			}
+			ls.add(id, cellKeySize, cell, r)
+		}
+		s.changed, s.touched = false, 0
+	}
+	take(ls.writes)
+	ls.writes, ls.keys = nil, nil
+}
+
+// create makes the store at its first use. mu is held.
+func (ls *logStore) create() (err error) {
+	if ls.store == nil {
+		ls.store, err = ls.Storage.Create(ls.identity(), logFile)
+	}
+	if ls.takeOver(); err == nil && !ls.made {
+		err = ls.Journal.Set(journal.LogMadeKey, []byte{})
+		ls.made = err == nil
+	}
+	return err
+}
+
+// takeOver makes the store Mirrored, once there is one.
+func (ls *logStore) takeOver() {
+	if ls.store != nil && ls.writer == nil {
+		ls.writer = new(storage.NewMirrored(ls.store, ls.mirror))
+	}
+}
+
+func (ls *logStore) close() error {
+	if ls.store == nil {
+		return nil
+	}
+	return ls.store.Close()
+}

@@ -1,0 +1,136 @@
+package exact
+
+import (
+	"slices"
+
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// missed is the keys of the entries that a leader has dropped although a follower lacks them. With those, a
+// snapshot costs as much as the follower has missed; without, it scans the partition.
+type missed struct {
+	since  consensus.Mark // it has the keys of all dropped entries after this one
+	keys   *keySet        // nil if it has not begun, or has given up
+	gaveUp bool           // until no follower lacks a dropped entry
+}
+
+const (
+	missedKeyBytes = 64       // of memory for a key, besides its length
+	maxMissedBytes = 64 << 20 // for all groups, and at most 1/missedShare of the memory
+	missedShare    = 32
+	maxOfferBytes  = 1 << 20 // of the keys in a logOffer
+)
+
+// compact drops old entries, and notes the keys of those that a follower lacks. mu is held.
+func (g *group) compact(limit int, oldest uint64) {
+	base := g.core.Base()
+	entries := g.core.After(base.Index)
+	g.core.Compact(limit, oldest)
+	m := &g.missed
+	switch {
+	case !g.core.Outran():
+		g.forgetMissed()
+		return
+	case m.gaveUp:
+		return
+	case m.keys == nil:
+		m.since, m.keys = base, &keySet{has: map[string]struct{}{}}
+	}
+	before := m.keys.bytes
+	eachKey(entries[:g.core.Base().Index-base.Index], m.keys.add)
+	if added := m.keys.bytes - before; added > 0 && g.set.missedBytes.Add(int64(added)) > min(maxMissedBytes, memory.Allowed()/missedShare) {
+		g.forgetMissed()
+		m.gaveUp = true
+	}
+}
+
+// forgetMissed frees the missed keys. mu is held.
+func (g *group) forgetMissed() {
+	if g.missed.keys != nil {
+		g.set.missedBytes.Add(-int64(g.missed.keys.bytes))
+	}
+	g.missed = missed{}
+}
+
+// keySet is distinct keys.
+type keySet struct {
+	has   map[string]struct{}
+	list  []string // only grows, so a copy of the slice is a snapshot
+	bytes int      // of memory
+}
+
+func (s *keySet) add(key []byte) {
+	if _, ok := s.has[string(key)]; !ok {
+		k := string(key)
+		s.has[k], s.list, s.bytes = struct{}{}, append(s.list, k), s.bytes+missedKeyBytes+len(k)
+	}
+}
+
+// eachKey calls fn with the keys that entries write.
+func eachKey(entries []consensus.Entry, fn func(key []byte)) {
+	for i := range entries {
+		if _, writes, ok := cutOutcome(entries[i].Data); ok {
+			_ = storage.EachWrite(writes, func(key []byte, _ vnodes.Stamp, _ []byte) { fn(key) }) // index has reported an error
+		}
+	}
+}
+
+// logOffer describes the end of a follower's log, which it discards for a snapshot.
+type logOffer struct {
+	Last consensus.Mark `json:"last"`
+	Keys [][]byte       `json:"keys"` // that its unapplied entries write
+}
+
+// offerLog returns nil if the follower may lack more than entries. mu is held.
+func (g *group) offerLog() *logOffer {
+	if g.core.Hard().Memory != consensus.Intact || g.core.Config().Members[g.core.Self()].CatchingUp {
+		return nil
+	}
+	o, size := &logOffer{Last: g.core.Last()}, 0
+	for i := range g.overlay {
+		key := g.overlay[i].Key()
+		if size += missedKeyBytes + len(key); size > maxOfferBytes {
+			return nil
+		}
+		o.Keys = append(o.Keys, key)
+	}
+	return o
+}
+
+// missedKeys names the keys of all applied entries that a follower has not applied, and perhaps more.
+type missedKeys struct {
+	offered [][]byte
+	dropped []string
+	kept    []consensus.Entry
+}
+
+// missedBy returns nil if the keys are not known. mu is held.
+func (g *group) missedBy(o *logOffer) *missedKeys {
+	m := &g.missed
+	// A later entry of the same term, or of this leader's, shows that the follower's log has the entry since.
+	if o == nil || m.keys == nil || o.Last.Index < m.since.Index || o.Last.Term != m.since.Term && o.Last.Term != g.core.Hard().Term {
+		return nil
+	}
+	base := g.core.Base().Index
+	return &missedKeys{o.Keys, m.keys.list, g.core.After(base)[:g.core.Applied().Index-base]}
+}
+
+// ascend is a scan of the records under the keys.
+func (m *missedKeys) ascend(st storage.Store, fn func(key []byte, r vnodes.Record) bool) error {
+	keys := slices.Clone(m.dropped)
+	add := func(key []byte) { keys = append(keys, string(key)) }
+	for _, key := range m.offered {
+		add(key)
+	}
+	eachKey(m.kept, add)
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		if r, ok, err := st.Get([]byte(key)); err != nil || ok && !fn([]byte(key), r) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package exact
+
+import (
+	"slices"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// beginRejoin marks the slots that may have missed entries while the node was stopped. Only a leader
+// can tell, so each of them asks for one.
+func (gs *Groups) beginRejoin() {
+	if gs.Config.Fresh {
+		return
+	}
+	r := gs.slots.Ring()
+	for _, svc := range gs.Services {
+		for p := range r.Assignments {
+			if id := svc.Slot(ring.Partition(p)); gs.votesWithOthers(r, id) {
+				gs.rejoining.Store(id, nil)
+			}
+		}
+	}
+}
+
+// votesWithOthers reports whether this node is one of several voters of the slot's group.
+func (gs *Groups) votesWithOthers(r *ring.Ring, id service.VnodeID) bool {
+	svc := gs.Services[id.Service]
+	voters := svc.Voters(r, id.Partition)
+	return UsesLog(gs.Env, svc) && len(voters) > 1 && slices.ContainsFunc(voters, func(x ring.Replica) bool { return x.Node == gs.Node })
+}
+
+// tickRejoin begins the groups of the marked slots, and unmarks those that are done.
+func (gs *Groups) tickRejoin(r *ring.Ring) {
+	for _, id := range gs.RejoiningSlots() {
+		if !gs.votesWithOthers(r, id) || gs.rejoin(id) {
+			gs.rejoining.Delete(id)
+		}
+	}
+}
+
+// rejoin reports whether the slot has caught up, or waiting is of no use. Full and damaged disks
+// have checks of their own.
+func (gs *Groups) rejoin(id service.VnodeID) (done bool) {
+	v, err := gs.slots.Open(gs.Services[id.Service], id.Partition, 0)
+	if err != nil || gs.Faults.Has(v.Store.Name) || gs.DiskFull() {
+		return true
+	}
+	g := groupOf(v)
+	if g == nil {
+		v.Post(func(v *slot.Vnode) { v.JoinLog() })
+		return false
+	}
+	g.advance(func() {
+		switch now := g.uptime(); {
+		case g.core.Hard().Memory != consensus.Intact && g.core.Self() != consensus.None: // it campaigns by itself
+		case g.caughtUp, g.core.Ready(), now > g.heard+env.DiscoveryTime:
+			done = true
+		case g.view.leader == consensus.None, now > g.heard+leaderSilence:
+			g.wantLeader(now)
+		}
+	})
+	return done
+}
+
+// RejoiningSlots lists the slots that have not caught up since the start.
+func (gs *Groups) RejoiningSlots() (all []service.VnodeID) {
+	for key := range gs.rejoining.Range {
+		id, _ := key.(service.VnodeID)
+		all = append(all, id)
+	}
+	return all
+}
+
+// Behind returns the voting slots that lack their log, need a snapshot, or have not caught up since the start.
+func (gs *Groups) Behind() map[service.VnodeID]bool {
+	all, r := make(map[service.VnodeID]bool), gs.slots.Ring()
+	for _, id := range gs.RejoiningSlots() {
+		all[id] = true
+	}
+	for _, g := range gs.all() {
+		if s, member := g.status(); member && (s.Lost || s.Restoring) && gs.votesWithOthers(r, g.v.ID) {
+			all[g.v.ID] = true
+		}
+	}
+	return all
+}
+
+// CatchesUp reports whether the slot is about to get what it has missed from a leader. It is false where that
+// may never happen: for a lost log, or without a leader.
+func (gs *Groups) CatchesUp(id service.VnodeID) bool {
+	_, rejoins := gs.rejoining.Load(id)
+	if g := groupOf(gs.slots.Get(gs.Services[id.Service], id.Partition)); g != nil {
+		return g.catchesUp(rejoins)
+	}
+	return rejoins
+}
+
+func (g *group) catchesUp(rejoins bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return rejoins && g.core.Hard().Memory == consensus.Intact || g.core.NeedsSnapshot() && (g.fetch.running || g.uptime() < g.heard+leaderSilence)
+}
+
+// FollowsLeader reports whether the slot's group has a leader that is up.
+func (gs *Groups) FollowsLeader(id service.VnodeID) bool {
+	s := StatusOf(gs.slots.Get(gs.Services[id.Service], id.Partition))
+	return s != nil && s.Leader != "" && gs.Config.Up(s.Leader)
+}

@@ -1,0 +1,243 @@
+package exact
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// admission is what a replica does with an exact request.
+type admission struct {
+	do   action
+	code wire.Code // of a refusal
+	text string
+}
+
+type action uint8
+
+const (
+	runIt    action = iota
+	holdIt          // until the view changes
+	refuseIt        // with the code
+	repeatIt        // it has run before, and waits for its first reply
+)
+
+// Drain holds r until the log is applied. Worker only.
+func (g *group) Drain(r *wire.Request) {
+	g.advance(func() {
+		g.wantLeader(g.uptime())
+		g.holds = true
+	})
+	g.v.Hold(r)
+}
+
+// Serve answers an exact request that has passed the gate. Worker only.
+func (g *group) Serve(r *wire.Request) {
+	if r.Op == wire.OpRead && r.Call.Stale() {
+		g.serveStale(r)
+		return
+	}
+	var a admission
+	var view slot.View
+	var term uint64
+	g.advanceIf(func() bool {
+		a, term = g.admit(r, &view), g.core.Hard().Term
+		g.holds = g.holds || a.do == holdIt
+		return a.do != runIt
+	})
+	switch a.do {
+	case runIt:
+		g.run(r, term, &view)
+	case holdIt:
+		g.v.Hold(r)
+	case refuseIt:
+		g.Fail(r, a.code, a.text)
+	}
+}
+
+// admit decides on r, and fills in the view in which it runs. mu is held.
+func (g *group) admit(r *wire.Request, view *slot.View) admission {
+	if !g.core.Leads() {
+		return g.redirect(r)
+	}
+	commit := g.core.Commit()
+	full := g.backlog > maxUncommitted && (g.backlog > maxUnapplied/2 || g.overlay[len(g.overlay.UpTo(commit.Index)):].Size() > maxUncommitted)
+	if !g.core.Ready() || g.core.HandingOver() || r.Op == wire.OpCommand && (full || g.holds) ||
+		r.Op == wire.OpRead && g.inheritsUncommitted() {
+		return admission{do: holdIt}
+	}
+	if r.Op != wire.OpCommand {
+		*view = slot.View{Overlay: g.overlay.UpTo(commit.Index), Mark: commit}
+		return admission{}
+	}
+	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest, NoRoom: g.majorityLacksRoom()}
+	return g.checkRepeat(r)
+}
+
+// run runs a request that the leader of term has admitted. Worker only.
+func (g *group) run(r *wire.Request, term uint64, view *slot.View) {
+	elected := g.renewed.Load() != term
+	if !g.v.Prepare(r, elected, len(view.Overlay) > 0) {
+		return
+	}
+	if elected {
+		g.renewed.Store(term)
+	}
+	w := waiter{r: r, index: view.Mark.Index}
+	switch r.Op {
+	case wire.OpCommand:
+		g.command(w, term, view)
+	case wire.OpRead:
+		var expired uint64
+		w.code, w.reply, expired = g.v.QueryLogged(r, view)
+		g.finish(w, term, expired, nil)
+	default:
+		// Before the voters change, a barrier commits an empty entry. That shows that a majority has
+		// the log now, even if one has lost it since, and it wakes a learner that has restarted.
+		var entry []byte
+		if g.Moving(g.v.ID.Partition) {
+			entry = []byte{}
+		}
+		g.finish(w, term, 0, entry)
+	}
+}
+
+// inheritsUncommitted reports whether a ready leader has uncommitted entries that the user's vnode, or the one
+// that is about to replace it, has not written. A query would fill its fields without them. mu is held.
+func (g *group) inheritsUncommitted() bool {
+	commit, last := g.core.Commit(), g.inherited
+	if g.v.Stale() {
+		last = g.core.Last()
+	}
+	return last.Term == commit.Term && last.Index > commit.Index
+}
+
+// redirect is admit for a replica that does not lead: it names the leader, or holds r for an election. mu is held.
+func (g *group) redirect(r *wire.Request) admission {
+	now, c := g.uptime(), g.core.Config()
+	up, before := g.reachable()
+	var to ring.NodeID
+	switch leader := g.core.Leader(); {
+	case leader != consensus.None && g.Config.Up(c.Members[leader].Node):
+		if to = c.Members[leader].Node; !r.Hasty {
+			g.wantLeader(now) // the sender may have tried that one
+		}
+	case leader != consensus.None && g.Config.OneWay(c.Members[leader].Node):
+		to = c.Members[leader].Node // it runs, and the router tries it through the other replicas
+		g.doubtLeader(now)
+	case now < g.relayUntil:
+		to = g.relay
+	case r.Hasty && before > 0, !g.mayLead(), g.core.Self() == consensus.None, up < ring.Majority(c.Voters()):
+	default:
+		g.wantLeader(now)
+		return admission{do: holdIt}
+	}
+	return admission{refuseIt, wire.NotLeader, string(to)}
+}
+
+// checkRepeat is admit for a command that may have run before. mu is held.
+func (g *group) checkRepeat(r *wire.Request) admission {
+	id, applied := r.Call.ID, g.core.Applied().Index
+	if id == 0 || r.Call.Age == 0 && g.retryAt <= applied && !g.calls.retried(id) {
+		return admission{}
+	}
+	first, found := outcome{}, false
+	for _, e := range g.core.After(applied) {
+		if o, _, ok := cutOutcome(e.Data); ok && o.id == id {
+			first, found = o, true
+		}
+	}
+	if !found && (r.Call.Age > 0 || g.calls.retried(id)) {
+		first, found = g.calls.find(id)
+	}
+	switch {
+	case found:
+		g.set.counts.repeated.Add(1)
+		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
+		return admission{do: repeatIt}
+	case r.Call.Age == 0 || g.calls.covers(g.Now().Add(-time.Since(r.FirstSent))):
+		return admission{}
+	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+successorAge) && g.core.Config().Voters() > 1:
+		return admission{do: holdIt} // a replica that remembers may be about to take over; later commands wait too
+	}
+	return admission{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
+}
+
+// command runs a command on top of all entries, and proposes its writes. Worker only.
+func (g *group) command(w waiter, term uint64, view *slot.View) {
+	r := w.r
+	c := g.v.RunLogged(r, view)
+	defer c.Release()
+	if c.NoRoom {
+		g.advance(func() { g.core.Confirm(g.uptime()) }) // so that a retry passes if the followers have room again
+		r.Reply(c.Code, g.Epoch(), c.Reply)
+		return
+	}
+	w.code, w.reply = c.Code, c.Reply
+	// The final outcome of a retry is logged even without writes: its original may still arrive.
+	o := outcome{id: r.Call.ID, retry: r.Call.Age > 0, code: w.code, reply: w.reply}
+	if len(c.Writes) == 0 && (!o.retry || w.code.Transient()) {
+		g.finish(w, term, c.Expired, nil)
+		return
+	}
+	data := entryData(o, c.Writes)
+	if len(data) > consensus.MaxData {
+		g.v.MarkStale()
+		g.FailErr(r, wire.Errorf(wire.TooLarge, "the command writes %d bytes, and at most %d are replicated at once: split it", len(data), consensus.MaxData))
+		return
+	}
+	g.finish(w, term, max(c.Latest, c.Expired), data)
+}
+
+// BeginRead implements slot.Log. A lease at the query's arrival will do: no other leader has acknowledged a write
+// that preceded the query.
+func (g *group) BeginRead(view *slot.View, arrived time.Time) (ok bool) {
+	if arrived.IsZero() {
+		arrived = time.Now()
+	}
+	g.advanceIf(func() (renews bool) {
+		view.Mark = g.core.Commit()
+		view.Overlay = g.overlay.UpTo(view.Mark.Index)
+		if !g.core.Ready() {
+			view.Uncommitted = g.overlay[len(view.Overlay):]
+		}
+		if ok = view.Stale; ok || !g.core.Ready() || g.renewed.Load() != g.view.leading || g.inheritsUncommitted() {
+			return false
+		}
+		now, confirmed := g.set.leaseClock(arrived), g.core.Confirmed()
+		ok = g.set.leased(confirmed, now)
+		if renews = now-consensus.SafeLease/2 > max(confirmed, g.renewedAt); renews {
+			g.renewedAt = now
+			g.core.Confirm(now)
+		}
+		return renews
+	})
+	return ok
+}
+
+// StillAt implements slot.Log.
+func (g *group) StillAt(index uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.view.leading != 0 && max(g.applying, g.view.applied) <= index
+}
+
+// serveStale answers a query that any replica may answer. If this one has a newer write whose fate
+// it does not know, the leader is asked first, so that a write to all replicas is read from each.
+// Worker only.
+func (g *group) serveStale(r *wire.Request) {
+	if code, reply, ok := g.v.QueryLeased(r, false); ok {
+		r.Reply(code, g.Epoch(), reply)
+		return
+	}
+	var leader ring.NodeID
+	g.mu.Lock()
+	if i := g.core.Leader(); i != consensus.None {
+		leader = g.core.Config().Members[i].Node
+	}
+	g.mu.Unlock()
+	g.Fail(r, wire.NotLeader, string(leader))
+}

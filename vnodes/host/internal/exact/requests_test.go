@@ -1,0 +1,78 @@
+package exact
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+)
+
+// A restarted leader holds a retry that it cannot remember, for a replica that can. All commands of the
+// partition wait behind it, so that must end when no hand-over is to come.
+func TestForgottenRetryBlocksOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for name, x := range map[string]struct {
+			fitness consensus.Fitness
+			elected time.Duration // relative to now
+			held    bool
+		}{
+			"about to hand over": {consensus.Reluctant, time.Minute, true},
+			"with no successor":  {consensus.Reluctant, -time.Second, false},
+			"and stays":          {consensus.Fit, time.Minute, false},
+		} {
+			g := newTestGroup("a", everybody, everybody)
+			g.set.born = time.Now().Add(time.Hour) // the node has just started
+			g.core.Fitness, g.calls.Since, g.heard = x.fitness, clock.Time(g.Now()), g.uptime()+x.elected
+			a := g.checkRepeat(&wire.Request{Op: wire.OpCommand, Call: wire.Call{ID: 1, Age: time.Second}, FirstSent: time.Now().Add(-time.Second)})
+			if (a.do == holdIt) != x.held || (a.do == refuseIt && a.code == wire.Maybe) == x.held {
+				t.Errorf("%s: %+v", name, a)
+			}
+		}
+	})
+}
+
+func TestCandidateYieldsToAPreferredOneOnce(t *testing.T) {
+	g := newTestGroup("b", everybody, everybody)
+	for i, x := range []struct {
+		from   int
+		yields bool
+	}{{2, false}, {0, true}, {0, false}} {
+		g.core.Campaign(0)
+		q := &consensus.Request{Kind: consensus.PreVote, From: x.from, Gen: 1, Term: 1}
+		a, _ := g.core.Handle(q, 0)
+		if g.handled(q, &a, 0); !a.OK || g.core.Campaigning() == x.yields {
+			t.Errorf("pre-vote %d: granted %v, campaigns %v", i, a.OK, g.core.Campaigning())
+		}
+	}
+}
+
+func TestReplicaBehindAOneWayCutGivesWay(t *testing.T) {
+	for name, x := range map[string]struct {
+		up, mutual []ring.NodeID
+		fit, runs  bool
+	}{
+		"one link is cut": {[]ring.NodeID{"b", "c"}, []ring.NodeID{"c"}, true, true},
+		"input is cut":    {[]ring.NodeID{"b", "c"}, nil, false, true},
+		"output is cut":   {nil, nil, false, false},
+	} {
+		g := newTestGroup("a", x.up, x.mutual)
+		g.campaign(time.Hour)
+		if fit := g.fitness(time.Hour) == consensus.Fit; fit != x.fit || g.core.Campaigning() != x.runs {
+			t.Errorf("%s: fit %v, campaigns %v", name, fit, g.core.Campaigning())
+		}
+	}
+}
+
+func TestMovableLeavesOutEntriesBeingApplied(t *testing.T) {
+	entry := consensus.Entry{Term: 1, Data: make([]byte, maxMovedLog*2/3)}
+	g := &group{core: consensus.New("a", consensus.State{Entries: []consensus.Entry{entry, entry}}, 0)}
+	for applying, want := range []bool{false, true, true, true} {
+		if g.applying = uint64(applying); g.movable() != want {
+			t.Errorf("applying up to %d: movable is not %t", applying, want)
+		}
+	}
+}

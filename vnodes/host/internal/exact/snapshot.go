@@ -1,0 +1,291 @@
+package exact
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// barrierAsk is the body of OpBarrier. The leader of the header's gen answers with a barrier, then
+// with chunks of records if they are asked for, and an empty last one.
+type barrierAsk struct {
+	Service string    `json:"service"`
+	Records bool      `json:"records,omitempty"`
+	After   uint64    `json:"after,omitempty"` // only records stamped later
+	Log     *logOffer `json:"log,omitempty"`   // with records; an older leader ignores it
+}
+
+// barrier is a position in the log, no earlier than any entry that was committed when it was asked
+// for. The leader's records hold all entries up to it.
+type barrier struct {
+	consensus.Mark
+	Leading uint64        `json:"leading"` // the leader's term
+	Calls   journal.Calls `json:"calls"`   // with records only
+}
+
+const barrierTimeout = 5 * time.Second
+
+// snapshotFetch is the state of a follower's catch-up from the leader's records. An entry's writes
+// are stamped later than the time of the entry before, so it needs only the records after a time.
+type snapshotFetch struct {
+	running bool
+	after   time.Duration // the next try
+	filled  uint64        // the records hold all entries up to this time, whatever the log says
+	allowed bool          // of a learner: its first fill has ended
+}
+
+// openGroup returns the group of a slot, which it begins if need be.
+func (gs *Groups) openGroup(ctx context.Context, svc *service.Service, p ring.Partition) (*group, error) {
+	v, werr := gs.slots.Open(svc, p, 0)
+	if werr != nil {
+		return nil, werr
+	}
+	if groupOf(v) == nil {
+		if err := v.Await(ctx, func(v *slot.Vnode) { v.JoinLog() }); err != nil {
+			return nil, err
+		}
+	}
+	return groupOf(v), nil
+}
+
+// ownBarrier returns a barrier if this replica leads in gen. Else the error may name a better one.
+func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barrier, err error) {
+	answer := make(chan *wire.Error, 1)
+	g.set.slots.Dispatch(&wire.Request{
+		Op: wire.OpBarrier, Service: g.v.ID.Service, Partition: uint16(g.v.ID.Partition), Gen: gen, Epoch: g.Epoch(),
+		Exact: true, Hasty: hasty, Deadline: time.Now().Add(barrierTimeout),
+		Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) { answer <- &wire.Error{Code: code, Message: string(body)} }),
+	})
+	select {
+	case e := <-answer:
+		if e.Code != wire.OK {
+			return b, e
+		}
+	case <-ctx.Done():
+		return b, ctx.Err()
+	}
+	var commit uint64
+	err = g.await(ctx, func() bool {
+		commit = cmp.Or(commit, g.view.commit)
+		b.Mark, b.Leading = g.core.Applied(), g.view.leading
+		return b.Index >= commit
+	})
+	if err == nil && g.v.Gate().Gen != gen {
+		err = wire.Errorf(wire.Stale, "the partition's replicas have changed")
+	}
+	return b, err
+}
+
+// snapshotPoint returns the position that a leader's records hold, and the result of missedBy. It does not wait
+// for a commit, which may need the very follower that asks for the snapshot.
+func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, *missedKeys, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.core.Leads() || g.core.Config().Gen != gen {
+		return barrier{}, nil, wire.Errorf(wire.NotLeader, "")
+	}
+	return barrier{Mark: g.core.Applied(), Leading: g.core.Hard().Term, Calls: g.calls.clone()}, g.missedBy(o), nil
+}
+
+// ServeBarrier answers OpBarrier.
+func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error {
+	var ask barrierAsk
+	if err := in.Decode(&ask); err != nil {
+		return err
+	}
+	svc, err := gs.ServiceNamed(ask.Service)
+	if err != nil {
+		return err
+	}
+	if err := gs.slots.Fetch(ctx, in.Epoch()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(gs.Ctx, barrierTimeout)
+	defer cancel()
+	g, err := gs.openGroup(ctx, svc, in.Partition())
+	if err != nil {
+		return err
+	}
+	var b barrier
+	var keys *missedKeys
+	if ask.Records {
+		g.keepFor(keepTime)
+		defer g.keepFor(2 * time.Second)
+		b, keys, err = g.snapshotPoint(in.First.Gen, ask.Log)
+	} else {
+		b, err = g.ownBarrier(ctx, in.First.Gen, false)
+	}
+	if err == nil {
+		err = in.Accept(b)
+	}
+	if err != nil || !ask.Records {
+		return err
+	}
+	return g.sendRecords(in, ask.After, keys)
+}
+
+// quietChunks is how many chunks' worth of old records a snapshot skips before it sends an empty chunk.
+// Without those, its stream would time out in a large partition that has few new ones.
+const quietChunks = 32
+
+// sendRecords sends the records that are stamped after a time: those under keys, or all if keys is nil.
+func (g *group) sendRecords(in *transfer.Inbound, after uint64, keys *missedKeys) error {
+	out := transfer.Chunker{Limit: g.Config.ChunkBytes, Flush: func(o *transfer.Chunker) error { return in.Chunk(0, 0, o.Body()) }}
+	if g.v.Store.MaxTime() > after {
+		var broken error
+		skipped := 0
+		send := func(key []byte, r vnodes.Record) bool {
+			if r.Stamp.Time > after {
+				return out.Add(key, r)
+			}
+			if skipped += len(key) + len(r.Value); skipped >= quietChunks*g.Config.ChunkBytes {
+				skipped, broken = 0, in.Chunk(0, 0, storage.AppendWrites(nil, nil))
+			}
+			return broken == nil
+		}
+		var err error
+		if keys != nil {
+			err = keys.ascend(g.v.Store, send)
+		} else {
+			g.set.counts.scans.Add(1)
+			err = g.v.Store.Ascend(nil, send)
+		}
+		if err = cmp.Or(broken, err, out.End()); err != nil {
+			return err
+		}
+	}
+	if err := g.v.Check(); err != nil {
+		return err
+	}
+	return in.Chunk(0, wire.FlagLast, nil)
+}
+
+// askBarrier asks node for a barrier, and merges the records that come with it.
+func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, ask barrierAsk) (b barrier, err error) {
+	ask.Service = g.v.Service.Name
+	p, err := transfer.Dial(ctx, g.Env, node, wire.OpBarrier, g.v.ID.Partition, ring.Gen(gen))
+	if err != nil {
+		return b, err
+	}
+	defer p.Close()
+	if _, err = p.AskJSON(ask, &b, barrierTimeout); err == nil && ask.Records {
+		_, err = p.Receive(func(_ uint32, writes []storage.Write, _ int) error { return g.v.MergeFrom(slot.FromReplica, writes) })
+	}
+	return b, err
+}
+
+// barrier gets a barrier from whichever replica leads in the installed gen.
+func (g *group) barrier(ctx context.Context) (barrier, error) {
+	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
+	defer cancel()
+	for try, wait := 0, (system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}); ; try++ {
+		r, p := g.set.slots.Ring(), g.v.ID.Partition
+		gen, members := uint64(r.Gen(p)), g.v.Service.Members(r, p)
+		b, err := g.ownBarrier(ctx, gen, try == 0)
+		g.advance(func() {
+			if g.core.Leader() == consensus.None {
+				g.wantLeader(g.uptime()) // the replica that is asked next holds the request, and may be unable to save its vote
+			}
+		})
+		for hop := 0; err != nil && hop < 2; hop++ {
+			next := members[try%len(members)].Node
+			if e := env.AsError(err); e.Code == wire.NotLeader && e.Message != "" {
+				next = ring.NodeID(e.Message)
+			}
+			if next != g.Node && g.Config.Up(next) {
+				b, err = g.askBarrier(ctx, next, gen, barrierAsk{})
+			}
+		}
+		if err == nil {
+			return b, nil
+		}
+		if !g.set.hasMajority(members) || !wait.Sleep(ctx) {
+			return b, wire.Errorf(wire.Unavailable, "partition %d of service %s has no leader: %v", p, g.v.Service.Name, err)
+		}
+	}
+}
+
+func (gs *Groups) hasMajority(members []ring.Replica) bool {
+	voters := service.Established(members)
+	need := ring.Majority(len(voters))
+	return len(slices.DeleteFunc(voters, func(x ring.Replica) bool { return x.Node != gs.Node && !gs.Config.Up(x.Node) })) >= need
+}
+
+// CatchUp returns when a leader is ready in the installed gen of p, and the slot's records hold all
+// that was committed before the call.
+func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
+	g, err := gs.openGroup(ctx, svc, p)
+	if err != nil {
+		return err
+	}
+	b, err := g.barrier(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, env.StreamTimeout)
+	defer cancel()
+	return g.await(ctx, func() bool {
+		if g.view.applied < b.Index && !g.core.Leads() {
+			g.wantLeader(g.uptime()) // an idle leader then repeats its commit index
+		}
+		return g.view.applied >= b.Index
+	})
+}
+
+// fetchSnapshot starts to copy the leader's newer records, unless that is under way. mu is held.
+func (g *group) fetchSnapshot(now time.Duration) {
+	c, leader := g.core.Config(), g.core.Leader()
+	if g.fetch.running || now < g.fetch.after || leader == consensus.None || c.Members[g.core.Self()].CatchingUp && !g.fetch.allowed {
+		return
+	}
+	select {
+	case g.set.restores <- struct{}{}:
+	default:
+		return
+	}
+	from, gen := c.Members[leader].Node, c.Gen
+	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled), Log: g.offerLog()}
+	g.fetch.running = g.Tasks.Go(func() {
+		ctx, cancel := context.WithCancel(g.Ctx)
+		defer cancel()
+		g.Tasks.Go(func() { // a leader that hangs must not hold up the catch-up from the next one
+			for g.Config.Up(from) && system.Sleep(ctx, idleTick) {
+				continue
+			}
+			cancel()
+		})
+		b, err := g.askBarrier(ctx, from, gen, ask)
+		<-g.set.restores
+		g.v.Post(func(*slot.Vnode) { g.restore(&b, err) })
+	})
+}
+
+// restore ends fetchSnapshot. Worker only.
+func (g *group) restore(b *barrier, err error) {
+	restored := false
+	g.advanceAndSave(func() bool {
+		g.fetch.running, g.fetch.after = false, g.uptime()+idleTick
+		if restored = err == nil && g.core.Restore(b.Mark, b.Leading); restored {
+			g.calls = recentCalls(b.Calls)
+			g.trimOverlay()
+			g.set.counts.snapshots.Add(1)
+		}
+		return restored
+	})
+	if !restored {
+		g.Log.Debug("snapshot not restored", "service", g.v.Service.Name, "partition", g.v.ID.Partition, "err", err)
+	}
+}

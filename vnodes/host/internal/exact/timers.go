@@ -1,0 +1,195 @@
+package exact
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+)
+
+const (
+	campaignStep  = 40 * time.Millisecond  // between tries, and between replicas in their order
+	electionTime  = 300 * time.Millisecond // a voter leaves a candidate this long to win
+	leaderSilence = time.Second            // a follower with uncommitted entries then campaigns
+	relayTime     = 300 * time.Millisecond
+	handOverTime  = 300 * time.Millisecond // how long a leader pauses for its successor
+	successorWait = time.Second
+	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
+	leastTenure   = 800 * time.Millisecond // after a failover: the leader serves what has waited, and the last one learns if it is cut off
+	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
+	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
+	applyEvery    = 5 * busyTick
+	tidyAfter     = time.Second
+
+	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
+	// watermarks, so that no write is replayed after the tombstone that deleted it is gone.
+	keepBytes = 64 << 20 // for all groups
+	keepTime  = 30 * time.Second
+)
+
+// timers are a group's deadlines, by groups.uptime.
+type timers struct {
+	heard                 time.Duration // from a leader, or when it has become one
+	savedAt               time.Duration // when saving last made progress
+	saveAfter             time.Duration // after a failure, like the next
+	applyAfter            time.Duration
+	campaignAfter         time.Duration
+	wantedUntil           time.Duration // a leader is wanted
+	handOverAt            time.Duration // when the last hand-over began
+	renewedAt             time.Duration // when a read last asked to renew the lease
+	applyTurn             time.Duration // see applyDue
+	keepUntil             time.Duration // a follower continues from a snapshot
+	relayUntil            time.Duration
+	namedFirst, namedLast time.Duration // see doubtLeader
+	relay                 ring.NodeID   // a member that reaches a leader
+	yieldedIn             uint64        // the term in which it has let a preferred candidate go first
+	failedOver            bool          // its last candidacy began when its leader fell silent
+	caughtUp              bool          // it once had all that a ready leader had committed
+}
+
+// needsTick reports whether something is due sooner than the next idle tick. mu is held.
+func (g *group) needsTick() bool {
+	if g.holds || len(g.waiters) > 0 {
+		return true
+	}
+	if g.core.Self() == consensus.None {
+		return false
+	}
+	if !g.core.Leads() {
+		return g.view.commit > g.view.applied || g.core.NeedsSnapshot() || g.wantedUntil > g.heard && g.wantedUntil > g.uptime()
+	}
+	for i, m := range g.core.Config().Members {
+		if i != g.core.Self() && g.core.Follower(i).Lag > 0 && g.Config.Up(m.Node) {
+			return true
+		}
+	}
+	return g.view.commit > g.view.applied || g.core.HandingOver()
+}
+
+// tickBacklog is the most bytes that a tick applies itself. It holds the cork, and other groups wait.
+const tickBacklog = 256 << 10
+
+// tick does all that depends on time.
+func (g *group) tick() {
+	var late []waiter
+	var holds, unapplied, short bool
+	g.advance(func() {
+		now := g.uptime()
+		g.tickCore(now)
+		late = g.takeLate()
+		holds, unapplied, short = g.holds, g.view.commit > g.view.applied && g.applyDue(now), g.backlog <= tickBacklog
+	})
+	for _, w := range late {
+		g.Fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")
+	}
+	if holds || unapplied && !(short && g.v.WritesPromptly() && g.v.TryTurn(g.apply)) {
+		g.workSoon()
+	}
+}
+
+// tickCore ticks the replica, and trims its log. mu is held.
+func (g *group) tickCore(now time.Duration) {
+	g.core.Fitness = g.fitness(now)
+	switch {
+	case g.core.Self() == consensus.None:
+	case g.core.Leads():
+		g.tickLeader(now)
+	default:
+		g.tickFollower(now)
+	}
+	oldest := clock.Time(g.Now().Add(-min(keepTime, g.Config.WatermarkLag/2)))
+	g.compact(g.keepLimit(now), oldest)
+	g.account(g.core.LogSize())
+	g.calls.forget(clock.Time(g.Now().Add(-keepTime)))
+	if g.untidy && g.view.applied == g.core.Last().Index && now > g.savedAt+tidyAfter {
+		g.core.NotSaved()
+	}
+}
+
+// keepLimit is how many bytes of entries the group may keep: its share, unless there is room or a
+// snapshot depends on them. mu is held.
+func (g *group) keepLimit(now time.Duration) int {
+	if g.set.keptBytes.Load() < keepBytes || now < g.keepUntil {
+		return maxUnapplied
+	}
+	return keepBytes / g.v.Service.Partitions / len(g.Services)
+}
+
+// keepFor keeps entries beyond the group's share for d.
+func (g *group) keepFor(d time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.keepUntil = g.uptime() + d
+}
+
+// account sets the group's part of keptBytes. mu is held.
+func (g *group) account(size int) {
+	if g.core.Self() == consensus.None {
+		size = 0 // it may never tick again
+	}
+	g.set.keptBytes.Add(int64(size - g.accounted))
+	g.accounted = size
+}
+
+// applyDue reports whether it is time for a batch. The groups of a node take turns. mu is held.
+func (g *group) applyDue(now time.Duration) bool {
+	turn := (now + time.Duration(g.v.ID.Partition)*busyTick) / applyEvery
+	due := turn != g.applyTurn
+	g.applyTurn = turn
+	return due
+}
+
+// tickLeader retries followers and hands over to a better leader. mu is held.
+func (g *group) tickLeader(now time.Duration) {
+	c := g.core.Config()
+	up, before := g.reachable()
+	if up < ring.Majority(c.Voters()) || !g.mayLead() {
+		g.core.StepDown()
+		return
+	}
+	for i, m := range c.Members {
+		if i != g.core.Self() && g.Config.Up(m.Node) {
+			quiet := 2 * busyTick // the next entry may bring the commit index along
+			if g.core.Follower(i).Failing {
+				quiet = busyTick / 2
+			}
+			g.core.Retry(i, now-quiet)
+		}
+	}
+	g.core.SetSpare(consensus.None)
+	switch {
+	case g.core.HandingOver():
+		if now > g.handOverAt+handOverTime {
+			g.core.HandOver(consensus.None)
+		}
+	case !g.core.Ready():
+	case before == 0 && g.core.Fitness == consensus.Fit:
+		g.core.SetSpare(g.pickSpare(now))
+	case g.handOverAt > 0 && now < g.handOverAt+successorWait:
+	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
+	default:
+		g.core.Confirm(now - successorAge/2)
+		if to := g.core.Successor(now - successorAge); to != consensus.None {
+			g.handOverAt = now
+			g.core.HandOver(to)
+			g.set.counts.handOvers.Add(1)
+		}
+	}
+}
+
+// tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
+func (g *group) tickFollower(now time.Duration) {
+	hard := g.core.Hard()
+	unsettled := g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || hard.Settled < g.core.Config().Forced
+	if now < g.wantedUntil || hard.Memory == consensus.Lost || unsettled && (g.view.leader == consensus.None || now > g.heard+leaderSilence) {
+		g.campaign(now)
+	}
+	if g.core.NeedsSnapshot() {
+		if !g.fetch.running && now > g.heard+leaderSilence { // its leader may have stepped down
+			g.wantLeader(now)
+		}
+		g.fetchSnapshot(now)
+	}
+}

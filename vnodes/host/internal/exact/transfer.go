@@ -1,0 +1,160 @@
+package exact
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// How groups follow the steps of the ring; see package consensus for the rules.
+//
+// A move takes the group's state along, so the target continues as the same voter. An add or a drop
+// changes the number of voters, and is proposed only after a leader was ready in the current gen.
+
+// maxMovedLog bounds the entries that a handoff carries in its last frame.
+const maxMovedLog = 3 << 20
+
+// AddVoters runs fill, which copies the records of a partition to this node's added slots, and
+// returns when their groups are ready to vote.
+func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p ring.Partition, fill func() error) error {
+	gs.slots.Install()
+	filled := make(map[*group]uint64)
+	for _, svc := range services {
+		if !UsesLog(gs.Env, svc) {
+			continue
+		}
+		g, err := gs.openGroup(ctx, svc, p)
+		if err != nil {
+			return err
+		}
+		b, err := g.barrier(ctx)
+		if err != nil {
+			return err
+		}
+		filled[g] = b.Time
+	}
+	if err := fill(); err != nil {
+		return err
+	}
+	for g, t := range filled {
+		g.advance(func() { g.fetch.filled, g.fetch.allowed = t, true })
+		if g.tick(); t == 0 && g.trivial() {
+			continue
+		}
+		if err := gs.CatchUp(ctx, g.v.Service, p); err != nil {
+			return fmt.Errorf("catch up with the leader: %w", err)
+		}
+	}
+	return nil
+}
+
+// trivial reports whether the group follows a log that has never had a write.
+func (g *group) trivial() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.view.leader != consensus.None && !g.core.NeedsSnapshot() && g.core.Last().Time == 0
+}
+
+// PrepareLeave gets the groups of the vnodes ready to leave this node in session s. The caller
+// calls stay when the attempt has ended.
+func (gs *Groups) PrepareLeave(ctx context.Context, s *journal.Session, vs []*slot.Vnode) (stay func(), err error) {
+	gs.slots.Install()
+	var leaving []*group
+	for _, v := range vs {
+		if !UsesLog(gs.Env, v.Service) && !gs.store.has(v.ID) {
+			continue
+		}
+		g, err := gs.openGroup(ctx, v.Service, s.Partition)
+		if err == nil && s.Kind == ring.StepDrop {
+			_, err = g.barrier(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+		leaving = append(leaving, g)
+	}
+	mark := func(to bool) {
+		for _, g := range leaving {
+			g.leaving.Store(to)
+		}
+	}
+	mark(true)
+	gs.handOver(ctx, slices.Clone(leaving))
+	return func() { mark(false) }, nil
+}
+
+// SealWhenMovable seals v at a moment when Export will succeed. A sealed replica applies nothing
+// more, so it must not be sealed with a long backlog.
+func (*Groups) SealWhenMovable(ctx context.Context, v *slot.Vnode) error {
+	for {
+		movable := true
+		v.Do(func(v *slot.Vnode) {
+			if g := groupOf(v); g != nil {
+				g.apply()
+				movable = g.movable()
+			}
+			if movable {
+				v.Change(slot.Serving, slot.Sealed)
+			}
+		})
+		if movable {
+			return nil
+		}
+		if !system.Sleep(ctx, time.Millisecond) {
+			return errors.New("too many writes are under way")
+		}
+	}
+}
+
+// movable reports whether few enough entries will be left when the batch under way is applied.
+func (g *group) movable() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	applied := min(max(g.core.Applied().Index, g.applying), g.core.Last().Index)
+	return consensus.Size(g.core.After(applied)) <= maxMovedLog
+}
+
+// Export returns the state of a sealed slot's group, for the node to; nil if it has none.
+func (*Groups) Export(v *slot.Vnode, to ring.NodeID) (*journal.LogState, error) {
+	g := groupOf(v)
+	if g == nil {
+		return nil, nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := &journal.LogState{State: g.core.State(), Calls: g.calls.clone()}
+	if size := consensus.Size(s.Entries); size > maxMovedLog {
+		return nil, fmt.Errorf("%d bytes of writes are under way", size)
+	}
+	if s.Vote == g.Node {
+		s.Vote = to
+	}
+	return s, nil
+}
+
+// Adopt stores the state that has come with a slot, if any.
+func (gs *Groups) Adopt(svc *service.Service, p ring.Partition, s *journal.LogState) error {
+	if s == nil {
+		return nil
+	}
+	return gs.store.replace(svc, p, s, time.Now())
+}
+
+// PrepareDrop fetches what was committed with the help of a replica that is being dropped. That is needed if an even
+// number of voters is left: a majority of the old ones need not include a majority of those, and a coverage query
+// reads only half of them. The dropped one is sealed, so the others are a majority without it.
+func (gs *Groups) PrepareDrop(ctx context.Context, v *slot.Vnode) error {
+	if voting := v.Gate().Voting; UsesLog(gs.Env, v.Service) && voting != nil && voting.Voters()%2 == 1 {
+		return gs.CatchUp(ctx, v.Service, v.ID.Partition)
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package exact
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// waiter is a leader's reply that may not be sent yet.
+type waiter struct {
+	r     *wire.Request
+	code  wire.Code
+	reply []byte
+
+	index  uint64        // it depends on the entries up to this one
+	logged bool          // one of those is its own; else it needs the leader to be confirmed
+	at     time.Duration // when it read
+}
+
+// unanswered is the code for a waiter that is given up: Maybe if it may take effect, else code.
+func (w *waiter) unanswered(code wire.Code) wire.Code {
+	if w.logged {
+		return wire.Maybe
+	}
+	return code
+}
+
+// finish queues the reply to a request that has run in term. It first proposes an entry of time t,
+// if there is data or the log has not reached t. Worker only.
+func (g *group) finish(w waiter, term, t uint64, data []byte) {
+	var change unsaved
+	leads := false
+	g.advanceIf(func() bool {
+		if leads = g.core.Leads() && g.core.Hard().Term == term; !leads {
+			return true
+		}
+		if g.enqueue(&w, t, data); w.logged && len(data) <= slot.PromptSize && g.gather() {
+			g.index(w.index, g.core.After(w.index-1))
+			return false
+		}
+		g.takeUnsaved(&change, false)
+		return true
+	})
+	if !leads {
+		g.Fail(w.r, wire.NotLeader, "")
+		return
+	}
+	g.write(&change, nil, nil)
+	g.applyIfMany()
+}
+
+// enqueue does the work of finish. mu is held.
+func (g *group) enqueue(w *waiter, t uint64, data []byte) {
+	if last := g.core.Last(); data != nil || t > last.Time {
+		w.index = g.core.Propose(max(t, last.Time), data)
+	} else if t > 0 {
+		w.index = last.Index
+	}
+	if w.logged = data != nil; !w.logged {
+		if w.at = g.set.leaseClock(time.Now()); !g.set.leased(g.core.Confirmed(), w.at) {
+			g.set.counts.leaseMisses.Add(1)
+			g.core.Confirm(w.at)
+		}
+	}
+	if voters := g.core.Config().Voters(); w.logged && w.r.Call.Copies(voters) > ring.Majority(voters) {
+		g.needAll()
+	}
+	at := len(g.waiters)
+	for at > 0 && g.waiters[at-1].index > w.index { // a read does not wait for later writes
+		at--
+	}
+	g.waiters = slices.Insert(g.waiters, at, *w)
+}
+
+// takeDue moves the waiters that can be answered to due. mu is held.
+func (g *group) takeDue(due []waiter) []waiter {
+	if len(g.waiters) == 0 || !g.core.Leads() || g.core.Hard().Term != g.view.leading {
+		return due
+	}
+	commit, kept, i := g.core.Commit().Index, 0, 0
+	for ; i < len(g.waiters) && g.waiters[i].index <= commit; i++ {
+		if w := &g.waiters[i]; g.answerable(w) {
+			due = append(due, *w)
+		} else {
+			g.waiters[kept] = *w
+			kept++
+		}
+	}
+	g.waiters = slices.Delete(g.waiters, kept, i)
+	return due
+}
+
+// answerable reports whether a waiter whose entries are committed can be answered. mu is held.
+func (g *group) answerable(w *waiter) bool {
+	if !w.logged {
+		ok := g.set.leased(g.core.Confirmed(), w.at)
+		if !ok {
+			g.core.Confirm(w.at)
+		}
+		return ok
+	}
+	voters := g.core.Config().Voters()
+	need := w.r.Call.Copies(voters)
+	if need <= ring.Majority(voters) || w.code != wire.OK {
+		return true
+	}
+	stored, why := g.core.Copies(w.index), g.lacksRoom(need, idleTick)
+	if up, _ := g.reachable(); stored < need && up >= need && why == "" && !g.v.Late(w.r) {
+		return false
+	}
+	if stored < need {
+		w.code, w.reply = wire.QuorumNotMet, fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)%s", need, stored, need, voters, why)
+	}
+	return true
+}
+
+// takeLate removes the waiters whose deadline has passed without a majority's answer. mu is held.
+func (g *group) takeLate() (late []waiter) {
+	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool {
+		if w.logged && w.index <= g.view.commit || !g.v.Late(w.r) {
+			return false
+		}
+		late = append(late, w)
+		return true
+	})
+	return late
+}

@@ -1,0 +1,146 @@
+package handoff
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+)
+
+// foldLarge is the file size from which a partition queues in awaitFold.
+const foldLarge = 4 << 20
+
+// awaitFold lets large partitions go to a target one at a time. Together they would be no faster, since
+// bulk work runs in turns; but each would collect a longer tail, and all would switch at once. done is idempotent.
+func (h *outbound) awaitFold(ctx context.Context) (done func(), err error) {
+	hs, s := h.source, &h.d.Session
+	var size int64
+	for _, svc := range hs.Involved(s, hs.Rings.Ring()) {
+		if info, err := os.Stat(filepath.Join(hs.Config.Dir, svc.File(s.Partition))); err == nil {
+			size += info.Size()
+		}
+	}
+	resumed := h.d.Records.Load() > 0 // its tails are growing
+	if size < foldLarge || resumed || s.Kind == ring.StepDrop {
+		return func() {}, nil
+	}
+	h.d.Enter(transfer.PhaseQueued)
+	entry, _ := hs.folding.LoadOrStore(s.To, make(chan struct{}, 1))
+	lock := entry.(chan struct{})
+	select {
+	case lock <- struct{}{}:
+		h.d.Enter("begun")
+		held, done := context.WithCancel(ctx) // an abort frees the lock even if the vnode hangs
+		context.AfterFunc(held, func() { <-lock })
+		return done, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// fold sends all durable records after those that the target has acknowledged. The tail
+// collects what changes meanwhile.
+func (h *outbound) fold(ctx context.Context, x *share) error {
+	if x.whole {
+		return nil
+	}
+	v := x.v
+	if err := v.Store.Sync(); err != nil { // what was appended before the tail began
+		return err
+	}
+	var from []byte
+	if x.folded != nil {
+		from = append(bytes.Clone(x.folded), 0)
+	}
+	sent := x.folded != nil
+	o := transfer.Chunker{Limit: h.source.Config.ChunkBytes, Turns: h.source.Pacer, Ctx: ctx, Flush: func(o *transfer.Chunker) error {
+		if err := h.send(ctx, v, o); err != nil {
+			return err
+		}
+		sent = true
+		key := bytes.Clone(o.Last)
+		h.onAck(func() { x.folded = key })
+		return nil
+	}}
+	err := v.Store.Ascend(from, o.Add)
+	if err = errors.Join(err, o.End()); err != nil {
+		return err
+	}
+	if sent && h.d.Session.Kind != ring.StepDrop {
+		if err := h.send(ctx, v, &o); err != nil { // an empty chunk ends the sorted part
+			return err
+		}
+	}
+	h.onAck(func() { x.whole = true })
+	return nil
+}
+
+// send sends a chunk to every target.
+func (h *outbound) send(ctx context.Context, v *slot.Vnode, o *transfer.Chunker) error {
+	if err := h.source.Failpoint(wire.SourceChunk); err != nil {
+		return err
+	}
+	if !h.sealed && !h.source.Pacer.Out.Pass(ctx, o.Bytes*len(h.pipes)) {
+		return ctx.Err()
+	}
+	body, flags := o.Body(), h.flags
+	if h.source.Pacer.Busy.Load() {
+		flags |= wire.FlagBusy
+	}
+	for _, p := range h.pipes {
+		if err := p.Chunk(v.Service.ID, flags, body); err != nil {
+			return err
+		}
+	}
+	if records, size := o.Records, o.Bytes; len(h.pipes) > 0 {
+		h.pipes[0].WhenAcked(func() { h.d.Count(records, size) }) // socket buffers hold megabytes
+	}
+	return nil
+}
+
+// sendTails sends the records whose keys changed since the last call and returns
+// how many they were. Unless sealed, it waits until the targets have all of them.
+func (h *outbound) sendTails(ctx context.Context) (int, error) {
+	total := 0
+	for _, x := range h.shares {
+		keys := x.tail.Take()
+		maps.Copy(x.taken, keys)
+		total += len(keys)
+		h.d.Total.Add(int64(len(keys)))
+		if err := x.v.Store.Sync(); err != nil { // then every key's record is durable
+			return 0, err
+		}
+		o := transfer.Chunker{Limit: h.source.Config.ChunkBytes, Flush: func(o *transfer.Chunker) error { return h.send(ctx, x.v, o) }}
+		for k := range keys {
+			r, ok, err := x.v.Store.Get([]byte(k))
+			if err != nil {
+				return 0, err
+			}
+			if ok && !o.Add([]byte(k), r) {
+				break
+			}
+		}
+		if err := o.End(); err != nil {
+			return 0, err
+		}
+	}
+	if h.sealed {
+		return total, nil
+	}
+	for _, p := range h.pipes {
+		if err := p.Drain(); err != nil {
+			return 0, err
+		}
+	}
+	for _, x := range h.shares {
+		clear(x.taken)
+	}
+	return total, nil
+}

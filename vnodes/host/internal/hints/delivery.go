@@ -1,0 +1,183 @@
+package hints
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+)
+
+// tick is how often a node checks for owners that are back and for notes that are
+// obsolete. A node whose slots wait for hints asks twice as often.
+const tick = 100 * time.Millisecond
+
+// deliveries is how many hint stores are on their way at a time.
+const deliveries = 8
+
+// fullPause is the delay before hints are offered again to a node whose disk is full.
+const fullPause = time.Second
+
+// delivery sends hints to their owner, or to another holder.
+type delivery struct {
+	*env.Env
+	slots     *slot.Table
+	fallbacks *fallbacks
+	jobs      *transfer.Jobs
+}
+
+// run hands hints to their owners as soon as these are up, until Close.
+func (hd *delivery) run() {
+	var changed <-chan struct{}
+	for {
+		if hd.Config.UpChanged != nil {
+			changed = hd.Config.UpChanged()
+		}
+		hd.schedule()
+		select {
+		case <-changed:
+		case <-hd.jobs.HintEnded:
+		case <-time.After(system.UntilTick(tick)):
+		case <-hd.Ctx.Done():
+			return
+		}
+	}
+}
+
+// schedule starts a job for each hint store that has a destination, up to deliveries at a
+// time.
+func (hd *delivery) schedule() {
+	free := deliveries
+	for _, d := range hd.jobs.All() {
+		if d.Session.Kind == transfer.KindHinted {
+			free--
+		}
+	}
+	for _, v := range hd.fallbacks.All() {
+		if free <= 0 {
+			return // the next job that ends wakes the loop
+		}
+		to, mode := hd.destination(v)
+		if to == "" {
+			continue
+		}
+		step := ring.Step{Kind: transfer.KindHinted, Partition: v.ID.Partition, From: hd.Node, To: to}
+		begun := hd.jobs.Start(deliveryKey(v.ID), journal.Session{Step: step, Service: v.Service.Name}, func(ctx context.Context, d *transfer.Job) {
+			err := hd.deliver(ctx, d, v, mode)
+			if err == nil {
+				return
+			}
+			hd.Log.Debug("hints not delivered yet", "partition", v.ID.Partition, "to", to, "err", err)
+			if mode == transfer.ModeKeep {
+				hd.fallbacks.refusals(v.ID, 1)
+			}
+			wait := tick
+			if env.AsError(err).Code == wire.DiskFull {
+				wait = fullPause
+			}
+			system.Sleep(ctx, wait)
+		})
+		if begun {
+			free--
+		}
+	}
+}
+
+// deliveryKey is the driver key for the hints of id.
+func deliveryKey(id service.VnodeID) string {
+	return fmt.Sprintf("hint-%d-%d-%s", id.Service, id.Partition, id.Fallback)
+}
+
+// destination says where v's hints can go now: to their owner, to its successor if the owner
+// has lost the slot, or to another fallback if this node is leaving.
+func (hd *delivery) destination(v *slot.Vnode) (ring.NodeID, transfer.Mode) {
+	r := hd.Rings.Ring()
+	p, owner := v.ID.Partition, v.ID.Fallback
+	if v.Service.PlacedOn(r, p, owner) {
+		if hd.Config.Up(owner) {
+			return owner, transfer.ModeHints
+		}
+		if hd.Transfers.Leaving() {
+			keepers := hd.Transfers.Keepers()
+			for i := range keepers {
+				other := keepers[(i+hd.fallbacks.refusals(v.ID, 0))%len(keepers)]
+				if other != owner && hd.Config.Up(other) {
+					return other, transfer.ModeKeep
+				}
+			}
+		}
+		return "", ""
+	}
+	for _, x := range v.Service.Members(r, p) {
+		if hd.Config.Up(x.Node) {
+			return x.Node, transfer.ModeHints
+		}
+	}
+	return "", ""
+}
+
+// handOver gives a slot's exclusive lease and all its hints to the holder that asks for them.
+func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
+	svc := hd.Services[wire.ServiceID(open.HandOver.Service)]
+	if svc == nil || int(open.HandOver.Partition) >= svc.Partitions {
+		return wire.Errorf(wire.BadRequest, "service %s is not registered on node %s", open.HandOver.Service, hd.Node)
+	}
+	id := service.VnodeID{Service: svc.ID, Partition: open.HandOver.Partition, Fallback: open.Owner}
+	v, err := hd.fallbacks.yield(id, open.Holder)
+	if v == nil {
+		return err
+	}
+	done := make(chan error, 1)
+	step := ring.Step{Kind: transfer.KindHinted, Partition: id.Partition, From: hd.Node, To: open.Holder}
+	begun := hd.jobs.Start(deliveryKey(id), journal.Session{Step: step, Service: svc.Name}, func(ctx context.Context, d *transfer.Job) {
+		v.Do(func(v *slot.Vnode) { v.Change(slot.Serving, slot.Proposed) }) // stop answering: the successor may overwrite these records
+		err := hd.deliver(ctx, d, v, transfer.ModeKeep)
+		v.Do(func(v *slot.Vnode) { v.Change(slot.Proposed, slot.Serving) })
+		done <- err
+	})
+	if !begun {
+		return wire.Errorf(wire.Unavailable, "node %s is busy with its writes for partition %d; try again", hd.Node, id.Partition)
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverWait)
+	defer cancel()
+	select {
+	case err := <-done:
+		if err != nil {
+			err = wire.Errorf(wire.Unavailable, "node %s could not hand over its writes for partition %d: %v", hd.Node, id.Partition, err)
+		}
+		return err
+	case <-ctx.Done():
+		return wire.Errorf(wire.Unavailable, "node %s is handing over its writes for partition %d; try again", hd.Node, id.Partition)
+	}
+}
+
+// deliver sends the hints of v until none has come since the last pass, then drops them.
+func (hd *delivery) deliver(ctx context.Context, d *transfer.Job, v *slot.Vnode, mode transfer.Mode) error {
+	for dropped := false; !dropped; {
+		before := v.Store.Digest() // push syncs and sends at least this
+		if err := transfer.Push(ctx, hd.slots, d, v, mode); err != nil {
+			return err
+		}
+		dropped = hd.fallbacks.dropIfUnchanged(v, before)
+	}
+	hd.Log.Info("hints delivered", "service", v.Service.Name, "partition", v.ID.Partition, "for", v.ID.Fallback,
+		"to", d.Session.To, "items", d.Records.Load(), "elapsed", hd.Now().Sub(d.Begun))
+	return nil
+}
+
+// refusals adds to the count of the nodes that have refused to take the hints of id over, and returns it.
+func (fb *fallbacks) refusals(id service.VnodeID, more int) int {
+	fb.mu.Lock()
+	defer fb.mu.Unlock()
+	if more > 0 {
+		fb.declined[id] += more
+	}
+	return fb.declined[id]
+}

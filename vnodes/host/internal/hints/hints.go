@@ -1,0 +1,64 @@
+package hints
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+)
+
+// Part is the part of a host that does hinted handoff, in its three roles.
+type Part struct {
+	*fallbacks
+	*waiter
+	witness *witness
+}
+
+// Open reads the journal's notes of leases. polled is called after each poll of the other members, when this
+// node has their ring.
+func Open(slots *slot.Table, jobs *transfer.Jobs, polled func()) (*Part, error) {
+	e := slots.Env
+	notes, err := newHolders(e.Journal)
+	if err != nil {
+		return nil, err
+	}
+	fb := &fallbacks{
+		Env: e, slots: slots, holders: notes,
+		hints: make(map[service.VnodeID]*slot.Vnode), leases: make(map[ring.NodeID]*lease), declined: make(map[service.VnodeID]int),
+	}
+	hw := &waiter{
+		Env: e, slots: slots, holders: notes, polled: polled,
+		asking: make(chan struct{}, 1), waits: make(map[service.VnodeID]wait), started: time.Now(),
+	}
+	hd := &delivery{Env: e, slots: slots, fallbacks: fb, jobs: jobs}
+	return &Part{fb, hw, &witness{Env: e, slots: slots, holders: notes, fallbacks: fb, delivery: hd, waiter: hw}}, nil
+}
+
+// Start starts the part's loops.
+func (h *Part) Start() {
+	lw := h.witness
+	for _, loop := range []func(){lw.delivery.run, lw.run, lw.learnNotes, lw.waiter.run, lw.waiter.watchPauses} {
+		lw.Tasks.Go(loop)
+	}
+}
+
+// Handlers returns those of the part's streams.
+func (h *Part) Handlers() map[wire.Op]transfer.Handler {
+	return map[wire.Op]transfer.Handler{wire.OpHolds: transfer.Question(h.witness.serveHolds), wire.OpHintsFor: transfer.Question(h.witness.serveHintsFor)}
+}
+
+// Held reports whether some node may hold hints for owner's slot of p, as far as this one has been told.
+func (h *Part) Held(owner ring.NodeID, svc *service.Service, p ring.Partition) bool {
+	notes := h.witness.holders
+	return notes.known.Load() != 0 && notes.names(owner, svc.Name, p)
+}
+
+// Counted reports whether holder may keep hints for a slot of p that a quorum has counted, as far as this node has
+// been told.
+func (h *Part) Counted(holder ring.NodeID, svc *service.Service, p ring.Partition) bool {
+	notes := h.witness.holders
+	return notes.known.Load() != 0 && notes.counted(holder, svc.Name, p)
+}

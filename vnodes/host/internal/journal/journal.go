@@ -1,0 +1,126 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Journal holds what the host must know after a restart besides records: the clock's
+// ceiling, the sessions of transfers, and the names of the files that must exist, so
+// that a lost one is noticed. It gives types to the keys of a storage.Journal.
+type Journal struct {
+	*storage.Journal
+	life atomic.Uint64 // of the clock
+}
+
+// The keys of the journal, and their values. Those that are exported belong to a part of the host.
+const (
+	ceilingKey     = "ceiling"   // u64; see ceiling.go
+	passedKey      = "passed"    // u64: see Passed
+	epochKey       = "epoch"     // u64: the newest epoch that this node has acted on
+	sessionPrefix  = "session/"  // + session: a SessionNote as JSON
+	FilePrefix     = "file/"     // + file: empty
+	ReplicasPrefix = "replicas/" // + service: the N of its first registration here, in decimal
+	RemovedKey     = "removed"   // u64: the epoch up to which the data of removed services is deleted
+	LogMadeKey     = "log/made"  // empty: the consensus log must exist
+	LogLostKey     = "log/lost"  // empty: it was lost once, so a group that is not in it may have forgotten something
+	NewcomerKey    = "newcomer"  // empty: this node lacks the other members' notes of hint leases
+	HolderPrefix   = "holder/"   // + owner + "/" + holder: a hint lease as JSON
+	ForcedPrefix   = "forced/"   // + file: u64, the newest Forced gen up to which the slot is filled
+	RepairPrefix   = "repair/"   // + file: a rebuild that is under way, as JSON
+)
+
+// File is the journal's name in the directory of the vnodes.
+const File = "journal.bolt"
+
+// ReadEpoch reads Epoch from the closed journal at path; 0 if there is none.
+func ReadEpoch(path string) (ring.Epoch, error) {
+	j, err := storage.ReadJournal(path)
+	if err != nil {
+		return 0, err
+	}
+	return ring.Epoch(j.Uint64(epochKey)), nil
+}
+
+// Open opens or creates the journal at path.
+func Open(path string) (*Journal, error) {
+	keys, err := storage.OpenJournal(path)
+	if err != nil {
+		return nil, err
+	}
+	j := &Journal{Journal: keys}
+	for _, suffix := range j.Keys(ceilingKey) {
+		value, _ := j.Get(ceilingKey + suffix)
+		if err := j.loadCeiling(ceilingKey+suffix, value); err != nil {
+			return nil, fmt.Errorf("open journal: %w", errors.Join(err, j.Close()))
+		}
+	}
+	return j, nil
+}
+
+// Memory returns a journal without a file.
+func Memory() *Journal { return &Journal{Journal: storage.MemoryJournal()} }
+
+// MarkFile notes that the live file name must exist from now on.
+func (j *Journal) MarkFile(name string) error { return j.Set(FilePrefix+name, []byte{}) }
+
+// UnmarkFile notes that the file need not exist any more.
+func (j *Journal) UnmarkFile(name string) error { return j.Set(FilePrefix+name, nil) }
+
+// HasFile reports whether the file must exist.
+func (j *Journal) HasFile(name string) bool {
+	_, ok := j.Get(FilePrefix + name)
+	return ok
+}
+
+// Files is the names of the files that must exist, sorted.
+func (j *Journal) Files() []string { return j.Keys(FilePrefix) }
+
+// Epoch is the epoch that was last set, 0 if none.
+func (j *Journal) Epoch() ring.Epoch { return ring.Epoch(j.Uint64(epochKey)) }
+
+// SetEpoch returns when the epoch is durably at least e.
+func (j *Journal) SetEpoch(e ring.Epoch) error { return <-j.Apply(epochChange(e)) }
+
+// SetEpochAndMark is SetEpoch and MarkFile in one.
+func (j *Journal) SetEpochAndMark(e ring.Epoch, name string) error {
+	return <-j.Apply(epochChange(e), storage.Change{Key: FilePrefix + name, Value: []byte{}})
+}
+
+func epochChange(e ring.Epoch) storage.Change {
+	return storage.Raise(epochKey, uint64(e))
+}
+
+// PinEpoch durably records that this node acts on the ring of epoch e, so that it never
+// serves by an older one, whatever metadata a restart finds. It must precede anything that
+// is right only under that ring: using data that came with it, deleting data that left
+// with it, or telling another node that it is known here.
+func (j *Journal) PinEpoch(e ring.Epoch) error {
+	if e <= j.Epoch() {
+		return nil
+	}
+	if err := j.SetEpoch(e); err != nil {
+		return fmt.Errorf("note the ring's epoch: %w", err)
+	}
+	return nil
+}
+
+// Replicas is the N that the service was first asked for with, which is n if this is the
+// first time.
+func (j *Journal) Replicas(service string, n int) (int, error) {
+	key := ReplicasPrefix + service
+	b, known := j.Get(key)
+	if !known {
+		return n, j.Set(key, strconv.AppendInt(nil, int64(n), 10))
+	}
+	first, err := strconv.Atoi(string(b))
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", storage.ErrCorrupt, err)
+	}
+	return first, nil
+}

@@ -1,0 +1,158 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+)
+
+// tombstoneGC raises the watermarks below which tombstones may be collected.
+type tombstoneGC struct {
+	*env.Env
+	Needs
+	raised atomic.Int64
+}
+
+// watermarkRound raises watermarks to one time during a round of comparisons:
+//
+//  1. Every member promises to issue no older stamp, and lists the partitions for which it
+//     keeps writes outside a slot. Any other older write is on a replica already, because
+//     coordinators are replicas.
+//  2. All replicas of a partition compare until nothing differs.
+//  3. The watermarks are proposed together. Metadata refuses those of partitions whose
+//     replicas have changed or are moving.
+//
+// Tombstones are collected only below the previous watermark. All replicas knew that one
+// when they last compared, so a late write either met the tombstone then or is refused now.
+type watermarkRound struct {
+	gc    *tombstoneGC
+	time  uint64 // 0 if a member did not answer
+	kept  map[ring.Partition]bool
+	asked []ring.NodeID
+	rises []env.WatermarkRise
+}
+
+// keepsAsk is the body of OpKeeps, keepsAnswer the reply's.
+type keepsAsk struct {
+	Time uint64 `json:"time"`
+}
+
+type keepsAnswer struct {
+	Partitions []ring.Partition `json:"partitions"`
+}
+
+// beginRound does step 1.
+func (gc *tombstoneGC) beginRound(ctx context.Context) *watermarkRound {
+	now, behind := clock.Time(gc.Now()), clock.Span(clock.MaxAhead+gc.Config.WatermarkLag)
+	f := &watermarkRound{gc: gc, kept: make(map[ring.Partition]bool), asked: append(gc.Transfers.Others(), gc.Node)}
+	if now <= behind {
+		return f
+	}
+	f.time = now - behind
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, node := range f.asked {
+		asking.Go(func() {
+			kept, err := gc.askKeeps(ctx, node, f.time)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				gc.Log.Debug("GC watermarks cannot rise", "node", node, "err", err)
+				f.asked = slices.DeleteFunc(slices.Clone(f.asked), func(n ring.NodeID) bool { return n == node })
+			}
+			for _, p := range kept {
+				f.kept[p] = true
+			}
+		})
+	}
+	asking.Wait()
+	if len(f.asked) < len(gc.Transfers.Others())+1 {
+		f.time = 0
+	}
+	return f
+}
+
+// askKeeps asks one member, or this node.
+func (gc *tombstoneGC) askKeeps(ctx context.Context, node ring.NodeID, t uint64) ([]ring.Partition, error) {
+	if node == gc.Node {
+		return gc.keeps(t)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	var answer keepsAnswer
+	_, err := transfer.Ask(ctx, gc.Env, node, wire.OpKeeps, keepsAsk{Time: t}, &answer)
+	return answer.Partitions, err
+}
+
+// serveKeeps answers OpKeeps.
+func (gc *tombstoneGC) serveKeeps(_ context.Context, _ *transfer.Inbound, ask *keepsAsk) (any, error) {
+	partitions, err := gc.keeps(ask.Time)
+	return keepsAnswer{partitions}, err
+}
+
+// keeps lists the partitions for which this node has hints, ready staging files or leftover
+// files. From now on, even after a restart, it issues no stamp up to t.
+func (gc *tombstoneGC) keeps(t uint64) ([]ring.Partition, error) {
+	if err := errors.Join(gc.CheckNoneIdle(), gc.Config.Registry.CheckMembers()); err != nil {
+		return nil, err // the replicas of that service cannot be compared
+	}
+	if now := clock.Time(gc.Now()); t > now {
+		return nil, fmt.Errorf("%w: a GC watermark by %d ms", clock.ErrAhead, (t-now)>>16)
+	}
+	if err := gc.Clock.Pass(t); err != nil {
+		return nil, err
+	}
+	var all []ring.Partition
+	for p := range ring.Partition(gc.Slots.Ring().Q()) {
+		if left, _ := gc.Slots.Leftovers(p); len(left) > 0 { // such a file may be merged into the new owner's
+			all = append(all, p)
+		}
+	}
+	ctx, cancel := context.WithTimeout(gc.Ctx, idleWait)
+	defer cancel()
+	all = slices.Concat(all, gc.Logs.UnappliedBefore(t), gc.Staging.ReadyPartitions(), gc.Hinted(ctx))
+	slices.Sort(all)
+	return slices.Compact(all), nil
+}
+
+// add notes that all replicas of p have compared since the round began.
+func (f *watermarkRound) add(p ring.Partition, gen ring.Gen) {
+	if watermark, _ := f.gc.Config.GCWatermarks.Watermark(p); f.time > watermark && !f.kept[p] {
+		f.rises = append(f.rises, env.WatermarkRise{Partition: p, Gen: gen, Time: f.time})
+	}
+}
+
+// raise does step 3.
+func (f *watermarkRound) raise(ctx context.Context) {
+	if f.time == 0 || len(f.rises) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	if err := f.gc.Config.GCWatermarks.Raise(ctx, f.rises, f.asked); err != nil {
+		f.gc.Log.Info("GC watermarks not raised", "items", len(f.rises), "err", err)
+		return
+	}
+	f.gc.raised.Add(int64(len(f.rises)))
+}
+
+// collectInMemory collects the tombstones of memory storage. On disk they go when their file
+// is compacted.
+func (gc *tombstoneGC) collectInMemory() {
+	if !gc.Config.Memory {
+		return
+	}
+	for _, v := range gc.Slots.All() {
+		v.Store.CollectTombstones(gc.CollectBelow(gc.Identity(v.Service, v.ID.Partition, "")))
+	}
+}

@@ -1,0 +1,276 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// rebuilder replaces damaged slot files with the records of the other replicas.
+type rebuilder struct {
+	*env.Env
+	Needs
+	backfill    *backfill
+	antiEntropy *antiEntropy
+
+	mu      sync.Mutex // held to change a slot's stage; taken before the slot table's lock
+	running map[service.VnodeID]*rebuild
+
+	repairNo        atomic.Uint64 // makes driver keys unique
+	rebuilt, failed atomic.Int64
+}
+
+// rebuild is the job that rebuilds one slot. Its stage is in the slot's state:
+//
+//	found ─another replica serves→ aside ─file quarantined→ filled ─all replicas copied→ serving
+//
+// From aside on it is journaled, and the slot is catching up.
+type rebuild struct {
+	svc    *service.Service
+	id     service.VnodeID
+	name   string // of the slot's file
+	reason string
+	since  time.Time
+
+	aside   *storage.Quarantined // nil if an earlier run quarantined the file
+	settled time.Time            // when writes that the old file acknowledged have reached the others
+	fill    *fill                // nil until copying starts
+
+	// rebuilder.mu guards these.
+	still func() bool // of the latest report of damage
+	again bool        // the new file is damaged too
+}
+
+// errNoReplica says that a slot cannot be rebuilt for now.
+var errNoReplica = errors.New("no other replica serves the partition")
+
+// begin starts rebuilding a slot, unless that is under way.
+func (rb *rebuilder) begin(svc *service.Service, id service.VnodeID, r env.Report) {
+	rb.mu.Lock()
+	defer rb.mu.Unlock()
+	switch x, stage := rb.running[id], rb.Slots.State(id).Stage; {
+	case x == nil:
+		x = &rebuild{svc: svc, id: id, name: r.Name, reason: r.Err.Error(), since: rb.Now(), still: r.Still}
+		rb.running[id] = x
+		rb.setStage(x, slot.Damaged)
+		rb.start(x)
+	case stage == slot.Filling, stage == slot.Salvaged:
+		x.still, x.again = r.Still, true
+	}
+}
+
+// Resume restores the rebuilds of an earlier run and deletes quarantined files that are no
+// longer needed. It is called before the first ring is installed.
+func (rb *rebuilder) Resume() error {
+	if rb.Disk == nil {
+		return nil
+	}
+	notes, err := loadRepairs(rb.Journal)
+	if err != nil {
+		return err
+	}
+	asides, err := rb.Disk.ListQuarantined()
+	if err != nil {
+		return err
+	}
+	for _, name := range asides {
+		if _, noted := notes[name]; noted {
+			continue
+		}
+		if err := rb.Disk.RemoveQuarantined(name); err != nil {
+			return fmt.Errorf("remove a quarantined file: %w", err)
+		}
+	}
+	for name, n := range notes {
+		svc, id, ok := rb.VnodeOfFile(name)
+		if !ok {
+			continue // of a service that is not registered in this run
+		}
+		x := &rebuild{svc: svc, id: id, name: name, reason: n.Reason, since: n.Since, still: func() bool { return true }}
+		rb.running[id] = x
+		rb.setStage(x, n.Stage)
+		rb.Faults.Add(env.Fault{
+			Service: svc.Name, Partition: id.Partition, File: name, State: env.FaultRebuilding, Reason: n.Reason, Since: n.Since,
+		}, x.still)
+	}
+	rb.reportAtStart()
+	return nil
+}
+
+// startResumed starts the rebuilds that Resume has found.
+func (rb *rebuilder) startResumed() {
+	rb.mu.Lock()
+	defer rb.mu.Unlock()
+	for _, x := range rb.running {
+		rb.start(x)
+	}
+}
+
+// setStage sets the stage of x's slot.
+func (rb *rebuilder) setStage(x *rebuild, to slot.Stage) {
+	rb.Slots.Update(x.id, func(s *slot.State) { s.Stage = to })
+}
+
+// damage returns the fields of x that reports change.
+func (rb *rebuilder) damage(x *rebuild) (still func() bool, again bool) {
+	rb.mu.Lock()
+	defer rb.mu.Unlock()
+	return x.still, x.again
+}
+
+func (rb *rebuilder) start(x *rebuild) {
+	key := fmt.Sprintf("repair-%d-%d-%d", x.id.Service, x.id.Partition, rb.repairNo.Add(1))
+	step := ring.Step{Kind: transfer.KindRepair, Partition: x.id.Partition, To: rb.Node}
+	rb.Jobs.Start(key, journal.Session{Step: step}, func(ctx context.Context, d *transfer.Job) {
+		for wait := (system.Backoff{First: 50 * time.Millisecond, Limit: 2 * time.Second}); ; {
+			done, err := rb.attempt(ctx, d, x)
+			if done || ctx.Err() != nil {
+				return
+			}
+			if err != nil {
+				rb.failed.Add(1)
+				rb.Log.Info("slot not rebuilt yet", "service", x.svc.Name, "partition", x.id.Partition, "err", err)
+			}
+			d.Enter("waiting")
+			if !wait.Sleep(ctx) {
+				return
+			}
+		}
+	})
+}
+
+// attempt goes as far as it can; done when there is nothing more to do.
+func (rb *rebuilder) attempt(ctx context.Context, d *transfer.Job, x *rebuild) (done bool, err error) {
+	r := rb.Slots.Ring()
+	switch {
+	case r.Epoch == 0:
+		return false, errors.New("no ring is in force yet")
+	case !x.svc.PlacedOn(r, x.id.Partition, rb.Node):
+		return rb.finish(x, true)
+	}
+	stage := rb.Slots.State(x.id).Stage
+	still, again := rb.damage(x)
+	if stage == slot.Damaged {
+		if !still() {
+			return rb.finish(x, false) // the file has been replaced meanwhile
+		}
+		d.Enter("confirm")
+		if err := rb.othersServe(ctx, r, x); err != nil {
+			return false, err
+		}
+	}
+	if stage == slot.Damaged || stage == slot.Aside || again {
+		d.Enter("quarantine")
+		if gone, err := rb.quarantine(x); gone || err != nil {
+			return false, err
+		}
+	}
+	d.Enter("salvage")
+	if err := rb.salvage(x, d); err != nil {
+		return false, err
+	}
+	d.Enter("settle")
+	if !system.Sleep(ctx, time.Until(x.settled)) {
+		return false, ctx.Err()
+	}
+	d.Enter("fill")
+	if err := rb.refill(ctx, d, x); err != nil {
+		return false, err
+	}
+	if err := rb.Failpoint(wire.RepairWhole); err != nil {
+		return false, err
+	}
+	if _, again := rb.damage(x); again {
+		return false, fmt.Errorf("the new file is damaged too: %w", storage.ErrCorrupt)
+	}
+	return rb.finish(x, false)
+}
+
+// othersServe reports nil if at least one other replica serves the partition, with
+// a file that it can open and that is not known to be damaged. Else the slot keeps
+// what it has: its undamaged records may be all that is left.
+func (rb *rebuilder) othersServe(ctx context.Context, r *ring.Ring, x *rebuild) error {
+	err := errNoReplica
+	for _, y := range x.svc.Members(r, x.id.Partition) {
+		if y.Node == rb.Node || y.CatchingUp || !rb.Config.Up(y.Node) {
+			continue
+		}
+		no := transfer.Confirm(ctx, rb.Slots, x.svc, r, x.id.Partition, y.Node)
+		if no == nil {
+			return nil
+		}
+		err = fmt.Errorf("%w: %s: %w", errNoReplica, y.Node, no)
+	}
+	return err
+}
+
+// refill copies all other replicas, at least one of which must be complete.
+func (rb *rebuilder) refill(ctx context.Context, d *transfer.Job, x *rebuild) error {
+	r := rb.Slots.Ring()
+	p := x.id.Partition
+	if _, werr := rb.Slots.Open(x.svc, p, 0); werr != nil {
+		return werr
+	}
+	if x.fill == nil {
+		x.fill = &fill{services: []*service.Service{x.svc}, incomplete: copyIncomplete, copied: make(map[ring.NodeID]bool)}
+	}
+	if err := rb.backfill.copyFrom(ctx, d, x.fill, x.svc.Members(r, p)); err != nil {
+		return err
+	}
+	if !x.fill.whole {
+		x.fill = nil
+		return fmt.Errorf("%w: all that have answered are incomplete themselves", errNoReplica)
+	}
+	return nil
+}
+
+// finish ends the rebuild of a slot that is complete again, or is gone from this node.
+func (rb *rebuilder) finish(x *rebuild, gone bool) (done bool, err error) {
+	rb.Slots.Ownership.Lock()
+	defer rb.Slots.Ownership.Unlock()
+	r := rb.Slots.Ring()
+	if isGone := !x.svc.PlacedOn(r, x.id.Partition, rb.Node); isGone != gone {
+		return false, errors.New("the ring has changed meanwhile")
+	}
+	stage := rb.Slots.State(x.id).Stage
+	if stage != slot.Damaged {
+		if gone {
+			if err := rb.Journal.PinEpoch(r.Epoch); err != nil {
+				return false, err
+			}
+		}
+		if err := errors.Join(deleteRepair(rb.Journal, x.name), rb.Failpoint(wire.RepairEnded)); err != nil {
+			return false, err
+		}
+	}
+	rb.mu.Lock()
+	delete(rb.running, x.id)
+	rb.setStage(x, slot.Intact)
+	rb.mu.Unlock()
+	rb.Faults.Clear(x.name)
+	rb.Slots.RefreshGate(x.svc, x.id.Partition)
+	if stage == slot.Damaged {
+		return true, nil
+	}
+	if err := rb.Disk.RemoveQuarantined(x.name); err != nil { // the next start tries again
+		rb.Log.Warn("quarantined file not removed", "service", x.svc.Name, "partition", x.id.Partition, "err", err)
+	}
+	if !gone {
+		rb.Log.Warn("slot rebuilt", "service", x.svc.Name, "partition", x.id.Partition, "elapsed", rb.Now().Sub(x.since))
+		rb.rebuilt.Add(1)
+	}
+	return true, nil
+}

@@ -1,0 +1,238 @@
+package service
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+var namePattern = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
+
+// ValidName reports whether a service may have the name.
+func ValidName(name string) bool { return namePattern.MatchString(name) }
+
+// Service is a registered Service with what its vnodes share.
+type Service struct {
+	vnodes.Service
+	ID      uint32
+	Merger  vnodes.Merger          // nil: the newest stamp wins
+	judge   vnodes.Superseder      // nil: by the stamp, without a Merger; never, with one
+	blind   vnodes.BlindCommander  // nil: every command reads
+	Prompt  vnodes.PromptCommander // nil: no command is
+	Pure    bool                   // it is a vnodes.PureQuerier
+	Hooks   bool                   // it is a vnodes.Opener or a vnodes.Closer
+	items   vnodes.CoverMerger     // nil: of coverage items the newest wins
+	Solver  vnodes.Resolver        // nil: a query is answered by one replica
+	Expirer vnodes.Expirer         // nil: no record goes out of date
+	Proto   vnodes.Vnode           // for the pure methods; never runs a command
+	Plain   bool                   // all its requests are exact
+	Info    wire.ServiceInfo
+
+	Index      int // among the services of the node, from 0
+	Partitions int
+}
+
+// New checks s and asks a throw-away vnode what it can do.
+func New(s vnodes.Service, index, partitions int) (*Service, error) {
+	switch {
+	case !ValidName(s.Name):
+		return nil, fmt.Errorf("service %q: a name is 1 to 63 of a-z 0-9 _ -, a letter first", s.Name)
+	case s.N < 0 || s.N > ring.MaxReplicas:
+		return nil, fmt.Errorf("service %s: N is %d, must be 0 to %d", s.Name, s.N, ring.MaxReplicas)
+	case s.New == nil:
+		return nil, fmt.Errorf("service %s: New is missing", s.Name)
+	}
+	svc := &Service{Service: s, ID: wire.ServiceID(s.Name), Proto: s.New(0), Index: index, Partitions: partitions}
+	svc.Merger, _ = svc.Proto.(vnodes.Merger)
+	svc.judge, _ = svc.Proto.(vnodes.Superseder)
+	svc.blind, _ = svc.Proto.(vnodes.BlindCommander)
+	_, svc.Pure = svc.Proto.(vnodes.PureQuerier)
+	switch svc.Proto.(type) {
+	case vnodes.Opener, vnodes.Closer:
+		svc.Hooks = true
+	}
+	svc.Prompt, _ = svc.Proto.(vnodes.PromptCommander)
+	svc.items, _ = svc.Proto.(vnodes.CoverMerger)
+	svc.Solver, _ = svc.Proto.(vnodes.Resolver)
+	svc.Expirer, _ = svc.Proto.(vnodes.Expirer)
+	svc.Info = wire.ServiceInfo{
+		Name: s.Name, Resolves: svc.Solver != nil,
+		Blind: func(cmd []byte) bool { return !svc.Reads(cmd) },
+	}
+	if svc.items != nil {
+		svc.Info.MergeItems = svc.mergeItems
+	}
+	if pruner, ok := svc.Proto.(vnodes.CoverPruner); ok {
+		svc.Info.Prune = func(req []byte, p uint16) bool {
+			defer func() { _ = recover() }() // the partition is asked then
+			return pruner.Prune(req, ring.Partition(p))
+		}
+	}
+	svc.Info.MergeFold = svc.mergeFold
+	if e, ok := svc.Proto.(vnodes.Exacter); ok {
+		svc.Info.Exact = e.Exact
+	} else if svc.Plain = svc.Merger == nil && svc.blind == nil; svc.Plain {
+		svc.Info.Exact = func(string) bool { return true }
+	}
+	return svc, nil
+}
+
+// Reads reports whether cmd must see the newest record to be right. One that makes
+// Blind panic does.
+func (s *Service) Reads(cmd []byte) (reads bool) {
+	defer func() {
+		if recover() != nil {
+			reads = true
+		}
+	}()
+	return s.blind == nil || !s.blind.Blind(cmd)
+}
+
+// Expires is when r goes out of date; zero for never, and if Expires panics.
+func (s *Service) Expires(r vnodes.Record) (at time.Time) {
+	if s.Expirer == nil {
+		return at
+	}
+	defer func() {
+		if recover() != nil {
+			at = time.Time{}
+		}
+	}()
+	return s.Expirer.Expires(r)
+}
+
+// Expire is what is left of r at now; r itself if Expire panics.
+func (s *Service) Expire(r vnodes.Record, now time.Time) (left vnodes.Record) {
+	defer func() {
+		if recover() != nil {
+			left = r
+		}
+	}()
+	return s.Expirer.Expire(r, now)
+}
+
+// Merge makes one record of what is there and what comes in.
+func (s *Service) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
+	if s.Merger != nil {
+		return s.Merger.Merge(key, have, incoming)
+	}
+	return have.Newer(incoming)
+}
+
+// Superseded reports whether have would hide what the new write fresh brings.
+func (s *Service) Superseded(key []byte, have, fresh vnodes.Record) bool {
+	switch {
+	case s.judge != nil:
+		return s.judge.Superseded(key, have, fresh)
+	case s.Merger != nil:
+		return false
+	}
+	return have.Stamp.Compare(fresh.Stamp) > 0
+}
+
+// InfoOn is what routing must know of s on ring r.
+func (s *Service) InfoOn(r *ring.Ring) wire.ServiceInfo {
+	info := s.Info
+	info.N = s.Replicas(r)
+	return info
+}
+
+// mergeItems is the service's merge of two coverage items; a panic in it is an error.
+func (s *Service) mergeItems(req []byte, a, b *vnodes.Item) (merged vnodes.Item, err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			err = fmt.Errorf("%w: %v", ErrPanicked, why)
+		}
+	}()
+	merged, err = s.items.MergeItems(req, *a, *b)
+	return merged, UserError(err)
+}
+
+// Reconcile takes the encoded records that each replica has read, and returns for each the effect that brings it up
+// to date, or nil.
+func (s *Service) Reconcile(records [][]byte) (effects [][]byte, err error) {
+	merged := make(map[string]vnodes.Record)
+	has := make([]map[string]vnodes.Record, len(records))
+	for i, b := range records {
+		writes, err := storage.ParseWrites(b)
+		if err != nil {
+			return nil, fmt.Errorf("records of replica %d: %w", i, err)
+		}
+		has[i] = make(map[string]vnodes.Record, len(writes))
+		for _, w := range writes {
+			r, ok := merged[string(w.Key)]
+			if ok {
+				r = s.Merge(w.Key, r, w.Record)
+			} else {
+				r = w.Record
+			}
+			merged[string(w.Key)], has[i][string(w.Key)] = r, w.Record
+		}
+	}
+	keys := slices.Sorted(maps.Keys(merged))
+	effects = make([][]byte, len(records))
+	for i := range records {
+		var lacks []storage.Write
+		for _, key := range keys {
+			want := merged[key]
+			if have, ok := has[i][key]; !ok || !SameRecord(&have, &want) {
+				lacks = append(lacks, storage.Write{Key: []byte(key), Record: want})
+			}
+		}
+		if len(lacks) > 0 {
+			effects[i] = storage.AppendWrites(nil, lacks)
+		}
+	}
+	return effects, nil
+}
+
+// Bare returns a service without code, which is enough to name its files and place its slots.
+func Bare(name string, n int) *Service {
+	return &Service{Service: vnodes.Service{Name: name, N: n}, ID: wire.ServiceID(name)}
+}
+
+// Promptly reports whether cmd is prompt. One that makes Prompt panic is not.
+func (s *Service) Promptly(cmd []byte) (prompt bool) {
+	defer func() {
+		if recover() != nil {
+			prompt = false
+		}
+	}()
+	return s.Prompt.Prompt(cmd)
+}
+
+// UserError gives a code to an error that the user's code has returned. Without one of its own, it must
+// not be taken for a failure of the node that wraps the same cause, such as a deadline or a full disk.
+func UserError(err error) error {
+	if err == nil {
+		return nil
+	}
+	e, coded := errors.AsType[*wire.Error](err)
+	switch {
+	case !coded:
+		return &wire.Error{Code: wire.ServiceError, Message: err.Error()}
+	case e.Code == wire.OK:
+		return &wire.Error{Code: wire.ServiceError, Message: e.Message}
+	case e.Message == "" && err != error(e): // a wrapped sentinel
+		return &wire.Error{Code: e.Code, Message: strings.TrimSuffix(err.Error(), ": "+e.Code.String()), Epoch: e.Epoch}
+	}
+	return err
+}
+
+// ErrPanicked is wrapped by the error that a panic of the user's code becomes.
+var ErrPanicked = errors.New("the vnode panicked")
+
+// SameRecord reports whether two records are equal.
+func SameRecord(a, b *vnodes.Record) bool {
+	return a.Stamp == b.Stamp && a.Flags == b.Flags && bytes.Equal(a.Value, b.Value)
+}

@@ -1,0 +1,164 @@
+package slot
+
+import (
+	"errors"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// command runs one command, hands out its effect, and answers when it is durable here.
+func (v *Vnode) command(r *wire.Request) {
+	reads := r.Call.Flags&wire.CallRestore == 0 && v.Service.Reads(r.Call.Body)
+	switch {
+	case reads && v.ID.Fallback != "":
+		v.env.Fail(r, wire.Unavailable, "the owner is down, and this command reads what only the owner knows")
+		return
+	case reads && v.Service.Merger == nil && !v.sole():
+		v.env.Fail(r, wire.Refused, "this command reads what it replaces: that needs one replica, a vnode without Blind, or one with Merge")
+		return
+	}
+	x := v.newCommand(r)
+	if err := x.execute(); err != nil {
+		v.refuse(r, err)
+		return
+	}
+	if len(x.tx.writes) == 0 || r.Spreader == nil {
+		v.Append(x.tx.writes, x.durable)
+		return
+	}
+	r.Ahead, r.Reserve, r.Written = v.ahead(x.tx.writes), x.tx.room == roomUnneeded, x
+	effect := storage.AppendWrites(make([]byte, 0, storage.MaxEncodedSize(x.tx.writes)), x.tx.writes)
+	if x.tx.usedActor || v.actorWrites.Load() > 0 {
+		x.storeThenSpread(effect)
+		return
+	}
+	r.Spreader.Spread(effect, x.reply)
+	v.Append(x.tx.writes, x.durable)
+}
+
+// storeThenSpread is for a command that has written under this copy's actor, or may have read such a write that
+// is not durable yet. If a crash lost it here while another replica had it, the actor's next write would claim to
+// have seen it, and erase it together with all that it had replaced.
+func (x *running) storeThenSpread(effect []byte) {
+	if x.tx.usedActor {
+		x.v.actorWrites.Add(1)
+	}
+	x.v.Append(x.tx.writes, func(err error) {
+		if x.tx.usedActor {
+			x.v.actorWrites.Add(-1)
+		}
+		if err == nil {
+			x.r.Spreader.Spread(effect, x.reply)
+		}
+		x.durable(err)
+	})
+}
+
+// running is a command from when it begins to run until what it has written is durable.
+// It holds what most commands need, so that one costs few allocations.
+type running struct {
+	v        *Vnode
+	r        *wire.Request
+	tx       txn
+	reply    []byte
+	write    [1]storage.Write
+	replaced [1]vnodes.Stamp
+}
+
+func (v *Vnode) newCommand(r *wire.Request) *running {
+	x := &running{v: v, r: r}
+	x.tx = txn{v: v, command: x, writes: x.write[:0], replaced: x.replaced[:0]}
+	return x
+}
+
+// execute runs the command and collects its writes, which count only if it returns nil.
+func (x *running) execute() (err error) {
+	v, r := x.v, x.r
+	restores := r.Call.Flags&wire.CallRestore != 0
+	if v.served = true; restores {
+		err = x.restore()
+		v.Changed(x.tx.writes)
+	} else {
+		err = x.run()
+	}
+	switch {
+	case errors.Is(err, service.ErrPanicked):
+		_ = v.renew() // its fields may be half changed; the gate tells later requests of a failure
+		return err
+	case x.tx.err() != nil:
+		err = x.tx.err()
+	case err == nil && (v.Late(r) || r.Caller != nil && r.Caller.Forsaken() && (restores || !v.Service.Reads(r.Call.Body))):
+		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
+		// now, would overwrite what was written since.
+		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
+	case err == nil || len(x.tx.writes) == 0:
+		return err
+	}
+	v.stale.Store(true) // its fields may reflect writes that are undone, or a read that failed
+	return err
+}
+
+// run calls the user's vnode; a panic becomes an error and is logged.
+func (x *running) run() (err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			err = x.v.env.Panicked(x.v.Service, x.v.ID.Partition, why)
+		}
+	}()
+	if x.r.Call.Flags&wire.CallBatch != 0 {
+		return x.runBatch(*x.v.user.Load())
+	}
+	x.reply, err = (*x.v.user.Load()).Command(x.tx.user(x.r.Call.Bucket, x.r.Call.Key), x.r.Call.Body)
+	return service.UserError(err)
+}
+
+// durable answers the command.
+func (x *running) durable(err error) {
+	if err != nil {
+		x.v.stale.Store(true)
+		failure := env.AsError(Unwritten(err))
+		if failure.Code == wire.Internal { // the writes are in the memtable, and may be in the log
+			failure = wire.Errorf(wire.Maybe, "%s", failure.Message)
+		}
+		x.v.env.FailErr(x.r, failure)
+		return
+	}
+	x.r.Reply(wire.OK, x.v.env.Epoch(), x.reply)
+}
+
+// refuse answers a command that has done nothing. If this copy is damaged and there
+// are others, one of those may run it.
+func (v *Vnode) refuse(r *wire.Request, err error) {
+	if errors.Is(err, storage.ErrCorrupt) && v.ID.Fallback == "" && v.Service.Replicas(v.env.Rings.Ring()) > 1 {
+		v.env.Fail(r, wire.NotReadable, err.Error())
+		return
+	}
+	v.env.FailErr(r, err)
+}
+
+// maxBatchWrites bounds the bytes that a batch writes. Short commands may rewrite long records.
+const maxBatchWrites = 256 << 10
+
+// runBatch runs the commands of a call with wire.CallBatch as one. If any fails, nothing is written
+// and the sender runs them separately.
+func (x *running) runBatch(user vnodes.Vnode) error {
+	x.reply = make([]byte, 0, 32)
+	for rest := x.r.Call.Body; len(rest) > 0; {
+		var c wire.BatchedCall
+		var ok bool
+		if rest, ok = c.Cut(rest); !ok || c.Partition != x.r.Partition {
+			return wire.Errorf(wire.Refused, "the batch is malformed")
+		}
+		reply, err := user.Command(x.tx.user(x.r.Call.Bucket, c.Key), c.Body)
+		if err != nil || x.tx.err() != nil || storage.MaxEncodedSize(x.tx.writes) > maxBatchWrites {
+			x.tx.handle.Call().Err = nil // else it would be the result of every command
+			return wire.Errorf(wire.Refused, "a command of the batch has failed or writes too much")
+		}
+		x.reply = (&wire.BatchedReply{Body: reply}).Append(x.reply)
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package slot
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// OpenForCover returns a slot's vnode once its gate admits the coverage call c.
+func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.CoverCall) (*Vnode, error) {
+	for fetched := false; ; {
+		v, err := t.Open(svc, ring.Partition(c.Partition), c.Gen)
+		if v != nil && v.doubted() {
+			if err := v.Await(ctx, (*Vnode).applyDoubts); err != nil {
+				return nil, err
+			}
+		}
+		verdict, code, reason := behind, wire.Behind, ""
+		if err == nil {
+			g := v.Gate()
+			verdict, code = g.check(wire.OpCover, c.Gen)
+			reason = g.Reason
+		} else if e := env.AsError(err); e.Code != wire.Behind {
+			e.Epoch = t.Epoch()
+			return nil, e
+		}
+		switch {
+		case verdict == admit && v.begun.Load():
+			if err := v.Check(); err != nil { // opens the file, if nobody has yet
+				return nil, env.AsError(err)
+			}
+			return v, nil
+		case verdict == admit: // the user's vnode is being opened
+		case verdict == behind && !fetched:
+			fetched = true
+			if err := t.Fetch(ctx, ring.Epoch(c.Epoch)); err != nil {
+				return nil, &wire.Error{Code: wire.Behind, Message: err.Error(), Epoch: t.Epoch()}
+			}
+		case verdict == behind, verdict == reject:
+			return nil, &wire.Error{Code: code, Message: reason, Epoch: t.Epoch()}
+		default:
+			return nil, &wire.Error{Code: wire.Unavailable, Message: "the partition is about to move", Epoch: t.Epoch()}
+		}
+		if v != nil {
+			if err := v.Idle(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+// Cover answers a coverage call or a fold. current says that the records hold all that the log has committed.
+func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit func(*wire.Item) error) (err error) {
+	tx := &txn{v: v, stop: ctx.Err, current: current}
+	if c.Fold {
+		err = v.fold(ctx, c, emit)
+	} else {
+		coverer, _ := v.Service.Proto.(vnodes.Coverer)
+		if c.For == "" {
+			if coverer, err = v.coverer(ctx, tx.Exact()); err != nil {
+				return env.AsError(err)
+			}
+		}
+		_, err = v.call(func() ([]byte, error) { return nil, runCover(ctx, coverer, tx, c, emit) })
+	}
+	switch {
+	case tx.err() != nil && !errors.Is(tx.err(), storage.ErrClosed):
+		return env.AsError(tx.err())
+	case tx.err() != nil || c.For == "" && !v.servesStill():
+		return &wire.Error{Code: wire.Moved, Epoch: v.env.Epoch()} // what came so far was right; the end may be missing
+	case err != nil:
+		return env.AsError(err)
+	}
+	return nil
+}
+
+// runCover calls the user's Cover.
+func runCover(ctx context.Context, coverer vnodes.Coverer, tx *txn, c *wire.CoverCall, emit func(*wire.Item) error) error {
+	var item vnodes.Item // one allocation for all
+	var stopped error
+	user := tx.user("", nil)
+	tx.handle.Call().After = c.After
+	err := coverer.Cover(user, c.Body, func(it vnodes.Item) error {
+		if len(c.After) > 0 && bytes.Compare(it.Key, c.After) <= 0 {
+			return nil
+		}
+		if stopped = ctx.Err(); stopped == nil {
+			item = it
+			stopped = emit(&item)
+		}
+		return stopped
+	})
+	if stopped != nil {
+		return err
+	}
+	return service.UserError(err)
+}
+
+// coverer returns the user's vnode for a coverage call, brought up to date if the call is exact.
+func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Coverer, error) {
+	if exact && v.outdated() || !v.begun.Load() {
+		refreshed := make(chan error, 1)
+		if err := v.Await(ctx, func(v *Vnode) { refreshed <- v.refresh(true) }); err != nil {
+			return nil, err
+		}
+		if err := <-refreshed; err != nil {
+			return nil, err
+		}
+	}
+	return (*v.user.Load()).(vnodes.Coverer), nil
+}

@@ -1,0 +1,28 @@
+// Package slot is the core of a host: the [Table] of this node's slots, and the [Vnode] that serves each.
+//
+// # The table
+//
+// It has the installed ring and each slot's [State], in which the parts note what keeps the slot from serving: it
+// waits for hints, is being filled, or is damaged. From these the table derives the slot's [Gate], the only thing
+// that a request is checked against. A part changes the state with Update, and then calls RefreshGate.
+//
+// # A vnode
+//
+// It starts at its first use, and opens its [Store] only when a record is needed. A request takes this way:
+//
+//	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
+//	requests.go   the gate admits, holds or refuses it
+//	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
+//	command.go    any other command runs, hands out its effect, and is appended
+//	merge.go      an effect is merged; Append is the only way in which records change
+//	tx.go         the user's code reads and writes through a txn
+//
+// The table knows the replicated log only as [Logs] and [Log], and nothing of handoff, hints or repair. Those merge
+// records with MergeFrom, read the Store, follow changes with a [Tail], and change the gate's [Phase].
+//
+// # Concurrency
+//
+// A vnode's turn is held to run one request or function, by its worker or by a caller that finds it idle. A method
+// marked "Worker only" needs the turn: call it from Do, Post or Await. Queries run beside the turn. The table owns
+// the workers, and Close waits for them.
+package slot

@@ -1,0 +1,54 @@
+package slot
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// openSlotStore wraps a store that is open already.
+func openSlotStore(st storage.Store) *Store {
+	s := new(Store)
+	s.inner.Store(&st)
+	return s
+}
+
+const (
+	InboxSize        = inboxSize
+	HeldMax          = heldMax
+	StopEvery        = stopEvery
+	MaxSnapshotBytes = maxSnapshotBytes
+	SweepChunk       = sweepChunk
+)
+
+func (t *Table) Mutex() *sync.Mutex           { return &t.mu }
+func (t *Table) SnapshotBytes() *atomic.Int64 { return &t.snapshotBytes }
+func (t *Table) Stopping() bool               { return t.stopping.Load() }
+
+func (v *Vnode) InboxLen() int                 { return v.inbox.len() }
+func (v *Vnode) Turns() uint32                 { return v.turns.Load() }
+func (v *Vnode) Queued() int32                 { return v.queued.Load() }
+func (v *Vnode) Outdated() bool                { return v.outdated() }
+func (v *Vnode) Promptly(r *wire.Request) bool { return v.promptly(r) }
+func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }
+
+func (v *Vnode) Survey(ctx context.Context, end time.Time) error {
+	return v.survey(ctx, time.Now(), end)
+}
+
+func (v *Vnode) SurveyTurn(ctx context.Context) error {
+	return v.sweepTurn(ctx, time.Now(), surveyRest)
+}
+
+// FallbackTx returns the Tx of a command in a fallback that holds the records of st.
+func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {
+	v := &Vnode{env: e, ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
+	return (&txn{v: v, command: &running{v: v}}).user("", nil)
+}

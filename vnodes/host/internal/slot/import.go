@@ -1,0 +1,51 @@
+package slot
+
+import (
+	"cmp"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// importer is a vnode that derives records, such as a change feed, from all writes. It is shown those
+// that bypass its commands before they are stored, and what it writes is stored with them.
+type importer interface {
+	Importing(tx *vnodes.Tx, key []byte, r vnodes.Record) error
+}
+
+// derive shows x's writes to an importer, and adds those that it makes. Worker only.
+func (x *running) derive() error {
+	user := x.v.user.Load()
+	if user == nil {
+		return nil
+	}
+	im, ok := (*user).(importer)
+	if !ok {
+		return nil
+	}
+	derived := txn{v: x.v, command: x, log: x.tx.log}
+	tx := derived.user("", nil)
+	_, err := x.v.call(func() (_ []byte, err error) {
+		for i := 0; i < len(x.tx.writes) && err == nil; i++ {
+			err = im.Importing(tx, x.tx.writes[i].Key, x.tx.writes[i].Record)
+		}
+		return nil, err
+	})
+	x.tx.writes, x.tx.replaced = append(x.tx.writes, derived.writes...), append(x.tx.replaced, derived.replaced...)
+	return cmp.Or(derived.err(), err)
+}
+
+// withDerived is derive for hints, if v is the only replica. Worker only.
+func (v *Vnode) withDerived(hints []storage.Write) ([]storage.Write, error) {
+	if _, ok := v.Service.Proto.(importer); !ok || v.ID.Fallback != "" || v.Service.Replicas(v.env.Rings.Ring()) != 1 {
+		return hints, nil
+	}
+	if err := v.refresh(false); err != nil {
+		return nil, err
+	}
+	x := v.newCommand(&wire.Request{})
+	x.tx.writes = hints
+	err := x.derive()
+	return x.tx.writes, err
+}

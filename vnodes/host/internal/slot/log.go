@@ -1,0 +1,171 @@
+package slot
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Logs is the replicated logs of a node's slots.
+type Logs interface {
+	// Begin starts the log of v. Worker only.
+	Begin(v *Vnode) Log
+	// Unfinished reports whether a log that has not begun has entries to apply, or lost state to recover.
+	Unfinished(svc *service.Service, p ring.Partition) bool
+	// Reset durably empties the log of a slot without a vnode. With lost, the replica may have forgotten entries.
+	Reset(svc *service.Service, p ring.Partition, lost bool) error
+}
+
+// Log is the replicated log of one slot. The vnode hands it the requests that concern it, and runs commands and
+// queries for it: see RunLogged and QueryLogged.
+type Log interface {
+	// Worker only.
+	Configure(*Gate)      // follows a new gate
+	Handle(*wire.Request) // answers another replica
+	Serve(*wire.Request)  // answers an exact request
+	Drain(*wire.Request)  // holds a request until the log is applied
+	UserReplaced()        // notes that a new value of the user's type serves from here on
+	Stop()
+
+	// Unfinished reports whether the log has writes that the records lack.
+	Unfinished() bool
+	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a lease that this
+	// replica lacks.
+	BeginRead(view *View, arrived time.Time) bool
+	// StillAt reports whether this replica leads, and its records have no entry after index.
+	StillAt(index uint64) bool
+}
+
+// Log returns the slot's log, nil if it has not begun.
+func (v *Vnode) Log() Log {
+	if l := v.joined.Load(); l != nil {
+		return *l
+	}
+	return nil
+}
+
+// JoinLog returns the slot's log, which begins at its first use. Worker only.
+func (v *Vnode) JoinLog() Log {
+	if v.Log() == nil {
+		v.joined.Store(new(v.table.Logs.Begin(v)))
+	}
+	return v.Log()
+}
+
+// Prepare makes the user's vnode ready to serve r for the log's leader. With elected this is the first request of a
+// term, and behind says that the records lack some of the log. If it reports false, r has been answered or queued.
+// Worker only.
+func (v *Vnode) Prepare(r *wire.Request, elected, behind bool) bool {
+	if elected && (v.served || behind) { // others may have led since, or the log has yet to tell it of its writes
+		v.MarkStale()
+	}
+	if !v.refreshFor(r) {
+		return false
+	}
+	v.served = true
+	return true
+}
+
+// Result is the result of a command that has run on top of the log.
+type Result struct {
+	Code    wire.Code
+	Reply   []byte
+	Writes  []storage.Write // none if it has failed
+	NoRoom  bool            // a full disk has failed it
+	Latest  uint64          // the time of its latest stamp
+	Expired uint64          // as in View
+
+	run  running
+	view View
+}
+
+var results = sync.Pool{New: func() any { return new(Result) }}
+
+// RunLogged runs a command in view, and stores nothing. The result is valid until its Release. Worker only.
+func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
+	c := results.Get().(*Result)
+	x := &c.run
+	x.v, x.r, c.view = v, r, *view
+	x.tx.v, x.tx.command, x.tx.log = v, x, &c.view
+	c.view.time = max(view.Mark.Time, clock.Time(v.env.Now()), v.tooOld(newWrite))
+	err := x.execute()
+	if c.Code, c.Reply = v.result(x.reply, err); err == nil {
+		c.Writes = x.tx.writes
+	}
+	c.NoRoom, c.Latest, c.Expired = err != nil && x.tx.room == roomRefused, c.view.time, c.view.Expired
+	return c
+}
+
+// Release recycles c.
+func (c *Result) Release() {
+	tx := &c.run.tx
+	clear(tx.writes)
+	*c = Result{run: running{tx: txn{writes: tx.writes[:0], replaced: tx.replaced[:0]}}}
+	results.Put(c)
+}
+
+// queries recycles the txns of exact queries, which would be most of a read's garbage.
+var queries = sync.Pool{New: func() any { return &txn{log: new(View)} }}
+
+// newQuery returns the txn of an exact query, with an empty view. endQuery must follow.
+func (v *Vnode) newQuery() *txn {
+	tx := queries.Get().(*txn)
+	tx.v = v
+	return tx
+}
+
+func (t *txn) endQuery() {
+	*t.log = View{}
+	*t = txn{log: t.log}
+	queries.Put(t)
+}
+
+// QueryLogged runs a query in view. expired is as in View. Worker only.
+func (v *Vnode) QueryLogged(r *wire.Request, view *View) (code wire.Code, reply []byte, expired uint64) {
+	tx := v.newQuery()
+	defer tx.endQuery()
+	*tx.log = *view
+	code, reply = v.result(v.answerIn(tx, r))
+	return code, reply, tx.log.Expired
+}
+
+// QueryLeased answers an exact query on any goroutine, if this replica holds the lease or a stale answer will do;
+// else it reports false. With noWait it also does so rather than wait for the disk.
+func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply []byte, ok bool) {
+	tx := v.newQuery()
+	defer tx.endQuery()
+	l, view := v.Log(), tx.log
+	if view.Stale = r.Call.Stale(); !l.BeginRead(view, r.Arrived) {
+		return 0, nil, false
+	}
+	tx.noWait = noWait
+	reply, err := v.answerIn(tx, r)
+	if tx.needsDisk() {
+		return 0, nil, false
+	}
+	code, reply = v.result(reply, err)
+	if view.Stale {
+		return code, reply, !view.unsure || !r.Hasty
+	}
+	// Several reads are of one moment unless later entries were applied meanwhile.
+	return code, reply, view.Expired == 0 && (view.reads <= 1 || l.StillAt(view.Mark.Index))
+}
+
+// result turns what the user's vnode has returned for an exact request into a reply.
+func (v *Vnode) result(reply []byte, err error) (wire.Code, []byte) {
+	if err == nil {
+		return wire.OK, reply
+	}
+	if c := v.Gate().Voting; errors.Is(err, storage.ErrCorrupt) && c != nil && c.Voters() > 1 {
+		return wire.NotReadable, []byte(err.Error()) // another replica will take over
+	}
+	e := env.AsError(err)
+	return e.Code, []byte(e.Message)
+}

@@ -1,0 +1,154 @@
+package slot
+
+import (
+	"bytes"
+	"hash/maphash"
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Overlay is writes in log order. Its elements never change, so a copy of the slice is a snapshot.
+type Overlay []LoggedWrite
+
+// LoggedWrite is a write of a log entry.
+type LoggedWrite struct {
+	encoded []byte // by storage.AppendWrite, in its entry
+	Index   uint64
+	hash    uint64 // of the key
+}
+
+func (l *LoggedWrite) decode() (w storage.Write) {
+	_, _ = storage.CutWrite(l.encoded, &w) // Add has checked it
+	return w
+}
+
+// Key returns the key that l writes.
+func (l *LoggedWrite) Key() []byte {
+	key, _, _ := wire.CutBytes(l.encoded)
+	return key
+}
+
+var overlaySeed = maphash.MakeSeed()
+
+// Add adds the encoded writes of an entry, all or none, and returns the latest time of their stamps.
+func (o *Overlay) Add(index uint64, writes []byte) (newest uint64, err error) {
+	if len(*o) == cap(*o) {
+		*o = slices.Grow(*o, 32)
+	}
+	more := *o
+	err = storage.EachWrite(writes, func(key []byte, stamp vnodes.Stamp, encoded []byte) {
+		more = append(more, LoggedWrite{encoded, index, maphash.Bytes(overlaySeed, key)})
+		newest = max(newest, stamp.Time)
+	})
+	if err == nil {
+		*o = more
+	}
+	return newest, err
+}
+
+// UpTo returns the writes of the entries up to index.
+func (o Overlay) UpTo(index uint64) Overlay {
+	for len(o) > 0 && o[len(o)-1].Index > index {
+		o = o[:len(o)-1]
+	}
+	return o
+}
+
+// Find returns the newest record under key, false if there is none.
+func (o Overlay) Find(key []byte) (vnodes.Record, bool) {
+	if len(o) == 0 {
+		return vnodes.Record{}, false
+	}
+	for i, hash := len(o)-1, maphash.Bytes(overlaySeed, key); i >= 0; i-- {
+		if o[i].hash == hash && bytes.Equal(o[i].Key(), key) {
+			return o[i].decode().Record, true
+		}
+	}
+	return vnodes.Record{}, false
+}
+
+// Size is the bytes of the encoded writes.
+func (o Overlay) Size() (n int) {
+	for i := range o {
+		n += len(o[i].encoded)
+	}
+	return n
+}
+
+// AppendWrites appends the writes in log order. It leaves out most of those that a later one replaces.
+func (o Overlay) AppendWrites(to []storage.Write) []storage.Write {
+	var last [512]int32 // by hash
+	for i := range o {
+		last[o[i].hash%uint64(len(last))] = int32(i)
+	}
+	for i := range o {
+		l := &o[last[o[i].hash%uint64(len(last))]]
+		if l == &o[i] || l.hash != o[i].hash || !bytes.Equal(l.Key(), o[i].Key()) {
+			to = append(to, o[i].decode())
+		}
+	}
+	return to
+}
+
+// scan is the type of Store.Ascend.
+type scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
+
+// ascend is a scan of the records, with o laid on top.
+func (o Overlay) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	above := slices.DeleteFunc(o.AppendWrites(nil), func(w storage.Write) bool { return bytes.Compare(w.Key, from) < 0 })
+	slices.Reverse(above)
+	slices.SortStableFunc(above, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
+	above = slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
+	more := true
+	err := records(from, func(key []byte, r vnodes.Record) bool {
+		for ; more && len(above) > 0 && bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
+			more = fn(above[0].Key, above[0].Record)
+		}
+		if len(above) > 0 && bytes.Equal(above[0].Key, key) {
+			r, above = above[0].Record, above[1:]
+		}
+		more = more && fn(key, r)
+		return more
+	})
+	for ; err == nil && more && len(above) > 0; above = above[1:] {
+		more = fn(above[0].Key, above[0].Record)
+	}
+	return err
+}
+
+// View is how an exact call sees the log.
+type View struct {
+	Overlay     Overlay // lies on top of the records
+	Uncommitted Overlay // of a stale read: may be acknowledged already
+	Mark        consensus.Mark
+	Newest      uint64 // of a command: no write of overlay has a later stamp
+	NoRoom      string // of a command: why a majority could not store more records
+	Stale       bool
+
+	time    uint64 // of a command: its latest stamp
+	reads   int    // of the store
+	unsure  bool   // a stale read has touched an uncommitted write
+	Expired uint64 // a time after mark that the call has seen pass
+
+	finds    int
+	newestOf map[uint64]int // by hash of a key: the length of overlay up to its last write; nil at first
+}
+
+// find is overlay.find. A call that reads many keys beside many unapplied writes, as a restore does, indexes them.
+func (v *View) find(key []byte) (vnodes.Record, bool) {
+	const finds, writes = 32, 256
+	if v.finds++; v.finds < finds || len(v.Overlay) < writes {
+		return v.Overlay.Find(key)
+	}
+	if v.newestOf == nil {
+		v.newestOf = make(map[uint64]int, len(v.Overlay))
+		for i := range v.Overlay {
+			v.newestOf[v.Overlay[i].hash] = i + 1
+		}
+	}
+	return v.Overlay[:v.newestOf[maphash.Bytes(overlaySeed, key)]].Find(key)
+}

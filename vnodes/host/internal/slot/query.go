@@ -1,0 +1,90 @@
+package slot
+
+import (
+	"errors"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// query answers a readable read beside the worker; false if the worker must decide after all.
+func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
+	if v.Service.Hooks {
+		if !v.queries.TryRLock() {
+			return 0, nil, false
+		}
+		defer v.queries.RUnlock()
+	}
+	if r.Exact {
+		code, reply, ok = v.QueryLeased(r, v.Service.Pure)
+		return code, reply, ok && v.servesStill()
+	}
+	tx := &txn{v: v, noWait: v.Service.Pure}
+	reply, err := v.answerIn(tx, r)
+	if tx.needsDisk() {
+		return 0, nil, false
+	}
+	if err != nil {
+		e := env.AsError(err)
+		code, reply = e.Code, []byte(e.Message)
+	}
+	return code, reply, v.servesStill()
+}
+
+// readable reports whether r, an OpRead, can be answered beside the worker.
+func (v *Vnode) readable(r *wire.Request) bool {
+	if v.env.Config.Off.Has(fastpath.InlineReads) || !v.opened() || v.doubted() || v.Late(r) || v.outdated() && v.needsCurrent(r) {
+		return false
+	}
+	g := v.Gate()
+	verdict, _ := g.admits(r)
+	return verdict == admit && !v.draining(g) && !v.wrongMode(g, r) && !v.converting(r) && (!r.Exact || v.Log() != nil)
+}
+
+// servesStill reports whether what was read beside the worker counts.
+func (v *Vnode) servesStill() bool {
+	g := v.Gate()
+	return g.Phase != Gone && g.Phase != Proposed
+}
+
+func (v *Vnode) answer(r *wire.Request) ([]byte, error) { return v.answerIn(&txn{v: v}, r) }
+
+func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
+	if v.sole() && v.env.LogFailed() { // a fallback may be taking the writes
+		return nil, wire.Errorf(wire.ShuttingDown, "the node is stopping: its commit log has failed")
+	}
+	c := &r.Call
+	q, ok := (*v.user.Load()).(vnodes.Querier)
+	if !ok {
+		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.Service.Name)
+	}
+	if r.Flags&wire.FlagRecords != 0 {
+		return v.read(tx, q, c)
+	}
+	reply, err := v.call(func() ([]byte, error) {
+		reply, err := q.Query(tx.user(c.Bucket, c.Key), c.Body)
+		return reply, service.UserError(err)
+	})
+	if tx.err() != nil {
+		return nil, tx.err()
+	}
+	return reply, err
+}
+
+// read runs a query and returns the records that it read, for read repair. The query's own
+// result is ignored unless it panics.
+func (v *Vnode) read(tx *txn, q vnodes.Querier, c *wire.Call) ([]byte, error) {
+	tx.seen = new([]storage.Write)
+	_, err := v.call(func() ([]byte, error) { return q.Query(tx.user(c.Bucket, c.Key), c.Body) })
+	switch {
+	case tx.err() != nil:
+		return nil, tx.err()
+	case errors.Is(err, service.ErrPanicked):
+		return nil, err
+	}
+	return storage.AppendWrites(nil, *tx.seen), nil
+}

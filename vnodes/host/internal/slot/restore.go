@@ -1,0 +1,68 @@
+package slot
+
+import (
+	"bytes"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// restore is run for records of a backup, the body: each is stored as a new write of
+// what it says, merged with what is there.
+func (x *running) restore() (err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			err = x.v.env.Panicked(x.v.Service, x.v.ID.Partition, why)
+		}
+	}()
+	if err := x.tx.claimRoom(); err != nil {
+		return err
+	}
+	writes, err := storage.ParseWrites(bytes.Clone(x.r.Call.Body)) // they outlive the call
+	if err != nil {
+		return wire.Errorf(wire.BadRequest, "records to restore: %v", err)
+	}
+	latest := clock.Time(x.v.env.Now()) + clock.Span(clock.MaxAhead)
+	for i := range writes {
+		switch t := writes[i].Record.Stamp.Time; {
+		case writes[i].Record.Deleted() || i > 0 && bytes.Compare(writes[i-1].Key, writes[i].Key) >= 0:
+			return wire.Errorf(wire.BadRequest, "records to restore come in the order of their keys, and none is deleted")
+		case t > latest:
+			return wire.Errorf(wire.ClockAhead, "the backup was made at a time %d ms ahead of this node's clock: set the clocks of the nodes", (t-latest)>>16)
+		}
+		if err := x.restoreOne(&writes[i]); err != nil {
+			return err
+		}
+	}
+	return x.derive()
+}
+
+// restoreOne adds to the command's writes what w becomes here.
+func (x *running) restoreOne(w *storage.Write) error {
+	have, ok, err := x.tx.stored(w.Key)
+	if err != nil {
+		return err
+	}
+	base := have.Stamp
+	if base.Compare(w.Record.Stamp) < 0 {
+		base = w.Record.Stamp
+	}
+	r := vnodes.Record{Value: w.Record.Value}
+	if re, ok := x.v.Service.Proto.(vnodes.Restorer); ok {
+		r.Value = re.Restored(w.Key, w.Record)
+	}
+	if r.Stamp, err = x.stamp(base); err != nil {
+		return err
+	}
+	if ok {
+		r = x.v.Service.Merge(w.Key, have, r)
+	}
+	w.Record = r
+	if err := storage.CheckWrites([]storage.Write{*w}); err != nil {
+		return err
+	}
+	x.tx.writes, x.tx.replaced = append(x.tx.writes, *w), append(x.tx.replaced, base)
+	return nil
+}

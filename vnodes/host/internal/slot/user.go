@@ -1,0 +1,219 @@
+package slot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// instance is the value of the user's type that serves a vnode. Its fields may cache records, so it is
+// replaced once the records differ from what its own commands have written. That happens at the next
+// request that depends on it: a command, or a read for which Tx.Exact is true.
+type instance struct {
+	user     atomic.Pointer[vnodes.Vnode] // swapped by the worker
+	begun    atomic.Bool                  // user is open
+	stale    atomic.Bool                  // user's fields may not match the records
+	unsynced atomic.Int32                 // not 0 while writes from before user was made are not durable
+
+	// queries is held for writing from Close until the next Opened has returned, and for reading by the
+	// queries beside the worker. Those of a service without either hook skip it.
+	queries sync.RWMutex
+
+	served bool               // user has served requests; worker only
+	cancel context.CancelFunc // ends the context of Opened; worker only
+}
+
+// Changed is called before writes that no command of the user's vnode has made are stored. Worker only.
+func (v *Vnode) Changed(writes []storage.Write) {
+	if len(writes) == 0 {
+		return
+	}
+	inv, ok := (*v.user.Load()).(vnodes.Invalidator)
+	if ok {
+		_, err := v.call(func() ([]byte, error) {
+			for i := range writes {
+				inv.Invalidate(writes[i].Key)
+			}
+			return nil, nil
+		})
+		ok = err == nil
+	}
+	if !ok {
+		v.stale.Store(true)
+	}
+}
+
+// MarkStale has the user's vnode replaced before the next request that depends on its fields.
+func (v *Vnode) MarkStale() { v.stale.Store(true) }
+
+// Stale reports whether that is pending.
+func (v *Vnode) Stale() bool { return v.stale.Load() }
+
+// outdated reports whether the worker must call refresh before the user's vnode serves.
+func (v *Vnode) outdated() bool { return v.stale.Load() || v.unsynced.Load() > 0 }
+
+// needsCurrent reports whether the reply to r must reflect every change of the records.
+func (v *Vnode) needsCurrent(r *wire.Request) bool {
+	if r.Exact {
+		return r.Op != wire.OpRead || !r.Call.Stale()
+	}
+	return r.Op == wire.OpCommand || v.sole()
+}
+
+// refreshFor makes the user's vnode ready to serve r. If it reports false, r has been answered or
+// queued. Worker only.
+func (v *Vnode) refreshFor(r *wire.Request) bool {
+	if !v.outdated() || !v.needsCurrent(r) {
+		return true
+	}
+	if v.borrowed { // hooks may block, and the connection's cork would hold back a sync
+		v.enqueue(r)
+		return false
+	}
+	if err := v.refresh(r.Op != wire.OpCommand); err != nil {
+		v.env.FailErr(r, err)
+		return false
+	}
+	return true
+}
+
+// refresh replaces the user's vnode if it is stale. Reads see only durable records, so for one of
+// those it also waits for earlier writes. Worker only.
+func (v *Vnode) refresh(read bool) error {
+	if v.stale.Load() {
+		if err := v.renew(); err != nil {
+			return err
+		}
+	}
+	if read {
+		v.awaitEarlierWrites()
+	}
+	return nil
+}
+
+// awaitEarlierWrites waits until the writes from before the user's vnode was made are durable or have
+// failed. Worker only.
+func (v *Vnode) awaitEarlierWrites() {
+	if v.unsynced.Load() > 0 {
+		_ = v.Store.Sync() // each write's own caller gets the error
+	}
+}
+
+// renew closes the user's vnode and opens a new one. Worker only.
+func (v *Vnode) renew() error {
+	v.unsynced.Add(1)
+	v.stale.Store(false)
+	if l := v.Log(); l != nil {
+		l.UserReplaced()
+	}
+	v.closeUser()
+	err := v.openUser()
+	v.queries.Unlock()
+	v.Store.Append(nil, func(error) { v.unsynced.Add(-1) }) // last: until here, a query could meet the old one
+	return err
+}
+
+// openUser makes and opens the user's vnode. If that fails, the slot is lost. Worker only.
+func (v *Vnode) openUser() error {
+	v.served = false
+	user := vnodes.Vnode(unmade{})
+	_, err := v.call(func() ([]byte, error) {
+		made := v.Service.New(v.ID.Partition)
+		if made == nil {
+			return nil, errors.New("the service's New made no vnode")
+		}
+		user = made
+		o, ok := user.(vnodes.Opener)
+		if !ok {
+			return nil, nil
+		}
+		var ctx context.Context
+		ctx, v.cancel = context.WithCancel(v.env.Ctx)
+		return nil, o.Opened(ctx)
+	})
+	v.user.Store(&user)
+	defer v.begun.Store(true)
+	if err == nil {
+		return nil
+	}
+	reason := fmt.Sprintf("partition %d of service %s did not open: %v", v.ID.Partition, v.Service.Name, err)
+	v.env.Log.Error("vnode did not open", "service", v.Service.Name, "partition", v.ID.Partition, "err", err)
+	if v.ID.Fallback == "" {
+		v.table.Update(v.ID, func(s *State) { s.Lost = reason })
+	}
+	v.SetGate(Gate{Phase: Lost, Gen: v.Gate().Gen, Reason: reason})
+	return wire.Errorf(wire.Unavailable, "%s", reason)
+}
+
+// closeUser ends the context of the user's vnode, waits for its queries and closes it. It leaves queries
+// locked. Worker only.
+func (v *Vnode) closeUser() {
+	if v.begun.Store(false); v.cancel != nil {
+		v.cancel()
+	}
+	v.queries.Lock()
+	if c, ok := (*v.user.Load()).(vnodes.Closer); ok {
+		v.hook("Close", c.Close)
+	}
+}
+
+// unmade stands in for a user's vnode that could not be made.
+type unmade struct{}
+
+var errUnmade = errors.New("the service made no vnode")
+
+func (unmade) Command(*vnodes.Tx, []byte) ([]byte, error) { return nil, errUnmade }
+
+func (unmade) Query(*vnodes.Tx, []byte) ([]byte, error) { return nil, errUnmade }
+
+func (unmade) Cover(*vnodes.Tx, []byte, func(vnodes.Item) error) error { return errUnmade }
+
+// call runs a user's function; a panic becomes an error and is logged.
+func (v *Vnode) call(fn func() ([]byte, error)) (reply []byte, err error) {
+	return v.env.Guard(v.Service, v.ID.Partition, fn)
+}
+
+// hook calls one of the user's hooks that have nothing to decide.
+func (v *Vnode) hook(name string, fn func() error) {
+	if _, err := v.call(func() ([]byte, error) { return nil, fn() }); err != nil {
+		v.env.Log.Warn("vnode's hook failed", "kind", name, "service", v.Service.Name, "partition", v.ID.Partition, "err", err)
+	}
+}
+
+// TellHandoff tells the user's vnode how a handoff has ended. Worker only.
+func (v *Vnode) TellHandoff(to ring.NodeID, committed bool) {
+	user := *v.user.Load()
+	if f, ok := user.(vnodes.HandoffFinisher); ok && committed {
+		v.hook("HandoffFinished", func() error { f.HandoffFinished(to); return nil })
+	}
+	if c, ok := user.(vnodes.HandoffCanceller); ok && !committed {
+		v.hook("HandoffCancelled", func() error { c.HandoffCancelled(to); return nil })
+	}
+}
+
+// HandoffStarting asks the user's vnode whether its state may move to another node now.
+func (v *Vnode) HandoffStarting(to ring.NodeID) error {
+	if _, ok := v.Service.Proto.(vnodes.HandoffStarter); !ok {
+		return nil
+	}
+	var err error
+	ran := v.Do(func(v *Vnode) {
+		if starter, ok := (*v.user.Load()).(vnodes.HandoffStarter); ok {
+			_, err = v.call(func() ([]byte, error) { return nil, starter.HandoffStarting(to) })
+		}
+	})
+	if !ran {
+		return storage.ErrClosed
+	}
+	if err != nil {
+		return fmt.Errorf("service %s refuses for now: %w", v.Service.Name, err)
+	}
+	return nil
+}

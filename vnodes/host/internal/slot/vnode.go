@@ -1,0 +1,226 @@
+package slot
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+const heldMax = 4096 // requests held while a switch lasts; more are answered OVERLOAD
+
+// Vnode is one running vnode: a worker goroutine that runs commands, appends to the store and
+// swaps the gate. Prompt requests run on the caller's goroutine instead; see prompt.go.
+// "Worker only" means that the caller holds turn.
+type Vnode struct {
+	// Fields that every request reads come first, to share cache lines.
+	Service *service.Service
+	env     *env.Env
+	table   *Table
+	Store   *Store
+	gate    atomic.Pointer[Gate]
+	joined  atomic.Pointer[Log] // nil until the slot uses its log
+	instance
+	meter    meter
+	stuck    atomic.Bool     // it has been with one message for long while others wait
+	doubts   atomic.Uint32   // incremented when hints for the slot may exist; see Doubt
+	applied  atomic.Uint32   // doubts as of the current gate
+	queued   atomic.Int32    // messages that were sent and are not run yet
+	turns    atomic.Uint32   // messages started
+	turn     system.LongLock // held to run one message
+	borrowed bool            // turn is held by another goroutine than the worker; under turn
+	ended    bool            // the worker has ended; under turn
+	ID       service.VnodeID
+
+	snapshots []*snapshot      // worker only, like the next: the running folds
+	scratch   []byte           // of the record that is looked at
+	incoming  [1]storage.Write // room for the usual effect of one write
+
+	tailMu sync.Mutex         // held for one map operation
+	tails  map[*Tail]struct{} // the transfers that follow this vnode
+
+	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
+
+	expirations expirations
+
+	done chan struct{} // closed when the worker has ended
+
+	inbox *inbox
+	still stallCount // used by Table.watch only
+
+	held    []*wire.Request // worker only, like the next two
+	expiry  *time.Timer     // wakes the worker at the first deadline among held
+	expires time.Time       // when expiry is set to; zero for not at all
+}
+
+// run is the worker. It ends when the inbox is closed, after everything in it.
+func (v *Vnode) run() {
+	v.turn.Lock()
+	if v.ID.Fallback == "" && v.table.Logs.Unfinished(v.Service, v.ID.Partition) {
+		v.JoinLog()
+	}
+	_ = v.openUser() // the gate tells requests of a failure
+	v.turn.Unlock()
+	for msg, ok := v.inbox.take(); ok; msg, ok = v.inbox.take() {
+		v.turn.Lock()
+		v.begin()
+		if msg.do != nil {
+			msg.do(v)
+		} else {
+			v.handle(msg.req)
+		}
+		v.queued.Add(-1)
+		v.turn.Unlock()
+	}
+	v.turn.Lock()
+	v.ended = true
+	if l := v.Log(); l != nil {
+		l.Stop()
+	}
+	v.answerHeld()
+	v.closeUser()
+	v.turn.Unlock()
+}
+
+// Gate returns the gate, which nobody changes.
+func (v *Vnode) Gate() *Gate { return v.gate.Load() }
+
+// Stuck reports whether the worker has been with one message for long while others wait.
+func (v *Vnode) Stuck() bool { return v.stuck.Load() }
+
+// Stopped is closed when the worker has ended.
+func (v *Vnode) Stopped() <-chan struct{} { return v.done }
+
+// Load returns the length of the inbox, the count of requests, and their smoothed latency.
+func (v *Vnode) Load() (queue int, requests uint64, latency time.Duration) {
+	return v.inbox.len(), v.meter.requests.Load(), time.Duration(v.meter.smoothed.Load())
+}
+
+// opened reports whether a read needs to wait for nothing: no file, no hook.
+func (v *Vnode) opened() bool { return v.begun.Load() && v.Store.Opened() }
+
+// Check reports whether the vnode's records can be read.
+func (v *Vnode) Check() error {
+	_, err := v.Store.get()
+	return err
+}
+
+// begin notes that one more message is being run. Worker only.
+func (v *Vnode) begin() {
+	if v.turns.Add(1); v.stuck.Load() {
+		v.stuck.Store(false)
+	}
+}
+
+// send puts msg in the inbox; false if the vnode has stopped.
+func (v *Vnode) send(msg message) bool {
+	ok, _ := v.add(msg, math.MaxInt)
+	return ok
+}
+
+// add puts msg in the inbox and counts it.
+func (v *Vnode) add(msg message, most int) (ok, stopped bool) {
+	v.queued.Add(1) // first, so that no prompt request overtakes it
+	if ok, stopped = v.inbox.add(msg, most); !ok {
+		v.queued.Add(-1)
+	}
+	return ok, stopped
+}
+
+// Dispatch runs r on the calling goroutine if it need not wait, and hands it to the worker otherwise.
+func (v *Vnode) Dispatch(r *wire.Request) {
+	v.meter.admit(r)
+	if r.Op == wire.OpRead && v.readable(r) {
+		if code, reply, ok := v.query(r); ok {
+			r.Reply(code, v.env.Epoch(), reply)
+			return
+		}
+	}
+	if !v.runNow(r) {
+		v.enqueue(r)
+	}
+}
+
+// ReadNow answers r, an OpRead, if it need not wait; else it reports false, and nothing has happened.
+func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
+	if !v.readable(r) {
+		return 0, nil, false
+	}
+	v.env.Pacer.Note()
+	if v.meter.due() {
+		defer func(began time.Time) { v.meter.timed(time.Since(began)) }(time.Now())
+	}
+	return v.query(r)
+}
+
+// enqueue hands a request to the worker, or refuses it at once.
+func (v *Vnode) enqueue(r *wire.Request) {
+	switch code, reason := v.offer(r); {
+	case code == wire.OK:
+	case code == wire.Moved && v.env.Ctx.Err() != nil:
+		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
+	default:
+		v.env.Fail(r, code, reason)
+	}
+}
+
+// offer puts a request in the inbox, or says at once why not.
+func (v *Vnode) offer(r *wire.Request) (wire.Code, string) {
+	most, full := inboxSize, "the vnode's queue is full"
+	if v.stuck.Load() {
+		most, full = 0, "the vnode has been busy with one request for too long"
+	}
+	switch ok, stopped := v.add(message{req: r}, most); {
+	case ok:
+		return wire.OK, ""
+	case stopped:
+		return wire.Moved, "the vnode has stopped here"
+	}
+	return wire.Overload, full
+}
+
+// Do runs fn in the worker and waits for it; false if the vnode has stopped.
+func (v *Vnode) Do(fn func(*Vnode)) bool {
+	ran := make(chan struct{})
+	if !v.send(message{do: func(v *Vnode) { fn(v); close(ran) }}) {
+		return false
+	}
+	<-ran
+	return true
+}
+
+// Post is Do without waiting for fn.
+func (v *Vnode) Post(fn func(*Vnode)) bool { return v.send(message{do: fn}) }
+
+// Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends.
+func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(*Vnode) {}) }
+
+// Await is Idle, and has the worker run fn then.
+func (v *Vnode) Await(ctx context.Context, fn func(*Vnode)) error {
+	if v.stuck.Load() || v.inbox.len() >= inboxSize {
+		return wire.Errorf(wire.Overload, "the vnode's queue is full")
+	}
+	ran := make(chan struct{})
+	if !v.Post(func(v *Vnode) { fn(v); close(ran) }) {
+		return &wire.Error{Code: wire.Moved, Epoch: v.env.Epoch()}
+	}
+	select {
+	case <-ran:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Stop ends the worker after what is queued, and waits for it. It may be called twice.
+func (v *Vnode) Stop() {
+	v.inbox.close()
+	<-v.done
+}
