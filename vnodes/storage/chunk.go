@@ -1,8 +1,12 @@
 package storage
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // A chunk is full with this many records or bytes, whichever comes first; one
@@ -17,6 +21,9 @@ const shortChunk = 4
 
 // chunk is a copy of consecutive records, so that a scan's callback runs without locks.
 type chunk struct {
+	direction record.Direction
+	latest    bool // it takes records that are not durable yet
+
 	most  int    // records that it takes, up to chunkRecords
 	buf   []byte // what the items' slices point to
 	items []Write
@@ -57,21 +64,36 @@ func (c *chunk) copy(b []byte) []byte {
 
 // chunkSource is a Store that is scanned in chunks.
 type chunkSource interface {
-	// fill fills an empty chunk with durable records, starting at a key.
+	// fill fills an empty chunk with records, starting at a key.
 	fill(c *chunk, from []byte) error
 }
 
 // AscendShort is st.Ascend for a caller that may want only a few records, and needs no snapshot of even those.
 func AscendShort(st Store, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	if s, ok := st.(chunkSource); ok {
-		return ascend(s, shortChunk, from, fn)
+		return chunk{most: shortChunk}.scan(s, from, fn)
 	}
 	return st.Ascend(from, fn)
 }
 
-// ascend implements Store.Ascend, beginning with a chunk of so many records.
-func ascend(s chunkSource, first int, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	c := chunk{most: first, unflushed: first}
+// ScanOptions say how Scan differs from AscendShort.
+type ScanOptions struct {
+	Descending bool // it visits the keys below from, the greatest first; all keys if from is empty
+	Latest     bool // it sees what Store.Latest sees, and has that method's rules for goroutines
+}
+
+// Scan is AscendShort with options. It supports the stores of this package, and no others.
+func Scan(st Store, from []byte, o ScanOptions, fn func(key []byte, r vnodes.Record) bool) error {
+	s, ok := st.(chunkSource)
+	if !ok {
+		return fmt.Errorf("scan a %T: %w", st, errors.ErrUnsupported)
+	}
+	return chunk{most: shortChunk, direction: record.Direction(o.Descending), latest: o.Latest}.scan(s, from, fn)
+}
+
+// scan calls fn with the records of s. c is the first chunk, still empty.
+func (c chunk) scan(s chunkSource, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	c.unflushed = c.most
 	var next []byte
 	for ; ; c.most = min(2*c.most, chunkRecords) {
 		c.reset()
@@ -79,7 +101,9 @@ func ascend(s chunkSource, first int, from []byte, fn func(key []byte, r vnodes.
 			return err
 		}
 		// Computed first, because fn may change the slices.
-		next = append(append(next[:0], c.last...), 0)
+		if next = append(next[:0], c.last...); c.direction == record.Ascending {
+			next = append(next, 0)
+		}
 		for i := range c.items {
 			if !fn(c.items[i].Key, c.items[i].Record) {
 				return nil

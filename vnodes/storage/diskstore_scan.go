@@ -1,24 +1,24 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 func (s *diskStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return ascend(s, chunkRecords, from, fn)
+	return chunk{most: chunkRecords}.scan(s, from, fn)
 }
 
-// fill fills c with durable records starting at from, merging memtables and file. It retries if a
+// fill fills c with records starting at from, merging memtables and file. It retries if a
 // flush intervenes, or if it has copied too few records of the memtables.
 func (s *diskStore) fill(c *chunk, from []byte) error {
 	for most := min(2*c.unflushed+8, c.most); ; most = c.most {
-		newer, generation, err := s.readMemtables(from, &c.excerpts, most)
+		newer, generation, err := s.readMemtables(c, from, most)
 		if err != nil {
 			return err
 		}
@@ -35,9 +35,9 @@ func (s *diskStore) fill(c *chunk, from []byte) error {
 	}
 }
 
-// readMemtables copies durable records of both memtables, starting at from, and returns them
+// readMemtables copies records of both memtables for c, starting at from, and returns them
 // merged, with the generation.
-func (s *diskStore) readMemtables(from []byte, pages *[2]memtable.Excerpt, most int) (memtable.Excerpt, uint64, error) {
+func (s *diskStore) readMemtables(c *chunk, from []byte, most int) (memtable.Excerpt, uint64, error) {
 	s.mu.RLock()
 	for !s.active.Ordered() || s.immutable != nil && !s.immutable.Ordered() {
 		s.mu.RUnlock()
@@ -48,13 +48,16 @@ func (s *diskStore) readMemtables(from []byte, pages *[2]memtable.Excerpt, most 
 	if s.closed {
 		return memtable.Excerpt{}, 0, ErrClosed
 	}
-	durable := s.disk.log.Durable()
+	durable, pages := s.disk.log.Durable(), &c.excerpts
+	if c.latest {
+		durable = wal.MaxPosition
+	}
 	var immutable *memtable.Table
 	if s.immutable != nil {
 		immutable = &s.immutable.Table
 	}
-	pages[0].Read(&s.active.Table, from, durable, most, chunkBytes)
-	pages[1].Read(immutable, from, durable, most, chunkBytes)
+	pages[0].Read(&s.active.Table, from, c.direction, durable, most, chunkBytes)
+	pages[1].Read(immutable, from, c.direction, durable, most, chunkBytes)
 	return memtable.Merge(&pages[0], &pages[1]), s.generation, nil
 }
 
@@ -73,7 +76,7 @@ func (s *diskStore) order() {
 func (s *diskStore) fillFrom(c *chunk, from []byte, newer memtable.Excerpt) error {
 	m := chunkMerge{c: c, newer: newer}
 	err := s.view(func(r *bolt.Reader) error {
-		return cmp.Or(r.Walk(from, m.older), m.err)
+		return cmp.Or(r.Scan(from, c.direction, m.older), m.err)
 	})
 	if err != nil {
 		return err
@@ -94,7 +97,7 @@ type chunkMerge struct {
 // older takes the next record of the file; false if that ends the chunk.
 func (m *chunkMerge) older(key, stored []byte) bool {
 	for len(m.newer.Items) > 0 {
-		switch n := bytes.Compare(m.newer.Items[0].Key, key); {
+		switch n := m.c.direction.Compare(m.newer.Items[0].Key, key); {
 		case n < 0:
 			if !m.takeNewer() {
 				return false

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // memFile is what a MemoryStorage keeps under a name; it outlives the stores
@@ -101,7 +102,7 @@ func (s *memStore) Get(key []byte) (vnodes.Record, bool, error) {
 }
 
 func (s *memStore) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return ascend(s, chunkRecords, from, fn)
+	return chunk{most: chunkRecords}.scan(s, from, fn)
 }
 
 func (s *memStore) fill(c *chunk, from []byte) error {
@@ -110,9 +111,15 @@ func (s *memStore) fill(c *chunk, from []byte) error {
 	}
 	s.file.mu.RLock()
 	defer s.file.mu.RUnlock()
-	s.file.records.Ascend(string(from), func(key string, r vnodes.Record) bool {
-		return c.add([]byte(key), &r)
-	})
+	add := func(key string, r vnodes.Record) bool { return c.add([]byte(key), &r) }
+	switch {
+	case c.direction == record.Ascending:
+		s.file.records.Ascend(string(from), add)
+	case len(from) == 0:
+		s.file.records.Reverse(add)
+	default:
+		s.file.records.Descend(string(from), func(key string, r vnodes.Record) bool { return key == string(from) || add(key, r) })
+	}
 	return nil
 }
 

@@ -163,9 +163,10 @@ func (p *pager) topBucket(name string) (node, error) {
 
 // walker is the state of a walk.
 type walker struct {
-	pages *pager
-	fn    func(key, value []byte) bool
-	done  bool
+	pages     *pager
+	direction record.Direction
+	fn        func(key, value []byte) bool
+	done      bool
 }
 
 // tree walks the subtree of n, starting at the stored key from. Its keys must be below high.
@@ -179,10 +180,17 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 		segment, rest = from[:KeySegment], append([]byte{0}, from[KeySegment:]...)
 	}
 	i, equal := n.search(segment)
-	if !n.leaf && !equal && i > 0 {
+	step := 1
+	if w.direction == record.Descending {
+		step = -1
+	}
+	switch {
+	case step < 0 && len(from) == 0:
+		i = n.n - 1
+	case !n.leaf && !equal && i > 0, n.leaf && step < 0 && (!equal || rest == nil):
 		i--
 	}
-	for ; i < n.n && !w.done && err == nil; i++ {
+	for ; i >= 0 && i < n.n && !w.done && err == nil; i += step {
 		if n.leaf {
 			if !bytes.Equal(n.key(i), segment) {
 				rest = nil

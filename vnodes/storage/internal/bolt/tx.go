@@ -5,6 +5,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // values is what both kinds of transaction can read: the buckets other than Records.
@@ -91,7 +93,12 @@ func (r *Reader) Indexed() bool { return r.points != nil }
 // Walk calls fn with the records whose keys are at least from, in key order, until it returns false. The stored forms
 // are not verified; one that is out of bounds is passed as nil.
 func (r *Reader) Walk(from []byte, fn func(key, stored []byte) bool) error {
-	w := walker{pages: &r.pages, fn: fn}
+	return r.Scan(from, record.Ascending, fn)
+}
+
+// Scan is Walk in either direction.
+func (r *Reader) Scan(from []byte, d record.Direction, fn func(key, stored []byte) bool) error {
+	w := walker{pages: &r.pages, direction: d, fn: fn}
 	return w.tree(r.pages.records, nil, nil, from, 0)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
@@ -15,12 +16,13 @@ type Excerpt struct {
 	Items     []Item
 	buf       []byte // backs Items
 	Truncated bool
+	direction record.Direction
 }
 
 // Read replaces p with t's durable versions from key on: about most of them, and about size bytes. t must
 // be ordered, or nil.
-func (p *Excerpt) Read(t *Table, key []byte, durable wal.Position, most, size int) {
-	p.Items, p.buf, p.Truncated = p.Items[:0], p.buf[:0], false
+func (p *Excerpt) Read(t *Table, key []byte, d record.Direction, durable wal.Position, most, size int) {
+	p.Items, p.buf, p.Truncated, p.direction = p.Items[:0], p.buf[:0], false, d
 	if t == nil {
 		return
 	}
@@ -29,10 +31,15 @@ func (p *Excerpt) Read(t *Table, key []byte, durable wal.Position, most, size in
 		i, _ := slices.BinarySearchFunc(r, key, func(number uint32, key []byte) int {
 			return bytes.Compare(t.Key(number), key)
 		})
-		heads = append(heads, r[i:])
+		if d == record.Ascending {
+			r = r[i:]
+		} else if len(key) > 0 {
+			r = r[:i]
+		}
+		heads = append(heads, r)
 	}
 	for {
-		number, ok := t.pop(heads)
+		number, ok := t.pop(heads, d)
 		if !ok {
 			return
 		}
@@ -51,19 +58,25 @@ func (p *Excerpt) Read(t *Table, key []byte, durable wal.Position, most, size in
 	}
 }
 
-// pop removes the smallest key from the runs; false if they are empty.
-func (t *Table) pop(heads [][]uint32) (uint32, bool) {
-	first := -1
+// pop removes the next key in direction d from the runs; false if they are empty.
+func (t *Table) pop(heads [][]uint32, d record.Direction) (number uint32, ok bool) {
+	first, rest := -1, []uint32(nil)
 	for i, h := range heads {
-		if len(h) > 0 && (first < 0 || bytes.Compare(t.Key(h[0]), t.Key(heads[first][0])) < 0) {
-			first = i
+		if len(h) == 0 {
+			continue
+		}
+		next, others := h[0], h[1:]
+		if d == record.Descending {
+			next, others = h[len(h)-1], h[:len(h)-1]
+		}
+		if first < 0 || d.Compare(t.Key(next), t.Key(number)) < 0 {
+			first, number, rest = i, next, others
 		}
 	}
 	if first < 0 {
 		return 0, false
 	}
-	number := heads[first][0]
-	heads[first] = heads[first][1:]
+	heads[first] = rest
 	return number, true
 }
 
@@ -76,7 +89,7 @@ func Merge(newer, older *Excerpt) Excerpt {
 	}
 	merged := make([]Item, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
-		switch c := bytes.Compare(a[0].Key, b[0].Key); {
+		switch c := newer.direction.Compare(a[0].Key, b[0].Key); {
 		case c < 0:
 			merged, a = append(merged, a[0]), a[1:]
 		case c > 0:
@@ -94,7 +107,7 @@ func (p *Excerpt) upTo(other *Excerpt) []Item {
 		return p.Items
 	}
 	last := other.Items[len(other.Items)-1].Key
-	i, found := slices.BinarySearchFunc(p.Items, last, func(k Item, last []byte) int { return bytes.Compare(k.Key, last) })
+	i, found := slices.BinarySearchFunc(p.Items, last, func(k Item, last []byte) int { return p.direction.Compare(k.Key, last) })
 	if found {
 		i++
 	}
