@@ -71,6 +71,8 @@ type (
 
 	// Opener is called when the vnode starts serving.
 	Opener = vnodes.Opener
+	// Leader builds state in fields before it serves as the leader or only replica.
+	Leader = vnodes.Leader
 	// HandoffStarter is called before a handoff, and may postpone it.
 	HandoffStarter = vnodes.HandoffStarter
 	// HandoffCanceller is called when a handoff is aborted.

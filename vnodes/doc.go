@@ -28,7 +28,7 @@
 //   - less work: [CoverPruner] skips partitions, [PromptCommander] and [Invalidator] lower latency, and
 //     [PureQuerier] is for more data than memory
 //   - restoring backups: [Placer], [Restorer]
-//   - lifecycle: [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
+//   - lifecycle: [Leader], [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
 //     [HandoffCanceller]
 //
 // Package vnodetest checks a vnode against these contracts, and package kv is a complete service.

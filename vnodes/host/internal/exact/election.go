@@ -139,6 +139,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	}
 	g.waiters, g.heard = nil, now
 	g.forgetMissed()
+	g.term.end()
 	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+successorWait; {
 	case g.core.Leads():
 		g.wantedUntil = 0

@@ -52,6 +52,7 @@ type group struct {
 	untidy    bool          // the log store has applied entries
 	fetch     snapshotFetch
 	missed    missed
+	term      term
 	spare     spareChoice
 	accounted int                           // its part of keptBytes
 	noRoom    [ring.MaxReplicas]diskRefusal // by member

@@ -30,7 +30,7 @@ type Service struct {
 	blind   vnodes.BlindCommander  // nil: every command reads
 	Prompt  vnodes.PromptCommander // nil: no command is
 	Pure    bool                   // it is a vnodes.PureQuerier
-	Hooks   bool                   // it is a vnodes.Opener or a vnodes.Closer
+	Hooks   bool                   // it is a vnodes.Opener, Closer or Leader
 	items   vnodes.CoverMerger     // nil: of coverage items the newest wins
 	Solver  vnodes.Resolver        // nil: a query is answered by one replica
 	Expirer vnodes.Expirer         // nil: no record goes out of date
@@ -58,7 +58,7 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 	svc.blind, _ = svc.Proto.(vnodes.BlindCommander)
 	_, svc.Pure = svc.Proto.(vnodes.PureQuerier)
 	switch svc.Proto.(type) {
-	case vnodes.Opener, vnodes.Closer:
+	case vnodes.Opener, vnodes.Closer, vnodes.Leader:
 		svc.Hooks = true
 	}
 	svc.Prompt, _ = svc.Proto.(vnodes.PromptCommander)

@@ -107,7 +107,13 @@ func runCover(ctx context.Context, coverer vnodes.Coverer, tx *txn, c *wire.Cove
 func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Coverer, error) {
 	if exact && v.outdated() || !v.begun.Load() {
 		refreshed := make(chan error, 1)
-		if err := v.Await(ctx, func(v *Vnode) { refreshed <- v.refresh(true) }); err != nil {
+		if err := v.Await(ctx, func(v *Vnode) {
+			err := v.refresh(true)
+			if err == nil && exact {
+				err = v.lead()
+			}
+			refreshed <- err
+		}); err != nil {
 			return nil, err
 		}
 		if err := <-refreshed; err != nil {

@@ -113,6 +113,7 @@ func (g *Gate) admits(r *wire.Request) (verdict, wire.Code) {
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
 	v.gate.Store(&g)
+	v.endSoleTerm()
 	if l := v.Log(); l != nil {
 		l.Configure(&g)
 	}

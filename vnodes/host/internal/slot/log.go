@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"time"
@@ -39,6 +40,9 @@ type Log interface {
 	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a lease that this
 	// replica lacks.
 	BeginRead(view *View, arrived time.Time) bool
+	// Leading fills in the view of the next command, and returns a context that ends with this replica's term; nil
+	// if it does not lead.
+	Leading(view *View) context.Context
 	// StillAt reports whether this replica leads, and its records have no entry after index.
 	StillAt(index uint64) bool
 }

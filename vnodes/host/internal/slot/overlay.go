@@ -99,25 +99,7 @@ type scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
 
 // ascend is a scan of the records, with o laid on top.
 func (o Overlay) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	above := slices.DeleteFunc(o.AppendWrites(nil), func(w storage.Write) bool { return bytes.Compare(w.Key, from) < 0 })
-	slices.Reverse(above)
-	slices.SortStableFunc(above, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
-	above = slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
-	more := true
-	err := records(from, func(key []byte, r vnodes.Record) bool {
-		for ; more && len(above) > 0 && bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
-			more = fn(above[0].Key, above[0].Record)
-		}
-		if len(above) > 0 && bytes.Equal(above[0].Key, key) {
-			r, above = above[0].Record, above[1:]
-		}
-		more = more && fn(key, r)
-		return more
-	})
-	for ; err == nil && more && len(above) > 0; above = above[1:] {
-		more = fn(above[0].Key, above[0].Record)
-	}
-	return err
+	return scanUnder(o.AppendWrites(nil), records, from, false, fn)
 }
 
 // View is how an exact call sees the log.

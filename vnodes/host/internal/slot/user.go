@@ -20,14 +20,17 @@ type instance struct {
 	user     atomic.Pointer[vnodes.Vnode] // swapped by the worker
 	begun    atomic.Bool                  // user is open
 	stale    atomic.Bool                  // user's fields may not match the records
+	unled    atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
+	inLead   atomic.Bool                  // its Lead is running
 	unsynced atomic.Int32                 // not 0 while writes from before user was made are not durable
 
-	// queries is held for writing from Close until the next Opened has returned, and for reading by the
-	// queries beside the worker. Those of a service without either hook skip it.
+	// queries is held for writing from Close until the next Opened has returned and during Lead, and for
+	// reading by the queries beside the worker. Those of a service without these hooks skip it.
 	queries sync.RWMutex
 
 	served bool               // user has served requests; worker only
 	cancel context.CancelFunc // ends the context of Opened; worker only
+	term   term               // worker only
 }
 
 // Changed is called before writes that no command of the user's vnode has made are stored. Worker only.
@@ -57,7 +60,7 @@ func (v *Vnode) MarkStale() { v.stale.Store(true) }
 func (v *Vnode) Stale() bool { return v.stale.Load() }
 
 // outdated reports whether the worker must call refresh before the user's vnode serves.
-func (v *Vnode) outdated() bool { return v.stale.Load() || v.unsynced.Load() > 0 }
+func (v *Vnode) outdated() bool { return v.stale.Load() || v.unled.Load() || v.unsynced.Load() > 0 }
 
 // needsCurrent reports whether the reply to r must reflect every change of the records.
 func (v *Vnode) needsCurrent(r *wire.Request) bool {
@@ -77,7 +80,11 @@ func (v *Vnode) refreshFor(r *wire.Request) bool {
 		v.enqueue(r)
 		return false
 	}
-	if err := v.refresh(r.Op != wire.OpCommand); err != nil {
+	err := v.refresh(r.Op != wire.OpCommand)
+	if err == nil && r.Op != wire.OpBarrier { // a failing Lead must not keep the partition from moving
+		err = v.lead()
+	}
+	if err != nil {
 		v.env.FailErr(r, err)
 		return false
 	}
@@ -139,6 +146,8 @@ func (v *Vnode) openUser() error {
 		return nil, o.Opened(ctx)
 	})
 	v.user.Store(&user)
+	_, leads := user.(vnodes.Leader)
+	v.unled.Store(leads)
 	defer v.begun.Store(true)
 	if err == nil {
 		return nil
@@ -158,6 +167,7 @@ func (v *Vnode) closeUser() {
 	if v.begun.Store(false); v.cancel != nil {
 		v.cancel()
 	}
+	v.term.end()
 	v.queries.Lock()
 	if c, ok := (*v.user.Load()).(vnodes.Closer); ok {
 		v.hook("Close", c.Close)

@@ -1,0 +1,144 @@
+package entities
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/typed"
+)
+
+var (
+	enrol = typed.Command[string, int]{Service: service, Name: "enrol"}
+	size  = typed.Query[none, int]{Service: service, Name: "size"}
+)
+
+// terms watches the calls of Lead in all nodes.
+type terms struct {
+	open, begun atomic.Int32
+	broken      atomic.Bool
+	takes       time.Duration
+}
+
+// roll counts the records of its partition in a field. Enrolling "refused" is undone.
+type roll struct {
+	typed.Methods
+	terms *terms
+	count atomic.Int64
+}
+
+func (w *terms) vnode() ringcore.Vnode {
+	r := &roll{terms: w}
+	r.Methods = typed.Methods{
+		enrol.By(func(tx *ringcore.Tx, name string) (int, error) {
+			tx.Put([]byte(name), nil)
+			if n := r.count.Add(1); name != "refused" {
+				return int(n), nil
+			}
+			return 0, errors.New("not this one")
+		}),
+		size.By(func(*ringcore.Tx, none) (int, error) { return int(r.count.Load()), nil }),
+	}
+	return r
+}
+
+func (r *roll) Lead(ctx context.Context, tx *ringcore.Tx) error {
+	r.terms.begun.Add(1)
+	r.terms.open.Add(1)
+	context.AfterFunc(ctx, func() { r.terms.open.Add(-1) })
+	time.Sleep(r.terms.takes)
+	tx.Ascend(nil, func([]byte, ringcore.Record) bool { r.count.Add(1); return true })
+	if r.terms.broken.Load() {
+		return errors.New("no index today")
+	}
+	return nil
+}
+
+func (w *terms) awaitOpen(t *testing.T, want int32) {
+	t.Helper()
+	testcluster.Eventually(t, "the contexts of former leaders have ended", func() error {
+		if got := w.open.Load(); got != want {
+			return fmt.Errorf("%d are open, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+func TestLeadRebuildsFields(t *testing.T) {
+	var w terms
+	eachLayout(t, w.vnode, func(t *testing.T, c *testcluster.Cluster, replicas int) {
+		enrolled := 0
+		check := func(after string) {
+			t.Helper()
+			if got := do(t, c, size, "k", none{}); got != enrolled {
+				t.Fatalf("after %s a query counts %d, want %d", after, got, enrolled)
+			}
+			enrolled++
+			if got := do(t, c, enrol, "k", after); got != enrolled {
+				t.Fatalf("after %s a command counts %d, want %d", after, got, enrolled)
+			}
+			w.awaitOpen(t, 1)
+		}
+		check("the start")
+		begun := w.begun.Load()
+		if check("nothing"); w.begun.Load() != begun {
+			t.Error("Lead was called again without a cause")
+		}
+
+		w.broken.Store(true)
+		_, err := enrol.Do(t.Context(), c.Node(0), "k", "refused")
+		c.WantError(err, "not this one")
+		_, err = enrol.Do(t.Context(), c.Node(0), "k", "never")
+		c.WantError(err, "Lead of service svc", "no index today")
+		w.awaitOpen(t, 0)
+		w.broken.Store(false)
+		check("an undone command and a failed Lead")
+
+		failOver(c, "k", replicas)
+		check("a power cut")
+
+		if replicas > 1 {
+			old := c.LeaderOf(service, "", "k")
+			c.Isolate(old)
+			_, _ = size.Do(t.Context(), old, "k", none{}) // it learns that it has no majority
+			w.awaitOpen(t, 0)
+			c.Heal()
+			c.Settle()
+			check("an isolation")
+		}
+
+		c.Join()
+		c.Leave(c.LeaderOf(service, "", "k"))
+		check("a move")
+
+		c.Change(admin.ChangeRequest{Kind: "set", Service: service, Replicas: new(4 - replicas)})
+		c.Settle()
+		check("a change of the number of replicas")
+	})
+	w.awaitOpen(t, 0)
+}
+
+// A leader does not hand over because requests wait for its Lead: the next one would take as long.
+func TestSlowLead(t *testing.T) {
+	w := terms{takes: 3 * time.Second}
+	testcluster.Simulate(t, 3, config(3, w.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		testcluster.ForEach(t, 4, func(int) error {
+			for range 100 {
+				if _, err := size.Do(t.Context(), c.Node(0), "k", none{}); err == nil {
+					return nil
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			return errors.New("no query was answered")
+		})
+		if got := w.begun.Load(); got != 1 {
+			t.Errorf("Lead was called %d times", got)
+		}
+	})
+}

@@ -1,0 +1,34 @@
+package exact
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// term is the context of a leader's term. It is made when somebody asks for it.
+type term struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func (t *term) end() {
+	if t.cancel != nil {
+		t.cancel()
+	}
+	*t = term{}
+}
+
+// Leading implements slot.Log.
+func (g *group) Leading(view *slot.View) context.Context {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.view.leading == 0 || !g.core.Ready() {
+		return nil
+	}
+	if g.term.ctx == nil {
+		g.term.ctx, g.term.cancel = context.WithCancel(g.Ctx)
+	}
+	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest}
+	return g.term.ctx
+}
