@@ -149,6 +149,8 @@ func (l *link) deliver(id uint64, a answer) {
 			a.woken.Add(1)
 		}
 		c.done <- a
+	} else {
+		l.endAwait(id, a)
 	}
 	if spent != nil {
 		l.fail(spent)

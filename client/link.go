@@ -42,18 +42,20 @@ type link struct {
 
 	woken sync.WaitGroup // callers that have an answer and have not run since
 
-	out    *outbox.Outbox
-	traces bool // the node reads traces
+	out      *outbox.Outbox
+	traces   bool // the node reads traces
+	canAwait bool // it knows wire.OpAwait
 
 	mu      sync.Mutex // held to queue a frame or look up a call, never across I/O
 	calls   map[uint64]*call
-	recent  int    // how many of calls have ids above overdue
-	overdue uint64 // the newest id when requests last lingered in vain
-	last    uint64 // id of the newest request
-	asked   bool   // a request was sent since the last tick
-	pinging uint64 // id of the ping under way, sent at pingedAt; 0 if none is
-	err     error  // why the link is broken; set once
-	retired error  // if set, close with this error once no call is pending
+	awaits  map[uint64]func(answer) // see follow.go
+	recent  int                     // how many of calls have ids above overdue
+	overdue uint64                  // the newest id when requests last lingered in vain
+	last    uint64                  // id of the newest request
+	asked   bool                    // a request was sent since the last tick
+	pinging uint64                  // id of the ping under way, sent at pingedAt; 0 if none is
+	err     error                   // why the link is broken; set once
+	retired error                   // if set, close with this error once no call is pending
 
 	pingedAt time.Time
 	timer    *time.Timer   // calls expire
@@ -63,6 +65,7 @@ type link struct {
 // newLink returns the link over nc to a node that has announced caps.
 func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
 	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, traces: slices.Contains(caps, wire.CapTrace)}
+	l.canAwait, l.awaits = slices.Contains(caps, wire.CapAwait), map[uint64]func(answer){}
 	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
 	l.timer, l.expiry = time.AfterFunc(time.Hour, l.expire), never
 	l.timer.Stop()
@@ -133,8 +136,8 @@ func (l *link) fail(err error) {
 	l.err = err
 	l.failed.Store(true)
 	l.timer.Stop()
-	calls := l.calls
-	l.calls = nil
+	calls, awaits := l.calls, l.awaits
+	l.calls, l.awaits = nil, nil
 	l.out.Close()
 	l.mu.Unlock()
 	l.peer.unmeasured()
@@ -146,6 +149,9 @@ func (l *link) fail(err error) {
 	}
 	for _, c := range calls {
 		c.done <- answer{err: fmt.Errorf("%w: %w", outcome, err), item: c.item}
+	}
+	for _, done := range awaits {
+		done(answer{err: fmt.Errorf("%w: %w", outcome, err)})
 	}
 }
 

@@ -77,7 +77,7 @@ func (l *link) use() (waits, asked bool) {
 	if len(l.calls) == 0 || l.last != l.told {
 		l.mute, l.told = 0, l.last
 	}
-	return len(l.calls) > 0, asked
+	return len(l.calls)+len(l.awaits) > 0, asked
 }
 
 // measure pings the connections for short values. On the others, long replies would inflate the

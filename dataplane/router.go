@@ -60,6 +60,10 @@ type RouterConfig struct {
 	Draining func(node ring.NodeID) bool
 	// Follows returns the leader that the local replica of p follows, or "". The rules for Up apply. It may be nil.
 	Follows func(service uint32, p ring.Partition) ring.NodeID
+	// AwaitHere has a vnode of this node answer a wire.OpAwait, and AwaitAt sends one to a peer. Neither blocks, and
+	// both answer when ctx ends. AwaitAt defaults to Peers.Await if Peers is a *Peers. Without them, followers poll.
+	AwaitHere func(ctx context.Context, r *wire.Request)
+	AwaitAt   func(ctx context.Context, node ring.NodeID, h wire.Header, body []byte, done func(wire.Frame, error))
 	// Missing says which members do not run a service, or "", and whether that leaves p without a majority
 	// of its replicas. The rules for Up apply. It may be nil.
 	Missing func(service uint32, p ring.Partition) (why string, unserved bool)
@@ -88,6 +92,9 @@ func NewRouter(c RouterConfig) *Router {
 		if c.Absent == nil {
 			c.Absent = p.Absent
 		}
+		if c.AwaitAt == nil {
+			c.AwaitAt = p.Await
+		}
 		if c.Digests == nil {
 			c.Digests = p.Digests
 		}
@@ -99,7 +106,7 @@ func NewRouter(c RouterConfig) *Router {
 	return &Router{
 		routing: routing.New(routing.Config{
 			View: view, Reconciler: c.Repairs, Absent: c.Absent, Digests: c.Digests, Held: c.Held, Follows: c.Follows,
-			Buckets: c.Buckets, Cork: c.Cork, Off: c.Off, Tracer: c.Tracer,
+			Buckets: c.Buckets, Cork: c.Cork, Off: c.Off, Tracer: c.Tracer, AwaitHere: c.AwaitHere, AwaitAt: c.AwaitAt,
 		}),
 		coverage: coverage.New(coverage.Config{View: view, OpenStream: c.OpenStream, Counted: c.Counted}),
 	}
@@ -147,11 +154,14 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 
 // Serve answers a request that came over the network; the Router is a [Handler]. It does not block.
 func (r *Router) Serve(req *Request) {
-	if req.Op == wire.OpCover {
+	switch req.Op {
+	case wire.OpCover:
 		r.ServeCover(req)
-		return
+	case wire.OpAwait:
+		r.serveAwait(req)
+	default:
+		r.routing.Serve(routing.Inbound{Header: req.Header, Body: req.Body, From: req.From, Deadline: req.Deadline, Origin: transport.Origin{Request: req}, To: req})
 	}
-	r.routing.Serve(routing.Inbound{Header: req.Header, Body: req.Body, From: req.From, Deadline: req.Deadline, Origin: transport.Origin{Request: req}, To: req})
 }
 
 // ServeCover answers a client's OpCover with chunks; see wire.CoverRequest. It does not block.

@@ -36,7 +36,7 @@ func (c *core) clientNeed(r *dataplane.Request) (op string, need auth.Need) {
 		return "ring", auth.AnyUser()
 	case wire.OpCommand:
 		return "command", c.dataNeed(r, auth.Write)
-	case wire.OpQuery:
+	case wire.OpQuery, wire.OpAwait:
 		return "query", c.dataNeed(r, auth.Read)
 	case wire.OpCover:
 		return "cover", c.dataNeed(r, auth.Read)

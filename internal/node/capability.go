@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -58,6 +59,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: codec.ProgramCapability, Newest: 2},
 		{Name: view.ObserveCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
+		{Name: wire.FollowCapability, Newest: 1},
 	}, c.Capabilities...)
 	held := maps.Clone(c.Hold)
 	for i := range all {

@@ -21,7 +21,7 @@ func (h requests) Serve(r *dataplane.Request) {
 		return
 	}
 	switch r.Op {
-	case wire.OpCommand, wire.OpQuery, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
+	case wire.OpCommand, wire.OpQuery, wire.OpAwait, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
 		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
 		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) {
@@ -32,7 +32,7 @@ func (h requests) Serve(r *dataplane.Request) {
 			r.Reply(wire.Unavailable, c.epoch(), []byte(why))
 		case gone:
 			r.Reply(wire.NotMember, c.epoch(), []byte("the calling node has left the cluster"))
-		case !c.registry.refuseRequest(r):
+		case !c.refuseAwait(r) && !c.registry.refuseRequest(r):
 			c.router.Serve(r)
 		}
 	case wire.OpRing:

@@ -24,6 +24,8 @@ type Config struct {
 	Digests    func(ring.NodeID) bool
 	Held       func(owner ring.NodeID, service uint32, p ring.Partition) bool
 	Follows    func(service uint32, p ring.Partition) ring.NodeID
+	AwaitHere  func(ctx context.Context, r *wire.Request)
+	AwaitAt    func(ctx context.Context, node ring.NodeID, h wire.Header, body []byte, done func(wire.Frame, error))
 	Buckets    func(bucket string) wire.BucketProps
 	Cork       *socket.Cork
 	Off        fastpath.Off
@@ -39,6 +41,7 @@ type Router struct {
 	repairs readRepair
 	writes  writeBatcher
 	load    load
+	waits   waits
 	turn    atomic.Uint32 // spreads requests over equal nodes
 	last    atomic.Bool   // see LastCalls
 
@@ -66,12 +69,16 @@ func New(c Config) *Router {
 	r.repairs.keys, r.repairs.running = map[repairKey]struct{}{}, make(chan struct{}, repairsAtOnce)
 	r.writes.queues = map[writeQueueID]*writeQueue{}
 	r.stop, r.cancel = context.WithCancel(context.Background())
+	r.waits.open, r.waits.cancel = context.WithCancel(r.stop)
 	return r
 }
 
 // LastCalls makes new operations fail with ShuttingDown, so that callers try another node. Call
 // it before closing the connections; see Idle.
-func (r *Router) LastCalls() { r.last.Store(true) }
+func (r *Router) LastCalls() {
+	r.last.Store(true)
+	r.waits.cancel()
+}
 
 // Idle returns when all operations under way are answered, or after limit.
 func (r *Router) Idle(limit time.Duration) {

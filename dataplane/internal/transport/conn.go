@@ -41,6 +41,7 @@ type conn struct {
 	inFlight    atomic.Int64 // requests without an answer yet
 	bytes       atomic.Int64 // of their bodies
 	goAway      goAway
+	awaits      awaits
 }
 
 // serve reads requests until the connection ends, and says why it did. It owns
@@ -105,6 +106,12 @@ func (c *conn) handle(f wire.Frame) error {
 	if f.Kind != wire.KindRequest {
 		return fmt.Errorf("frame of kind %d where a request was expected", f.Kind)
 	}
+	if f.Op == wire.OpCancel {
+		held, _ := c.frames.Held()
+		c.budget.Give(held)
+		c.awaits.cancel(f.ID)
+		return nil
+	}
 	if !c.slot.Begin() {
 		return net.ErrClosed
 	}
@@ -120,7 +127,12 @@ func (c *conn) handle(f wire.Frame) error {
 	if f.TimeoutMS > 0 {
 		r.Deadline = now.Add(f.Timeout() - age)
 	}
-	inFlight, bytes := c.inFlight.Add(1), c.bytes.Add(int64(len(r.Body)))
+	var inFlight, bytes int64
+	if r.Op == wire.OpAwait {
+		c.awaits.add(r)
+	} else {
+		inFlight, bytes = c.inFlight.Add(1), c.bytes.Add(int64(len(r.Body)))
+	}
 	c.goAway.unanswered.Add(1)
 	denied, cfg := c.authorize(r), &c.server.cfg
 	switch {
@@ -165,8 +177,12 @@ func (c *conn) charge(r *Request, underWay int64) bool {
 func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
 	defer c.goAway.unanswered.Add(-1)
 	c.slot.End(socket.IdleGrace)
-	c.inFlight.Add(-1)
-	c.bytes.Add(-int64(len(r.Body)))
+	if r.Op == wire.OpAwait {
+		c.awaits.take(r.ID)
+	} else {
+		c.inFlight.Add(-1)
+		c.bytes.Add(-int64(len(r.Body)))
+	}
 	c.budget.Give(r.held)
 	h := r.answer(wire.KindReply)
 	h.Code, h.Epoch = code, epoch

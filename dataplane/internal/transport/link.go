@@ -41,8 +41,9 @@ type link struct {
 	mu      sync.Mutex // held for a few instructions, never while done is called
 	id      uint64     // the last request's
 	pending map[uint64]call
-	reads   int // pending reads
-	pings   int // pending pings
+	awaits  map[uint64]func(wire.Frame, error) // see await.go
+	reads   int                                // pending reads
+	pings   int                                // pending pings
 	closed  bool
 	why     error // why this side ended the connection, if it did
 }
@@ -50,6 +51,7 @@ type link struct {
 func newLink(p *peer, c net.Conn, caps []string) *link {
 	cfg := &p.own.cfg
 	l := &link{peer: p, c: c, pending: make(map[uint64]call), traces: slices.Contains(caps, wire.CapTrace), digests: slices.Contains(caps, wire.CapDigest)}
+	l.awaits = map[uint64]func(wire.Frame, error){}
 	l.out = outbox.New(c, outbox.Config{Cork: cfg.Cork, Off: cfg.Off, Limit: maxPeerQueued, Progress: &l.heard})
 	return l
 }
@@ -165,6 +167,8 @@ func (l *link) read() error {
 		l.noteUnreached(f.Flags&wire.FlagUnreached != 0)
 		if c, ok := l.remove(f.ID); ok { // else its deadline has passed
 			c.done(f, nil)
+		} else if done := l.takeAwait(f.ID); done != nil {
+			done(f, nil)
 		}
 	}
 }
@@ -173,8 +177,8 @@ func (l *link) read() error {
 func (l *link) fail(cause error) {
 	l.mu.Lock()
 	l.closed = true
-	pending := l.pending
-	l.pending = nil
+	pending, awaits := l.pending, l.awaits
+	l.pending, l.awaits = nil, nil
 	l.mu.Unlock()
 	writes := l.out.Writes()
 	maybe := wire.Errorf(wire.Maybe, "the connection to node %s broke: %v", l.peer.node, cause)
@@ -185,6 +189,9 @@ func (l *link) fail(cause error) {
 		} else {
 			c.done(wire.Frame{}, maybe)
 		}
+	}
+	for _, done := range awaits {
+		done(wire.Frame{}, maybe)
 	}
 }
 

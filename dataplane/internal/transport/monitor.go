@@ -150,7 +150,7 @@ func (l *link) countTick() (busy bool) {
 	} else if l.pings > 0 || l.out.Full() { // a full queue has no room for a ping, and counts as one
 		t.pinged += tickEvery
 	}
-	return len(l.pending) > 0
+	return len(l.pending)+len(l.awaits) > 0
 }
 
 // ping sends a ping, unless one is outstanding and it is not meant as a keepalive. The reply marks the peer as up,

@@ -46,6 +46,11 @@ func (r *Request) Reply(code wire.Code, epoch uint64, body []byte) {
 		r.conn.server.cfg.Logger.Error("request answered twice", "peer", r.From, "kind", r.Op, "err", code.String())
 		return
 	}
+	if r.Op == wire.OpAwait && !code.Transient() && code != wire.Unauthenticated && code != wire.Forbidden {
+		if denied := r.conn.authorize(r); denied != nil { // the client's rights have ended since it asked
+			code, body = denied.Code, []byte(denied.Message)
+		}
+	}
 	r.conn.reply(r, code, epoch, body)
 }
 

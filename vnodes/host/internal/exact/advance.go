@@ -68,6 +68,7 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 	}
 	out.work = g.core.Self() != consensus.None && g.core.Dirty() && now >= g.saveAfter && !g.gathering
 	if view != g.view {
+		g.wakeFollowers(view)
 		g.view, out.work = view, out.work || g.holds
 		if g.changed != nil {
 			close(g.changed)
@@ -79,6 +80,17 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 		out.flags = wire.FlagReserve
 	}
 	return out
+}
+
+// wakeFollowers wakes the followed queries that the change to view concerns. mu is held.
+func (g *group) wakeFollowers(view coreView) {
+	switch {
+	case !g.v.Followed():
+	case view.leading != g.view.leading:
+		g.v.WakeFollowers()
+	case view.commit > g.view.commit:
+		g.v.Committed(g.overlay.UpTo(view.commit)[len(g.overlay.UpTo(g.view.commit)):])
+	}
 }
 
 var errDown = errors.New("the node is down")

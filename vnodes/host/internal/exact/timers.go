@@ -158,6 +158,9 @@ func (g *group) tickLeader(now time.Duration) {
 			g.core.Retry(i, now-quiet)
 		}
 	}
+	if g.v.Followed() && (up < c.Voters() || g.hasOneWayLink()) { // a successor could not tell this leader of its writes
+		g.core.Confirm(now - leaderSilence)
+	}
 	g.core.SetSpare(consensus.None)
 	switch {
 	case g.core.HandingOver():

@@ -117,6 +117,7 @@ func (v *Vnode) SetGate(g Gate) {
 	if l := v.Log(); l != nil {
 		l.Configure(&g)
 	}
+	v.WakeFollowers()
 	v.RetryHeld()
 }
 

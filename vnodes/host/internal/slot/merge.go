@@ -185,6 +185,9 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	if len(v.snapshots) > 0 {
 		v.saveForSnapshots(writes)
 	}
+	if v.followed.ever.Load() && v.sole() {
+		done = v.wakingAfter(writes, done)
+	}
 	v.Store.Append(writes, done)
 	if v.Service.Expirer != nil {
 		for i := range writes { // behind Append: a sweep that begins in between finds the writes in the store

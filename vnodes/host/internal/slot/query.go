@@ -65,8 +65,12 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 	if r.Flags&wire.FlagRecords != 0 {
 		return v.read(tx, q, c)
 	}
+	user := tx.user(c.Bucket, c.Key)
+	if x, ok := r.Replier.(*rerun); ok {
+		tx.handle.Call().Host = tracked{tx, &x.reads}
+	}
 	reply, err := v.call(func() ([]byte, error) {
-		reply, err := q.Query(tx.user(c.Bucket, c.Key), c.Body)
+		reply, err := q.Query(user, c.Body)
 		return reply, service.UserError(err)
 	})
 	if tx.err() != nil {

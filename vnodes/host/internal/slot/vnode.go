@@ -49,6 +49,7 @@ type Vnode struct {
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
 	expirations expirations
+	followed    followed
 
 	done chan struct{} // closed when the worker has ended
 
@@ -85,6 +86,7 @@ func (v *Vnode) run() {
 		l.Stop()
 	}
 	v.answerHeld()
+	v.dismissFollowers()
 	v.closeUser()
 	v.turn.Unlock()
 }
@@ -138,6 +140,11 @@ func (v *Vnode) add(msg message, most int) (ok, stopped bool) {
 // Dispatch runs r on the calling goroutine if it need not wait, and hands it to the worker otherwise.
 func (v *Vnode) Dispatch(r *wire.Request) {
 	v.meter.admit(r)
+	v.dispatch(r)
+}
+
+// dispatch is Dispatch without the meter.
+func (v *Vnode) dispatch(r *wire.Request) {
 	if r.Op == wire.OpRead && v.readable(r) {
 		if code, reply, ok := v.query(r); ok {
 			r.Reply(code, v.env.Epoch(), reply)

@@ -1,0 +1,92 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/follow"
+)
+
+// Follow yields the reply of a query, and then each new one, as ringcore.Node.Follow does. It ends with ErrClosed
+// when the Client closes. call.Timeout applies to each read, not to the waiting between them.
+func (c *Client) Follow(ctx context.Context, service string, call Call) iter.Seq2[[]byte, error] {
+	id, timeout := wire.ServiceID(service), cmp.Or(call.Timeout, c.cfg.Timeout)
+	return follow.Replies(ctx, follow.Source{
+		Query: func(ctx context.Context, call wire.Call) ([]byte, error) {
+			return c.do(ctx, &request{op: wire.OpQuery, service: id, call: call, safe: true}, timeout)
+		},
+		Await: c.awaiter(id), Timeout: timeout, Closed: c.ctx.Done(), ErrClosed: ErrClosed,
+	}, call.encode())
+}
+
+var errCannotAwait = wire.Errorf(wire.NotSupported, "the node is of a version that cannot wait for a change")
+
+// awaiter returns the function that sends a wire.OpAwait of a service, to the node that most likely leads.
+func (c *Client) awaiter(service uint32) follow.Await {
+	return func(ctx context.Context, call wire.Call, done func([]byte, error)) {
+		r, v := request{op: wire.OpAwait, service: service, call: call}, c.view.Load()
+		partition := v.ring.Locate(call.Bucket, call.Key)
+		var l *link
+		if p := v.pick(partition, nil); p != nil {
+			l = p.line(c.long(&request{op: wire.OpQuery, call: call})).open()
+		}
+		if l == nil { // the next query connects
+			done(nil, errUnsent)
+			return
+		}
+		h := c.header(ctx, v, l, partition, &r, 0)
+		h.TimeoutMS = 0
+		if err := l.await(ctx, &h, wire.AppendCall(nil, &call), done); err != nil {
+			done(nil, err)
+		}
+	}
+}
+
+// await sends a wire.OpAwait. It takes no slot and has no time limit: tend notices a node that hangs. After an error
+// done is not called.
+func (l *link) await(ctx context.Context, h *wire.Header, body []byte, done func([]byte, error)) error {
+	if !l.canAwait {
+		return errCannotAwait
+	}
+	l.mu.Lock()
+	if err := cmp.Or(l.err, l.retired); err != nil {
+		l.mu.Unlock()
+		return fmt.Errorf("%w: %w", errUnsent, err)
+	}
+	l.last++
+	id := l.last
+	h.ID, h.Sent = id, wire.SentAt(time.Since(l.client.born))
+	flush, _ := l.out.Push(h, body, false)
+	stop := context.AfterFunc(ctx, func() {
+		if l.endAwait(id, answer{err: ctx.Err()}) {
+			_ = l.out.Offer(&wire.Header{Kind: wire.KindRequest, Op: wire.OpCancel, ID: id}, nil, false) // else it ends with its time
+		}
+	})
+	l.awaits[id] = func(a answer) {
+		if stop(); a.err == nil && a.code != wire.OK {
+			a.body, a.err = nil, &Error{Code: a.code, Message: string(a.body), Epoch: a.epoch}
+		}
+		done(a.body, a.err)
+	}
+	l.mu.Unlock()
+	if flush {
+		l.out.Flush()
+	}
+	return nil
+}
+
+// endAwait passes a to the caller of a wire.OpAwait; false if there is none of that id.
+func (l *link) endAwait(id uint64, a answer) bool {
+	l.mu.Lock()
+	done := l.awaits[id]
+	delete(l.awaits, id)
+	l.mu.Unlock()
+	if done != nil {
+		done(a)
+	}
+	return done != nil
+}

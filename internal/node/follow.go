@@ -1,0 +1,45 @@
+package node
+
+import (
+	"context"
+	"iter"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/follow"
+)
+
+var (
+	errStopped    = wire.Errorf(wire.ShuttingDown, "the node has stopped")
+	errNoAwaiting = wire.Errorf(wire.NotSupported, "not all members have the capability %s", wire.FollowCapability)
+)
+
+// Follow implements ringcore.Node.Follow.
+func (n *Node) Follow(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error] {
+	return follow.Replies(ctx, follow.Source{
+		Query:  func(ctx context.Context, call wire.Call) ([]byte, error) { return n.Query(ctx, service, call) },
+		Await:  func(ctx context.Context, call wire.Call, done func([]byte, error)) { n.Await(ctx, service, call, done) },
+		Closed: n.ctx.Done(), ErrClosed: errStopped,
+	}, call)
+}
+
+// Await is a follow.Await for any service.
+func (n *Node) Await(ctx context.Context, service string, call wire.Call, done func([]byte, error)) {
+	switch c, err := n.servingTo(service); {
+	case err != nil:
+		done(nil, err)
+	case c.capability(wire.FollowCapability) == 0:
+		done(nil, errNoAwaiting)
+	default:
+		c.router.Await(ctx, service, call, done)
+	}
+}
+
+// refuseAwait answers a wire.OpAwait that some member would not know, and reports whether it has.
+func (c *core) refuseAwait(r *dataplane.Request) bool {
+	refused := r.Op == wire.OpAwait && c.capability(wire.FollowCapability) == 0
+	if refused {
+		c.answer(r, nil, errNoAwaiting)
+	}
+	return refused
+}
