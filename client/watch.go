@@ -21,12 +21,13 @@ type (
 // Otherwise it continues after that result of Watcher.Position. Changes are kept for an hour; an older
 // position gives ErrPositionGone.
 //
-// ctx applies only to this call. Watching needs the read role. The watchers of a Client share their polls.
+// ctx applies only to this call. Watching needs the read role. The watchers of a Client share their requests.
 func (c *Client) Watch(ctx context.Context, bucket string, prefix []byte, from Position) (*Watcher, error) {
 	cluster := feed.Cluster{
 		Ring:     c.view.Load().ring,
 		Commands: c.sender(wire.OpCommand),
 		Queries:  c.sender(wire.OpQuery),
+		Await:    c.awaiter(kvService),
 		Closed:   c.ctx.Done(),
 	}
 	w, err := c.watchers.Open(ctx, cluster, bucket, prefix, from)

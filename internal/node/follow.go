@@ -35,6 +35,10 @@ func (n *Node) Await(ctx context.Context, service string, call wire.Call, done f
 	}
 }
 
+func (k kvCluster) Await(ctx context.Context, service string, call wire.Call, done func([]byte, error)) {
+	k.n.Await(ctx, service, call, done)
+}
+
 // refuseAwait answers a wire.OpAwait that some member would not know, and reports whether it has.
 func (c *core) refuseAwait(r *dataplane.Request) bool {
 	refused := r.Op == wire.OpAwait && c.capability(wire.FollowCapability) == 0

@@ -13,13 +13,24 @@ import (
 )
 
 // Watch follows the changes of the keys with a prefix in an exact bucket. It begins after the position
-// from, or now if that is empty. ctx applies only to this call. The watchers of a KV share their polls.
+// from, or now if that is empty. ctx applies only to this call. The watchers of a KV share their requests.
 func (k *KV) Watch(ctx context.Context, bucket string, prefix []byte, from feed.Position) (*feed.Watcher, error) {
 	if err := k.call.CheckPrograms(bucket); err != nil {
 		return nil, err
 	}
 	c := k.call.Coordinator(kvcall.Options{})
-	return k.watchers.Open(ctx, feed.Cluster{Ring: c.Ring(), Commands: c.Commands, Queries: c.Queries}, bucket, prefix, from)
+	cluster := feed.Cluster{Ring: c.Ring(), Commands: c.Commands, Queries: c.Queries}
+	if node, ok := k.cluster.(awaiter); ok {
+		cluster.Await = func(ctx context.Context, call wire.Call, done func([]byte, error)) {
+			node.Await(ctx, codec.Service, call, done)
+		}
+	}
+	return k.watchers.Open(ctx, cluster, bucket, prefix, from)
+}
+
+// awaiter is a Cluster that can wait for the reply of a query to change; see feed.Cluster.
+type awaiter interface {
+	Await(ctx context.Context, service string, call wire.Call, done func([]byte, error))
 }
 
 // feedWork bounds the records that one request of a watcher reads, since writes may wait for it.
@@ -41,10 +52,10 @@ func (v vnode) checkFeed(tx reader) error {
 	return checkHashFormat(tx) // an older version would not record its writes
 }
 
-// feedDue reports whether renewFeed has work to do.
+// feedDue reports whether renewFeed has work to do. Passed wakes a waiting watcher when it has.
 func feedDue(tx reader, h *codec.FeedHead) bool {
-	now := tx.Now()
-	return len(h.Scan) > 0 || h.Due <= unixMS(now) || h.Until < unixMS(now.Add(feedLifetime-feedRenewal))
+	return len(h.Scan) > 0 || tx.Passed(codec.ExpiryTime(h.Due)) ||
+		tx.Passed(codec.ExpiryTime(h.Until).Add(feedRenewal-feedLifetime))
 }
 
 // renewFeed serves OpFeed.

@@ -138,7 +138,7 @@ func TestWatchSeesHintedWrites(t *testing.T) {
 	})
 }
 
-// Many watchers of each protocol get the same changes, from one poller per node or client.
+// Many watchers of each protocol get the same changes, from the same requests of their node or client.
 func TestManyWatchers(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	const watchers = 300

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -23,23 +24,21 @@ type hub struct {
 	cluster Cluster
 	bucket  string
 
-	// A watcher holds an element of these while it begins, polls the tip, or reads behind the tip.
-	opening, polling, filling chan struct{}
-	hurried                   chan struct{} // capacity 1: pollAt may be earlier
+	// A watcher holds an element of these while it begins, tends the tip, or reads behind the tip.
+	opening, turn, filling chan struct{}
+	woken                  chan struct{} // capacity 1: the next round may be due earlier
 
 	// Guarded by pool.mu:
 	prefix     []byte // common to the prefixes of all watchers so far
 	identity   uint64 // of the partitions' feeds
 	generation int    // changes with prefix and identity, which voids replies that are under way
 	parts      []*partition
-	tip        []cursor  // the furthest that each partition is known to reach
-	round      []int     // partitions yet to be polled in this round
-	activeAt   time.Time // when a poll last found work
-	pollAt     time.Time // when the next round begins
-	news       *news
-	renewals   int // how often all feeds have begun to be renewed
-	renewed    int // which of those has ended last
-	renewErr   error
+	tip        []cursor // the furthest that each partition is known to reach
+	tending
+	news     *news
+	renewals int // how often all feeds have begun to be renewed
+	renewed  int // which of those has ended last
+	renewErr error
 }
 
 // partition is a hub's state for one partition.
@@ -47,6 +46,9 @@ type partition struct {
 	key   []byte  // routes to it
 	id    uint64  // of its feed
 	pages []*page // by their first sequence number
+
+	step  step
+	askAt time.Time // when it may take that step
 
 	confirmedAt           time.Time // of the last reply, unless a failure has followed
 	failingSince, retryAt time.Time
@@ -67,8 +69,8 @@ type news struct {
 func newHub(p *Pool, c Cluster, bucket string, prefix []byte) *hub {
 	token := func() chan struct{} { return make(chan struct{}, 1) }
 	h := &hub{
-		pool: p, cluster: c, bucket: bucket, prefix: prefix, news: &news{done: make(chan struct{})},
-		opening: token(), polling: token(), filling: token(), hurried: token(),
+		pool: p, cluster: c, tending: tending{roundAt: time.Now()}, bucket: bucket, prefix: prefix, news: &news{done: make(chan struct{})},
+		opening: token(), turn: token(), filling: token(), woken: token(),
 		parts: make([]*partition, c.Ring.Q()), tip: make([]cursor, c.Ring.Q()),
 	}
 	for i, left := int64(0), len(h.parts); left > 0; i++ {
@@ -160,7 +162,7 @@ func (w *Watcher) resume(ctx context.Context) error {
 	h.pool.mu.Lock()
 	defer h.pool.mu.Unlock()
 	var unknown []request
-	limit := min(smallPage, pollWidth*smallPage/len(h.parts))
+	limit := min(smallPage, groupWidth*smallPage/len(h.parts))
 	for p, part := range h.parts {
 		confirmed := w.identity == h.identity && time.Since(part.confirmedAt) < confirmedFor
 		if next := w.at[p].next; !confirmed || next != h.tip[p].next && part.find(next) == nil {
@@ -200,12 +202,15 @@ func (h *hub) survey(ctx context.Context, send Sender, requests []request, ident
 		if h.parts[p].id = ids[p]; !current { // it lacks the keys of a newer watcher
 			pg = &page{from: pg.next, next: pg.next, more: pg.more}
 		}
+		if part := h.parts[p]; part.step == needWait { // a query merges the changes until the first Next by time
+			part.step = needQuery
+		}
 		moved = h.store(p, pg) || moved
 	}
 	if moved {
 		h.announce(nil)
 	}
 	h.activeAt = time.Now()
-	h.hurry(minPause)
+	system.Wake(h.woken)
 	return nil
 }

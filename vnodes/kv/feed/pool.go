@@ -21,8 +21,8 @@ const (
 	pageAge   = 10 * time.Second
 )
 
-// Pool lets the watchers of one cluster share their polls. It keeps the pages that were read last, and a
-// watcher only its position, so neither polling nor memory grows with the number of watchers. A Pool has
+// Pool lets the watchers of one cluster share their requests. It keeps the pages that were read last, and a
+// watcher only its position, so neither requests nor memory grow with the number of watchers. A Pool has
 // no goroutine and needs no closing. The zero value is ready for use.
 type Pool struct {
 	mu    sync.RWMutex // guards the pool and its hubs; never held during a request
@@ -46,7 +46,7 @@ type page struct {
 	readAt     time.Time
 }
 
-// Open is the function Open for a Watcher that shares its polls. c must always be the same cluster, with the
+// Open is the function Open for a Watcher that shares its requests. c must always be the same cluster, with the
 // same credentials.
 func (p *Pool) Open(ctx context.Context, c Cluster, bucket string, prefix []byte, from Position) (*Watcher, error) {
 	if err := codec.CheckBucket(bucket); err != nil {

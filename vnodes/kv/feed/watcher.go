@@ -1,8 +1,8 @@
 // Package feed reads the change feed of an exact bucket, for the Go client and for a node's servers.
 //
-// Each partition numbers the changes of a watched bucket and keeps them as records. A [Watcher] polls
-// the partitions' leaders with ordinary requests, so it needs no handling of moves or failovers. The
-// watchers of a [Pool] take turns at that, and read each other's pages.
+// Each partition numbers the changes of a watched bucket and keeps them as records. A [Watcher] reads them
+// with ordinary queries, so it needs no handling of moves or failovers, and waits for more as any follower of a
+// query does. The watchers of a [Pool] take turns at that, and read each other's pages.
 package feed
 
 import (
@@ -40,6 +40,10 @@ type Cluster struct {
 	Ring              *ring.Ring // of any epoch
 	Commands, Queries Sender
 	Closed            <-chan struct{} // closed when the senders have stopped for good; may be nil
+
+	// Await sends a wire.OpAwait to the key/value service without blocking. It calls done once, from any goroutine, at
+	// the latest soon after ctx ends. Without it, watchers poll.
+	Await func(ctx context.Context, call wire.Call, done func(reply []byte, err error))
 }
 
 // Watcher follows a bucket's changes. It works only during Next and holds little more than its position,

@@ -14,74 +14,13 @@ import (
 )
 
 const (
-	pollWidth = 64 // partitions that are asked at once
-	smallPage = 32 << 10
-	largePage = codec.MaxFeedValue + 2*codec.MaxKey // holds any entry
-
-	// The pause between rounds is a fraction of the time since the last change.
-	minPause     = 20 * time.Millisecond
-	maxPause     = 500 * time.Millisecond
-	pauseDivisor = 20
+	groupWidth = 64 // partitions that are asked at once
+	smallPage  = 32 << 10
+	largePage  = codec.MaxFeedValue + 2*codec.MaxKey // holds any entry
 
 	requestTimeout = 5 * time.Second
 	maxOutage      = time.Minute
 )
-
-var errClosed = wire.Errorf(wire.ShuttingDown, "the client is closed")
-
-// await waits for n, or until retry fires. If no other watcher polls the tip, it does so once instead.
-func (h *hub) await(ctx context.Context, n *news, retry <-chan time.Time) error {
-	var pause <-chan time.Time
-	for turn, hurried := h.polling, (chan struct{})(nil); ; {
-		select {
-		case turn <- struct{}{}:
-			defer func() { <-h.polling }()
-			turn, hurried = nil, h.hurried
-		case <-hurried:
-		case <-pause:
-			return h.poll(ctx, n)
-		case <-n.done:
-			return n.err
-		case <-retry:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-h.cluster.Closed:
-			return errClosed
-		}
-		pause = time.After(h.pause())
-	}
-}
-
-// pause returns the time until the next poll.
-func (h *hub) pause() time.Duration {
-	h.pool.mu.RLock()
-	defer h.pool.mu.RUnlock()
-	if len(h.round) > 0 {
-		return 0
-	}
-	return time.Until(h.pollAt)
-}
-
-// poll reads the next group of partitions at the tip, unless n has come.
-func (h *hub) poll(ctx context.Context, n *news) error {
-	h.pool.mu.Lock()
-	defer h.pool.mu.Unlock()
-	if n != h.news {
-		return n.err
-	}
-	if now := time.Now(); len(h.round) == 0 {
-		for p, part := range h.parts {
-			if !part.retryAt.After(now) {
-				h.round = append(h.round, p)
-			}
-		}
-		h.pollAt = now.Add(min(max(now.Sub(h.activeAt)/pauseDivisor, minPause), maxPause))
-	}
-	var group []request
-	group, h.round = h.nextGroup(h.round, h.tip)
-	return h.read(ctx, group, h.tip)
-}
 
 // fill reads a group of the partitions in which w is behind the tip, and lacks a page.
 func (w *Watcher) fill(ctx context.Context) error {
@@ -107,7 +46,7 @@ func (w *Watcher) fill(ctx context.Context) error {
 // large pages.
 func (h *hub) nextGroup(partitions []int, at []cursor) (group []request, rest []int) {
 	backlog := len(partitions) > 0 && at[partitions[0]].more
-	width, limit := pollWidth, smallPage
+	width, limit := groupWidth, smallPage
 	if backlog {
 		width, limit = 2, largePage
 	}
@@ -122,10 +61,9 @@ func (h *hub) nextGroup(partitions []int, at []cursor) (group []request, rest []
 	return group, rest
 }
 
-// read sends queries from the cursors at, keeps their pages, and renews the feeds that ask for it. The caller
-// holds pool.mu, which is released meanwhile.
+// read sends queries from the cursors at, and keeps their pages. The caller holds pool.mu, which is released
+// meanwhile.
 func (h *hub) read(ctx context.Context, group []request, at []cursor) error {
-	var due []request
 	var common error // that concerns all watchers
 	mu, generation, began, moved := &h.pool.mu, h.generation, time.Now(), false
 	mu.Unlock()
@@ -146,46 +84,20 @@ func (h *hub) read(ctx context.Context, group []request, at []cursor) error {
 				common = cmp.Or(common, err)
 			}
 			return err
-		case reply.Due:
-			due = append(due, renewal(p))
 		}
-		if at[p].more = pg.more; pg.more {
-			h.hurry(0)
-		}
-		if moved = h.store(p, pg) || moved; len(pg.entries) > 0 {
-			h.activeAt = time.Now()
-			h.hurry(minPause)
-		}
+		at[p].more = pg.more
+		moved = h.accept(p, reply, pg) || moved
 		return nil
 	})
 	mu.Lock()
 	if moved || common != nil {
 		h.announce(common)
 	}
-	if err == nil && len(due) > 0 {
-		mu.Unlock()
-		// A failed renewal stays due, and is repeated after the next poll.
-		failed := h.ask(ctx, h.cluster.Commands, due, func(_ *request, _ *codec.FeedPage, _ *page, err error) error { return err })
-		if mu.Lock(); failed == nil {
-			h.hurry(minPause)
-		}
-	}
 	return err
 }
 
-// hurry makes the next round begin within d. pool.mu is held.
-func (h *hub) hurry(d time.Duration) {
-	if at := time.Now().Add(d); at.Before(h.pollAt) {
-		h.pollAt = at
-		select {
-		case h.hurried <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// failed notes a failed poll, and returns the error if Next should. The partition rests for as long as the
-// poll took, so that the others are read meanwhile.
+// failed notes a failed query, and returns the error if Next should. The partition rests for as long as the
+// query took, so that the others are read meanwhile.
 func (part *partition) failed(err error, began time.Time) error {
 	if part.confirmedAt = (time.Time{}); !Transient(err) {
 		return err
@@ -221,29 +133,41 @@ func (h *hub) query(p int, from uint64, limit int) request {
 	return request{p, from, codec.AppendFeedQuery(nil, &codec.FeedQuery{From: from, Limit: uint64(limit), Prefix: h.prefix})}
 }
 
+// call returns r as it is sent. Its quorums override the bucket's.
+func (h *hub) call(r *request) wire.Call {
+	return wire.Call{
+		Bucket: h.bucket, Key: h.parts[r.partition].key, Body: r.body,
+		Quorum: wire.QuorumMajority, Primary: wire.QuorumMajority, Flags: wire.CallStrict,
+	}
+}
+
+// parse reads the reply b to r, unless r has failed.
+func (r *request) parse(b []byte, failed error) (reply codec.FeedPage, pg *page, err error) {
+	if failed != nil {
+		return reply, nil, failed
+	}
+	if reply, err = codec.ParseFeedPage(b); err != nil {
+		return reply, nil, err
+	}
+	from := r.from
+	if codec.OpFeed.Is(r.body) {
+		from = reply.Next
+	}
+	pg, err = parsePage(&reply, from)
+	return reply, pg, err
+}
+
 // ask sends requests, a group at a time, and passes their results to each. It ends with the group in which
 // each first returns an error, and returns that.
 func (h *hub) ask(ctx context.Context, send Sender, requests []request, each func(*request, *codec.FeedPage, *page, error) error) (failed error) {
-	for group := range slices.Chunk(requests, pollWidth) {
+	for group := range slices.Chunk(requests, groupWidth) {
 		calls := make([]wire.Call, len(group))
-		for i, r := range group { // the quorums override the bucket's
-			calls[i] = wire.Call{
-				Bucket: h.bucket, Key: h.parts[r.partition].key, Body: r.body,
-				Quorum: wire.QuorumMajority, Primary: wire.QuorumMajority, Flags: wire.CallStrict,
-			}
+		for i := range group {
+			calls[i] = h.call(&group[i])
 		}
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		send(ctx, calls, func(i int, b []byte, err error) {
-			var reply codec.FeedPage
-			var pg *page
-			if err == nil {
-				reply, err = codec.ParseFeedPage(b)
-			}
-			if r := &group[i]; err == nil && codec.OpFeed.Is(r.body) {
-				pg, err = parsePage(&reply, reply.Next)
-			} else if err == nil {
-				pg, err = parsePage(&reply, r.from)
-			}
+			reply, pg, err := group[i].parse(b, err)
 			failed = cmp.Or(failed, each(&group[i], &reply, pg, err))
 		})
 		if cancel(); failed != nil {
