@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 
 	"github.com/ringcore/ringcore"
@@ -12,9 +13,13 @@ import (
 type Method struct {
 	kind, name string
 	blind      bool
+	internal   bool
 	run        func(tx *ringcore.Tx, args []byte) ([]byte, error)
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
 	accumulate func(args []byte) (accumulator, error)
+
+	task   func(ctx context.Context, run Run, args []byte) (then []byte, err error)
+	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
 
 	// How the answers of replicas are combined; nil if they must agree.
 	resolve    func(replies [][]byte) ([]byte, error)
@@ -27,6 +32,7 @@ const (
 	query     = "query"
 	cover     = "coverage query"
 	aggregate = "aggregate"
+	task      = "task"
 )
 
 // Methods are the vnode of an exact service. Embed them in a type that does more.
@@ -37,6 +43,9 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	f, args, err := m.find(command, cmd)
 	if err != nil {
 		return nil, err
+	}
+	if f.internal && !tx.Deferred() {
+		return nil, ringcore.Errorf(wire.Refused, "the command %q is internal: only timers, messages and tasks run it", f.name)
 	}
 	return f.run(tx, args)
 }

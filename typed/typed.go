@@ -46,12 +46,14 @@ type Command[A, R any] struct {
 	Blind   bool   // it does not read what it replaces; of BlindMethods only
 	Codec   Codec  // JSON if nil
 	Options
+	// Internal refuses callers: only timers, messages and tasks run the command.
+	Internal bool
 }
 
 // By says which function does the command. It runs alone in its vnode, and its writes are
 // durable before the reply leaves; an error undoes them.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: command, name: c.Name, blind: c.Blind, run: by(c.Codec, fn)}
+	return Method{kind: command, name: c.Name, blind: c.Blind, internal: c.Internal, run: by(c.Codec, fn)}
 }
 
 // Call is the command as bytes: what Do sends, and a test hands to vnodetest.

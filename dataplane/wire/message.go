@@ -119,6 +119,9 @@ const (
 	CallBatchable CallFlags = 1 << 3
 	// CallBatch marks a body of several BatchedCalls to an exact bucket. Only nodes may send it.
 	CallBatch CallFlags = 1 << 4
+	// CallDeliver marks a command for the deferred calls of a service, such as a batch of messages. Only nodes may
+	// send it.
+	CallDeliver CallFlags = 1 << 5
 
 	// CallRestore marks backup records for the request's partition. Only nodes may send it.
 	CallRestore CallFlags = 1 << 7

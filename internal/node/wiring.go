@@ -230,6 +230,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Registry:      c.registry,
 		Dialer:        dialer{c},
 		Sender:        c.peers,
+		Command:       c.n.Command,
 		Draining:      c.meta.Draining,
 		Up:            c.live.MaybeUp,
 		Mutual:        c.live.Mutual,

@@ -27,6 +27,7 @@ func (m *Manager) followRing() {
 			continue
 		}
 		m.handoffs.Schedule()
+		m.deferred.Schedule()
 		select {
 		case <-changed:
 		case <-m.jobs.Ended:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
@@ -32,6 +33,7 @@ type Manager struct {
 	handoffs *handoff.Part
 	hints    *hints.Part
 	repair   *repair.Part
+	deferred *deferred.Part
 	handlers map[wire.Op]transfer.Handler // of streams
 
 	started   time.Time
@@ -77,6 +79,8 @@ func (m *Manager) compose() (err error) {
 		return err
 	}
 	m.slots.Logs, m.slots.Install, m.slots.Dispatch = m.groups, m.install, m.Dispatch
+	m.deferred = deferred.New(m.slots)
+	m.slots.Deferred = m.deferred.Notice
 	m.handoffs = handoff.New(handoff.Needs{
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Hints: m.hints,
 		Fill: func(ctx context.Context, d *transfer.Job, services []*service.Service) error {

@@ -59,6 +59,9 @@ func (r *Router) serveCall(in Inbound) {
 		return
 	}
 	switch {
+	case c.Flags&wire.CallDeliver != 0 && in.Op == wire.OpCommand && in.From == "":
+		r.refuse(in.To, errors.New("only nodes of the cluster may deliver messages"))
+		return
 	case c.Flags&wire.CallBatch == 0:
 	case in.From == "":
 		r.refuse(in.To, errors.New("only nodes of the cluster may send batches"))

@@ -24,7 +24,9 @@ func (t *Tx[R]) Call() *Call[R] { return &t.call }
 type Call[R any] struct {
 	Host      Host[R]
 	Partition ring.Partition
+	Service   string
 	Writable  bool // true in commands
+	Deferred  bool // see vnodes.Tx.Deferred
 	Reserve   bool // see vnodes.Tx.UseReserve
 	Bucket    string
 	Key       []byte
@@ -32,8 +34,8 @@ type Call[R any] struct {
 	Err       error  // the first failure
 }
 
-// Host implements the methods of vnodes.Tx, which documents them. Actor, NewStamp and
-// Write are called only in commands that have not failed.
+// Host implements the methods of vnodes.Tx, which documents them. Those from Actor on
+// are called only in commands that have not failed.
 type Host[R any] interface {
 	Record(key []byte) (R, bool, error)
 	Held(key []byte) (R, bool, error)
@@ -48,10 +50,18 @@ type Host[R any] interface {
 	NewStamp(have wire.Stamp) (wire.Stamp, error)
 	// Write stamps r and adds it to the command's writes. It keeps key and r's value.
 	Write(key []byte, r R) error
+
+	At(name string, when time.Time, cmd []byte) error
+	Cancel(name string) error
+	Send(service, bucket string, key, cmd []byte) error
+	Start(task []byte) error
 }
 
 // ErrReadOnly is the failure of a query or coverage call that tries to write.
 var ErrReadOnly = errors.New("write in a read-only call")
+
+// ErrPermanent is what the errors of vnodes.Permanent are.
+var ErrPermanent = errors.New("permanent failure")
 
 // Buffer is the allocation that ends with a record's value. vnodes.Record embeds it, and
 // Record.Behind writes into the unused bytes before the value.

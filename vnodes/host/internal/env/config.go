@@ -2,6 +2,7 @@ package env
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -40,6 +41,9 @@ type Config struct {
 
 	DiskLow      storage.Mark // free space below which partitions do not move here
 	DiskCritical storage.Mark // free room below which writes are refused
+
+	// Command runs a command on whichever node has its key. Without it, messages between services are not delivered.
+	Command func(ctx context.Context, service string, call wire.Call) ([]byte, error)
 
 	BucketService string // the service whose buckets have their modes in ring.Policy; none if empty
 
@@ -86,6 +90,11 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Mutual == nil {
 		c.Mutual = c.Up
+	}
+	if c.Command == nil {
+		c.Command = func(context.Context, string, wire.Call) ([]byte, error) {
+			return nil, wire.Errorf(wire.Unavailable, "this host has no router")
+		}
 	}
 	if c.Rates == nil {
 		c.Rates = func() (in, out int64) { return 0, 0 }

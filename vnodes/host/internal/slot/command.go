@@ -95,7 +95,10 @@ func (x *running) execute() (err error) {
 		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
 		// now, would overwrite what was written since.
 		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
-	case err == nil || len(x.tx.writes) == 0:
+	case err == nil:
+		v.notice(x.tx.writes, true)
+		return nil
+	case len(x.tx.writes) == 0:
 		return err
 	}
 	v.stale.Store(true) // its fields may reflect writes that are undone, or a read that failed
@@ -109,6 +112,9 @@ func (x *running) run() (err error) {
 			err = x.v.env.Panicked(x.v.Service, x.v.ID.Partition, why)
 		}
 	}()
+	if forCalls(x.r) {
+		return x.runForCalls()
+	}
 	if x.r.Call.Flags&wire.CallBatch != 0 {
 		return x.runBatch(*x.v.user.Load())
 	}

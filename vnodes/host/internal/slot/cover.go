@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -61,6 +62,8 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 	tx := &txn{v: v, stop: ctx.Err, current: current}
 	if c.Fold {
 		err = v.fold(ctx, c, emit)
+	} else if hidden.IsListing(c.Body) {
+		err = hidden.List(tx.Ascend, c.Body, c.After, emit)
 	} else {
 		coverer, _ := v.Service.Proto.(vnodes.Coverer)
 		if c.For == "" {

@@ -49,6 +49,6 @@ func (v *Vnode) SurveyTurn(ctx context.Context) error {
 
 // FallbackTx returns the Tx of a command in a fallback that holds the records of st.
 func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {
-	v := &Vnode{env: e, ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
+	v := &Vnode{env: e, Service: new(service.Service), ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
 	return (&txn{v: v, command: &running{v: v}}).user("", nil)
 }

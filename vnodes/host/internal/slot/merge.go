@@ -189,6 +189,7 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 		done = v.wakingAfter(writes, done)
 	}
 	v.Store.Append(writes, done)
+	v.notice(writes, false)
 	if v.Service.Expirer != nil {
 		for i := range writes { // behind Append: a sweep that begins in between finds the writes in the store
 			v.expirations.note(v.Service.Expires(writes[i].Record))

@@ -54,6 +54,9 @@ func (v *Vnode) promptly(r *wire.Request) bool {
 	case wire.OpEffect, wire.OpConsensus:
 		return true
 	case wire.OpCommand:
+		if forCalls(r) {
+			return false
+		}
 		if r.Call.Flags&wire.CallBatch != 0 {
 			return true
 		}

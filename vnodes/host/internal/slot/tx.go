@@ -22,6 +22,7 @@ type txn struct {
 	handle    bridge.Tx[vnodes.Record]
 	v         *Vnode
 	command   *running     // nil in a query or coverage call
+	parent    *txn         // of a deferred command: the command that it is a part of
 	stop      func() error // in a coverage call: reports that the caller has gone
 	writes    []storage.Write
 	replaced  []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
@@ -65,7 +66,7 @@ var ErrPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallba
 // user returns the Tx to pass to the user's vnode. It is called once.
 func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
 	*t.handle.Call() = bridge.Call[vnodes.Record]{
-		Host: t, Partition: t.v.ID.Partition, Writable: t.command != nil, Bucket: bucket, Key: key,
+		Host: visible{t}, Service: t.v.Service.Name, Partition: t.v.ID.Partition, Writable: t.command != nil, Bucket: bucket, Key: key,
 	}
 	return (*vnodes.Tx)(&t.handle)
 }
@@ -103,6 +104,11 @@ func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 
 // stored is Held without t's own writes.
 func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
+	if t.parent != nil {
+		if w := t.parent.written(key); w != nil {
+			return vnodes.Record{Stamp: w.Record.Stamp, Flags: w.Record.Flags, Value: bytes.Clone(w.Record.Value)}, true, nil
+		}
+	}
 	if view := t.log; view != nil {
 		view.reads++
 		if _, ok := view.Uncommitted.Find(key); ok {
@@ -154,6 +160,13 @@ func (t *txn) indexed(key []byte) *storage.Write {
 const stopEvery = 256
 
 func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if t.parent != nil { // the commands before it in the batch count as stored
+		var before Overlay
+		if _, err := before.Add(0, storage.AppendWrites(nil, t.parent.writes)); err != nil {
+			return err
+		}
+		return before.ascend(t.parent.Ascend, from, fn)
+	}
 	if t.command != nil {
 		t.v.awaitEarlierWrites() // it may be rebuilding its fields
 	}
@@ -250,13 +263,17 @@ func (t *txn) Write(key []byte, r vnodes.Record) error {
 	if r.Stamp, err = t.command.stamp(have); err != nil {
 		return err
 	}
-	if w := t.written(key); w != nil { // only the last write of a key is kept
-		w.Record = r
-		return nil
-	}
-	t.writes = append(t.writes, storage.Write{Key: key, Record: r})
-	t.replaced = append(t.replaced, have)
+	t.keep(storage.Write{Key: key, Record: r}, have)
 	return nil
+}
+
+// keep adds a write that replaces the stamp have. Only the last write of a key is kept.
+func (t *txn) keep(w storage.Write, have vnodes.Stamp) {
+	if before := t.written(w.Key); before != nil {
+		before.Record = w.Record
+		return
+	}
+	t.writes, t.replaced = append(t.writes, w), append(t.replaced, have)
 }
 
 // replaces is the stamp of the record that a write under key replaces, zero if there is none or it

@@ -1,0 +1,68 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// DeferredCapability is in use once all members know timers, messages, tasks and the other hidden records.
+const DeferredCapability = hidden.Capability
+
+// DeferredStatus counts the deferred calls of a service, in this node's share of its partitions.
+type DeferredStatus = deferred.Status
+
+// Deferred returns the status of each service that can have deferred calls, by name.
+func (m *Manager) Deferred() (all []DeferredStatus) {
+	for _, svc := range m.env.Services {
+		if svc.Plain {
+			all = append(all, m.deferred.Status(svc))
+		}
+	}
+	slices.SortFunc(all, func(a, b DeferredStatus) int { return cmp.Compare(a.Service, b.Service) })
+	return all
+}
+
+// DeferredCall is a timer, a message or a task that has not run yet, or has failed.
+type DeferredCall struct {
+	ID     string // unique in its service
+	Kind   string // timer, message, task, or result: the command that takes a task's result
+	Bucket string
+	Key    []byte
+	Name   string    // of a timer
+	To     uint32    // of a message that is not delivered yet: the id of the service that it is for; else 0
+	Time   time.Time // when it is due; of a parked call or an undelivered message, since when it is
+	Tries  int       // that have failed
+	Error  string    // of the last one
+	Body   []byte    // the command, or the task
+
+	call hidden.Call
+}
+
+// ListDeferred returns the body of a coverage query for a service's parked calls, or for all its others; with a key,
+// only for the calls that are addressed to it. One replica is enough. ParseDeferred reads the items.
+func ListDeferred(parked bool, key []byte) []byte { return hidden.Listing(parked, key) }
+
+// ParseDeferred reads an item that partition p has answered ListDeferred with.
+func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
+	c, err := hidden.ParseCall(bytes.Clone(it.Key), bytes.Clone(it.Value))
+	if err != nil {
+		return DeferredCall{}, err
+	}
+	to, _ := c.Lane.Target()
+	return DeferredCall{
+		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key, Name: c.Name,
+		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c,
+	}, nil
+}
+
+// Unpark returns the command that has a parked call tried again from the start, or drops it.
+func (c *DeferredCall) Unpark(drop bool) wire.Call { return hidden.Unpark(&c.call, drop) }

@@ -1,0 +1,124 @@
+package deferred
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// Part is the part of a host that runs deferred calls.
+type Part struct {
+	env   *env.Env
+	slots *slot.Table
+
+	searched map[service.VnodeID]*slot.Vnode // used by Schedule only
+
+	mu      sync.Mutex // guards runners and their news
+	runners map[*slot.Vnode]*runner
+}
+
+// New returns the part.
+func New(slots *slot.Table) *Part {
+	return &Part{env: slots.Env, slots: slots, searched: make(map[service.VnodeID]*slot.Vnode), runners: make(map[*slot.Vnode]*runner)}
+}
+
+// Schedule searches the files that are new here for deferred calls. It is called after each ring is installed, from
+// one goroutine.
+func (d *Part) Schedule() {
+	r := d.slots.Ring()
+	for _, svc := range d.env.Services {
+		for p := range ring.Partition(r.Q()) {
+			if !svc.Plain || !svc.PlacedOn(r, p, d.env.Node) || !d.env.Journal.HasFile(svc.File(p)) {
+				delete(d.searched, svc.Slot(p))
+				continue
+			}
+			// A slot that does not open is rebuilt, and all its records then pass its vnode.
+			if v, err := d.slots.Open(svc, p, 0); err == nil && d.searched[v.ID] != v {
+				d.searched[v.ID] = v
+				d.tell(v, func(n *news) { n.search = true })
+			}
+		}
+	}
+}
+
+// Notice is told of each call that is written at v: its lane, and its time there. own says that a command has
+// written it here, so that this replica leads.
+func (d *Part) Notice(v *slot.Vnode, l hidden.Lane, t uint64, own bool) {
+	d.tell(v, func(n *news) {
+		if n.lanes == nil {
+			n.lanes = make(map[hidden.Lane]uint64)
+		}
+		lower(n.lanes, l, t)
+		n.leads = n.leads || own
+	})
+}
+
+// lower makes t the time of a lane, unless that has an earlier one.
+func lower(lanes map[hidden.Lane]uint64, l hidden.Lane, t uint64) {
+	if have, ok := lanes[l]; !ok || t < have {
+		lanes[l] = t
+	}
+}
+
+// tell adds to the news of v's runner, which it starts if there is none.
+func (d *Part) tell(v *slot.Vnode, add func(*news)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := d.runners[v]
+	if r == nil {
+		if r = newRunner(d, v); !d.env.Tasks.Go(r.run) {
+			return
+		}
+		d.runners[v] = r
+	}
+	add(&r.news)
+	r.news.any = true
+	system.Wake(r.woken)
+}
+
+// Status is the deferred calls of a service, in the partitions whose first replica that is up is this node. So the
+// statuses of all nodes add up.
+type Status struct {
+	Service  string        `json:"service"`
+	Timers   int64         `json:"timers"` // and failed calls that wait for their next try
+	Messages int64         `json:"messages"`
+	Tasks    int64         `json:"tasks"`
+	Parked   int64         `json:"parked"`
+	Bytes    int64         `json:"bytes"`
+	Overdue  time.Duration `json:"overdue_ns"` // for how long the most overdue timer has been due
+	Backlog  time.Duration `json:"backlog_ns"` // for how long the oldest message has waited
+}
+
+// Status returns that of svc.
+func (d *Part) Status(svc *service.Service) Status {
+	s, r, now := Status{Service: svc.Name}, d.slots.Ring(), d.env.Now()
+	age := func(t uint64) time.Duration {
+		if t == 0 {
+			return 0
+		}
+		return now.Sub(time.UnixMicro(int64(t)))
+	}
+	up := func(node ring.NodeID) bool { return node == d.env.Node || d.env.Config.Up(node) }
+	for p := range ring.Partition(r.Q()) {
+		v := d.slots.Get(svc, p)
+		if v == nil || !svc.PlacedOn(r, p, d.env.Node) || r.FirstUp(p, up) != d.env.Node {
+			continue
+		}
+		if record, ok, _ := v.Store.Get([]byte(hidden.StateKey)); ok { // damage is reported by the store
+			c := hidden.ParseCounts(record.Value)
+			s.Timers, s.Messages, s.Tasks, s.Parked, s.Bytes = s.Timers+c.Timers, s.Messages+c.Messages, s.Tasks+c.Tasks, s.Parked+c.Parked, s.Bytes+c.Bytes
+		}
+		d.mu.Lock()
+		if r := d.runners[v]; r != nil {
+			s.Overdue, s.Backlog = max(s.Overdue, age(r.firstTimer)), max(s.Backlog, age(r.firstMessage))
+		}
+		d.mu.Unlock()
+	}
+	return s
+}

@@ -1,0 +1,88 @@
+package deferred
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// deliveriesAtOnce is how many batches a partition has under way, not counting those to targets that have failed.
+// Meanwhile the other outboxes fill up, which makes for fewer and larger batches.
+const deliveriesAtOnce = 8
+
+// outbox is the state of the deliveries to one partition. One batch is under way at a time, which keeps the order.
+type outbox struct {
+	busy     bool
+	failures int       // in a row
+	pause    time.Time // no delivery before this
+	deleted  uint64    // the messages up to this ID are delivered and deleted
+}
+
+// delivery is the end of a batch.
+type delivery struct {
+	lane hidden.Lane
+	done []hidden.Call // those that have run
+	err  error
+}
+
+func (r *runner) outbox(l hidden.Lane) *outbox {
+	if r.outboxes[l] == nil {
+		r.outboxes[l] = new(outbox)
+	}
+	return r.outboxes[l]
+}
+
+// sendable returns the outboxes that may send a batch now, and the time until one may.
+func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
+	free, now := deliveriesAtOnce, time.Now()
+	for _, o := range r.outboxes {
+		if o.busy && o.failures == 0 {
+			free--
+		}
+	}
+	wait = longestSleep
+	for l := range r.lanes {
+		if _, out := l.Target(); !out {
+			continue
+		}
+		switch o := r.outbox(l); {
+		case o.busy:
+		case o.pause.After(now):
+			wait = min(wait, o.pause.Sub(now))
+		case o.failures > 0:
+			lanes, wait = append(lanes, l), 0
+		case free > 0:
+			lanes, wait, free = append(lanes, l), 0, free-1
+		}
+	}
+	return lanes, wait
+}
+
+var errNoService = errors.New("this node does not run the service that they are for")
+
+// deliver sends a batch in the background.
+func (r *runner) deliver(batch []hidden.Call) {
+	l := batch[0].Lane
+	r.outbox(l).busy = r.Tasks.Go(func() {
+		end := delivery{lane: l, err: errNoService}
+		if id, _ := l.Target(); r.Services[id] != nil {
+			var reply []byte
+			reply, end.err = r.Config.Command(r.Ctx, r.Services[id].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
+			end.done = hidden.Delivered(batch, reply)
+		}
+		r.post(func(n *news) { n.deliveries = append(n.deliveries, end) })
+	})
+}
+
+func (r *runner) endDelivery(d *delivery) {
+	o := r.outbox(d.lane)
+	if o.busy = false; len(d.done) > 0 {
+		o.failures, r.delivered = 0, append(r.delivered, d.done...)
+		return
+	}
+	r.Log.Debug("messages not delivered yet", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", d.err)
+	o.pause = time.Now().Add(system.Jitter(system.Backoff{First: 50 * time.Millisecond, Limit: 2 * time.Second}.Delay(o.failures)))
+	o.failures++
+}

@@ -1,0 +1,245 @@
+package deferred
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+const (
+	// recheck is how often a follower with overdue calls looks whether it leads, and a leader with running tasks
+	// whether it still does.
+	recheck = 250 * time.Millisecond
+	// longestSleep bounds how late a timer is after the wall clock has jumped.
+	longestSleep = 10 * time.Second
+)
+
+// news is what has happened since a runner last looked.
+type news struct {
+	any        bool
+	search     bool // the slot's file may have calls that nobody has told of
+	leads      bool
+	lanes      map[hidden.Lane]uint64
+	deliveries []delivery
+	outcomes   []outcome
+}
+
+// runner moves the deferred calls of one slot on. Times are those of package hidden.
+type runner struct {
+	*env.Env
+	part  *Part
+	v     *slot.Vnode
+	woken chan struct{}
+
+	// Part.mu guards these.
+	news                     news
+	firstTimer, firstMessage uint64 // for Status; 0 if there is none
+
+	lanes  map[hidden.Lane]uint64 // as in hidden.Step
+	search bool
+	leads  bool      // the last step has run here
+	elect  bool      // and if not, no leader was known
+	pause  time.Time // no step before this
+	wait   system.Backoff
+
+	outboxes  map[hidden.Lane]*outbox
+	delivered []hidden.Call // to be deleted by the next step
+
+	tasks *tasks // nil until one is started, and after the lead is lost
+}
+
+func newRunner(d *Part, v *slot.Vnode) *runner {
+	return &runner{
+		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1),
+		lanes: make(map[hidden.Lane]uint64), outboxes: make(map[hidden.Lane]*outbox),
+	}
+}
+
+// run steps whenever something is due, until no call is left or the vnode has stopped.
+func (r *runner) run() {
+	defer r.stopTasks()
+	timer := time.NewTimer(longestSleep)
+	defer timer.Stop()
+	for r.takeNews() {
+		wait := max(r.untilDue(), time.Until(r.pause))
+		if wait <= 0 {
+			r.try()
+			continue
+		}
+		timer.Reset(min(wait, longestSleep))
+		select {
+		case <-timer.C:
+		case <-r.woken:
+		case <-r.v.Stopped():
+		case <-r.Ctx.Done():
+		}
+	}
+}
+
+// takeNews takes the news in; false if the runner has ended.
+func (r *runner) takeNews() bool {
+	d := r.part
+	d.mu.Lock()
+	n := r.news
+	r.news, r.firstTimer, r.firstMessage = news{}, r.lanes[hidden.Queue], 0
+	for l, t := range r.lanes {
+		if _, out := l.Target(); out {
+			r.firstMessage = min(cmp.Or(r.firstMessage, t), t)
+		}
+	}
+	ended := r.Ctx.Err() != nil || r.stopped() || !n.any && !r.search && len(r.lanes) == 0
+	if ended {
+		delete(d.runners, r.v)
+	}
+	d.mu.Unlock()
+
+	for l, t := range n.lanes {
+		if o := r.outboxes[l]; o == nil || t > o.deleted { // a leader hears of its own writes again when it applies them
+			lower(r.lanes, l, t)
+		}
+		if l == hidden.Tasks && r.tasks != nil {
+			r.tasks.next = min(cmp.Or(r.tasks.next, t), t)
+		}
+	}
+	if r.search = r.search || n.search; n.leads && !r.leads {
+		r.leads, r.pause = true, time.Time{}
+	}
+	for i := range n.deliveries {
+		r.endDelivery(&n.deliveries[i])
+	}
+	for _, o := range n.outcomes {
+		if o.of == r.tasks {
+			r.tasks.outcomes = append(r.tasks.outcomes, o.Outcome)
+		}
+	}
+	return !ended
+}
+
+func (r *runner) stopped() bool {
+	select {
+	case <-r.v.Stopped():
+		return true
+	default:
+		return false
+	}
+}
+
+// untilDue is the time until there is something to do.
+func (r *runner) untilDue() time.Duration {
+	if r.search || len(r.delivered) > 0 || r.tasks != nil && len(r.tasks.outcomes) > 0 {
+		return 0
+	}
+	wait, now := longestSleep, r.Now()
+	until := func(t uint64) time.Duration { return time.UnixMicro(int64(t)).Sub(now) }
+	if t, ok := r.lanes[hidden.Queue]; ok {
+		wait = min(wait, until(t))
+	}
+	if t, ok := r.lanes[hidden.Tasks]; ok && (r.tasks == nil || len(r.tasks.running) == 0) {
+		wait = min(wait, until(t))
+	} else if ok {
+		wait = min(wait, time.Until(r.tasks.checked.Add(recheck)))
+		if next := r.tasks.next; next != 0 && len(r.tasks.running) < tasksAtOnce {
+			wait = min(wait, until(next))
+		}
+	}
+	_, ready := r.sendable()
+	return min(wait, ready)
+}
+
+// try takes a step, unless the slot's own records show that there is nothing to do.
+func (r *runner) try() {
+	var err error
+	if r.search || !r.leads {
+		err = r.look()
+	}
+	if err == nil && r.untilDue() <= 0 {
+		err = r.step()
+	}
+	if err == nil {
+		r.wait = system.Backoff{}
+		return
+	}
+	e, _ := errors.AsType[*wire.Error](err)
+	if e != nil && e.Code == wire.NotLeader {
+		// Asking for an election while a leader is known could depose one that is merely idle.
+		r.leads, r.elect, r.delivered, r.pause = false, e.Message == "", nil, time.Now().Add(recheck)
+		r.stopTasks()
+		return
+	}
+	r.Log.Debug("deferred calls wait", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
+	r.wait.First, r.wait.Limit = 20*time.Millisecond, time.Second
+	r.pause = time.Now().Add(r.wait.Next())
+}
+
+// settle waits until the store has all that was noticed so far, and shows it in scans.
+func (r *runner) settle() error { return cmp.Or(r.v.Idle(r.Ctx), r.v.Store.Sync()) }
+
+// look moves the lanes on by the slot's own records. It is for a replica that does not lead: the calls that a leader
+// has noticed may be only in its log.
+func (r *runner) look() error {
+	if err := r.settle(); err != nil {
+		return err
+	}
+	if r.search {
+		found, err := hidden.Lanes(r.v.Store.Ascend)
+		for l, t := range found {
+			lower(r.lanes, l, t)
+		}
+		r.search = err != nil
+		return err
+	}
+	for l, from := range r.lanes {
+		first, err := hidden.First(r.v.Store.Ascend, l, from)
+		if err != nil {
+			return err
+		}
+		if r.lanes[l] = first; first == 0 {
+			delete(r.lanes, l)
+		}
+	}
+	return nil
+}
+
+// step runs a step, and starts the deliveries and tasks that it has picked.
+func (r *runner) step() error {
+	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // its scans see only durable records
+		if err := r.settle(); err != nil {
+			return err
+		}
+	}
+	s := &hidden.Step{Lanes: maps.Clone(r.lanes), Delivered: r.delivered, Room: tasksAtOnce}
+	s.Send, _ = r.sendable()
+	if r.tasks != nil {
+		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)
+		s.Room += len(s.Outcomes)
+	}
+	if err := r.v.RunOwn(r.Ctx, r.elect, s.Do); err != nil {
+		return err
+	}
+	r.lanes, r.leads, r.elect = s.Lanes, true, false
+	for i := range r.delivered {
+		r.outbox(r.delivered[i].Lane).deleted = r.delivered[i].ID
+	}
+	r.delivered = nil
+	for _, batch := range s.Batches {
+		r.deliver(batch)
+	}
+	r.startTasks(s)
+	return nil
+}
+
+// post adds to the runner's news, from a delivery or a task.
+func (r *runner) post(add func(*news)) {
+	r.part.mu.Lock()
+	defer r.part.mu.Unlock()
+	add(&r.news)
+	r.news.any = true
+	system.Wake(r.woken)
+}

@@ -1,0 +1,88 @@
+package deferred
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// tasksAtOnce is how many tasks of a partition run at a time.
+const tasksAtOnce = 16
+
+// tasks is the tasks that a runner has started since its replica last began to lead.
+type tasks struct {
+	ctx      context.Context
+	cancel   context.CancelFunc
+	running  map[uint64]bool // by ID, until a step has taken the outcome
+	outcomes []hidden.Outcome
+	next     uint64    // when the next task is due; 0 if none waits
+	checked  time.Time // the last step
+}
+
+// outcome is the end of one of some tasks.
+type outcome struct {
+	hidden.Outcome
+	of *tasks
+}
+
+// startTasks takes over what a step has done about tasks.
+func (r *runner) startTasks(s *hidden.Step) {
+	if r.tasks == nil {
+		if len(s.Start) == 0 {
+			return
+		}
+		r.tasks = &tasks{running: make(map[uint64]bool)}
+		r.tasks.ctx, r.tasks.cancel = context.WithCancel(r.Ctx)
+	}
+	ts := r.tasks
+	for _, taken := range ts.outcomes[:len(ts.outcomes)-len(s.Outcomes)] {
+		delete(ts.running, taken.Task.ID)
+	}
+	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.NextTask, time.Now()
+	for _, c := range s.Start {
+		ts.running[c.ID] = true
+		r.Tasks.Go(func() {
+			o := r.runTask(ts.ctx, c)
+			r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
+		})
+	}
+}
+
+// stopTasks ends the context of the running tasks, and forgets them: the next leader runs them again.
+func (r *runner) stopTasks() {
+	if r.tasks != nil {
+		r.tasks.cancel()
+		r.tasks = nil
+	}
+}
+
+// runTask runs a task once.
+func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) {
+	o.Task = c
+	user, ok := r.v.User().(vnodes.Tasker)
+	if !ok {
+		o.Err = wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
+		return o
+	}
+	// The ID does not depend on the partition, so it outlasts a restore into another ring.
+	name := wire.AppendBytes(wire.AppendString(wire.AppendString(nil, r.v.Service.Name), c.Bucket), c.Key)
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(name, c.ID))
+	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: hex.EncodeToString(sum[:16]), Attempt: c.Tries + 1}
+	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
+	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
+	if failure := o.Err; failure != nil && c.Final(failure) {
+		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil {
+			o.Then, o.Err = cmd, nil
+		}
+	}
+	if o.Err == nil && len(o.Then) > hidden.MaxBody {
+		o.Err = vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task's result has %d bytes, and at most %d are passed on", len(o.Then), hidden.MaxBody))
+	}
+	return o
+}

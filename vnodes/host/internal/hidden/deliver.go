@@ -1,0 +1,118 @@
+package hidden
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// The body of a command with wire.CallDeliver is one of
+//
+//	'D' service u32 | partition u16 | messages   each: id u64 | owner | uvarint len, command
+//	'R' key                                      retries the parked call under key
+//	'X' key                                      drops it
+//
+// The reply to 'D' is the id of the last message from that partition that has run, u64.
+const (
+	opDeliver = 'D'
+	opRetry   = 'R'
+	opDrop    = 'X'
+)
+
+// Delivery returns the command that delivers a batch of messages from partition p of a service.
+func Delivery(service uint32, p ring.Partition, batch []Call) wire.Call {
+	body := pairKey(opDeliver, service, p)[len(Prefix):]
+	for i := range batch {
+		body = wire.AppendBytes(batch[i].Owner.append(appendID(body, batch[i].ID)), batch[i].Body)
+	}
+	return wire.Call{Bucket: batch[0].Bucket, Key: batch[0].Key, Flags: wire.CallDeliver, Body: body}
+}
+
+// Delivered returns the messages of batch that have run, by the reply to its delivery.
+func Delivered(batch []Call, reply []byte) []Call {
+	if len(reply) != 8 {
+		return nil
+	}
+	if i := slices.IndexFunc(batch, func(c Call) bool { return c.ID > binary.BigEndian.Uint64(reply) }); i >= 0 {
+		return batch[:i]
+	}
+	return batch
+}
+
+// Unpark returns the command that tries a parked call again, or drops it.
+func Unpark(c *Call, drop bool) wire.Call {
+	op := byte(opRetry)
+	if drop {
+		op = opDrop
+	}
+	return wire.Call{Bucket: c.Bucket, Key: c.Key, Flags: wire.CallDeliver, Body: append([]byte{op}, c.RecordKey()...)}
+}
+
+// Serve runs a command with wire.CallDeliver.
+func (q Calls) Serve(r Runner, body []byte) ([]byte, error) {
+	switch {
+	case len(body) > 7 && body[0] == opDeliver:
+		return q.deliver(r, append([]byte(Prefix+string(tagInbox)), body[1:7]...), body[7:])
+	case len(body) > 0 && (body[0] == opRetry || body[0] == opDrop) && parked.has(body[1:]):
+		return nil, q.unpark(body[1:], body[0] == opDrop)
+	}
+	return nil, wire.Errorf(wire.NotSupported, "this node does not know the command for deferred calls")
+}
+
+// deliver runs the messages that are newer than the inbox says. A sender begins each batch with its oldest message,
+// so none is skipped.
+func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
+	last := q.number(inbox)
+	before := last
+	for len(messages) > 0 && !r.Full() {
+		if len(messages) < 8 {
+			return nil, wire.ErrBody
+		}
+		id, c := binary.BigEndian.Uint64(messages), Call{Kind: Message}
+		var ok1, ok2 bool
+		c.Owner, messages, ok1 = cutOwner(messages[8:])
+		if c.Body, messages, ok2 = wire.CutBytes(messages); !ok1 || !ok2 {
+			return nil, wire.ErrBody
+		}
+		if id <= last {
+			continue
+		}
+		failed, err := r.Run(c.Owner, c.Body)
+		if lacking(failed) && last == before { // it keeps its place, and the sender tries again
+			return nil, failed
+		} else if lacking(failed) {
+			break
+		}
+		if failed != nil && err == nil {
+			err = q.retry(&c, failed)
+		}
+		if err != nil {
+			return nil, err
+		}
+		last = id
+	}
+	reply := appendID(nil, last)
+	if last > before {
+		q.Tx.Put(inbox, reply)
+	}
+	return reply, q.Tx.Err()
+}
+
+func (q Calls) unpark(key []byte, drop bool) error {
+	c, there, err := q.take(key)
+	switch {
+	case err != nil:
+		return err
+	case !there:
+		return wire.Errorf(wire.NotFound, "the call is no longer parked")
+	case drop:
+		return nil
+	}
+	if _, set := q.Tx.Get(nameKey(c.Owner, c.Name)); set && c.Kind == Timer {
+		return wire.Errorf(wire.Conflict, "the timer %q has been set again since it was parked: drop the parked one", c.Name)
+	}
+	c.Lane, c.Time, c.Tries = c.home(), Time(q.Tx.Now()), 0
+	return q.put(&c)
+}

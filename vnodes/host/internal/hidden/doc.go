@@ -1,0 +1,17 @@
+// Package hidden is the records that the toolkit keeps among a service's own, and the queue of deferred calls that
+// is built of them.
+//
+// A hidden record is written by a command like any other, so it is committed, replicated, moved and backed up with
+// the command's effect. Its key begins with [Prefix], and the service's Tx neither shows nor accepts such keys. The
+// functions here take a Tx that does. They do no I/O and start no goroutine.
+//
+// A deferred [Call] is a timer, a message or a task. Each waits in a [Lane], a range of keys in the order of time.
+// Whatever runs a call deletes it in the same command, so it takes effect once:
+//
+//	queue.go     a service's command adds and cancels calls
+//	step.go      a command of the partition's leader runs what is due, and picks messages and tasks
+//	deliver.go   the target's command runs a batch of messages; an operator's retries or drops a parked call
+//	list.go      a coverage query lists calls
+//
+// keys.go has the stored format.
+package hidden

@@ -1,0 +1,227 @@
+package hidden
+
+import (
+	"encoding/binary"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// Runner runs deferred commands, as parts of the command that is running.
+type Runner interface {
+	// Run runs a command of the service, and keeps its writes unless it fails. An error that is not the command's
+	// fault, such as a full disk, is fatal: nothing of the running command must be stored.
+	Run(o Owner, cmd []byte) (failed, fatal error)
+	// Full reports whether the remaining calls must be left to the next command.
+	Full() bool
+}
+
+const (
+	maxTries   = 10 // with pauses that double from a second, in under ten minutes
+	maxError   = 1 << 10
+	stepCalls  = 128 // that run in one step; callers get their turn in between
+	batchCalls = 256
+	batchBytes = 64 << 10
+)
+
+// Step is one command of a partition's leader that moves its deferred calls on.
+type Step struct {
+	// Lanes says where to look: no call of a lane is earlier than its time. Do moves each time on to the lane's first
+	// call, or deletes the lane if it is empty. It does not see the calls that it adds itself.
+	Lanes     map[Lane]uint64
+	Delivered []Call          // messages to delete, each outbox's in their order
+	Outcomes  []Outcome       // of tasks; Do leaves those that it has not taken
+	Send      []Lane          // the outboxes to take a batch from
+	Running   map[uint64]bool // the IDs of the tasks that run, or whose outcome waits
+	Room      int             // for more tasks
+
+	Batches [][]Call // to deliver, each from one outbox
+	Start   []Call   // tasks to run
+	// NextTask is when the first task is due that neither runs nor is to be started; 0 if there is none.
+	NextTask uint64
+}
+
+// Outcome is how a run of a task has ended.
+type Outcome struct {
+	Task Call
+	Err  error  // nil if the task is done with
+	Then []byte // the command that takes its result or failure; nil for none
+}
+
+// Do runs the step.
+func (s *Step) Do(q Calls, r Runner) error {
+	gone := make(map[uint64]bool) // scans do not see this command's deletions
+	for i := range s.Delivered {
+		c := &s.Delivered[i]
+		if _, _, err := q.take(c.RecordKey()); err != nil {
+			return err
+		}
+		if i+1 == len(s.Delivered) || s.Delivered[i+1].Lane != c.Lane {
+			q.Tx.Put(c.Lane.head(), appendID(nil, max(c.ID, q.number(c.Lane.head()))))
+		}
+	}
+	for ; len(s.Outcomes) > 0 && !r.Full(); s.Outcomes = s.Outcomes[1:] {
+		if err := q.finishTask(r, &s.Outcomes[0]); err != nil {
+			return err
+		}
+		gone[s.Outcomes[0].Task.ID] = true
+	}
+	for _, l := range s.Send {
+		if err := s.pickBatch(q, l); err != nil {
+			return err
+		}
+	}
+	return errors.Join(s.pickTasks(q, gone), s.runDue(q, r))
+}
+
+// advance calls fn with the calls of a lane that are not gone, and moves the lane on to the first of them.
+func (s *Step) advance(q Calls, l Lane, gone map[uint64]bool, fn func(Call) bool) error {
+	from, listed := s.Lanes[l]
+	if !listed {
+		return nil
+	}
+	delete(s.Lanes, l)
+	return each(q.scan, l, from, func(c Call) bool {
+		if gone[c.ID] {
+			return true
+		}
+		if s.Lanes[l] == 0 {
+			s.Lanes[l] = c.Time
+		}
+		return fn(c)
+	})
+}
+
+// pickBatch begins at the outbox's head, whatever Lanes says. A new leader may not have noticed its oldest message
+// yet, and the target would take that for a repeat after a newer one.
+func (s *Step) pickBatch(q Calls, l Lane) error {
+	s.Lanes[l] = q.number(l.head()) + 1
+	var batch []Call
+	size := 0
+	err := s.advance(q, l, nil, func(c Call) bool {
+		batch, size = append(batch, c), size+len(c.Key)+len(c.Body)
+		return len(batch) < batchCalls && size < batchBytes
+	})
+	if len(batch) > 0 {
+		s.Batches = append(s.Batches, batch)
+	}
+	return err
+}
+
+func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
+	now := Time(q.Tx.Now())
+	return s.advance(q, Tasks, gone, func(c Call) bool {
+		switch {
+		case s.Running[c.ID]:
+		case c.Time <= now && len(s.Start) < s.Room:
+			s.Start = append(s.Start, c)
+		default:
+			s.NextTask = c.Time
+		}
+		return s.NextTask == 0
+	})
+}
+
+// runDue runs the calls of the queue whose time has come.
+func (s *Step) runDue(q Calls, r Runner) error {
+	var calls []Call
+	now, size := Time(q.Tx.Now()), 0
+	err := s.advance(q, Queue, nil, func(c Call) bool {
+		calls, size = append(calls, c), size+len(c.Body)
+		return len(calls) <= stepCalls && c.Time <= now && (size < MaxBody || len(calls) == 1)
+	})
+	if err != nil || len(calls) == 0 {
+		return err
+	}
+	more := len(calls) > stepCalls || size >= MaxBody
+	for i := range calls {
+		s.Lanes[Queue] = calls[i].Time
+		if r.Full() || !q.Tx.Passed(time.UnixMicro(int64(calls[i].Time))) {
+			return nil
+		}
+		c, there, err := q.take(calls[i].RecordKey()) // an earlier call may have cancelled it
+		if there {
+			err = q.run(r, &c)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !more && calls[len(calls)-1].Time <= now { // the scan has reached the end of the lane
+		delete(s.Lanes, Queue)
+	}
+	return nil
+}
+
+// finishTask deletes a task and runs the command that takes its result, or has it tried again.
+func (q Calls) finishTask(r Runner, o *Outcome) error {
+	c, there, err := q.take(o.Task.RecordKey())
+	switch {
+	case !there: // an earlier step has done this
+		return err
+	case o.Err != nil:
+		return q.retry(&c, o.Err)
+	case o.Then == nil:
+		return nil
+	}
+	return q.run(r, &Call{ID: c.ID, Owner: c.Owner, Kind: Result, Body: o.Then})
+}
+
+// run runs a command that is in no lane, and has it tried again if it fails.
+func (q Calls) run(r Runner, c *Call) error {
+	failed, fatal := r.Run(c.Owner, c.Body)
+	if failed == nil || fatal != nil {
+		return fatal
+	}
+	return q.retry(c, failed)
+}
+
+// Final reports whether a call that has failed with err is not tried again.
+func (c *Call) Final(err error) bool {
+	return !lacking(err) && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
+}
+
+// lacking reports whether err says that this version of the program lacks a method or service. That ends with an
+// upgrade, and is no failure of the call.
+func lacking(err error) bool {
+	return errors.Is(err, &wire.Error{Code: wire.NotSupported}) && !errors.Is(err, bridge.ErrPermanent)
+}
+
+// lackingPause is the time between the tries of a call whose method is lacking.
+const lackingPause = 10 * time.Second
+
+// retry puts a call that has failed back into its lane, for a later time, or parks it.
+func (q Calls) retry(c *Call, why error) error {
+	now, text := q.Tx.Now(), why.Error()
+	c.Error = strings.ToValidUTF8(text[:min(len(text), maxError)], "")
+	switch c.Lane = c.home(); {
+	case lacking(why):
+		c.Time = Time(now.Add(lackingPause))
+	case c.Final(why):
+		c.Lane, c.Time, c.Tries = parked, Time(now), c.Tries+1
+	default:
+		c.Time, c.Tries = Time(now.Add(time.Second<<c.Tries)), c.Tries+1
+	}
+	return q.put(c)
+}
+
+// home is the lane in which c waits to run in this partition.
+func (c *Call) home() Lane {
+	if c.Kind == Task {
+		return Tasks
+	}
+	return Queue
+}
+
+// number returns the u64 under key, 0 if there is none.
+func (q Calls) number(key []byte) uint64 {
+	if value, _ := q.Tx.Get(key); len(value) == 8 {
+		return binary.BigEndian.Uint64(value)
+	}
+	return 0
+}
+
+func appendID(b []byte, id uint64) []byte { return binary.BigEndian.AppendUint64(b, id) }

@@ -1,0 +1,232 @@
+package slot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// visible is a txn as the user's code has it: without hidden records.
+type visible struct{ *txn }
+
+var errReserved = wire.Errorf(wire.BadRequest, "keys that begin with %q are reserved for the toolkit", hidden.Prefix)
+
+func (t visible) Record(key []byte) (vnodes.Record, bool, error) {
+	if hidden.Is(key) {
+		return vnodes.Record{}, false, errReserved
+	}
+	return t.txn.Record(key)
+}
+
+func (t visible) Held(key []byte) (vnodes.Record, bool, error) {
+	if hidden.Is(key) {
+		return vnodes.Record{}, false, errReserved
+	}
+	return t.txn.Held(key)
+}
+
+func (t visible) Write(key []byte, r vnodes.Record) error {
+	if hidden.Is(key) {
+		return errReserved
+	}
+	return t.txn.Write(key, r)
+}
+
+func (t visible) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if !t.v.Service.Plain {
+		return t.txn.Ascend(from, fn)
+	}
+	met := false
+	err := t.txn.Ascend(from, func(key []byte, r vnodes.Record) bool {
+		met = hidden.Is(key)
+		return !met && fn(key, r)
+	})
+	if err != nil || !met {
+		return err
+	}
+	return t.txn.Ascend([]byte(hidden.End), fn)
+}
+
+// whole returns a Tx of t's call that sees hidden records. Its failures do not stick to the user's.
+func (t *txn) whole() *vnodes.Tx {
+	tx := new(bridge.Tx[vnodes.Record])
+	*tx.Call() = *t.handle.Call()
+	tx.Call().Host = t
+	return (*vnodes.Tx)(tx)
+}
+
+// owner is what the call is addressed to.
+func (t *txn) owner() hidden.Owner {
+	c := t.handle.Call()
+	return hidden.Owner{Bucket: c.Bucket, Key: c.Key}
+}
+
+// checkHidden fails unless the service may write hidden records. what names them for people.
+func (t *txn) checkHidden(what string) error {
+	switch {
+	case !t.v.Service.Plain:
+		return wire.Errorf(wire.Refused, "%s need an exact service, and the vnode of %s has Merge, Blind or Exact", what, t.v.Service.Name)
+	case t.Capability(hidden.Capability) == 0:
+		return wire.Errorf(wire.NotSupported, "%s need the capability %s: upgrade all members, and see ringcore cluster capabilities", what, hidden.Capability)
+	}
+	return nil
+}
+
+// withCalls runs fn on the partition's deferred calls.
+func (t *txn) withCalls(fn func(hidden.Calls) error) error {
+	if err := t.checkHidden("timers, messages and tasks"); err != nil {
+		return err
+	}
+	return fn(hidden.Calls{Tx: t.whole(), Partitions: t.v.Service.Partitions, Limited: t.parent == nil})
+}
+
+func (t *txn) At(name string, when time.Time, cmd []byte) error {
+	return t.withCalls(func(q hidden.Calls) error { return q.At(t.owner(), name, when, cmd) })
+}
+
+func (t *txn) Cancel(name string) error {
+	return t.withCalls(func(q hidden.Calls) error { return q.Cancel(t.owner(), name) })
+}
+
+func (t *txn) Start(task []byte) error {
+	if _, ok := t.v.Service.Proto.(vnodes.Tasker); !ok {
+		return wire.Errorf(wire.Refused, "service %s starts a task, and its vnode is no Tasker", t.v.Service.Name)
+	}
+	return t.withCalls(func(q hidden.Calls) error { return q.Start(t.owner(), task) })
+}
+
+func (t *txn) Send(name, bucket string, key, cmd []byte) error {
+	to := t.v.env.Services[wire.ServiceID(name)]
+	switch {
+	case to == nil:
+		return wire.Errorf(wire.NotSupported, "a message for service %q, which this node does not run: add it to Config.Services", name)
+	case !to.Plain:
+		return wire.Errorf(wire.Refused, "a message for service %s, which is not exact: its vnode has Merge, Blind or Exact", name)
+	case len(key) == 0:
+		return wire.Errorf(wire.BadRequest, "a message for service %s has no key", name)
+	}
+	r := t.v.env.Rings.Ring()
+	p := ring.Locate(r.Position(bucket, key), r.Q())
+	return t.withCalls(func(q hidden.Calls) error { return q.Send(to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd) })
+}
+
+// notice tells the table's owner of the deferred calls among writes. own says that a command here has made them.
+// Worker only.
+func (v *Vnode) notice(writes []storage.Write, own bool) {
+	if !v.Service.Plain || v.ID.Fallback != "" {
+		return
+	}
+	for i := range writes {
+		if l, t, ok := hidden.Waiting(writes[i].Key); ok && !writes[i].Record.Deleted() {
+			v.table.Deferred(v, l, t, own)
+		}
+	}
+}
+
+// ownCommand is the Caller of a request that this node has made for its deferred calls.
+type ownCommand func(hidden.Calls, hidden.Runner) error
+
+func (ownCommand) Forsaken() bool { return false }
+
+// ownTimeout limits a command of the node's own.
+const ownTimeout = 5 * time.Second
+
+// RunOwn runs fn as a command, if this replica leads or is the only one, and returns when that is committed. With
+// elect it has a leader elected unless it knows one that works. After an error fn may still be running.
+func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(hidden.Calls, hidden.Runner) error) error {
+	g, answer := v.Gate(), make(chan *wire.Error, 1)
+	v.table.Dispatch(&wire.Request{
+		Op: wire.OpCommand, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
+		Exact: v.exact(g, ""), Hasty: !elect, Deadline: time.Now().Add(ownTimeout), Caller: ownCommand(fn),
+		Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) { answer <- &wire.Error{Code: code, Message: string(body)} }),
+	})
+	select {
+	case e := <-answer:
+		if e.Code != wire.OK {
+			return e
+		}
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// forCalls reports whether r is a command of the toolkit for deferred calls.
+func forCalls(r *wire.Request) bool {
+	_, own := r.Caller.(ownCommand)
+	return own || r.Call.Flags&wire.CallDeliver != 0
+}
+
+// runForCalls runs such a command.
+func (x *running) runForCalls() (err error) {
+	if !x.v.Service.Plain {
+		return wire.Errorf(wire.Refused, "service %s is not exact", x.v.Service.Name)
+	}
+	tx := x.tx.user("", nil)
+	c := x.tx.handle.Call()
+	c.Host, c.Reserve = &x.tx, true // only the service's own writes need room
+	q, r := hidden.Calls{Tx: tx, Partitions: x.v.Service.Partitions}, &nested{x: x}
+	if own, ok := x.r.Caller.(ownCommand); ok {
+		err = own(q, r)
+	} else {
+		x.reply, err = q.Serve(r, x.r.Call.Body)
+	}
+	return err
+}
+
+// maxNestedWrites bounds the bytes that one deferred command writes, so that it fits into a log entry with others.
+const maxNestedWrites = 2 << 20
+
+// nested runs deferred commands as parts of one command. It implements hidden.Runner.
+type nested struct {
+	x       *running
+	written int  // bytes
+	spoiled bool // the user's vnode must be replaced before it runs another
+}
+
+func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites }
+
+func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
+	v, parent := n.x.v, &n.x.tx
+	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room}
+	tx := t.user(o.Bucket, o.Key)
+	t.handle.Call().Deferred = true
+	_, failed = v.call(func() ([]byte, error) { return (*v.user.Load()).Command(tx, cmd) })
+	parent.room = t.room
+	if err := t.err(); err != nil {
+		switch env.AsError(err).Code {
+		case wire.DiskFull, wire.Corrupt, wire.Moved, wire.Unavailable:
+			fatal = err
+		}
+	}
+	size := storage.MaxEncodedSize(t.writes)
+	if failed = cmp.Or(t.err(), failed); failed == nil && size > maxNestedWrites {
+		failed = wire.Errorf(wire.TooLarge, "the command writes %d bytes, and a deferred one at most %d: split it", size, maxNestedWrites)
+	}
+	if failed != nil {
+		if len(t.writes) > 0 || t.err() != nil || errors.Is(failed, service.ErrPanicked) {
+			n.spoiled = true // its fields may reflect writes that are undone
+			v.MarkStale()
+		}
+		n.written += len(cmd) // it is stored for another try
+		return failed, fatal
+	}
+	n.written += size
+	for i, w := range t.writes {
+		parent.keep(w, t.replaced[i])
+	}
+	return nil, nil
+}
+
+// User returns the value of the user's type that serves the vnode now.
+func (v *Vnode) User() vnodes.Vnode { return *v.user.Load() }
