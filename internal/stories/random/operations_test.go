@@ -206,7 +206,7 @@ func (r *run) setReplicas() {
 }
 
 func (r *run) setServiceReplicas() {
-	name := testcluster.Pick(r.rand, workload.Services()).Name
+	name := testcluster.Pick(r.rand, services()).Name
 	now, own := r.services[name]
 	if !own {
 		now = r.replicas
@@ -295,7 +295,7 @@ func (r *run) rollBack() {
 		r.t.Errorf("a slot has moved to %s, without the records of the services that it lacks", joiner.Name())
 	}
 	for _, n := range append(slices.Clone(some), joiner) {
-		_, err := r.c.TryRestart(n, testcluster.Services(workload.Services()...))
+		_, err := r.c.TryRestart(n, testcluster.Services(services()...))
 		r.c.Must(err)
 		r.sleep(10*time.Millisecond, 2*time.Second)
 	}
@@ -303,10 +303,10 @@ func (r *run) rollBack() {
 
 // extraService starts one node with a new service, takes that back, and removes the service from the cluster.
 func (r *run) extraService() {
-	n, extra := r.member(), testcluster.Pick(r.rand, workload.Services())
+	n, extra := r.member(), testcluster.Pick(r.rand, services())
 	extra.Name = "extra"
-	r.c.Restart(n, testcluster.Services(append(workload.Services(), extra)...))
+	r.c.Restart(n, testcluster.Services(append(services(), extra)...))
 	r.holdBriefly()
-	r.c.Restart(n, testcluster.Services(workload.Services()...))
+	r.c.Restart(n, testcluster.Services(services()...))
 	r.change(admin.ChangeRequest{Kind: "remove-service", Service: extra.Name, AcceptLoss: true})
 }

@@ -54,6 +54,7 @@ type run struct {
 	rand  *rand.Rand
 	load  *workload.Load
 	kinds []workload.Kind
+	relay relay
 
 	members  []*node.Node   // those that must run when there is no fault
 	leaving  []*node.Node   // those that must run until they have left
@@ -71,7 +72,7 @@ func runSeed(t *testing.T, seed uint64) {
 		Buckets:      testcluster.Pick(random, []string{"exact", "quorum"}),
 		NoLeases:     random.IntN(4) == 0,
 		CompareEvery: testcluster.Pick(random, []time.Duration{0, time.Minute}),
-		Services:     workload.Services(),
+		Services:     services(),
 	}
 	nodes := max(cfg.Replicas, testcluster.Pick(random, []int{3, 3, 3, 4, 5}))
 	off, secure := fastpath.Random(random), random.IntN(8) == 0
@@ -91,6 +92,7 @@ func runSeed(t *testing.T, seed uint64) {
 			r.episode()
 		}
 		r.load.Check()
+		r.wantRelayed()
 		r.wantNothingPending()
 		r.wantRestored()
 		t.Logf("simulated %.0f s", c.World().Elapsed().Seconds())
@@ -114,6 +116,7 @@ func (r *run) episode() {
 	r.c.Logf("EPISODE %s", e.name)
 	r.single = r.leastReplicas() == 1
 	r.load.SetPause(busy)
+	r.kickSoon()
 	r.sleep(200*time.Millisecond, time.Second)
 	e.run(r)
 }
