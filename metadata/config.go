@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -113,11 +114,6 @@ func (c Config) withDefaults() Config {
 	if c.Mutual == nil {
 		c.Mutual = c.Up
 	}
-	if c.VoterPatience == 0 {
-		c.VoterPatience = 30 * time.Second
-	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.VoterPatience, c.Logger = cmp.Or(c.VoterPatience, 30*time.Second), cmp.Or(c.Logger, slog.Default())
 	return c
 }

@@ -63,39 +63,19 @@ func (s *Store) raftDelivers() bool {
 // the rest, rotated differently on every node.
 func (s *Store) others() []ring.NodeID {
 	st := s.State()
-	type candidate struct {
-		id   ring.NodeID
-		rank int
-	}
-	var list []candidate
-	own := 0
-	for i := range st.Members {
-		m := &st.Members[i]
-		switch {
-		case m.ID == s.self:
-			own = i
-			continue
-		case m.Gone():
-			continue
+	ids, rank := st.Others(s.self), make(map[ring.NodeID]int)
+	for _, id := range ids {
+		if !s.cfg.Up(id) {
+			rank[id] += 2
 		}
-		rank := 0
-		if !s.cfg.Up(m.ID) {
-			rank += 2
+		if m, _ := st.Member(id); !m.Voter {
+			rank[id]++
 		}
-		if !m.Voter {
-			rank++
-		}
-		list = append(list, candidate{m.ID, rank})
 	}
-	if len(list) > 0 {
-		own %= len(list)
-		list = slices.Concat(list[own:], list[:own])
+	if own, ok := st.find(s.self); ok && len(ids) > 0 {
+		ids = slices.Concat(ids[own%len(ids):], ids[:own%len(ids)])
 	}
-	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Compare(a.rank, b.rank) })
-	ids := make([]ring.NodeID, len(list))
-	for i, c := range list {
-		ids[i] = c.id
-	}
+	slices.SortStableFunc(ids, func(a, b ring.NodeID) int { return cmp.Compare(rank[a], rank[b]) })
 	return ids
 }
 

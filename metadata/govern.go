@@ -16,7 +16,7 @@ import (
 func (s *Store) govern() {
 	tick := time.NewTimer(system.UntilTick(s.waits.tick))
 	defer tick.Stop()
-	quiet := silence{patience: s.cfg.VoterPatience}
+	quiet := overdue[ring.NodeID]{patience: s.cfg.VoterPatience}
 	for {
 		if !s.raft().leads() {
 			quiet.since = nil // a new leader restarts the timers
@@ -36,7 +36,7 @@ func (s *Store) govern() {
 
 // governOnce takes one step towards the voters that the members call for, then
 // tells the State what raft's configuration is.
-func (s *Store) governOnce(quiet *silence) error {
+func (s *Store) governOnce(quiet *overdue[ring.NodeID]) error {
 	voters, listeners, err := s.raft().servers()
 	if err != nil {
 		return err
@@ -46,9 +46,9 @@ func (s *Store) governOnce(quiet *silence) error {
 		return s.Yield()
 	}
 	st := s.State()
-	quiet.observe(voters, s.cfg.Up, time.Now())
+	quiet.observe(slices.DeleteFunc(slices.Clone(voters), s.cfg.Up), time.Now())
 	act := nextElectorate(electorate{
-		members: st.Members, self: s.self, voters: voters, listeners: listeners, up: s.cfg.Up, silent: quiet.long,
+		members: st.Members, self: s.self, voters: voters, listeners: listeners, up: s.cfg.Up, silent: quiet.is,
 	})
 	switch act.kind {
 	case promote, relieve:
@@ -146,34 +146,6 @@ func (n *raftNode) relieve(ctx context.Context, act action) error {
 		version = f.Index()
 	}
 	return nil
-}
-
-// silence remembers since when voters are not up.
-type silence struct {
-	patience time.Duration
-	since    map[ring.NodeID]time.Time
-	now      time.Time // of the last look
-}
-
-// observe takes note of which voters are not up at now, and forgets the others.
-func (q *silence) observe(voters []ring.NodeID, up func(ring.NodeID) bool, now time.Time) {
-	since := make(map[ring.NodeID]time.Time)
-	for _, id := range voters {
-		if up(id) {
-			continue
-		}
-		since[id] = now
-		if t, ok := q.since[id]; ok {
-			since[id] = t
-		}
-	}
-	q.since, q.now = since, now
-}
-
-// long reports whether voter id has been silent for longer than the patience.
-func (q *silence) long(id ring.NodeID) bool {
-	t, ok := q.since[id]
-	return ok && q.patience >= 0 && q.now.Sub(t) > q.patience
 }
 
 // lagAllowed is how many log entries a node may lack and count as caught up.

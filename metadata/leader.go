@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -15,7 +16,7 @@ import (
 func (s *Store) lead() {
 	tick := time.NewTimer(system.UntilTick(s.waits.tick))
 	defer tick.Stop()
-	watch := newStallWatch(s.waits.stalled)
+	stalled := overdue[string]{patience: s.waits.stalled}
 	var caughtUp *raftNode // the run of raft that leads, when all that earlier leaders committed is applied here
 	for {
 		changed, run := s.Changed(), s.raft()
@@ -30,10 +31,11 @@ func (s *Store) lead() {
 			}
 			s.leading.Store(caughtUp == run)
 		default:
-			watch.observe(s.State(), s.cfg.Up, time.Now())
+			stalled.observe(s.State().blockedTransfers(s.cfg.Up), time.Now())
 			s.proposeAll(decide(s.State(), view{
 				up:      s.cfg.Up,
-				stalled: watch.stalled, session: func() string { return randomHex(8) },
+				stalled: func(t *Transfer) bool { return stalled.is(t.ID) },
+				session: func() string { return randomHex(8) },
 			}))
 			s.proposeAll(s.State().adoptions(s.cfg.Capabilities))
 		}
@@ -87,36 +89,34 @@ func (s *Store) proposeAll(cs []Command) {
 	wg.Wait()
 }
 
-// stallWatch remembers since when open transfers wait for a node that is not up.
-type stallWatch struct {
-	patience time.Duration
-	since    map[string]time.Time // by session
-	now      time.Time            // of the last look
-}
-
-func newStallWatch(patience time.Duration) *stallWatch {
-	return &stallWatch{patience: patience, since: make(map[string]time.Time)}
-}
-
-// observe takes note of which transfers wait at now, and forgets the others.
-func (w *stallWatch) observe(s *State, up func(ring.NodeID) bool, now time.Time) {
-	w.now = now
-	waiting := make(map[string]time.Time)
+// blockedTransfers returns the ids of the open transfers that need a node that is not up.
+func (s *State) blockedTransfers(up func(ring.NodeID) bool) (ids []string) {
 	for i := range s.Transfers {
-		t := &s.Transfers[i]
-		if !slices.ContainsFunc(needs(s, t.Step), func(id ring.NodeID) bool { return !up(id) }) {
-			continue
-		}
-		waiting[t.ID] = now
-		if since, ok := w.since[t.ID]; ok {
-			waiting[t.ID] = since
+		if t := &s.Transfers[i]; slices.ContainsFunc(needs(s, t.Step), func(id ring.NodeID) bool { return !up(id) }) {
+			ids = append(ids, t.ID)
 		}
 	}
-	w.since = waiting
+	return ids
 }
 
-// stalled reports whether t has waited for longer than the patience.
-func (w *stallWatch) stalled(t *Transfer) bool {
-	since, ok := w.since[t.ID]
-	return ok && w.now.Sub(since) > w.patience
+// overdue tells which things have been in a state for too long: transfers that are blocked, voters that are silent.
+type overdue[K comparable] struct {
+	patience time.Duration // negative: nothing is ever overdue
+	since    map[K]time.Time
+	now      time.Time // of the last observation
+}
+
+// observe notes that these are in the state at now, and forgets the others.
+func (o *overdue[K]) observe(these []K, now time.Time) {
+	since := make(map[K]time.Time)
+	for _, k := range these {
+		since[k] = cmp.Or(o.since[k], now)
+	}
+	o.since, o.now = since, now
+}
+
+// is reports whether k has been in the state for longer than the patience.
+func (o *overdue[K]) is(k K) bool {
+	t, ok := o.since[k]
+	return ok && o.patience >= 0 && o.now.Sub(t) > o.patience
 }
