@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -71,12 +72,8 @@ type route struct {
 // /v1/ping. It checks origins for all and caps the bodies of its own routes; kv
 // caps its own.
 func Handler(n Node, kv http.Handler, opts Options) http.Handler {
-	log := opts.Logger
-	if log == nil {
-		log = slog.Default()
-	}
 	a := &api{
-		node: n, log: log, kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
+		node: n, log: cmp.Or(opts.Logger, slog.Default()), kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
 		origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer,
 		auth: opts.Auth, pprof: opts.Pprof, hosts: opts.Hosts, advertised: opts.Advertised, watch: opts.Watch,
 	}

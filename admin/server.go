@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -39,9 +40,7 @@ type closingKey struct{}
 
 // Serve answers requests on ln until Close, which closes ln too. log may be nil.
 func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
-	if log == nil {
-		log = slog.Default()
-	}
+	log = cmp.Or(log, slog.Default())
 	closing, cancel := context.WithCancel(context.Background())
 	base := context.WithValue(context.Background(), closingKey{}, closing)
 	accepting, stop := context.WithCancel(context.Background())

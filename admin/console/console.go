@@ -6,9 +6,11 @@ import (
 	"encoding/hex"
 	"html/template"
 	"io/fs"
+	"maps"
 	"mime"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -68,11 +70,7 @@ func New() *Console {
 
 // Names are the paths of the files, under Prefix.
 func (c *Console) Names() []string {
-	var names []string
-	for name := range c.files {
-		names = append(names, name)
-	}
-	return names
+	return slices.Collect(maps.Keys(c.files))
 }
 
 // WantsPage reports whether r is a GET or HEAD that accepts HTML.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // Guard authenticates the clients of one node. Any goroutine may use it.
@@ -204,10 +205,7 @@ func (s *Session) Watch(op string, n Need, revoked func()) (stop func()) {
 				revoked()
 				return
 			}
-			select {
-			case <-time.After(recheck):
-			case <-ctx.Done():
-			}
+			system.Sleep(ctx, recheck)
 		}
 	})
 	return func() {

@@ -173,9 +173,7 @@ func (o Options) withDefaults() Options {
 	o.FlushAge = cmp.Or(o.FlushAge, 30*time.Second)
 	o.ScrubBytes = cmp.Or(o.ScrubBytes, 16<<20)
 	o.ScrubPause = cmp.Or(o.ScrubPause, 20*time.Second)
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.FS == nil {
 		o.FS = vfs.OS{Off: o.Off}
 	}

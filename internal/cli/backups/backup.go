@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -149,14 +150,11 @@ func (a *app) backup(ctx context.Context, dir string, f *backupFlags) error {
 
 // serviceNames lists services for people.
 func serviceNames(all []admin.BackupService) string {
-	text := ""
-	for i, s := range all {
-		if i > 0 {
-			text += ", "
-		}
-		text += s.Name
+	var names []string
+	for _, s := range all {
+		names = append(names, s.Name)
 	}
-	return text
+	return strings.Join(names, ", ")
 }
 
 // openBase opens the backup that an incremental one is to build on; nil if it is to be full.

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/client/history"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // Verdict is what bench --check has found, and its JSON.
@@ -163,14 +164,7 @@ func (w *witness) list(ctx context.Context) bool {
 }
 
 // rest waits before another try; false if there is no time for one.
-func rest(ctx context.Context) bool {
-	select {
-	case <-time.After(100 * time.Millisecond):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func rest(ctx context.Context) bool { return system.Sleep(ctx, 100*time.Millisecond) }
 
 // Summary is the verdict in one line.
 func (v *Verdict) Summary() string {

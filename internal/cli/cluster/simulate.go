@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -236,10 +237,7 @@ func (s *simulation) savedMembers(file string, ids map[string]ring.NodeID) error
 }
 
 func (a *app) printStep(s *simStep, q int) error {
-	title := strings.Join(s.Changes, ", ")
-	if title == "" {
-		title = "no change"
-	}
+	title := cmp.Or(strings.Join(s.Changes, ", "), "no change")
 	fmt.Fprintf(a.Out, "%s: %d partitions with %d replicas\n\n", title, q, s.Replicas)
 	var rows [][]string
 	for _, m := range s.Members {

@@ -54,7 +54,7 @@ line until interrupted.`,
 	return cmd
 }
 
-// top looks until ctx ends or, at a terminal, somebody has had enough.
+// top looks until ctx ends or, at a terminal, the user quits.
 func (a *app) top(ctx context.Context, f *topFlags) error {
 	api, err := a.API()
 	if err != nil {
