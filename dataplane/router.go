@@ -21,14 +21,15 @@ type (
 	Rings        = cluster.Rings         // knows the newest ring that this node has seen
 	Sender       = cluster.Sender        // sends requests to peers
 	Reconciler   = routing.Reconciler    // compares what replicas hold, for read repair
-	RepairCounts = routing.RepairCounts  // say what read repair has done
+	RepairCounts = routing.RepairCounts  // what read repair has done
 	FrameStream  = coverage.FrameStream  // one bulk conversation with a peer
-	CoverOptions = coverage.CoverOptions // say how a coverage query runs
+	CoverOptions = coverage.CoverOptions // how a coverage query runs
 	CoverItem    = coverage.CoverItem    // one item of a coverage query, and where it was found
-	CoverResult  = coverage.CoverResult  // says whether a coverage query has seen everything
+	CoverResult  = coverage.CoverResult  // whether a coverage query has seen everything
 )
 
-// RouterConfig configures a Router. Fields without a default are required.
+// RouterConfig configures a Router. Fields without a default are required. All functions but OpenStream may be
+// called from any goroutine, and must not block.
 type RouterConfig struct {
 	Self    ring.NodeID
 	Rings   Rings
@@ -38,32 +39,27 @@ type RouterConfig struct {
 	// OpenStream opens a stream to a node; ctx bounds the opening. It defaults to Peers.Stream if
 	// Peers is a *Peers.
 	OpenStream func(ctx context.Context, node ring.NodeID) (FrameStream, error)
-	// Up reports whether node is probably reachable. It may be called from any
-	// goroutine and must not block.
+	// Up reports whether node is probably reachable.
 	Up func(node ring.NodeID) bool
-	// Absent returns how long a down node's host has been reachable without the node answering; 0 if
-	// unknown. The rules for Up apply. It defaults to Peers.Absent if Peers is a *Peers.
+	// Absent returns how long a down node's host has been reachable without the node answering; 0 if unknown. It
+	// defaults to Peers.Absent if Peers is a *Peers.
 	Absent func(node ring.NodeID) time.Duration
-	// Digests reports whether a node supports digest reads. The rules for Up apply. It defaults to
-	// Peers.Digests if Peers is a *Peers.
+	// Digests reports whether a node supports digest reads. It defaults to Peers.Digests if Peers is a *Peers.
 	Digests func(node ring.NodeID) bool
-	// Held reports whether any node may hold undelivered hints for owner's slot of p. The rules for
-	// Up apply. Always false if nil.
+	// Held reports whether any node may hold undelivered hints for owner's slot of p. Always false if nil.
 	Held func(owner ring.NodeID, service uint32, p ring.Partition) bool
-	// Counted reports whether holder may hold undelivered hints for p that counted towards a quorum.
-	// The rules for Up apply. Always false if nil.
+	// Counted reports whether holder may hold undelivered hints for p that counted towards a quorum. Always false if nil.
 	Counted func(holder ring.NodeID, service uint32, p ring.Partition) bool
 	// Members lists the nodes that may keep hints, this one too; those of the ring if nil.
 	Members func() []ring.NodeID
-	// Draining reports whether a node is about to stop, so that others are preferred as coordinators
-	// and for reads. The rules for Up apply. Always false if nil.
+	// Draining reports whether a node is about to stop, so that others are preferred. Always false if nil.
 	Draining func(node ring.NodeID) bool
-	// Follows returns the leader that the local replica of p follows, or "". The rules for Up apply. It may be nil.
+	// Follows returns the leader that the local replica of p follows, or "". It may be nil.
 	Follows func(service uint32, p ring.Partition) ring.NodeID
 	// Missing says which members do not run a service, or "", and whether that leaves p without a majority
-	// of its replicas. The rules for Up apply. It may be nil.
+	// of its replicas. It may be nil.
 	Missing func(service uint32, p ring.Partition) (why string, unserved bool)
-	// Buckets returns the properties of a bucket. The rules for Up apply. It may be nil.
+	// Buckets returns the properties of a bucket. It may be nil.
 	Buckets        func(bucket string) wire.BucketProps
 	Cork           *socket.Cork  // that of the node's connections; one of its own if nil
 	Off            fastpath.Off  // set by tests
@@ -145,7 +141,8 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 	return r.coverage.Fold(ctx, service, p, body, emit)
 }
 
-// Serve answers a request that came over the network; the Router is a [Handler]. It does not block.
+// Serve answers a request that came over the network; the Router is a [Handler]. It does not block. It must run on the
+// connection's reader, and req must not be used afterwards.
 func (r *Router) Serve(req *Request) {
 	if req.Op == wire.OpCover {
 		r.ServeCover(req)

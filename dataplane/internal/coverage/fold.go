@@ -58,15 +58,15 @@ var errConflict error = &wire.Error{Code: wire.Conflict}
 var errHintsUnreachable = errors.New("a node that may hold acknowledged sloppy writes does not answer: start it, or remove it from the cluster")
 
 // fold reads the partition for Fold, retrying only before the first item.
-func (a *partitionReader) fold(ctx context.Context) error {
+func (r *partitionReader) fold(ctx context.Context) error {
 	for tries := 0; ; tries++ {
-		if a.hintsUnread {
+		if r.hintsUnread {
 			return errHintsUnreachable
 		}
-		err := a.attempt(ctx, false)
-		if err == nil || a.items > 0 || ctx.Err() != nil || tries == maxTries || err == errTooFew && !a.q.inGrace() || errors.Is(err, errConflict) {
+		err := r.attempt(ctx, false)
+		if err == nil || r.items > 0 || ctx.Err() != nil || tries == maxTries || err == errTooFew && !r.q.inGrace() || errors.Is(err, errConflict) {
 			return err
 		}
-		a.prepareRetry(ctx, err, tries)
+		r.prepareRetry(ctx, err, tries)
 	}
 }

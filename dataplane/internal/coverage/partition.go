@@ -42,22 +42,22 @@ type partitionReader struct {
 var errTooFew = errors.New("too few slots can be read")
 
 // errTooManyFailed says that enough slots are up, but too many of them have failed in this query.
-var errTooManyFailed = errors.New("too few slots have not failed")
+var errTooManyFailed = errors.New("too many slots have failed")
 
 // attempt resumes reading with the newest ring. If too few slots are available it returns an
 // error, after reading those that are if partly is set.
-func (a *partitionReader) attempt(ctx context.Context, partly bool) error {
-	g, unconfirmed := a.confirmedRing(ctx)
-	if a.ring != nil && g.Gen(a.p) != a.ring.Gen(a.p) {
-		a.bad = nil
+func (r *partitionReader) attempt(ctx context.Context, partly bool) error {
+	g, unconfirmed := r.confirmedRing(ctx)
+	if r.ring != nil && g.Gen(r.p) != r.ring.Gen(r.p) {
+		r.bad = nil
 	}
-	a.ring = g
-	slots := g.Replicas(a.p, cmp.Or(g.Policy.Services[a.q.info.Name].Readable(), a.q.info.N))
-	err := cmp.Or(a.choose(slots, cluster.CoverQuorum(a.q.r, len(slots))), unconfirmed)
+	r.ring = g
+	slots := g.Replicas(r.p, cmp.Or(g.Policy.Services[r.q.info.Name].Readable(), r.q.info.N))
+	err := cmp.Or(r.choose(slots, cluster.CoverQuorum(r.q.r, len(slots))), unconfirmed)
 	if err != nil && !partly {
 		return err
 	}
-	if err := a.read(ctx); err != nil {
+	if err := r.read(ctx); err != nil {
 		return err
 	}
 	return err
@@ -65,16 +65,16 @@ func (a *partitionReader) attempt(ctx context.Context, partly bool) error {
 
 // choose picks the hints and need readable slots, this node first, and those of nodes
 // that are about to stop only if there are too few others.
-func (a *partitionReader) choose(slots []ring.Replica, need int) error {
-	c := a.q.c
-	a.parts = a.parts[:0]
-	for _, h := range a.hints {
-		if !slices.Contains(a.bad, h) {
-			a.parts = append(a.parts, h)
+func (r *partitionReader) choose(slots []ring.Replica, need int) error {
+	c := r.q.c
+	r.parts = r.parts[:0]
+	for _, h := range r.hints {
+		if !slices.Contains(r.bad, h) {
+			r.parts = append(r.parts, h)
 		}
 	}
 	k := len(slots)
-	start := int(a.p) % max(k, 1)
+	start := int(r.p) % max(k, 1)
 	if me := cluster.SlotIndex(slots, c.Self); me >= 0 {
 		start = me
 	}
@@ -86,8 +86,8 @@ func (a *partitionReader) choose(slots []ring.Replica, need int) error {
 				continue
 			}
 			up++
-			if part := (origin{node: s.Node}); got < need && !slices.Contains(a.bad, part) {
-				a.parts = append(a.parts, part)
+			if part := (origin{node: s.Node}); got < need && !slices.Contains(r.bad, part) {
+				r.parts = append(r.parts, part)
 				got++
 			}
 		}
@@ -101,19 +101,19 @@ func (a *partitionReader) choose(slots []ring.Replica, need int) error {
 	return nil
 }
 
-// read merges the parts' items after a.at.
-func (a *partitionReader) read(ctx context.Context) error {
+// read merges the parts' items after r.at.
+func (r *partitionReader) read(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	call := wire.CoverCall{
-		Service: a.q.service, Fold: a.q.fold, Partition: uint16(a.p), Gen: uint64(a.ring.Gen(a.p)), Epoch: uint64(a.ring.Epoch), Body: a.q.body,
+		Service: r.q.service, Fold: r.q.fold, Partition: uint16(r.p), Gen: uint64(r.ring.Gen(r.p)), Epoch: uint64(r.ring.Epoch), Body: r.q.body,
 	}
-	if a.at.begun {
-		call.After = slices.Clone(a.at.key)
+	if r.at.begun {
+		call.After = slices.Clone(r.at.key)
 	}
-	m := merger{at: &a.at}
-	for i, part := range a.parts {
-		s, err := a.open(ctx, part, call)
+	m := merger{at: &r.at}
+	for i, part := range r.parts {
+		s, err := r.open(ctx, part, call)
 		if err != nil {
 			return &sourceError{i, err}
 		}
@@ -124,28 +124,28 @@ func (a *partitionReader) read(ctx context.Context) error {
 			}
 		}
 	}
-	return m.run(a.q.combiner(), func(i int, it *wire.Item) error {
-		a.items++
+	return m.run(r.q.combiner(), func(i int, it *wire.Item) error {
+		r.items++
 		if it.Deleted {
 			return nil
 		}
-		return a.q.deliver(ctx, CoverItem{Partition: a.p, Node: a.parts[i].node, Item: *it})
+		return r.q.deliver(ctx, CoverItem{Partition: r.p, Node: r.parts[i].node, Item: *it})
 	})
 }
 
 // open begins to read one part.
-func (a *partitionReader) open(ctx context.Context, part origin, call wire.CoverCall) (source, error) {
+func (r *partitionReader) open(ctx context.Context, part origin, call wire.CoverCall) (source, error) {
 	call.For = string(part.hintsFor)
-	if part.node == a.q.c.Self {
-		return newLocalSource(ctx, a.q.c.Local, &call), nil
+	if part.node == r.q.c.Self {
+		return newLocalSource(ctx, r.q.c.Local, &call), nil
 	}
-	return a.q.c.newRemoteSource(ctx, part.node, &call)
+	return r.q.c.newRemoteSource(ctx, part.node, &call)
 }
 
 // noteUnreadHints marks the read incomplete if any of nodes may hold hints that counted for a quorum.
-func (a *partitionReader) noteUnreadHints(nodes ...ring.NodeID) {
+func (r *partitionReader) noteUnreadHints(nodes ...ring.NodeID) {
 	for _, node := range nodes {
-		a.hintsUnread = a.hintsUnread || a.q.c.Counted != nil && a.q.c.Counted(node, a.q.service, a.p)
+		r.hintsUnread = r.hintsUnread || r.q.c.Counted != nil && r.q.c.Counted(node, r.q.service, r.p)
 	}
 }
 
@@ -159,54 +159,54 @@ func refuses(code wire.Code) bool {
 }
 
 // prepareRetry records which part failed, and backs off unless there is a newer ring.
-func (a *partitionReader) prepareRetry(ctx context.Context, err error, tries int) {
+func (r *partitionReader) prepareRetry(ctx context.Context, err error, tries int) {
 	if ctx.Err() != nil {
 		return
 	}
-	c := a.q.c
+	c := r.q.c
 	if e, ok := errors.AsType[*sourceError](err); ok {
-		part := a.parts[e.source]
-		a.bad = append(a.bad, part)
+		part := r.parts[e.source]
+		r.bad = append(r.bad, part)
 		we, ok := errors.AsType[*wire.Error](e.err)
-		if a.refusal = nil; ok && refuses(we.Code) {
-			a.refusal = we
+		if r.refusal = nil; ok && refuses(we.Code) {
+			r.refusal = we
 		}
 		if ok && part.node != c.Self {
 			c.CatchUp(ctx, ring.Epoch(we.Epoch), part.node, c.Deadline(ctx))
 		}
 		if part.hintsFor != "" && !(ok && we.Code == wire.Moved) {
-			a.noteUnreadHints(part.node)
+			r.noteUnreadHints(part.node)
 		}
-		c.Log.Debug("coverage replica failed", "peer", part.node, "for", part.hintsFor, "partition", a.p, "err", e.err)
+		c.Log.Debug("coverage replica failed", "peer", part.node, "for", part.hintsFor, "partition", r.p, "err", e.err)
 	}
-	if tries == maxTries-1 && a.refusal != nil {
-		_ = a.q.fail(a.refusal) // it ends ctx
+	if tries == maxTries-1 && r.refusal != nil {
+		_ = r.q.fail(r.refusal) // it ends ctx
 		return
 	}
 	if err == errTooManyFailed {
-		a.bad = slices.DeleteFunc(a.bad, func(p origin) bool { return p.hintsFor == "" })
+		r.bad = slices.DeleteFunc(r.bad, func(p origin) bool { return p.hintsFor == "" })
 	}
-	if len(a.hints) > 0 {
-		found, silent := c.hintStores(ctx, a.q.service)
-		a.hints = found[a.p] // stores that are gone were handed to their owners
-		a.noteUnreadHints(silent...)
+	if len(r.hints) > 0 {
+		found, silent := c.hintStores(ctx, r.q.service)
+		r.hints = found[r.p] // stores that are gone were handed to their owners
+		r.noteUnreadHints(silent...)
 	}
-	if c.Rings.Ring().Epoch == a.ring.Epoch || tries > 0 {
+	if c.Rings.Ring().Epoch == r.ring.Epoch || tries > 0 {
 		system.Sleep(ctx, cluster.Backoff(tries))
 	}
 }
 
 // confirmedRing returns the ring to plan a coverage read with.
-func (a *partitionReader) confirmedRing(ctx context.Context) (*ring.Ring, error) {
-	for c := a.q.c; ; {
+func (r *partitionReader) confirmedRing(ctx context.Context) (*ring.Ring, error) {
+	for c := r.q.c; ; {
 		g := c.Rings.Ring()
-		if !cluster.Rising(g, a.q.info.Name) {
+		if !cluster.Rising(g, r.q.info.Name) {
 			return g, nil
 		}
-		slots := g.Slots(a.q.info.Name, a.p, a.q.info.N)
-		err := c.ConfirmRing(ctx, slots, cluster.CoverQuorum(a.q.r, len(slots)))
+		slots := g.Slots(r.q.info.Name, r.p, r.q.info.N)
+		err := c.ConfirmRing(ctx, slots, cluster.CoverQuorum(r.q.r, len(slots)))
 		switch {
-		case c.Rings.Ring().Gen(a.p) != g.Gen(a.p):
+		case c.Rings.Ring().Gen(r.p) != g.Gen(r.p):
 		case err != nil:
 			return g, errTooFew
 		default:

@@ -21,6 +21,7 @@ func (o *fakeOrigin) Arrival() (time.Time, time.Duration, bool) {
 	return time.Now(), o.transit, o.transit > 0
 }
 func (o *fakeOrigin) Gone(time.Time) bool  { return o.gone.Load() }
+func (*fakeOrigin) Recycle(time.Time)      {}
 func (*fakeOrigin) Budget() *memory.Budget { return nil }
 
 // A blind command that has waited for the node to go on is not run: its sender may have

@@ -5,7 +5,7 @@
 //
 //	exact bucket          to the partition's leader               exact.go
 //	replica on this node  coordinates a write or a read here      write*.go, read*.go
-//	no replica here       to a node that has one, or a fallback   forward.go, relay.go, fallback.go
+//	no replica here       to a node that has one, or a fallback   forward.go, fallback.go
 //
 // Requests enter from the network in serve.go, and from this process in calls.go. Several calls of one caller run as a
 // window, whose exact ones share requests (window*.go). A query that the local replica answers at once needs no

@@ -14,21 +14,21 @@ import (
 // later. If it returns the zero result, as after a local failure that another replica may not share,
 // nothing was reported and the caller must start an operation. outside means that no other node
 // forwarded the query.
-func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, outside bool) result {
+func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, outside bool) (a result, ended time.Time) {
 	var t route
 	switch {
 	case r.Off.Has(fastpath.ReadNow):
-		return result{}
 	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // other nodes may hold hints for the slot
-		return result{}
-	case op != wire.OpQuery, !deadline.IsZero() && !began.Before(deadline), !t.find(r, op, service, call, began):
-		return result{}
+	case op == wire.OpQuery && (deadline.IsZero() || began.Before(deadline)) && t.find(r, op, service, call, began):
+		a = t.read(t.ring.Locate(call.Bucket, call.Key), call.Key, call.Body, outside)
 	}
-	a := t.read(t.ring.Locate(call.Bucket, call.Key), call.Key, call.Body, outside)
-	if a.ended && outside {
-		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, time.Since(began))
+	if !a.ended {
+		return a, ended
 	}
-	return a
+	if ended = time.Now(); outside {
+		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, ended.Sub(began))
+	}
+	return a, ended
 }
 
 // route is what calls have in common that differ only in key and body.

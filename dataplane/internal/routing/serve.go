@@ -20,7 +20,7 @@ type Inbound struct {
 	To       wire.Replier
 }
 
-// Origin is the sender of an Inbound request. Its methods may be called from any goroutine.
+// Origin is the sender of an Inbound request. All methods but Recycle may be called from any goroutine.
 type Origin interface {
 	// Arrival returns when the request arrived, its delay in transit, and whether a stall caused that.
 	Arrival() (at time.Time, transit time.Duration, delayed bool)
@@ -28,6 +28,8 @@ type Origin interface {
 	Gone(t time.Time) bool
 	// Budget is charged for long replies; nil for none.
 	Budget() *memory.Budget
+	// Recycle ends the use of a request that was answered within Serve, at about now.
+	Recycle(now time.Time)
 }
 
 // Serve answers OpCommand and OpQuery of clients and peers, and OpEffect, OpConsensus, OpRead and OpHintStores of
@@ -70,8 +72,9 @@ func (r *Router) serveCall(in Inbound) {
 	span := r.startSpan(in.Trace, wire.SpanServer, in.Op, in.Service, &c, in.From)
 	if in.Origin != nil && span == nil {
 		arrived, _, _ := in.Origin.Arrival()
-		if a := r.readNow(in.Op, in.Service, &c, in.Flags, arrived, in.Deadline, in.From == ""); a.ended {
+		if a, ended := r.readNow(in.Op, in.Service, &c, in.Flags, arrived, in.Deadline, in.From == ""); a.ended {
 			in.To.Reply(a.code, a.epoch, a.body)
+			in.Origin.Recycle(ended)
 			return
 		}
 	}

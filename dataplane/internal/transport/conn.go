@@ -30,9 +30,11 @@ type conn struct {
 	session *auth.Session   // nil for a node, and without security
 	ctx     context.Context // done when the connection is gone
 
-	frames  *wire.Reader // reader only, like the next two
+	frames  *wire.Reader // reader only, like the next four
 	timed   bool         // reading has a deadline
 	transit transit
+	free    *Request  // for the next request; see Origin.Recycle. May be nil
+	now     time.Time // a reading of the clock that is fresh enough for the next request; else zero
 	silence silence
 
 	budget      *memory.Budget
@@ -75,7 +77,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	n, err := c.c.Read(p)
 	if n > 0 {
-		c.silence.note(time.Now())
+		c.now = time.Now()
+		c.silence.note(c.now)
 	}
 	return n, err
 }
@@ -96,6 +99,7 @@ func (c *conn) read() error {
 		if c.out.Full() { // back-pressure: the caller is not reading its replies
 			batch.End()
 			c.out.WaitRoom()
+			c.now = time.Time{}
 		}
 	}
 }
@@ -109,10 +113,16 @@ func (c *conn) handle(f wire.Frame) error {
 		return net.ErrClosed
 	}
 	held, room := c.frames.Held()
-	now := time.Now()
+	r, now := c.free, c.now
+	if c.free, c.now = nil, (time.Time{}); r == nil {
+		r = new(Request)
+	}
+	if now.IsZero() {
+		now = time.Now()
+	}
 	age := c.transit.age(now, f.Sent)
 	c.silence.note(now) // the frame may come from the reader's buffer
-	r := &Request{Header: f.Header, Body: f.Body, From: c.from, conn: c, held: held, arrived: now, transit: age, delayed: c.silence.overlaps(now, age)}
+	*r = Request{Header: f.Header, Body: f.Body, From: c.from, conn: c, held: held, arrived: now, transit: age, delayed: c.silence.overlaps(now, age)}
 	late := f.TimeoutMS > 0 && age >= f.Timeout()
 	if late && age > longTransit {
 		return fmt.Errorf("request dropped: %v in transit exceed its timeout", age)

@@ -98,7 +98,7 @@ func (p *peer) connect(needed bool) {
 		l.ping(false) // a node that starts waits for the time
 	}
 	for _, w := range unsent {
-		w.done(wire.Frame{}, wire.Errorf(wire.Overload, "too much waited for a connection to node %s", p.node))
+		w.done(wire.Frame{}, wire.Errorf(wire.Overload, "too many requests were waiting for a connection to node %s", p.node))
 	}
 	if !first {
 		_ = c.Close()

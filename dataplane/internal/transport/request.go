@@ -128,3 +128,7 @@ func (o Origin) Gone(t time.Time) bool {
 
 // Budget is the memory budget of the connection; nil for none.
 func (o Origin) Budget() *memory.Budget { return o.conn.budget }
+
+// Recycle passes the request's memory and the present time on to the connection's next request. A handler that has
+// replied within Serve may call it as its last step.
+func (o Origin) Recycle(now time.Time) { o.conn.free, o.conn.now, o.Body = o.Request, now, nil }
