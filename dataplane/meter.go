@@ -6,14 +6,19 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/meter"
 )
 
-// Statistics of requests.
 type (
-	Requests     = meter.Requests     // the statistics of one service's commands or queries
-	Traffic      = meter.Traffic      // describes the client requests of one period
-	BucketID     = meter.BucketID     // names a bucket of a service
-	BucketCounts = meter.BucketCounts // counts the requests to one bucket
-	KeyID        = meter.KeyID        // identifies a key within this process
-	SeenRequest  = meter.SeenRequest  // a request that has ended
+	// Requests are the statistics of one service's commands or queries.
+	Requests = meter.Requests
+	// Traffic describes the client requests of one period.
+	Traffic = meter.Traffic
+	// BucketID names a bucket of a service.
+	BucketID = meter.BucketID
+	// BucketCounts counts the requests to one bucket.
+	BucketCounts = meter.BucketCounts
+	// KeyID identifies a key within this process.
+	KeyID = meter.KeyID
+	// SeenRequest is a request that has ended.
+	SeenRequest = meter.SeenRequest
 )
 
 // Constants of the statistics.

@@ -15,17 +15,25 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// What a Router needs, and the types of its results.
 type (
-	Local        = cluster.Local         // this node's own vnodes
-	Rings        = cluster.Rings         // knows the newest ring that this node has seen
-	Sender       = cluster.Sender        // sends requests to peers
-	Reconciler   = routing.Reconciler    // compares what replicas hold, for read repair
-	RepairCounts = routing.RepairCounts  // what read repair has done
-	FrameStream  = coverage.FrameStream  // one bulk conversation with a peer
-	CoverOptions = coverage.CoverOptions // how a coverage query runs
-	CoverItem    = coverage.CoverItem    // one item of a coverage query, and where it was found
-	CoverResult  = coverage.CoverResult  // whether a coverage query has seen everything
+	// Local is this node's own vnodes.
+	Local = cluster.Local
+	// Rings knows the newest ring that this node has seen.
+	Rings = cluster.Rings
+	// Sender sends requests to peers.
+	Sender = cluster.Sender
+	// Reconciler compares what replicas hold, for read repair.
+	Reconciler = routing.Reconciler
+	// RepairCounts say what read repair has done.
+	RepairCounts = routing.RepairCounts
+	// FrameStream is one bulk conversation with a peer.
+	FrameStream = coverage.FrameStream
+	// CoverOptions say how a coverage query runs.
+	CoverOptions = coverage.CoverOptions
+	// CoverItem is one item of a coverage query, and where it was found.
+	CoverItem = coverage.CoverItem
+	// CoverResult says whether a coverage query has seen everything.
+	CoverResult = coverage.CoverResult
 )
 
 // RouterConfig configures a Router. Fields without a default are required. All functions but OpenStream may be

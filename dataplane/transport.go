@@ -11,20 +11,31 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// The transport.
 type (
-	Identity      = transport.Identity      // who a node is to the others
-	Trust         = transport.Trust         // says how nodes prove their identity to each other
-	Server        = transport.Server        // serves the connections of the node port
-	ServerConfig  = transport.ServerConfig  // holds a Server's handlers and limits
-	Handler       = transport.Handler       // answers the requests of multiplexed connections
-	Request       = transport.Request       // one request from a peer, a client or a non-member node
-	StreamHandler = transport.StreamHandler // serves the Streams that other nodes open
-	Stream        = transport.Stream        // a conversation of frames on a connection of its own
-	Peers         = transport.Peers         // sends requests to the other nodes, over one connection each
-	PeersConfig   = transport.PeersConfig   // configures Peers
-	Liveness      = transport.Liveness      // says which nodes are up, by gossip and the outcomes of requests
-	Clocks        = transport.Clocks        // keeps the cluster time: the median of the members' wall clocks
+	// Identity is who a node is to the others.
+	Identity = transport.Identity
+	// Trust says how nodes prove their identity to each other.
+	Trust = transport.Trust
+	// Server serves the connections of the node port.
+	Server = transport.Server
+	// ServerConfig holds a Server's handlers and limits.
+	ServerConfig = transport.ServerConfig
+	// Handler answers the requests of multiplexed connections.
+	Handler = transport.Handler
+	// Request is one request from a peer, a client or a non-member node.
+	Request = transport.Request
+	// StreamHandler serves the Streams that other nodes open.
+	StreamHandler = transport.StreamHandler
+	// Stream is a conversation of frames on a connection of its own.
+	Stream = transport.Stream
+	// Peers sends requests to the other nodes, over one connection each.
+	Peers = transport.Peers
+	// PeersConfig configures Peers.
+	PeersConfig = transport.PeersConfig
+	// Liveness says which nodes are up, by gossip and the outcomes of requests.
+	Liveness = transport.Liveness
+	// Clocks keeps the cluster time: the median of the members' wall clocks.
+	Clocks = transport.Clocks
 )
 
 // ErrRemoved is Trust.Check's verdict on a former member.
@@ -59,12 +70,15 @@ func IsUntrusted(err error) bool { return transport.IsUntrusted(err) }
 // PlainRefusal answers a hello that comes without TLS.
 func PlainRefusal() []byte { return transport.PlainRefusal() }
 
-// Gossip.
 type (
-	Gossip        = gossip.Gossip        // learns which members are probably alive and where, and spreads the ring's epoch
-	GossipConfig  = gossip.GossipConfig  // says who gossips, and with whom
-	GossipFigures = gossip.GossipFigures // this node's gossip statistics
-	Profile       = gossip.Profile       // a choice of gossip's timing
+	// Gossip learns which members are probably alive and where, and spreads the ring's epoch.
+	Gossip = gossip.Gossip
+	// GossipConfig says who gossips, and with whom.
+	GossipConfig = gossip.GossipConfig
+	// GossipFigures are this node's gossip statistics.
+	GossipFigures = gossip.GossipFigures
+	// Profile is a choice of gossip's timing.
+	Profile = gossip.Profile
 )
 
 // The profiles.

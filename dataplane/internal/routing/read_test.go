@@ -264,3 +264,23 @@ func TestReadOverload(t *testing.T) {
 		})
 	}
 }
+
+// A read is hedged again and again, while each replica that it asks stays silent.
+func TestHedgingRepeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 5, abc("a", "b", "c", "d", "e"), "a", "b", "c", "d", "e")
+		var asked atomic.Int32
+		c.meddle = func(ring.NodeID, ring.NodeID, wire.Header, []byte) (wire.Frame, error, bool) {
+			if asked.Add(1) < 4 {
+				time.Sleep(hangTime)
+			}
+			return wire.Frame{}, nil, false
+		}
+		begun := time.Now()
+		_, err := c.query("a", want(2))
+		if took := time.Since(begun); err != nil || took != 3*hedgeAfter {
+			t.Errorf("%v after %v", err, took)
+		}
+		time.Sleep(2 * hangTime)
+	})
+}
