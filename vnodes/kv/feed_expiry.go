@@ -88,7 +88,8 @@ func (f *feedWriter) fire(timer []byte) error {
 		return err
 	}
 	f.tx.Delete(timer)
-	now, err := f.current(codec.RecordKey(f.tx.Bucket(), key))
+	r, ok := f.tx.Record(codec.RecordKey(f.tx.Bucket(), key)) // whether or not it is locked
+	now, err := result(f.tx, &r, ok)
 	if err == nil && !now.Exists() && now.Stamp.Compare(codec.FeedTimerStamp(timer)) <= 0 {
 		f.append(&codec.FeedEntry{Write: codec.Write{Key: key, Deleted: true, Event: "expired"}})
 	}
@@ -99,7 +100,7 @@ func (f *feedWriter) fire(timer []byte) error {
 // since, it records that first, and returns no record.
 func (f *feedWriter) replacing(key []byte) (codec.Result, error) {
 	r, ok := f.tx.Record(key)
-	old, err := f.v.result(f.tx, &r, ok)
+	old, err := result(f.tx, &r, ok)
 	if err != nil || !ok || r.Deleted() || old.Exists() {
 		return old, err
 	}

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math"
 
@@ -57,7 +58,7 @@ func (v vnode) renewFeed(tx records) ([]byte, error) {
 		return nil, err
 	}
 	*v.unwatched = unwatched{}
-	f := &feedWriter{head, v, tx}
+	f := &feedWriter{head, tx}
 	switch {
 	case !ok:
 		f.FeedHead = codec.FeedHead{ID: tx.NewStamp(wire.Stamp{}).Time, Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil)}
@@ -77,10 +78,7 @@ func (f *feedWriter) renew() error {
 // readFeed serves QueryFeed.
 func (v vnode) readFeed(tx reader, body []byte) ([]byte, error) {
 	q, err := codec.ParseFeedQuery(body)
-	if err == nil {
-		err = v.checkFeed(tx)
-	}
-	if err != nil {
+	if err := cmp.Or(err, v.checkFeed(tx)); err != nil {
 		return nil, err
 	}
 	head, ok, err := loadFeedHead(tx, tx.Record)

@@ -52,7 +52,6 @@ func (u *unwatched) add(bucket string) {
 // feedWriter changes the feed of a command's bucket.
 type feedWriter struct {
 	codec.FeedHead
-	v  vnode
 	tx records
 }
 
@@ -85,7 +84,7 @@ func (v vnode) feedFor(tx records) (*feedWriter, error) {
 	case !tx.Exact() || !v.exactBucket(bucket):
 		tx.Delete(codec.FeedHeadKey(bucket))
 	default:
-		return &feedWriter{head, v, tx}, nil
+		return &feedWriter{head, tx}, nil
 	}
 	return nil, err
 }
@@ -111,19 +110,13 @@ func (f *feedWriter) write(key []byte, c change) error {
 	return f.record(key, &old, &next, c)
 }
 
-// current reads a key, whether or not it is locked.
-func (f *feedWriter) current(key []byte) (codec.Result, error) {
-	r, ok := f.tx.Record(key)
-	return f.v.result(f.tx, &r, ok)
-}
-
 // record adds the change of a key from old to next, and moves the key's timer.
 func (f *feedWriter) record(key []byte, old *codec.Result, next *vnodes.Record, c change) error {
 	s := stored(next)
 	object, err := s.Object() // a value that has expired already is recorded too, and its timer fires
-	result := codec.Result{State: codec.Versions, Object: object}
+	now := codec.Result{State: codec.Versions, Object: object}
 	before, existed := old.Newest()
-	after, exists := result.Newest()
+	after, exists := now.Newest()
 	if err = cmp.Or(f.tx.Err(), err); err != nil || !existed && !exists && !c.certain && !f.mayHideExpiry(old) {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -56,10 +57,7 @@ func (k *KV) serveHTTP(w http.ResponseWriter, r *http.Request) error {
 	}
 	operation, ok := httpRoutes[path][method]
 	if !ok {
-		methods := []string{http.MethodHead}
-		for m := range httpRoutes[path] {
-			methods = append(methods, m)
-		}
+		methods := append(slices.Collect(maps.Keys(httpRoutes[path])), http.MethodHead)
 		slices.Sort(methods)
 		return problem.NotAllowed(r, strings.Join(methods, ", "))
 	}
@@ -153,7 +151,7 @@ func (k *KV) httpClear(w http.ResponseWriter, r *http.Request, o Options) error 
 	if err != nil {
 		return &problem.Extended{Err: err, Extra: res.members()}
 	}
-	return writeJSON(w, res.members())
+	return writeJSON(w, http.StatusOK, res.members())
 }
 
 // members returns c as JSON members, for both a success and a problem document.
@@ -178,14 +176,12 @@ func (k *KV) httpPing(w http.ResponseWriter, r *http.Request, o Options) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, map[string]any{
+	return writeJSON(w, http.StatusOK, map[string]any{
 		"partition": p.Partition, "index": p.Partition.Index(k.cluster.Ring().Q()), "node": p.Name, "node_id": p.Node,
 	})
 }
 
-func writeJSON(w http.ResponseWriter, v any) error { return writeJSONStatus(w, http.StatusOK, v) }
-
-func writeJSONStatus(w http.ResponseWriter, status int, v any) error {
+func writeJSON(w http.ResponseWriter, status int, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err

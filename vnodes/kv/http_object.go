@@ -174,7 +174,7 @@ func writeObject(w http.ResponseWriter, obj *Object) error {
 		for i := range obj.Siblings {
 			values[i] = obj.Siblings[i].Value
 		}
-		return writeJSONStatus(w, http.StatusMultipleChoices, values)
+		return writeJSON(w, http.StatusMultipleChoices, values)
 	}
 	h.Set("Content-Type", "application/octet-stream")
 	if obj.Fields != nil {

@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
+	"github.com/ringcore/ringcore/vnodes/kv/txn"
 )
 
 // ErrNotFound is returned when a read quorum agrees that a key has no value.
@@ -202,4 +204,111 @@ func (k *KV) Ping(ctx context.Context, bucket string, key []byte, o Options) (Po
 	p, err := codec.ParsePong(reply)
 	node := ring.NodeID(p.Node)
 	return Pong{Partition: ring.Partition(p.Partition), Node: node, Name: k.cluster.NodeName(node)}, err
+}
+
+// ErrUnmet reports that the condition of a write failed, where an error is wanted instead of an Outcome.
+var ErrUnmet error = &wire.Error{Code: wire.Unmet, Message: "the key is not as the condition says: read it, and decide anew"}
+
+// Outcome is the result of a conditional write.
+type Outcome struct {
+	Applied bool
+	Old     *Object // the previous object; nil if there was none
+}
+
+// PutIf replaces all values of key if cond holds, and returns the previous object. In a quorum
+// bucket with several replicas, two concurrent conditional writes may both succeed.
+func (k *KV) PutIf(ctx context.Context, bucket string, key, value []byte, cond codec.Cond, o Options) (Outcome, error) {
+	if err := kvcall.CheckPut(bucket, key, value); err != nil {
+		return Outcome{}, err
+	}
+	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	defer cancel()
+	c := codec.Command{Op: codec.OpPutIf, Cond: cond, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value, Hash: o.hash}
+	return outcome(k.call.Key(ctx, bucket, key, o.request()).PutIf(&c, codec.QueryGet))
+}
+
+// Expire sets the expiry of key's newest value and drops its siblings. A zero at removes the expiry.
+// Applied is false if there is no value, or no expiry to remove. It is as exact as PutIf.
+func (k *KV) Expire(ctx context.Context, bucket string, key []byte, at time.Time, o Options) (Outcome, error) {
+	if err := codec.CheckKey(bucket, key); err != nil {
+		return Outcome{}, err
+	}
+	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	defer cancel()
+	return outcome(k.call.Key(ctx, bucket, key, o.request()).Expire(codec.Expiry(at)))
+}
+
+func outcome(r codec.Outcome, err error) (Outcome, error) {
+	if err != nil {
+		return Outcome{}, err
+	}
+	out := Outcome{Applied: r.Applied}
+	if old, err := object(kvcall.ObjectOf(&r.Old)); err == nil {
+		out.Old = &old
+	}
+	return out, nil
+}
+
+// Tx reads and writes keys within [KV.Transact], with the methods Get, Put, PutTTL and Delete.
+type Tx = txn.Tx
+
+// Transact runs fn as a strictly serializable transaction on any keys of exact buckets. If fn returns
+// nil, all its writes take effect at once. Otherwise none does, and Transact returns fn's error.
+//
+// If a key that fn has read changes before the commit, fn runs again, so it should have no side effects.
+// Retries end with ctx, or after 5 s if ctx has no deadline.
+func (k *KV) Transact(ctx context.Context, fn func(tx *Tx) error) error {
+	var o Options
+	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	defer cancel()
+	return k.call.Coordinator(o.request()).Transact(ctx, fn)
+}
+
+// Increment atomically adds by to the decimal number under a key of an exact bucket, and returns the sum.
+// A missing key counts as 0. o.Expires applies only if the key has no expiry yet.
+func (k *KV) Increment(ctx context.Context, bucket string, key []byte, by int64, o Options) (int64, error) {
+	if err := codec.CheckKey(bucket, key); err != nil {
+		return 0, err
+	}
+	replies, err := k.call.Run(ctx, codec.Part{Bucket: bucket, Key: key, Program: txn.Increment(key, by, o.Expires)}, o.request())
+	if err != nil {
+		return 0, err
+	}
+	return replies[0].Int, nil
+}
+
+// Resolve ends abandoned transactions until ctx ends; each node runs it once. local returns the values
+// that the node's replicas hold under codec.LockTableKey.
+func Resolve(ctx context.Context, k *KV, local func() [][]byte, log *slog.Logger) {
+	locks := func() []codec.Lock { return parseLockTables(local()) }
+	resolver := txn.Resolver{Coordinator: k.call.Coordinator(kvcall.Options{}), Locks: locks, Log: log}
+	resolver.Run(ctx)
+}
+
+// Cluster is what the key/value service needs of the node that it runs on. All
+// methods may be called from any goroutine. Errors that are *wire.Error keep their
+// code on the way to the caller.
+type Cluster interface {
+	// Command routes a command to the key's partition and returns the service's reply.
+	// It returns an error of code Maybe if the command may have run.
+	Command(ctx context.Context, service string, call wire.Call) ([]byte, error)
+	// Query routes a query, which may be answered by several replicas and resolved.
+	Query(ctx context.Context, service string, call wire.Call) ([]byte, error)
+	// Commands runs several commands concurrently, waits for all of them, and reports the results in order.
+	// Without a deadline in ctx, the node's timeout applies. The calls' bodies must never be modified.
+	Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error))
+	// Queries is the same for queries.
+	Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error))
+	// Cover runs a coverage query over all partitions, from r slots of each. It calls
+	// emit from one goroutine at a time, with items of a partition in key order and
+	// without deleted ones; the slices are valid only during the call. An error of
+	// emit ends the query and is returned. complete is false if parts are missing.
+	Cover(ctx context.Context, service string, body []byte, r wire.Quorum,
+		emit func(p ring.Partition, node ring.NodeID, it *wire.Item) error) (complete bool, missing []ring.Partition, err error)
+	// Ring is the newest ring that the node knows.
+	Ring() *ring.Ring
+	// NodeName returns a node's name, or its id if the name is unknown.
+	NodeName(ring.NodeID) string
+	// Capability returns the version of a capability that all members support; 0 if one lacks it.
+	Capability(name string) int
 }

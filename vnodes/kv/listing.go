@@ -46,7 +46,6 @@ type listEnd struct {
 // listing writes a bucket's items as they come.
 type listing struct {
 	kv      *KV
-	rc      *http.ResponseController
 	w       http.ResponseWriter
 	buf     *bufio.Writer
 	enc     *json.Encoder
@@ -62,8 +61,8 @@ func (k *KV) httpList(w http.ResponseWriter, r *http.Request, o Options) error {
 		w.Header().Set("Content-Type", NDJSON)
 		return nil
 	}
-	l := &listing{kv: k, rc: http.NewResponseController(w), w: w, names: map[ring.NodeID]string{}}
-	l.buf = bufio.NewWriterSize(flushWriter{w, l.rc}, listBuffer)
+	l := &listing{kv: k, w: w, names: map[ring.NodeID]string{}}
+	l.buf = bufio.NewWriterSize(flushWriter{w}, listBuffer)
 	l.enc = json.NewEncoder(l.buf)
 	l.enc.SetEscapeHTML(false)
 	list := k.Keys
@@ -144,9 +143,6 @@ func (l *listing) item(e *Entry) error {
 func (l *listing) end(cover Coverage, err error) {
 	l.start()
 	last := listEnd{Complete: cover.Complete, Missing: cover.Missing, Next: l.next}
-	if last.Missing == nil {
-		last.Missing = []ring.Partition{}
-	}
 	if err != nil {
 		p := problem.From(err)
 		last.Complete, last.Error = false, &p
@@ -157,15 +153,12 @@ func (l *listing) end(cover Coverage, err error) {
 }
 
 // flushWriter flushes after every write.
-type flushWriter struct {
-	http.ResponseWriter
-	rc *http.ResponseController
-}
+type flushWriter struct{ w http.ResponseWriter }
 
 func (f flushWriter) Write(b []byte) (int, error) {
-	n, err := f.ResponseWriter.Write(b)
+	n, err := f.w.Write(b)
 	if err == nil {
-		_ = f.rc.Flush() // not every ResponseWriter can
+		_ = http.NewResponseController(f.w).Flush() // not every ResponseWriter can
 	}
 	return n, err
 }

@@ -1,6 +1,10 @@
 package kv
 
 import (
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -8,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -135,3 +140,164 @@ func getPrivate(tx reader, key []byte) ([]byte, error) {
 func putPrivate(tx records, key, value []byte) {
 	tx.Put(key, codec.AppendEnvelope(nil, &codec.Envelope{Value: value}))
 }
+
+// Once prepared, a part must be able to commit. With codec.MaxPart, this keeps its writes, the lock
+// table and a commit record within one frame.
+const maxLockTable = 512 << 10
+
+// participate runs a step of two-phase commit; see package txn.
+func (v vnode) participate(tx records, cmd []byte) ([]byte, error) {
+	c, err := codec.ParseTxnCommand(cmd)
+	switch {
+	case err != nil:
+		return nil, err
+	case c.Op == codec.OpPrepare || c.Op == codec.OpExtend:
+		step := v.prepare
+		if c.Op == codec.OpExtend {
+			step = v.extend
+		}
+		reply, err := step(tx, &c)
+		if !c.Wait && errors.Is(err, errLocked) {
+			err = wire.Errorf(wire.Conflict, "%s", errLocked.Message)
+		}
+		return reply, err
+	case !tx.Exact():
+		return nil, wire.Errorf(wire.Refused, "bucket %q is no longer exact", tx.Bucket())
+	}
+	locks, err := v.locks.load(tx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(locks, func(l codec.Lock) bool { return l.ID == c.Lock })
+	if i < 0 {
+		return codec.AppendDecision(nil, codec.Decision{State: codec.TxnUnknown}), nil
+	}
+	key := c.Lock.RecordKey()
+	saved, err := getPrivate(tx, key)
+	switch {
+	case err != nil:
+		return nil, err
+	case locks[i].Committed && c.Op != codec.OpDiscard:
+		return saved, nil
+	case c.Op == codec.OpCommit:
+		decision := codec.AppendDecision(nil, codec.Decision{State: codec.TxnCommitted, Others: c.Others})
+		locks[i].Committed, locks[i].Keys = true, nil
+		v.locks.store(tx, locks)
+		putPrivate(tx, key, decision)
+		return decision, v.applyIntent(tx, saved)
+	}
+	v.locks.store(tx, slices.Delete(locks, i, i+1))
+	tx.Delete(key)
+	if c.Op == codec.OpApply {
+		return nil, v.applyIntent(tx, saved)
+	}
+	return codec.AppendDecision(nil, codec.Decision{State: codec.TxnAborted}), nil
+}
+
+func (v vnode) prepare(tx records, c *codec.TxnCommand) ([]byte, error) {
+	lock := codec.Lock{TTL: c.TTL}
+	_, _ = rand.Read(lock.ID[:]) // never fails
+	binary.BigEndian.PutUint16(lock.ID[:], uint16(v.partition))
+	lock.Primary = cmp.Or(c.Lock, lock.ID)
+	return v.lock(tx, &c.Program, lock, codec.Intent{Bucket: tx.Bucket()})
+}
+
+var errLockGone = wire.Errorf(wire.Conflict, "the transaction no longer holds its lock")
+
+// extend takes c's lock out of the table, and puts it back with the keys and writes of c's program added.
+func (v vnode) extend(tx records, c *codec.TxnCommand) ([]byte, error) {
+	locks, err := v.locks.load(tx)
+	i := slices.IndexFunc(locks, func(l codec.Lock) bool { return l.ID == c.Lock && !l.Committed })
+	if i < 0 {
+		return nil, cmp.Or(err, error(errLockGone))
+	}
+	saved, err := getPrivate(tx, c.Lock.RecordKey())
+	intent, malformed := codec.ParseIntent(saved)
+	if err := cmp.Or(err, malformed); err != nil || intent.Bucket != tx.Bucket() {
+		return nil, cmp.Or(err, error(errLockGone))
+	}
+	lock := locks[i]
+	v.locks.store(tx, slices.Delete(locks, i, i+1))
+	return v.lock(tx, &c.Program, lock, intent)
+}
+
+// lock evaluates p after the writes of intent. It adds p's keys to lock and its writes to intent, and saves both.
+func (v vnode) lock(tx records, p *codec.Program, lock codec.Lock, intent codec.Intent) ([]byte, error) {
+	result, err := v.evaluate(withWrites(tx, intent.Writes), p)
+	if err != nil {
+		return nil, err
+	}
+	locks, err := v.locks.load(tx)
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range result.Writes {
+		key := codec.RecordKey(tx.Bucket(), w.Key)
+		if codec.Locked(locks, key) { // evaluate has checked only the keys that it read
+			return nil, errLocked
+		}
+		if old, _ := tx.Record(key); old.Stamp.Compare(intent.Stamp) > 0 {
+			intent.Stamp = old.Stamp
+		}
+	}
+	intent.Stamp, intent.Writes = tx.NewStamp(intent.Stamp), append(intent.Writes, result.Writes...)
+	lock.Keys = lock.Keys.With(tx.Bucket(), result.Keys)
+	if writesSize(tx.Bucket(), intent.Writes) > codec.MaxPart || len(lock.Keys) > maxLockTable/2 {
+		return nil, codec.ErrPartTooLarge
+	}
+	if v.locks.store(tx, append(locks, lock)) > maxLockTable {
+		return nil, errLocked
+	}
+	putPrivate(tx, lock.ID.RecordKey(), codec.AppendIntent(nil, &intent))
+	return append(lock.ID[:], encodeReplies(result.Replies)...), nil
+}
+
+// written is a call's view of the records after writes that are not stored yet.
+type written struct {
+	reader
+	writes map[string]*codec.Write // the last of each record key
+}
+
+func withWrites(tx reader, writes []codec.Write) reader {
+	if len(writes) == 0 {
+		return tx
+	}
+	view := written{tx, map[string]*codec.Write{}}
+	for i, w := range writes {
+		view.writes[string(codec.RecordKey(tx.Bucket(), w.Key))] = &writes[i]
+	}
+	return view
+}
+
+func (view written) Record(key []byte) (vnodes.Record, bool) {
+	switch w := view.writes[string(key)]; {
+	case w == nil:
+		return view.reader.Record(key)
+	case w.Deleted:
+		return vnodes.Record{Flags: vnodes.FlagTombstone}, true
+	default:
+		return vnodes.Record{Value: codec.AppendEnvelope(nil, &w.Envelope)}, true
+	}
+}
+
+// applyIntent performs the saved writes of a lock that has just been removed. It keeps the newer values
+// of writers that ignore locks: a restore, a fallback, or anyone once the bucket is a quorum bucket.
+func (v vnode) applyIntent(tx records, saved []byte) error {
+	intent, err := codec.ParseIntent(saved)
+	if err != nil {
+		return err
+	}
+	writes := slices.DeleteFunc(intent.Writes, func(w codec.Write) bool {
+		now, _ := tx.Record(codec.RecordKey(intent.Bucket, w.Key))
+		return now.Stamp.Compare(intent.Stamp) > 0
+	})
+	return v.apply(inBucket{tx, intent.Bucket}, writes)
+}
+
+// inBucket redirects a call to another bucket.
+type inBucket struct {
+	records
+	bucket string
+}
+
+func (b inBucket) Bucket() string { return b.bucket }

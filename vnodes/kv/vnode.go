@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -9,35 +10,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
-
-// Service returns the key/value service with n replicas, or the cluster's number if n is 0. self is the
-// registering node, whose id appears in ping replies. siblings reports whether a bucket keeps concurrent
-// values; nil means that none does.
-func Service(n int, self ring.NodeID, siblings func(bucket string) bool) vnodes.Service {
-	if siblings == nil {
-		siblings = func(string) bool { return false }
-	}
-	var locks lockTables
-	return vnodes.Service{
-		Name: codec.Service,
-		N:    n,
-		New: func(p ring.Partition) vnodes.Vnode {
-			return vnode{partition: p, node: self, siblings: siblings, locks: locks.open(p), unwatched: new(unwatched)}
-		},
-	}
-}
-
-// WithRing returns s, a result of [Service], with access to the current ring. Without it a vnode cannot
-// tell which keys are its own, and refuses commands on several keys.
-func WithRing(s vnodes.Service, current func() *ring.Ring) vnodes.Service {
-	plain := s.New
-	s.New = func(p ring.Partition) vnodes.Vnode {
-		v := plain(p).(vnode)
-		v.ring = current
-		return v
-	}
-	return s
-}
 
 // vnode serves one partition.
 type vnode struct {
@@ -48,21 +20,6 @@ type vnode struct {
 	siblings  func(bucket string) bool
 	ring      func() *ring.Ring // nil without WithRing
 }
-
-var (
-	_ vnodes.Querier         = vnode{}
-	_ vnodes.Coverer         = vnode{}
-	_ vnodes.CoverPruner     = vnode{}
-	_ vnodes.Merger          = vnode{}
-	_ vnodes.Superseder      = vnode{}
-	_ vnodes.Expirer         = vnode{}
-	_ vnodes.Resolver        = vnode{}
-	_ vnodes.BlindCommander  = vnode{}
-	_ vnodes.PureQuerier     = vnode{}
-	_ vnodes.PromptCommander = vnode{}
-	_ vnodes.Placer          = vnode{}
-	_ vnodes.Restorer        = vnode{}
-)
 
 // records is what the vnode needs of a *vnodes.Tx.
 type records interface {
@@ -90,91 +47,6 @@ type reader interface {
 	UseReserve() // has no effect on a query
 }
 
-// Command implements vnodes.Vnode.
-func (v vnode) Command(tx *vnodes.Tx, cmd []byte) ([]byte, error) { return v.command(tx, cmd) }
-
-// Query implements vnodes.Querier.
-func (v vnode) Query(tx *vnodes.Tx, q []byte) ([]byte, error) { return v.query(tx, q) }
-
-// Cover implements vnodes.Coverer.
-func (v vnode) Cover(tx *vnodes.Tx, req []byte, emit func(vnodes.Item) error) error {
-	return v.cover(tx, req, emit)
-}
-
-// Prune implements vnodes.CoverPruner.
-func (v vnode) Prune(req []byte, p ring.Partition) bool {
-	c, err := codec.ParseCover(req)
-	return err == nil && !c.Touches(uint16(p))
-}
-
-// Blind implements vnodes.BlindCommander.
-func (v vnode) Blind(cmd []byte) bool { return codec.Blind(cmd) }
-
-// Prompt implements vnodes.PromptCommander.
-func (v vnode) Prompt(cmd []byte) bool {
-	return !codec.IsTxn(cmd) && !codec.OpFeed.Is(cmd) && (!codec.OpRun.Is(cmd) || promptProgram(cmd[1:]))
-}
-
-// PureQueries implements vnodes.PureQuerier.
-func (v vnode) PureQueries() {}
-
-// Merge implements vnodes.Merger.
-func (v vnode) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
-	return record(codec.Merge(stored(&have), stored(&incoming)))
-}
-
-// Superseded implements vnodes.Superseder.
-func (v vnode) Superseded(_ []byte, have, fresh vnodes.Record) bool {
-	h, f := stored(&have), stored(&fresh)
-	return codec.Supersedes(&h, &f)
-}
-
-func stored(r *vnodes.Record) codec.Stored {
-	return codec.Stored{Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}
-}
-
-// record undoes stored.
-func record(s codec.Stored) vnodes.Record {
-	r := vnodes.Record{Stamp: s.Stamp, Value: s.Value}
-	if s.Deleted {
-		r.Flags = vnodes.FlagTombstone
-	}
-	return r
-}
-
-// Expires implements vnodes.Expirer.
-func (v vnode) Expires(r vnodes.Record) time.Time {
-	s := stored(&r)
-	return codec.ExpiryTime(s.Expires())
-}
-
-// Expire implements vnodes.Expirer.
-func (v vnode) Expire(r vnodes.Record, now time.Time) vnodes.Record {
-	s := stored(&r)
-	return record(s.Expire(unixMS(now)))
-}
-
-// MergeItems makes one coverage item of those of two replicas.
-func (v vnode) MergeItems(req []byte, a, b vnodes.Item) (vnodes.Item, error) {
-	return codec.MergeItems(req, &a, &b)
-}
-
-// Resolve implements vnodes.Resolver: the newest result wins, versions are merged;
-// any pong will do.
-func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
-	if (codec.QueryRun.Is(q) || codec.QueryFeed.Is(q)) && len(replies) > 0 {
-		return replies[0], nil // only an exact vnode answers it
-	}
-	op, err := codec.ParseQuery(q)
-	if err != nil {
-		return nil, err
-	}
-	if op == codec.QueryPing && len(replies) > 0 {
-		return replies[0], nil
-	}
-	return codec.Resolve(replies)
-}
-
 // releases reports whether cmd must pass on a full disk, whatever it stores on the side: it deletes a key, ends
 // a lock, or keeps a change feed readable. For programs see evaluate.
 func releases(cmd []byte) bool {
@@ -192,13 +64,12 @@ func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
 	if releases(cmd) {
 		tx.UseReserve()
 	}
-	if codec.OpRun.Is(cmd) {
+	switch {
+	case codec.OpRun.Is(cmd):
 		return v.runProgram(tx, cmd[1:])
-	}
-	if codec.OpFeed.Is(cmd) {
+	case codec.OpFeed.Is(cmd):
 		return v.renewFeed(tx)
-	}
-	if codec.IsTxn(cmd) {
+	case codec.IsTxn(cmd):
 		return v.participate(tx, cmd)
 	}
 	c, err := codec.ParseCommand(cmd)
@@ -236,14 +107,9 @@ func (v vnode) command(tx records, cmd []byte) ([]byte, error) {
 	if c.Op == codec.OpExpire {
 		c.Cond = codec.KeepValue
 	}
-	return v.putIf(tx, key, &c, &old)
-}
-
-func (v vnode) putIf(tx records, key []byte, c *codec.Command, old *codec.Result) ([]byte, error) {
-	out := codec.Outcome{Old: *old}
-	if c.Meets(old) {
-		out.Applied = true
-		if err := v.replace(tx, key, c, old); err != nil {
+	out := codec.Outcome{Applied: c.Meets(&old), Old: old}
+	if out.Applied {
+		if err := v.replace(tx, key, &c, &old); err != nil {
 			return nil, err
 		}
 	}
@@ -297,7 +163,7 @@ func (v vnode) query(tx reader, q []byte) ([]byte, error) {
 		return nil, err
 	}
 	record, ok := tx.Record(key)
-	r, err := v.result(tx, &record, ok)
+	r, err := result(tx, &record, ok)
 	switch {
 	case err != nil:
 		return nil, err
@@ -326,12 +192,12 @@ func (v vnode) look(tx reader, key []byte) (codec.Result, error) {
 		return codec.Result{}, err
 	}
 	r, ok := tx.Record(key)
-	return v.result(tx, &r, ok)
+	return result(tx, &r, ok)
 }
 
 // result converts the record r, if tx found one (ok), to a Result. An expired value is a deleted
 // one, with its stamp, so that it outweighs older values on other replicas.
-func (v vnode) result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error) {
+func result(tx reader, r *vnodes.Record, ok bool) (codec.Result, error) {
 	s := stored(r)
 	switch {
 	case tx.Err() != nil:
@@ -384,11 +250,94 @@ func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error 
 		}
 		return failed == nil
 	})
-	if failed != nil {
-		return failed
-	}
-	return tx.Err()
+	return cmp.Or(failed, tx.Err())
 }
 
 // unixMS is t in the unit in which values expire.
 func unixMS(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 0)) }
+
+func stored(r *vnodes.Record) codec.Stored {
+	return codec.Stored{Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}
+}
+
+// record undoes stored.
+func record(s codec.Stored) vnodes.Record {
+	r := vnodes.Record{Stamp: s.Stamp, Value: s.Value}
+	if s.Deleted {
+		r.Flags = vnodes.FlagTombstone
+	}
+	return r
+}
+
+// maxContextAhead is how far the times in a context may lie ahead of the vnode's clock: a
+// context read on another node may be slightly ahead. It is twice what replicas accept from each
+// other.
+const maxContextAhead = time.Second
+
+// add stores c's value. It replaces the local values that c's context covers, and becomes a
+// sibling of the others. Values on other replicas are reconciled by merging.
+func (v vnode) add(tx records, key []byte, c *codec.Command) error {
+	o, have, err := v.held(tx, key)
+	if err != nil {
+		return err
+	}
+	at, err := v.after(tx, have, c.Context)
+	if err != nil {
+		return err
+	}
+	o.Forget(c.Context)
+	o.Put(codec.Sibling{
+		Dot: codec.Dot{Actor: tx.Actor(), Time: at.Time}, ID: at.ID,
+		Envelope: *c.Envelope(),
+	})
+	o.Settle(tx.Settled())
+	if err := o.CheckRoom(); err != nil {
+		return err
+	}
+	return v.write(tx, key, change{value: codec.AppendObject(nil, &o), event: "set"})
+}
+
+// forget removes the values that seen covers, and keeps seen as the record of their deletion.
+func (v vnode) forget(tx records, key []byte, seen codec.Context) error {
+	o, have, err := v.held(tx, key)
+	if err != nil {
+		return err
+	}
+	if _, err := v.after(tx, have, seen); err != nil {
+		return err
+	}
+	o.Forget(seen)
+	o.Settle(tx.Settled())
+	return v.write(tx, key, change{value: codec.AppendObject(nil, &o), deleted: o.Empty(), event: "del"})
+}
+
+// held is what this copy holds under key, without what has expired, and its stamp.
+func (v vnode) held(tx records, key []byte) (codec.Object, vnodes.Stamp, error) {
+	r, ok := tx.Held(key)
+	if !ok {
+		return codec.Object{}, r.Stamp, tx.Err()
+	}
+	s := stored(&r)
+	o, err := s.Object()
+	o.Expire(unixMS(tx.Now()))
+	return o, r.Stamp, err
+}
+
+// after returns a stamp later than have and everything in seen, which also advances the clock
+// for the next write. A context from the future is refused, because it would drag the clock
+// forward.
+func (v vnode) after(tx records, have vnodes.Stamp, seen codec.Context) (vnodes.Stamp, error) {
+	at := tx.NewStamp(have)
+	newest := seen.Newest()
+	switch {
+	case tx.Err() != nil:
+		return at, tx.Err()
+	case newest < at.Time:
+		return at, nil
+	case newest-at.Time > uint64(maxContextAhead.Milliseconds())<<16:
+		return at, wire.Errorf(wire.ClockAhead, "the context has seen writes of %d ms ahead of this node's clock: "+
+			"read the key again; if that does not help, set the nodes' clocks", (newest-at.Time)>>16)
+	}
+	at = tx.NewStamp(vnodes.Stamp{Time: newest})
+	return at, tx.Err()
+}

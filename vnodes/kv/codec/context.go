@@ -36,32 +36,12 @@ func (v seen) covers(d Dot) bool { return d.Time <= v.until(d.Actor) }
 
 // join returns the pointwise maximum of v and w, without entries at or before the time after.
 func (v seen) join(w seen, after uint64) seen {
-	var out seen
-	add := func(d Dot) {
-		if d.Time > after {
-			out = append(out, d)
-		}
+	all := slices.DeleteFunc(slices.Concat(v, w), func(d Dot) bool { return d.Time <= after })
+	if len(all) == 0 {
+		return nil
 	}
-	for len(v) > 0 && len(w) > 0 {
-		switch c := cmp.Compare(v[0].Actor, w[0].Actor); {
-		case c < 0:
-			add(v[0])
-			v = v[1:]
-		case c > 0:
-			add(w[0])
-			w = w[1:]
-		default:
-			add(Dot{v[0].Actor, max(v[0].Time, w[0].Time)})
-			v, w = v[1:], w[1:]
-		}
-	}
-	for _, d := range v {
-		add(d)
-	}
-	for _, d := range w {
-		add(d)
-	}
-	return out
+	slices.SortFunc(all, func(a, b Dot) int { return cmp.Or(cmp.Compare(a.Actor, b.Actor), cmp.Compare(b.Time, a.Time)) })
+	return slices.CompactFunc(all, func(a, b Dot) bool { return a.Actor == b.Actor }) // keeps the latest of each
 }
 
 func (v seen) append(dst []byte) []byte {
@@ -129,29 +109,19 @@ func ReadContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return Context{}, nil
 	}
-	c := Context{}
-	if len(b) >= wire.StampSize && len(b) <= maxContext {
-		c.Base, _ = wire.ParseStamp(b)
-		if _, ok := parseSeen(b[wire.StampSize:]); ok {
-			c.Dots = string(b[wire.StampSize:])
-		} else {
-			c = Context{}
-		}
-	}
-	if c.IsZero() {
-		return c, wire.Errorf(wire.BadRequest, "%d bytes are no causal context: hand back what a read brought, unchanged", len(b))
+	d := decoder{rest: b}
+	d.require(len(b) <= maxContext)
+	c := Context{Base: d.stamp()}
+	c.Dots = string(d.rest)
+	if _, ok := parseSeen(d.rest); !ok || c.IsZero() {
+		return Context{}, wire.Errorf(wire.BadRequest, "%d bytes are no causal context: hand back what a read brought, unchanged", len(b))
 	}
 	return c, nil
 }
 
 // String is c as text: in HTTP's X-Ringcore-Context, and on the command line. It is
 // empty for the zero Context.
-func (c Context) String() string {
-	if c.IsZero() {
-		return ""
-	}
-	return base64.RawURLEncoding.EncodeToString(c.Append(nil))
-}
+func (c Context) String() string { return base64.RawURLEncoding.EncodeToString(c.Append(nil)) }
 
 // ParseContext undoes String.
 func ParseContext(s string) (Context, error) {

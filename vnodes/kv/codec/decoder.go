@@ -37,10 +37,22 @@ func (d *decoder) count() int {
 	return 0
 }
 
-func (d *decoder) bytes() (b []byte) {
-	n := d.count()
-	b, d.rest = d.rest[:n:n], d.rest[n:]
+// take reads n bytes.
+func (d *decoder) take(n uint64) (b []byte) {
+	if d.require(n <= uint64(len(d.rest))) {
+		b, d.rest = d.rest[:n:n], d.rest[n:]
+	}
 	return b
+}
+
+func (d *decoder) bytes() []byte { return d.take(d.uvarint()) }
+
+// fixed reads a big-endian number of size bytes.
+func (d *decoder) fixed(size uint64) (n uint64) {
+	for _, b := range d.take(size) {
+		n = n<<8 | uint64(b)
+	}
+	return n
 }
 
 func (d *decoder) flag() bool {
@@ -48,11 +60,8 @@ func (d *decoder) flag() bool {
 	return d.require(v <= 1) && v == 1
 }
 
-func (d *decoder) stamp() (s wire.Stamp) {
-	if d.require(len(d.rest) >= wire.StampSize) {
-		s, _ = wire.ParseStamp(d.rest)
-		d.rest = d.rest[wire.StampSize:]
-	}
+func (d *decoder) stamp() wire.Stamp {
+	s, _ := wire.ParseStamp(d.take(wire.StampSize))
 	return s
 }
 

@@ -45,11 +45,13 @@ func (l *Line) Values() []LineValue {
 }
 
 // Encode is l as it is written, with the end of the line.
-func (l *Line) Encode() ([]byte, error) {
+func (l *Line) Encode() ([]byte, error) { return jsonLine(l) }
+
+func jsonLine(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false) // it is for no browser, and shorter
-	err := e.Encode(l)
+	err := e.Encode(v)
 	return b.Bytes(), err
 }
 
@@ -112,11 +114,8 @@ type Text []byte
 // MarshalJSON implements json.Marshaler.
 func (t Text) MarshalJSON() ([]byte, error) {
 	if utf8.Valid(t) {
-		var b bytes.Buffer
-		e := json.NewEncoder(&b)
-		e.SetEscapeHTML(false)
-		if err := e.Encode(string(t)); err != nil || b.Len() <= len(`{"base64":""}`)+base64.StdEncoding.EncodedLen(len(t)) {
-			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+		if b, err := jsonLine(string(t)); err != nil || len(b) <= len(`{"base64":""}`)+base64.StdEncoding.EncodedLen(len(t)) {
+			return bytes.TrimSuffix(b, []byte("\n")), err
 		}
 	}
 	return json.Marshal(map[string][]byte{"base64": t})

@@ -218,58 +218,28 @@ func appendValue(dst []byte, live bool, e *Envelope) []byte {
 	return dst
 }
 
-// cutValue undoes appendValue.
-func cutValue(b []byte) (live bool, e Envelope, rest []byte, ok bool) {
-	if len(b) < 4 {
-		return false, e, nil, false
+// value undoes appendValue.
+func (d *decoder) value() (e Envelope, live bool) {
+	if n := d.fixed(4); n > 0 {
+		e, live = cutEnvelope(d.take(n - 1))
+		d.require(live)
 	}
-	n := binary.BigEndian.Uint32(b)
-	if b = b[4:]; n == 0 {
-		return false, e, b, true
-	}
-	if uint64(n)-1 > uint64(len(b)) {
-		return false, e, nil, false
-	}
-	e, ok = cutEnvelope(b[:n-1])
-	return true, e, b[n-1:], ok
+	return e, live
 }
 
 // cutObject parses an Object that fills b, and checks that it is in normal form.
 func cutObject(b []byte) (o Object, ok bool) {
-	if len(b) < 1+wire.StampSize || b[0] != objectMark {
-		return o, false
-	}
-	o.Base.Stamp, _ = wire.ParseStamp(b[1:])
-	if o.Base.Live, o.Base.Envelope, b, ok = cutValue(b[1+wire.StampSize:]); !ok || len(b) < 4 {
-		return o, false
-	}
-	n := uint64(binary.BigEndian.Uint32(b)) * dotSize
-	if b = b[4:]; n > uint64(len(b)) {
-		return o, false
-	}
-	if o.seen, ok = parseSeen(b[:n]); !ok {
-		return o, false
-	}
-	for b = b[n:]; len(b) > 0; {
-		var s Sibling
-		if s, b, ok = cutSibling(b); !ok {
-			return o, false
-		}
+	d := decoder{rest: b}
+	d.require(d.fixed(1) == objectMark)
+	o.Base.Stamp = d.stamp()
+	o.Base.Envelope, o.Base.Live = d.value()
+	o.seen, ok = parseSeen(d.take(d.fixed(4) * dotSize))
+	for ok && len(d.rest) > 0 {
+		s := Sibling{Dot: Dot{d.fixed(8), d.fixed(8)}, ID: d.fixed(8)}
+		s.Envelope, ok = d.value()
 		o.Siblings = append(o.Siblings, s)
 	}
-	return o, o.normal()
-}
-
-func cutSibling(b []byte) (s Sibling, rest []byte, ok bool) {
-	const head = dotSize + 8
-	if len(b) < head {
-		return s, nil, false
-	}
-	s.Dot = Dot{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
-	s.ID = binary.BigEndian.Uint64(b[dotSize:])
-	live, e, rest, ok := cutValue(b[head:])
-	s.Envelope = e
-	return s, rest, ok && live
+	return o, ok && !d.failed && o.normal()
 }
 
 // normal reports whether o remembers nothing that Base hides, and has its siblings

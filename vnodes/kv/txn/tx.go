@@ -78,9 +78,10 @@ func (tx *Tx) Get(bucket string, key []byte) ([]byte, error) {
 	value, known := tx.values[name]
 	if !known {
 		key = bytes.Clone(key)
-		r, err := tx.read(bucket, key)
-		if tx.fail(err) {
-			return nil, err
+		reply, err := single(tx.ctx, tx.c.Queries, exactQuery(bucket, key, codec.AppendQuery(nil, codec.QueryGet)))
+		r, malformed := codec.ParseResult(reply)
+		if tx.fail(cmp.Or(err, malformed)) {
+			return nil, tx.err
 		}
 		if e, ok := r.Newest(); ok {
 			value = append([]byte{}, e.Display()...)
@@ -92,16 +93,6 @@ func (tx *Tx) Get(bucket string, key []byte) ([]byte, error) {
 		return nil, errNotFound
 	}
 	return bytes.Clone(value), nil
-}
-
-func (tx *Tx) read(bucket string, key []byte) (r codec.Result, err error) {
-	call := exactQuery(bucket, key, codec.AppendQuery(nil, codec.QueryGet))
-	tx.c.Queries(tx.ctx, []wire.Call{call}, func(_ int, reply []byte, e error) {
-		if err = e; err == nil {
-			r, err = codec.ParseResult(reply)
-		}
-	})
-	return r, err
 }
 
 // exactQuery returns a call for the leader, even if the bucket's default is to read any replica.
