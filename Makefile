@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-guard bench-growth pgo anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-guard bench-growth anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -27,9 +27,6 @@ concurrent = $(shell $(GO) list ./... | grep -vE '/ringcore/($(sequential))$$')
 # Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
 TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
 test race browser: export RINGCORE_TEST_TMPFS = $(TMPFS)
-
-# Profile-guided optimization would compile every package a second time, for the tests of cmd/ringcore.
-test race browser lint vet cover docs bench-guard upgrade: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off
 
 test: ## run all tests; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 15m $(testflags) $(slowest) ./...
@@ -107,9 +104,6 @@ bench-resp bench-growth bench-transfers: bench-peers
 bench-guard: ## fail if allocations exceed testdata/bench/baseline.json by 15 %; CPU=1 also compares CPU with its commit, UPDATE=1 writes it
 	RINGCORE_GUARD=$(if $(UPDATE),update,check) CGO_ENABLED=0 $(GO) test -vet=off -count=1 -run '^TestGuard$(if $(UPDATE),Update,Allocations)$$' -v $(TESTFLAGS) ./cmd/ringcore/
 	$(if $(CPU),testdata/older.sh $$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json) TestGuardCPU)
-
-pgo: ## renew cmd/ringcore/default.pgo, the profile by which the binary is optimized; PORT=17400
-	testdata/bench/pgo.sh
 
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
 	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/internal/repair/ ./internal/stories/failures/

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -35,7 +36,10 @@ func (b *bench) fastPaths(ctx context.Context) error {
 	fmt.Printf("%s. Ratios of on to off: the median of %d pairs of turns of %s, and its 95 %% interval.\n\n", machine(), b.rounds, b.duration)
 	fmt.Println("| fast path | load | ops/s | throughput | CPU per operation | p99 |\n|---|---|--:|--:|--:|--:|")
 	for trial := range strings.FieldsSeq(b.trials) {
-		if err := b.runRow(ctx, row{name: trial, measure: func(b *bench, ctx context.Context) error { return b.trial(ctx, trial) }}); err != nil {
+		err := b.runRow(ctx, row{name: trial, measure: func(b *bench, ctx context.Context) error { return b.trial(ctx, trial) }})
+		if errors.Is(err, errSkipped) {
+			note("%s: %v", trial, err)
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", trial, err)
 		}
 		b.release()

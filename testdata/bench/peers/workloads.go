@@ -45,7 +45,6 @@ var workloads = map[string]workload{
 	"large-get":  {nodes: 3, prepare: single("get", "large", largeKeys, 256<<10)},
 	"large-put":  {nodes: 3, prepare: single("put", "large", largeKeys, 256<<10)},
 	"huge-get":   {nodes: 3, prepare: single("get", "huge", 8, 2<<20)},
-	"huge-put":   {nodes: 3, prepare: single("put", "huge", 8, 2<<20)},
 	"quorum-get": {nodes: 3, prepare: single("get", quorumBucket, smallKeys, valueSize)},
 	"quorum-put": {nodes: 3, prepare: single("put", quorumBucket, smallKeys, valueSize)},
 
