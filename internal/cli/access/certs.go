@@ -3,7 +3,6 @@ package access
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"strings"
 	"time"
@@ -43,24 +42,19 @@ func (a *app) wrote(dir string, files ...string) error {
 
 func (a *app) certsInit() *cobra.Command {
 	var ifMissing bool
-	cmd := &cobra.Command{
-		Use:   "init --certs-dir DIR",
-		Short: "Make a certificate authority, and a client certificate for the user admin",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			err := certs.Init(a.CertsDir)
-			if errors.Is(err, certs.ErrExists) {
-				if ifMissing {
-					return a.Done(err.Error(), map[string][]string{"files": {}})
-				}
-				return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "ringcore certs rotate replaces it"}
+	cmd := base.Command("init --certs-dir DIR", "Make a certificate authority, and a client certificate for the user admin", func(*cobra.Command, []string) error {
+		err := certs.Init(a.CertsDir)
+		if errors.Is(err, certs.ErrExists) {
+			if ifMissing {
+				return a.Done(err.Error(), map[string][]string{"files": {}})
 			}
-			if err != nil {
-				return err
-			}
-			return a.wrote(a.CertsDir, "ca.crt", "ca.key", "client.crt", "client.key")
-		},
-	}
+			return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "ringcore certs rotate replaces it"}
+		}
+		if err != nil {
+			return err
+		}
+		return a.wrote(a.CertsDir, "ca.crt", "ca.key", "client.crt", "client.key")
+	})
 	cmd.Flags().BoolVar(&ifMissing, "if-missing", false, "succeed without a change if there is an authority already")
 	return cmd
 }
@@ -102,7 +96,6 @@ func (a *app) certsClient() *cobra.Command {
 		Use:     "client NAME --role read|write|admin --certs-dir DIR",
 		Short:   "Make a user's certificate: client.NAME.crt, or client.crt with --out",
 		Example: "  ringcore certs client --certs-dir certs --out shop shop --role write\n  ringcore kv put --certs-dir shop hello world",
-		Args:    cobra.ExactArgs(1),
 	}
 	out, lifetime := issueFlags(cmd)
 	role := cmd.Flags().String("role", "", "read, write or admin (required)")
@@ -123,51 +116,33 @@ func (a *app) certsClient() *cobra.Command {
 }
 
 func (a *app) certsToken() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "token --certs-dir DIR",
-		Short: "Print a one-time token with which a new node gets its certificate (start --join-token)",
-		Args:  cobra.NoArgs,
-	}
-	lifetime := cmd.Flags().Duration("lifetime", time.Hour, "how long the token is valid")
-	cmd.RunE = func(*cobra.Command, []string) error {
-		token, err := certs.NewToken(a.CertsDir, *lifetime)
+	var lifetime time.Duration
+	cmd := base.Command("token --certs-dir DIR", "Print a one-time token with which a new node gets its certificate (start --join-token)", func(*cobra.Command, []string) error {
+		token, err := certs.NewToken(a.CertsDir, lifetime)
 		if err != nil {
 			return err
 		}
-		if a.JSON() {
-			return a.PrintJSON(map[string]string{"token": token})
-		}
-		_, err = fmt.Fprintln(a.Out, token)
-		return err
-	}
+		return a.Done(token, map[string]string{"token": token})
+	})
+	cmd.Flags().DurationVar(&lifetime, "lifetime", time.Hour, "how long the token is valid")
 	return cmd
 }
 
 func (a *app) certsRotate() *cobra.Command {
-	return &cobra.Command{
-		Use:   "rotate --certs-dir DIR",
-		Short: "Make a new authority; the old one stays trusted until certs retire",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if err := certs.Rotate(a.CertsDir); err != nil {
-				return err
-			}
-			defer a.Note("next: copy ca.crt to all nodes and clients, then renew their certificates, then run ringcore certs retire")
-			return a.wrote(a.CertsDir, "ca.crt", "ca.key")
-		},
-	}
+	return base.Command("rotate --certs-dir DIR", "Make a new authority; the old one stays trusted until certs retire", func(*cobra.Command, []string) error {
+		if err := certs.Rotate(a.CertsDir); err != nil {
+			return err
+		}
+		defer a.Note("next: copy ca.crt to all nodes and clients, then renew their certificates, then run ringcore certs retire")
+		return a.wrote(a.CertsDir, "ca.crt", "ca.key")
+	})
 }
 
 func (a *app) certsRetire() *cobra.Command {
-	return &cobra.Command{
-		Use:   "retire --certs-dir DIR",
-		Short: "Remove the old authorities from ca.crt, once all certificates are renewed",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if err := certs.Retire(a.CertsDir); err != nil {
-				return err
-			}
-			return a.wrote(a.CertsDir, "ca.crt")
-		},
-	}
+	return base.Command("retire --certs-dir DIR", "Remove the old authorities from ca.crt, once all certificates are renewed", func(*cobra.Command, []string) error {
+		if err := certs.Retire(a.CertsDir); err != nil {
+			return err
+		}
+		return a.wrote(a.CertsDir, "ca.crt")
+	})
 }

@@ -92,13 +92,13 @@ func (a *app) printNewToken(ctx context.Context, path string, req any) error {
 func (a *app) userList() *cobra.Command {
 	return base.ShowCommand(a.App, "list", "List the users that have a token",
 		"List the users that have a token. Client certificates are made offline, so the cluster cannot list them.", "/v1/users", func(users []admin.UserView) error {
-			var rows [][]string
+			var rows base.Rows
 			for _, u := range users {
 				buckets, services, unnamed := strings.Join(u.Buckets, ","), strings.Join(u.Services, ","), "-"
 				if buckets == "" && services == "" {
 					unnamed = "(all)"
 				}
-				rows = append(rows, []string{u.Name, u.Role, cmp.Or(buckets, unnamed), cmp.Or(services, unnamed), u.Issued.Format(time.RFC3339)})
+				rows.Add(u.Name, u.Role, cmp.Or(buckets, unnamed), cmp.Or(services, unnamed), u.Issued.Format(time.RFC3339))
 			}
 			return base.PrintTable(a.Out, "NAME ROLE BUCKETS SERVICES ISSUED", rows, "ISSUED")
 		})

@@ -29,13 +29,12 @@ type backupFlags struct {
 func (f *backupFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.services, "service", nil, "only these services; all by default")
 	cmd.Flags().IntVar(&f.parallel, "parallel", 4, "partitions at a time")
-}
-
-func (f *backupFlags) check() error {
-	if f.parallel < 1 || f.parallel > 64 {
-		return base.Usagef("pass for example --parallel 4", "--parallel is %d, must be 1 to 64", f.parallel)
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if f.parallel < 1 || f.parallel > 64 {
+			return base.Usagef("pass for example --parallel 4", "--parallel is %d, must be 1 to 64", f.parallel)
+		}
+		return nil
 	}
-	return nil
 }
 
 // client copies records through api, and counts them in p.
@@ -68,13 +67,7 @@ final name only when it is complete.
 
 With --base the backup is incremental. A restore then needs the base too, so keep them side by side.`,
 		Example: "  ringcore backup /backups/monday\n  ringcore backup /backups/tuesday --base /backups/monday\n  ringcore restore /backups/tuesday --verify",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(); err != nil {
-				return err
-			}
-			return a.backup(cmd.Context(), args[0], f)
-		},
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.backup(cmd.Context(), args[0], f) },
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
@@ -115,8 +108,8 @@ func (a *app) backup(ctx context.Context, dir string, f *backupFlags) error {
 		return err
 	}
 	m := backupclient.NewManifest(&view)
-	var members []admin.MemberView
-	if err := api.Get(ctx, "/v1/members", nil, &members); err != nil {
+	members, err := api.Members(ctx)
+	if err != nil {
 		return err
 	}
 	if m.Services, err = f.backedUp(&view, members); err != nil {
@@ -169,9 +162,10 @@ func (f *backupFlags) openBase(view *admin.BackupView) (backup.Chain, error) {
 	b := chain.Newest()
 	switch {
 	case b.ClusterID != view.ClusterID:
-		return nil, &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("%s is a backup of cluster %s, this is %s", f.base, b.ClusterID, view.ClusterID), Hint: "make a full backup, without --base"}
+		return nil, base.Failf(base.ExitRefused, "make a full backup, without --base", "%s is a backup of cluster %s, this is %s", f.base, b.ClusterID, view.ClusterID)
 	case b.Partitions != view.Partitions:
-		return nil, &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("%s is of a ring of %d partitions, this one has %d", f.base, b.Partitions, view.Partitions), Hint: "make a full backup, without --base"}
+		return nil, base.Failf(base.ExitRefused, "make a full backup, without --base",
+			"%s is of a ring of %d partitions, this one has %d", f.base, b.Partitions, view.Partitions)
 	}
 	return chain, nil
 }
@@ -188,7 +182,7 @@ func unfinished(what string, err error, hint string) error {
 			hint = f.Hint // trying again does not help
 		}
 	}
-	return &base.Failure{Code: code, Err: fmt.Errorf("%s: %w", what, err), Hint: hint}
+	return base.Failf(code, hint, "%s: %w", what, err)
 }
 
 // setFailed gives an error of a backup's folder its exit code and its hint.

@@ -2,7 +2,6 @@ package backups
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,11 +28,7 @@ func (a *app) restoreCommand() *cobra.Command {
 numbers of nodes, replicas and partitions. The backup is verified first, and refused if it is
 damaged or incomplete. A cluster that already holds records requires --merge.`,
 		Example: "  ringcore restore /backups/tuesday --verify\n  ringcore restore /backups/tuesday",
-		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(); err != nil {
-				return err
-			}
 			chain, err := backup.OpenChain(args[0])
 			if err != nil {
 				return setFailed(err)
@@ -78,17 +73,17 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 	if err != nil {
 		return setFailed(err)
 	}
-	rows := [][]string{}
+	var rows base.Rows
 	var done []Done
 	for _, s := range chain {
-		d := Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun}
+		d := doneOf(s)
 		d.Records, d.Bytes = s.Size()
 		done = append(done, d)
 		kind := "full"
 		if s.Base != nil {
 			kind = "since " + s.Base.Dir
 		}
-		rows = append(rows, []string{s.Dir, s.Begun.Local().Format(time.DateTime), kind, strconv.FormatInt(d.Records, 10), base.Size(d.Bytes)})
+		rows.Add(s.Dir, base.LocalTime(s.Begun), kind, d.Records, base.Size(d.Bytes))
 	}
 	if a.JSON() {
 		return a.PrintJSON(done)
@@ -137,7 +132,7 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	if err != nil {
 		return unfinished("the backup was not restored whole", err, "run it again with --merge when ringcore cluster status is healthy: what is there already is stored once more")
 	}
-	done := Done{Dir: chain.Newest().Dir, ID: chain.Newest().ID, Base: chain.Newest().Base, Begun: chain.Newest().Begun}
+	done := doneOf(chain.Newest())
 	done.note(p)
 	return a.Done("restored "+done.String(), done)
 }
@@ -151,10 +146,8 @@ func (f *backupFlags) restored(s *backup.Set, view *admin.BackupView) ([]string,
 		}
 		i := slices.IndexFunc(view.Services, func(x admin.BackupService) bool { return x.Name == sv.Name })
 		if i < 0 {
-			return nil, &base.Failure{
-				Code: base.ExitRefused, Err: fmt.Errorf("the backup holds service %q, and the cluster has only %s", sv.Name, serviceNames(view.Services)),
-				Hint: "start the nodes with the program that has it, or choose others with --service",
-			}
+			return nil, base.Failf(base.ExitRefused, "start the nodes with the program that has it, or choose others with --service",
+				"the backup holds service %q, and the cluster has only %s", sv.Name, serviceNames(view.Services))
 		}
 		if err := checkAvailable(view.Services[i]); err != nil {
 			return nil, err
@@ -167,48 +160,39 @@ func (f *backupFlags) restored(s *backup.Set, view *admin.BackupView) ([]string,
 		}
 	}
 	if ahead := s.Newest.Sub(view.Time); ahead > 0 {
-		return nil, &base.Failure{
-			Code: base.ExitRefused, Err: fmt.Errorf("the backup holds records written %s ahead of the cluster's clock: new writes would lie behind them", ahead.Round(time.Millisecond)),
-			Hint: "set the clocks of the nodes",
-		}
+		return nil, base.Failf(base.ExitRefused, "set the clocks of the nodes",
+			"the backup holds records written %s ahead of the cluster's clock: new writes would lie behind them", ahead.Round(time.Millisecond))
 	}
 	return names, nil
 }
 
 // checkEmpty refuses a cluster that holds records of the services.
 func checkEmpty(ctx context.Context, api *base.APIClient, view *admin.BackupView, services []string) error {
-	errFound := errors.New("there are records")
-	var empty storage.Tree
 	for _, service := range services {
 		for part := range view.Partitions {
-			r := base.Request{Method: http.MethodPost, Path: "/v1/backup/" + base.Segment(service) + "/" + strconv.Itoa(part), Body: empty.Append(nil)}
-			err := base.Retry(ctx, func() error {
-				err := api.Follow(ctx, r, func(body io.Reader) error {
-					records := wire.NewBlockReader(body)
-					it, err := records.Item(nil)
-					for err == nil && service == codec.Service && codec.FeedBucket(it.Key) != "" {
-						it, err = records.Item(nil)
-					}
-					if err == nil {
-						return errFound
-					}
-					if err == io.EOF {
-						return nil
-					}
-					return err
-				})
-				if errors.Is(err, errFound) {
-					return &base.Failure{
-						Code: base.ExitRefused, Err: fmt.Errorf("the cluster holds records of service %s already", service),
-						Hint: "restore into a new cluster; or pass --merge: the backup's records then take the place of those under the same keys, and others stay",
-					}
-				}
-				return err
-			})
-			if err != nil {
+			r := base.Request{Method: http.MethodPost, Path: "/v1/backup/" + base.Segment(service) + "/" + strconv.Itoa(part), Body: new(storage.Tree).Append(nil)}
+			refuse := func(body io.Reader) error { return refuseRecords(service, wire.NewBlockReader(body)) }
+			if err := base.Retry(ctx, func() error { return api.Follow(ctx, r, refuse) }); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
 }
+
+// refuseRecords fails at the first record of a partition. Those of the change feed do not count.
+func refuseRecords(service string, records *wire.BlockReader) error {
+	for {
+		switch it, err := records.Item(nil); {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case service != codec.Service || codec.FeedBucket(it.Key) == "":
+			const hint = "restore into a new cluster; or pass --merge: the backup's records then take the place of those under the same keys, and others stay"
+			return base.Failf(base.ExitRefused, hint, "the cluster holds records of service %s already", service)
+		}
+	}
+}
+
+func doneOf(s *backup.Set) Done { return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun} }

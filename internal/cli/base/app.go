@@ -82,6 +82,7 @@ func (a *App) Root(commands ...*cobra.Command) *cobra.Command {
 	root.AddCommand(commands...)
 	root.AddCommand(a.contextCommand(), a.versionCommand(),
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "The exit codes:\n\n" + ExitCodesHelp})
+	deriveArgs(root)
 	a.addCompletions(root)
 	a.root, a.words = root, []string{"-", "COMMAND", "help", "completion"}
 	for _, cmd := range root.Commands() {
@@ -142,6 +143,27 @@ func (a *App) prepare(cmd *cobra.Command, _ []string) error {
 	}
 	a.Ran = true
 	return nil
+}
+
+// Command is a command whose help is one line.
+func Command(use, short string, run func(cmd *cobra.Command, args []string) error) *cobra.Command {
+	return &cobra.Command{Use: use, Short: short, RunE: run}
+}
+
+// deriveArgs makes each command without subcommands accept the arguments of its usage line, unless it has its own Args.
+func deriveArgs(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		deriveArgs(sub)
+	}
+	switch required, optional := argumentsOf(cmd); {
+	case cmd.Args != nil || cmd.HasSubCommands():
+	case optional:
+		cmd.Args = cobra.MaximumNArgs(required + 1)
+	case required > 0:
+		cmd.Args = cobra.ExactArgs(required)
+	default:
+		cmd.Args = cobra.NoArgs
+	}
 }
 
 // Group is a command that only holds others. cobra would answer a verb that it

@@ -55,24 +55,19 @@ func (a *App) noteOverride(f *contextFile) {
 }
 
 func (a *App) contextSet() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "set CONTEXT",
-		Short: "Create a context, or change the given settings of one",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			name := args[0]
-			if !validContextName.MatchString(name) {
-				return Usagef("use up to 63 letters, digits, dots, dashes and underscores", "%q is not a valid name", name)
-			}
-			if a.token != "" {
-				return Usagef("put the token in a file, and pass --token-file", "a context stores no secrets")
-			}
-			return a.editContexts("saved context "+name, func(f *contextFile) (err error) {
-				f.Contexts[name], err = f.Contexts[name].withFlags(cmd)
-				return err
-			})
-		},
-	}
+	cmd := Command("set CONTEXT", "Create a context, or change the given settings of one", func(cmd *cobra.Command, args []string) error {
+		name := args[0]
+		if !validContextName.MatchString(name) {
+			return Usagef("use up to 63 letters, digits, dots, dashes and underscores", "%q is not a valid name", name)
+		}
+		if a.token != "" {
+			return Usagef("put the token in a file, and pass --token-file", "a context stores no secrets")
+		}
+		return a.editContexts("saved context "+name, func(f *contextFile) (err error) {
+			f.Contexts[name], err = f.Contexts[name].withFlags(cmd)
+			return err
+		})
+	})
 	// These shadow the global flags, whose defaults and environment variables must not be saved.
 	cmd.Flags().String("endpoint", "", "HTTP addresses of the cluster's nodes, comma-separated")
 	cmd.Flags().String("certs-dir", "", "folder with the cluster's ca.crt, and client.crt and client.key if any")
@@ -104,32 +99,22 @@ func (c clusterContext) withFlags(cmd *cobra.Command) (_ clusterContext, err err
 }
 
 func (a *App) contextUse() *cobra.Command {
-	return &cobra.Command{
-		Use:   "use CONTEXT",
-		Short: "Make a context the current one",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			return a.editContexts("switched to context "+args[0], func(f *contextFile) error {
-				f.Current = args[0]
-				_, err := f.lookup(args[0])
-				return err
-			})
-		},
-	}
+	return Command("use CONTEXT", "Make a context the current one", func(_ *cobra.Command, args []string) error {
+		return a.editContexts("switched to context "+args[0], func(f *contextFile) error {
+			f.Current = args[0]
+			_, err := f.lookup(args[0])
+			return err
+		})
+	})
 }
 
 func (a *App) contextUnset() *cobra.Command {
-	return &cobra.Command{
-		Use:   "unset",
-		Short: "Go back to the default endpoint; the contexts stay saved",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return a.editContexts("no context is current", func(f *contextFile) error {
-				f.Current = ""
-				return nil
-			})
-		},
-	}
+	return Command("unset", "Go back to the default endpoint; the contexts stay saved", func(*cobra.Command, []string) error {
+		return a.editContexts("no context is current", func(f *contextFile) error {
+			f.Current = ""
+			return nil
+		})
+	})
 }
 
 func (a *App) contextRemove() *cobra.Command {
@@ -137,7 +122,6 @@ func (a *App) contextRemove() *cobra.Command {
 		Use:     "remove CONTEXT",
 		Aliases: []string{"delete", "rm"},
 		Short:   "Remove a context; its credential files stay",
-		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return a.editContexts("removed context "+args[0], func(f *contextFile) error {
 				_, err := f.lookup(args[0])
@@ -156,36 +140,27 @@ func (a *App) contextList() *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List the contexts",
-		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			f, err := a.LoadContexts()
 			if err != nil {
 				return err
 			}
 			a.noteOverride(f)
-			if a.JSON() {
-				return a.PrintJSON(f)
-			}
-			var rows [][]string
+			var rows Rows
 			for _, name := range f.names() {
 				c := f.Contexts[name]
-				rows = append(rows, []string{name, Mark(name == f.Current), c.Endpoint, Dash(c.CertsDir), Dash(c.TokenFile)})
+				rows.Add(name, name == f.Current, c.Endpoint, Dash(c.CertsDir), Dash(c.TokenFile))
 			}
-			return PrintTable(a.Out, "NAME CURRENT ENDPOINT CERTS-DIR TOKEN-FILE", rows, "TOKEN-FILE", "CERTS-DIR")
+			return a.Table(f, "NAME CURRENT ENDPOINT CERTS-DIR TOKEN-FILE", rows, "TOKEN-FILE", "CERTS-DIR")
 		},
 	}
 }
 
 func (a *App) contextCurrent() *cobra.Command {
-	return &cobra.Command{
-		Use:   "current",
-		Short: "Print the context that commands go to",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if a.ContextName == "" {
-				return fmt.Errorf("no context is in use: commands go to %s", a.Endpoint)
-			}
-			return a.Done(a.ContextName, map[string]string{"name": a.ContextName, "endpoint": a.Endpoint})
-		},
-	}
+	return Command("current", "Print the context that commands go to", func(*cobra.Command, []string) error {
+		if a.ContextName == "" {
+			return fmt.Errorf("no context is in use: commands go to %s", a.Endpoint)
+		}
+		return a.Done(a.ContextName, map[string]string{"name": a.ContextName, "endpoint": a.Endpoint})
+	})
 }

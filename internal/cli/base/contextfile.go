@@ -56,11 +56,8 @@ func (a *App) LoadContexts() (*contextFile, error) {
 }
 
 func (f *contextFile) read() error {
-	text, err := os.ReadFile(f.path)
+	text, err := readText(f.path)
 	if err != nil {
-		return err
-	}
-	if text, err = document.Text(text); err != nil {
 		return err
 	}
 	meta, err := toml.Decode(string(text), f)
@@ -152,4 +149,13 @@ func (a *App) applyContext(cmd *cobra.Command) error {
 		return nil
 	}
 	return cmd.Flags().Set("endpoint", c.Endpoint)
+}
+
+// readText reads a file that an editor may have saved; see document.Text.
+func readText(file string) ([]byte, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	return document.Text(text)
 }

@@ -45,10 +45,13 @@ func (f *Failure) Error() string { return f.Err.Error() }
 
 func (f *Failure) Unwrap() error { return f.Err }
 
-// Usagef reports wrong usage.
-func Usagef(hint, format string, args ...any) error {
-	return &Failure{Code: ExitUsage, Err: fmt.Errorf(format, args...), Hint: hint}
+// Failf returns a Failure. hint may be empty.
+func Failf(code int, hint, format string, args ...any) error {
+	return &Failure{Code: code, Err: fmt.Errorf(format, args...), Hint: hint}
 }
+
+// Usagef reports wrong usage.
+func Usagef(hint, format string, args ...any) error { return Failf(ExitUsage, hint, format, args...) }
 
 // Report prints err, if there is something to say, and returns its exit code. An error from
 // before cmd had begun is about its usage, and comes from the parsing of flags and arguments.

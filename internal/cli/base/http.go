@@ -55,11 +55,11 @@ func (a *App) API() (*APIClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &APIClient{Timeout: a.Timeout, tls: secure != nil, Token: token}
 	endpoints, err := parseEndpoints(a.Endpoint)
 	if err != nil {
 		return nil, err
 	}
+	c := &APIClient{Timeout: a.Timeout, tls: secure != nil, Token: token}
 	for _, e := range endpoints {
 		c.Endpoints = append(c.Endpoints, c.Secured(e))
 	}
@@ -125,20 +125,16 @@ func (c *APIClient) Share() string { return (c.Timeout * 9 / 10).String() }
 
 // Do sends r and returns the answer with its body read, for statuses below 400.
 func (c *APIClient) Do(ctx context.Context, r Request) (res *http.Response, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	if res, err = c.Send(ctx, r); err != nil {
-		return nil, nil, err
-	}
-	defer res.Body.Close()
-	if body, err = io.ReadAll(io.LimitReader(res.Body, maxReply)); err != nil {
-		return nil, nil, broken(ctx, c.Timeout, r, res.Request.URL.Host, err)
-	}
-	return res, body, nil
+	err = c.Stream(ctx, r, func(answer *http.Response) (err error) {
+		res = answer
+		body, err = io.ReadAll(io.LimitReader(res.Body, maxReply))
+		return err
+	})
+	return res, body, err
 }
 
-// Stream sends r and lets read have the body as it arrives.
-func (c *APIClient) Stream(ctx context.Context, r Request, read func(io.Reader) error) error {
+// Stream sends r and lets read have the answer while its body arrives.
+func (c *APIClient) Stream(ctx context.Context, r Request, read func(*http.Response) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	res, err := c.Send(ctx, r)
@@ -146,7 +142,7 @@ func (c *APIClient) Stream(ctx context.Context, r Request, read func(io.Reader) 
 		return err
 	}
 	defer res.Body.Close()
-	if err := read(res.Body); err != nil {
+	if err := read(res); err != nil {
 		return broken(ctx, c.Timeout, r, res.Request.URL.Host, err)
 	}
 	return nil
@@ -185,19 +181,13 @@ func (c *APIClient) decode(ctx context.Context, r Request, v any) error {
 
 // Send tries the endpoints in turn, as long as it is sure that r did not run on
 // the one before. The answer's body is the caller's to close.
-func (c *APIClient) Send(ctx context.Context, r Request) (*http.Response, error) {
-	var last error
+func (c *APIClient) Send(ctx context.Context, r Request) (res *http.Response, err error) {
 	for i, e := range c.Endpoints {
-		res, err := c.sendInTime(ctx, e, r, len(c.Endpoints)-i)
-		if err == nil {
-			return res, nil
-		}
-		last = err
-		if !harmless(ctx, r, err) {
-			return nil, err
+		if res, err = c.sendInTime(ctx, e, r, len(c.Endpoints)-i); err == nil || !harmless(ctx, r, err) {
+			break
 		}
 	}
-	return nil, last
+	return res, err
 }
 
 // leastShare is what a node may need that asks others.
@@ -220,7 +210,7 @@ func (c *APIClient) sendInTime(ctx context.Context, endpoint string, r Request, 
 	if err == nil {
 		_ = res.Body.Close() // it came at the last moment, and its body is cut off
 	}
-	return nil, &Failure{Code: ExitUnreachable, Err: fmt.Errorf("no answer from %s within %s", endpoint, share.Round(time.Millisecond))}
+	return nil, Failf(ExitUnreachable, "", "no answer from %s within %s", endpoint, share.Round(time.Millisecond))
 }
 
 // sendTo sends r to one endpoint. A status of 400 and above is a failure.
@@ -249,10 +239,8 @@ func (c *APIClient) sendTo(ctx context.Context, endpoint string, r Request) (*ht
 			return nil, f
 		}
 		if notSent(err) && !errors.Is(err, context.Canceled) {
-			return nil, &Failure{
-				Code: ExitUnreachable, Err: fmt.Errorf("cannot reach %s: %w", endpoint, err),
-				Hint: "is a node running there? pass --endpoint or set RINGCORE_ENDPOINT; ringcore dev starts a cluster",
-			}
+			return nil, Failf(ExitUnreachable, "is a node running there? pass --endpoint or set RINGCORE_ENDPOINT; ringcore dev starts a cluster",
+				"cannot reach %s: %w", endpoint, err)
 		}
 		return nil, broken(ctx, c.Timeout, r, endpoint, err)
 	}
@@ -272,11 +260,8 @@ func notSent(err error) bool {
 
 // harmless reports whether r may be sent to another endpoint after err.
 func harmless(ctx context.Context, r Request, err error) bool {
-	if ctx.Err() != nil {
-		return false
-	}
 	f, ok := errors.AsType[*Failure](err)
-	if !ok {
+	if !ok || ctx.Err() != nil {
 		return false
 	}
 	if p, ok := errors.AsType[*ProblemError](err); ok {
@@ -306,11 +291,17 @@ func broken(ctx context.Context, timeout time.Duration, r Request, where string,
 	return f
 }
 
+// Members lists the cluster's members.
+func (c *APIClient) Members(ctx context.Context) (members []admin.MemberView, err error) {
+	err = c.Get(ctx, "/v1/members", nil, &members)
+	return members, err
+}
+
 // KnowAll has c ask any member when its endpoints are gone: the node that was asked for a change
 // may leave by it.
 func (c *APIClient) KnowAll(ctx context.Context) error {
-	var members []admin.MemberView
-	if err := c.Get(ctx, "/v1/members", nil, &members); err != nil {
+	members, err := c.Members(ctx)
+	if err != nil {
 		return err
 	}
 	for _, m := range members {

@@ -1,7 +1,6 @@
 package base
 
 import (
-	"errors"
 	"net/url"
 
 	"github.com/spf13/cobra"
@@ -37,5 +36,5 @@ func (f *AddressFlags) CheckAnswer(service string) error {
 	if !f.Custom() || service == f.service {
 		return nil
 	}
-	return &Failure{Code: ExitRefused, Err: errors.New("this node's version locates only the keys of kv"), Hint: "upgrade it, or name a newer node with --endpoint"}
+	return Failf(ExitRefused, "upgrade it, or name a newer node with --endpoint", "this node's version locates only the keys of kv")
 }

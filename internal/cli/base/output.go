@@ -29,8 +29,32 @@ func (a *App) PrintJSON(v any) error {
 	return e.Encode(v)
 }
 
+// Print prints v if the output is JSON, and else calls text.
+func (a *App) Print(v any, text func() error) error {
+	if a.JSON() {
+		return a.PrintJSON(v)
+	}
+	return text()
+}
+
+// Table prints v if the output is JSON, and else rows; see PrintTable.
+func (a *App) Table(v any, header string, rows Rows, optional ...string) error {
+	return a.Print(v, func() error { return PrintTable(a.Out, header, rows, optional...) })
+}
+
 // PrintJSONLine prints v on one line.
 func PrintJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
+
+// Connected is a RunE that first makes a client of the global flags.
+func (a *App) Connected(run func(ctx context.Context, api *APIClient, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		api, err := a.API()
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), api, args)
+	}
+}
 
 // Get reads the JSON document at path into v.
 func (a *App) Get(ctx context.Context, path string, query url.Values, v any) error {
@@ -47,16 +71,13 @@ func Show[T any](ctx context.Context, a *App, path string, print func(T) error) 
 	if err := a.Get(ctx, path, nil, &view); err != nil {
 		return err
 	}
-	if a.JSON() {
-		return a.PrintJSON(view)
-	}
-	return print(view)
+	return a.Print(view, func() error { return print(view) })
 }
 
 // ShowCommand is a command without arguments that runs Show, with --watch. long may be empty.
 func ShowCommand[T any](a *App, use, short, long, path string, print func(T) error) *cobra.Command {
 	return a.Watchable(&cobra.Command{
-		Use: use, Short: short, Long: long, Args: cobra.NoArgs,
+		Use: use, Short: short, Long: long,
 		RunE: func(cmd *cobra.Command, _ []string) error { return Show(cmd.Context(), a, path, print) },
 	})
 }

@@ -44,7 +44,7 @@ func Refusal(res *http.Response, body []byte) error {
 		return &Failure{Code: ExitFailed, Err: p, Hint: "is that endpoint the HTTP address of a Ringcore node?"}
 	}
 	if doc.Code == wire.NotFound.String() && missingKVRoute.MatchString(doc.Detail) {
-		return &Failure{Code: ExitFailed, Err: errors.New("this cluster runs no kv service"), Hint: "ringcore service list shows the services that it runs"}
+		return Failf(ExitFailed, "ringcore service list shows the services that it runs", "this cluster runs no kv service")
 	}
 	p.Code = doc.Code
 	p.detail = strings.TrimPrefix(doc.Detail, doc.Code+": ")

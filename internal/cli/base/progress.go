@@ -1,14 +1,17 @@
 package base
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // Progress tells on stderr how far something is: on a terminal in one line that is drawn
-// anew, else now and then. Its goroutine ends with end.
+// anew, else now and then. Its goroutine ends with End.
 type Progress struct {
 	what    string
 	Begun   time.Time
@@ -17,33 +20,27 @@ type Progress struct {
 	Records atomic.Int64
 	Bytes   atomic.Int64
 
-	stop   chan struct{}
+	stop   context.CancelFunc
 	ticker sync.WaitGroup
 }
 
 // NewProgress begins to tell of what, which takes so many steps.
 func (a *App) NewProgress(what string, steps int) *Progress {
-	p := &Progress{what: what, Begun: time.Now(), steps: int64(steps), stop: make(chan struct{})}
+	ctx, stop := context.WithCancel(context.Background())
+	p := &Progress{what: what, Begun: time.Now(), steps: int64(steps), stop: stop}
 	tell, every := a.ProgressPrinter()
 	p.ticker.Go(func() {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				tell(p.line())
-			case <-p.stop:
-				Redraw(a.Err, "")
-				return
-			}
+		for system.Sleep(ctx, every) {
+			tell(p.line())
 		}
+		Redraw(a.Err, "")
 	})
 	return p
 }
 
 // End stops telling. It is called once.
 func (p *Progress) End() {
-	close(p.stop)
+	p.stop()
 	p.ticker.Wait()
 }
 

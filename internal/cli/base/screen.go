@@ -1,11 +1,11 @@
 package base
 
 import (
-	"bytes"
+	"context"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
-	"sync/atomic"
 )
 
 // Keys that are no letters.
@@ -22,9 +22,8 @@ type Screen struct {
 	Keys    chan rune      // what is pressed
 	Resized chan os.Signal // the terminal has another size
 
-	closing atomic.Bool
-	stop    chan struct{}
-	reader  sync.WaitGroup
+	stop   context.CancelFunc // ends the reader
+	reader sync.WaitGroup
 }
 
 // OpenScreen takes the terminal: keys come one by one and are not shown, what was on it is kept.
@@ -33,9 +32,10 @@ func OpenScreen(in, out *os.File) (*Screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Screen{in: in, out: out, restore: restore, Keys: make(chan rune), Resized: make(chan os.Signal, 1), stop: make(chan struct{})}
+	ctx, stop := context.WithCancel(context.Background())
+	s := &Screen{in: in, out: out, restore: restore, Keys: make(chan rune), Resized: make(chan os.Signal, 1), stop: stop}
 	notifyResized(s.Resized)
-	s.reader.Go(s.read)
+	s.reader.Go(func() { s.read(ctx) })
 	_, err = out.WriteString("\x1b[?1049h\x1b[?25l") // another screen, no cursor
 	if err != nil {
 		s.Close()
@@ -45,8 +45,7 @@ func OpenScreen(in, out *os.File) (*Screen, error) {
 
 // Close gives the terminal back, and waits for the goroutine that reads keys.
 func (s *Screen) Close() {
-	s.closing.Store(true)
-	close(s.stop)
+	s.stop()
 	s.reader.Wait()
 	signal.Stop(s.Resized)
 	_, _ = s.out.WriteString("\x1b[?25h\x1b[?1049l") // if it is gone there is nobody to tell
@@ -64,29 +63,21 @@ func (s *Screen) Size() (width, height int) {
 
 // Draw shows a frame in the place of the one before, in one write so that it does not flicker.
 func (s *Screen) Draw(frame []string) {
-	var b bytes.Buffer
-	b.WriteString("\x1b[H")
+	lines := make([]string, len(frame))
 	for i, line := range frame {
-		if i > 0 {
-			b.WriteString("\r\n")
+		line, header := strings.CutPrefix(line, "\t")
+		if line = Printable(line, ""); header {
+			line = "\x1b[7m" + line + "\x1b[0m"
 		}
-		if rest, header := bytes.CutPrefix([]byte(line), []byte("\t")); header {
-			b.WriteString("\x1b[7m")
-			b.WriteString(Printable(string(rest), ""))
-			b.WriteString("\x1b[0m")
-		} else {
-			b.WriteString(Printable(line, ""))
-		}
-		b.WriteString("\x1b[K")
+		lines[i] = line + "\x1b[K"
 	}
-	b.WriteString("\x1b[J")
-	_, _ = s.out.Write(b.Bytes()) // if the terminal is gone, SIGHUP ends this process
+	_, _ = s.out.WriteString("\x1b[H" + strings.Join(lines, "\r\n") + "\x1b[J") // if the terminal is gone, SIGHUP ends this process
 }
 
-// read hands out what is pressed until close.
-func (s *Screen) read() {
+// read hands out what is pressed until ctx ends.
+func (s *Screen) read(ctx context.Context) {
 	buf := make([]byte, 64)
-	for !s.closing.Load() {
+	for ctx.Err() == nil {
 		n, err := readTerminal(s.in, buf)
 		if err != nil {
 			return
@@ -94,7 +85,7 @@ func (s *Screen) read() {
 		for _, k := range KeysIn(buf[:n]) {
 			select {
 			case s.Keys <- k:
-			case <-s.stop:
+			case <-ctx.Done():
 				return
 			}
 		}

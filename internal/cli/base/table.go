@@ -1,6 +1,7 @@
 package base
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -16,6 +17,21 @@ const (
 	maxCellLines = 4
 )
 
+// Rows is the body of a table.
+type Rows [][]string
+
+// Add appends a row. A boolean is yes or no; any other cell is as fmt.Sprint has it.
+func (r *Rows) Add(cells ...any) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		if b, ok := cell.(bool); ok {
+			cell = Mark(b)
+		}
+		row[i] = fmt.Sprint(cell)
+	}
+	*r = append(*r, row)
+}
+
 // PrintTable prints rows under a header of upper-case words. A pipe gets every cell unchanged.
 // On a terminal, cells are escaped, and a table that is too wide first loses its optional
 // columns, in the given order, and then wraps its widest cells.
@@ -24,7 +40,7 @@ func PrintTable(w io.Writer, header string, rows [][]string, optional ...string)
 	if d, ok := w.(*Display); ok {
 		return d.writeRaw(d.renderTable(rows, optional))
 	}
-	widths := columnWidths(rows, utf8.RuneCountInString)
+	widths := ColumnWidths(rows, utf8.RuneCountInString)
 	var out strings.Builder
 	for _, row := range rows {
 		for i, cell := range row {
@@ -39,7 +55,8 @@ func PrintTable(w io.Writer, header string, rows [][]string, optional ...string)
 	return err
 }
 
-func columnWidths(rows [][]string, measure func(string) int) []int {
+// ColumnWidths returns the width of the widest cell in each column.
+func ColumnWidths(rows [][]string, measure func(string) int) []int {
 	var widths []int
 	for _, row := range rows {
 		for i, cell := range row {
@@ -66,7 +83,7 @@ func (d *Display) renderTable(rows [][]string, optional []string) string {
 		}
 	}
 	var columns []tableColumn
-	for i, w := range columnWidths(rows, textWidth) {
+	for i, w := range ColumnWidths(rows, textWidth) {
 		columns = append(columns, tableColumn{cellAt(rows[0], i), i, w})
 	}
 	limit, _ := d.Size()

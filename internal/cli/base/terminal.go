@@ -107,10 +107,7 @@ func ScreenOf(v any) (*os.File, bool) {
 		return d.file, true
 	}
 	f, ok := v.(*os.File)
-	if !ok {
-		return nil, false
-	}
-	return f, isTerminal(f)
+	return f, ok && isTerminal(f)
 }
 
 // Redraw puts line in the place of the one that was drawn before; an empty one takes it away.

@@ -2,11 +2,8 @@ package base
 
 import (
 	"cmp"
-	"os"
 	"regexp"
 	"strings"
-
-	"github.com/ringcore/ringcore/internal/document"
 )
 
 // Hints after a token was refused.
@@ -24,10 +21,7 @@ func (a *App) UserToken() (string, error) {
 		if file == "" {
 			return "", nil
 		}
-		text, err := os.ReadFile(file)
-		if err == nil {
-			text, err = document.Text(text)
-		}
+		text, err := readText(file)
 		if err != nil && file == a.tokenFile {
 			return "", Usagef("change it with ringcore context set "+a.ContextName+" --token-file FILE", "the context's token file: %w", err)
 		}

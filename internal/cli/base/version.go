@@ -54,14 +54,9 @@ func (a *App) versionLine() string {
 }
 
 func (a *App) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version and build information",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			return a.Done(a.versionLine(), a.Build())
-		},
-	}
+	return Command("version", "Print the version and build information", func(*cobra.Command, []string) error {
+		return a.Done(a.versionLine(), a.Build())
+	})
 }
 
 // MemberVersion is the version as other members see it.

@@ -162,8 +162,9 @@ func (a *app) bench(ctx context.Context, f *benchFlags) error {
 	if err := f.valid(); err != nil {
 		return err
 	}
-	r, w, err := f.quorums()
-	if err != nil {
+	r, readErr := quorum(f.r)
+	w, writeErr := quorum(f.w)
+	if err := cmp.Or(readErr, writeErr); err != nil {
 		return err
 	}
 	c, err := a.benchClient(ctx, f)
@@ -265,12 +266,8 @@ func (a *app) benchClient(ctx context.Context, f *benchFlags) (*client.Client, e
 
 // memberAddrs are the addresses for clients of the members that are up.
 func (a *app) memberAddrs(ctx context.Context) ([]string, error) {
-	api, err := a.API()
-	if err != nil {
-		return nil, err
-	}
 	var members []admin.MemberView
-	if err := api.Get(ctx, "/v1/members", nil, &members); err != nil {
+	if err := a.Get(ctx, "/v1/members", nil, &members); err != nil {
 		return nil, err
 	}
 	var addrs []string
@@ -280,13 +277,6 @@ func (a *app) memberAddrs(ctx context.Context) ([]string, error) {
 		}
 	}
 	return addrs, nil
-}
-
-func (f *benchFlags) quorums() (r, w wire.Quorum, err error) {
-	if r, err = quorum(f.r); err == nil {
-		w, err = quorum(f.w)
-	}
-	return r, w, err
 }
 
 // quorum reads a quorum as people write it.

@@ -55,7 +55,6 @@ func (a *app) benchCompare() *cobra.Command {
 The exit code is 3 if a figure regressed by more than --worse or more operations failed, and 2 if a
 file is not a bench result.`,
 		Example: "  ringcore bench compare before.json after.json --worse 10% --judge client-cpu,server-cpu",
-		Args:    cobra.ExactArgs(2),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.compare(f, args[0], args[1]) },
 	}
 	var names []string
@@ -88,12 +87,8 @@ func (a *app) compare(f *compareFlags, before, after string) error {
 	if old.Workload != nil && now.Workload != nil && *old.Workload != *now.Workload {
 		a.Note("different workloads: %+v and %+v", *old.Workload, *now.Workload)
 	}
-	for _, r := range missing(now.Runs, old.Runs) {
-		a.Note("%s: only in %s", runName(r.Op, r.Callers, r.Wanted), after)
-	}
-	for _, r := range missing(old.Runs, now.Runs) {
-		a.Note("%s: only in %s", runName(r.Op, r.Callers, r.Wanted), before)
-	}
+	a.noteOnlyIn(after, now.Runs, old.Runs)
+	a.noteOnlyIn(before, old.Runs, now.Runs)
 	var both []compared
 	worse := 0
 	for i := range old.Runs {
@@ -110,7 +105,7 @@ func (a *app) compare(f *compareFlags, before, after string) error {
 		return err
 	}
 	if worse > 0 {
-		return &base.Failure{Code: base.ExitUnhealthy, Err: fmt.Errorf("%d figures are worse by more than %s", worse, f.worse)}
+		return base.Failf(base.ExitUnhealthy, "", "%d figures are worse by more than %s", worse, f.worse)
 	}
 	return nil
 }
@@ -145,15 +140,13 @@ func (r *Run) same(o Run) bool {
 	return r.Op == o.Op && r.Callers == o.Callers && r.Wanted == o.Wanted
 }
 
-// missing are those of runs that others lack.
-func missing(runs, others []Run) []Run {
-	var all []Run
-	for i := range runs {
-		if !slices.ContainsFunc(others, runs[i].same) {
-			all = append(all, runs[i])
+// noteOnlyIn names the runs of a file that the other file lacks.
+func (a *app) noteOnlyIn(file string, runs, others []Run) {
+	for _, r := range runs {
+		if !slices.ContainsFunc(others, r.same) {
+			a.Note("%s: only in %s", runName(r.Op, r.Callers, r.Wanted), file)
 		}
 	}
-	return all
 }
 
 // compareRuns judges by the named columns, and by whether more operations failed.
@@ -202,7 +195,7 @@ func (a *app) printCompared(runs []compared, worse bool) error {
 	for _, col := range columns() {
 		header += " " + col.heading()
 	}
-	var rows [][]string
+	var rows base.Rows
 	for _, r := range runs {
 		row := []string{r.Op, strconv.Itoa(r.Callers), "-"}
 		if r.Rate > 0 {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -123,16 +122,14 @@ func cpuTimes(pids []int) (own, theirs time.Duration, err error) {
 func Millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 func (a *app) printRuns(runs []Run) error {
-	var rows [][]string
+	var rows base.Rows
 	for _, r := range runs {
 		server := "-"
 		if r.ServerCPU > 0 {
 			server = fmt.Sprintf("%.1f", r.ServerCPU)
 		}
-		rows = append(rows, []string{
-			r.Op, strconv.Itoa(r.Callers), fmt.Sprintf("%.0f", r.Rate), fmt.Sprintf("%.3f ms", r.P50), fmt.Sprintf("%.3f ms", r.P99),
-			fmt.Sprintf("%.3f ms", r.P999), strconv.FormatUint(r.Errors, 10), fmt.Sprintf("%.1f", r.ClientCPU), server,
-		})
+		rows.Add(r.Op, r.Callers, fmt.Sprintf("%.0f", r.Rate), fmt.Sprintf("%.3f ms", r.P50), fmt.Sprintf("%.3f ms", r.P99),
+			fmt.Sprintf("%.3f ms", r.P999), r.Errors, fmt.Sprintf("%.1f", r.ClientCPU), server)
 		if r.LastError != "" {
 			a.Note("with %d callers: %d errors, for example: %s", r.Callers, r.Errors, r.LastError)
 		}
@@ -167,14 +164,12 @@ func printHistogram(w io.Writer, buckets []latencyBucket) error {
 		most = max(most, lines[len(lines)-1].Count)
 		total += b.Count
 	}
-	var rows [][]string
+	var rows base.Rows
 	below := uint64(0)
 	for _, l := range lines {
 		below += l.Count
 		bar := strings.Repeat("#", int((l.Count*width+most-1)/most))
-		rows = append(rows, []string{
-			fmt.Sprintf("%.3f ms", l.Most), strconv.FormatUint(l.Count, 10), fmt.Sprintf("%.3f%%", float64(below)/float64(total)*100), bar,
-		})
+		rows.Add(fmt.Sprintf("%.3f ms", l.Most), l.Count, fmt.Sprintf("%.3f%%", float64(below)/float64(total)*100), bar)
 	}
 	return base.PrintTable(w, "AT-MOST COUNT SO-FAR SHARE", rows)
 }

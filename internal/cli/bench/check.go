@@ -1,13 +1,13 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -78,7 +78,7 @@ func (a *app) benchChecked(ctx context.Context, c *client.Client, f *benchFlags,
 		err = errors.Join(a.printRuns(runs), a.printVerdict(v))
 	}
 	if err == nil && v.Verdict != "ok" {
-		return &base.Failure{Code: base.ExitFailed, Err: fmt.Errorf("check: %s", v.Summary())}
+		return base.Failf(base.ExitFailed, "", "check: %s", v.Summary())
 	}
 	return err
 }
@@ -178,18 +178,14 @@ func (v *Verdict) Summary() string {
 	if !v.Listed {
 		parts = append(parts, "no list of the keys was complete")
 	}
-	if len(parts) == 0 {
-		return "ok"
-	}
-	return strings.Join(parts, ", ")
+	return cmp.Or(strings.Join(parts, ", "), "ok")
 }
 
 func (a *app) printVerdict(v *Verdict) error {
+	var rows base.Rows
+	rows.Add(v.Verdict, v.Gets, v.Puts, v.Deletes, v.Maybe, v.Keys, fmt.Sprintf("%.1f ms", v.Longest), fmt.Sprintf("%.1f ms", v.Pause))
 	fmt.Fprintln(a.Out)
-	err := base.PrintTable(a.Out, "CHECK GETS PUTS DELETES MAYBE KEYS LONGEST OWN-PAUSE", [][]string{{
-		v.Verdict, strconv.FormatUint(v.Gets, 10), strconv.FormatUint(v.Puts, 10), strconv.FormatUint(v.Deletes, 10),
-		strconv.FormatUint(v.Maybe, 10), strconv.Itoa(v.Keys), fmt.Sprintf("%.1f ms", v.Longest), fmt.Sprintf("%.1f ms", v.Pause),
-	}})
+	err := base.PrintTable(a.Out, "CHECK GETS PUTS DELETES MAYBE KEYS LONGEST OWN-PAUSE", rows)
 	for _, code := range slices.Sorted(maps.Keys(v.Errors)) {
 		fmt.Fprintf(a.Out, "error %s: %d, the last: %s\n", code, v.Errors[code], v.LastErrors[code])
 	}

@@ -24,7 +24,6 @@ func (a *app) clusterJoin() *cobra.Command {
 Without --commit the join is staged: the node is listed as joining and gets its share when the plan
 is committed. If the plan is cleared, the node returns to its own cluster with its data.`,
 		Example: "  ringcore cluster join 127.0.0.1:7400 --commit --endpoint http://127.0.0.1:7412",
-		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Seed = args[0]
 			err := a.postStaged(cmd.Context(), "/v1/cluster/join", req, req.Commit, "joined the cluster of "+args[0])
@@ -58,7 +57,7 @@ func (a *app) postStaged(ctx context.Context, path string, body any, commit bool
 func (a *app) changing(use, short, long, path string, fill func(req *admin.ChangeRequest, args []string) (said string, err error)) (*cobra.Command, *admin.ChangeRequest) {
 	req := new(admin.ChangeRequest)
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: cobra.ExactArgs(strings.Count(use, " ")),
+		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			said, err := fill(req, args)
 			if err != nil {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -14,15 +15,14 @@ import (
 )
 
 func (a *app) clusterPlan() *cobra.Command {
-	return base.ShowCommand(a.App, "plan", "Show what the staged changes would do", "", "/v1/cluster/plan", func(plan admin.PlanView) error { return a.printPlan(&plan) })
+	return base.ShowCommand(a.App, "plan", "Show what the staged changes would do", "", "/v1/cluster/plan", a.printPlan)
 }
 
-func (a *app) printPlan(p *admin.PlanView) error {
+func (a *app) printPlan(p admin.PlanView) error {
 	if p.Plan == "" {
 		fmt.Fprintln(a.Out, "nothing is staged")
 		if len(p.Transfers) > 0 {
-			fmt.Fprintln(a.Out, "\ntransfers of what was committed before:")
-			return base.PrintTable(a.Out, plannedHeader, plannedRows(p.Transfers))
+			return a.printPlanned("transfers of what was committed before:", p.Transfers)
 		}
 		return nil
 	}
@@ -42,29 +42,24 @@ func (a *app) printPlan(p *admin.PlanView) error {
 	}
 	if len(p.Transfers) == 0 {
 		fmt.Fprintln(a.Out, "\nno partition moves")
-	} else {
-		fmt.Fprintln(a.Out, "\ntransfers")
-		if err := base.PrintTable(a.Out, plannedHeader, plannedRows(p.Transfers)); err != nil {
-			return err
-		}
+	} else if err := a.printPlanned("transfers", p.Transfers); err != nil {
+		return err
 	}
 	_, err := fmt.Fprintln(a.Out, a.Addressed("\nringcore cluster commit --plan "+p.Plan))
 	return err
 }
 
 // planRows show what changes as "now>then".
-func planRows(members []admin.PlanMember) [][]string {
-	var rows [][]string
+func planRows(members []admin.PlanMember) base.Rows {
+	var rows base.Rows
 	for _, m := range members {
 		name := m.Name
 		if !m.Up {
 			name += " (not up)"
 		}
-		rows = append(rows, []string{
-			name, turn(m.Now.Status, m.Then.Status), turn(base.Dash(m.Now.Zone), base.Dash(m.Then.Zone)), turn(m.Now.Weight, m.Then.Weight),
+		rows.Add(name, turn(m.Now.Status, m.Then.Status), turn(base.Dash(m.Now.Zone), base.Dash(m.Then.Zone)), turn(m.Now.Weight, m.Then.Weight),
 			turn(m.Now.Owned, m.Then.Owned), turn(m.Now.Slots, m.Then.Slots),
-			turn(fmt.Sprintf("%.1f%%", m.Now.Share), fmt.Sprintf("%.1f%%", m.Then.Share)),
-		})
+			turn(fmt.Sprintf("%.1f%%", m.Now.Share), fmt.Sprintf("%.1f%%", m.Then.Share)))
 	}
 	return rows
 }
@@ -77,21 +72,22 @@ func turn[T comparable](now, then T) string {
 	return fmt.Sprint(now) + " > " + fmt.Sprint(then)
 }
 
-const plannedHeader = "KIND FROM TO PARTITIONS RECORDS BYTES"
-
-func plannedRows(transfers []admin.PlannedTransfer) [][]string {
-	var rows [][]string
+func (a *app) printPlanned(title string, transfers []admin.PlannedTransfer) error {
+	var rows base.Rows
 	for _, t := range transfers {
-		from, to, records, bytes := t.From, base.Dash(t.To), "?", "?"
-		if from == "" {
-			from = "(replicas)"
-		}
-		if t.Records != nil && t.Bytes != nil {
-			records, bytes = strconv.FormatInt(*t.Records, 10), base.Size(*t.Bytes)
-		}
-		rows = append(rows, []string{t.Kind, from, to, strconv.Itoa(t.Partitions), records, bytes})
+		records, bytes := sizeCells(t.Records, t.Bytes, "?")
+		rows.Add(t.Kind, cmp.Or(t.From, "(replicas)"), base.Dash(t.To), t.Partitions, records, bytes)
 	}
-	return rows
+	fmt.Fprintln(a.Out, "\n"+title)
+	return base.PrintTable(a.Out, "KIND FROM TO PARTITIONS RECORDS BYTES", rows)
+}
+
+// sizeCells formats an amount of data that may be unknown.
+func sizeCells(records, bytes *int64, unknown string) (string, string) {
+	if records == nil || bytes == nil {
+		return unknown, unknown
+	}
+	return strconv.FormatInt(*records, 10), base.Size(*bytes)
 }
 
 func (a *app) clusterCommit() *cobra.Command {
@@ -106,27 +102,22 @@ func (a *app) clusterCommit() *cobra.Command {
 With --plan the commit is refused if the plan has changed since that hash was shown. Without it, the
 current plan is applied and its warnings are printed. A plan that loses data requires --plan or
 --accept-loss.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
 			if wait {
-				if err := api.KnowAll(cmd.Context()); err != nil {
+				if err := api.KnowAll(ctx); err != nil {
 					return err
 				}
 			}
-			if err := a.commitPlan(cmd.Context(), api, plan, acceptLoss); err != nil {
+			if err := a.commitPlan(ctx, api, plan, acceptLoss); err != nil {
 				return err
 			}
 			if wait {
-				if err := a.waitSettled(cmd.Context(), api, limit); err != nil {
+				if err := a.waitSettled(ctx, api, limit); err != nil {
 					return err
 				}
 			}
 			return a.Done("committed", map[string]bool{"committed": true})
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&plan, "plan", "", "hash of the plan that you reviewed")
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "without --plan: proceed even if data is lost permanently")
@@ -147,7 +138,7 @@ func (a *app) commitPlan(ctx context.Context, api *base.APIClient, hash string, 
 				return err
 			}
 			if want = plan.Plan; want == "" {
-				return &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("nothing is staged, so there is nothing to commit"), Hint: "stage a change first: see ringcore cluster --help"}
+				return base.Failf(base.ExitRefused, "stage a change first: see ringcore cluster --help", "nothing is staged, so there is nothing to commit")
 			}
 			for _, w := range plan.Warnings {
 				if try == 1 {
@@ -155,10 +146,9 @@ func (a *app) commitPlan(ctx context.Context, api *base.APIClient, hash string, 
 				}
 			}
 			if plan.LosesData && !acceptLoss {
-				return &base.Failure{
-					Code: base.ExitRefused, Err: fmt.Errorf("the plan loses data for good, and nothing has been changed"),
-					Hint: fmt.Sprintf("ringcore cluster plan shows what; ringcore cluster commit --plan %s, or --accept-loss, does it all the same", want),
-				}
+				return base.Failf(base.ExitRefused,
+					fmt.Sprintf("ringcore cluster plan shows what; ringcore cluster commit --plan %s, or --accept-loss, does it all the same", want),
+					"the plan loses data for good, and nothing has been changed")
 			}
 		}
 		err := api.Post(ctx, "/v1/cluster/commit", map[string]string{"plan": want}, nil)
@@ -170,19 +160,10 @@ func (a *app) commitPlan(ctx context.Context, api *base.APIClient, hash string, 
 }
 
 func (a *app) clusterClear() *cobra.Command {
-	return &cobra.Command{
-		Use:   "clear",
-		Short: "Discard the staged changes; staged joiners return to their own clusters",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
-			if _, _, err := api.Do(cmd.Context(), base.Request{Method: "DELETE", Path: "/v1/cluster/plan"}); err != nil {
-				return err
-			}
-			return a.Done("cleared", map[string]bool{"cleared": true})
-		},
-	}
+	return base.Command("clear", "Discard the staged changes; staged joiners return to their own clusters", a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
+		if _, _, err := api.Do(ctx, base.Request{Method: "DELETE", Path: "/v1/cluster/plan"}); err != nil {
+			return err
+		}
+		return a.Done("cleared", map[string]bool{"cleared": true})
+	}))
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -26,7 +25,7 @@ func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.D
 		change := cmp.Or(view.Change, &admin.ChangeProgress{})
 		switch {
 		case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return &base.Failure{Code: base.ExitTimeout, Err: fmt.Errorf("committed, and partitions still move after %s", limit), Hint: "see ringcore transfers"}
+			return base.Failf(base.ExitTimeout, "see ringcore transfers", "committed, and partitions still move after %s", limit)
 		case err != nil || len(view.Active)+view.Waiting == 0:
 			return err
 		case look < 3 || change.WaitsFor != waitedFor || look%int(every/base.WatchEvery) == 0: // a log gets an early estimate too

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -35,7 +36,6 @@ func (a *app) checkCommand() *cobra.Command {
 			"The exit code is 0 if all is well, else 3, or 4 if no node can be reached. With --format nagios it is that of\n" +
 			"a monitoring plug-in: 0 ok, 1 warning, 2 critical, 3 unknown.",
 		Example: "  ringcore check\n  ringcore check --format nagios --endpoint http://10.0.0.1:7402,http://10.0.0.2:7402",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "text" && format != "nagios" {
 				return base.Usagef("pass --format text or nagios; for JSON, -o json", "unknown format %q", format)
@@ -49,15 +49,12 @@ func (a *app) checkCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.printHealth(&h, format); err != nil {
+			if err := a.Print(h, func() error { return a.printHealth(&h, format) }); err != nil || h.State == "ok" {
 				return err
 			}
 			code := base.ExitUnhealthy
 			if format == "nagios" {
 				code = pluginCodes[h.State]
-			}
-			if h.State == "ok" {
-				return nil
 			}
 			return &base.Failure{Code: code, Err: errors.New(h.State), Quiet: true}
 		},
@@ -92,13 +89,7 @@ func healthOf(s *admin.StatusView) health {
 }
 
 func (a *app) printHealth(h *health, format string) error {
-	if a.JSON() {
-		return a.PrintJSON(h)
-	}
-	reasons := strings.Join(h.Reasons, "; ")
-	if reasons == "" {
-		reasons = fmt.Sprintf("%d of %d members are up", h.Up, h.Members)
-	}
+	reasons := cmp.Or(strings.Join(h.Reasons, "; "), fmt.Sprintf("%d of %d members are up", h.Up, h.Members))
 	if format != "nagios" {
 		return base.PrintStyled(a.Out, base.StateStyle(h.State), h.State, ": "+reasons)
 	}

@@ -12,13 +12,9 @@ func (a *app) printLeaders(leaders []admin.LeaderView, idle int) error {
 	if len(leaders) == 0 {
 		return nil
 	}
-	var rows [][]string
+	var rows base.Rows
 	for _, l := range leaders {
-		row := []string{l.Node}
-		for _, n := range []any{l.Partitions, l.FailedOver, l.Leased, l.Term, l.Elections, l.HandOvers} {
-			row = append(row, fmt.Sprint(n))
-		}
-		rows = append(rows, row)
+		rows.Add(l.Node, l.Partitions, l.FailedOver, l.Leased, l.Term, l.Elections, l.HandOvers)
 	}
 	fmt.Fprintln(a.Out)
 	if err := base.PrintTable(a.Out, "NAME LEADS FAILED-OVER LEASED MAX-TERM ELECTIONS HAND-OVERS", rows, "HAND-OVERS", "ELECTIONS"); err != nil {

@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -26,14 +25,10 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 		Short: short,
 		Long:  short + ".\n\nWithout NODE it is the node at --endpoint, the first one if there are several.",
 		Args:  cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			asked, err := a.API()
-			if err != nil {
-				return err
-			}
+		RunE: a.Connected(func(ctx context.Context, asked *base.APIClient, args []string) error {
 			var req admin.DrainRequest
 			if len(args) == 1 {
-				name, endpoint, err := httpOf(cmd.Context(), asked, args[0])
+				name, endpoint, err := httpOf(ctx, asked, args[0])
 				if err != nil {
 					return err
 				}
@@ -45,21 +40,21 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			}
 			api.Endpoints = api.Endpoints[:1] // the next one is another node
 			var answer struct{ Node, Warning string }
-			if err := api.Post(cmd.Context(), "/v1/node/"+verb, req, &answer); err != nil {
+			if err := api.Post(ctx, "/v1/node/"+verb, req, &answer); err != nil {
 				return err
 			}
 			name := cmp.Or(answer.Node, req.Node) // older versions do not send theirs
 			who := cmp.Or(name, "the node at "+api.Endpoints[0])
 			result := map[string]any{"draining": verb == "drain", "node": name}
 			if verb == "drain" && answer.Warning == "" && req.Node != "" { // older versions never warn
-				answer.Warning = stopWarning(cmd.Context(), asked, req.Node)
+				answer.Warning = stopWarning(ctx, asked, req.Node)
 			}
 			if answer.Warning != "" {
 				result["warning"] = answer.Warning
 				return a.Done(who+" is draining, but "+answer.Warning, result)
 			}
 			return a.Done(who+" "+said, result)
-		},
+		}),
 	}
 }
 
@@ -79,18 +74,18 @@ func stopWarning(ctx context.Context, api *base.APIClient, node string) string {
 
 // httpOf is where the member of that name or id answers HTTP.
 func httpOf(ctx context.Context, api *base.APIClient, node string) (name, endpoint string, err error) {
-	members := []admin.MemberView{}
-	if err := api.Get(ctx, "/v1/members", nil, &members); err != nil {
+	members, err := api.Members(ctx)
+	if err != nil {
 		return "", "", err
 	}
 	for _, m := range members {
 		switch {
 		case m.Name != node && m.ID != node:
 		case m.HTTP == "":
-			return "", "", &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("%s has no HTTP address: it cannot be asked", m.Name)}
+			return "", "", base.Failf(base.ExitRefused, "", "%s has no HTTP address: it cannot be asked", m.Name)
 		default:
 			return m.Name, api.Secured("http://" + m.HTTP), nil
 		}
 	}
-	return "", "", &base.Failure{Code: base.ExitFailed, Err: fmt.Errorf("no member is called %s", node), Hint: "ringcore cluster members shows who there is"}
+	return "", "", base.Failf(base.ExitFailed, "ringcore cluster members shows who there is", "no member is called %s", node)
 }

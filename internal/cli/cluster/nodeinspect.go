@@ -22,7 +22,6 @@ func (a *app) nodeLog() *cobra.Command {
 		Use:     "log NODE",
 		Aliases: []string{"logs"},
 		Short:   "Print the end of a node's log",
-		Args:    cobra.ExactArgs(1),
 	}
 	watch := base.AddWatchFlags(cmd, base.FollowUsage)
 	limit := cmd.Flags().Int("limit", 100, "how many of the latest entries to show")
@@ -63,30 +62,22 @@ func (a *app) printLogEntry(e admin.LogEntry) error {
 }
 
 func (a *app) nodeHistory() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "history NODE",
-		Short: "Show up to an hour of a node's load, latency and resources, newest first",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			query := base.QueryOf(cmd, "since")
-			query.Set("node", args[0])
-			return base.Show(cmd.Context(), a.App, "/v1/history?"+query.Encode(), a.printHistory)
-		},
-	}
+	cmd := base.Command("history NODE", "Show up to an hour of a node's load, latency and resources, newest first", func(cmd *cobra.Command, args []string) error {
+		query := base.QueryOf(cmd, "since")
+		query.Set("node", args[0])
+		return base.Show(cmd.Context(), a.App, "/v1/history?"+query.Encode(), a.printHistory)
+	})
 	cmd.Flags().String("since", "5m", base.SinceUsage)
 	return cmd
 }
 
 func (a *app) printHistory(v admin.HistoryView) error {
 	a.NoteSilent(v.Silent)
-	var rows [][]string
+	var rows base.Rows
 	for _, node := range v.Nodes {
 		for _, s := range slices.Backward(node.Samples) {
-			rows = append(rows, []string{
-				s.At.Local().Format(time.TimeOnly), base.RateText(s.ReadsPerS), base.RateText(s.WritesPerS), base.RateText(s.ErrorsPerS),
-				latencyText(s.P50US), latencyText(s.P99US), strconv.FormatInt(s.Queue, 10),
-				fmt.Sprintf("%.0f%%", 100*s.CPU), base.Size(s.Memory), base.Size(s.DiskFree),
-			})
+			rows.Add(s.At.Local().Format(time.TimeOnly), base.RateText(s.ReadsPerS), base.RateText(s.WritesPerS), base.RateText(s.ErrorsPerS),
+				latencyText(s.P50US), latencyText(s.P99US), s.Queue, fmt.Sprintf("%.0f%%", 100*s.CPU), base.Size(s.Memory), base.Size(s.DiskFree))
 		}
 	}
 	return base.PrintTable(a.Out, "TIME READS/S WRITES/S ERRORS/S P50 P99 QUEUE CPU MEMORY DISK-FREE", rows, "P50", "DISK-FREE")
@@ -100,28 +91,18 @@ func latencyText(microseconds int64) string {
 }
 
 func (a *app) nodeVnodes() *cobra.Command {
-	return &cobra.Command{
-		Use:   "vnodes NODE",
-		Short: "List a node's vnodes, with their states, queues and sizes",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return base.Show(cmd.Context(), a.App, "/v1/vnodes?node="+url.QueryEscape(args[0]), a.printVnodes)
-		},
-	}
+	return base.Command("vnodes NODE", "List a node's vnodes, with their states, queues and sizes", func(cmd *cobra.Command, args []string) error {
+		return base.Show(cmd.Context(), a.App, "/v1/vnodes?node="+url.QueryEscape(args[0]), a.printVnodes)
+	})
 }
 
 func (a *app) printVnodes(view admin.VnodesView) error {
 	a.NoteSilent(view.Silent)
-	var rows [][]string
+	var rows base.Rows
 	for _, v := range view.Vnodes {
-		records, bytes := "-", "-"
-		if v.Records != nil && v.Bytes != nil {
-			records, bytes = strconv.FormatInt(*v.Records, 10), base.Size(*v.Bytes)
-		}
-		rows = append(rows, []string{
-			v.Service, strconv.Itoa(v.Partition), base.SlotText(v.Slot, v.For), vnodeState(v.State, v.Consensus), strconv.Itoa(v.Queue),
-			latencyText(v.LatencyUS), records, bytes, base.Dash(v.Reason),
-		})
+		records, bytes := sizeCells(v.Records, v.Bytes, "-")
+		rows.Add(v.Service, v.Partition, base.SlotText(v.Slot, v.For), vnodeState(v.State, v.Consensus), v.Queue, latencyText(v.LatencyUS), records,
+			bytes, base.Dash(v.Reason))
 	}
 	return base.PrintTable(a.Out, "SERVICE PARTITION SLOT STATE QUEUE LATENCY RECORDS SIZE REASON", rows, "SLOT", "SIZE", "LATENCY")
 }

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/internal/cli/base"
 )
 
 // pong is the answer to GET /v1/ping.
@@ -20,21 +23,16 @@ func (a *app) pingCommand() *cobra.Command {
 		Use:     "ping [KEY]",
 		Short:   "Ping the vnode of KEY, or of a random key",
 		Example: "  ringcore ping\n  ringcore ping k1",
-		Args:    cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 			query := url.Values{"timeout": {api.Share()}}
 			if len(args) == 1 {
 				query.Set("key", args[0])
 			}
 			var p pong
-			if err := api.Get(cmd.Context(), "/v1/ping", query, &p); err != nil {
+			if err := api.Get(ctx, "/v1/ping", query, &p); err != nil {
 				return err
 			}
 			return a.Done(fmt.Sprintf("pong %s %s", p.Index, p.Node), p)
-		},
+		}),
 	}
 }

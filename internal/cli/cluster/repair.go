@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -33,7 +32,6 @@ It runs on the nodes and continues if this command ends; ringcore repairs shows 
 of the last few seconds are compared shortly afterwards, unless --compare-every disables
 anti-entropy.`,
 		Example: "  ringcore repair --wait\n  ringcore repair --partition 12\n  ringcore repair --node n2 --wait",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req := admin.RepairRequest{Node: node}
 			if cmd.Flags().Changed("partition") {
@@ -73,12 +71,7 @@ func (a *app) repair(ctx context.Context, req admin.RepairRequest, wait bool) er
 	if err != nil {
 		return err
 	}
-	if a.JSON() {
-		err = a.PrintJSON(runs)
-	} else {
-		err = a.printRepairs(runs)
-	}
-	return errors.Join(err, a.judgeRepair(runs, len(started.Skipped)))
+	return errors.Join(a.printRepairs(runs), a.judgeRepair(runs, len(started.Skipped)))
 }
 
 // awaitRepair waits until all nodes have done their parts.
@@ -134,23 +127,20 @@ func (a *app) judgeRepair(runs []admin.RepairView, failed int) error {
 		a.Note("replicas on %s were not reached: they are compared when they are back", strings.Join(slices.Compact(unreached), ", "))
 	}
 	if failed > 0 {
-		return &base.Failure{Code: base.ExitFailed, Err: fmt.Errorf("%d partitions were not repaired", failed), Hint: "repair them again when all nodes are up and nothing moves"}
+		return base.Failf(base.ExitFailed, "repair them again when all nodes are up and nothing moves", "%d partitions were not repaired", failed)
 	}
 	return nil
 }
 
 func (a *app) printRepairs(runs []admin.RepairView) error {
-	var rows [][]string
+	var rows base.Rows
 	for _, r := range runs {
 		took := "running"
 		if r.Ended != nil {
 			took = r.Ended.Sub(r.Started).Round(time.Millisecond).String()
 		}
-		rows = append(rows, []string{
-			r.ID, r.Node, r.Started.Local().Format(time.DateTime), took, fmt.Sprintf("%d/%d", r.Done, r.Partitions),
-			strconv.FormatInt(r.Compared, 10), strconv.FormatInt(r.Sent, 10), strconv.FormatInt(r.Received, 10), strconv.Itoa(r.Failed),
-			base.Dash(strings.Join(r.Unreached, ",")),
-		})
+		rows.Add(r.ID, r.Node, base.LocalTime(r.Started), took, fmt.Sprintf("%d/%d", r.Done, r.Partitions), r.Compared, r.Sent, r.Received, r.Failed,
+			base.Dash(strings.Join(r.Unreached, ",")))
 	}
-	return base.PrintTable(a.Out, "ID NODE STARTED TOOK PARTITIONS COMPARED SENT RECEIVED FAILED UNREACHED", rows, "STARTED", "ID", "COMPARED")
+	return a.Table(runs, "ID NODE STARTED TOOK PARTITIONS COMPARED SENT RECEIVED FAILED UNREACHED", rows, "STARTED", "ID", "COMPARED")
 }

@@ -53,7 +53,6 @@ func (a *app) ringPreflist() *cobra.Command {
 		Use:     "preflist KEY",
 		Short:   "Print the preference list of a key",
 		Example: "  ringcore ring preflist k1 -n 3\n  ringcore ring preflist kitchen --service chat",
-		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := f.Query(cmd, args[0])
 			if cmd.Flags().Changed("n") {
@@ -71,21 +70,14 @@ func (a *app) ringPreflist() *cobra.Command {
 			if n > len(list) && cmd.Flags().Changed("n") {
 				a.Note("note: %d slots were asked for, and there are %d", n, len(list))
 			}
-			if a.JSON() {
-				return a.PrintJSON(list)
+			var rows base.Rows
+			for _, e := range list {
+				rows.Add(e.Partition, e.Slot, e.Node, e.Role, base.Dash(e.For))
 			}
-			return base.PrintTable(a.Out, "PARTITION SLOT NODE ROLE FOR", preflistRows(list))
+			return a.Table(list, "PARTITION SLOT NODE ROLE FOR", rows)
 		},
 	}
 	f.Register(cmd)
 	cmd.Flags().IntVarP(&n, "n", "n", 0, "length of the list (the service's replica count)")
 	return cmd
-}
-
-func preflistRows(list []admin.PreflistEntry) [][]string {
-	var rows [][]string
-	for _, e := range list {
-		rows = append(rows, []string{strconv.Itoa(e.Partition), strconv.Itoa(e.Slot), e.Node, e.Role, base.Dash(e.For)})
-	}
-	return rows
 }

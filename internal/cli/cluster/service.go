@@ -17,7 +17,7 @@ func (a *app) serviceCommand() *cobra.Command {
 func (a *app) serviceList() *cobra.Command {
 	return base.ShowCommand(a.App, "list", "List the services, their replicas, the members that run them, and those that a change waits for",
 		"", "/v1/services", func(services []admin.ServiceView) error {
-			var rows [][]string
+			var rows base.Rows
 			for _, s := range services {
 				replicas := strconv.Itoa(s.Replicas)
 				if s.Follows {
@@ -31,7 +31,7 @@ func (a *app) serviceList() *cobra.Command {
 				if !s.Removed && len(s.Nodes)+len(s.Missing) == 0 { // older versions do not say
 					running, missing = "unknown", "unknown"
 				}
-				rows = append(rows, []string{s.Name, replicas, names(s.Waiting), running, missing})
+				rows.Add(s.Name, replicas, names(s.Waiting), running, missing)
 			}
 			return base.PrintTable(a.Out, "SERVICE REPLICAS WAITING-FOR RUNS-ON MISSING-ON", rows)
 		})

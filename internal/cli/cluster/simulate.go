@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -65,7 +66,6 @@ another, or in one commit with --together. Without changes, it shows the moves t
 pending.`,
 		Example: "  ringcore ring simulate --nodes 5 --zones a,a,b,b,c --weights 1,1,2,1,1 --join 1 --leave n3\n" +
 			"  ringcore ring simulate --ring ring.json --members members.json --replace n2:n6 --replicas 5",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.simulate(f) },
 	}
 	fl := cmd.Flags()
@@ -96,16 +96,13 @@ func (a *app) simulate(f *simFlags) error {
 	}
 	commits := [][]simChange{f.changes}
 	if !f.together && len(f.changes) > 0 {
-		commits = commits[:0]
-		for i := range f.changes {
-			commits = append(commits, f.changes[i:i+1])
-		}
+		commits = slices.Collect(slices.Chunk(f.changes, 1))
 	}
 	result := Simulation{Partitions: len(sim.lists)}
 	for _, changes := range commits {
 		step, err := sim.commit(changes)
 		if err != nil {
-			return &base.Failure{Code: base.ExitUsage, Err: err}
+			return base.AsUsage(err)
 		}
 		result.Steps = append(result.Steps, step)
 	}
@@ -130,9 +127,9 @@ func (f *simFlags) cluster() (*simulation, error) {
 	}
 	replicas := ring.DefaultReplicas
 	if len(f.changes) > 0 && f.changes[0].kind == "replicas" {
-		n, err := strconv.Atoi(f.changes[0].arg)
+		n, err := number("replicas", f.changes[0].arg)
 		if err != nil {
-			return nil, base.Usagef("", "replicas is %q, and no number", f.changes[0].arg)
+			return nil, err
 		}
 		replicas, f.changes = n, f.changes[1:]
 	}
@@ -239,12 +236,10 @@ func (s *simulation) savedMembers(file string, ids map[string]ring.NodeID) error
 func (a *app) printStep(s *simStep, q int) error {
 	title := cmp.Or(strings.Join(s.Changes, ", "), "no change")
 	fmt.Fprintf(a.Out, "%s: %d partitions with %d replicas\n\n", title, q, s.Replicas)
-	var rows [][]string
+	var rows base.Rows
 	for _, m := range s.Members {
-		rows = append(rows, []string{
-			m.Name, base.Dash(m.Zone), strconv.Itoa(m.Weight), changedTo(m.Owned, m.PendingOwned), changedTo(m.Slots, m.PendingSlots),
-			fmt.Sprintf("%.1f%%", 100*m.Share), fmt.Sprintf("%.1f%%", 100*m.PendingShare), fmt.Sprintf("%.1f", m.Due),
-		})
+		rows.Add(m.Name, base.Dash(m.Zone), m.Weight, changedTo(m.Owned, m.PendingOwned), changedTo(m.Slots, m.PendingSlots),
+			fmt.Sprintf("%.1f%%", 100*m.Share), fmt.Sprintf("%.1f%%", 100*m.PendingShare), fmt.Sprintf("%.1f", m.Due))
 	}
 	if err := base.PrintTable(a.Out, "NAME ZONE WEIGHT OWNED SLOTS SHARE THEN DUE", rows); err != nil {
 		return err
@@ -262,7 +257,7 @@ func (a *app) printStep(s *simStep, q int) error {
 	fmt.Fprintln(a.Out)
 	rows = rows[:0]
 	for _, t := range s.Transfers {
-		rows = append(rows, []string{t.Kind, base.Dash(t.From), base.Dash(t.To), strconv.Itoa(t.Partitions)})
+		rows.Add(t.Kind, base.Dash(t.From), base.Dash(t.To), t.Partitions)
 	}
 	return base.PrintTable(a.Out, "KIND FROM TO PARTITIONS", rows)
 }

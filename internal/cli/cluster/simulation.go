@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -212,11 +213,9 @@ func (s *simulation) join(arg string) error {
 		return nil
 	}
 	parts := strings.SplitN(arg, ":", 3)
-	m := ring.Claimant{Node: ring.NodeID(parts[0]), Weight: 1}
+	m := ring.Claimant{Node: ring.NodeID(parts[0]), Weight: 1, Zone: s.emptiestZone()}
 	if len(parts) > 1 {
 		m.Zone = parts[1]
-	} else {
-		m.Zone = s.emptiestZone()
 	}
 	if len(parts) > 2 {
 		var err error
@@ -277,28 +276,20 @@ func (s *simulation) replace(arg string, current [][]ring.NodeID) error {
 func (s *simulation) find(name string) (int, error) {
 	i := slices.IndexFunc(s.members, func(m ring.Claimant) bool { return s.name(m.Node) == name || string(m.Node) == name })
 	if i < 0 {
-		return 0, fmt.Errorf("no member is called %q: there are %s", name, strings.Join(s.memberNames(), ", "))
+		var names []string
+		for _, m := range s.members {
+			names = append(names, s.name(m.Node))
+		}
+		return 0, fmt.Errorf("no member is called %q: there are %s", name, strings.Join(names, ", "))
 	}
 	return i, nil
-}
-
-func (s *simulation) memberNames() []string {
-	names := make([]string, len(s.members))
-	for i, m := range s.members {
-		names[i] = s.name(m.Node)
-	}
-	return names
 }
 
 func (s *simulation) freeName() ring.NodeID {
 	for {
 		s.joined++
 		name := fmt.Sprintf("n%d", s.joined)
-		taken := false
-		for _, n := range s.names { // those that have left too
-			taken = taken || n == name
-		}
-		if !taken {
+		if !slices.Contains(slices.Collect(maps.Values(s.names)), name) { // those that have left too
 			return ring.NodeID(name)
 		}
 	}

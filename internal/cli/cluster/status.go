@@ -43,18 +43,12 @@ func (a *app) clusterStatus() *cobra.Command {
 			"  healthy      the next node of a rolling restart may be stopped, unless a warning says otherwise; exit code 0\n" +
 			"  degraded     all data is served, but a node is down, catches up or fails a check; exit code 3\n" +
 			"  unavailable  some partitions have no majority of readable replicas; exit code 3\n\n" + statusColumns,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s admin.StatusView
 			if err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s); err != nil {
 				return err
 			}
-			var err error
-			if a.JSON() {
-				err = a.PrintJSON(s)
-			} else {
-				err = a.printStatus(&s)
-			}
+			err := a.Print(s, func() error { return a.printStatus(&s) })
 			if err == nil && !s.Healthy {
 				err = &base.Failure{Code: base.ExitUnhealthy, Err: errors.New(strings.Join(s.Reasons, "; ")), Quiet: true}
 			}
@@ -82,7 +76,12 @@ func (a *app) printStatus(s *admin.StatusView) error {
 	}
 	fmt.Fprintf(a.Out, "cluster    %s\nepoch      %d\npartitions %d with %s replicas\ntransfers  %s\n\n",
 		s.ClusterID, s.Epoch, s.Partitions, replicasKept(s), base.MovingLine(s.Moving, s.Transfers.Change))
-	if err := base.PrintTable(a.Out, "NAME STATUS UP ZONE WEIGHT OWNED SLOTS RAFT", statusRows(s.Members), "WEIGHT", "ZONE"); err != nil {
+	var rows base.Rows
+	for _, m := range s.Members {
+		rows.Add(m.Name, m.Status, m.Up, base.Dash(m.Zone), m.Weight, changedTo(m.Owned, m.PendingOwned), changedTo(m.Slots, m.PendingSlots),
+			raftRole(&m))
+	}
+	if err := base.PrintTable(a.Out, "NAME STATUS UP ZONE WEIGHT OWNED SLOTS RAFT", rows, "WEIGHT", "ZONE"); err != nil {
 		return err
 	}
 	if err := a.printLeaders(s.Leaders, s.Idle); err != nil {
@@ -106,17 +105,6 @@ func replicasKept(s *admin.StatusView) string {
 		return fmt.Sprintf("%d of %d", nodes, s.Replicas)
 	}
 	return strconv.Itoa(s.Replicas)
-}
-
-func statusRows(members []admin.MemberView) [][]string {
-	var rows [][]string
-	for _, m := range members {
-		rows = append(rows, []string{
-			m.Name, m.Status, base.Mark(m.Up), base.Dash(m.Zone), strconv.Itoa(m.Weight), changedTo(m.Owned, m.PendingOwned),
-			changedTo(m.Slots, m.PendingSlots), raftRole(&m),
-		})
-	}
-	return rows
 }
 
 // statusLines say what waits for whom, and what is not as it should be; none if there is nothing.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -27,7 +28,6 @@ func (a *app) transfersSetCommand() *cobra.Command {
 		Long: `Set the concurrency and rate limits of transfers, for the cluster or one node. The limits persist in
 the cluster's metadata. Running transfers continue at the new rate.`,
 		Example: "  ringcore transfers set --in 4 --out 4\n  ringcore transfers set --rate-out 20MiB --node n2\n  ringcore transfers set --rate-in none\n  ringcore transfers set --node n2 --reset",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(cmd.Flags().Changed); err != nil {
 				return err
@@ -58,7 +58,7 @@ the cluster's metadata. Running transfers continue at the new rate.`,
 
 // check reads the flags that are numbers of bytes, and refuses what is no limit.
 func (f *limitFlags) check(changed func(flag string) bool) error {
-	if err := f.rates(); err != nil {
+	if err := cmp.Or(parseLimit("rate-in", f.rateIn, &f.req.BytesIn), parseLimit("rate-out", f.rateOut, &f.req.BytesOut)); err != nil {
 		return err
 	}
 	for name, zero := range map[string]bool{
@@ -71,34 +71,22 @@ func (f *limitFlags) check(changed func(flag string) bool) error {
 	return nil
 }
 
-// rates reads the flags that are numbers of bytes.
-func (f *limitFlags) rates() error {
-	for _, x := range []struct {
-		flag, text string
-		to         *int64
-	}{{"rate-in", f.rateIn, &f.req.BytesIn}, {"rate-out", f.rateOut, &f.req.BytesOut}} {
-		if x.text == "none" {
-			*x.to = -1
-			continue
-		}
-		n, err := base.ParseRate(x.text)
-		if err != nil {
-			return base.Usagef("", "--%s: %w", x.flag, err)
-		}
-		*x.to = n
+// parseLimit reads a flag that is a number of bytes in a second, or none.
+func parseLimit(flag, text string, to *int64) (err error) {
+	if text == "none" {
+		*to = -1
+	} else if *to, err = base.ParseRate(text); err != nil {
+		return base.Usagef("", "--%s: %w", flag, err)
 	}
 	return nil
 }
 
 func (a *app) printLimits(v *admin.LimitsView) error {
-	if a.JSON() {
-		return a.PrintJSON(v)
-	}
 	rows := [][]string{limitRow("cluster", v.Limits)}
 	for _, name := range slices.Sorted(maps.Keys(v.Nodes)) {
 		rows = append(rows, limitRow(name, v.Nodes[name]))
 	}
-	return base.PrintTable(a.Out, "NODE IN OUT PAIR RATE-IN RATE-OUT", rows)
+	return a.Table(v, "NODE IN OUT PAIR RATE-IN RATE-OUT", rows)
 }
 
 func limitRow(name string, l admin.Limits) []string {
@@ -122,19 +110,14 @@ func limitRow(name string, l admin.Limits) []string {
 
 func (a *app) transfersAbortCommand() *cobra.Command {
 	var reason string
-	cmd := &cobra.Command{
-		Use:   "abort SESSION",
-		Short: "Abort a transfer; it is retried automatically",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := admin.AbortRequest{Session: args[0], Reason: reason}
-			var result any
-			if err := a.Call(cmd.Context(), http.MethodPost, "/v1/transfers/abort", req, &result); err != nil {
-				return err
-			}
-			return a.Done(fmt.Sprintf("transfer %s is aborted", args[0]), result)
-		},
-	}
+	cmd := base.Command("abort SESSION", "Abort a transfer; it is retried automatically", func(cmd *cobra.Command, args []string) error {
+		req := admin.AbortRequest{Session: args[0], Reason: reason}
+		var result any
+		if err := a.Call(cmd.Context(), http.MethodPost, "/v1/transfers/abort", req, &result); err != nil {
+			return err
+		}
+		return a.Done(fmt.Sprintf("transfer %s is aborted", args[0]), result)
+	})
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record in the transfer history")
 	return cmd
 }

@@ -19,34 +19,24 @@ import (
 // docsCommand writes the reference pages, which the repository keeps in docs/.
 func docsCommand(a *base.App) *cobra.Command {
 	return base.Group("docs", "Write the reference of commands and settings",
-		&cobra.Command{
-			Use:   "markdown DIR",
-			Short: "Write cli.md, with all commands and settings",
-			Args:  cobra.ExactArgs(1),
-			RunE: func(cmd *cobra.Command, args []string) error {
-				if err := os.WriteFile(filepath.Join(args[0], "cli.md"), []byte(a.Named(string(ReferencePage(cmd.Root())))), 0o644); err != nil {
-					return fmt.Errorf("write the reference: %w", err)
-				}
-				return a.Done("cli.md written to "+args[0], map[string]string{"dir": args[0]})
-			},
-		},
-		&cobra.Command{
-			Use:   "man DIR",
-			Short: "Write a manual page for each command",
-			Args:  cobra.ExactArgs(1),
-			RunE: func(cmd *cobra.Command, args []string) error {
-				if err := os.MkdirAll(args[0], 0o755); err != nil {
-					return fmt.Errorf("make the folder: %w", err)
-				}
-				date := time.Unix(0, 0).UTC() // the same pages of the same binary
-				head := &doc.GenManHeader{Section: "1", Source: a.Name() + " " + a.Build().Version, Manual: "Ringcore", Date: &date}
-				cmd.Root().DisableAutoGenTag = true
-				if err := doc.GenManTree(cmd.Root(), head, args[0]); err != nil {
-					return fmt.Errorf("write the manual pages: %w", err)
-				}
-				return a.Done("manual pages written to "+args[0], map[string]string{"dir": args[0]})
-			},
-		},
+		base.Command("markdown DIR", "Write cli.md, with all commands and settings", func(cmd *cobra.Command, args []string) error {
+			if err := os.WriteFile(filepath.Join(args[0], "cli.md"), []byte(a.Named(string(ReferencePage(cmd.Root())))), 0o644); err != nil {
+				return fmt.Errorf("write the reference: %w", err)
+			}
+			return a.Done("cli.md written to "+args[0], map[string]string{"dir": args[0]})
+		}),
+		base.Command("man DIR", "Write a manual page for each command", func(cmd *cobra.Command, args []string) error {
+			if err := os.MkdirAll(args[0], 0o755); err != nil {
+				return fmt.Errorf("make the folder: %w", err)
+			}
+			date := time.Unix(0, 0).UTC() // the same pages of the same binary
+			head := &doc.GenManHeader{Section: "1", Source: a.Name() + " " + a.Build().Version, Manual: "Ringcore", Date: &date}
+			cmd.Root().DisableAutoGenTag = true
+			if err := doc.GenManTree(cmd.Root(), head, args[0]); err != nil {
+				return fmt.Errorf("write the manual pages: %w", err)
+			}
+			return a.Done("manual pages written to "+args[0], map[string]string{"dir": args[0]})
+		}),
 	)
 }
 

@@ -39,14 +39,13 @@ func (a *app) bucketList() *cobra.Command {
 		Short: "List the buckets with custom properties",
 		Long: `List the buckets with custom properties. Buckets need not be created; all others use the defaults.
 For the buckets that have keys, see ringcore bucket usage.`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return base.Show(cmd.Context(), a.App, "/v1/buckets", func(buckets []admin.BucketView) error {
 				exact, err := a.exactByDefault(cmd.Context())
 				if err != nil {
 					return err
 				}
-				var rows [][]string
+				var rows base.Rows
 				for _, b := range buckets {
 					rows = append(rows, append([]string{b.Bucket}, propValues(b.BucketProps, exact)...))
 				}
@@ -60,7 +59,6 @@ func (a *app) bucketGet() *cobra.Command {
 	return &cobra.Command{
 		Use:               "get BUCKET",
 		Short:             "Show a bucket's properties",
-		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.completeBucket,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return base.Show(cmd.Context(), a.App, "/v1/buckets/"+base.Segment(args[0]), func(props wire.BucketProps) error {
@@ -102,24 +100,21 @@ func (a *app) bucketSet() *cobra.Command {
 // setBucket changes a bucket. It asks before it takes siblings away: what has been written
 // concurrently is lost with the next write.
 func (a *app) setBucket(ctx context.Context, bucket string, change map[string]any, yes bool) error {
-	api, err := a.API()
-	if err != nil {
-		return err
-	}
 	exact, err := a.exactByDefault(ctx)
 	if err != nil {
 		return err
 	}
 	var props wire.BucketProps
-	if path := "/v1/buckets/" + base.Segment(bucket); change["siblings"] == false && !yes {
-		if err := api.Get(ctx, path, nil, &props); err != nil {
+	path := "/v1/buckets/" + base.Segment(bucket)
+	if change["siblings"] == false && !yes {
+		if err := a.Get(ctx, path, nil, &props); err != nil {
 			return err
 		}
 		if props.Siblings && !a.confirm(ctx, "The next write to a key of bucket %q drops its other values. Go on? [y/N] ", bucket) {
 			return base.Usagef("pass --yes if concurrent values need not be kept", "giving up the siblings of bucket %q was not confirmed", bucket)
 		}
 	}
-	if err := api.Call(ctx, "PUT", "/v1/buckets/"+base.Segment(bucket), change, &props); err != nil {
+	if err := a.Call(ctx, "PUT", path, change, &props); err != nil {
 		return err
 	}
 	said := "bucket " + bucket + ":"
@@ -174,9 +169,9 @@ func (a *app) printProps(ctx context.Context, props wire.BucketProps) error {
 	if err != nil {
 		return err
 	}
-	var rows [][]string
+	var rows base.Rows
 	for i, value := range propValues(props, exact) {
-		rows = append(rows, []string{propNames[i], value})
+		rows.Add(propNames[i], value)
 	}
 	return base.PrintTable(a.Out, "PROPERTY VALUE", rows)
 }

@@ -21,7 +21,6 @@ func (a *app) explainCommand() *cobra.Command {
 		Long: "Show where a key belongs, and what each replica holds. Equal versions have the same number.\n" +
 			"Unlike a read, this repairs nothing.",
 		Example: "  ringcore explain user:42 --bucket carts\n  ringcore explain kitchen --service chat",
-		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := (&kvFlags{bucket: f.Bucket}).checkKey(args[0]); err != nil && !f.Custom() {
 				return err
@@ -37,10 +36,7 @@ func (a *app) explainCommand() *cobra.Command {
 			if err := f.CheckAnswer(x.Service); err != nil {
 				return err
 			}
-			if a.JSON() {
-				return a.PrintJSON(x)
-			}
-			return a.printExplanation(x)
+			return a.Print(x, func() error { return a.printExplanation(x) })
 		},
 	}
 	f.Register(cmd)
@@ -82,7 +78,7 @@ func (a *app) printExplanation(x admin.ExplainView) error {
 }
 
 // copyRows has one row per copy, or per sibling.
-func copyRows(copies []admin.CopyView) (rows [][]string) {
+func copyRows(copies []admin.CopyView) (rows base.Rows) {
 	var versions []string
 	for _, c := range copies {
 		version, written := "-", "-"
@@ -96,7 +92,7 @@ func copyRows(copies []admin.CopyView) (rows [][]string) {
 			written = base.LocalTime(*c.Written)
 		}
 		for _, value := range copyValues(&c) {
-			rows = append(rows, []string{c.Node, base.SlotText(c.Slot, c.For), base.Dash(c.State), version, written, base.Dash(c.By), value})
+			rows.Add(c.Node, base.SlotText(c.Slot, c.For), base.Dash(c.State), version, written, base.Dash(c.By), value)
 		}
 	}
 	return rows

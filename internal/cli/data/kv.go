@@ -116,7 +116,6 @@ func (a *app) kvPut(f *kvFlags) *cobra.Command {
 		Use:     "put KEY VALUE",
 		Short:   "Store a value; - reads it from stdin",
 		Example: "  ringcore kv put k1 v1\n  ringcore kv put session abc --ttl 30m\n  ringcore kv put photo - <photo.jpg",
-		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("ttl") && f.ttl <= 0 {
 				return base.Usagef("pass for example --ttl 30m, or no --ttl for a value that never expires", "the time to live is %s", f.ttl)
@@ -143,24 +142,14 @@ func (a *app) kvPut(f *kvFlags) *cobra.Command {
 }
 
 func (a *app) kvGet(f *kvFlags) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "get KEY",
-		Short: "Print a value",
-		Args:  cobra.ExactArgs(1),
-		RunE:  func(cmd *cobra.Command, args []string) error { return a.printValue(cmd, f, "GET", args[0]) },
-	}
+	cmd := base.Command("get KEY", "Print a value", func(cmd *cobra.Command, args []string) error { return a.printValue(cmd, f, "GET", args[0]) })
 	f.addRead(cmd)
 	f.addSloppy(cmd)
 	return cmd
 }
 
 func (a *app) kvDelete(f *kvFlags) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "delete KEY",
-		Short: "Delete a key and print its old value",
-		Args:  cobra.ExactArgs(1),
-		RunE:  func(cmd *cobra.Command, args []string) error { return a.printValue(cmd, f, "DELETE", args[0]) },
-	}
+	cmd := base.Command("delete KEY", "Delete a key and print its old value", func(cmd *cobra.Command, args []string) error { return a.printValue(cmd, f, "DELETE", args[0]) })
 	f.addWrite(cmd)
 	f.addContext(cmd, "the causal context of a read: in a bucket with siblings only what that showed is removed")
 	return cmd
@@ -238,28 +227,23 @@ func (a *app) printSiblings(f *kvFlags, key string, res *http.Response, body []b
 }
 
 func (a *app) kvClear(f *kvFlags) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "clear",
-		Short: "Remove every key of a bucket",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !f.yes && !a.confirm(cmd.Context(), "Remove every key of bucket %q? [y/N] ", f.bucket) {
-				return base.Usagef("pass --yes", "clearing bucket %q was not confirmed", f.bucket)
-			}
-			if err := f.checkKey("any"); err != nil {
-				return err
-			}
-			api, err := a.API()
-			if err != nil {
-				return err
-			}
-			_, body, err := api.Do(cmd.Context(), base.Request{Method: "DELETE", Path: f.path(""), Query: f.query(api)})
-			if err != nil {
-				return err
-			}
-			return a.Done("ok", json.RawMessage(body))
-		},
-	}
+	cmd := base.Command("clear", "Remove every key of a bucket", func(cmd *cobra.Command, _ []string) error {
+		if !f.yes && !a.confirm(cmd.Context(), "Remove every key of bucket %q? [y/N] ", f.bucket) {
+			return base.Usagef("pass --yes", "clearing bucket %q was not confirmed", f.bucket)
+		}
+		if err := f.checkKey("any"); err != nil {
+			return err
+		}
+		api, err := a.API()
+		if err != nil {
+			return err
+		}
+		_, body, err := api.Do(cmd.Context(), base.Request{Method: "DELETE", Path: f.path(""), Query: f.query(api)})
+		if err != nil {
+			return err
+		}
+		return a.Done("ok", json.RawMessage(body))
+	})
 	f.addWrite(cmd)
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
 	return cmd

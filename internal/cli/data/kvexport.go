@@ -35,7 +35,6 @@ func (a *app) kvExport(f *kvFlags) *cobra.Command {
 		Long: `Export one bucket, or all, as JSON lines, with siblings and expiry times. Binary data is
 base64-encoded. Output goes to stdout, or to FILE, which appears only when it is complete.`,
 		Example: "  ringcore kv export --bucket carts >carts.jsonl\n  ringcore kv export --all everything.jsonl",
-		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			x := &exporting{bucket: f.bucket, out: bufio.NewWriterSize(a.Out, 64<<10)}
 			if all {
@@ -49,7 +48,7 @@ base64-encoded. Output goes to stdout, or to FILE, which appears only when it is
 				return nil
 			}
 			if _, err := os.Lstat(args[0]); err == nil && !yes { // it may be the one that was to be imported
-				return &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("%s is there already", args[0]), Hint: "choose another name, or pass --yes to have it replaced"}
+				return base.Failf(base.ExitRefused, "choose another name, or pass --yes to have it replaced", "%s is there already", args[0])
 			}
 			return a.exportTo(cmd.Context(), x, args[0])
 		},
@@ -201,9 +200,6 @@ func (x *exporting) line(line []byte) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.p.Add(1, int64(len(line)+1))
-	_, err := x.out.Write(line)
-	if err == nil {
-		err = x.out.WriteByte('\n')
-	}
-	return err
+	_, _ = x.out.Write(line) // a bufio.Writer keeps its first error
+	return x.out.WriteByte('\n')
 }

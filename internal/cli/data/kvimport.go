@@ -35,7 +35,6 @@ an import can be repeated. Expired values are skipped.
 Keys go to the bucket that each line names, or all to --bucket. An export has no bucket properties:
 set them first.`,
 		Example: "  ringcore kv import everything.jsonl\n  ringcore kv import --bucket copy <carts.jsonl",
-		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if parallel < 1 || parallel > 1024 {
 				return base.Usagef("pass for example --parallel 32", "--parallel is %d, must be 1 to 1024", parallel)
@@ -112,10 +111,8 @@ func (a *app) imports(whole context.Context, x *importing, in io.Reader, paralle
 			err = x.parse(b, &line)
 		}
 		if err != nil {
-			wrong = &base.Failure{
-				Code: base.ExitUsage, Err: fmt.Errorf("line %d: %w", n, err),
-				Hint: `a line is as kv export writes it, {"bucket":"b","key":"k","value":"v"}; bytes that are no text are {"base64":"…"} in the place of a text`,
-			}
+			wrong = base.Usagef(`a line is as kv export writes it, {"bucket":"b","key":"k","value":"v"}; bytes that are no text are {"base64":"…"} in the place of a text`,
+				"line %d: %w", n, err)
 			x.mu.Lock()
 			x.open[n] = true
 			x.mu.Unlock()

@@ -34,11 +34,10 @@ func (a *app) kvWatch(f *kvFlags) *cobra.Command {
 		Long: `Print each change of a key, until interrupted. After a broken connection it resumes without loss, on any
 of the endpoints. With -o json each line has a position, which --from accepts for an hour.`,
 		Example: "  ringcore kv watch -b orders --prefix eu/\n  ringcore kv watch -o json --limit 1",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
 			w.bucket = f.bucket
-			return w.run(cmd.Context())
-		},
+			return w.run(ctx, api)
+		}),
 	}
 	cmd.Flags().StringVar(&w.prefix, "prefix", "", "only keys that begin with this")
 	cmd.Flags().StringVar(&w.position, "from", "", "continue after this position instead of now")
@@ -54,11 +53,7 @@ type keyWatch struct {
 	connected, broken        bool // it has had a stream; it has reported the loss of the last
 }
 
-func (w *keyWatch) run(ctx context.Context) error {
-	api, err := w.API()
-	if err != nil {
-		return err
-	}
+func (w *keyWatch) run(ctx context.Context, api *base.APIClient) error {
 	for {
 		retry, err := w.follow(ctx, api)
 		if ctx.Err() != nil {
@@ -82,7 +77,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 func (w *keyWatch) follow(ctx context.Context, api *base.APIClient) (retry bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(w.Timeout, func() { cancel(&base.Failure{Code: base.ExitTimeout, Err: errors.New("the node does not answer")}) })
+	silence := time.AfterFunc(w.Timeout, func() { cancel(base.Failf(base.ExitTimeout, "", "the node does not answer")) })
 	defer silence.Stop()
 	query := url.Values{"bucket": {w.bucket}, "prefix": {w.prefix}, "from": {w.position}}
 	res, err := api.Send(ctx, base.Request{Method: http.MethodGet, Path: "/v1/watch", Query: query})

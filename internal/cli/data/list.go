@@ -6,10 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -112,8 +111,8 @@ func (a *app) kvList(f *kvFlags, what string) *cobra.Command {
 // read adds the items of one response.
 func (l *Listing) read(ctx context.Context, api *base.APIClient, path string, query url.Values) error {
 	r := base.Request{Method: "GET", Path: path, Query: query}
-	return api.Stream(ctx, r, func(body io.Reader) error {
-		d := json.NewDecoder(body)
+	return api.Stream(ctx, r, func(res *http.Response) error {
+		d := json.NewDecoder(res.Body)
 		for {
 			var line listLine
 			if err := d.Decode(&line); err != nil {
@@ -156,7 +155,7 @@ func (a *app) printListing(list *Listing, what string) error {
 	if a.JSON() {
 		return a.PrintJSON(list)
 	}
-	var rows [][]string
+	var rows base.Rows
 	for _, part := range list.Items {
 		for _, item := range part.Items {
 			text, ok := item.(string)
@@ -167,7 +166,7 @@ func (a *app) printListing(list *Listing, what string) error {
 				}
 				text = string(b)
 			}
-			rows = append(rows, []string{strconv.Itoa(part.Partition), part.Node, text})
+			rows.Add(part.Partition, part.Node, text)
 		}
 	}
 	return base.PrintTable(a.Out, "PARTITION NODE "+strings.ToUpper(strings.TrimSuffix(what, "s")), rows)

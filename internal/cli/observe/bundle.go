@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/cli/base"
 )
 
@@ -56,10 +54,9 @@ func (a *app) debugBundle() *cobra.Command {
 goroutines and memory profiles. It contains node names, addresses and service names, but no keys or
 values. errors.txt lists what could not be collected.`,
 		Example: "  ringcore debug bundle\n  ringcore debug bundle --file fault.tar.gz --profile 5s",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.bundle(cmd.Context(), cmp.Or(file, "ringcore-"+time.Now().UTC().Format("20060102-150405")+".tar.gz"), profile)
-		},
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
+			return a.bundle(ctx, api, cmp.Or(file, "ringcore-"+time.Now().UTC().Format("20060102-150405")+".tar.gz"), profile)
+		}),
 	}
 	cmd.Flags().StringVar(&file, "file", "", "the file to write, which must not exist (ringcore-DATE-TIME.tar.gz)")
 	cmd.Flags().DurationVar(&profile, "profile", 0, "also take a CPU profile of this length on each node")
@@ -67,13 +64,9 @@ values. errors.txt lists what could not be collected.`,
 }
 
 // bundle asks every node and writes the archive.
-func (a *app) bundle(ctx context.Context, file string, profile time.Duration) error {
-	api, err := a.API()
+func (a *app) bundle(ctx context.Context, api *base.APIClient, file string, profile time.Duration) error {
+	members, err := api.Members(ctx)
 	if err != nil {
-		return err
-	}
-	var members []admin.MemberView
-	if err := api.Get(ctx, "/v1/members", nil, &members); err != nil {
 		return err
 	}
 	out, err := os.OpenFile(file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -81,7 +74,8 @@ func (a *app) bundle(ctx context.Context, file string, profile time.Duration) er
 		return fmt.Errorf("make the bundle: %w", err)
 	}
 	defer func() { _ = out.Close() }() // it was closed below, if all went well
-	b := newBundleWriter(out, strings.TrimSuffix(path.Base(file), ".tar.gz"))
+	zip := gzip.NewWriter(out)
+	b := &bundleWriter{zip: zip, tar: tar.NewWriter(zip), folder: strings.TrimSuffix(path.Base(file), ".tar.gz"), now: time.Now()}
 	version, err := json.MarshalIndent(a.Build(), "", "  ")
 	if err != nil {
 		return err
@@ -126,12 +120,6 @@ type bundleWriter struct {
 	err    error
 }
 
-func newBundleWriter(out *os.File, folder string) *bundleWriter {
-	b := &bundleWriter{zip: gzip.NewWriter(out), folder: folder, now: time.Now()}
-	b.tar = tar.NewWriter(b.zip)
-	return b
-}
-
 func (b *bundleWriter) add(name string, body []byte) {
 	if b.err != nil {
 		return
@@ -148,12 +136,7 @@ func (b *bundleWriter) fail(name string, err error) {
 
 // fetch adds what api answers to a GET of target, or why it did not.
 func (b *bundleWriter) fetch(ctx context.Context, api *base.APIClient, name, target string) {
-	u, err := url.Parse(target)
-	if err != nil {
-		b.fail(name, err)
-		return
-	}
-	_, body, err := api.Do(ctx, base.Request{Method: "GET", Path: u.Path, Query: u.Query()})
+	_, body, err := api.Do(ctx, base.Request{Method: "GET", Path: target})
 	if p, ok := errors.AsType[*base.ProblemError](err); ok && p.Code == "" {
 		body, err = p.Body, nil // a node that is not ready says why, with status 503
 	}

@@ -16,7 +16,6 @@ func (a *app) eventsCommand() *cobra.Command {
 		Use:     "events",
 		Short:   "Show the cluster's event log: failures, leaders, commits, moves, users",
 		Example: "  ringcore events --since 8h\n  ringcore events --node n2 --kind down\n  ringcore events --watch -o json",
-		Args:    cobra.NoArgs,
 	}
 	watch := base.AddWatchFlags(cmd, base.FollowUsage)
 	limit := cmd.Flags().Int("limit", 100, "how many of the latest entries to show")
@@ -45,13 +44,13 @@ func (a *app) eventsCommand() *cobra.Command {
 }
 
 func (a *app) printEvents(v *admin.EventLogView) error {
-	var rows [][]string
+	var rows base.Rows
 	for _, e := range slices.Backward(v.Events) {
-		rows = append(rows, []string{base.LocalTime(e.Time), e.Severity, e.Kind, e.Message})
+		rows.Add(base.LocalTime(e.Time), e.Severity, e.Kind, e.Message)
 	}
 	if c := v.Change; c != nil {
 		message := fmt.Sprintf("%d of %d transfers", c.Transfers, c.TotalTransfers) + base.ProgressClauses(c)
-		rows = append(rows, []string{"now", "info", "moves", message})
+		rows.Add("now", "info", "moves", message)
 	}
 	return base.PrintTable(a.Out, "TIME SEVERITY KIND MESSAGE", rows)
 }

@@ -2,10 +2,10 @@ package observe
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,7 +36,6 @@ Keys: q quits, < and > choose the sort column, r reverses the order, v switches 
 If stdout is not a terminal, it prints one table, as with --once. In JSON it prints one document per
 line until interrupted.`,
 		Example: "  ringcore top\n  ringcore top --once\n  ringcore top --json --interval 10s",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.every < 100*time.Millisecond {
 				return base.Usagef("pass for example --interval 2s", "an interval of %s is too short", f.every)
@@ -122,15 +121,11 @@ func (a *app) topPlain(ctx context.Context, api *base.APIClient, f *topFlags, be
 		case a.JSON() && f.once:
 			return a.PrintJSON(view)
 		case a.JSON():
-			line, err := json.Marshal(view)
-			if err != nil {
+			if err := base.PrintJSONLine(a.Out, view); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "%s\n", line)
 		default:
-			for _, line := range view.plain(f.vnodes) {
-				fmt.Fprintln(a.Out, line)
-			}
+			fmt.Fprintln(a.Out, strings.Join(view.plain(f.vnodes), "\n"))
 			return nil
 		}
 	}

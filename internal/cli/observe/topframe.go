@@ -70,19 +70,17 @@ func (u *topUI) key(k rune) (quit bool) {
 // frame is the screen, of so many lines and columns at most. A line that begins with a tab is
 // the table's header.
 func (u *topUI) frame(width, height int) []string {
-	help := fmt.Sprintf("q quit   < > sort by   r reverse   v vnodes   every %s", u.every)
+	other, column := "vnodes", u.sort.nodes
 	if u.vnodes {
-		help = fmt.Sprintf("q quit   < > sort by   r reverse   v nodes   every %s", u.every)
+		other, column = "nodes", u.sort.vnodes
 	}
+	help := fmt.Sprintf("q quit   < > sort by   r reverse   v %s   every %s", other, u.every)
 	head := u.view.head()
 	if u.err != nil {
 		head[0] = "ringcore top: " + u.err.Error() + "; trying again"
 	}
 	tail := append(u.view.tail(), "", help)
-	table, column := u.view.table(u.vnodes), u.sort.nodes
-	if u.vnodes {
-		column = u.sort.vnodes
-	}
+	table := u.view.table(u.vnodes)
 	table.sort(column, u.sort.reverse)
 	lines := table.lines(column, u.sort.reverse)
 	if room := max(height-len(head)-len(tail), 2); len(lines) > room {
@@ -275,28 +273,17 @@ func (t *topTable) lines(column int, reverse bool) []string {
 		}
 		rows = append(rows, texts)
 	}
-	widths := make([]int, len(t.header))
-	for _, r := range rows {
-		for i, text := range r {
-			widths[i] = max(widths[i], utf8.RuneCountInString(text))
-		}
-	}
+	widths := base.ColumnWidths(rows, utf8.RuneCountInString)
 	var lines []string
 	for _, r := range rows {
-		var b strings.Builder
 		for i, text := range r {
-			pad := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(text))
+			width := widths[i]
 			if wordy(t.header[i]) {
-				text += pad
-			} else {
-				text = pad + text
+				width = -width // pads at the right
 			}
-			b.WriteString(text)
-			if i < len(r)-1 {
-				b.WriteString("  ")
-			}
+			r[i] = fmt.Sprintf("%*s", width, text)
 		}
-		lines = append(lines, strings.TrimRight(b.String(), " "))
+		lines = append(lines, strings.TrimRight(strings.Join(r, "  "), " "))
 	}
 	lines[0] = "\t" + lines[0]
 	return lines

@@ -33,22 +33,21 @@ func (a *app) trafficView(use, short string, print func(*admin.TrafficView) erro
 }
 
 func (a *app) printBucketTraffic(v *admin.TrafficView) error {
-	var rows [][]string
+	var rows base.Rows
 	for _, b := range v.Buckets {
 		if b.Other {
 			b.Bucket = "(others)"
 		}
-		rows = append(rows, []string{
-			base.Dash(b.Service), base.Dash(b.Bucket), base.RateText(b.ReadsPerS), base.RateText(b.WritesPerS), base.RateText(b.ErrorsPerS), base.Dash(b.LastError),
-		})
+		rows.Add(base.Dash(b.Service), base.Dash(b.Bucket), base.RateText(b.ReadsPerS), base.RateText(b.WritesPerS), base.RateText(b.ErrorsPerS),
+			base.Dash(b.LastError))
 	}
 	return base.PrintTable(a.Out, "SERVICE BUCKET READS/S WRITES/S ERRORS/S LAST-ERROR", rows)
 }
 
 func (a *app) printHotKeys(v *admin.TrafficView) error {
-	var rows [][]string
+	var rows base.Rows
 	for _, k := range v.HotKeys {
-		rows = append(rows, append([]string{base.RateText(k.PerS)}, keyCells(k.KeyName)...))
+		rows.Add(base.RateText(k.PerS), base.Dash(k.Service), base.Dash(k.Bucket), keyText(k.KeyName))
 	}
 	return base.PrintTable(a.Out, "REQUESTS/S SERVICE BUCKET KEY", rows)
 }
@@ -58,20 +57,19 @@ func (a *app) printSlowRequests(v *admin.TrafficView) error {
 		a.Note("no recent request took %d ms or more", v.SlowMS)
 		return nil
 	}
-	var rows [][]string
+	var rows base.Rows
 	for _, r := range v.Slow {
-		took := time.Duration(r.MS) * time.Millisecond
-		rows = append(rows, append([]string{base.LocalTime(r.At), r.Node, r.Op, took.String(), r.Code}, keyCells(r.KeyName)...))
+		rows.Add(base.LocalTime(r.At), r.Node, r.Op, time.Duration(r.MS)*time.Millisecond, r.Code, base.Dash(r.Service), base.Dash(r.Bucket), keyText(r.KeyName))
 	}
 	return base.PrintTable(a.Out, "TIME NODE OP TOOK RESULT SERVICE BUCKET KEY", rows, "SERVICE", "OP", "BUCKET")
 }
 
-func keyCells(k admin.KeyName) []string {
+func keyText(k admin.KeyName) string {
 	if k.Encoding != "" {
 		k.Key = k.Encoding + ":" + k.Key
 	}
 	if k.Truncated {
 		k.Key += "…"
 	}
-	return []string{base.Dash(k.Service), base.Dash(k.Bucket), k.Key}
+	return k.Key
 }

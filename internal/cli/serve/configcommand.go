@@ -79,7 +79,6 @@ func (a *app) configDescribe() *cobra.Command {
 		Long: "Print a TOML file with every setting of start, what it means, its environment variable and its default.\n" +
 			"All are commented out: the file as it is changes nothing.",
 		Example: "  ringcore config describe >ringcore.toml",
-		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			of := &cobra.Command{}
 			a.newSettings(of)
@@ -103,7 +102,6 @@ func (a *app) configCheck() *cobra.Command {
 		Short: "Validate a settings file; exit code 2 if it is invalid",
 		Long: `Validate a settings file together with the environment. This does not check whether ports are free
 or directories are writable.`,
-		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			of := &cobra.Command{Use: "start"}
 			s := a.newSettings(of)
@@ -130,7 +128,6 @@ func (a *app) configShow() *cobra.Command {
 		Long: `Print the settings that start would use with the same flags, environment and file, and their
 sources.`,
 		Example: "  ringcore config show --config ringcore.toml\n  RINGCORE_ZONE=a ringcore config show --data-dir n1 -o json",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := s.layer(a, cmd)
 			if err != nil {
@@ -139,23 +136,16 @@ sources.`,
 			if s.cfg.JoinToken != "" {
 				s.cfg.JoinToken = "(hidden)"
 			}
-			all, rows := SettingsOf(cmd), [][]string{}
+			all, rows := SettingsOf(cmd), base.Rows{}
 			for i, name := range withOwn(StartNames, cmd) {
 				f := cmd.Flags().Lookup(name)
-				if all[i].From = from[name]; all[i].From == "" {
-					all[i].From = "default"
-				}
-				text := tomlOf(f, f.Value.String())
-				all[i].Value = f.Value.String()
+				all[i].From, all[i].Value = cmp.Or(from[name], "default"), f.Value.String()
 				if list, ok := f.Value.(pflag.SliceValue); ok {
 					all[i].Value = list.GetSlice()
 				}
-				rows = append(rows, []string{all[i].Key, text, all[i].From})
+				rows.Add(all[i].Key, tomlOf(f, f.Value.String()), all[i].From)
 			}
-			if a.JSON() {
-				return a.PrintJSON(all)
-			}
-			return base.PrintTable(a.Out, "KEY VALUE FROM", rows)
+			return a.Table(all, "KEY VALUE FROM", rows)
 		},
 	}
 	s = a.newSettings(cmd)

@@ -43,7 +43,6 @@ func (a *app) devCommand() *cobra.Command {
 			"Node n1 listens at the base port, n2 ten above, and so on. The data stays in the data directory;\n" +
 			"the same command, also on other ports, starts the same cluster again.",
 		Example: "  ringcore dev\n  ringcore dev --nodes 5 --base-port 8400 --data-dir /tmp/five",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := a.Layer(cmd, []string{"config"}, ""); err != nil {
 				return err
@@ -68,10 +67,7 @@ func (a *app) devCommand() *cobra.Command {
 				a.Note("note: %s has left the cluster and is not started; remove %s to let it join again", name, filepath.Join(o.dir, name))
 			}
 			if len(configs) == 0 {
-				return &base.Failure{
-					Code: base.ExitRefused, Err: fmt.Errorf("every node in %s has left its cluster", o.dir),
-					Hint: "remove the folder to begin anew, or choose another --data-dir",
-				}
+				return base.Failf(base.ExitRefused, "remove the folder to begin anew, or choose another --data-dir", "every node in %s has left its cluster", o.dir)
 			}
 			for i := range configs {
 				traced, err := trace.Open(a.Getenv, &configs[i])

@@ -32,13 +32,12 @@ records, as after a power failure, --accept-loss continues from this node's. Par
 since are then lost, and the nodes involved stop and keep their files.
 
 Without --yes this is a dry run.`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
 				return base.Usagef("pass --data-dir DIR of the stopped node", "there is no data directory")
 			}
 			if used, _ := traces(dir); !used {
-				return &base.Failure{Code: base.ExitFailed, Err: fmt.Errorf("%s holds no node", dir), Hint: "pass the --data-dir with which the node is started"}
+				return base.Failf(base.ExitFailed, "pass the --data-dir with which the node is started", "%s holds no node", dir)
 			}
 			survey, err := node.Recover(cmd.Context(), a.Env, dir, yes, acceptLoss)
 			done := yes && err == nil
@@ -66,7 +65,7 @@ func recoverFailure(err error, yes bool) error {
 	case err == nil && yes:
 		return nil
 	case err == nil:
-		return &base.Failure{Code: base.ExitRefused, Err: errors.New("nothing has been changed"), Hint: "pass --yes to do it"}
+		return base.Failf(base.ExitRefused, "pass --yes to do it", "nothing has been changed")
 	case errors.Is(err, syscall.EWOULDBLOCK):
 		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "stop the node first: recover needs its files for itself"}
 	case errors.Is(err, &wire.Error{Code: wire.DataLoss}):
@@ -88,7 +87,7 @@ func surveyJSON(s *node.Survey, done bool) map[string]any {
 }
 
 func (a *app) printSurvey(s *node.Survey, done bool) {
-	var rows [][]string
+	var rows base.Rows
 	for _, m := range s.Members {
 		state, epoch := "does not answer", "-"
 		switch {
@@ -97,7 +96,7 @@ func (a *app) printSurvey(s *node.Survey, done bool) {
 		case m.Answers:
 			state, epoch = "answers", strconv.FormatUint(m.Epoch, 10)
 		}
-		rows = append(rows, []string{m.Name, m.Addr, base.Mark(m.Voter), state, epoch})
+		rows.Add(m.Name, m.Addr, m.Voter, state, epoch)
 	}
 	_ = base.PrintTable(a.Out, "NAME ADDR VOTER STATE EPOCH", rows)
 	if done {

@@ -59,7 +59,8 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringVar(&cfg.Zone, "zone", cfg.Zone, "zone; replicas are spread over zones")
 	f.IntVar(&cfg.Weight, "weight", cmp.Or(cfg.Weight, 1), "relative share of the ring")
 	addBirthFlags(cmd, cfg)
-	addDiskFlags(cmd, cfg)
+	f.StringVar(&cfg.DiskLow, "disk-low", cfg.DiskLow, "free space, as 10GiB or 10%, below which no partitions move here (10%, at most 10GiB)")
+	f.StringVar(&cfg.DiskCritical, "disk-critical", cfg.DiskCritical, "free space below which writes are refused (3%, at most 2GiB)")
 	f.StringVar(&s.hintRate, "hint-rate", "", "bytes per second for hinted handoff (64MiB)")
 	f.BoolVar(&cfg.NoLeases, "no-leases", cfg.NoLeases, "confirm each exact read with a majority instead of relying on clocks")
 	f.BoolVar(&cfg.AcceptLoss, "accept-loss", cfg.AcceptLoss, "with one replica, serve even if a fallback that may hold newer writes is unreachable")
@@ -140,13 +141,6 @@ func addBirthFlags(cmd *cobra.Command, cfg *ringcore.Config) {
 	f.IntVar(&cfg.Replicas, "replicas", cmp.Or(cfg.Replicas, 3), "replicas per partition; used only when creating a cluster")
 	f.StringVar(&cfg.Buckets, "buckets", cfg.Buckets, "default mode of buckets, exact or quorum (exact with 2 or more replicas); used only when creating a cluster")
 	f.StringVar(&cfg.Storage, "storage", cmp.Or(cfg.Storage, "disk"), "disk or memory")
-}
-
-// addDiskFlags are those about the room on the disk.
-func addDiskFlags(cmd *cobra.Command, cfg *ringcore.Config) {
-	f := cmd.Flags()
-	f.StringVar(&cfg.DiskLow, "disk-low", cfg.DiskLow, "free space, as 10GiB or 10%, below which no partitions move here (10%, at most 10GiB)")
-	f.StringVar(&cfg.DiskCritical, "disk-critical", cfg.DiskCritical, "free space below which writes are refused (3%, at most 2GiB)")
 }
 
 // checkConfig refuses what the node would refuse too, with a hint about flags.

@@ -15,14 +15,6 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
-func openNode(ctx context.Context, cfg ringcore.Config) (base.RunningNode, error) {
-	n, err := ringcore.Open(ctx, cfg)
-	if err != nil {
-		return nil, err // not n: a nil *Node would make an interface that is not nil
-	}
-	return n, nil
-}
-
 func (a *app) startCommand() *cobra.Command {
 	var s *startSettings
 	cmd := &cobra.Command{
@@ -37,7 +29,6 @@ Every flag is also an environment variable (RINGCORE_DATA_DIR) and a key in a TO
 Flags override the environment, which overrides the file. ringcore config describe prints such a
 file.`,
 		Example: "  ringcore start --data-dir n1\n  ringcore start --data-dir n2 --name n2 --addr 127.0.0.1:7410 --join 127.0.0.1:7400",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := s.layer(a, cmd); err != nil {
 				return err
@@ -75,37 +66,6 @@ file.`,
 	return cmd
 }
 
-// applyTestSettings lets the environment of a test change the clock and the version, and set failpoints.
-func applyTestSettings(getenv func(string) string, cfg *ringcore.Config) error {
-	now, err := testClock(getenv, time.Now())
-	if err != nil {
-		return err
-	}
-	if now != nil {
-		cfg.Now = now
-	}
-	failpoint, err := failpoints(getenv)
-	if err != nil {
-		return err
-	}
-	if failpoint != nil {
-		cfg.Failpoint = failpoint
-	}
-	return ApplyTestVersion(getenv, cfg)
-}
-
-// testSetting returns an environment variable of tests, and refuses it outside a test. effect says what it does.
-func testSetting(getenv func(string) string, name, effect string) (string, error) {
-	text := getenv(name)
-	if text != "" && getenv(base.TestEnv) != "1" {
-		return "", &base.Failure{
-			Code: base.ExitRefused, Err: fmt.Errorf("%s is set, which %s", name, effect),
-			Hint: "unset it; for a test, set " + base.TestEnv + "=1 too",
-		}
-	}
-	return text, nil
-}
-
 // Node says how to run one node.
 type Node struct {
 	ringcore.Config
@@ -131,11 +91,12 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		return false, err
 	}
 	defer own.stop()
-	open := a.Open
-	if open == nil {
-		open = openNode
+	var n base.RunningNode
+	if a.Open != nil {
+		n, err = a.Open(ctx, node.Config)
+	} else {
+		n, err = ringcore.Open(ctx, node.Config)
 	}
-	n, err := open(ctx, node.Config)
 	if err != nil {
 		return false, openFailure(ctx, &node.Config, err)
 	}

@@ -25,9 +25,7 @@ func ApplyTestVersion(getenv func(string) string, cfg *ringcore.Config) error {
 	if err := cmp.Or(versionErr, claimsErr); err != nil {
 		return err
 	}
-	if version != "" {
-		cfg.Version = version
-	}
+	cfg.Version = cmp.Or(version, cfg.Version)
 	for claim := range strings.SplitSeq(claims, ",") {
 		if claim == "" {
 			continue
