@@ -2,12 +2,16 @@ package base
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
 )
 
@@ -86,4 +90,97 @@ func AsUsage(err error) error {
 		return nil
 	}
 	return Usagef("", "%w", err)
+}
+
+// ProblemError is a problem document that a node answered with.
+type ProblemError struct {
+	Status int
+	Code   string // empty if the answer is none of ours
+	detail string
+	Body   []byte // as it came
+}
+
+func (p *ProblemError) Error() string {
+	if p.Code == "" {
+		return p.detail
+	}
+	return fmt.Sprintf("%s (%s)", p.detail, p.Code)
+}
+
+// missingKVRoute matches how a node without the key/value service answers a request for it, in all versions. The code
+// is that of a missing key.
+var missingKVRoute = regexp.MustCompile(`^(not_found: )?there is no /v1/(kv/|ping;)`)
+
+// Refusal makes the failure of an answer of status 400 and above.
+func Refusal(res *http.Response, body []byte) error {
+	var doc struct {
+		Code   string `json:"code"`
+		Title  string `json:"title"`
+		Detail string `json:"detail"`
+		Hint   string `json:"hint"`
+	}
+	p := &ProblemError{Status: res.StatusCode, Body: body}
+	if json.Unmarshal(body, &doc) != nil || doc.Code == "" {
+		p.detail = "the node answered " + res.Status
+		return &Failure{Code: ExitFailed, Err: p, Hint: "is that endpoint the HTTP address of a Ringcore node?"}
+	}
+	if doc.Code == wire.NotFound.String() && missingKVRoute.MatchString(doc.Detail) {
+		return Failf(ExitFailed, "ringcore service list shows the services that it runs", "this cluster runs no kv service")
+	}
+	p.Code = doc.Code
+	p.detail = strings.TrimPrefix(doc.Detail, doc.Code+": ")
+	if p.detail == "" || p.detail == doc.Code {
+		p.detail = doc.Title
+	}
+	hint := doc.Hint
+	if hint == "" || doc.Code == wire.Unauthenticated.String() { // the node's hint is about HTTP headers
+		hint = hintFor(doc.Code)
+	}
+	return &Failure{Code: exitCodeOf(doc.Code), Err: p, Hint: hint}
+}
+
+// exitCodeOf is the exit code for a problem's code.
+func exitCodeOf(code string) int {
+	switch code {
+	case wire.BadRequest.String():
+		return ExitUsage
+	case wire.Refused.String(), wire.Conflict.String(), wire.NotSupported.String(), wire.NotMember.String(),
+		wire.WrongCluster.String(), wire.WrongNode.String(), wire.Unmet.String(), wire.DataLoss.String(), "cross_origin",
+		wire.Unauthenticated.String(), wire.Forbidden.String():
+		return ExitRefused
+	case wire.Deadline.String(), wire.Maybe.String():
+		return ExitTimeout
+	case wire.NotLeader.String(), wire.ShuttingDown.String():
+		return ExitUnreachable
+	}
+	return ExitFailed
+}
+
+// hintFor is what to do about a code when the node gave no hint of its own.
+func hintFor(code string) string {
+	switch code {
+	case wire.Unauthenticated.String():
+		return CredentialsHint
+	case wire.NotSupported.String():
+		return "ringcore version says what runs here; ringcore --help says what there is"
+	case wire.NotLeader.String():
+		return "the cluster has no leader now, and can change nothing until it has: see ringcore cluster status"
+	case wire.Refused.String(), wire.Conflict.String():
+		return "ringcore cluster status shows how things stand, and ringcore cluster members who there is"
+	}
+	return ""
+}
+
+// Hinted is err with another hint, if it is a node's answer with that code.
+func Hinted(err error, code wire.Code, hint string) error {
+	if f, ok := errors.AsType[*Failure](err); ok && IsProblem(err, code) {
+		f.Hint = hint
+	}
+	return err
+}
+
+// IsProblem reports whether err is a node's answer with that code.
+func IsProblem(err error, code wire.Code) bool {
+	p, ok := errors.AsType[*ProblemError](err)
+	return ok && p.Code == code.String()
 }

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,4 +45,20 @@ func (a *app) clusterRotateGossipKey() *cobra.Command {
 	return base.Command("rotate-gossip-key", "Replace the key that encrypts gossip, while the cluster runs", func(cmd *cobra.Command, _ []string) error {
 		return a.Post(cmd.Context(), "/v1/cluster/rotate-gossip-key", struct{}{}, "the gossip key is rotated")
 	})
+}
+
+func (a *app) clusterCapabilities() *cobra.Command {
+	return base.ShowCommand(a.App, "capabilities", "Show the capabilities in use, and which members hold them back",
+		"", "/v1/capabilities", func(list []admin.CapabilityView) error {
+			var rows base.Rows
+			for _, k := range list {
+				var can []string
+				for name, version := range k.Members {
+					can = append(can, fmt.Sprintf("%s:%d", name, version))
+				}
+				slices.Sort(can)
+				rows.Add(k.Name, k.InUse, k.Common, k.Lasting, base.Dash(strings.Join(k.HeldBackBy, ",")), strings.Join(can, ","))
+			}
+			return base.PrintTable(a.Out, "NAME IN-USE COMMON LASTING HELD-BACK-BY MEMBERS", rows, "MEMBERS")
+		})
 }

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"net/url"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -80,4 +82,31 @@ func (a *app) ringPreflist() *cobra.Command {
 	f.Register(cmd)
 	cmd.Flags().IntVarP(&n, "n", "n", 0, "length of the list (the service's replica count)")
 	return cmd
+}
+
+// pong is the answer to GET /v1/ping.
+type pong struct {
+	Partition int    `json:"partition"`
+	Index     string `json:"index"` // of the partition: a 160-bit number in decimal
+	Node      string `json:"node"`  // name
+	NodeID    string `json:"node_id"`
+}
+
+func (a *app) pingCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "ping [KEY]",
+		Short:   "Ping the vnode of KEY, or of a random key",
+		Example: "  ringcore ping\n  ringcore ping k1",
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+			query := url.Values{"timeout": {api.Share()}}
+			if len(args) == 1 {
+				query.Set("key", args[0])
+			}
+			var p pong
+			if err := api.Get(ctx, "/v1/ping", query, &p); err != nil {
+				return err
+			}
+			return a.Done(fmt.Sprintf("pong %s %s", p.Index, p.Node), p)
+		}),
+	}
 }
