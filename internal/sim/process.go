@@ -114,9 +114,7 @@ func (p *Process) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 		if !answered {
 			wait = retry
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !system.Sleep(ctx, wait) {
 			return nil, ctx.Err()
 		}
 		if answered {

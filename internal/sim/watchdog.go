@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/testenv"
 )
 
@@ -91,20 +93,13 @@ var bubbleName = regexp.MustCompile(`synctest bubble \d+`)
 func (d *watchdog) watchBubble(t *testing.T) {
 	d.bubble.Store(new(bubbleName.FindString(string(debug.Stack()))))
 	var counter sync.WaitGroup
-	stop := make(chan struct{})
+	ctx, stop := context.WithCancel(context.Background())
 	counter.Go(func() {
-		for tick := time.Tick(tickEvery); ; d.ticks.Add(1) {
-			select {
-			case <-tick:
-			case <-stop:
-				return
-			}
+		for system.Sleep(ctx, tickEvery) {
+			d.ticks.Add(1)
 		}
 	})
-	t.Cleanup(func() {
-		close(stop)
-		counter.Wait()
-	})
+	t.Cleanup(func() { stop(); counter.Wait() })
 }
 
 func allStacks() string {

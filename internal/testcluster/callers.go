@@ -89,9 +89,7 @@ func (c *Cluster) Client(cfg client.Config) *client.Client {
 	ctx, cancel := c.patient()
 	defer cancel()
 	cl, err := client.Open(fastpath.With(ctx, c.spec.Off), cfg)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.Must(err)
 	c.t.Cleanup(func() { _ = cl.Close() }) // the test may have closed it
 	return cl
 }

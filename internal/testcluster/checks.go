@@ -98,11 +98,7 @@ func (c *Cluster) AwaitRecords(service string, want int) {
 // Request sends an HTTP request to n, and returns the response with its body read. headers are name, value, ...
 func (c *Cluster) Request(n *node.Node, method, path, body string, headers ...string) (*http.Response, string) {
 	c.t.Helper()
-	scheme := "http://"
-	if c.spec.Secure {
-		scheme = "https://"
-	}
-	req, err := http.NewRequestWithContext(c.t.Context(), method, scheme+n.Info().HTTPAddr+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(c.t.Context(), method, c.endpoint(n)+path, strings.NewReader(body))
 	c.Must(err)
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
@@ -113,4 +109,11 @@ func (c *Cluster) Request(n *node.Node, method, path, body string, headers ...st
 	reply, err := io.ReadAll(res.Body)
 	c.Must(errors.Join(err, res.Body.Close()))
 	return res, string(reply)
+}
+
+func (c *Cluster) endpoint(n *node.Node) string {
+	if c.spec.Secure {
+		return "https://" + n.Info().HTTPAddr
+	}
+	return "http://" + n.Info().HTTPAddr
 }

@@ -173,12 +173,7 @@ func (c *Cluster) Node(i int) *node.Node { return c.Nodes()[i] }
 
 // Named returns the running node of a name; nil if it is down.
 func (c *Cluster) Named(name string) *node.Node {
-	for _, n := range c.Nodes() {
-		if n.Name() == name {
-			return n
-		}
-	}
-	return nil
+	return c.find(func(n *node.Node) bool { return n.Name() == name })
 }
 
 // Others returns the running nodes but those given.

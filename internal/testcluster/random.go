@@ -167,9 +167,8 @@ func (c *Cluster) Recover(nodes ...*node.Node) {
 			continue
 		}
 		_ = c.TryStop(n) // reports the failure
-		if _, err := c.TryRestart(n); err != nil {
-			c.t.Fatal(err)
-		}
+		_, err := c.TryRestart(n)
+		c.Must(err)
 	}
 }
 

@@ -26,9 +26,7 @@ type RESP struct {
 func (c *Cluster) RESP(n *node.Node) *RESP {
 	c.t.Helper()
 	conn, err := c.Dial(c.t.Context(), "tcp", n.Info().RESPAddr)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.Must(err)
 	return NewRESP(c.t, conn)
 }
 

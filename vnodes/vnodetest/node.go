@@ -121,23 +121,31 @@ func sameRecord(a, b *vnodes.Record) bool {
 // do sends a request to the vnode of its key and waits for the answer.
 func (n *node) do(op wire.Op, c wire.Call) outcome {
 	c.Key, c.Body = bytes.Clone(c.Key), bytes.Clone(c.Body)
-	var o outcome
+	defer clobber(c.Body) // it is valid only during the call, so a vnode that has kept it will show
+	return n.dispatch(&c, &wire.Request{Op: op, Call: c})
+}
+
+// take merges one effect.
+func (n *node) take(c *wire.Call, effect []storage.Write) outcome {
+	return n.dispatch(c, &wire.Request{Op: wire.OpEffect, Effect: storage.AppendWrites(nil, effect)})
+}
+
+// dispatch sends r to the partition of c.
+func (n *node) dispatch(c *wire.Call, r *wire.Request) (o outcome) {
 	done := make(chan struct{})
-	n.m.Dispatch(&wire.Request{
-		Op: op, Service: wire.ServiceID(n.s.service.Name), Partition: uint16(partitionOf(&c)), Gen: 1, Epoch: 1, Call: c,
-		Spreader: wire.SpreadFunc(func(effect, _ []byte) {
-			var err error
-			if o.effect, err = storage.ParseWrites(effect); err != nil {
-				panic(err) // the toolkit's own encoding
-			}
-		}),
-		Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) {
-			o.code, o.body = code, bytes.Clone(body)
-			close(done)
-		}),
+	r.Service, r.Partition, r.Gen, r.Epoch = wire.ServiceID(n.s.service.Name), uint16(partitionOf(c)), 1, 1
+	r.Spreader = wire.SpreadFunc(func(effect, _ []byte) {
+		var err error
+		if o.effect, err = storage.ParseWrites(effect); err != nil {
+			panic(err) // the toolkit's own encoding
+		}
 	})
+	r.Replier = wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) {
+		o.code, o.body = code, bytes.Clone(body)
+		close(done)
+	})
+	n.m.Dispatch(r)
 	<-done
-	clobber(c.Body) // valid only during the call: who has kept it has it no longer
 	return o
 }
 

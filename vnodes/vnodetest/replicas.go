@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // checkReplicas lets two replicas see different commands, then each other's effects,
@@ -111,22 +111,6 @@ func (n *node) takeAll(commands []wire.Call, outcomes []outcome) error {
 	return nil
 }
 
-// take merges one effect.
-func (n *node) take(c *wire.Call, effect []storage.Write) outcome {
-	var o outcome
-	done := make(chan struct{})
-	n.m.Dispatch(&wire.Request{
-		Op: wire.OpEffect, Service: wire.ServiceID(n.s.service.Name), Partition: uint16(partitionOf(c)), Gen: 1, Epoch: 1,
-		Effect: storage.AppendWrites(nil, effect),
-		Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) {
-			o.code, o.body = code, bytes.Clone(body)
-			close(done)
-		}),
-	})
-	<-done
-	return o
-}
-
 func (s *suite) checkCovers(n *node, before, after []sight, random map[int]bool) error {
 	for i, body := range s.in.Covers {
 		if random[i] {
@@ -201,13 +185,7 @@ func (n *node) mergeItem(body []byte, a, b vnodes.Item) (vnodes.Item, error) {
 
 // delivered are the items that a coverage query's caller sees.
 func delivered(items []vnodes.Item) []vnodes.Item {
-	var live []vnodes.Item
-	for _, it := range items {
-		if !it.Deleted {
-			live = append(live, it)
-		}
-	}
-	return live
+	return slices.DeleteFunc(slices.Clone(items), func(it vnodes.Item) bool { return it.Deleted })
 }
 
 // differ says where got is not want; nothing if it is. Stamps do not count.

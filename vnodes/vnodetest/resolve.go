@@ -17,16 +17,13 @@ func checkResolve(s *suite) error {
 	replies := make([][][]byte, len(s.in.Queries)) // by query
 	for number := range nodeNumber(replicas) {
 		err := s.withNode(number, number.runs, func(n *node, _ []outcome) error {
-			for i, q := range s.in.Queries {
-				o, err := n.ask(i, q)
-				if err != nil {
-					return err
-				}
+			outcomes, err := n.askAll()
+			for i, o := range outcomes {
 				if o.code == wire.OK {
 					replies[i] = append(replies[i], o.body)
 				}
 			}
-			return nil
+			return err
 		})
 		if err != nil {
 			return err

@@ -194,16 +194,12 @@ func (c *Clocks) becomeSure() {
 
 // await returns when this node is sure of the time, when no peer is up, or after clockWait.
 func (c *Clocks) await(ctx context.Context, anybodyUp func() bool) {
-	limit := time.NewTimer(clockWait)
-	defer limit.Stop()
-	look := time.NewTicker(tickEvery)
-	defer look.Stop()
+	ctx, cancel := context.WithTimeout(ctx, clockWait)
+	defer cancel()
 	for anybodyUp() {
 		select {
-		case <-look.C:
+		case <-time.After(tickEvery):
 		case <-c.ok:
-			return
-		case <-limit.C:
 			return
 		case <-ctx.Done():
 			return

@@ -28,7 +28,7 @@ func (p *Peers) Stream(ctx context.Context, node ring.NodeID) (*Stream, error) {
 // Dial opens a bare connection to node, after the hello, for the purpose conn:
 // wire.ConnRaft. ctx bounds the opening only. The caller closes it; Close does too.
 func (p *Peers) Dial(ctx context.Context, node ring.NodeID, conn byte) (net.Conn, error) {
-	c, theirs, err := p.dial(ctx, node, conn, nil)
+	c, theirs, err := p.dial(ctx, node, conn, func() {})
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("reach node %s: %w", node, errors.Join(context.Cause(ctx), err))
 	}
@@ -47,7 +47,7 @@ func (p *Peers) Dial(ctx context.Context, node ring.NodeID, conn byte) (net.Conn
 }
 
 // dial connects to node for the purpose conn, within the dial timeout, and returns its hello. It
-// calls accepted, if that is not nil, when the remote kernel has accepted the connection, before
+// calls accepted when the remote kernel has accepted the connection, before
 // the node has answered.
 func (p *Peers) dial(ctx context.Context, node ring.NodeID, conn byte, accepted func()) (net.Conn, wire.Hello, error) {
 	addr, ok := p.cfg.Resolve(node)
@@ -58,15 +58,12 @@ func (p *Peers) dial(ctx context.Context, node ring.NodeID, conn byte, accepted 
 	defer cancel()
 	say := p.cfg.Identity.hello(node)
 	say.Sent = wire.SentAt(p.now())
-	connect := p.cfg.Connect
-	if accepted != nil {
-		connect = func(ctx context.Context, addr string) (net.Conn, error) {
-			c, err := p.cfg.Connect(ctx, addr)
-			if err == nil {
-				accepted()
-			}
-			return c, err
+	connect := func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := p.cfg.Connect(ctx, addr)
+		if err == nil {
+			accepted()
 		}
+		return c, err
 	}
 	c, theirs, err := p.cfg.Identity.Trust.dialHello(ctx, connect, addr, conn, say)
 	if err != nil {
@@ -85,12 +82,7 @@ func (p *Peers) dial(ctx context.Context, node ring.NodeID, conn byte, accepted 
 // Absent returns how long a down node's host has been refusing dials or accepting them without an answer;
 // 0 if it has not. It is safe for concurrent use and does not block.
 func (p *Peers) Absent(node ring.NodeID) time.Duration {
-	p.mu.RLock()
-	x := p.peers[node]
-	p.mu.RUnlock()
-	if x == nil {
-		return 0
-	}
+	x := p.peer(node)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.link != nil || x.absent == 0 {

@@ -67,30 +67,23 @@ func (l *Liveness) Seen(node ring.NodeID) bool {
 }
 
 // Down lists the nodes that were heard of and are not up, in no order.
-func (l *Liveness) Down() []ring.NodeID {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var down []ring.NodeID
-	for node, e := range l.nodes {
-		if !e.up() {
-			down = append(down, node)
-		}
-	}
-	return down
-}
+func (l *Liveness) Down() []ring.NodeID { return l.list(func(e evidence) bool { return !e.up() }) }
 
 // Unsure lists, in no order, the nodes that count as up only because of a request. Gossip would not report
 // their failure, so they must be probed.
 func (l *Liveness) Unsure() []ring.NodeID {
+	return l.list(func(e evidence) bool { return e.up() && !e.alive })
+}
+
+func (l *Liveness) list(wanted func(evidence) bool) (nodes []ring.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var unsure []ring.NodeID
 	for node, e := range l.nodes {
-		if e.up() && !e.alive {
-			unsure = append(unsure, node)
+		if wanted(e) {
+			nodes = append(nodes, node)
 		}
 	}
-	return unsure
+	return nodes
 }
 
 // Failed notes that node could not be reached, or does not answer.

@@ -47,17 +47,8 @@ func (l *Liveness) Mutual(node ring.NodeID) bool {
 
 // OneWay lists, in no order, the nodes that only connect to this one, and those that only this one connects to.
 func (l *Liveness) OneWay() (onlyFrom, onlyTo []ring.NodeID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for node, e := range l.nodes {
-		switch {
-		case e.onlyFrom(oneWayAfter):
-			onlyFrom = append(onlyFrom, node)
-		case e.onlyTo(oneWayAfter):
-			onlyTo = append(onlyTo, node)
-		}
-	}
-	return onlyFrom, onlyTo
+	return l.list(func(e evidence) bool { return e.onlyFrom(oneWayAfter) }),
+		l.list(func(e evidence) bool { return e.onlyTo(oneWayAfter) && !e.onlyFrom(oneWayAfter) })
 }
 
 // calledWhileDown notes a request of a node that this one cannot reach.

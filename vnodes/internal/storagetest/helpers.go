@@ -84,13 +84,8 @@ func ReadFile(t testing.TB, path string) []byte {
 // Until waits for ok to become true, and fails the test after a minute.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(time.Minute)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
+	for began := time.Now(); !ok(); time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
 			t.Fatalf("not within a minute: %s", what)
 		}
 	}

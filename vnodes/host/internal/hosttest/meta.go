@@ -21,28 +21,20 @@ type View struct {
 	Deaf    atomic.Bool // hears of no new state by itself
 	Cut     atomic.Bool // cannot ask either
 	Contact atomic.Int64
-	Gone    chan struct{} // closed when this life ends
+	Gone    <-chan struct{} // closed when this life ends
+	life    context.Context
+	die     context.CancelFunc
 
 	mu     sync.Mutex
 	St     *State
 	Notify chan struct{}
-	dead   bool
-}
-
-func (v *View) die() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if !v.dead {
-		v.dead = true
-		close(v.Gone)
-	}
 }
 
 // Learn takes a newer state.
 func (v *View) Learn(s *State) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.dead || s.Ring.Epoch <= v.St.Ring.Epoch {
+	if v.isDead() || s.Ring.Epoch <= v.St.Ring.Epoch {
 		return
 	}
 	v.St = s
@@ -56,11 +48,7 @@ func (v *View) state() *State {
 	return v.St
 }
 
-func (v *View) isDead() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.dead
-}
+func (v *View) isDead() bool { return v.life.Err() != nil }
 
 func (v *View) Ring() *ring.Ring { return v.state().Ring }
 

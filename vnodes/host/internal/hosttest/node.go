@@ -1,6 +1,7 @@
 package hosttest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -100,8 +101,9 @@ func (n *Node) Start() *Host {
 func (n *Node) StartAt(st *State) *Host {
 	n.World.T.Helper()
 	n.World.stir()
-	v := &View{N: n, process: n.Machine.Start(), Notify: make(chan struct{}), Gone: make(chan struct{})}
-	v.St = st
+	v := &View{N: n, process: n.Machine.Start(), Notify: make(chan struct{}), St: st}
+	v.life, v.die = context.WithCancel(context.Background())
+	v.Gone = v.life.Done()
 	cfg := env.Config{
 		ClusterID: "sim", Node: n.ID, Dir: n.Dir(), Files: v.process.Files(), Memory: n.Memory, Services: n.Services, Fresh: !n.born,
 		Rings: v, Transfers: v, GCWatermarks: v, Dialer: v, CompareEvery: -1, Up: func(id ring.NodeID) bool { return n.World.Nodes[id].Up() }, Logger: n.Log.Logger(),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -136,27 +137,16 @@ func (w *World) Commit(change func(s *State) error) error {
 	w.stir()
 	w.Mu.Lock()
 	old := w.States[len(w.States)-1]
-	s := &State{Ring: old.Ring, Open: slices.Clone(old.Open), Ended: make(map[string]bool), Watermarks: old.Watermarks}
-	for id, c := range old.Ended {
-		s.Ended[id] = c
-	}
+	s := &State{Ring: old.Ring, Open: slices.Clone(old.Open), Ended: maps.Clone(old.Ended), Watermarks: old.Watermarks}
 	err := change(s)
 	if err == nil {
 		s.Ring = s.Ring.WithEpoch(old.Ring.Epoch + 1)
 		w.States = append(w.States, s)
 	}
-	var views []*View
-	for _, n := range w.Nodes {
-		if v := n.View.Load(); v != nil {
-			views = append(views, v)
-		}
-	}
 	w.Mu.Unlock()
-	if err == nil {
-		for _, v := range views {
-			if !v.Deaf.Load() {
-				v.Learn(s)
-			}
+	for _, n := range w.Nodes {
+		if v := n.View.Load(); err == nil && v != nil && !v.Deaf.Load() {
+			v.Learn(s)
 		}
 	}
 	return err
@@ -166,7 +156,7 @@ func (w *World) Commit(change func(s *State) error) error {
 func (w *World) Begin(step ring.Step) journal.Session {
 	w.T.Helper()
 	var begun journal.Session
-	err := w.Commit(func(s *State) error {
+	w.mustCommit(func(s *State) error {
 		r, err := s.Ring.Begin(step)
 		if err != nil {
 			return err
@@ -177,9 +167,6 @@ func (w *World) Begin(step ring.Step) journal.Session {
 		s.Open = append(s.Open, begun)
 		return nil
 	})
-	if err != nil {
-		w.T.Fatal(err)
-	}
 	return begun
 }
 
@@ -217,7 +204,12 @@ func (w *World) Abort(id string) {
 // Forget makes the metadata remember no ended session.
 func (w *World) Forget() {
 	w.T.Helper()
-	if err := w.Commit(func(s *State) error { clear(s.Ended); return nil }); err != nil {
+	w.mustCommit(func(s *State) error { clear(s.Ended); return nil })
+}
+
+func (w *World) mustCommit(change func(s *State) error) {
+	w.T.Helper()
+	if err := w.Commit(change); err != nil {
 		w.T.Fatal(err)
 	}
 }
@@ -327,13 +319,10 @@ func OneNode(t *testing.T, n int, make func(p ring.Partition) vnodes.Vnode) (*Wo
 func (w *World) Expel(i, successor int) {
 	w.T.Helper()
 	w.Node(i).Absent.Store(true)
-	err := w.Commit(func(s *State) error {
+	w.mustCommit(func(s *State) error {
 		s.Ring = s.Ring.Expel(func(n ring.NodeID) bool { return n == NodeID(i) }, func(ring.Partition) ring.NodeID { return NodeID(successor) })
 		return nil
 	})
-	if err != nil {
-		w.T.Fatal(err)
-	}
 }
 
 // Proposals gives proposals their fate, and tells of each.

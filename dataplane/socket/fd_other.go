@@ -3,6 +3,7 @@
 package socket
 
 import (
+	"math"
 	"net"
 	"time"
 )
@@ -17,3 +18,14 @@ func acceptNow(ln net.Listener) (net.Conn, error) {
 	}
 	return nil, net.ErrClosed
 }
+
+// Peek returns 0 at once for a plain connection on this system.
+func Peek(c net.Conn) (byte, error) {
+	if p, ok := c.(peeker); ok {
+		return p.Peek()
+	}
+	return 0, nil
+}
+
+// Files is how many files and connections this process may have open: there is no limit to speak of.
+func Files() int { return math.MaxInt32 }
