@@ -30,9 +30,10 @@ type conn struct {
 	session *auth.Session   // nil for a node, and without security
 	ctx     context.Context // done when the connection is gone
 
-	frames  *wire.Reader // reader only, like the next four
+	frames  *wire.Reader // reader only, like the next five
 	timed   bool         // reading has a deadline
 	transit transit
+	spare   []Request // for short requests
 	free    *Request  // for the next request; see Origin.Recycle. May be nil
 	now     time.Time // a reading of the clock that is fresh enough for the next request; else zero
 	silence silence
@@ -113,11 +114,8 @@ func (c *conn) handle(f wire.Frame) error {
 		return net.ErrClosed
 	}
 	held, room := c.frames.Held()
-	r, now := c.free, c.now
-	if c.free, c.now = nil, (time.Time{}); r == nil {
-		r = new(Request)
-	}
-	if now.IsZero() {
+	r, now := c.newRequest(len(f.Body)), c.now
+	if c.now = (time.Time{}); now.IsZero() {
 		now = time.Now()
 	}
 	age := c.transit.age(now, f.Sent)
@@ -158,10 +156,26 @@ func (c *conn) handle(f wire.Frame) error {
 	return nil
 }
 
+// newRequest allocates a Request for a body of n bytes. Short ones come in groups, so one that lives long pins the
+// bodies of its group.
+func (c *conn) newRequest(n int) (r *Request) {
+	switch {
+	case n > shortBody:
+		return new(Request)
+	case c.free != nil:
+		r, c.free = c.free, nil
+		return r
+	case len(c.spare) == 0:
+		c.spare = make([]Request, 8)
+	}
+	r, c.spare = &c.spare[0], c.spare[1:]
+	return r
+}
+
 // charge takes a body of medium length from the budget if the connection has more than its
 // allowance under way. The reader has charged long bodies.
 func (c *conn) charge(r *Request, underWay int64) bool {
-	if r.held > 0 || len(r.Body) <= freeBody || underWay <= memory.Allowance {
+	if r.held > 0 || len(r.Body) <= shortBody || underWay <= memory.Allowance {
 		return true
 	}
 	if !c.budget.Take(len(r.Body)) {

@@ -6,7 +6,7 @@ import "time"
 // connection carries all of a node's requests to another.
 const (
 	maxHello         = 4 << 10 // bytes of a hello's body
-	freeBody         = 512     // bytes of a request that is never charged to the budget
+	shortBody        = 512     // bytes of a request that is allocated in a group, and never charged to the budget
 	maxNonMemberBody = 1 << 20 // bytes of a request of a node that is no member
 
 	maxQueued           = 16 << 20  // bytes that wait to be written; one frame may go past it
