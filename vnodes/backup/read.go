@@ -14,7 +14,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -77,34 +76,33 @@ func (s *Set) trees(service string) ([]storage.Tree, error) {
 	return trees, nil
 }
 
-// part reads what s itself has of a partition: begin is told in which leaves it lies.
-func (s *Set) part(service string, p int, begin func(storage.Leaves), emit func(*wire.Item) error) error {
+// part reads what s itself has of a partition, and returns in which leaves that lies.
+func (s *Set) part(service string, p int, emit func(*wire.Item) error) (leaves storage.Leaves, err error) {
 	name := partName(service, p)
 	f, err := s.open(name)
 	if err != nil {
-		return err
+		return leaves, err
 	}
 	defer f.close()
 	in := wire.NewBlockReader(f)
 	for {
 		it, err := in.Item(func(kind wire.BlockKind, body []byte) error {
-			leaves, ok := storage.ParseLeaves(body)
-			if kind != wire.BlockLeaves || !ok {
+			var ok bool
+			if leaves, ok = storage.ParseLeaves(body); kind != wire.BlockLeaves || !ok {
 				return wire.ErrBlocks
 			}
-			begin(leaves)
 			return nil
 		})
 		switch {
 		case err == io.EOF:
-			return nil
+			return leaves, nil
 		case errors.Is(err, wire.ErrBlocks):
-			return damaged("%s: %w", name, err)
-		case err != nil:
-			return err
+			err = damaged("%s: %w", name, err)
+		case err == nil:
+			err = emit(&it)
 		}
-		if err := emit(&it); err != nil {
-			return err
+		if err != nil {
+			return leaves, err
 		}
 	}
 }
@@ -116,12 +114,7 @@ func (s *Set) has(service string, p int) (something, all bool) {
 	if sv == nil {
 		return false, false
 	}
-	for i := range sv.Parts {
-		if sv.Parts[i].Partition == p {
-			return true, sv.Full
-		}
-	}
-	return false, sv.Full
+	return slices.ContainsFunc(sv.Parts, func(part Part) bool { return part.Partition == p }), sv.Full
 }
 
 // Records hands over the records of a partition as they were when the newest backup was
@@ -132,11 +125,10 @@ func (c Chain) Records(service string, p int, begin func() error, emit func(*wir
 	for _, s := range c {
 		something, all := s.has(service, p)
 		if something {
-			var leaves storage.Leaves
 			if err := begin(); err != nil {
 				return err
 			}
-			err := s.part(service, p, func(l storage.Leaves) { leaves = l }, func(it *wire.Item) error {
+			leaves, err := s.part(service, p, func(it *wire.Item) error {
 				if taken.Holds(it.Key) {
 					return nil
 				}
@@ -203,14 +195,9 @@ func (s *Set) verifySum(name string) error {
 // verifyPart compares a partition's records with their tree and the manifest.
 func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, count func(bytes int) error) error {
 	got := Part{Partition: want.Partition}
-	var leaves storage.Leaves
 	var own, wanted storage.Tree
-	err := s.part(service, want.Partition, func(l storage.Leaves) { leaves = l }, func(it *wire.Item) error {
-		r := vnodes.Record{Stamp: it.Stamp, Value: it.Value}
-		own.Note(it.Key, &r)
-		got.Records++
-		got.Bytes += int64(len(it.Key) + len(it.Value))
-		return count(len(it.Key) + len(it.Value))
+	leaves, err := s.part(service, want.Partition, func(it *wire.Item) error {
+		return count(got.add(it, &own))
 	})
 	if err != nil {
 		return err

@@ -187,16 +187,19 @@ func (t *partWriter) copy(in *wire.BlockReader) error {
 	}
 }
 
+// add counts a record in p and in its tree, and returns the record's size.
+func (p *Part) add(it *wire.Item, tree *storage.Tree) (bytes int) {
+	tree.Note(it.Key, &vnodes.Record{Stamp: it.Stamp, Value: it.Value})
+	bytes = len(it.Key) + len(it.Value)
+	p.Records, p.Bytes = p.Records+1, p.Bytes+int64(bytes)
+	return bytes
+}
+
 func (t *partWriter) item(it *wire.Item) error {
 	if it.Deleted || !t.leaves.Holds(it.Key) {
 		return fmt.Errorf("a record that was not announced: %w", wire.ErrBlocks)
 	}
-	r := vnodes.Record{Stamp: it.Stamp, Value: it.Value}
-	t.tree.Note(it.Key, &r)
-	n := len(it.Key) + len(it.Value)
-	t.part.Records++
-	t.part.Bytes += int64(n)
-	t.count(n)
+	t.count(t.part.add(it, &t.tree))
 	if t.needsFormat2 != nil && t.needsFormat2(it) {
 		t.format = 2
 	}
