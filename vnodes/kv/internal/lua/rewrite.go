@@ -2,6 +2,7 @@ package lua
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/yuin/gopher-lua/ast"
 )
@@ -175,4 +176,190 @@ func (r *rewriter) function(e *ast.FunctionExpr) ast.Expr {
 	leave()
 	r.fn = fn.outer
 	return r.hook(closureHook, site{}, e)
+}
+
+func (r *rewriter) block(list []ast.Stmt) []ast.Stmt {
+	defer r.scope()()
+	return r.statements(list)
+}
+
+func (r *rewriter) statements(list []ast.Stmt) []ast.Stmt {
+	for i, s := range list {
+		list[i] = r.statement(s)
+	}
+	return list
+}
+
+func (r *rewriter) statement(s ast.Stmt) ast.Stmt {
+	defer r.visit(s)()
+	switch s := s.(type) {
+	case *ast.LocalAssignStmt:
+		r.expressions(s.Exprs)
+		r.declare(s.Names...)
+	case *ast.AssignStmt:
+		return r.assignment(s, 0)
+	case *ast.FuncDefStmt:
+		target := s.Name.Func
+		if target == nil {
+			target = &ast.AttrGetExpr{Object: s.Name.Receiver, Key: &ast.StringExpr{Value: s.Name.Method}}
+			s.Func.ParList.Names = slices.Insert(s.Func.ParList.Names, 0, "self")
+		}
+		return r.assignment(&ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{s.Func}}, s.Line())
+	case *ast.FuncCallStmt:
+		if !expands(s.Expr) { // it is in parentheses
+			reject(r.line, "syntax error")
+		}
+		r.expression(s.Expr)
+	case *ast.ReturnStmt:
+		r.expressions(s.Exprs)
+	case *ast.DoBlockStmt:
+		r.block(s.Stmts)
+	case *ast.IfStmt:
+		s.Condition = r.condition(s.Condition)
+		r.block(s.Then)
+		r.block(s.Else)
+	case *ast.BreakStmt:
+		if r.fn.breaks == nil {
+			reject(r.line, "no loop to break")
+		}
+		*r.fn.breaks = true
+	default:
+		return r.loop(s)
+	}
+	return s
+}
+
+func (r *rewriter) condition(e ast.Expr) ast.Expr {
+	o := r.operand(e)
+	if truth, constant := o.truth(); constant {
+		return boolean(truth)
+	}
+	return o.expr
+}
+
+func do(list ...ast.Stmt) ast.Stmt { return &ast.DoBlockStmt{Stmts: list} }
+
+// loop avoids three faults of the compiler. It follows a jump wrongly if that is a loop's first
+// instruction. It takes as many values for a generic for as that has variables. And a break leaves
+// captured variables open.
+func (r *rewriter) loop(s ast.Stmt) ast.Stmt {
+	defer r.scope()()
+	outer, breaks, functions := r.fn.breaks, false, r.functions
+	r.fn.breaks = &breaks
+	loop := s
+	switch s := s.(type) {
+	case *ast.WhileStmt:
+		if s.Condition = r.condition(s.Condition); startsWithConstant(s.Condition) {
+			s.Condition = &ast.LogicalOpExpr{Operator: "and", Lhs: ident(sameHook), Rhs: s.Condition}
+		}
+		r.statements(s.Stmts)
+	case *ast.RepeatStmt:
+		s.Stmts = padded(r.statements(s.Stmts))
+		s.Condition = r.condition(s.Condition)
+	case *ast.NumberForStmt:
+		loop = r.numericLoop(s)
+	case *ast.GenericForStmt:
+		iterator := site{line: s.Exprs[0].Line(), callee: name{"local", generator}}
+		values := r.hook(sameHook, site{}, r.expressions(s.Exprs)...)
+		values.AdjustRet, s.Exprs = false, []ast.Expr{values}
+		r.declare(s.Names...)
+		at(r, s, iterator).Stmts = padded(r.statements(s.Stmts))
+	}
+	if r.fn.breaks = outer; !breaks || r.functions == functions {
+		return loop
+	}
+	// A block with a captured variable closes all variables above that at its end.
+	r.newProto()
+	const captured = "(captured)"
+	closure := &ast.FunctionExpr{ParList: &ast.ParList{}, Stmts: []ast.Stmt{&ast.ReturnStmt{Exprs: []ast.Expr{ident(captured)}}}}
+	return do(&ast.LocalAssignStmt{Names: []string{captured}, Exprs: []ast.Expr{closure}}, loop)
+}
+
+// generator is the name of the iterator of a generic for.
+const generator = "(for generator)"
+
+func padded(body []ast.Stmt) []ast.Stmt {
+	return slices.Insert(body, 0, do(&ast.LocalAssignStmt{Names: []string{"(pad)"}}))
+}
+
+func startsWithConstant(e ast.Expr) bool {
+	switch e := e.(type) {
+	case *ast.LogicalOpExpr:
+		return startsWithConstant(e.Lhs)
+	case *ast.UnaryNotOpExpr:
+		return startsWithConstant(e.Expr)
+	}
+	_, constant := e.(ast.ConstExpr)
+	return constant
+}
+
+// numericLoop has a hook convert and check the bounds, unless they are numbers for certain.
+func (r *rewriter) numericLoop(s *ast.NumberForStmt) ast.Stmt {
+	if s.Step == nil {
+		s.Step = &ast.NumberExpr{Value: "1"}
+	}
+	from, to, step := r.settled(s.Init), r.settled(s.Limit), r.settled(s.Step)
+	s.Init, s.Limit, s.Step = from.expr, to.expr, step.expr
+	var loop ast.Stmt = s
+	if !from.number || !to.number || !step.number {
+		bounds := r.hook(boundsHook, site{}, s.Init, s.Limit, single(s.Step))
+		bounds.AdjustRet, s.Init, s.Limit, s.Step = false, ident("(from)"), ident("(to)"), ident("(step)")
+		loop = do(&ast.LocalAssignStmt{Names: []string{"(from)", "(to)", "(step)"}, Exprs: []ast.Expr{bounds}}, s)
+	}
+	r.declare(s.Name).counter = true
+	r.statements(s.Stmts)
+	return loop
+}
+
+// assignment computes the tables and keys of the targets, and then the values, into new locals. It stores
+// them from right to left. The compiler would overwrite a local too early, as in a, b = b, a.
+func (r *rewriter) assignment(s *ast.AssignStmt, line int) ast.Stmt {
+	temporaries := &ast.LocalAssignStmt{}
+	temporary := func() ast.Expr {
+		temporaries.Names = append(temporaries.Names, "("+strconv.Itoa(len(temporaries.Names))+")")
+		return ident(temporaries.Names[len(temporaries.Names)-1])
+	}
+	// Lua reads a local table or key only when it stores, unless a target to the right is that local.
+	keep := func(o operand, later []ast.Expr) ast.Expr {
+		if o.simple() && !slices.ContainsFunc(later, func(e ast.Expr) bool {
+			target, ok := e.(*ast.IdentExpr)
+			return ok && target.Value == o.local
+		}) {
+			return o.expr
+		}
+		temporaries.Exprs = append(temporaries.Exprs, single(o.expr))
+		return temporary()
+	}
+	if len(s.Lhs) > maxLevels {
+		reject(r.line, "too many variables in assignment")
+	}
+	type member struct {
+		object, key ast.Expr
+		name        name
+	}
+	members := make([]member, len(s.Lhs))
+	for i, target := range s.Lhs {
+		switch target := target.(type) {
+		case *ast.AttrGetExpr:
+			object := r.settled(target.Object)
+			members[i] = member{keep(object, s.Lhs[i:]), keep(r.settled(target.Key), s.Lhs[i:]), object.name}
+		case *ast.IdentExpr:
+			if v := r.lookup(target.Value); v != nil {
+				v.counter = false
+			} else {
+				members[i] = member{object: ident(globalsName), key: &ast.NilExpr{}} // the hook fails
+			}
+		}
+	}
+	temporaries.Exprs = append(temporaries.Exprs, r.expressions(s.Rhs)...)
+	stores := make([]ast.Stmt, len(s.Lhs))
+	for i, m := range members {
+		if m.object == nil {
+			stores[i] = &ast.AssignStmt{Lhs: s.Lhs[i : i+1], Rhs: []ast.Expr{temporary()}}
+		} else {
+			stores[i] = &ast.FuncCallStmt{Expr: r.hook(assignHook, site{line: line, operands: []name{m.name}}, m.object, m.key, temporary())}
+		}
+	}
+	slices.Reverse(stores)
+	return do(slices.Insert(stores, 0, ast.Stmt(temporaries))...)
 }

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -160,28 +161,20 @@ func (c *request) problem() string {
 	return ""
 }
 
-// do runs the call and leaves its answer in c.b.
+// do runs the call and leaves its answer in c.b. One that names keys runs when the server has room for it: a
+// flood of pipelines waits here, in its clients, instead of in the vnodes' queues.
 func (c *request) do() {
 	switch problem := c.problem(); {
 	case problem != "":
 		c.refuse(problem)
 	case !c.cmd.usesKeys():
 		c.cmd.run(c)
-	default:
-		c.runInSlot()
-	}
-}
-
-// runInSlot runs a command that names keys when the server has room for it: a
-// flood of pipelines waits here, in its clients, instead of in the vnodes' queues.
-func (c *request) runInSlot() {
-	slots := c.conn.srv.enter(1)
-	if slots == 0 {
+	case c.conn.srv.enter(1) == 0:
 		c.fail(errRESPStops)
-		return
+	default:
+		defer c.conn.srv.leave(1)
+		c.cmd.run(c)
 	}
-	defer c.conn.srv.leave(slots)
-	c.cmd.run(c)
 }
 
 var errRESPStops = wire.Errorf(wire.ShuttingDown, "the node stops: ask another")
@@ -212,7 +205,7 @@ func (c *request) command() {
 	switch c.option(1) {
 	case "":
 		c.array(len(table))
-		for _, name := range sortedNames(table) {
+		for _, name := range slices.Sorted(maps.Keys(table)) {
 			c.describe(table[name])
 		}
 	case "count":
@@ -223,9 +216,7 @@ func (c *request) command() {
 			return
 		}
 		c.array(len(table))
-		for _, name := range sortedNames(table) {
-			c.word(name)
-		}
+		c.word(slices.Sorted(maps.Keys(table))...)
 	case "info":
 		c.array(len(c.args) - 2)
 		for i := 2; i < len(c.args); i++ {
@@ -256,15 +247,6 @@ func (c *request) describe(d *command) {
 	c.int(int64(first))
 	c.int(int64(last))
 	c.int(int64(step))
-}
-
-func sortedNames(table map[string]*command) []string {
-	names := make([]string, 0, len(table))
-	for name := range table {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }
 
 func (c *request) unknownSub() {

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -35,7 +36,13 @@ type conn struct {
 	nc  net.Conn
 	r   *bufio.Reader
 	id  int64
-	connUsage
+
+	slot     *socket.Slot
+	requests *memory.Account // commands that are being read, wait in the batch or are queued for EXEC
+	replies  *memory.Account // values and keys that were fetched and are not written yet
+	writes   context.Context // of commands that write, which finish even if the client has gone
+	reads    context.Context // of the others
+	gone     context.CancelFunc
 
 	phase     atomic.Uint64 // counts up before and after each read: odd while waiting for input
 	seenPhase uint64        // by the server's watch, which owns it and seenAt
@@ -89,7 +96,9 @@ var calls = sync.Pool{New: func() any { return new(request) }}
 
 func newConn(s *server, nc net.Conn) *conn {
 	c := &conn{srv: s, nc: nc, id: s.nextID.Add(1), proto: 2, bucket: codec.DefaultBucket, atOnce: MaxBatch}
-	c.connUsage = newConnUsage(s)
+	c.requests, c.replies = memory.NewAccount(s.cfg.Budget), memory.NewAccount(s.cfg.Budget)
+	c.writes = memory.WithAccount(s.ctx, c.replies)
+	c.reads, c.gone = context.WithCancel(c.writes)
 	c.r = bufio.NewReaderSize(connInput{c}, MaxInline)
 	return c
 }
@@ -182,21 +191,18 @@ func (c *conn) read() error {
 func (c *conn) answer() error {
 	rest := c.batch
 	for len(rest) > 0 && !c.quit {
-		if c.answerSubscribed(rest[0]) {
-			rest = rest[1:]
-			continue
-		}
-		if c.tx != nil && rest[0].access()&accessNow == 0 {
+		n := 1
+		switch {
+		case c.answerSubscribed(rest[0]):
+		case c.tx != nil && rest[0].access()&accessNow == 0:
 			c.queue(rest[0])
-			rest = rest[1:]
-			continue
+		default:
+			if n = c.coalesce(rest); n == 0 {
+				n = runnable(rest)
+				c.run(rest[:n])
+			}
+			c.flushIfLong()
 		}
-		n := c.coalesce(rest)
-		if n == 0 {
-			n = runnable(rest)
-			c.run(rest[:n])
-		}
-		c.flushIfLong()
 		rest = rest[n:]
 	}
 	for _, call := range c.batch {
@@ -209,13 +215,10 @@ func (c *conn) answer() error {
 	err := c.write()
 	c.requests.Shrink(c.bytes)
 	c.batch, c.bytes = c.batch[:0], 0
-	if err != nil {
-		return err
-	}
-	if c.quit {
+	if err == nil && c.quit {
 		return errQuit
 	}
-	return nil
+	return err
 }
 
 func (c *conn) write() error {
@@ -280,7 +283,6 @@ func (c *conn) run(calls []*request) {
 	for _, call := range calls {
 		call.authorize(c.bucket)
 	}
-	var gets, sets, others []*request
 	switch {
 	case alike(calls, (*request).isGet):
 		c.getAll(calls, true)
@@ -292,6 +294,7 @@ func (c *conn) run(calls []*request) {
 		c.tell(calls[0], true, (*request).do)
 		return
 	}
+	var gets, sets []*request
 	var wg sync.WaitGroup
 	for _, call := range calls {
 		switch {
@@ -300,12 +303,9 @@ func (c *conn) run(calls []*request) {
 		case call.isSet():
 			sets = append(sets, call)
 		default:
-			others = append(others, call)
+			call.proto = c.proto
+			wg.Go(call.do)
 		}
-	}
-	for _, call := range others {
-		call.proto = c.proto
-		wg.Go(call.do)
 	}
 	if len(sets) > 0 {
 		wg.Go(func() { c.setAll(sets, false) })

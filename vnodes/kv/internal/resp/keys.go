@@ -57,13 +57,6 @@ func (c *request) listKeys() {
 	c.b = append(c.b, keys.b...)
 }
 
-func (c *request) keyList(keys [][]byte) {
-	c.array(len(keys))
-	for _, key := range keys {
-		c.bulk(key)
-	}
-}
-
 // scan is SCAN cursor [MATCH pattern] [COUNT n] [TYPE string|hash].
 func (c *request) scan() {
 	cursor, ok := engine.ParseCursor(c.args[1])
@@ -86,7 +79,10 @@ func (c *request) scan() {
 	}
 	c.array(2)
 	c.word(strconv.FormatUint(next, 10))
-	c.keyList(keys)
+	c.array(len(keys))
+	for _, key := range keys {
+		c.bulk(key)
+	}
 }
 
 // randomKey is RANDOMKEY: one of the keys that a scan finds next from a random place.

@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"context"
 	"io"
 	"math"
 	"net"
@@ -16,29 +15,12 @@ const (
 	maxRefusals = 16 // connections that are being told that there are too many
 )
 
-// connUsage is what a connection holds of the server's resources.
-type connUsage struct {
-	slot     *socket.Slot
-	requests *memory.Account // commands that are being read, wait in the batch or are queued for EXEC
-	replies  *memory.Account // values and keys that were fetched and are not written yet
-
-	writes context.Context // of commands that write, which finish even if the client has gone
-	reads  context.Context // of the others
-	gone   context.CancelFunc
-}
-
-func newConnUsage(s *server) connUsage {
-	u := connUsage{requests: memory.NewAccount(s.cfg.Budget), replies: memory.NewAccount(s.cfg.Budget)}
-	u.writes = memory.WithAccount(s.ctx, u.replies)
-	u.reads, u.gone = context.WithCancel(u.writes)
-	return u
-}
-
-func (u *connUsage) release() {
-	u.gone()
-	u.requests.Release()
-	u.replies.Release()
-	u.slot.Release()
+// release gives back what the connection holds of the server's resources.
+func (c *conn) release() {
+	c.gone()
+	c.requests.Release()
+	c.replies.Release()
+	c.slot.Release()
 }
 
 // turnAway tells a client that there are too many. That takes a goroutine, because under TLS

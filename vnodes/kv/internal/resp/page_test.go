@@ -2,6 +2,7 @@ package resp
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -44,7 +45,7 @@ func TestRESPPage(t *testing.T) {
 		}
 	}
 	slices.Sort(named)
-	if want := sortedNames(table); !slices.Equal(named, want) {
+	if want := slices.Sorted(maps.Keys(table)); !slices.Equal(named, want) {
 		t.Errorf("resp.md has the commands\n%v, and there are\n%v", named, want)
 	}
 	for _, want := range []string{

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Limits of a command. Each length is checked before it is allocated. We read
@@ -190,20 +191,15 @@ func (in *reader) bulk(n int) error {
 // readLine reads to the next line feed; the slice is valid until the next read.
 func readLine(r *bufio.Reader) ([]byte, error) {
 	line, err := r.ReadSlice('\n')
-	if errors.Is(err, bufio.ErrBufferFull) {
+	switch {
+	case errors.Is(err, bufio.ErrBufferFull):
 		return nil, &errRESP{"too big inline request"}
-	}
-	if err != nil {
-		if len(line) > 0 {
-			err = noEOF(err)
-		}
+	case err != nil && len(line) > 0:
+		return nil, noEOF(err)
+	case err != nil:
 		return nil, err
 	}
-	line = line[:len(line)-1]
-	if len(line) > 0 && line[len(line)-1] == '\r' {
-		line = line[:len(line)-1]
-	}
-	return line, nil
+	return bytes.TrimSuffix(line[:len(line)-1], []byte("\r")), nil
 }
 
 func parseLength(b []byte, most int, msg string) (int, error) {
@@ -216,25 +212,22 @@ func parseLength(b []byte, most int, msg string) (int, error) {
 
 // splitInline cuts a command typed by hand into its words. Quotes keep spaces;
 // within double ones, \n \r \t \\ \" \xHH stand for bytes.
-func splitInline(line []byte) ([][]byte, error) {
-	var args [][]byte
-	for i := 0; ; {
-		for i < len(line) && isSpace(line[i]) {
-			i++
-		}
-		if i == len(line) {
+func splitInline(line []byte) (args [][]byte, err error) {
+	for {
+		if line = bytes.TrimLeft(line, spaces); len(line) == 0 {
 			return args, nil
 		}
-		arg, width := inlineWord(line[i:])
+		arg, width := inlineWord(line)
 		if width < 0 {
 			return nil, &errRESP{"unbalanced quotes in request"}
 		}
-		args = append(args, arg)
-		i += width
+		args, line = append(args, arg), line[width:]
 	}
 }
 
-func isSpace(c byte) bool { return c == ' ' || '\t' <= c && c <= '\r' }
+const spaces = " \t\n\v\f\r"
+
+func isSpace(c byte) bool { return strings.IndexByte(spaces, c) >= 0 }
 
 // inlineWord returns the first word of line and the bytes consumed; -1 if a quote is not closed,
 // or is followed by more text.
@@ -270,22 +263,13 @@ func inlineWord(line []byte) (word []byte, width int) {
 
 // inlineEscape is the byte for what follows a backslash, and how long that is.
 func inlineEscape(s []byte) (b byte, width int) {
-	switch s[0] {
-	case 'n':
-		return '\n', 1
-	case 'r':
-		return '\r', 1
-	case 't':
-		return '\t', 1
-	case 'b':
-		return '\b', 1
-	case 'a':
-		return '\a', 1
-	case 'x':
-		if len(s) >= 3 {
-			if x, err := strconv.ParseUint(string(s[1:3]), 16, 8); err == nil {
-				return byte(x), 3
-			}
+	const letters, controls = "nrtba", "\n\r\t\b\a"
+	if i := strings.IndexByte(letters, s[0]); i >= 0 {
+		return controls[i], 1
+	}
+	if s[0] == 'x' && len(s) >= 3 {
+		if x, err := strconv.ParseUint(string(s[1:3]), 16, 8); err == nil {
+			return byte(x), 3
 		}
 	}
 	return s[0], 1

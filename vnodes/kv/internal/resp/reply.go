@@ -26,10 +26,16 @@ type reply struct {
 func (r *reply) ok()            { r.b = redcon.AppendOK(r.b) }
 func (r *reply) text(s string)  { r.b = redcon.AppendString(r.b, s) }
 func (r *reply) bulk(b []byte)  { r.b = redcon.AppendBulk(r.b, b) }
-func (r *reply) word(s string)  { r.b = redcon.AppendBulkString(r.b, s) }
 func (r *reply) int(n int64)    { r.b = redcon.AppendInt(r.b, n) }
 func (r *reply) array(n int)    { r.b = redcon.AppendArray(r.b, n) }
 func (r *reply) error(s string) { r.b = redcon.AppendError(r.b, s) }
+
+// word appends a bulk string for each of words.
+func (r *reply) word(words ...string) {
+	for _, w := range words {
+		r.b = redcon.AppendBulkString(r.b, w)
+	}
+}
 
 // flag is 1 or 0.
 func (r *reply) flag(b bool) {

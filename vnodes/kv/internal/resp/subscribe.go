@@ -168,9 +168,7 @@ func (r *reply) push(n int, words ...string) {
 	if r.array(n); r.proto >= 3 {
 		r.b[start] = '>'
 	}
-	for _, w := range words {
-		r.word(w)
-	}
+	r.word(words...)
 }
 
 // leaveUnused leaves the feeds that no subscription covers.
@@ -258,18 +256,5 @@ func (c *conn) publish(channel, payload string) {
 		if engine.Match([]byte(pattern), []byte(channel)) {
 			send("pmessage", pattern, channel, payload)
 		}
-	}
-}
-
-// setNotifications is CONFIG SET notify-keyspace-events. It changes nothing: all events are always on.
-func (c *request) setNotifications() {
-	const classes = "Ag$lshzxeKEtmdn"
-	switch {
-	case len(c.args) != 4:
-		c.error(engine.WrongArgs("config|set"))
-	case strings.Trim(string(c.args[3]), classes) != "":
-		c.error("ERR Invalid event class character. Use '" + classes + "'.")
-	default:
-		c.ok()
 	}
 }
