@@ -3,11 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/kvcall"
 )
 
 // Bounds of a batch.
@@ -71,11 +73,8 @@ func newBatch() *batch {
 // a minute if it has no deadline; ask and end are called serially, ask in request order and end
 // in completion order.
 func (c *Client) batch(ctx context.Context, n int, timeout time.Duration, ask func(*item) error, end func(*item, []byte, error)) {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, batchTimeout)
-		defer cancel()
-	}
+	ctx, cancel := kvcall.Bound(ctx, 0, batchTimeout)
+	defer cancel()
 	b := c.batches.Get().(*batch)
 	b.client, b.ctx, b.timeout, b.ask, b.end = c, ctx, timeout, ask, end
 	b.run(n)
@@ -191,18 +190,10 @@ func (b *batch) send(it *item, now time.Time) bool {
 		return false
 	}
 	it.link = l
-	b.wrote(l)
-	return true
-}
-
-// wrote notes that there is something to write to l.
-func (b *batch) wrote(l *link) {
-	for _, x := range b.links {
-		if x == l {
-			return
-		}
+	if !slices.Contains(b.links, l) {
+		b.links = append(b.links, l)
 	}
-	b.links = append(b.links, l)
+	return true
 }
 
 // flush writes what was sent.

@@ -36,6 +36,14 @@ type answer struct {
 	woken *sync.WaitGroup // the reader that waits for the caller to run; may be nil
 }
 
+// result returns the reply's body, or why there is none: an *Error if the node has refused.
+func (a *answer) result() ([]byte, error) {
+	if a.err == nil && a.code != wire.OK {
+		return nil, &Error{Code: a.code, Message: string(a.body), Epoch: a.epoch}
+	}
+	return a.body, a.err
+}
+
 // Failures of a link, by what happened to the request.
 var (
 	errUnsent = errors.New("the request was not sent")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
@@ -55,11 +56,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.calls.New = func() any { return newCall() }
 	c.batches.New = func() any { return newBatch() }
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cfg.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := kvcall.Bound(ctx, 0, cfg.Timeout)
+	defer cancel()
 	if err := c.find(ctx); err != nil {
 		c.cancel()
 		return nil, fmt.Errorf("open cluster: %w", err)

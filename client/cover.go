@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -118,47 +117,16 @@ func (q *coverQuery) ask(ctx context.Context, v *view, p *peer) (wire.CoverEnd, 
 	if err != nil {
 		return end, err
 	}
-	defer nc.Close()
-	hangUp := func() { _ = nc.Close() }
-	defer context.AfterFunc(ctx, hangUp)()
-	defer context.AfterFunc(q.client.ctx, hangUp)()
-	if err := q.send(ctx, nc, v); err != nil {
-		return end, fmt.Errorf("ask %s: %w", p.name, err)
+	h := wire.Header{Op: wire.OpCover, Cluster: v.check, Service: q.service, Epoch: uint64(v.ring.Epoch)}
+	reply, err := q.client.exchange(ctx, nc, p.name, h, q.body, func(body []byte) error { return q.chunk(v, body) })
+	if err != nil {
+		return end, err
 	}
-	frames := wire.NewReader(nc, wire.MaxBody)
-	for {
-		f, err := frames.Read()
-		if err != nil {
-			return end, fmt.Errorf("read from %s: %w", p.name, err)
-		}
-		q.client.noteEpoch(f.Epoch)
-		switch {
-		case f.Kind == wire.KindChunk:
-			err = q.chunk(v, f.Body)
-		case f.Kind != wire.KindReply:
-			err = fmt.Errorf("a frame of kind %d from %s where a chunk was expected", f.Kind, p.name)
-		case f.Code != wire.OK:
-			return end, &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
-		default:
-			if err := json.Unmarshal(f.Body, &end); err != nil {
-				return end, fmt.Errorf("decode the end of a coverage query: %w", err)
-			}
-			p.answered()
-			return end, nil
-		}
-		if err != nil {
-			return end, err
-		}
+	if err := json.Unmarshal(reply, &end); err != nil {
+		return end, fmt.Errorf("decode the end of a coverage query: %w", err)
 	}
-}
-
-func (q *coverQuery) send(ctx context.Context, nc net.Conn, v *view) error {
-	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpCover, ID: 1, Cluster: v.check, Service: q.service, Epoch: uint64(v.ring.Epoch)}
-	if limit, ok := ctx.Deadline(); ok {
-		h.SetTimeout(time.Until(limit))
-	}
-	_, err := nc.Write(wire.AppendFrame(nil, &h, q.body))
-	return err
+	p.answered()
+	return end, nil
 }
 
 // chunk hands over the items of one chunk.

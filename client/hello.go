@@ -45,6 +45,37 @@ func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.Nod
 	return nc, hello, nil
 }
 
+// exchange sends one request over nc, a connection to node, and closes that. It passes the chunks of the answer to
+// chunk, and returns the result of the reply. ctx must have a deadline.
+func (c *Client) exchange(ctx context.Context, nc net.Conn, node string, h wire.Header, body []byte, chunk func([]byte) error) ([]byte, error) {
+	defer nc.Close()
+	interrupt := func() { _ = nc.SetDeadline(time.Unix(1, 0)) }
+	defer context.AfterFunc(ctx, interrupt)()
+	defer context.AfterFunc(c.ctx, interrupt)()
+	limit, _ := ctx.Deadline()
+	h.Kind, h.ID = wire.KindRequest, 1
+	h.SetTimeout(time.Until(limit))
+	if _, err := nc.Write(wire.AppendFrame(nil, &h, body)); err != nil {
+		return nil, fmt.Errorf("write to %s: %w", node, err)
+	}
+	for frames := wire.NewReader(nc, wire.MaxBody); ; {
+		f, err := frames.Read()
+		if err != nil {
+			return nil, fmt.Errorf("read from %s: %w", node, err)
+		}
+		c.noteEpoch(f.Epoch)
+		if f.Kind == wire.KindReply {
+			return (&answer{code: f.Code, epoch: f.Epoch, body: f.Body}).result()
+		}
+		if f.Kind != wire.KindChunk || chunk == nil {
+			return nil, fmt.Errorf("read from %s: unexpected frame of kind %d", node, f.Kind)
+		}
+		if err := chunk(f.Body); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // greet says hello and returns the node's. A refusal is a *wire.Error.
 func greet(ctx context.Context, nc net.Conn, say wire.Hello) (hello wire.Hello, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) }) // wakes a blocked read

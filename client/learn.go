@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -85,18 +84,9 @@ func (c *Client) learnOnce() error {
 
 // learnFrom asks one node over its shared connection.
 func (c *Client) learnFrom(p *peer) error {
-	v, limit := c.view.Load(), time.Now().Add(learnTimeout)
-	l, err := p.short.connect(c.ctx, limit)
-	if err != nil {
-		return err
-	}
-	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpRing, Cluster: v.check, Epoch: uint64(v.ring.Epoch)}
-	h.SetTimeout(learnTimeout)
-	a := l.roundTrip(c.ctx, &h, nil, time.Now(), time.Until(limit), nil)
-	if a.err != nil {
-		return a.err
-	}
-	return c.adopt(wire.Frame{Header: wire.Header{Code: a.code, Epoch: a.epoch}, Body: a.body})
+	v := c.view.Load()
+	a := p.ask(wire.Header{Op: wire.OpRing, Cluster: v.check, Epoch: uint64(v.ring.Epoch)}, learnTimeout)
+	return c.adopt(a.result())
 }
 
 // learnFromSeeds asks the addresses that the Client was opened with, each over a
@@ -118,32 +108,21 @@ func (c *Client) learnAt(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	defer nc.Close()
-	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })()
-	if err := nc.SetDeadline(time.Now().Add(learnTimeout)); err != nil {
-		return err
-	}
-	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpRing, ID: 1, Cluster: check(hello.ClusterID)}
+	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
+	defer cancel()
+	h := wire.Header{Op: wire.OpRing, Cluster: check(hello.ClusterID)}
 	if v := c.view.Load(); v != nil {
 		h.Epoch = uint64(v.ring.Epoch)
 	}
-	h.SetTimeout(learnTimeout)
-	if _, err := nc.Write(wire.AppendFrame(nil, &h, nil)); err != nil {
-		return fmt.Errorf("ask %s for the ring: %w", addr, err)
-	}
-	f, err := wire.NewReader(nc, wire.MaxBody).Read()
-	if err != nil {
-		return fmt.Errorf("ask %s for the ring: %w", addr, err)
-	}
-	return c.adopt(f)
+	return c.adopt(c.exchange(ctx, nc, addr, h, nil, nil))
 }
 
-// adopt makes the state in an answer to OpRing the client's view, if it is newer.
-func (c *Client) adopt(f wire.Frame) error {
-	if f.Code != wire.OK {
-		return &Error{Code: f.Code, Message: string(f.Body), Epoch: f.Epoch}
+// adopt makes the state in the reply to OpRing the client's view, if it is newer and the request has not failed with err.
+func (c *Client) adopt(reply []byte, err error) error {
+	if err != nil {
+		return err
 	}
-	s, err := parseState(f.Body)
+	s, err := parseState(reply)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -47,6 +48,18 @@ func (p *peer) line(long bool) *line {
 		return &p.long
 	}
 	return &p.short
+}
+
+// ask sends a request without a body over the shared connection, which it opens if need be.
+func (p *peer) ask(h wire.Header, timeout time.Duration) answer {
+	ctx, limit := p.client.ctx, time.Now().Add(timeout)
+	l, err := p.short.connect(ctx, limit)
+	if err != nil {
+		return answer{err: err}
+	}
+	h.Kind = wire.KindRequest
+	h.SetTimeout(timeout)
+	return l.roundTrip(ctx, &h, nil, time.Now(), time.Until(limit), nil)
 }
 
 // connected reports whether there is a connection that works, as far as is known.

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -148,18 +147,9 @@ func (c *Client) probeDown(now time.Time) {
 
 func (c *Client) probe(p *peer) {
 	defer p.probed()
-	limit := time.Now().Add(probeTimeout)
-	ctx, cancel := context.WithDeadline(c.ctx, limit)
-	defer cancel()
-	l, err := p.short.connect(ctx, limit)
-	if err == nil {
-		h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing}
-		h.SetTimeout(probeTimeout)
-		err = l.roundTrip(ctx, &h, nil, time.Now(), time.Until(limit), nil).err
-	}
-	if err != nil {
+	if p.ask(wire.Header{Op: wire.OpPing}, probeTimeout).err != nil {
 		p.failed()
-		return
+	} else {
+		p.answered()
 	}
-	p.answered()
 }
