@@ -32,13 +32,13 @@ func tableConcat(c Call) []Value {
 }
 
 func tableForEach(c Call) []Value {
-t, fn := c.Table(1), c.function(2)
-for key, v := range c.Pairs(t) {
-if result := first(c.Call(fn, key, v)); result != nil {
-return Values(result)
-}
-}
-return nil
+	t, fn := c.Table(1), c.function(2)
+	for key, v := range c.Pairs(t) {
+		if result := first(c.Call(fn, key, v)); result != nil {
+			return Values(result)
+		}
+	}
+	return nil
 }
 
 func tableForEachItem(c Call) []Value {
