@@ -17,22 +17,22 @@ const (
 // partitions, n replicas wanted, a random cluster id and gossip key. q must
 // satisfy ring.ValidPartitions, n be 1 to ring.MaxReplicas.
 func Birth(self Member, q, n int) *State {
-	key := make([]byte, gossipKeySize)
-	_, _ = rand.Read(key) // never fails: crypto/rand ends the process instead
 	self = claiming(self)
 	self.Status, self.Voter, self.Weight = StatusValid, true, max(self.Weight, 1)
 	r := ring.New(q, n, self.ID)
 	return &State{
-		Format: CommandVersion, ClusterID: randomHex(clusterIDSize), GossipKey: key,
+		Format: CommandVersion, ClusterID: randomHex(clusterIDSize), GossipKey: randomBytes(gossipKeySize),
 		Epoch: r.Epoch, Ring: r, Members: []Member{self}, Roster: r.Epoch, Planned: r.Epoch,
 	}
 }
 
 // randomHex draws n random bytes, written as 2n hexadecimal digits.
-func randomHex(n int) string {
+func randomHex(n int) string { return hex.EncodeToString(randomBytes(n)) }
+
+func randomBytes(n int) []byte {
 	b := make([]byte, n)
-	_, _ = rand.Read(b)
-	return hex.EncodeToString(b)
+	_, _ = rand.Read(b) // never fails: crypto/rand ends the process instead
+	return b
 }
 
 // founded reports whether s is the State that Birth or Recovered makes for id: only

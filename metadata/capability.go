@@ -158,12 +158,7 @@ func (s *State) use(name string, version int) (bool, error) {
 	if can, least := s.common(name, ""); can < version {
 		return false, wire.Errorf(wire.Conflict, "%s %d: %s can do %d", name, version, least.Name, can)
 	}
-	used := maps.Clone(s.Used)
-	if used == nil {
-		used = make(map[string]int)
-	}
-	used[name] = version
-	s.Used = used
+	s.Used = withEntry(s.Used, name, version)
 	return true, nil
 }
 
@@ -173,10 +168,7 @@ func (s *State) lacks(m *Member) string {
 		return "" // nothing is in use that the first version does not know
 	}
 	for _, name := range append([]string{MetadataCapability}, slices.Sorted(maps.Keys(s.Used))...) {
-		used := s.Used[name]
-		if name == MetadataCapability {
-			used = s.Format
-		}
+		used := s.InUse(Capability{Name: name, Lasting: true})
 		if can := m.Can(name); can < used {
 			return fmt.Sprintf("%s (version %s) can do %s %d, and the cluster uses %d for good: start it with a version that can",
 				m.Name, cmp.Or(m.Version, "unknown"), name, can, used)

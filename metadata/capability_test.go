@@ -250,14 +250,14 @@ func TestStateOfNewerVersion(t *testing.T) {
 	if err := saveState(dir, encodingsOf(s)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := loadState(dir); !errors.Is(err, ErrNewer) || errors.Is(err, ErrCorruptState) || !strings.Contains(err.Error(), "start the newer version") {
+	if _, err := Load(dir); !errors.Is(err, ErrNewer) || errors.Is(err, ErrCorruptState) || !strings.Contains(err.Error(), "start the newer version") {
 		t.Errorf("load: %v", err)
 	}
 	s.Format = 0
 	if err := saveState(dir, encodingsOf(s)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := loadState(dir); !errors.Is(err, ErrCorruptState) {
+	if _, err := Load(dir); !errors.Is(err, ErrCorruptState) {
 		t.Errorf("load: %v", err)
 	}
 }

@@ -53,14 +53,6 @@ type raftDisk interface {
 	raft.StableStore
 }
 
-// wrapDisk is the disk that raft gets.
-func (c *Config) wrapDisk(l raftDisk) raftDisk {
-	if c.disk == nil {
-		return l
-	}
-	return c.disk(l)
-}
-
 // Caller carries requests to other nodes. Any goroutine calls it.
 type Caller interface {
 	// Call sends one request and waits for its reply, until ctx ends. What the other

@@ -87,3 +87,8 @@ func needs(s *State, step ring.Step) []ring.NodeID {
 	}
 	return ids
 }
+
+// needsDownNode reports whether a node that step needs is not up.
+func (s *State) needsDownNode(step ring.Step, up func(ring.NodeID) bool) bool {
+	return slices.ContainsFunc(needs(s, step), func(id ring.NodeID) bool { return !up(id) })
+}

@@ -83,11 +83,7 @@ func (s *Store) others() []ring.NodeID {
 func (s *Store) watch(from ring.NodeID) error {
 	asked := time.Now()
 	var r watchReply
-	body, err := json.Marshal(watchCall{Delta: s.wantsDelta()})
-	if err != nil {
-		return err
-	}
-	if err := s.call(s.ctx, from, wire.OpWatch, body, &r); err != nil {
+	if err := s.call(s.ctx, from, wire.OpWatch, watchCall{Delta: !s.whole.Load()}, &r); err != nil {
 		return err
 	}
 	if r.Contact >= 0 && r.HeldMS >= 0 {
@@ -100,30 +96,17 @@ func (s *Store) watch(from ring.NodeID) error {
 	return s.learn(r.State)
 }
 
-// wantsDelta reports whether the next answer may be a delta.
-func (s *Store) wantsDelta() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.whole
-}
-
 // learn applies a reply. If that fails, the next request asks for a whole State.
 func (s *Store) learn(b []byte) error {
 	err := s.learnChanges(b)
-	s.mu.Lock()
-	s.whole = err != nil
-	s.mu.Unlock()
+	s.whole.Store(err != nil)
 	return err
 }
 
 // probe asks a member which raft log index it has applied.
 func (s *Store) probe(id ring.NodeID) (uint64, error) {
-	body, err := json.Marshal(watchCall{Probe: true})
-	if err != nil {
-		return 0, err
-	}
 	var r watchReply
-	err = s.call(s.ctx, id, wire.OpWatch, body, &r)
+	err := s.call(s.ctx, id, wire.OpWatch, watchCall{Probe: true}, &r)
 	return r.Applied, err
 }
 
@@ -221,7 +204,7 @@ func (s *Store) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) e
 		if s.State().Epoch >= epoch || ctx.Err() != nil {
 			break
 		}
-		if err := s.fetchFrom(ctx, id, s.wantsDelta()); err != nil {
+		if err := s.fetchFrom(ctx, id, !s.whole.Load()); err != nil {
 			last = err
 		}
 	}

@@ -2,8 +2,6 @@ package metadata
 
 import (
 	"bytes"
-	"crypto/rand"
-	"maps"
 	"slices"
 	"time"
 
@@ -47,8 +45,7 @@ func UseToken(t UsedToken, now time.Time) Command {
 // RotateGossipKey draws a key and returns the steps that put it in place: accept it, encrypt
 // with it, drop the old one. Members must know of one step before the next is proposed.
 func RotateGossipKey() []Command {
-	key := make([]byte, gossipKeySize)
-	_, _ = rand.Read(key) // never fails
+	key := randomBytes(gossipKeySize)
 	return []Command{{Op: opGossipAdd, Key: key}, {Op: opGossipUse, Key: key}, {Op: opGossipDrop, Key: key}}
 }
 
@@ -81,10 +78,7 @@ func (s *State) nodeKey(id ring.NodeID, keyID string) (bool, error) {
 	if s.NodeKey(id) == keyID {
 		return false, nil
 	}
-	nodes := make(map[ring.NodeID][]string)
-	maps.Copy(nodes, s.Keys.Nodes)
-	nodes[id] = appendBounded(nodes[id], keyID, nodeKeysKept)
-	s.Keys.Nodes = nodes
+	s.Keys.Nodes = withEntry(s.Keys.Nodes, id, appendBounded(s.Keys.Nodes[id], keyID, nodeKeysKept))
 	return true, nil
 }
 

@@ -3,7 +3,6 @@ package metadata
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -92,7 +91,7 @@ func (s *Store) proposeAll(cs []Command) {
 // blockedTransfers returns the ids of the open transfers that need a node that is not up.
 func (s *State) blockedTransfers(up func(ring.NodeID) bool) (ids []string) {
 	for i := range s.Transfers {
-		if t := &s.Transfers[i]; slices.ContainsFunc(needs(s, t.Step), func(id ring.NodeID) bool { return !up(id) }) {
+		if t := &s.Transfers[i]; s.needsDownNode(t.Step, up) {
 			ids = append(ids, t.ID)
 		}
 	}

@@ -1,7 +1,7 @@
 package metadata
 
 import (
-	"maps"
+	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -35,16 +35,9 @@ func DefaultLimits() Limits {
 
 // or is l with the values of rest where it has none.
 func (l Limits) or(rest Limits) Limits {
-	l.In, l.Out, l.Pair = first(l.In, rest.In), first(l.Out, rest.Out), first(l.Pair, rest.Pair)
-	l.BytesIn, l.BytesOut = first(l.BytesIn, rest.BytesIn), first(l.BytesOut, rest.BytesOut)
+	l.In, l.Out, l.Pair = cmp.Or(l.In, rest.In), cmp.Or(l.Out, rest.Out), cmp.Or(l.Pair, rest.Pair)
+	l.BytesIn, l.BytesOut = cmp.Or(l.BytesIn, rest.BytesIn), cmp.Or(l.BytesOut, rest.BytesOut)
 	return l
-}
-
-func first[T int | int64](x, y T) T {
-	if x != 0 {
-		return x
-	}
-	return y
 }
 
 func (l *Limits) check() error {
@@ -67,10 +60,7 @@ func (s *State) LimitsOf(node ring.NodeID) Limits {
 	if s.Limits != nil {
 		l = s.Limits.or(l)
 	}
-	if own, ok := s.NodeLimits[node]; ok {
-		l = own.or(l)
-	}
-	return l
+	return s.NodeLimits[node].or(l)
 }
 
 // SetLimits sets the non-zero fields of change, for a node or, if node is empty, the cluster.
@@ -87,6 +77,7 @@ func (s *State) limits(node ring.NodeID, change *Limits, reset bool) (bool, erro
 	if err := change.check(); err != nil {
 		return false, err
 	}
+	var old Limits
 	if node != "" {
 		m, err := s.known(node)
 		if err != nil {
@@ -95,9 +86,6 @@ func (s *State) limits(node ring.NodeID, change *Limits, reset bool) (bool, erro
 		if m.Gone() {
 			return false, wire.Errorf(wire.Refused, "node %s has left", m.Name)
 		}
-	}
-	var old Limits
-	if node != "" {
 		old = s.NodeLimits[node]
 	} else if s.Limits != nil {
 		old = *s.Limits
@@ -112,12 +100,9 @@ func (s *State) limits(node ring.NodeID, change *Limits, reset bool) (bool, erro
 	case node == "":
 		s.Limits = &next
 	default:
-		all := make(map[ring.NodeID]Limits)
-		maps.Copy(all, s.NodeLimits)
-		if all[node] = next; next == (Limits{}) {
-			delete(all, node)
+		if s.NodeLimits = withEntry(s.NodeLimits, node, next); next == (Limits{}) {
+			delete(s.NodeLimits, node)
 		}
-		s.NodeLimits = all
 	}
 	return true, nil
 }

@@ -60,8 +60,7 @@ func forcedOut(changes []Change) map[ring.NodeID]bool {
 // left with no intact copy, or one. A partition whose copies are all damaged counts as lost when
 // any of them is removed. It is behind if a majority may have acknowledged writes that no copy left has.
 func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lacks func(Copy) bool) (none, one, behind int) {
-	for p := range s.Ring.Assignments {
-		p := ring.Partition(p)
+	for p := range ring.Partition(s.Ring.Q()) {
 		has, goes := 0, false
 		for _, x := range s.Ring.Replicas(p, n) {
 			switch {

@@ -133,14 +133,12 @@ func stepsTo(r *ring.Ring, lists [][]ring.NodeID) []ring.Step {
 // makes the sum unknown.
 func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []TransferOutlook {
 	sums := make(map[ring.Transfer]*TransferOutlook)
-	all := []*TransferOutlook{}
 	for _, step := range steps {
 		key := ring.Transfer{Kind: step.Kind, From: step.From, To: step.To}
 		t := sums[key]
 		if t == nil {
 			t = &TransferOutlook{Transfer: key, Size: new(Size)}
 			sums[key] = t
-			all = append(all, t)
 		}
 		t.Partitions++
 		n, known := Size{}, false
@@ -154,9 +152,9 @@ func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []Transfe
 			t.Size.Bytes += n.Bytes
 		}
 	}
-	list := make([]TransferOutlook, len(all))
-	for i, t := range all {
-		list[i] = *t
+	list := make([]TransferOutlook, 0, len(sums))
+	for _, t := range sums {
+		list = append(list, *t)
 	}
 	slices.SortFunc(list, func(a, b TransferOutlook) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Kind, b.Kind))
@@ -166,11 +164,7 @@ func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []Transfe
 
 // warnings say what an operator should think about before the commit.
 func warnings(next *State, lists [][]ring.NodeID, steps []ring.Step, f Facts) []string {
-	zones := make(map[ring.NodeID]string)
-	for _, m := range next.Members {
-		zones[m.ID] = m.Zone
-	}
-	all := ring.Warnings(lists, next.Wanted(), func(id ring.NodeID) string { return zones[id] })
+	all := ring.Warnings(lists, next.Wanted(), func(id ring.NodeID) string { m, _ := next.Member(id); return m.Zone })
 	for _, name := range slices.Sorted(maps.Keys(next.Ring.Policy.Services)) {
 		if next.Ring.Policy.Services[name].Next == 1 {
 			all = append(all, fmt.Sprintf("service %s will have one copy of each partition: losing a node then loses data", name))

@@ -32,8 +32,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // no data of users: the newest State is with every other member.
 var ErrCorruptState = errors.New("state.json is corrupt")
 
-// loadState reads dir's state.json; nil if there is none.
-func loadState(dir string) (*State, error) {
+// Load reads the State that a closed Store has left in dir; nil if there is none.
+func Load(dir string) (*State, error) {
 	path := filepath.Join(dir, stateFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -50,7 +50,8 @@ func (s *Store) Propose(ctx context.Context, c Command) error {
 	began := time.Now()
 	var hint ring.NodeID
 	for try := 0; ; try++ {
-		at, epoch, err := s.proposeOnce(ctx, c, s.proposeTo(hint, try))
+		at := s.proposeTo(hint, try)
+		epoch, err := s.proposeAt(ctx, c, at, maxHops)
 		if err == nil {
 			return s.Fetch(ctx, epoch, at)
 		}
@@ -163,27 +164,14 @@ func (s *Store) proposeTo(hint ring.NodeID, try int) ring.NodeID {
 	return others[try/2%len(others)]
 }
 
-// proposeOnce hands c to one node.
-func (s *Store) proposeOnce(ctx context.Context, c Command, to ring.NodeID) (at ring.NodeID, epoch ring.Epoch, err error) {
+// proposeAt hands c to one node, which may be this one. Another may pass it on so many times.
+func (s *Store) proposeAt(ctx context.Context, c Command, to ring.NodeID, hops int) (ring.Epoch, error) {
 	if to == s.self {
-		epoch, err = s.apply(ctx, c)
-		return to, epoch, err
-	}
-	epoch, err = s.passOn(ctx, c, to, maxHops)
-	return to, epoch, err
-}
-
-// passOn calls OpPropose of another node.
-func (s *Store) passOn(ctx context.Context, c Command, to ring.NodeID, hops int) (ring.Epoch, error) {
-	body, err := json.Marshal(proposal{c, hops})
-	if err != nil {
-		return 0, wire.Errorf(wire.BadRequest, "encode command: %v", err)
+		return s.apply(ctx, c)
 	}
 	var r proposalReply
-	if err := s.call(ctx, to, wire.OpPropose, body, &r); err != nil {
-		return 0, err
-	}
-	return r.Epoch, nil
+	err := s.call(ctx, to, wire.OpPropose, proposal{c, hops}, &r)
+	return r.Epoch, err
 }
 
 // servePropose answers OpPropose.
@@ -199,7 +187,7 @@ func (s *Store) servePropose(ctx context.Context, body []byte) ([]byte, error) {
 	case s.raft().leads():
 		epoch, err = s.apply(ctx, p.Command)
 	case known && leader != s.self && p.Hops > 0:
-		epoch, err = s.passOn(ctx, p.Command, leader, min(p.Hops, maxHops)-1)
+		epoch, err = s.proposeAt(ctx, p.Command, leader, min(p.Hops, maxHops)-1)
 	default:
 		err = wire.Errorf(wire.NotLeader, "%s", leader)
 	}
@@ -209,9 +197,13 @@ func (s *Store) servePropose(ctx context.Context, body []byte) ([]byte, error) {
 	return json.Marshal(proposalReply{epoch})
 }
 
-// call sends a request with a JSON reply, which must not be empty, and waits for it
+// call sends a JSON request with a JSON reply, which must not be empty, and waits for it
 // no longer than the profile says.
-func (s *Store) call(ctx context.Context, to ring.NodeID, op wire.Op, body []byte, reply any) error {
+func (s *Store) call(ctx context.Context, to ring.NodeID, op wire.Op, request, reply any) error {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return wire.Errorf(wire.BadRequest, "encode command: %v", err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.waits.rpc)
 	defer cancel()
 	b, err := s.cfg.Caller.Call(ctx, to, op, uint64(s.State().Epoch), body)

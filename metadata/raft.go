@@ -114,7 +114,9 @@ func (h *raftHome) openLog() error {
 	if err != nil {
 		return fmt.Errorf("open raft log: %w", system.RecoverErrno(err))
 	}
-	h.bolt, h.disk = bolt, h.cfg.wrapDisk(bolt)
+	if h.bolt, h.disk = bolt, bolt; h.cfg.disk != nil {
+		h.disk = h.cfg.disk(bolt)
+	}
 	return nil
 }
 
@@ -341,20 +343,14 @@ func (n *raftNode) servers() (voters, listeners []ring.NodeID, err error) {
 // its leadership.
 func (n *raftNode) contact() time.Duration {
 	voters, _, err := n.servers()
-	if err != nil {
+	if err != nil || len(voters) == 0 {
 		return math.MaxInt64
 	}
-	self := n.home.cfg.Self.ID
-	ages := []time.Duration{}
-	for _, id := range voters {
-		if id == self {
-			ages = append(ages, 0)
-		} else {
-			ages = append(ages, n.home.contacts.answered(raft.ServerID(id)))
+	ages := make([]time.Duration, len(voters))
+	for i, id := range voters {
+		if id != n.home.cfg.Self.ID {
+			ages[i] = n.home.contacts.answered(raft.ServerID(id))
 		}
-	}
-	if len(ages) == 0 {
-		return math.MaxInt64
 	}
 	slices.Sort(ages)
 	return ages[len(ages)/2]

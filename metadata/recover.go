@@ -73,9 +73,6 @@ func (s *State) Follows(next *State, held ring.Epoch) error {
 	return nil
 }
 
-// Load reads the State that a closed Store has left in dir; nil if there is none.
-func Load(dir string) (*State, error) { return loadState(dir) }
-
 // Found durably stores s, a result of Recovered, for the next Open of dir. Raft then starts with an empty
 // log in that generation's directory.
 func Found(dir string, s *State) error { return saveState(dir, encodingsOf(s)) }

@@ -18,8 +18,7 @@ func begins(s *State, v view) (begin []Transfer, idle bool) {
 	waiting := make(map[pair][]ring.Step)
 	var turns []pair
 	idle = true
-	for i := range s.Ring.Q() {
-		p := ring.Partition(i)
+	for p := range ring.Partition(s.Ring.Q()) {
 		if _, open := s.Transfer(p); open {
 			continue
 		}
@@ -28,7 +27,7 @@ func begins(s *State, v view) (begin []Transfer, idle bool) {
 			continue
 		}
 		idle = false
-		if missing(s, next, v) || s.awaitsConversion(next) || s.Blocking(next, v.services) != nil {
+		if s.needsDownNode(next, v.up) || s.awaitsConversion(next) || s.Blocking(next, v.services) != nil {
 			continue
 		}
 		x := pair{next.From, next.To}
@@ -51,11 +50,6 @@ func begins(s *State, v view) (begin []Transfer, idle bool) {
 	return begin, idle
 }
 
-// missing reports whether a node that step needs is not up.
-func missing(s *State, step ring.Step, v view) bool {
-	return slices.ContainsFunc(needs(s, step), func(id ring.NodeID) bool { return !v.up(id) })
-}
-
 // load counts the open transfers of each node and pair.
 type load struct {
 	s       *State
@@ -68,7 +62,7 @@ type load struct {
 func newLoad(s *State, v view) *load {
 	l := &load{s: s, in: make(map[ring.NodeID]int), out: make(map[ring.NodeID]int), pairs: make(map[pair]int)}
 	for i := range s.Transfers {
-		if step := s.Transfers[i].Step; !missing(s, step, v) {
+		if step := s.Transfers[i].Step; !s.needsDownNode(step, v.up) {
 			l.count(pair{step.From, step.To})
 		}
 	}

@@ -70,10 +70,9 @@ func (s *Store) serveRing(from ring.NodeID, epoch ring.Epoch, body []byte) ([]by
 	if st.Epoch <= epoch {
 		return nil, nil
 	}
-	_, member := st.Member(from)
 	var b []byte
 	var err error
-	if member {
+	if _, member := st.Member(from); member {
 		b, err = s.stateFor(from, epoch, c.Delta)
 	} else {
 		b, err = s.encodings().public()

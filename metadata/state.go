@@ -107,12 +107,9 @@ func (s *State) find(id ring.NodeID) (int, bool) {
 }
 
 // MemberByName is the member of that name: the one that has not left, if any.
-func (s *State) MemberByName(name string) (Member, bool) {
-	var found Member
-	ok := false
+func (s *State) MemberByName(name string) (found Member, ok bool) {
 	for i := range s.Members {
-		m := &s.Members[i]
-		if m.Name == name && (!ok || !m.Gone()) {
+		if m := &s.Members[i]; m.Name == name && (!ok || !m.Gone()) {
 			found, ok = *m, true
 		}
 	}

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -119,6 +120,21 @@ func appendBounded[T any](list []T, x T, limit int) []T {
 		list = list[drop:]
 	}
 	return append(slices.Clone(list), x)
+}
+
+// put sets a key of a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}
+
+// withEntry returns a copy of m, which may be nil, with key set to value.
+func withEntry[K comparable, V any](m map[K]V, key K, value V) map[K]V {
+	m = maps.Clone(m)
+	put(&m, key, value)
+	return m
 }
 
 // setMember puts m in the place of the member with its id, or adds it.

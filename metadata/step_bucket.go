@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"maps"
 	"unicode/utf8"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -40,16 +39,11 @@ func (s *State) bucket(name string, c *wire.BucketChange) (bool, error) {
 	if err := s.setMode(name, props); err != nil {
 		return false, err
 	}
-	buckets := maps.Clone(s.Buckets)
-	if buckets == nil {
-		buckets = make(map[string]wire.BucketProps)
+	if s.Buckets = withEntry(s.Buckets, name, props); props == (wire.BucketProps{}) {
+		delete(s.Buckets, name)
 	}
-	if buckets[name] = props; props == (wire.BucketProps{}) {
-		delete(buckets, name)
+	if len(s.Buckets) == 0 {
+		s.Buckets = nil
 	}
-	if len(buckets) == 0 {
-		buckets = nil
-	}
-	s.Buckets = buckets
 	return true, nil
 }

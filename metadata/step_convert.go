@@ -25,14 +25,6 @@ func (s *State) editPolicy() *ring.Policy {
 	return p
 }
 
-// put sets a key of a map that may be nil.
-func put[K comparable, V any](m *map[K]V, key K, value V) {
-	if *m == nil {
-		*m = make(map[K]V)
-	}
-	(*m)[key] = value
-}
-
 // beginConversion aborts the open transfers, which the leader restarts later, and makes all nodes with slots
 // convert them. For forced, see ring.Ring.Fence.
 func (s *State) beginConversion(forced bool) error {

@@ -18,10 +18,10 @@ func (s *State) join(m *Member) (bool, error) {
 	if old, ok := s.Member(m.ID); ok {
 		switch {
 		case old.Gone() && !old.Home:
-			return false, wire.Errorf(wire.Refused,
-				"node %s (%s) has left this cluster; start it on an empty data directory to come back as a new node", m.ID, old.Name)
+			return false, leftForGood(&old)
 		case old.Staged: // join now instead of with the plan
-			return true, s.joinStaged(&old)
+			s.joinStaged(&old)
+			return true, nil
 		case !old.Gone():
 			return s.address(m)
 		}
@@ -31,6 +31,10 @@ func (s *State) join(m *Member) (bool, error) {
 	}
 	s.Roster = s.Epoch
 	return true, nil
+}
+
+func leftForGood(m *Member) error {
+	return wire.Errorf(wire.Refused, "node %s (%s) has left this cluster; start it on an empty data directory to come back as a new node", m.ID, m.Name)
 }
 
 // enroll makes m a joining member.

@@ -32,7 +32,8 @@ func (s *State) stage(c *Command) (bool, error) {
 	if len(staged) > maxPlan {
 		return false, wire.Errorf(wire.Refused, "%d changes are staged, and more cannot: commit or clear them", maxPlan)
 	}
-	if err := s.tryOut(staged); err != nil {
+	trial := *s
+	if err := trial.applyAll(staged); err != nil {
 		return false, err
 	}
 	s.Plan = staged
@@ -50,14 +51,13 @@ func (s *State) stageJoin(m *Member, id ring.NodeID) (known bool, err error) {
 	case ok && !old.Gone():
 		return true, nil
 	case ok && !old.Home:
-		return false, wire.Errorf(wire.Refused,
-			"node %s (%s) has left this cluster; start it on an empty data directory to come back as a new node", m.ID, old.Name)
+		return false, leftForGood(&old)
 	}
 	return false, s.enroll(m, true)
 }
 
 // joinStaged applies a staged member's join now.
-func (s *State) joinStaged(m *Member) error {
+func (s *State) joinStaged(m *Member) {
 	m.Staged = false
 	s.setMember(*m)
 	s.Plan = slices.DeleteFunc(slices.Clone(s.Plan), func(c Change) bool { return c.Kind == ChangeJoin && c.Node == m.ID })
@@ -65,13 +65,6 @@ func (s *State) joinStaged(m *Member) error {
 		s.Plan = nil
 	}
 	s.Roster = s.Epoch
-	return nil
-}
-
-// tryOut applies changes to a copy of s, as a dry run.
-func (s *State) tryOut(changes []Change) error {
-	next := *s
-	return next.applyAll(changes)
 }
 
 // contradiction rejects removing a node that is another's successor in the same plan, since the ring would

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"cmp"
-	"maps"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -36,8 +35,7 @@ func (s *State) removeService(name string) error {
 		return notRegistered(name)
 	}
 	delete(s.editPolicy().Services, name)
-	s.Removed = maps.Clone(s.Removed)
-	put(&s.Removed, name, s.Epoch)
+	s.Removed = withEntry(s.Removed, name, s.Epoch)
 	return nil
 }
 

@@ -104,17 +104,11 @@ func (s *State) mayBegin(t *Transfer) bool {
 // commit applies an open transfer to the ring. Only its driver may commit it, because only the
 // driver knows that the data is where the ring will send requests.
 func (s *State) commit(c *Command) (bool, error) {
-	i := s.open(c.Session)
+	i, err := s.ending(c, true)
 	if i < 0 {
-		if committed, known := s.Outcome(c.Session); !known || !committed {
-			return false, wire.Errorf(wire.Conflict, "transfer %s is not open", c.Session)
-		}
-		return false, nil
+		return false, err
 	}
 	t := &s.Transfers[i]
-	if t.From != c.From || t.To != c.To {
-		return false, wire.Errorf(wire.Conflict, "transfer %s goes from %q to %q", t.ID, t.From, t.To)
-	}
 	if c.Node != t.Driver() {
 		return false, wire.Errorf(wire.Refused, "transfer %s is committed by %s only, not by %q", t.ID, t.Driver(), c.Node)
 	}
@@ -130,23 +124,31 @@ func (s *State) commit(c *Command) (bool, error) {
 
 // abort gives an open transfer up.
 func (s *State) abort(c *Command) (bool, error) {
-	i := s.open(c.Session)
+	i, err := s.ending(c, false)
 	if i < 0 {
-		if committed, known := s.Outcome(c.Session); !known || committed {
-			return false, wire.Errorf(wire.Conflict, "transfer %s is not open", c.Session)
-		}
-		return false, nil
+		return false, err
 	}
 	t := &s.Transfers[i]
-	if t.From != c.From || t.To != c.To {
-		return false, wire.Errorf(wire.Conflict, "transfer %s goes from %q to %q", t.ID, t.From, t.To)
-	}
 	r, err := s.Ring.Abort(t.Step)
 	if err != nil {
 		return false, wire.Errorf(wire.Conflict, "abort transfer %s: %v", t.ID, err)
 	}
 	s.end(i, r, Ended{ID: t.ID, Step: t.Step, Reason: c.Reason, Epoch: s.Epoch, Since: t.Since, Until: c.At})
 	return true, nil
+}
+
+// ending returns the index of the open transfer that c commits or aborts, or -1. A transfer that has ended
+// that way already is no error.
+func (s *State) ending(c *Command, commit bool) (int, error) {
+	i := s.open(c.Session)
+	if i < 0 {
+		if committed, known := s.Outcome(c.Session); !known || committed != commit {
+			return -1, wire.Errorf(wire.Conflict, "transfer %s is not open", c.Session)
+		}
+	} else if t := &s.Transfers[i]; t.From != c.From || t.To != c.To {
+		return -1, wire.Errorf(wire.Conflict, "transfer %s goes from %q to %q", t.ID, t.From, t.To)
+	}
+	return i, nil
 }
 
 // end takes the i-th open transfer away; r is the ring without it.

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"crypto/sha256"
-	"maps"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -65,10 +64,7 @@ func (s *State) user(op string, c *UserChange) (bool, error) {
 	case opUserRemove:
 		u = auth.User{Removed: max(u.Removed, c.At)}
 	}
-	users := make(auth.Users, len(s.Users)+1)
-	maps.Copy(users, s.Users)
-	users[c.Name] = u
-	s.Users = users
+	s.Users = withEntry(s.Users, c.Name, u)
 	return true, nil
 }
 

@@ -34,6 +34,7 @@ type Store struct {
 	cache     atomic.Pointer[encodedState]
 	inventory atomic.Pointer[Inventory] // see Declare; nil before
 	draining  atomic.Bool               // what this node says of itself; see Drain
+	whole     atomic.Bool               // the last delta did not fit: the next request asks for a whole State
 	leading   atomic.Bool               // this node leads, and has applied what others committed; set by lead
 
 	mu            sync.Mutex                  // held only to read or change the fields below
@@ -42,7 +43,6 @@ type Store struct {
 	watchedLeader ring.NodeID                 // the leader, as reported by a watch
 	history       []*State                    // published lately, oldest first; at most historyKept
 	deltas        map[ring.Epoch]encodedDelta // to the newest of them
-	whole         bool                        // the last delta did not fit: the next watch asks for a whole State
 
 	fetching   chan struct{} // semaphore of one: its holder fetches for all callers
 	announcing chan struct{} // semaphore of one; see proposeProfile
@@ -95,7 +95,7 @@ func openState(cfg *Config, first *State) (st *State, loaded ring.Epoch, err err
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, 0, fmt.Errorf("open metadata: %w", err)
 	}
-	st, err = loadState(cfg.Dir)
+	st, err = Load(cfg.Dir)
 	switch {
 	case err != nil:
 		return nil, 0, fmt.Errorf("open metadata: %w", err)
@@ -152,11 +152,11 @@ func (s *Store) WaitEpoch(ctx context.Context, epoch ring.Epoch) error {
 }
 
 // publish makes st the current State if it is newer.
-func (s *Store) publish(st *State) bool {
+func (s *Store) publish(st *State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if have := s.current.Load(); st.Epoch <= have.Epoch || st.ClusterID != have.ClusterID || st.Generation() != have.Generation() {
-		return false
+		return
 	}
 	if s.cfg.Publishing != nil {
 		s.cfg.Publishing(st)
@@ -166,7 +166,6 @@ func (s *Store) publish(st *State) bool {
 	close(s.changed)
 	s.changed = make(chan struct{})
 	system.Wake(s.wake)
-	return true
 }
 
 // Learn takes a newer State from another node. An older one is ignored; one of

@@ -399,7 +399,7 @@ func TestOpenRefuses(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := loadState(dir); !errors.Is(err, ErrCorruptState) {
+		if _, err := Load(dir); !errors.Is(err, ErrCorruptState) {
 			t.Fatalf("byte %d flipped: %v", i, err)
 		}
 	}

@@ -3,7 +3,9 @@ package metadata
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -145,10 +147,7 @@ func (l *streamLayer) Close() error {
 	l.cancel()
 	l.mu.Lock()
 	l.closed = true
-	conns := make([]*raftConn, 0, len(l.conns))
-	for c := range l.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(l.conns))
 	l.mu.Unlock()
 	for _, c := range conns {
 		_ = c.Close() // both ends learn of it by reading

@@ -1,7 +1,7 @@
 package metadata
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -17,8 +17,7 @@ type Wait struct {
 // do not need them continue.
 func (s *State) Waits(up func(ring.NodeID) bool) []Wait {
 	waiting := make(map[ring.NodeID][]ring.Partition)
-	for i := range s.Ring.Q() {
-		p := ring.Partition(i)
+	for p := range ring.Partition(s.Ring.Q()) {
 		step, more := s.pending(p)
 		if !more {
 			continue
@@ -30,10 +29,9 @@ func (s *State) Waits(up func(ring.NodeID) bool) []Wait {
 		}
 	}
 	waits := make([]Wait, 0, len(waiting))
-	for id, partitions := range waiting {
-		waits = append(waits, Wait{id, partitions})
+	for _, id := range slices.Sorted(maps.Keys(waiting)) {
+		waits = append(waits, Wait{id, waiting[id]})
 	}
-	slices.SortFunc(waits, func(a, b Wait) int { return cmp.Compare(a.Node, b.Node) })
 	return waits
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,12 +93,7 @@ func (w *raftWire) awaitReturn(id raft.ServerID, term uint64) bool {
 
 // follows reports whether raft's configuration has a server.
 func follows(r *raft.Raft, id raft.ServerID) bool {
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.ID == id {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
 // AppendEntriesPipeline implements raft.Transport.

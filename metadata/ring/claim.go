@@ -188,9 +188,6 @@ func (b *board) take(p, s int) {
 	}
 }
 
-// held reports whether node i was in p's list in current: there it costs no move.
-func (b *board) held(p, i int) bool { return b.had[p*len(b.nodes)+i] }
-
 // meet adds d to together for node i, which is not in p's list, and each node that is.
 func (b *board) meet(p, i int, d uint16) {
 	for _, j := range b.row(p) {

@@ -49,7 +49,7 @@ func (v *vacancies) add(p int, d int32) {
 
 // cost is 1 if a place in p's list is a move for node i, else 0.
 func (b *board) cost(p, i int) int {
-	if b.held(p, i) {
+	if b.had[p*len(b.nodes)+i] {
 		return 0
 	}
 	return 1

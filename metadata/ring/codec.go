@@ -3,6 +3,7 @@ package ring
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -149,10 +150,5 @@ func (r *Ring) Nodes() []NodeID {
 			seen[x.Node] = true
 		}
 	}
-	nodes := make([]NodeID, 0, len(seen))
-	for n := range seen {
-		nodes = append(nodes, n)
-	}
-	slices.Sort(nodes)
-	return nodes
+	return slices.Sorted(maps.Keys(seen))
 }

@@ -3,6 +3,7 @@ package ring
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,13 +21,11 @@ const (
 // 26 nodes they are numbers from 1. name gives a node's name.
 func Figure(r *Ring, name func(NodeID) string) string {
 	shares := Shares(r)
-	nodes := make([]NodeID, 0, len(shares))
 	most := 0
-	for node, s := range shares {
-		nodes = append(nodes, node)
+	for _, s := range shares {
 		most = max(most, s.Owned)
 	}
-	slices.SortFunc(nodes, func(a, b NodeID) int {
+	nodes := slices.SortedFunc(maps.Keys(shares), func(a, b NodeID) int {
 		return cmp.Or(strings.Compare(name(a), name(b)), cmp.Compare(a, b))
 	})
 	signs := figureSigns(nodes)

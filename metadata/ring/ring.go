@@ -1,7 +1,5 @@
 package ring
 
-import "slices"
-
 // NodeID is a node's permanent identity: 16 random lower-case hex digits, chosen when its data directory
 // is created. Names and addresses may change.
 type NodeID string
@@ -97,9 +95,7 @@ func (r *Ring) Voters(p Partition, n int) (nodes []NodeID) {
 }
 
 // Place is the slot of node in p's list, -1 if it has none.
-func (r *Ring) Place(p Partition, node NodeID) int {
-	return slices.IndexFunc(r.Assignments[p].Replicas, func(x Replica) bool { return x.Node == node })
-}
+func (r *Ring) Place(p Partition, node NodeID) int { return placeIn(r.Assignments[p].Replicas, node) }
 
 // FirstUp returns the node of p's first readable slot for which up is true, or "" if there is none.
 func (r *Ring) FirstUp(p Partition, up func(NodeID) bool) NodeID {
