@@ -215,3 +215,13 @@ func (s *Store) call(ctx context.Context, to ring.NodeID, op wire.Op, request, r
 	}
 	return nil
 }
+
+// AbortTransfer gives up the open transfer with that session id.
+func (s *Store) AbortTransfer(ctx context.Context, session, reason string) error {
+	st := s.State()
+	i := st.open(session)
+	if i < 0 {
+		return wire.Errorf(wire.NotFound, "transfer %s is not under way", session)
+	}
+	return s.Propose(ctx, Abort(&st.Transfers[i], reason))
+}

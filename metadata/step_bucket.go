@@ -4,6 +4,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Bounds of State.Buckets: every node and client gets all of it.
@@ -46,4 +47,48 @@ func (s *State) bucket(name string, c *wire.BucketChange) (bool, error) {
 		s.Buckets = nil
 	}
 	return true, nil
+}
+
+// ExactCapability is in use once the cluster has had an exact bucket. Unlike other lasting capabilities it
+// is not adopted when all members support it, so an upgraded cluster can roll back until then.
+const ExactCapability = "exact"
+
+// PolicyVersion is the metadata version that brought ring.Policy.
+const PolicyVersion = 4
+
+// Exact reports whether a bucket is exact rather than a quorum bucket.
+func (s *State) Exact(bucket string) bool { return s.Ring.Exact(bucket) }
+
+// WithHashTags returns the State of Birth for a cluster with hash tags, whose buckets are exact by default
+// if exact is set. Nodes below PolicyVersion cannot join it.
+func (s *State) WithHashTags(exact bool) *State {
+	c := *s
+	c.Format, c.Ring = PolicyVersion, s.Ring.WithEpoch(s.Epoch)
+	c.Ring.Policy = ring.Policy{HashTags: true, Default: ring.Mode{Exact: exact}}
+	if exact {
+		c.Used = map[string]int{ExactCapability: 1}
+	}
+	return &c
+}
+
+// setMode gives a bucket the mode that its new properties imply.
+func (s *State) setMode(name string, props wire.BucketProps) error {
+	exact := props.IsExact(s.Ring.Policy.Default.Exact)
+	switch {
+	case props.Exact == wire.SwitchOn && !exact:
+		return wire.Errorf(wire.Refused, "bucket %q cannot be exact and have siblings or sloppy quorums: set exact=false, or siblings=false and sloppy=false, in the same change", name)
+	case exact == s.Exact(name):
+		return nil
+	}
+	if can, least := s.common(ExactCapability, ""); can < 1 {
+		return wire.Errorf(wire.NotSupported, "%s does not support exact buckets: upgrade that member, or restart it without --hold", least.Name)
+	}
+	if _, err := s.use(ExactCapability, 1); err != nil {
+		return err
+	}
+	if len(s.Ring.Policy.Buckets) >= 2*maxBuckets {
+		return wire.Errorf(wire.Refused, "too many buckets are still changing their mode: ringcore service list shows the members that they wait for")
+	}
+	put(&s.editPolicy().Buckets, name, ring.Mode{Exact: exact, Since: s.Epoch})
+	return s.beginConversion(false)
 }
