@@ -120,7 +120,7 @@ func (a *api) authenticate(r *http.Request) *auth.Session {
 	if s := a.logins.find(r); s != nil && token == "" {
 		return s.From(r.RemoteAddr)
 	}
-	return a.auth.Session(auth.Credentials{Listener: "http", Remote: r.RemoteAddr, Token: token, TLS: r.TLS})
+	return a.Auth.Session(auth.Credentials{Listener: "http", Remote: r.RemoteAddr, Token: token, TLS: r.TLS})
 }
 
 func bearerToken(r *http.Request) string {
@@ -133,7 +133,7 @@ func bearerToken(r *http.Request) string {
 // authorize refuses r, before its body is read, or returns the handler that runs next for
 // as long as the caller has the right to. rec is the writer that the handler will get.
 func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next http.Handler) (http.Handler, error) {
-	if a.auth == nil {
+	if a.Auth == nil {
 		return next, nil
 	}
 	c, needed, op := &caller{session: a.authenticate(r)}, need(r, pattern), cmp.Or(pattern, "no route")

@@ -27,7 +27,7 @@ func TestEveryRouteHasAnAccessRule(t *testing.T) {
 func TestHostCheck(t *testing.T) {
 	page := http.Header{"User-Agent": {"Mozilla/5.0"}, "Accept-Language": {"en"}}
 	write := http.Header{"Origin": {"http://other.example"}}
-	open, listed := &api{advertised: "n1.example"}, &api{hosts: []string{"DB.example"}}
+	open, listed := &api{Options: Options{Advertised: "n1.example"}}, &api{Options: Options{Hosts: []string{"DB.example"}}}
 	for i, c := range []struct {
 		api    *api
 		host   string
@@ -43,8 +43,8 @@ func TestHostCheck(t *testing.T) {
 		{open, "192.0.2.1:7402", page, true},
 		{listed, "db.example.:7402", page, true},
 		{listed, "other.example", nil, false},
-		{&api{loopback: true}, "n1", nil, false},
-		{&api{loopback: true, hosts: listed.hosts}, "db.example", nil, true},
+		{&api{Options: Options{Loopback: true}}, "n1", nil, false},
+		{&api{Options: Options{Loopback: true, Hosts: listed.Hosts}}, "db.example", nil, true},
 	} {
 		r := &http.Request{Host: c.host, Header: c.header}
 		if err := c.api.checkHost(r); (err == nil) != c.ok {
@@ -64,7 +64,7 @@ func TestProfilesWithoutCredentials(t *testing.T) {
 	}{{true, "Accept", 200}, {true, "X-Forwarded-For", 403}, {true, "Forwarded", 403}, {false, "Accept", 403}} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/debug/pprof/", nil)
 		r.Header.Set(c.header, "x")
-		(&api{pprof: c.loopback}).localOrUser(func(http.ResponseWriter, *http.Request) {})(w, r)
+		(&api{Options: Options{Pprof: c.loopback}}).localOrUser(func(http.ResponseWriter, *http.Request) {})(w, r)
 		if w.Code != c.want {
 			t.Errorf("%+v: status %d", c, w.Code)
 		}

@@ -40,25 +40,17 @@ type Options struct {
 
 // api holds the handlers. Its only mutable state is metrics, log-ins and the stream limiter.
 type api struct {
+	Options
 	node    Node
-	log     *slog.Logger
+	log     *slog.Logger // Logger, or the default
 	metrics *metrics
 	streams *streamSet // limits open event streams
-	budget  *memory.Budget
 	index   string
 	console *console.Console
 	kv      http.Handler // nil if there is no key/value service
 
 	origins *http.CrossOriginProtection
 	logins  logins
-
-	// See Options.
-	auth            *auth.Guard
-	loopback, pprof bool
-	hosts           []string
-	advertised      string
-	tracer          wire.Tracer
-	watch           WatchFunc
 }
 
 // route is one line of the routing table.
@@ -74,8 +66,7 @@ type route struct {
 func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	a := &api{
 		node: n, log: cmp.Or(opts.Logger, slog.Default()), kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
-		origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer,
-		auth: opts.Auth, pprof: opts.Pprof, hosts: opts.Hosts, advertised: opts.Advertised, watch: opts.Watch,
+		origins: http.NewCrossOriginProtection(), Options: opts,
 	}
 	routes := a.routes()
 	for i := range routes {

@@ -42,7 +42,7 @@ func TestRequestsLeaveRoomForProbes(t *testing.T) {
 // A stalled request without credentials takes no place from users.
 func TestUnauthenticatedRequestsYield(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &api{auth: &auth.Guard{Log: slog.New(slog.DiscardHandler)}, metrics: newMetrics(nil), origins: http.NewCrossOriginProtection()}
+		a := &api{Options: Options{Auth: &auth.Guard{Log: slog.New(slog.DiscardHandler)}}, metrics: newMetrics(nil), origins: http.NewCrossOriginProtection()}
 		l := &conns{limit: 1, limiter: socket.NewLimiter(1)}
 		body, sender := io.Pipe()
 		defer sender.Close()

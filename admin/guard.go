@@ -27,7 +27,7 @@ const (
 func (a *api) guard(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
-		rec := newRecorder(w, r, writeTimeout, a.budget)
+		rec := newRecorder(w, r, writeTimeout, a.Budget)
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		handler, pattern := a.find(mux, r)
 		err := a.admit(r, pattern)
@@ -36,7 +36,7 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 		}
 		if r.Body != http.NoBody {
 			setReadDeadline(w, began.Add(bodyDeadline))
-			own := newBody(a.budget, r)
+			own := newBody(a.Budget, r)
 			defer own.release()
 			if err == nil && pattern != "" {
 				err = own.admit(r.ContentLength)
@@ -46,11 +46,11 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			defer own.linger(rec)
 		}
 		if pattern == kvMount {
-			rec.fetched = memory.NewAccount(a.budget)
+			rec.fetched = memory.NewAccount(a.Budget)
 			defer rec.fetched.Release()
 			r = r.WithContext(memory.WithAccount(r.Context(), rec.fetched))
 		}
-		if a.tracer != nil {
+		if a.Tracer != nil {
 			traced, end := a.trace(r, pattern)
 			r = traced
 			defer func() { end(rec.status) }()

@@ -26,10 +26,10 @@ func (a *api) checkHost(r *http.Request) error {
 	switch {
 	case name == "", name == "localhost", strings.HasSuffix(name, ".localhost"), net.ParseIP(name) != nil:
 		return nil
-	case slices.ContainsFunc(a.hosts, is):
+	case slices.ContainsFunc(a.Hosts, is):
 		return nil
-	case a.loopback:
-	case is(a.advertised), len(a.hosts) == 0 && (!fromBrowser(r) || privateName(name)):
+	case a.Loopback:
+	case is(a.Advertised), len(a.Hosts) == 0 && (!fromBrowser(r) || privateName(name)):
 		return nil
 	}
 	return &problem.Refusal{Code: problem.Host, Detail: fmt.Sprintf(
@@ -62,7 +62,7 @@ func (a *api) localOrUser(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		proxied := slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"},
 			func(header string) bool { return r.Header.Get(header) != "" })
-		if callerOf(r).session.Anonymous() && (!a.pprof || proxied) {
+		if callerOf(r).session.Anonymous() && (!a.Pprof || proxied) {
 			problem.Write(w, r, wire.Errorf(wire.Forbidden, "profiles are served to administrators, and without credentials only to direct requests on loopback"))
 			return
 		}

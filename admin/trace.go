@@ -14,7 +14,7 @@ func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end 
 	if parent == nil && pattern != kvMount {
 		return r, func(int) {}
 	}
-	span := a.tracer.Start(parent, "HTTP "+r.Method+" "+pattern, wire.SpanInfo{Kind: wire.SpanServer, Partition: -1})
+	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+pattern, wire.SpanInfo{Kind: wire.SpanServer, Partition: -1})
 	end = func(int) {}
 	if span != nil {
 		parent = span.Trace()

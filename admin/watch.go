@@ -47,7 +47,7 @@ func keyChange(c *feed.Change) KeyChange {
 // getWatch streams a bucket's changes. An error ends the stream; if it lasts, the client gets it as a
 // problem document when it reconnects.
 func (a *api) getWatch(w http.ResponseWriter, r *http.Request) {
-	if a.watch == nil {
+	if a.Watch == nil {
 		problem.Write(w, r, wire.Errorf(wire.NotSupported, "this node has no key/value service"))
 		return
 	}
@@ -59,7 +59,7 @@ func (a *api) getWatch(w http.ResponseWriter, r *http.Request) {
 	}
 	query := r.URL.Query()
 	from := feed.Position(cmp.Or(r.Header.Get("Last-Event-ID"), query.Get("from")))
-	watcher, err := a.watch(r.Context(), cmp.Or(query.Get("bucket"), defaultBucket), []byte(query.Get("prefix")), from)
+	watcher, err := a.Watch(r.Context(), cmp.Or(query.Get("bucket"), defaultBucket), []byte(query.Get("prefix")), from)
 	if err != nil {
 		problem.Write(w, r, err)
 		return
