@@ -29,31 +29,31 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 		return nil, fmt.Errorf("create %s: %w", name, err)
 	}
 	s := d.newStore(name)
-	s.id, s.open, s.loaded = id, true, true
+	s.id = id
 	// Durable, not End: after a crash, positions that were not durable are used again.
 	s.state = fileState{file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	f, err := createFile(d.fsys, d.path(name), bolt.Records, metaValues(id, &s.state, nil))
 	if err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
 	}
+	return d.adopt(s, f)
+}
+
+// adopt registers a new store as open, with its file.
+func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
+	s.open, s.loaded = true, true
 	s.file.put(s, f)
-	if !d.adopt(s) {
+	d.mu.Lock()
+	closed := d.closed
+	if !closed {
+		delete(d.blocked, s.name) // it referred to a deleted file
+		d.stores[s.name] = s
+	}
+	d.mu.Unlock()
+	if d.limitOpenFiles(); closed {
 		return nil, errors.Join(ErrClosed, s.file.close(s))
 	}
 	return s, nil
-}
-
-// adopt registers a new store, whose file is open; false if the disk is closed.
-func (d *Disk) adopt(s *diskStore) bool {
-	defer d.limitOpenFiles()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
-		return false
-	}
-	delete(d.blocked, s.name) // it referred to a deleted file
-	d.stores[s.name] = s
-	return true
 }
 
 // Open implements Storage.

@@ -154,7 +154,7 @@ func (f *filler) finishLocked() (Store, error) {
 func (f *filler) finishFile() (Store, error) {
 	d := f.disk
 	s := d.newStore(f.name)
-	s.id, s.open, s.loaded, s.maxTime = f.id, true, true, f.maxTime
+	s.id, s.maxTime = f.id, f.maxTime
 	// The log has no entries for this file yet.
 	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	part := d.path(f.name) + tempSuffix
@@ -170,11 +170,7 @@ func (f *filler) finishFile() (Store, error) {
 	}
 	s.use.size = fileSize(d.path(f.name))
 	s.use.rewritten = s.use.size
-	s.file.put(s, b)
-	if !d.adopt(s) {
-		return nil, errors.Join(ErrClosed, s.file.close(s))
-	}
-	return s, nil
+	return d.adopt(s, b)
 }
 
 // Sync waits for pending appends. It does not finish the file.

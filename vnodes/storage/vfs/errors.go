@@ -9,9 +9,7 @@ import (
 )
 
 // IsDiskFull reports whether err means a lack of disk space.
-func IsDiskFull(err error) bool {
-	return system.IsDiskFull(err)
-}
+func IsDiskFull(err error) bool { return system.IsDiskFull(err) }
 
 // IsExhausted reports whether err means a lack of disk space, descriptors or memory.
 func IsExhausted(err error) bool {

@@ -183,3 +183,7 @@ func RemoveDurably(fsys FS, path string) error {
 	}
 	return fsys.SyncDir(filepath.Dir(path))
 }
+
+// Reserve allocates the first size bytes of the file at path, so that writes there succeed on a
+// full disk. It does nothing on file systems without fallocate.
+func Reserve(path string, size int64) error { return system.Reserve(path, size) }
