@@ -27,10 +27,10 @@ linters:
             - pkg: github.com/hashicorp/go-hclog
               desc: it is raft's logger, in metadata only
         memberlist:
-          files: ["$all", "!**/dataplane/*.go"]
+          files: ["$all", "!**/dataplane/internal/gossip/*.go"]
           deny:
             - pkg: github.com/hashicorp/memberlist
-              desc: memberlist is imported in dataplane only
+              desc: memberlist is imported in gossip only
         bolt:
           files: ["$all", "!**/vnodes/storage/internal/bolt/*.go", "!**/vnodes/storage/pagesize_test.go", "!**/metadata/raft*.go"]
           deny:

@@ -103,7 +103,7 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 
 // ServeStream answers a stream that another node has opened with the request first. It returns
 // when the stream has ended.
-func (m *Manager) ServeStream(ctx context.Context, st env.Stream, first wire.Frame) {
+func (m *Manager) ServeStream(ctx context.Context, st Stream, first wire.Frame) {
 	if !m.env.Tasks.Enter() {
 		return
 	}
@@ -112,13 +112,21 @@ func (m *Manager) ServeStream(ctx context.Context, st env.Stream, first wire.Fra
 	defer stop()
 	in := transfer.NewInbound(m.env, st, first)
 	var err error
-	switch serve := m.handlers[first.Op]; {
+	switch op := first.Op; {
 	case int(first.Partition) >= m.env.Rings.Ring().Q():
 		err = wire.Errorf(wire.BadRequest, "no such partition")
-	case serve == nil:
-		err = wire.Errorf(wire.BadRequest, "operation %d on a stream", first.Op)
+	case op == wire.OpHandoff:
+		err = m.handoffs.Serve(ctx, in)
+	case op == wire.OpConfirm:
+		err = transfer.ServeConfirm(ctx, m.slots, in)
+	case op == wire.OpBarrier:
+		err = m.groups.ServeBarrier(ctx, in)
+	case op == wire.OpHolds, op == wire.OpHintsFor:
+		err = m.hints.Serve(ctx, in)
+	case op == wire.OpPull, op == wire.OpCompare, op == wire.OpKeeps:
+		err = m.repair.Serve(ctx, in)
 	default:
-		err = serve(ctx, in)
+		err = wire.Errorf(wire.BadRequest, "operation %d on a stream", op)
 	}
 	if err != nil {
 		in.Fail(&first, err)

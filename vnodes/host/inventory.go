@@ -11,15 +11,14 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Inventory returns this node's services.
-func (m *Manager) Inventory() env.Inventory {
-	v := env.Inventory{Running: make(map[string]int), Idle: make(map[string]int), Removed: ring.Epoch(m.env.Journal.Uint64(journal.RemovedKey))}
+func (m *Manager) Inventory() Inventory {
+	v := Inventory{Running: make(map[string]int), Idle: make(map[string]int), Removed: ring.Epoch(m.env.Journal.Uint64(journal.RemovedKey))}
 	for _, svc := range m.env.Services {
 		v.Running[svc.Name] = svc.N
 	}
@@ -73,7 +72,7 @@ func (m *Manager) deleteService(name string) error {
 		return err
 	}
 	svc := service.Bare(name, 0)
-	maps.DeleteFunc(m.idleSizes, func(id service.VnodeID, _ storage.Digest) bool { return id.Service == svc.ID })
+	maps.DeleteFunc(m.idle.sizes, func(id service.VnodeID, _ storage.Digest) bool { return id.Service == svc.ID })
 	if err := m.groups.Forget(svc); err != nil {
 		return err
 	}
@@ -138,6 +137,11 @@ func (m *Manager) forgetRemoved() error {
 	return err
 }
 
+// idleFiles is what is known of the files of idle services. The ownership lock guards it.
+type idleFiles struct {
+	sizes map[service.VnodeID]storage.Digest // once read
+}
+
 // idleDigests returns the digests of the idle services' slot files, by service and partition. Each file
 // is read once. One that cannot be read is left out, and is the error.
 func (m *Manager) idleDigests() (all map[string]map[ring.Partition]storage.Digest, failed error) {
@@ -164,7 +168,7 @@ func (m *Manager) idleDigest(svc *service.Service, p ring.Partition) (storage.Di
 	m.slots.Ownership.Lock() // excludes a removal
 	defer m.slots.Ownership.Unlock()
 	name := svc.File(p)
-	if d, ok := m.idleSizes[svc.Slot(p)]; ok || !m.env.Journal.HasFile(name) {
+	if d, ok := m.idle.sizes[svc.Slot(p)]; ok || !m.env.Journal.HasFile(name) {
 		return d, nil
 	}
 	st, err := m.env.Storage.Open(m.env.Identity(svc, p, ""), name)
@@ -172,6 +176,6 @@ func (m *Manager) idleDigest(svc *service.Service, p ring.Partition) (storage.Di
 		return storage.Digest{}, err
 	}
 	d := storage.Estimate(st)
-	m.idleSizes[svc.Slot(p)] = d
+	m.idle.sizes[svc.Slot(p)] = d
 	return d, st.Close()
 }

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
@@ -32,21 +30,20 @@ type Manager struct {
 	handoffs *handoff.Part
 	hints    *hints.Part
 	repair   *repair.Part
-	handlers map[wire.Op]transfer.Handler // of streams
 
-	started   time.Time
-	frozen    atomic.Bool                        // see Freeze
-	idleSizes map[service.VnodeID]storage.Digest // of idle services' files, once read; guarded by the ownership lock
+	started time.Time
+	frozen  atomic.Bool // see Freeze
+	idle    *idleFiles
 }
 
 // Open starts the vnodes of a node: it resumes what a crash interrupted, then
 // follows the ring until Close.
-func Open(cfg env.Config) (*Manager, error) {
+func Open(cfg Config) (*Manager, error) {
 	e, err := env.Open(cfg)
 	if err != nil {
 		return nil, err
 	}
-	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), started: time.Now(), idleSizes: make(map[service.VnodeID]storage.Digest)}
+	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), started: time.Now(), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
 	if err := m.compose(); err != nil {
 		e.Stop()
 		return nil, errors.Join(err, e.Close())
@@ -84,11 +81,6 @@ func (m *Manager) compose() (err error) {
 		},
 	})
 	m.repair = repair.New(repair.Needs{Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Staging: m.handoffs, Hinted: m.hints.KeptPartitions})
-	m.handlers = map[wire.Op]transfer.Handler{
-		wire.OpHandoff: m.handoffs.Serve, wire.OpBarrier: m.groups.ServeBarrier, wire.OpConfirm: transfer.ServeConfirm(m.slots),
-	}
-	maps.Copy(m.handlers, m.hints.Handlers())
-	maps.Copy(m.handlers, m.repair.Handlers())
 	return nil
 }
 

@@ -4,17 +4,13 @@ import (
 	"path/filepath"
 
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
-	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
-	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Progress lists the transfers that this node drives now, and the refills that it has queued.
-func (m *Manager) Progress() []transfer.Progress {
+func (m *Manager) Progress() []Progress {
 	return append(m.jobs.Progress(), m.repair.Progress()...)
 }
 
@@ -41,20 +37,20 @@ func (m *Manager) Vacant() bool {
 }
 
 // Repairs reports what this node has compared.
-func (m *Manager) Repairs() repair.RepairReport { return m.repair.Report() }
+func (m *Manager) Repairs() RepairReport { return m.repair.Report() }
 
 // Faults lists this node's files that are damaged or being rebuilt, by name. It includes
 // everything found by a scrub pass that has ended.
-func (m *Manager) Faults() []env.Fault { return m.repair.ListFaults() }
+func (m *Manager) Faults() []Fault { return m.repair.ListFaults() }
 
 // FaultCounts counts damage and what was done about it.
-func (m *Manager) FaultCounts() repair.FaultCounts { return m.repair.FaultCounts() }
+func (m *Manager) FaultCounts() FaultCounts { return m.repair.FaultCounts() }
 
 // CompareCounts reports the counters of anti-entropy.
-func (m *Manager) CompareCounts() repair.CompareCounts { return m.repair.CompareCounts() }
+func (m *Manager) CompareCounts() CompareCounts { return m.repair.CompareCounts() }
 
 // Groups describes the replicas of exact partitions that were used since the start.
-func (m *Manager) Groups() (all []exact.GroupStatus, counts exact.GroupCounts) {
+func (m *Manager) Groups() (all []GroupStatus, counts GroupCounts) {
 	return m.groups.Statuses()
 }
 

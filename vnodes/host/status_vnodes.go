@@ -15,18 +15,18 @@ import (
 
 // VnodeInfo is the status of one vnode.
 type VnodeInfo struct {
-	Service   string             `json:"service"`
-	Partition ring.Partition     `json:"partition"`
-	Slot      int                `json:"slot"`             // in the partition's list; -1 for a fallback, or one that is to go
-	For       ring.NodeID        `json:"for,omitempty"`    // a fallback's: the node that it stands in for
-	State     string             `json:"state"`            // serving, switching, catching up, waiting, lost, gone, or idle: not used since the start
-	Reason    string             `json:"reason,omitempty"` // of waiting and lost
-	Queue     int                `json:"queue"`            // requests and tasks that wait for the worker
-	Busy      bool               `json:"busy,omitempty"`   // the worker has been with one of them for too long
-	Requests  uint64             `json:"requests"`         // that came, since the vnode was opened
-	Latency   time.Duration      `json:"latency_ns"`       // from a request's arrival to its reply, smoothed; 0 if none was timed
-	Digest    *storage.Digest    `json:"digest,omitempty"` // nil while its file is not open, or cannot be read
-	Group     *exact.GroupStatus `json:"group,omitempty"`  // nil unless its log is in use
+	Service   string          `json:"service"`
+	Partition ring.Partition  `json:"partition"`
+	Slot      int             `json:"slot"`             // in the partition's list; -1 for a fallback, or one that is to go
+	For       ring.NodeID     `json:"for,omitempty"`    // a fallback's: the node that it stands in for
+	State     string          `json:"state"`            // serving, switching, catching up, waiting, lost, gone, or idle: not used since the start
+	Reason    string          `json:"reason,omitempty"` // of waiting and lost
+	Queue     int             `json:"queue"`            // requests and tasks that wait for the worker
+	Busy      bool            `json:"busy,omitempty"`   // the worker has been with one of them for too long
+	Requests  uint64          `json:"requests"`         // that came, since the vnode was opened
+	Latency   time.Duration   `json:"latency_ns"`       // from a request's arrival to its reply, smoothed; 0 if none was timed
+	Digest    *storage.Digest `json:"digest,omitempty"` // nil while its file is not open, or cannot be read
+	Group     *GroupStatus    `json:"group,omitempty"`  // nil unless its log is in use
 }
 
 // Load adds up a node's vnodes.
@@ -128,11 +128,11 @@ func stateOf(p slot.Phase) string {
 
 // Copy is what one vnode of this node holds under a key, readable or not.
 type Copy struct {
-	For    ring.NodeID        // of a hint: whose it is; else empty
-	State  string             // as VnodeInfo's
-	Record *vnodes.Record     // nil if it holds none
-	Err    error              // why that is not known
-	Group  *exact.GroupStatus // as VnodeInfo's
+	For    ring.NodeID    // of a hint: whose it is; else empty
+	State  string         // as VnodeInfo's
+	Record *vnodes.Record // nil if it holds none
+	Err    error          // why that is not known
+	Group  *GroupStatus   // as VnodeInfo's
 }
 
 // Copies are what this node holds under the key of a record: in its own slot, if it has one,

@@ -91,7 +91,7 @@ func (h *Part) Schedule() {
 	h.source.cleaner.schedule()
 }
 
-// Serve is the handler of OpHandoff.
+// Serve serves a stream of OpHandoff.
 func (h *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
 	return h.target.receive(ctx, in)
 }

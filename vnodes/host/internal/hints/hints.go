@@ -1,6 +1,7 @@
 package hints
 
 import (
+	"context"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -45,9 +46,12 @@ func (h *Part) Start() {
 	}
 }
 
-// Handlers returns those of the part's streams.
-func (h *Part) Handlers() map[wire.Op]transfer.Handler {
-	return map[wire.Op]transfer.Handler{wire.OpHolds: transfer.Question(h.witness.serveHolds), wire.OpHintsFor: transfer.Question(h.witness.serveHintsFor)}
+// Serve serves a stream of OpHolds or OpHintsFor.
+func (h *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
+	if in.First.Op == wire.OpHolds {
+		return transfer.Answer(ctx, in, h.witness.serveHolds)
+	}
+	return transfer.Answer(ctx, in, h.witness.serveHintsFor)
 }
 
 // Held reports whether some node may hold hints for owner's slot of p, as far as this one has been told.

@@ -12,7 +12,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
-	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
 // witness is this node's role in other nodes' leases: it records them, reports them
@@ -27,7 +26,7 @@ type witness struct {
 }
 
 // serveHolds answers OpHolds.
-func (lw *witness) serveHolds(ctx context.Context, _ *transfer.Inbound, open *leaseMessage) (known any, err error) {
+func (lw *witness) serveHolds(ctx context.Context, open *leaseMessage) (known any, err error) {
 	switch {
 	case open.Note == nil && open.HandOver == nil || !validNode(open.Owner) || !validNode(open.Holder):
 		err = wire.Errorf(wire.BadRequest, "a hint lease must name its owner, its holder and its slots")
@@ -91,7 +90,7 @@ func (lw *witness) reaches(ctx context.Context, node ring.NodeID) bool {
 }
 
 // serveHintsFor lists what is held for a node.
-func (lw *witness) serveHintsFor(_ context.Context, _ *transfer.Inbound, ask *hintsFor) (any, error) {
+func (lw *witness) serveHintsFor(_ context.Context, ask *hintsFor) (any, error) {
 	if ask.Asks == ask.Owner {
 		lw.fallbacks.heardFrom(ask.Owner) // before the answer is assembled
 	}

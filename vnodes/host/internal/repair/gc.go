@@ -95,7 +95,7 @@ func (gc *tombstoneGC) askKeeps(ctx context.Context, node ring.NodeID, t uint64)
 }
 
 // serveKeeps answers OpKeeps.
-func (gc *tombstoneGC) serveKeeps(_ context.Context, _ *transfer.Inbound, ask *keepsAsk) (any, error) {
+func (gc *tombstoneGC) serveKeeps(_ context.Context, ask *keepsAsk) (any, error) {
 	partitions, err := gc.keeps(ask.Time)
 	return keepsAnswer{partitions}, err
 }

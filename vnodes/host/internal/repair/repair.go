@@ -71,11 +71,15 @@ func (rp *Part) Start() {
 	}
 }
 
-// Handlers returns those of the part's streams.
-func (rp *Part) Handlers() map[wire.Op]transfer.Handler {
-	return map[wire.Op]transfer.Handler{
-		wire.OpPull: rp.servePull, wire.OpCompare: rp.comparer.serve, wire.OpKeeps: transfer.Question(rp.gc.serveKeeps),
+// Serve serves a stream of OpPull, OpCompare or OpKeeps.
+func (rp *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
+	switch in.First.Op {
+	case wire.OpPull:
+		return rp.servePull(ctx, in)
+	case wire.OpCompare:
+		return rp.comparer.serve(ctx, in)
 	}
+	return transfer.Answer(ctx, in, rp.gc.serveKeeps)
 }
 
 // AfterRestart has this node's slots get what they have missed while it was stopped. It is called once, before the

@@ -31,9 +31,9 @@ func Confirm(ctx context.Context, slots *slot.Table, svc *service.Service, r *ri
 	return err
 }
 
-// ServeConfirm returns the handler of OpConfirm.
-func ServeConfirm(slots *slot.Table) Handler {
-	return Question(func(ctx context.Context, in *Inbound, q *confirmOpen) (any, error) {
+// ServeConfirm serves a stream of OpConfirm.
+func ServeConfirm(ctx context.Context, slots *slot.Table, in *Inbound) error {
+	return Answer(ctx, in, func(ctx context.Context, q *confirmOpen) (any, error) {
 		return nil, checkServing(ctx, slots, in, q.Services)
 	})
 }

@@ -1,7 +1,7 @@
 // Package transfer carries records between the slots of different nodes, for all parts of a host.
 //
-// A stream has a connection of its own. The node that dials holds a [Pipe], and the other an [Inbound], which a
-// [Handler] serves. Records travel in chunks, which a [Chunker] fills: the dialling side pushes them with Pipe.Chunk,
+// A stream has a connection of its own. The node that dials holds a [Pipe], and the other an [Inbound].
+// Records travel in chunks, which a [Chunker] fills: the dialling side pushes them with Pipe.Chunk,
 // or pulls them with Pipe.Receive. [Push] and [Confirm] are the exchanges that several parts need.
 //
 // A [Job] is one such piece of work with its [Progress]. [Jobs] runs them as tasks of the env, and lists them.

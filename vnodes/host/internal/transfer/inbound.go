@@ -10,34 +10,30 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 )
 
-// Inbound is the end of a stream that another node has dialled.
+// Inbound is the end of a stream that another node has dialled. An error of the function that serves it becomes
+// the answer to the first frame.
 type Inbound struct {
 	Stream env.Stream
 	First  wire.Frame // the request that has opened it
 	env    *env.Env
 }
 
-// Handler serves a stream. An error that it returns becomes the answer to the first frame.
-type Handler func(context.Context, *Inbound) error
-
 // NewInbound returns the end of a stream that has begun with first.
 func NewInbound(e *env.Env, st env.Stream, first wire.Frame) *Inbound {
 	return &Inbound{Stream: st, First: first, env: e}
 }
 
-// Question returns the handler of a stream that has one question and one answer, both JSON. A nil answer is empty.
-func Question[Q any](answer func(context.Context, *Inbound, *Q) (any, error)) Handler {
-	return func(ctx context.Context, in *Inbound) error {
-		var q Q
-		if err := in.Decode(&q); err != nil {
-			return err
-		}
-		a, err := answer(ctx, in, &q)
-		if err != nil {
-			return err
-		}
-		return in.Accept(a)
+// Answer serves a stream that has one question and one answer, both JSON. A nil answer is empty.
+func Answer[Q any](ctx context.Context, in *Inbound, answer func(context.Context, *Q) (any, error)) error {
+	var q Q
+	if err := in.Decode(&q); err != nil {
+		return err
 	}
+	a, err := answer(ctx, &q)
+	if err != nil {
+		return err
+	}
+	return in.Accept(a)
 }
 
 // Partition is the one that the stream is about.
