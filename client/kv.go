@@ -29,15 +29,22 @@ type Object struct {
 	Fields map[string][]byte
 }
 
-// Sibling is one of several values of a key, with the fields Value and Expires.
-type Sibling = kvcall.Sibling
+// Sibling is one of several values of a key.
+type Sibling struct {
+	Value   []byte
+	Expires time.Time // zero for never
+}
 
-// object returns its arguments with the client's Context and ErrNotFound.
+// object returns its arguments with the client's types and ErrNotFound.
 func object(o kvcall.Object, err error) (Object, error) {
 	if err == kvcall.ErrNotFound { //nolint:errorlint // callers may compare with ==
 		err = ErrNotFound
 	}
-	return Object{Value: o.Value, Expires: o.Expires, Context: Context{o.Context}, Siblings: o.Siblings, Fields: o.Fields}, err
+	obj := Object{Value: o.Value, Expires: o.Expires, Context: Context{o.Context}, Fields: o.Fields}
+	for _, s := range o.Siblings {
+		obj.Siblings = append(obj.Siblings, Sibling(s))
+	}
+	return obj, err
 }
 
 // Get reads a key. It returns ErrNotFound if the key has no value.
