@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -39,25 +40,17 @@ type Options struct {
 
 // api holds the handlers. Its only mutable state is metrics, log-ins and the stream limiter.
 type api struct {
+	Options
 	node    Node
-	log     *slog.Logger
+	log     *slog.Logger // Logger, or the default
 	metrics *metrics
 	streams *streamSet // limits open event streams
-	budget  *memory.Budget
 	index   string
 	console *console.Console
 	kv      http.Handler // nil if there is no key/value service
 
 	origins *http.CrossOriginProtection
 	logins  logins
-
-	// See Options.
-	auth            *auth.Guard
-	loopback, pprof bool
-	hosts           []string
-	advertised      string
-	tracer          wire.Tracer
-	watch           WatchFunc
 }
 
 // route is one line of the routing table.
@@ -71,14 +64,9 @@ type route struct {
 // /v1/ping. It checks origins for all and caps the bodies of its own routes; kv
 // caps its own.
 func Handler(n Node, kv http.Handler, opts Options) http.Handler {
-	log := opts.Logger
-	if log == nil {
-		log = slog.Default()
-	}
 	a := &api{
-		node: n, log: log, kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
-		origins: http.NewCrossOriginProtection(), loopback: opts.Loopback, budget: opts.Budget, tracer: opts.Tracer,
-		auth: opts.Auth, pprof: opts.Pprof, hosts: opts.Hosts, advertised: opts.Advertised, watch: opts.Watch,
+		node: n, log: cmp.Or(opts.Logger, slog.Default()), kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
+		origins: http.NewCrossOriginProtection(), Options: opts,
 	}
 	routes := a.routes()
 	for i := range routes {

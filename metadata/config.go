@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -50,14 +51,6 @@ type Config struct {
 type raftDisk interface {
 	raft.LogStore
 	raft.StableStore
-}
-
-// wrapDisk is the disk that raft gets.
-func (c *Config) wrapDisk(l raftDisk) raftDisk {
-	if c.disk == nil {
-		return l
-	}
-	return c.disk(l)
 }
 
 // Caller carries requests to other nodes. Any goroutine calls it.
@@ -113,11 +106,6 @@ func (c Config) withDefaults() Config {
 	if c.Mutual == nil {
 		c.Mutual = c.Up
 	}
-	if c.VoterPatience == 0 {
-		c.VoterPatience = 30 * time.Second
-	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.VoterPatience, c.Logger = cmp.Or(c.VoterPatience, 30*time.Second), cmp.Or(c.Logger, slog.Default())
 	return c
 }

@@ -63,39 +63,19 @@ func (s *Store) raftDelivers() bool {
 // the rest, rotated differently on every node.
 func (s *Store) others() []ring.NodeID {
 	st := s.State()
-	type candidate struct {
-		id   ring.NodeID
-		rank int
-	}
-	var list []candidate
-	own := 0
-	for i := range st.Members {
-		m := &st.Members[i]
-		switch {
-		case m.ID == s.self:
-			own = i
-			continue
-		case m.Gone():
-			continue
+	ids, rank := st.Others(s.self), make(map[ring.NodeID]int)
+	for _, id := range ids {
+		if !s.cfg.Up(id) {
+			rank[id] += 2
 		}
-		rank := 0
-		if !s.cfg.Up(m.ID) {
-			rank += 2
+		if m, _ := st.Member(id); !m.Voter {
+			rank[id]++
 		}
-		if !m.Voter {
-			rank++
-		}
-		list = append(list, candidate{m.ID, rank})
 	}
-	if len(list) > 0 {
-		own %= len(list)
-		list = slices.Concat(list[own:], list[:own])
+	if own, ok := st.find(s.self); ok && len(ids) > 0 {
+		ids = slices.Concat(ids[own%len(ids):], ids[:own%len(ids)])
 	}
-	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Compare(a.rank, b.rank) })
-	ids := make([]ring.NodeID, len(list))
-	for i, c := range list {
-		ids[i] = c.id
-	}
+	slices.SortStableFunc(ids, func(a, b ring.NodeID) int { return cmp.Compare(rank[a], rank[b]) })
 	return ids
 }
 
@@ -103,11 +83,7 @@ func (s *Store) others() []ring.NodeID {
 func (s *Store) watch(from ring.NodeID) error {
 	asked := time.Now()
 	var r watchReply
-	body, err := json.Marshal(watchCall{Delta: s.wantsDelta()})
-	if err != nil {
-		return err
-	}
-	if err := s.call(s.ctx, from, wire.OpWatch, body, &r); err != nil {
+	if err := s.call(s.ctx, from, wire.OpWatch, watchCall{Delta: !s.whole.Load()}, &r); err != nil {
 		return err
 	}
 	if r.Contact >= 0 && r.HeldMS >= 0 {
@@ -120,30 +96,17 @@ func (s *Store) watch(from ring.NodeID) error {
 	return s.learn(r.State)
 }
 
-// wantsDelta reports whether the next answer may be a delta.
-func (s *Store) wantsDelta() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.whole
-}
-
 // learn applies a reply. If that fails, the next request asks for a whole State.
 func (s *Store) learn(b []byte) error {
 	err := s.learnChanges(b)
-	s.mu.Lock()
-	s.whole = err != nil
-	s.mu.Unlock()
+	s.whole.Store(err != nil)
 	return err
 }
 
 // probe asks a member which raft log index it has applied.
 func (s *Store) probe(id ring.NodeID) (uint64, error) {
-	body, err := json.Marshal(watchCall{Probe: true})
-	if err != nil {
-		return 0, err
-	}
 	var r watchReply
-	err = s.call(s.ctx, id, wire.OpWatch, body, &r)
+	err := s.call(s.ctx, id, wire.OpWatch, watchCall{Probe: true}, &r)
 	return r.Applied, err
 }
 
@@ -241,7 +204,7 @@ func (s *Store) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) e
 		if s.State().Epoch >= epoch || ctx.Err() != nil {
 			break
 		}
-		if err := s.fetchFrom(ctx, id, s.wantsDelta()); err != nil {
+		if err := s.fetchFrom(ctx, id, !s.whole.Load()); err != nil {
 			last = err
 		}
 	}

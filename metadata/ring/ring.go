@@ -1,7 +1,5 @@
 package ring
 
-import "slices"
-
 // NodeID is a node's permanent identity: 16 random lower-case hex digits, chosen when its data directory
 // is created. Names and addresses may change.
 type NodeID string
@@ -97,9 +95,7 @@ func (r *Ring) Voters(p Partition, n int) (nodes []NodeID) {
 }
 
 // Place is the slot of node in p's list, -1 if it has none.
-func (r *Ring) Place(p Partition, node NodeID) int {
-	return slices.IndexFunc(r.Assignments[p].Replicas, func(x Replica) bool { return x.Node == node })
-}
+func (r *Ring) Place(p Partition, node NodeID) int { return placeIn(r.Assignments[p].Replicas, node) }
 
 // FirstUp returns the node of p's first readable slot for which up is true, or "" if there is none.
 func (r *Ring) FirstUp(p Partition, up func(NodeID) bool) NodeID {
@@ -119,4 +115,31 @@ func (r *Ring) WithEpoch(e Epoch) *Ring {
 	c := *r
 	c.Epoch = e
 	return &c
+}
+
+// An Epoch has two parts: the generation of the metadata, and a change counter. Every epoch of a
+// later generation is greater than any of an earlier one, so epochs compare without regard to
+// generations.
+//
+//	bits 63 to 40: generation, 0 from birth, +1 for each recovery | bits 39 to 0: change
+//
+// A recovery sets the same bits of each Gen, so those of two generations never collide.
+const generationShift = 40
+
+// Generation is the generation that e belongs to.
+func (e Epoch) Generation() uint64 { return uint64(e) >> generationShift }
+
+// FirstEpoch is the first epoch of a generation.
+func FirstEpoch(generation uint64) Epoch { return Epoch(generation<<generationShift | 1) }
+
+// InGeneration returns r at the start of a later generation: the same lists, with an epoch and gens above
+// any of an earlier generation.
+func (r *Ring) InGeneration(generation uint64) *Ring {
+	c := r.WithEpoch(FirstEpoch(generation))
+	c.Assignments = make([]Assignment, len(r.Assignments))
+	for p, a := range r.Assignments {
+		a.Gen = Gen(generation<<generationShift) | a.Gen&(1<<generationShift-1)
+		c.Assignments[p] = a
+	}
+	return c
 }

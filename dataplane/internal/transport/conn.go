@@ -30,9 +30,12 @@ type conn struct {
 	session *auth.Session   // nil for a node, and without security
 	ctx     context.Context // done when the connection is gone
 
-	frames  *wire.Reader // reader only, like the next two
+	frames  *wire.Reader // reader only, like the next five
 	timed   bool         // reading has a deadline
 	transit transit
+	spare   []Request // for short requests
+	free    *Request  // for the next request; see Origin.Recycle. May be nil
+	now     time.Time // a reading of the clock that is fresh enough for the next request; else zero
 	silence silence
 
 	budget      *memory.Budget
@@ -76,7 +79,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	n, err := c.c.Read(p)
 	if n > 0 {
-		c.silence.note(time.Now())
+		c.now = time.Now()
+		c.silence.note(c.now)
 	}
 	return n, err
 }
@@ -97,6 +101,7 @@ func (c *conn) read() error {
 		if c.out.Full() { // back-pressure: the caller is not reading its replies
 			batch.End()
 			c.out.WaitRoom()
+			c.now = time.Time{}
 		}
 	}
 }
@@ -116,10 +121,13 @@ func (c *conn) handle(f wire.Frame) error {
 		return net.ErrClosed
 	}
 	held, room := c.frames.Held()
-	now := time.Now()
+	r, now := c.newRequest(len(f.Body)), c.now
+	if c.now = (time.Time{}); now.IsZero() {
+		now = time.Now()
+	}
 	age := c.transit.age(now, f.Sent)
 	c.silence.note(now) // the frame may come from the reader's buffer
-	r := &Request{Header: f.Header, Body: f.Body, From: c.from, conn: c, held: held, arrived: now, transit: age, delayed: c.silence.overlaps(now, age)}
+	*r = Request{Header: f.Header, Body: f.Body, From: c.from, conn: c, held: held, arrived: now, transit: age, delayed: c.silence.overlaps(now, age)}
 	late := f.TimeoutMS > 0 && age >= f.Timeout()
 	if late && age > longTransit {
 		return fmt.Errorf("request dropped: %v in transit exceed its timeout", age)
@@ -160,10 +168,26 @@ func (c *conn) handle(f wire.Frame) error {
 	return nil
 }
 
+// newRequest allocates a Request for a body of n bytes. Short ones come in groups, so one that lives long pins the
+// bodies of its group.
+func (c *conn) newRequest(n int) (r *Request) {
+	switch {
+	case n > shortBody:
+		return new(Request)
+	case c.free != nil:
+		r, c.free = c.free, nil
+		return r
+	case len(c.spare) == 0:
+		c.spare = make([]Request, 8)
+	}
+	r, c.spare = &c.spare[0], c.spare[1:]
+	return r
+}
+
 // charge takes a body of medium length from the budget if the connection has more than its
 // allowance under way. The reader has charged long bodies.
 func (c *conn) charge(r *Request, underWay int64) bool {
-	if r.held > 0 || len(r.Body) <= freeBody || underWay <= memory.Allowance {
+	if r.held > 0 || len(r.Body) <= shortBody || underWay <= memory.Allowance {
 		return true
 	}
 	if !c.budget.Take(len(r.Body)) {

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
@@ -28,13 +32,12 @@ type backupFlags struct {
 func (f *backupFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.services, "service", nil, "only these services; all by default")
 	cmd.Flags().IntVar(&f.parallel, "parallel", 4, "partitions at a time")
-}
-
-func (f *backupFlags) check() error {
-	if f.parallel < 1 || f.parallel > 64 {
-		return base.Usagef("pass for example --parallel 4", "--parallel is %d, must be 1 to 64", f.parallel)
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if f.parallel < 1 || f.parallel > 64 {
+			return base.Usagef("pass for example --parallel 4", "--parallel is %d, must be 1 to 64", f.parallel)
+		}
+		return nil
 	}
-	return nil
 }
 
 // client copies records through api, and counts them in p.
@@ -67,13 +70,7 @@ final name only when it is complete.
 
 With --base the backup is incremental. A restore then needs the base too, so keep them side by side.`,
 		Example: "  ringcore backup /backups/monday\n  ringcore backup /backups/tuesday --base /backups/monday\n  ringcore restore /backups/tuesday --verify",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(); err != nil {
-				return err
-			}
-			return a.backup(cmd.Context(), args[0], f)
-		},
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.backup(cmd.Context(), args[0], f) },
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
@@ -114,8 +111,8 @@ func (a *app) backup(ctx context.Context, dir string, f *backupFlags) error {
 		return err
 	}
 	m := backupclient.NewManifest(&view)
-	var members []admin.MemberView
-	if err := api.Get(ctx, "/v1/members", nil, &members); err != nil {
+	members, err := api.Members(ctx)
+	if err != nil {
 		return err
 	}
 	if m.Services, err = f.backedUp(&view, members); err != nil {
@@ -149,14 +146,11 @@ func (a *app) backup(ctx context.Context, dir string, f *backupFlags) error {
 
 // serviceNames lists services for people.
 func serviceNames(all []admin.BackupService) string {
-	text := ""
-	for i, s := range all {
-		if i > 0 {
-			text += ", "
-		}
-		text += s.Name
+	var names []string
+	for _, s := range all {
+		names = append(names, s.Name)
 	}
-	return text
+	return strings.Join(names, ", ")
 }
 
 // openBase opens the backup that an incremental one is to build on; nil if it is to be full.
@@ -171,9 +165,10 @@ func (f *backupFlags) openBase(view *admin.BackupView) (backup.Chain, error) {
 	b := chain.Newest()
 	switch {
 	case b.ClusterID != view.ClusterID:
-		return nil, &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("%s is a backup of cluster %s, this is %s", f.base, b.ClusterID, view.ClusterID), Hint: "make a full backup, without --base"}
+		return nil, base.Failf(base.ExitRefused, "make a full backup, without --base", "%s is a backup of cluster %s, this is %s", f.base, b.ClusterID, view.ClusterID)
 	case b.Partitions != view.Partitions:
-		return nil, &base.Failure{Code: base.ExitRefused, Err: fmt.Errorf("%s is of a ring of %d partitions, this one has %d", f.base, b.Partitions, view.Partitions), Hint: "make a full backup, without --base"}
+		return nil, base.Failf(base.ExitRefused, "make a full backup, without --base",
+			"%s is of a ring of %d partitions, this one has %d", f.base, b.Partitions, view.Partitions)
 	}
 	return chain, nil
 }
@@ -190,7 +185,7 @@ func unfinished(what string, err error, hint string) error {
 			hint = f.Hint // trying again does not help
 		}
 	}
-	return &base.Failure{Code: code, Err: fmt.Errorf("%s: %w", what, err), Hint: hint}
+	return base.Failf(code, hint, "%s: %w", what, err)
 }
 
 // setFailed gives an error of a backup's folder its exit code and its hint.
@@ -202,4 +197,48 @@ func setFailed(err error) error {
 		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "pass the folder that ringcore backup has made, and keep those beside it that it builds on"}
 	}
 	return err
+}
+
+// backedUp returns the services that are to be backed up, if the node at the endpoint can read them all.
+func (f *backupFlags) backedUp(view *admin.BackupView, members []admin.MemberView) (chosen []backup.Service, err error) {
+	services := slices.Clone(view.Services)
+	has := func(name string) bool {
+		return slices.ContainsFunc(services, func(s admin.BackupService) bool { return s.Name == name })
+	}
+	// A node of an older version lists only its own services, but shows the others' inventories as capabilities.
+	for _, m := range members {
+		v, _ := (&metadata.Member{Caps: m.Capabilities}).Inventory()
+		for _, name := range slices.Concat(slices.Sorted(maps.Keys(v.Running)), slices.Sorted(maps.Keys(v.Idle))) {
+			if !has(name) {
+				why := fmt.Sprintf("%s has service %s, which is not running on the node at --endpoint", m.Name, name)
+				services = append(services, admin.BackupService{Name: name, Unavailable: why})
+			}
+		}
+	}
+	for _, name := range f.services {
+		if !has(name) {
+			return nil, base.Usagef("the cluster's services are "+serviceNames(services), "there is no service %q", name)
+		}
+	}
+	for _, s := range services {
+		if f.services != nil && !slices.Contains(f.services, s.Name) {
+			continue
+		}
+		if err := checkAvailable(s); err != nil {
+			return nil, err
+		}
+		chosen = append(chosen, backup.Service{Name: s.Name, Replicas: s.Replicas})
+	}
+	return chosen, nil
+}
+
+// checkAvailable refuses a backup or restore of a service that too few nodes run.
+func checkAvailable(s admin.BackupService) error {
+	if s.Unavailable == "" {
+		return nil
+	}
+	return &base.Failure{
+		Code: base.ExitRefused, Err: errors.New(s.Unavailable),
+		Hint: "run the service on all nodes (ringcore service list shows where it is missing), or choose other services with --service",
+	}
 }

@@ -1,9 +1,12 @@
 package base
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 )
 
@@ -82,6 +86,7 @@ func (a *App) Root(commands ...*cobra.Command) *cobra.Command {
 	root.AddCommand(commands...)
 	root.AddCommand(a.contextCommand(), a.versionCommand(),
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "The exit codes:\n\n" + ExitCodesHelp})
+	deriveArgs(root)
 	a.addCompletions(root)
 	a.root, a.words = root, []string{"-", "COMMAND", "help", "completion"}
 	for _, cmd := range root.Commands() {
@@ -144,6 +149,27 @@ func (a *App) prepare(cmd *cobra.Command, _ []string) error {
 	return nil
 }
 
+// Command is a command whose help is one line.
+func Command(use, short string, run func(cmd *cobra.Command, args []string) error) *cobra.Command {
+	return &cobra.Command{Use: use, Short: short, RunE: run}
+}
+
+// deriveArgs makes each command without subcommands accept the arguments of its usage line, unless it has its own Args.
+func deriveArgs(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		deriveArgs(sub)
+	}
+	switch required, optional := argumentsOf(cmd); {
+	case cmd.Args != nil || cmd.HasSubCommands():
+	case optional:
+		cmd.Args = cobra.MaximumNArgs(required + 1)
+	case required > 0:
+		cmd.Args = cobra.ExactArgs(required)
+	default:
+		cmd.Args = cobra.NoArgs
+	}
+}
+
 // Group is a command that only holds others. cobra would answer a verb that it
 // does not know with the help text and exit code 0.
 func Group(use, short string, verbs ...*cobra.Command) *cobra.Command {
@@ -182,4 +208,59 @@ type RunningNode interface {
 	Err() error
 	Drain(ctx context.Context, on bool) error
 	Close() error
+}
+
+// Build describes how the binary was built.
+type Build struct {
+	Version  string `json:"version"`
+	Revision string `json:"revision,omitempty"`
+	Time     string `json:"time,omitempty"`
+	Modified bool   `json:"modified,omitempty"`
+	Go       string `json:"go"`
+	Platform string `json:"platform"`
+	Protocol int    `json:"protocol"` // of the wire
+}
+
+// Build describes this binary.
+func (a *App) Build() Build {
+	b := Build{Version: cmp.Or(a.Program.Config.Version, "(devel)"), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Protocol: wire.Version}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return b
+	}
+	b.Version = cmp.Or(a.Program.Config.Version, info.Main.Version, b.Version)
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			b.Revision = s.Value
+		case "vcs.time":
+			b.Time = s.Value
+		case "vcs.modified":
+			b.Modified = s.Value == "true"
+		}
+	}
+	return b
+}
+
+func (a *App) versionLine() string {
+	b, toolkit := a.Build(), ""
+	if a.Name() != stockName {
+		toolkit = ", Ringcore " + ringcore.Version()
+	}
+	return fmt.Sprintf("%s %s%s, %s %s, wire protocol %d", a.Name(), b.Version, toolkit, b.Go, b.Platform, b.Protocol)
+}
+
+func (a *App) versionCommand() *cobra.Command {
+	return Command("version", "Print the version and build information", func(*cobra.Command, []string) error {
+		return a.Done(a.versionLine(), a.Build())
+	})
+}
+
+// MemberVersion is the version as other members see it.
+func (b Build) MemberVersion() string {
+	version := strings.Trim(b.Version, "()")
+	if version == "devel" && len(b.Revision) >= 8 {
+		version += "-" + b.Revision[:8]
+	}
+	return version
 }

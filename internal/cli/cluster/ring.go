@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"net/url"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -53,7 +55,6 @@ func (a *app) ringPreflist() *cobra.Command {
 		Use:     "preflist KEY",
 		Short:   "Print the preference list of a key",
 		Example: "  ringcore ring preflist k1 -n 3\n  ringcore ring preflist kitchen --service chat",
-		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := f.Query(cmd, args[0])
 			if cmd.Flags().Changed("n") {
@@ -71,10 +72,11 @@ func (a *app) ringPreflist() *cobra.Command {
 			if n > len(list) && cmd.Flags().Changed("n") {
 				a.Note("note: %d slots were asked for, and there are %d", n, len(list))
 			}
-			if a.JSON() {
-				return a.PrintJSON(list)
+			var rows base.Rows
+			for _, e := range list {
+				rows.Add(e.Partition, e.Slot, e.Node, e.Role, base.Dash(e.For))
 			}
-			return base.PrintTable(a.Out, "PARTITION SLOT NODE ROLE FOR", preflistRows(list))
+			return a.Table(list, "PARTITION SLOT NODE ROLE FOR", rows)
 		},
 	}
 	f.Register(cmd)
@@ -82,10 +84,29 @@ func (a *app) ringPreflist() *cobra.Command {
 	return cmd
 }
 
-func preflistRows(list []admin.PreflistEntry) [][]string {
-	var rows [][]string
-	for _, e := range list {
-		rows = append(rows, []string{strconv.Itoa(e.Partition), strconv.Itoa(e.Slot), e.Node, e.Role, base.Dash(e.For)})
+// pong is the answer to GET /v1/ping.
+type pong struct {
+	Partition int    `json:"partition"`
+	Index     string `json:"index"` // of the partition: a 160-bit number in decimal
+	Node      string `json:"node"`  // name
+	NodeID    string `json:"node_id"`
+}
+
+func (a *app) pingCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "ping [KEY]",
+		Short:   "Ping the vnode of KEY, or of a random key",
+		Example: "  ringcore ping\n  ringcore ping k1",
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+			query := url.Values{"timeout": {api.Share()}}
+			if len(args) == 1 {
+				query.Set("key", args[0])
+			}
+			var p pong
+			if err := api.Get(ctx, "/v1/ping", query, &p); err != nil {
+				return err
+			}
+			return a.Done(fmt.Sprintf("pong %s %s", p.Index, p.Node), p)
+		}),
 	}
-	return rows
 }

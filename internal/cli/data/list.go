@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -112,8 +112,8 @@ func (a *app) kvList(f *kvFlags, what string) *cobra.Command {
 // read adds the items of one response.
 func (l *Listing) read(ctx context.Context, api *base.APIClient, path string, query url.Values) error {
 	r := base.Request{Method: "GET", Path: path, Query: query}
-	return api.Stream(ctx, r, func(body io.Reader) error {
-		d := json.NewDecoder(body)
+	return api.Stream(ctx, r, func(res *http.Response) error {
+		d := json.NewDecoder(res.Body)
 		for {
 			var line listLine
 			if err := d.Decode(&line); err != nil {
@@ -156,7 +156,7 @@ func (a *app) printListing(list *Listing, what string) error {
 	if a.JSON() {
 		return a.PrintJSON(list)
 	}
-	var rows [][]string
+	var rows base.Rows
 	for _, part := range list.Items {
 		for _, item := range part.Items {
 			text, ok := item.(string)
@@ -167,7 +167,7 @@ func (a *app) printListing(list *Listing, what string) error {
 				}
 				text = string(b)
 			}
-			rows = append(rows, []string{strconv.Itoa(part.Partition), part.Node, text})
+			rows.Add(part.Partition, part.Node, text)
 		}
 	}
 	return base.PrintTable(a.Out, "PARTITION NODE "+strings.ToUpper(strings.TrimSuffix(what, "s")), rows)
@@ -191,4 +191,42 @@ func (l *Listing) verdict() error {
 	}
 	f.Err = errors.New(text)
 	return f
+}
+
+// keysPerPage is the largest page that a node returns.
+const keysPerPage = 10000
+
+// pageFlags select a sorted part of a bucket's keys.
+type pageFlags struct {
+	prefix, cursor string
+	limit          int
+}
+
+func (p *pageFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&p.prefix, "prefix", "", "only keys that begin with this, sorted")
+	cmd.Flags().IntVar(&p.limit, "limit", 0, "at most this many keys, the first in sorted order")
+	cmd.Flags().StringVar(&p.cursor, "cursor", "", "continue where a listing with --limit ended")
+	cmd.Example = "  ringcore kv keys --prefix user: --limit 20"
+}
+
+// read adds pages to list until the limit, the last key, or a page that is incomplete.
+func (p *pageFlags) read(cmd *cobra.Command, api *base.APIClient, path string, query url.Values, list *Listing) error {
+	if cmd.Flags().Changed("limit") && p.limit < 1 {
+		return base.Usagef("pass for example --limit 100, or no --limit for all keys", "the limit is %d", p.limit)
+	}
+	query.Set("prefix", p.prefix)
+	for list.Next = p.cursor; ; {
+		n := keysPerPage
+		if p.limit > 0 {
+			n = min(n, p.limit-list.count)
+		}
+		query.Set("limit", strconv.Itoa(n))
+		if list.Next != "" {
+			query.Set("cursor", list.Next)
+		}
+		err := list.read(cmd.Context(), api, path, query)
+		if err != nil || !list.Complete || list.Next == "" || p.limit > 0 && list.count >= p.limit {
+			return err
+		}
+	}
 }

@@ -3,25 +3,24 @@ package serve
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata"
 )
-
-func openNode(ctx context.Context, cfg ringcore.Config) (base.RunningNode, error) {
-	n, err := ringcore.Open(ctx, cfg)
-	if err != nil {
-		return nil, err // not n: a nil *Node would make an interface that is not nil
-	}
-	return n, nil
-}
 
 func (a *app) startCommand() *cobra.Command {
 	var s *startSettings
@@ -37,7 +36,6 @@ Every flag is also an environment variable (RINGCORE_DATA_DIR) and a key in a TO
 Flags override the environment, which overrides the file. ringcore config describe prints such a
 file.`,
 		Example: "  ringcore start --data-dir n1\n  ringcore start --data-dir n2 --name n2 --addr 127.0.0.1:7410 --join 127.0.0.1:7400",
-		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := s.layer(a, cmd); err != nil {
 				return err
@@ -75,37 +73,6 @@ file.`,
 	return cmd
 }
 
-// applyTestSettings lets the environment of a test change the clock and the version, and set failpoints.
-func applyTestSettings(getenv func(string) string, cfg *ringcore.Config) error {
-	now, err := testClock(getenv, time.Now())
-	if err != nil {
-		return err
-	}
-	if now != nil {
-		cfg.Now = now
-	}
-	failpoint, err := failpoints(getenv)
-	if err != nil {
-		return err
-	}
-	if failpoint != nil {
-		cfg.Failpoint = failpoint
-	}
-	return ApplyTestVersion(getenv, cfg)
-}
-
-// testSetting returns an environment variable of tests, and refuses it outside a test. effect says what it does.
-func testSetting(getenv func(string) string, name, effect string) (string, error) {
-	text := getenv(name)
-	if text != "" && getenv(base.TestEnv) != "1" {
-		return "", &base.Failure{
-			Code: base.ExitRefused, Err: fmt.Errorf("%s is set, which %s", name, effect),
-			Hint: "unset it; for a test, set " + base.TestEnv + "=1 too",
-		}
-	}
-	return text, nil
-}
-
 // Node says how to run one node.
 type Node struct {
 	ringcore.Config
@@ -131,11 +98,12 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		return false, err
 	}
 	defer own.stop()
-	open := a.Open
-	if open == nil {
-		open = openNode
+	var n base.RunningNode
+	if a.Open != nil {
+		n, err = a.Open(ctx, node.Config)
+	} else {
+		n, err = ringcore.Open(ctx, node.Config)
 	}
-	n, err := open(ctx, node.Config)
 	if err != nil {
 		return false, openFailure(ctx, &node.Config, err)
 	}
@@ -198,4 +166,43 @@ func (r ready) String() string {
 		line += " listen=" + r.listen
 	}
 	return line
+}
+
+// openFailure makes one line and a hint of why a node does not run. A start that
+// was interrupted is no failure: it ends as every stop does.
+func openFailure(ctx context.Context, cfg *ringcore.Config, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	f := &base.Failure{Code: base.ExitFailed, Err: fmt.Errorf("start the node in %s: %w", cfg.Dir, err)}
+	switch _, left := traces(cfg.Dir); {
+	case left:
+		f.Code, f.Hint = base.ExitRefused, "choose another --data-dir, or remove this one, and join again as a new node"
+	case errors.Is(err, &wire.Error{Code: wire.Refused}), errors.Is(err, metadata.ErrNewer): // by the cluster, or by what that uses
+		f.Code = base.ExitRefused
+	case system.IsAddrInUse(err):
+		f.Hint = "another process listens there (ss -ltnp shows which): stop it, or take other ports, by start --addr or dev --base-port"
+	case errors.Is(err, syscall.EWOULDBLOCK):
+		f.Hint = "each node needs a --data-dir of its own; to start this one again, stop the process that has it"
+	case errors.Is(err, syscall.ENOTDIR):
+		f.Hint = "pass a --data-dir that is a folder, or none yet"
+	case system.IsDiskFull(err):
+		f.Hint = "the disk is full: make room on it and start again; nothing that was acknowledged is lost"
+	case errors.Is(err, os.ErrPermission):
+		f.Hint = "give the folder to that user with chown, or pass another --data-dir"
+	}
+	return f
+}
+
+// traces says what a data directory tells from outside: whether it is a node's, and
+// whether that node has left its cluster.
+func traces(dir string) (used, left bool) {
+	b, err := os.ReadFile(filepath.Join(dir, "node.json"))
+	if err != nil {
+		return false, false
+	}
+	var identity struct {
+		Left bool `json:"left"`
+	}
+	return true, json.Unmarshal(b, &identity) == nil && identity.Left
 }
