@@ -69,6 +69,9 @@ type (
 	// Restorer rewrites a record restored from a backup to match its new stamp.
 	Restorer = vnodes.Restorer
 
+	// Map is ordered records that belong to the key of a call; see Tx.Map.
+	Map = vnodes.Map
+
 	// Opener is called when the vnode starts serving.
 	Opener = vnodes.Opener
 	// Leader builds state in fields before it serves as the leader or only replica.

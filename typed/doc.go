@@ -13,7 +13,7 @@
 //
 // A [Command], [Query], [Cover] or [Aggregate] is the declaration of a method; a [Method]
 // is its implementation; [Methods] are those of one vnode; [Records] are typed values in
-// a vnode's records; a [Caller] is a node, or a client behind [Client]; a [Codec] turns
+// a vnode's records, and a [Map] is an ordered collection for each key; a [Caller] is a node, or a client behind [Client]; a [Codec] turns
 // values into bytes, JSON unless a declaration names another.
 //
 // Such a service is exact: its commands and queries are linearizable, with any number of replicas.

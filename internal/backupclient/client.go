@@ -14,12 +14,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/backup"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // Request is one call of the HTTP API. Path is escaped.
@@ -146,13 +148,44 @@ func (c *Client) RestoreBuckets(ctx context.Context, buckets map[string]wire.Buc
 
 // RestorePartitions stores all records that chain has of the services. They replace those of the same keys.
 func (c *Client) RestorePartitions(ctx context.Context, chain backup.Chain, services []string) error {
-	return c.eachPartition(ctx, services, chain.Newest().Partitions, func(ctx context.Context, service string, p int) error {
-		return c.restorePartition(ctx, chain, service, p)
+	var mu sync.Mutex
+	var last []func(context.Context) error // guarded by mu
+	err := c.eachPartition(ctx, services, chain.Newest().Partitions, func(ctx context.Context, service string, p int) error {
+		var sieve host.RestoreSieve
+		needed := make(map[host.RestorePass]bool)
+		run := func(ctx context.Context, pass host.RestorePass) error {
+			return c.restorePartition(ctx, chain, service, p, func(it *wire.Item) bool {
+				of := sieve.Pass(it.Key, it.Value)
+				if of != pass {
+					needed[of] = true
+				}
+				return of == pass
+			})
+		}
+		err := run(ctx, host.RestoreRecords)
+		if err == nil && needed[host.RestoreMaps] {
+			err = run(ctx, host.RestoreMaps)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if needed[host.RestoreCalls] {
+			last = append(last, func(ctx context.Context) error { return run(ctx, host.RestoreCalls) })
+		}
+		return err
 	})
+	if err != nil {
+		return err
+	}
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(c.Parallel)
+	for _, calls := range last {
+		group.Go(func() error { return calls(running) })
+	}
+	return group.Wait()
 }
 
-// restorePartition stores one partition, a few megabytes at a time.
-func (c *Client) restorePartition(ctx context.Context, chain backup.Chain, service string, part int) error {
+// restorePartition stores the wanted records of one partition, a few megabytes at a time.
+func (c *Client) restorePartition(ctx context.Context, chain backup.Chain, service string, part int, wanted func(*wire.Item) bool) error {
 	r := Request{
 		Method: http.MethodPost, Path: partitionPath("/v1/restore", service, part),
 		Query: url.Values{"of": {strconv.Itoa(chain.Newest().Partitions)}}, Header: http.Header{"Content-Type": {admin.RecordBlocks}},
@@ -185,6 +218,9 @@ func (c *Client) restorePartition(ctx context.Context, chain backup.Chain, servi
 		return nil
 	}
 	err := chain.Records(service, part, send, func(it *wire.Item) error {
+		if !wanted(it) {
+			return nil
+		}
 		records++
 		size += int64(len(it.Key) + len(it.Value))
 		if err := out.Item(it); err != nil || buf.Len() < restoreBody {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // Ready waits until the node serves; if it joins a cluster, until the join has
@@ -21,7 +22,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		var state <-chan struct{}
 		if c != nil && !n.joining.Load() {
 			state = c.meta.Changed()
-			if self, ok := c.meta.State().Member(n.nodeID); ok && self.Status != metadata.StatusJoining && !c.downgradePending() {
+			if self, ok := c.meta.State().Member(n.nodeID); ok && self.Status != metadata.StatusJoining && !c.downgradePending() && !c.adoptionPending() {
 				return nil
 			}
 		}
@@ -70,4 +71,11 @@ func (n *Node) notify() {
 	defer n.mu.Unlock()
 	close(n.changed)
 	n.changed = make(chan struct{})
+}
+
+// adoptionPending reports whether a cluster of one node is about to put hidden records in use. Until it has, a
+// program's first command could not use a map or set a timer.
+func (c *core) adoptionPending() bool {
+	st := c.meta.State()
+	return len(st.Members) == 1 && st.Common(metadata.MetadataCapability) >= 2 && st.Common(host.DeferredCapability) > st.Used[host.DeferredCapability]
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -64,15 +65,16 @@ func (m *Manager) Place(service string, key []byte, from ring.Partition, fromQ, 
 	if svc == nil {
 		return 0, wire.Errorf(wire.NotFound, "service %s is not registered on this node", service)
 	}
+	if svc.Plain && hidden.Is(key) {
+		return m.placeHidden(service, key, from, fromQ, q)
+	}
 	bucket, addressed := "", key
 	if pl, ok := svc.Proto.(vnodes.Placer); ok {
 		if _, err := m.env.Guard(svc, from, func() ([]byte, error) { bucket, addressed = pl.Place(key); return nil, nil }); err != nil {
 			return 0, err
 		}
 	}
-	// The source ring may or may not have had hash tags.
-	placedBy := func(key []byte) bool { return ring.Locate(ring.HashKey(bucket, key), fromQ) == from }
-	if !placedBy(addressed) && !placedBy(ring.HashTag(bucket, addressed)) {
+	if !addressedTo(bucket, addressed, from, fromQ) {
 		if q == fromQ {
 			return from, nil
 		}

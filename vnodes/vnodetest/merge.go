@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -195,6 +196,9 @@ func describe(writes []storage.Write) string {
 	parts := make([]string, len(writes))
 	for i := range writes {
 		parts[i] = fmt.Sprintf("%q: %s", brief(writes[i].Key), show(&writes[i].Record))
+		if host.IsHidden(writes[i].Key) {
+			parts[i] = "a record of a map, timer, message or task: " + show(&writes[i].Record)
+		}
 	}
 	return strings.Join(parts, ", ")
 }

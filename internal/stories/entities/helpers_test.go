@@ -54,7 +54,7 @@ type method[A, R any] interface {
 }
 
 // do calls a method through the first node, and fails the test on an error.
-func do[A, R any](t *testing.T, c *testcluster.Cluster, m method[A, R], key string, args A) R {
+func do[A, R any](t testing.TB, c *testcluster.Cluster, m method[A, R], key string, args A) R {
 	t.Helper()
 	r, err := m.Do(t.Context(), c.Node(0), key, args)
 	if err != nil {

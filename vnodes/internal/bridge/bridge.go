@@ -45,6 +45,7 @@ type Host[R any] interface {
 	Exact() bool
 	Now() time.Time
 	Passed(t time.Time) bool
+	Map(bucket string, key []byte, name string) (Map, error)
 
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)
@@ -55,6 +56,15 @@ type Host[R any] interface {
 	Cancel(name string) error
 	Send(service, bucket string, key, cmd []byte) error
 	Start(task []byte) error
+}
+
+// Map implements one call of a method of vnodes.Map.
+type Map interface {
+	Get(key []byte) ([]byte, bool, error)
+	Scan(from, to []byte, descending bool, fn func(key, value []byte) bool) error
+	Put(key, value []byte, expires time.Time) error
+	Delete(key []byte) error
+	DeleteRange(from, to []byte) error
 }
 
 // ErrReadOnly is the failure of a query or coverage call that tries to write.

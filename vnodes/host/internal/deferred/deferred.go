@@ -68,6 +68,9 @@ func lower(lanes map[hidden.Lane]uint64, l hidden.Lane, t uint64) {
 
 // tell adds to the news of v's runner, which it starts if there is none.
 func (d *Part) tell(v *slot.Vnode, add func(*news)) {
+	if d.env.Config.HoldCalls {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := d.runners[v]

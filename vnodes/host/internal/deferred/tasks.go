@@ -19,7 +19,7 @@ const tasksAtOnce = 16
 type tasks struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
-	running  map[uint64]bool // by ID, until a step has taken the outcome
+	running  map[uint64]bool // by Identity, until a step has taken the outcome
 	outcomes []hidden.Outcome
 	next     uint64    // when the next task is due; 0 if none waits
 	checked  time.Time // the last step
@@ -42,11 +42,11 @@ func (r *runner) startTasks(s *hidden.Step) {
 	}
 	ts := r.tasks
 	for _, taken := range ts.outcomes[:len(ts.outcomes)-len(s.Outcomes)] {
-		delete(ts.running, taken.Task.ID)
+		delete(ts.running, taken.Task.Identity())
 	}
 	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.NextTask, time.Now()
 	for _, c := range s.Start {
-		ts.running[c.ID] = true
+		ts.running[c.Identity()] = true
 		r.Tasks.Go(func() {
 			o := r.runTask(ts.ctx, c)
 			r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })

@@ -42,6 +42,8 @@ type Config struct {
 	DiskLow      storage.Mark // free space below which partitions do not move here
 	DiskCritical storage.Mark // free room below which writes are refused
 
+	// HoldCalls stores timers, tasks and messages, also for unknown services, and runs none. It is for vnodetest.
+	HoldCalls bool
 	// Command runs a command on whichever node has its key. Without it, messages between services are not delivered.
 	Command func(ctx context.Context, service string, call wire.Call) ([]byte, error)
 

@@ -13,5 +13,8 @@
 //	deliver.go   the target's command runs a batch of messages; an operator's retries or drops a parked call
 //	list.go      a coverage query lists calls
 //
+// A [Map] is an owner's ordered records (map.go). Its header says which are deleted (mapheader.go), and calls in the
+// queue remove those and the expired ones (chore.go). restore.go brings all this back from a backup.
+//
 // keys.go has the stored format.
 package hidden

@@ -26,6 +26,7 @@ func Is(key []byte) bool { return len(key) >= len(Prefix) && string(key[:len(Pre
 const (
 	tagHead   = 'h' // service u32 | partition u16                             the id of the last message delivered there
 	tagInbox  = 'i' // service u32 | partition u16                             the id of its last message that has run
+	tagMap    = 'm' // owner | uvarint len, name | position                    see map.go
 	tagName   = 'n' // owner | name                                            a timer's due u64 | id u64
 	tagOutbox = 'o' // service u32 | partition u16 | id u64 | id u64 | owner   a message for that partition
 	tagParked = 'p' // since u64 | id u64 | owner                              a call that has failed for good
@@ -125,7 +126,7 @@ func OwnerOf(key []byte) (o Owner, ok bool) {
 	switch n := laneSize(key); {
 	case n == len(Queue):
 		o, _, ok = cutOwner(key[n+16:])
-	case len(key) > len(Prefix) && key[len(Prefix)] == tagName:
+	case len(key) > len(Prefix) && (key[len(Prefix)] == tagName || key[len(Prefix)] == tagMap):
 		o, _, ok = cutOwner(key[len(Prefix)+1:])
 	}
 	return o, ok
@@ -147,10 +148,11 @@ const (
 	Message
 	Task
 	Result // the command that takes a task's result or failure
+	Chore  // see chore.go
 )
 
 func (k Kind) String() string {
-	return map[Kind]string{Timer: "timer", Message: "message", Task: "task", Result: "result"}[k]
+	return map[Kind]string{Timer: "timer", Message: "message", Task: "task", Result: "result", Chore: "chore"}[k]
 }
 
 // Call is a deferred call.

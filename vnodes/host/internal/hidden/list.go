@@ -34,7 +34,7 @@ func List(scan Scan, body, after []byte, emit func(*wire.Item) error) (err error
 		if !Is(key) || onlyParked && !parked.has(key) {
 			return false
 		}
-		if n := laneSize(key); n > 0 && !r.Deleted() && parked.has(key) == onlyParked {
+		if n := laneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) && parked.has(key) == onlyParked {
 			if o, _, _ := cutOwner(key[n+16:]); len(wanted) == 0 || bytes.Equal(o.Key, wanted) {
 				err = emit(&wire.Item{Key: key, Stamp: r.Stamp, Value: r.Value})
 			}

@@ -85,7 +85,7 @@ func (q Calls) change(fn func(*state)) {
 	if s.parse(value); s.partition != int64(q.Tx.Partition()) || s.partitions != int64(q.Partitions) {
 		s = state{lastID: s.lastID, partition: int64(q.Tx.Partition()), partitions: int64(q.Partitions)}
 		q.Tx.Ascend([]byte(outboxes), func(key []byte, r vnodes.Record) bool {
-			if n := laneSize(key); n > 0 && !r.Deleted() {
+			if n := laneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
 				s.count(Lane(key[:n]), 1, len(key)+len(r.Value))
 			}
 			return Is(key)
@@ -114,7 +114,9 @@ func (q Calls) put(c *Call) (err error) {
 		c.Time = cmp.Or(c.Time, c.ID)
 		key, value := c.RecordKey(), c.value()
 		q.Tx.Put(key, value)
-		s.count(c.Lane, 1, len(key)+len(value))
+		if c.Kind != Chore {
+			s.count(c.Lane, 1, len(key)+len(value))
+		}
 		if c.Kind == Timer && c.Lane == Queue {
 			q.Tx.Put(nameKey(c.Owner, c.Name), key[len(Queue):len(Queue)+16])
 		}
@@ -132,7 +134,9 @@ func (q Calls) take(key []byte) (Call, bool, error) {
 	if err != nil {
 		return c, false, err
 	}
-	q.change(func(s *state) { s.count(c.Lane, -1, len(key)+len(value)) })
+	if c.Kind != Chore {
+		q.change(func(s *state) { s.count(c.Lane, -1, len(key)+len(value)) })
+	}
 	q.Tx.Delete(key)
 	if c.Kind == Timer && c.Lane == Queue {
 		q.Tx.Delete(nameKey(c.Owner, c.Name))

@@ -35,7 +35,7 @@ type Step struct {
 	Delivered []Call          // messages to delete, each outbox's in their order
 	Outcomes  []Outcome       // of tasks; Do leaves those that it has not taken
 	Send      []Lane          // the outboxes to take a batch from
-	Running   map[uint64]bool // the IDs of the tasks that run, or whose outcome waits
+	Running   map[uint64]bool // the Identity of the tasks that run, or whose outcome waits
 	Room      int             // for more tasks
 
 	Batches [][]Call // to deliver, each from one outbox
@@ -67,7 +67,7 @@ func (s *Step) Do(q Calls, r Runner) error {
 		if err := q.finishTask(r, &s.Outcomes[0]); err != nil {
 			return err
 		}
-		gone[s.Outcomes[0].Task.ID] = true
+		gone[s.Outcomes[0].Task.Identity()] = true
 	}
 	for _, l := range s.Send {
 		if err := s.pickBatch(q, l); err != nil {
@@ -85,7 +85,7 @@ func (s *Step) advance(q Calls, l Lane, gone map[uint64]bool, fn func(Call) bool
 	}
 	delete(s.Lanes, l)
 	return each(q.scan, l, from, func(c Call) bool {
-		if gone[c.ID] {
+		if gone[c.Identity()] {
 			return true
 		}
 		if s.Lanes[l] == 0 {
@@ -115,7 +115,7 @@ func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
 	now := Time(q.Tx.Now())
 	return s.advance(q, Tasks, gone, func(c Call) bool {
 		switch {
-		case s.Running[c.ID]:
+		case s.Running[c.Identity()]:
 		case c.Time <= now && len(s.Start) < s.Room:
 			s.Start = append(s.Start, c)
 		default:
@@ -181,7 +181,7 @@ func (q Calls) run(r Runner, c *Call) error {
 
 // Final reports whether a call that has failed with err is not tried again.
 func (c *Call) Final(err error) bool {
-	return !lacking(err) && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
+	return !lacking(err) && c.Kind != Chore && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
 }
 
 // lacking reports whether err says that this version of the program lacks a method or service. That ends with an
@@ -198,7 +198,7 @@ func (q Calls) retry(c *Call, why error) error {
 	now, text := q.Tx.Now(), why.Error()
 	c.Error = strings.ToValidUTF8(text[:min(len(text), maxError)], "")
 	switch c.Lane = c.home(); {
-	case lacking(why):
+	case lacking(why), c.Kind == Chore:
 		c.Time = Time(now.Add(lackingPause))
 	case c.Final(why):
 		c.Lane, c.Time, c.Tries = parked, Time(now), c.Tries+1

@@ -108,6 +108,8 @@ func (t *txn) Start(task []byte) error {
 func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	to := t.v.env.Services[wire.ServiceID(name)]
 	switch {
+	case to == nil && t.v.env.Config.HoldCalls:
+		to = service.Bare(name, 0)
 	case to == nil:
 		return wire.Errorf(wire.NotSupported, "a message for service %q, which this node does not run: add it to Config.Services", name)
 	case !to.Plain:
@@ -201,7 +203,12 @@ func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room}
 	tx := t.user(o.Bucket, o.Key)
 	t.handle.Call().Deferred = true
-	_, failed = v.call(func() ([]byte, error) { return (*v.user.Load()).Command(tx, cmd) })
+	_, failed = v.call(func() ([]byte, error) {
+		if hidden.Is(cmd) {
+			return nil, t.runChore(cmd)
+		}
+		return (*v.user.Load()).Command(tx, cmd)
+	})
 	parent.room = t.room
 	if err := t.err(); err != nil {
 		switch env.AsError(err).Code {

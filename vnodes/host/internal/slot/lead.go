@@ -30,6 +30,7 @@ func (v *Vnode) lead() error {
 	switch l := v.Log(); {
 	case v.sole():
 		v.awaitEarlierWrites()
+		tx.latest = true
 	case l == nil:
 		return nil
 	default:

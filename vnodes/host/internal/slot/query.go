@@ -51,8 +51,6 @@ func (v *Vnode) servesStill() bool {
 	return g.Phase != Gone && g.Phase != Proposed
 }
 
-func (v *Vnode) answer(r *wire.Request) ([]byte, error) { return v.answerIn(&txn{v: v}, r) }
-
 func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 	if v.sole() && v.env.LogFailed() { // a fallback may be taking the writes
 		return nil, wire.Errorf(wire.ShuttingDown, "the node is stopping: its commit log has failed")
@@ -67,7 +65,7 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 	}
 	user := tx.user(c.Bucket, c.Key)
 	if x, ok := r.Replier.(*rerun); ok {
-		tx.handle.Call().Host = tracked{tx, &x.reads}
+		tx.handle.Call().Host = tracked{visible{tx}, &x.reads}
 	}
 	reply, err := v.call(func() ([]byte, error) {
 		reply, err := q.Query(user, c.Body)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // Bounds of a readSet. Beyond them it covers more than was read.
@@ -75,24 +77,24 @@ func (s *readSet) covers(key []byte) bool {
 
 // tracked is the txn of a query that notes its reads. It must override every method of bridge.Host that reads.
 type tracked struct {
-	*txn
+	visible
 	reads *readSet
 }
 
 func (t tracked) Record(key []byte) (vnodes.Record, bool, error) {
 	t.reads.addKey(key)
-	return t.txn.Record(key)
+	return t.visible.Record(key)
 }
 
 func (t tracked) Held(key []byte) (vnodes.Record, bool, error) {
 	t.reads.addKey(key)
-	return t.txn.Held(key)
+	return t.visible.Held(key)
 }
 
 func (t tracked) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	var last []byte
 	defer func(first []byte) { t.reads.addRange(first, last) }(bytes.Clone(from)) // also if fn panics
-	return t.txn.Ascend(from, noteStop(&last, fn))
+	return t.visible.Ascend(from, noteStop(&last, fn))
 }
 
 // noteStop returns fn, which also sets *at to the key at which it ends a scan.
@@ -107,15 +109,24 @@ func noteStop(at *[]byte, fn func(key []byte, r vnodes.Record) bool) func(key []
 }
 
 func (t tracked) Now() time.Time {
-	now := t.txn.Now()
+	now := t.visible.Now()
 	t.reads.holdsUntil(now.Add(clockRerun))
 	return now
 }
 
 func (t tracked) Passed(at time.Time) bool {
-	passed := t.txn.Passed(at)
+	passed := t.visible.Passed(at)
 	if !passed {
 		t.reads.holdsUntil(at)
 	}
 	return passed
+}
+
+// Map takes any use of a map for a read of all of it. The map asks t.Passed whether an entry has expired.
+func (t tracked) Map(bucket string, key []byte, name string) (bridge.Map, error) {
+	prefix := t.newMap(hidden.Owner{Bucket: bucket, Key: key}, name).KeyPrefix()
+	if !slices.ContainsFunc(t.reads.ranges, func(r keyRange) bool { return bytes.Equal(r.first, prefix) }) {
+		t.reads.addRange(prefix, prefix)
+	}
+	return t.visible.Map(bucket, key, name)
 }

@@ -47,8 +47,7 @@ func (v *Vnode) serve(r *wire.Request, g *Gate) {
 	case r.Op == wire.OpCommand:
 		v.command(r)
 	case r.Op == wire.OpRead:
-		reply, err := v.answer(r) // the gate cannot change meanwhile
-		v.env.Reply(r, reply, err)
+		v.answerInTurn(r)
 	default:
 		v.env.Fail(r, wire.BadRequest, "vnodes run commands, reads and effects")
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -41,6 +42,13 @@ func (x *running) restore() (err error) {
 
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
+	if x.v.Service.Plain && hidden.Is(w.Key) {
+		x.tx.user("", nil)
+		return x.tx.withCalls(func(q hidden.Calls) error {
+			q.Limited = false
+			return q.Restore(x.tx.Scan, w.Key, w.Record.Value)
+		})
+	}
 	have, ok, err := x.tx.stored(w.Key)
 	if err != nil {
 		return err

@@ -16,13 +16,19 @@ func (t *txn) Scan(from []byte, descending bool, fn func(key []byte, r vnodes.Re
 		view.reads += 2
 		view.unsure = len(view.Uncommitted) > 0
 		above = view.Overlay.AppendWrites(nil)
+	} else if t.command == nil && t.stop == nil && !t.latest { // see answerInTurn
+		t.v.scansMaps.Store(true)
+		return storage.ErrWouldBlock
+	}
+	if t.parent != nil {
+		above = append(above, t.parent.writes...)
 	}
 	records := func(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 		st, err := t.v.Store.get()
 		if st == nil {
 			return err
 		}
-		return t.v.Store.notice(storage.Scan(st, from, storage.ScanOptions{Descending: descending, Latest: t.command != nil}, fn))
+		return t.v.Store.notice(storage.Scan(st, from, storage.ScanOptions{Descending: descending, Latest: t.command != nil || t.latest}, fn))
 	}
 	return scanUnder(append(above, t.writes...), records, from, descending, fn)
 }

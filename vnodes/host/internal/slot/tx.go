@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -30,6 +31,7 @@ type txn struct {
 	seen      *[]storage.Write // if not nil, collects the records read by key
 	log       *View            // nil unless the call is exact
 	current   bool             // in a coverage call: the records hold all that was committed
+	latest    bool             // in a call on the worker that is no command: it reads what is not durable yet
 	noWait    bool             // in a query: a read that needs the disk fails it
 	room      room             // in a command
 	usedActor bool
@@ -118,7 +120,7 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
 		}
 	}
-	if t.command != nil {
+	if t.command != nil || t.latest {
 		return t.v.Store.Latest(key)
 	}
 	if t.noWait {
@@ -251,7 +253,7 @@ func (t *txn) Write(key []byte, r vnodes.Record) error {
 	if err := storage.CheckWrites([]storage.Write{{Key: key, Record: r}}); err != nil {
 		return err
 	}
-	if !r.Deleted() && !t.handle.Call().Reserve {
+	if !r.Deleted() && !t.handle.Call().Reserve && !hidden.IsUpkeep(key, r.Value) {
 		if err := t.claimRoom(); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -17,12 +18,13 @@ import (
 // replaced once the records differ from what its own commands have written. That happens at the next
 // request that depends on it: a command, or a read for which Tx.Exact is true.
 type instance struct {
-	user     atomic.Pointer[vnodes.Vnode] // swapped by the worker
-	begun    atomic.Bool                  // user is open
-	stale    atomic.Bool                  // user's fields may not match the records
-	unled    atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
-	inLead   atomic.Bool                  // its Lead is running
-	unsynced atomic.Int32                 // not 0 while writes from before user was made are not durable
+	user      atomic.Pointer[vnodes.Vnode] // swapped by the worker
+	begun     atomic.Bool                  // user is open
+	stale     atomic.Bool                  // user's fields may not match the records
+	unled     atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
+	inLead    atomic.Bool                  // its Lead is running
+	scansMaps atomic.Bool                  // a query of the only replica has scanned a map
+	unsynced  atomic.Int32                 // not 0 while writes from before user was made are not durable
 
 	// queries is held for writing from Close until the next Opened has returned and during Lead, and for
 	// reading by the queries beside the worker. Those of a service without these hooks skip it.
@@ -42,7 +44,9 @@ func (v *Vnode) Changed(writes []storage.Write) {
 	if ok {
 		_, err := v.call(func() ([]byte, error) {
 			for i := range writes {
-				inv.Invalidate(writes[i].Key)
+				if !hidden.Is(writes[i].Key) {
+					inv.Invalidate(writes[i].Key)
+				}
 			}
 			return nil, nil
 		})

@@ -1,0 +1,104 @@
+package typed
+
+import (
+	"iter"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Map declares an ordered collection that belongs to the key of the command or query: each key has its own.
+//
+//	var bids = typed.Map[Bid]{Name: "bids"}
+//
+//	for id, bid := range bids.Descend(tx, "", "") { … }
+//
+// Keys are ordered as strings, so give numbers a fixed width: fmt.Sprintf("%020d", n). A range is the keys from from
+// up to, but without, to; an empty to stands for the end. [ringcore.Map] has the guarantees.
+//
+// Every error is also the failure of the Tx, so the call fails and writes nothing even if the error is ignored.
+type Map[V any] struct {
+	Name  string // unique among the service's maps, for ever
+	Codec Codec  // JSON if nil
+
+	bucket, owner string // set by Of
+}
+
+// Of returns the map of a key of this partition, for Lead, whose Tx has no key of its own.
+func (m Map[V]) Of(bucket, key string) Map[V] {
+	m.bucket, m.owner = bucket, key
+	return m
+}
+
+func (m Map[V]) in(tx *ringcore.Tx) ringcore.Map {
+	if m.owner != "" {
+		return tx.Map(m.Name).Of(m.bucket, []byte(m.owner))
+	}
+	return tx.Map(m.Name)
+}
+
+// Get returns the value under key; false if there is none.
+func (m Map[V]) Get(tx *ringcore.Tx, key string) (v V, ok bool, err error) {
+	b, ok := m.in(tx).Get([]byte(key))
+	if ok {
+		v, ok = m.decode(tx, key, b)
+	}
+	return v, ok, tx.Err()
+}
+
+// Put stores v under key, without an expiry.
+func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
+	return m.PutUntil(tx, key, v, time.Time{})
+}
+
+// PutUntil stores v under key until a time, such as tx.Now().Add(time.Hour). The zero time stands for never.
+func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) error {
+	b, err := or(m.Codec).Marshal(v)
+	if err != nil {
+		tx.Fail(ringcore.Errorf(wire.ServiceError, "encode the value under %q in the map %q: %v", key, m.Name, err))
+	}
+	m.in(tx).PutUntil([]byte(key), b, expires)
+	return tx.Err()
+}
+
+// Delete deletes the value under key, if there is one.
+func (m Map[V]) Delete(tx *ringcore.Tx, key string) error {
+	m.in(tx).Delete([]byte(key))
+	return tx.Err()
+}
+
+// DeleteRange deletes a range of any size, at once for all readers.
+func (m Map[V]) DeleteRange(tx *ringcore.Tx, from, to string) error {
+	m.in(tx).DeleteRange([]byte(from), []byte(to))
+	return tx.Err()
+}
+
+// Ascend returns the entries of a range, the lowest key first. A failure ends the loop; see Tx.Err.
+func (m Map[V]) Ascend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
+	return m.decodeAll(tx, m.in(tx).Ascend([]byte(from), []byte(to)))
+}
+
+// Descend is Ascend of the same range, the highest key first.
+func (m Map[V]) Descend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
+	return m.decodeAll(tx, m.in(tx).Descend([]byte(from), []byte(to)))
+}
+
+func (m Map[V]) decodeAll(tx *ringcore.Tx, entries iter.Seq2[[]byte, []byte]) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for k, b := range entries {
+			key := string(k)
+			if v, ok := m.decode(tx, key, b); !ok || !yield(key, v) {
+				return
+			}
+		}
+	}
+}
+
+func (m Map[V]) decode(tx *ringcore.Tx, key string, b []byte) (v V, ok bool) {
+	err := or(m.Codec).Unmarshal(b, &v)
+	if err != nil {
+		tx.Fail(ringcore.Errorf(wire.ServiceError, "the value under %q in the map %q is no %T: %v", key, m.Name, v, err))
+	}
+	return v, err == nil
+}

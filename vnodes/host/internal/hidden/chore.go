@@ -1,0 +1,94 @@
+package hidden
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// A chore is a call in the queue that maintains one record of a map: it deletes an entry that has expired, or does
+// what the header asks for. The record says when its chore is due, and the ID is a hash of the body, so a chore can
+// be moved without a name. Chores are neither counted nor listed.
+//
+//	Prefix | uvarint len, the map's name | rest: position
+
+// tidyEvery is how often a header is checked for gaps whose tombstones are gone.
+const tidyEvery = 24 * time.Hour
+
+// isChore reports whether the value of a call is that of a chore.
+func isChore(value []byte) bool { return len(value) > 0 && Kind(value[0]) == Chore }
+
+// IsUpkeep reports whether a record is one that deletions write too, so that a full disk must take it.
+func IsUpkeep(key, value []byte) bool {
+	if !Is(key) {
+		return false
+	}
+	_, at, ofMap := cutMapKey(key)
+	return ofMap && at == atHeader || Queue.has(key) && isChore(value) || string(key) == StateKey
+}
+
+// moveChore makes the chore of a position due at another time; 0 stands for no chore.
+func (m *Map) moveChore(at string, was, due uint64) {
+	if was == due {
+		return
+	}
+	c := Call{Lane: Queue, Owner: m.Owner, Kind: Chore, Body: append(wire.AppendString([]byte(Prefix), m.Name), at...)}
+	c.ID = xxhash.Sum64(c.Body)
+	if c.Time = was; was != 0 {
+		m.Tx.Delete(c.RecordKey())
+	}
+	if c.Time = due; due != 0 {
+		m.Tx.Put(c.RecordKey(), c.value())
+	}
+}
+
+// RunChore runs the body of a chore of m's owner, which names the map.
+func (m *Map) RunChore(body []byte) error {
+	f := fields{rest: body[len(Prefix):]}
+	if m.Name = f.text(); f.err != nil {
+		return f.err
+	}
+	if at := string(f.rest); at == atHeader {
+		m.tidy(m.header())
+	} else if e := m.entry(at); e.expires != 0 && m.Passed(time.UnixMicro(int64(e.expires))) {
+		return m.Delete([]byte(at[len(atFirst):]))
+	}
+	return m.Tx.Err()
+}
+
+// tidy removes a batch of the oldest cut. Without one it forgets the gaps that no longer help, and the header with
+// the last of them.
+func (m *Map) tidy(h *header) {
+	m.moveChore(atHeader, h.due, 0)
+	if h.due = 0; len(h.cuts) > 0 {
+		m.sweep(h)
+		m.save(h)
+		return
+	}
+	h.gaps = slices.DeleteFunc(h.gaps, func(g span) bool {
+		n := 0
+		return m.walk(nil, g, false, func(*entry) bool { n++; return n < minGap })
+	})
+	if len(h.gaps) > 0 {
+		m.save(h)
+	} else {
+		m.Tx.Delete(m.key(atHeader))
+	}
+}
+
+func (m *Map) sweep(h *header) {
+	found, all := m.batch(nil, h.cuts[0])
+	for i := range found {
+		if h.deleted(&found[i]) {
+			m.remove(&found[i])
+		}
+	}
+	if all {
+		h.cuts = h.cuts[1:]
+	} else if len(found) > 0 {
+		h.cuts[0].from = after(found[len(found)-1].at)
+	}
+}

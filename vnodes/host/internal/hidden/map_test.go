@@ -1,0 +1,226 @@
+package hidden
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// mapHost is a partition with a clock, which counts the records that are scanned and written.
+type mapHost struct {
+	bridge.Host[vnodes.Record]
+	t                *testing.T
+	records          btree.Map[string, vnodes.Record]
+	now              time.Time
+	scanned, written int
+}
+
+func newMapHost(t *testing.T) *mapHost { return &mapHost{t: t, now: time.Unix(1e9, 0)} }
+
+func (h *mapHost) Now() time.Time           { return h.now }
+func (h *mapHost) Passed(at time.Time) bool { return !h.now.Before(at) }
+
+func (h *mapHost) Record(key []byte) (vnodes.Record, bool, error) {
+	r, ok := h.records.Get(string(key))
+	return r, ok, nil
+}
+
+func (h *mapHost) Write(key []byte, r vnodes.Record) error {
+	h.records.Set(string(key), r)
+	h.written++
+	return nil
+}
+
+func (h *mapHost) scan(from []byte, descending bool, fn func([]byte, vnodes.Record) bool) error {
+	visit := func(key string, r vnodes.Record) bool {
+		h.scanned++
+		return descending && key == string(from) || fn([]byte(key), r)
+	}
+	if descending {
+		h.records.Descend(string(from), visit)
+	} else {
+		h.records.Ascend(string(from), visit)
+	}
+	return nil
+}
+
+func (h *mapHost) open(owner string) *Map {
+	tx := new(bridge.Tx[vnodes.Record])
+	*tx.Call() = bridge.Call[vnodes.Record]{Host: h, Writable: true}
+	return &Map{Tx: (*vnodes.Tx)(tx), Records: h.scan, Passed: h.Passed, Owner: Owner{Key: []byte(owner)}, Name: "m"}
+}
+
+func (h *mapHost) must(err error) {
+	if h.t.Helper(); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// runChores runs up to n chores that are due.
+func (h *mapHost) runChores(n int) {
+	for from := uint64(0); n > 0; n-- {
+		var c Call
+		ascend := func(from []byte, fn func([]byte, vnodes.Record) bool) error { return h.scan(from, false, fn) }
+		h.must(each(ascend, Queue, from, func(first Call) bool { c = first; return false }))
+		if from = c.Time; from == 0 || from > Time(h.now) {
+			return
+		}
+		h.records.Delete(string(c.RecordKey()))
+		h.must(h.open(string(c.Key)).RunChore(c.Body))
+	}
+}
+
+func (h *mapHost) collectTombstones() {
+	for key, r := range h.records.Copy().Scan {
+		if r.Deleted() {
+			h.records.Delete(key)
+		}
+	}
+}
+
+// first returns up to n entries of a range, as key=value.
+func (h *mapHost) first(m *Map, from, to []byte, descending bool, n int) (found []string) {
+	h.must(m.Scan(from, to, descending, func(key, value []byte) bool {
+		found = append(found, string(key)+"="+string(value))
+		return len(found) < n
+	}))
+	return found
+}
+
+func point(i int) []byte { return fmt.Appendf(nil, "%07d", i) }
+
+// A map agrees with a model while chores lag, tombstones are collected and the clock jumps, and leaves nothing behind.
+func TestMapLikeModel(t *testing.T) {
+	const keys = 1500
+	type value struct {
+		text    string
+		expires time.Time
+	}
+	for seed := range uint64(6) {
+		h, r, model := newMapHost(t), rand.New(rand.NewPCG(seed, 0)), map[string]value{}
+		m := h.open("b")
+		h.must(h.open("a").Put(point(1), []byte("before"), time.Time{}))
+		h.must(h.open("c").Put(point(1), []byte("behind"), time.Time{}))
+		for step := range 300 {
+			low := r.IntN(keys)
+			high := min(low+1<<r.IntN(12), keys)
+			from, to := point(low)[:7*min(r.IntN(8), 1)], point(high)[:7*min(r.IntN(8), 1)]
+			within := func(key string) bool { return key >= string(from) && (len(to) == 0 || key < string(to)) }
+			switch r.IntN(10) {
+			case 0, 1, 2, 3:
+				v := value{text: fmt.Sprint(step)}
+				if r.IntN(4) == 0 {
+					v.expires = h.now.Add(time.Duration(r.IntN(100)-5) * time.Hour)
+				}
+				for i, stride := low, 1+r.IntN(2); i < high; i += stride {
+					h.must(m.Put(point(i), []byte(v.text), v.expires))
+					model[string(point(i))] = v
+				}
+			case 4:
+				for i := low; i < min(high, low+100); i++ {
+					h.must(m.Delete(point(i)))
+					delete(model, string(point(i)))
+				}
+			case 5, 6:
+				h.must(m.DeleteRange(from, to))
+				maps.DeleteFunc(model, func(key string, _ value) bool { return within(key) })
+			case 7:
+				h.runChores(1 << r.IntN(10))
+			case 8:
+				h.now = h.now.Add(time.Duration(r.Int64N(int64(30 * time.Hour))))
+			case 9:
+				h.collectTombstones()
+			}
+			maps.DeleteFunc(model, func(_ string, v value) bool { return !v.expires.IsZero() && h.Passed(v.expires) })
+			if step%2 == 0 {
+				from, to = nil, nil
+			}
+			var want []string
+			for key, v := range model {
+				if within(key) {
+					want = append(want, key+"="+v.text)
+				}
+			}
+			descending := r.IntN(2) == 0
+			if slices.Sort(want); descending {
+				slices.Reverse(want)
+			}
+			if got := h.first(m, from, to, descending, keys); !slices.Equal(got, want) {
+				t.Fatalf("seed %d, step %d: %q to %q has %d entries, want %d, or others", seed, step, from, to, len(got), len(want))
+			}
+			got, ok, err := m.Get(point(low))
+			if v, has := model[string(point(low))]; err != nil || ok != has || string(got) != v.text {
+				t.Fatalf("seed %d, step %d: got %q, %v, %v, want %q", seed, step, got, ok, err, v.text)
+			}
+		}
+		h.must(m.DeleteRange(nil, nil))
+		for range 2 {
+			h.runChores(10 * keys)
+			h.collectTombstones()
+			h.now = h.now.Add(tidyEvery)
+		}
+		if left := h.records.Keys(); len(left) != 2 {
+			t.Fatalf("seed %d: %d records are left beside those of the neighbours: %q", seed, len(left)-2, left[:min(len(left), 5)])
+		}
+	}
+}
+
+// However a series is trimmed, its oldest point is found without reading the tombstones before it.
+func TestMapSkipsTombstones(t *testing.T) {
+	const points, kept = 20_000, 10
+	for name, trim := range map[string]func(h *mapHost, m *Map){
+		"at once, before the chores": func(h *mapHost, m *Map) {
+			if h.must(m.DeleteRange(nil, point(points-kept))); h.written > 5 {
+				t.Errorf("the command has written %d records", h.written)
+			}
+		},
+		"at once, then a late point": func(h *mapHost, m *Map) {
+			h.must(m.DeleteRange(nil, point(points-kept)))
+			h.runChores(points)
+			h.must(m.Put(point(points/2), nil, time.Time{}))
+			h.must(m.DeleteRange(nil, point(points-kept)))
+		},
+		"in small ranges": func(h *mapHost, m *Map) {
+			for i := 0; i <= points-kept; i += 5 {
+				h.must(m.DeleteRange(nil, point(i)))
+			}
+		},
+		"one by one": func(h *mapHost, m *Map) {
+			for i := range points - kept {
+				h.must(m.Delete(point(i)))
+			}
+		},
+		"by expiry": func(h *mapHost, m *Map) {
+			for i := range points - kept {
+				h.must(m.Put(point(i), nil, h.now.Add(time.Duration(i+1)*time.Second)))
+			}
+			h.now = h.now.Add(points * time.Second)
+			h.runChores(points)
+		},
+	} {
+		h := newMapHost(t)
+		m := h.open("k")
+		for i := range points {
+			h.must(m.Put(point(i), nil, time.Time{}))
+		}
+		h.written = 0
+		trim(h, m)
+		trimming := h.scanned
+		oldest, newest := h.first(m, nil, nil, false, 1), h.first(m, nil, nil, true, points)
+		if len(oldest) != 1 || !bytes.HasPrefix([]byte(oldest[0]), point(points-kept)) || len(newest) != kept {
+			t.Errorf("%s: the oldest is %q, of %d", name, oldest, len(newest))
+		}
+		if reading := h.scanned - trimming; reading > 10*minGap || trimming > 20*points {
+			t.Errorf("%s: trimming has scanned %d records, and reading %d", name, trimming, reading)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package slot
+
+import (
+	"cmp"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// Map implements bridge.Host.
+func (t *txn) Map(bucket string, key []byte, name string) (bridge.Map, error) {
+	if err := t.checkHidden("maps and idempotency keys"); err != nil {
+		return nil, err
+	}
+	if len(key) == 0 {
+		return nil, wire.Errorf(wire.BadRequest, "the map %q belongs to a key, and this call has none: in Lead and coverage calls, name one with Of", name)
+	}
+	return t.newMap(hidden.Owner{Bucket: bucket, Key: key}, name), nil
+}
+
+func (t *txn) newMap(o hidden.Owner, name string) *hidden.Map {
+	return &hidden.Map{Tx: t.whole(), Records: t.Scan, Passed: t.handle.Call().Host.Passed, Owner: o, Name: name}
+}
+
+// runChore runs the chore of a map as t's command.
+func (t *txn) runChore(body []byte) error {
+	err := t.newMap(t.owner(), "").RunChore(body)
+	t.handle.Call().Err = err
+	return err
+}
+
+// answerInTurn answers a query that is not exact on the worker.
+//
+// The only replica has no snapshots: beside the worker, its records change under a query. So one that scans a map is
+// interrupted and comes here. It reads the latest records, as a command does, and its reply waits until those are
+// durable.
+func (v *Vnode) answerInTurn(r *wire.Request) {
+	tx := &txn{v: v, latest: v.scansMaps.Load()}
+	reply, err := v.answerIn(tx, r) // the gate cannot change meanwhile
+	switch {
+	case tx.latest:
+		v.Store.Append(nil, func(failed error) { v.env.Reply(r, reply, cmp.Or(Unwritten(failed), err)) })
+	case tx.needsDisk() && v.scansMaps.Load():
+		v.answerInTurn(r)
+	default:
+		v.env.Reply(r, reply, err)
+	}
+}

@@ -1,0 +1,104 @@
+package vnodes
+
+import (
+	"iter"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// Map is a collection of values, ordered by key bytes, that belongs to the call's bucket and key. It is valid as long
+// as its Tx, to which its failures stick. Maps need an exact service.
+//
+// A command sees its own writes and those of all earlier commands, in ranges too. The entries are replicated, moved
+// and backed up like other records, and need no [Placer]. [Tx.Ascend] does not show them.
+//
+// A range is the keys from from up to, but without, to. An empty to stands for the end of the map. A key has at most
+// 4 KiB, and may be empty.
+type Map struct {
+	tx     *Tx
+	name   string
+	bucket string
+	owner  []byte
+}
+
+// Map returns the map of that name. One without entries needs no creation and takes no room.
+func (t *Tx) Map(name string) Map { return Map{t, name, t.Bucket(), t.Key()} }
+
+// Of returns the map of the same name that belongs to a key of this partition. It is for calls that have no key of
+// their own: [Leader.Lead] and coverage calls.
+func (m Map) Of(bucket string, key []byte) Map {
+	if len(m.tx.Key()) > 0 {
+		m.tx.Fail(wire.Errorf(wire.Refused, "a command or query uses the map %q of another key, which may live elsewhere: call that key", m.name))
+	}
+	m.bucket, m.owner = bucket, key
+	return m
+}
+
+// do runs fn unless the Tx has failed.
+func (m Map) do(fn func(bridge.Map) error) {
+	if c := m.tx.call(); c.Err == nil {
+		records, err := c.Host.Map(m.bucket, m.owner, m.name)
+		if err == nil {
+			err = fn(records)
+		}
+		m.tx.Fail(err)
+	}
+}
+
+// change is do for commands only.
+func (m Map) change(fn func(bridge.Map) error) {
+	if m.tx.writable() {
+		m.do(fn)
+	}
+}
+
+// Get returns the value under key; false if there is none.
+func (m Map) Get(key []byte) (value []byte, ok bool) {
+	m.do(func(r bridge.Map) (err error) {
+		value, ok, err = r.Get(key)
+		return err
+	})
+	return value, ok && m.tx.Err() == nil
+}
+
+// Put stores value under key, without an expiry. Both are copied.
+func (m Map) Put(key, value []byte) { m.PutUntil(key, value, time.Time{}) }
+
+// PutUntil is Put for an entry that is gone once [Tx.Passed] is true of expires. The zero time stands for never.
+func (m Map) PutUntil(key, value []byte, expires time.Time) {
+	m.change(func(r bridge.Map) error { return r.Put(key, value, expires) })
+}
+
+// Delete deletes the entry under key, if there is one.
+func (m Map) Delete(key []byte) { m.change(func(r bridge.Map) error { return r.Delete(key) }) }
+
+// DeleteRange deletes a range of any size. Readers see that at once; the records of a large one are removed in the
+// background.
+func (m Map) DeleteRange(from, to []byte) {
+	m.change(func(r bridge.Map) error { return r.DeleteRange(from, to) })
+}
+
+// Ascend returns the entries of a range, the lowest key first. The slices are valid for one iteration, and must not
+// be changed. The loop may write to the map; whether it then sees what it has changed ahead of itself is undefined.
+func (m Map) Ascend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(from, to, false) }
+
+// Descend is Ascend of the same range, the highest key first.
+func (m Map) Descend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(from, to, true) }
+
+func (m Map) scan(from, to []byte, descending bool) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		m.do(func(r bridge.Map) error {
+			return r.Scan(from, to, descending, func(key, value []byte) bool { return yield(key, value) && m.tx.Err() == nil })
+		})
+	}
+}
+
+// Fail makes err the failure of t, unless it is nil or t has failed before. It is for code that cannot return an
+// error, such as an iterator.
+func (t *Tx) Fail(err error) {
+	if c := t.call(); c.Err == nil {
+		c.Err = err
+	}
+}
