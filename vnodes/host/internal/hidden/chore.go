@@ -18,6 +18,10 @@ import (
 // tidyEvery is how often a header is checked for gaps whose tombstones are gone.
 const tidyEvery = 24 * time.Hour
 
+// expirySpread is over how many microseconds the chores of one expiry are spread: a step reads the tombstones of
+// all calls of its time.
+const expirySpread = 1024
+
 // isChore reports whether the value of a call is that of a chore.
 func isChore(value []byte) bool { return len(value) > 0 && Kind(value[0]) == Chore }
 
@@ -37,10 +41,14 @@ func (m *Map) moveChore(at string, was, due uint64) {
 	}
 	c := Call{Lane: Queue, Owner: m.Owner, Kind: Chore, Body: append(wire.AppendString([]byte(Prefix), m.Name), at...)}
 	c.ID = xxhash.Sum64(c.Body)
-	if c.Time = was; was != 0 {
+	var delay uint64
+	if at != atHeader {
+		delay = c.ID % expirySpread
+	}
+	if c.Time = was + delay; was != 0 {
 		m.Tx.Delete(c.RecordKey())
 	}
-	if c.Time = due; due != 0 {
+	if c.Time = due + delay; due != 0 {
 		m.Tx.Put(c.RecordKey(), c.value())
 	}
 }
@@ -54,9 +62,24 @@ func (m *Map) RunChore(body []byte) error {
 	if at := string(f.rest); at == atHeader {
 		m.tidy(m.header())
 	} else if e := m.entry(at); e.expires != 0 && m.Passed(time.UnixMicro(int64(e.expires))) {
-		return m.Delete([]byte(at[len(atFirst):]))
+		if m.Tx.Fail(m.Delete([]byte(at[len(atFirst):]))); sampled(at) {
+			m.trimFront(m.header())
+		}
 	}
 	return m.Tx.Err()
+}
+
+// trimFront removes a batch of the expired entries that the map begins with. Those of one expiry would otherwise go
+// in the order of their hashes, and leave no gap.
+func (m *Map) trimFront(h *header) {
+	found, _ := m.batch(h.gaps, between(nil, nil))
+	n := 0
+	for ; n < len(found) && !m.shows(h, &found[n]); n++ {
+		m.remove(&found[n])
+	}
+	if n >= minGap {
+		m.noteGap(h, span{found[0].at, after(found[n-1].at), uint64(n)})
+	}
 }
 
 // tidy removes a batch of the oldest cut. Without one it forgets the gaps that no longer help, and the header with

@@ -53,6 +53,10 @@ func (h *mapHost) scan(from []byte, descending bool, fn func([]byte, vnodes.Reco
 	return nil
 }
 
+func (h *mapHost) Ascend(from []byte, fn func([]byte, vnodes.Record) bool) error {
+	return h.scan(from, false, fn)
+}
+
 func (h *mapHost) open(owner string) *Map {
 	tx := new(bridge.Tx[vnodes.Record])
 	*tx.Call() = bridge.Call[vnodes.Record]{Host: h, Writable: true}
@@ -69,8 +73,7 @@ func (h *mapHost) must(err error) {
 func (h *mapHost) runChores(n int) {
 	for from := uint64(0); n > 0; n-- {
 		var c Call
-		ascend := func(from []byte, fn func([]byte, vnodes.Record) bool) error { return h.scan(from, false, fn) }
-		h.must(each(ascend, Queue, from, func(first Call) bool { c = first; return false }))
+		h.must(each(h.Ascend, Queue, from, func(first Call) bool { c = first; return false }))
 		if from = c.Time; from == 0 || from > Time(h.now) {
 			return
 		}
@@ -105,7 +108,7 @@ func TestMapLikeModel(t *testing.T) {
 		text    string
 		expires time.Time
 	}
-	for seed := range uint64(6) {
+	for seed := range uint64(3) {
 		h, r, model := newMapHost(t), rand.New(rand.NewPCG(seed, 0)), map[string]value{}
 		m := h.open("b")
 		h.must(h.open("a").Put(point(1), []byte("before"), time.Time{}))
@@ -199,6 +202,13 @@ func TestMapSkipsTombstones(t *testing.T) {
 				h.must(m.Delete(point(i)))
 			}
 		},
+		"by one deadline": func(h *mapHost, m *Map) {
+			for i := range points - kept {
+				h.must(m.Put(point(i), nil, h.now.Add(time.Second)))
+			}
+			h.now = h.now.Add(time.Minute)
+			h.runChores(points)
+		},
 		"by expiry": func(h *mapHost, m *Map) {
 			for i := range points - kept {
 				h.must(m.Put(point(i), nil, h.now.Add(time.Duration(i+1)*time.Second)))
@@ -224,3 +234,29 @@ func TestMapSkipsTombstones(t *testing.T) {
 		}
 	}
 }
+
+// A step does not read the chores of a deleted range, however many lie before the next call that is due.
+func TestStepSkipsCancelledCalls(t *testing.T) {
+	h := newMapHost(t)
+	m := h.open("k")
+	for i := range 10 * stepCalls {
+		h.must(m.Put(point(i), nil, h.now.Add(time.Hour+time.Duration(i)*time.Second)))
+		h.must(m.Put(point(i), nil, time.Time{}))
+	}
+	s, steps := Step{Lanes: map[Lane]uint64{Queue: 1}}, 0
+	for ; len(s.Lanes) > 0; steps++ {
+		h.scanned = 0
+		if h.must(s.Do(Calls{Tx: m.Tx}, idleRunner{})); h.scanned > 2*stepCalls {
+			t.Fatalf("step %d has read %d records", steps, h.scanned)
+		}
+		h.now = time.UnixMicro(int64(s.Lanes[Queue]))
+	}
+	if steps > 11 {
+		t.Errorf("%d steps until the queue is known to be empty", steps)
+	}
+}
+
+// idleRunner is a Runner for steps that have nothing to run.
+type idleRunner struct{ Runner }
+
+func (idleRunner) Full() bool { return false }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -78,13 +79,13 @@ func (s *Step) Do(q Calls, r Runner) error {
 }
 
 // advance calls fn with the calls of a lane that are not gone, and moves the lane on to the first of them.
-func (s *Step) advance(q Calls, l Lane, gone map[uint64]bool, fn func(Call) bool) error {
+func (s *Step) advance(scan Scan, l Lane, gone map[uint64]bool, fn func(Call) bool) error {
 	from, listed := s.Lanes[l]
 	if !listed {
 		return nil
 	}
 	delete(s.Lanes, l)
-	return each(q.scan, l, from, func(c Call) bool {
+	return each(scan, l, from, func(c Call) bool {
 		if gone[c.Identity()] {
 			return true
 		}
@@ -101,7 +102,7 @@ func (s *Step) pickBatch(q Calls, l Lane) error {
 	s.Lanes[l] = q.number(l.head()) + 1
 	var batch []Call
 	size := 0
-	err := s.advance(q, l, nil, func(c Call) bool {
+	err := s.advance(q.scan, l, nil, func(c Call) bool {
 		batch, size = append(batch, c), size+len(c.Key)+len(c.Body)
 		return len(batch) < batchCalls && size < batchBytes
 	})
@@ -113,7 +114,7 @@ func (s *Step) pickBatch(q Calls, l Lane) error {
 
 func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
 	now := Time(q.Tx.Now())
-	return s.advance(q, Tasks, gone, func(c Call) bool {
+	return s.advance(q.scan, Tasks, gone, func(c Call) bool {
 		switch {
 		case s.Running[c.Identity()]:
 		case c.Time <= now && len(s.Start) < s.Room:
@@ -125,11 +126,27 @@ func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
 	})
 }
 
+// lookAhead is a scan of the queue that takes every stepCalls-th tombstone after now for a call, which ends a step's
+// search. Otherwise each step would read all calls that were cancelled before the next one that is due.
+func lookAhead(scan Scan, now uint64) Scan {
+	return func(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+		n := 0
+		return scan(from, func(key []byte, r vnodes.Record) bool {
+			if _, t, _ := Waiting(key); r.Deleted() && t > now {
+				if n++; n%stepCalls == 0 {
+					r = vnodes.Record{Value: new(Call).value()}
+				}
+			}
+			return fn(key, r)
+		})
+	}
+}
+
 // runDue runs the calls of the queue whose time has come.
 func (s *Step) runDue(q Calls, r Runner) error {
 	var calls []Call
 	now, size := Time(q.Tx.Now()), 0
-	err := s.advance(q, Queue, nil, func(c Call) bool {
+	err := s.advance(lookAhead(q.scan, now), Queue, nil, func(c Call) bool {
 		calls, size = append(calls, c), size+len(c.Body)
 		return len(calls) <= stepCalls && c.Time <= now && (size < MaxBody || len(calls) == 1)
 	})
