@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"time"
@@ -63,7 +64,7 @@ func (l *link) await(ctx context.Context, h *wire.Header, body []byte, done func
 	flush, _ := l.out.Push(h, body, false)
 	stop := context.AfterFunc(ctx, func() {
 		if l.endAwait(id, answer{err: ctx.Err()}) {
-			_ = l.out.Offer(&wire.Header{Kind: wire.KindRequest, Op: wire.OpCancel, ID: id}, nil, false) // else it ends with its time
+			l.cancelAwait(id)
 		}
 	})
 	l.awaits[id] = func(a answer) {
@@ -77,6 +78,14 @@ func (l *link) await(ctx context.Context, h *wire.Header, body []byte, done func
 		l.out.Flush()
 	}
 	return nil
+}
+
+// cancelAwait sends a wire.OpCancel, whose reply is ignored. If that fails, the wait ends with its time.
+func (l *link) cancelAwait(id uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last++
+	_ = l.out.Offer(&wire.Header{Kind: wire.KindRequest, Op: wire.OpCancel, ID: l.last}, binary.BigEndian.AppendUint64(nil, id), false)
 }
 
 // endAwait passes a to the caller of a wire.OpAwait; false if there is none of that id.

@@ -11,8 +11,8 @@ import (
 
 // The operations of followers, on client and peer connections.
 const (
-	OpAwait  Op = 6 // body Call
-	OpCancel Op = 7 // end the OpAwait whose id this frame bears; it has no reply
+	OpAwait  Op = 6 // answer a query once its reply has changed: body Call, whose id is the digest of the last reply
+	OpCancel Op = 7 // end an OpAwait of this connection: body u64, the id in its header; reply body empty
 )
 
 // CapAwait in a Hello's Caps says that the speaker knows OpAwait and OpCancel. A client sends none to others.

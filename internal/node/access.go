@@ -32,6 +32,8 @@ func (c *core) clientNeed(r *dataplane.Request) (op string, need auth.Need) {
 	switch r.Op {
 	case wire.OpPing:
 		return "ping", auth.AnyUser()
+	case wire.OpCancel:
+		return "cancel", auth.AnyUser()
 	case wire.OpRing:
 		return "ring", auth.AnyUser()
 	case wire.OpCommand:

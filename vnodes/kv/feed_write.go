@@ -2,6 +2,7 @@ package kv
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -101,9 +102,13 @@ func loadFeedHead(tx reader, get func([]byte) (vnodes.Record, bool)) (codec.Feed
 
 // write stores c under a record key, and records the change.
 func (f *feedWriter) write(key []byte, c change) error {
-	old, err := f.replacing(key)
-	if err != nil {
-		return err
+	var old codec.Result
+	// Without timers, the entry of a set does not depend on what it replaces.
+	if hasTimers := f.Due != math.MaxUint64 || len(f.Scan) > 0; hasTimers || c.deleted || c.event != "set" {
+		var err error
+		if old, err = f.replacing(key); err != nil {
+			return err
+		}
 	}
 	c.store(f.tx, key)
 	next, _ := f.tx.Record(key)

@@ -55,6 +55,8 @@ func (r *Router) Await(ctx context.Context, service uint32, call wire.Call, from
 	switch info, ok := r.Local.Service(service); {
 	case r.waits.bytes.Add(size) > maxWaitBytes:
 		w.finish(wire.Overload, message("too many followers wait at this node"))
+	case callSize(&call) > wire.LongBody: // it would hold its share of the budget for long messages
+		w.finish(wire.NotSupported, message("a query of over %d bytes cannot wait", wire.LongBody))
 	case !ok:
 		w.finish(wire.BadRequest, message("this node knows no such service"))
 	case info.N > 1 && !info.IsExact(call.Bucket), r.AwaitHere == nil, r.AwaitAt == nil:

@@ -3,23 +3,32 @@ package transport
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A wire.OpAwait lasts until it is answered, cancelled by a wire.OpCancel, or its connection ends. Neither side counts
-// it among the requests in flight: the handler bounds those that it keeps.
+// A wire.OpAwait lasts until it is answered, cancelled by a wire.OpCancel, or its connection or credentials end. Neither
+// side counts it among the requests in flight: the handler bounds those that it keeps.
 
 // awaits holds the unanswered ones of an accepted connection.
 type awaits struct {
+	unwatch func() // stops watching the client's credentials; reader only
+
 	mu   sync.Mutex // held for one map operation
 	byID map[uint64]*Request
 }
 
-// add keeps r, with a body that does not pin the reader's buffer.
+// add keeps r, with a body that does not pin the reader's buffer. Reader only.
 func (a *awaits) add(r *Request) {
+	if session := r.conn.session; session != nil && a.unwatch == nil {
+		a.unwatch = session.Watch("query", auth.AnyUser(), a.cancelAll)
+	}
 	r.Body = bytes.Clone(r.Body)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -46,6 +55,22 @@ func (a *awaits) cancel(id uint64) {
 	}
 }
 
+func (a *awaits) cancelAll() {
+	a.mu.Lock()
+	ids := slices.Collect(maps.Keys(a.byID))
+	a.mu.Unlock()
+	for _, id := range ids {
+		a.cancel(id)
+	}
+}
+
+// close follows the last add. Reader only.
+func (a *awaits) close() {
+	if a.unwatch != nil {
+		a.unwatch()
+	}
+}
+
 // Await is Send for a wire.OpAwait, which ends with ctx instead of a deadline. It fails without a connection to node.
 func (p *Peers) Await(ctx context.Context, node ring.NodeID, h wire.Header, body []byte, done func(wire.Frame, error)) {
 	x := p.peer(node)
@@ -68,27 +93,36 @@ func (l *link) await(ctx context.Context, h *wire.Header, body []byte, done func
 		return false
 	}
 	l.id++
-	h.ID = l.id
+	id := l.id
+	h.ID = id
 	queued := make(chan struct{}) // the cancellation must not overtake the request
 	defer close(queued)
-	cancel := wire.Header{Kind: wire.KindRequest, Op: wire.OpCancel, ID: h.ID, Cluster: h.Cluster}
 	stop := context.AfterFunc(ctx, func() {
 		<-queued
-		if done := l.takeAwait(cancel.ID); done != nil {
-			_ = l.out.Offer(&cancel, nil, false) // else the wait ends with its time
+		if done := l.takeAwait(id); done != nil {
+			l.cancelAwait(id)
 			done(wire.Frame{}, wire.Errorf(wire.Deadline, "the caller stopped waiting"))
 		}
 	})
-	l.awaits[h.ID] = func(f wire.Frame, err error) {
+	l.awaits[id] = func(f wire.Frame, err error) {
 		stop()
 		done(f, err)
 	}
 	l.mu.Unlock()
-	if l.out.Offer(h, body, false) == nil || l.takeAwait(h.ID) == nil {
+	if l.out.Offer(h, body, false) == nil || l.takeAwait(id) == nil {
 		return true
 	}
 	stop()
 	return false
+}
+
+// cancelAwait sends a wire.OpCancel, whose reply is ignored. If that fails, the wait ends with its time.
+func (l *link) cancelAwait(id uint64) {
+	l.mu.Lock()
+	l.id++
+	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpCancel, ID: l.id, Cluster: l.peer.own.check}
+	l.mu.Unlock()
+	_ = l.out.Offer(&h, binary.BigEndian.AppendUint64(nil, id), false)
 }
 
 // takeAwait removes a pending wire.OpAwait and returns its callback; nil if there is none.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -58,6 +59,7 @@ func (c *conn) serve(cancel context.CancelFunc) error {
 	})
 	err := c.read()
 	cancel()
+	c.awaits.close()
 	c.out.Close()
 	_ = c.c.Close()
 	writer.Wait()
@@ -111,12 +113,6 @@ func (c *conn) handle(f wire.Frame) error {
 	if f.Kind != wire.KindRequest {
 		return fmt.Errorf("frame of kind %d where a request was expected", f.Kind)
 	}
-	if f.Op == wire.OpCancel {
-		held, _ := c.frames.Held()
-		c.budget.Give(held)
-		c.awaits.cancel(f.ID)
-		return nil
-	}
 	if !c.slot.Begin() {
 		return net.ErrClosed
 	}
@@ -153,6 +149,9 @@ func (c *conn) handle(f wire.Frame) error {
 	case f.Op == wire.OpPing && c.kind == wire.ConnPeer && cfg.Clocks != nil:
 		r.Reply(wire.OK, cfg.Epoch(), cfg.Clocks.report())
 	case f.Op == wire.OpPing && c.kind != wire.ConnStrange:
+		r.Reply(wire.OK, cfg.Epoch(), nil)
+	case f.Op == wire.OpCancel && len(f.Body) == 8:
+		c.awaits.cancel(binary.BigEndian.Uint64(f.Body))
 		r.Reply(wire.OK, cfg.Epoch(), nil)
 	case c.goAway.refusing.Load():
 		r.Reply(wire.ShuttingDown, cfg.Epoch(), []byte(errGoAway.Error()))

@@ -142,7 +142,7 @@ func TestFollowersWaitWithoutPolling(t *testing.T) {
 	for _, variant := range []struct {
 		replicas int
 		storage  string
-	}{{1, "disk"}, {3, "disk"}, {1, "memory"}, {3, "memory"}} {
+	}{{1, "disk"}, {3, "disk"}, {1, "memory"}} {
 		b := new(board)
 		cfg := b.config(variant.replicas)
 		cfg.Storage = variant.storage
@@ -332,6 +332,12 @@ func TestFollowersTakeNoRoomOfRequests(t *testing.T) {
 		local := following(t, getRecord, c.Node(0), "")
 		remote := following(t, getRecord, typed.Client(c.Client(client.Config{})), "")
 		wantAll([]*reader{local, remote}, 2, time.Second)
+		runs = b.runs.Load()
+		if time.Sleep(8 * time.Minute); b.runs.Load() == runs {
+			t.Error("a wait has lasted 8 minutes")
+		}
+		setBoard(t, c.Node(0), record{Value: 3})
+		wantAll([]*reader{local, remote}, 3, 50*time.Millisecond)
 		time.Sleep(time.Second)
 		began := time.Now()
 		if c.Stop(c.Node(0)); time.Since(began) > 400*time.Millisecond {

@@ -139,6 +139,7 @@ func wireRows(t *testing.T, c *testcluster.Cluster) []accessRow {
 	bodies := map[wire.Op][]byte{
 		wire.OpCommand: call(codec.AppendCommand(nil, &codec.Command{Op: codec.OpDelete})),
 		wire.OpQuery:   call([]byte{byte(codec.QueryGet)}),
+		wire.OpAwait:   call([]byte{byte(codec.QueryGet)}),
 		wire.OpCover:   wire.AppendCoverRequest(nil, &wire.CoverRequest{Body: codec.AppendCover(nil, &codec.Cover{Op: codec.CoverKeys, Bucket: "default"})}),
 	}
 	var rows []accessRow

@@ -17,6 +17,8 @@
 //	merge.go      an effect is merged; Append is the only way in which records change
 //	tx.go         the user's code reads and writes through a txn
 //
+// A followed query waits in await.go for a write to what it has read (readset.go), and runs again in rerun.go.
+//
 // The table knows the replicated log only as [Logs] and [Log], and nothing of handoff, hints or repair. Those merge
 // records with MergeFrom, read the Store, follow changes with a [Tail], and change the gate's [Phase].
 //
