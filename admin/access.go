@@ -52,6 +52,11 @@ func need(r *http.Request, pattern string) auth.Need {
 		}
 		return auth.Bucket(auth.Write, p.Bucket)
 
+	case "GET /v1/services/{service}", "GET /v1/services/{service}/" + specName,
+		"GET /v1/activity/{service}", "GET /v1/pending/{service}", "GET /v1/parked/{service}":
+		return auth.Service(auth.Read, serviceOf(r))
+	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop":
+		return auth.Service(auth.Admin, serviceOf(r))
 	case "GET /v1/explain":
 		service, bucket := addressOf(r.URL.Query())
 		return needToRead(cmp.Or(service, codec.Service), bucket)
@@ -88,6 +93,9 @@ func need(r *http.Request, pattern string) auth.Need {
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
+// isData reports whether a route is for the calls of applications, as opposed to those of operators.
+func isData(pattern string) bool { return pattern == kvMount || pattern == callMount }
+
 // audited reports whether a request belongs in the audit log: all but reads and
 // operations on single keys. Logging in and out changes nothing in the cluster.
 func audited(r *http.Request, pattern string) bool {
@@ -95,7 +103,7 @@ func audited(r *http.Request, pattern string) bool {
 		p, err := request.ParseKVPath(r)
 		return err == nil && !p.HasKey
 	}
-	return !isRead(r) && pattern != "" && pattern != kvMount && !strings.HasSuffix(pattern, " /v1/session")
+	return !isRead(r) && pattern != "" && !isData(pattern) && !strings.HasSuffix(pattern, " /v1/session")
 }
 
 // caller is who sent a request, in its context.
@@ -137,6 +145,9 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 		return next, nil
 	}
 	c, needed, op := &caller{session: a.authenticate(r)}, need(r, pattern), cmp.Or(pattern, "no route")
+	if pattern == callMount {
+		needed = a.needToCall(r)
+	}
 	if conn, ok := r.Context().Value(connKey{}).(*limitedConn); ok {
 		if _, err := c.session.Grant(); err != nil {
 			conn.yield() // stalled unauthenticated requests must not fill the connection limit

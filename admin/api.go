@@ -32,8 +32,10 @@ type Options struct {
 	Hosts      []string
 	Advertised string
 
-	Watch  WatchFunc   // serves /v1/watch; nil without the key/value service
-	Tracer wire.Tracer // traces requests; none if nil
+	Gateway  Gateway         // calls the methods of services; nil without any
+	Services ServiceOperator // reports on services; may be nil
+	Watch    WatchFunc       // serves /v1/watch; nil without the key/value service
+	Tracer   wire.Tracer     // traces requests; none if nil
 
 	Budget *memory.Budget // memory for request bodies and large responses; no limit if nil
 }
@@ -70,7 +72,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	}
 	routes := a.routes()
 	for i := range routes {
-		if r := &routes[i]; r.path != console.Prefix {
+		if r := &routes[i]; r.path != console.Prefix && r.handle != nil {
 			r.handle = checked(r.method+" "+r.path, r.handle)
 		}
 	}
@@ -126,7 +128,7 @@ func (a *api) routes() []route {
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},
 	}
-	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.userRoutes())
+	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.userRoutes(), a.serviceRoutes(), a.activityRoutes())
 }
 
 // kvMount is where package kv serves keys and buckets.

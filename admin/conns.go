@@ -99,7 +99,7 @@ func (l *conns) requestLimit(r *http.Request) int {
 	switch path := r.URL.Path; {
 	case (path == "/livez" || path == "/readyz") && r.Body == http.NoBody:
 		return math.MaxInt
-	case strings.HasPrefix(path, kvMount):
+	case strings.HasPrefix(path, kvMount), strings.HasPrefix(path, callMount):
 		return l.limit - l.limit/4
 	}
 	return l.limit - l.limit/8

@@ -59,7 +59,7 @@ func TestConsoleAsksForWhatThereIs(t *testing.T) {
 	index := do(t, "GET", base+"/", "").body
 	var seen []string
 	for _, name := range console.New().Names() {
-		text := do(t, "GET", base+console.Prefix+name, "").body
+		text := strings.ReplaceAll(do(t, "GET", base+console.Prefix+name, "").body, "${", "{") // variables are named as in the routes
 		for _, m := range asked.FindAllStringSubmatch(text, -1) {
 			method := map[string]string{"post": "POST", "put": "PUT", "del": "DELETE"}[m[1]]
 			if method == "" {

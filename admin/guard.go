@@ -70,6 +70,9 @@ func (a *api) find(mux *http.ServeMux, r *http.Request) (http.Handler, string) {
 	if a.kv != nil && strings.HasPrefix(r.URL.Path, kvMount) { // bypass the mux, which would redirect the key "." to its bucket
 		return a.kv, kvMount
 	}
+	if isCall(r) {
+		return http.HandlerFunc(a.serveCall), callMount
+	}
 	h, pattern := mux.Handler(r)
 	if pattern != "" {
 		return mux, pattern
@@ -91,6 +94,8 @@ func (a *api) admit(r *http.Request, pattern string) error {
 		return nil
 	case pattern == kvMount:
 		return request.CheckBody(r, codec.MaxValue)
+	case pattern == callMount:
+		return request.CheckBody(r, request.MaxArgs)
 	}
 	return request.CheckBody(r, request.MaxBody(pattern))
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -62,6 +63,8 @@ func (s *schemas) of(t reflect.Type, body bool) jsonObject {
 		return s.plain(t, jsonObject{"enum": []any{true, false, "default"}})
 	case reflect.TypeFor[kvText]():
 		return jsonObject{"oneOf": []any{jsonObject{"type": "string"}, s.of(reflect.TypeFor[KVBytes](), body)}}
+	case reflect.TypeFor[json.RawMessage]():
+		return jsonObject{}
 	case reflect.TypeFor[[]byte]():
 		return jsonObject{"type": "string", "contentEncoding": "base64"}
 	case reflect.TypeFor[problemCode]():

@@ -181,6 +181,8 @@ func chapters() []chapter {
 	return []chapter{
 		{"Keys and buckets", "The key/value store. A bucket and a key are one segment of the path each and may hold any bytes, percent-encoded, slashes too (`%2F`); " +
 			"keys have up to 64 KiB, values up to 8 MiB. Defaults come from the bucket's properties.", kvOperations()},
+		{"Services", "The methods of your own services; [services-http.md](services-http.md) is the guide. A key is the rest of the path: any bytes, percent-encoded. " +
+			"Arguments have up to 8 MiB.", serviceOperations()},
 		{"Cluster", "Members, ownership and topology changes. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "Handoff progress and limits, and repair on demand.", transferOperations()},
 		{"Backup and restore", "The routes behind `ringcore backup` and `ringcore restore`. Records travel in blocks, see formats.md.", backupOperations()},
@@ -222,6 +224,28 @@ func kvOperations() []operation {
 		{route: "GET /v1/ping", replies: gives(KVPong{})},
 		{route: "GET /v1/preflist", replies: gives([]PreflistEntry{})},
 		{route: "GET /v1/explain", replies: gives(ExplainView{})},
+	}
+}
+
+func serviceOperations() []operation {
+	anyJSON := []reply{{200, "The method's reply.", text("application/json"), nil}}
+	return []operation{
+		{route: "GET /v1/services/{service}", replies: gives(ServiceAPI{})},
+		{route: "GET /v1/services/{service}/openapi.json", replies: []reply{{200, "OpenAPI 3.1.", text("application/json"), nil}}},
+		{
+			route: "POST /v1/services/{service}/{method}/{key}", body: text("application/json"), replies: anyJSON,
+			params: []param{header("Idempotency-Key", "up to 255 bytes: a repeat of the command gets its first reply, and does not run again")},
+		},
+		{
+			route: "GET /v1/services/{service}/{method}/{key}", replies: anyJSON,
+			params: []param{header("Accept", "with text/event-stream the query is followed: each reply is the data of one event")},
+		},
+		{route: "POST /v1/services/{service}/{method}", body: text("application/json"), replies: anyJSON},
+		{route: "GET /v1/activity/{service}", replies: gives(ActivityView{})},
+		{route: "GET /v1/pending/{service}", about: "It reads all of them, so do not poll it.", replies: gives(DeferredView{})},
+		{route: "GET /v1/parked/{service}", replies: gives(DeferredView{})},
+		{route: "POST /v1/parked/{service}/retry", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
+		{route: "POST /v1/parked/{service}/drop", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
 	}
 }
 

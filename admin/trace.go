@@ -7,11 +7,11 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// trace starts a span if r has a traceparent header, or is a key/value request that the tracer
+// trace starts a span if r has a traceparent header, or is a request for data that the tracer
 // samples. The node's work for the request joins that trace. Call end with the response status.
 func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end func(status int)) {
 	parent := wire.ParseTrace(r.Header.Get("Traceparent"))
-	if parent == nil && pattern != kvMount {
+	if parent == nil && !isData(pattern) {
 		return r, func(int) {}
 	}
 	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+pattern, wire.SpanInfo{Kind: wire.SpanServer, Partition: -1})

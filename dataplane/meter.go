@@ -19,6 +19,10 @@ type (
 	KeyID = meter.KeyID
 	// SeenRequest is a request that has ended.
 	SeenRequest = meter.SeenRequest
+	// Method names some of a service's commands or queries.
+	Method = meter.Method
+	// MethodRequests are the statistics of a Method.
+	MethodRequests = meter.MethodRequests
 )
 
 // Constants of the statistics.
@@ -32,6 +36,14 @@ func BucketLimit(i int) time.Duration { return meter.BucketLimit(i) }
 
 // Requests returns the statistics of every service since the start, in no order.
 func (r *Router) Requests() []Requests { return r.routing.Meter.Requests() }
+
+// CountMethods has the requests of a service counted by method too.
+func (r *Router) CountMethods(service string, methods []Method) {
+	r.routing.Meter.Split(service, methods)
+}
+
+// Methods returns the statistics of those methods since the start, in no order.
+func (r *Router) Methods() []MethodRequests { return r.routing.Meter.Methods() }
 
 // Traffic returns the current period so far. Nothing is collected before the first NextTraffic.
 func (r *Router) Traffic() Traffic { return r.routing.Meter.Traffic() }

@@ -81,6 +81,35 @@ groups:
         annotations:
           summary: "The slowest of a hundred {{ $labels.kind }} requests of {{ $labels.service }} take over half a second"
           description: Look at the disk (fdatasync) and the processors of the nodes, and at transfers under way.
+      - alert: RingcoreMethodFails
+        expr: >-
+          sum by (job, service, method) (rate(ringcore_method_calls_total{code=~"service_error|internal|corrupt"}[5m]))
+          / sum by (job, service, method) (rate(ringcore_method_calls_total[5m])) > 0.01
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 1 % of the calls of {{ $labels.service }}.{{ $labels.method }} panic or return an undeclared error"
+          description: ringcore service describe shows the codes, and the node's log the panics. Errors made with typed.NewError do not count.
+      - alert: RingcoreTimersOverdue
+        expr: max by (job, service) (ringcore_timers_overdue_seconds) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Timers of service {{ $labels.service }} are {{ $value }} s late"
+          description: A partition has no leader, or more timers are due than it can run. See ringcore cluster status and ringcore service pending.
+      - alert: RingcoreMessagesWait
+        expr: max by (job, service) (ringcore_messages_oldest_seconds) > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message of service {{ $labels.service }} has waited for {{ $value }} s"
+          description: Its target is unavailable or overloaded, or lacks the method. ringcore service pending names the target.
+      - alert: RingcoreCallsParked
+        expr: sum by (job, service) (ringcore_calls_parked) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} calls of service {{ $labels.service }} have failed for good"
+          description: ringcore service parked shows their errors. Mend the cause, then ringcore service retry, or drop.
       - alert: RingcoreDiskLow
         expr: ringcore_disk_level == 1
         for: 10m

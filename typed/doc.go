@@ -21,6 +21,9 @@
 //
 //	var top = typed.Aggregate[struct{}, []Player]{Service: "game", Name: "top", Reduce: typed.Top(10, byPoints)}
 //
+// Nodes also serve the methods as JSON over HTTP; see docs/services-http.md. [NewError] declares an error
+// with a code of its own.
+//
 // A vnode with hooks or fields embeds Methods in a type of its own.
 //
 // # Services without a leader

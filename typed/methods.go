@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
 )
 
 // Method is a command, query, coverage query or aggregate with the function that does it. By makes one.
@@ -24,6 +25,8 @@ type Method struct {
 	// How the answers of replicas are combined; nil if they must agree.
 	resolve    func(replies [][]byte) ([]byte, error)
 	mergeItems func(args []byte, older, newer ringcore.Item) (ringcore.Item, error)
+
+	endpoint func() vnodes.Endpoint // nil for a task
 }
 
 // The kinds of methods, as in error messages.

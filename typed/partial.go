@@ -148,7 +148,7 @@ func (m Methods) mergeRecords(merger ringcore.Merger, body []byte, a, b ringcore
 // partial encodes a result, or err if that is not nil.
 func partial(result []byte, err error) []byte {
 	code := wire.OK
-	if e, ok := errors.AsType[*ringcore.Error](err); ok {
+	if e := wire.EncodeDeclared(err); e != nil || errors.As(err, &e) {
 		code, result = e.Code, []byte(e.Message)
 	} else if err != nil {
 		code, result = wire.ServiceError, []byte(err.Error())

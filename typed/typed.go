@@ -53,7 +53,7 @@ type Command[A, R any] struct {
 // By says which function does the command. It runs alone in its vnode, and its writes are
 // durable before the reply leaves; an error undoes them.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: command, name: c.Name, blind: c.Blind, internal: c.Internal, run: by(c.Codec, fn)}
+	return Method{kind: command, name: c.Name, blind: c.Blind, internal: c.Internal, endpoint: c.endpoint, run: by(c.Codec, fn)}
 }
 
 // Call is the command as bytes: what Do sends, and a test hands to vnodetest.
@@ -89,7 +89,7 @@ type Query[A, R any] struct {
 
 // By says which function does the query. Several may run at a time.
 func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: query, name: q.Name, run: by(q.Codec, fn)}
+	return Method{kind: query, name: q.Name, endpoint: q.endpoint, run: by(q.Codec, fn)}
 }
 
 // Call is the query as bytes.

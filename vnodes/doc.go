@@ -27,6 +27,7 @@
 //   - reads of such a service: [Resolver] combines the replies of replicas, [CoverMerger] their items
 //   - less work: [CoverPruner] skips partitions, [PromptCommander] and [Invalidator] lower latency, and
 //     [PureQuerier] is for more data than memory
+//   - HTTP, OpenAPI and metrics by method: [Describer]
 //   - restoring backups: [Placer], [Restorer]
 //   - lifecycle: [Leader], [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
 //     [HandoffCanceller]

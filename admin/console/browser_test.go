@@ -19,6 +19,7 @@ var pages = []struct{ path, title string }{
 	{"metrics", "Metrics"},
 	{"traffic", "Traffic"},
 	{"events", "Events"},
+	{"services", "Services"},
 	{"data", "Data"},
 	{"buckets", "Buckets"},
 	{"explain", "Explain a key"},

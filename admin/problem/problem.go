@@ -56,6 +56,9 @@ var Codes = map[string]int{
 	ExpectationFailed: http.StatusExpectationFailed,
 	HeaderTooLarge:    http.StatusRequestHeaderFieldsTooLarge,
 	HTTPVersion:       http.StatusHTTPVersionNotSupported,
+	UnknownService:    http.StatusNotFound,
+	UnknownMethod:     http.StatusNotFound,
+	InternalMethod:    http.StatusForbidden,
 }
 
 // The codes of a Refusal.
@@ -66,6 +69,9 @@ const (
 	ExpectationFailed = "expectation_failed"
 	HeaderTooLarge    = "header_too_large"
 	HTTPVersion       = "http_version"
+	UnknownService    = "unknown_service"
+	UnknownMethod     = "unknown_method"
+	InternalMethod    = "internal_method"
 )
 
 func (r *Refusal) Error() string { return r.Detail }
@@ -80,6 +86,9 @@ func NotAllowed(r *http.Request, allow string) *Refusal {
 func From(err error) Problem {
 	if r, ok := errors.AsType[*Refusal](err); ok {
 		return Problem{Type: "urn:ringcore:problem:" + r.Code, Title: http.StatusText(Codes[r.Code]), Status: Codes[r.Code], Code: r.Code, Detail: r.Detail, Allow: r.Allow}
+	}
+	if p, ok := declared(err); ok {
+		return p
 	}
 	code, detail := classify(err)
 	p := Problem{
@@ -100,6 +109,16 @@ func From(err error) Problem {
 		p.Extra = x.Extra
 	}
 	return p
+}
+
+// declared makes the problem of an error that a service's author has declared.
+func declared(err error) (Problem, bool) {
+	e := wire.EncodeDeclared(err)
+	if e == nil && !errors.As(err, &e) {
+		return Problem{}, false
+	}
+	d, text, ok := e.Declared()
+	return Problem{Type: "urn:ringcore:service:" + d.Code, Title: d.Error(), Status: d.Status, Code: d.Code, Detail: text}, ok
 }
 
 // classify finds the code of err and what to tell about it.

@@ -46,6 +46,8 @@ var (
 	key      = Param{Name: "key", Needed: true}
 	member   = Param{Name: "node", About: "only this member"}
 	since    = Param{Name: "since", About: "only what is newer: a time such as 2027-01-01T00:00:00Z, or an age such as 15m", Own: true}
+
+	deferredParams = []Param{{Name: "key", About: "only the calls that are addressed to it"}, {Name: "limit", About: "1 to 10000; 100 by default", Of: 0, Own: true}}
 )
 
 // routes lists the routes with parameters or a larger body limit. A parameter known to any route is
@@ -71,9 +73,14 @@ var routes = map[string]route{
 	"GET /v1/explain": {params: []Param{key, bucket, service, {
 		Name: "record", About: "the key under which the service stores the record, if that is not key", Own: true,
 	}}},
-	"GET /v1/vnodes":             {params: []Param{{Name: "node", About: "name"}, {Name: "service", About: "name"}, {Name: "partition", Of: 0}}},
-	"GET /metrics":               {params: []Param{{Name: "name[]", About: "only the metrics of that name; may be repeated", Many: true}}},
-	"GET /v1/export/{partition}": {params: []Param{{Name: "bucket", About: "of this bucket only; of all, if none is named"}}},
+	"POST /v1/services/{service}/{method}/{key}": {params: []Param{timeout}},
+	"GET /v1/services/{service}/{method}/{key}":  {params: []Param{{Name: "args", About: "the arguments, as JSON", Own: true}, timeout}},
+	"POST /v1/services/{service}/{method}":       {params: []Param{timeout}},
+	"GET /v1/pending/{service}":                  {params: deferredParams},
+	"GET /v1/parked/{service}":                   {params: deferredParams},
+	"GET /v1/vnodes":                             {params: []Param{{Name: "node", About: "name"}, {Name: "service", About: "name"}, {Name: "partition", Of: 0}}},
+	"GET /metrics":                               {params: []Param{{Name: "name[]", About: "only the metrics of that name; may be repeated", Many: true}}},
+	"GET /v1/export/{partition}":                 {params: []Param{{Name: "bucket", About: "of this bucket only; of all, if none is named"}}},
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},

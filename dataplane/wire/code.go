@@ -128,8 +128,12 @@ func (e *Error) Error() string {
 	return e.Code.String() + ": " + e.Message
 }
 
-// Is makes errors.Is compare by code.
+// Is makes errors.Is compare by code, also by that of a [DeclaredError].
 func (e *Error) Is(target error) bool {
+	if want, ok := target.(*DeclaredError); ok {
+		have, _, ok := e.Declared()
+		return ok && have.Code == want.Code
+	}
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }

@@ -61,6 +61,8 @@ func (l *listeners) serve(n *Node) {
 			kvHandler, watch = store.HTTPHandler(), store.Watch
 		}
 		h := admin.Handler(n.view, kvHandler, admin.Options{
+			Gateway:    n.gateway,
+			Services:   n.view,
 			Watch:      watch,
 			Pprof:      loopback(n.cfg.HTTPAddr),
 			Loopback:   loopback(n.cfg.HTTPAddr),

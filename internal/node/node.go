@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/gateway"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -36,6 +37,7 @@ type Node struct {
 	listeners listeners
 	hub       admin.Hub
 	view      *view.View
+	gateway   *gateway.Gateway
 	guard     *auth.Guard // nil without security
 
 	kvOnce sync.Once

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/gateway"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/view"
 )
@@ -64,6 +65,10 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.setLimits()
+	var err error
+	if n.gateway, err = gateway.New(n, n.cfg.Services, n.budget); err != nil {
+		return err
+	}
 	n.awaitNames(ctx)
 	if err := n.loadTLS(ctx); err != nil {
 		return err

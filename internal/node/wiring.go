@@ -76,6 +76,7 @@ func (c *core) open(first *metadata.State) error {
 	}
 	c.registry.start()
 	c.openRouter()
+	c.n.gateway.Meter(c.router)
 	c.openView()
 	if c.n.tls != nil {
 		c.view.TLS = c.n.tls.status

@@ -78,6 +78,8 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, gossipMetrics(new(c.Gossip.Figures()))...)
 	metrics = append(metrics, c.authMetrics()...)
 	metrics = append(metrics, c.requestMetrics()...)
+	metrics = append(metrics, c.methodMetrics()...)
+	metrics = append(metrics, c.deferredMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
 	metrics = append(metrics, c.exactMetrics()...)
 	metrics = append(metrics, c.tlsMetrics()...)

@@ -15,27 +15,29 @@ func (c *Cluster) requestMetrics() []admin.Metric {
 		gauge("requests_active_bytes", "Bytes of the keys and bodies of active requests.", float64(bytes)),
 	}
 	for _, r := range c.Router.Requests() {
-		kind := "command"
-		if r.Query {
-			kind = "query"
-		}
+		kind := kindOf(r.Query)
 		for code, n := range r.Codes {
 			m := counter("requests_total", "Client commands and queries answered, by result code.", float64(n))
 			m.Labels = map[string]string{"service": r.Service, "kind": kind, "code": code.String()}
 			all = append(all, m)
 		}
-		m := gauge("request_seconds", "Latency of client commands and queries.", r.Seconds)
-		m.Labels = map[string]string{"service": r.Service, "kind": kind}
-		m.Steps = make(map[float64]uint64)
-		for i, n := range r.Buckets {
-			m.Count += n
-			if end := dataplane.BucketLimit(i); i%2 == 1 && end >= shortestStep && i < dataplane.MeterBuckets-1 {
-				m.Steps[end.Seconds()] = m.Count
-			}
-		}
-		all = append(all, m)
+		labels := map[string]string{"service": r.Service, "kind": kind}
+		all = append(all, latencies("request_seconds", "Latency of client commands and queries.", labels, r.Seconds, &r.Buckets))
 	}
 	return all
+}
+
+// latencies makes a histogram of the meter's buckets, whose times add up to seconds.
+func latencies(name, help string, labels map[string]string, seconds float64, buckets *[dataplane.MeterBuckets]uint64) admin.Metric {
+	m := gauge(name, help, seconds)
+	m.Labels, m.Steps = labels, make(map[float64]uint64)
+	for i, n := range buckets {
+		m.Count += n
+		if end := dataplane.BucketLimit(i); i%2 == 1 && end >= shortestStep && i < dataplane.MeterBuckets-1 {
+			m.Steps[end.Seconds()] = m.Count
+		}
+	}
+	return m
 }
 
 // shortestStep is the first bucket bound of the latency histograms; each later bound doubles.

@@ -24,17 +24,19 @@ const (
 
 // question is the JSON body of OpObserve.
 type question struct {
-	What   string    `json:"what"`
-	Since  time.Time `json:"since,omitzero"`   // history
-	Limit  int       `json:"limit,omitempty"`  // log
-	On     bool      `json:"on,omitempty"`     // drain
-	Digest string    `json:"digest,omitempty"` // events: that of the caller's log
-	Events *eventLog `json:"events,omitempty"` // record
+	What    string    `json:"what"`
+	Since   time.Time `json:"since,omitzero"`    // history
+	Limit   int       `json:"limit,omitempty"`   // log
+	On      bool      `json:"on,omitempty"`      // drain
+	Digest  string    `json:"digest,omitempty"`  // events: that of the caller's log
+	Service string    `json:"service,omitempty"` // activity
+	Events  *eventLog `json:"events,omitempty"`  // record
 }
 
 // Observe starts the tasks that keep c's history and event log, in dir, and that publish progress.
 func (v *View) Observe(c *Cluster, dir string) {
 	c.Router.NextTraffic()
+	c.traffic.noteMethods(c.Router)
 	c.history.open(dir)
 	c.openEvents(dir)
 	c.Spawn(c.keepHistory)
@@ -53,6 +55,8 @@ func (v *View) answerQuestion(ctx context.Context, c *Cluster, body []byte) (any
 		return c.history.since(q.Since), nil
 	case "traffic":
 		return c.ownTraffic(), nil
+	case "activity":
+		return c.ownActivity(q.Service), nil
 	case "log":
 		return v.tail.Last(q.Limit), nil
 	case "drain":

@@ -22,6 +22,7 @@ type nodeStatus struct {
 	Warnings []string      `json:"warnings,omitempty"`
 
 	Traffic []admin.BucketTraffic `json:"traffic,omitempty"`
+	Parked  map[string]int64      `json:"parked,omitempty"` // calls, by service
 	Leads   admin.LeaderView      `json:"leads,omitzero"`
 
 	OnlyFrom []ring.NodeID `json:"only_from,omitempty"` // as dataplane.Liveness.OneWay
@@ -31,6 +32,7 @@ type nodeStatus struct {
 func (v *View) ownStatus(c *Cluster) nodeStatus {
 	window, _ := c.traffic.read(c.Router)
 	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets(), Leads: c.ownLeads(c.Vnodes.Groups())}
+	s.Parked = c.ownParked()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
@@ -69,6 +71,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 		s.Waiting = append(s.Waiting, admin.WaitView{For: c.name(w.Node), Partitions: len(w.Partitions)})
 	}
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes), c.unserved(st, nodes))
+	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
 	c.addNodes(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
 	s.Cuts, s.Needed = c.cuts(nodes), c.needed(st, nodes)

@@ -26,10 +26,30 @@ type recentTraffic struct {
 	mu      sync.Mutex
 	periods []dataplane.Traffic
 	slow    []dataplane.SeenRequest // they outlive their periods
+
+	readings []methodReading // at the start of each period, the current one too
+}
+
+// oldestReading returns the counts of the methods about a minute ago.
+func (t *recentTraffic) oldestReading() (r methodReading) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.readings) > 0 {
+		r = t.readings[0]
+	}
+	return r
+}
+
+// noteMethods takes the reading for a period that begins now.
+func (t *recentTraffic) noteMethods(r *dataplane.Router) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.readings = lastOf(append(t.readings, readMethods(r)), trafficPeriods+1)
 }
 
 // rotate ends the router's current period and returns it.
 func (t *recentTraffic) rotate(r *dataplane.Router) dataplane.Traffic {
+	t.noteMethods(r)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ended := r.NextTraffic()

@@ -2,9 +2,9 @@ package kv
 
 import (
 	"context"
-	"strconv"
 	"time"
 
+	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -38,19 +38,7 @@ func (o *Options) request() kvcall.Options {
 
 // ParseTimeout reads a duration such as 500ms or 2s, or a number of milliseconds.
 // The empty text is 0.
-func ParseTimeout(s string) (time.Duration, error) {
-	if s == "" {
-		return 0, nil
-	}
-	d, err := time.ParseDuration(s)
-	if ms, atoiErr := strconv.ParseUint(s, 10, 31); atoiErr == nil {
-		d, err = time.Duration(ms)*time.Millisecond, nil
-	}
-	if err != nil || d <= 0 {
-		return 0, wire.Errorf(wire.BadRequest, "%q is no timeout: write a duration as 500ms or 2s, or milliseconds", s)
-	}
-	return d, nil
-}
+func ParseTimeout(s string) (time.Duration, error) { return request.ParseTimeout(s) }
 
 // Aliases, so that callers need not import package codec.
 type (

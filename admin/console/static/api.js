@@ -57,6 +57,7 @@ export function query(params) {
 // needed, and when it is refreshed by name.
 const documents = {
   status: { path: "/v1/cluster/status", every: 3000 },
+  services: { path: "/v1/services", every: 10_000 },
   usage: { path: "/v1/usage" },
   ring: { path: "/v1/ring", every: 10_000 },
   plan: { path: "/v1/cluster/plan", every: 5000 },

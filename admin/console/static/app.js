@@ -1,7 +1,7 @@
 // The console: which page is shown, what all pages share, and the frame around them.
 
 import { get, Source, Stream } from "./api.js";
-import { colorsOf } from "./cluster.js";
+import { colorsOf, hasKV } from "./cluster.js";
 import { h, render } from "./dom.js";
 import { confirmDialog } from "./dialog.js";
 import { natural } from "./format.js";
@@ -9,7 +9,7 @@ import { level } from "./health.js";
 import { History } from "./history.js";
 import { listenForKeys, showKeys } from "./keyboard.js";
 import { account, showLogin } from "./login.js";
-import { icon, inWords } from "./parts.js";
+import { card, empty, icon, inWords } from "./parts.js";
 import { toast, toasts } from "./toast.js";
 import buckets from "./pages/buckets.js";
 import data from "./pages/data.js";
@@ -21,14 +21,16 @@ import metrics from "./pages/metrics.js";
 import node from "./pages/node.js";
 import overview from "./pages/overview.js";
 import ring from "./pages/ring.js";
+import service from "./pages/service.js";
+import services from "./pages/services.js";
 import traffic from "./pages/traffic.js";
 import transfers from "./pages/transfers.js";
 import vnodes from "./pages/vnodes.js";
 
 // A page is {title, view(app)}, and optionally: about, nav (a shorter title), shortcut, parent (its
-// entry in the menu), and the functions heading, needs, tools, count, entered and left.
-const menu = [{ overview, ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { data, buckets, explain }];
-const pages = Object.assign({ node }, ...menu);
+// entry in the menu), kv (it needs that service), and the functions heading, needs, tools, count, entered and left.
+const menu = [{ overview, ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { services, data, buckets, explain }];
+const pages = Object.assign({ node, service }, ...menu);
 
 const app = {
   page: "overview",
@@ -133,8 +135,13 @@ const revealMenuEntry = () => document.querySelector("nav [aria-current]")?.scro
 
 function needs() {
   const page = pages[app.page];
-  app.source.need(["status", ...(page.needs?.(app) ?? [])]);
+  app.source.need(["status", "services", ...(usable(page) ? page.needs?.(app) ?? [] : [])]);
 }
+
+const usable = (page) => !page.kv || hasKV(app);
+
+const withoutKV = () => card("No key/value store", null,
+  empty("This page is for the service kv, which this cluster does not run.", h("a", { href: "#/services" }, "See its services")));
 
 function frame() {
   const page = pages[app.page];
@@ -149,7 +156,7 @@ function frame() {
       h("div", { class: "page-head" },
         h("div", { class: "spacer" }, h("h1", { id: "title", tabindex: -1 }, heading), h("p", { class: "muted" }, page.about)),
         h("div", { key: app.page, class: "toolbar" }, page.tools?.(app))),
-      h("div", { key: app.page, class: "page-body" }, page.view(app))),
+      h("div", { key: app.page, class: "page-body" }, usable(page) ? page.view(app) : withoutKV())),
     toasts(app),
     app.dialog && confirmDialog(app));
 }
@@ -162,7 +169,7 @@ function sidebar(current) {
     h("a", { class: "brand", href: "#/overview" },
       h("img", { src: "/console/icon.svg", alt: "", width: 28, height: 28 }), h("span", null, "Ringcore"), h("small", null, app.self)),
     h("a", { class: "health badge-" + health.kind, href: "#/overview" }, h("span", { class: "dot" }), health.text),
-    h("nav", { "aria-label": "Pages" }, menu.map((group) => h("ul", null, Object.entries(group).map(entry)))),
+    h("nav", { "aria-label": "Pages" }, menu.map((group) => h("ul", null, Object.entries(group).filter(([, p]) => usable(p)).map(entry)))),
     account(app),
     h("div", { class: "side-foot" }, themeButton(),
       h("button", { type: "button", class: "icon-button wide", title: "Keyboard shortcuts", onClick: () => showKeys(app, pages) }, icon("keyboard"))));
@@ -194,12 +201,12 @@ function themeButton() {
 function begin() {
   app.source = new Source(update);
   app.source.onDocument = (name, doc) => {
-    if (name !== "status") return;
+    if (name !== "status") return needs(); // they may depend on any document
     doc.members.sort((a, b) => natural(a.name, b.name));
     app.colors = colorsOf(doc.members);
     app.change = doc.transfers.change;
     app.history.addMoving(doc.moving.bytes_per_s);
-    needs(); // they may depend on which nodes are up
+    needs();
   };
   new Stream("/v1/events", ["ring", "member", "transfer", "progress"], {
     open: () => {

@@ -40,6 +40,9 @@ export function outage(status) {
   return (node, p) => down.has(node) || unread.has(`${p} ${node}`);
 }
 
+/** hasKV reports whether the cluster runs the key/value service; true while that is not known. */
+export const hasKV = (app) => app.source.data("services")?.some((s) => s.name === "kv") ?? true;
+
 const roles = ["read", "write", "admin"];
 
 /**
@@ -52,3 +55,6 @@ export function may({ session: s }, role, bucket) {
   const here = bucket !== undefined && (s.buckets.includes(bucket) || s.services.includes("kv"));
   return roles.indexOf(s.role) >= roles.indexOf(role) && (everywhere || here);
 }
+
+/** mayUse is may for all of a service. */
+export const mayUse = (app, role, service) => may(app, role) || (roles.indexOf(app.session.role) >= roles.indexOf(role) && app.session.services.includes(service));

@@ -11,7 +11,7 @@ export const keyLabel = (k) => label(keyBytes(k));
 export const keyLink = (k, more) => link("data", { bucket: k.bucket, ...more, key: k.key, encoding: k.key ? k.encoding : "base64" });
 
 /** segment escapes bytes for a path. Browsers resolve "." and ".." even if escaped, which would address something else. */
-function segment(data) {
+export function segment(data) {
   const text = hexPairs(data).map((pair) => "%" + pair).join("");
   if (/^(%2e){1,2}$/.test(text)) throw new Error("Browsers cannot address the names “.” and “..”: use the command line");
   return text;

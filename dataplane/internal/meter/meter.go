@@ -71,17 +71,31 @@ type kindMeter struct {
 	codes   [256]atomic.Uint64
 	nanos   atomic.Uint64
 	buckets [Buckets]atomic.Uint64
+
+	methods atomic.Pointer[[]*methodMeter] // see Split
 }
 
-// note counts an operation that ended with code after took. service must be registered, or the
-// map would grow without bound.
-func (m *Meter) note(service uint32, name string, op wire.Op, code wire.Code, took time.Duration) {
-	k := m.find(kind{service, op}, name)
+// note counts an operation that ended with code after took, and returns the code that it counts as: a declared
+// error below status 500 is an answer like Unmet, and no failure.
+func (k *kindMeter) note(body []byte, code wire.Code, reply []byte, took time.Duration) wire.Code {
+	declared := declaredIn(code, reply)
+	if m := k.method(body); m != nil {
+		m.note(code, declared, took)
+	}
+	if declared != nil && declared.Status < 500 {
+		code = wire.Unmet
+	}
 	k.codes[code].Add(1)
+	k.time(took)
+	return code
+}
+
+func (k *kindMeter) time(took time.Duration) {
 	k.nanos.Add(uint64(max(0, took)))
 	k.buckets[BucketOf(took)].Add(1)
 }
 
+// find returns the meter of a kind. Its service must be registered, or the map would grow without bound.
 func (m *Meter) find(of kind, name string) *kindMeter {
 	if known := m.of.Load(); known != nil {
 		if k := (*known)[of]; k != nil {
@@ -110,16 +124,20 @@ func (m *Meter) Requests() []Requests {
 	}
 	var all []Requests
 	for of, k := range *known {
-		x := Requests{Service: k.name, Query: of.op == wire.OpQuery, Codes: make(map[wire.Code]uint64), Seconds: time.Duration(k.nanos.Load()).Seconds()}
-		for code := range k.codes {
-			if n := k.codes[code].Load(); n > 0 {
-				x.Codes[wire.Code(code)] = n
-			}
-		}
-		for i := range k.buckets {
-			x.Buckets[i] = k.buckets[i].Load()
-		}
-		all = append(all, x)
+		all = append(all, k.requests(of.op == wire.OpQuery))
 	}
 	return all
+}
+
+func (k *kindMeter) requests(query bool) Requests {
+	x := Requests{Service: k.name, Query: query, Codes: make(map[wire.Code]uint64), Seconds: time.Duration(k.nanos.Load()).Seconds()}
+	for code := range k.codes {
+		if n := k.codes[code].Load(); n > 0 {
+			x.Codes[wire.Code(code)] = n
+		}
+	}
+	for i := range k.buckets {
+		x.Buckets[i] = k.buckets[i].Load()
+	}
+	return x
 }

@@ -25,10 +25,10 @@ func TestMeterBuckets(t *testing.T) {
 // TestMeterCounts: every operation is counted once, with its service and kind, by its end and time.
 func TestMeterCounts(t *testing.T) {
 	m := &Meter{}
-	m.note(7, "kv", wire.OpCommand, wire.OK, time.Millisecond)
-	m.note(7, "kv", wire.OpCommand, wire.Overload, 3*time.Millisecond)
-	m.note(7, "kv", wire.OpQuery, wire.NotFound, time.Microsecond)
-	m.note(8, "counter", wire.OpQuery, wire.OK, -time.Second)
+	m.Record(7, "kv", wire.OpCommand, new(wire.Call), wire.OK, nil, time.Millisecond)
+	m.Record(7, "kv", wire.OpCommand, new(wire.Call), wire.Overload, nil, 3*time.Millisecond)
+	m.Record(7, "kv", wire.OpQuery, new(wire.Call), wire.NotFound, nil, time.Microsecond)
+	m.Record(8, "counter", wire.OpQuery, new(wire.Call), wire.OK, nil, -time.Second)
 	all := m.Requests()
 	if len(all) != 3 {
 		t.Fatalf("%+v", all)
@@ -47,7 +47,7 @@ func TestMeterCounts(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 	}
-	if n := testing.AllocsPerRun(100, func() { m.note(7, "kv", wire.OpQuery, wire.OK, time.Millisecond) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { m.Record(7, "kv", wire.OpQuery, new(wire.Call), wire.OK, nil, time.Millisecond) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

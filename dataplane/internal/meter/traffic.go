@@ -88,8 +88,8 @@ type bucketMeter struct {
 }
 
 // Record counts a client request that has ended.
-func (m *Meter) Record(service uint32, name string, op wire.Op, call *wire.Call, code wire.Code, took time.Duration) {
-	m.note(service, name, op, code, took)
+func (m *Meter) Record(service uint32, name string, op wire.Op, call *wire.Call, code wire.Code, reply []byte, took time.Duration) {
+	code = m.find(kind{service, op}, name).note(call.Body, code, reply, took)
 	t := m.traffic.Load()
 	if t == nil || op == wire.OpQuery && codec.QueryFeed.Is(call.Body) && name == codec.Service { // polls would look like hot keys
 		return

@@ -72,7 +72,7 @@ type operation struct {
 func (o *operation) finish(code wire.Code, body []byte) {
 	o.r.load.give(&o.call)
 	if o.from == "" && o.info.N > 0 && !o.batch() { // from outside, and of a service of this node
-		o.r.Meter.Record(o.service, o.info.Name, o.op, &o.call, code, time.Since(o.began))
+		o.r.Meter.Record(o.service, o.info.Name, o.op, &o.call, code, body, time.Since(o.began))
 	}
 	o.reply(code, body)
 }

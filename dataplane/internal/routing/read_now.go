@@ -26,7 +26,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 		return a, ended
 	}
 	if ended = time.Now(); outside {
-		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, ended.Sub(began))
+		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, a.body, ended.Sub(began))
 	}
 	return a, ended
 }

@@ -163,7 +163,7 @@ func (w *window) answer(i int, a result, took time.Duration) {
 		return
 	}
 	if took > 0 {
-		w.r.Meter.Record(w.service, w.name, w.op, &w.calls[i], a.code, took)
+		w.r.Meter.Record(w.service, w.name, w.op, &w.calls[i], a.code, a.body, took)
 	}
 	if w.account.Grow(len(a.body)) != nil {
 		a = noMemory()

@@ -70,6 +70,10 @@ func (a *App) completeArgument(cmd *cobra.Command, args []string, _ string) (nam
 		return nil, cobra.ShellCompDirectiveDefault
 	case "NODE", "OLD", "NEW":
 		names = a.memberNames(cmd)
+	case "SERVICE":
+		names = a.serviceNames(cmd)
+	case "METHOD":
+		names = a.methodNames(cmd, args[0])
 	case "CONTEXT":
 		names = a.ContextNames(cmd)
 	}
@@ -116,6 +120,17 @@ func (a *App) serviceNames(cmd *cobra.Command) (names []string) {
 	a.getForCompletion(cmd, "/v1/services", &services)
 	for _, s := range services {
 		names = append(names, s.Name)
+	}
+	return names
+}
+
+func (a *App) methodNames(cmd *cobra.Command, service string) (names []string) {
+	var s admin.ServiceAPI
+	a.getForCompletion(cmd, "/v1/services/"+Segment(service), &s)
+	for _, m := range s.Methods {
+		if !m.Internal {
+			names = append(names, Printable(m.Name, "")+"\t"+m.Kind)
+		}
 	}
 	return names
 }

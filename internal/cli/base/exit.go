@@ -145,7 +145,7 @@ func exitCodeOf(code string) int {
 	case wire.BadRequest.String():
 		return ExitUsage
 	case wire.Refused.String(), wire.Conflict.String(), wire.NotSupported.String(), wire.NotMember.String(),
-		wire.WrongCluster.String(), wire.WrongNode.String(), wire.Unmet.String(), wire.DataLoss.String(), "cross_origin",
+		wire.WrongCluster.String(), wire.WrongNode.String(), wire.Unmet.String(), wire.DataLoss.String(), "cross_origin", "internal_method",
 		wire.Unauthenticated.String(), wire.Forbidden.String():
 		return ExitRefused
 	case wire.Deadline.String(), wire.Maybe.String():

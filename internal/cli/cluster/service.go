@@ -11,7 +11,12 @@ import (
 )
 
 func (a *app) serviceCommand() *cobra.Command {
-	return base.Group("service", "List services, change their replicas, remove them", a.serviceList(), a.serviceSet(), a.serviceRemove())
+	return base.Group("service", "List, describe and remove services, change their replicas, steer their deferred calls",
+		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(),
+		a.serviceCalls("pending", "List the timers, messages and tasks that have yet to run"),
+		a.serviceCalls("parked", "List the calls that have failed for good, with their errors"),
+		a.serviceUnpark("retry", "retried", "Have parked calls tried again from the start"),
+		a.serviceUnpark("drop", "dropped", "Delete parked calls without running them"))
 }
 
 func (a *app) serviceList() *cobra.Command {

@@ -1,4 +1,4 @@
-// Package data has the commands for keys and buckets: kv, bucket and explain.
+// Package data has the commands for keys and buckets: call, kv, bucket and explain.
 package data
 
 import (
@@ -12,5 +12,5 @@ type app struct{ *base.App }
 // Commands returns this package's commands.
 func Commands(shared *base.App) []*cobra.Command {
 	a := &app{shared}
-	return []*cobra.Command{a.kvCommand(), a.bucketCommand(), a.Watchable(a.explainCommand())}
+	return []*cobra.Command{a.callCommand(), a.kvCommand(), a.bucketCommand(), a.Watchable(a.explainCommand())}
 }

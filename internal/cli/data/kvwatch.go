@@ -1,29 +1,18 @@
 package data
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/cli/base"
-	"github.com/ringcore/ringcore/internal/system"
-)
-
-const (
-	watchSilence = 45 * time.Second // three missed heartbeats
-	watchRetry   = 500 * time.Millisecond
 )
 
 func (a *app) kvWatch(f *kvFlags) *cobra.Command {
@@ -50,64 +39,23 @@ type keyWatch struct {
 	*app
 	bucket, prefix, position string
 	limit, printed           uint
-	connected, broken        bool // it has had a stream; it has reported the loss of the last
 }
 
 func (w *keyWatch) run(ctx context.Context, api *base.APIClient) error {
-	for {
-		retry, err := w.follow(ctx, api)
-		if ctx.Err() != nil {
-			if w.connected {
-				w.Note("to continue, pass --from=%s", w.position)
-			}
-			return nil
-		}
-		if !retry || !w.connected {
-			return err
-		}
-		if !w.broken {
-			w.Note("reconnecting: %v", err)
-		}
-		w.broken, api.Endpoints = true, slices.Concat(api.Endpoints[1:], api.Endpoints[:1])
-		system.Sleep(ctx, watchRetry)
+	s := eventStream{app: w.app, greeting: "watching bucket " + w.bucket}
+	s.request = func() base.Request {
+		return base.Request{Method: http.MethodGet, Path: "/v1/watch", Query: url.Values{"bucket": {w.bucket}, "prefix": {w.prefix}, "from": {w.position}}}
 	}
-}
-
-// follow prints the changes of one connection.
-func (w *keyWatch) follow(ctx context.Context, api *base.APIClient) (retry bool, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(w.Timeout, func() { cancel(base.Failf(base.ExitTimeout, "", "the node does not answer")) })
-	defer silence.Stop()
-	query := url.Values{"bucket": {w.bucket}, "prefix": {w.prefix}, "from": {w.position}}
-	res, err := api.Send(ctx, base.Request{Method: http.MethodGet, Path: "/v1/watch", Query: query})
-	if err != nil {
-		p, refused := errors.AsType[*base.ProblemError](err)
-		return !refused || p.Status >= http.StatusBadGateway, cmp.Or(context.Cause(ctx), err)
+	s.handle = func(e event) (bool, error) {
+		w.position = cmp.Or(e.id, w.position)
+		err := w.print(e.data, e.id)
+		return w.limit > 0 && w.printed == w.limit, err
 	}
-	defer res.Body.Close()
-	if !w.connected || w.broken {
-		w.Note("watching bucket %s", w.bucket)
+	err := s.run(ctx, api)
+	if ctx.Err() != nil && s.connected {
+		w.Note("to continue, pass --from=%s", w.position)
 	}
-	w.connected, w.broken = true, false
-	lines, data := bufio.NewReader(res.Body), ""
-	for w.limit == 0 || w.printed < w.limit {
-		silence.Reset(watchSilence)
-		line, err := lines.ReadString('\n')
-		if err != nil {
-			return true, fmt.Errorf("the stream ended: %w", cmp.Or(context.Cause(ctx), err))
-		}
-		switch field, value, _ := strings.Cut(strings.TrimSpace(line), ": "); field {
-		case "data":
-			data = value
-		case "id": // an event's last line
-			if err := w.print(data, value); err != nil {
-				return false, err
-			}
-			w.position, data = value, ""
-		}
-	}
-	return false, nil
+	return err
 }
 
 // print shows the change in an event's data. A heartbeat has none.

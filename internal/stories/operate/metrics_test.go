@@ -18,11 +18,12 @@ func scrape(t *testing.T) map[string]string {
 	story(t, 1, node.Config{}, func(_ *testing.T, c *testcluster.Cluster) {
 		c.Request(c.Node(0), "PUT", "/v1/kv/default/k", "v")
 		c.Request(c.Node(0), "GET", "/v1/kv/default/k", "")
+		c.Request(c.Node(0), "POST", "/v1/services/bank/deposit/k", "")
 		_, text := c.Request(c.Node(0), "GET", "/metrics", "")
 		for _, m := range regexp.MustCompile(`(?m)^# HELP (ringcore_\w+) (.+)$`).FindAllStringSubmatch(text, -1) {
 			help[m[1]] = m[2]
 		}
-	})
+	}, withBank)
 	return help
 }
 

@@ -84,6 +84,11 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		for _, path := range []string{"/v1/services", "/v1/cluster/status", "/v1/cluster/plan", "/v1/backup"} {
 			walk.call(apiCall{node: alone, method: "GET", path: path, want: 200})
 		}
+		banker := c.Join(testcluster.Alone, withBank)
+		time.Sleep(time.Second) // it takes up its capabilities
+		for _, call := range apiServices(banker) {
+			walk.call(call)
+		}
 		for path, operations := range walk.doc.Paths {
 			for method, o := range operations {
 				for status := range o.Responses {
@@ -94,6 +99,18 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 			}
 		}
 	})
+}
+
+func apiServices(n *node.Node) (calls []apiCall) {
+	for _, line := range []string{
+		"POST /v1/services/bank/plan/k {}", "GET /v1/services/bank/times/k ", "POST /v1/services/bank/total ",
+		"GET /v1/services/bank ", "GET /v1/services/bank/openapi.json ", "GET /v1/activity/bank ", "GET /v1/pending/bank ", "GET /v1/parked/bank ",
+		`POST /v1/parked/bank/retry {"all":true}`, `POST /v1/parked/bank/drop {"all":true}`,
+	} {
+		words := strings.Split(line, " ")
+		calls = append(calls, apiCall{node: n, method: words[0], path: words[1], body: words[2], want: 200})
+	}
+	return calls
 }
 
 func apiReads(n *node.Node) []apiCall {

@@ -16,6 +16,7 @@ const about = {
 export default {
   title: "Buckets",
   shortcut: "b",
+  kv: true,
   about: "The consistency and default quorums of each bucket. Changes apply at once.",
   needs: () => ["ring", { name: "buckets", path: "/v1/buckets", every: 5000 }],
 

@@ -12,6 +12,7 @@ const pageSize = 50;
 export default {
   title: "Data",
   shortcut: "d",
+  kv: true,
   about: "Browse and edit the key/value store.",
 
   needs(app) {

@@ -1,6 +1,7 @@
 // Explain: where a key belongs, and what each node holds of it.
 
 import { query } from "../api.js";
+import { hasKV } from "../cluster.js";
 import { h } from "../dom.js";
 import { ago, bytes, count } from "../format.js";
 import { hero } from "../health.js";
@@ -12,7 +13,7 @@ import { leader, vnodeState } from "./vnodes.js";
 const asked = (app) => app.params.get("key");
 
 /** service is the service that is asked about; empty for kv. */
-const service = (app) => (app.params.get("service") ?? "").replace(/^kv$/, "");
+const service = (app) => (app.params.get("service") ?? (hasKV(app) ? "" : app.source.data("services")[0]?.name ?? "")).replace(/^kv$/, "");
 
 export default {
   title: "Explain a key",
@@ -22,7 +23,7 @@ export default {
 
   needs(app) {
     const path = "/v1/explain" + query({ service: service(app), bucket: app.params.get("bucket"), key: asked(app), record: service(app) && app.params.get("record") });
-    return ["ring", { name: "services", path: "/v1/services" }, asked(app) && { name: "explain", path, every: 3000 }];
+    return ["ring", asked(app) && { name: "explain", path, every: 3000 }];
   },
 
   view(app) {

@@ -1,7 +1,7 @@
 // Overview: the cluster's health, what is going on, and where to look next.
 
 import { bar, sparkline, valueAt } from "../chart.js";
-import { crowded, worstFirst } from "../cluster.js";
+import { crowded, hasKV, worstFirst } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, count, listed, micros, plural, rate } from "../format.js";
 import { clusterHealth, progress } from "../health.js";
@@ -15,7 +15,7 @@ export default {
   title: "Overview",
   shortcut: "o",
   about: "The cluster as this node sees it.",
-  needs: (app) => ["ring", "load", "usage", app.history.source, eventSource({ limit: 6 })],
+  needs: (app) => ["ring", "load", app.source.data("services") && hasKV(app) && "usage", app.history.source, eventSource({ limit: 6 })],
 
   tools(app) {
     const s = app.source.data("status");
@@ -49,7 +49,7 @@ function figures(app, s) {
     trend("Errors", history.total("errors_per_s"), rate, "per second", "traffic"),
     trend("p99 latency", history.total("p99_us", Math.max), micros, "at the slowest node", "metrics"),
     trend("Queued", history.total("queue"), count, "waiting for a vnode", "vnodes"),
-    figure("Stored", bytes(sum("bytes")), "on all live replicas", keys(app, sum("records")), "data"));
+    figure("Stored", bytes(sum("bytes")), "on all live replicas", keys(app, sum("records")), hasKV(app) ? "data" : "services"));
 }
 
 /** keys counts each key of the user's buckets once. That reads data, so it is repeated only after a change. */

@@ -27,7 +27,7 @@ const stored = (x) => x.service === "kv" && !!x.bucket;
 
 function target(b) {
   if (b.other) return "all other buckets";
-  return stored(b) ? h("a", { href: link("data", { bucket: b.bucket }) }, b.bucket) : ["service " + b.service, b.bucket && ", " + b.bucket];
+  return stored(b) ? h("a", { href: link("data", { bucket: b.bucket }) }, b.bucket) : [h("a", { href: link("service", { name: b.service }) }, "service " + b.service), b.bucket && ", " + b.bucket];
 }
 
 function key(k) {

@@ -217,6 +217,9 @@ func UserError(err error) error {
 	if err == nil {
 		return nil
 	}
+	if e := wire.EncodeDeclared(err); e != nil {
+		return e
+	}
 	e, coded := errors.AsType[*wire.Error](err)
 	switch {
 	case !coded:

@@ -1,0 +1,132 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// ServiceOperator shows what services do, and steers their parked calls. Its methods must be safe for concurrent use.
+type ServiceOperator interface {
+	// Activity adds up the members' figures of a service.
+	Activity(ctx context.Context, service string) (ActivityView, error)
+	// DeferredCalls lists the earliest of a service's pending or parked calls.
+	DeferredCalls(ctx context.Context, service string, q DeferredQuery) (DeferredView, error)
+	// Unpark has parked calls tried again from the start, or drops them.
+	Unpark(ctx context.Context, service string, req UnparkRequest, drop bool) (Unparked, error)
+}
+
+// ActivityView is the answer to GET /v1/activity/{service}.
+type ActivityView struct {
+	Methods   []MethodActivity `json:"methods"`  // the commands and queries, by name
+	Timers    int64            `json:"timers"`   // and failed calls that wait for their next try
+	Messages  int64            `json:"messages"` // sent by this service, and not delivered yet
+	Tasks     int64            `json:"tasks"`
+	Parked    int64            `json:"parked"`
+	OverdueMS int64            `json:"overdue_ms"` // for how long the most overdue timer has been due
+	BacklogMS int64            `json:"backlog_ms"` // for how long the oldest message has waited
+	Silent    []string         `json:"silent"`     // members that are down, too old or did not report
+}
+
+// MethodActivity describes the calls of a method by clients in the last minute, over all protocols.
+type MethodActivity struct {
+	Name       string            `json:"name"`
+	Kind       string            `json:"kind"` // command or query
+	PerS       float64           `json:"per_s"`
+	ErrorsPerS float64           `json:"errors_per_s"` // of any code, the service's own too
+	P50US      int64             `json:"p50_us"`       // 0 without calls
+	P99US      int64             `json:"p99_us"`
+	Errors     map[string]uint64 `json:"errors,omitempty"` // counts by code
+}
+
+// DeferredQuery selects deferred calls.
+type DeferredQuery struct {
+	Parked bool   // else those that are pending
+	Key    string // only the calls that are addressed to it; all if empty
+	Limit  int
+}
+
+// DeferredView is the answer to GET /v1/pending/{service} and /v1/parked/{service}.
+type DeferredView struct {
+	Calls    []DeferredCall `json:"calls"`    // earliest first
+	Total    int            `json:"total"`    // with those beyond the limit
+	Complete bool           `json:"complete"` // false if some partitions could not be read
+}
+
+// DeferredCall is a timer, a message or a task that has not run yet, or has failed.
+type DeferredCall struct {
+	ID       string          `json:"id"`
+	Kind     string          `json:"kind"`    // timer, message, task, or result: the command that takes a task's result
+	Service  string          `json:"service"` // that it is addressed to
+	Key      string          `json:"key"`
+	Encoding string          `json:"encoding,omitempty"` // base64 if the key is not UTF-8
+	Name     string          `json:"name,omitempty"`     // of a timer
+	Method   string          `json:"method,omitempty"`   // of a typed service
+	Args     json.RawMessage `json:"args,omitempty"`     // if they are JSON of at most 4 KiB
+	Time     time.Time       `json:"time"`               // when it is due; of a parked call or a message, since when it is one
+	Tries    int             `json:"tries"`              // that have failed
+	Error    string          `json:"error,omitempty"`    // of the last one
+}
+
+// UnparkRequest names parked calls.
+type UnparkRequest struct {
+	IDs []string `json:"ids,omitempty"` // if one is not parked, nothing is changed
+	All bool     `json:"all,omitempty"` // instead of ids
+}
+
+// Unparked is the answer to a retry or a drop.
+type Unparked struct {
+	Calls int `json:"calls"` // how many were retried or dropped
+}
+
+func (a *api) activityRoutes() []route {
+	return []route{
+		{"GET", "/v1/activity/{service}", "rates, errors and latency by method; counts of timers, messages, tasks and parked calls", answer(a.getActivity)},
+		{"GET", "/v1/pending/{service}", "?key=K: the timers, messages and tasks that have yet to run", a.getDeferred(false)},
+		{"GET", "/v1/parked/{service}", "the calls that have failed for good, with their errors", a.getDeferred(true)},
+		{"POST", "/v1/parked/{service}/retry", `{"ids":["12-3f"]} or {"all":true}: has parked calls tried again`, a.postUnpark(false)},
+		{"POST", "/v1/parked/{service}/drop", `{"ids":["12-3f"]} or {"all":true}: deletes parked calls`, a.postUnpark(true)},
+	}
+}
+
+var errNoOperator = wire.Errorf(wire.NotSupported, "this node does not report on services")
+
+func (a *api) getActivity(r *http.Request) (any, error) {
+	if a.Services == nil {
+		return nil, errNoOperator
+	}
+	view, err := a.Services.Activity(r.Context(), r.PathValue("service"))
+	view.Methods, view.Silent = orEmpty(view.Methods), orEmpty(view.Silent)
+	return view, err
+}
+
+func (a *api) getDeferred(parked bool) http.HandlerFunc {
+	return answer(func(r *http.Request) (any, error) {
+		if a.Services == nil {
+			return nil, errNoOperator
+		}
+		limit, err := request.Limit(r, 100, 10000)
+		if err != nil {
+			return nil, err
+		}
+		view, err := a.Services.DeferredCalls(r.Context(), r.PathValue("service"), DeferredQuery{Parked: parked, Key: r.URL.Query().Get("key"), Limit: limit})
+		view.Calls = orEmpty(view.Calls)
+		return view, err
+	})
+}
+
+func (a *api) postUnpark(drop bool) http.HandlerFunc {
+	return accept(func(r *http.Request, req UnparkRequest) (any, error) {
+		switch {
+		case a.Services == nil:
+			return nil, errNoOperator
+		case req.All == (len(req.IDs) > 0):
+			return nil, wire.Errorf(wire.BadRequest, `name the calls either by "ids", as GET /v1/parked/{service} lists them, or by "all":true`)
+		}
+		return a.Services.Unpark(r.Context(), r.PathValue("service"), req, drop)
+	})
+}

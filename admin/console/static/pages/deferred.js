@@ -1,0 +1,51 @@
+// The timers, messages and tasks of a service: those that are pending, and those that are parked.
+
+import { post, query } from "../api.js";
+import { mayUse } from "../cluster.js";
+import { h } from "../dom.js";
+import { count, dateTime, plural } from "../format.js";
+import { keyLabel } from "../kv.js";
+import { button, card, empty, link, loaded, notice, table } from "../parts.js";
+
+/** callsSource is the document of the calls in a state, "pending" or "parked". */
+export const callsSource = (state, service, key) => ({
+  name: state, path: (state === "parked" ? `/v1/parked/${service}` : `/v1/pending/${service}`) + query({ key, limit: 50 }),
+});
+
+/** callTable shows a listing. short leaves out the keys; actions makes the buttons of a call. */
+export function callTable(label, service, view, { short, actions } = {}) {
+  const columns = [{ title: "Call" }, !short && { title: "Key" }, { title: "Time" }, { title: "Last error" }, actions && { title: "" }].filter(Boolean);
+  const key = (c) => h(c.encoding ? "span" : "a", { class: "mono", href: !c.encoding && link("service", { name: c.service, key: c.key }) }, keyLabel(c));
+  const row = (c) => ({ key: c.id, cells: [
+    h("span", { class: "call", title: c.id }, h("code", null, c.service !== service && c.service + ".", c.method, c.args !== undefined && " " + JSON.stringify(c.args).slice(0, 80)),
+      h("small", { class: "muted" }, c.kind, c.name && " " + c.name)),
+    !short && key(c), dateTime(c.time),
+    c.error ? h("span", { class: "call" }, c.error, h("small", { class: "muted" }, "after " + plural(c.tries, "try", "tries"))) : "–", actions?.(c),
+  ].filter(Boolean) });
+  return [
+    !view.complete && notice("warn", "Some partitions did not answer, so calls may be missing."),
+    view.total === 0 ? empty("There are none.") : table(label, columns, view.calls.map(row), { cards: true }),
+    view.total > view.calls.length && h("p", { class: "muted small" }, `The first ${view.calls.length} of ${count(view.total)}.`),
+  ];
+}
+
+export function parked(app, service) {
+  const run = (done, request) => app.act((a) => `${plural(a.calls, "call")} ${done}.`, request);
+  const retry = (calls) => run("retried", () => post(`/v1/parked/${service}/retry`, calls));
+  const drop = (what, calls) => app.confirm({
+    title: "Drop " + what, body: h("p", null, "A dropped call never runs. This cannot be undone."),
+    actions: [{ text: "Drop", kind: "danger", run: () => run("dropped", () => post(`/v1/parked/${service}/drop`, calls)) }],
+  });
+  const buttons = (suffix, what, calls) => h("span", { class: "toolbar" },
+    button("Retry" + suffix, () => retry(calls), "small"), button(`Drop${suffix}…`, () => drop(what, calls), "small danger"));
+  const admin = mayUse(app, "admin", service);
+  return card("Parked calls", admin && buttons(" all", "all parked calls", { all: true }),
+    loaded(app, "parked", "The parked calls", (view) => callTable("Parked calls", service, view, { actions: admin && ((c) => buttons("", "call " + c.id, { ids: [c.id] })) || undefined })));
+}
+
+/** pending lists only on request, since that reads them all. */
+export function pending(app, service) {
+  const shown = app.params.has("pending");
+  return card("Pending calls", button(shown ? "Reload" : "List them", () => (shown ? app.source.refresh("pending") : app.go({ pending: 1 })), "small"),
+    shown && loaded(app, "pending", "The pending calls", (view) => callTable("Pending calls", service, view)));
+}

@@ -1,0 +1,132 @@
+package data
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/internal/cli/base"
+)
+
+// methodCall is a run of ringcore call.
+type methodCall struct {
+	*app
+	follow bool
+	once   string
+	limit  uint
+}
+
+func (a *app) callCommand() *cobra.Command {
+	c := &methodCall{app: a}
+	cmd := &cobra.Command{
+		Use:   "call SERVICE METHOD [KEY] [JSON]",
+		Short: "Call a method of a service, or follow a query",
+		Long: `Print the method's reply as JSON. Commands and queries take a KEY; coverage queries and aggregates do not.
+Without JSON the arguments are zero values, and - reads them from standard input. ringcore service describe
+lists the methods.`,
+		Example: `  ringcore call auction bid lot-7 '{"bidder":"ann","amount":120}'
+  ringcore call auction get lot-7 --follow`,
+		Args: cobra.RangeArgs(2, 4),
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+			return c.run(ctx, api, args[0], args[1], args[2:])
+		}),
+	}
+	cmd.Flags().BoolVarP(&c.follow, "follow", "f", false, "print a query's reply and then each new one, a line each, until interrupted")
+	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies")
+	cmd.Flags().StringVar(&c.once, "idempotency-key", "", "a repeat of the command with this value gets the first reply, and does not run again")
+	return cmd
+}
+
+func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, method string, rest []string) error {
+	var described admin.ServiceAPI
+	if err := api.Get(ctx, "/v1/services/"+base.Segment(service), nil, &described); err != nil {
+		return err
+	}
+	m, err := c.find(&described, method)
+	if err != nil {
+		return err
+	}
+	r := base.Request{Method: http.MethodPost, Path: "/v1/services/" + service + "/" + base.Segment(method), Header: http.Header{}}
+	usage := fmt.Sprintf("ringcore call %s %s", service, base.ShellWord(method))
+	switch example := " " + base.ShellWord(string(m.Args)); {
+	case m.Keyed() && len(rest) == 0:
+		return base.Usagef(usage+" KEY"+example, "%s needs a key", method)
+	case m.Keyed():
+		r.Path, rest = r.Path+"/"+base.Segment(rest[0]), rest[1:]
+	case len(rest) > 1:
+		return base.Usagef(usage+example, "%s reads all keys, and takes none", method)
+	}
+	if len(rest) > 0 {
+		r.Body = []byte(rest[0])
+	}
+	if string(r.Body) == "-" {
+		if r.Body, err = io.ReadAll(io.LimitReader(c.Stdin(ctx), request.MaxArgs+1)); err != nil {
+			return fmt.Errorf("read the arguments: %w", err)
+		}
+	}
+	if m.Kind == "query" {
+		r.Method = http.MethodGet // with a body: it may go to another endpoint, and reaches no command of that name
+	}
+	if c.follow {
+		return c.followQuery(ctx, api, r)
+	}
+	return c.send(ctx, api, r)
+}
+
+// find returns the method to call, if the flags fit it.
+func (c *methodCall) find(s *admin.ServiceAPI, name string) (*admin.MethodView, error) {
+	m, see := s.Find(name), "ringcore service describe "+s.Name+" lists the methods"
+	if c.follow {
+		m = cmp.Or(s.Find(name, "query"), m)
+	}
+	switch {
+	case m == nil:
+		return nil, base.Usagef(see, "%w", s.NoMethod(name))
+	case c.follow && m.Kind != "query":
+		return nil, base.Usagef(see, "only queries can be followed, and %s is none", name)
+	case c.limit > 0 && !c.follow:
+		return nil, base.Usagef("add --follow", "--limit counts the replies of a followed query")
+	}
+	return m, nil
+}
+
+func (c *methodCall) send(ctx context.Context, api *base.APIClient, r base.Request) error {
+	r.Query = url.Values{"timeout": {api.Share()}}
+	if c.once != "" {
+		r.Header.Set("Idempotency-Key", c.once)
+	}
+	_, reply, err := api.Do(ctx, r)
+	if err != nil {
+		return err
+	}
+	return c.PrintJSON(json.RawMessage(reply))
+}
+
+// followQuery prints a query's replies. After a reconnect it leaves out the reply that it has printed last.
+func (c *methodCall) followQuery(ctx context.Context, api *base.APIClient, r base.Request) error {
+	r.Header.Set("Accept", "text/event-stream")
+	var last string
+	var printed uint
+	s := eventStream{app: c.app, request: func() base.Request { return r }}
+	s.handle = func(e event) (done bool, err error) {
+		switch {
+		case e.data == "" || e.data == last:
+		case e.name == "problem":
+			c.Note("%v", base.Refusal(new(http.Response), []byte(e.data)))
+		default:
+			printed++
+			_, err = fmt.Fprintln(c.Out, e.data)
+		}
+		last = cmp.Or(e.data, last)
+		return c.limit > 0 && printed == c.limit, err
+	}
+	return s.run(ctx, api)
+}
