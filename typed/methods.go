@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/idempotency"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -15,6 +17,7 @@ type Method struct {
 	kind, name string
 	blind      bool
 	internal   bool
+	keepReply  time.Duration
 	run        func(tx *ringcore.Tx, args []byte) ([]byte, error)
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
 	accumulate func(args []byte) (accumulator, error)
@@ -43,12 +46,16 @@ type Methods []Method
 
 // Command does the command that cmd names.
 func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
+	id, cmd, once := idempotency.Cut(cmd)
 	f, args, err := m.find(command, cmd)
 	if err != nil {
 		return nil, err
 	}
 	if f.internal && !tx.Deferred() {
 		return nil, ringcore.Errorf(wire.Refused, "the command %q is internal: only timers, messages and tasks run it", f.name)
+	}
+	if once {
+		return f.runOnce(tx, id, cmd, args)
 	}
 	return f.run(tx, args)
 }

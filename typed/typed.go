@@ -2,9 +2,11 @@ package typed
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/idempotency"
 )
 
 // Caller runs calls: a *ringcore.Node does, and a client behind Client.
@@ -48,17 +50,24 @@ type Command[A, R any] struct {
 	Options
 	// Internal refuses callers: only timers, messages and tasks run the command.
 	Internal bool
+	// KeepReply is how long the reply to a call with an idempotency key is kept; 24 hours if zero. See Once.
+	KeepReply time.Duration
+
+	once string // the idempotency key
 }
 
 // By says which function does the command. It runs alone in its vnode, and its writes are
 // durable before the reply leaves; an error undoes them.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: command, name: c.Name, blind: c.Blind, internal: c.Internal, endpoint: c.endpoint, run: by(c.Codec, fn)}
+	return Method{kind: command, name: c.Name, blind: c.Blind, internal: c.Internal, keepReply: c.KeepReply, endpoint: c.endpoint, run: by(c.Codec, fn)}
 }
 
 // Call is the command as bytes: what Do sends, and a test hands to vnodetest.
 func (c Command[A, R]) Call(key string, args A) (ringcore.Call, error) {
 	body, err := encode(c.Codec, c.Name, args)
+	if err == nil {
+		body, err = idempotency.Wrap(c.once, body)
+	}
 	if err != nil {
 		return ringcore.Call{}, err
 	}

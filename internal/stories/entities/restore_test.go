@@ -1,0 +1,180 @@
+package entities
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/vnodes/backup"
+	"github.com/ringcore/ringcore/vnodes/vnodetest"
+)
+
+var (
+	arm   = typed.Command[time.Duration, none]{Service: service, Name: "arm"}
+	mark  = typed.Command[int, none]{Service: service, Name: "mark", Internal: true}
+	chore = typed.Task[int, int]{Service: service, Name: "chore", Then: mark}
+	post  = typed.Command[none, none]{Service: service, Name: "post"}
+	drop  = typed.Command[none, none]{Service: service, Name: "drop"}
+)
+
+// armed is a series whose timer and task each add a point after the last. Tasks wait for release.
+func armed(release <-chan struct{}) func() ringcore.Vnode {
+	return func() ringcore.Vnode {
+		return append(seriesMethods(),
+			arm.By(func(tx *ringcore.Tx, in time.Duration) (none, error) {
+				return none{}, errors.Join(mark.At(tx, "t", tx.Now().Add(in), 0), chore.Start(tx, 0))
+			}),
+			mark.By(func(tx *ringcore.Tx, _ int) (none, error) {
+				e, _ := onLook(tx, none{})
+				return none{}, points.Put(tx, at(e.Last+1), e.Last+1)
+			}),
+			chore.By(func(ctx context.Context, run typed.Run, _ int) (int, error) {
+				select {
+				case <-release:
+					time.Sleep(time.Duration(run.Key[len(run.Key)-1]%4) * time.Second)
+				case <-ctx.Done():
+				}
+				return 0, ctx.Err()
+			}),
+			post.By(func(tx *ringcore.Tx, _ none) (none, error) {
+				return none{}, typed.Command[none, none]{Service: service, Name: "missing"}.Send(tx, "other", none{})
+			}),
+			drop.By(func(tx *ringcore.Tx, _ none) (none, error) { tx.Cancel("t"); return none{}, nil }),
+		)
+	}
+}
+
+func partitions(q int) testcluster.Option { return func(s *testcluster.Spec) { s.Partitions = q } }
+
+func TestRestoreWithoutPlacer(t *testing.T) {
+	const keys = 24
+	for _, q := range []int{8, 64} {
+		t.Run(fmt.Sprint(q, " partitions"), func(t *testing.T) {
+			var release chan struct{}
+			cfg := config(1, func() ringcore.Vnode { return armed(release)() })
+			cfg.Partitions = 32
+			testcluster.Simulate(t, 0, cfg, func(t *testing.T, c *testcluster.Cluster) {
+				release = make(chan struct{})
+				source, dir := c.Join(), testenv.MemoryDir(t)
+				c.Settle()
+				full, later := filepath.Join(dir, "full"), filepath.Join(dir, "later")
+				testcluster.ForEach(t, keys, func(i int) error {
+					_, err := record.Do(t.Context(), source, testcluster.Key(i), span{To: 3})
+					return err
+				})
+				c.Must(c.TryBackup(source, full, ""))
+				testcluster.ForEach(t, keys, func(i int) error { // at the same instant, so calls of different partitions share IDs
+					_, err := arm.Do(t.Context(), source, testcluster.Key(i), time.Duration(1+i%2)*time.Minute)
+					return err
+				})
+				do(t, c, record, "expires", span{To: 3, TTL: 2 * time.Minute})
+				do(t, c, record.Once("id"), "once", span{To: 1})
+				do(t, c, record, "once", span{From: 1, To: 2})
+				c.Must(c.TryBackup(source, later, full))
+				c.Forget(source)
+				close(release)
+
+				time.Sleep(time.Minute) // half of the timers are overdue
+				c.Join(testcluster.Alone, partitions(q))
+				c.Settle()
+				c.Must(c.TryRestore(c.Node(0), later))
+				want(t, "a stored reply", do(t, c, record.Once("id"), "once", span{To: 1}), ends{0, 0, 1})
+				want(t, "expiring points", do(t, c, look, "expires", none{}).Count, 3)
+				do(t, c, drop, testcluster.Key(1), none{})
+				time.Sleep(10 * time.Second)
+				for i := range keys {
+					want(t, "after the tasks and overdue timers", do(t, c, look, testcluster.Key(i), none{}).Count, 5-i%2)
+				}
+				time.Sleep(time.Minute)
+				for i := 2; i < keys; i++ {
+					want(t, "after all timers", do(t, c, look, testcluster.Key(i), none{}), ends{0, 4, 5})
+				}
+				want(t, "after a cancelled timer", do(t, c, look, testcluster.Key(1), none{}).Count, 4)
+				want(t, "expired points", do(t, c, look, "expires", none{}).Count, 0)
+			})
+		})
+	}
+}
+
+// A restore brings back a range that was deleted since the backup, and none that was being deleted during it.
+func TestRestoreOverDeletedRange(t *testing.T) {
+	testcluster.Simulate(t, 1, config(1, series), func(t *testing.T, c *testcluster.Cluster) {
+		dir := filepath.Join(testenv.MemoryDir(t), "backup")
+		do(t, c, record, "k", span{To: 4000})
+		c.Machine(c.Node(0)).SetDisk(func(d *sim.Disk) { d.CommitTime = time.Second })
+		do(t, c, trim, "k", span{To: 3500})
+		c.Must(c.TryBackup(c.Node(0), dir, ""))
+		set, err := backup.Open(dir)
+		c.Must(err)
+		if records, _ := set.Size(); records < 1000 {
+			t.Fatalf("the backup has %d records: the deletion was over", records)
+		}
+		c.Heal()
+		want(t, "all deleted", do(t, c, trim, "k", span{To: 4000}), ends{})
+		do(t, c, record, "k", span{From: 7, To: 8})
+		c.Must(c.TryRestore(c.Node(0), dir))
+		want(t, "restored", do(t, c, look, "k", none{}), ends{7, 3999, 501})
+		awaitLive(t, c, 1, 501+1+3)
+		want(t, "after the deletions", do(t, c, look, "k", none{}), ends{7, 3999, 501})
+	})
+}
+
+func TestRestoreRefusesMessagesInAnotherRing(t *testing.T) {
+	testcluster.Simulate(t, 1, config(1, armed(nil)), func(t *testing.T, c *testcluster.Cluster) {
+		dir := filepath.Join(testenv.MemoryDir(t), "backup")
+		do(t, c, post, "k", none{})
+		c.Must(c.TryBackup(c.Node(0), dir, ""))
+		c.WantError(c.TryRestore(c.Join(testcluster.Alone, partitions(16)), dir), "messages on their way", "one of 8")
+		c.Must(c.TryRestore(c.Join(testcluster.Alone), dir))
+	})
+}
+
+func TestVnodetest(t *testing.T) {
+	must := func(call ringcore.Call, err error) ringcore.Call {
+		if err != nil {
+			t.Fatal(err)
+		}
+		return call
+	}
+	var ran atomic.Bool
+	elsewhere := typed.Command[none, none]{Service: "elsewhere", Name: "any"}
+	check := typed.Command[none, none]{Service: service, Name: "check"}
+	var passed atomic.Int32
+	vnode := func() ringcore.Vnode {
+		s := new(summed)
+		s.Methods = append(typed.Methods{
+			chore.By(func(context.Context, typed.Run, int) (int, error) { ran.Store(true); return 0, nil }),
+			check.By(func(tx *ringcore.Tx, _ none) (none, error) {
+				if e, _ := onLook(tx, none{}); elsewhere.Send(tx, "k", none{}) == nil && e.Count > 0 {
+					passed.Add(1)
+				}
+				return none{}, nil
+			}),
+		}, armed(nil)().(typed.Methods)...)
+		return s
+	}
+	body, err := listing.Body(none{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	vnodetest.Run(t, config(3, vnode).Services[0], vnodetest.Inputs{
+		Commands: []ringcore.Call{
+			must(record.Once("id").Call("k", span{To: 9, TTL: time.Minute})), must(arm.Call("k", time.Second)),
+			must(trim.Call("k", span{To: 3})), must(pop.Call("k", none{})), must(check.Call("k", none{})),
+		},
+		Queries: []ringcore.Call{must(look.Call("k", none{}))},
+		Covers:  [][]byte{body},
+	})
+	if ran.Load() || passed.Load() == 0 {
+		t.Errorf("a task has run: %v; commands that have used a map and sent a message: %d", ran.Load(), passed.Load())
+	}
+}
