@@ -22,7 +22,7 @@ var targetFlags = []string{"endpoint", "certs-dir"}
 func isLocal(cmd *cobra.Command) bool {
 	path := strings.Fields(cmd.CommandPath())
 	switch cellAt(path, 1) {
-	case "", "start", "dev", "recover", "config", "certs", "version", "docs", "help", "completion":
+	case "", "new", "start", "dev", "recover", "config", "certs", "version", "docs", "help", "completion":
 		return true
 	case "context":
 		return cmd.Name() != "current"

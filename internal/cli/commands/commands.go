@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/cli/cluster"
 	"github.com/ringcore/ringcore/internal/cli/data"
 	"github.com/ringcore/ringcore/internal/cli/observe"
+	"github.com/ringcore/ringcore/internal/cli/scaffold"
 	"github.com/ringcore/ringcore/internal/cli/serve"
 )
 
@@ -21,7 +22,7 @@ import (
 func Root(a *base.App) *cobra.Command {
 	return a.Root(slices.Concat(
 		serve.Commands(a), access.Commands(a), data.Commands(a), cluster.Commands(a), backups.Commands(a),
-		observe.Commands(a), bench.Commands(a), []*cobra.Command{docsCommand(a)},
+		observe.Commands(a), bench.Commands(a), scaffold.Commands(a), []*cobra.Command{docsCommand(a)},
 	)...)
 }
 
