@@ -1,9 +1,10 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -26,8 +27,8 @@ func TestCacheIsAVnode(t *testing.T) {
 	none := struct{}{}
 	vnodetest.Run(t, service(func() time.Time { return time.Unix(1e9, 0) }), vnodetest.Inputs{
 		Commands: []ringcore.Call{
-			must1(setKey.Call("a", set{[]byte("1"), time.Second})), must1(setKey.Call("b", set{[]byte("2"), -1})),
-			must1(setKey.Call("a", set{[]byte("3"), -1})), must1(dropKey.Call("b", none)),
+			must1(setKey.Call("a", set{"1", 1})), must1(setKey.Call("b", set{"2", -1})),
+			must1(setKey.Call("a", set{"3", -1})), must1(dropKey.Call("b", none)),
 		},
 		Queries: []ringcore.Call{must1(getKey.Call("a", none)), must1(getKey.Call("b", none))},
 		Covers:  [][]byte{must1(expired.Body(none))},
@@ -43,7 +44,7 @@ func TestANodeThatGoesIsAMiss(t *testing.T) {
 		put := func(from, to int, generation string) {
 			t.Helper()
 			for i := from; i < to; i++ {
-				if _, err := setKey.Do(t.Context(), c.Node(i%2), fmt.Sprint("key", i), set{fmt.Append(nil, generation, i), time.Minute}); err != nil {
+				if _, err := setKey.Do(t.Context(), c.Node(i%2), fmt.Sprint("key", i), set{fmt.Sprint(generation, i), 60}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -52,10 +53,10 @@ func TestANodeThatGoesIsAMiss(t *testing.T) {
 			t.Helper()
 			for i := from; i < to; i++ {
 				v, err := get(t.Context(), c.Node(i%2), fmt.Sprint("key", i))
-				if want := fmt.Sprint(generation, i); err != nil || v != nil && string(v) != want {
+				if want := fmt.Sprint(generation, i); err != nil || v != "" && v != want {
 					t.Errorf("key%d is %q, want %q or a miss: %v", i, v, want, err)
 				}
-				if v != nil {
+				if v != "" {
 					n++
 				}
 			}
@@ -85,16 +86,29 @@ func TestANodeThatGoesIsAMiss(t *testing.T) {
 		if n := hits(0, keys/2, "no"); n > 0 {
 			t.Errorf("%d hits of what has expired", n)
 		}
-		overHTTP(t, c.Node(0))
+		overHTTP(t, c)
 	})
 }
 
-func overHTTP(t *testing.T, n *ringcore.Node) {
-	w := httptest.NewRecorder()
-	handler(n).ServeHTTP(w, httptest.NewRequest("PUT", "/web?ttl=1m", strings.NewReader("hello")))
-	handler(n).ServeHTTP(w, httptest.NewRequest("GET", "/web", nil))
-	if w.Code != http.StatusOK || w.Body.String() != "hello" {
-		t.Errorf("PUT and GET /web: %d %s", w.Code, w.Body)
+// get returns the value of key, or "" for a miss: what is not there, and what cannot be reached at once.
+func get(ctx context.Context, n *ringcore.Node, key string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	defer cancel()
+	v, err := getKey.Do(ctx, n, key, struct{}{})
+	if errors.Is(err, ringcore.ErrNotFound) || errors.Is(err, ringcore.ErrUnavailable) || errors.Is(err, ringcore.ErrDeadline) {
+		return "", nil
+	}
+	return v, err
+}
+
+func overHTTP(t *testing.T, c *ringcoretest.Cluster) {
+	for _, call := range [][3]string{{"set", `{"value":"hello","seconds":60}`, `{}`}, {"get", ``, `"hello"`}} {
+		url := "http://" + c.Node(0).Info().HTTPAddr + "/v1/services/cache/" + call[0] + "/web"
+		res := must1(c.HTTPClient().Post(url, "application/json", strings.NewReader(call[1])))
+		body := must1(io.ReadAll(res.Body))
+		if err := res.Body.Close(); err != nil || strings.TrimSpace(string(body)) != call[2] {
+			t.Errorf("%s: %s %s: %v", url, res.Status, body, err)
+		}
 	}
 }
 
@@ -103,7 +117,7 @@ func TestSweep(t *testing.T) {
 	t.Parallel()
 	ringcoretest.Simulate(t, 2, config, func(t *testing.T, c *ringcoretest.Cluster) {
 		for i := range 20 {
-			if _, err := setKey.Do(t.Context(), c.Node(i%2), fmt.Sprint("key", i), set{[]byte("v"), time.Duration(i%2+1) * time.Minute}); err != nil {
+			if _, err := setKey.Do(t.Context(), c.Node(i%2), fmt.Sprint("key", i), set{"v", int32(i%2+1) * 60}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -113,7 +127,7 @@ func TestSweep(t *testing.T) {
 				t.Errorf("swept %d, want %d: %v", n, want, err)
 			}
 		}
-		if v, err := get(t.Context(), c.Node(1), "key1"); string(v) != "v" || err != nil {
+		if v, err := get(t.Context(), c.Node(1), "key1"); v != "v" || err != nil {
 			t.Errorf("what had time left: %q, %v", v, err)
 		}
 	})
