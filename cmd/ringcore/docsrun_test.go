@@ -160,7 +160,7 @@ func (s *shell) run(cmd string) (out []string) {
 }
 
 // looks are commands that a reader who sees something else gives again.
-var looks = regexp.MustCompile(`\b(get|status|members|transfers|preflist|plan|keys|curl)\b`)
+var looks = regexp.MustCompile(`\b(get|status|members|transfers|preflist|plan|keys|curl|tail|check)\b`)
 
 // do runs a step until it prints what the page shows; what goes on in the background, in
 // any order.

@@ -24,14 +24,19 @@ import (
 type docModule struct {
 	t     *testing.T
 	dir   string
-	stale bool // since it was built
+	work  string // the path of its go.work
+	stale bool   // since it was built
 }
 
-var docPlace = regexp.MustCompile(`^// (\S+\.go)(?:, (at the end|after (.+)):)?$`)
+var (
+	docBlock = regexp.MustCompile("(?ms)^```(go|console)\n(.*?)^```$")
+	docPlace = regexp.MustCompile(`^// (\S+\.go)(?:, (at the end|after (.+)):)?$`)
+)
 
 func newDocModule(t *testing.T) *docModule {
 	t.Helper()
 	m := &docModule{t: t, dir: t.TempDir()}
+	m.work = filepath.Join(m.dir, "go.work")
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +89,7 @@ func (m *docModule) add(listing string) {
 func (m *docModule) run(args ...string) string {
 	m.t.Helper()
 	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "GOWORK="+filepath.Join(m.dir, "go.work"), "GOFLAGS="+os.Getenv("GOFLAGS")+" -vet=off -ldflags=-s")
+	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "GOWORK="+m.work, "GOFLAGS="+os.Getenv("GOFLAGS")+" -vet=off -ldflags=-s -count=1")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		m.t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -161,18 +166,18 @@ func (s *session) answer() string {
 	return strings.TrimRight(strings.TrimSuffix(said, s.prompt), "\n")
 }
 
-// TestTutorial builds the listings of docs/tutorial.md and runs its console blocks.
-func TestTutorial(t *testing.T) {
+// TestOwnVnodePage builds the listings of docs/own-vnode.md and runs its console blocks.
+func TestOwnVnodePage(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "tutorial.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "own-vnode.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	ports, m := docPorts(freePorts(t, 100)), newDocModule(t)
 	sh := newShell(t, t.TempDir())
 	sessions := make(map[string]*session)
-	for _, block := range regexp.MustCompile("(?ms)^```(go|console)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range docBlock.FindAllStringSubmatch(string(page), -1) {
 		if block[1] == "go" {
 			m.add(block[2])
 			continue
@@ -185,21 +190,18 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// The program of the README: a service of one's own in under 60 lines, which counts on when
-// it is started again. Only its address is another.
-func TestReadmeProgram(t *testing.T) {
+// The last program of docs/programs.md has a service in under 60 lines, and counts on when it is started again.
+// Only its address differs here.
+func TestEmbeddedProgram(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	listing := regexp.MustCompile("(?ms)^```go\n(.*?)^```$").FindStringSubmatch(string(readme))
-	if listing == nil || strings.Count(listing[1], "\n") > 60 {
-		t.Fatal("the README has no program, or a long one")
+	blocks := docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "programs.md")], -1)
+	listing := blocks[len(blocks)-1][2]
+	if strings.Count(listing, "\n") > 60 {
+		t.Fatal("the program is long")
 	}
 	m := newDocModule(t)
-	m.write("main.go", strings.Replace(listing[1], `Dir: "data"`, `Dir: "data", Addr: "127.0.0.1:0", OneMachine: true`, 1))
+	m.write("main.go", strings.Replace(listing, `Dir: "data"`, `Dir: "data", Addr: "127.0.0.1:0", OneMachine: true`, 1))
 	m.run("build", "-o", "counter", ".")
 	for _, want := range []string{"1 <nil>\n", "2 <nil>\n"} {
 		cmd := exec.Command("./counter")
@@ -231,7 +233,7 @@ func runBlock(t *testing.T, block string, m *docModule, sh *shell, sessions map[
 			args := strings.Fields(cmd)[3:]
 			sessions[args[1]] = m.start(args[1], args...)
 		case strings.HasPrefix(cmd, "go "):
-			if out := m.run(strings.Fields(cmd)[1:]...); !matches(want, strings.Split(out, "\n")) {
+			if out := m.run(strings.Fields(cmd)[1:]...); !matches(want, trimmed(strings.Split(out, "\n"))) {
 				t.Fatalf("%s prints\n%s", cmd, out)
 			}
 		case p[1] == "$":
