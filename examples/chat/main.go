@@ -1,58 +1,85 @@
+// Chat has rooms with a history and a list of who is there. Each room is a key with two maps.
 package main
 
 import (
-	"encoding/json"
-	"log"
-	"net/http"
-	"strconv"
+	"cmp"
+	"fmt"
+	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/cli"
 	"github.com/ringcore/ringcore/typed"
 )
 
-// handler serves the rooms through a node or a client.
-func handler(on typed.Caller) http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("PUT /rooms/{room}/{name}", func(w http.ResponseWriter, r *http.Request) {
-		got, err := enterRoom.Do(r.Context(), on, r.PathValue("room"), enter{Name: r.PathValue("name")})
-		answer(w, r, got, err)
-	})
-	mux.HandleFunc("DELETE /rooms/{room}/{name}", func(w http.ResponseWriter, r *http.Request) {
-		got, err := leaveRoom.Do(r.Context(), on, r.PathValue("room"), leave{Name: r.PathValue("name")})
-		answer(w, r, got, err)
-	})
-	mux.HandleFunc("POST /rooms/{room}/{name}", func(w http.ResponseWriter, r *http.Request) {
-		got, err := sayInRoom.Do(r.Context(), on, r.PathValue("room"), say{From: r.PathValue("name"), Text: r.FormValue("text")})
-		answer(w, r, got, err)
-	})
-	mux.HandleFunc("GET /rooms/{room}", func(w http.ResponseWriter, r *http.Request) {
-		n, _ := strconv.Atoi(r.FormValue("since"))
-		got, err := history.Do(r.Context(), on, r.PathValue("room"), since{N: n})
-		answer(w, r, got, err)
-	})
-	mux.HandleFunc("GET /rooms", func(w http.ResponseWriter, r *http.Request) {
-		got, err := openRooms.All(r.Context(), on, struct{}{})
-		answer(w, r, got, err)
-	})
-	return mux
+const (
+	kept     = 100             // lines of a room
+	pageSize = 20              // lines of a reply
+	presence = 5 * time.Minute // after somebody's last line
+)
+
+type (
+	line struct {
+		N    uint64 `json:"n"` // set by the room: from 1, without gaps
+		From string `json:"from"`
+		Text string `json:"text"`
+	}
+	page struct {
+		Before uint64 `json:"before"` // 0 for the newest lines
+	}
+)
+
+var (
+	say     = typed.Command[line, line]{Service: "chat", Name: "say"}
+	history = typed.Query[page, []line]{Service: "chat", Name: "history"} // the newest first
+	who     = typed.Query[struct{}, []string]{Service: "chat", Name: "who"}
+
+	lines   = typed.Map[line]{Name: "lines"}       // by lineKey
+	present = typed.Map[struct{}]{Name: "present"} // by name
+)
+
+var services = []ringcore.Service{{Name: "chat", New: func(ringcore.Partition) ringcore.Vnode {
+	return typed.Methods{say.By(onSay), history.By(onHistory), who.By(onWho)}
+}}}
+
+func main() { cli.Main(ringcore.Config{Services: services, WithoutKV: true}) }
+
+// lineKey has a fixed width, so that keys sort as their numbers do.
+func lineKey(n uint64) string { return fmt.Sprintf("%020d", n) }
+
+func onSay(tx *ringcore.Tx, l line) (line, error) {
+	if l.From == "" {
+		return l, ringcore.Errorf(ringcore.CodeBadRequest, "a line needs a sender in from")
+	}
+	l.N = 1
+	for _, last := range lines.Descend(tx, "", "") {
+		l.N = last.N + 1
+		break
+	}
+	if l.N > kept {
+		if err := lines.Delete(tx, lineKey(l.N-kept)); err != nil {
+			return l, err
+		}
+	}
+	return l, cmp.Or(lines.Put(tx, lineKey(l.N), l), present.PutUntil(tx, l.From, struct{}{}, tx.Now().Add(presence)))
 }
 
-func answer(w http.ResponseWriter, r *http.Request, got any, err error) {
-	if err != nil {
-		problem.Write(w, r, err)
-		return
+func onHistory(tx *ringcore.Tx, p page) ([]line, error) {
+	found, end := []line{}, ""
+	if p.Before > 0 {
+		end = lineKey(p.Before)
 	}
-	w.Header().Set("Content-Type", "application/json")
-	if err := json.NewEncoder(w).Encode(got); err != nil {
-		log.Print(err)
+	for _, l := range lines.Descend(tx, "", end) {
+		if found = append(found, l); len(found) == pageSize {
+			break
+		}
 	}
+	return found, tx.Err()
 }
 
-func main() {
-	cli.Program{
-		Config:  ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true},
-		Handler: func(n *ringcore.Node) http.Handler { return handler(n) },
-	}.Main()
+func onWho(tx *ringcore.Tx, _ struct{}) ([]string, error) {
+	names := []string{}
+	for name := range present.Ascend(tx, "", "") {
+		names = append(names, name)
+	}
+	return names, tx.Err()
 }

@@ -1,20 +1,21 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-var config = ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true}
+var config = ringcore.Config{Services: services, WithoutKV: true}
 
 func must1[T any](v T, err error) T {
 	if err != nil {
@@ -24,79 +25,70 @@ func must1[T any](v T, err error) T {
 }
 
 func TestChatIsAVnode(t *testing.T) {
-	vnodetest.Run(t, service(), vnodetest.Inputs{
+	vnodetest.Run(t, services[0], vnodetest.Inputs{
 		Commands: []ringcore.Call{
-			must1(enterRoom.Call("kitchen", enter{"ann"})), must1(enterRoom.Call("kitchen", enter{"ann"})), must1(enterRoom.Call("cellar", enter{"bob"})),
-			must1(sayInRoom.Call("kitchen", say{"ann", "hello"})), must1(sayInRoom.Call("kitchen", say{"bob", "hello"})),
-			must1(leaveRoom.Call("cellar", leave{"bob"})),
+			must1(say.Call("kitchen", line{From: "ann", Text: "hello"})), must1(say.Call("kitchen", line{From: "bob"})),
+			must1(say.Call("cellar", line{From: "bob"})), must1(say.Call("cellar", line{})),
 		},
-		Queries: []ringcore.Call{must1(history.Call("kitchen", since{})), must1(history.Call("attic", since{}))},
-		Covers:  [][]byte{must1(openRooms.Body(struct{}{}))},
+		Queries: []ringcore.Call{must1(history.Call("kitchen", page{})), must1(who.Call("kitchen", struct{}{}))},
 	})
 }
 
-// Two speak in each of twenty rooms, one at either node, while a third node joins and takes
-// rooms over and the first one leaves, and again while a node stops: every line has a number of
-// its own, and none is missing.
-func TestRoomsMoveWhilePeopleTalk(t *testing.T) {
+// Two people talk while a node joins, one leaves and the room's leader is killed. They repeat a failed line with its
+// idempotency key, so each line gets one number. The room keeps the last ones.
+func TestRoomMovesWhilePeopleTalk(t *testing.T) {
 	t.Parallel()
-	const many, lines = 20, 10
-	ringcoretest.Simulate(t, 2, config, func(t *testing.T, c *ringcoretest.Cluster) {
-		for i := range many {
-			for j, n := range c.Nodes() {
-				if _, err := enterRoom.Do(t.Context(), n, fmt.Sprint("room", i), enter{fmt.Sprint("guest", j)}); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-		stays, goes := c.Node(1), c.Node(0)
-		talk := func(on *ringcore.Node, name string) {
-			for k := range many * lines {
-				if _, err := sayInRoom.Do(t.Context(), on, fmt.Sprint("room", k%many), say{name, "hello"}); err != nil {
-					t.Errorf("%s says something: %v", name, err)
-					return
-				}
-				time.Sleep(10 * time.Millisecond)
-			}
-		}
+	const each = kept/2 + 10
+	ringcoretest.Simulate(t, 3, config, func(t *testing.T, c *ringcoretest.Cluster) {
+		on := typed.Client(c.Client(client.Config{}))
 		var talking sync.WaitGroup
-		talking.Go(func() { talk(stays, "guest1") })
-		joins := c.Join()
-		talking.Go(func() { talk(joins, "guest0") })
-		c.Leave(goes)
-		talking.Wait()
-		last := c.Join()
-		c.Settle()
-		talking.Go(func() { talk(stays, "guest1") })
-		talking.Go(func() { talk(last, "guest0") })
-		c.Stop(joins)
-		talking.Wait()
-		for i := range many {
-			got, err := history.Do(t.Context(), stays, fmt.Sprint("room", i), since{})
-			if err != nil || len(got) != 4*lines {
-				t.Fatalf("room %d has heard %d lines, want %d: %v", i, len(got), 4*lines, err)
-			}
-			for k, m := range got {
-				if m.N != k+1 {
-					t.Errorf("line %d of room %d has the number %d", k+1, i, m.N)
+		for _, name := range []string{"ann", "bob"} {
+			talking.Go(func() {
+				for i := 0; i < each && t.Context().Err() == nil; time.Sleep(200 * time.Millisecond) {
+					if _, err := say.Once(fmt.Sprint(name, i)).Do(t.Context(), on, "kitchen", line{From: name}); err == nil {
+						i++
+					}
 				}
+			})
+		}
+		c.Join()
+		c.Leave(c.Leader("chat", "kitchen"))
+		c.Kill(c.Leader("chat", "kitchen"))
+		talking.Wait()
+
+		var all []line
+		for got := must1(history.Do(t.Context(), on, "kitchen", page{})); len(got) > 0; {
+			all = append(all, got...)
+			got = must1(history.Do(t.Context(), on, "kitchen", page{Before: got[len(got)-1].N}))
+		}
+		if len(all) != kept {
+			t.Errorf("the room has %d lines, want %d", len(all), kept)
+		}
+		for i, l := range all {
+			if l.N != uint64(2*each-i) {
+				t.Fatalf("line %d from the end is %+v, want the number %d", i, l, 2*each-i)
 			}
 		}
-		all, err := openRooms.All(t.Context(), stays, struct{}{})
-		if err != nil || len(all) != many || all[0].Value != 2 {
-			t.Errorf("open rooms: %v, %v", all, err)
-		}
-		overHTTP(t, stays)
 	})
 }
 
-func overHTTP(t *testing.T, n *ringcore.Node) {
-	w := httptest.NewRecorder()
-	handler(n).ServeHTTP(w, httptest.NewRequest("POST", "/rooms/room0/nobody?text=hi", nil))
-	if w.Code != http.StatusConflict || w.Header().Get("Content-Type") != "application/problem+json" {
-		t.Errorf("who is not in the room says something: %d %s", w.Code, w.Body)
-	}
-	if _, err := enterRoom.Do(t.Context(), n, "room0", enter{"guest1"}); !errors.Is(err, ringcore.ErrConflict) {
-		t.Errorf("a second one of a name enters: %v", err)
-	}
+func TestFollowerSeesPeopleFallSilent(t *testing.T) {
+	t.Parallel()
+	ringcoretest.Simulate(t, 1, config, func(t *testing.T, c *ringcoretest.Cluster) {
+		for _, name := range []string{"bob", "ann"} {
+			must1(say.Do(t.Context(), c.Node(0), "kitchen", line{From: name}))
+			time.Sleep(time.Minute)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), presence)
+		defer cancel()
+		var seen []string
+		for names, err := range who.Follow(ctx, c.Node(0), "kitchen", struct{}{}) {
+			if seen = append(seen, fmt.Sprint(names, err)); len(names) == 0 {
+				break
+			}
+		}
+		if want := []string{"[ann bob] <nil>", "[ann] <nil>", "[] <nil>"}; !slices.Equal(seen, want) {
+			t.Errorf("saw %q, want %q", seen, want)
+		}
+	})
 }
