@@ -9,12 +9,6 @@ import (
 // The Call's ID is the ReplyDigest of that one. It has no deadline, but may be answered at any time, also with the
 // same reply. No node retries it: after a transient error the caller sends an OpQuery, and then waits again.
 
-// The operations of followers, on client and peer connections.
-const (
-	OpAwait  Op = 6 // answer a query once its reply has changed: body Call, whose id is the digest of the last reply
-	OpCancel Op = 7 // end an OpAwait of this connection: body u64, the id in its header; reply body empty
-)
-
 // CapAwait in a Hello's Caps says that the speaker knows OpAwait and OpCancel. A client sends none to others.
 const CapAwait = "await"
 

@@ -18,6 +18,8 @@ const (
 	OpRing    Op = 3 // fetch metadata newer than the header's epoch: reply body JSON state, empty if none
 	OpCover   Op = 4 // run a coverage query: body Cover; answered by chunks of items (client: whole cluster; stream: one partition)
 	OpPing    Op = 5 // reply body: empty, or to a peer what time it is
+	OpAwait   Op = 6 // answer a query once its reply has changed: body Call, whose id is the digest of the last reply
+	OpCancel  Op = 7 // end an OpAwait of this connection: body u64, the id in its header; reply body empty
 
 	// Peer connections.
 	OpEffect      Op = 16 // merge an effect into a replica: body effect; FlagFallback: into the hint store
