@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -17,6 +18,8 @@ const (
 	// recheck is how often a follower with overdue calls looks whether it leads, and a leader with running tasks
 	// whether it still does.
 	recheck = 250 * time.Millisecond
+	// deliveryTime is how old a message is before a follower looks whether it has been delivered.
+	deliveryTime = time.Second
 	// longestSleep bounds how late a timer is after the wall clock has jumped.
 	longestSleep = 10 * time.Second
 )
@@ -195,8 +198,16 @@ func (r *runner) look() error {
 		r.search = err != nil
 		return err
 	}
-	for l, from := range r.lanes {
-		first, err := hidden.First(r.v.Store.Ascend, l, from)
+	// A partition has an outbox for each other, and a follower only needs to know its oldest message that is stuck.
+	young, stuck := hidden.Time(r.Now().Add(-deliveryTime)), false
+	for _, l := range slices.SortedFunc(maps.Keys(r.lanes), func(a, b hidden.Lane) int { return cmp.Compare(r.lanes[a], r.lanes[b]) }) {
+		from := r.lanes[l]
+		_, out := l.Target()
+		if out && (stuck || from > young) {
+			continue
+		}
+		first, err := r.v.FirstCall(l, from)
+		stuck = stuck || out && first == from
 		if err != nil {
 			return err
 		}

@@ -135,6 +135,11 @@ func (v *Vnode) notice(writes []storage.Write, own bool) {
 	}
 }
 
+// FirstCall is hidden.First in the slot's own records.
+func (v *Vnode) FirstCall(l hidden.Lane, from uint64) (uint64, error) {
+	return hidden.First(v.Store.ascendShort, l, from)
+}
+
 // ownCommand is the Caller of a request that this node has made for its deferred calls.
 type ownCommand func(hidden.Calls, hidden.Runner) error
 
