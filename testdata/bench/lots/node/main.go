@@ -1,0 +1,20 @@
+// Command node runs the services of package lots. At --listen it serves a handler that does nothing, which
+// make bench-services compares them with.
+package main
+
+import (
+	"net/http"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/cli"
+	"github.com/ringcore/ringcore/testdata/bench/lots"
+)
+
+func main() {
+	cli.Program{
+		Config: ringcore.Config{Services: lots.Services},
+		Handler: func(*ringcore.Node) http.Handler {
+			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+		},
+	}.Main()
+}
