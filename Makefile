@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-guard bench-growth anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -95,6 +95,17 @@ bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put
 
 bench-fastpaths: ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
 	FASTPATHS='$(or $(FASTPATHS),all)' ROUNDS=$(or $(ROUNDS),40) DURATION=$(or $(DURATION),100ms) RECORDS=$(or $(RECORDS),4000000) testdata/bench/peers.sh
+
+bench-services: ## the goals of timers, messages, following and HTTP; ROWS=counter,http,messages,timers,rest,wake,watched SOFT=1
+	$(build-lots)
+	SOFT=$(SOFT) RINGCORE_BENCH_SERVICES=$(or $(ROWS),all) $(GO) test -count=1 -timeout 30m -run '^TestServicesBench$$' -v ./cmd/ringcore/
+
+soak-lots: ## timers close lots and messages credit wallets, each once, through kill -9, a join and a leave; LOTS=100000
+	$(build-lots)
+	RINGCORE_SOAK_LOTS=$(or $(LOTS),100000) $(GO) test -count=1 -timeout 30m -run '^TestSoakLots$$' -v ./cmd/ringcore/
+
+bench-services soak-lots: export RINGCORE_LOTS_NODE = $(abspath bin/lots)
+build-lots = CGO_ENABLED=0 $(GO) build -o bin/lots ./testdata/bench/lots/node
 
 bench-resp: export ROWS = resp
 bench-growth: export ROWS = large,growth
