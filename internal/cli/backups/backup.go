@@ -70,7 +70,9 @@ final name only when it is complete.
 
 With --base the backup is incremental. A restore then needs the base too, so keep them side by side.`,
 		Example: "  ringcore backup /backups/monday\n  ringcore backup /backups/tuesday --base /backups/monday\n  ringcore restore /backups/tuesday --verify",
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.backup(cmd.Context(), args[0], f) },
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+			return a.backup(ctx, api, args[0], f)
+		}),
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
@@ -100,11 +102,7 @@ func (d *Done) String() string {
 	return fmt.Sprintf("%d records, %s in %s (%s/s)", d.Records, base.Size(d.Bytes), d.Took.Round(time.Millisecond), base.Size(int64(float64(d.Bytes)/max(d.TookS, 1e-3))))
 }
 
-func (a *app) backup(ctx context.Context, dir string, f *backupFlags) error {
-	api, err := a.API()
-	if err != nil {
-		return err
-	}
+func (a *app) backup(ctx context.Context, api *base.APIClient, dir string, f *backupFlags) error {
 	defer api.KeepConnections(f.parallel)()
 	var view admin.BackupView
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil {

@@ -3,8 +3,10 @@ package base
 import (
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"io"
+	"net/http"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -264,3 +266,15 @@ func (b Build) MemberVersion() string {
 	}
 	return version
 }
+
+// Program is cli.Program.
+type Program struct {
+	Name    string
+	Config  ringcore.Config
+	Handler func(*ringcore.Node) http.Handler
+	Run     func(context.Context, *ringcore.Node) error
+	Flags   func(*flag.FlagSet)
+}
+
+// Name returns the name of the binary.
+func (a *App) Name() string { return cmp.Or(a.Program.Name, stockName) }

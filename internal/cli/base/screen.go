@@ -54,8 +54,7 @@ func (s *Screen) Close() {
 
 // Size is the terminal's, or that of an old one if it does not say.
 func (s *Screen) Size() (width, height int) {
-	width, height = terminalSize(s.out)
-	if width == 0 || height == 0 {
+	if width, height = terminalSize(s.out); width == 0 || height == 0 {
 		return 80, 24
 	}
 	return width, height

@@ -30,7 +30,6 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 		Use:   verb + " [NODE]",
 		Short: short,
 		Long:  short + ".\n\nWithout NODE it is the node at --endpoint, the first one if there are several.",
-		Args:  cobra.MaximumNArgs(1),
 		RunE: a.Connected(func(ctx context.Context, asked *base.APIClient, args []string) error {
 			var req admin.DrainRequest
 			if len(args) == 1 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // repairPatience is how long repair --wait goes on when a node that repairs tells
@@ -19,8 +20,8 @@ import (
 const repairPatience = 30 * time.Second
 
 func (a *app) repairCommand() *cobra.Command {
+	var req admin.RepairRequest
 	var partition int
-	var node string
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "repair",
@@ -33,7 +34,6 @@ of the last few seconds are compared shortly afterwards, unless --compare-every 
 anti-entropy.`,
 		Example: "  ringcore repair --wait\n  ringcore repair --partition 12\n  ringcore repair --node n2 --wait",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			req := admin.RepairRequest{Node: node}
 			if cmd.Flags().Changed("partition") {
 				req.Partition = &partition
 			}
@@ -41,7 +41,7 @@ anti-entropy.`,
 		},
 	}
 	cmd.Flags().IntVar(&partition, "partition", 0, "this partition only")
-	cmd.Flags().StringVar(&node, "node", "", "the partitions of this node only")
+	cmd.Flags().StringVar(&req.Node, "node", "", "the partitions of this node only")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the repair and print its findings")
 	return cmd
 }
@@ -76,8 +76,6 @@ func (a *app) repair(ctx context.Context, req admin.RepairRequest, wait bool) er
 
 // awaitRepair waits until all nodes have done their parts.
 func (a *app) awaitRepair(ctx context.Context, api *base.APIClient, started *admin.RepairStarted) ([]admin.RepairView, error) {
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
 	tell, every := a.ProgressPrinter()
 	defer base.Redraw(a.Err, "")
 	heard, told := time.Now(), time.Now()
@@ -105,9 +103,7 @@ func (a *app) awaitRepair(ctx context.Context, api *base.APIClient, started *adm
 			return nil, fmt.Errorf("of the nodes that repair (%s) not all tell how far they are: one of them may be down; ringcore cluster members shows it",
 				strings.Join(started.Nodes, ", "))
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !system.Sleep(ctx, 200*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}

@@ -100,7 +100,7 @@ the cluster's metadata. Running transfers continue at the new rate.`,
 			}
 			var view admin.LimitsView
 			var err error
-			if cmd.Flags().NFlag() == 0 || f.req == (admin.LimitsRequest{}) {
+			if f.req == (admin.LimitsRequest{}) {
 				err = a.Get(cmd.Context(), "/v1/transfers/limits", nil, &view)
 			} else {
 				err = a.Call(cmd.Context(), http.MethodPost, "/v1/transfers/limits", f.req, &view)

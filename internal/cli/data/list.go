@@ -69,7 +69,6 @@ func (a *app) kvList(f *kvFlags, what string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   what,
 		Short: "List the " + what + " of a bucket, and where they were found",
-		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.checkKey("any"); err != nil {
 				return err

@@ -245,11 +245,8 @@ func (t *topTable) sort(column int, reverse bool) {
 	if column >= 0 {
 		slices.SortStableFunc(t.rows, func(a, b []topCell) int {
 			x, y := a[column], b[column]
-			if x.by != y.by {
+			if x.by != 0 || y.by != 0 {
 				return cmp.Compare(y.by, x.by)
-			}
-			if x.by != 0 {
-				return 0
 			}
 			return cmp.Compare(x.text, y.text)
 		})

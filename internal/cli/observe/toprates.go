@@ -186,7 +186,7 @@ func vnodesBetween(a, b *topLook) []topVnode {
 }
 
 // valueOf is what p points to; -1, below all figures, if it is nil.
-func valueOf[T int | int64 | float64](p *T) T {
+func valueOf(p *float64) float64 {
 	if p == nil {
 		return -1
 	}

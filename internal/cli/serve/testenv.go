@@ -3,33 +3,32 @@ package serve
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 // applyTestSettings lets the environment of a test change the clock and the version, and set failpoints.
 func applyTestSettings(getenv func(string) string, cfg *ringcore.Config) error {
-	now, err := testClock(getenv, time.Now())
-	if err != nil {
-		return err
-	}
+	now, clockErr := testClock(getenv, time.Now())
 	if now != nil {
 		cfg.Now = now
 	}
-	failpoint, err := failpoints(getenv)
-	if err != nil {
-		return err
-	}
+	failpoint, failpointErr := failpoints(getenv)
 	if failpoint != nil {
 		cfg.Failpoint = failpoint
 	}
-	return ApplyTestVersion(getenv, cfg)
+	return cmp.Or(clockErr, failpointErr, ApplyTestVersion(getenv, cfg))
 }
 
 // testSetting returns an environment variable of tests, and refuses it outside a test. effect says what it does.
@@ -125,4 +124,154 @@ func parseCapability(claim string) (k ringcore.Capability, err error) {
 	k.Oldest, errs[0] = strconv.Atoi(oldest)
 	k.Newest, errs[1] = strconv.Atoi(newest)
 	return k, errors.Join(errs[:]...)
+}
+
+// FailpointEnv has a node fail at chosen moments of transfers; see wire.Failpoint. As
+// with the clock of a test, it takes base.TestEnv too.
+const FailpointEnv = "RINGCORE_FAILPOINT"
+
+// ErrFailpoint is what an action "error" returns.
+var ErrFailpoint = errors.New("a test's failpoint")
+
+// failpoints is the hook that a test asks for; nil without one.
+func failpoints(getenv func(string) string) (func(wire.Failpoint) error, error) {
+	text, err := testSetting(getenv, FailpointEnv, "has the node fail")
+	if text == "" {
+		return nil, err
+	}
+	a := &failpointHook{passed: make(map[wire.Failpoint]int)}
+	if file, named := strings.CutPrefix(text, "file:"); named {
+		a.file = file
+		return a.pass, nil
+	}
+	if err := a.set(text); err != nil {
+		return nil, base.Usagef("write for example source-proposed=kill or target-stored=error@3", "environment variable %s: %w", FailpointEnv, err)
+	}
+	return a.pass, nil
+}
+
+// failpointHook is what is to happen at failpoints.
+type failpointHook struct {
+	file string // read at each pass, if not empty; with .sprung behind its name it lists the points that were acted at
+
+	mu      sync.Mutex
+	text    string // that actions were made from
+	actions []failpointAction
+	passed  map[wire.Failpoint]int // since text was set
+}
+
+// failpointAction is one POINT=ACTION@N.
+type failpointAction struct {
+	point  wire.Failpoint
+	action string
+	at     int           // 0: every time
+	sleep  time.Duration // of action sleep
+}
+
+// pass is the hook.
+func (a *failpointHook) pass(p wire.Failpoint) error {
+	for _, t := range a.due(p) {
+		switch t.action {
+		case "kill":
+			return signalSelf(syscall.SIGKILL)
+		case "stop":
+			return stopSelf()
+		case "sleep":
+			time.Sleep(t.sleep)
+		default:
+			return fmt.Errorf("%w: %s", ErrFailpoint, p)
+		}
+	}
+	return nil
+}
+
+// due counts the pass and returns the actions for it.
+func (a *failpointHook) due(p wire.Failpoint) []failpointAction {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.file != "" {
+		b, err := os.ReadFile(a.file)
+		if text := strings.TrimSpace(string(b)); err == nil && text != a.text {
+			if err := a.set(text); err != nil {
+				fmt.Fprintf(os.Stderr, "failpoints of %s: %v\n", a.file, err)
+			}
+		}
+	}
+	a.passed[p]++
+	var all []failpointAction
+	for _, t := range a.actions {
+		if t.point == p && (t.at == 0 || t.at == a.passed[p]) {
+			all = append(all, t)
+		}
+	}
+	if a.file != "" && slices.ContainsFunc(all, func(t failpointAction) bool { return t.action == "stop" }) {
+		a.actions = nil // another goroutine could stop the process again, right after it is continued
+	}
+	if a.file != "" && len(all) > 0 {
+		if err := noteLine(a.file+".sprung", string(p)); err != nil { // before the process may be killed
+			fmt.Fprintf(os.Stderr, "failpoint %s: %v\n", p, err)
+		}
+	}
+	return all
+}
+
+// noteLine appends a line to a file.
+func noteLine(file, line string) error {
+	f, err := os.OpenFile(file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(line + "\n")
+	return errors.Join(err, f.Close())
+}
+
+// set takes text in place of what was to happen.
+func (a *failpointHook) set(text string) error {
+	a.text, a.actions = text, nil
+	clear(a.passed)
+	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == '\n' }) {
+		t, err := parseAction(strings.TrimSpace(part))
+		if err != nil {
+			return err
+		}
+		a.actions = append(a.actions, t)
+	}
+	return nil
+}
+
+func parseAction(text string) (failpointAction, error) {
+	point, rest, ok := strings.Cut(text, "=")
+	t := failpointAction{point: wire.Failpoint(point), at: 1}
+	if !ok || !t.point.Known() {
+		return t, fmt.Errorf("%q: no such failpoint; there are %v", text, wire.Failpoints())
+	}
+	action, at, counted := strings.Cut(rest, "@")
+	if counted && at != "every" {
+		n, err := strconv.Atoi(at)
+		if err != nil || n < 1 {
+			return t, fmt.Errorf("%q: write @N, which pass, or @every", text)
+		}
+		t.at = n
+	} else if counted {
+		t.at = 0
+	}
+	var long string
+	var err error
+	if t.action, long, _ = strings.Cut(action, ":"); t.action == "sleep" {
+		t.sleep, err = time.ParseDuration(long)
+	}
+	switch t.action {
+	case "kill", "stop", "error", "sleep":
+		return t, err
+	}
+	return t, fmt.Errorf("%q: the action is kill, stop, error or sleep:DURATION", text)
+}
+
+// signalSelf sends this process a signal that it cannot handle.
+func signalSelf(s syscall.Signal) error {
+	self, err := os.FindProcess(os.Getpid())
+	if err == nil {
+		err = self.Signal(s)
+	}
+	return errors.Join(ErrFailpoint, err)
 }
