@@ -189,10 +189,7 @@ type encodedDelta struct {
 
 // remember keeps st for deltas; mu is held.
 func (s *Store) remember(st *State) {
-	s.history = append(s.history, st)
-	if drop := len(s.history) - historyKept; drop > 0 {
-		s.history = slices.Delete(s.history, 0, drop)
-	}
+	s.history = appendBounded(s.history, st, historyKept)
 	s.deltas = make(map[ring.Epoch]encodedDelta)
 }
 

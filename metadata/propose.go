@@ -131,15 +131,13 @@ func (s *Store) catchUp(ctx context.Context, refusal error, at ring.NodeID) {
 
 // retry reports whether another try may do better, and whom the error names as leader.
 func retry(err error) (again bool, leader ring.NodeID) {
-	e, ok := errors.AsType[*wire.Error](err)
-	if !ok {
-		return true, ""
-	}
-	switch e.Code {
-	case wire.NotLeader:
-		return true, ring.NodeID(e.Message)
-	case wire.Refused, wire.Conflict, wire.BadRequest, wire.NotSupported:
-		return false, ""
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		switch e.Code {
+		case wire.NotLeader:
+			return true, ring.NodeID(e.Message)
+		case wire.Refused, wire.Conflict, wire.BadRequest, wire.NotSupported:
+			return false, ""
+		}
 	}
 	return true, ""
 }

@@ -109,7 +109,12 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	}
 	m, known := s.State().Member(req.Member.ID)
 	follows := req.Follow && known && !m.Gone()
-	err := s.proposeJoin(ctx, join, follows)
+	if follows { // it can be answered without a leader, so it waits only briefly for one
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 2*majorityPatience)
+		defer cancel()
+	}
+	err := s.Propose(ctx, join)
 	m, _ = s.State().Member(req.Member.ID) // Propose has caught up with any refusal
 	switch {
 	case err == nil:
@@ -123,16 +128,6 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 		return JoinReply{}, wire.Errorf(wire.Internal, "encode state: %v", err)
 	}
 	return JoinReply{ClusterID: id, State: b}, nil
-}
-
-// proposeJoin proposes join, with a short timeout for a follower, which can be answered without a leader.
-func (s *Store) proposeJoin(ctx context.Context, join Command, follows bool) error {
-	if follows {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 2*majorityPatience)
-		defer cancel()
-	}
-	return s.Propose(ctx, join)
 }
 
 // behind is the message of a Fetch that found nothing.
