@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -25,21 +26,16 @@ func (t *TransferView) driver() string {
 // waitForStuck adds causes and advice for live nodes whose transfers are stuck.
 func (s *StatusView) waitForStuck() {
 	partitions, longest := map[string]int{}, map[string]int64{}
-	var nodes []string
 	for i := range s.Transfers.Active {
 		t := &s.Transfers.Active[i]
 		node := t.driver()
 		if t.StillS < stuckSeconds || !s.up(node) {
 			continue
 		}
-		if partitions[node] == 0 {
-			nodes = append(nodes, node)
-		}
 		partitions[node]++
 		longest[node] = max(longest[node], t.StillS)
 	}
-	slices.Sort(nodes)
-	for _, node := range nodes {
+	for _, node := range slices.Sorted(maps.Keys(partitions)) {
 		about := fmt.Sprintf("%s that it drives are stuck: nothing has happened for %d s", counted(partitions[node], "transfer"), longest[node])
 		s.Causes = append(s.Causes, Cause{"transfer", Degraded, node, fmt.Sprintf("%s of %s are stuck", counted(partitions[node], "transfer"), node)})
 		help := "see its log for a vnode or a disk that hangs, and start it again: its transfers are begun anew"

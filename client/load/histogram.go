@@ -2,6 +2,7 @@ package load
 
 import (
 	"iter"
+	"math"
 	"math/bits"
 	"time"
 )
@@ -63,11 +64,7 @@ func (h *Histogram) Add(o *Histogram) {
 // Quantile is a duration that the share q of all, 0 to 1, does not exceed; 0 if
 // there are none.
 func (h *Histogram) Quantile(q float64) time.Duration {
-	rank := uint64(q * float64(h.total))
-	if float64(rank) < q*float64(h.total) {
-		rank++ // rounded up: the 0.99 quantile of 10 is the greatest
-	}
-	rank = max(rank, 1)
+	rank := max(uint64(math.Ceil(q*float64(h.total))), 1) // rounded up: the 0.99 quantile of 10 is the greatest
 	var seen uint64
 	for i, n := range h.counts {
 		if seen += n; seen >= rank {

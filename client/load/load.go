@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"math/rand/v2"
@@ -54,9 +55,7 @@ type Result struct {
 func (r *Result) add(o *Result) {
 	r.Latency.Add(&o.Latency)
 	r.Errors += o.Errors
-	if o.Last != nil {
-		r.Last = o.Last
-	}
+	r.Last = cmp.Or(o.Last, r.Last)
 }
 
 // run is a Load under way.

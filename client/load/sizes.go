@@ -1,8 +1,10 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -21,21 +23,18 @@ func ParseSizes(s string) (Sizes, error) {
 	var all Sizes
 	for part := range strings.SplitSeq(s, ",") {
 		from, to, isRange := strings.Cut(part, "-")
-		r := sizeRange{}
-		var err error
-		if r.min, err = parseSize(from); err != nil {
+		if !isRange {
+			to = from
+		}
+		least, errFrom := parseSize(from)
+		most, errTo := parseSize(to)
+		if err := cmp.Or(errFrom, errTo); err != nil {
 			return nil, err
 		}
-		r.max = r.min
-		if isRange {
-			if r.max, err = parseSize(to); err != nil {
-				return nil, err
-			}
-		}
-		if r.max < r.min {
+		if most < least {
 			return nil, fmt.Errorf("the range %s ends before it begins", part)
 		}
-		all = append(all, r)
+		all = append(all, sizeRange{least, most})
 	}
 	return all, nil
 }
@@ -70,11 +69,7 @@ func (s Sizes) Min() int {
 	if len(s) == 0 {
 		return 0
 	}
-	least := s[0].min
-	for _, r := range s {
-		least = min(least, r.min)
-	}
-	return least
+	return slices.MinFunc(s, func(a, b sizeRange) int { return cmp.Compare(a.min, b.min) }).min
 }
 
 // Max is the greatest size.

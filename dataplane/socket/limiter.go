@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // How long an idle connection is safe from eviction.
@@ -120,10 +122,7 @@ func (s *Slot) Release() {
 	l.mu.Lock()
 	delete(l.slots, s)
 	l.mu.Unlock()
-	select {
-	case l.freed <- struct{}{}:
-	default:
-	}
+	system.Wake(l.freed)
 }
 
 // Abort closes the socket under c. Unlike the Close of a TLS connection it writes nothing, so

@@ -91,10 +91,7 @@ func (b *BlockWriter) write(kind BlockKind, body []byte) error {
 
 // End flushes the items and writes the BlockEnd.
 func (b *BlockWriter) End() error {
-	if err := b.flush(); err != nil {
-		return err
-	}
-	return b.write(BlockEnd, binary.BigEndian.AppendUint64(nil, b.count))
+	return b.Block(BlockEnd, binary.BigEndian.AppendUint64(nil, b.count))
 }
 
 // BlockReader reads a sequence of blocks. It belongs to one goroutine. Its errors wrap

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -162,13 +163,7 @@ func (c *core) discoverMembers() {
 
 // missing returns the members that are down or have not been told this node's address.
 func (c *core) missing(told map[ring.NodeID]bool) []ring.NodeID {
-	var ids []ring.NodeID
-	for _, id := range c.others() {
-		if !c.live.Up(id) || !told[id] {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+	return slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return c.live.Up(id) && told[id] })
 }
 
 // contactMissing introduces this node at the seeds and at all known addresses of the missing

@@ -171,8 +171,7 @@ func (n *Node) join(ctx context.Context) error {
 	if intent == nil {
 		return wire.Errorf(wire.Refused, "the join was given up")
 	}
-	seeds := slices.Concat(intent.Seeds, n.cfg.Join)
-	slices.Sort(seeds)
+	seeds := slices.Sorted(slices.Values(slices.Concat(intent.Seeds, n.cfg.Join)))
 	var errs []error
 	for _, seed := range slices.Compact(seeds) {
 		reply, err := n.askToJoin(ctx, seed, n.tls.trust(), metadata.JoinRequest{Member: self, Staged: intent.Staged})
@@ -252,10 +251,9 @@ func (n *Node) switchCluster(reply metadata.JoinReply) error {
 	n.joining.Store(false)
 	n.notify()
 	n.log.Info("admitted to a cluster", "cluster", reply.ClusterID)
-	if old == "" || old == reply.ClusterID || next.Home != "" {
-		return nil
+	if old != "" && old != reply.ClusterID && next.Home == "" {
+		n.removeCluster(old)
 	}
-	n.removeCluster(old)
 	return nil
 }
 

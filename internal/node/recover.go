@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
@@ -124,36 +125,30 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 func askMembers(ctx context.Context, who dataplane.Identity, st *metadata.State, self ring.NodeID, book *addressBook) (found map[ring.NodeID]wire.Introduction, untrusted error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	type answer struct {
-		m   metadata.Member
-		i   wire.Introduction
-		err error
-	}
-	answers := make(chan answer)
-	asked := 0
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	found = make(map[ring.NodeID]wire.Introduction)
 	for _, m := range st.Members {
 		if m.ID == self || m.Gone() {
 			continue
 		}
-		asked++
 		addrs := []string{m.Addr}
 		if i, ok := book.get(m.ID); ok && i.Addr != m.Addr {
 			addrs = append(addrs, i.Addr)
 		}
-		go func() {
+		asked.Go(func() {
 			i, err := probeMember(ctx, who, addrs, st.ClusterID, m.ID)
-			answers <- answer{m, i, err}
-		}()
+			mu.Lock()
+			defer mu.Unlock()
+			if i.NodeID != "" {
+				found[m.ID] = i
+			} else if err != nil {
+				untrusted = wire.Errorf(wire.DataLoss, "%s may be running, and a recovery would then split the cluster: "+
+					"give this node the cluster's current certificates and start it (%v)", m.Name, err)
+			}
+		})
 	}
-	found = make(map[ring.NodeID]wire.Introduction)
-	for range asked {
-		if a := <-answers; a.i.NodeID != "" {
-			found[a.m.ID] = a.i
-		} else if a.err != nil {
-			untrusted = wire.Errorf(wire.DataLoss, "%s may be running, and a recovery would then split the cluster: "+
-				"give this node the cluster's current certificates and start it (%v)", a.m.Name, a.err)
-		}
-	}
+	asked.Wait()
 	return found, untrusted
 }
 

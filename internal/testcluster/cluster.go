@@ -31,6 +31,7 @@ import (
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // Spec says how a node is opened.
@@ -111,7 +112,7 @@ func (c *Cluster) start(t testing.TB, n int, cfg node.Config, opts []Option) {
 	c.t, c.hosts, c.timeline = t, make(map[string]*host), newTimeline()
 	c.spec = Spec{Config: cfg}.with(opts)
 	if c.world == nil {
-		c.makeRoot()
+		testenv.TempDir(t) // creates the parent of the nodes' directories, so that it is removed only after they have stopped
 	}
 	t.Cleanup(c.close)
 	for range n {

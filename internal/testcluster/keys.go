@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"testing"
@@ -52,9 +53,7 @@ func ForEach(t testing.TB, n int, do func(i int) error) {
 		})
 	}
 	workers.Wait()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
+	if err := cmp.Or(errs[:]...); err != nil {
+		t.Fatal(err)
 	}
 }

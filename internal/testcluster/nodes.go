@@ -272,6 +272,3 @@ func (c *Cluster) host(n *node.Node) *host {
 	}
 	return h
 }
-
-// makeRoot creates the parent of the nodes' directories, so that it is removed only after they have stopped.
-func (c *Cluster) makeRoot() { testenv.TempDir(c.t) }

@@ -1,9 +1,7 @@
 package view
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
@@ -44,16 +42,14 @@ func (v *View) Capabilities(context.Context) ([]admin.CapabilityView, error) {
 
 // capabilityNames returns the capabilities known to this node or any member, sorted.
 func capabilityNames(st *metadata.State, own []metadata.Capability) []string {
-	names := make(map[string]bool)
+	var names []string
 	for _, k := range own {
-		names[k.Name] = true
+		names = append(names, k.Name)
 	}
 	for i := range st.Members {
 		if m := &st.Members[i]; !m.Gone() {
-			for _, name := range m.Names() {
-				names[name] = true
-			}
+			names = append(names, m.Names()...)
 		}
 	}
-	return slices.SortedFunc(maps.Keys(names), cmp.Compare)
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -63,11 +64,7 @@ func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metad
 		}
 		return metadata.Change{Kind: metadata.ChangeReplicas, Number: *req.Replicas}, nil
 	}
-	name := req.Node
-	if req.Old != "" {
-		name = req.Old
-	}
-	m, err := c.member(name)
+	m, err := c.member(cmp.Or(req.Old, req.Node))
 	if err != nil {
 		return metadata.Change{}, err
 	}
@@ -106,35 +103,24 @@ func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
 // checkReachability validates a change against whether its member m answers. Replacing a member
 // that is declared stopped becomes a force-replace.
 func (c *Cluster) checkReachability(ctx context.Context, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
-	up := false
 	switch change.Kind {
 	case metadata.ChangeDown, metadata.ChangeForceRemove, metadata.ChangeForceReplace, metadata.ChangeReplace:
-		up = c.Answers(ctx, m.ID)
-		if running, _ := c.Live.OneWay(); !up && slices.Contains(running, m.ID) {
+		up := c.Answers(ctx, m.ID)
+		switch running, _ := c.Live.OneWay(); {
+		case !up && slices.Contains(running, m.ID):
 			return change, wire.Errorf(wire.Refused, "%s cannot be reached, but it runs and connects to this node: repair the network, or stop it first", m.Name)
-		}
-	}
-	switch change.Kind {
-	case metadata.ChangeDown:
-		if up {
+		case up && change.Kind == metadata.ChangeDown:
 			return change, wire.Errorf(wire.Refused, "%s answers, so it is not down: stop it first, or let it leave", m.Name)
-		}
-	case metadata.ChangeForceRemove, metadata.ChangeForceReplace:
-		if up {
+		case up && change.Kind != metadata.ChangeReplace:
 			return change, wire.Errorf(wire.Refused, "%s answers: let it leave, or be replaced, so that it hands over what it has; or stop it first", m.Name)
-		}
-	case metadata.ChangeReplace:
-		if !up && !change.Stopped {
+		case !up && change.Kind == metadata.ChangeReplace && !change.Stopped:
 			return change, wire.Errorf(wire.Refused, "%s cannot be reached and cannot hand over: start it; or, if it is lost, say that it is stopped and stays so (--stopped): "+
 				"then what it had is rebuilt from the other replicas, as by force-replace", m.Name)
-		}
-		if !up {
+		case !up && change.Kind == metadata.ChangeReplace:
 			change.Kind = metadata.ChangeForceReplace
 		}
 	}
-	if !change.Forces() {
-		change.Stopped = false
-	}
+	change.Stopped = change.Stopped && change.Forces()
 	return change, nil
 }
 

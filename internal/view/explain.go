@@ -164,9 +164,7 @@ func (v *View) explain(ctx context.Context, c *Cluster, ask *copiesRequest, n in
 	if ev.Preflist, err = v.Preflist(ctx, ask.Bucket, ask.Key, n); err != nil {
 		return ev, err
 	}
-	if ev.Props, err = v.Bucket(ctx, ask.Bucket); err != nil {
-		return ev, err
-	}
+	ev.Props = c.Meta.State().Bucket(ask.Bucket)
 	body, err := json.Marshal(ask)
 	if err != nil {
 		return ev, err

@@ -131,12 +131,11 @@ const maxFaultsListed = 8
 func faultCheck(faults []host.Fault) admin.Check {
 	check := admin.Check{Name: "storage", OK: len(faults) == 0}
 	var told []string
-	for i, f := range faults {
-		if i == maxFaultsListed {
-			told = append(told, fmt.Sprintf("and %d more", len(faults)-i))
-			break
-		}
+	for _, f := range faults[:min(len(faults), maxFaultsListed)] {
 		told = append(told, fmt.Sprintf("partition %d of service %s is %s (%s: %s)", f.Partition, f.Service, f.State, f.File, f.Reason))
+	}
+	if more := len(faults) - len(told); more > 0 {
+		told = append(told, fmt.Sprintf("and %d more", more))
 	}
 	check.Detail = strings.Join(told, "; ")
 	return check

@@ -104,10 +104,7 @@ func (c *Cluster) askRepair(ctx context.Context, node ring.NodeID, ask repairReq
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	f, err := c.Peers.Call(ctx, node, wire.Header{Op: wire.OpRepair}, body)
-	if err == nil && f.Code != wire.OK {
-		err = &wire.Error{Code: f.Code, Message: string(f.Body)}
-	}
+	_, err = c.Peers.Call(ctx, node, wire.Header{Op: wire.OpRepair}, body)
 	return err
 }
 
@@ -155,7 +152,7 @@ func (c *Cluster) repairView(run *host.RepairRun) admin.RepairView {
 	return rv
 }
 
-// beginRepair starts this node's share of a repair; body is a repairAsk.
+// beginRepair starts this node's share of a repair; body is a repairRequest.
 func (c *Cluster) beginRepair(body []byte) error {
 	var ask repairRequest
 	if err := json.Unmarshal(body, &ask); err != nil {

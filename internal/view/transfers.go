@@ -65,10 +65,7 @@ func (v *View) AbortTransfer(ctx context.Context, req admin.AbortRequest) error 
 func (c *Cluster) endedTransfers() []admin.EndedView {
 	st := c.Meta.State()
 	all := []admin.EndedView{}
-	for _, e := range slices.Backward(st.Ended) {
-		if len(all) == endedShown {
-			break
-		}
+	for _, e := range slices.Backward(lastOf(st.Ended, endedShown)) {
 		v := admin.EndedView{
 			Session: e.ID, Kind: string(e.Kind), Partition: int(e.Partition), Slot: e.Slot, From: c.name(e.From), To: c.name(e.To),
 			Outcome: "aborted", Reason: e.Reason, Records: e.Records, Bytes: e.Bytes,

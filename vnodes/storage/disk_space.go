@@ -127,9 +127,7 @@ func (d *Disk) watchSpace() {
 }
 
 // requestSpaceCheck makes watchSpace check now.
-func (d *Disk) requestSpaceCheck() {
-	system.Wake(d.space.check)
-}
+func (d *Disk) requestSpaceCheck() { system.Wake(d.space.check) }
 
 // checkSpace measures free space and acts on a change of level. It must not run concurrently.
 func (d *Disk) checkSpace() {

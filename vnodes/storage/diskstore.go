@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -287,7 +286,7 @@ func (s *diskStore) oldestUnflushed() (wal.Position, bool) {
 func (s *diskStore) path() string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return filepath.Join(s.disk.dir, filepath.FromSlash(s.name))
+	return s.disk.path(s.name)
 }
 
 // nameError says which store err is about.

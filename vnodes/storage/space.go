@@ -62,6 +62,12 @@ func (m Mark) of(total int64, def defaultMark) int64 {
 	return min(int64(float64(total)*def.percent/100), def.limit)
 }
 
+// markUnits are the sizes in bytes of the units that ParseMark knows.
+var markUnits = map[string]float64{
+	"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
+	"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12,
+}
+
 // ParseMark reads a Mark: "10%", "10GiB", "500MB", "4096", or "0" for nothing but
 // what the node itself needs to finish its work. Empty is the default.
 func ParseMark(s string) (Mark, error) {
@@ -82,32 +88,13 @@ func ParseMark(s string) (Mark, error) {
 		}
 		return Mark{Percent: p}, nil
 	}
-	unit := int64(1)
-	for _, u := range [...]struct {
-		name string
-		size int64
-	}{
-		{"KiB", 1 << 10},
-		{"MiB", 1 << 20},
-		{"GiB", 1 << 30},
-		{"TiB", 1 << 40},
-		{"kB", 1e3},
-		{"KB", 1e3},
-		{"MB", 1e6},
-		{"GB", 1e9},
-		{"TB", 1e12},
-		{"B", 1},
-	} {
-		if number, ok := strings.CutSuffix(text, u.name); ok {
-			text, unit = strings.TrimSpace(number), u.size
-			break
-		}
-	}
-	n, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(n >= 0 && n*float64(unit) < 1<<62) {
+	number := strings.TrimRight(text, "kKMGTiB")
+	unit, known := markUnits[text[len(number):]]
+	n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	if !known || err != nil || !(n >= 0 && n*unit < 1<<62) {
 		return bad()
 	}
-	return Mark{Bytes: max(int64(n*float64(unit)), 1)}, nil
+	return Mark{Bytes: max(int64(n*unit), 1)}, nil
 }
 
 // SpaceError reports work that was refused for lack of disk space. It is safe to retry.

@@ -123,10 +123,8 @@ func (q *read) quorumFailed(why []byte) {
 		o.finish(wire.Overload, append(why, "; "+string(q.text)...))
 	case !time.Now().Before(o.deadline):
 		o.finish(wire.Deadline, append(why, " before the deadline"...))
-	default:
-		if !o.retryBriefly() {
-			o.finish(wire.QuorumNotMet, why)
-		}
+	case !o.retryBriefly():
+		o.finish(wire.QuorumNotMet, why)
 	}
 }
 

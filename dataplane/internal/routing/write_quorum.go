@@ -140,11 +140,10 @@ func (w *write) quorumFailed(d decision) {
 	case d.clockAhead && w.o.blind:
 		w.o.ran = true
 		w.o.answered(w.r.Self, wire.ClockAhead, uint64(w.ring.Epoch), d.why)
-		return
 	case w.o.Forsaken(): // this node did not wait for returning replicas; the next coordinator will
 		w.o.ran = true
 		w.o.endAbandoned()
-		return
+	default:
+		w.o.finish(wire.QuorumNotMet, append(d.why, d.full...))
 	}
-	w.o.finish(wire.QuorumNotMet, append(d.why, d.full...))
 }

@@ -13,11 +13,8 @@ const noticeWithin = 350 * time.Millisecond
 // slots and spare fallbacks that have acknowledged. It reports whether the write keeps waiting.
 // It is called with mu held.
 func (w *write) await(got, spare int) bool {
-	if w.waits {
-		return true
-	}
 	if w.waited {
-		return false
+		return w.waits
 	}
 	maybe := 0
 	hopeful := time.Now().Before(w.o.began.Add(noticeWithin)) && w.r.reachesMajority()

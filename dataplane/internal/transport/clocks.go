@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -140,11 +141,7 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	defer c.mu.Unlock()
 	since := passed - c.adjusted
 	c.adjusted = passed
-	for node := range c.heard {
-		if !slices.Contains(members, node) {
-			delete(c.heard, node)
-		}
-	}
+	maps.DeleteFunc(c.heard, func(node ring.NodeID, _ clockSample) bool { return !slices.Contains(members, node) })
 	own := c.own(passed)
 	walls, group := []int64{own}, make([]int64, 0, len(c.heard)+1)
 	for _, s := range c.heard {

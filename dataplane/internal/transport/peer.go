@@ -2,6 +2,7 @@ package transport
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -138,10 +139,7 @@ func (p *peer) dialFailed(cause error, needed, wasUp bool) (waiting []waitingCal
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dials--
-	if p.link != nil {
-		return nil
-	}
-	if !needed && len(p.waiting) == 0 {
+	if p.link != nil || !needed && len(p.waiting) == 0 {
 		return nil
 	}
 	switch since := !wasUp && p.own.liveness.Up(p.node); {
@@ -212,17 +210,13 @@ func (p *peer) sampleClock() {
 
 // expireWaiting takes the waiting calls whose deadline has passed. mu is held.
 func (p *peer) expireWaiting(now time.Duration) (late []waitingCall) {
-	kept := p.waiting[:0]
-	for _, w := range p.waiting {
-		if w.deadline != 0 && w.deadline <= now {
-			late = append(late, w)
-			p.bytes -= len(w.body)
-		} else {
-			kept = append(kept, w)
+	p.waiting = slices.DeleteFunc(p.waiting, func(w waitingCall) bool {
+		expired := w.deadline != 0 && w.deadline <= now
+		if expired {
+			late, p.bytes = append(late, w), p.bytes-len(w.body)
 		}
-	}
-	clear(p.waiting[len(kept):])
-	p.waiting = kept
+		return expired
+	})
 	return late
 }
 
