@@ -3,9 +3,12 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Advice, in WaitView.Help, is a list of clauses separated by "; ". A clause that recommends a
@@ -131,4 +134,80 @@ func shellWord(s string) string {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// waitForServices adds causes and advice for the services that some members do not run.
+func (s *StatusView) waitForServices() {
+	for i := range s.Services {
+		svc := &s.Services[i]
+		cause := Cause{Kind: "service", Severity: Degraded, About: fmt.Sprintf("service %s is not running on %s", svc.Name, strings.Join(svc.Missing, ", "))}
+		if len(svc.Missing) == 1 {
+			cause.Node = svc.Missing[0]
+		}
+		if svc.Unserved > 0 {
+			cause.Severity = Unavailable
+			cause.About += ": its calls fail in " + counted(svc.Unserved, "partition")
+		}
+		s.Causes = append(s.Causes, cause)
+		for _, m := range s.Members {
+			if !m.Up || !slices.Contains(svc.Missing, m.Name) {
+				continue
+			}
+			about := "it does not run service " + svc.Name
+			if svc.Blocked > 0 {
+				about += "; " + counted(svc.Blocked, "partition") + " cannot move without that service"
+			}
+			if m.Status == "leaving" {
+				about += "; its leave waits for that"
+			}
+			s.Waiting = append(s.Waiting, WaitView{For: m.Name, Partitions: svc.Blocked, About: about, Help: s.serviceHelp(svc, m.Name)})
+		}
+	}
+}
+
+func (s *StatusView) serviceHelp(svc *ServiceView, node string) string {
+	const review = "review and commit: ringcore cluster plan"
+	help := fmt.Sprintf("restart %s with a program that has service %s", node, svc.Name)
+	switch {
+	case !svc.Removable || s.majorityLost():
+		return help
+	case slices.Contains(s.Staged, "remove service "+svc.Name):
+		return help + "; or delete the service with its data, which is staged, so " + review
+	}
+	return fmt.Sprintf("%s; or delete the service with its data: ringcore service remove %s; then %s", help, svc.Name, review)
+}
+
+// stuckSeconds is how long a transfer may make no progress before it is reported as stuck. The
+// leader aborts it later.
+const stuckSeconds = 30
+
+// driver is the node that carries the transfer out; empty if that is not one of the ring's steps.
+func (t *TransferView) driver() string {
+	switch ring.StepKind(t.Kind) {
+	case ring.StepMove, ring.StepSwap, ring.StepDrop:
+		return t.From
+	case ring.StepAdd:
+		return t.To
+	}
+	return ""
+}
+
+// waitForStuck adds causes and advice for live nodes whose transfers are stuck.
+func (s *StatusView) waitForStuck() {
+	partitions, longest := map[string]int{}, map[string]int64{}
+	for i := range s.Transfers.Active {
+		t := &s.Transfers.Active[i]
+		node := t.driver()
+		if t.StillS < stuckSeconds || !s.up(node) {
+			continue
+		}
+		partitions[node]++
+		longest[node] = max(longest[node], t.StillS)
+	}
+	for _, node := range slices.Sorted(maps.Keys(partitions)) {
+		about := fmt.Sprintf("%s that it drives are stuck: nothing has happened for %d s", counted(partitions[node], "transfer"), longest[node])
+		s.Causes = append(s.Causes, Cause{"transfer", Degraded, node, fmt.Sprintf("%s of %s are stuck", counted(partitions[node], "transfer"), node)})
+		help := "see its log for a vnode or a disk that hangs, and start it again: its transfers are begun anew"
+		s.Waiting = append(s.Waiting, WaitView{For: node, Partitions: partitions[node], About: about, Help: help})
+	}
 }

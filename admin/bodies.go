@@ -1,10 +1,16 @@
 package admin
 
 import (
+	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"time"
 
+	"github.com/ringcore/ringcore/admin/problem"
+	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/document"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
@@ -53,4 +59,66 @@ func (b *body) linger(rec *recorder) {
 	}
 	setReadDeadline(rec.ResponseWriter, time.Now().Add(lingerTime))
 	_, _ = io.Copy(io.Discard, b.ReadCloser) // a client that stops sending has read the response
+}
+
+// answer returns a handler that sends what fn returns: a JSON document, or the error as a problem document.
+func answer(fn func(r *http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		v, err := fn(r)
+		if err != nil {
+			problem.Write(w, r, err)
+			return
+		}
+		writeJSON(w, http.StatusOK, v)
+	}
+}
+
+// accept is answer for a request whose body is a JSON document.
+func accept[Body any](fn func(r *http.Request, body Body) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		answer(func(r *http.Request) (any, error) {
+			var body Body
+			if err := readJSON(w, r, &body); err != nil {
+				return nil, err
+			}
+			return fn(r, body)
+		})(w, r)
+	}
+}
+
+// readJSON reads the one JSON document of r's body into v. Unknown fields and
+// anything behind the document are refused. The error is a *wire.Error.
+func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
+	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, request.MaxJSON))
+	if err == nil {
+		err = document.Strict(b, v)
+	}
+	if err == nil {
+		callerOf(r).body = v
+		setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body
+		return nil
+	}
+	if refused, ok := errors.AsType[*wire.Error](err); ok {
+		return refused
+	}
+	if tooLong, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return wire.Errorf(wire.TooLarge, "the body is longer than %d bytes", tooLong.Limit)
+	}
+	return wire.Errorf(wire.BadRequest, "the body: %v", err)
+}
+
+// writeJSON answers 200 or another status with v.
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(v) // an error means that the client has gone
+}
+
+// orEmpty makes an absent list [] in JSON, not null.
+func orEmpty[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
 }

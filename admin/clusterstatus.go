@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -189,4 +190,144 @@ func (v *LiveView) Count(p int, a Alive) {
 	if a.Live == 0 {
 		v.Unreadable = append(v.Unreadable, p)
 	}
+}
+
+// Cause is one reason why the cluster is not healthy.
+type Cause struct {
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer or check: what it is about
+	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
+	Node     string `json:"node,omitempty"` // the affected node, if any
+	About    string `json:"about"`          // human-readable description
+}
+
+// The levels of a StatusView. The last two are also the severities of a Cause.
+const (
+	Healthy     = "healthy"
+	Degraded    = "degraded"
+	Unavailable = "unavailable"
+)
+
+// clusterCauses are the causes that follow from membership and the ring.
+func (s *StatusView) clusterCauses(leader bool) []Cause {
+	causes := []Cause{}
+	add := func(kind, severity, node, format string, args ...any) {
+		causes = append(causes, Cause{kind, severity, node, fmt.Sprintf(format, args...)})
+	}
+	for _, m := range s.Members {
+		switch {
+		case m.Status == "left":
+		case m.Status == "down":
+			add("member", Degraded, m.Name, "%s is marked as down", m.Name)
+		case !m.Up:
+			add("member", Degraded, m.Name, "%s cannot be reached", m.Name)
+		}
+	}
+	for _, x := range s.Cuts {
+		add("link", Degraded, x.To, "%s cannot connect to %s, although %[2]s connects to %[1]s", x.From, x.To)
+	}
+	if !leader {
+		add("leader", Degraded, "", "no leader is known: nothing can be changed")
+	}
+	if n := len(s.Live.Unreadable); n > 0 {
+		add("partition", Unavailable, "", "no live replica for %s: that data is unavailable", counted(n, "partition"))
+	}
+	if n := len(s.Live.Minority) - len(s.Live.Unreadable); n > 0 {
+		add("partition", Unavailable, "", "no live majority for %s: quorum requests fail there", counted(n, "partition"))
+	}
+	if s.Live.Short > 0 {
+		add("partition", Degraded, "", "a replica is missing for %s", counted(s.Live.Short, "partition"))
+	}
+	if c := s.Transfers.Change; s.Live.Filling > 0 && c != nil && c.TotalBytes > 0 { // empty replicas are added in a moment
+		add("transfer", Degraded, "", "replicas are still being added to %s", counted(s.Live.Filling, "partition"))
+	}
+	return causes
+}
+
+// nodeCauses derives causes from the reports of live nodes, and from missing reports.
+func (s *StatusView) nodeCauses() (causes []Cause) {
+	add := func(kind, node, format string, args ...any) {
+		causes = append(causes, Cause{kind, Degraded, node, fmt.Sprintf(format, args...)})
+	}
+	type group struct{ node, service, state string }
+	var groups []group
+	partitions := make(map[group]int)
+	for _, x := range s.Slots {
+		g := group{x.Node, x.Service, "still catching up"}
+		switch {
+		case x.State == "lost" || x.Reason != "":
+			g.state = "cannot be read there"
+		case x.Added:
+			continue
+		case x.State == "waiting":
+			g.state = "still waiting for hints"
+		}
+		if partitions[g] == 0 {
+			groups = append(groups, g)
+		}
+		partitions[g] += len(x.Partitions)
+	}
+	for _, g := range groups {
+		add("vnode", g.node, "%s of service %s on %s %s", counted(partitions[g], "partition"), g.service, g.node, g.state)
+	}
+	for _, h := range s.Hints {
+		if h.Records > 0 && s.up(h.For) {
+			add("transfer", h.For, "hints are still on their way to %s", h.For)
+		}
+	}
+	for _, c := range s.Checks {
+		if !slices.Contains([]string{"leader", "member", "peers", "slots"}, c.Name) { // these have causes of their own
+			add("check", c.Node, "check %s of %s fails", c.Name, c.Node)
+		}
+	}
+	for _, name := range s.Silent {
+		add("member", name, "%s did not report its state", name)
+	}
+	return causes
+}
+
+// NeededView is a node whose stop would end a majority. Draining nodes count as stopped.
+type NeededView struct {
+	Node       string   `json:"node"`
+	Partitions int      `json:"partitions"`         // whose replicas would have no majority
+	Services   []string `json:"services,omitempty"` // of those replicas
+	Voter      bool     `json:"voter,omitempty"`    // raft's voters would have none
+}
+
+// Warning says what a stop of the node would do.
+func (v *NeededView) Warning() string {
+	var ends []string
+	if v.Partitions > 0 {
+		ends = append(ends, fmt.Sprintf("of %s of %s, whose requests would fail", counted(v.Partitions, "partition"), strings.Join(v.Services, ", ")))
+	}
+	if v.Voter {
+		ends = append(ends, "of raft's voters, so the ring could not change")
+	}
+	return fmt.Sprintf("stopping %s would end the majority %s", v.Node, strings.Join(ends, ", and that "))
+}
+
+// CutView is a link that works in one direction only.
+type CutView struct {
+	From string `json:"from"` // the node that cannot connect
+	To   string `json:"to"`   // the node that it cannot connect to, and that does connect to it
+}
+
+// LeaderView sums up the exact partitions that one node leads. Each service counts separately.
+type LeaderView struct {
+	Node       string `json:"node"`
+	Partitions int    `json:"partitions"`  // that it leads
+	Leased     int    `json:"leased"`      // those with a lease; idle ones have none
+	FailedOver int    `json:"failed_over"` // those that it leads in place of their first replica
+	Term       uint64 `json:"term"`        // the highest of their terms
+	Elections  int64  `json:"elections"`   // won since its start
+	HandOvers  int64  `json:"hand_overs"`  // begun since its start
+}
+
+// ConsensusView is the state of one replica of an exact partition.
+type ConsensusView struct {
+	Role    string `json:"role"` // leader, follower, restoring (it needs a snapshot) or recovering (it has lost its log)
+	Term    uint64 `json:"term"`
+	Last    uint64 `json:"last"`     // index of the newest entry in its log
+	Commit  uint64 `json:"commit"`   // of the newest that it knows to be committed
+	Applied uint64 `json:"applied"`  // of the newest that its records hold
+	LeaseMS int64  `json:"lease_ms"` // what is left of a leader's lease; 0 while it is idle
 }

@@ -179,7 +179,7 @@ func (l *conns) closeIdle() int {
 type limitedConn struct {
 	net.Conn
 	slot       *socket.Slot
-	dispatched atomic.Bool // the current request has reached a handler; see refusal.go
+	dispatched atomic.Bool // the current request has reached a handler; see trackDispatch
 
 	counted *atomic.Int64 // the counter that includes the current request, or nil; owned by its handler
 }

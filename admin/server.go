@@ -1,17 +1,24 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
 // Limits of the server.
@@ -97,4 +104,99 @@ func closing(r *http.Request) context.Context {
 		return ctx
 	}
 	return context.Background()
+}
+
+// connKey is the context key of a request's *limitedConn.
+
+type connKey struct{}
+
+// trackDispatch makes srv, whose connections must be limitedConns, record when a request reaches a
+// handler. Anything written earlier is http.Server's own plain-text rejection of a malformed
+// request, which limitedConn.Write turns into a problem document.
+func trackDispatch(srv *http.Server) {
+	next := srv.Handler
+	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := r.Context().Value(connKey{}).(*limitedConn)
+		c.dispatched.Store(true)
+		r.TLS = socket.TLSState(c) // http.Server knows only a bare *tls.Conn
+		next.ServeHTTP(w, r)
+	})
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, c)
+	}
+	srv.ConnState = func(c net.Conn, s http.ConnState) {
+		if s == http.StateIdle { // the answer is out
+			c.(*limitedConn).dispatched.Store(false)
+		}
+	}
+}
+
+func (c *limitedConn) Write(b []byte) (int, error) {
+	if !c.dispatched.Load() {
+		if refusal := refusalOf(b); refusal != nil {
+			_, err := c.Conn.Write(refusal)
+			return len(b), err
+		}
+	}
+	return c.Conn.Write(b)
+}
+
+// CloseWrite lets http.Server half-close the connection, so that the client can read a rejection
+// before the full close.
+func (c *limitedConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}
+
+func errFields() error {
+	return &problem.Refusal{Code: problem.HeaderTooLarge, Detail: fmt.Sprintf("the request line has more than %d bytes, or the header more than %d", request.MaxLine, request.MaxFields)}
+}
+
+// refusalOf converts http.Server's error response b to a problem document; nil if b is not an
+// error.
+func refusalOf(b []byte) []byte {
+	head, text, _ := bytes.Cut(b, []byte("\r\n\r\n"))
+	if len(head) < len("HTTP/1.1 400") {
+		return nil
+	}
+	status, err := strconv.Atoi(string(head[9:12]))
+	if err != nil || status < http.StatusBadRequest {
+		return nil
+	}
+	var refused error
+	switch status {
+	case http.StatusRequestHeaderFieldsTooLarge:
+		refused = errFields()
+	case http.StatusExpectationFailed:
+		refused = &problem.Refusal{Code: problem.ExpectationFailed, Detail: "of what the header Expect can ask, only 100-continue is known"}
+	case http.StatusHTTPVersionNotSupported:
+		refused = &problem.Refusal{Code: problem.HTTPVersion, Detail: "this is a server of HTTP/1.1"}
+	case http.StatusNotImplemented:
+		refused = wire.Errorf(wire.NotSupported, "%s", text)
+	default:
+		_, why, found := strings.Cut(string(text), ": ")
+		if !found {
+			why = "its first line or its header cannot be read; a % in a path is written %25, and https needs a node with --certs-dir"
+		}
+		refused = wire.Errorf(wire.BadRequest, "this is no request of HTTP/1.1: %s", why)
+	}
+	return rawProblem(refused)
+}
+
+// PlainRefusal is the whole HTTP response to a request in plain text on a TLS port.
+func PlainRefusal() []byte {
+	return rawProblem(wire.Errorf(wire.BadRequest, "this port needs TLS: use https://, and pass --certs-dir to ringcore or --cacert ca.crt to curl"))
+}
+
+// rawProblem formats an error as a complete HTTP response.
+func rawProblem(refused error) []byte {
+	p := problem.From(refused)
+	doc, err := json.Marshal(p)
+	if err != nil {
+		return nil
+	}
+	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s\n",
+		p.Status, http.StatusText(p.Status), problem.ContentType, len(doc)+1, doc)
 }

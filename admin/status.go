@@ -1,6 +1,7 @@
 package admin
 
 import (
+	_ "embed"
 	"fmt"
 	"io"
 	"net/http"
@@ -116,3 +117,24 @@ func (a *api) getPreflist(r *http.Request) (any, error) {
 
 // defaultBucket is meant where none is named.
 const defaultBucket = "default"
+
+func (a *api) getServices(r *http.Request) (any, error) {
+	list, err := a.node.Services(r.Context())
+	return orEmpty(list), err
+}
+
+func (a *api) getCapabilities(r *http.Request) (any, error) {
+	list, err := a.node.Capabilities(r.Context())
+	return orEmpty(list), err
+}
+
+// openAPI is the OpenAPI document. `make docs` generates it from the routing table and the types;
+// see openapitable_test.go.
+//
+//go:embed openapi.json
+var openAPI []byte
+
+func (a *api) getOpenAPI(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(openAPI) // an error means that the client has gone
+}

@@ -2,8 +2,14 @@ package admin
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
 	"net/http"
+	"sync"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/auth"
 )
 
 // Users manage who may use a secure cluster. A change returns when every member that is
@@ -76,4 +82,128 @@ func (a *api) postRotate(r *http.Request) (any, error) {
 
 func (a *api) deleteUser(r *http.Request) (any, error) {
 	return a.node.RemoveUser(context.WithoutCancel(r.Context()), r.PathValue("name"))
+}
+
+// Limits of the console's log-ins.
+const (
+	loginLifetime = 12 * time.Hour
+	loginsPerUser = 16 // one more ends the oldest
+)
+
+// SessionView is who the caller is.
+type SessionView struct {
+	User     string   `json:"user"`     // anonymous where no credentials are required
+	Role     string   `json:"role"`     // read, write or admin
+	Buckets  []string `json:"buckets"`  // the role holds for these and the services; everywhere if both are empty
+	Services []string `json:"services"` // whole services
+}
+
+// logins are the browsers that have logged in at this node. A browser cannot send a header
+// with an event stream, so it trades its token for a cookie. The cookie ends with the token.
+type logins struct {
+	mu     sync.Mutex
+	byHash map[[sha256.Size]byte]login // by the hash of the cookie's value
+}
+
+type login struct {
+	session *auth.Session
+	expires time.Time
+}
+
+// loginCookie is the cookie for r's host, without a value. Browsers share cookies between
+// ports, so each node of one machine needs its own name. SameSite and the check of origins
+// in admit keep other sites from using it.
+func loginCookie(r *http.Request) *http.Cookie {
+	return &http.Cookie{
+		Name: fmt.Sprintf("__Host-ringcore-%.4x", sha256.Sum256([]byte(r.Host))),
+		Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+	}
+}
+
+// loginKey is the key in byHash of r's cookie.
+func loginKey(r *http.Request) (key [sha256.Size]byte, ok bool) {
+	if r.Header.Get("Cookie") == "" {
+		return key, false
+	}
+	c, err := r.Cookie(loginCookie(r).Name)
+	if err != nil {
+		return key, false
+	}
+	return sha256.Sum256([]byte(c.Value)), true
+}
+
+// find returns the session of r's cookie; nil if there is none.
+func (l *logins) find(r *http.Request) *auth.Session {
+	key, ok := loginKey(r)
+	if !ok {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if found := l.byHash[key]; time.Now().Before(found.expires) {
+		return found.session
+	}
+	return nil
+}
+
+// add returns the value of a new cookie for s.
+func (l *logins) add(s *auth.Session) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var oldest [sha256.Size]byte
+	now, own := time.Now(), 0
+	for key, x := range l.byHash {
+		switch {
+		case now.After(x.expires):
+			delete(l.byHash, key)
+		case x.session.Name() == s.Name():
+			if own++; own == 1 || x.expires.Before(l.byHash[oldest].expires) {
+				oldest = key
+			}
+		}
+	}
+	if own >= loginsPerUser {
+		delete(l.byHash, oldest)
+	}
+	if l.byHash == nil {
+		l.byHash = map[[sha256.Size]byte]login{}
+	}
+	value := rand.Text()
+	l.byHash[sha256.Sum256([]byte(value))] = login{s, now.Add(loginLifetime)}
+	return value
+}
+
+func (l *logins) remove(r *http.Request) {
+	if key, ok := loginKey(r); ok {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.byHash, key)
+	}
+}
+
+func (a *api) getSession(r *http.Request) (any, error) {
+	s := callerOf(r).session
+	grant, err := s.Grant()
+	if err != nil {
+		return nil, err
+	}
+	return SessionView{s.Name(), string(grant.Role), orEmpty(grant.Buckets), orEmpty(grant.Services)}, nil
+}
+
+// postSession sets a cookie for a token. A cookie cannot get another one: it would never expire.
+func (a *api) postSession(w http.ResponseWriter, r *http.Request) {
+	if s := callerOf(r).session; !s.Anonymous() && bearerToken(r) != "" {
+		c := loginCookie(r)
+		c.Value, c.MaxAge = a.logins.add(s), int(loginLifetime.Seconds())
+		http.SetCookie(w, c)
+	}
+	answer(a.getSession)(w, r)
+}
+
+func (a *api) deleteSession(w http.ResponseWriter, r *http.Request) {
+	a.logins.remove(r)
+	c := loginCookie(r)
+	c.MaxAge = -1
+	http.SetCookie(w, c)
+	w.WriteHeader(http.StatusNoContent)
 }

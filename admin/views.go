@@ -144,3 +144,29 @@ type Metric struct {
 	Steps map[float64]uint64 // histogram: cumulative counts by upper bound
 	Count uint64             // histogram: number of observations; Value is their sum
 }
+
+// ServiceView is one entry of the answer to GET /v1/services.
+type ServiceView struct {
+	Name     string   `json:"name"`
+	Replicas int      `json:"replicas"`              // during a change, the new count
+	Follows  bool     `json:"follows_cluster"`       // it has as many replicas as the cluster
+	Waiting  []string `json:"waiting_for,omitempty"` // members that have not finished a change of its replicas or buckets, or its removal
+
+	Nodes     []string `json:"nodes,omitempty"`      // members that run it
+	Missing   []string `json:"missing_on,omitempty"` // members that do not
+	Unserved  int      `json:"unserved,omitempty"`   // partitions in which no majority of its replicas is up and runs it
+	Blocked   int      `json:"blocked,omitempty"`    // partitions that cannot move until it runs on all their nodes
+	Removable bool     `json:"removable,omitempty"`  // no live member runs it, and all members support its removal
+	Removed   bool     `json:"removed,omitempty"`    // it is listed only until all members have deleted its data
+}
+
+// CapabilityView is one entry of the answer to GET /v1/capabilities: a versioned feature. Version 0
+// means unsupported.
+type CapabilityView struct {
+	Name       string         `json:"name"`
+	InUse      int            `json:"in_use"`                 // the version that the cluster uses
+	Common     int            `json:"common"`                 // the newest version that all members support
+	Lasting    bool           `json:"lasting"`                // cannot be rolled back once in use
+	Members    map[string]int `json:"members"`                // newest supported version, by member name
+	HeldBackBy []string       `json:"held_back_by,omitempty"` // members that have committed a lower version than another, or than this node supports
+}
