@@ -279,3 +279,37 @@ func (n *Node) giveUpJoin() error {
 	n.notify()
 	return nil
 }
+
+// checkSeeds refuses to start if the seeds belong to a different cluster than the data directory.
+// Unreachable seeds are ignored.
+func (n *Node) checkSeeds(ctx context.Context) error {
+	var wrong error
+	for _, seed := range n.cfg.Join {
+		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		i, err := introduceTo(ctx, seed, n.stranger(), wire.Introduction{NodeID: string(n.nodeID), Name: n.cfg.Name})
+		cancel()
+		switch {
+		case err != nil || i.ClusterID == "":
+		case i.ClusterID == n.id.ClusterID:
+			return nil
+		default:
+			wrong = fmt.Errorf("the data directory %s belongs to cluster %s, and %s, the node at %s, to cluster %s: start without --join and "+
+				"then ask this node to join (ringcore cluster join %s --commit%s, with --discard if its data may be lost), or start it with an empty data directory",
+				n.dir.path, n.id.ClusterID, i.Name, seed, i.ClusterID, seed, n.endpoint())
+		}
+	}
+	return wrong
+}
+
+// endpoint returns the --endpoint flag for this node, for use in error messages.
+func (n *Node) endpoint() string {
+	if n.cfg.HTTPAddr == off {
+		return ""
+	}
+	return " --endpoint " + n.cfg.scheme() + n.cfg.advertised(n.cfg.HTTPAddr)
+}
+
+// stranger is the node's identity before it has opened its cluster.
+func (n *Node) stranger() dataplane.Identity {
+	return dataplane.Identity{NodeID: n.nodeID, Trust: n.tls.trust(), Network: n.env.Network}
+}

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"net"
-
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/memory"
 )
@@ -42,13 +40,4 @@ func (n *Node) storeFiles(stores int) int {
 			"open_files", socket.Files(), "needed", 2*(stores+1+otherFiles))
 	}
 	return min(max(open, leastStoreFiles), mostStoreFiles)
-}
-
-// tryPark parks conn if there is room, and reports whether it did.
-func (n *Node) tryPark(conn net.Conn) bool {
-	slot := n.parked.Wait(n.ctx.Done(), socket.HandshakeGrace, func() { socket.Abort(conn) })
-	return slot != nil && n.tasks.Go(func() {
-		defer slot.Release()
-		n.park(conn)
-	})
 }

@@ -121,3 +121,24 @@ func (l preJoin) Serve(r *dataplane.Request) {
 }
 
 const joiningItself = "the node there is itself joining another cluster: wait until it has, or join by another member"
+
+// checkSelf warns if this node does not answer at its own advertised address. It only warns,
+// because not every network routes that address back to the node.
+func (c *core) checkSelf() {
+	for begun := time.Now(); ; {
+		ctx, cancel := context.WithTimeout(c.ctx, callBackTimeout)
+		i, err := introduceTo(ctx, c.self.Addr, c.identity(), wire.Introduction{})
+		cancel()
+		switch {
+		case c.ctx.Err() != nil || err == nil && i.NodeID == string(c.self.ID):
+			return
+		case err == nil, time.Since(begun) > verifyTimeout:
+			c.n.log.Warn("others are told that this node is at an address where it does not reach itself: see --advertise and --addr",
+				"addr", c.self.Addr, "there", i.Name, "err", err)
+			return
+		}
+		if !system.Sleep(c.ctx, verifyRetry) {
+			return
+		}
+	}
+}

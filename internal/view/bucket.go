@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // Buckets lists the buckets with custom properties.
@@ -81,4 +82,22 @@ func (c *Cluster) epochOf(ctx context.Context, id ring.NodeID) uint64 {
 		return 0
 	}
 	return f.Epoch
+}
+
+// Usage measures the buckets of the key/value service.
+func (v *View) Usage(ctx context.Context) (admin.UsageView, error) {
+	if _, err := v.node.Serving(); err != nil {
+		return admin.UsageView{}, err
+	}
+	store := v.node.KV()
+	if store == nil {
+		return admin.UsageView{Complete: true}, nil
+	}
+	sizes, cover, err := store.Usage(ctx, kv.Options{})
+	view := admin.UsageView{Complete: cover.Complete}
+	for _, name := range slices.Sorted(maps.Keys(sizes)) {
+		u := sizes[name]
+		view.Buckets = append(view.Buckets, admin.BucketUsage{Bucket: name, Keys: u.Keys, Bytes: u.Bytes, Estimated: u.Estimated})
+	}
+	return view, err
 }

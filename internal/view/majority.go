@@ -2,12 +2,17 @@ package view
 
 import (
 	"cmp"
+	"context"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // needed lists, by name, the nodes whose stop would end a majority.
@@ -117,4 +122,111 @@ func (c *Cluster) cuts(nodes map[ring.NodeID]nodeStatus) (all []admin.CutView) {
 	}
 	slices.SortFunc(all, func(a, b admin.CutView) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 	return slices.Compact(all)
+}
+
+// handOverTimeout is how long a drain waits for other replicas to lead.
+const handOverTimeout = 8 * time.Second
+
+// awaitHandOver waits until other replicas lead this draining node's partitions.
+func (c *Cluster) awaitHandOver(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	err := c.Vnodes.AwaitHandOver(ctx, func(id ring.NodeID) bool { return c.Live.Up(id) && !c.Meta.State().Draining(id) })
+	if err != nil {
+		return wire.Errorf(wire.Refused, "%s is draining, but %v; see ringcore cluster status, then drain again", c.name(c.Self.ID), err)
+	}
+	return nil
+}
+
+// ownLeads sums up the groups that this node leads.
+func (c *Cluster) ownLeads(groups []host.GroupStatus, counts host.GroupCounts) admin.LeaderView {
+	l, r := admin.LeaderView{Elections: counts.Elections, HandOvers: counts.HandOvers}, c.Meta.Ring()
+	for _, g := range groups {
+		if !g.Leads {
+			continue
+		}
+		l.Partitions++
+		l.Term = max(l.Term, g.Term)
+		if g.Lease > 0 {
+			l.Leased++
+		}
+		if r.Place(g.Partition, c.Self.ID) != 0 {
+			l.FailedOver++
+		}
+	}
+	return l
+}
+
+// idlePartitions counts, for each service, the exact partitions that have a majority and that nobody leads.
+// It is 0 if a node has not said what it leads.
+func (c *Cluster) idlePartitions(s *admin.StatusView) (idle int) {
+	if len(s.Silent) > 0 {
+		return 0
+	}
+	policy := &c.Meta.Ring().Policy
+	exactBuckets := policy.Default.Exact || slices.ContainsFunc(slices.Collect(maps.Values(policy.Buckets)), func(m ring.Mode) bool { return m.Exact })
+	for _, svc := range c.Vnodes.Services() {
+		if svc.Exact != nil && svc.N > 1 && (svc.Name != codec.Service || exactBuckets) {
+			idle += s.Partitions - len(s.Live.Minority)
+		}
+	}
+	for _, l := range s.Leaders {
+		idle -= l.Partitions
+	}
+	return max(idle, 0)
+}
+
+func consensusView(g *host.GroupStatus) *admin.ConsensusView {
+	if g == nil {
+		return nil
+	}
+	v := &admin.ConsensusView{Role: "follower", Term: g.Term, Last: g.Last, Commit: g.Commit, Applied: g.Applied, LeaseMS: g.Lease.Milliseconds()}
+	switch {
+	case g.Leads:
+		v.Role = "leader"
+	case g.Restoring:
+		v.Role = "restoring"
+	case g.Lost:
+		v.Role = "recovering"
+	}
+	return v
+}
+
+// leaderOf names the node that leads in the latest term; a deposed one may not know yet.
+func leaderOf(copies []admin.CopyView) (node string) {
+	var term uint64
+	for _, x := range copies {
+		if g := x.Consensus; g != nil && g.Role == "leader" && g.Term > term {
+			node, term = x.Node, g.Term
+		}
+	}
+	return node
+}
+
+// exactMetrics describe this node's replicas of exact partitions.
+func (c *Cluster) exactMetrics() []admin.Metric {
+	groups, counts := c.Vnodes.Groups()
+	leads := c.ownLeads(groups, counts)
+	var term, uncommitted uint64
+	var behind float64
+	for _, g := range groups {
+		term = max(term, g.Term)
+		uncommitted += g.Last - min(g.Commit, g.Last)
+		behind += oneIf(g.Lost || g.Restoring)
+	}
+	return []admin.Metric{
+		gauge("exact_replicas", "Replicas of exact partitions that are in use on this node.", float64(len(groups))),
+		gauge("exact_replicas_behind", "Replicas that have lost their log or need a snapshot.", behind),
+		gauge("exact_leaders", "Partitions that this node leads.", float64(leads.Partitions)),
+		gauge("exact_leaders_failed_over", "Partitions that this node leads in place of their first replica.", float64(leads.FailedOver)),
+		gauge("exact_leases", "Leases that this node holds. Idle partitions have none.", float64(leads.Leased)),
+		gauge("exact_term_max", "Highest term of this node's replicas.", float64(term)),
+		gauge("exact_uncommitted_entries", "Log entries that are not known to be committed.", float64(uncommitted)),
+		counter("exact_elections_total", "Elections that this node has won.", float64(counts.Elections)),
+		counter("exact_hand_overs_total", "Leadership transfers that this node has begun.", float64(counts.HandOvers)),
+		counter("exact_lease_misses_total", "Reads that had to ask a majority.", float64(counts.LeaseMisses)),
+		counter("exact_repeated_replies_total", "Retried commands that got their first reply again.", float64(counts.Repeated)),
+		counter("exact_snapshot_scans_total", "Snapshots for which this node has read a whole partition.", float64(counts.Scans)),
+		counter("exact_snapshots_total", "Snapshots that this node has restored.", float64(counts.Snapshots)),
+	}
 }

@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -10,7 +11,10 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Users lists the users that have a token.
@@ -103,4 +107,80 @@ func (c *Cluster) authMetrics() []admin.Metric {
 		counter("auth_forbidden_total", "Operations refused because of the user's role.", float64(forbidden)),
 		counter("auth_unauthenticated_total", "Operations refused for missing or invalid credentials.", float64(unauthenticated)),
 	}
+}
+
+// TLS is the state of a node's certificates and listeners.
+type TLS struct {
+	AllowPlain bool
+	ReloadErr  error
+	Expiries   []certs.Expiry
+	Handshakes map[string]int64 // accepted ones, by result
+}
+
+// Warnings lists TLS problems that need an operator's attention.
+func (t TLS) Warnings() (list []string) {
+	if t.AllowPlain {
+		list = append(list, "plain text is still accepted: restart without --insecure once all nodes and clients use TLS")
+	}
+	if t.ReloadErr != nil {
+		list = append(list, "the certificate files cannot be used, and the next start would fail: "+t.ReloadErr.Error())
+	}
+	for _, e := range t.Expiries {
+		if e.Soon {
+			list = append(list, fmt.Sprintf("%s is valid only until %s: renew it", e.File, e.At.UTC().Format(time.RFC3339)))
+		}
+	}
+	return list
+}
+
+func (c *Cluster) tlsMetrics() []admin.Metric {
+	if c.TLS == nil {
+		return nil
+	}
+	t := c.TLS()
+	list := []admin.Metric{
+		gauge("tls_plain_text_allowed", "1 while the node also accepts connections without TLS.", oneIf(t.AllowPlain)),
+		gauge("tls_reload_failing", "1 while the certificate files cannot be used.", oneIf(t.ReloadErr != nil)),
+	}
+	add := func(m admin.Metric, label, value string) {
+		m.Labels = map[string]string{label: value}
+		list = append(list, m)
+	}
+	for _, e := range t.Expiries {
+		add(gauge("tls_certificate_expiry_timestamp_seconds", "When a certificate in use expires.", float64(e.At.Unix())), "file", e.File)
+	}
+	for result, n := range t.Handshakes {
+		add(counter("tls_handshakes_total", "Handshakes of accepted connections.", float64(n)), "result", result)
+	}
+	return list
+}
+
+// RotateGossipKey implements admin.GossipKeys. Members that are down get the key with the
+// metadata, which does not travel by gossip.
+func (v *View) RotateGossipKey(ctx context.Context) error {
+	c, err := v.node.Serving()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for _, step := range metadata.RotateGossipKey() {
+		if err := c.Meta.Propose(ctx, step); err != nil {
+			return err
+		}
+		epoch := uint64(c.Meta.State().Epoch)
+		for _, id := range c.others() {
+			for c.Live.Up(id) && !c.hasEpoch(ctx, id, epoch) {
+				if !system.Sleep(ctx, 20*time.Millisecond) {
+					return wire.Errorf(wire.Deadline, "%s has not got the new gossip key: see to that node, and rotate again", c.name(id))
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) hasEpoch(ctx context.Context, id ring.NodeID, epoch uint64) bool {
+	f, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpPing}, nil)
+	return err == nil && f.Epoch >= epoch
 }

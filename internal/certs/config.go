@@ -163,3 +163,127 @@ func expiry(name string, c *x509.Certificate, now time.Time) Expiry {
 	notice := min(30*24*time.Hour, c.NotAfter.Sub(c.NotBefore)/4)
 	return Expiry{name + ".crt", c.NotAfter, c.NotAfter.Sub(now) < notice}
 }
+
+// validityError reports a certificate of a chain that has expired, or is not valid yet. It leaves
+// out the current time, so that a repeated warning is logged once.
+type validityError struct {
+	x509.CertificateInvalidError
+	authority bool // it is not the holder's own
+}
+
+func (e *validityError) early() bool { return time.Now().Before(e.Cert.NotBefore) }
+
+func (e *validityError) Error() string {
+	whose, what := "", "has expired"
+	if e.authority {
+		whose = "the authority "
+	}
+	if e.early() {
+		what = "is not valid yet"
+	}
+	return fmt.Sprintf("the certificate of %s%q %s, or this machine's clock is wrong: it is valid from %s to %s",
+		whose, e.Cert.Subject.CommonName, what, e.Cert.NotBefore.Format(time.RFC3339), e.Cert.NotAfter.Format(time.RFC3339))
+}
+
+func (e *validityError) Unwrap() error { return e.CertificateInvalidError }
+
+// renewal says how to replace the certificate of name, which has failed with err.
+func renewal(name string, err error) string {
+	switch e, ok := errors.AsType[*validityError](err); {
+	case ok && e.early():
+		return "wait until then, or correct the clock of this machine or of the issuer"
+	case ok && e.authority:
+		return "get a new chain from its issuer, or run ringcore certs rotate and then ringcore certs " + name
+	}
+	return "make a new one with ringcore certs " + name
+}
+
+// Advice says what to do if a node's certificate has failed verification with err; "" if the
+// cause lies with the caller's ca.crt or with the host that it has dialled.
+func Advice(err error) string {
+	e, ok := errors.AsType[x509.CertificateInvalidError](err)
+	switch {
+	case ok && e.Reason == x509.Expired && time.Now().Before(e.Cert.NotBefore):
+		return "compare this machine's clock with that of the certificate's issuer"
+	case ok && e.Reason == x509.Expired && e.Cert.IsCA:
+		return "renew the authority (ringcore certs rotate), and then all certificates"
+	case ok && e.Reason == x509.Expired:
+		return "renew that node's certificate with ringcore certs node; a running node takes it within a second"
+	}
+	return ""
+}
+
+// IsExpiredAlert reports whether err is a peer's refusal of a certificate that by its clock has
+// expired, or is not valid yet. crypto/tls does not export the alerts that it receives.
+func IsExpiredAlert(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "remote error: tls: expired certificate")
+}
+
+// ClientConfig trusts the authorities in dir, and presents its client certificate if it has one.
+// That is read again for each full handshake, so it can be renewed.
+func ClientConfig(dir string) (*tls.Config, error) {
+	cfg, err := AnonymousConfig(dir)
+	name := pairName(dir, ClientName)
+	if err != nil || !Has(dir, name) {
+		return cfg, err
+	}
+	pair, chain, err := readPair(dir, name)
+	if err != nil {
+		return nil, err
+	}
+	if IsNode(chain[0]) { // a node's secret: it gives a client no rights
+		return cfg, nil
+	}
+	if _, err := verify(chain, cfg.RootCAs, x509.ExtKeyUsageClientAuth); err != nil {
+		return nil, fmt.Errorf("%s: %w; %s", certPath(dir, name), err, renewal(ClientName, err))
+	}
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if renewed, _, err := readPair(dir, name); err == nil {
+			return &renewed, nil
+		}
+		return &pair, nil // the files are being replaced
+	}
+	return cfg, nil
+}
+
+// ClientExpiry is that of the client certificate in dir; zero if there is none.
+func ClientExpiry(dir string, now time.Time) Expiry {
+	name := pairName(dir, ClientName)
+	_, chain, err := readPair(dir, name)
+	if err != nil || IsNode(chain[0]) {
+		return Expiry{}
+	}
+	return expiry(name, chain[0], now)
+}
+
+// AnonymousConfig trusts the authorities in dir and presents no certificate.
+func AnonymousConfig(dir string) (*tls.Config, error) {
+	trusted, err := readAuthorities(dir)
+	if err != nil {
+		return nil, err
+	}
+	return clientConfig(pool(trusted)), nil
+}
+
+// AnyHost is cfg accepting any node of its authorities, whatever host was dialled.
+func AnyHost(cfg *tls.Config) *tls.Config {
+	cfg = cfg.Clone()
+	cfg.InsecureSkipVerify = true // replaced by VerifyConnection, which also runs for resumed sessions
+	cfg.VerifyConnection = func(s tls.ConnectionState) error {
+		if _, err := verifyNode(s.PeerCertificates, cfg.RootCAs); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+		}
+		return nil
+	}
+	return cfg
+}
+
+func clientConfig(roots *x509.CertPool) *tls.Config {
+	cfg := baseConfig()
+	cfg.RootCAs, cfg.ClientSessionCache = roots, tls.NewLRUClientSessionCache(sessionsKept)
+	return cfg
+}
+
+func baseConfig() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true}
+}
