@@ -20,12 +20,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/network"
@@ -207,4 +211,88 @@ func (c *Cluster) Logf(format string, args ...any) { c.timeline.event(fmt.Sprint
 // patient returns a context for one of the cluster's waits.
 func (c *Cluster) patient() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.t.Context(), patience)
+}
+
+const (
+	keptLines    = 100_000 // of the nodes' logs; the oldest half goes when there are more
+	printedLines = 60      // of the test's own, at a failure
+)
+
+// timeline is what the test did and the nodes logged, in one order.
+type timeline struct {
+	began time.Time
+	live  bool // lines also go to stderr
+	level slog.Level
+
+	mu      sync.Mutex
+	events  []string // the test's own
+	lines   []string // those and the nodes'
+	stopped bool
+}
+
+func newTimeline() *timeline {
+	l := &timeline{began: time.Now()}
+	l.live = l.level.UnmarshalText([]byte(os.Getenv("RINGCORE_TEST_LOG"))) == nil
+	return l
+}
+
+func (l *timeline) event(text string) { l.add("== "+text, true) }
+
+func (l *timeline) add(text string, own bool) {
+	line := fmt.Sprintf("%10.4f %s", time.Since(l.began).Seconds(), text)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stopped {
+		return
+	}
+	if l.live {
+		fmt.Fprintln(os.Stderr, line)
+	}
+	if own {
+		l.events = append(l.events, line)
+	}
+	if l.lines = append(l.lines, line); len(l.lines) > keptLines {
+		l.lines = slices.Delete(l.lines, 0, keptLines/2)
+	}
+}
+
+func (l *timeline) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+}
+
+// logger returns a logger that writes to the timeline until mute, and to also if that is not nil.
+func (l *timeline) logger(also *slog.Logger) (_ *slog.Logger, mute func()) {
+	w := &nodeLog{timeline: l}
+	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: l.level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}})
+	if also != nil {
+		h = slog.NewMultiHandler(h, also.Handler())
+	}
+	return slog.New(h), func() { w.muted.Store(true) }
+}
+
+// nodeLog takes the lines of one run of a node.
+type nodeLog struct {
+	timeline *timeline
+	muted    atomic.Bool
+}
+
+func (w *nodeLog) Write(line []byte) (int, error) {
+	if !w.muted.Load() {
+		w.timeline.add(strings.TrimSuffix(string(line), "\n"), false)
+	}
+	return len(line), nil
+}
+
+// report prints the last of the test's own lines, and keeps all in a file. The timeline has stopped.
+func (l *timeline) report(t testing.TB, seed uint64) {
+	t.Helper()
+	t.Logf("seed %d (RINGCORE_SIM_SEED); the timeline ends, in seconds:\n%s\nall of it, with the nodes' logs: %s",
+		seed, strings.Join(l.events[max(0, len(l.events)-printedLines):], "\n"), testenv.Keep("timeline", strings.Join(l.lines, "\n")+"\n"))
 }
