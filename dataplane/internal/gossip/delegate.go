@@ -5,11 +5,17 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"log"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/time/rate"
 
+	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -225,4 +231,104 @@ func encodeMeta(n wire.Introduction) ([]byte, error) {
 		return nil, fmt.Errorf("this node's name and addresses take %d bytes in gossip, less than %d are allowed", len(meta), memberlist.MetaMaxSize)
 	}
 	return meta, nil
+}
+
+// GossipFigures are this node's gossip statistics. They are counted here because go-metrics, to
+// which memberlist reports, is global and a process may run several nodes.
+type GossipFigures struct {
+	Alive  int // nodes taken for alive, this one included
+	Health int // memberlist's health score: 0 is healthy, higher means slower to respond
+	Queued int // epoch broadcasts still to be sent
+
+	Gone       uint64                // nodes that left or were taken for dead
+	Failed     uint64                // probes with no direct or indirect answer: the node becomes suspect
+	TCPOnly    uint64                // probes that were answered by TCP, and not by UDP
+	Suspected  uint64                // times that others suspected this node, or took it for dead
+	Exchanges  uint64                // full state exchanges with another node
+	Probes     [meter.Buckets]uint64 // histogram of directly answered probes; see BucketLimit
+	ProbesTook float64               // their total time, in seconds
+
+	PacketsIn, PacketsOut, BytesIn, BytesOut uint64 // of UDP
+}
+
+// counters guards the GossipFigures that are counted.
+type counters struct {
+	mu      sync.Mutex
+	figures GossipFigures
+}
+
+func (c *counters) update(change func(*GossipFigures)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.figures)
+}
+
+// Figures returns this node's gossip statistics.
+func (g *Gossip) Figures() (x GossipFigures) {
+	g.delegate.counters.update(func(f *GossipFigures) { x = *f })
+	x.Alive, x.Health, x.Queued = g.list.NumMembers(), g.list.GetHealthScore(), g.delegate.broadcasts.NumQueued()
+	return x
+}
+
+// countLog counts events that memberlist only logs. TestGossipOfThree detects a change of wording.
+func (c *counters) countLog(text string) {
+	switch {
+	case strings.HasSuffix(text, "has failed, no acks received"):
+		c.update(func(f *GossipFigures) { f.Failed++ })
+	case strings.Contains(text, "over TCP but UDP probes failed"):
+		c.update(func(f *GossipFigures) { f.TCPOnly++ })
+	case strings.HasPrefix(text, "Refuting a suspect message"), strings.HasPrefix(text, "Refuting a dead message"):
+		c.update(func(f *GossipFigures) { f.Suspected++ })
+	}
+}
+
+// AckPayload implements memberlist.PingDelegate: a node answers a probe with nothing.
+func (d *delegate) AckPayload() []byte { return nil }
+
+// NotifyPingComplete implements memberlist.PingDelegate.
+func (d *delegate) NotifyPingComplete(_ *memberlist.Node, took time.Duration, _ []byte) {
+	d.counters.update(func(f *GossipFigures) { f.Probes[meter.BucketOf(took)]++; f.ProbesTook += max(0, took).Seconds() })
+}
+
+// logRate bounds the lines a second that memberlist may log; one sick node
+// makes all others complain.
+const logRate = 10
+
+// memberlistLogger passes memberlist's lines on to l, and all of them, without their level, to observe.
+func memberlistLogger(l *slog.Logger, observe func(text string)) *log.Logger {
+	return log.New(&logBridge{log: l, observe: observe, limit: rate.NewLimiter(logRate, 5*logRate)}, "", 0)
+}
+
+// logBridge writes lines such as "[WARN] memberlist: text" to an slog.Logger, one level lower
+// than they claim: gossip is a hint, and its problems are transient or reported elsewhere.
+type logBridge struct {
+	log     *slog.Logger
+	observe func(text string)
+	limit   *rate.Limiter
+}
+
+// Write takes one line. It may be called from any goroutine, and does not fail.
+func (b *logBridge) Write(line []byte) (int, error) {
+	level, text := parseLogLine(string(line))
+	b.observe(text)
+	ctx := context.Background()
+	if b.log.Enabled(ctx, level) && b.limit.AllowN(time.Now(), 1) {
+		b.log.Log(ctx, level, "gossip says", "text", text)
+	}
+	return len(line), nil
+}
+
+func parseLogLine(line string) (slog.Level, string) {
+	tag, text, found := strings.Cut(strings.TrimSpace(line), " ")
+	if !found || !strings.HasPrefix(tag, "[") {
+		return slog.LevelInfo, strings.TrimSpace(line)
+	}
+	level := slog.LevelDebug
+	switch tag {
+	case "[ERR]", "[ERROR]":
+		level = slog.LevelWarn
+	case "[WARN]":
+		level = slog.LevelInfo
+	}
+	return level, strings.TrimPrefix(text, "memberlist: ")
 }

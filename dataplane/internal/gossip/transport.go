@@ -8,6 +8,7 @@ import (
 	"log"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -205,4 +206,147 @@ func (s *inboundStream) Close() error {
 	s.account.Release()
 	s.slot.Release()
 	return s.Conn.Close()
+}
+
+// memberlist authenticates all of an encrypted message but its encryption version. If that is
+// damaged to 0, it strips padding that is not there, and panics or truncates the message. Nodes
+// send only version 1, so the transport lets no other reach memberlist.
+//
+//	packet   label | version u8 | nonce, ciphertext
+//	stream   label | type u8 | length u32 | version u8 | nonce, ciphertext
+//	label    244 | length u8 | text; or nothing, as in the answer on a stream
+const (
+	encryption = 1
+	labelType  = 244
+	streamHead = 1 + 4
+)
+
+var errVersion = errors.New("message is damaged, or not encrypted as this cluster's gossip is")
+
+// encryptionVersion returns the version of the message that begins with b, in which head bytes
+// lie between label and version. ok is false if b ends before it.
+func encryptionVersion(b []byte, head int) (version byte, ok bool) {
+	if len(b) > 0 && b[0] == labelType {
+		if len(b) < 2 {
+			return 0, false
+		}
+		head += 2 + int(b[1])
+	}
+	if len(b) <= head {
+		return 0, false
+	}
+	return b[head], true
+}
+
+// acceptsPacket reports whether memberlist may see packet.
+func acceptsPacket(packet []byte) bool {
+	version, ok := encryptionVersion(packet, 0)
+	return ok && version == encryption
+}
+
+// versionCheckedConn fails the read that brings another encryption version. A connection carries
+// one message in each direction.
+type versionCheckedConn struct {
+	net.Conn
+	start    []byte // what has been read, until the version is among it
+	accepted bool
+}
+
+func (c *versionCheckedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.accepted {
+		return n, err
+	}
+	c.start = append(c.start, p[:n]...)
+	version, ok := encryptionVersion(c.start, streamHead)
+	if ok && version != encryption {
+		return 0, errVersion
+	}
+	c.accepted = ok
+	return n, err
+}
+
+// Timeouts for finding the address to advertise.
+const (
+	lookupTimeout = 2 * time.Second
+	reachTimeout  = 500 * time.Millisecond
+)
+
+// reachableIP returns the IP address at which other nodes reach the listener on bound and port.
+// host is the advertised name or address, or empty.
+//
+// A name may not resolve yet, or resolve to a stale address, as a pod's does for half a minute
+// after its start. Then this machine's own address is used.
+func reachableIP(host string, bound netip.Addr, port int) netip.Addr {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip
+	}
+	own := ownAddrs()
+	if host != "" {
+		ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+		defer cancel()
+		named, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // on failure there are none
+		named = slices.DeleteFunc(named, func(ip netip.Addr) bool { return ip.IsLoopback() != bound.IsLoopback() })
+		isOwn := func(ip netip.Addr) bool { return slices.Contains(own, ip.Unmap()) }
+		if i := slices.IndexFunc(named, isOwn); i >= 0 {
+			return named[i].Unmap()
+		}
+		for _, ip := range named { // the address may forward the port to this machine
+			if reaches(netip.AddrPortFrom(ip, uint16(port))) {
+				return ip.Unmap()
+			}
+		}
+	}
+	if !bound.IsUnspecified() || len(own) == 0 {
+		return bound
+	}
+	return own[0]
+}
+
+// ownAddrs are those of this machine's interfaces, the likeliest to be known to others first.
+func ownAddrs() []netip.Addr {
+	all, _ := net.InterfaceAddrs() // an error yields no addresses
+	var ips []netip.Addr
+	for _, a := range all {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			ips = append(ips, p.Addr().Unmap())
+		}
+	}
+	rank := func(ip netip.Addr) int {
+		switch {
+		case ip.IsLoopback():
+			return 3
+		case ip.IsLinkLocalUnicast():
+			return 2
+		case ip.Is6():
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return rank(a) - rank(b) })
+	return ips
+}
+
+func reaches(addr netip.AddrPort) bool {
+	c, err := net.DialTimeout("tcp", addr.String(), reachTimeout)
+	if err != nil {
+		return false
+	}
+	_ = c.Close()
+	return true
+}
+
+// advertise returns the IP address and port to advertise. The listener must be open.
+func (c *GossipConfig) advertise(bind string, port int) (string, int) {
+	bound, err := netip.ParseAddr(bind)
+	if err != nil {
+		bound = netip.IPv4Unspecified()
+	}
+	host := c.Advertise
+	if h, p, err := net.SplitHostPort(host); err == nil {
+		if n, err := strconv.Atoi(p); err == nil {
+			host, port = h, n
+		}
+	}
+	return reachableIP(host, bound, port).String(), port
 }

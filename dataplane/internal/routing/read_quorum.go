@@ -3,10 +3,13 @@ package routing
 import (
 	"bytes"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -142,4 +145,126 @@ func readQuorum(info *wire.ServiceInfo, c *wire.Call, readable int) int {
 		return 1
 	}
 	return max(cluster.Quorum(c.Quorum, readable), cluster.PrimaryQuorum(c.Primary, readable), 1)
+}
+
+// Bounds of read repair.
+const (
+	repairsQueued = 1024                   // more are dropped: another read, or anti-entropy, finds the difference again
+	repairsAtOnce = 4                      // that ask replicas
+	repairAfter   = 100 * time.Millisecond // replicas mostly differ because a write is under way: it settles meanwhile
+	repairTimeout = 2 * time.Second        // for the answers of all replicas, twice in a repair
+)
+
+// Reconciler compares what replicas hold. Its method may be called from any goroutine.
+type Reconciler interface {
+	// Reconcile takes the replies of some replicas of p to one OpRead with FlagRecords. It returns,
+	// in the same order, the effect that brings each replica up to date, or nil if it needs none.
+	Reconcile(service uint32, p ring.Partition, records [][]byte) (effects [][]byte, err error)
+}
+
+// RepairCounts say what read repair has done.
+type RepairCounts struct {
+	Compared int64 // reads whose replicas differed and were compared
+	Dropped  int64 // such reads beyond the queue's bound
+	Brought  int64 // replicas that were repaired
+}
+
+// readRepair reconciles, in the background, replicas that a read found to differ. It fetches the
+// query's records from the live readable slots, and sends each what it lacks. Fallbacks take no
+// part. A repair's own reads never trigger another repair.
+type readRepair struct {
+	running chan struct{} // has an element for each repair that is asking replicas
+
+	mu   sync.Mutex             // held to add or remove a key
+	keys map[repairKey]struct{} // of waiting and running repairs, each on a goroutine
+
+	compared, dropped, brought atomic.Int64
+}
+
+type repairKey struct {
+	service     uint32
+	bucket, key string
+}
+
+// Repairs says what read repair has done since the Router was made.
+func (r *Router) Repairs() RepairCounts {
+	x := &r.repairs
+	return RepairCounts{Compared: x.compared.Load(), Dropped: x.dropped.Load(), Brought: x.brought.Load()}
+}
+
+// repairLater schedules the repair of o's key, unless there is one. It does not block, and copies what o's caller may
+// change once it has been answered.
+func (o *operation) repairLater() {
+	r, x, key := o.r, &o.r.repairs, repairKey{o.service, o.call.Bucket, string(o.call.Key)}
+	if r.Reconciler == nil || !x.add(key) {
+		return
+	}
+	call, info := o.call, o.info
+	call.Key, call.Body = []byte(key.key), bytes.Clone(call.Body)
+	r.goroutines.Go(func() {
+		defer x.remove(key)
+		if system.Sleep(r.stop, repairAfter) {
+			x.running <- struct{}{}
+			r.repair(key.service, &info, &call)
+			<-x.running
+		}
+	})
+}
+
+// add reports whether key is new, and there is room for it.
+func (x *readRepair) add(key repairKey) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if _, known := x.keys[key]; known {
+		return false
+	}
+	if len(x.keys) >= repairsQueued {
+		x.dropped.Add(1)
+		return false
+	}
+	x.keys[key] = struct{}{}
+	return true
+}
+
+func (x *readRepair) remove(key repairKey) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.keys, key)
+}
+
+// repair compares what the replicas hold now, which may be the same by now, and sends each what it lacks.
+func (r *Router) repair(service uint32, info *wire.ServiceInfo, call *wire.Call) {
+	if r.stop.Err() != nil {
+		return
+	}
+	g := r.Rings.Ring()
+	part, read := g.Locate(call.Bucket, call.Key), wire.AppendCall(nil, call)
+	var requests []cluster.Exchange
+	for i, s := range g.Replicas(part, info.N) {
+		if !s.CatchingUp && r.Up(s.Node) {
+			requests = append(requests, cluster.Exchange{Node: s.Node, Slot: uint8(i), Body: read})
+		}
+	}
+	h := header(wire.OpRead, wire.FlagRecords, service, g, part)
+	replicas := slices.Collect(r.AskAll(r.stop, h, call, requests, time.Now().Add(repairTimeout)))
+	if len(replicas) < 2 {
+		return
+	}
+	records := make([][]byte, len(replicas))
+	for i := range replicas {
+		records[i] = replicas[i].Body
+	}
+	effects, err := r.Reconciler.Reconcile(service, part, records)
+	if err != nil {
+		r.Log.Warn("replicas not compared after a read", "service", info.Name, "partition", part, "err", err)
+		return
+	}
+	r.repairs.compared.Add(1)
+	for i := range replicas {
+		replicas[i].Body = effects[i]
+	}
+	behind := slices.DeleteFunc(replicas, func(x cluster.Exchange) bool { return x.Body == nil })
+	for range r.AskAll(r.stop, header(wire.OpEffect, 0, service, g, part), call, behind, time.Now().Add(repairTimeout)) {
+		r.repairs.brought.Add(1)
+	}
 }

@@ -6,7 +6,12 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
+	"math"
 	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
@@ -194,4 +199,110 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 		nc.caller.Store(c)
 	}
 	return c.serve(cancel)
+}
+
+// connSet tracks open connections, to close them at shutdown.
+type connSet struct {
+	mu     sync.Mutex // held to add, remove or list
+	conns  map[*tracked]struct{}
+	closed bool
+}
+
+// tracked is a connection that leaves its set when it is closed.
+type tracked struct {
+	net.Conn
+	set    *connSet
+	slot   atomic.Pointer[socket.Slot] // nil if this node has dialled
+	node   atomic.Pointer[ring.NodeID] // the node that the caller claims to be; set only with a Trust
+	caller atomic.Pointer[conn]        // set if a client or a peer sends requests on it
+	once   sync.Once
+	err    error
+}
+
+// add takes c into the set; false if the set is closed, c is then the
+// caller's to close.
+func (s *connSet) add(c net.Conn) (*tracked, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, false
+	}
+	if s.conns == nil {
+		s.conns = make(map[*tracked]struct{})
+	}
+	t := &tracked{Conn: socket.Direct(c), set: s}
+	s.conns[t] = struct{}{}
+	return t, true
+}
+
+// close closes all connections of the set and lets none in any more.
+func (s *connSet) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	for _, t := range s.list() {
+		_ = t.Close()
+	}
+}
+
+func (s *connSet) list() []*tracked {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.conns))
+}
+
+// NetConn is the connection that t wraps.
+func (t *tracked) NetConn() net.Conn { return t.Conn }
+
+// abort makes all reads and writes fail. Close must follow.
+func (t *tracked) abort() { socket.Abort(t.Conn) }
+
+// Close closes the connection, once.
+func (t *tracked) Close() error {
+	t.once.Do(func() {
+		t.set.mu.Lock()
+		delete(t.set.conns, t)
+		t.set.mu.Unlock()
+		t.err = t.Conn.Close()
+		t.slot.Load().Release()
+	})
+	return t.err
+}
+
+// A connection that just closes leaves its caller in doubt about every request in transit. So
+// a node that stops ends each with a go-away: a reply with FlagLast and ShuttingDown, which says
+// that no request without a reply has run or will. Its ID is no request's, so callers that do
+// not know it ignore it.
+
+var errGoAway = errors.New("the node shuts down")
+
+// goAway is the state of a connection on its way to the go-away.
+type goAway struct {
+	unanswered atomic.Int64 // requests whose reply is not queued yet; raised before refusing is read
+	refusing   atomic.Bool  // no further request runs
+	sent       atomic.Bool
+}
+
+// GoAway refuses further requests of clients and peers, lets those under way finish, and returns
+// when all callers have hung up, or after limit. Close must follow.
+func (s *Server) GoAway(limit time.Duration) {
+	for end := time.Now().Add(limit); s.sendGoAways() > 0 && time.Now().Before(end); {
+		time.Sleep(2 * time.Millisecond)
+	}
+}
+
+// sendGoAways tells the callers that have all their replies, and returns how many are connected.
+func (s *Server) sendGoAways() (connected int) {
+	for _, t := range s.conns.list() {
+		c := t.caller.Load()
+		if c == nil {
+			continue
+		}
+		connected++
+		if c.goAway.refusing.Store(true); c.goAway.unanswered.Load() == 0 && !c.goAway.sent.Swap(true) {
+			h := wire.Header{Kind: wire.KindReply, Flags: wire.FlagLast, Code: wire.ShuttingDown, ID: math.MaxUint64, Cluster: s.check}
+			_ = c.out.Force(&h, nil) // fails only if the caller has gone
+		}
+	}
+	return connected
 }
