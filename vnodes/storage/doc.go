@@ -12,15 +12,15 @@
 //
 // # Files
 //
-//	storage.go, store.go    the contract
-//	record.go, writes.go    a record's digest; the encoding of a batch
+//	storage.go              the contract
+//	writes.go               a batch of records: its encoding, limits and digests
 //	format.go               what a store's file holds besides records
 //	disk*.go, recovery.go   Disk: opening, log replay, stores by name, free space
 //	diskstore*.go           one store: append, read, scan, digest
 //	flusher.go, flush*.go   when a memtable is flushed, and how
 //	mirrored.go             writes that bypass the memtable, for the consensus log
 //	filler.go               bulk load of a handoff, bypassing log and memtable
-//	scrub.go, quarantine.go finding damage and rescuing records
+//	damage.go               finding damage and rescuing records
 //
 // # Parts
 //

@@ -15,8 +15,8 @@
 //	open.go, file.go        opening and closing; the transaction that readers share
 //	tx.go, value.go         what transactions do; values with checksums
 //	search.go               searching and walking the mapped file
-//	lookup.go, index.go     lookups without the mapping
-//	path.go, commit.go      what keeps bbolt's own update safe
+//	lookup.go               lookups without the mapping
+//	update.go               what keeps bbolt's own update safe
 //	writer.go               sequential writing
-//	check.go, salvage.go    finding damage and rescuing records
+//	check.go                finding damage and rescuing records
 package bolt
