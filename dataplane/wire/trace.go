@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/hex"
+	"fmt"
 	"strings"
 )
 
@@ -30,15 +31,7 @@ type TraceKey struct{}
 func (t *Trace) Sampled() bool { return t != nil && t.Flags&1 != 0 }
 
 // String is t as in the HTTP header traceparent.
-func (t *Trace) String() string {
-	b := make([]byte, 0, 55)
-	b = append(b, "00-"...)
-	b = hex.AppendEncode(b, t.ID[:])
-	b = append(b, '-')
-	b = hex.AppendEncode(b, t.Span[:])
-	b = append(b, '-')
-	return string(hex.AppendEncode(b, []byte{t.Flags}))
-}
+func (t *Trace) String() string { return fmt.Sprintf("00-%x-%x-%02x", t.ID, t.Span, t.Flags) }
 
 // ParseTrace reads the HTTP header traceparent; nil if it is not well-formed. Of later versions it
 // reads what this one knows.

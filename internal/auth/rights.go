@@ -32,17 +32,7 @@ func ParseRole(name string) (Role, error) {
 }
 
 // rank orders the roles; it is 0 for an unknown one.
-func (r Role) rank() int {
-	switch r {
-	case Read:
-		return 1
-	case Write:
-		return 2
-	case Admin:
-		return 3
-	}
-	return 0
-}
+func (r Role) rank() int { return slices.Index([]Role{Read, Write, Admin}, r) + 1 }
 
 // scope is the kind of thing that an operation touches.
 type scope uint8

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -39,3 +41,40 @@ func (n *Node) Handle() *Handle { return &n.handle }
 
 // Node returns the node of h.
 func (h *Handle) Node() *Node { return h.node }
+
+// otherFiles is about how many files a node needs besides those of its stores and clients:
+// logs, metadata, listeners and connections to members.
+const otherFiles = 128
+
+// resources limits the memory and connections that callers can occupy.
+type resources struct {
+	budget *memory.Budget  // memory for requests and replies, on all listeners
+	parked *socket.Limiter // connections waiting for the node to have a cluster
+}
+
+// setLimits sizes the node's resources by what the process may use, and logs the result.
+func (n *Node) setLimits() {
+	shares, conns := memory.Share(memory.Allowed()), socket.ProcessLimits()
+	n.resources = resources{budget: memory.NewBudget(shares.Messages), parked: socket.NewLimiter(conns.Handshakes)}
+	n.log.Info("limits", "open_files", socket.Files(),
+		"resp_clients", conns.RESP, "http_clients", conns.HTTP, "event_streams", conns.Streams,
+		"node_clients", conns.Clients, "request_memory_mib", shares.Messages>>20)
+}
+
+// Bounds of the store files that stay open. Each has two mappings, of which Linux allows 65,530.
+const leastStoreFiles, mostStoreFiles = 128, 8192
+
+// storeFiles returns how many files of stores may stay open, and warns if the descriptors that are not
+// reserved for clients are too few for all. Opening one again reads all of it.
+func (n *Node) storeFiles(stores int) int {
+	conns := socket.ProcessLimits()
+	room := socket.Files() - conns.Total() - conns.Streams - otherFiles
+	open := room / 2 // until some are closed, twice as many may be open
+	if stores < room {
+		open = max(open, stores+1) // with that of the consensus log
+	} else {
+		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",
+			"open_files", socket.Files(), "needed", 2*(stores+1+otherFiles))
+	}
+	return min(max(open, leastStoreFiles), mostStoreFiles)
+}

@@ -14,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Users lists the users that have a token.
@@ -170,7 +169,7 @@ func (v *View) RotateGossipKey(ctx context.Context) error {
 		}
 		epoch := uint64(c.Meta.State().Epoch)
 		for _, id := range c.others() {
-			for c.Live.Up(id) && !c.hasEpoch(ctx, id, epoch) {
+			for c.Live.Up(id) && c.epochOf(ctx, id, wire.OpPing) < epoch {
 				if !system.Sleep(ctx, 20*time.Millisecond) {
 					return wire.Errorf(wire.Deadline, "%s has not got the new gossip key: see to that node, and rotate again", c.name(id))
 				}
@@ -178,9 +177,4 @@ func (v *View) RotateGossipKey(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func (c *Cluster) hasEpoch(ctx context.Context, id ring.NodeID, epoch uint64) bool {
-	f, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpPing}, nil)
-	return err == nil && f.Epoch >= epoch
 }

@@ -91,7 +91,7 @@ func (f *storeFile) replace(s *diskStore, b *bolt.File) (old *bolt.File, err err
 		return nil, errors.Join(ErrClosed, b.Close())
 	}
 	if old = f.bolt; old != nil {
-		s.disk.fileClosed()
+		s.disk.open.Add(-1)
 	}
 	f.put(s, b)
 	return old, nil
@@ -149,7 +149,7 @@ func (f *storeFile) release(s *diskStore) error {
 	}
 	err := f.bolt.Close()
 	f.bolt = nil
-	s.disk.fileClosed()
+	s.disk.open.Add(-1)
 	return err
 }
 
@@ -167,9 +167,6 @@ func (d *Disk) limitOpenFiles() {
 		d.evictFiles()
 	}
 }
-
-// fileClosed undoes fileOpened.
-func (d *Disk) fileClosed() { d.open.Add(-1) }
 
 // evictFiles closes the least recently used files while too many are open.
 func (d *Disk) evictFiles() {

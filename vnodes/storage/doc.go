@@ -16,9 +16,8 @@
 //	writes.go               a batch of records: its encoding, limits and digests
 //	format.go               what a store's file holds besides records
 //	disk*.go, recovery.go   Disk: opening, log replay, stores by name, free space
-//	diskstore*.go           one store: append, read, scan, digest
+//	diskstore*.go           one store: append, read, scan, digest; Mirrored, for the consensus log
 //	flusher.go, flush*.go   when a memtable is flushed, and how
-//	mirrored.go             writes that bypass the memtable, for the consensus log
 //	filler.go               bulk load of a handoff, bypassing log and memtable
 //	damage.go               finding damage and rescuing records
 //

@@ -81,13 +81,11 @@ func (s *diskStore) rotate() (*flushJob, error) {
 	}
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
 	w.compact = s.use.needsCompaction(&s.state.digest, func() uint64 { return watermark })
-	if w.t == nil {
-		if !w.compact || s.closed {
-			return nil, nil
-		}
-		return w, nil
+	if w.t != nil {
+		w.state.maxTime, w.state.covered = w.t.maxTime, w.t.Last()+1
+	} else if !w.compact || s.closed {
+		return nil, nil
 	}
-	w.state.maxTime, w.state.covered = w.t.maxTime, w.t.Last()+1
 	return w, nil
 }
 

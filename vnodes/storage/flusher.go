@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"hash/fnv"
 	"time"
 
@@ -116,15 +117,12 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		}
 	}
 	d.pinnedLog.Store(uint64(held))
-	due := aged
+	due := cmp.Or(aged, compact)
 	switch {
 	case size > d.opts.MemtableBytes/memtableShare, largest != nil && d.memtableBytes.Load() > d.opts.MemtableBytes:
 		due = largest
 	case d.logLength() > d.opts.LogBytes && oldest != nil:
 		due = oldest
-	}
-	if due == nil {
-		due = compact
 	}
 	if due != nil {
 		d.busy[due] = true

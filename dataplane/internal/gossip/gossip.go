@@ -156,11 +156,14 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 		c.ProbeInterval = 500 * time.Millisecond
 		c.SuspicionMaxTimeoutMult = 2 // with three nodes, there may be none to confirm a suspicion
 	}
-	host, port, err := resolveHostPort(cfg.Bind)
+	bind, err := net.ResolveTCPAddr("tcp", cfg.Bind) // memberlist needs an IP address
 	if err != nil {
 		return nil, fmt.Errorf("gossip address %q: %w", cfg.Bind, err)
 	}
-	c.BindAddr, c.BindPort = host, port
+	c.BindAddr, c.BindPort = "0.0.0.0", bind.Port
+	if bind.IP != nil {
+		c.BindAddr = bind.IP.String()
+	}
 	c.Name = string(cfg.Identity.NodeID)
 	c.Label = cfg.Identity.ClusterID
 	c.SecretKey = cfg.Key
@@ -175,18 +178,6 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 	// that may just not be known here yet.
 	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
 	return c, nil
-}
-
-// resolveHostPort resolves host:port to the IP address and port that memberlist needs.
-func resolveHostPort(addr string) (host string, port int, err error) {
-	a, err := net.ResolveTCPAddr("tcp", addr)
-	if err != nil {
-		return "", 0, err
-	}
-	if a.IP == nil {
-		return "0.0.0.0", a.Port, nil
-	}
-	return a.IP.String(), a.Port, nil
 }
 
 // Join exchanges state with the nodes at addrs, "node id/host:port" or host:port, and returns

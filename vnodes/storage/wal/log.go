@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"math"
@@ -134,10 +135,7 @@ func (l *Log) After(err error, done func(error)) {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		if err == nil {
-			err = ErrClosed
-		}
-		done(err)
+		done(cmp.Or(err, ErrClosed))
 		return
 	}
 	g := l.group(0)

@@ -207,33 +207,19 @@ func (l *Log) read(s *foundSegment, before uint64, followed bool, r *replay) (er
 		return err
 	}
 	scan := segmentScan{number: s.number, seed: entrySeed(l.id, s.number), b: b, visit: r.take}
-	switch {
-	case !s.begun:
-		return l.readBlank(s, &scan, before, followed, r)
-	case s.end > 0 && s.end <= s.length:
+	if s.end > 0 && s.end <= s.length {
 		scan.b, scan.known = b[:s.end], true
 	}
-	s.end = scan.run()
-	r.lost(scan.damages...)
-	return nil
-}
-
-// readBlank reads a segment without a valid header: it has not been begun, or its
-// first write was torn, or it is damaged.
-func (l *Log) readBlank(s *foundSegment, scan *segmentScan, before uint64, followed bool, r *replay) error {
-	if s.length < segmentHeader {
+	switch { // a segment without a valid header has not been begun, or its first write was torn, or it is damaged
+	case s.begun:
+	case s.length < segmentHeader:
 		return nil
-	}
-	scan.known = s.end > 0 && s.end <= s.length
-	if scan.known {
-		scan.b = scan.b[:s.end]
-	}
-	if !followed && scan.nextAfter(0) < 0 {
+	case !followed && scan.nextAfter(0) < 0:
 		s.end = 0
 		return nil
+	default: // the end of the previous segment is unknown now, so any stream may have lost entries there
+		r.lost(Damage{From: positionOf(before, segmentHeader), To: positionOf(s.number, segmentHeader)})
 	}
-	// The end of the previous segment is unknown now, so any stream may have lost entries there.
-	r.lost(Damage{From: positionOf(before, segmentHeader), To: positionOf(s.number, segmentHeader)})
 	s.end = scan.run()
 	r.lost(scan.damages...)
 	return nil

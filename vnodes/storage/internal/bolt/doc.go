@@ -12,8 +12,8 @@
 // # Files
 //
 //	page.go                 the format, and the one decoder of pages
-//	open.go, file.go        opening and closing; the transaction that readers share
-//	tx.go, value.go         what transactions do; values with checksums
+//	open.go, file.go        opening and closing, the meta values; the transaction that readers share
+//	tx.go                   what transactions do
 //	search.go               searching and walking the mapped file
 //	lookup.go               lookups without the mapping
 //	update.go               what keeps bbolt's own update safe

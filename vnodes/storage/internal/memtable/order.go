@@ -13,9 +13,7 @@ import (
 // however often the table is scanned.
 
 // Ordered reports whether the runs hold all keys.
-func (t *Table) Ordered() bool {
-	return t.inRuns() == len(t.keys)
-}
+func (t *Table) Ordered() bool { return t.inRuns() == len(t.keys) }
 
 func (t *Table) inRuns() (n int) {
 	for _, r := range t.runs {
