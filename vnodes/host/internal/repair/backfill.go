@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -217,4 +218,13 @@ func (bf *backfill) Progress() (all []transfer.Progress) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// filledSince is the newest Forced gen up to which the slot under name is filled.
+func filledSince(j *journal.Journal, name string) ring.Gen {
+	return ring.Gen(j.Uint64(journal.ForcedPrefix + name))
+}
+
+func setFilled(j *journal.Journal, name string, g ring.Gen) error {
+	return j.Set(journal.ForcedPrefix+name, binary.BigEndian.AppendUint64(nil, uint64(g)))
 }

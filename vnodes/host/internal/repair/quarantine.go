@@ -1,12 +1,14 @@
 package repair
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -93,4 +95,40 @@ func (rb *rebuilder) salvage(x *rebuild, d *transfer.Job) error {
 	}
 	rb.setStage(x, slot.Salvaged)
 	return errors.Join(rb.Disk.ReleaseLog(a), rb.Failpoint(wire.RepairSalvaged))
+}
+
+// repairNote is the journal's record of a rebuild.
+type repairNote struct {
+	Stage  slot.Stage `json:"stage"`
+	Reason string     `json:"reason"`
+	Since  time.Time  `json:"since"`
+}
+
+// putRepair writes n down for the slot with the file name, in place of an earlier note.
+func putRepair(j *journal.Journal, name string, n repairNote) error {
+	b, err := json.Marshal(n)
+	if err != nil {
+		return fmt.Errorf("note of the rebuilding of %s: %w", name, err)
+	}
+	return j.Set(journal.RepairPrefix+name, b)
+}
+
+// deleteRepair forgets the note for name; it is no error if there is none.
+func deleteRepair(j *journal.Journal, name string) error {
+	return j.Set(journal.RepairPrefix+name, nil)
+}
+
+// loadRepairs reads all notes, by the name of the slot's file.
+func loadRepairs(j *journal.Journal) (map[string]repairNote, error) {
+	all := make(map[string]repairNote)
+	var errs []error
+	for _, name := range j.Keys(journal.RepairPrefix) {
+		b, _ := j.Get(journal.RepairPrefix + name)
+		var n repairNote
+		if err := json.Unmarshal(b, &n); err != nil {
+			errs = append(errs, fmt.Errorf("note of the rebuilding of %s: %w: %w", name, storage.ErrCorrupt, err))
+		}
+		all[name] = n
+	}
+	return all, errors.Join(errs...)
 }
