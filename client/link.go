@@ -63,7 +63,7 @@ type link struct {
 // newLink returns the link over nc to a node that has announced caps.
 func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
 	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, traces: slices.Contains(caps, wire.CapTrace)}
-	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
+	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Caps: caps, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
 	l.timer, l.expiry = time.AfterFunc(time.Hour, l.expire), never
 	l.timer.Stop()
 	return l

@@ -239,13 +239,14 @@ const sharedBody = 8 << 10
 // Frames are stored as pieces: runs of bytes copied into the queue's buffer, interleaved with
 // long bodies that are not copied.
 type Queue struct {
-	Batches bool // has no effect: each frame is written by itself
+	Batches bool // the receiver supports CapBatch
 	Copies  bool // Share copies long bodies too
 
 	pieces [][]byte // finished pieces, in order
 	first  int      // index of the first unwritten piece
 	short  []byte   // buffer of copied bytes; pieces point into it, or into its earlier allocations
 	cut    int      // how much of short is already in pieces
+	last   batch
 	size   int
 }
 
@@ -255,7 +256,10 @@ func (q *Queue) Len() int { return q.size }
 // Append adds a frame. It copies body.
 func (q *Queue) Append(h *Header, body []byte) {
 	before := len(q.short)
-	q.short = AppendFrame(q.short, h, body)
+	if !q.join(h, body) {
+		q.seal()
+		q.short = AppendFrame(q.short, h, body)
+	}
 	q.size += len(q.short) - before
 }
 
@@ -266,6 +270,7 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 		q.Append(h, body)
 		return false
 	}
+	q.seal()
 	before := len(q.short)
 	q.short = appendHeader(q.short, h, body)
 	q.pieces = append(q.pieces, q.short[q.cut:], body)
@@ -279,6 +284,7 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 
 // Pieces returns the buffers to write, in order. They are valid until the queue changes.
 func (q *Queue) Pieces() [][]byte {
+	q.seal()
 	if q.cut < len(q.short) {
 		q.pieces = append(q.pieces, q.short[q.cut:])
 		q.cut = len(q.short)

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -46,7 +45,7 @@ type Reader struct {
 	from, to int    // buf[from:to] is read but not consumed
 	slab     []byte // what is left for short bodies
 	nextSlab int    // its size
-	batch    batch
+	batch    Frame  // the unconsumed rest of the current batch
 
 	budget  Budget
 	long    bool // a long body is being read
@@ -82,7 +81,7 @@ func (r *Reader) Ready() bool {
 // says that it ended between two frames.
 func (r *Reader) Read() (Frame, error) {
 	if len(r.batch.Body) > 0 {
-		return r.batch.next()
+		return r.short()
 	}
 	var f Frame
 	if err := r.fill(HeaderSize); err != nil {
@@ -112,10 +111,16 @@ func (r *Reader) Read() (Frame, error) {
 	}
 	r.eager = max(r.eager, n)
 	if f.Kind == KindBatch {
-		r.batch.Frame = f
-		return r.batch.next()
+		r.batch = f
+		return r.short()
 	}
 	return f, f.cutTrailer(trailer)
+}
+
+// short hands out the next frame of the batch.
+func (r *Reader) short() (f Frame, err error) {
+	f, r.batch.Body, err = cutShort(&r.batch.Header, r.batch.Body)
+	return f, err
 }
 
 // fill reads until n bytes are buffered; they must fit in buf.
@@ -221,52 +226,4 @@ func (r *Reader) skip(n int, sum uint32) (uint32, error) {
 		}
 	}
 	return sum, nil
-}
-
-// CapBatch in a Hello's Caps says that the speaker reads batches. Only older versions send them.
-const CapBatch = "batch"
-
-const (
-	shortHeader = 24
-	maxBatch    = 8<<10 + shortHeader + 512 // a sender begins no frame after 8 KiB, and none with a longer body
-)
-
-// ErrBatch says that the frames in a batch do not fill its body.
-var ErrBatch = errors.New("batch of frames does not parse")
-
-// batch is a frame of at most 8,728 bytes that holds several short frames. They share its checksum and its
-// header's cluster, service and epoch; its op field holds their kind. Each one is:
-//
-//	 0 op u8 | 1 code u8 | 2 flags u8 | 3 slot u8
-//	 4 partition u16 | 6 body length u16
-//	 8 id, less that of the header, i32
-//	12 sent ms u32 | 16 timeout ms u32 | 20 gen u32
-//	24 body
-//
-// A value of this type has the frames that a Reader has not returned yet.
-type batch struct{ Frame }
-
-// next takes the first frame off the batch. Its body shares the batch's memory.
-func (h *batch) next() (f Frame, err error) {
-	b := h.Body
-	if len(b) < shortHeader {
-		return f, ErrBatch
-	}
-	be := binary.BigEndian
-	end := shortHeader + int(be.Uint16(b[6:]))
-	if len(b) < end {
-		return f, ErrBatch
-	}
-	f.Header = Header{
-		Kind: Kind(h.Op), Cluster: h.Cluster, Service: h.Service, Epoch: h.Epoch,
-		Op: Op(b[0]), Code: Code(b[1]), Flags: Flags(b[2]), Slot: b[3], Partition: be.Uint16(b[4:]),
-		ID: h.ID + uint64(int32(be.Uint32(b[8:]))), Sent: be.Uint32(b[12:]), TimeoutMS: be.Uint32(b[16:]), Gen: uint64(be.Uint32(b[20:])),
-	}
-	if end > shortHeader {
-		f.Body = b[shortHeader:end:end]
-	}
-	if h.Body = b[end:]; len(h.Body) == 0 {
-		h.Body = nil // an empty slice would pin the batch's memory
-	}
-	return f, nil
 }

@@ -22,6 +22,7 @@ const (
 	Cork         Off = 1 << iota // output is not held until the end of a socket read
 	InlineWrites                 // only a connection's writer goroutine writes to it
 	Linger                       // requests do not wait for the reply to those in flight
+	FrameBatches                 // each message has a frame of its own
 	SharedBodies                 // long bodies are copied into the write queue
 
 	// The router.
@@ -61,7 +62,7 @@ const (
 
 // names are in the order of the constants.
 var names = []string{
-	"cork", "inline-writes", "linger", "shared-bodies",
+	"cork", "inline-writes", "linger", "frame-batches", "shared-bodies",
 	"read-now", "read-batches", "write-batches", "digests",
 	"inline-reads", "prompt-commands", "proposal-batches", "spare-follower", "leases",
 	"page-index", "record-cache", "direct-io", "io-uring",

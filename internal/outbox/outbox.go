@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -31,6 +32,7 @@ const (
 // Config configures an Outbox. Only Cork is required.
 type Config struct {
 	Cork   *socket.Cork
+	Caps   []string // from the other side's hello
 	Off    fastpath.Off
 	Limit  int            // queued bytes at which the queue is full; one frame may exceed it. No limit if 0
 	Budget *memory.Budget // is charged by Force
@@ -66,7 +68,7 @@ type Outbox struct {
 // New returns the Outbox of c. Its owner must call Run, and Close.
 func New(c net.Conn, cfg Config) *Outbox {
 	cfg.Limit = cmp.Or(cfg.Limit, math.MaxInt/forceFactor)
-	q := wire.Queue{Copies: cfg.Off.Has(fastpath.SharedBodies)}
+	q := wire.Queue{Batches: slices.Contains(cfg.Caps, wire.CapBatch) && !cfg.Off.Has(fastpath.FrameBatches), Copies: cfg.Off.Has(fastpath.SharedBodies)}
 	o := &Outbox{cfg: cfg, conn: c, queue: new(q), batch: new(q)}
 	o.more.L, o.room.L = &o.mu, &o.mu
 	if !cfg.Off.Has(fastpath.InlineWrites) {

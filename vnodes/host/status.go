@@ -1,10 +1,16 @@
 package host
 
 import (
+	"cmp"
+	"maps"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -93,4 +99,135 @@ func (m *Manager) HeldEpoch() ring.Epoch { return m.env.Journal.Epoch() }
 // HeldEpoch reads that epoch from the directory of a closed Manager; 0 if there is no journal.
 func HeldEpoch(dir string) (ring.Epoch, error) {
 	return journal.ReadEpoch(filepath.Join(dir, journal.File))
+}
+
+// Condition is what an operator should know of this node's vnodes; nothing, when all is well.
+type Condition struct {
+	Hints []HeldHints   `json:"hints,omitempty"` // by node
+	Slots []SilentSlots `json:"slots,omitempty"` // by service, state and reason
+
+	// Unelected are the partitions whose election after a forced change waits for a voter that is down.
+	Unelected []ring.Partition `json:"unelected,omitempty"`
+}
+
+// HeldHints are the hints that this node keeps for another one.
+type HeldHints struct {
+	For     ring.NodeID `json:"for"`
+	Slots   int         `json:"slots"`
+	Records int64       `json:"records"` // as far as they can be read
+}
+
+// SilentSlots are slots of this node that answer no read now, for one and the same reason.
+type SilentSlots struct {
+	Service    string           `json:"service"`
+	State      string           `json:"state"` // catching up, waiting, lost or behind
+	Reason     string           `json:"reason,omitempty"`
+	Partitions []ring.Partition `json:"partitions"`      // ascending
+	Added      bool             `json:"added,omitempty"` // a transfer is adding them: no read counts on them yet
+}
+
+// Behind is the state of a slot whose log is not up to date. It still answers quorum reads.
+const Behind = "behind"
+
+// Lacks reports whether records may be missing in s: elsewhere they are needed.
+func (s *SilentSlots) Lacks() bool {
+	return s.State == silence(slot.Catching) || s.State == silence(slot.Lost)
+}
+
+// Condition reports the hints that this node holds and its slots that answer no reads.
+func (m *Manager) Condition() Condition {
+	hints := make(map[ring.NodeID]HeldHints)
+	for _, v := range m.slots.WithFallbacks() {
+		if node := v.ID.Fallback; node != "" {
+			h := hints[node]
+			h.For = node
+			h.Slots++
+			if v.Check() == nil {
+				h.Records += v.Store.Digest().Records
+			}
+			hints[node] = h
+		}
+	}
+	c := Condition{Slots: m.silent(), Unelected: m.groups.Unelected()}
+	for _, node := range slices.Sorted(maps.Keys(hints)) {
+		c.Hints = append(c.Hints, hints[node])
+	}
+	return c
+}
+
+// silent covers all slots of this node, including those that no request has opened yet.
+func (m *Manager) silent() (all []SilentSlots) {
+	type cause struct {
+		service, state, reason string
+		added                  bool
+	}
+	silent := make(map[cause][]ring.Partition)
+	r, behind := m.slots.Ring(), m.groups.Behind()
+	for _, svc := range m.env.Services {
+		for p := range ring.Partition(r.Q()) {
+			if !svc.PlacedOn(r, p, m.env.Node) {
+				continue
+			}
+			g := m.slots.Gate(svc, p)
+			if v := m.slots.Get(svc, p); v != nil && v.Gate().Phase == slot.Lost {
+				g = *v.Gate()
+			}
+			state := silence(g.Phase)
+			if g.Phase == slot.Recovering && m.hints.Checking(svc.Slot(p)) {
+				state = ""
+			}
+			if state == "" && behind[svc.Slot(p)] {
+				state, g.Reason = Behind, ""
+			}
+			if state != "" {
+				at := cause{svc.Name, state, g.Reason, r.Assignments[p].Replicas[r.Place(p, m.env.Node)].CatchingUp}
+				silent[at] = append(silent[at], p)
+			}
+		}
+	}
+	for at, partitions := range silent {
+		all = append(all, SilentSlots{at.service, at.state, at.reason, partitions, at.added})
+	}
+	slices.SortFunc(all, func(a, b SilentSlots) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.State, b.State), cmp.Compare(a.Partitions[0], b.Partitions[0]))
+	})
+	return all
+}
+
+// Recovering counts the slots that have not served since this node started, because they
+// wait for hints or copy records or log entries from other replicas. Slots that depend on a member that
+// is down or does not run their service are left out: waiting does not help them.
+func (m *Manager) Recovering() (slots int) {
+	r := m.slots.Ring()
+	allUp := func(id service.VnodeID) bool {
+		return !slices.ContainsFunc(r.Replicas(id.Partition, m.env.Services[id.Service].Replicas(r)), func(x ring.Replica) bool {
+			return time.Since(m.started) > env.DiscoveryTime && !m.env.Config.Up(x.Node) || m.env.Config.Registry.Lacks(x.Node, id.Service)
+		})
+	}
+	waiting := make(map[service.VnodeID]bool)
+	for id, s := range m.slots.Matching(func(s slot.State) bool { return s.Emptied || s.Waits }) {
+		if s.Emptied && allUp(id) || !s.Emptied && m.hints.SinceRestart(id) {
+			waiting[id] = true
+		}
+	}
+	for _, id := range m.groups.RejoiningSlots() {
+		if allUp(id) || m.groups.FollowsLeader(id) {
+			waiting[id] = true
+		}
+	}
+	return len(waiting)
+}
+
+// silence is why a slot in phase p answers no read, in a word; empty if it does, or does again
+// within a moment.
+func silence(p slot.Phase) string {
+	switch p {
+	case slot.Catching:
+		return "catching up"
+	case slot.Recovering:
+		return "waiting"
+	case slot.Lost:
+		return "lost"
+	}
+	return ""
 }

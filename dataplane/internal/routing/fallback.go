@@ -131,8 +131,8 @@ func (w *write) hint(i int, node, hintNode ring.NodeID) {
 	if w.sloppy {
 		h.Flags |= wire.FlagCounts
 	}
-	w.o.ask(hintNode, h, appendHint(nil, node, w.effect), w.hintDeadline(), func(code wire.Code, _ uint64, _ []byte) {
-		if code != wire.OK {
+	w.o.ask(hintNode, h, appendHint(nil, node, w.effect), w.hintDeadline(), func(f wire.Frame, err error) {
+		if err != nil || f.Code != wire.OK {
 			w.hintLocally(i, node)
 			return
 		}

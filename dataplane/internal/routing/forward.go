@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -81,7 +82,8 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 		flags |= wire.FlagHeld
 	}
 	begun, until := time.Now(), o.tryDeadline()
-	o.ask(node, o.header(o.op, flags), body, until, func(code wire.Code, epoch uint64, body []byte) {
+	o.ask(node, o.header(o.op, flags), body, until, func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
 		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {
 			o.late.Store(true)
 		}

@@ -16,9 +16,6 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// hedgeAfter is how long a replica may take before another one is asked too.
-const hedgeAfter = 30 * time.Millisecond
-
 // readTurn is how many consecutive reads prefer the same peers, so that a batch shares its writes.
 const readTurn = 64
 
@@ -51,7 +48,6 @@ type read struct {
 	closed   bool
 	held     int // bytes charged to the budget for the local reply
 	text     []byte
-	hedging  *time.Timer // nil until a hedge is scheduled
 }
 
 // read coordinates a query from slot me.
@@ -87,24 +83,9 @@ func (o *operation) read(me int) {
 func (q *read) start() {
 	q.want, q.replies = q.need, q.room[:0]
 	q.askReplicas()
-	q.hedgeLater()
-}
-
-// hedgeLater has one more replica asked after hedgeAfter, if the read is still open then.
-func (q *read) hedgeLater() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.closed && q.next < q.n && !q.o.r.Off.Has(fastpath.Hedges) {
-		q.hedging = time.AfterFunc(hedgeAfter, q.hedge)
+	if q.canHedge(0) && !q.o.r.Off.Has(fastpath.Hedges) {
+		q.o.r.hedges.add(q)
 	}
-}
-
-func (q *read) hedge() {
-	q.mu.Lock()
-	q.want++
-	q.mu.Unlock()
-	q.askReplicas()
-	q.hedgeLater()
 }
 
 // choose fills order with this node and the other readable slots that are up,
@@ -201,7 +182,10 @@ func (q *read) ask(i int) {
 	if h.Slot = uint8(i); q.isFallback(i) {
 		node, h.Flags, call.For = q.fallbacks[i], wire.FlagFallback, string(node)
 	}
-	done := wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { q.answered(i, node, code, epoch, body) })
+	done := func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
+		q.answered(i, node, code, epoch, body)
+	}
 	if q.isFallback(i) {
 		q.o.ask(node, h, wire.AppendCall(nil, &call), q.o.deadline, done)
 		return
@@ -294,18 +278,18 @@ type own struct {
 }
 
 // expand returns the receiver of the answer to o's digest. It passes the full reply to done.
-func (o own) expand(done wire.ReplyFunc) wire.ReplyFunc {
-	return func(code wire.Code, epoch uint64, body []byte) {
+func (o own) expand(done func(wire.Frame, error)) func(wire.Frame, error) {
+	return func(f wire.Frame, err error) {
 		switch {
-		case code != wire.OK:
-		case len(body) == 0:
-			body = o.reply
-		case body[0] == digestElse:
-			body = body[1:]
+		case err != nil || f.Code != wire.OK:
+		case len(f.Body) == 0:
+			f.Body = o.reply
+		case f.Body[0] == digestElse:
+			f.Body = f.Body[1:]
 		default:
-			code, body = wire.Internal, message("the answer to a digest has the unknown form %d", body[0])
+			f.Code, f.Body = wire.Internal, message("the answer to a digest has the unknown form %d", f.Body[0])
 		}
-		done(code, epoch, body)
+		done(f, err)
 	}
 }
 

@@ -76,9 +76,6 @@ func (q *read) record(i int, node ring.NodeID, code wire.Code, epoch uint64, bod
 	}
 	q.closed = true
 	q.o.budget.Give(q.held)
-	if q.hedging != nil {
-		q.hedging.Stop()
-	}
 	return step
 }
 

@@ -37,6 +37,7 @@ type Router struct {
 	Meter meter.Meter // of the requests that have ended
 
 	repairs readRepair
+	hedges  hedges
 	writes  writeBatcher
 	load    load
 	turn    atomic.Uint32 // spreads requests over equal nodes

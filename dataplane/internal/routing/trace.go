@@ -70,22 +70,19 @@ func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, s
 }
 
 // ask sends a request of o to a peer, in a child span if o is traced.
-func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time.Time, done wire.ReplyFunc) {
+func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time.Time, done func(wire.Frame, error)) {
 	if o.span != nil {
 		about := wire.SpanInfo{Kind: wire.SpanClient, Service: o.info.Name, Partition: int(o.part), Peer: string(node)}
 		if s := o.r.Tracer.Start(o.span.Trace(), traceName(h.Op, h.Flags), about); s != nil {
-			h.Trace, done = s.Trace(), ending(s, done)
+			to := done
+			h.Trace, done = s.Trace(), func(f wire.Frame, err error) {
+				code, _, _ := cluster.Outcome(f, err)
+				s.End(code)
+				to(f, err)
+			}
 		}
 	}
-	o.r.Peers.Send(node, h, body, until, func(f wire.Frame, err error) { done(cluster.Outcome(f, err)) })
-}
-
-// ending returns a receiver that ends s, and passes the reply on.
-func ending(s wire.Span, to wire.Replier) wire.ReplyFunc {
-	return func(code wire.Code, epoch uint64, body []byte) {
-		s.End(code)
-		to.Reply(code, epoch, body)
-	}
+	o.r.Peers.Send(node, h, body, until, done)
 }
 
 // dispatch passes a request of o to the local vnode.
@@ -102,8 +99,11 @@ func (r *Router) dispatch(q *wire.Request, parent *wire.Trace, kind wire.SpanKin
 	if parent.Sampled() && r.Tracer != nil {
 		info, _ := r.Local.Service(q.Service)
 		s := r.Tracer.Start(parent, vnodeName(q.Op), wire.SpanInfo{Kind: kind, Service: info.Name, Partition: int(q.Partition), Peer: string(from)})
-		if s != nil {
-			q.Replier = ending(s, q.Replier)
+		if to := q.Replier; s != nil {
+			q.Replier = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
+				s.End(code)
+				to.Reply(code, epoch, body)
+			})
 		}
 	}
 	r.Local.Dispatch(q)

@@ -68,7 +68,7 @@ func TestWhatIsTraced(t *testing.T) {
 	r.Peers = node
 	untraced := testing.AllocsPerRun(100, func() { r.Ask("b", wire.Header{}, nil, nil, time.Time{}, q.Replier.(wire.ReplyFunc)) })
 	n := testing.AllocsPerRun(100, func() {
-		o.ask("b", wire.Header{}, nil, time.Time{}, q.Replier.(wire.ReplyFunc))
+		o.ask("b", wire.Header{}, nil, time.Time{}, func(wire.Frame, error) {})
 		o.dispatch(q)
 	})
 	if n > untraced || len(rec.begun) > begun {

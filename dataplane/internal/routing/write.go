@@ -157,7 +157,10 @@ func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 		})
 		return
 	}
-	w.o.ask(node, h, w.effect, until, func(code wire.Code, epoch uint64, body []byte) { w.replicated(i, node, code, epoch, body) })
+	w.o.ask(node, h, w.effect, until, func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
+		w.replicated(i, node, code, epoch, body)
+	})
 }
 
 // Reply handles the local vnode's reply.

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"encoding/json"
 	"io"
 	"net"
@@ -23,8 +22,11 @@ func FuzzServeConn(f *testing.F) {
 	request := wire.AppendFrame(nil, &wire.Header{
 		Kind: wire.KindRequest, Op: wire.OpQuery, ID: 1, Cluster: wire.ClusterCheck("c1"), TimeoutMS: 5,
 	}, []byte("body"))
-	batch := wire.AppendFrame(nil, &wire.Header{Kind: wire.KindBatch, Op: wire.Op(wire.KindRequest), Cluster: wire.ClusterCheck("c1")},
-		bytes.Repeat(append([]byte{byte(wire.OpQuery)}, make([]byte, 23)...), 3))
+	q := wire.Queue{Batches: true}
+	for id := range uint64(3) {
+		q.Append(&wire.Header{Kind: wire.KindRequest, Op: wire.OpQuery, ID: id, Cluster: wire.ClusterCheck("c1")}, []byte("short"))
+	}
+	batch := q.Pieces()[0]
 	for _, kind := range []byte{wire.ConnRaft, wire.ConnPeer, wire.ConnStream, wire.ConnClient, wire.ConnStrange} {
 		opening := appendHello([]byte{kind}, wire.OK, "c1", hello)
 		f.Add(opening)

@@ -50,7 +50,7 @@ type link struct {
 func newLink(p *peer, c net.Conn, caps []string) *link {
 	cfg := &p.own.cfg
 	l := &link{peer: p, c: c, pending: make(map[uint64]call), traces: slices.Contains(caps, wire.CapTrace), digests: slices.Contains(caps, wire.CapDigest)}
-	l.out = outbox.New(c, outbox.Config{Cork: cfg.Cork, Off: cfg.Off, Limit: maxPeerQueued, Progress: &l.heard})
+	l.out = outbox.New(c, outbox.Config{Cork: cfg.Cork, Caps: caps, Off: cfg.Off, Limit: maxPeerQueued, Progress: &l.heard})
 	return l
 }
 

@@ -188,7 +188,7 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 	case wire.ConnStrange:
 		c.handler, maxBody = s.cfg.Strangers, min(maxBody, maxNonMemberBody)
 	}
-	c.out = outbox.New(nc.Conn, outbox.Config{Cork: s.cfg.Cork, Off: s.cfg.Off, Limit: queued, Budget: c.budget})
+	c.out = outbox.New(nc.Conn, outbox.Config{Cork: s.cfg.Cork, Caps: hello.Caps, Off: s.cfg.Off, Limit: queued, Budget: c.budget})
 	c.frames = wire.NewReader(c, maxBody)
 	c.frames.Limit(c.budget)
 	if hello.Sent > 0 {

@@ -19,7 +19,7 @@ import (
 // them. The first trial turns nothing off, and so shows the noise.
 const allTrials = `
 	none=get-64,put-64
-	cork=get-64 inline-writes=get-1 linger=put-64,resp-get-50 shared-bodies=huge-get-2
+	cork=get-64 inline-writes=get-1 linger=put-64,resp-get-50 frame-batches=get-256 shared-bodies=huge-get-2
 	read-now=get-256 read-batches=resp-get-50 write-batches=resp-set-50 digests=large-quorum-get-16
 	inline-reads=get-64 prompt-commands=put-64 proposal-batches=hot-put-64 spare-follower=put-256 leases=get-64
 	page-index=cold-get-64 record-cache=cold-zipf-64 direct-io=put-1 io-uring=put-1

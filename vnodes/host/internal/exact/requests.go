@@ -194,28 +194,34 @@ func (g *group) command(w waiter, term uint64, view *slot.View) {
 
 // BeginRead implements slot.Log. A lease at the query's arrival will do: no other leader has acknowledged a write
 // that preceded the query.
-func (g *group) BeginRead(view *slot.View, arrived time.Time) (ok bool) {
+func (g *group) BeginRead(view *slot.View, arrived time.Time) bool {
 	if arrived.IsZero() {
 		arrived = time.Now()
 	}
-	g.advanceIf(func() (renews bool) {
-		view.Mark = g.core.Commit()
-		view.Overlay = g.overlay.UpTo(view.Mark.Index)
-		if !g.core.Ready() {
-			view.Uncommitted = g.overlay[len(view.Overlay):]
-		}
-		if ok = view.Stale; ok || !g.core.Ready() || g.renewed.Load() != g.view.leading || g.inheritsUncommitted() {
-			return false
-		}
-		now, confirmed := g.set.leaseClock(arrived), g.core.Confirmed()
-		ok = g.set.leased(confirmed, now)
-		if renews = now-consensus.SafeLease/2 > max(confirmed, g.renewedAt); renews {
-			g.renewedAt = now
-			g.core.Confirm(now)
-		}
-		return renews
-	})
+	ok, renews := g.readView(view, arrived)
+	if renews {
+		g.advance(func() { g.core.Confirm(g.renewedAt) })
+	}
 	return ok
+}
+
+// readView does the work of BeginRead, and reports whether it is time to renew the lease.
+func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	view.Mark = g.core.Commit()
+	view.Overlay = g.overlay.UpTo(view.Mark.Index)
+	if !g.core.Ready() {
+		view.Uncommitted = g.overlay[len(view.Overlay):]
+	}
+	if view.Stale || !g.core.Ready() || g.renewed.Load() != g.view.leading || g.inheritsUncommitted() {
+		return view.Stale, false
+	}
+	now, confirmed := g.set.leaseClock(arrived), g.core.Confirmed()
+	if renews = now-consensus.SafeLease/2 > max(confirmed, g.renewedAt); renews {
+		g.renewedAt = now
+	}
+	return g.set.leased(confirmed, now), renews
 }
 
 // StillAt implements slot.Log.

@@ -364,3 +364,27 @@ func (h *outbound) tell() {
 		}
 	}
 }
+
+// trace begins the span of an attempt to hand over; nil if it is not traced.
+func (h *outbound) trace() wire.Span {
+	t := h.source.Config.Tracer
+	if t == nil {
+		return nil
+	}
+	s := &h.d.Session
+	return t.Start(nil, "handoff "+string(s.Kind), wire.SpanInfo{Partition: int(s.Partition), Peer: string(s.To)})
+}
+
+// endSpan says how a span ended, if there is one.
+func endSpan(s wire.Span, err error) {
+	if s == nil {
+		return
+	}
+	code := wire.OK
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		code = e.Code
+	} else if err != nil {
+		code = wire.Unavailable // it is tried again
+	}
+	s.End(code)
+}

@@ -257,3 +257,20 @@ func (rc *receiver) merge(svc *service.Service, writes []storage.Write) error {
 	}
 	return v.MergeFrom(slot.FromHints, writes)
 }
+
+// trace begins the span of a handoff stream's receiver, if the sender's is traced.
+func (rc *receiver) trace() wire.Span {
+	parent := wire.ParseTrace(rc.open.Trace)
+	if t := rc.target.Config.Tracer; t != nil && parent.Sampled() {
+		return t.Start(parent, "receive handoff", wire.SpanInfo{Kind: wire.SpanServer, Partition: int(rc.p), Peer: string(rc.open.Session.From)})
+	}
+	return nil
+}
+
+// outcome is nil if the stream reached READY.
+func (rc *receiver) outcome() error {
+	if rc.ready {
+		return nil
+	}
+	return wire.Errorf(wire.Maybe, "the stream ended before all was verified")
+}

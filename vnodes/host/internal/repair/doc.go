@@ -1,8 +1,8 @@
 // Package repair makes a slot complete and equal to its other replicas, when it lacks records or has damaged ones.
 //
 //	backfill.go, pull.go      copy all other replicas into a slot that is added, emptied or forced here
-//	faults.go, rebuild.go,    take reports of damage, set the file aside, salvage what can be read, and backfill;
-//	quarantine.go             the journal notes each stage, so that a restart continues it
+//	faults.go, rebuild.go     take reports of damage, set the file aside, salvage what can be read, and backfill;
+//	                          the journal notes each stage, so that a restart continues it
 //	compare*.go, exchange.go  compare two replicas by hash trees, and merge what differs both ways
 //	antientropy.go            decides when: in rounds, and soon after a write was missed
 //	request.go                compares every record, at an operator's request

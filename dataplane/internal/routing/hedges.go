@@ -1,0 +1,74 @@
+package routing
+
+import (
+	"sync"
+	"time"
+)
+
+// hedgeAfter is how long a replica may take before another one is asked too, and hedgeSlack how much longer.
+const (
+	hedgeAfter = 30 * time.Millisecond
+	hedgeSlack = 2 * time.Millisecond
+)
+
+// hedges schedules hedged reads. All share one timer, since nearly all are answered long before they are due. A read
+// stays queued until then, answered or not.
+type hedges struct {
+	mu    sync.Mutex // held for a few instructions
+	reads []hedged   // in the order of their times
+	armed bool
+}
+
+type hedged struct {
+	q   *read
+	due time.Time
+}
+
+// add has one more replica asked for q after hedgeAfter, if the read is still open then.
+func (h *hedges) add(q *read) {
+	due := time.Now().Add(hedgeAfter)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.reads = append(h.reads, hedged{q, due}); !h.armed {
+		h.armed = true
+		time.AfterFunc(hedgeAfter, h.fire)
+	}
+}
+
+func (h *hedges) fire() {
+	due := h.takeDue()
+	defer clear(due)
+	for _, x := range due {
+		if x.q.canHedge(1) {
+			x.q.askReplicas()
+			h.add(x.q)
+		}
+	}
+}
+
+// takeDue dequeues the reads whose time has come, and sets the timer for the next one.
+func (h *hedges) takeDue() (due []hedged) {
+	now, n := time.Now(), 0
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for n < len(h.reads) && !h.reads[n].due.After(now) {
+		n++
+	}
+	due, h.reads = h.reads[:n], h.reads[n:]
+	if h.armed = len(h.reads) > 0; h.armed {
+		time.AfterFunc(max(h.reads[0].due.Sub(now), hedgeSlack), h.fire)
+	} else {
+		h.reads = nil
+	}
+	return due
+}
+
+// canHedge reports whether the read is open and has a replica left to ask. If so, it wants that many more replies.
+func (q *read) canHedge(more int) (can bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if can = !q.closed && q.next < q.n; can {
+		q.want += more
+	}
+	return can
+}
