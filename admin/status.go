@@ -1,6 +1,7 @@
 package admin
 
 import (
+	_ "embed"
 	"fmt"
 	"io"
 	"net/http"
@@ -116,3 +117,52 @@ func (a *api) getPreflist(r *http.Request) (any, error) {
 
 // defaultBucket is meant where none is named.
 const defaultBucket = "default"
+
+func (a *api) getServices(r *http.Request) (any, error) {
+	list, err := a.node.Services(r.Context())
+	return orEmpty(list), err
+}
+
+func (a *api) getCapabilities(r *http.Request) (any, error) {
+	list, err := a.node.Capabilities(r.Context())
+	return orEmpty(list), err
+}
+
+// openAPI is the OpenAPI document. `make docs` generates it from the routing table and the types;
+// see openapitable_test.go.
+//
+//go:embed openapi.json
+var openAPI []byte
+
+func (a *api) getOpenAPI(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(openAPI) // an error means that the client has gone
+}
+
+func (a *api) getBuckets(r *http.Request) (any, error) {
+	buckets, err := a.node.Buckets(r.Context())
+	return orEmpty(buckets), err
+}
+
+func (a *api) getBucket(r *http.Request) (any, error) {
+	return a.node.Bucket(r.Context(), r.PathValue("bucket"))
+}
+
+func (a *api) putBucket(r *http.Request, change wire.BucketChange) (any, error) {
+	name := r.PathValue("bucket")
+	a.log.Info("change of a bucket asked for", "bucket", name)
+	return a.node.SetBucket(r.Context(), name, change)
+}
+
+// slashBucket calls next for the bucket named "/". http.ServeMux treats its escaped form, %2F, as a
+// trailing slash.
+func (a *api) slashBucket(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(strings.ToUpper(r.URL.EscapedPath()), "%2F") {
+			a.missing(w, r)
+			return
+		}
+		r.SetPathValue("bucket", "/")
+		next(w, r)
+	}
+}

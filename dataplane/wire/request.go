@@ -219,3 +219,134 @@ func CutItem(b []byte) (Item, []byte, error) {
 	}
 	return it, b, nil
 }
+
+// A client's coverage query is an OpCover whose body is a CoverRequest. It is answered by any
+// number of chunks, each with a CoverPart and a sequence of Items (see AppendItem), and then a
+// reply: if its code is OK, its body is a CoverEnd as JSON.
+
+// CoverRequest is the body of an OpCover on a client's connection.
+//
+//	u8 r | rest: body
+type CoverRequest struct {
+	R    Quorum // slots of each partition to read; by default enough to see every majority write
+	Body []byte // the service's own
+}
+
+// AppendCoverRequest appends the encoding of c to dst.
+func AppendCoverRequest(dst []byte, c *CoverRequest) []byte {
+	return append(append(dst, byte(c.R)), c.Body...)
+}
+
+// ParseCoverRequest reads a CoverRequest; its Body shares b's memory.
+func ParseCoverRequest(b []byte) (CoverRequest, error) {
+	if len(b) < 1 {
+		return CoverRequest{}, ErrBody
+	}
+	return CoverRequest{R: Quorum(b[0]), Body: b[1:]}, nil
+}
+
+// CoverPart says of a chunk's items which partition they lie in and which node
+// they came from.
+//
+//	u16 partition | u8 len, node
+type CoverPart struct {
+	Partition uint16
+	Node      string
+}
+
+// AppendCoverPart appends the encoding of p to dst.
+func AppendCoverPart(dst []byte, p *CoverPart) []byte {
+	dst = binary.BigEndian.AppendUint16(dst, p.Partition)
+	dst = append(dst, byte(len(p.Node)))
+	return append(dst, p.Node...)
+}
+
+// CutCoverPart reads the CoverPart of a chunk and returns its items.
+func CutCoverPart(b []byte) (CoverPart, []byte, error) {
+	if len(b) < 3 || len(b) < 3+int(b[2]) {
+		return CoverPart{}, nil, ErrBody
+	}
+	n := int(b[2])
+	return CoverPart{binary.BigEndian.Uint16(b), string(b[3 : 3+n])}, b[3+n:], nil
+}
+
+// CoverEnd says how a coverage query ended.
+type CoverEnd struct {
+	Complete bool     `json:"complete"`
+	Missing  []uint16 `json:"missing"`           // partitions of which items may be missing, in order
+	Reduced  bool     `json:"reduced,omitempty"` // too few slots were read to see every write
+}
+
+// HintStore names the hints that a node keeps for another node's slot of a partition.
+//
+//	u16 partition | u8 len, for
+type HintStore struct {
+	Partition uint16
+	For       string // the node whose slot it is
+}
+
+// AppendHintStore appends the encoding of h to dst; an answer's body is a sequence of them.
+func AppendHintStore(dst []byte, h *HintStore) []byte {
+	return AppendCoverPart(dst, &CoverPart{Partition: h.Partition, Node: h.For}) // the same shape
+}
+
+// ParseHintStores reads a sequence of HintStores.
+func ParseHintStores(b []byte) ([]HintStore, error) {
+	var all []HintStore
+	for len(b) > 0 {
+		part, rest, err := CutCoverPart(b)
+		if err != nil {
+			return nil, err
+		}
+		all, b = append(all, HintStore{part.Partition, part.Node}), rest
+	}
+	return all, nil
+}
+
+// BatchedCall is one of the calls in the body of a Call with the flag CallBatch. The reply to that
+// has a BatchedReply for each, in order. A long reply to queries may end early.
+//
+//	u16 partition | uvarint len, key | uvarint len, body
+type BatchedCall struct {
+	Partition uint16
+	Key, Body []byte
+}
+
+// Append appends the encoding of c to dst.
+func (c *BatchedCall) Append(dst []byte) []byte {
+	return AppendBytes(AppendBytes(binary.BigEndian.AppendUint16(dst, c.Partition), c.Key), c.Body)
+}
+
+// Cut reads c from the start of b, whose memory it shares.
+func (c *BatchedCall) Cut(b []byte) (rest []byte, ok bool) {
+	if len(b) < 2 {
+		return nil, false
+	}
+	c.Partition = binary.BigEndian.Uint16(b)
+	c.Key, rest, _ = CutBytes(b[2:])
+	c.Body, rest, ok = CutBytes(rest)
+	return rest, ok
+}
+
+// BatchedReply is the reply to a BatchedCall.
+//
+//	u8 code | uvarint len, body
+type BatchedReply struct {
+	Code Code
+	Body []byte
+}
+
+// Append appends the encoding of r to dst.
+func (r *BatchedReply) Append(dst []byte) []byte {
+	return AppendBytes(append(dst, byte(r.Code)), r.Body)
+}
+
+// Cut reads r from the start of b, whose memory it shares.
+func (r *BatchedReply) Cut(b []byte) (rest []byte, ok bool) {
+	if len(b) == 0 {
+		return nil, false
+	}
+	r.Code = Code(b[0])
+	r.Body, rest, ok = CutBytes(b[1:])
+	return rest, ok
+}

@@ -1,8 +1,10 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
@@ -63,11 +65,7 @@ func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metad
 		}
 		return metadata.Change{Kind: metadata.ChangeReplicas, Number: *req.Replicas}, nil
 	}
-	name := req.Node
-	if req.Old != "" {
-		name = req.Old
-	}
-	m, err := c.member(name)
+	m, err := c.member(cmp.Or(req.Old, req.Node))
 	if err != nil {
 		return metadata.Change{}, err
 	}
@@ -106,35 +104,24 @@ func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
 // checkReachability validates a change against whether its member m answers. Replacing a member
 // that is declared stopped becomes a force-replace.
 func (c *Cluster) checkReachability(ctx context.Context, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
-	up := false
 	switch change.Kind {
 	case metadata.ChangeDown, metadata.ChangeForceRemove, metadata.ChangeForceReplace, metadata.ChangeReplace:
-		up = c.Answers(ctx, m.ID)
-		if running, _ := c.Live.OneWay(); !up && slices.Contains(running, m.ID) {
+		up := c.Answers(ctx, m.ID)
+		switch running, _ := c.Live.OneWay(); {
+		case !up && slices.Contains(running, m.ID):
 			return change, wire.Errorf(wire.Refused, "%s cannot be reached, but it runs and connects to this node: repair the network, or stop it first", m.Name)
-		}
-	}
-	switch change.Kind {
-	case metadata.ChangeDown:
-		if up {
+		case up && change.Kind == metadata.ChangeDown:
 			return change, wire.Errorf(wire.Refused, "%s answers, so it is not down: stop it first, or let it leave", m.Name)
-		}
-	case metadata.ChangeForceRemove, metadata.ChangeForceReplace:
-		if up {
+		case up && change.Kind != metadata.ChangeReplace:
 			return change, wire.Errorf(wire.Refused, "%s answers: let it leave, or be replaced, so that it hands over what it has; or stop it first", m.Name)
-		}
-	case metadata.ChangeReplace:
-		if !up && !change.Stopped {
+		case !up && change.Kind == metadata.ChangeReplace && !change.Stopped:
 			return change, wire.Errorf(wire.Refused, "%s cannot be reached and cannot hand over: start it; or, if it is lost, say that it is stopped and stays so (--stopped): "+
 				"then what it had is rebuilt from the other replicas, as by force-replace", m.Name)
-		}
-		if !up {
+		case !up && change.Kind == metadata.ChangeReplace:
 			change.Kind = metadata.ChangeForceReplace
 		}
 	}
-	if !change.Forces() {
-		change.Stopped = false
-	}
+	change.Stopped = change.Stopped && change.Forces()
 	return change, nil
 }
 
@@ -148,4 +135,53 @@ func (v *View) Drain(ctx context.Context, on bool) error {
 		return err
 	}
 	return c.awaitHandOver(ctx)
+}
+
+// incompleteCopies asks the members which copies are catching up or lost. A member that is down or
+// does not answer within a second is assumed to hold what the ring says.
+func (c *Cluster) incompleteCopies(ctx context.Context) func(metadata.Copy) bool {
+	nodes := askOthers[nodeStatus](ctx, c, wire.OpStatus)
+	nodes[c.Self.ID] = nodeStatus{Condition: c.Vnodes.Condition()}
+	lacks := make(map[metadata.Copy]bool)
+	for id, status := range nodes {
+		for _, x := range status.Slots {
+			if !x.Lacks() {
+				continue
+			}
+			for _, p := range x.Partitions {
+				lacks[metadata.Copy{Service: x.Service, Partition: p, Node: id}] = true
+			}
+		}
+	}
+	services := make(map[string]metadata.Service)
+	for _, svc := range c.Known().Services() {
+		services[svc.Name] = svc
+	}
+	return func(x metadata.Copy) bool {
+		svc := services[x.Service]
+		neverRan := slices.Contains(svc.Missing, x.Node) && !slices.Contains(svc.Idle, x.Node)
+		return lacks[x] || neverRan
+	}
+}
+
+// refuseLoss rejects changes that would lose data. It is called unless the operator has accepted
+// the loss.
+func (c *Cluster) refuseLoss(ctx context.Context, st *metadata.State, changes []metadata.Change) error {
+	var forced []string
+	for i := range changes {
+		if changes[i].Kind == metadata.ChangeRemoveService {
+			return wire.Errorf(wire.DataLoss, "%s", strings.Join(c.removalLosses(c.Known(), changes, c.askSizes(ctx)), "; "))
+		}
+		if changes[i].Forces() {
+			forced = append(forced, changes[i].Words(c.name))
+		}
+	}
+	if len(forced) == 0 {
+		return nil
+	}
+	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: c.replicas(), Lacks: c.incompleteCopies(ctx)})
+	if len(lost) == 0 {
+		return nil
+	}
+	return wire.Errorf(wire.DataLoss, "%s: %s", strings.Join(forced, ", "), strings.Join(lost, "; "))
 }

@@ -2,9 +2,12 @@ package routing
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -12,9 +15,6 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
-
-// hedgeAfter is how long a replica may take before another one is asked too.
-const hedgeAfter = 30 * time.Millisecond
 
 // readTurn is how many consecutive reads prefer the same peers, so that a batch shares its writes.
 const readTurn = 64
@@ -48,7 +48,6 @@ type read struct {
 	closed   bool
 	held     int // bytes charged to the budget for the local reply
 	text     []byte
-	hedging  *time.Timer // nil until a hedge is scheduled
 }
 
 // read coordinates a query from slot me.
@@ -84,24 +83,9 @@ func (o *operation) read(me int) {
 func (q *read) start() {
 	q.want, q.replies = q.need, q.room[:0]
 	q.askReplicas()
-	q.hedgeLater()
-}
-
-// hedgeLater has one more replica asked after hedgeAfter, if the read is still open then.
-func (q *read) hedgeLater() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.closed && q.next < q.n && !q.o.r.Off.Has(fastpath.Hedges) {
-		q.hedging = time.AfterFunc(hedgeAfter, q.hedge)
+	if q.canHedge(0) && !q.o.r.Off.Has(fastpath.Hedges) {
+		q.o.r.hedges.add(q)
 	}
-}
-
-func (q *read) hedge() {
-	q.mu.Lock()
-	q.want++
-	q.mu.Unlock()
-	q.askReplicas()
-	q.hedgeLater()
 }
 
 // choose fills order with this node and the other readable slots that are up,
@@ -198,7 +182,10 @@ func (q *read) ask(i int) {
 	if h.Slot = uint8(i); q.isFallback(i) {
 		node, h.Flags, call.For = q.fallbacks[i], wire.FlagFallback, string(node)
 	}
-	done := wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { q.answered(i, node, code, epoch, body) })
+	done := func(f wire.Frame, err error) {
+		code, epoch, body := cluster.Outcome(f, err)
+		q.answered(i, node, code, epoch, body)
+	}
 	if q.isFallback(i) {
 		q.o.ask(node, h, wire.AppendCall(nil, &call), q.o.deadline, done)
 		return
@@ -265,4 +252,69 @@ func (q *read) keep(reply []byte) bool {
 		q.held = len(reply)
 	}
 	return !q.closed
+}
+
+// Replicas usually agree. A coordinator that has one long reply sends its digest with the next read, and a
+// replica with the same reply only confirms it.
+//
+//	body of an OpRead with FlagDigest: xxHash64 u64 | length u32 | call
+//	answer, if it is OK: empty if the digest matches; else 1 u8 | reply
+const (
+	digestFrom = 1 << 10 // the shortest reply, in bytes, that is worth hashing at both ends
+	digestSize = 12
+	digestElse = 1
+)
+
+func appendDigest(dst, reply []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, xxhash.Sum64(reply))
+	return binary.BigEndian.AppendUint32(dst, uint32(len(reply)))
+}
+
+// own is this node's long reply to a read, and its digest. The digest is computed before the
+// reply is passed to code that may change it.
+type own struct {
+	reply  []byte
+	digest []byte
+}
+
+// expand returns the receiver of the answer to o's digest. It passes the full reply to done.
+func (o own) expand(done func(wire.Frame, error)) func(wire.Frame, error) {
+	return func(f wire.Frame, err error) {
+		switch {
+		case err != nil || f.Code != wire.OK:
+		case len(f.Body) == 0:
+			f.Body = o.reply
+		case f.Body[0] == digestElse:
+			f.Body = f.Body[1:]
+		default:
+			f.Code, f.Body = wire.Internal, message("the answer to a digest has the unknown form %d", f.Body[0])
+		}
+		done(f, err)
+	}
+}
+
+// comparer replies to a digest read.
+type comparer struct {
+	to     wire.Replier
+	digest [digestSize]byte
+}
+
+// cutDigest strips the digest from body, and returns the receiver for the reply.
+func cutDigest(to wire.Replier, body []byte) (wire.Replier, []byte, error) {
+	if len(body) < digestSize {
+		return to, nil, wire.ErrBody
+	}
+	return &comparer{to, [digestSize]byte(body)}, body[digestSize:], nil
+}
+
+// Reply implements wire.Replier.
+func (c *comparer) Reply(code wire.Code, epoch uint64, body []byte) {
+	if code == wire.OK {
+		if string(appendDigest(nil, body)) == string(c.digest[:]) {
+			body = nil
+		} else {
+			body = append([]byte{digestElse}, body...)
+		}
+	}
+	c.to.Reply(code, epoch, body)
 }

@@ -39,6 +39,7 @@ type Router struct {
 	Meter meter.Meter // of the requests that have ended
 
 	repairs readRepair
+	hedges  hedges
 	writes  writeBatcher
 	load    load
 	waits   waits
