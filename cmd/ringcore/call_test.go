@@ -44,7 +44,7 @@ func tally() testcluster.Option {
 func TestCallAndSteerAService(t *testing.T) {
 	simulate(t, 1, node.Config{Partitions: 8, WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
 		for _, x := range [][2]string{
-			{"add a/b 2", "2"}, {"add a/b 3", "5"}, {"add .. -", "7"}, {"get a/b", "5"}, {"keys", "2"},
+			{"add a/b 2", "2"}, {"add a/b 3 --idempotency-key x", "5"}, {"add a/b 3 --idempotency-key x", "5"}, {"add .. -", "7"}, {"get a/b", "5"}, {"keys", "2"},
 		} {
 			if got := rc.input("7\n").ok(strings.Fields("call tally " + x[0])...); got != x[1] {
 				t.Errorf("call tally %s: %s, want %s", x[0], got, x[1])

@@ -181,6 +181,18 @@ func TestServicesAnswerOverHTTP(t *testing.T) {
 	}, withBank)
 }
 
+func TestIdempotencyKeyOverHTTP(t *testing.T) {
+	story(t, 3, node.Config{WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster) {
+		wantAnswer(t, c, "POST bank/deposit/ann", `{"n":5}`, 200, `{"n":5}`, "Idempotency-Key", "first")
+		c.Kill(c.LeaderOf("bank", "", "ann"))
+		wantAnswer(t, c, "POST bank/deposit/ann", `{ "n": 5 }`, 200, `{"n":5}`, "Idempotency-Key", `"first"`)
+		wantAnswer(t, c, "POST bank/deposit/ann", `{"n":6}`, 400, "idempotency key", "Idempotency-Key", "first")
+		wantAnswer(t, c, "POST bank/deposit/ann", `{"n":5}`, 400, "empty", "Idempotency-Key", "")
+		wantAnswer(t, c, "POST bank/deposit/ann", `{"n":5}`, 200, `{"n":10}`, "Idempotency-Key", "second")
+		wantAnswer(t, c, "POST register/set/k", `1`, 400, "does not support", "Idempotency-Key", "first")
+	}, withBank)
+}
+
 func TestQueryIsFollowedOverHTTP(t *testing.T) {
 	story(t, 3, node.Config{WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster) {
 		wantAnswer(t, c, "POST bank/deposit/ann", "", 400, "only queries", "Accept", "text/event-stream")
@@ -252,7 +264,7 @@ func TestRolesOnServiceCalls(t *testing.T) {
 
 func TestMethodsAreCounted(t *testing.T) {
 	story(t, 2, node.Config{WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster) {
-		wantAnswer(t, c, "POST bank/deposit/ann", `{"n":1}`, 200, "")
+		wantAnswer(t, c, "POST bank/deposit/ann", `{"n":1}`, 200, "", "Idempotency-Key", "first")
 		for i := range 20 {
 			if _, err := deposit.Do(t.Context(), c.Node(i%2), "ann", amount{-9}); !errors.Is(err, errOverdrawn) {
 				t.Fatal(err)
