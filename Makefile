@@ -160,7 +160,7 @@ soak-nodes: ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle
 
 browser: ## test the web console with headless Chromium and axe-core, installing them if possible
 	admin/console/testdata/chromium.sh
-	RINGCORE_BROWSER=1 RINGCORE_AXE="$$(admin/console/testdata/axe.sh)" $(GO) test -count=1 -timeout 20m -run '^TestConsole(Login)?$$' -v $(TESTFLAGS) ./admin/console/
+	RINGCORE_BROWSER=1 RINGCORE_AXE="$$(admin/console/testdata/axe.sh)" $(GO) test -count=1 -timeout 20m -run '^TestConsole(Login|Service)?$$' -v $(TESTFLAGS) ./admin/console/
 
 screenshots: ## save every page of the web console at 3 and 20 nodes into SHOTS (dist/screenshots); NODES=3 or 20 for one size
 	admin/console/testdata/chromium.sh
