@@ -26,6 +26,11 @@
 //
 // A vnode with hooks or fields embeds Methods in a type of its own.
 //
+// # Timers, messages and tasks
+//
+// A command can leave work for later, which happens if and only if it commits: [Command.At] sets a timer,
+// [Command.Send] runs a command at another key, and a [Task] calls another system.
+//
 // # Services without a leader
 //
 // To let any replica take writes, use [BlindMethods], where the newest write wins, with

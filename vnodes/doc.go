@@ -6,8 +6,8 @@
 //
 // A plain vnode is exact with any number of replicas: the partition's leader runs all commands, and
 // a majority stores their writes before the reply. Only records are replicated. So keep state in
-// records, take the time from [Tx.Now], and store deadlines for [Tx.Passed] instead of starting
-// timers. Fields may cache records: the vnode is replaced when they change under it, as after a restore
+// records, take the time from [Tx.Now], and leave later work to [Tx.At], [Tx.Send] and
+// [Tx.Start]. Fields may cache records: the vnode is replaced when they change under it, as after a restore
 // or a change of leader. Hooks run on followers too.
 //
 // # What most services need
@@ -28,6 +28,7 @@
 //   - less work: [CoverPruner] skips partitions, [PromptCommander] and [Invalidator] lower latency, and
 //     [PureQuerier] is for more data than memory
 //   - HTTP, OpenAPI and metrics by method: [Describer]
+//   - calls to other systems: [Tasker]
 //   - restoring backups: [Placer], [Restorer]
 //   - lifecycle: [Leader], [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
 //     [HandoffCanceller]

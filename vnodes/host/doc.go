@@ -10,9 +10,11 @@
 //
 // The work is done by packages under internal. Each imports only those of the rows below it:
 //
-//	exact, handoff, hints, repair   the four parts; none imports another
+//	exact, handoff, hints, repair,  the parts; none imports another
+//	deferred
 //	transfer                        streams and jobs that carry records between nodes
 //	slot                            the table of slots, and the vnodes with their workers
+//	hidden                          the toolkit's own records: timers, messages, tasks
 //	env                             configuration, files, goroutines
 //	service, journal, clock         a service's code; durable notes; stamps
 //
