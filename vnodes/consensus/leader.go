@@ -71,8 +71,12 @@ func (r *Replica) Propose(time uint64, data []byte) uint64 {
 // within SafeLease after it, unless this one steps down.
 func (r *Replica) Confirmed() time.Duration { return r.lead.confirmed }
 
-// Confirm makes this leader contact the members, so that Confirmed reaches t.
-func (r *Replica) Confirm(t time.Duration) { r.lead.wanted = max(r.lead.wanted, t) }
+// Confirm makes a leader contact the members, so that Confirmed reaches t. Other replicas ignore it.
+func (r *Replica) Confirm(t time.Duration) {
+	if r.lead != nil {
+		r.lead.wanted = max(r.lead.wanted, t)
+	}
+}
 
 // Copies is the number of voters that have stored this leader's entry at index.
 func (r *Replica) Copies(index uint64) (n int) {

@@ -143,3 +143,12 @@ func TestSpareFollowerGetsEntriesInBatches(t *testing.T) {
 		t.Errorf("without the other follower: %s", w)
 	}
 }
+
+// A host decides to renew its lease, and the replica may step down before it does.
+func TestConfirmOfAFollowerSendsNothing(t *testing.T) {
+	w := newLedWorld(3, 0)
+	w.nodes[b].r.Confirm(1)
+	if w.take(step{wait, 0, 0}); len(w.network) > 0 || w.nodes[b].r.Leads() {
+		t.Errorf("%d messages: %s", len(w.network), w)
+	}
+}

@@ -172,11 +172,7 @@ func (g *group) command(w waiter, term uint64, view *slot.View) {
 	c := g.v.RunLogged(r, view)
 	defer c.Release()
 	if c.NoRoom {
-		g.advance(func() {
-			if g.core.Leads() { // it may have stepped down while the command ran
-				g.core.Confirm(g.uptime()) // so that a retry passes if the followers have room again
-			}
-		})
+		g.advance(func() { g.core.Confirm(g.uptime()) }) // so that a retry passes if the followers have room again
 		r.Reply(c.Code, g.Epoch(), c.Reply)
 		return
 	}
