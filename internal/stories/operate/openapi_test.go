@@ -85,7 +85,6 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 			walk.call(apiCall{node: alone, method: "GET", path: path, want: 200})
 		}
 		banker := c.Join(testcluster.Alone, withBank)
-		time.Sleep(time.Second) // it takes up its capabilities
 		for _, call := range apiServices(banker) {
 			walk.call(call)
 		}
