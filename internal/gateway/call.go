@@ -70,6 +70,14 @@ func (g *Gateway) Follow(ctx context.Context, c *admin.MethodCall) iter.Seq2[[]b
 	}
 }
 
+// contain, deferred, turns a panic of a service's code into an error. Followers and coverage queries run that code on
+// goroutines that net/http does not recover.
+func contain(err *error, code wire.Code, what string) {
+	if p := recover(); p != nil {
+		*err = wire.Errorf(code, "%s panicked: %v", what, p)
+	}
+}
+
 // arguments reads JSON strictly into the endpoint's type. Nothing is its zero value.
 func arguments(e *vnodes.Endpoint, text []byte) (any, error) {
 	args := reflect.New(e.Args)
@@ -82,7 +90,8 @@ func arguments(e *vnodes.Endpoint, text []byte) (any, error) {
 }
 
 // encode makes the call that a Go caller would make with the same arguments.
-func encode(e *vnodes.Endpoint, c *admin.MethodCall) (wire.Call, error) {
+func encode(e *vnodes.Endpoint, c *admin.MethodCall) (_ wire.Call, err error) {
+	defer contain(&err, wire.Internal, "the encoding of the arguments")
 	call, marshal := e.Call, e.Encode
 	args, err := arguments(e, c.Args)
 	if err != nil {
@@ -108,6 +117,7 @@ func encode(e *vnodes.Endpoint, c *admin.MethodCall) (wire.Call, error) {
 
 // decode turns a reply into JSON; unreadable is the code of its failure.
 func decode(e *vnodes.Endpoint, reply []byte, unreadable wire.Code) (text []byte, err error) {
+	defer contain(&err, unreadable, "the method ran, and the decoding of its reply")
 	switch {
 	case e.Decode != nil:
 		v := reflect.New(e.Reply).Interface()
@@ -146,7 +156,10 @@ func (g *Gateway) aggregate(ctx context.Context, c *admin.MethodCall, e *vnodes.
 // cover returns the function that runs a service's coverage queries.
 func (g *Gateway) cover(service string) vnodes.CoverFunc {
 	return func(ctx context.Context, body []byte, r wire.Quorum, emit func(vnodes.Item) error) error {
-		result, err := g.node.Cover(ctx, service, body, dataplane.CoverOptions{R: r}, func(it dataplane.CoverItem) error { return emit(it.Item) })
+		result, err := g.node.Cover(ctx, service, body, dataplane.CoverOptions{R: r}, func(it dataplane.CoverItem) (err error) {
+			defer contain(&err, wire.Internal, "the handling of an item")
+			return emit(it.Item)
+		})
 		if err == nil && !result.Complete {
 			return wire.Errorf(wire.Unavailable, "partitions %v of service %s could not be read", result.Missing, service)
 		}
