@@ -82,10 +82,19 @@ func (m *Map) shows(h *header, e *entry) bool {
 	return !h.deleted(e) && (e.expires == 0 || !m.Passed(time.UnixMicro(int64(e.expires))))
 }
 
+// maxRereads is how often Get starts again because a command may have overtaken it.
+const maxRereads = 8
+
 // Get returns the value under key.
 func (m *Map) Get(key []byte) ([]byte, bool, error) {
 	h := m.header() // first: beside commands, a later one may lack the cut of an entry that was read before its removal
-	if e := m.entry(atFirst + string(key)); m.shows(h, &e) {
+	e := m.entry(atFirst + string(key))
+	// A generation above the header's is that of a cut made meanwhile or, if it stays so, of an earlier header.
+	for n := 0; n < maxRereads && e.generation > h.generation && h.deleted(&e); n++ {
+		h = m.header()
+		e = m.entry(e.at)
+	}
+	if m.shows(h, &e) {
 		return e.value, true, m.Tx.Err()
 	}
 	return nil, false, m.Tx.Err()

@@ -2,6 +2,7 @@ package hidden
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -22,6 +23,7 @@ type mapHost struct {
 	records          btree.Map[string, vnodes.Record]
 	now              time.Time
 	scanned, written int
+	afterRead        func() // runs once, after the next record is read
 }
 
 func newMapHost(t *testing.T) *mapHost { return &mapHost{t: t, now: time.Unix(1e9, 0)} }
@@ -31,6 +33,10 @@ func (h *mapHost) Passed(at time.Time) bool { return !h.now.Before(at) }
 
 func (h *mapHost) Record(key []byte) (vnodes.Record, bool, error) {
 	r, ok := h.records.Get(string(key))
+	if fn := h.afterRead; fn != nil {
+		h.afterRead = nil
+		fn()
+	}
 	return r, ok, nil
 }
 
@@ -174,6 +180,30 @@ func TestMapLikeModel(t *testing.T) {
 		if left := h.records.Keys(); len(left) != 2 {
 			t.Fatalf("seed %d: %d records are left beside those of the neighbours: %q", seed, len(left)-2, left[:min(len(left), 5)])
 		}
+	}
+}
+
+// A query finds a key that a command overwrites, after a cut elsewhere, between its reads of header and entry.
+func TestMapGetBesideCut(t *testing.T) {
+	const half = 2 * batchEntries
+	h := newMapHost(t)
+	m := h.open("k")
+	for i := range 2 * half {
+		h.must(m.Put(point(i), nil, time.Time{}))
+	}
+	h.must(m.DeleteRange(nil, point(half)))
+	h.must(m.Put(point(1), []byte("old"), time.Time{}))
+	h.afterRead = func() {
+		h.must(m.DeleteRange(point(half), nil))
+		h.must(m.Put(point(1), []byte("new"), time.Time{}))
+	}
+	if got, ok, err := h.open("k").Get(point(1)); !ok || err != nil {
+		t.Errorf("got %q, %v, %v", got, ok, err)
+	}
+	// An entry from an earlier header, whose clock was ahead, stays deleted.
+	m.Tx.Put(m.key(atFirst+string(point(2))), append(binary.AppendUvarint(nil, m.header().generation+1), 0))
+	if _, ok, err := m.Get(point(2)); ok || err != nil {
+		t.Errorf("an entry in a cut: %v, %v", ok, err)
 	}
 }
 
