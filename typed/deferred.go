@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/idempotency"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -14,7 +15,7 @@ import (
 // If the command fails, it is undone and tried again, ten times in about ten minutes, while later ones pass it.
 // Then, or at once after a [Permanent] error, it is parked until an operator retries or drops it.
 func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
-	body, err := encode(c.Codec, c.Name, args)
+	body, err := c.withOnce(encode(c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
@@ -25,12 +26,20 @@ func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
 // At sets a timer: the command runs for the key of tx, exactly once and not before when. It replaces that key's timer
 // of the same name, and tx.Cancel(name) deletes it. Failures are as with Send.
 func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) error {
-	body, err := own(tx, c.Service, c.Codec, c.Name, args)
+	body, err := c.withOnce(own(tx, c.Service, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
 	tx.At(name, when, body)
 	return tx.Err()
+}
+
+// withOnce adds the idempotency key, if c has one, to the result of encode.
+func (c Command[A, R]) withOnce(body []byte, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	return idempotency.Wrap(c.once, body)
 }
 
 // own is encode for a method that must belong to the service of tx.
@@ -65,7 +74,7 @@ func (c Command[A, R]) take(service string, args A) ([]byte, error) {
 	if c.Service != service {
 		return nil, ringcore.Errorf(ringcore.CodeBadRequest, "%s belongs to service %q, and must belong to that of its task, %q", c.Name, c.Service, service)
 	}
-	return encode(c.Codec, c.Name, args)
+	return c.withOnce(encode(c.Codec, c.Name, args))
 }
 
 // Task declares work that may block, such as a call to another system: with an A it makes an R.
