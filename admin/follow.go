@@ -57,7 +57,7 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	case first.err != nil && !answersQuery(first.err):
 		problem.Write(w, r, first.err)
 	default:
-		_ = relay(s, []followed{first}, results, s.followed) // the client has gone
+		_ = relay(s, []followed{first}, results, func(f followed) error { return a.streams.followed(s, f) }) // the client has gone
 	}
 }
 
@@ -67,16 +67,28 @@ func answersQuery(err error) bool {
 	return ok && slices.Contains([]wire.Code{wire.NotFound, wire.Refused, wire.Conflict, wire.Unmet, wire.ServiceError}, e.Code)
 }
 
-func (s stream) followed(f followed) error {
+// followed sends a result. A large one waits for room among those of the other streams.
+func (all *streamSet) followed(s stream, f followed) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case f.err != nil:
 		return s.event("event: problem", problem.From(f.err))
 	}
-	line := bytes.NewBufferString("data: ")
+	if size := int64(min(len(f.reply), allChanges)); size > smallChange {
+		if err := all.sending.Acquire(s.ctx, size); err != nil {
+			return err
+		}
+		defer all.sending.Release(size)
+	}
+	line := bytes.NewBuffer(make([]byte, 0, len("data: \n\n")+len(f.reply)))
+	line.WriteString("data: ")
 	if err := json.Compact(line, f.reply); err != nil {
 		return err
 	}
-	return s.send(line.String() + "\n\n")
+	line.WriteString("\n\n")
+	if err := s.write(line.Bytes()); err != nil {
+		return err
+	}
+	return s.rc.Flush()
 }

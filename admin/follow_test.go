@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+)
+
+// oneReply is a gateway whose followed queries end after that reply.
+type oneReply struct {
+	Gateway
+	reply string
+}
+
+func (g oneReply) Follow(context.Context, *MethodCall) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) { yield([]byte(g.reply), nil) }
+}
+
+// A large reply waits for room among those of the other streams, even one that is larger than all the room.
+func TestFollowWaitsForRoom(t *testing.T) {
+	for _, size := range []int{10, smallChange, allChanges} {
+		synctest.Test(t, func(t *testing.T) {
+			reply := `"` + strings.Repeat("x", size) + `"`
+			a := &api{streams: newStreamSet()}
+			a.Gateway = oneReply{reply: reply + "\n"}
+			a.streams.sending.TryAcquire(allChanges)
+			w := httptest.NewRecorder()
+			go a.serveFollow(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil), &MethodCall{Method: &MethodView{Kind: kindQuery}})
+			synctest.Wait()
+			if sent := strings.Contains(w.Body.String(), "data:"); sent != (size < smallChange) {
+				t.Errorf("%d bytes without room: sent is %v", size, sent)
+			}
+			a.streams.sending.Release(allChanges)
+			synctest.Wait()
+			if !strings.HasSuffix(w.Body.String(), "\n\ndata: "+reply+"\n\n") || !a.streams.sending.TryAcquire(allChanges) {
+				t.Errorf("%d bytes with room: not sent, or the room is not given back", size)
+			}
+		})
+	}
+}
