@@ -437,3 +437,41 @@ func TestDeferredCallsWaitForTheCapability(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogOfSlowCommandsIsWorkedOff(t *testing.T) {
+	const n = 128
+	for _, kind := range []string{"timers", "messages", "results"} {
+		t.Run(kind, func(t *testing.T) {
+			d := &diary{task: func(context.Context, typed.Run, string) (string, error) { return "", nil }}
+			d.check = func(*ringcore.Tx, string) error { time.Sleep(400 * time.Millisecond); return nil }
+			testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+				d.run(t, c, "k", func(tx *ringcore.Tx) error {
+					for i := range n {
+						switch kind {
+						case "timers":
+							tx.Fail(note.At(tx, fmt.Sprint(i), time.Time{}, ""))
+						case "messages":
+							tx.Fail(note.Send(tx, "k", ""))
+						default:
+							tx.Fail(work.Start(tx, ""))
+						}
+					}
+					return nil
+				})
+				time.Sleep(time.Minute)
+				wantNotes(t, c, "k", make([]string, n)...)
+			})
+		})
+	}
+}
+
+func TestSoleReplicaCommitsACallThatOutlastsTheDeadline(t *testing.T) {
+	d := &diary{check: func(*ringcore.Tx, string) error { time.Sleep(6 * time.Second); return nil }}
+	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		d.run(t, c, "k", func(tx *ringcore.Tx) error {
+			return errors.Join(note.At(tx, "", time.Time{}, "timer"), note.Send(tx, "k", "message"))
+		})
+		time.Sleep(time.Minute)
+		wantNotes(t, c, "k", "timer", "message")
+	})
+}

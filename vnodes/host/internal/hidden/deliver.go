@@ -66,7 +66,7 @@ func (q Calls) Serve(r Runner, body []byte) ([]byte, error) {
 func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 	last := q.number(inbox)
 	before := last
-	for len(messages) > 0 && !r.Full() {
+	for over := turn(r); len(messages) > 0 && !over(); {
 		if len(messages) < 8 {
 			return nil, wire.ErrBody
 		}

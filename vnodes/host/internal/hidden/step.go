@@ -28,6 +28,21 @@ const (
 	batchBytes = 64 << 10
 )
 
+// turnTime is how long calls are begun in one turn, so that slow ones are committed well before the deadline.
+const turnTime = 50 * time.Millisecond
+
+// turn returns a function that reports whether a series of calls must end here. Its first call is never too late.
+func turn(r Runner) (over func() bool) {
+	var began time.Time
+	return func() bool {
+		if began.IsZero() {
+			began = time.Now()
+			return r.Full()
+		}
+		return r.Full() || time.Since(began) > turnTime
+	}
+}
+
 // Step is one command of a partition's leader that moves its deferred calls on.
 type Step struct {
 	// Lanes says where to look: no call of a lane is earlier than its time. Do moves each time on to the lane's first
@@ -37,7 +52,7 @@ type Step struct {
 	Outcomes  []Outcome       // of tasks; Do leaves those that it has not taken
 	Send      []Lane          // the outboxes to take a batch from
 	Running   map[uint64]bool // the Identity of the tasks that run, or whose outcome waits
-	Room      int             // for more tasks
+	Room      int             // for more tasks, once all Outcomes are taken
 
 	Batches [][]Call // to deliver, each from one outbox
 	Start   []Call   // tasks to run
@@ -64,12 +79,13 @@ func (s *Step) Do(q Calls, r Runner) error {
 			q.Tx.Put(c.Lane.head(), appendID(nil, max(c.ID, q.number(c.Lane.head()))))
 		}
 	}
-	for ; len(s.Outcomes) > 0 && !r.Full(); s.Outcomes = s.Outcomes[1:] {
+	for over := turn(r); len(s.Outcomes) > 0 && !over(); s.Outcomes = s.Outcomes[1:] {
 		if err := q.finishTask(r, &s.Outcomes[0]); err != nil {
 			return err
 		}
 		gone[s.Outcomes[0].Task.Identity()] = true
 	}
+	s.Room -= len(s.Outcomes) // these keep their places
 	for _, l := range s.Send {
 		if err := s.pickBatch(q, l); err != nil {
 			return err
@@ -153,10 +169,10 @@ func (s *Step) runDue(q Calls, r Runner) error {
 	if err != nil || len(calls) == 0 {
 		return err
 	}
-	more := len(calls) > stepCalls || size >= MaxBody
+	more, over := len(calls) > stepCalls || size >= MaxBody, turn(r)
 	for i := range calls {
 		s.Lanes[Queue] = calls[i].Time
-		if r.Full() || !q.Tx.Passed(time.UnixMicro(int64(calls[i].Time))) {
+		if over() || !q.Tx.Passed(time.UnixMicro(int64(calls[i].Time))) {
 			return nil
 		}
 		c, there, err := q.take(calls[i].RecordKey()) // an earlier call may have cancelled it

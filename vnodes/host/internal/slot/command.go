@@ -91,9 +91,9 @@ func (x *running) execute() (err error) {
 		return err
 	case x.tx.err() != nil:
 		err = x.tx.err()
-	case err == nil && (v.Late(r) || r.Caller != nil && r.Caller.Forsaken() && (restores || !v.Service.Reads(r.Call.Body))):
+	case err == nil && !forCalls(r) && (v.Late(r) || r.Caller != nil && r.Caller.Forsaken() && (restores || !v.Service.Reads(r.Call.Body))):
 		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
-		// now, would overwrite what was written since.
+		// now, would overwrite what was written since. Deferred calls run once however often they are tried.
 		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
 	case err == nil:
 		v.notice(x.tx.writes, true)
