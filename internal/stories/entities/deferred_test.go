@@ -475,3 +475,28 @@ func TestSoleReplicaCommitsACallThatOutlastsTheDeadline(t *testing.T) {
 		wantNotes(t, c, "k", "timer", "message")
 	})
 }
+
+func TestLargeTasksThatFailTogetherAreParked(t *testing.T) {
+	const n = 16
+	var end chan struct{}
+	d := &diary{task: func(context.Context, typed.Run, string) (string, error) {
+		<-end
+		return "", typed.Permanent(errors.New("as told"))
+	}}
+	d.check = func(*ringcore.Tx, string) error { // the outcomes gather while this step runs
+		close(end)
+		time.Sleep(10 * time.Millisecond)
+		return nil
+	}
+	testcluster.Simulate(t, 3, config(3, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		end = make(chan struct{})
+		for range n {
+			d.run(t, c, "k", func(tx *ringcore.Tx) error { return work.Start(tx, strings.Repeat("x", 600<<10)) })
+		}
+		d.run(t, c, "k", func(tx *ringcore.Tx) error { return note.At(tx, "", tx.Now().Add(time.Second), "") })
+		time.Sleep(5 * time.Second)
+		if left := counted(c); left.Tasks != 0 || left.Parked < n {
+			t.Errorf("left: %+v", left)
+		}
+	})
+}

@@ -79,11 +79,14 @@ func (s *Step) Do(q Calls, r Runner) error {
 			q.Tx.Put(c.Lane.head(), appendID(nil, max(c.ID, q.number(c.Lane.head()))))
 		}
 	}
-	for over := turn(r); len(s.Outcomes) > 0 && !over(); s.Outcomes = s.Outcomes[1:] {
+	for over, size := turn(r), 0; len(s.Outcomes) > 0 && size < MaxBody && !over(); s.Outcomes = s.Outcomes[1:] {
 		if err := q.finishTask(r, &s.Outcomes[0]); err != nil {
 			return err
 		}
 		gone[s.Outcomes[0].Task.Identity()] = true
+		if s.Outcomes[0].Err != nil { // the task is stored again
+			size += len(s.Outcomes[0].Task.Body)
+		}
 	}
 	s.Room -= len(s.Outcomes) // these keep their places
 	for _, l := range s.Send {
