@@ -500,3 +500,17 @@ func TestLargeTasksThatFailTogetherAreParked(t *testing.T) {
 		}
 	})
 }
+
+// An older node passes on a client's flags that it does not know.
+func TestDeliveryWaitsForTheCapability(t *testing.T) {
+	cfg := config(1, new(diary).vnode)
+	cfg.Hold = map[string]int{host.DeferredCapability: 0}
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		const from, id, owner, cmd = "\x00\x00\x00\x00\x00\x00", "\x00\x00\x00\x00\x00\x00\x00\x01", "\x00\x01k", "\x01x"
+		call := wire.Call{Key: []byte("k"), Flags: wire.CallDeliver, Body: []byte("D" + from + id + owner + cmd)}
+		_, err := c.Node(0).Command(t.Context(), service, call)
+		if !errors.Is(err, ringcore.ErrNotSupported) || !strings.Contains(err.Error(), "upgrade all members") {
+			t.Error(err)
+		}
+	})
+}

@@ -185,7 +185,7 @@ func (x *running) runForCalls() (err error) {
 	q, r := hidden.Calls{Tx: tx, Partitions: x.v.Service.Partitions}, &nested{x: x}
 	if own, ok := x.r.Caller.(ownCommand); ok {
 		err = own(q, r)
-	} else {
+	} else if err = x.tx.checkHidden("messages"); err == nil { // an older node passes on a client's CallDeliver
 		x.reply, err = q.Serve(r, x.r.Call.Body)
 	}
 	return err
