@@ -514,3 +514,33 @@ func TestDeliveryWaitsForTheCapability(t *testing.T) {
 		}
 	})
 }
+
+func TestLackingMethodIsAwaitedForAnHour(t *testing.T) {
+	lacking := ringcore.Errorf(wire.NotSupported, "there is no such command here")
+	d := &diary{task: func(context.Context, typed.Run, string) (string, error) { return "", lacking }}
+	d.check = func(_ *ringcore.Tx, text string) error {
+		if text == "new" {
+			return lacking
+		}
+		return nil
+	}
+	cfg := config(1, d.vnode)
+	cfg.Storage = "memory"
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		d.run(t, c, "t", func(tx *ringcore.Tx) error {
+			return errors.Join(note.Send(tx, "k", "new"), note.Send(tx, "k", "behind"), work.Start(tx, ""),
+				note.At(tx, "", tx.Now().Add(time.Hour), "new")) // its hour begins when it is due
+		})
+		time.Sleep(59 * time.Minute)
+		wantNotes(t, c, "k")
+		time.Sleep(21 * time.Minute)
+		wantNotes(t, c, "k", "behind")
+		if parked := parkedCalls(t, c); len(parked) != 1 || parked[0].Kind != "task" {
+			t.Errorf("parked after 80 minutes: %+v", parked)
+		}
+		time.Sleep(50 * time.Minute)
+		if parked := parkedCalls(t, c); len(parked) != 3 {
+			t.Errorf("parked in the end: %+v", parked)
+		}
+	})
+}

@@ -76,7 +76,7 @@ func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) 
 	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: hex.EncodeToString(sum[:16]), Attempt: c.Tries + 1}
 	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
 	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
-	if failure := o.Err; failure != nil && c.Final(failure) {
+	if failure := o.Err; failure != nil && c.Final(failure, r.Now()) {
 		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil {
 			o.Then, o.Err = cmd, nil
 		}

@@ -80,9 +80,9 @@ func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 			continue
 		}
 		failed, err := r.Run(c.Owner, c.Body)
-		if lacking(failed) && last == before { // it keeps its place, and the sender tries again
+		if waits := lacking(failed, id, q.Tx.Now()); waits && last == before { // it keeps its place, and the sender tries again
 			return nil, failed
-		} else if lacking(failed) {
+		} else if waits {
 			break
 		}
 		if failed != nil && err == nil {

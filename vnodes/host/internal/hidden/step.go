@@ -1,6 +1,7 @@
 package hidden
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"strings"
@@ -216,27 +217,33 @@ func (q Calls) run(r Runner, c *Call) error {
 }
 
 // Final reports whether a call that has failed with err is not tried again.
-func (c *Call) Final(err error) bool {
-	return !lacking(err) && c.Kind != Chore && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
+func (c *Call) Final(err error, now time.Time) bool {
+	return !lacking(err, c.ID, now) && c.Kind != Chore && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
 }
 
 // lacking reports whether err says that this version of the program lacks a method or service. That ends with an
-// upgrade, and is no failure of the call.
-func lacking(err error) bool {
-	return errors.Is(err, &wire.Error{Code: wire.NotSupported}) && !errors.Is(err, bridge.ErrPermanent)
+// upgrade, and is no failure of a call whose id, which is a time, is less than lackingTime ago.
+func lacking(err error, id uint64, now time.Time) bool {
+	return errors.Is(err, &wire.Error{Code: wire.NotSupported}) && !errors.Is(err, bridge.ErrPermanent) &&
+		id > Time(now.Add(-lackingTime))
 }
 
-// lackingPause is the time between the tries of a call whose method is lacking.
-const lackingPause = 10 * time.Second
+const (
+	lackingTime  = time.Hour
+	lackingPause = 10 * time.Second // between the tries that do not count
+)
 
 // retry puts a call that has failed back into its lane, for a later time, or parks it.
 func (q Calls) retry(c *Call, why error) error {
 	now, text := q.Tx.Now(), why.Error()
+	if c.Tries == 0 && c.Error == "" && c.Kind != Task && c.Kind != Chore {
+		c.ID = 0 // a new one dates its first failure: a timer may have been set long ago
+	}
 	c.Error = strings.ToValidUTF8(text[:min(len(text), maxError)], "")
 	switch c.Lane = c.home(); {
-	case lacking(why), c.Kind == Chore:
+	case lacking(why, cmp.Or(c.ID, Time(now)), now), c.Kind == Chore:
 		c.Time = Time(now.Add(lackingPause))
-	case c.Final(why):
+	case c.Final(why, now):
 		c.Lane, c.Time, c.Tries = parked, Time(now), c.Tries+1
 	default:
 		c.Time, c.Tries = Time(now.Add(time.Second<<c.Tries)), c.Tries+1
