@@ -544,3 +544,49 @@ func TestLackingMethodIsAwaitedForAnHour(t *testing.T) {
 		}
 	})
 }
+
+func TestCommandThatFindsItsDataCorruptIsParked(t *testing.T) {
+	d := &diary{check: func(tx *ringcore.Tx, text string) error {
+		if text == "bad" {
+			tx.Fail(ringcore.Errorf(wire.Corrupt, "a record does not parse"))
+		}
+		return nil
+	}}
+	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		d.run(t, c, "k", func(tx *ringcore.Tx) error {
+			return errors.Join(note.At(tx, "", time.Time{}, "bad"), note.Send(tx, "k", "bad"), note.Send(tx, "k", "good"))
+		})
+		time.Sleep(10 * time.Minute)
+		wantNotes(t, c, "k", "good")
+		if parked := parkedCalls(t, c); len(parked) != 2 {
+			t.Errorf("parked: %+v", parked)
+		}
+	})
+}
+
+func TestTimerThatNeedsRoomHoldsUpNoOthers(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		d := new(diary)
+		testcluster.Simulate(t, replicas, config(replicas, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+			d.run(t, c, "k", func(tx *ringcore.Tx) error { tx.Put([]byte("old"), nil); return nil })
+			var runs atomic.Int32
+			d.run(t, c, "k", func(tx *ringcore.Tx) error {
+				d.mu.Lock()
+				defer d.mu.Unlock()
+				d.acts = append(d.acts, func(tx *ringcore.Tx) error { runs.Add(1); tx.Delete([]byte("old")); return nil })
+				due := tx.Now().Add(time.Minute)
+				return errors.Join(note.At(tx, "put", due, "rung"), act.At(tx, "delete", due, len(d.acts)-1))
+			})
+			for _, n := range c.Nodes() {
+				c.FillDisk(n)
+			}
+			time.Sleep(11 * time.Minute)
+			if left := counted(c); runs.Load() != 1 || left.Timers == 0 || left.Parked != 0 {
+				t.Errorf("on %d full disks: %d deletions, and left: %+v", replicas, runs.Load(), left)
+			}
+			c.Heal()
+			time.Sleep(time.Minute)
+			wantNotes(t, c, "k", "rung")
+		})
+	}
+}

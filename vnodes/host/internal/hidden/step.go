@@ -15,7 +15,7 @@ import (
 // Runner runs deferred commands, as parts of the command that is running.
 type Runner interface {
 	// Run runs a command of the service, and keeps its writes unless it fails. An error that is not the command's
-	// fault, such as a full disk, is fatal: nothing of the running command must be stored.
+	// fault, such as a full disk, is fatal: it does not count as a try.
 	Run(o Owner, cmd []byte) (failed, fatal error)
 	// Full reports whether the remaining calls must be left to the next command.
 	Full() bool
@@ -210,6 +210,10 @@ func (q Calls) finishTask(r Runner, o *Outcome) error {
 // run runs a command that is in no lane, and has it tried again if it fails.
 func (q Calls) run(r Runner, c *Call) error {
 	failed, fatal := r.Run(c.Owner, c.Body)
+	if errors.Is(fatal, &wire.Error{Code: wire.DiskFull}) { // the calls behind it may make room
+		c.Lane, c.Time = Queue, Time(q.Tx.Now().Add(lackingPause))
+		return q.put(c)
+	}
 	if failed == nil || fatal != nil {
 		return fatal
 	}

@@ -216,8 +216,10 @@ func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 	})
 	parent.room = t.room
 	if err := t.err(); err != nil {
-		switch env.AsError(err).Code {
-		case wire.DiskFull, wire.Corrupt, wire.Moved, wire.Unavailable:
+		switch e := env.AsError(err); {
+		case e.Code == wire.DiskFull:
+			fatal = e
+		case e.Code == wire.Moved, e.Code == wire.Unavailable, errors.Is(err, storage.ErrCorrupt): // not a value that does not parse
 			fatal = err
 		}
 	}
