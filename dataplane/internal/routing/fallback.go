@@ -72,6 +72,9 @@ func (o *operation) serveAsFallback() {
 	case o.slots[0].Node != owner || o.info.N != 1:
 		o.finish(wire.Moved, message("node %s does not own partition %d alone", owner, o.part))
 	case o.r.Reachable(owner):
+		// Without a connection, this node goes by gossip, which takes seconds to notice a crash. A ping that fails
+		// marks the owner down in time for the caller's next try.
+		o.r.Peers.Send(owner, wire.Header{Op: wire.OpPing}, nil, o.deadline, func(wire.Frame, error) {})
 		o.finish(wire.OwnerUp, message("node %s can be reached from its fallback", owner))
 	default:
 		o.runAsFallback(o.call)
