@@ -9,8 +9,7 @@ import (
 
 // DeclaredError is an error with a code and an HTTP status that a service's author has chosen. It travels as
 // a ServiceError whose message starts with both, so that older nodes and clients pass it on:
-//
-//	lot_closed (409): the text of the error
+// "lot_closed (409): the text of the error".
 type DeclaredError struct {
 	Code   string // 1 to 64 of a-z, 0-9 and _, a letter first
 	Status int    // 400 to 599
