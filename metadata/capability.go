@@ -208,10 +208,21 @@ func (s *State) adoptions(cs []Capability) []Command {
 	}
 	var use []Command
 	for _, c := range cs {
-		onFirstUse := c.Name == MetadataCapability || c.Name == ExactCapability
-		if version := s.Common(c.Name); c.Lasting && !onFirstUse && version > s.Used[c.Name] {
+		if version := s.Common(c.Name); c.Lasting && version > s.Used[c.Name] && s.adopts(c.Name) {
 			use = append(use, useCommand(c.Name, version))
 		}
 	}
 	return use
+}
+
+// DeferredCapability stands for the hidden records of services, such as timers. kv has none, so a cluster that
+// runs nothing else does not adopt it, and still admits older nodes.
+const DeferredCapability = "deferred"
+
+// adopts reports whether a lasting capability goes into use as soon as all members have it.
+func (s *State) adopts(name string) bool {
+	if name == DeferredCapability {
+		return slices.ContainsFunc(s.Services(), func(svc Service) bool { return svc.Name != "kv" })
+	}
+	return name != MetadataCapability && name != ExactCapability // these wait for their first use
 }

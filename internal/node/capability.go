@@ -10,7 +10,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
-	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -55,7 +54,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 	all := append([]metadata.Capability{
 		metadata.Metadata(),
 		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
-		{Name: host.DeferredCapability, Newest: 1, Lasting: true},
+		{Name: metadata.DeferredCapability, Newest: 1, Lasting: true},
 		{Name: view.BackupCapability, Newest: 1},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: codec.ProgramCapability, Newest: 2},

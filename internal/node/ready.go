@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/metadata"
-	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // Ready waits until the node serves; if it joins a cluster, until the join has
@@ -77,5 +76,6 @@ func (n *Node) notify() {
 // program's first command could not use a map or set a timer.
 func (c *core) adoptionPending() bool {
 	st := c.meta.State()
-	return len(st.Members) == 1 && st.Common(metadata.MetadataCapability) >= 2 && st.Common(host.DeferredCapability) > st.Used[host.DeferredCapability]
+	return len(c.n.cfg.Services) > 0 && len(st.Members) == 1 &&
+		st.Common(metadata.MetadataCapability) >= 2 && st.Common(metadata.DeferredCapability) > st.Used[metadata.DeferredCapability]
 }

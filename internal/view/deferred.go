@@ -13,6 +13,8 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/idempotency"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -73,7 +75,7 @@ func (c *Cluster) eachDeferred(ctx context.Context, service string, q admin.Defe
 		return false, wire.Errorf(wire.Unavailable, "this node does not run service %s: ask one that does; ringcore service list names them", service)
 	}
 	exact := slices.ContainsFunc(c.Vnodes.Deferred(), func(d host.DeferredStatus) bool { return d.Service == service })
-	if !exact || c.Capability(host.DeferredCapability) < 1 {
+	if !exact || c.Capability(metadata.DeferredCapability) < 1 {
 		return true, nil // it cannot have any
 	}
 	result, err := c.Router.Cover(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
@@ -117,7 +119,8 @@ func (c *Cluster) deferredCall(service string, call *host.DeferredCall) admin.De
 		target, _ := c.Vnodes.Service(call.To)
 		shown.Service = cmp.Or(target.Name, "(unknown)")
 	}
-	if name, args, ok := wire.CutBytes(call.Body); ok && utf8.Valid(name) { // as package typed encodes a call
+	_, body, _ := idempotency.Cut(call.Body)
+	if name, args, ok := wire.CutBytes(body); ok && utf8.Valid(name) { // as package typed encodes a call
 		if shown.Method = string(name); len(args) <= maxArgsShown && json.Valid(args) {
 			shown.Args = args
 		}

@@ -14,9 +14,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// DeferredCapability is in use once all members know timers, messages, tasks and the other hidden records.
-const DeferredCapability = hidden.Capability
-
 // DeferredStatus counts the deferred calls of a service, in this node's share of its partitions.
 type DeferredStatus = deferred.Status
 

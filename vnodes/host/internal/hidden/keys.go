@@ -10,7 +10,7 @@ import (
 )
 
 // Capability is in use once all members know hidden records.
-const Capability = "deferred"
+const Capability = "deferred" // metadata.DeferredCapability
 
 // Prefix begins the key of every hidden record, and End is the first key after them.
 const (
