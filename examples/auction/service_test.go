@@ -1,16 +1,19 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
 )
 
 func TestLotIsSoldThoughItsLeaderDies(t *testing.T) {
-	cfg := ringcore.Config{Services: services(chargeCard), WithoutKV: true}
+	pays := func(context.Context, typed.Run, Bid) (none, error) { return none{}, nil }
+	cfg := ringcore.Config{Services: services(pays), WithoutKV: true}
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		ctx, leader := t.Context(), c.Leader("auction", "lot-7")
 		if _, err := open.Do(ctx, leader, "lot-7", Offer{Seller: "sam", Seconds: 60}); err != nil {
