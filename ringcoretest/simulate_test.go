@@ -114,11 +114,12 @@ func TestSkewClockMovesTheTimeOfCommands(t *testing.T) {
 	t.Parallel()
 	cfg := ringcore.Config{Services: []ringcore.Service{{Name: "clock", New: func(ringcore.Partition) ringcore.Vnode { return clock{} }}}}
 	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
-		c.SkewClock(c.Node(0), time.Hour)
-		time.Sleep(time.Second)
+		const ahead = 5 * time.Second
+		c.SkewClock(c.Node(0), ahead)
+		time.Sleep(10 * ahead)
 		var now time.Time
 		reply, err := c.Node(0).Command(t.Context(), "clock", key)
-		if err := errors.Join(err, now.UnmarshalText(reply)); err != nil || time.Until(now).Round(time.Second) != time.Hour {
+		if err := errors.Join(err, now.UnmarshalText(reply)); err != nil || time.Until(now).Round(100*time.Millisecond) != ahead {
 			t.Errorf("the node is ahead by %v: %v", time.Until(now), err)
 		}
 	})
