@@ -108,8 +108,12 @@ func TestExactBucketWithAFullDisk(t *testing.T) {
 		awaitCheck(t, full, "disk", false)
 		c.Fill(keys, "v")
 		refuses(3, "the disk has")
+		refused := c.LeaderOf("kv", bucket, testcluster.Key(0))
 		c.Crash(n1)
 		c.WantFilled(keys, "v", n2)
+		if refused == n1 { // a leader learns of a full disk from a refused entry, which then goes into the reserve
+			c.Put(testcluster.Key(0), "v0")
+		}
 		refuses(0, "disk_full")
 		c.WantFilled(keys, "v", n2)
 		c.Heal()
