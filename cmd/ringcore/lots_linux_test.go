@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -33,7 +34,7 @@ func startLots(t *testing.T) *lotsCluster {
 		c.add()
 	}
 	awaitHealthy(t, "", c.nodes)
-	uses(t, c.node, map[string]int{host.DeferredCapability: 1})
+	uses(t, c.node, map[string]int{metadata.DeferredCapability: 1})
 	c.connect()
 	t.Cleanup(c.disconnect)
 	return c

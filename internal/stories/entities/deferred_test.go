@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -429,7 +430,7 @@ func TestDeferredCallsAreRefusedWithTheCause(t *testing.T) {
 func TestDeferredCallsWaitForTheCapability(t *testing.T) {
 	d := new(diary)
 	cfg := config(1, d.vnode)
-	cfg.Hold = map[string]int{host.DeferredCapability: 0}
+	cfg.Hold = map[string]int{metadata.DeferredCapability: 0}
 	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		err := d.try(t, c, "k", func(tx *ringcore.Tx) error { return note.Send(tx, "k", "") })
 		if !errors.Is(err, ringcore.ErrNotSupported) || !strings.Contains(err.Error(), "upgrade all members") {
@@ -504,7 +505,7 @@ func TestLargeTasksThatFailTogetherAreParked(t *testing.T) {
 // An older node passes on a client's flags that it does not know.
 func TestDeliveryWaitsForTheCapability(t *testing.T) {
 	cfg := config(1, new(diary).vnode)
-	cfg.Hold = map[string]int{host.DeferredCapability: 0}
+	cfg.Hold = map[string]int{metadata.DeferredCapability: 0}
 	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		const from, id, owner, cmd = "\x00\x00\x00\x00\x00\x00", "\x00\x00\x00\x00\x00\x00\x00\x01", "\x00\x01k", "\x01x"
 		call := wire.Call{Key: []byte("k"), Flags: wire.CallDeliver, Body: []byte("D" + from + id + owner + cmd)}
