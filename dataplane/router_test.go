@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -53,7 +54,7 @@ func TestPartsWorkTogether(t *testing.T) {
 		for _, id := range []ring.NodeID{"a", "b"} {
 			who, n, yes := Identity{ClusterID: "c", NodeID: id}, &oneOwner{name: id}, func(ring.NodeID) bool { return true }
 			peers := NewPeers(PeersConfig{
-				Identity: who, Resolve: func(node ring.NodeID) (string, bool) { return string(node), true },
+				Identity: who, Logger: slog.New(slog.DiscardHandler), Resolve: func(node ring.NodeID) (string, bool) { return string(node), true },
 				Connect: func(_ context.Context, addr string) (net.Conn, error) {
 					near, far := net.Pipe()
 					servers[addr].ServeConn(far)
