@@ -203,13 +203,10 @@ func (s *State) fits(m *Member) string {
 // adoptions are the commands that put lasting capabilities in use which all members have
 // by now.
 func (s *State) adoptions(cs []Capability) []Command {
-	if s.Common(MetadataCapability) < 2 {
-		return nil // there are members that would not know the command
-	}
 	var use []Command
 	for _, c := range cs {
-		if version := s.Common(c.Name); c.Lasting && version > s.Used[c.Name] && s.adopts(c.Name) {
-			use = append(use, useCommand(c.Name, version))
+		if c.Lasting && s.Adopts(c.Name) {
+			use = append(use, useCommand(c.Name, s.Common(c.Name)))
 		}
 	}
 	return use
@@ -219,9 +216,14 @@ func (s *State) adoptions(cs []Capability) []Command {
 // runs nothing else does not adopt it, and still admits older nodes.
 const DeferredCapability = "deferred"
 
-// adopts reports whether a lasting capability goes into use as soon as all members have it.
-func (s *State) adopts(name string) bool {
-	if name == DeferredCapability {
+// Adopts reports whether the leader is about to put a newer version of a lasting capability in use.
+func (s *State) Adopts(name string) bool {
+	switch {
+	case s.Common(MetadataCapability) < 2: // there are members that would not know the command
+		return false
+	case s.Common(name) <= s.Used[name]:
+		return false
+	case name == DeferredCapability:
 		return slices.ContainsFunc(s.Services(), func(svc Service) bool { return svc.Name != "kv" })
 	}
 	return name != MetadataCapability && name != ExactCapability // these wait for their first use

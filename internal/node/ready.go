@@ -76,6 +76,5 @@ func (n *Node) notify() {
 // program's first command could not use a map or set a timer.
 func (c *core) adoptionPending() bool {
 	st := c.meta.State()
-	return len(c.n.cfg.Services) > 0 && len(st.Members) == 1 &&
-		st.Common(metadata.MetadataCapability) >= 2 && st.Common(metadata.DeferredCapability) > st.Used[metadata.DeferredCapability]
+	return len(st.Members) == 1 && st.Adopts(metadata.DeferredCapability)
 }
