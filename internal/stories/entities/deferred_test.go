@@ -232,6 +232,7 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 	var mu sync.Mutex
 	var runs []typed.Run
 	var cancelled atomic.Bool
+	handedOver := 0
 	d := &diary{task: func(ctx context.Context, run typed.Run, text string) (string, error) {
 		mu.Lock()
 		runs = append(runs, run)
@@ -245,7 +246,13 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 		case 2:
 			return "", errors.New("as told")
 		}
-		time.Sleep(20 * time.Second)
+		select {
+		case <-time.After(20 * time.Second):
+		case <-ctx.Done(): // the first leader after an election may hand over
+			mu.Lock()
+			defer mu.Unlock()
+			handedOver++
+		}
 		return text, nil
 	}}
 	testcluster.Simulate(t, 3, config(3, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
@@ -264,8 +271,9 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		first := typed.Run{Key: "k", ID: runs[0].ID, Attempt: 1}
-		if second := (typed.Run{Key: "k", ID: first.ID, Attempt: 2}); first.ID == "" || !slices.Equal(runs, []typed.Run{first, first, second}) {
-			t.Errorf("runs: %+v", runs)
+		seconds := slices.Repeat([]typed.Run{{Key: "k", ID: first.ID, Attempt: 2}}, 1+handedOver)
+		if first.ID == "" || handedOver > 1 || !slices.Equal(runs, append([]typed.Run{first, first}, seconds...)) {
+			t.Errorf("runs, with %d hand-overs: %+v", handedOver, runs)
 		}
 	})
 }
