@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -151,6 +152,7 @@ func TestTimersRunInOrderAndOnTime(t *testing.T) {
 }
 
 func TestTimersNeedNoCaller(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for name, fault := range map[string]func(c *testcluster.Cluster){
 		"the leader is gone": func(c *testcluster.Cluster) { c.Kill(c.LeaderOf(service, "", "k")) },
 		"all lose power": func(c *testcluster.Cluster) {
@@ -486,6 +488,7 @@ func TestSoleReplicaCommitsACallThatOutlastsTheDeadline(t *testing.T) {
 }
 
 func TestLargeTasksThatFailTogetherAreParked(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	const n = 16
 	var end chan struct{}
 	d := &diary{task: func(context.Context, typed.Run, string) (string, error) {
@@ -525,6 +528,7 @@ func TestDeliveryWaitsForTheCapability(t *testing.T) {
 }
 
 func TestLackingMethodIsAwaitedForAnHour(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	lacking := ringcore.Errorf(wire.NotSupported, "there is no such command here")
 	d := &diary{task: func(context.Context, typed.Run, string) (string, error) { return "", lacking }}
 	d.check = func(_ *ringcore.Tx, text string) error {
@@ -574,6 +578,7 @@ func TestCommandThatFindsItsDataCorruptIsParked(t *testing.T) {
 }
 
 func TestTimerThatNeedsRoomHoldsUpNoOthers(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for _, replicas := range []int{1, 3} {
 		d := new(diary)
 		testcluster.Simulate(t, replicas, config(replicas, d.vnode), func(t *testing.T, c *testcluster.Cluster) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -71,6 +72,7 @@ func (w *terms) awaitOpen(t *testing.T, want int32) {
 }
 
 func TestLeadRebuildsFields(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	var w terms
 	eachLayout(t, w.vnode, func(t *testing.T, c *testcluster.Cluster, replicas int) {
 		enrolled := 0

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -111,6 +112,7 @@ func awaitLive(t testing.TB, c *testcluster.Cluster, replicas, most int) {
 }
 
 func TestMap(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	eachLayout(t, series, func(t *testing.T, c *testcluster.Cluster, replicas int) {
 		want(t, "own writes", do(t, c, record, "k", span{To: 1500}), ends{0, 1499, 1500})
 		want(t, "another key", do(t, c, record, "k2", span{From: 7, To: 9}), ends{7, 8, 2})

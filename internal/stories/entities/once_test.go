@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -60,6 +61,7 @@ func TestIdempotencyKey(t *testing.T) {
 
 // Callers repeat every call until they have had two replies, whatever fails. Each counts once.
 func TestIdempotencyKeyUnderFaults(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	eachLayout(t, wallet, func(t *testing.T, c *testcluster.Cluster, _ int) {
 		caller := typed.Client(c.Client(client.Config{}))
 		var stop atomic.Bool
