@@ -12,8 +12,11 @@ import (
 // identically: see the rules in docs/versions.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
-	newestCommand  = 5 // of those that this version understands, and of State.Format
+	newestCommand  = 6 // of those that this version understands, and of State.Format
 )
+
+// ElasticVersion is the metadata version that brought resizes, archives and standbys.
+const ElasticVersion = 6
 
 // The operations of a Command. They lie in raft's log: append only.
 const (
