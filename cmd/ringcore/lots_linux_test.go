@@ -34,7 +34,7 @@ func startLots(t *testing.T) *lotsCluster {
 		c.add()
 	}
 	awaitHealthy(t, "", c.nodes)
-	uses(t, c.node, map[string]int{metadata.DeferredCapability: 1})
+	uses(t, c.node, map[string]int{metadata.DeferredCapability: 2})
 	c.connect()
 	t.Cleanup(c.disconnect)
 	return c

@@ -54,7 +54,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 	all := append([]metadata.Capability{
 		metadata.Metadata(),
 		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
-		{Name: metadata.DeferredCapability, Newest: 1, Lasting: true},
+		{Name: metadata.DeferredCapability, Newest: 2, Lasting: true},
 		{Name: view.BackupCapability, Newest: 1},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: codec.ProgramCapability, Newest: 2},

@@ -66,7 +66,8 @@ func (m *Manager) Place(service string, key []byte, from ring.Partition, fromQ, 
 		return 0, wire.Errorf(wire.NotFound, "service %s is not registered on this node", service)
 	}
 	if svc.Plain && hidden.Is(key) {
-		return m.placeHidden(service, key, from, fromQ, q)
+		p, _ := hidden.Place(key, from, fromQ, m.env.Rings.Ring(), q)
+		return p, nil
 	}
 	bucket, addressed := "", key
 	if pl, ok := svc.Proto.(vnodes.Placer); ok {

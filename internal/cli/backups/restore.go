@@ -230,16 +230,9 @@ func recordCheck(set *backup.Set, s admin.BackupService, view *admin.BackupView)
 				Hint: fmt.Sprintf("first run ringcore bucket set %s exact=true", base.ShellWord(string(bucket))),
 			}
 		}
-	case s.Name != codec.Service && set.Partitions != view.Partitions:
+	case s.PlacedByKey && set.Partitions != view.Partitions:
 		return func(part int, it *wire.Item) error {
-			if host.IsMessage(it.Key) {
-				return &base.Failure{
-					Code: base.ExitRefused,
-					Err:  fmt.Errorf("nothing was restored: service %s has messages on their way, which could run twice in a cluster of %d partitions", s.Name, view.Partitions),
-					Hint: fmt.Sprintf("restore into a cluster of %d partitions, or make a backup when no message is pending", set.Partitions),
-				}
-			}
-			if !s.PlacedByKey || host.PlacedByKey(it.Key, ring.Partition(part), set.Partitions) {
+			if host.PlacedByKey(it.Key, ring.Partition(part), set.Partitions) {
 				return nil
 			}
 			return &base.Failure{

@@ -5,16 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/backup"
+	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
@@ -22,7 +25,6 @@ var (
 	arm   = typed.Command[time.Duration, none]{Service: service, Name: "arm"}
 	mark  = typed.Command[int, none]{Service: service, Name: "mark", Internal: true}
 	chore = typed.Task[int, int]{Service: service, Name: "chore", Then: mark}
-	post  = typed.Command[none, none]{Service: service, Name: "post"}
 	drop  = typed.Command[none, none]{Service: service, Name: "drop"}
 )
 
@@ -44,9 +46,6 @@ func armed(release <-chan struct{}) func() ringcore.Vnode {
 				case <-ctx.Done():
 				}
 				return 0, ctx.Err()
-			}),
-			post.By(func(tx *ringcore.Tx, _ none) (none, error) {
-				return none{}, typed.Command[none, none]{Service: service, Name: "missing"}.Send(tx, "other", none{})
 			}),
 			drop.By(func(tx *ringcore.Tx, _ none) (none, error) { tx.Cancel("t"); return none{}, nil }),
 		)
@@ -128,14 +127,55 @@ func TestRestoreOverDeletedRange(t *testing.T) {
 	})
 }
 
-func TestRestoreRefusesMessagesInAnotherRing(t *testing.T) {
-	testcluster.Simulate(t, 1, config(1, armed(nil)), func(t *testing.T, c *testcluster.Cluster) {
-		dir := filepath.Join(testenv.MemoryDir(t), "backup")
-		do(t, c, post, "k", none{})
-		c.Must(c.TryBackup(c.Node(0), dir, ""))
-		c.WantError(c.TryRestore(c.Join(testcluster.Alone, partitions(16)), dir), "messages on their way", "one of 8")
-		c.Must(c.TryRestore(c.Join(testcluster.Alone), dir))
-	})
+// Messages that wait in a backup run once and in order, before the later ones of their sender. They were sent at the
+// same instant, so those of partitions that are joined have the same IDs.
+func TestRestoreOfPendingMessages(t *testing.T) {
+	const senders = 12
+	for _, q := range []int{8, 16, 64} {
+		t.Run(fmt.Sprint(q, " partitions"), func(t *testing.T) {
+			var open atomic.Bool
+			d := &diary{check: func(*ringcore.Tx, string) error {
+				if !open.Load() {
+					return wire.Errorf(wire.NotSupported, "not yet")
+				}
+				return nil
+			}}
+			cfg := config(1, d.vnode)
+			cfg.Partitions = 16
+			testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+				send := func(texts ...string) {
+					testcluster.ForEach(t, senders, func(i int) error {
+						return d.try(t, c, testcluster.Key(i), func(tx *ringcore.Tx) (err error) {
+							for _, text := range texts {
+								err = errors.Join(err, note.Send(tx, "target", fmt.Sprint(i, " ", text)))
+							}
+							return err
+						})
+					})
+				}
+				dir := filepath.Join(testenv.MemoryDir(t), "backup")
+				send("a", "b")
+				c.Must(c.TryBackup(c.Node(0), dir, ""))
+				c.Forget(c.Node(0))
+				c.Join(testcluster.Alone, partitions(q))
+				c.Settle()
+				c.Must(c.TryRestore(c.Node(0), dir))
+				send("c")
+				want(t, "pending", counted(c).Messages, 3*senders)
+				open.Store(true)
+				time.Sleep(5 * time.Second)
+				got := make(map[string]string)
+				for _, e := range do(t, c, read, "target", none{}) {
+					sender, text, _ := strings.Cut(e.Text, " ")
+					got[sender] += text
+				}
+				for i := range senders {
+					want(t, fmt.Sprint("the messages of sender ", i), got[fmt.Sprint(i)], "abc")
+				}
+				want(t, "left", counted(c), host.DeferredStatus{})
+			})
+		})
+	}
 }
 
 func TestVnodetest(t *testing.T) {

@@ -28,6 +28,7 @@ const (
 type news struct {
 	any        bool
 	search     bool // the slot's file may have calls that nobody has told of
+	recount    bool // and its counts may be wrong
 	leads      bool
 	lanes      map[hidden.Lane]uint64
 	deliveries []delivery
@@ -45,12 +46,13 @@ type runner struct {
 	news                     news
 	firstTimer, firstMessage uint64 // for Status; 0 if there is none
 
-	lanes  map[hidden.Lane]uint64 // as in hidden.Step
-	search bool
-	leads  bool      // the last step has run here
-	elect  bool      // and if not, no leader was known
-	pause  time.Time // no step before this
-	wait   system.Backoff
+	lanes   map[hidden.Lane]uint64 // as in hidden.Step
+	search  bool
+	recount bool
+	leads   bool      // the last step has run here
+	elect   bool      // and if not, no leader was known
+	pause   time.Time // no step before this
+	wait    system.Backoff
 
 	outboxes  map[hidden.Lane]*outbox
 	delivered []hidden.Call // to be deleted by the next step
@@ -97,7 +99,7 @@ func (r *runner) takeNews() bool {
 			r.firstMessage = min(cmp.Or(r.firstMessage, t), t)
 		}
 	}
-	ended := r.Ctx.Err() != nil || r.stopped() || !n.any && !r.search && len(r.lanes) == 0
+	ended := r.Ctx.Err() != nil || r.stopped() || !n.any && !r.search && !r.recount && len(r.lanes) == 0
 	if ended {
 		delete(d.runners, r.v)
 	}
@@ -111,6 +113,7 @@ func (r *runner) takeNews() bool {
 			r.tasks.next = min(cmp.Or(r.tasks.next, t), t)
 		}
 	}
+	r.recount = r.recount || n.recount
 	if r.search = r.search || n.search; n.leads && !r.leads {
 		r.leads, r.pause = true, time.Time{}
 	}
@@ -136,7 +139,7 @@ func (r *runner) stopped() bool {
 
 // untilDue is the time until there is something to do.
 func (r *runner) untilDue() time.Duration {
-	if r.search || len(r.delivered) > 0 || r.tasks != nil && len(r.tasks.outcomes) > 0 {
+	if r.search || r.recount || len(r.delivered) > 0 || r.tasks != nil && len(r.tasks.outcomes) > 0 {
 		return 0
 	}
 	wait, now := longestSleep, r.Now()
@@ -173,6 +176,7 @@ func (r *runner) try() {
 	if e != nil && e.Code == wire.NotLeader {
 		// Asking for an election while a leader is known could depose one that is merely idle.
 		r.leads, r.elect, r.delivered, r.pause = false, e.Message == "", nil, time.Now().Add(recheck)
+		r.recount = r.recount && r.elect // a leader counts by itself
 		r.stopTasks()
 		return
 	}
@@ -194,6 +198,9 @@ func (r *runner) look() error {
 		found, err := hidden.Lanes(r.v.Store.Ascend)
 		for l, t := range found {
 			lower(r.lanes, l, t)
+		}
+		if _, counted, _ := r.v.Store.Get([]byte(hidden.StateKey)); !counted && len(found) > 0 { // see hidden.Place
+			r.recount = true
 		}
 		r.search = err != nil
 		return err
@@ -225,7 +232,7 @@ func (r *runner) step() error {
 			return err
 		}
 	}
-	s := &hidden.Step{Lanes: maps.Clone(r.lanes), Delivered: r.delivered, Room: tasksAtOnce}
+	s := &hidden.Step{Lanes: maps.Clone(r.lanes), Delivered: r.delivered, Room: tasksAtOnce, Recount: r.recount}
 	s.Send, _ = r.sendable()
 	if r.tasks != nil {
 		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)
@@ -234,7 +241,7 @@ func (r *runner) step() error {
 	if err := r.v.RunOwn(r.Ctx, r.elect, s.Do); err != nil {
 		return err
 	}
-	r.lanes, r.leads, r.elect = s.Lanes, true, false
+	r.lanes, r.leads, r.elect, r.recount = s.Lanes, true, false, false
 	for i := range r.delivered {
 		r.outbox(r.delivered[i].Lane).deleted = r.delivered[i].ID
 	}

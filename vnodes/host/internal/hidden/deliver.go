@@ -10,22 +10,42 @@ import (
 
 // The body of a command with wire.CallDeliver is one of
 //
-//	'D' service u32 | partition u16 | messages   each: id u64 | owner | uvarint len, command
+//	'D' service u32 | partition u16 | messages   each: number u64 | owner | uvarint len, command
 //	'R' key                                      retries the parked call under key
 //	'X' key                                      drops it
 //
-// The reply to 'D' is the id of the last message from that partition that has run, u64.
+// The reply to 'D' is the number of the last message from that partition that has run, u64.
 const (
 	opDeliver = 'D'
 	opRetry   = 'R'
 	opDrop    = 'X'
 )
 
+// head is the last message that an outbox has delivered and deleted.
+//
+//	id u64 | number u64, if it differs
+type head struct{ id, number uint64 }
+
+func (q Calls) head(l Lane) (h head) {
+	if value, _ := q.Tx.Get(l.headKey()); len(value) >= 8 {
+		h = head{binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[len(value)-8:])}
+	}
+	return h
+}
+
+func (q Calls) setHead(l Lane, h head) {
+	value := appendID(nil, h.id)
+	if h.number != h.id {
+		value = appendID(value, h.number)
+	}
+	q.Tx.Put(l.headKey(), value)
+}
+
 // Delivery returns the command that delivers a batch of messages from partition p of a service.
 func Delivery(service uint32, p ring.Partition, batch []Call) wire.Call {
 	body := pairKey(opDeliver, service, p)[len(Prefix):]
 	for i := range batch {
-		body = wire.AppendBytes(batch[i].Owner.append(appendID(body, batch[i].ID)), batch[i].Body)
+		body = wire.AppendBytes(batch[i].Owner.append(appendID(body, batch[i].Number)), batch[i].Body)
 	}
 	return wire.Call{Bucket: batch[0].Bucket, Key: batch[0].Key, Flags: wire.CallDeliver, Body: body}
 }
@@ -35,7 +55,7 @@ func Delivered(batch []Call, reply []byte) []Call {
 	if len(reply) != 8 {
 		return nil
 	}
-	if i := slices.IndexFunc(batch, func(c Call) bool { return c.ID > binary.BigEndian.Uint64(reply) }); i >= 0 {
+	if i := slices.IndexFunc(batch, func(c Call) bool { return c.Number > binary.BigEndian.Uint64(reply) }); i >= 0 {
 		return batch[:i]
 	}
 	return batch
@@ -64,7 +84,10 @@ func (q Calls) Serve(r Runner, body []byte) ([]byte, error) {
 // deliver runs the messages that are newer than the inbox says. A sender begins each batch with its oldest message,
 // so none is skipped.
 func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
-	last := q.number(inbox)
+	var last uint64
+	if value, _ := q.Tx.Get(inbox); len(value) == 8 {
+		last = binary.BigEndian.Uint64(value)
+	}
 	before := last
 	for over := turn(r); len(messages) > 0 && !over(); {
 		if len(messages) < 8 {

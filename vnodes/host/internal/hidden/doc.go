@@ -16,5 +16,5 @@
 // A [Map] is an owner's ordered records (map.go). Its header says which are deleted (mapheader.go), and calls in the
 // queue remove those and the expired ones (chore.go). restore.go brings all this back from a backup.
 //
-// keys.go has the stored format.
+// keys.go has the stored format, and place.go says where each record belongs in a ring of another size.
 package hidden

@@ -1,7 +1,6 @@
 package hidden
 
 import (
-	"bytes"
 	"encoding/binary"
 	"time"
 
@@ -9,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Capability is in use once all members know hidden records.
+// Capability is in use once all members know hidden records. From version 2 on, a message names its sender's position.
 const Capability = "deferred" // metadata.DeferredCapability
 
 // Prefix begins the key of every hidden record, and End is the first key after them.
@@ -24,15 +23,15 @@ func Is(key []byte) bool { return len(key) >= len(Prefix) && string(key[:len(Pre
 // After Prefix, a key has one of these tags and what follows it. Integers are big-endian, and times count
 // microseconds since 1970. An owner is "uvarint len, bucket | uvarint len, key". A call's value is in [Call.value].
 const (
-	tagHead   = 'h' // service u32 | partition u16                             the id of the last message delivered there
-	tagInbox  = 'i' // service u32 | partition u16                             the id of its last message that has run
-	tagMap    = 'm' // owner | uvarint len, name | position                    see map.go
-	tagName   = 'n' // owner | name                                            a timer's due u64 | id u64
-	tagOutbox = 'o' // service u32 | partition u16 | id u64 | id u64 | owner   a message for that partition
-	tagParked = 'p' // since u64 | id u64 | owner                              a call that has failed for good
-	tagQueue  = 'q' // due u64 | id u64 | owner                                a call that runs here
-	tagState  = 's' //                                                         see state
-	tagTask   = 't' // due u64 | id u64 | owner                                a task
+	tagHead   = 'h' // service u32 | partition u16                                        see head
+	tagInbox  = 'i' // service u32 | partition u16                                        the number of its last message that has run
+	tagMap    = 'm' // owner | uvarint len, name | position                               see map.go
+	tagName   = 'n' // owner | name                                                       a timer's due u64 | id u64
+	tagOutbox = 'o' // service u32 | partition u16 | id u64 | id u64 | owner | from u16   a message for that partition
+	tagParked = 'p' // since u64 | id u64 | owner                                         a call that has failed for good
+	tagQueue  = 'q' // due u64 | id u64 | owner                                           a call that runs here
+	tagState  = 's' //                                                                    see state
+	tagTask   = 't' // due u64 | id u64 | owner                                           a task
 )
 
 // Lane is the common beginning of the keys of calls that wait in line.
@@ -60,8 +59,8 @@ func (l Lane) Target() (service uint32, ok bool) {
 	return binary.BigEndian.Uint32([]byte(l[len(outboxes):])), true
 }
 
-// head is the key of an outbox's head.
-func (l Lane) head() []byte { return append([]byte(Prefix+string(tagHead)), l[len(outboxes):]...) }
+// headKey is the key of an outbox's head.
+func (l Lane) headKey() []byte { return append([]byte(Prefix+string(tagHead)), l[len(outboxes):]...) }
 
 // from is the first key of l at time t or later.
 func (l Lane) from(t uint64) []byte { return binary.BigEndian.AppendUint64([]byte(l), t) }
@@ -120,21 +119,6 @@ func cutOwner(b []byte) (o Owner, rest []byte, ok bool) {
 	return Owner{string(bucket), key}, b, ok1 && ok2
 }
 
-// OwnerOf returns the owner whose partition a hidden record belongs in. It is false for the records that belong to
-// a partition as a whole: its state, inboxes, outboxes and their heads.
-func OwnerOf(key []byte) (o Owner, ok bool) {
-	switch n := laneSize(key); {
-	case n == len(Queue):
-		o, _, ok = cutOwner(key[n+16:])
-	case len(key) > len(Prefix) && (key[len(Prefix)] == tagName || key[len(Prefix)] == tagMap):
-		o, _, ok = cutOwner(key[len(Prefix)+1:])
-	}
-	return o, ok
-}
-
-// IsMessage reports whether key is that of a message in an outbox.
-func IsMessage(key []byte) bool { return bytes.HasPrefix(key, []byte(outboxes)) }
-
 func nameKey(o Owner, name string) []byte {
 	return append(o.append(append([]byte(Prefix), tagName)), name...)
 }
@@ -161,6 +145,12 @@ type Call struct {
 	Time uint64 // when it is due; of a parked call, since when it is; of a message in an outbox, its ID
 	ID   uint64 // unique in its partition, and rising
 	Owner
+	// From is the first two bytes of the position on the ring from which a message in an outbox was sent. It is empty
+	// in one that was stored under version 1 of the Capability.
+	From []byte
+	// Number is what the target knows a message by, once it is in a batch. It is the ID, unless that is no higher than
+	// the number before: Place can bring the messages of several partitions together.
+	Number uint64
 
 	Kind  Kind
 	Tries int    // that have failed
@@ -174,8 +164,8 @@ func (c *Call) Parked() bool { return c.Lane == parked }
 
 // RecordKey is the key of c's record.
 func (c *Call) RecordKey() []byte {
-	b := append(make([]byte, 0, len(c.Lane)+20+len(c.Bucket)+len(c.Key)), c.Lane...)
-	return c.Owner.append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, c.Time), c.ID))
+	b := append(make([]byte, 0, len(c.Lane)+24+len(c.Bucket)+len(c.Key)), c.Lane...)
+	return append(c.Owner.append(appendID(appendID(b, c.Time), c.ID)), c.From...)
 }
 
 // value is the value of c's record.
@@ -192,14 +182,14 @@ func ParseCall(key, value []byte) (c Call, err error) {
 	if n == 0 || len(value) < 2 {
 		return c, errDamaged
 	}
-	owner, _, ok := cutOwner(key[n+16:])
+	owner, from, ok := cutOwner(key[n+16:])
 	name, rest, ok1 := wire.CutBytes(value[2:])
 	text, rest, ok2 := wire.CutBytes(rest)
 	if !ok || !ok1 || !ok2 {
 		return c, errDamaged
 	}
 	return Call{
-		Lane: Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner,
+		Lane: Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
 		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest,
 	}, nil
 }

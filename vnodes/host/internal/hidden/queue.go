@@ -78,18 +78,29 @@ type Calls struct {
 	Limited bool
 }
 
-// change changes the partition's state. After a restore into another ring it counts the calls anew.
+// Recount counts the calls anew. That is needed after records have arrived without a command of this partition.
+func (q Calls) Recount() error {
+	q.change(q.recount)
+	return q.Tx.Err()
+}
+
+func (q Calls) recount(s *state) {
+	*s = state{lastID: s.lastID, partition: int64(q.Tx.Partition()), partitions: int64(q.Partitions)}
+	q.Tx.Ascend([]byte(outboxes), func(key []byte, r vnodes.Record) bool {
+		if n := laneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
+			s.count(Lane(key[:n]), 1, len(key)+len(r.Value))
+			s.lastID = max(s.lastID, int64(binary.BigEndian.Uint64(key[n+8:])))
+		}
+		return Is(key)
+	})
+}
+
+// change changes the partition's state, which it first makes if Place has dropped it.
 func (q Calls) change(fn func(*state)) {
 	var s state
 	value, _ := q.Tx.Get([]byte(StateKey))
 	if s.parse(value); s.partition != int64(q.Tx.Partition()) || s.partitions != int64(q.Partitions) {
-		s = state{lastID: s.lastID, partition: int64(q.Tx.Partition()), partitions: int64(q.Partitions)}
-		q.Tx.Ascend([]byte(outboxes), func(key []byte, r vnodes.Record) bool {
-			if n := laneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
-				s.count(Lane(key[:n]), 1, len(key)+len(r.Value))
-			}
-			return Is(key)
-		})
+		q.recount(&s)
 	}
 	fn(&s)
 	value = make([]byte, 0, 48)
@@ -99,8 +110,7 @@ func (q Calls) change(fn func(*state)) {
 	q.Tx.Put([]byte(StateKey), value)
 }
 
-// put stores c, and gives it an ID if it has none. IDs follow the time, so that they keep rising after a restore
-// from a backup in which the receiver of a message is newer than its sender.
+// put stores c, and gives it an ID if it has none. IDs follow the time, so that they keep rising after a restore.
 func (q Calls) put(c *Call) (err error) {
 	q.change(func(s *state) {
 		if q.Limited && s.Bytes > MaxPending {
@@ -171,9 +181,9 @@ func (q Calls) Cancel(o Owner, name string) error {
 	return err
 }
 
-// Send adds a message for an owner in partition p of a service.
-func (q Calls) Send(service uint32, p ring.Partition, to Owner, cmd []byte) error {
-	return q.add(Call{Lane: Lane(pairKey(tagOutbox, service, p)), Owner: to, Kind: Message, Body: cmd})
+// Send adds a message for an owner in partition p of a service. from is as in Call.
+func (q Calls) Send(from []byte, service uint32, p ring.Partition, to Owner, cmd []byte) error {
+	return q.add(Call{Lane: Lane(pairKey(tagOutbox, service, p)), Owner: to, From: from, Kind: Message, Body: cmd})
 }
 
 // Start adds a task.

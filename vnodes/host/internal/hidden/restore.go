@@ -31,7 +31,7 @@ type Sieve struct {
 
 // Pass returns the pass of a record. That of a map's entry is final once all records have been seen.
 func (s *Sieve) Pass(key, value []byte) Pass {
-	if !Is(key) || inbox(key) {
+	if !Is(key) {
 		return PassRecords
 	}
 	if c, err := ParseCall(key, value); err == nil && c.Kind != Chore {
@@ -58,8 +58,6 @@ func (s *Sieve) Pass(key, value []byte) Pass {
 	return PassMaps
 }
 
-func inbox(key []byte) bool { return bytes.HasPrefix(key, []byte(Prefix+string(tagInbox))) }
-
 // cutMapKey returns the map that a record belongs to, without its Tx, and the record's position.
 func cutMapKey(key []byte) (m Map, at string, ok bool) {
 	rest, tagged := bytes.CutPrefix(key, []byte(Prefix+string(tagMap)))
@@ -71,12 +69,8 @@ func cutMapKey(key []byte) (m Map, at string, ok bool) {
 // Identity tells the calls of a partition apart. Their IDs may not, once those of several are restored into one.
 func (c *Call) Identity() uint64 { return c.ID ^ xxhash.Sum64(c.Key) ^ 3*xxhash.Sum64String(c.Bucket) }
 
-// Restore stores a hidden record of a backup. records is as in Map.
+// Restore stores a hidden record of a backup, under the key that Place has given it. records is as in Map.
 func (q Calls) Restore(records Records, key, value []byte) error {
-	if inbox(key) {
-		q.Tx.Put(key, value)
-		return q.Tx.Err()
-	}
 	if m, at, ok := cutMapKey(key); ok {
 		m.Tx, m.Records, m.Passed = q.Tx, records, q.Tx.Passed
 		return m.restore(at, value)
@@ -94,8 +88,10 @@ func (q Calls) Restore(records Records, key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	if IsMessage(key) && q.number(c.Lane.head()) >= c.ID { // it has been delivered since the backup
-		q.Tx.Put(c.Lane.head(), appendID(nil, c.ID-1))
+	if _, out := c.Lane.Target(); out {
+		if h := q.head(c.Lane); h.id > c.ID { // it has been delivered since the backup, and runs again under a new number
+			q.setHead(c.Lane, head{c.ID, h.number})
+		}
 	}
 	q.change(func(s *state) { s.lastID = max(s.lastID, int64(c.ID)) })
 	return q.put(&c)

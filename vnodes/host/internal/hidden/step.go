@@ -54,6 +54,7 @@ type Step struct {
 	Send      []Lane          // the outboxes to take a batch from
 	Running   map[uint64]bool // the Identity of the tasks that run, or whose outcome waits
 	Room      int             // for more tasks, once all Outcomes are taken
+	Recount   bool            // see Calls.Recount
 
 	Batches [][]Call // to deliver, each from one outbox
 	Start   []Call   // tasks to run
@@ -70,6 +71,11 @@ type Outcome struct {
 
 // Do runs the step.
 func (s *Step) Do(q Calls, r Runner) error {
+	if s.Recount {
+		if err := q.Recount(); err != nil {
+			return err
+		}
+	}
 	gone := make(map[uint64]bool) // scans do not see this command's deletions
 	for i := range s.Delivered {
 		c := &s.Delivered[i]
@@ -77,7 +83,9 @@ func (s *Step) Do(q Calls, r Runner) error {
 			return err
 		}
 		if i+1 == len(s.Delivered) || s.Delivered[i+1].Lane != c.Lane {
-			q.Tx.Put(c.Lane.head(), appendID(nil, max(c.ID, q.number(c.Lane.head()))))
+			if c.Number > q.head(c.Lane).number { // else an earlier step has done this
+				q.setHead(c.Lane, head{c.ID, c.Number})
+			}
 		}
 	}
 	for over, size := turn(r), 0; len(s.Outcomes) > 0 && size < MaxBody && !over(); s.Outcomes = s.Outcomes[1:] {
@@ -99,14 +107,14 @@ func (s *Step) Do(q Calls, r Runner) error {
 }
 
 // advance calls fn with the calls of a lane that are not gone, and moves the lane on to the first of them.
-func (s *Step) advance(scan Scan, l Lane, gone map[uint64]bool, fn func(Call) bool) error {
+func (s *Step) advance(scan Scan, l Lane, gone func(*Call) bool, fn func(Call) bool) error {
 	from, listed := s.Lanes[l]
 	if !listed {
 		return nil
 	}
 	delete(s.Lanes, l)
 	return each(scan, l, from, func(c Call) bool {
-		if gone[c.Identity()] {
+		if gone != nil && gone(&c) {
 			return true
 		}
 		if s.Lanes[l] == 0 {
@@ -119,10 +127,20 @@ func (s *Step) advance(scan Scan, l Lane, gone map[uint64]bool, fn func(Call) bo
 // pickBatch begins at the outbox's head, whatever Lanes says. A new leader may not have noticed its oldest message
 // yet, and the target would take that for a repeat after a newer one.
 func (s *Step) pickBatch(q Calls, l Lane) error {
-	s.Lanes[l] = q.number(l.head()) + 1
+	h := q.head(l)
+	s.Lanes[l] = h.id
 	var batch []Call
-	size := 0
-	err := s.advance(q.scan, l, nil, func(c Call) bool {
+	size, number := 0, h.number
+	gone := func(c *Call) bool { // a scan still shows what this command has deleted
+		if c.ID > h.id {
+			return false
+		}
+		_, there := q.Tx.Get(c.RecordKey())
+		return !there
+	}
+	err := s.advance(q.scan, l, gone, func(c Call) bool {
+		number = max(number+1, c.ID)
+		c.Number = number
 		batch, size = append(batch, c), size+len(c.Key)+len(c.Body)
 		return len(batch) < batchCalls && size < batchBytes
 	})
@@ -134,7 +152,7 @@ func (s *Step) pickBatch(q Calls, l Lane) error {
 
 func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
 	now := Time(q.Tx.Now())
-	return s.advance(q.scan, Tasks, gone, func(c Call) bool {
+	return s.advance(q.scan, Tasks, func(c *Call) bool { return gone[c.Identity()] }, func(c Call) bool {
 		switch {
 		case s.Running[c.Identity()]:
 		case c.Time <= now && len(s.Start) < s.Room:
@@ -261,14 +279,6 @@ func (c *Call) home() Lane {
 		return Tasks
 	}
 	return Queue
-}
-
-// number returns the u64 under key, 0 if there is none.
-func (q Calls) number(key []byte) uint64 {
-	if value, _ := q.Tx.Get(key); len(value) == 8 {
-		return binary.BigEndian.Uint64(value)
-	}
-	return 0
 }
 
 func appendID(b []byte, id uint64) []byte { return binary.BigEndian.AppendUint64(b, id) }

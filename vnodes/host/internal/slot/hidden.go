@@ -119,7 +119,11 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	}
 	r := t.v.env.Rings.Ring()
 	p := ring.Locate(r.Position(bucket, key), r.Q())
-	return t.withCalls(func(q hidden.Calls) error { return q.Send(to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd) })
+	var from []byte
+	if t.Capability(hidden.Capability) >= 2 {
+		from = hidden.Sender(t.owner(), t.v.ID.Partition, r)
+	}
+	return t.withCalls(func(q hidden.Calls) error { return q.Send(from, to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd) })
 }
 
 // notice tells the table's owner of the deferred calls among writes. own says that a command here has made them.

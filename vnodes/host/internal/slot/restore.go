@@ -43,10 +43,12 @@ func (x *running) restore() (err error) {
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
 	if x.v.Service.Plain && hidden.Is(w.Key) {
+		r := x.v.env.Rings.Ring()
+		_, key := hidden.Place(w.Key, x.v.ID.Partition, r.Q(), r, r.Q())
 		x.tx.user("", nil)
 		return x.tx.withCalls(func(q hidden.Calls) error {
 			q.Limited = false
-			return q.Restore(x.tx.Scan, w.Key, w.Record.Value)
+			return q.Restore(x.tx.Scan, key, w.Record.Value)
 		})
 	}
 	have, ok, err := x.tx.stored(w.Key)
