@@ -66,6 +66,8 @@ type (
 
 	// Placer locates a record whose key differs from its commands' key, for restoring backups.
 	Placer = vnodes.Placer
+	// Splitter divides a partition's records when the ring gets more partitions.
+	Splitter = vnodes.Splitter
 	// Restorer rewrites a record restored from a backup to match its new stamp.
 	Restorer = vnodes.Restorer
 

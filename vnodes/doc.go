@@ -30,6 +30,7 @@
 //   - HTTP, OpenAPI and metrics by method: [Describer]
 //   - calls to other systems: [Tasker]
 //   - restoring backups: [Placer], [Restorer]
+//   - more partitions: [Placer], [Splitter]
 //   - lifecycle: [Leader], [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
 //     [HandoffCanceller]
 //

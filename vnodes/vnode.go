@@ -187,6 +187,24 @@ type Placer interface {
 	Place(key []byte) (bucket string, addressed []byte)
 }
 
+// Splitter is a vnode with records that describe their partition, or whose place depends on their value. When the
+// ring gets more partitions it is asked instead of a [Placer].
+type Splitter interface {
+	// Split says which of a partition's successors get the record r under key. The bucket and key count only
+	// for ToAddressed. A tombstone must go wherever a value under its key may have gone. Split is a pure function.
+	Split(key []byte, r Record) (bucket string, addressed []byte, to Share)
+}
+
+// Share is the answer of a [Splitter].
+type Share uint8
+
+// Where a record goes when its partition is split.
+const (
+	ToAddressed Share = iota // to the partition of a bucket and key
+	ToAll                    // a copy to each successor
+	ToNone                   // it is dropped
+)
+
 // Restorer is a vnode whose values depend on their record's stamp. A restore gives each record a
 // newer stamp, so that it is not mistaken for a late write.
 type Restorer interface {

@@ -14,6 +14,7 @@ type Policy struct {
 	Default  Mode             `json:"default,omitzero"`    // of the buckets that are not listed
 	Buckets  map[string]Mode  `json:"buckets,omitempty"`   // those that differ from the default, or are being converted
 	Services map[string]Count `json:"services,omitempty"`  // overrides the N of the services' programs
+	Resizes  []Resize         `json:"resizes,omitempty"`   // oldest first
 
 	// While slots are converted to a new policy, Changed is the epoch of the newest change. Pending lists the
 	// nodes that are not done, each with the epoch of the oldest change that it has yet to apply.
@@ -93,7 +94,7 @@ type Mode struct {
 
 // Equal reports whether p and o are the same policy.
 func (p *Policy) Equal(o *Policy) bool {
-	return p.HashTags == o.HashTags && p.Default == o.Default && p.Changed == o.Changed &&
+	return p.HashTags == o.HashTags && p.Default == o.Default && p.Changed == o.Changed && slices.Equal(p.Resizes, o.Resizes) &&
 		maps.Equal(p.Buckets, o.Buckets) && maps.Equal(p.Services, o.Services) && maps.Equal(p.Pending, o.Pending)
 }
 

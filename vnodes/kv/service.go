@@ -64,6 +64,7 @@ var (
 	_ vnodes.PureQuerier     = vnode{}
 	_ vnodes.PromptCommander = vnode{}
 	_ vnodes.Placer          = vnode{}
+	_ vnodes.Splitter        = vnode{}
 	_ vnodes.Restorer        = vnode{}
 	_ vnodes.Invalidator     = vnode{}
 )
@@ -150,6 +151,19 @@ func (v vnode) Place(record []byte) (bucket string, key []byte) {
 		return "", record // malformed: it belongs to no bucket
 	}
 	return string(b), key
+}
+
+// Split implements vnodes.Splitter. A change feed goes on in each successor, with the entries and timers of its keys.
+func (v vnode) Split(record []byte, r vnodes.Record) (bucket string, key []byte, to vnodes.Share) {
+	if codec.IsLockRecord(record) {
+		return "", nil, vnodes.ToNone // no transaction is open at the switch
+	}
+	if bucket = codec.FeedBucket(record); bucket == "" {
+		bucket, key = v.Place(record)
+	} else if key = codec.FeedSubject(record, r.Value); key == nil || r.Deleted() {
+		return "", nil, vnodes.ToAll
+	}
+	return bucket, key, vnodes.ToAddressed
 }
 
 // Restored implements vnodes.Restorer. A last-write-wins value takes the new stamp. In a bucket

@@ -164,6 +164,21 @@ func FeedBucket(record []byte) string {
 	return string(bucket)
 }
 
+// FeedSubject returns the key that a feed's record is about; nil for a head, and for a record without a value.
+func FeedSubject(record, value []byte) []byte {
+	_, rest, _ := wire.CutBytes(bytes.TrimPrefix(record, []byte(feedPrefix)))
+	switch e, err := ParseEnvelope(value); {
+	case err != nil || len(rest) == 0:
+	case rest[0] == 't':
+		return e.Value
+	case rest[0] == 'e':
+		if entry, _, ok := CutFeedEntry(e.Value); ok {
+			return entry.Key
+		}
+	}
+	return nil
+}
+
 // FeedHead is the state of a bucket's feed in one partition. Times are in milliseconds since 1970.
 //
 //	uvarint id | uvarint next | uvarint due | uvarint renewals | rest: scan

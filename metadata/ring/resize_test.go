@@ -1,0 +1,18 @@
+package ring
+
+import (
+	"strconv"
+	"testing"
+)
+
+func TestParentHoldsTheKeysOfItsChildren(t *testing.T) {
+	for _, size := range [][2]int{{8, 8}, {8, 16}, {16, 256}, {8, MaxPartitions}} {
+		from, q := size[0], size[1]
+		for i := range 2000 {
+			h := HashKey("b", []byte(strconv.Itoa(i)))
+			if got, want := Locate(h, q).Parent(q, from), Locate(h, from); got != want {
+				t.Fatalf("partition %d of %d has the parent %d of %d, and its key was in %d", Locate(h, q), q, got, from, want)
+			}
+		}
+	}
+}
