@@ -11,7 +11,7 @@ import (
 )
 
 // pick returns the next node to try for partition p, or nil if all were tried. Readable replicas
-// come first, in slot order: near ones, then distant, then draining or cut off. Other nodes follow, and
+// come first, in slot order: near ones, then distant, then avoided or cut off. Other nodes follow, and
 // last those that failed recently.
 func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 	replicas := v.ring.Assignments[p].Replicas
@@ -20,7 +20,7 @@ func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 		q := v.peers[x.Node]
 		switch {
 		case q == nil || x.CatchingUp || slices.Contains(tried, q) || !q.usable():
-		case v.draining[q], q.cutOff.Load() > 0:
+		case v.avoided[q], q.cutOff.Load() > 0:
 			stopping = cmp.Or(stopping, q)
 		case v.far(q, replicas, farTrip):
 			far = cmp.Or(far, q)
@@ -56,7 +56,7 @@ func (c *Client) first(v *view, partition ring.Partition, r *request) (lead *pee
 	if len(replicas) > 1 && v.quorumRead(r) && !c.long(r) {
 		for _, x := range replicas {
 			q := v.peers[x.Node]
-			if q != nil && !x.CatchingUp && (lead == nil || q.turn < lead.turn) && q.usable() && q.takesMore() && !v.draining[q] && !v.far(q, replicas, leadTrip) {
+			if q != nil && !x.CatchingUp && (lead == nil || q.turn < lead.turn) && q.usable() && q.takesMore() && !v.avoided[q] && !v.far(q, replicas, leadTrip) {
 				lead = q
 			}
 		}
@@ -93,7 +93,7 @@ func (v *view) far(q *peer, replicas []ring.Replica, least time.Duration) bool {
 	}
 	return slices.ContainsFunc(replicas, func(x ring.Replica) bool {
 		near := v.peers[x.Node]
-		if near == nil || x.CatchingUp || !near.usable() || v.draining[near] {
+		if near == nil || x.CatchingUp || !near.usable() || v.avoided[near] {
 			return false
 		}
 		t := near.trip.Load()

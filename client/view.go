@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -18,7 +19,7 @@ type view struct {
 	ring      *ring.Ring
 	peers     map[ring.NodeID]*peer
 	order     []*peer                     // the same, by id
-	draining  map[*peer]bool              // those that are about to stop
+	avoided   map[*peer]bool              // those that are about to stop, or slow
 	quorums   map[string]wire.BucketProps // of the buckets that have some of their own
 	upgraded  bool                        // no member can be too old for Call.Age
 }
@@ -34,6 +35,7 @@ type clusterState struct {
 		Addr     string      `json:"addr"`
 		Status   string      `json:"status"`
 		Draining bool        `json:"draining"`
+		Caps     []string    `json:"caps"`
 	} `json:"members"`
 	Buckets map[string]wire.BucketProps `json:"buckets"`
 	Format  int                         `json:"format"`
@@ -41,6 +43,9 @@ type clusterState struct {
 
 // exactFormat is the metadata version that brought exact buckets and services.
 const exactFormat = 4
+
+// slowAvoided is among the caps of a member that is avoided because it is slow.
+const slowAvoided = "slow:avoided"
 
 // statusLeft is the status of a former member.
 const statusLeft = "left"
@@ -64,7 +69,7 @@ func parseState(body []byte) (*clusterState, error) {
 // newView makes the view of s. It keeps the peers of old that are the same node at
 // the same address, with their connections.
 func newView(c *Client, s *clusterState, old *view) *view {
-	v := &view{clusterID: s.ClusterID, check: check(s.ClusterID), ring: s.Ring, peers: map[ring.NodeID]*peer{}, draining: map[*peer]bool{}, quorums: s.Buckets}
+	v := &view{clusterID: s.ClusterID, check: check(s.ClusterID), ring: s.Ring, peers: map[ring.NodeID]*peer{}, avoided: map[*peer]bool{}, quorums: s.Buckets}
 	v.upgraded = s.Format >= exactFormat
 	for _, m := range s.Members {
 		if m.Status == statusLeft || m.Addr == "" {
@@ -78,8 +83,8 @@ func newView(c *Client, s *clusterState, old *view) *view {
 		}
 		v.peers[m.ID] = p
 		v.order = append(v.order, p)
-		if m.Draining {
-			v.draining[p] = true
+		if m.Draining || slices.Contains(m.Caps, slowAvoided) {
+			v.avoided[p] = true
 		}
 	}
 	return v

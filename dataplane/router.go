@@ -60,7 +60,7 @@ type RouterConfig struct {
 	Counted func(holder ring.NodeID, service uint32, p ring.Partition) bool
 	// Members lists the nodes that may keep hints, this one too; those of the ring if nil.
 	Members func() []ring.NodeID
-	// Draining reports whether a node is about to stop, so that others are preferred. Always false if nil.
+	// Draining reports whether a node is about to stop or is slow, so that others are preferred. Always false if nil.
 	Draining func(node ring.NodeID) bool
 	// Follows returns the leader that the local replica of p follows, or "". It may be nil.
 	Follows func(service uint32, p ring.Partition) ring.NodeID
@@ -104,7 +104,7 @@ func NewRouter(c RouterConfig) *Router {
 		}
 	}
 	view := cluster.View{
-		Self: c.Self, Rings: c.Rings, Local: c.Local, Peers: c.Peers, Up: c.Up, Draining: c.Draining, Members: c.Members,
+		Self: c.Self, Rings: c.Rings, Local: c.Local, Peers: c.Peers, Up: c.Up, Avoided: c.Draining, Members: c.Members,
 		Missing: c.Missing, Log: c.Logger, Timeout: c.DefaultTimeout,
 	}.WithDefaults()
 	return &Router{

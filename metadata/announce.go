@@ -107,6 +107,9 @@ func (s *Store) profile() Member {
 		profile.Incarnation = known.Incarnation
 	}
 	profile.Caps = profile.Capabilities()
+	if found := s.slowness.Load(); found != nil {
+		profile.Caps = append(profile.Caps, found.claims()...)
+	}
 	if v := s.inventory.Load(); v != nil {
 		profile.SetInventory(*v)
 	} else if v, declared := known.Inventory(); declared { // kept until the vnodes are open
@@ -115,12 +118,16 @@ func (s *Store) profile() Member {
 	return profile
 }
 
-// successor returns another voter that is up and not draining, or "".
-func (s *Store) successor() ring.NodeID {
+// successor returns another voter that is up and not draining, or "". A slow one comes last.
+func (s *Store) successor() (slow ring.NodeID) {
 	for _, m := range s.State().Members {
-		if m.Voter && m.ID != s.self && !m.Draining && s.cfg.Up(m.ID) {
+		switch {
+		case !m.Voter || m.ID == s.self || m.Draining || !s.cfg.Up(m.ID):
+		case m.Avoided():
+			slow = m.ID
+		default:
 			return m.ID
 		}
 	}
-	return ""
+	return slow
 }

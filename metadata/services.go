@@ -30,14 +30,14 @@ type Inventory struct {
 
 func isInventory(claim string) bool { return strings.HasPrefix(claim, inventoryPrefix) }
 
-// Capabilities returns m's Caps without its Inventory.
+// Capabilities returns m's Caps without its Inventory and Slowness.
 func (m *Member) Capabilities() []string {
-	return slices.DeleteFunc(slices.Clone(m.Caps), isInventory)
+	return slices.DeleteFunc(slices.Clone(m.Caps), func(claim string) bool { return isInventory(claim) || isSlowness(claim) })
 }
 
 // SetInventory replaces m's Inventory.
 func (m *Member) SetInventory(v Inventory) {
-	caps := append(m.Capabilities(), fmt.Sprintf("%s%d", inventoryPrefix, v.Removed))
+	caps := append(slices.DeleteFunc(slices.Clone(m.Caps), isInventory), fmt.Sprintf("%s%d", inventoryPrefix, v.Removed))
 	for kind, services := range map[string]map[string]int{"run": v.Running, "idle": v.Idle} {
 		for name, n := range services {
 			caps = append(caps, fmt.Sprintf("%s%s:%s:%d", inventoryPrefix, kind, name, n))

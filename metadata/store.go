@@ -33,6 +33,7 @@ type Store struct {
 	current   atomic.Pointer[State] // newest seen; written under mu
 	cache     atomic.Pointer[encodedState]
 	inventory atomic.Pointer[Inventory] // see Declare; nil before
+	slowness  atomic.Pointer[Slowness]  // see AnnounceSlowness; nil before
 	draining  atomic.Bool               // what this node says of itself; see Drain
 	whole     atomic.Bool               // the last delta did not fit: the next request asks for a whole State
 	leading   atomic.Bool               // this node leads, and has applied what others committed; set by lead

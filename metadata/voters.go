@@ -78,8 +78,8 @@ func nextElectorate(e electorate) action {
 	if idle := e.idle(want); len(idle) > 0 {
 		return action{kind: dismiss, nodes: idle}
 	}
-	if e.draining(e.self) {
-		successor := func(id ring.NodeID) bool { return id != e.self && e.up(id) && !e.draining(id) }
+	if own := e.reluctance(e.self); own > 0 {
+		successor := func(id ring.NodeID) bool { return e.up(id) && e.reluctance(id) < own }
 		if i := slices.IndexFunc(want, successor); i >= 0 {
 			return action{kind: yield, nodes: want[i : i+1]}
 		}
@@ -102,9 +102,15 @@ func (e *electorate) dead(of []ring.NodeID) []ring.NodeID {
 	return slices.DeleteFunc(slices.Clone(of), func(id ring.NodeID) bool { return !e.silent(id) })
 }
 
-// draining reports whether a member is about to stop.
-func (e *electorate) draining(id ring.NodeID) bool {
-	return slices.ContainsFunc(e.members, func(m Member) bool { return m.ID == id && m.Draining })
+// reluctance ranks a member as leader: 0 if it is not avoided, 1 if it is slow, 2 if it is about to stop.
+func (e *electorate) reluctance(id ring.NodeID) int {
+	switch i := slices.IndexFunc(e.members, func(m Member) bool { return m.ID == id }); {
+	case i < 0 || !e.members[i].Avoided():
+		return 0
+	case !e.members[i].Draining:
+		return 1
+	}
+	return 2
 }
 
 // idle returns the listeners that can be removed. One that is down stays until it returns or leaves: it

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
+	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
 // VnodeInfo is the status of one vnode.
@@ -94,6 +95,23 @@ func (m *Manager) Load() Load {
 		}
 	}
 	return sum
+}
+
+// Requests is the sum of VnodeInfo.Requests over the open slots. Unlike Load it is cheap.
+func (m *Manager) Requests() (sum uint64) {
+	for _, v := range m.slots.All() {
+		_, requests, _ := v.Load()
+		sum += requests
+	}
+	return sum
+}
+
+// CommitTimes returns the latency of the commit log; none with memory storage.
+func (m *Manager) CommitTimes() wal.CommitTimes {
+	if m.env.Disk == nil {
+		return wal.CommitTimes{}
+	}
+	return m.env.Disk.CommitTimes()
 }
 
 // info looks at v from outside its worker.

@@ -302,6 +302,9 @@ func (d *Disk) Stats() DiskStats {
 	}
 }
 
+// CommitTimes returns the latency of the log's commits.
+func (d *Disk) CommitTimes() wal.CommitTimes { return d.log.CommitTimes() }
+
 // failedStores lists the stores that accept no more writes.
 func (d *Disk) failedStores() []FailedStore {
 	d.mu.Lock()

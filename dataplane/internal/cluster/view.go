@@ -23,16 +23,16 @@ const Grace = 600 * time.Millisecond
 
 // View is the cluster as one node sees it. dataplane.RouterConfig documents the fields.
 type View struct {
-	Self     ring.NodeID
-	Rings    Rings
-	Local    Local
-	Peers    Sender
-	Up       func(ring.NodeID) bool
-	Draining func(ring.NodeID) bool
-	Members  func() []ring.NodeID
-	Missing  func(service uint32, p ring.Partition) (why string, unserved bool)
-	Log      *slog.Logger
-	Timeout  time.Duration // of requests without a deadline
+	Self    ring.NodeID
+	Rings   Rings
+	Local   Local
+	Peers   Sender
+	Up      func(ring.NodeID) bool
+	Avoided func(ring.NodeID) bool // RouterConfig.Draining
+	Members func() []ring.NodeID
+	Missing func(service uint32, p ring.Partition) (why string, unserved bool)
+	Log     *slog.Logger
+	Timeout time.Duration // of requests without a deadline
 }
 
 // WithDefaults returns a copy of v in which the optional fields are set.
@@ -40,8 +40,8 @@ func (v View) WithDefaults() *View {
 	if v.Log = cmp.Or(v.Log, slog.Default()); v.Timeout <= 0 {
 		v.Timeout = 5 * time.Second
 	}
-	if v.Draining == nil {
-		v.Draining = func(ring.NodeID) bool { return false }
+	if v.Avoided == nil {
+		v.Avoided = func(ring.NodeID) bool { return false }
 	}
 	if v.Members == nil {
 		v.Members = func() []ring.NodeID { return v.Rings.Ring().Nodes() }

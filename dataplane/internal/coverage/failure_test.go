@@ -357,7 +357,7 @@ func TestDrainingNodeIsNotCovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.fill(5, "a", "b", "c")
-		c.nodes["x"].cover.Draining = func(id ring.NodeID) bool { return id == "a" }
+		c.nodes["x"].cover.Avoided = func(id ring.NodeID) bool { return id == "a" }
 		var mu sync.Mutex
 		asked := make(map[ring.NodeID]int)
 		x := c.nodes["x"]

@@ -228,10 +228,10 @@ func (r *partitionReader) choose(slots []ring.Replica, need int) error {
 		start = me
 	}
 	up, got := 0, 0
-	for _, draining := range []bool{false, true} {
+	for _, avoided := range []bool{false, true} {
 		for j := range k {
 			s := &slots[(start+j)%k]
-			if s.CatchingUp || !c.Reachable(s.Node) || c.Draining(s.Node) != draining {
+			if s.CatchingUp || !c.Reachable(s.Node) || c.Avoided(s.Node) != avoided {
 				continue
 			}
 			up++

@@ -25,10 +25,10 @@ func TestMeterBuckets(t *testing.T) {
 // TestMeterCounts: every operation is counted once, with its service and kind, by its end and time.
 func TestMeterCounts(t *testing.T) {
 	m := &Meter{}
-	m.Record(7, "kv", wire.OpCommand, new(wire.Call), wire.OK, nil, time.Millisecond)
-	m.Record(7, "kv", wire.OpCommand, new(wire.Call), wire.Overload, nil, 3*time.Millisecond)
-	m.Record(7, "kv", wire.OpQuery, new(wire.Call), wire.NotFound, nil, time.Microsecond)
-	m.Record(8, "counter", wire.OpQuery, new(wire.Call), wire.OK, nil, -time.Second)
+	m.Record(7, "kv", wire.OpCommand, new(wire.Call), wire.OK, nil, time.Millisecond, Wait{})
+	m.Record(7, "kv", wire.OpCommand, new(wire.Call), wire.Overload, nil, 3*time.Millisecond, Wait{})
+	m.Record(7, "kv", wire.OpQuery, new(wire.Call), wire.NotFound, nil, time.Microsecond, Wait{})
+	m.Record(8, "counter", wire.OpQuery, new(wire.Call), wire.OK, nil, -time.Second, Wait{})
 	all := m.Requests()
 	if len(all) != 3 {
 		t.Fatalf("%+v", all)
@@ -47,7 +47,7 @@ func TestMeterCounts(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 	}
-	if n := testing.AllocsPerRun(100, func() { m.Record(7, "kv", wire.OpQuery, new(wire.Call), wire.OK, nil, time.Millisecond) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { m.Record(7, "kv", wire.OpQuery, new(wire.Call), wire.OK, nil, time.Millisecond, Wait{}) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

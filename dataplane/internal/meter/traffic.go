@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -64,6 +65,14 @@ type SeenRequest struct {
 	Took  time.Duration
 	Write bool
 	Code  wire.Code
+
+	WaitedFor ring.NodeID // as Wait.For
+}
+
+// Wait says where the time of a request went.
+type Wait struct {
+	Transit time.Duration // before this node read it, beyond what is usual for its connection
+	For     ring.NodeID   // the node that held it up afterwards; "" for this one
 }
 
 var trafficSeed = maphash.MakeSeed()
@@ -88,7 +97,7 @@ type bucketMeter struct {
 }
 
 // Record counts a client request that has ended.
-func (m *Meter) Record(service uint32, name string, op wire.Op, call *wire.Call, code wire.Code, reply []byte, took time.Duration) {
+func (m *Meter) Record(service uint32, name string, op wire.Op, call *wire.Call, code wire.Code, reply []byte, took time.Duration, wait Wait) {
 	code = m.find(kind{service, op}, name).note(call.Body, code, reply, took)
 	t := m.traffic.Load()
 	if t == nil || op == wire.OpQuery && codec.QueryFeed.Is(call.Body) && name == codec.Service { // polls would look like hot keys
@@ -97,11 +106,14 @@ func (m *Meter) Record(service uint32, name string, op wire.Op, call *wire.Call,
 	b, write := t.bucket(name, call.Bucket), op != wire.OpQuery
 	b.count(write, code)
 	place := t.reservoirPlace()
-	if place >= trafficSamples && took < SlowRequest || !t.mu.TryLock() {
+	if wait.Transit > took {
+		wait.For = ""
+	}
+	if took += wait.Transit; place >= trafficSamples && took < SlowRequest || !t.mu.TryLock() {
 		return
 	}
 	defer t.mu.Unlock()
-	r := SeenRequest{At: time.Now(), Took: took, Write: write, Code: code}
+	r := SeenRequest{At: time.Now(), Took: took, Write: write, Code: code, WaitedFor: wait.For}
 	r.BucketID, r.size, r.hash = b.id, len(call.Key), maphash.Bytes(trafficSeed, call.Key)
 	copy(r.head[:], call.Key)
 	if place < trafficSamples {

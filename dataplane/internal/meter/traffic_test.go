@@ -15,7 +15,7 @@ func TestTrafficIsBounded(t *testing.T) {
 	const requests = 20_000
 	for i := range requests {
 		call := wire.Call{Bucket: fmt.Sprint(i), Key: make([]byte, 1000)}
-		m.Record(7, "kv", wire.OpQuery, &call, []wire.Code{wire.OK, wire.NotFound, wire.Moved, wire.Overload}[i%4], nil, time.Duration(i)*time.Millisecond)
+		m.Record(7, "kv", wire.OpQuery, &call, []wire.Code{wire.OK, wire.NotFound, wire.Moved, wire.Overload}[i%4], nil, time.Duration(i)*time.Millisecond, Wait{})
 	}
 	got := m.NextTraffic()
 	var reads, failed uint64
@@ -43,7 +43,7 @@ func TestTrafficNeitherAllocatesNorWaits(t *testing.T) {
 	m := new(Meter)
 	m.NextTraffic()
 	record := func() {
-		m.Record(7, "kv", wire.OpCommand, &wire.Call{Bucket: "b", Key: []byte("k")}, wire.Deadline, nil, SlowRequest)
+		m.Record(7, "kv", wire.OpCommand, &wire.Call{Bucket: "b", Key: []byte("k")}, wire.Deadline, nil, SlowRequest, Wait{})
 	}
 	if n := testing.AllocsPerRun(1000, record); n != 0 {
 		t.Errorf("%v allocations per request", n)

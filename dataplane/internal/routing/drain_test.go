@@ -12,7 +12,7 @@ import (
 // drain marks nodes as about to stop, for all.
 func (c *fakeCluster) drain(ids ...ring.NodeID) {
 	for _, x := range c.nodes {
-		x.router.Draining = func(id ring.NodeID) bool { return slices.Contains(ids, id) }
+		x.router.Avoided = func(id ring.NodeID) bool { return slices.Contains(ids, id) }
 	}
 }
 

@@ -113,6 +113,7 @@ func (o *operation) endRound() {
 
 // exactAnswered handles a replica's reply to an exact operation.
 func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
+	o.heard(node, code)
 	better := -1
 	if code == wire.NotLeader {
 		better = cluster.SlotIndex(o.slots, ring.NodeID(body))

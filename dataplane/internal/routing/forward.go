@@ -52,7 +52,7 @@ func (o *operation) pass(i int) {
 
 // candidate returns a readable slot whose node is up and untried, or -1. Queries rotate among equal slots.
 // Commands always go to the first, because two coordinators of one key would supersede each other.
-// Draining nodes come last.
+// Avoided nodes come last.
 func (o *operation) candidate() int {
 	last := -1
 	k := len(o.slots)
@@ -64,7 +64,7 @@ func (o *operation) candidate() int {
 		i := (start + j) % k
 		node := o.slots[i].Node
 		if o.tried&(1<<i) == 0 && !o.slots[i].CatchingUp && node != o.r.Self && (o.ownerUp || o.r.Up(node)) {
-			if !o.r.Draining(node) {
+			if !o.r.Avoided(node) {
 				return i
 			}
 			last = i
@@ -101,6 +101,7 @@ func (o *operation) tryDeadline() time.Time {
 
 // answered handles the reply of a local or remote coordinator.
 func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
+	o.heard(node, code)
 	v := judge(code)
 	if v != final && o.lastCode != wire.QuorumNotMet && !(code == wire.Unavailable && o.full()) { // keep the most actionable reason
 		o.lastCode, o.lastText = code, body
@@ -156,6 +157,7 @@ const relayHedge = 100 * time.Millisecond
 // first final reply wins; if there is none, the last reply does.
 type relay struct {
 	o     *operation
+	first ring.NodeID
 	timer *time.Timer
 
 	mu   sync.Mutex // held for arithmetic only, and to look for another node
@@ -165,7 +167,7 @@ type relay struct {
 
 // relay asks the node in slot i first.
 func (o *operation) relay(i int) {
-	y := &relay{o: o, open: 1}
+	y := &relay{o: o, first: o.slots[i].Node, open: 1}
 	y.timer = time.AfterFunc(relayHedge, y.hedge)
 	y.ask(i)
 }
@@ -205,7 +207,9 @@ func (y *relay) answered(node ring.NodeID, code wire.Code, epoch uint64, body []
 	}
 	y.done = true
 	y.mu.Unlock()
-	y.timer.Stop()
+	if !y.timer.Stop() {
+		y.o.heard(y.first, wire.Deadline)
+	}
 	y.o.answered(node, code, epoch, body)
 }
 

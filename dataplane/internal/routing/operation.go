@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -66,13 +67,23 @@ type operation struct {
 	graceEnds  time.Time   // retry until then if no node is reachable; zero until that first happens
 	newest     ring.Epoch  // the newest epoch heard of, and from whom
 	newestFrom ring.NodeID
+	waitedFor  ring.NodeID // see heard
+	heldUp     bool        // waitedFor is final
+}
+
+// heard notes that the operation goes on with node's reply. The list of slow requests names the node whose reply
+// made the operation slow, or else the last one.
+func (o *operation) heard(node ring.NodeID, code wire.Code) {
+	if !o.heldUp {
+		o.waitedFor, o.heldUp = node, judge(code) != final && time.Since(o.began) >= meter.SlowRequest
+	}
 }
 
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
 	o.r.load.give(&o.call)
 	if o.from == "" && o.info.N > 0 && !o.batch() { // from outside, and of a service of this node
-		o.r.Meter.Record(o.service, o.info.Name, o.op, &o.call, code, body, time.Since(o.began))
+		o.r.Meter.Record(o.service, o.info.Name, o.op, &o.call, code, body, time.Since(o.began), meter.Wait{Transit: o.transit, For: o.waitedFor})
 	}
 	o.reply(code, body)
 }
@@ -161,14 +172,14 @@ func (o *operation) plan() {
 	}
 }
 
-// handsOver reports whether this draining node should forward the operation. It does so once; if no other
+// handsOver reports whether this avoided node should forward the operation. It does so once; if no other
 // node takes it, this one coordinates.
 func (o *operation) handsOver() bool {
-	if o.tries > 0 || o.noHop() || !o.r.Draining(o.r.Self) {
+	if o.tries > 0 || o.noHop() || !o.r.Avoided(o.r.Self) {
 		return false
 	}
 	i := o.candidate()
-	return i >= 0 && !o.r.Draining(o.slots[i].Node)
+	return i >= 0 && !o.r.Avoided(o.slots[i].Node)
 }
 
 // decline rejects a forwarded operation that this node cannot coordinate, after checking the sender's

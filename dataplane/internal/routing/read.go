@@ -89,7 +89,7 @@ func (q *read) start() {
 }
 
 // choose fills order with this node and the other readable slots that are up,
-// which take turns. It returns how many slots are readable, up or not.
+// which take turns; avoided ones come last. It returns how many slots are readable, up or not.
 func (q *read) choose() (readable int) {
 	k := len(q.slots)
 	q.order[0], q.n = uint8(q.me), 1
@@ -97,17 +97,23 @@ func (q *read) choose() (readable int) {
 	if k > 2 {
 		start = int(q.o.r.turn.Add(1) / readTurn % uint32(k))
 	}
+	avoided := make([]uint8, 0, ring.MaxReplicas)
 	for j := range k {
 		i := (start + j) % k
 		if q.slots[i].CatchingUp {
 			continue
 		}
 		readable++
-		if i != q.me && q.o.r.Up(q.slots[i].Node) {
+		switch node := q.slots[i].Node; {
+		case i == q.me || !q.o.r.Up(node):
+		case q.o.r.Avoided(node):
+			avoided = append(avoided, uint8(i))
+		default:
 			q.order[q.n] = uint8(i)
 			q.n++
 		}
 	}
+	q.n += copy(q.order[q.n:], avoided)
 	q.up = q.n
 	if q.o.call.Flags&wire.CallSloppy != 0 && q.up < readable {
 		q.addFallbacks()

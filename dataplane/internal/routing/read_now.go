@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
+	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -14,7 +15,7 @@ import (
 // later. If it returns the zero result, as after a local failure that another replica may not share,
 // nothing was reported and the caller must start an operation. outside means that no other node
 // forwarded the query.
-func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, outside bool) (a result, ended time.Time) {
+func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, transit time.Duration, outside bool) (a result, ended time.Time) {
 	var t route
 	switch {
 	case r.Off.Has(fastpath.ReadNow):
@@ -26,7 +27,7 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 		return a, ended
 	}
 	if ended = time.Now(); outside {
-		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, a.body, ended.Sub(began))
+		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, a.body, ended.Sub(began), meter.Wait{Transit: transit})
 	}
 	return a, ended
 }
@@ -44,7 +45,7 @@ type route struct {
 
 // find sets t to the route of call. It reports false if each such call needs its own operation.
 func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call, began time.Time) (ok bool) {
-	if r.last.Load() || r.Draining(r.Self) {
+	if r.last.Load() || r.Avoided(r.Self) {
 		return false
 	}
 	if t.info, ok = r.Local.Service(service); !ok {

@@ -26,7 +26,11 @@ const (
 
 // answered handles the reply for slot i, from its node or a fallback.
 func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, body []byte) {
-	switch q.record(i, node, code, epoch, body) {
+	step := q.record(i, node, code, epoch, body)
+	if step != askMore {
+		q.o.heard(node, code)
+	}
+	switch step {
 	case askMore:
 		q.askReplicas()
 	case passOn:

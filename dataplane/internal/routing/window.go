@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
@@ -125,7 +126,7 @@ func (w *window) startSpan(i int) wire.Span {
 // runAlone starts an operation for call i, which is not traced.
 func (w *window) runAlone(i int) {
 	if w.refused.Load() {
-		w.answer(i, noMemory(), 0)
+		w.answer(i, noMemory(), 0, "")
 		return
 	}
 	w.run(i, nil)
@@ -144,7 +145,7 @@ func (w *window) run(i int, span wire.Span) {
 	call.Flags &^= wire.CallBatchable
 	w.r.do(&operation{
 		r: w.r, op: w.op, service: w.service, call: call, deadline: w.deadline, budget: w.budget, part: w.restored, span: span,
-		to: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { w.answer(i, result{code, epoch, body, true}, 0) }),
+		to: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { w.answer(i, result{code, epoch, body, true}, 0, "") }),
 	})
 }
 
@@ -156,14 +157,14 @@ func noMemory() result {
 func (w *window) age() time.Duration { return max(time.Since(w.began), 1) }
 
 // answer ends call i. took is its latency for the meter, or 0 if its operation has counted it.
-func (w *window) answer(i int, a result, took time.Duration) {
+func (w *window) answer(i int, a result, took time.Duration, waitedFor ring.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.calls == nil {
 		return
 	}
 	if took > 0 {
-		w.r.Meter.Record(w.service, w.name, w.op, &w.calls[i], a.code, a.body, took)
+		w.r.Meter.Record(w.service, w.name, w.op, &w.calls[i], a.code, a.body, took, meter.Wait{For: waitedFor})
 	}
 	if w.account.Grow(len(a.body)) != nil {
 		a = noMemory()

@@ -39,7 +39,7 @@ func (w *window) read(t *route, from, to int) {
 		} else if w.r.Off.Has(fastpath.ReadNow) {
 			w.runAlone(i)
 		} else if a := t.read(p, w.queryKey(c), c.Body, true); a.ended {
-			w.answer(i, a, w.age())
+			w.answer(i, a, w.age(), "")
 		} else {
 			w.runAlone(i)
 		}
@@ -65,6 +65,9 @@ func (t *route) remoteLeader(p ring.Partition, c *wire.Call) ring.NodeID {
 	slots := t.ring.Replicas(p, t.info.N)
 	switch {
 	case len(slots) > 0 && cluster.SlotIndex(slots, t.r.Self) < 0:
+		if len(slots) > 1 && t.r.Avoided(slots[0].Node) {
+			return slots[1].Node
+		}
 		return slots[0].Node // it normally leads
 	case t.call.Stale() || t.r.Follows == nil:
 		return ""
@@ -86,7 +89,7 @@ func (w *window) addQuery(batches []*readBatch, node ring.NodeID, q batchedCall)
 
 func (b *readBatch) send(t *route) {
 	w := b.w
-	if !w.r.Up(b.node) || w.r.Draining(b.node) {
+	if !w.r.Up(b.node) || w.r.Avoided(b.node) {
 		b.answered(wire.Frame{}, net.ErrClosed)
 		return
 	}
@@ -119,7 +122,7 @@ func (b *readBatch) answered(f wire.Frame, err error) {
 			rest, ok = a.Cut(rest)
 		}
 		if ok && a.Code == wire.OK {
-			b.w.answer(int(q.index), result{wire.OK, f.Epoch, a.Body, true}, took)
+			b.w.answer(int(q.index), result{wire.OK, f.Epoch, a.Body, true}, took, b.node)
 		} else {
 			b.w.runAlone(int(q.index))
 		}
@@ -331,6 +334,6 @@ func (b *writeBatch) answer(all result) {
 		if !ok {
 			a = wire.BatchedReply{Code: wire.Maybe, Body: message("the leader's reply is malformed")}
 		}
-		c.w.answer(c.index, result{a.Code, all.epoch, a.Body, true}, max(now.Sub(c.w.began), 1))
+		c.w.answer(c.index, result{a.Code, all.epoch, a.Body, true}, max(now.Sub(c.w.began), 1), b.op.waitedFor)
 	}
 }

@@ -62,6 +62,7 @@ type write struct {
 	written     wire.Written                  // set by the vnode, to retract the write; may be nil
 	nodes       [ring.MaxReplicas]ring.NodeID // the node of each slot; updated if the slot moves
 	state       [ring.MaxReplicas]slotState
+	lastMarked  int                           // the slot whose state has changed last
 	hintNode    [ring.MaxReplicas]ring.NodeID // the fallback for each slot, all distinct; empty for none or this node
 	redirects   [ring.MaxReplicas]uint8
 	clockAhead  bool                   // a replica's clock and this node's are too far apart
@@ -257,7 +258,7 @@ func (w *write) slotOf(node ring.NodeID) int { return slices.Index(w.nodes[:w.k]
 // round trip is so slow that a retry from here would probably be superseded again.
 func (o *operation) nearer(i int) bool {
 	x := o.slots[i]
-	return !o.nearby && time.Since(o.planned) >= distantAfter && !o.noHop() && !o.Forsaken() && !x.CatchingUp && o.r.Up(x.Node) && !o.r.Draining(x.Node)
+	return !o.nearby && time.Since(o.planned) >= distantAfter && !o.noHop() && !o.Forsaken() && !x.CatchingUp && o.r.Up(x.Node) && !o.r.Avoided(x.Node)
 }
 
 // moved handles a replica whose ring differs from the one the write was planned with. Stale

@@ -11,7 +11,7 @@ import (
 // mark sets the state of slot i and re-evaluates the quorum.
 func (w *write) mark(i int, s slotState) {
 	w.mu.Lock()
-	w.state[i] = s
+	w.state[i], w.lastMarked = s, i
 	w.mu.Unlock()
 	w.checkQuorum()
 }
@@ -20,6 +20,7 @@ func (w *write) mark(i int, s slotState) {
 func (w *write) checkQuorum() {
 	switch d := w.decide(); {
 	case d.met:
+		w.o.heard(d.last, wire.OK)
 		w.o.finish(wire.OK, w.reply)
 	case d.next != nil:
 		w.replicateToNewSlots(d.next)
@@ -31,8 +32,9 @@ func (w *write) checkQuorum() {
 // decision is how an attempt ends. The zero value says that it goes on, or has ended before.
 type decision struct {
 	met        bool
-	next       *ring.Ring // the slots have changed: replicate to those of this ring
-	why, full  []byte     // which quorum is not met, and the message of a full replica, if any
+	last       ring.NodeID // whose reply has met it
+	next       *ring.Ring  // the slots have changed: replicate to those of this ring
+	why, full  []byte      // which quorum is not met, and the message of a full replica, if any
 	clockAhead bool
 }
 
@@ -54,7 +56,7 @@ func (w *write) decide() (d decision) {
 	durable := w.me < 0 || w.state[w.me] == acked
 	if !lost || !durable {
 		w.closed = met && (w.o.blind && w.readable == 0 || durable)
-		return decision{met: w.closed}
+		return decision{met: w.closed, last: w.nodes[w.lastMarked]}
 	}
 	switch d.next = w.recounted(); {
 	case d.next != nil:

@@ -44,6 +44,7 @@ type link struct {
 	awaits  map[uint64]func(wire.Frame, error) // see await.go
 	reads   int                                // pending reads
 	pings   int                                // pending pings
+	trips   trips
 	closed  bool
 	why     error // why this side ended the connection, if it did
 }

@@ -154,7 +154,7 @@ func (l *link) countTick() (busy bool) {
 }
 
 // ping sends a ping, unless one is outstanding and it is not meant as a keepalive. The reply marks the peer as up,
-// and is a sample of its clock.
+// and is a sample of its clock and of the round trip.
 func (l *link) ping(keepalive bool) {
 	if l.countPing(1) > 1 && !keepalive {
 		l.countPing(-1)
@@ -165,6 +165,7 @@ func (l *link) ping(keepalive bool) {
 		if l.countPing(-1); err != nil {
 			return
 		}
+		l.noteTrip(time.Since(sent))
 		if p.liveness.Worked(node); p.cfg.Clocks != nil {
 			p.cfg.Clocks.record(node, f.Body, sent)
 		}

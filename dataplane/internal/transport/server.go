@@ -46,6 +46,9 @@ type ServerConfig struct {
 	Budget  *memory.Budget // of long requests and answers; no limit if nil
 	Logger  *slog.Logger   // slog.Default() if nil
 
+	// AwaitRunning blocks while a simulated process is paused, since its timers still fire. May be nil.
+	AwaitRunning func(context.Context)
+
 	// Auth checks clients; all are served if nil. Need, which it requires, names the operation
 	// of a client's request and what that needs.
 	Auth *auth.Guard
@@ -68,6 +71,9 @@ func (c ServerConfig) withDefaults() ServerConfig {
 	if c.Epoch == nil {
 		c.Epoch = func() uint64 { return 0 }
 	}
+	if c.AwaitRunning == nil {
+		c.AwaitRunning = func(context.Context) {}
+	}
 	c.Logger, c.Cork = cmp.Or(c.Logger, slog.Default()), cmp.Or(c.Cork, new(socket.Cork))
 	c.MaxConns = cmp.Or(c.MaxConns, defaultMaxConns)
 	c.MaxInFlight = cmp.Or(c.MaxInFlight, defaultMaxInFlight)
@@ -88,7 +94,8 @@ type Server struct {
 	ctx    context.Context // done when the Server closes
 	cancel context.CancelFunc
 
-	pauses silence // of this process; see watchPauses
+	pauses  silence      // of this process; see watchPauses
+	stalled atomic.Int64 // see Stalled
 
 	goroutines system.Group // watchPauses, and one for each connection that is not raft's
 }

@@ -90,7 +90,23 @@ func (s *silence) since(t, now time.Time) bool {
 
 // watchPauses notes that this process is running, until the Server closes.
 func (s *Server) watchPauses() {
-	for system.Sleep(s.ctx, system.UntilTick(tickEvery)) {
-		s.pauses.note(time.Now())
+	for {
+		began, wait := time.Now(), system.UntilTick(tickEvery)
+		if !system.Sleep(s.ctx, wait) {
+			return
+		}
+		s.cfg.AwaitRunning(s.ctx)
+		now := time.Now()
+		s.pauses.note(now)
+		if late := now.Sub(began) - wait; late >= shortestStall {
+			s.stalled.Add(int64(late))
+		}
 	}
 }
+
+// shortestStall is more than Go's scheduler delays a goroutine in a process that is merely busy.
+const shortestStall = 25 * time.Millisecond
+
+// Stalled returns about how long this process has not been running since the Server was made: stopped, throttled,
+// swapped out, or waiting for a processor.
+func (s *Server) Stalled() time.Duration { return time.Duration(s.stalled.Load()) }

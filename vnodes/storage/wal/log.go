@@ -30,7 +30,8 @@ type Log struct {
 	wake                     func()         // wakes the writer
 
 	durable      atomic.Uint64 // see Durable
-	uring        *vfs.Ring     // nil if unavailable; this field and the next two belong to the writer
+	timer        commitTimer
+	uring        *vfs.Ring // nil if unavailable; this field and the next two belong to the writer
 	commits      uint
 	blockingTime time.Duration // duration of the last commit without the ring
 

@@ -68,6 +68,8 @@ func (l *Log) commit(g *group) error {
 	if len(g.buf) == 0 {
 		return nil
 	}
+	l.timer.begin(len(g.buf))
+	defer l.timer.end()
 	by := l.uring
 	if l.commits++; l.blockingTime < fastSync || l.commits%probeEvery == 0 {
 		by = nil

@@ -28,9 +28,10 @@ type Config struct {
 	GCWatermarks GCWatermarks // GC watermarks; they never rise if nil
 	Registry     Registry     // the cluster's services; optional
 	Dialer       Dialer
-	Sender       Sender      // needed by exact services with replicas on other nodes
-	Draining     func() bool // whether other replicas should lead; optional
-	NoLeases     bool        // every exact read asks a majority, whatever the clocks do
+	Sender       Sender                 // needed by exact services with replicas on other nodes
+	Draining     func() bool            // whether other replicas should lead; optional
+	Avoided      func(ring.NodeID) bool // whether the node drains or is slow, so that others lead if they can; optional
+	NoLeases     bool                   // every exact read asks a majority, whatever the clocks do
 	Up           func(ring.NodeID) bool
 	Mutual       func(ring.NodeID) bool // whether the node is up and can connect to this one; Up if nil
 	OneWay       func(ring.NodeID) bool // whether only one direction of the link with the node works; never if nil
@@ -87,6 +88,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Draining == nil {
 		c.Draining = func() bool { return false }
+	}
+	if c.Avoided == nil {
+		c.Avoided = func(ring.NodeID) bool { return false }
 	}
 	if c.OneWay == nil {
 		c.OneWay = func(ring.NodeID) bool { return false }

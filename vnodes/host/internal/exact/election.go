@@ -25,18 +25,26 @@ func (g *group) fitness(now time.Duration) consensus.Fitness {
 		g.DiskFull(), g.saving > 0 && now > g.savedAt+slowSave,
 		g.saveAfter+g.applyAfter > 0 && now < max(g.saveAfter, g.applyAfter)+slowSave:
 		return consensus.Unfit
-	case g.Config.Draining(), !g.core.Leads() && g.hasOneWayLink(), now < warmUp && !g.calls.covers(g.Now().Add(-callsSkew)):
+	case g.Config.Draining(), g.Config.Avoided(g.Node) && g.hasPreferredVoter(),
+		!g.core.Leads() && g.hasOneWayLink(), now < warmUp && !g.calls.covers(g.Now().Add(-callsSkew)):
 		return consensus.Reluctant
 	}
 	return consensus.Fit
 }
 
-// reachable counts the voters that are up, and those of them that precede this one. mu is held.
+// hasPreferredVoter reports whether a voter is up and not avoided. If none is, a slow replica leads rather than
+// one that drains. mu is held.
+func (g *group) hasPreferredVoter() bool {
+	c := g.core.Config()
+	return slices.ContainsFunc(c.Members[:c.Voters()], func(m ring.Replica) bool { return g.Config.Up(m.Node) && !g.Config.Avoided(m.Node) })
+}
+
+// reachable counts the voters that are up, and those of them that precede this one and are not avoided. mu is held.
 func (g *group) reachable() (up, before int) {
 	c := g.core.Config()
 	for i, m := range c.Members[:c.Voters()] {
 		if i == g.core.Self() || g.Config.Up(m.Node) {
-			if up++; i < g.core.Self() {
+			if up++; i < g.core.Self() && !g.Config.Avoided(m.Node) {
 				before++
 			}
 		}

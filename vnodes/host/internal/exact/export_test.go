@@ -32,6 +32,7 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 		Up:       func(id ring.NodeID) bool { return slices.Contains(up, id) },
 		Mutual:   func(id ring.NodeID) bool { return slices.Contains(mutual, id) },
 		OneWay:   func(ring.NodeID) bool { return false },
+		Avoided:  func(ring.NodeID) bool { return false },
 		Draining: func() bool { return false },
 	}}
 	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New(self, consensus.State{}, 0)}

@@ -31,13 +31,16 @@ func (g *group) pickSpare(now time.Duration) int {
 	}
 	// By default it is the node whose id precedes this one's, in a circle. Then a node's groups agree,
 	// which saves system calls, and no node is everybody's spare.
-	spare, slowest := consensus.None, consensus.None
+	spare, slowest, avoided := consensus.None, consensus.None, consensus.None
 	for i, m := range c.Members[:c.Voters()] {
 		if i == g.core.Self() {
 			continue
 		}
 		if g.core.Follower(i).Failing {
 			return consensus.None
+		}
+		if g.Config.Avoided(m.Node) {
+			avoided = i
 		}
 		if spare == consensus.None || between(c.Members[spare].Node, m.Node, g.Node) {
 			spare = i
@@ -46,7 +49,10 @@ func (g *group) pickSpare(now time.Duration) int {
 			slowest = i
 		}
 	}
-	if s.trips[slowest] > s.trips[spare]*3/2 {
+	switch {
+	case avoided != consensus.None:
+		return avoided
+	case s.trips[slowest] > s.trips[spare]*3/2:
 		return slowest
 	}
 	return spare
