@@ -38,6 +38,7 @@ var rows = []row{
 	{"disk", (*bench).disk, "records"},
 	{"reboot", (*bench).reboot, "reboot"},
 	{"join", (*bench).join, "join"},
+	{"replace", (*bench).replace, "replace"},
 }
 
 // bench is one run.
@@ -152,9 +153,9 @@ func parse(args []string) (b *bench, err error) {
 	fs.IntVar(&b.rounds, "rounds", 5, "turns of each side")
 	fs.IntVar(&b.keys, "keys", 100_000, "records in the small data set")
 	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth, disk and reboot")
-	fs.IntVar(&b.joinMB, "join-mb", 5000, "megabytes of values on each node before the join")
+	fs.IntVar(&b.joinMB, "join-mb", 2000, "megabytes of values on each node in the rows join and replace")
 	fs.IntVar(&b.joinValue, "join-value", 850, "bytes of each of those values")
-	fs.IntVar(&b.joinLoad, "join-load", 20, "load during the join, in percent of the cluster's throughput")
+	fs.IntVar(&b.joinLoad, "join-load", 20, "load in those rows, in percent of the cluster's throughput")
 	fs.StringVar(&b.cgroup, "cgroup", "", "the folder of the cgroup below which the row disk limits memory; its own if empty")
 	fs.StringVar(&b.json, "json", "", "a file for the results as JSON")
 	fs.StringVar(&b.trials, "fastpaths", "", "instead of the rows, measure fast paths: all, or trials like 'cork=get-64,put-64 linger,cork=get-256'")

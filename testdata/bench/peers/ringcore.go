@@ -57,28 +57,34 @@ func (c *cluster) putMany(ctx context.Context, bucket string, keys, values [][]b
 // grow starts nodes until there are so many, and waits until no partition moves.
 func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 	for i := len(c.procs); i < nodes; i++ {
-		ports, err := freePorts(4) // fixed ones, for restart
-		if err != nil {
-			return err
-		}
-		command := []string{
-			"env", "RINGCORE_TEST=1", "RINGCORE_TEST_OFF=" + c.off.String(),
-			cmp.Or(c.binary, b.binary), "start", "--name", fmt.Sprint("n", i+1), "--data-dir", "data",
-			"--addr", at(ports[0]), "--gossip-addr", at(ports[1]), "--http-addr", at(ports[2]), "--resp-addr", at(ports[3]),
-		}
+		var join []string
 		if i > 0 {
-			command = append(command, "--join", c.procs[0].field("addr"))
+			join = []string{"--join", c.procs[0].field("addr")}
 		}
-		if err := c.start(command...); err != nil {
-			return err
-		}
-		if err := c.procs[i].awaitReady(ctx); err != nil {
+		if err := b.startNode(ctx, c, fmt.Sprint("n", i+1), join...); err != nil {
 			return err
 		}
 	}
 	return until(ctx, "no partition moves", func(ctx context.Context) bool {
 		return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.field("http"), nodes) })
 	})
+}
+
+// startNode adds a node to c, and waits until it serves.
+func (b *bench) startNode(ctx context.Context, c *cluster, name string, flags ...string) error {
+	ports, err := freePorts(4) // fixed ones, for restart
+	if err != nil {
+		return err
+	}
+	command := []string{
+		"env", "RINGCORE_TEST=1", "RINGCORE_TEST_OFF=" + c.off.String(),
+		cmp.Or(c.binary, b.binary), "start", "--name", name, "--data-dir", "data",
+		"--addr", at(ports[0]), "--gossip-addr", at(ports[1]), "--http-addr", at(ports[2]), "--resp-addr", at(ports[3]),
+	}
+	if err := c.start(append(command, flags...)...); err != nil {
+		return err
+	}
+	return c.procs[len(c.procs)-1].awaitReady(ctx)
 }
 
 // restart stops all nodes, calls between, and starts them again behind a command prefix.

@@ -1,99 +1,227 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/ringcore/ringcore/client/load"
 )
 
-// join adds a fourth node under load, and then copies the files that it has received.
+// join adds a fourth node to three. It leaves again between the turns.
 func (b *bench) join(ctx context.Context) error {
-	c, err := b.joinCluster(ctx)
-	if err != nil {
-		return err
-	}
-	l := load.Load{Target: c.target, Op: "mix", Reads: 50, Callers: 64, Keys: c.records, Sizes: load.Size(c.size)}
-	var most sample
-	for range 2 { // the first warms up
-		if most, err = runLoad(ctx, l, 2*b.duration); err != nil {
+	b.report.remark("a fourth node joins three")
+	return b.moves(ctx, func(c *cluster) error {
+		if len(c.procs) == 3 {
+			return nil
+		}
+		if err := post(ctx, c.procs[0], "/v1/cluster/leave", map[string]any{"node": c.procs[3].name(), "commit": true}); err != nil {
 			return err
 		}
-	}
-	l.Rate = max(1, rate(most)*float64(b.joinLoad)/100)
-	before, err := runLoad(ctx, l, 60*b.duration) // long enough for each memtable to be flushed
+		if err := until(ctx, "the node has left", func(ctx context.Context) bool { return settled(ctx, c.procs[0].field("http"), 3) }); err != nil {
+			return err
+		}
+		return c.destroyLast()
+	}, func(*cluster) error { return nil })
+}
+
+// replace destroys one of three nodes, and gives its slots to a new one.
+func (b *bench) replace(ctx context.Context) error {
+	b.report.remark("a new node takes the place of one of three, which is lost")
+	var lost string
+	return b.moves(ctx, func(c *cluster) error {
+		lost = c.procs[2].name()
+		if err := c.destroyLast(); err != nil {
+			return err
+		}
+		return until(ctx, "the node is missed", func(ctx context.Context) bool { return !settled(ctx, c.procs[0].field("http"), 3) })
+	}, func(c *cluster) error {
+		return post(ctx, c.procs[0], "/v1/cluster/force-replace", map[string]any{"old": lost, "new": c.procs[2].name(), "stopped": true})
+	})
+}
+
+// moveTurns is the most turns of the rows join and replace.
+const moveTurns = 3
+
+// moves times how long a new node takes to get its slots, from commit until the cluster is healthy, and then a
+// copy of its files. Both begin with an empty page cache, under the same load. prepare precedes the node's start,
+// and stage adds to the plan of its join.
+func (b *bench) moves(ctx context.Context, prepare, stage func(*cluster) error) error {
+	c, l, err := b.loadedForMoves(ctx)
 	if err != nil {
 		return err
 	}
-	note("the fourth node starts")
-	stop := background(ctx, l)
-	err = b.grow(ctx, c, 4)
-	during := stop()
-	if err != nil {
-		return err
+	var before, during, copying samples
+	var size int64
+	for turn := range min(b.rounds, moveTurns) {
+		quiet, err := whileCold(ctx, c, l, func() error { time.Sleep(20 * b.duration); return nil })
+		if err == nil {
+			err = prepare(c)
+		}
+		if err == nil {
+			err = b.stageJoin(ctx, c, fmt.Sprint("new", turn+1))
+		}
+		if err == nil {
+			err = stage(c)
+		}
+		if err != nil {
+			return err
+		}
+		note("the new node gets its slots")
+		moved, err := whileCold(ctx, c, l, func() error {
+			if err := c.commit(ctx); err != nil {
+				return err
+			}
+			return until(ctx, "the cluster is healthy", c.healthy)
+		})
+		if err == nil {
+			note("it has them")
+			err = c.awaitIdle(ctx) // the sources delete their files
+		}
+		if err != nil {
+			return err
+		}
+		copies := filepath.Join(b.work, "copies")
+		copied, err := whileCold(ctx, c, l, func() (err error) {
+			size, err = copyFiles(c.procs[len(c.procs)-1].cmd.Dir, copies)
+			return err
+		})
+		if err := errors.Join(err, os.RemoveAll(copies)); err != nil {
+			return err
+		}
+		before, during, copying = append(before, quiet), append(during, moved), append(copying, copied)
 	}
-	note("the fourth node has joined")
-	files := c.procs[3].cmd.Dir
-	c.stop(os.Kill) // the copy has the machine to itself
-	size, took, err := copyFiles(files, b.work)
-	if err != nil {
-		return err
-	}
-	b.report.single("seconds under load, to copying the files", goal{Most: 2}, during.Elapsed.Seconds(), took.Seconds())
-	b.report.single("p99 ms during the join, to before", goal{Most: 2}, p99(sampleOf(during)), p99(before))
-	b.report.remark("a fourth node joins three that hold %d MB each in values of %d bytes; half gets and half puts at %s ops/s, "+
-		"%d %% of the throughput, of which %s were served; its %d MB of files are copied from the page cache with fsync and without load",
-		b.joinMB, c.size, figure(l.Rate), b.joinLoad, figure(rate(sampleOf(during))), size/1e6)
-	if during.Errors > 0 {
-		return fmt.Errorf("%d requests failed during the join, for example: %w", during.Errors, during.Last)
-	}
+	seconds := func(s sample) float64 { return s.elapsed.Seconds() }
+	b.report.compare("seconds until healthy, to a cold copy of the files", goal{Most: 1.5}, seconds, during, copying)
+	b.report.compare("p99 ms meanwhile, to before", goal{Most: 2}, p99, during, before)
+	b.report.compare("p99 ms meanwhile, to that during the copy", goal{}, p99, during, copying)
+	b.report.remark("%d MB of files, with values of %d bytes; half gets and half puts at %s ops/s, %d %% of the throughput",
+		size/1e6, c.size, figure(l.Rate), b.joinLoad)
 	return nil
 }
 
-// joinCluster is three nodes that hold the records.
-func (b *bench) joinCluster(ctx context.Context) (*cluster, error) {
+// loadedForMoves returns three nodes that hold the records, and the load.
+func (b *bench) loadedForMoves(ctx context.Context) (*cluster, load.Load, error) {
 	const reserve = 13e9 // commit logs, and the default of --disk-low
 	records := max(1, b.joinMB*1e6/b.joinValue)
 	if err := b.needDisk(reserve + 5*records*(b.joinValue+64)); err != nil {
-		return nil, err
+		return nil, load.Load{}, err
 	}
-	return b.bulkLoaded(ctx, 3, records, b.joinValue)
+	c, err := b.bulkLoaded(ctx, 3, records, b.joinValue)
+	if err != nil {
+		return nil, load.Load{}, err
+	}
+	l := load.Load{Target: c.target, Op: "mix", Reads: 50, Callers: 64, Keys: c.records, Sizes: load.Size(c.size)}
+	if err := evict(c.dir); err != nil {
+		return nil, l, err
+	}
+	most, err := runLoad(ctx, l, 2*b.duration)
+	l.Rate = max(1, rate(most)*float64(b.joinLoad)/100)
+	return c, l, err
 }
 
-// copyFiles copies the partitions' files below from and syncs each. Each is read into the page cache
-// first, which is not timed.
-func copyFiles(from, to string) (size int64, took time.Duration, err error) {
-	buf := make([]byte, 1<<20)
-	pipe := func(w io.Writer, f *os.File) (int64, error) { // hides ReadFrom, which may share blocks instead
-		return io.CopyBuffer(struct{ io.Writer }{w}, io.NewSectionReader(f, 0, math.MaxInt64), buf)
+// whileCold empties the page cache of the cluster's files, and measures the load while work runs.
+func whileCold(ctx context.Context, c *cluster, l load.Load, work func() error) (sample, error) {
+	syscall.Sync() // what is left to write or discard
+	if err := evict(c.dir); err != nil {
+		return sample{}, err
 	}
-	syscall.Sync() // what the nodes have left to write or discard
+	stop := background(ctx, l)
+	err := work()
+	r := stop()
+	if err == nil && r.Errors > 0 {
+		err = fmt.Errorf("%d requests failed, for example: %w", r.Errors, r.Last)
+	}
+	return sampleOf(r), err
+}
+
+// stageJoin starts a node, and stages its join.
+func (b *bench) stageJoin(ctx context.Context, c *cluster, name string) error {
+	if err := b.startNode(ctx, c, name); err != nil {
+		return err
+	}
+	return post(ctx, c.procs[len(c.procs)-1], "/v1/cluster/join", map[string]any{"seed": c.procs[0].field("addr")})
+}
+
+// commit commits the staged changes.
+func (c *cluster) commit(ctx context.Context) error {
+	var staged struct{ Plan string }
+	if err := ask(ctx, c.procs[0].field("http"), "/v1/cluster/plan", &staged); err != nil {
+		return err
+	}
+	return post(ctx, c.procs[0], "/v1/cluster/commit", map[string]any{"plan": staged.Plan})
+}
+
+// destroyLast kills the last node, and deletes its data.
+func (c *cluster) destroyLast() error {
+	p := c.procs[len(c.procs)-1]
+	_ = p.cmd.Process.Kill() // it may have ended
+	<-p.ended
+	c.procs = c.procs[:len(c.procs)-1]
+	return os.RemoveAll(p.cmd.Dir)
+}
+
+// healthy reports whether all nodes have their slots, and all data is complete.
+func (c *cluster) healthy(ctx context.Context) bool {
+	var status struct{ Healthy bool }
+	return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.field("http"), len(c.procs)) }) &&
+		ask(ctx, c.procs[0].field("http"), "/v1/cluster/status", &status) == nil && status.Healthy
+}
+
+// name is that of a node of Ringcore.
+func (p *proc) name() string { return p.cmd.Args[slices.Index(p.cmd.Args, "--name")+1] }
+
+// post sends JSON to a node.
+func post(ctx context.Context, p *proc, path string, v any) error {
+	body, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.field("http")+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if body, err = io.ReadAll(resp.Body); err == nil && resp.StatusCode/100 != 2 {
+		err = fmt.Errorf("%s: %s: %s", path, resp.Status, body)
+	}
+	return err
+}
+
+// copyFiles copies the partitions' files below from, one after the other, and syncs each.
+func copyFiles(from, to string) (size int64, err error) {
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return 0, err
+	}
+	buf := make([]byte, 1<<20)
 	err = eachFile(from, func(f *os.File) error {
 		if ok, err := filepath.Match("p*.bolt", filepath.Base(f.Name())); !ok {
 			return err
 		}
-		if _, err := pipe(io.Discard, f); err != nil {
-			return err
-		}
-		began := time.Now()
 		out, err := os.CreateTemp(to, "copy")
 		if err != nil {
 			return err
 		}
-		n, err := pipe(out, f)
-		err = errors.Join(err, out.Sync(), out.Close())
-		size, took = size+n, took+time.Since(began)
-		return err
+		n, err := io.CopyBuffer(struct{ io.Writer }{out}, struct{ io.Reader }{f}, buf) // hides ReadFrom, which may share blocks instead
+		size += n
+		return errors.Join(err, out.Sync(), out.Close())
 	})
 	if err == nil && size == 0 {
 		err = fmt.Errorf("no partition files in %s", from)
 	}
-	return size, took, err
+	return size, err
 }
