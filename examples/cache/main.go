@@ -3,13 +3,13 @@
 package main
 
 import (
-	"context"
-	"log"
+	"bytes"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/vnodes"
 )
 
 // entry is what is kept under a key.
@@ -29,69 +29,45 @@ var (
 	setKey  = typed.Command[set, struct{}]{Service: "cache", Name: "set", Blind: true}
 	dropKey = typed.Command[struct{}, struct{}]{Service: "cache", Name: "drop", Blind: true}
 	getKey  = typed.Query[struct{}, string]{Service: "cache", Name: "get"}
-	expired = typed.Cover[struct{}, struct{}]{Service: "cache", Name: "expired"}
 
 	entries typed.Records[entry]
 )
 
-// service is the cache with a clock: that of the node where a key lives counts.
-func service(now func() time.Time) ringcore.Service {
-	onSet := func(tx *ringcore.Tx, a set) (struct{}, error) {
-		return struct{}{}, entries.Put(tx, tx.Key(), entry{a.Value, now().Add(time.Duration(a.Seconds) * time.Second)})
-	}
-	onDrop := func(tx *ringcore.Tx, _ struct{}) (struct{}, error) {
-		tx.Delete(tx.Key())
-		return struct{}{}, nil
-	}
-	onGet := func(tx *ringcore.Tx, _ struct{}) (string, error) {
-		e, ok, err := entries.Get(tx, tx.Key())
-		if err == nil && (!ok || now().After(e.Expires)) {
-			err = ringcore.Errorf(ringcore.CodeNotFound, "not in the cache")
-		}
-		return e.Value, err
-	}
-	onExpired := func(_ struct{}, _ []byte, r ringcore.Record) (struct{}, bool, error) {
-		e, err := entries.Parse(r.Value)
-		return struct{}{}, now().After(e.Expires), err
-	}
-	return ringcore.Service{Name: "cache", N: 1, New: func(ringcore.Partition) ringcore.Vnode {
-		return typed.BlindMethods{Methods: typed.Methods{setKey.By(onSet), dropKey.By(onDrop), getKey.By(onGet), expired.By(onExpired)}}
-	}}
+// cache is a ringcore.Expirer, so the toolkit removes the entries whose time is over.
+type cache struct{ typed.BlindMethods }
+
+func (cache) Expires(r ringcore.Record) time.Time {
+	e, _ := entries.Parse(r.Value) // one that does not parse stays
+	return e.Expires
 }
 
-// sweep drops what has expired, and says how much that was. Who sets a key at the same
-// moment may lose it, as of any cache.
-func sweep(ctx context.Context, on typed.Caller) (int, error) {
-	all, err := expired.All(ctx, on, struct{}{})
-	if err != nil {
-		return 0, err
+func (c cache) Expire(r ringcore.Record, now time.Time) ringcore.Record {
+	if at := c.Expires(r); at.IsZero() || at.After(now) {
+		r.Value = bytes.Clone(r.Value)
+		return r
 	}
-	for i, it := range all {
-		if _, err := dropKey.Do(ctx, on, it.Key, struct{}{}); err != nil {
-			return i, err
-		}
-	}
-	return len(all), nil
+	return ringcore.Record{Stamp: r.Stamp, Flags: vnodes.FlagTombstone}
 }
 
-func main() {
-	cli.Program{
-		Config: ringcore.Config{Services: []ringcore.Service{service(time.Now)}, WithoutKV: true, Storage: "memory"},
-		Run:    sweepEveryMinute,
-	}.Main()
+var services = []ringcore.Service{{Name: "cache", N: 1, New: func(ringcore.Partition) ringcore.Vnode {
+	return cache{typed.BlindMethods{Methods: typed.Methods{setKey.By(onSet), dropKey.By(onDrop), getKey.By(onGet)}}}
+}}}
+
+func main() { cli.Main(ringcore.Config{Services: services, WithoutKV: true, Storage: "memory"}) }
+
+func onSet(tx *ringcore.Tx, a set) (struct{}, error) {
+	return struct{}{}, entries.Put(tx, tx.Key(), entry{a.Value, tx.Now().Add(time.Duration(a.Seconds) * time.Second)})
 }
 
-func sweepEveryMinute(ctx context.Context, n *ringcore.Node) error {
-	tick := time.NewTicker(time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-		if _, err := sweep(ctx, n); err != nil && ctx.Err() == nil {
-			log.Print("sweep: ", err)
-		}
+func onDrop(tx *ringcore.Tx, _ struct{}) (struct{}, error) {
+	tx.Delete(tx.Key())
+	return struct{}{}, nil
+}
+
+func onGet(tx *ringcore.Tx, _ struct{}) (string, error) {
+	e, ok, err := entries.Get(tx, tx.Key())
+	if err == nil && (!ok || tx.Passed(e.Expires)) {
+		return "", ringcore.Errorf(ringcore.CodeNotFound, "not in the cache")
 	}
+	return e.Value, err
 }

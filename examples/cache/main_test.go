@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-var config = ringcore.Config{Services: []ringcore.Service{service(time.Now)}, WithoutKV: true, Storage: "memory"}
+var config = ringcore.Config{Services: services, WithoutKV: true, Storage: "memory"}
 
 func must1[T any](v T, err error) T {
 	if err != nil {
@@ -25,13 +26,12 @@ func must1[T any](v T, err error) T {
 
 func TestCacheIsAVnode(t *testing.T) {
 	none := struct{}{}
-	vnodetest.Run(t, service(func() time.Time { return time.Unix(1e9, 0) }), vnodetest.Inputs{
+	vnodetest.Run(t, services[0], vnodetest.Inputs{
 		Commands: []ringcore.Call{
 			must1(setKey.Call("a", set{"1", 1})), must1(setKey.Call("b", set{"2", -1})),
 			must1(setKey.Call("a", set{"3", -1})), must1(dropKey.Call("b", none)),
 		},
 		Queries: []ringcore.Call{must1(getKey.Call("a", none)), must1(getKey.Call("b", none))},
-		Covers:  [][]byte{must1(expired.Body(none))},
 	})
 }
 
@@ -112,22 +112,27 @@ func overHTTP(t *testing.T, c *ringcoretest.Cluster) {
 	}
 }
 
-// A sweep drops what has expired, on all nodes, and only that.
-func TestSweep(t *testing.T) {
+// What has expired takes no memory some minutes later.
+func TestExpiredEntriesAreRemoved(t *testing.T) {
 	t.Parallel()
-	ringcoretest.Simulate(t, 2, config, func(t *testing.T, c *ringcoretest.Cluster) {
+	ringcoretest.Simulate(t, 1, config, func(t *testing.T, c *ringcoretest.Cluster) {
 		for i := range 20 {
-			if _, err := setKey.Do(t.Context(), c.Node(i%2), fmt.Sprint("key", i), set{"v", int32(i%2+1) * 60}); err != nil {
+			if _, err := setKey.Do(t.Context(), c.Node(0), fmt.Sprint("key", i), set{"v", int32(1 + i%2*3600)}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(90 * time.Second)
-		for _, want := range []int{10, 0} {
-			if n, err := sweep(t.Context(), c.Node(0)); n != want || err != nil {
-				t.Errorf("swept %d, want %d: %v", n, want, err)
-			}
+		time.Sleep(5 * time.Minute)
+		res := must1(c.HTTPClient().Get("http://" + c.Node(0).Info().HTTPAddr + "/v1/vnodes"))
+		defer res.Body.Close()
+		var list struct{ Vnodes []struct{ Live int } }
+		err, live := json.NewDecoder(res.Body).Decode(&list), 0
+		for _, v := range list.Vnodes {
+			live += v.Live
 		}
-		if v, err := get(t.Context(), c.Node(1), "key1"); v != "v" || err != nil {
+		if live != 10 || err != nil {
+			t.Errorf("%d entries are left, want 10: %v", live, err)
+		}
+		if v, err := get(t.Context(), c.Node(0), "key1"); v != "v" || err != nil {
 			t.Errorf("what had time left: %q, %v", v, err)
 		}
 	})
