@@ -63,6 +63,7 @@ type Failure struct {
 	ID       string `json:"id"` // as in Run
 	Attempts int    `json:"attempts"`
 	Error    string `json:"error"` // of the last one
+	Args     []byte `json:"args"`  // encoded; see Task.Args
 }
 
 // Taker is a [Command] that takes an A, with any reply.
@@ -109,6 +110,9 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 	return m
 }
 
+// Args returns the arguments with which the task that has failed was started.
+func (t Task[A, R]) Args(f Failure) (A, error) { return arguments[A](t.Codec, f.Args) }
+
 // Start has the task run for the key of tx, if and after the command of tx commits.
 func (t Task[A, R]) Start(tx *ringcore.Tx, args A) error {
 	body, err := own(tx, t.Service, t.Codec, t.Name, args)
@@ -130,10 +134,10 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 
 // TaskFailed returns the Else command of the task that body names; nil if it has none.
 func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
-	f, _, err := m.find(task, body)
+	f, args, err := m.find(task, body)
 	if err != nil || f.failed == nil {
 		return nil
 	}
-	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: failure.Error()}) // else the task is parked
+	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: failure.Error(), Args: args}) // else the task is parked
 	return cmd
 }
