@@ -64,7 +64,9 @@ func (d *diary) vnode() ringcore.Vnode {
 		}),
 		note.By(write), work.By(d.task), risky.By(d.task),
 		gaveUp.By(func(tx *ringcore.Tx, f typed.Failure) (none, error) {
-			return write(tx, fmt.Sprint(f.Attempts, " ", f.Error))
+			text, err := risky.Args(f)
+			tx.Fail(err)
+			return write(tx, fmt.Sprint(f.Attempts, " ", f.Error, text))
 		}),
 		read.By(func(tx *ringcore.Tx, _ none) ([]entry, error) {
 			all, _, err := entries.Get(tx, tx.Key())
@@ -285,9 +287,9 @@ func TestTaskThatFailsForGood(t *testing.T) {
 		return "", typed.Permanent(errors.New("card declined"))
 	}}
 	eachLayout(t, d.vnode, func(t *testing.T, c *testcluster.Cluster, _ int) {
-		d.run(t, c, "k", func(tx *ringcore.Tx) error { return errors.Join(work.Start(tx, ""), risky.Start(tx, "")) })
+		d.run(t, c, "k", func(tx *ringcore.Tx) error { return errors.Join(work.Start(tx, ""), risky.Start(tx, " for 5")) })
 		time.Sleep(time.Second)
-		wantNotes(t, c, "k", "1 card declined")
+		wantNotes(t, c, "k", "1 card declined for 5")
 		if parked := parkedCalls(t, c); len(parked) != 1 || parked[0].Kind != "task" {
 			t.Errorf("parked: %+v", parked)
 		}
@@ -476,13 +478,17 @@ func TestBacklogOfSlowCommandsIsWorkedOff(t *testing.T) {
 	}
 }
 
-func TestSoleReplicaCommitsACallThatOutlastsTheDeadline(t *testing.T) {
+// A leader that handed over meanwhile would leave the call to the next, for ever.
+func TestCallThatOutlastsTheDeadlineIsCommitted(t *testing.T) {
 	d := &diary{check: func(*ringcore.Tx, string) error { time.Sleep(6 * time.Second); return nil }}
-	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+	eachLayout(t, d.vnode, func(t *testing.T, c *testcluster.Cluster, _ int) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error {
 			return errors.Join(note.At(tx, "", time.Time{}, "timer"), note.Send(tx, "k", "message"))
 		})
-		time.Sleep(time.Minute)
+		for range 20 { // callers wait behind it, and fail
+			time.Sleep(time.Second)
+			_ = d.try(t, c, "k", func(*ringcore.Tx) error { return nil })
+		}
 		wantNotes(t, c, "k", "timer", "message")
 	})
 }
@@ -558,20 +564,26 @@ func TestLackingMethodIsAwaitedForAnHour(t *testing.T) {
 	})
 }
 
-func TestCommandThatFindsItsDataCorruptIsParked(t *testing.T) {
+// These are the codes with which the toolkit would have a call wait for ever.
+func TestCommandThatFailsWithTheToolkitsCodesIsParked(t *testing.T) {
+	codes := []wire.Code{wire.Corrupt, wire.Unavailable, wire.Moved, wire.DiskFull}
 	d := &diary{check: func(tx *ringcore.Tx, text string) error {
-		if text == "bad" {
-			tx.Fail(ringcore.Errorf(wire.Corrupt, "a record does not parse"))
+		if text != "good" {
+			tx.Fail(ringcore.Errorf(codes[len(text)], "as told"))
 		}
 		return nil
 	}}
 	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error {
-			return errors.Join(note.At(tx, "", time.Time{}, "bad"), note.Send(tx, "k", "bad"), note.Send(tx, "k", "good"))
+			for i := range codes {
+				text := strings.Repeat("x", i)
+				tx.Fail(errors.Join(note.At(tx, text, time.Time{}, text), note.Send(tx, "k", text)))
+			}
+			return note.Send(tx, "k", "good")
 		})
 		time.Sleep(10 * time.Minute)
 		wantNotes(t, c, "k", "good")
-		if parked := parkedCalls(t, c); len(parked) != 2 {
+		if parked := parkedCalls(t, c); len(parked) != 2*len(codes) {
 			t.Errorf("parked: %+v", parked)
 		}
 	})

@@ -212,6 +212,8 @@ func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room}
 	tx := t.user(o.Bucket, o.Key)
 	t.handle.Call().Deferred = true
+	v.inOwn.Store(true)
+	defer v.inOwn.Store(false)
 	_, failed = v.call(func() ([]byte, error) {
 		if hidden.Is(cmd) {
 			return nil, t.runChore(cmd)
@@ -220,10 +222,10 @@ func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 	})
 	parent.room = t.room
 	if err := t.err(); err != nil {
-		switch e := env.AsError(err); {
-		case e.Code == wire.DiskFull:
+		// The command may have put any error there with Tx.Fail, so the store must confirm that it is at fault.
+		if e := env.AsError(err); e.Code == wire.DiskFull && t.room == roomRefused {
 			fatal = e
-		case e.Code == wire.Moved, e.Code == wire.Unavailable, errors.Is(err, storage.ErrCorrupt): // not a value that does not parse
+		} else if errors.Is(err, storage.ErrCorrupt) || v.Check() != nil {
 			fatal = err
 		}
 	}

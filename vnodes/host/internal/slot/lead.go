@@ -43,8 +43,8 @@ func (v *Vnode) lead() error {
 	v.term, v.served = term{cancel, v.sole()}, true
 	v.queries.Lock()
 	defer v.queries.Unlock()
-	v.inLead.Store(true)
-	defer v.inLead.Store(false)
+	v.inOwn.Store(true)
+	defer v.inOwn.Store(false)
 	_, err := v.call(func() ([]byte, error) { return nil, (*v.user.Load()).(vnodes.Leader).Lead(ctx, tx.user("", nil)) })
 	if err = cmp.Or(tx.err(), err); err != nil {
 		v.term.end()

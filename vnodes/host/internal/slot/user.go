@@ -22,7 +22,7 @@ type instance struct {
 	begun     atomic.Bool                  // user is open
 	stale     atomic.Bool                  // user's fields may not match the records
 	unled     atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
-	inLead    atomic.Bool                  // its Lead is running
+	inOwn     atomic.Bool                  // its Lead or a deferred command is running
 	scansMaps atomic.Bool                  // a query of the only replica has scanned a map
 	unsynced  atomic.Int32                 // not 0 while writes from before user was made are not durable
 

@@ -94,9 +94,11 @@ func (v *Vnode) run() {
 // Gate returns the gate, which nobody changes.
 func (v *Vnode) Gate() *Gate { return v.gate.Load() }
 
-// Stuck reports whether the worker has been with one message for long while others wait. Lead does not count: it
-// would take as long on the next leader.
-func (v *Vnode) Stuck() bool { return v.stuck.Load() && !v.inLead.Load() }
+// Busy reports whether the worker has been with one message for long while others wait.
+func (v *Vnode) Busy() bool { return v.stuck.Load() }
+
+// Stuck is Busy, unless that message is Lead or a deferred command: the next leader would begin it again.
+func (v *Vnode) Stuck() bool { return v.stuck.Load() && !v.inOwn.Load() }
 
 // Stopped is closed when the worker has ended.
 func (v *Vnode) Stopped() <-chan struct{} { return v.done }
