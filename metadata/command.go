@@ -56,6 +56,13 @@ const (
 
 	opRegister  = "register"  // the first replica counts of services
 	opConverted = "converted" // a node's slots follow the newest policy
+
+	opRestore      = "restore"       // a restore begins, or the first import of a standby
+	opImport       = "import"        // records of an archive are about to arrive
+	opImported     = "imported"      // ... have arrived
+	opDemote       = "demote"        // a primary stops taking commands
+	opAskPromotion = "ask-promotion" // the follower is to promote the cluster
+	opPromote      = "promote"       // the cluster becomes a primary
 )
 
 // Command is one entry of raft's log. Each checks its preconditions, so a command that arrives
@@ -95,6 +102,7 @@ type Command struct {
 	Key     []byte             `json:"key,omitempty"`     // gossip-add, gossip-use, gossip-drop
 
 	Services map[string]int `json:"services,omitempty"` // register
+	Standby  *StandbyChange `json:"standby,omitempty"`  // restore, import, imported, demote, ask-promotion, promote
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that
@@ -179,6 +187,8 @@ func (c *Command) version() int {
 		return 3
 	case opRegister, opConverted:
 		return PolicyVersion
+	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote:
+		return ElasticVersion
 	}
 	return newestCommand
 }

@@ -47,6 +47,8 @@ type State struct {
 	Used       map[string]int         `json:"used,omitempty"`        // lasting capabilities in use, by name: their versions
 	Removed    map[string]ring.Epoch  `json:"removed,omitempty"`     // services that were removed, by name: the epoch of the latest removal
 
+	Standby *Standby `json:"standby,omitempty"` // nil if the role has always been ring.Primary
+
 	Recent []string `json:"recent,omitempty"` // ids of applied requests, newest last; only in raft's snapshots
 }
 
@@ -217,6 +219,8 @@ func (s *State) check() error {
 		return fmt.Errorf("members are not sorted")
 	case !slices.IsSortedFunc(s.Transfers, func(a, b Transfer) int { return cmp.Compare(a.Partition, b.Partition) }):
 		return fmt.Errorf("transfers are not sorted")
+	case s.Ring.Policy.Role != ring.Primary && s.Standby == nil:
+		return fmt.Errorf("role %s without its progress", s.Ring.Policy.Role)
 	case s.Floors != nil && len(s.Floors) != s.Ring.Q():
 		return fmt.Errorf("floors of %d partitions, ring of %d", len(s.Floors), s.Ring.Q())
 	case s.Target != nil && len(s.Target) != s.Ring.Q():

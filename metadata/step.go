@@ -86,6 +86,9 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 	case opLimits:
 		return s.limits(c.Node, c.Limits, c.Reset)
 	case opBucket:
+		if s.Ring.Policy.Role == ring.Standby {
+			return false, wire.Errorf(wire.Refused, "the buckets of a standby follow those of its primary: change them there")
+		}
 		return s.bucket(c.Bucket, c.Props)
 	case opUserAdd, opUserRotate, opUserRemove:
 		return s.user(c.Op, c.User)
@@ -107,6 +110,8 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.register(c.Services)
 	case opConverted:
 		return s.converted(c.Node, c.Basis)
+	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote:
+		return s.changeStandby(c.Op, c.Standby)
 	case opUse:
 		return s.use(c.Cap, c.CapVer)
 	}

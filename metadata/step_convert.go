@@ -76,7 +76,7 @@ func (s *State) advanceConversion() error {
 	}
 	p := s.editPolicy()
 	modes, resized := p.Buckets, p.Resizing()
-	p.Changed, p.Pending, p.Buckets = 0, nil, nil
+	p.Changed, p.Promoted, p.Pending, p.Buckets = 0, 0, nil, nil
 	for name, m := range modes {
 		if m.Exact != p.Default.Exact {
 			put(&p.Buckets, name, ring.Mode{Exact: m.Exact})

@@ -48,6 +48,7 @@ func (s *State) raiseFloors(rises []FloorRise, asked []ring.NodeID) (bool, error
 		if !s.mayRise(&r) {
 			continue
 		}
+		r.Time = s.importFloor(r.Time)
 		if f := &floors[r.Partition]; r.Time > f.Time {
 			*f = Floor{Time: r.Time, Reap: s.Floor(r.Partition).Time}
 			changed = true

@@ -16,6 +16,10 @@ type Policy struct {
 	Services map[string]Count `json:"services,omitempty"`  // overrides the N of the services' programs
 	Resizes  []Resize         `json:"resizes,omitempty"`   // oldest first
 
+	Role     Role     `json:"role,omitempty"`
+	Restores []string `json:"restores,omitempty"` // the services that Restoring concerns; all if empty
+	Promoted Epoch    `json:"promoted,omitempty"` // of a promotion, until all nodes have merged their replicas for it
+
 	// While slots are converted to a new policy, Changed is the epoch of the newest change. Pending lists the
 	// nodes that are not done, each with the epoch of the oldest change that it has yet to apply.
 	Changed Epoch            `json:"changed,omitempty"`
@@ -95,6 +99,7 @@ type Mode struct {
 // Equal reports whether p and o are the same policy.
 func (p *Policy) Equal(o *Policy) bool {
 	return p.HashTags == o.HashTags && p.Default == o.Default && p.Changed == o.Changed && slices.Equal(p.Resizes, o.Resizes) &&
+		p.Role == o.Role && p.Promoted == o.Promoted && slices.Equal(p.Restores, o.Restores) &&
 		maps.Equal(p.Buckets, o.Buckets) && maps.Equal(p.Services, o.Services) && maps.Equal(p.Pending, o.Pending)
 }
 

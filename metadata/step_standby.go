@@ -1,0 +1,227 @@
+package metadata
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Standby is how far a cluster has come in the archive that it follows, or in a restore. Its role is in ring.Policy.
+// A promotion leaves it as it is, for the way back.
+type Standby struct {
+	Source string `json:"source"`         // the id of the archive, or of the backup
+	URL    string `json:"url,omitempty"`  // where a follower has last found the archive
+	Base   string `json:"base,omitempty"` // the archive's full backup that the import began with; empty for a restore with new stamps
+
+	Applied Segment `json:"applied,omitzero"`   // all records up to here are imported
+	Begun   uint64  `json:"begun,omitempty"`    // records of the segments up to this one may be
+	AskedBy int64   `json:"asked_by,omitempty"` // until this time, in ms, the follower is asked to promote the cluster
+	Lossy   bool    `json:"lossy,omitempty"`    // even if the primary was not demoted
+}
+
+// Segment is a point of an archive at which no transaction is half done.
+type Segment struct {
+	Number   uint64    `json:"number"`
+	Writer   string    `json:"writer,omitempty"`   // the id of the cluster that has written it
+	Time     time.Time `json:"time,omitzero"`      // the archive has all writes that were acknowledged before
+	Position uint64    `json:"position,omitempty"` // no later segment adds a record that is stamped below this time
+	End      bool      `json:"end,omitempty"`      // its writer was demoted, and has written nothing since
+}
+
+// Whole reports whether the imported records are those of one segment.
+func (s *Standby) Whole() bool { return s.Applied.Number >= s.Begun && s.Applied.Writer != "" }
+
+// StandbyChange is the argument of the commands below, each of which uses some of its fields.
+type StandbyChange struct {
+	Standby
+	Services []string                    `json:"services,omitempty"`
+	Exact    *bool                       `json:"exact,omitempty"`  // the mode of buckets without one
+	Buckets  map[string]wire.BucketProps `json:"buckets,omitzero"` // nil leaves them as they are
+	From     uint64                      `json:"from,omitempty"`
+	Serve    bool                        `json:"serve,omitempty"`
+}
+
+// BeginRestore closes services of a primary for the restore of source; all if none is named. base is as in Standby.
+func BeginRestore(source, base string, services []string) Command {
+	return Command{Op: opRestore, Standby: &StandbyChange{Standby: Standby{Source: source, Base: base}, Services: services}}
+}
+
+// BeginImport announces the records of the segments up to the one numbered to. Unless buckets is nil, the buckets
+// get those properties, and exact is their default mode.
+func BeginImport(source, url string, to uint64, buckets map[string]wire.BucketProps, exact bool) Command {
+	return Command{Op: opImport, Standby: &StandbyChange{Standby: Standby{Source: source, URL: url, Begun: to}, Buckets: buckets, Exact: &exact}}
+}
+
+// EndImport says that all records after the segment numbered from and up to to are on a majority of their replicas.
+// With serve, a cluster that has been restoring becomes a standby. So does one that is demoting, if to is its End.
+func EndImport(source string, from uint64, to Segment, serve bool) Command {
+	return Command{Op: opImported, Standby: &StandbyChange{Standby: Standby{Source: source, Applied: to}, From: from, Serve: serve}}
+}
+
+// Demote makes a primary refuse commands, so that its archive can end. That has the segment numbered stored.
+func Demote(archive string, stored uint64) Command {
+	return Command{Op: opDemote, Standby: &StandbyChange{Standby: Standby{Source: archive}, From: stored}}
+}
+
+// AskPromotion asks the follower to promote the cluster before a time. See Standby for lossy.
+func AskPromotion(by time.Time, lossy bool) Command {
+	return Command{Op: opAskPromotion, Standby: &StandbyChange{Standby: Standby{AskedBy: millis(by), Lossy: lossy}}}
+}
+
+// Promote makes the cluster a primary, unless its progress is no longer as in seen.
+func Promote(seen *Standby) Command {
+	return Command{Op: opPromote, Standby: &StandbyChange{Standby: Standby{Source: seen.Source, Begun: seen.Begun, Applied: seen.Applied}}}
+}
+
+// changeStandby applies the commands above.
+func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
+	role := s.Ring.Policy.Role
+	switch {
+	case c == nil:
+		return false, wire.Errorf(wire.BadRequest, "%s: no argument", op)
+	case op == opRestore:
+		return s.beginRestore(c)
+	case op == opDemote:
+		return s.demote(c)
+	case role == ring.Primary && op == opPromote:
+		return false, nil
+	case role == ring.Primary:
+		return false, wire.Errorf(wire.Refused, "this cluster is a primary")
+	}
+	s.Standby = new(*s.Standby)
+	switch {
+	case op == opAskPromotion:
+		s.Standby.AskedBy, s.Standby.Lossy = c.AskedBy, c.Lossy
+		return true, nil
+	case c.Source != s.Standby.Source:
+		return false, wire.Errorf(wire.Refused, "this cluster has the records of %s, not of %s: use a new cluster", s.Standby.Source, c.Source)
+	case op == opImport:
+		return s.beginImport(c)
+	case op == opImported:
+		return s.endImport(c)
+	case c.Begun != s.Standby.Begun || c.Applied.Number != s.Standby.Applied.Number:
+		return false, wire.Errorf(wire.Conflict, "the follower has imported more meanwhile")
+	}
+	return true, s.promote()
+}
+
+// setRole begins a conversion, whose new gens fence off the requests that were planned under the old role.
+func (s *State) setRole(role ring.Role, services []string) error {
+	p := s.editPolicy()
+	p.Role, p.Restores = role, services
+	return s.beginConversion(false)
+}
+
+func (s *State) beginRestore(c *StandbyChange) (bool, error) {
+	switch role := s.Ring.Policy.Role; {
+	case role == ring.Restoring && s.Standby.Source == c.Source && s.Standby.Base == c.Base && slices.Equal(s.Ring.Policy.Restores, c.Services):
+		return false, nil
+	case role == ring.Restoring:
+		return false, wire.Errorf(wire.Refused, "another restore, of %s, is unfinished here: run that again as it was, or use a new cluster", s.Standby.Source)
+	case role != ring.Primary:
+		return false, wire.Errorf(wire.Refused, "this cluster is a standby: promote it first, or use a new cluster")
+	case c.Source == "":
+		return false, wire.Errorf(wire.BadRequest, "a restore needs the id of its backup or archive")
+	}
+	s.Standby = &Standby{Source: c.Source, Base: c.Base}
+	return true, s.setRole(ring.Restoring, c.Services)
+}
+
+func (s *State) beginImport(c *StandbyChange) (bool, error) {
+	if s.Standby.Begun == 0 && s.Ring.Policy.Role == ring.Restoring {
+		s.Floors = nil // the cluster is empty, and the records to come are old
+	}
+	s.Standby.URL = cmp.Or(c.URL, s.Standby.URL)
+	if s.Ring.Policy.Role == ring.Demoting {
+		return true, nil // its own segments add nothing
+	}
+	s.Standby.Begun = max(s.Standby.Begun, c.Begun)
+	if c.Buckets == nil || c.Exact == nil || c.Begun < s.Standby.Begun {
+		return true, nil
+	}
+	return true, s.followBuckets(c.Buckets, *c.Exact)
+}
+
+// followBuckets gives the buckets the properties and modes that they have in the primary.
+func (s *State) followBuckets(buckets map[string]wire.BucketProps, exact bool) error {
+	if len(buckets) > maxBuckets {
+		return wire.Errorf(wire.BadRequest, "%d buckets with properties: at most %d", len(buckets), maxBuckets)
+	}
+	if exact != s.Ring.Policy.Default.Exact { // the promotion converts the slots
+		if _, err := s.use(ExactCapability, 1); err != nil {
+			return err
+		}
+		s.editPolicy().Default.Exact = exact
+	}
+	names := slices.Concat(slices.Sorted(maps.Keys(s.Buckets)), slices.Sorted(maps.Keys(buckets)))
+	s.Buckets = nil
+	for _, name := range names {
+		props := buckets[name]
+		for _, q := range []*wire.Quorum{&props.R, &props.W, &props.PR, &props.PW} {
+			if *q <= wire.MaxQuorum && int(*q) > s.Wanted() {
+				*q = wire.QuorumAll
+			}
+		}
+		if err := s.setMode(name, props); err != nil {
+			return err
+		}
+		if props != (wire.BucketProps{}) {
+			put(&s.Buckets, name, props)
+		}
+	}
+	return nil
+}
+
+func (s *State) endImport(c *StandbyChange) (bool, error) {
+	at, role := s.Standby, s.Ring.Policy.Role
+	switch {
+	case c.Applied.Number < at.Applied.Number:
+		return false, nil
+	case c.From > at.Applied.Number:
+		return false, wire.Errorf(wire.Conflict, "the segments after %d are missing: the import began after %d", at.Applied.Number, c.From)
+	case role == ring.Demoting && c.Applied.Writer != s.ClusterID:
+		return false, wire.Errorf(wire.Refused, "cluster %s has taken the archive over, and this one has writes that never reached it: "+
+			"back this cluster up, and follow with a new one", c.Applied.Writer)
+	}
+	at.Applied, at.Begun = c.Applied, max(at.Begun, c.Applied.Number)
+	if role == ring.Demoting && c.Applied.End || role == ring.Restoring && c.Serve && at.Whole() {
+		return true, s.setRole(ring.Standby, nil)
+	}
+	return true, nil
+}
+
+func (s *State) demote(c *StandbyChange) (bool, error) {
+	switch s.Ring.Policy.Role {
+	case ring.Restoring:
+		return false, wire.Errorf(wire.Refused, "a restore is unfinished here: ringcore standby status says what to do")
+	case ring.Demoting, ring.Standby:
+		return false, nil
+	}
+	before := s.Standby
+	s.Standby = &Standby{Source: c.Source, Applied: Segment{Number: c.From, Writer: s.ClusterID}}
+	if before != nil && before.Source == c.Source {
+		s.Standby.URL = before.URL
+	}
+	return true, s.setRole(ring.Demoting, nil)
+}
+
+// promote ends the role. Imports have reached only a majority of the replicas, so the slots merge each other's records.
+func (s *State) promote() error {
+	if s.Standby.Begun > 0 {
+		s.editPolicy().Promoted = s.Epoch
+	}
+	s.Standby.AskedBy, s.Standby.Lossy = 0, false
+	return s.setRole(ring.Primary, nil)
+}
+
+// importFloor caps a GC watermark: a replica refuses older records, and an import may still bring some.
+func (s *State) importFloor(t uint64) uint64 {
+	if s.Ring.Policy.Role == ring.Primary {
+		return t
+	}
+	return min(t, s.Standby.Applied.Position)
+}
