@@ -23,6 +23,7 @@ const (
 	ChangeService      ChangeKind = "service"       // set the replica count of Service to Number
 
 	ChangeRemoveService ChangeKind = "remove-service" // delete Service and its data on all members
+	ChangePartitions    ChangeKind = "partitions"     // raise the number of partitions to Number; the present one cancels that
 )
 
 // Change is one topology change. State.applyChange applies it.
@@ -54,6 +55,8 @@ func (c *Change) Words(name func(ring.NodeID) string) string {
 		return fmt.Sprintf("replicas of service %s: %d", c.Service, c.Number)
 	case ChangeRemoveService:
 		return "remove service " + c.Service
+	case ChangePartitions:
+		return fmt.Sprintf("partitions: %d", c.Number)
 	case ChangeReplicas:
 		return fmt.Sprintf("replicas: %d", c.Number)
 	}
@@ -65,7 +68,7 @@ func (c *Change) sameSubject(o *Change) bool {
 	if c.Kind != o.Kind || c.Node != o.Node || c.Service != o.Service {
 		return false
 	}
-	return c.Kind == ChangeWeight || c.Kind == ChangeZone || c.Kind == ChangeReplicas || c.Kind == ChangeService
+	return c.Kind == ChangeWeight || c.Kind == ChangeZone || c.Kind == ChangeReplicas || c.Kind == ChangeService || c.Kind == ChangePartitions
 }
 
 // Forces reports whether c removes a member without handoff.

@@ -63,6 +63,10 @@ const (
 	opDemote       = "demote"        // a primary stops taking commands
 	opAskPromotion = "ask-promotion" // the follower is to promote the cluster
 	opPromote      = "promote"       // the cluster becomes a primary
+
+	opResizeDone   = "resize-done"   // a member has finished a phase of the resize
+	opResizeRetry  = "resize-retry"  // ... or gives this try up
+	opResizeCancel = "resize-cancel" // ... or the whole resize
 )
 
 // Command is one entry of raft's log. Each checks its preconditions, so a command that arrives
@@ -103,6 +107,7 @@ type Command struct {
 
 	Services map[string]int `json:"services,omitempty"` // register
 	Standby  *StandbyChange `json:"standby,omitempty"`  // restore, import, imported, demote, ask-promotion, promote
+	Sum      uint64         `json:"sum,omitempty"`      // resize-done
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that
@@ -171,6 +176,9 @@ func (c *Command) version() int {
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {
 		return 2
 	}
+	if slices.ContainsFunc(c.Changes, func(x Change) bool { return x.Kind == ChangePartitions }) {
+		return ElasticVersion
+	}
 	if slices.ContainsFunc(c.Changes, func(x Change) bool { return x.Kind == ChangeRemoveService }) {
 		return RemovalVersion
 	}
@@ -187,7 +195,7 @@ func (c *Command) version() int {
 		return 3
 	case opRegister, opConverted:
 		return PolicyVersion
-	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote:
+	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote, opResizeDone, opResizeRetry, opResizeCancel:
 		return ElasticVersion
 	}
 	return newestCommand
@@ -200,7 +208,7 @@ func (c Command) stamped() Command {
 	if c.ReqID == "" {
 		c.ReqID = randomHex(8)
 		switch c.Op {
-		case opBegin, opCommit, opAbort:
+		case opBegin, opCommit, opAbort, opResizeDone:
 			c.At = millis(time.Now())
 		}
 	}

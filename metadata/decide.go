@@ -33,7 +33,7 @@ func decide(s *State, v view) []Command {
 	if s.Planned != s.Roster {
 		return append(cs, rebalanceCommand(s.Roster, plan(s)))
 	}
-	if s.Target == nil && len(s.Transfers) == 0 {
+	if s.Target == nil && len(s.Transfers) == 0 || s.Resize != nil { // slots move after the switch
 		return cs
 	}
 	v.services = s.Services()

@@ -13,12 +13,13 @@ import (
 
 // Outlook previews the result of committing the staged plan now.
 type Outlook struct {
-	Changes   []Change
-	Ring      *ring.Ring      // right after the commit, before any transfer
-	Members   []MemberOutlook // sorted by id; without those that have left before
-	Transfers []TransferOutlook
-	Warnings  []string
-	Losses    []string // those of Warnings that tell of data that is lost for good
+	Changes    []Change
+	Partitions int             // afterwards; those of Transfers and Facts.Size count in that ring
+	Ring       *ring.Ring      // right after the commit, before any transfer
+	Members    []MemberOutlook // sorted by id; without those that have left before
+	Transfers  []TransferOutlook
+	Warnings   []string
+	Losses     []string // those of Warnings that tell of data that is lost for good
 }
 
 // MemberOutlook is a member now, and when all transfers are done.
@@ -59,7 +60,10 @@ func Foresee(s *State, f Facts) (*Outlook, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Outlook{Changes: s.Plan, Ring: next.Ring}
+	o := &Outlook{Changes: s.Plan, Ring: next.Ring, Partitions: len(lists)}
+	if next.Resize != nil {
+		next.switchRing(0)
+	}
 	o.foreseeMembers(s, next, lists)
 	steps := stepsTo(next.Ring, lists)
 	o.Transfers = transfersOf(steps, f.Size)
@@ -81,6 +85,10 @@ func (s *State) after() (next *State, lists [][]ring.NodeID, err error) {
 		return nil, nil, err
 	}
 	switch {
+	case n.Resize != nil:
+		then := n
+		then.switchRing(0)
+		lists = plan(&then)
 	case n.Planned != n.Roster:
 		lists = plan(&n)
 	case n.Target != nil:

@@ -47,6 +47,7 @@ func Recovered(s *State, self ring.NodeID) (*State, error) {
 	next := *s
 	next.Ring, next.Ended, next.Transfers, next.Recent = r.InGeneration(generation), ended, nil, nil
 	next.Epoch = next.Ring.Epoch
+	next.cancelResize("the cluster was recovered")
 	next.Recoveries = append(slices.Clone(s.Recoveries), Recovery{ID: randomHex(4), By: self, From: s.Epoch})
 	next.Members = slices.Clone(s.Members)
 	for i := range next.Members {

@@ -49,6 +49,9 @@ type State struct {
 
 	Standby *Standby `json:"standby,omitempty"` // nil if the role has always been ring.Primary
 
+	Resize          *Resize `json:"resize,omitempty"`           // nil unless one is under way
+	ResizeCancelled string  `json:"resize_cancelled,omitempty"` // why the last resize was, if it was
+
 	Recent []string `json:"recent,omitempty"` // ids of applied requests, newest last; only in raft's snapshots
 }
 
@@ -142,7 +145,7 @@ func (s *State) Outcome(session string) (committed, known bool) {
 
 // Settled reports whether nothing is moving and nothing is to move.
 func (s *State) Settled() bool {
-	return s.Target == nil && len(s.Transfers) == 0 && s.Planned == s.Roster && !s.Ring.Policy.Resizing()
+	return s.Target == nil && len(s.Transfers) == 0 && s.Planned == s.Roster && !s.Ring.Policy.Resizing() && s.Resize == nil
 }
 
 // Holds counts the slots that the ring gives to id.
@@ -223,6 +226,8 @@ func (s *State) check() error {
 		return fmt.Errorf("role %s without its progress", s.Ring.Policy.Role)
 	case s.Floors != nil && len(s.Floors) != s.Ring.Q():
 		return fmt.Errorf("floors of %d partitions, ring of %d", len(s.Floors), s.Ring.Q())
+	case s.Ring.Splitting() != (s.Resize != nil):
+		return fmt.Errorf("only one of the ring and the state has a resize")
 	case s.Target != nil && len(s.Target) != s.Ring.Q():
 		return fmt.Errorf("target of %d partitions, ring of %d", len(s.Target), s.Ring.Q())
 	}

@@ -27,6 +27,9 @@ func step(s *State, c *Command) (*State, error) {
 	next := *s
 	next.Epoch++
 	changed, err := next.apply(c)
+	if err == nil && changed {
+		err = next.advanceResize(c.At)
+	}
 	if err != nil || !changed {
 		return s, err
 	}
@@ -112,6 +115,8 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.converted(c.Node, c.Basis)
 	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote:
 		return s.changeStandby(c.Op, c.Standby)
+	case opResizeDone, opResizeRetry, opResizeCancel:
+		return s.resize(c), nil
 	case opUse:
 		return s.use(c.Cap, c.CapVer)
 	}

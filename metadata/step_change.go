@@ -40,6 +40,9 @@ func (s *State) applyAll(changes []Change) error {
 			return err
 		}
 	}
+	if err := s.fitResize(len(u.lost) > 0); err != nil {
+		return err
+	}
 	switch inherits := len(u.successors) > 0; {
 	case inherits && !u.claims && s.Planned == s.Roster:
 		lists := s.Target
@@ -65,6 +68,8 @@ func (s *State) applyChange(c *Change, u *ringImpact) error {
 	switch c.Kind {
 	case ChangeReplicas:
 		return s.setReplicas(c.Number, u)
+	case ChangePartitions:
+		return s.setPartitions(c.Number)
 	case ChangeService:
 		return s.setServiceReplicas(c.Service, c.Number)
 	case ChangeRemoveService:

@@ -106,6 +106,18 @@ const (
 	RepairEnded    Failpoint = "repair-ended"    // the note is gone
 )
 
+// A member in a resize.
+const (
+	ResizeChunk    Failpoint = "resize-chunk"    // some records of a slot are in its children
+	ResizeCopied   Failpoint = "resize-copied"   // all slots are copied; not reported
+	ResizeDrained  Failpoint = "resize-drained"  // no transaction or delivery is under way; not reported
+	ResizePaused   Failpoint = "resize-paused"   // no request is under way; not reported
+	ResizeSealed   Failpoint = "resize-sealed"   // the children are complete and durable; not reported
+	ResizeReported Failpoint = "resize-reported" // that is reported, so the switch may be committed
+	ResizeSwitch   Failpoint = "resize-switch"   // it knows of the switch; the children do not serve yet
+	ResizeSwitched Failpoint = "resize-switched" // they serve; the old files are still there
+)
+
 // The leader and the state machine. Those of the FSM are passed on every node in raft,
 // also when a restarted one reads the log again.
 const (
@@ -119,7 +131,7 @@ const (
 	FSMAborted   Failpoint = "fsm-aborted"   //
 )
 
-// Failpoints lists them all, in the order above.
+// Failpoints lists all but those of a resize, in the order above.
 func Failpoints() []Failpoint {
 	return []Failpoint{
 		SourceBegun, SourceOpened, SourceChunk, SourceFolded, SourceTail, SourceSealed, SourceEnded, SourceReady,
@@ -132,5 +144,10 @@ func Failpoints() []Failpoint {
 	}
 }
 
-// Known reports whether p is one of Failpoints.
-func (p Failpoint) Known() bool { return slices.Contains(Failpoints(), p) }
+// ResizeFailpoints lists those of a resize, in their order.
+func ResizeFailpoints() []Failpoint {
+	return []Failpoint{ResizeChunk, ResizeCopied, ResizeDrained, ResizePaused, ResizeSealed, ResizeReported, ResizeSwitch, ResizeSwitched}
+}
+
+// Known reports whether p is one of Failpoints or ResizeFailpoints.
+func (p Failpoint) Known() bool { return slices.Contains(append(Failpoints(), ResizeFailpoints()...), p) }

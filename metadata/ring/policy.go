@@ -15,6 +15,7 @@ type Policy struct {
 	Buckets  map[string]Mode  `json:"buckets,omitempty"`   // those that differ from the default, or are being converted
 	Services map[string]Count `json:"services,omitempty"`  // overrides the N of the services' programs
 	Resizes  []Resize         `json:"resizes,omitempty"`   // oldest first
+	Split    Split            `json:"split,omitzero"`
 
 	Role     Role     `json:"role,omitempty"`
 	Restores []string `json:"restores,omitempty"` // the services that Restoring concerns; all if empty
@@ -100,7 +101,7 @@ type Mode struct {
 func (p *Policy) Equal(o *Policy) bool {
 	return p.HashTags == o.HashTags && p.Default == o.Default && p.Changed == o.Changed && slices.Equal(p.Resizes, o.Resizes) &&
 		p.Role == o.Role && p.Promoted == o.Promoted && slices.Equal(p.Restores, o.Restores) &&
-		maps.Equal(p.Buckets, o.Buckets) && maps.Equal(p.Services, o.Services) && maps.Equal(p.Pending, o.Pending)
+		p.Split == o.Split && maps.Equal(p.Buckets, o.Buckets) && maps.Equal(p.Services, o.Services) && maps.Equal(p.Pending, o.Pending)
 }
 
 // Mode returns the mode of a bucket of the key/value service.
