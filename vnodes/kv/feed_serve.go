@@ -4,10 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"math"
+	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kvcall"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -64,6 +69,9 @@ func (v vnode) renewFeed(tx records) ([]byte, error) {
 	if err := v.checkFeed(tx); err != nil {
 		return nil, err
 	}
+	if reply := v.otherRing(tx); reply != nil {
+		return reply, nil
+	}
 	head, ok, err := loadFeedHead(tx, tx.Record)
 	if err != nil {
 		return nil, err
@@ -77,7 +85,7 @@ func (v vnode) renewFeed(tx records) ([]byte, error) {
 	case feedDue(tx, &head):
 		err = f.expire()
 	}
-	return codec.AppendFeedPage(nil, &codec.FeedPage{ID: f.ID, Next: f.Next}), err
+	return codec.AppendFeedPage(nil, &codec.FeedPage{ID: v.feedID(tx, &f.FeedHead), Next: f.Next}), err
 }
 
 func (f *feedWriter) renew() error {
@@ -86,35 +94,104 @@ func (f *feedWriter) renew() error {
 	return f.save()
 }
 
-// readFeed serves QueryFeed.
-func (v vnode) readFeed(tx reader, body []byte) ([]byte, error) {
-	q, err := codec.ParseFeedQuery(body)
-	if err := cmp.Or(err, v.checkFeed(tx)); err != nil {
+// otherRing returns the reply to a watcher that has another number of partitions; nil if it has not.
+func (v vnode) otherRing(tx reader) []byte {
+	if q, named := v.ring().Q(), codec.FeedRouteSize(tx.Key()); named != 0 && named != q {
+		return codec.AppendFeedPage(nil, &codec.FeedPage{Next: uint64(q)})
+	}
+	return nil
+}
+
+// feedID returns the id that the caller is told. An older watcher would go on with too few partitions after a
+// resize, so its id changes then, which it reports as position_gone.
+func (v vnode) feedID(tx reader, h *codec.FeedHead) uint64 {
+	if codec.FeedRouteSize(tx.Key()) == 0 {
+		return h.ID + uint64(v.ring().Resized())
+	}
+	return h.ID
+}
+
+// queryFeed serves QueryFeed and QueryFeedSeek.
+func (v vnode) queryFeed(tx reader, body []byte) ([]byte, error) {
+	if err := v.checkFeed(tx); err != nil {
 		return nil, err
+	}
+	if reply := v.otherRing(tx); reply != nil {
+		return reply, nil
 	}
 	head, ok, err := loadFeedHead(tx, tx.Record)
-	if err != nil {
+	if !ok {
+		return nil, cmp.Or(err, codec.ErrPositionGone)
+	}
+	fill, page := v.readFeed, codec.FeedPage{ID: v.feedID(tx, &head), Due: feedDue(tx, &head)}
+	if codec.QueryFeedSeek.Is(body) {
+		fill = v.seekFeed
+	}
+	if err := fill(tx, body, head.Next, &page); err != nil {
 		return nil, err
 	}
-	if !ok || q.From > head.Next {
+	if page.Next > head.Next {
 		return nil, codec.ErrPositionGone
-	}
-	page := codec.FeedPage{ID: head.ID, Next: q.From, Due: feedDue(tx, &head)}
-	for work := (feedWork{}); page.Next < head.Next && !work.spent(); page.Next++ {
-		e, encoded, err := loadFeedEntry(tx, page.Next)
-		if err != nil {
-			return nil, err
-		}
-		if work.add(len(encoded)); !bytes.HasPrefix(e.Key, q.Prefix) {
-			continue
-		}
-		if uint64(len(page.Entries)+len(encoded)) > q.Limit {
-			break
-		}
-		page.Entries = append(page.Entries, encoded...)
 	}
 	page.More = page.Next < head.Next
 	return codec.AppendFeedPage(nil, &page), nil
+}
+
+// readFeed answers a FeedQuery from the entries before end. page.Next never rests on a number that a resize has given
+// to another partition, so a query that begins at a missing entry is too late.
+func (v vnode) readFeed(tx reader, body []byte, end uint64, page *codec.FeedPage) error {
+	q, err := codec.ParseFeedQuery(body)
+	if err != nil {
+		return err
+	}
+	var work feedWork
+	for page.Next = q.From; page.Next < end; {
+		e, encoded, err := loadFeedEntry(tx, page.Next)
+		if errors.Is(err, codec.ErrPositionGone) && page.Next > q.From && v.ring().Resized() != 0 {
+			if next := nextFeedEntry(tx, page.Next, end); next > page.Next {
+				page.Next = next
+				continue
+			}
+		}
+		if err != nil || work.spent() {
+			return err
+		}
+		if work.add(len(encoded)); bytes.HasPrefix(e.Key, q.Prefix) {
+			if uint64(len(page.Entries)+len(encoded)) > q.Limit {
+				break
+			}
+			page.Entries = append(page.Entries, encoded...)
+		}
+		page.Next++
+	}
+	return tx.Err()
+}
+
+// seekFeed answers a FeedSeek. Once entries from after that ring may have expired, it cannot tell a gap from
+// the entries of another partition.
+func (v vnode) seekFeed(tx reader, body []byte, end uint64, page *codec.FeedPage) error {
+	s, err := codec.ParseFeedSeek(body)
+	if page.Next = s.From; err != nil || s.From >= end {
+		return err
+	}
+	if !slices.ContainsFunc(v.ring().Policy.Resizes, func(r ring.Resize) bool {
+		return r.From == s.Partitions && tx.Now().Sub(time.UnixMilli(r.Time)) < feedRetention
+	}) {
+		return codec.ErrPositionGone
+	}
+	page.Next = nextFeedEntry(tx, s.From, end)
+	return tx.Err()
+}
+
+// nextFeedEntry returns the first number from seq on that has a record, expired or not; end if none has.
+func nextFeedEntry(tx reader, seq, end uint64) uint64 {
+	tx.Ascend(codec.FeedEntryKey(tx.Bucket(), seq), func(key []byte, _ vnodes.Record) bool {
+		if found, ok := codec.FeedEntrySeq(tx.Bucket(), key); ok {
+			end = min(end, found)
+		}
+		return false
+	})
+	return end
 }
 
 func loadFeedEntry(tx reader, seq uint64) (e codec.FeedEntry, encoded []byte, err error) {

@@ -93,6 +93,9 @@ func (v vnode) evaluate(tx reader, p *codec.Program) (engine.Result, error) {
 	case slices.ContainsFunc(res.Writes, func(w codec.Write) bool { return w.Hash }):
 		err = checkHashFormat(tx)
 	}
+	if caller.IsCrossSlot(err) && (p.Strict || len(p.Steps) == 0) && v.ring != nil && v.ring().Resized() != 0 {
+		err = errRegroup
+	}
 	switch size := writesSize(tx.Bucket(), res.Changes); {
 	case err != nil || res.Changes == nil:
 	case p.Separate && (res.Abridged || size > maxFeedBatch):
@@ -105,6 +108,10 @@ func (v vnode) evaluate(tx reader, p *codec.Program) (engine.Result, error) {
 	}
 	return res, err
 }
+
+// errRegroup is for a Transact that has grouped its keys before a resize. With this code clients of all versions
+// run it again.
+var errRegroup = wire.Errorf(wire.Unmet, "the ring has got more partitions, and nothing was written: run the transaction again")
 
 // isRecentReply reports whether r has a kind that needs version 2 of codec.ProgramCapability.
 func isRecentReply(r codec.Reply) bool {

@@ -58,7 +58,8 @@ func (s redisStore) Scan(ctx context.Context, bucket string, cursor uint64, coun
 }
 
 func (s redisStore) RandomCursor() uint64 {
-	return scanCursor{position: rand.N(scanEnd), exp: partitionExp(s.k.cluster.Ring().Q())}.encode()
+	r := s.k.cluster.Ring()
+	return scanCursor{position: rand.N(scanEnd), exp: partitionExp(r.Q()), resizes: len(r.Policy.Resizes)}.encode()
 }
 
 func (s redisStore) Clear(ctx context.Context, bucket string) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -18,7 +19,12 @@ import (
 //
 //	bits 6 to 49: position, of 2^44 | bits 0 to 5: log2 of the width
 //
-// A cursor has at most 50 bits, so it survives clients that store numbers as floats. 0 is both the start
+// A resize moves the keys with a {tag} within their old partition, so a scan that meets one steps back to that
+// partition's start, and repeats keys. For that the cursors of a ring that has had n resizes are
+//
+//	2^50 + (position × 45 + log2 of the width) × 9 + n - 1
+//
+// A cursor has at most 53 bits, so it survives clients that store numbers as floats. 0 is both the start
 // and the end.
 //
 // Records are stored in key order, so a step reads its whole partition, however narrow its range. To keep
@@ -28,8 +34,10 @@ const (
 	scanBits     = 44
 	scanEnd      = uint64(1) << scanBits
 	scanExpBits  = 6
-	scanShift    = 64 - scanBits // from a hash's upper 64 bits to a position
-	scanMinKeys  = 1024          // a step returns up to that many keys, however few are asked for
+	scanResized  = scanEnd << scanExpBits // the lowest cursor of a resized ring
+	scanResizes  = 9                      // from the fewest partitions to the most
+	scanShift    = 64 - scanBits          // from a hash's upper 64 bits to a position
+	scanMinKeys  = 1024                   // a step returns up to that many keys, however few are asked for
 	scanMaxCount = 100_000
 	scanMaxBytes = 2 << 20 // of keys beyond those asked for
 )
@@ -37,17 +45,30 @@ const (
 type scanCursor struct {
 	position uint64 // below scanEnd
 	exp      uint64 // at most scanBits
+	resizes  int    // of the ring in which the keys before position were listed
 }
 
-func parseScanCursor(c uint64, q int) (scanCursor, error) {
+func parseScanCursor(c uint64, r *ring.Ring) (scanCursor, error) {
 	s := scanCursor{position: c >> scanExpBits, exp: c & (1<<scanExpBits - 1)}
 	if c == 0 {
-		s.exp = partitionExp(q)
+		s.exp = partitionExp(r.Q())
+	} else if c >= scanResized {
+		c -= scanResized
+		s = scanCursor{position: c / scanResizes / (scanBits + 1), exp: c / scanResizes % (scanBits + 1), resizes: int(c%scanResizes) + 1}
 	}
-	if s.position >= scanEnd || s.exp > scanBits {
+	if s.position >= scanEnd || s.exp > scanBits || s.resizes > len(r.Policy.Resizes) {
 		return s, wire.Errorf(wire.BadRequest, "invalid cursor")
 	}
-	return s, nil
+	return s.in(r), nil
+}
+
+// in returns the cursor from which a scan of r finds all keys that s has not passed.
+func (s scanCursor) in(r *ring.Ring) scanCursor {
+	if all := r.Policy.Resizes; s.resizes < len(all) {
+		s.position &^= 1<<partitionExp(all[s.resizes].From) - 1
+		s.resizes = len(all)
+	}
+	return s
 }
 
 // partitionExp is log2 of the width of one of q partitions.
@@ -67,14 +88,17 @@ func (s scanCursor) encode() uint64 {
 	if s.position >= scanEnd {
 		return 0
 	}
+	if s.resizes > 0 {
+		return scanResized + (s.position*(scanBits+1)+s.exp)*scanResizes + uint64(s.resizes-1)
+	}
 	return s.position<<scanExpBits | s.exp
 }
 
 // Scan returns about count or more keys of a bucket, and the next cursor. Start with cursor 0; a returned
 // 0 means that the scan is done.
 func (k *KV) Scan(ctx context.Context, bucket string, cursor uint64, count int, o Options) (keys [][]byte, next uint64, err error) {
-	q := k.cluster.Ring().Q()
-	s, err := parseScanCursor(cursor, q)
+	r := k.cluster.Ring()
+	s, err := parseScanCursor(cursor, r)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -82,9 +106,14 @@ func (k *KV) Scan(ctx context.Context, bucket string, cursor uint64, count int, 
 	defer cancel()
 	count = min(max(count, 1), scanMaxCount)
 	for len(keys) < count && s.position < scanEnd {
-		w := s.window(bucket, count, q)
+		w := s.window(bucket, count, r.Q())
 		full := w.end
-		if err := k.scanStep(ctx, &w, q, o); err != nil {
+		err := k.scanStep(ctx, &w, r.Q(), o)
+		if now := k.cluster.Ring(); now.Q() != r.Q() { // the step has asked for the wrong partitions
+			r, s = now, s.in(now)
+			continue
+		}
+		if err != nil {
 			return nil, 0, err
 		}
 		for i := range w.keys {

@@ -128,7 +128,7 @@ func (v vnode) MergeItems(req []byte, a, b vnodes.Item) (vnodes.Item, error) {
 // Resolve implements vnodes.Resolver: the newest result wins, versions are merged;
 // any pong will do.
 func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) {
-	if (codec.QueryRun.Is(q) || codec.QueryFeed.Is(q)) && len(replies) > 0 {
+	if (codec.QueryRun.Is(q) || codec.QueryFeed.Is(q) || codec.QueryFeedSeek.Is(q)) && len(replies) > 0 {
 		return replies[0], nil // only an exact vnode answers it
 	}
 	op, err := codec.ParseQuery(q)

@@ -142,8 +142,8 @@ func (v vnode) replace(tx records, key []byte, c *codec.Command, old *codec.Resu
 }
 
 func (v vnode) query(tx reader, q []byte) ([]byte, error) {
-	if codec.QueryFeed.Is(q) {
-		return v.readFeed(tx, q)
+	if codec.QueryFeed.Is(q) || codec.QueryFeedSeek.Is(q) {
+		return v.queryFeed(tx, q)
 	}
 	if codec.QueryRun.Is(q) {
 		return v.queryProgram(tx, q[1:])

@@ -3,6 +3,7 @@ package codec
 import (
 	"bytes"
 	"encoding/binary"
+	"strconv"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -14,7 +15,23 @@ const (
 	OpFeed Op = 16
 	// QueryFeed reads changes. Its body is a FeedQuery.
 	QueryFeed QueryOp = 10
+	// QueryFeedSeek asks where a cursor of a smaller ring continues. Its body is a FeedSeek.
+	QueryFeedSeek QueryOp = 11
 )
+
+// FeedRoute returns the ith of the keys by which feed requests are sent to the partitions of a ring of q. The key
+// names q, because a watcher that knows too few partitions would miss changes.
+func FeedRoute(q int, i int64) []byte {
+	return strconv.AppendInt(append(strconv.AppendInt(nil, int64(q), 10), '/'), i, 36)
+}
+
+// FeedRouteSize returns the q of a FeedRoute; 0 for the keys of older watchers.
+func FeedRouteSize(key []byte) (q int) {
+	if digits, _, ok := bytes.Cut(key, []byte("/")); ok {
+		q, _ = strconv.Atoi(string(digits))
+	}
+	return q
+}
 
 // MaxFeedValue is the size of the largest value that a feed keeps.
 const MaxFeedValue = 1 << 20
@@ -48,6 +65,30 @@ func ParseFeedQuery(b []byte) (FeedQuery, error) {
 	return q, nil
 }
 
+// FeedSeek asks for the number of a partition's first change from From on, which is the Next of the reply.
+//
+//	u8 op | uvarint partitions | uvarint from
+type FeedSeek struct {
+	Partitions int // of the ring in which From was reached
+	From       uint64
+}
+
+// AppendFeedSeek appends the encoding of s to dst.
+func AppendFeedSeek(dst []byte, s FeedSeek) []byte {
+	return appendUvarints(append(dst, byte(QueryFeedSeek)), uint64(s.Partitions), s.From)
+}
+
+// ParseFeedSeek reads a FeedSeek.
+func ParseFeedSeek(b []byte) (FeedSeek, error) {
+	d := decoder{rest: b}
+	d.require(d.uvarint() == uint64(QueryFeedSeek))
+	s := FeedSeek{Partitions: int(d.uvarint()), From: d.uvarint()}
+	if d.failed {
+		return s, errBody("feed seek", b)
+	}
+	return s, nil
+}
+
 // FeedEntry is one change.
 //
 //	uvarint seq | uvarint time | u8 omitted | write
@@ -78,7 +119,8 @@ func FeedEntryTime(b []byte) uint64 {
 	return d.uvarint()
 }
 
-// FeedPage is a run of a partition's changes.
+// FeedPage is a run of a partition's changes. One with the ID 0 answers a FeedRoute of another ring: its Next is
+// the number of partitions.
 //
 //	uvarint id | uvarint next | u8 more | u8 due | rest: entries
 type FeedPage struct {
@@ -133,6 +175,15 @@ func FeedHeadKey(bucket string) []byte { return feedKey(bucket, 'h') }
 // FeedEntryKey returns the record key of a FeedEntry.
 func FeedEntryKey(bucket string, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(feedKey(bucket, 'e'), seq)
+}
+
+// FeedEntrySeq returns the sequence number in a record key; false if that is not an entry of bucket.
+func FeedEntrySeq(bucket string, record []byte) (seq uint64, ok bool) {
+	rest, ok := bytes.CutPrefix(record, feedKey(bucket, 'e'))
+	if !ok || len(rest) != 8 {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64(rest), true
 }
 
 // FeedTimerKey returns the record key of a timer.

@@ -2,11 +2,11 @@ package feed
 
 import (
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -52,6 +52,8 @@ type partition struct {
 
 	confirmedAt           time.Time // of the last reply, unless a failure has followed
 	failingSince, retryAt time.Time
+
+	inherited inheritance // guarded by the hub's opening
 }
 
 // cursor is a place in a partition's changes.
@@ -66,16 +68,16 @@ type news struct {
 	err  error // set before done is closed
 }
 
-func newHub(p *Pool, c Cluster, bucket string, prefix []byte) *hub {
+func newHub(p *Pool, c Cluster, bucket string, prefix []byte, partitions int) *hub {
 	token := func() chan struct{} { return make(chan struct{}, 1) }
 	h := &hub{
 		pool: p, cluster: c, tending: tending{roundAt: time.Now()}, bucket: bucket, prefix: prefix, news: &news{done: make(chan struct{})},
 		opening: token(), turn: token(), filling: token(), woken: token(),
-		parts: make([]*partition, c.Ring.Q()), tip: make([]cursor, c.Ring.Q()),
+		parts: make([]*partition, partitions), tip: make([]cursor, partitions),
 	}
 	for i, left := int64(0), len(h.parts); left > 0; i++ {
-		key := strconv.AppendInt(nil, i, 36)
-		if p := c.Ring.Locate(bucket, key); h.parts[p] == nil {
+		key := codec.FeedRoute(partitions, i)
+		if p := ring.Locate(ring.HashKey(bucket, key), partitions); h.parts[p] == nil {
 			h.parts[p] = &partition{key: key}
 			left--
 		}
@@ -146,8 +148,10 @@ func (w *Watcher) beginNow(ctx context.Context) error {
 		}
 		h.renewed, h.renewErr = h.renewals, err
 	}
-	w.identity = h.identity
-	copy(w.at, h.tip)
+	if h.renewErr == nil {
+		w.identity = h.identity
+		copy(w.at, h.tip)
+	}
 	return h.renewErr
 }
 

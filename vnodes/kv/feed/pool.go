@@ -63,25 +63,25 @@ func (p *Pool) Open(ctx context.Context, c Cluster, bucket string, prefix []byte
 		}
 		begin = w.resume
 	}
-	w.hub = p.join(c, bucket, w.prefix)
-	if err := begin(ctx); err != nil {
+	w.hub = p.join(c, bucket, w.prefix, len(w.at))
+	if err := w.follow(ctx, begin(ctx)); err != nil {
 		return nil, err
 	}
 	return w, nil
 }
 
 // join returns the hub of a bucket, which from now on reads the keys with prefix too.
-func (p *Pool) join(c Cluster, bucket string, prefix []byte) *hub {
+func (p *Pool) join(c Cluster, bucket string, prefix []byte, partitions int) *hub {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	id := hubID{bucket, c.Ring.Q()}
+	id := hubID{bucket, partitions}
 	h := p.hubs[id].Value()
 	if h == nil {
 		if p.hubs == nil {
 			p.hubs = map[hubID]weak.Pointer[hub]{}
 		}
 		maps.DeleteFunc(p.hubs, func(_ hubID, h weak.Pointer[hub]) bool { return h.Value() == nil })
-		h = newHub(p, c, bucket, prefix)
+		h = newHub(p, c, bucket, prefix, partitions)
 		p.hubs[id] = weak.Make(h)
 	}
 	if !bytes.HasPrefix(prefix, h.prefix) {

@@ -149,8 +149,11 @@ func (r *request) parse(b []byte, failed error) (reply codec.FeedPage, pg *page,
 	if reply, err = codec.ParseFeedPage(b); err != nil {
 		return reply, nil, err
 	}
+	if reply.ID == 0 {
+		return reply, nil, resizedError{int(reply.Next)}
+	}
 	from := r.from
-	if codec.OpFeed.Is(r.body) {
+	if !codec.QueryFeed.Is(r.body) {
 		from = reply.Next
 	}
 	pg, err = parsePage(&reply, from)

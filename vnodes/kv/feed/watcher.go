@@ -99,7 +99,7 @@ func (w *Watcher) Next(ctx context.Context) (Change, error) {
 // with many watchers can thus bound their memory.
 func (w *Watcher) Wait(ctx context.Context) (size int, err error) {
 	for !w.Buffered() {
-		if err := w.refill(ctx); err != nil {
+		if err := w.followPatiently(ctx, w.refill(ctx)); err != nil {
 			return 0, err
 		}
 	}
@@ -239,7 +239,7 @@ func (w *Watcher) Position() Position {
 	return Position(base64.RawURLEncoding.EncodeToString(b))
 }
 
-// seek moves w to a position.
+// seek moves w to a position, and to its number of partitions.
 func (w *Watcher) seek(to Position) error {
 	b, err := base64.RawURLEncoding.DecodeString(string(to))
 	if err != nil || len(b) < positionHead || b[crc32.Size] != positionVersion ||
@@ -247,12 +247,15 @@ func (w *Watcher) seek(to Position) error {
 		return wire.Errorf(wire.BadRequest, "%.40q is not a position: pass one from an earlier watch, whole and unchanged", to)
 	}
 	w.identity, b = binary.BigEndian.Uint64(b[crc32.Size+1:]), b[positionHead:]
-	for p := range w.at {
+	for w.at = nil; len(b) > 0; {
 		next, n := binary.Uvarint(b)
 		if n <= 0 {
-			return codec.ErrPositionGone // of a smaller ring
+			return codec.ErrPositionGone
 		}
-		w.at[p].next, b = next, b[n:]
+		w.at, b = append(w.at, cursor{next: next}), b[n:]
+	}
+	if !ring.ValidPartitions(len(w.at)) || w.identity == 0 {
+		return codec.ErrPositionGone
 	}
 	return nil
 }

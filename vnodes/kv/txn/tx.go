@@ -31,6 +31,7 @@ var (
 type Tx struct {
 	c      *Coordinator
 	ctx    context.Context
+	ring   *ring.Ring // by which its keys are grouped
 	parts  []codec.Part
 	index  map[partKey]int   // into parts
 	values map[string][]byte // read or written, by record key; nil for no value
@@ -46,7 +47,7 @@ type partKey struct {
 // Transact runs fn and commits its writes, again and again until no key that it read has changed.
 func (c *Coordinator) Transact(ctx context.Context, fn func(*Tx) error) error {
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
-		tx := &Tx{c: c, ctx: ctx, index: map[partKey]int{}, values: map[string][]byte{}}
+		tx := &Tx{c: c, ctx: ctx, ring: c.Ring(), index: map[partKey]int{}, values: map[string][]byte{}}
 		result := fn(tx)
 		var err error
 		switch {
@@ -137,7 +138,7 @@ func (tx *Tx) fail(err error) bool {
 
 // program returns the program of key's part. It keeps key.
 func (tx *Tx) program(bucket string, key []byte) *codec.Program {
-	at := partKey{bucket, tx.c.Ring().Locate(bucket, key)}
+	at := partKey{bucket, tx.ring.Locate(bucket, key)}
 	if _, ok := tx.index[at]; !ok {
 		tx.index[at] = len(tx.parts)
 		tx.parts = append(tx.parts, codec.Part{Bucket: bucket, Key: key, Program: codec.Program{Strict: true}})

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 	"github.com/ringcore/ringcore/vnodes/kv/txn"
@@ -21,6 +23,17 @@ var (
 	ErrOldMembers = wire.Errorf(wire.NotSupported, "not all members have the capability %s: finish the upgrade", codec.ProgramCapability)
 	ErrNotRecent  = wire.Errorf(wire.NotSupported, "not all members have version 2 of the capability %s: finish the upgrade", codec.ProgramCapability)
 )
+
+// IsCrossSlot reports whether err is ErrCrossSlot, which may have come from another node.
+func IsCrossSlot(err error) bool {
+	return err != nil && Code(err) == ErrCrossSlot.Code && strings.Contains(err.Error(), ErrCrossSlot.Message)
+}
+
+// Outgrown reports whether err comes from keys that were grouped by r, which has since got more partitions.
+// Nothing was written then.
+func (k *Caller) Outgrown(r *ring.Ring, err error) bool {
+	return IsCrossSlot(err) && k.Cluster.Ring().Q() != r.Q()
+}
 
 // ErrQuorumBucket refuses what needs an exact bucket.
 func ErrQuorumBucket(bucket string) error {

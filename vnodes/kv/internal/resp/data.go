@@ -67,18 +67,20 @@ func (c *request) data() {
 		c.error(problem)
 		return
 	}
-	run := c.runStep
+	r, run := c.kv().Cluster.Ring(), c.runStep
 	if cmd := c.cmd.data; cmd.Is(engine.PerKey) && len(cmd.Keys(step)) > 1 {
 		run = c.runPerKey
 	} else if c.spans(c.conn.bucket) {
 		run = c.runAsTransaction
 	}
-	reply, err := run(c.ctx, step)
-	if err != nil {
+	switch reply, err := run(c.ctx, step); {
+	case c.kv().Outgrown(r, err):
+		c.data()
+	case err != nil:
 		c.fail(err)
-		return
+	default:
+		c.encode(reply)
 	}
-	c.encode(reply)
 }
 
 // runPerKey runs a command such as MGET: atomically if one vnode can take it whole or if it writes to an

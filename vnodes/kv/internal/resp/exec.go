@@ -35,8 +35,8 @@ func (c *request) exec() {
 		c.nullArray()
 		return
 	}
-	t, rest := conn.plan(tx.calls, watched.keys)
-	switch err := t.commit(c.ctx); {
+	t, rest, err := conn.commitNext(c.ctx, tx.calls, watched.keys)
+	switch {
 	case err != nil && caller.Code(err) == wire.Unmet:
 		c.nullArray()
 		return
@@ -47,10 +47,20 @@ func (c *request) exec() {
 	c.array(len(tx.calls))
 	conn.out = c.b
 	for t.answer(nil); len(rest) > 0; {
-		t, rest = conn.plan(rest, nil)
-		t.answer(t.commit(c.ctx))
+		t, rest, err = conn.commitNext(c.ctx, rest, nil)
+		t.answer(err)
 	}
 	c.b = conn.out
+}
+
+// commitNext plans and commits the first transaction of calls, and does that again if a resize comes between.
+func (c *conn) commitNext(ctx context.Context, calls []*request, watched []watchedKey) (t *plan, rest []*request, err error) {
+	for {
+		t, rest = c.plan(calls, watched)
+		if err = t.commit(ctx); !c.srv.kv.Outgrown(t.ring, err) {
+			return t, rest, err
+		}
+	}
 }
 
 // coalesce runs the leading calls as one write if they are several updates of one counter or hash, which
@@ -85,6 +95,7 @@ func (c *request) isShortUpdate() bool {
 // plan is a transaction, divided by bucket and partition.
 type plan struct {
 	conn   *conn
+	ring   *ring.Ring // by which it is divided
 	calls  []*request
 	steps  [][]plannedStep // of each call; nil for one outside the transaction
 	parts  []codec.Part
@@ -94,7 +105,10 @@ type plan struct {
 }
 
 func (c *conn) newPlan(calls []*request) *plan {
-	return &plan{conn: c, calls: calls, steps: make([][]plannedStep, len(calls)), index: map[partID]int{}, stages: make([]stage, 1)}
+	return &plan{
+		conn: c, ring: c.srv.kv.Cluster.Ring(), calls: calls,
+		steps: make([][]plannedStep, len(calls)), index: map[partID]int{}, stages: make([]stage, 1),
+	}
 }
 
 type partID struct {
@@ -138,7 +152,7 @@ func (c *conn) plan(calls []*request, watched []watchedKey) (t *plan, rest []*re
 
 // part returns the position of the part for a key's partition.
 func (t *plan) part(bucket string, key []byte) int {
-	id := partID{bucket, t.conn.srv.kv.Cluster.Ring().Locate(bucket, key)}
+	id := partID{bucket, t.ring.Locate(bucket, key)}
 	i, ok := t.index[id]
 	if !ok {
 		i, t.parts = len(t.parts), append(t.parts, codec.Part{Bucket: bucket, Key: key})

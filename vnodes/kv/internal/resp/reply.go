@@ -143,7 +143,7 @@ func (c *request) failure(err error) string {
 	status := code.HTTPStatus()
 	word := "ERR "
 	switch {
-	case code == caller.ErrCrossSlot.Code && strings.Contains(err.Error(), caller.ErrCrossSlot.Message):
+	case caller.IsCrossSlot(err):
 		return "CROSSSLOT Keys in request don't hash to the same slot: give them the same {tag}"
 	case code == wire.Unauthenticated:
 		word = "NOAUTH "
