@@ -256,7 +256,7 @@ func TestPartIsWholeOrNot(t *testing.T) {
 	if err := b.Part("kv", 0, bytes.NewReader(whole), func(int) {}); err != nil {
 		t.Error(err)
 	}
-	for _, dir := range []string{name, b.tmp} {
+	for _, dir := range []string{name, b.draft.String()} {
 		if _, err := Open(dir); !errors.Is(err, ErrNoBackup) {
 			t.Errorf("a backup that is not finished, at %s: %v", dir, err)
 		}
@@ -265,7 +265,7 @@ func TestPartIsWholeOrNot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := second.Leftovers(); !slices.Equal(left, []string{b.tmp}) {
+	if left := second.Leftovers(); !slices.Equal(left, []string{b.draft.String()}) {
 		t.Errorf("left over: %v", left)
 	}
 	if err := errors.Join(b.Abort(), second.Abort()); err != nil {

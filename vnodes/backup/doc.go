@@ -1,4 +1,4 @@
-// Package backup keeps the records of a cluster in a folder, and reads them back.
+// Package backup keeps the records of a cluster in a folder of a disk or a bucket, and reads them back.
 //
 // The nouns: a [Writer] makes a folder, in a temporary place until it is whole; a [Set]
 // is a folder that is; its [Manifest] says what it holds; a [Chain] is an incremental one

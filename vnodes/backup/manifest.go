@@ -2,16 +2,14 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +17,7 @@ import (
 	"unicode"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -111,8 +110,13 @@ var ErrDamaged = errors.New("the backup is damaged")
 // ErrNoBackup says that a folder is no whole backup.
 var ErrNoBackup = errors.New("no whole backup")
 
+// damaged reports damage, unless the cause is a store that cannot be read.
 func damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", ErrDamaged, fmt.Errorf(format, args...))
+	err := fmt.Errorf(format, args...)
+	if store.Failed(err) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, err)
 }
 
 // sums are the checksums of files, in hexadecimal, by name.
@@ -145,29 +149,37 @@ func parseSums(b []byte) (sums, error) {
 
 // Set is a whole backup in a folder.
 type Set struct {
-	Dir string
+	Dir string // or the URL of a folder that is no directory
 	Manifest
-	sums sums
+	sums   sums
+	folder store.Folder
+	ctx    context.Context // of all reads
 }
 
 // Open reads what the backup in dir says of itself, and checks that. The other files are
 // Verify's business.
-func Open(dir string) (*Set, error) {
-	b, err := readIndexFile(filepath.Join(dir, sumsName))
+func Open(dir string) (*Set, error) { return open(context.Background(), store.Dir(dir)) }
+
+func open(ctx context.Context, f store.Folder) (*Set, error) {
+	dir := f.String()
+	b, err := f.ReadFile(ctx, sumsName, maxIndexFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, err := os.Stat(dir); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrNoBackup, err)
+		switch empty, err := f.Empty(ctx); {
+		case err != nil:
+			return nil, err
+		case empty:
+			return nil, fmt.Errorf("%w: there is nothing in %s: %w", ErrNoBackup, dir, fs.ErrNotExist)
 		}
 		return nil, fmt.Errorf("%w: %s has no %s: it is something else, or a backup that was broken off", ErrNoBackup, dir, sumsName)
 	}
 	if err != nil {
-		return nil, err
+		return nil, damaged("%w", err)
 	}
-	s := &Set{Dir: dir}
+	s := &Set{Dir: dir, folder: f, ctx: ctx}
 	if s.sums, err = parseSums(b); err != nil {
 		return nil, err
 	}
-	b, err = readIndexFile(filepath.Join(dir, manifestName))
+	b, err = f.ReadFile(ctx, manifestName, maxIndexFile)
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
@@ -193,13 +205,15 @@ func Open(dir string) (*Set, error) {
 type Chain []*Set
 
 // OpenChain opens the backup in dir and all that it builds on.
-func OpenChain(dir string) (Chain, error) {
-	if real, err := filepath.EvalSymlinks(dir); err == nil {
-		dir = real // what it builds on lies beside it, and not beside its name
-	}
+func OpenChain(dir string) (Chain, error) { return OpenFolder(context.Background(), store.Dir(dir)) }
+
+// OpenFolder is OpenChain for any store. The chain can be read until ctx ends.
+func OpenFolder(ctx context.Context, f store.Folder) (Chain, error) {
+	f = f.Resolved() // what it builds on lies beside it, and not beside its name
 	var chain Chain
 	for {
-		s, err := Open(dir)
+		dir := f.String()
+		s, err := open(ctx, f)
 		if err != nil && len(chain) > 0 {
 			return nil, fmt.Errorf("%s builds on the backup in %s: %w", chain[len(chain)-1].Dir, dir, err)
 		}
@@ -221,7 +235,7 @@ func OpenChain(dir string) (Chain, error) {
 		if chain = append(chain, s); s.Base == nil {
 			return chain, nil
 		}
-		dir = filepath.Join(s.Dir, s.Base.Dir)
+		f = f.At(s.Base.Dir)
 	}
 }
 
@@ -295,25 +309,4 @@ func (s *Set) checkBase(base *Set) error {
 		}
 	}
 	return nil
-}
-
-// openRegular opens a file. A pipe or device in its place might never end.
-func openRegular(name string) (*os.File, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a regular file", name)
-	}
-	return os.Open(name)
-}
-
-// readIndexFile reads the manifest or the checksums.
-func readIndexFile(name string) ([]byte, error) {
-	f, err := openRegular(name)
-	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxIndexFile+1))
-	if len(b) > maxIndexFile {
-		err = fmt.Errorf("%s is longer than %d MiB", name, maxIndexFile>>20)
-	}
-	return b, errors.Join(err, f.Close())
 }

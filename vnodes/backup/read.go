@@ -7,8 +7,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/klauspost/compress/zstd"
@@ -19,7 +17,7 @@ import (
 
 // open opens one of the compressed files.
 func (s *Set) open(name string) (*reader, error) {
-	f, err := openRegular(filepath.Join(s.Dir, name))
+	f, err := s.folder.Open(s.ctx, name)
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
@@ -33,7 +31,7 @@ func (s *Set) open(name string) (*reader, error) {
 // reader reads one of the compressed files.
 type reader struct {
 	name string
-	f    *os.File
+	f    io.Closer
 	z    *zstd.Decoder
 }
 
@@ -177,7 +175,7 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 
 // verifySum compares a file with its checksum.
 func (s *Set) verifySum(name string) error {
-	f, err := openRegular(filepath.Join(s.Dir, name))
+	f, err := s.folder.Open(s.ctx, name)
 	if err != nil {
 		return damaged("%w", err)
 	}

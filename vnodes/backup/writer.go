@@ -1,16 +1,16 @@
 package backup
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
-	"os"
-	"path/filepath"
+	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -18,96 +18,83 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// partialMark is part of the names of folders that are being written, or were when
-// their process died.
-const partialMark = ".partial-"
+// abortTime is how long the removal of an unfinished backup may take.
+const abortTime = time.Minute
 
-// Writer makes a backup. Its folder gets its name when everything is in it and on the
-// disk. Part may be called from several goroutines at a time.
+// Writer makes a backup. It is valid, and a directory gets its name, only when everything is in it and durable.
+// Part may be called from several goroutines at a time.
 type Writer struct {
-	dir, tmp string
-	base     Chain // nil for a full one
+	ctx    context.Context // of all writes
+	folder store.Folder
+	draft  *store.Draft
 
-	mu    sync.Mutex // of what follows; held for map operations, and to remove a file
+	mu    sync.Mutex // of what follows; held for map operations
 	m     Manifest
 	sums  sums
 	trees map[string][]storage.Tree // by service
+	made  map[string]bool           // the files that may exist
 }
 
 // Create begins a backup of what m says, to be in dir; it builds on base, if that is not nil.
 func Create(dir string, m Manifest, base Chain) (*Writer, error) {
-	if _, err := os.Lstat(dir); err == nil {
-		return nil, fmt.Errorf("%s exists already: a backup makes its folder itself", dir)
-	}
-	w := &Writer{dir: dir, base: base, m: m, sums: sums{}, trees: make(map[string][]storage.Tree)}
+	return CreateFolder(context.Background(), store.Dir(dir), m, base)
+}
+
+// CreateFolder is Create for any store. The backup can be written until ctx ends.
+func CreateFolder(ctx context.Context, f store.Folder, m Manifest, base Chain) (*Writer, error) {
+	w := &Writer{ctx: ctx, folder: f, m: m, sums: sums{}, trees: make(map[string][]storage.Tree), made: make(map[string]bool)}
 	w.m.Format, w.m.ID = 1, rand.Text()
 	if err := w.m.check(); err != nil {
 		return nil, fmt.Errorf("the node's description of its cluster is invalid: %w", err)
 	}
-	parent := filepath.Dir(filepath.Clean(dir))
-	if err := os.MkdirAll(parent, 0o777); err != nil {
-		return nil, err
-	}
-	if base != nil {
-		rel, err := relative(dir, base.Newest().Dir)
-		if err != nil {
-			return nil, err
-		}
-		w.m.Base = &Base{ID: base.Newest().ID, Dir: rel}
-	}
 	var err error
-	if w.tmp, err = os.MkdirTemp(parent, filepath.Base(dir)+partialMark); err != nil {
+	if w.draft, err = store.NewDraft(ctx, f); errors.Is(err, fs.ErrExist) {
+		return nil, fmt.Errorf("%s exists already: a backup makes its folder itself", f)
+	} else if err != nil {
 		return nil, err
 	}
-	for i := range w.m.Services {
-		s := &w.m.Services[i]
-		s.Parts, s.Full = nil, true
-		if err := os.Mkdir(filepath.Join(w.tmp, s.Name), 0o777); err != nil {
-			return nil, errors.Join(err, w.Abort())
-		}
-		w.trees[s.Name] = make([]storage.Tree, m.Partitions)
-		if base == nil || base.Newest().service(s.Name) == nil {
-			continue
-		}
-		s.Full = false
-		if w.trees[s.Name], err = base.Newest().trees(s.Name); err != nil {
-			return nil, errors.Join(err, w.Abort())
-		}
+	if err := w.buildOn(base); err != nil {
+		return nil, errors.Join(err, w.Abort())
 	}
 	return w, nil
 }
 
-// relative is the way from the folder dir to base.
-func relative(dir, base string) (string, error) {
-	dir, errDir := filepath.Abs(dir)
-	base, errBase := filepath.Abs(base)
-	if err := errors.Join(errDir, errBase); err != nil {
-		return "", err
+// buildOn starts each service from what base, which may be nil, has of it.
+func (w *Writer) buildOn(base Chain) (err error) {
+	if base != nil {
+		w.m.Base = &Base{ID: base.Newest().ID}
+		if w.m.Base.Dir, err = w.folder.Rel(base.Newest().folder); err != nil {
+			return err
+		}
 	}
-	parent, errDir := filepath.EvalSymlinks(filepath.Dir(dir))
-	base, errBase = filepath.EvalSymlinks(base)
-	if err := errors.Join(errDir, errBase); err != nil {
-		return "", err
+	for i := range w.m.Services {
+		s := &w.m.Services[i]
+		s.Parts, s.Full = nil, base == nil || base.Newest().service(s.Name) == nil
+		if s.Full {
+			w.trees[s.Name] = make([]storage.Tree, w.m.Partitions)
+		} else if w.trees[s.Name], err = base.Newest().trees(s.Name); err != nil {
+			return err
+		}
 	}
-	rel, err := filepath.Rel(filepath.Join(parent, filepath.Base(dir)), base)
-	return filepath.ToSlash(rel), err
+	return nil
 }
 
 // Abort removes what has been written.
-func (w *Writer) Abort() error { return os.RemoveAll(w.tmp) }
-
-// Leftovers are folders of backups to dir that were broken off, this one's not counted.
-func (w *Writer) Leftovers() []string {
-	all, _ := filepath.Glob(filepath.Clean(w.dir) + partialMark + "*") // a name that is no pattern has none
-	return slices.DeleteFunc(all, func(name string) bool { return name == filepath.Clean(w.tmp) })
+func (w *Writer) Abort() error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), abortTime)
+	defer cancel()
+	return w.draft.Abort(ctx, slices.Sorted(maps.Keys(w.made)))
 }
+
+// Leftovers are folders of backups to the same directory that were broken off, this one's not counted.
+func (w *Writer) Leftovers() []string { return w.draft.Leftovers() }
 
 // Known is the hash tree of what is there of a partition from the base; nil for nothing.
 func (w *Writer) Known(service string, p int) []byte {
@@ -122,28 +109,26 @@ func (w *Writer) Known(service string, p int) []byte {
 // Part writes a partition's records from a row of blocks, of which the first says in
 // which leaves they lie, and calls count with each record's size. After an error it may be called again.
 func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)) error {
-	name := partName(service, p)
-	f, err := createFile(filepath.Join(w.tmp, name))
-	if err != nil {
-		return err
-	}
-	t := partWriter{to: wire.NewBlockWriter(f), count: count}
+	t := partWriter{count: count}
 	if service == codec.Service {
 		t.needsFormat2 = func(it *wire.Item) bool { return codec.HoldsHash(it.Value) || placedByTag(it.Key, p, w.m.Partitions) }
 	}
-	if err = t.copy(wire.NewBlockReader(in)); err == nil {
-		err = f.finish()
-	}
-	if err != nil {
-		return errors.Join(err, f.discard())
+	s := w.m.service(service)
+	err := w.create(partName(service, p), compressed(func(out io.Writer) error {
+		t.to = wire.NewBlockWriter(out)
+		err := t.copy(wire.NewBlockReader(in))
+		if err == nil && (t.leaves.Empty() || t.part.Records == 0 && s.Full) {
+			return errNothing
+		}
+		return err
+	}))
+	if errors.Is(err, errNothing) {
+		return nil
+	} else if err != nil {
+		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := w.m.service(service)
-	if t.leaves.Empty() || t.part.Records == 0 && s.Full {
-		return f.discard()
-	}
-	w.sums[name] = f.hex()
 	w.trees[service][p].Take(&t.tree, &t.leaves)
 	t.part.Partition, w.m.Format = p, max(w.m.Format, t.format)
 	s.Parts = append(s.Parts, t.part)
@@ -238,99 +223,83 @@ func (w *Writer) Finish() (*Set, error) {
 		if err := w.writeTrees(s.Name); err != nil {
 			return nil, err
 		}
-		if err := system.SyncDir(filepath.Join(w.tmp, s.Name)); err != nil {
-			return nil, err
-		}
 	}
 	w.m.Ended = time.Now().UTC()
 	b, err := json.MarshalIndent(&w.m, "", "  ")
 	if err != nil {
 		return nil, err
 	}
-	b = append(b, '\n')
-	sum := sha256.Sum256(b)
-	w.sums[manifestName] = hex.EncodeToString(sum[:])
-	if err := writeFile(filepath.Join(w.tmp, manifestName), b); err != nil {
+	if err := w.create(manifestName, content(append(b, '\n'))); err != nil {
 		return nil, err
 	}
-	if err := writeFile(filepath.Join(w.tmp, sumsName), w.sums.encode()); err != nil {
+	if err := w.create(sumsName, content(w.sums.encode())); err != nil {
 		return nil, err
 	}
-	if err := system.SyncDir(w.tmp); err != nil {
+	delete(w.sums, sumsName)
+	if err := w.draft.Commit(); err != nil {
 		return nil, err
 	}
-	if err := os.Rename(w.tmp, w.dir); err != nil {
-		return nil, err
-	}
-	if err := system.SyncDir(filepath.Dir(filepath.Clean(w.dir))); err != nil {
-		return nil, err
-	}
-	return Open(w.dir)
+	return &Set{Dir: w.folder.String(), Manifest: w.m, sums: w.sums, folder: w.folder, ctx: w.ctx}, nil
 }
 
 func (w *Writer) writeTrees(service string) error {
-	name := service + "/" + treesName
-	f, err := createFile(filepath.Join(w.tmp, name))
-	if err != nil {
-		return err
-	}
-	for i := range w.trees[service] {
-		if _, err := f.Write(w.trees[service][i].Append(nil)); err != nil {
-			return errors.Join(err, f.discard())
+	return w.create(service+"/"+treesName, compressed(func(out io.Writer) error {
+		for i := range w.trees[service] {
+			if _, err := out.Write(w.trees[service][i].Append(nil)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// errNothing ends the writing of a file that the backup does not need.
+var errNothing = errors.New("nothing to store")
+
+// create makes a file and notes its checksum. It replaces what an earlier try may have left.
+func (w *Writer) create(name string, write func(io.Writer) error) error {
+	w.mu.Lock()
+	again := w.made[name]
+	w.mu.Unlock()
+	if again {
+		if err := w.draft.Delete(w.ctx, name); err != nil {
+			return err
 		}
 	}
-	if err := f.finish(); err != nil {
-		return errors.Join(err, f.discard())
+	sum, written := sha256.New(), false
+	err := w.draft.Create(w.ctx, name, func(out io.Writer) error {
+		err := write(io.MultiWriter(out, sum))
+		written = err == nil
+		return err
+	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if written && !errors.Is(err, fs.ErrExist) { // else the file is none, or another writer's
+		w.made[name] = true
 	}
-	w.sums[name] = f.hex()
-	return nil
+	if err == nil {
+		w.sums[name] = hex.EncodeToString(sum.Sum(nil))
+	}
+	return err
 }
 
-// file is a compressed file that is being written.
-type file struct {
-	f   *os.File
-	z   *zstd.Encoder
-	sum hash.Hash // of what lies on the disk
-}
-
-func createFile(name string) (*file, error) {
-	f, err := os.Create(name)
-	if err != nil {
-		return nil, err
-	}
-	c := &file{f: f, sum: sha256.New()}
-	c.z, err = zstd.NewWriter(io.MultiWriter(f, c.sum), zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return c, nil
-}
-
-func (c *file) Write(b []byte) (int, error) { return c.z.Write(b) }
-
-// finish returns when all is on the disk.
-func (c *file) finish() error {
-	if err := errors.Join(c.z.Close(), c.f.Sync()); err != nil {
+func content(b []byte) func(io.Writer) error {
+	return func(out io.Writer) error {
+		_, err := out.Write(b)
 		return err
 	}
-	return c.f.Close()
 }
 
-// discard removes the file; it may be finished.
-func (c *file) discard() error {
-	_ = c.z.Close() // it holds memory only
-	_ = c.f.Close() // may be closed
-	return os.Remove(c.f.Name())
-}
-
-func (c *file) hex() string { return hex.EncodeToString(c.sum.Sum(nil)) }
-
-// writeFile writes a small file and returns when it is on the disk.
-func writeFile(name string, b []byte) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return err
+// compressed returns write with its output compressed.
+func compressed(write func(io.Writer) error) func(io.Writer) error {
+	return func(out io.Writer) error {
+		z, err := zstd.NewWriter(out, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
+		if err != nil {
+			return err
+		}
+		if err := write(z); err != nil {
+			return err // z holds only memory
+		}
+		return z.Close()
 	}
-	_, err = f.Write(b)
-	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -1,0 +1,147 @@
+package archive
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive/store"
+)
+
+// Format is the newest layout of archives.
+const Format = 1
+
+const labelName = "archive.json"
+
+// The errors of an archive, beside those of its store.
+var (
+	// ErrNoArchive reports that a folder holds no archive that this version can read.
+	ErrNoArchive = errors.New("no archive")
+	// ErrDamaged reports a damaged, missing or foreign file.
+	ErrDamaged = errors.New("the archive is damaged")
+	// ErrNotYet reports that the wanted segment has not been written yet.
+	ErrNotYet = errors.New("no such segment yet")
+	// ErrNoBase reports that a moment cannot be restored: no base was complete by then, or it has expired.
+	ErrNoBase = errors.New("nothing to restore")
+	// ErrStartOver reports that changes are missing from the log, so that a new base is needed.
+	ErrStartOver = errors.New("the archive starts over")
+	// ErrConflict reports that another writer has appended a segment first.
+	ErrConflict = errors.New("the archive has another writer")
+	// ErrFenced reports that the archive belongs to another cluster.
+	ErrFenced = errors.New("the archive belongs to another cluster")
+)
+
+// damaged reports damage, unless the cause is a store that cannot be read.
+func damaged(format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	if store.Failed(err) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, err)
+}
+
+// Archive is an open archive. Any goroutine may use it.
+type Archive struct {
+	ID     string
+	folder store.Folder
+}
+
+// label is the content of archive.json.
+type label struct {
+	Format int    `json:"format"`
+	ID     string `json:"id"`
+}
+
+// Open opens the archive in f. If there is none, the error is both ErrNoArchive and fs.ErrNotExist.
+func Open(ctx context.Context, f store.Folder) (*Archive, error) {
+	b, err := f.ReadFile(ctx, labelName, 64<<10)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w in %s: %s: %w", ErrNoArchive, f, labelName, fs.ErrNotExist)
+	}
+	var l label
+	if err == nil {
+		err = json.Unmarshal(b, &l)
+	}
+	switch {
+	case err != nil:
+		return nil, damaged("%w", err)
+	case l.Format > Format:
+		return nil, fmt.Errorf("%w that this version knows: %s has format %d, and this version reads up to %d", ErrNoArchive, f, l.Format, Format)
+	case l.Format < 1 || l.ID == "" || wire.CheckText(l.ID) != nil:
+		return nil, damaged("%s lacks a valid format or id", f.At(labelName))
+	}
+	return &Archive{ID: l.ID, folder: f}, nil
+}
+
+func (a *Archive) String() string { return a.folder.String() }
+
+// openOrCreate opens the archive in f, or begins one if f is empty.
+func openOrCreate(ctx context.Context, f store.Folder) (*Archive, error) {
+	a, err := Open(ctx, f)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return a, err
+	}
+	for file, err := range f.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if !strings.HasPrefix(file.Name, labelName) { // of a creation that is under way or was killed
+			return nil, fmt.Errorf("%w in %s, and it is not empty: it has %q", ErrNoArchive, f, file.Name)
+		}
+	}
+	a = &Archive{ID: rand.Text(), folder: f}
+	if err := a.writeLabel(ctx); errors.Is(err, fs.ErrExist) {
+		return Open(ctx, f)
+	} else if err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+func (a *Archive) writeLabel(ctx context.Context) error {
+	b, err := json.Marshal(label{Format: Format, ID: a.ID})
+	if err != nil {
+		return err
+	}
+	return a.folder.WriteFile(ctx, labelName, append(b, '\n'))
+}
+
+// checkStore proves that the store refuses to replace a file, by writing the label once more.
+func (a *Archive) checkStore(ctx context.Context) error {
+	switch err := a.writeLabel(ctx); {
+	case errors.Is(err, fs.ErrExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	return fmt.Errorf("%w: %s ignores If-None-Match, so two writers could fork an archive there", store.ErrUnsuitable, a)
+}
+
+// TakeOver appends an empty segment after last that gives the archive to cluster, which has applied last. No
+// archiver of another cluster can append after that. ErrConflict says that another segment came first. A repeated
+// call returns the first one's head.
+func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, position json.RawMessage) (*Head, error) {
+	if last.Takeover && last.Cluster == cluster {
+		return last, nil
+	}
+	if err := a.checkStore(ctx); err != nil {
+		return nil, err
+	}
+	h := a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: last.Meta, Position: position})
+	h.Takeover = true
+	err := a.segmentFile(h.Number).create(ctx, h, noRecords)
+	if errors.Is(err, fs.ErrExist) {
+		if h, err = a.Head(ctx, h.Number); err == nil && (!h.Takeover || h.Cluster != cluster) {
+			err = fmt.Errorf("%w: cluster %s has appended segment %d to %s", ErrConflict, h.Cluster, h.Number, a)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return h, nil
+}

@@ -1,0 +1,275 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/system"
+)
+
+// Heartbeat is the longest time between two segments of a cluster at rest.
+const Heartbeat = 30 * time.Second
+
+// Defaults of an Archiver.
+const (
+	DefaultEvery = time.Second
+	DefaultKeep  = 7 * 24 * time.Hour
+)
+
+// Source is the cluster that is archived. Base runs beside the other methods.
+type Source interface {
+	// Cluster returns its id, and whether it is a standby.
+	Cluster(ctx context.Context) (id string, standby bool, err error)
+	// Round writes what has changed since last, the newest stored segment. If last is nil, it begins to track
+	// changes. It fails with ErrStartOver if it cannot continue from last. A round is not always stored: the next
+	// call's last tells.
+	Round(ctx context.Context, archiveID string, last *Head, blocks io.Writer) (Round, error)
+	// Base returns the parts that together hold all records.
+	Base(ctx context.Context) ([]Part, error)
+}
+
+// Archiver writes a cluster's archive. It keeps nothing but the archive, so it may be killed at any time.
+type Archiver struct {
+	Folder    store.Folder
+	Source    Source
+	Every     time.Duration // between the beginnings of two rounds; DefaultEvery if zero
+	Keep      time.Duration // how far back any moment can be restored; DefaultKeep if zero
+	BaseEvery time.Duration // between two bases; a day, or Keep if that is shorter, if zero
+	Logger    *slog.Logger  // nothing is logged if nil
+	// Fatal reports whether an error ends Run if no round has succeeded yet. Later ones are retried. It may be nil.
+	Fatal func(error) bool
+}
+
+// writer is the state of one Run. It belongs to that goroutine.
+type writer struct {
+	Archiver
+	session string // begins the IDs of its segments
+
+	archive   *Archive // nil until it is open
+	last      *Head    // nil in an empty archive
+	stored    time.Time
+	inSync    bool // last was the newest segment at the time stored
+	leading   bool // last is a segment of this session
+	working   bool // a round has succeeded
+	startOver bool
+	state     string // as last logged
+
+	upkeep
+}
+
+// Run archives until ctx ends, or the archive cannot be continued. While the cluster is a standby, it waits. Of two
+// archivers of one cluster the later one goes on, and the other ends with ErrConflict.
+func (c Archiver) Run(ctx context.Context) error {
+	c.Every, c.Keep = cmp.Or(c.Every, DefaultEvery), cmp.Or(c.Keep, DefaultKeep)
+	c.BaseEvery = cmp.Or(c.BaseEvery, min(c.Keep, 24*time.Hour))
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	w := &writer{Archiver: c, session: rand.Text()[:13]}
+	defer w.stopJob()
+	for failures := 0; ; {
+		began := time.Now()
+		pause, err := c.Every, w.step(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil:
+			failures = 0
+		case final(err) || !w.working && c.Fatal != nil && c.Fatal(err):
+			if errors.Is(err, store.ErrFull) && w.archive != nil { // a shorter Keep may be the remedy
+				err = errors.Join(err, w.archive.prune(ctx, w.oldestKept()))
+			}
+			return err
+		default:
+			w.report(slog.LevelWarn, "round failed; retrying", "err", err)
+			began, pause = time.Now(), system.Jitter(system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}.Delay(min(failures, 8)))
+			w.inSync, failures = false, failures+1
+		}
+		if !system.Sleep(ctx, pause-time.Since(began)) {
+			return ctx.Err()
+		}
+	}
+}
+
+// final reports whether trying again cannot help.
+func final(err error) bool {
+	for _, cause := range []error{ErrConflict, ErrFenced, ErrDamaged, ErrNoArchive, store.ErrKey, store.ErrUnsuitable} {
+		if errors.Is(err, cause) {
+			return true
+		}
+	}
+	return false
+}
+
+// report logs the archiver's state when that changes.
+func (w *writer) report(level slog.Level, message string, args ...any) {
+	if state := fmt.Sprint(message, args); state != w.state {
+		w.state = state
+		w.Logger.Log(context.Background(), level, message, args...)
+	}
+}
+
+// step makes one round, if this cluster is to write.
+func (w *writer) step(ctx context.Context) error {
+	// After a long pause the next number may be free only because retention has deleted its segment.
+	if !w.inSync || time.Since(w.stored) > 2*Heartbeat || w.last != nil && w.last.End {
+		if ours, err := w.sync(ctx); err != nil || !ours {
+			return err
+		}
+	}
+	w.tend(ctx) // before the round: only one that begins after a base has ended may name it
+	if w.last != nil && w.last.End {
+		w.report(slog.LevelInfo, "the cluster is demoted and the archive is complete; waiting for a promotion", "segment", w.last.Number)
+		if w.last.Base != nil || w.leading && w.ready == nil {
+			return nil
+		}
+		again := w.last.Round // to name a base, without which nobody can follow
+		again.Records, again.Bytes = 0, 0
+		return w.store(ctx, again, noRecords)
+	}
+	return w.round(ctx)
+}
+
+// round asks the cluster for its changes, and stores them.
+func (w *writer) round(ctx context.Context) error {
+	last := w.last
+	if w.startOver {
+		last = nil
+	}
+	var r Round
+	var body spool
+	defer body.close()
+	err := compress(&body, func(blocks io.Writer) (err error) {
+		r, err = w.Source.Round(ctx, w.archive.ID, last, blocks)
+		return err
+	})
+	if errors.Is(err, ErrStartOver) && last != nil {
+		w.Logger.Warn("the cluster cannot continue the log; starting over with a new base", "err", err)
+		w.stopJob()
+		w.startOver = true
+		return nil
+	}
+	if err == nil {
+		err = w.store(ctx, r, body.writeTo)
+	}
+	if err == nil && !w.last.End {
+		w.working = true
+		w.report(slog.LevelInfo, "archiving", "to", w.archive.String())
+	}
+	return err
+}
+
+// sync finds the newest segment, and reports whether this cluster may append to it.
+func (w *writer) sync(ctx context.Context) (ours bool, err error) {
+	w.inSync = false
+	cluster, standby, err := w.Source.Cluster(ctx) // first: a promotion takes the archive over before it ends
+	if err != nil {
+		return false, err
+	}
+	if w.archive == nil {
+		if err := w.open(ctx, standby); standby && errors.Is(err, fs.ErrNotExist) {
+			w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	if err := w.catchUp(ctx, cluster); err != nil {
+		return false, err
+	}
+	switch {
+	case w.last != nil && w.last.Cluster == cluster || w.last == nil && !standby:
+		w.inSync, w.stored = true, time.Now()
+		return true, nil
+	case standby:
+		w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
+		return false, nil
+	}
+	return false, fmt.Errorf("%w: cluster %s has written %s up to segment %d, and this is %s", ErrFenced, w.last.Cluster, w.archive, w.last.Number, cluster)
+}
+
+// open opens the archive. Only a primary begins one.
+func (w *writer) open(ctx context.Context, standby bool) (err error) {
+	open := openOrCreate
+	if standby {
+		open = Open
+	}
+	a, err := open(ctx, w.Folder)
+	if err != nil {
+		return err
+	}
+	if err := a.checkStore(ctx); err != nil && !errors.Is(err, store.ErrFull) {
+		return err
+	}
+	w.archive = a
+	return nil
+}
+
+// catchUp reads the newest head. It may be this session's own, whose reply was lost.
+func (w *writer) catchUp(ctx context.Context, cluster string) error {
+	var known uint64
+	if w.last != nil {
+		known = w.last.Number
+	}
+	n, err := w.archive.lastFrom(ctx, known)
+	if err != nil || n == known {
+		return err
+	}
+	h, err := w.archive.Head(ctx, n)
+	switch {
+	case err != nil:
+		return err
+	case strings.HasPrefix(h.ID, w.session):
+		w.advance(h)
+		return nil
+	case w.leading && h.Cluster == cluster && !h.Takeover && !w.last.End:
+		return fmt.Errorf("%w: a later archiver of this cluster has appended segment %d to %s", ErrConflict, n, w.archive)
+	}
+	w.stopJob()
+	w.last, w.leading, w.startOver = h, false, false
+	return nil
+}
+
+// store appends a round, unless it says nothing new.
+func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error) error {
+	if w.last != nil && r.Cluster != w.last.Cluster {
+		return fmt.Errorf("%w: %s is of cluster %s, and the node now answers for %s", ErrFenced, w.archive, w.last.Cluster, r.Cluster)
+	}
+	h := w.archive.successor(w.last, r)
+	h.ID = w.session + h.ID[len(w.session):]
+	switch {
+	case w.startOver:
+		h.Start, h.Since, h.Base = true, h.Number, nil
+	case w.ready != nil:
+		base := *w.ready
+		base.Ready, base.Time, h.Base = h.Number, h.Fixed, &base
+	case r.Records == 0 && w.leading && !w.wantsSegment && r.End == w.last.End && bytes.Equal(r.Meta, w.last.Meta) && h.Fixed.Sub(w.last.Fixed) < Heartbeat:
+		return nil
+	}
+	if r.Records > 0 {
+		h.Changed = h.Number
+	}
+	if err := w.archive.segmentFile(h.Number).create(ctx, h, body); err != nil {
+		return err
+	}
+	w.advance(h)
+	return nil
+}
+
+// advance notes a segment of this session.
+func (w *writer) advance(h *Head) {
+	w.last, w.stored, w.leading, w.wantsSegment = h, time.Now(), true, false
+	w.startOver = w.startOver && !h.Start
+	if w.ready != nil && h.Base != nil && h.Base.Name == w.ready.Name {
+		w.Logger.Info("base stored", "name", h.Base.Name, "items", h.Base.Records, "bytes", h.Base.Bytes)
+		w.ready = nil
+	}
+}

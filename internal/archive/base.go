@@ -1,0 +1,110 @@
+package archive
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/system"
+)
+
+// Base is a copy of all records, which was read while the log went on.
+type Base struct {
+	Name    string    `json:"name"`
+	Parts   int       `json:"parts"`
+	After   uint64    `json:"after"` // it was begun after this segment
+	Ready   uint64    `json:"ready"` // the first segment that was begun after its end
+	Time    time.Time `json:"time"`  // Fixed of that segment
+	Records int64     `json:"records"`
+	Bytes   int64     `json:"bytes"`
+}
+
+// Part writes one part of a base. Of its result only Records and Bytes count. It may be called again after an error.
+type Part func(ctx context.Context, blocks io.Writer) (Round, error)
+
+const (
+	baseParallel = 2 // parts that are written at a time: a base is in no hurry, and callers are
+	partTries    = 8
+)
+
+var baseName = regexp.MustCompile(`^\d{12}-[A-Z2-7]{8}$`)
+
+// basePrefix sorts after the bases begun before segment n, and before all others.
+func basePrefix(n uint64) string { return fmt.Sprintf("%012d", n) }
+
+func (a *Archive) bases() store.Folder { return a.folder.At("base") }
+
+// partFile is that of part n, counted from 1.
+func (a *Archive) partFile(b *Base, n int) file {
+	return file{folder: a.bases().At(b.Name), name: fmt.Sprintf("%06d.seg", n), archive: a.ID, base: b.Name, number: uint64(n)}
+}
+
+// writeBase stores a base that is begun after segment after.
+func (a *Archive) writeBase(ctx context.Context, after uint64, parts []Part) (*Base, error) {
+	b := &Base{Name: basePrefix(after) + "-" + rand.Text()[:8], Parts: len(parts), After: after}
+	var records, size atomic.Int64
+	err := inParallel(ctx, len(parts), baseParallel, func(ctx context.Context, n int) error {
+		r, err := writePart(ctx, a.partFile(b, n), parts[n-1])
+		records.Add(r.Records)
+		size.Add(r.Bytes)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.Records, b.Bytes = records.Load(), size.Load()
+	return b, nil
+}
+
+func writePart(ctx context.Context, f file, part Part) (r Round, err error) {
+	head := &Head{Archive: f.archive, Number: f.number, ID: f.base, Since: 1}
+	backoff := system.Backoff{First: 100 * time.Millisecond, Limit: 5 * time.Second}
+	for try := 1; ; try++ {
+		if try > 1 {
+			err = f.folder.Delete(ctx, f.name) // the last try may have lost only its reply
+		}
+		if err == nil {
+			err = f.create(ctx, head, func(w io.Writer) error {
+				return compress(w, func(blocks io.Writer) (err error) {
+					r, err = part(ctx, blocks)
+					return err
+				})
+			})
+		}
+		if err == nil || try == partTries || errors.Is(err, ErrStartOver) || !backoff.Sleep(ctx) {
+			return r, err
+		}
+	}
+}
+
+// EachPart calls do with each part of b, from up to parallel goroutines at a time.
+func (a *Archive) EachPart(ctx context.Context, b *Base, parallel int, do func(*Segment) error) error {
+	return inParallel(ctx, b.Parts, parallel, func(ctx context.Context, n int) error {
+		s, err := a.partFile(b, n).fetch(ctx)
+		if err != nil {
+			return err
+		}
+		return do(s)
+	})
+}
+
+// inParallel calls do with 1 to count, until one call fails.
+func inParallel(ctx context.Context, count, parallel int, do func(ctx context.Context, n int) error) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(max(parallel, 1))
+	for n := 1; n <= count && running.Err() == nil; n++ {
+		group.Go(func() error { return do(running, n) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err() // parts may have been skipped
+}

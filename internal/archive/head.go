@@ -1,0 +1,76 @@
+package archive
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Round describes one reading of a cluster's changes.
+type Round struct {
+	Cluster  string          `json:"cluster"`
+	Begun    time.Time       `json:"begun"`              // all that was acknowledged before is in the log
+	Fixed    time.Time       `json:"fixed"`              // nothing that was written after is in it
+	End      bool            `json:"end,omitempty"`      // the cluster was demoted: no records follow before a takeover
+	Meta     json.RawMessage `json:"meta,omitempty"`     // what a reader needs beside records; a change of it is stored
+	Position json.RawMessage `json:"position,omitempty"` // what the cluster needs to continue from here
+	Records  int64           `json:"records,omitempty"`
+	Bytes    int64           `json:"bytes,omitempty"` // of keys and values
+}
+
+// Head begins a segment.
+type Head struct {
+	Archive  string `json:"archive"`
+	Number   uint64 `json:"number"` // from 1
+	ID       string `json:"id"`
+	Previous string `json:"previous,omitempty"` // the ID of the segment before
+	Round
+	Start    bool   `json:"start,omitempty"`    // changes before this segment are missing from the log
+	Takeover bool   `json:"takeover,omitempty"` // it has no records, and gives the archive to Cluster
+	Since    uint64 `json:"since"`              // the newest segment with Start
+	Changed  uint64 `json:"changed,omitempty"`  // the newest segment with records
+	Base     *Base  `json:"base,omitempty"`     // the newest base since the start
+}
+
+// successor returns the head that follows last. If that is nil, it is the first.
+func (a *Archive) successor(last *Head, r Round) *Head {
+	h := &Head{Archive: a.ID, Number: 1, ID: rand.Text(), Round: r, Start: true, Since: 1}
+	if last != nil {
+		h.Number, h.Previous, h.Start = last.Number+1, last.ID, false
+		h.Since, h.Changed, h.Base = last.Since, last.Changed, last.Base
+		if h.Fixed.Before(last.Fixed) { // another node's clock; the search by time needs order
+			h.Fixed = last.Fixed
+		}
+	}
+	return h
+}
+
+// check says what is wrong with a head that was read. Its fields become paths, loop bounds and messages.
+func (h *Head) check() error {
+	switch b := h.Base; {
+	case h.Since < 1 || h.Since > h.Number:
+		return errors.New("its start is out of range")
+	case b != nil && (!baseName.MatchString(b.Name) || b.After < h.Since || b.Ready <= b.After || b.Ready > h.Number):
+		return errors.New("its base is invalid")
+	}
+	return wire.CheckText(h.Archive + h.Cluster)
+}
+
+// segmentName is relative to the log. A directory holds a thousand segments, so that it is listed quickly.
+func segmentName(n uint64) string { return fmt.Sprintf("%09d/%012d.seg", n/1000, n) }
+
+// segmentNumber undoes segmentName. It returns 0 for other names.
+func segmentNumber(name string) uint64 {
+	n, _ := strconv.ParseUint(strings.TrimSuffix(path.Base(name), ".seg"), 10, 63)
+	if name != segmentName(n) {
+		return 0
+	}
+	return n
+}

@@ -1,0 +1,213 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/system"
+)
+
+const (
+	pollEvery = 250 * time.Millisecond // how often Wait asks for the next segment
+	listEvery = 40                     // polls between two looks for a gap: a listing costs ten reads
+	readAhead = 8                      // segments that Each fetches at a time
+)
+
+func (a *Archive) log() store.Folder { return a.folder.At("log") }
+
+func (a *Archive) segmentFile(n uint64) file {
+	return file{folder: a.log(), name: segmentName(n), archive: a.ID, number: n}
+}
+
+// Head reads the head of segment n. A missing one is both ErrDamaged and fs.ErrNotExist.
+func (a *Archive) Head(ctx context.Context, n uint64) (*Head, error) {
+	h, rest, err := a.segmentFile(n).open(ctx)
+	if err == nil {
+		_ = rest.Close() // only read
+	}
+	return h, err
+}
+
+// firstFrom returns the lowest number from n on that has a segment; 0 if there is none.
+func (a *Archive) firstFrom(ctx context.Context, n uint64) (uint64, error) {
+	for file, err := range a.log().List(ctx, segmentName(n-1)) {
+		if found := segmentNumber(file.Name); err != nil || found >= n {
+			return found, err
+		}
+	}
+	return 0, nil
+}
+
+// lastFrom returns the highest number that has a segment, or known if none is higher. A week has too many segments
+// to list them, so it probes in steps that grow and then shrink.
+func (a *Archive) lastFrom(ctx context.Context, known uint64) (uint64, error) {
+	for step := uint64(1); step > 0; {
+		switch n, err := a.firstFrom(ctx, known+step); {
+		case err != nil:
+			return 0, err
+		case n > 0:
+			known, step = n, step*2
+		default:
+			step /= 2
+		}
+	}
+	return known, nil
+}
+
+// Last returns the head of the newest segment, or ErrNotYet.
+func (a *Archive) Last(ctx context.Context) (*Head, error) {
+	n, err := a.lastFrom(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if n == 0 {
+		return nil, fmt.Errorf("%s is empty: %w", a, ErrNotYet)
+	}
+	return a.Head(ctx, n)
+}
+
+// Next returns the segment that follows after, or ErrNotYet. It fails with ErrStartOver if changes are missing
+// between the two.
+func (a *Archive) Next(ctx context.Context, after *Head) (*Segment, error) {
+	s, err := a.next(ctx, after)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return s, err
+	}
+	switch later, err := a.firstFrom(ctx, after.Number+1); {
+	case err != nil:
+		return nil, err
+	case later == 0:
+		return nil, ErrNotYet
+	}
+	return a.next(ctx, after) // it has arrived meanwhile, or it is missing
+}
+
+func (a *Archive) next(ctx context.Context, after *Head) (*Segment, error) {
+	s, err := a.segmentFile(after.Number + 1).fetch(ctx)
+	if err == nil {
+		err = a.checkOrder(after, &s.Head)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (a *Archive) checkOrder(before, h *Head) error {
+	switch {
+	case h.Previous != before.ID:
+		return a.segmentFile(h.Number).damaged(fmt.Errorf("it follows another segment %d than this archive's", before.Number))
+	case h.Start:
+		return fmt.Errorf("%w at segment %d: changes after %s are missing from its log", ErrStartOver, h.Number, before.Begun.Format(time.RFC3339))
+	}
+	return nil
+}
+
+// Wait is Next, but it waits for the segment.
+func (a *Archive) Wait(ctx context.Context, after *Head) (*Segment, error) {
+	for polls := 1; ; polls++ {
+		s, err := a.next(ctx, after)
+		if errors.Is(err, fs.ErrNotExist) {
+			if err = ErrNotYet; polls%listEvery == 0 {
+				s, err = a.Next(ctx, after)
+			}
+		}
+		if !errors.Is(err, ErrNotYet) {
+			return s, err
+		}
+		if !system.Sleep(ctx, pollEvery) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// Each calls do, in order, with the segments that follow after, up to and including to. It fetches ahead.
+func (a *Archive) Each(ctx context.Context, after, to *Head, do func(*Segment) error) error {
+	type result struct {
+		segment *Segment
+		err     error
+	}
+	var fetchers sync.WaitGroup
+	defer fetchers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var ahead []chan result
+	for next := after.Number + 1; after.Number < to.Number; {
+		for ; len(ahead) < readAhead && next <= to.Number; next++ {
+			n, done := next, make(chan result, 1)
+			ahead = append(ahead, done)
+			fetchers.Go(func() {
+				s, err := a.segmentFile(n).fetch(ctx)
+				done <- result{s, err}
+			})
+		}
+		r := <-ahead[0]
+		if r.err == nil {
+			r.err = a.checkOrder(after, &r.segment.Head)
+		}
+		if r.err == nil {
+			r.err = do(r.segment)
+		}
+		if r.err != nil {
+			return r.err
+		}
+		after, ahead = &r.segment.Head, ahead[1:]
+	}
+	return nil
+}
+
+// find returns the newest segment that holds nothing written after t; nil if there is none. A damaged segment fails
+// it only if that one might be the answer.
+func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
+	last, err := a.lastFrom(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	var best *Head
+	for low, high := uint64(1), last+1; low < high; { // the answer is best, or lies in [low, high)
+		middle := low + (high-low)/2
+		switch h, err := a.firstReadable(ctx, middle, high); {
+		case err != nil:
+			return nil, err
+		case h == nil || h.Fixed.After(t):
+			high = middle
+		default:
+			best, low = h, h.Number+1
+		}
+	}
+	if best != nil && best.Number < last && best.Fixed.Before(t) {
+		if _, err := a.Head(ctx, best.Number+1); err != nil {
+			return nil, &BrokenError{Last: best, Err: err}
+		}
+	}
+	return best, nil
+}
+
+// firstReadable returns the first undamaged head whose number lies in [n, limit); nil if there is none.
+func (a *Archive) firstReadable(ctx context.Context, n, limit uint64) (*Head, error) {
+	for n > 0 && n < limit {
+		h, err := a.Head(ctx, n)
+		if !errors.Is(err, ErrDamaged) {
+			return h, err
+		}
+		if n, err = a.firstFrom(ctx, n+1); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// BrokenError says how far the log could be read.
+type BrokenError struct {
+	Last *Head // the segment before the one that failed
+	Err  error
+}
+
+func (e *BrokenError) Error() string { return e.Err.Error() }
+
+func (e *BrokenError) Unwrap() error { return e.Err }

@@ -1,0 +1,201 @@
+package store
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"path"
+	"strings"
+)
+
+// Folder is a path in a store. Its methods are those of Store, with names relative to that path. They return the
+// store's errors as *Error.
+type Folder struct {
+	Store Store
+	Path  string
+	Key   Key // nil if the files are not encrypted
+}
+
+// Key encrypts and decrypts files in the age format.
+type Key interface {
+	Encrypt(io.Writer) (io.WriteCloser, error)
+	// Decrypt fails with ErrKey if the file is for another key.
+	Decrypt(io.Reader) (io.Reader, error)
+}
+
+// ageMagic begins every encrypted file.
+const ageMagic = "age-encryption.org/"
+
+func (f Folder) String() string { return f.Store.URL(f.Path) }
+
+// At returns the folder at a path relative to f.
+func (f Folder) At(rel string) Folder {
+	f.Path = f.join(rel)
+	return f
+}
+
+func (f Folder) join(name string) string {
+	if name = path.Join(f.Path, name); name != "." {
+		return name
+	}
+	return ""
+}
+
+func (f Folder) failed(op, name string, err error) error {
+	if _, wrapped := errors.AsType[*Error](err); err == nil || wrapped {
+		return err
+	}
+	return &Error{Op: op, URL: f.At(name).String(), Err: err}
+}
+
+// Create makes a file; see Store.
+func (f Folder) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	var own error
+	err := f.Store.Create(ctx, f.join(name), func(w io.Writer) error {
+		own = f.encrypt(writerFunc(func(b []byte) (int, error) {
+			n, err := w.Write(b)
+			return n, f.failed("write", name, err)
+		}), write)
+		return own
+	})
+	if own != nil {
+		return own
+	}
+	return f.failed("write", name, err)
+}
+
+func (f Folder) encrypt(w io.Writer, write func(io.Writer) error) error {
+	if f.Key == nil {
+		return write(w)
+	}
+	plain, err := f.Key.Encrypt(w)
+	if err != nil {
+		return err
+	}
+	if err := write(plain); err != nil {
+		return err
+	}
+	return plain.Close()
+}
+
+// WriteFile makes a file that holds b.
+func (f Folder) WriteFile(ctx context.Context, name string, b []byte) error {
+	return f.Create(ctx, name, func(w io.Writer) error {
+		_, err := w.Write(b)
+		return err
+	})
+}
+
+// Open reads a file; see Store.
+func (f Folder) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	file, err := f.Store.Open(ctx, f.join(name))
+	if err != nil {
+		return nil, f.failed("read", name, err)
+	}
+	plain, err := f.decrypt(name, bufio.NewReaderSize(f.reader(name, file, nil), 32<<10))
+	if err != nil {
+		_ = file.Close() // only read
+		return nil, f.failed("read", name, err)
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{plain, file}, nil
+}
+
+// reader returns the errors of r as *Error. Those that are none yet get the cause, if it is not nil.
+func (f Folder) reader(name string, r io.Reader, cause error) io.Reader {
+	return readerFunc(func(b []byte) (int, error) {
+		n, err := r.Read(b)
+		if err != nil && err != io.EOF {
+			err = f.failed("read", name, because(cause, err))
+		}
+		return n, err
+	})
+}
+
+func because(cause, err error) error {
+	if _, wrapped := errors.AsType[*Error](err); wrapped || cause == nil {
+		return err
+	}
+	return fmt.Errorf("%w: %w", cause, err)
+}
+
+func (f Folder) decrypt(name string, in *bufio.Reader) (io.Reader, error) {
+	head, err := in.Peek(len(ageMagic))
+	switch encrypted := string(head) == ageMagic; {
+	case err != nil && err != io.EOF:
+		return nil, err
+	case encrypted && f.Key == nil:
+		return nil, fmt.Errorf("%w: the file is encrypted, and no key was given", ErrKey)
+	case !encrypted && f.Key != nil:
+		return nil, fmt.Errorf("%w: a key was given, and the file is not encrypted", ErrKey)
+	case !encrypted:
+		return in, nil
+	}
+	plain, err := f.Key.Decrypt(in)
+	if err != nil && !errors.Is(err, ErrKey) {
+		err = because(ErrCorrupt, err)
+	}
+	return f.reader(name, plain, ErrCorrupt), err
+}
+
+// ReadFile returns a file of at most limit bytes.
+func (f Folder) ReadFile(ctx context.Context, name string, limit int) ([]byte, error) {
+	r, err := f.Open(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	b, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if len(b) > limit {
+		return nil, f.failed("read", name, fmt.Errorf("%w: it is longer than %d bytes", ErrCorrupt, limit))
+	}
+	return b, err
+}
+
+// List yields the files below f whose names sort after the name after, in order.
+func (f Folder) List(ctx context.Context, after string) iter.Seq2[File, error] {
+	if after != "" {
+		after = f.join(after)
+	}
+	return func(yield func(File, error) bool) {
+		for file, err := range f.Store.List(ctx, f.Path, after) {
+			file.Name = strings.TrimPrefix(file.Name, f.Path+"/")
+			if !yield(file, f.failed("list", "", err)) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// Empty reports whether there is no file below f.
+func (f Folder) Empty(ctx context.Context) (bool, error) {
+	for _, err := range f.List(ctx, "") {
+		return false, err
+	}
+	return true, nil
+}
+
+// Delete removes a file, if it exists.
+func (f Folder) Delete(ctx context.Context, name string) error {
+	return f.failed("delete", name, f.Store.Delete(ctx, f.join(name)))
+}
+
+// Failed reports whether err is a failure to reach or decrypt a file. A missing or corrupt file is none.
+func Failed(err error) bool {
+	_, ok := errors.AsType[*Error](err)
+	return ok && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrCorrupt)
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
