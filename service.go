@@ -70,6 +70,8 @@ type (
 	Splitter = vnodes.Splitter
 	// Restorer rewrites a record restored from a backup to match its new stamp.
 	Restorer = vnodes.Restorer
+	// Spanner lets backups wait for a service's own operations over several partitions.
+	Spanner = vnodes.Spanner
 
 	// Map is ordered records that belong to the key of a call; see Tx.Map.
 	Map = vnodes.Map

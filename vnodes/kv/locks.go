@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"encoding/binary"
@@ -301,3 +302,13 @@ type inBucket struct {
 }
 
 func (b inBucket) Bucket() string { return b.bucket }
+
+var _ vnodes.Spanner = vnode{}
+
+// OpenRecord implements vnodes.Spanner.
+func (vnode) OpenRecord() []byte { return lockTableKey }
+
+// Opens implements vnodes.Spanner: a transaction begins with the prepare that takes its primary lock.
+func (vnode) Opens(cmd []byte) bool {
+	return codec.OpPrepare.Is(cmd) && bytes.HasPrefix(cmd[1:], new(codec.LockID)[:])
+}

@@ -1,9 +1,12 @@
 package deferred
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -22,8 +25,9 @@ type outbox struct {
 
 // delivery is the end of a batch.
 type delivery struct {
-	lane hidden.Lane
+	hidden.Answer
 	done []hidden.Call // those that have run
+	left bool          // it is certain that the others have not
 	err  error
 }
 
@@ -49,6 +53,7 @@ func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
 		}
 		switch o := r.outbox(l); {
 		case o.busy:
+		case r.holdEnds != nil && r.stepped && !slices.Contains(r.sending, l):
 		case o.pause.After(now):
 			wait = min(wait, o.pause.Sub(now))
 		case o.failures > 0:
@@ -63,21 +68,43 @@ func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
 var errNoService = errors.New("this node does not run the service that they are for")
 
 // deliver sends a batch in the background.
-func (r *runner) deliver(batch []hidden.Call) {
-	l := batch[0].Lane
+func (r *runner) deliver(b hidden.Batch) {
+	batch, l := b.Calls, b.Calls[0].Lane
 	r.outbox(l).busy = r.Tasks.Go(func() {
-		end := delivery{lane: l, err: errNoService}
+		end := delivery{Answer: hidden.Answer{Lane: l, Picked: b.Picked}, err: errNoService}
 		if id, _ := l.Target(); r.Services[id] != nil {
+			ctx, cancel := context.WithTimeout(r.Ctx, hidden.DeliveryTimeout)
+			defer cancel()
 			var reply []byte
-			reply, end.err = r.Config.Command(r.Ctx, r.Services[id].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
-			end.done = hidden.Delivered(batch, reply)
+			reply, end.err = r.Config.Command(ctx, r.Services[id].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
+			end.done, end.Listed = hidden.Delivered(batch, reply), end.err == nil
+			end.left = len(end.done) < len(batch) && (end.Listed || refused(end.err))
 		}
 		r.post(func(n *news) { n.deliveries = append(n.deliveries, end) })
 	})
 }
 
+// refused reports whether err is a target's answer to a batch of which it has run nothing.
+func refused(err error) bool {
+	e, ok := errors.AsType[*wire.Error](err)
+	return ok && (e.Code == wire.NotSupported || e.Code == wire.DiskFull || e.Code == wire.Refused || e.Code == wire.BadRequest)
+}
+
+// removed reports whether the cluster has removed a service.
+func (r *runner) removed(service uint32) bool {
+	for name := range r.Config.Registry.Removed() {
+		if wire.ServiceID(name) == service {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *runner) endDelivery(d *delivery) {
-	o := r.outbox(d.lane)
+	if d.left {
+		r.answers = append(r.answers, d.Answer)
+	}
+	o := r.outbox(d.Lane)
 	if o.busy = false; len(d.done) > 0 {
 		o.failures, r.delivered = 0, append(r.delivered, d.done...)
 		return

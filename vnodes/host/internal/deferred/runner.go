@@ -55,7 +55,11 @@ type runner struct {
 	wait    system.Backoff
 
 	outboxes  map[hidden.Lane]*outbox
-	delivered []hidden.Call // to be deleted by the next step
+	delivered []hidden.Call   // to be deleted by the next step
+	answers   []hidden.Answer // for the next step
+	sending   []hidden.Lane   // as in hidden.Step
+	stepped   bool            // the last step has succeeded, so sending is current
+	holdEnds  <-chan struct{} // nil unless new batches wait; see slot.Table.HoldSpanning
 
 	tasks *tasks // nil until one is started, and after the lead is lost
 }
@@ -73,6 +77,7 @@ func (r *runner) run() {
 	timer := time.NewTimer(longestSleep)
 	defer timer.Stop()
 	for r.takeNews() {
+		r.holdEnds = r.part.slots.HoldEnds()
 		wait := max(r.untilDue(), time.Until(r.pause))
 		if wait <= 0 {
 			r.try()
@@ -82,6 +87,7 @@ func (r *runner) run() {
 		select {
 		case <-timer.C:
 		case <-r.woken:
+		case <-r.holdEnds:
 		case <-r.v.Stopped():
 		case <-r.Ctx.Done():
 		}
@@ -139,7 +145,7 @@ func (r *runner) stopped() bool {
 
 // untilDue is the time until there is something to do.
 func (r *runner) untilDue() time.Duration {
-	if r.search || r.recount || len(r.delivered) > 0 || r.tasks != nil && len(r.tasks.outcomes) > 0 {
+	if r.search || r.recount || len(r.delivered)+len(r.answers) > 0 || r.tasks != nil && len(r.tasks.outcomes) > 0 {
 		return 0
 	}
 	wait, now := longestSleep, r.Now()
@@ -176,6 +182,7 @@ func (r *runner) try() {
 	if e != nil && e.Code == wire.NotLeader {
 		// Asking for an election while a leader is known could depose one that is merely idle.
 		r.leads, r.elect, r.delivered, r.pause = false, e.Message == "", nil, time.Now().Add(recheck)
+		r.answers = nil
 		r.recount = r.recount && r.elect // a leader counts by itself
 		r.stopTasks()
 		return
@@ -234,6 +241,9 @@ func (r *runner) step() error {
 	}
 	s := &hidden.Step{Lanes: maps.Clone(r.lanes), Delivered: r.delivered, Room: tasksAtOnce, Recount: r.recount}
 	s.Send, _ = r.sendable()
+	r.stepped = false
+	s.Answers, s.Holding = r.answers, r.holdEnds != nil
+	s.Runs, s.Removed = func(service uint32) bool { return r.Services[service] != nil }, r.removed
 	if r.tasks != nil {
 		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)
 		s.Room += len(s.Outcomes)
@@ -245,7 +255,7 @@ func (r *runner) step() error {
 	for i := range r.delivered {
 		r.outbox(r.delivered[i].Lane).deleted = r.delivered[i].ID
 	}
-	r.delivered = nil
+	r.delivered, r.answers, r.sending, r.stepped = nil, nil, s.Sending, true
 	for _, batch := range s.Batches {
 		r.deliver(batch)
 	}

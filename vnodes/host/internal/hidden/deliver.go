@@ -103,9 +103,7 @@ func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 			continue
 		}
 		failed, err := r.Run(c.Owner, c.Body)
-		if waits := lacking(failed, id, q.Tx.Now()); waits && last == before { // it keeps its place, and the sender tries again
-			return nil, failed
-		} else if waits {
+		if lacking(failed, id, q.Tx.Now()) { // it keeps its place, and the sender tries again
 			break
 		}
 		if failed != nil && err == nil {
@@ -119,6 +117,7 @@ func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 	reply := appendID(nil, last)
 	if last > before {
 		q.Tx.Put(inbox, reply)
+		q.sending().store(q)
 	}
 	return reply, q.Tx.Err()
 }

@@ -32,6 +32,8 @@ const (
 	tagQueue  = 'q' // due u64 | id u64 | owner                                           a call that runs here
 	tagState  = 's' //                                                                    see state
 	tagTask   = 't' // due u64 | id u64 | owner                                           a task
+
+	tagSending = 'u' // see SendingKey
 )
 
 // Lane is the common beginning of the keys of calls that wait in line.

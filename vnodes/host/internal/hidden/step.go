@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"math"
 	"strings"
 	"time"
 
@@ -55,11 +56,22 @@ type Step struct {
 	Running   map[uint64]bool // the Identity of the tasks that run, or whose outcome waits
 	Room      int             // for more tasks, once all Outcomes are taken
 	Recount   bool            // see Calls.Recount
+	Answers   []Answer        // to tries that have left messages in their outbox
+	Holding   bool            // a batch has only messages that may have run: see SendingKey
+	// Runs reports whether this node runs a service, and Removed whether the cluster has removed it.
+	Runs, Removed func(service uint32) bool
 
-	Batches [][]Call // to deliver, each from one outbox
-	Start   []Call   // tasks to run
+	Batches []Batch // to deliver
+	Sending []Lane  // the outboxes with messages that may have run
+	Start   []Call  // tasks to run
 	// NextTask is when the first task is due that neither runs nor is to be started; 0 if there is none.
 	NextTask uint64
+}
+
+// Batch is the oldest messages of one outbox.
+type Batch struct {
+	Calls  []Call
+	Picked uint64 // identifies this try
 }
 
 // Outcome is how a run of a task has ended.
@@ -98,12 +110,47 @@ func (s *Step) Do(q Calls, r Runner) error {
 		}
 	}
 	s.Room -= len(s.Outcomes) // these keep their places
+	return errors.Join(s.pickBatches(q), s.pickTasks(q, gone), s.runDue(q, r))
+}
+
+// pickBatches takes a batch from each outbox in Send, and brings the record under SendingKey up to date.
+func (s *Step) pickBatches(q Calls) error {
+	open := q.sending()
+	open.remove(func(e sent) bool {
+		target, _ := e.lane.Target()
+		return q.head(e.lane).number >= e.last || !s.Runs(target) && s.Removed(target)
+	})
+	for _, a := range s.Answers {
+		open.answered(a)
+	}
 	for _, l := range s.Send {
-		if err := s.pickBatch(q, l); err != nil {
+		limit := uint64(math.MaxUint64)
+		if e := open.of(l); s.Holding && e == nil {
+			continue
+		} else if s.Holding {
+			limit = e.last
+		}
+		calls, err := s.pickBatch(q, l, limit)
+		if err != nil {
 			return err
 		}
+		if len(calls) == 0 {
+			open.remove(func(e sent) bool { return e.lane == l })
+			continue
+		}
+		b := Batch{Calls: calls}
+		if target, _ := l.Target(); s.Runs(target) && q.Tx.Capability(Capability) > 1 { // an older leader would leave the entry
+			b.Picked = open.add(l, calls[len(calls)-1].Number, Time(q.Tx.Now()))
+		}
+		s.Batches = append(s.Batches, b)
 	}
-	return errors.Join(s.pickTasks(q, gone), s.runDue(q, r))
+	for _, e := range open.all {
+		s.Sending = append(s.Sending, e.lane)
+	}
+	if open.changed {
+		open.store(q)
+	}
+	return nil
 }
 
 // advance calls fn with the calls of a lane that are not gone, and moves the lane on to the first of them.
@@ -125,11 +172,10 @@ func (s *Step) advance(scan Scan, l Lane, gone func(*Call) bool, fn func(Call) b
 }
 
 // pickBatch begins at the outbox's head, whatever Lanes says. A new leader may not have noticed its oldest message
-// yet, and the target would take that for a repeat after a newer one.
-func (s *Step) pickBatch(q Calls, l Lane) error {
+// yet, and the target would take that for a repeat after a newer one. No message has a number above limit.
+func (s *Step) pickBatch(q Calls, l Lane, limit uint64) (batch []Call, err error) {
 	h := q.head(l)
 	s.Lanes[l] = h.id
-	var batch []Call
 	size, number := 0, h.number
 	gone := func(c *Call) bool { // a scan still shows what this command has deleted
 		if c.ID > h.id {
@@ -138,16 +184,15 @@ func (s *Step) pickBatch(q Calls, l Lane) error {
 		_, there := q.Tx.Get(c.RecordKey())
 		return !there
 	}
-	err := s.advance(q.scan, l, gone, func(c Call) bool {
-		number = max(number+1, c.ID)
+	err = s.advance(q.scan, l, gone, func(c Call) bool {
+		if number = max(number+1, c.ID); number > limit {
+			return false
+		}
 		c.Number = number
 		batch, size = append(batch, c), size+len(c.Key)+len(c.Body)
 		return len(batch) < batchCalls && size < batchBytes
 	})
-	if len(batch) > 0 {
-		s.Batches = append(s.Batches, batch)
-	}
-	return err
+	return batch, err
 }
 
 func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {

@@ -34,6 +34,7 @@ type Service struct {
 	items   vnodes.CoverMerger     // nil: of coverage items the newest wins
 	Solver  vnodes.Resolver        // nil: a query is answered by one replica
 	Expirer vnodes.Expirer         // nil: no record goes out of date
+	Spanner vnodes.Spanner         // nil: only messages span partitions
 	Proto   vnodes.Vnode           // for the pure methods; never runs a command
 	Plain   bool                   // all its requests are exact
 	Info    wire.ServiceInfo
@@ -64,6 +65,7 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 	svc.Prompt, _ = svc.Proto.(vnodes.PromptCommander)
 	svc.items, _ = svc.Proto.(vnodes.CoverMerger)
 	svc.Solver, _ = svc.Proto.(vnodes.Resolver)
+	svc.Spanner, _ = svc.Proto.(vnodes.Spanner)
 	svc.Expirer, _ = svc.Proto.(vnodes.Expirer)
 	svc.Info = wire.ServiceInfo{
 		Name: s.Name, Resolves: svc.Solver != nil,
@@ -209,6 +211,12 @@ func (s *Service) Promptly(cmd []byte) (prompt bool) {
 		}
 	}()
 	return s.Prompt.Prompt(cmd)
+}
+
+// Opens reports whether cmd begins an operation over several partitions. One that makes Opens panic does not.
+func (s *Service) Opens(cmd []byte) (opens bool) {
+	defer func() { _ = recover() }()
+	return s.Spanner != nil && s.Spanner.Opens(cmd)
 }
 
 // UserError gives a code to an error that the user's code has returned. Without one of its own, it must

@@ -37,6 +37,8 @@ type Log interface {
 
 	// Unfinished reports whether the log has writes that the records lack.
 	Unfinished() bool
+	// Writes reports whether one of those is under key.
+	Writes(key []byte) bool
 	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a lease that this
 	// replica lacks.
 	BeginRead(view *View, arrived time.Time) bool

@@ -35,6 +35,8 @@ func (v *Vnode) serve(r *wire.Request, g *Gate) {
 		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
 	case v.converting(r):
 		v.awaitConversion(r)
+	case v.waitsForDrain(r):
+		v.Hold(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
 		v.JoinLog().Handle(r)
 	case r.Exact:

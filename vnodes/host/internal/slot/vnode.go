@@ -48,6 +48,7 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
+	open        []openRecord
 	expirations expirations
 	followed    followed
 

@@ -21,6 +21,8 @@ type workers struct {
 	snapshotBytes atomic.Int64 // kept by all snapshots
 	refusedOld    atomic.Int64 // see TooOldCount
 
+	spanHold spanHold
+
 	liveMu sync.Mutex
 	live   map[*Vnode]struct{}
 }
@@ -31,6 +33,7 @@ func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store,
 		ID: id, Service: svc, env: t.Env, table: t, Store: st,
 		inbox: newInbox(), done: make(chan struct{}), tails: make(map[*Tail]struct{}),
 	}
+	v.open = openRecordsOf(svc)
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
 	t.liveMu.Lock()

@@ -1,0 +1,122 @@
+package cuts
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testcluster"
+)
+
+func holdAll(c *testcluster.Cluster) (release func()) {
+	var each []func()
+	for _, n := range c.Nodes() {
+		each = append(each, n.Parts().Vnodes.HoldSpanning())
+	}
+	return func() {
+		for _, release := range each {
+			release()
+		}
+	}
+}
+
+func undrained(c *testcluster.Cluster) error {
+	for _, n := range c.Nodes() {
+		if slots := n.Parts().Vnodes.Undrained(); len(slots) > 0 {
+			return fmt.Errorf("%s has not drained %v", n.Name(), slots)
+		}
+	}
+	return nil
+}
+
+func TestHoldDrains(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint("replicas=", replicas), func(t *testing.T) {
+			testcluster.Simulate(t, 3, bankConfig(replicas, nil), func(t *testing.T, c *testcluster.Cluster) {
+				stop := trade(t, c, 5*time.Millisecond)
+				time.Sleep(300 * time.Millisecond)
+				testcluster.Eventually(t, "something is under way", func() error {
+					if undrained(c) == nil {
+						return fmt.Errorf("all is drained")
+					}
+					return nil
+				})
+				release := holdAll(c)
+				time.Sleep(300 * time.Millisecond)
+				for range 10 {
+					c.Must(undrained(c))
+					c.Put("plain", "write")
+					time.Sleep(10 * time.Millisecond)
+				}
+				if sum, _, _ := sums(t, c.Node(0)); sum != 0 {
+					t.Errorf("the accounts add up to %d", sum)
+				}
+				release()
+				time.Sleep(100 * time.Millisecond)
+				stop()
+				wantBalanced(t, "after the hold", c.Node(0))
+			})
+		})
+	}
+}
+
+// The sender's leader dies while the target commits its batch. The next one finishes that, and sends nothing new.
+func TestDrainAfterLostAnswer(t *testing.T) {
+	testcluster.Simulate(t, 3, bankConfig(3, nil), func(t *testing.T, c *testcluster.Cluster) {
+		sender, to := c.LeaderOf(tills, "", "from"), ""
+		for i := 0; to == ""; i++ {
+			if c.LeaderOf(tills, "", testcluster.Key(i)) != sender {
+				to = testcluster.Key(i)
+			}
+		}
+		target := c.LeaderOf(tills, "", to)
+		c.SetLink(target, sender, sim.Link{Delay: 200 * time.Millisecond, Steady: true})
+		wantBalance := func(want int) error {
+			if got, err := balance.Do(t.Context(), target, to, none{}); got != want || err != nil {
+				return fmt.Errorf("the balance is %d, %v; want %d", got, err, want)
+			}
+			return nil
+		}
+		_, err := pay.Do(t.Context(), sender, "from", payment{To: to, Amount: 1})
+		c.Must(err)
+		testcluster.Eventually(t, "the message has run", func() error { return wantBalance(1) })
+		c.Kill(sender)
+		release := holdAll(c)
+		if undrained(c) == nil {
+			t.Fatal("all is drained while a message that has run is in its outbox")
+		}
+		_, err = pay.Do(t.Context(), target, "from", payment{To: to, Amount: 10})
+		c.Must(err)
+		testcluster.Eventually(t, "drained", func() error { return undrained(c) })
+		time.Sleep(3 * time.Second)
+		c.Must(wantBalance(1))
+		release()
+		time.Sleep(100 * time.Millisecond)
+		c.Must(wantBalance(11))
+	})
+}
+
+// A message that its target does not take yet keeps no slot from draining.
+func TestDrainWithRefusedMessage(t *testing.T) {
+	var upgraded atomic.Bool
+	refuse := func() error {
+		if upgraded.Load() {
+			return nil
+		}
+		return wire.Errorf(wire.NotSupported, "not yet")
+	}
+	testcluster.Simulate(t, 1, bankConfig(1, refuse), func(t *testing.T, c *testcluster.Cluster) {
+		_, err := pay.Do(t.Context(), c.Node(0), testcluster.Key(0), payment{To: testcluster.Key(1), Amount: 1})
+		c.Must(err)
+		time.Sleep(time.Second)
+		release := holdAll(c)
+		time.Sleep(100 * time.Millisecond)
+		c.Must(undrained(c))
+		upgraded.Store(true)
+		release()
+		wantBalanced(t, "after the upgrade", c.Node(0))
+	})
+}
