@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // wantsEvents reports whether r asks for an event stream, and would not take JSON as well.
@@ -39,16 +41,19 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	var follower sync.WaitGroup
 	defer follower.Wait()
 	defer s.close()
-	results := make(chan followed)
+	results, sent := make(chan followed), make(chan struct{}, 1)
 	follower.Go(func() {
 		defer close(results)
-		for reply, err := range a.Gateway.Follow(s.ctx, c) {
+		a.follow(s.ctx, c, func(f followed) {
 			select {
-			case results <- followed{reply, err}:
+			case results <- f:
 			case <-s.ctx.Done():
-				return
 			}
-		}
+			select {
+			case <-sent:
+			case <-s.ctx.Done():
+			}
+		})
 	})
 	first := <-results
 	switch {
@@ -57,7 +62,37 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	case first.err != nil && !answersQuery(first.err):
 		problem.Write(w, r, first.err)
 	default:
-		_ = relay(s, []followed{first}, results, func(f followed) error { return a.streams.followed(s, f) }) // the client has gone
+		_ = relay(s, []followed{first}, results, func(f followed) error { // an error says that the client has gone
+			defer system.Wake(sent)
+			return f.send(s)
+		})
+	}
+}
+
+// follow calls send with the results of a query until ctx ends. A large reply needs room among those of the other
+// streams. If there is none it is dropped, and the query runs again when there is: so waiting streams hold no replies.
+func (a *api) follow(ctx context.Context, c *MethodCall, send func(followed)) {
+	room := a.streams.sending
+	for held := int64(0); room.Acquire(ctx, held) == nil; {
+		var lacking int64
+		for reply, err := range a.Gateway.Follow(ctx, c) {
+			if size := int64(min(len(reply), allChanges)); size > max(held, smallChange) {
+				if !room.TryAcquire(size - held) {
+					lacking = size
+					break
+				}
+				held = size
+			}
+			send(followed{reply, err})
+			room.Release(held)
+			if held = 0; ctx.Err() != nil {
+				break
+			}
+		}
+		room.Release(held)
+		if held = lacking; held == 0 {
+			return
+		}
 	}
 }
 
@@ -67,19 +102,12 @@ func answersQuery(err error) bool {
 	return ok && slices.Contains([]wire.Code{wire.NotFound, wire.Refused, wire.Conflict, wire.Unmet, wire.ServiceError}, e.Code)
 }
 
-// followed sends a result. A large one waits for room among those of the other streams.
-func (all *streamSet) followed(s stream, f followed) error {
+func (f followed) send(s stream) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case f.err != nil:
 		return s.event("event: problem", problem.From(f.err))
-	}
-	if size := int64(min(len(f.reply), allChanges)); size > smallChange {
-		if err := all.sending.Acquire(s.ctx, size); err != nil {
-			return err
-		}
-		defer all.sending.Release(size)
 	}
 	line := bytes.NewBuffer(make([]byte, 0, len("data: \n\n")+len(f.reply)))
 	line.WriteString("data: ")

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 )
@@ -14,19 +15,25 @@ import (
 type oneReply struct {
 	Gateway
 	reply string
+	runs  *atomic.Int32
 }
 
 func (g oneReply) Follow(context.Context, *MethodCall) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) { yield([]byte(g.reply), nil) }
+	return func(yield func([]byte, error) bool) {
+		g.runs.Add(1)
+		yield([]byte(g.reply), nil)
+	}
 }
 
-// A large reply waits for room among those of the other streams, even one that is larger than all the room.
+// A large reply waits for room among those of the other streams, even one that is larger than all the room. It is not
+// kept meanwhile.
 func TestFollowWaitsForRoom(t *testing.T) {
 	for _, size := range []int{10, smallChange, allChanges} {
 		synctest.Test(t, func(t *testing.T) {
 			reply := `"` + strings.Repeat("x", size) + `"`
 			a := &api{streams: newStreamSet()}
-			a.Gateway = oneReply{reply: reply + "\n"}
+			var runs atomic.Int32
+			a.Gateway = oneReply{reply: reply + "\n", runs: &runs}
 			a.streams.sending.TryAcquire(allChanges)
 			w := httptest.NewRecorder()
 			go a.serveFollow(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil), &MethodCall{Method: &MethodView{Kind: kindQuery}})
@@ -38,6 +45,9 @@ func TestFollowWaitsForRoom(t *testing.T) {
 			synctest.Wait()
 			if !strings.HasSuffix(w.Body.String(), "\n\ndata: "+reply+"\n\n") || !a.streams.sending.TryAcquire(allChanges) {
 				t.Errorf("%d bytes with room: not sent, or the room is not given back", size)
+			}
+			if kept := runs.Load() == 1; kept != (size < smallChange) {
+				t.Errorf("%d bytes: the query ran %d times", size, runs.Load())
 			}
 		})
 	}
