@@ -118,6 +118,8 @@ func (g *Gateway) service(name string) (*service, error) {
 	detail := fmt.Sprintf("this node has no service %.100q with methods", name)
 	if len(g.services) > 0 {
 		detail += ": it has " + strings.Join(slices.Sorted(maps.Keys(g.services)), ", ")
+	} else {
+		detail += ": call a node of the program that has it, or make one with ringcore new"
 	}
 	return nil, &problem.Refusal{Code: problem.UnknownService, Detail: detail}
 }
