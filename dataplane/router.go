@@ -36,8 +36,8 @@ type (
 	CoverResult = coverage.CoverResult
 )
 
-// RouterConfig configures a Router. Fields without a default are required. All functions but OpenStream may be
-// called from any goroutine, and must not block.
+// RouterConfig configures a Router. Fields without a default are required. All functions but OpenStream and
+// Unpaused may be called from any goroutine, and must not block.
 type RouterConfig struct {
 	Self    ring.NodeID
 	Rings   Rings
@@ -71,6 +71,8 @@ type RouterConfig struct {
 	// Missing says which members do not run a service, or "", and whether that leaves p without a majority
 	// of its replicas. It may be nil.
 	Missing func(service uint32, p ring.Partition) (why string, unserved bool)
+	// Unpaused blocks until the ring is not paused by a resize, or ctx ends. It may be nil if that never happens.
+	Unpaused func(ctx context.Context) error
 	// Buckets returns the properties of a bucket. It may be nil.
 	Buckets        func(bucket string) wire.BucketProps
 	Cork           *socket.Cork  // that of the node's connections; one of its own if nil
@@ -105,7 +107,7 @@ func NewRouter(c RouterConfig) *Router {
 	}
 	view := cluster.View{
 		Self: c.Self, Rings: c.Rings, Local: c.Local, Peers: c.Peers, Up: c.Up, Avoided: c.Draining, Members: c.Members,
-		Missing: c.Missing, Log: c.Logger, Timeout: c.DefaultTimeout,
+		Missing: c.Missing, Unpaused: c.Unpaused, Log: c.Logger, Timeout: c.DefaultTimeout,
 	}.WithDefaults()
 	return &Router{
 		routing: routing.New(routing.Config{
@@ -182,6 +184,9 @@ func (r *Router) LastCalls() { r.routing.LastCalls() }
 
 // Idle returns when all operations under way are answered, or after limit.
 func (r *Router) Idle(limit time.Duration) { r.routing.Idle(limit) }
+
+// Quiet reports whether all operations wait for a paused ring, and whether no coverage query is reading.
+func (r *Router) Quiet() (operations, queries bool) { return r.routing.Quiet(), r.coverage.Quiet() }
 
 // Close ends coverage queries and fails the requests that wait for a retry, and waits for their replies.
 func (r *Router) Close() {

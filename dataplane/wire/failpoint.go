@@ -150,4 +150,6 @@ func ResizeFailpoints() []Failpoint {
 }
 
 // Known reports whether p is one of Failpoints or ResizeFailpoints.
-func (p Failpoint) Known() bool { return slices.Contains(append(Failpoints(), ResizeFailpoints()...), p) }
+func (p Failpoint) Known() bool {
+	return slices.Contains(append(Failpoints(), ResizeFailpoints()...), p)
+}

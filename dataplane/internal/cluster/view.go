@@ -23,16 +23,17 @@ const Grace = 600 * time.Millisecond
 
 // View is the cluster as one node sees it. dataplane.RouterConfig documents the fields.
 type View struct {
-	Self    ring.NodeID
-	Rings   Rings
-	Local   Local
-	Peers   Sender
-	Up      func(ring.NodeID) bool
-	Avoided func(ring.NodeID) bool // RouterConfig.Draining
-	Members func() []ring.NodeID
-	Missing func(service uint32, p ring.Partition) (why string, unserved bool)
-	Log     *slog.Logger
-	Timeout time.Duration // of requests without a deadline
+	Self     ring.NodeID
+	Rings    Rings
+	Local    Local
+	Peers    Sender
+	Up       func(ring.NodeID) bool
+	Avoided  func(ring.NodeID) bool // RouterConfig.Draining
+	Members  func() []ring.NodeID
+	Missing  func(service uint32, p ring.Partition) (why string, unserved bool)
+	Unpaused func(context.Context) error
+	Log      *slog.Logger
+	Timeout  time.Duration // of requests without a deadline
 }
 
 // WithDefaults returns a copy of v in which the optional fields are set.
@@ -45,6 +46,9 @@ func (v View) WithDefaults() *View {
 	}
 	if v.Members == nil {
 		v.Members = func() []ring.NodeID { return v.Rings.Ring().Nodes() }
+	}
+	if v.Unpaused == nil {
+		v.Unpaused = func(context.Context) error { return nil }
 	}
 	if v.Missing == nil {
 		v.Missing = func(uint32, ring.Partition) (string, bool) { return "", false }

@@ -61,6 +61,7 @@ type Config struct {
 type Coverage struct {
 	Config
 	queries, parts atomic.Int32 // under way
+	reading        atomic.Int32 // queries that do not wait for a resize
 
 	stop       context.Context // ends with Close
 	cancel     context.CancelFunc
@@ -90,6 +91,23 @@ func (c *Coverage) admit() error {
 	return nil
 }
 
+// awaitSwitch holds a query while a resize pauses the ring: other nodes may have switched and taken writes.
+func (c *Coverage) awaitSwitch(ctx context.Context) error {
+	if !c.Rings.Ring().Paused() {
+		return nil
+	}
+	ctx, cancel := context.WithDeadline(ctx, c.Deadline(ctx))
+	defer cancel()
+	defer context.AfterFunc(c.stop, cancel)()
+	if c.Unpaused(ctx) != nil {
+		return wire.Errorf(wire.Deadline, "the ring is being resized, and the deadline passed before the switch")
+	}
+	return nil
+}
+
+// Quiet reports whether no query is reading.
+func (c *Coverage) Quiet() bool { return c.reading.Load() == 0 }
+
 // Cover asks every partition of a service for its part of the answer to body, and
 // calls emit with the items: those of one partition in key order, each key once in
 // its newest version (or merged, see wire.ServiceInfo), deleted ones left out;
@@ -117,13 +135,16 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	if need := cluster.CoverQuorum(opts.R, info.N); need > info.N {
 		return CoverResult{}, &wire.Error{Code: wire.QuorumNotMet, Message: string(cluster.TooMany("r", need, info.N))}
 	}
+	if err := c.awaitSwitch(ctx); err != nil {
+		return CoverResult{}, err
+	}
 	partitions := c.Rings.Ring().Q()
 	for p := range ring.Partition(partitions) {
 		if why, unserved := c.Missing(id, p); unserved {
 			return CoverResult{}, wire.Errorf(wire.Unavailable, "%s", why)
 		}
 	}
-	q := &query{c: c, service: id, info: info, r: opts.R, body: body, merge: info.MergeItems, emit: emit}
+	q := &query{c: c, partitions: partitions, service: id, info: info, r: opts.R, body: body, merge: info.MergeItems, emit: emit}
 	run, end := q.begin(ctx)
 	defer end()
 	if opts.Parallel <= 0 {
@@ -168,7 +189,8 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 func (c *Coverage) Fold(ctx context.Context, service string, p ring.Partition, body []byte, emit func(*wire.Item) error) error {
 	id := wire.ServiceID(service)
 	info, ok := c.Local.Service(id)
-	if int(p) >= c.Rings.Ring().Q() {
+	partitions := c.Rings.Ring().Q()
+	if int(p) >= partitions {
 		return wire.Errorf(wire.NotFound, "there is no partition %d", p)
 	}
 	switch why, unserved := c.Missing(id, p); {
@@ -181,7 +203,10 @@ func (c *Coverage) Fold(ctx context.Context, service string, p ring.Partition, b
 		return err
 	}
 	defer c.queries.Add(-1)
-	q := &query{c: c, service: id, info: info, body: body, fold: true, merge: info.MergeFold, emit: func(it CoverItem) error { return emit(&it.Item) }}
+	if err := c.awaitSwitch(ctx); err != nil {
+		return err
+	}
+	q := &query{c: c, partitions: partitions, service: id, info: info, body: body, fold: true, merge: info.MergeFold, emit: func(it CoverItem) error { return emit(&it.Item) }}
 	run, end := q.begin(ctx)
 	defer end()
 	err := q.newReader(p).fold(run)

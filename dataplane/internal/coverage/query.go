@@ -17,16 +17,17 @@ import (
 
 // query is one Cover or Fold. Each partition is read by one of its goroutines, which end before the call returns.
 type query struct {
-	c       *Coverage
-	cancel  context.CancelFunc // ends the readers
-	service uint32
-	info    wire.ServiceInfo
-	r       wire.Quorum
-	body    []byte
-	fold    bool                                                  // read raw records, not the service's items
-	merge   func(body []byte, a, b *wire.Item) (wire.Item, error) // nil: the newest wins
-	hints   map[ring.Partition][]origin                           // the hint stores when the query began
-	silent  []ring.NodeID                                         // nodes that did not list their hint stores
+	c          *Coverage
+	cancel     context.CancelFunc // ends the readers
+	partitions int                // of the ring when it began
+	service    uint32
+	info       wire.ServiceInfo
+	r          wire.Quorum
+	body       []byte
+	fold       bool                                                  // read raw records, not the service's items
+	merge      func(body []byte, a, b *wire.Item) (wire.Item, error) // nil: the newest wins
+	hints      map[ring.Partition][]origin                           // the hint stores when the query began
+	silent     []ring.NodeID                                         // nodes that did not list their hint stores
 
 	turn system.LongLock // held around emit; a slow emit slows the query
 	emit func(CoverItem) error
@@ -42,7 +43,8 @@ func (q *query) begin(ctx context.Context) (run context.Context, end func()) {
 	run, q.cancel = context.WithCancel(ctx)
 	unhook := context.AfterFunc(q.c.stop, q.cancel)
 	q.hints, q.silent = q.c.hintStores(run, q.service)
-	return run, func() { unhook(); q.cancel() }
+	q.c.reading.Add(1)
+	return run, func() { unhook(); q.cancel(); q.c.reading.Add(-1) }
 }
 
 func (q *query) newReader(p ring.Partition) *partitionReader {
@@ -197,6 +199,9 @@ var errTooManyFailed = errors.New("too many slots have failed")
 // error, after reading those that are if partly is set.
 func (r *partitionReader) attempt(ctx context.Context, partly bool) error {
 	g, unconfirmed := r.confirmedRing(ctx)
+	if g.Q() != r.q.partitions {
+		return r.q.fail(wire.Errorf(wire.Conflict, "the ring has got more partitions since the query began: run it again"))
+	}
 	if r.ring != nil && g.Gen(r.p) != r.ring.Gen(r.p) {
 		r.bad = nil
 	}

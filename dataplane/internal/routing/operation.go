@@ -22,25 +22,26 @@ import (
 // It needs no lock: one attempt runs at a time, and only the goroutine that completes it continues the
 // operation.
 type operation struct {
-	r        *Router
-	op       wire.Op // OpCommand or OpQuery
-	flags    wire.Flags
-	blind    bool // a command that may run twice under its id
-	service  uint32
-	info     wire.ServiceInfo
-	call     wire.Call
-	deadline time.Time
-	to       wire.Replier
-	part     ring.Partition
-	origin   Origin        // nil if the caller is in this process
-	transit  time.Duration // as origin tells, like the next
-	delayed  bool
-	received []byte         // the call as it came over the network; else nil
-	budget   *memory.Budget // of the listener that the caller came through; nil for none
-	began    time.Time
-	from     ring.NodeID // the forwarding node and its epoch; empty for a client's request
-	epoch    ring.Epoch
-	span     wire.Span // nil unless it is traced
+	r          *Router
+	op         wire.Op // OpCommand or OpQuery
+	flags      wire.Flags
+	blind      bool // a command that may run twice under its id
+	service    uint32
+	info       wire.ServiceInfo
+	call       wire.Call
+	deadline   time.Time
+	to         wire.Replier
+	part       ring.Partition
+	partitions int           // of the ring that part is of
+	origin     Origin        // nil if the caller is in this process
+	transit    time.Duration // as origin tells, like the next
+	delayed    bool
+	received   []byte         // the call as it came over the network; else nil
+	budget     *memory.Budget // of the listener that the caller came through; nil for none
+	began      time.Time
+	from       ring.NodeID // the forwarding node and its epoch; empty for a client's request
+	epoch      ring.Epoch
+	span       wire.Span // nil unless it is traced
 
 	// The present round: one ring, each of its nodes tried at most once.
 	planned       time.Time
@@ -127,7 +128,9 @@ func (o *operation) plan() {
 		o.endAbandoned()
 		return
 	}
-	o.ring = o.r.Rings.Ring()
+	if o.ring = o.r.Rings.Ring(); (o.ring.Paused() || o.ring.Q() != o.partitions) && !o.crossResize() {
+		return
+	}
 	if o.tries > 0 || o.ring.Policy.Changed != 0 {
 		o.info, _ = o.r.Local.Service(o.service) // its replicas may have changed
 	}

@@ -55,7 +55,7 @@ func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call, beg
 	t.began = began
 	props := r.Buckets(call.Bucket)
 	props.Fill(&t.call, op == wire.OpQuery)
-	return !t.ring.Policy.Services[t.info.Name].Changing()
+	return !t.ring.Paused() && !t.ring.Policy.Services[t.info.Name].Changing()
 }
 
 // read runs a query of partition p on the local replica, under readNow's conditions. Otherwise it

@@ -142,8 +142,9 @@ func (r *Router) do(o *operation) {
 	if o.deadline.IsZero() {
 		o.deadline = time.Now().Add(r.Timeout)
 	}
-	if !restores {
-		o.part = r.Rings.Ring().Locate(o.call.Bucket, o.call.Key)
+	g := r.Rings.Ring()
+	if o.partitions = cmp.Or(o.partitions, g.Q()); !restores {
+		o.part = g.Locate(o.call.Bucket, o.call.Key)
 	}
 	o.plan()
 }
@@ -164,6 +165,7 @@ const (
 // bounds exceed those of any one vnode or peer, so a hung one cannot use them up.
 type load struct {
 	operations atomic.Int64
+	parked     atomic.Int64 // those of them that wait for a resize
 	bytes      atomic.Int64 // of their keys and bodies
 }
 

@@ -35,6 +35,9 @@ type Origin interface {
 // Serve answers OpCommand and OpQuery of clients and peers, and OpEffect, OpConsensus, OpRead and OpHintStores of
 // peers. It does not block.
 func (r *Router) Serve(in Inbound) {
+	if in.From != "" && r.fromOtherSize(&in) {
+		return
+	}
 	switch in.Op {
 	case wire.OpCommand, wire.OpQuery:
 		r.serveCall(in)
@@ -56,7 +59,7 @@ func (r *Router) serveCall(in Inbound) {
 	if in.From == "" {
 		in.Flags &^= wire.FlagFallback
 	}
-	if c.Flags&wire.CallRestore != 0 && (in.From == "" || in.Op != wire.OpCommand || int(in.Partition) >= r.Rings.Ring().Q()) {
+	if c.Flags&wire.CallRestore != 0 && (in.From == "" || in.Op != wire.OpCommand || int(in.Partition) >= max(r.Rings.Ring().Q(), r.Rings.Ring().Policy.Split.To)) {
 		r.refuse(in.To, errors.New("only nodes of the cluster may restore records"))
 		return
 	}

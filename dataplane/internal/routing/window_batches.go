@@ -176,6 +176,7 @@ type writeQueueID struct {
 	bucket          string
 	service         uint32
 	partition       ring.Partition
+	partitions      int
 	quorum, primary wire.Quorum
 }
 
@@ -203,7 +204,7 @@ func (x *writeBatcher) add(t *route, w *window, calls []batchedCall) {
 	x.mu.Lock()
 	idle := len(x.due) == 0
 	for _, c := range calls {
-		x.enqueue(writeQueueID{t.call.Bucket, t.service, ring.Partition(c.partition), t.call.Quorum, t.call.Primary}, w, int(c.index))
+		x.enqueue(writeQueueID{t.call.Bucket, t.service, ring.Partition(c.partition), t.ring.Q(), t.call.Quorum, t.call.Primary}, w, int(c.index))
 	}
 	start := idle && len(x.due) > 0
 	x.mu.Unlock()
@@ -236,7 +237,7 @@ func (x *writeBatcher) enqueue(id writeQueueID, w *window, i int) {
 
 func newWriteBatch(q *writeQueue, w *window) *writeBatch {
 	b := &writeBatch{queue: q, commands: make([]batchedCommand, 0, 8)}
-	b.op = operation{r: w.r, op: wire.OpCommand, service: w.service, deadline: w.deadline, to: b, call: wire.Call{
+	b.op = operation{r: w.r, op: wire.OpCommand, service: w.service, partitions: q.id.partitions, deadline: w.deadline, to: b, call: wire.Call{
 		Bucket: q.id.bucket, Quorum: q.id.quorum, Primary: q.id.primary, Flags: wire.CallBatch, Body: make([]byte, 0, 256),
 	}}
 	return b

@@ -317,7 +317,7 @@ func (w *write) follow(i int, node ring.NodeID) bool {
 // leader.
 func (w *write) recounted() *ring.Ring {
 	g := w.r.Rings.Ring()
-	if g.Gen(w.part) == w.ring.Gen(w.part) || w.clockAhead || !time.Now().Before(w.until) {
+	if g.Gen(w.part) == w.ring.Gen(w.part) || g.Q() != w.ring.Q() || w.clockAhead || !time.Now().Before(w.until) {
 		return nil
 	}
 	info, _ := w.r.Local.Service(w.o.service)

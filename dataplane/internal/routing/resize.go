@@ -1,0 +1,105 @@
+package routing
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// While a resize pauses the ring, operations wait at the node that their caller has asked. After the switch every
+// partition number has another meaning, so they locate their keys again, and what peers have planned before is stale.
+
+// Quiet reports whether every operation is waiting for the pause to end.
+func (r *Router) Quiet() bool {
+	parked := r.load.parked.Load() // first, so that an operation that is parked meanwhile is not counted twice
+	return r.load.operations.Load() <= parked
+}
+
+// crossResize begins a round whose ring is paused, or has another size than o was located in. It reports false if the
+// round cannot go on.
+func (o *operation) crossResize() bool {
+	switch {
+	case o.ring.Paused() && o.from != "" && o.epoch <= o.ring.Epoch: // the sender is not quiet until it has this answer
+		o.finish(wire.Busy, message("the ring is being resized"))
+	case o.ring.Paused():
+		o.park()
+	case o.from != "" && o.epoch < o.ring.Resized():
+		o.finish(wire.Stale, resized())
+	case o.from != "": // it has arrived before this node's switch
+		o.part, o.partitions = o.forwardedPartition(), o.ring.Q()
+		return true
+	case o.call.Flags&(wire.CallRestore|wire.CallDeliver|wire.CallBatch) == 0:
+		o.part, o.partitions = o.ring.Locate(o.call.Bucket, o.call.Key), o.ring.Q()
+		return true
+	case o.ran:
+		o.finish(wire.Maybe, resized())
+	case o.batch():
+		o.finish(wire.Refused, resized()) // its commands then run one by one
+	default:
+		o.finish(wire.Conflict, resized())
+	}
+	return false
+}
+
+func (o *operation) forwardedPartition() ring.Partition {
+	if o.call.Flags&wire.CallRestore != 0 {
+		return o.part
+	}
+	return o.ring.Locate(o.call.Bucket, o.call.Key)
+}
+
+func resized() []byte { return message("the ring has got more partitions since the request began") }
+
+// park plans again when the pause has ended.
+func (o *operation) park() {
+	r := o.r
+	started := r.goroutines.Go(func() {
+		ctx, cancel := context.WithDeadline(r.stop, o.deadline)
+		defer cancel()
+		defer context.AfterFunc(r.waits.open, cancel)()
+		r.load.parked.Add(1)
+		err := r.Unpaused(ctx)
+		r.load.parked.Add(-1)
+		switch {
+		case err == nil:
+			o.plan()
+		case r.waits.open.Err() != nil:
+			o.giveUp()
+		default:
+			o.lastCode, o.lastText = wire.Deadline, message("the ring is being resized, and the deadline passed before the switch")
+			o.expire()
+		}
+	})
+	if !started {
+		o.giveUp()
+	}
+}
+
+// fromOtherSize takes a peer's request that may have been planned with a ring of another size, and reports whether it
+// has. One for a replica waits until this node has switched too.
+func (r *Router) fromOtherSize(in *Inbound) bool {
+	switch g, epoch := r.Rings.Ring(), ring.Epoch(in.Epoch); {
+	case epoch < g.Resized():
+		in.To.Reply(wire.Stale, uint64(g.Epoch), resized())
+	case epoch > g.Epoch && g.Policy.Split.Phase == ring.Sealed && in.Op != wire.OpCommand && in.Op != wire.OpQuery:
+		if later := *in; !r.goroutines.Go(func() { r.serveCaughtUp(later) }) {
+			in.To.Reply(wire.ShuttingDown, uint64(g.Epoch), message("the node shuts down"))
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func (r *Router) serveCaughtUp(in Inbound) {
+	until := in.Deadline
+	if until.IsZero() {
+		until = r.Deadline(r.stop)
+	}
+	if r.CatchUp(r.stop, ring.Epoch(in.Epoch), in.From, until); r.Epoch() < in.Epoch {
+		in.To.Reply(wire.Behind, r.Epoch(), message("this node could not fetch the ring of epoch %d", in.Epoch))
+		return
+	}
+	r.Serve(in)
+}
