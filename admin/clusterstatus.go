@@ -118,7 +118,7 @@ func (s *StatusView) Assess() {
 	if !leader {
 		s.waitForLeader()
 	}
-	s.Causes = append(s.clusterCauses(leader), s.nodeCauses()...)
+	s.Causes = append(append(s.clusterCauses(leader), s.slowCauses()...), s.nodeCauses()...)
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
@@ -194,7 +194,7 @@ func (v *LiveView) Count(p int, a Alive) {
 
 // Cause is one reason why the cluster is not healthy.
 type Cause struct {
-	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer or check: what it is about
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check or slow: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
 	Node     string `json:"node,omitempty"` // the affected node, if any
 	About    string `json:"about"`          // human-readable description

@@ -113,6 +113,8 @@ type MemberView struct {
 	Version      string `json:"version"`            // the software version that it reports
 
 	Capabilities []string `json:"capabilities"` // supported versions, as "name=newest" or "name=oldest-newest"
+
+	Slow *SlowView `json:"slow,omitempty"` // set while it is much slower than its peers
 }
 
 // TransfersView is the answer to GET /v1/transfers.

@@ -33,7 +33,7 @@ type Observer interface {
 // EventsKept is the length of the event log.
 const EventsKept = 1000
 
-var eventKinds = []string{"down", "up", "restart", "leader", "commit", "member", "drain", "moves", "bucket", "user"}
+var eventKinds = []string{"down", "up", "restart", "leader", "commit", "member", "drain", "slow", "moves", "bucket", "user"}
 
 // EventLogView is the answer to GET /v1/cluster/events.
 type EventLogView struct {
@@ -45,7 +45,7 @@ type EventLogView struct {
 type ClusterEvent struct {
 	ID       string    `json:"id"`
 	Time     time.Time `json:"time"`           // cluster time at which it was recorded
-	Kind     string    `json:"kind"`           // down, up, restart, leader, commit, member, drain, moves, bucket or user
+	Kind     string    `json:"kind"`           // down, up, restart, leader, commit, member, drain, slow, moves, bucket or user
 	Severity string    `json:"severity"`       // info or warning
 	Node     string    `json:"node,omitempty"` // the member that it is about
 	Message  string    `json:"message"`
@@ -275,6 +275,8 @@ type SlowRequest struct {
 	Op   string    `json:"op"`   // read or write
 	MS   float64   `json:"ms"`
 	Code string    `json:"code"` // ok, or an error code
+
+	WaitedFor string `json:"waited_for,omitempty"` // the member that held it up, which may be the same
 }
 
 // UsageView is the answer to GET /v1/usage.

@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not reach all members"
           description: ringcore cluster status says which. If the node is up, look at the network between the two.
+      - alert: RingcoreNodeSlow
+        expr: ringcore_slow == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.cause }} of {{ $labels.instance }} is much slower than those of its peers"
+          description: Other nodes lead in its place, if not too many are slow. ringcore cluster status has the figures, and says where to look.
       - alert: RingcoreNoLeader
         expr: sum by (job) (ringcore_raft_leader) < 1
         for: 1m

@@ -217,15 +217,6 @@ func (n *Node) siblings(bucket string) bool {
 	return c != nil && c.siblings(bucket)
 }
 
-// isDraining reports whether a member is draining. For this node, only a drain requested since its
-// start counts.
-func (c *core) isDraining(id ring.NodeID) bool {
-	if id == c.self.ID {
-		return c.meta.Draining()
-	}
-	return c.meta.State().Draining(id)
-}
-
 // viewNode adapts Node to view.Node.
 type viewNode struct{ *Node }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/slowness"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -46,6 +47,8 @@ type core struct {
 	view      *view.Cluster
 
 	gossipKeys gossipKeys
+	pace       atomic.Pointer[slowness.Pace] // nil before the first reading
+	avoided    atomic.Pointer[avoidedMembers]
 	fetching   atomic.Bool // newer metadata is being fetched
 
 	ctx    context.Context // ends when the core closes

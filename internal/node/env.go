@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
@@ -16,6 +18,8 @@ type Env struct {
 	Files   vfs.FS // of the vnodes
 	// BeforeRaftWrite may delay or fail the writes to raft's log, which bypass Files.
 	BeforeRaftWrite func(path string) error
+	// AwaitRunning blocks while a simulated process is paused, since its timers still fire.
+	AwaitRunning func(context.Context)
 
 	Off fastpath.Off // the fast paths that are not used
 

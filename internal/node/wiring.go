@@ -88,6 +88,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.followPolicy)
 	c.tasks.Go(c.watchStorage)
 	c.tasks.Go(c.watchTransfers)
+	c.tasks.Go(c.watchPace)
 	c.n.view.Observe(c.view, dir)
 	return nil
 }
@@ -133,6 +134,7 @@ func (c *core) openTransport(who dataplane.Identity) {
 		Member:          c.isMember,
 		Epoch:           c.epoch,
 		OtherGeneration: c.otherGeneration,
+		AwaitRunning:    c.n.env.AwaitRunning,
 		SawPeer:         c.sawPeer,
 		Liveness:        c.live,
 		Clocks:          c.clocks,
@@ -233,6 +235,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Sender:        c.peers,
 		Command:       c.n.Command,
 		Draining:      c.meta.Draining,
+		Avoided:       c.isAvoided,
 		Up:            c.live.MaybeUp,
 		Mutual:        c.live.Mutual,
 		OneWay:        c.live.IsOneWay,
@@ -278,7 +281,7 @@ func (c *core) openRouter() {
 		Logger:    c.n.log,
 		Members:   func() []ring.NodeID { return append(c.others(), c.self.ID) },
 		Repairs:   c.vnodes,
-		Draining:  c.isDraining,
+		Draining:  c.isAvoided,
 		Cork:      c.cork,
 		Off:       c.n.env.Off,
 		Tracer:    c.n.cfg.Tracer,
@@ -300,6 +303,7 @@ func (c *core) openView() {
 		Log:        c.n.log,
 		Guard:      c.n.guard,
 		Known:      c.registry.state,
+		Pace:       c.ownPace,
 		Offered:    c.caps.own,
 		Capability: c.capability,
 	}

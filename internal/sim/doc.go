@@ -16,7 +16,8 @@
 //   - Writes that bypass the Process (bbolt's, and small files that are replaced whole) take no time, do
 //     not fail, and count as synced. So a power cut never falls into one. Raft's log is an exception: it
 //     calls [Process.AwaitWrite], so its writes take time and may hang or fail.
-//   - A paused machine neither sends, receives nor commits, but its timers still fire.
+//   - A paused machine neither sends, receives nor commits, but its timers still fire. Code that measures
+//     pauses calls [Process.AwaitRunning].
 //   - Monotonic clocks run at one rate, and computing takes no time.
 //
 // The seed fixes the distribution of delays, not the order of goroutines: a run does not replay exactly.

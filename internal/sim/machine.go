@@ -27,6 +27,7 @@ type Machine struct {
 	process  *Process // nil if none runs
 	off      bool     // it has no power, so it does not even refuse connections
 	paused   bool
+	stutter  *time.Timer   // of its next pause or run; nil unless it stutters
 	changed  chan struct{} // closed and replaced when paused, disk or process changes
 	nextPort uint16
 	conns    map[*conn]struct{} // ends of connections, while they may have something to send or receive
@@ -67,15 +68,36 @@ func (m *Machine) Start() *Process {
 // Pause holds back all that the process sends, receives and commits, as SIGSTOP would, until Resume.
 func (m *Machine) Pause() { m.setPaused(true) }
 
-// Resume ends a Pause.
+// Resume ends a Pause or Stutter.
 func (m *Machine) Resume() { m.setPaused(false) }
 
 func (m *Machine) setPaused(on bool) {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
-	m.paused = on
-	m.notify()
-	m.releaseBothWays()
+	m.endStutter()
+	m.pause(on)
+}
+
+// Stutter pauses the machine for one time and lets it run for another, over and over, until Heal or the end of its
+// process.
+func (m *Machine) Stutter(paused, running time.Duration) {
+	m.world.mu.Lock()
+	defer m.world.mu.Unlock()
+	m.endStutter()
+	var turn *time.Timer
+	turn = time.AfterFunc(time.Nanosecond, func() {
+		m.world.mu.Lock()
+		defer m.world.mu.Unlock()
+		if m.stutter != turn {
+			return
+		}
+		if m.pause(!m.paused); m.paused {
+			turn.Reset(paused)
+		} else {
+			turn.Reset(running)
+		}
+	})
+	m.stutter = turn
 }
 
 // PowerCut ends the process without a word to its peers. Of what it has not synced, a random part is lost.
@@ -92,6 +114,7 @@ func (m *Machine) end(powerCut bool) (cleanUp func()) {
 	w.mu.Lock()
 	p, old := m.process, m.dir
 	m.process, m.off = nil, m.off || powerCut
+	m.endStutter()
 	if p != nil {
 		p.closeSockets()
 	}
@@ -138,6 +161,19 @@ func (m *Machine) awaitRunning(ctx context.Context) error {
 }
 
 // The methods below need world.mu.
+
+func (m *Machine) pause(on bool) {
+	m.paused = on
+	m.notify()
+	m.releaseBothWays()
+}
+
+func (m *Machine) endStutter() {
+	if m.stutter != nil {
+		m.stutter.Stop()
+		m.stutter = nil
+	}
+}
 
 func (m *Machine) notify() {
 	close(m.changed)

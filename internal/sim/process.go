@@ -39,6 +39,9 @@ func newProcess(m *Machine) *Process {
 // Files is the machine's disk, as this process sees it.
 func (p *Process) Files() vfs.FS { return p.files }
 
+// AwaitRunning waits while the machine is paused, or until ctx ends.
+func (p *Process) AwaitRunning(ctx context.Context) { _ = p.machine.awaitRunning(ctx) }
+
 // Listen implements network.Network.
 func (p *Process) Listen(_ context.Context, addr string) (net.Listener, error) {
 	w := p.machine.world

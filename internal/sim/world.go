@@ -154,6 +154,7 @@ func (w *World) Heal() {
 	clear(w.links)
 	for _, m := range w.machines {
 		m.disk, m.paused = soundDisk, false
+		m.endStutter()
 		m.SetClock(0)
 		m.notify()
 	}

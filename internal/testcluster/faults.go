@@ -75,6 +75,13 @@ func (c *Cluster) Resume(n *node.Node) {
 	c.Machine(n).Resume()
 }
 
+// Stutter pauses a node for one time and lets it run for another, until Resume or Heal.
+func (c *Cluster) Stutter(n *node.Node, paused, running time.Duration) {
+	c.t.Helper()
+	c.Logf("%s is paused for %v and runs for %v, in turns", n.Name(), paused, running)
+	c.Machine(n).Stutter(paused, running)
+}
+
 // SetLink changes one direction of the link between two nodes.
 func (c *Cluster) SetLink(from, to *node.Node, l sim.Link) {
 	c.t.Helper()
@@ -154,6 +161,9 @@ var Faults = []Fault{
 	{"no packets out", Fails, true, linksOf(sim.Link{}, sim.Link{Cut: true})},
 	{"cut link", Hinders, true, oneLink((*Cluster).Cut)},
 	{"one-way link", Hinders, true, oneLink((*Cluster).CutOneWay)},
+	{"stalling process", Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
+		c.Stutter(v, Between(r, 50*time.Millisecond, 700*time.Millisecond), Between(r, 25*time.Millisecond, 300*time.Millisecond))
+	}},
 	{"slow network", Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		l := sim.Link{Delay: Between(r, 5*time.Millisecond, 200*time.Millisecond)}
 		linksOf(l, l)(c, r, v)

@@ -131,6 +131,7 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 		if s.BeforeRaftWrite == nil {
 			s.BeforeRaftWrite = p.AwaitWrite
 		}
+		s.AwaitRunning = p.AwaitRunning
 		if s.Now == nil {
 			s.Now = m.Now
 		}

@@ -123,6 +123,7 @@ func (s *survey) member(st *metadata.State, m *metadata.Member) {
 	s.noteChange("weight/"+id, strconv.Itoa(m.Weight), info("commit", name, "the weight of %s was set to %d", name, m.Weight))
 	s.noteChange("zone/"+id, strconv.Quote(m.Zone), info("commit", name, "the zone of %s was set to %q", name, m.Zone))
 	s.noteChange("version/"+id, strconv.Quote(m.Version), info("restart", name, "%s now runs version %s", name, cmp.Or(m.Version, "unknown")))
+	s.slowness(m)
 	if m.Draining {
 		s.note("drain/"+id, "draining", info("drain", name, "%s is draining", name))
 	} else {

@@ -82,6 +82,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.deferredMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
 	metrics = append(metrics, c.exactMetrics()...)
+	metrics = append(metrics, c.paceMetrics()...)
 	metrics = append(metrics, c.tlsMetrics()...)
 	metrics = append(metrics, loadMetrics(new(c.Vnodes.Load()))...)
 	metrics = append(metrics, repairMetrics(c.Router.Repairs())...)

@@ -55,6 +55,8 @@ func (v *View) answerQuestion(ctx context.Context, c *Cluster, body []byte) (any
 		return c.history.since(q.Since), nil
 	case "traffic":
 		return c.ownTraffic(), nil
+	case "pace":
+		return c.Pace(), nil
 	case "activity":
 		return c.ownActivity(q.Service), nil
 	case "log":

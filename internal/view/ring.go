@@ -54,7 +54,8 @@ func (v *View) Members(context.Context) ([]admin.MemberView, error) {
 			Name: m.Name, ID: string(m.ID), Status: string(m.Status), Up: c.Live.Up(m.ID),
 			Addr: m.Addr, HTTP: m.HTTPAddr, RESP: m.RESPAddr, Zone: m.Zone, Weight: m.Weight,
 			Owned: now[m.ID].Owned, Slots: now[m.ID].Slots, PendingOwned: then[m.ID].Owned, PendingSlots: then[m.ID].Slots,
-			Voter: m.Voter, Leader: m.ID == leader, Draining: m.Draining, Version: m.Version, Capabilities: append([]string{}, m.Capabilities()...),
+			Voter: m.Voter, Leader: m.ID == leader, Draining: m.Draining, Slow: slowView(&m),
+			Version: m.Version, Capabilities: append([]string{}, m.Capabilities()...),
 		})
 	}
 	slices.SortFunc(all, func(a, b admin.MemberView) int { return cmp.Compare(a.Name, b.Name) })

@@ -150,6 +150,7 @@ func (c *Cluster) ownTraffic() admin.TrafficView {
 		}
 		view.Slow = append(view.Slow, admin.SlowRequest{
 			KeyName: keyName(&r.KeyID), At: r.At.UTC(), Node: c.Self.Name, Op: op, MS: float64(r.Took.Milliseconds()), Code: r.Code.String(),
+			WaitedFor: c.name(cmp.Or(r.WaitedFor, c.Self.ID)),
 		})
 	}
 	return view

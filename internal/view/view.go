@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/slowness"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -83,6 +84,7 @@ type Cluster struct {
 	// and those of members of older versions.
 	Known func() *metadata.State
 
+	Pace  func() slowness.Pace        // of this node, lately
 	TLS   func() TLS                  // nil without certificates
 	Guard *auth.Guard                 // nil without certificates
 	Spawn func(func(context.Context)) // runs a goroutine that the node cancels and waits for

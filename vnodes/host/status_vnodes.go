@@ -119,7 +119,7 @@ func (m *Manager) info(v *slot.Vnode, r *ring.Ring, digest func(*slot.Store) sto
 	g := v.Gate()
 	i := VnodeInfo{
 		Service: v.Service.Name, Partition: v.ID.Partition, Slot: -1, For: v.ID.Fallback, State: stateOf(g.Phase), Reason: g.Reason,
-		Busy: v.Stuck(), Group: exact.StatusOf(v),
+		Busy: v.Busy(), Group: exact.StatusOf(v),
 	}
 	i.Queue, i.Requests, i.Latency = v.Load()
 	if v.ID.Fallback == "" && v.Service.PlacedOn(r, v.ID.Partition, m.env.Node) {

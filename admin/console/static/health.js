@@ -66,7 +66,8 @@ export function advice(app, s, node) {
   const disks = s.checks.filter((c) => c.name === "disk").map((c) => ({
     for: c.node, about: "its disk is nearly full", help: "free space on its disk, or enlarge it; or add a node, so that partitions move away from it",
   }));
-  return [...s.waiting, ...disks].filter((w) => !node || w.for === node).map((w) => h("div", { class: "advice" },
+  const slow = s.members.filter((m) => m.up && m.slow).map((m) => ({ for: m.name, about: `its ${m.slow.cause} is slow`, help: m.slow.help }));
+  return [...s.waiting, ...disks, ...slow].filter((w) => !node || w.for === node).map((w) => h("div", { class: "advice" },
     h("p", null, h("b", null, w.for ? `What to do about ${w.for}` : "What to do"), " ", h("span", { class: "muted" }, `(${w.about})`)),
     h("ul", null, w.help.split("; ").filter(Boolean).map((clause) => step(app, clause)))));
 }

@@ -54,7 +54,8 @@ export function badge(kind, text) {
 
 export function memberState(m) {
   if (!m.up) return badge("bad", m.status === "down" ? "marked down" : "unreachable");
-  return h("span", { class: "tags" }, m.status === "valid" ? badge("ok", "up") : badge("info", m.status), m.draining && badge("warn", "drained"));
+  return h("span", { class: "tags" }, m.status === "valid" ? badge("ok", "up") : badge("info", m.status), m.draining && badge("warn", "drained"),
+    m.slow && badge("warn", "slow " + m.slow.cause));
 }
 
 export const diskBadge = (load) => [null, badge("warn", "low"), badge("bad", "critical")][load.disk_level];

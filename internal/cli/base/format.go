@@ -14,12 +14,16 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 )
 
-// StatusText is a member's status, and whether it is about to stop.
+// StatusText is a member's status, and whether it is about to stop or slow.
 func StatusText(m *admin.MemberView) string {
+	text := m.Status
 	if m.Draining {
-		return m.Status + ",draining"
+		text += ",draining"
 	}
-	return m.Status
+	if m.Slow != nil && m.Up {
+		text += ",slow"
+	}
+	return text
 }
 
 // Size is a number of bytes for people.

@@ -117,6 +117,14 @@ func statusLines(s *admin.StatusView) []string {
 			add("           %s", clause)
 		}
 	}
+	for _, m := range s.Members {
+		if m.Slow != nil && m.Up {
+			add("slow       %s: %s", m.Name, m.Slow.About)
+			for clause := range strings.SplitSeq(m.Slow.Help, "; ") {
+				add("           %s", clause)
+			}
+		}
+	}
 	for _, h := range s.Hints {
 		add("hints      for %s: %d records in %d stores, kept by %s; delivered when it is up", h.For, h.Records, h.Slots, strings.Join(h.Holders, ", "))
 	}

@@ -59,9 +59,9 @@ func (a *app) printSlowRequests(v *admin.TrafficView) error {
 	}
 	var rows base.Rows
 	for _, r := range v.Slow {
-		rows.Add(base.LocalTime(r.At), r.Node, r.Op, time.Duration(r.MS)*time.Millisecond, r.Code, base.Dash(r.Service), base.Dash(r.Bucket), keyText(r.KeyName))
+		rows.Add(base.LocalTime(r.At), r.Node, base.Dash(r.WaitedFor), r.Op, time.Duration(r.MS)*time.Millisecond, r.Code, base.Dash(r.Service), base.Dash(r.Bucket), keyText(r.KeyName))
 	}
-	return base.PrintTable(a.Out, "TIME NODE OP TOOK RESULT SERVICE BUCKET KEY", rows, "SERVICE", "OP", "BUCKET")
+	return base.PrintTable(a.Out, "TIME NODE WAITED-FOR OP TOOK RESULT SERVICE BUCKET KEY", rows, "SERVICE", "OP", "BUCKET")
 }
 
 func keyText(k admin.KeyName) string {

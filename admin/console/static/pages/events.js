@@ -7,7 +7,7 @@ import { ago, dateTime } from "../format.js";
 import { progress } from "../health.js";
 import { badge, button, empty, filter, loaded, nodeLink } from "../parts.js";
 
-const kinds = ["down", "up", "restart", "leader", "commit", "member", "drain", "moves", "bucket", "user"];
+const kinds = ["down", "up", "restart", "leader", "commit", "member", "drain", "slow", "moves", "bucket", "user"];
 const pageSize = 100;
 const kept = 1000; // by the cluster
 

@@ -50,8 +50,9 @@ function rates(app, t) {
 export function requests(app, t, limit = 10) {
   const hot = (list) => table("Hot keys", [{ title: "Key" }, { title: "Requests/s", num: true }], list.map((k) => ({ cells: [key(k), rate(k.per_s)] })));
   const slow = (list) => table("Slow requests",
-    [{ title: "Key" }, { title: "When", wide: true }, { title: "Node" }, { title: "Request", wide: true }, { title: "Took", num: true }],
-    list.map((r) => ({ cells: [h("span", { class: "tags" }, key(r), r.code !== "ok" && badge("warn", r.code)), dateTime(r.at), nodeTag(app, r.node), r.op, micros(r.ms * 1000)] })));
+    [{ title: "Key" }, { title: "When", wide: true }, { title: "Node", wide: true }, { title: "Waited for" }, { title: "Request", wide: true }, { title: "Took", num: true }],
+    list.map((r) => ({ cells: [h("span", { class: "tags" }, key(r), r.code !== "ok" && badge("warn", r.code)), dateTime(r.at), nodeTag(app, r.node),
+      nodeTag(app, r.waited_for ?? r.node), r.op, micros(r.ms * 1000)] })));
   return h("div", { key: "requests", class: "halves halves-wide" },
     card("Hot keys", h("span", { class: "muted" }, "sampled"), t.hot_keys.length === 0 ? empty("No key stands out.") : truncated(app, "hot", t.hot_keys, limit, hot)),
     card("Slow requests", h("span", { class: "muted" }, `over ${t.slow_ms} ms`), t.slow.length === 0 ? empty("No slow requests.") : truncated(app, "slow", t.slow, limit, slow)));

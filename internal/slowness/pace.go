@@ -1,0 +1,85 @@
+package slowness
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Interval is the time between two readings.
+const Interval = time.Second
+
+// window is the number of intervals that a Pace describes.
+const window = 5
+
+// Pace is how fast a node has worked lately. Nodes exchange it as JSON.
+type Pace struct {
+	Stall  time.Duration `json:"stall"`  // for which the process has not run, per second that it has
+	Commit time.Duration `json:"commit"` // latency of the commit log; 0 if too little was written to tell
+	Trip   time.Duration `json:"trip"`   // round trip that half of its peers do not exceed; 0 if it has none
+	Load   float64       `json:"load"`   // requests per second
+	Zone   string        `json:"zone,omitempty"`
+}
+
+// Reading is what a node has measured. All but At and Trips are sums since some start.
+type Reading struct {
+	At       time.Time
+	Stalled  time.Duration
+	Requests uint64
+	Trips    []time.Duration // one for each connected peer
+
+	Commits       uint64
+	CommitTime    time.Duration // the commit under way included, like the next
+	CommitSquares float64       // of each commit's seconds
+}
+
+// since returns the pace of the time from old to r. A sum that has started again counts as unchanged.
+func (r *Reading) since(old *Reading) (p Pace) {
+	elapsed := max(r.At.Sub(old.At), time.Millisecond)
+	stalled := min(r.Stalled-old.Stalled, elapsed*99/100)
+	p.Stall = seconds(stalled.Seconds() / (elapsed - stalled).Seconds())
+	p.Load = float64(r.Requests-min(r.Requests, old.Requests)) / elapsed.Seconds()
+	if busy := r.CommitTime - old.CommitTime; busy > 0 && r.Commits >= old.Commits {
+		// The mean hides a disk that stalls between many fast commits. The wait of a write at a random moment shows it.
+		wait := seconds((r.CommitSquares - old.CommitSquares) / 2 / elapsed.Seconds())
+		p.Commit = max(busy/time.Duration(max(r.Commits-old.Commits, 1)), wait)
+	}
+	if n := len(r.Trips); n > 0 {
+		p.Trip = slices.Sorted(slices.Values(r.Trips))[(n-1)/2]
+	}
+	return p
+}
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+// A Gauge turns readings into a Pace. The zero value is ready.
+type Gauge struct {
+	last   Reading
+	recent [window]Pace
+	n      int
+}
+
+// Add takes the next reading. It returns the medians of the last intervals, which no single event changes.
+func (g *Gauge) Add(r Reading) Pace {
+	if !g.last.At.IsZero() {
+		g.recent[g.n%window] = r.since(&g.last)
+		g.n++
+	}
+	g.last = r
+	return Pace{
+		Stall:  median(g.recent[:], func(p Pace) time.Duration { return p.Stall }),
+		Commit: median(g.recent[:], func(p Pace) time.Duration { return p.Commit }),
+		Trip:   median(g.recent[:], func(p Pace) time.Duration { return p.Trip }),
+		Load:   median(g.recent[:], func(p Pace) float64 { return p.Load }),
+	}
+}
+
+// median returns the middle figure of some paces, or the higher of the two. There must be one.
+func median[T cmp.Ordered](paces []Pace, figure func(Pace) T) T {
+	figures := make([]T, len(paces))
+	for i, p := range paces {
+		figures[i] = figure(p)
+	}
+	slices.Sort(figures)
+	return figures[len(figures)/2]
+}
