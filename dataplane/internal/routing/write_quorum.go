@@ -11,7 +11,14 @@ import (
 // mark sets the state of slot i and re-evaluates the quorum.
 func (w *write) mark(i int, s slotState) {
 	w.mu.Lock()
-	w.state[i], w.lastMarked = s, i
+	w.state[i] = s
+	switch {
+	case w.closed:
+	case i == w.me: // the other slots may have waited for this one
+		w.o.heard(w.r.Self, wire.Maybe)
+	default:
+		w.o.heard(w.nodes[i], wire.OK)
+	}
 	w.mu.Unlock()
 	w.checkQuorum()
 }
@@ -20,7 +27,6 @@ func (w *write) mark(i int, s slotState) {
 func (w *write) checkQuorum() {
 	switch d := w.decide(); {
 	case d.met:
-		w.o.heard(d.last, wire.OK)
 		w.o.finish(wire.OK, w.reply)
 	case d.next != nil:
 		w.replicateToNewSlots(d.next)
@@ -32,9 +38,8 @@ func (w *write) checkQuorum() {
 // decision is how an attempt ends. The zero value says that it goes on, or has ended before.
 type decision struct {
 	met        bool
-	last       ring.NodeID // whose reply has met it
-	next       *ring.Ring  // the slots have changed: replicate to those of this ring
-	why, full  []byte      // which quorum is not met, and the message of a full replica, if any
+	next       *ring.Ring // the slots have changed: replicate to those of this ring
+	why, full  []byte     // which quorum is not met, and the message of a full replica, if any
 	clockAhead bool
 }
 
@@ -56,7 +61,7 @@ func (w *write) decide() (d decision) {
 	durable := w.me < 0 || w.state[w.me] == acked
 	if !lost || !durable {
 		w.closed = met && (w.o.blind && w.readable == 0 || durable)
-		return decision{met: w.closed, last: w.nodes[w.lastMarked]}
+		return decision{met: w.closed}
 	}
 	switch d.next = w.recounted(); {
 	case d.next != nil:
