@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -46,6 +47,8 @@ type Archiver struct {
 	Keep      time.Duration // how far back any moment can be restored; DefaultKeep if zero
 	BaseEvery time.Duration // between two bases; a day, or Keep if that is shorter, if zero
 	Logger    *slog.Logger  // nothing is logged if nil
+	// Users returns the cluster's users. If it is nil, they are not archived.
+	Users func(context.Context) (json.RawMessage, error)
 	// Fatal reports whether an error ends Run if no round has succeeded yet. Later ones are retried. It may be nil.
 	Fatal func(error) bool
 }
@@ -62,7 +65,8 @@ type writer struct {
 	leading   bool // last is a segment of this session
 	working   bool // a round has succeeded
 	startOver bool
-	state     string // as last logged
+	users     json.RawMessage // as this session has last stored them
+	state     string          // as last logged
 
 	upkeep
 }
@@ -244,6 +248,9 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 		return fmt.Errorf("%w: %s is of cluster %s, and the node now answers for %s", ErrFenced, w.archive, w.last.Cluster, r.Cluster)
 	}
 	h := w.archive.successor(w.last, r)
+	if err := w.addUsers(ctx, h); err != nil {
+		return err
+	}
 	h.ID = w.session + h.ID[len(w.session):]
 	switch {
 	case w.startOver:
@@ -251,7 +258,7 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 	case w.ready != nil:
 		base := *w.ready
 		base.Ready, base.Time, h.Base = h.Number, h.Fixed, &base
-	case r.Records == 0 && w.leading && !w.wantsSegment && r.End == w.last.End && bytes.Equal(r.Meta, w.last.Meta) && h.Fixed.Sub(w.last.Fixed) < Heartbeat:
+	case w.leading && !w.wantsSegment && h.repeats(w.last):
 		return nil
 	}
 	if r.Records > 0 {
@@ -264,9 +271,30 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 	return nil
 }
 
+// repeats reports whether h says nothing that last does not, and is not due as a heartbeat.
+func (h *Head) repeats(last *Head) bool {
+	return h.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed) < Heartbeat
+}
+
+// addUsers gives h the users if they have changed, and with each base, so that they expire no earlier than that.
+func (w *writer) addUsers(ctx context.Context, h *Head) error {
+	if w.Users == nil {
+		h.UsersIn = 0
+		return nil
+	}
+	users, err := w.Users(ctx)
+	if err == nil && (!w.leading || w.ready != nil || !bytes.Equal(users, w.users)) {
+		h.Users, h.UsersIn = users, h.Number
+	}
+	return err
+}
+
 // advance notes a segment of this session.
 func (w *writer) advance(h *Head) {
 	w.last, w.stored, w.leading, w.wantsSegment = h, time.Now(), true, false
+	if h.Users != nil {
+		w.users = h.Users
+	}
 	w.startOver = w.startOver && !h.Start
 	if w.ready != nil && h.Base != nil && h.Base.Name == w.ready.Name {
 		w.Logger.Info("base stored", "name", h.Base.Name, "items", h.Base.Records, "bytes", h.Base.Bytes)

@@ -37,6 +37,9 @@ type Head struct {
 	Since    uint64 `json:"since"`              // the newest segment with Start
 	Changed  uint64 `json:"changed,omitempty"`  // the newest segment with records
 	Base     *Base  `json:"base,omitempty"`     // the newest base since the start
+
+	Users   json.RawMessage `json:"users,omitempty"`    // only if they have changed, or the segment is the first with its base
+	UsersIn uint64          `json:"users_in,omitempty"` // the segment that has the present users; 0 if they are not archived
 }
 
 // successor returns the head that follows last. If that is nil, it is the first.
@@ -44,7 +47,7 @@ func (a *Archive) successor(last *Head, r Round) *Head {
 	h := &Head{Archive: a.ID, Number: 1, ID: rand.Text(), Round: r, Start: true, Since: 1}
 	if last != nil {
 		h.Number, h.Previous, h.Start = last.Number+1, last.ID, false
-		h.Since, h.Changed, h.Base = last.Since, last.Changed, last.Base
+		h.Since, h.Changed, h.Base, h.UsersIn = last.Since, last.Changed, last.Base, last.UsersIn
 		if h.Fixed.Before(last.Fixed) { // another node's clock; the search by time needs order
 			h.Fixed = last.Fixed
 		}

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -48,6 +49,18 @@ func (a *Archive) PlanOf(ctx context.Context, to *Head) (*Plan, error) {
 		return nil, err
 	}
 	return &Plan{Base: to.Base, From: from, To: to}, nil
+}
+
+// Users returns the cluster's users as of a segment; nil if they were not archived.
+func (a *Archive) Users(ctx context.Context, h *Head) (json.RawMessage, error) {
+	if h.UsersIn == 0 {
+		return nil, nil
+	}
+	h, err := a.Head(ctx, h.UsersIn)
+	if err != nil {
+		return nil, err
+	}
+	return h.Users, nil
 }
 
 // Steps is the number of the plan's files.
