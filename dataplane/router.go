@@ -148,6 +148,11 @@ func (r *Router) Restore(ctx context.Context, service, bucket string, p ring.Par
 	return r.routing.Restore(ctx, service, bucket, p, records)
 }
 
+// Import merges records of an archive, under their own stamps, into a majority of the replicas of partition p.
+func (r *Router) Import(ctx context.Context, service string, p ring.Partition, records []byte) error {
+	return r.routing.Import(ctx, service, p, records)
+}
+
 // Cover asks every partition for its part of the answer to body, and calls emit once for each key.
 func (r *Router) Cover(ctx context.Context, service string, body []byte, opts CoverOptions, emit func(CoverItem) error) (CoverResult, error) {
 	return r.coverage.Cover(ctx, service, body, opts, emit)

@@ -10,4 +10,7 @@ type Spanner interface {
 	// Opens reports whether cmd begins such an operation. It may be made to wait, for a backup at most 0.5 s.
 	// Operations under way must be able to end meanwhile.
 	Opens(cmd []byte) bool
+	// Ends reports whether cmd only commits or aborts a part of such an operation. A cluster that is being demoted
+	// refuses all other commands.
+	Ends(cmd []byte) bool
 }

@@ -188,6 +188,18 @@ func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
 	return best, nil
 }
 
+// Before returns the newest segment that holds nothing written after t, or else the oldest.
+func (a *Archive) Before(ctx context.Context, t time.Time) (*Head, error) {
+	if h, err := a.find(ctx, t); h != nil || err != nil {
+		return h, err
+	}
+	first, err := a.firstFrom(ctx, 1)
+	if err != nil {
+		return nil, err
+	}
+	return a.Head(ctx, max(first, 1))
+}
+
 // firstReadable returns the first undamaged head whose number lies in [n, limit); nil if there is none.
 func (a *Archive) firstReadable(ctx context.Context, n, limit uint64) (*Head, error) {
 	for n > 0 && n < limit {

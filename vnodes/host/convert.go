@@ -58,6 +58,7 @@ func (m *Manager) convertAll(ctx context.Context, r *ring.Ring) error {
 		if c.pulls != nil {
 			c.hinted = m.hints.Pending()
 		}
+		m.planForRole(c)
 		for p := range ring.Partition(r.Q()) {
 			if m.slots.ConvertedTo(svc, p) >= r.Policy.Changed {
 				continue
@@ -67,6 +68,7 @@ func (m *Manager) convertAll(ctx context.Context, r *ring.Ring) error {
 					return fmt.Errorf("partition %d of service %s: %w", p, svc.Name, err)
 				}
 				m.slots.SetConverted(svc, p, r.Policy.Changed)
+				m.resumeCalls(svc, r, p)
 				return nil
 			})
 		}

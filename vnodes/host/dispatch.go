@@ -89,7 +89,7 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 	}
 	current := false
 	if svc.Plain && !c.Fold && exact.UsesLog(m.env, svc) {
-		current = m.groups.CatchUp(ctx, svc, p) == nil
+		current = m.groups.CatchUp(ctx, svc, p) == nil && v.Merged()
 		if v.Gate().Phase == slot.Gone {
 			return &wire.Error{Code: wire.Moved, Epoch: m.env.Epoch()}
 		}

@@ -104,6 +104,7 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 		}
 	}
 	arriving.Wait()
+	m.slots.HoldWhileDemoting(r)
 	m.slots.SetRing(r)
 	for _, svc := range e.Services {
 		for _, p := range changed {

@@ -312,3 +312,8 @@ func (vnode) OpenRecord() []byte { return lockTableKey }
 func (vnode) Opens(cmd []byte) bool {
 	return codec.OpPrepare.Is(cmd) && bytes.HasPrefix(cmd[1:], new(codec.LockID)[:])
 }
+
+// Ends implements vnodes.Spanner.
+func (vnode) Ends(cmd []byte) bool {
+	return codec.IsTxn(cmd) && !codec.OpPrepare.Is(cmd) && !codec.OpExtend.Is(cmd)
+}

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"bytes"
 	"fmt"
 	"sync"
 	"time"
@@ -115,6 +116,8 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 		o.lastCode, o.lastText = code, body
 		o.ran = true
 		o.forward() // that coordinator may be the one that is cut off
+	case code == wire.Refused && o.ran && bytes.HasPrefix(body, []byte(wire.ReadOnly)):
+		o.finish(wire.Maybe, message("the command may have run before the cluster was demoted"))
 	case v == final, v == unsure && !o.repeatable(), o.noHop():
 		o.finish(code, body)
 	default:

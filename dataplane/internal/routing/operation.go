@@ -134,7 +134,7 @@ func (o *operation) plan() {
 	if o.tries > 0 || o.ring.Policy.Changed != 0 {
 		o.info, _ = o.r.Local.Service(o.service) // its replicas may have changed
 	}
-	if o.exact = o.info.IsExact(o.call.Bucket); o.exact {
+	if o.exact = o.info.IsExact(o.call.Bucket) && !o.call.Imports(); o.exact {
 		o.slots = o.ring.Replicas(o.part, o.info.N)
 	} else {
 		o.slots = o.ring.Slots(o.info.Name, o.part, o.info.N)

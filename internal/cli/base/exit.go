@@ -107,6 +107,12 @@ func (p *ProblemError) Error() string {
 	return fmt.Sprintf("%s (%s)", p.detail, p.Code)
 }
 
+// Is makes errors.Is compare p with a *wire.Error by their codes.
+func (p *ProblemError) Is(target error) bool {
+	e, ok := target.(*wire.Error)
+	return ok && e.Code.String() == p.Code
+}
+
 // missingKVRoute matches how a node without the key/value service answers a request for it, in all versions. The code
 // is that of a missing key.
 var missingKVRoute = regexp.MustCompile(`^(not_found: )?there is no /v1/(kv/|ping;)`)

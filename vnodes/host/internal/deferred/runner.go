@@ -105,7 +105,7 @@ func (r *runner) takeNews() bool {
 			r.firstMessage = min(cmp.Or(r.firstMessage, t), t)
 		}
 	}
-	ended := r.Ctx.Err() != nil || r.stopped() || !n.any && !r.search && !r.recount && len(r.lanes) == 0
+	ended := r.Ctx.Err() != nil || r.stopped() || r.v.Passive() || !n.any && !r.search && !r.recount && len(r.lanes) == 0
 	if ended {
 		delete(d.runners, r.v)
 	}
@@ -248,7 +248,7 @@ func (r *runner) step() error {
 		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)
 		s.Room += len(s.Outcomes)
 	}
-	if err := r.v.RunOwn(r.Ctx, r.elect, s.Do); err != nil {
+	if err := r.v.RunOwn(r.Ctx, r.elect, r.byRole(s)); err != nil {
 		return err
 	}
 	r.lanes, r.leads, r.elect, r.recount = s.Lanes, true, false, false

@@ -219,6 +219,12 @@ func (s *Service) Opens(cmd []byte) (opens bool) {
 	return s.Spanner != nil && s.Spanner.Opens(cmd)
 }
 
+// Ends is Spanner.Ends; false without one, and if it panics.
+func (s *Service) Ends(cmd []byte) (ends bool) {
+	defer func() { _ = recover() }()
+	return s.Spanner != nil && s.Spanner.Ends(cmd)
+}
+
 // UserError gives a code to an error that the user's code has returned. Without one of its own, it must
 // not be taken for a failure of the node that wraps the same cause, such as a deadline or a full disk.
 func UserError(err error) error {

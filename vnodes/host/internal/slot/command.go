@@ -78,6 +78,9 @@ func (v *Vnode) newCommand(r *wire.Request) *running {
 // execute runs the command and collects its writes, which count only if it returns nil.
 func (x *running) execute() (err error) {
 	v, r := x.v, x.r
+	if err := v.refusal(r); err != nil {
+		return err
+	}
 	restores := r.Call.Flags&wire.CallRestore != 0
 	if v.served = true; restores {
 		err = x.restore()

@@ -30,6 +30,7 @@ func (v *Vnode) converting(r *wire.Request) bool {
 	case v.Service.Name == v.env.Config.BucketService:
 		since = policy.Buckets[r.Call.Bucket].Since
 	}
+	since = max(since, policy.Promoted)
 	oldest, pending := policy.Pending[v.env.Node]
 	return pending && since >= oldest && since > v.table.ConvertedTo(v.Service, v.ID.Partition)
 }
@@ -44,4 +45,11 @@ func (v *Vnode) awaitConversion(r *wire.Request) {
 	default:
 		v.Hold(r)
 	}
+}
+
+// Merged reports whether the slot has the imports of a majority, which it may lack for a while after a promotion.
+func (v *Vnode) Merged() bool {
+	policy := &v.env.Rings.Ring().Policy
+	oldest, pending := policy.Pending[v.env.Node]
+	return !pending || policy.Promoted < oldest || policy.Promoted <= v.table.ConvertedTo(v.Service, v.ID.Partition)
 }

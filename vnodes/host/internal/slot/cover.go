@@ -62,6 +62,8 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 	tx := &txn{v: v, stop: ctx.Err, current: current}
 	if c.Fold {
 		err = v.fold(ctx, c, emit)
+	} else if v.Role() == ring.Restoring {
+		err = errRestoring
 	} else if hidden.IsListing(c.Body) {
 		err = hidden.List(tx.Ascend, c.Body, c.After, emit)
 	} else {

@@ -129,7 +129,7 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 // notice tells the table's owner of the deferred calls among writes. own says that a command here has made them.
 // Worker only.
 func (v *Vnode) notice(writes []storage.Write, own bool) {
-	if !v.Service.Plain || v.ID.Fallback != "" {
+	if !v.Service.Plain || v.ID.Fallback != "" || v.Passive() {
 		return
 	}
 	for i := range writes {

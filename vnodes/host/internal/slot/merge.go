@@ -186,7 +186,7 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	if len(v.snapshots) > 0 {
 		v.saveForSnapshots(writes)
 	}
-	if v.followed.ever.Load() && v.sole() {
+	if v.followed.ever.Load() && (v.sole() || v.Passive()) {
 		done = v.wakingAfter(writes, done)
 	}
 	v.Store.Append(writes, done)

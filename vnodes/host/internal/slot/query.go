@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -42,7 +43,8 @@ func (v *Vnode) readable(r *wire.Request) bool {
 	}
 	g := v.Gate()
 	verdict, _ := g.admits(r)
-	return verdict == admit && !v.draining(g) && !v.wrongMode(g, r) && !v.converting(r) && (!r.Exact || v.Log() != nil)
+	return verdict == admit && !v.draining(g) && !v.wrongMode(g, r) && !v.converting(r) && v.Role() != ring.Restoring &&
+		(!r.Exact || v.Log() != nil)
 }
 
 // servesStill reports whether what was read beside the worker counts.

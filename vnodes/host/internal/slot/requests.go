@@ -31,6 +31,9 @@ func (v *Vnode) serve(r *wire.Request, g *Gate) {
 	switch {
 	case r.Op == wire.OpCommand && v.table.stopping.Load():
 		v.env.Fail(r, wire.ShuttingDown, "the node is stopping: the command was not run")
+	case v.refused(r):
+	case r.Call.Imports():
+		v.importRecords(r)
 	case v.wrongMode(g, r):
 		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
 	case v.converting(r):

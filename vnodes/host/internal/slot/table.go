@@ -61,6 +61,8 @@ type Table struct {
 	// replace a slot's file. It is taken before any other lock.
 	Ownership system.LongLock
 
+	demotionEnds func() // nil unless HoldWhileDemoting holds; Ownership guards it
+
 	cells [][]cell // by service and partition
 	workers
 

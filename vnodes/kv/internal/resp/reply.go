@@ -149,6 +149,8 @@ func (c *request) failure(err error) string {
 		word = "NOAUTH "
 	case code == wire.Forbidden:
 		word = "NOPERM "
+	case code == wire.Refused && strings.Contains(err.Error(), wire.ReadOnly):
+		word = "READONLY "
 	case code == wire.DiskFull:
 		word = "MISCONF " // Redis' word for a server that cannot keep what it is given
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
