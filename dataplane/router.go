@@ -163,6 +163,11 @@ func (r *Router) Fold(ctx context.Context, service string, p ring.Partition, bod
 	return r.coverage.Fold(ctx, service, p, body, emit)
 }
 
+// FoldAll is Fold with tombstones, and reads all replicas that are up.
+func (r *Router) FoldAll(ctx context.Context, service string, p ring.Partition, body []byte, emit func(*wire.Item) error) error {
+	return r.coverage.FoldAll(ctx, service, p, body, emit)
+}
+
 // Serve answers a request that came over the network; the Router is a [Handler]. It does not block. It must run on the
 // connection's reader, and req must not be used afterwards.
 func (r *Router) Serve(req *Request) {

@@ -64,6 +64,10 @@ const (
 	opAskPromotion = "ask-promotion" // the follower is to promote the cluster
 	opPromote      = "promote"       // the cluster becomes a primary
 
+	opBeginArchive = "begin-archive" // tombstones are kept for an archive
+	opArchived     = "archived"      // ... which has advanced
+	opEndArchive   = "end-archive"   // ... or has ended
+
 	opResizeDone   = "resize-done"   // a member has finished a phase of the resize
 	opResizeRetry  = "resize-retry"  // ... or gives this try up
 	opResizeCancel = "resize-cancel" // ... or the whole resize
@@ -107,6 +111,7 @@ type Command struct {
 
 	Services map[string]int `json:"services,omitempty"` // register
 	Standby  *StandbyChange `json:"standby,omitempty"`  // restore, import, imported, demote, ask-promotion, promote
+	Archive  *Archive       `json:"archive,omitempty"`  // begin-archive, archived, end-archive
 	Sum      uint64         `json:"sum,omitempty"`      // resize-done
 }
 
@@ -196,6 +201,8 @@ func (c *Command) version() int {
 	case opRegister, opConverted:
 		return PolicyVersion
 	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote, opResizeDone, opResizeRetry, opResizeCancel:
+		return ElasticVersion
+	case opBeginArchive, opArchived, opEndArchive:
 		return ElasticVersion
 	}
 	return newestCommand

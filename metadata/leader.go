@@ -40,6 +40,7 @@ func (s *Store) lead() {
 				session: func() string { return randomHex(8) },
 			}))
 			s.proposeAll(s.State().adoptions(s.cfg.Capabilities))
+			s.proposeAll(s.State().endAbandonedArchive(time.Now()))
 		}
 		select {
 		case <-changed:

@@ -47,6 +47,7 @@ type State struct {
 	Used       map[string]int         `json:"used,omitempty"`        // lasting capabilities in use, by name: their versions
 	Removed    map[string]ring.Epoch  `json:"removed,omitempty"`     // services that were removed, by name: the epoch of the latest removal
 
+	Archive *Archive `json:"archive,omitempty"` // nil unless one is being written
 	Standby *Standby `json:"standby,omitempty"` // nil if the role has always been ring.Primary
 
 	Resize          *Resize `json:"resize,omitempty"`           // nil unless one is under way

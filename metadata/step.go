@@ -117,6 +117,8 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.changeStandby(c.Op, c.Standby)
 	case opResizeDone, opResizeRetry, opResizeCancel:
 		return s.resize(c), nil
+	case opBeginArchive, opArchived, opEndArchive:
+		return s.changeArchive(c.Op, c.Archive)
 	case opUse:
 		return s.use(c.Cap, c.CapVer)
 	}

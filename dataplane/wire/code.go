@@ -97,6 +97,16 @@ func (c Code) String() string {
 	return fmt.Sprintf("code_%d", uint8(c))
 }
 
+// CodeNamed undoes Code.String. It returns Internal for a name that it does not know.
+func CodeNamed(name string) Code {
+	for c := range Code(len(codeTable)) {
+		if c.String() == name {
+			return c
+		}
+	}
+	return Internal
+}
+
 // Transient reports whether the same request may get another answer later.
 func (c Code) Transient() bool { return c.HTTPStatus() >= 503 }
 

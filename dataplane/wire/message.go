@@ -48,6 +48,7 @@ const (
 	OpFold    Op = 42 // as OpCover, but the vnode's records as they are, whatever its service; see vnodes
 	OpCompare Op = 40 // compare a partition's records of one service with another replica's; see vnodes
 	OpBarrier Op = 51 // ask a partition's leader for a committed position in its log, and perhaps records; see vnodes
+	OpRound   Op = 60 // take part in a round of a backup or the archive; see vnodes
 	OpKeeps   Op = 41 // list partitions with undelivered writes here, before raising GC watermarks: JSON
 
 	// Connections of non-members.

@@ -103,8 +103,9 @@ func (t transfers) Leaving() bool { return t.c.status() == metadata.StatusLeavin
 type watermarks struct{ c *core }
 
 func (f watermarks) Watermark(p ring.Partition) (floor, reap uint64) {
-	x := f.c.meta.State().Floor(p)
-	return x.Time, x.Reap
+	st := f.c.meta.State()
+	x := st.Floor(p)
+	return x.Time, min(x.Reap, st.KeepsFrom())
 }
 
 func (f watermarks) Raise(ctx context.Context, rises []host.WatermarkRise, asked []ring.NodeID) error {

@@ -235,6 +235,7 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Sender:        c.peers,
 		Command:       c.n.Command,
 		Draining:      c.meta.Draining,
+		KeepsFrom:     func() uint64 { return c.meta.State().KeepsFrom() },
 		Avoided:       c.isAvoided,
 		Up:            c.live.MaybeUp,
 		Mutual:        c.live.Mutual,

@@ -187,6 +187,15 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 // A failed attempt is retried on other replicas only before the first item, because two attempts
 // would mix snapshots. The error is emit's, ctx's, or a *wire.Error.
 func (c *Coverage) Fold(ctx context.Context, service string, p ring.Partition, body []byte, emit func(*wire.Item) error) error {
+	return c.fold(ctx, service, p, body, false, emit)
+}
+
+// FoldAll is Fold with tombstones, and reads all replicas that are up.
+func (c *Coverage) FoldAll(ctx context.Context, service string, p ring.Partition, body []byte, emit func(*wire.Item) error) error {
+	return c.fold(ctx, service, p, body, true, emit)
+}
+
+func (c *Coverage) fold(ctx context.Context, service string, p ring.Partition, body []byte, all bool, emit func(*wire.Item) error) error {
 	id := wire.ServiceID(service)
 	info, ok := c.Local.Service(id)
 	partitions := c.Rings.Ring().Q()
@@ -206,7 +215,10 @@ func (c *Coverage) Fold(ctx context.Context, service string, p ring.Partition, b
 	if err := c.awaitSwitch(ctx); err != nil {
 		return err
 	}
-	q := &query{c: c, partitions: partitions, service: id, info: info, body: body, fold: true, merge: info.MergeFold, emit: func(it CoverItem) error { return emit(&it.Item) }}
+	q := &query{
+		c: c, partitions: partitions, service: id, info: info, body: body, fold: true, all: all, merge: info.MergeFold,
+		emit: func(it CoverItem) error { return emit(&it.Item) },
+	}
 	run, end := q.begin(ctx)
 	defer end()
 	err := q.newReader(p).fold(run)

@@ -25,6 +25,7 @@ type query struct {
 	r          wire.Quorum
 	body       []byte
 	fold       bool                                                  // read raw records, not the service's items
+	all        bool                                                  // see FoldAll
 	merge      func(body []byte, a, b *wire.Item) (wire.Item, error) // nil: the newest wins
 	hints      map[ring.Partition][]origin                           // the hint stores when the query began
 	silent     []ring.NodeID                                         // nodes that did not list their hint stores
@@ -240,7 +241,7 @@ func (r *partitionReader) choose(slots []ring.Replica, need int) error {
 				continue
 			}
 			up++
-			if part := (origin{node: s.Node}); got < need && !slices.Contains(r.bad, part) {
+			if part := (origin{node: s.Node}); (got < need || r.q.all && !avoided) && !slices.Contains(r.bad, part) {
 				r.parts = append(r.parts, part)
 				got++
 			}
@@ -280,7 +281,7 @@ func (r *partitionReader) read(ctx context.Context) error {
 	}
 	return m.run(r.q.combiner(), func(i int, it *wire.Item) error {
 		r.items++
-		if it.Deleted {
+		if it.Deleted && !r.q.all {
 			return nil
 		}
 		return r.q.deliver(ctx, CoverItem{Partition: r.p, Node: r.parts[i].node, Item: *it})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -49,6 +50,9 @@ type Config struct {
 	// Command runs a command on whichever node has its key. Without it, messages between services are not delivered.
 	Command func(ctx context.Context, service string, call wire.Call) ([]byte, error)
 
+	// KeepsFrom returns the time from which on a lone node must keep tombstones; optional.
+	KeepsFrom func() uint64
+
 	BucketService string // the service whose buckets have their modes in ring.Policy; none if empty
 
 	Capability func(name string) int // what Tx.Capability says; always 0 if nil
@@ -85,6 +89,9 @@ func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.KeepsFrom == nil {
+		c.KeepsFrom = func() uint64 { return math.MaxUint64 }
 	}
 	if c.Draining == nil {
 		c.Draining = func() bool { return false }

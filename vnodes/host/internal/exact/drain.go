@@ -1,9 +1,53 @@
 package exact
 
+import (
+	"math"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
 // Writes implements slot.Log.
 func (g *group) Writes(key []byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	_, ok := g.overlay.Find(key)
 	return ok
+}
+
+// Progress returns how far v has applied its log.
+func (*Groups) Progress(v *slot.Vnode) slot.LogProgress {
+	p, g := slot.LogProgress{Unapplied: math.MaxUint64}, groupOf(v)
+	if g == nil {
+		return p
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p.Last, p.Time = g.core.Last().Index, g.core.Applied().Time; len(g.overlay) > 0 {
+		p.Unapplied = g.overlay[0].Index
+	}
+	p.Partial = g.core.NeedsSnapshot() || g.fetch.running
+	return p
+}
+
+// Hurry has v apply what is committed. With tell, a leader also sends its commit index at once.
+func (*Groups) Hurry(v *slot.Vnode, tell bool) {
+	g := groupOf(v)
+	if g == nil {
+		return
+	}
+	var unapplied bool
+	g.advanceIf(func() bool {
+		if unapplied = g.view.commit > g.view.applied; !tell || !g.core.Leads() {
+			return false
+		}
+		for i, m := range g.core.Config().Members {
+			if i != g.core.Self() && g.Config.Up(m.Node) {
+				g.core.Retry(i, g.uptime())
+			}
+		}
+		return true
+	})
+	if unapplied {
+		g.workSoon()
+	}
 }

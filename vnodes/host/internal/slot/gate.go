@@ -112,6 +112,9 @@ func (g *Gate) admits(r *wire.Request) (verdict, wire.Code) {
 
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
+	if g.Phase == Catching {
+		v.beginFill()
+	}
 	v.gate.Store(&g)
 	v.endSoleTerm()
 	if l := v.Log(); l != nil {

@@ -183,6 +183,7 @@ func (v *Vnode) mergeRecord(key []byte, have, incoming vnodes.Record, fresh bool
 // that starts in between finds the writes in the store when it syncs. Worker only.
 func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	v.noteOpenRecords(writes)
+	v.table.Appending(v, writes)
 	if len(v.snapshots) > 0 {
 		v.saveForSnapshots(writes)
 	}

@@ -49,6 +49,7 @@ type Vnode struct {
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
 	open        []openRecord
+	fills       atomic.Uint32 // see Fills
 	expirations expirations
 	followed    followed
 

@@ -1,0 +1,70 @@
+package rounds
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Cursor names a round. Asking for the one after it says that it is stored.
+type Cursor struct {
+	Archive string `json:"archive,omitempty"` // the archive's id; empty for a backup
+	Series  string `json:"series,omitempty"`  // what the nodes keep their tails under; a round draws one if it is empty
+	Token   string `json:"token,omitempty"`   // of the round
+	Seq     uint64 `json:"seq,omitempty"`     // rises with each round that has records
+	// Position is a time of stamps. No record below it is missing from the rounds so far.
+	Position uint64    `json:"position,omitempty"`
+	Time     time.Time `json:"time,omitzero"`   // the round's Begun
+	Epoch    uint64    `json:"epoch,omitempty"` // of the cluster then
+	Modes    uint64    `json:"modes,omitempty"` // of a backup: a hash of the modes of buckets
+}
+
+// Request is the body of POST /v1/rounds.
+type Request struct {
+	After Cursor `json:"after"`
+	// Begin begins the archive After.Archive, or begins it anew. It is whole once a base has been read.
+	Begin bool `json:"begin,omitempty"`
+
+	// The rest is for a backup, whose rounds have only the records that can be part of a transaction or a message.
+	Services   []string `json:"services,omitempty"`
+	Partitions int      `json:"partitions,omitempty"` // of the ring when it began
+	Cut        bool     `json:"cut,omitempty"`        // an archive's rounds are all cuts
+}
+
+// Head describes the cluster at the beginning of a round.
+type Head struct {
+	ClusterID    string                      `json:"cluster_id"`
+	Partitions   int                         `json:"partitions"`
+	Replicas     int                         `json:"replicas"`
+	Services     []Service                   `json:"services"`
+	Buckets      map[string]wire.BucketProps `json:"buckets"`
+	Exact        bool                        `json:"exact,omitempty"`   // the mode of buckets without one
+	Capabilities map[string]int              `json:"capabilities"`      // the lasting ones in use, which a reader of the records needs
+	Demoted      bool                        `json:"demoted,omitempty"` // it takes no commands
+	Standby      bool                        `json:"standby,omitempty"` // it has no rounds: it is a standby, or is being restored
+}
+
+// Service is one of the cluster's services.
+type Service struct {
+	Name     string `json:"name"`
+	Replicas int    `json:"replicas"`
+}
+
+// Part names a partition of a service.
+type Part struct {
+	Service   string `json:"service"`
+	Partition int    `json:"partition"`
+}
+
+// Round ends a stream.
+type Round struct {
+	Cursor  Cursor    `json:"cursor,omitzero"`
+	Begun   time.Time `json:"begun"` // it has all that was acknowledged before
+	Fixed   time.Time `json:"fixed"` // and nothing that was written after
+	Records int64     `json:"records"`
+	Bytes   int64     `json:"bytes"`            // of keys and values
+	Newest  uint64    `json:"newest,omitempty"` // the time of the latest stamp
+	// Lost are the partitions whose changes are not known, in a round of a backup. It must read them, and then ask
+	// for another round.
+	Lost []Part `json:"lost,omitempty"`
+}

@@ -1,0 +1,65 @@
+package metadata
+
+import (
+	"math"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// ArchivePatience is how long a cluster keeps tombstones for an archive that stores nothing.
+const ArchivePatience = 24 * time.Hour
+
+// Archive is a recent state of the archive that is being written of the cluster.
+type Archive struct {
+	ID  string `json:"id"`
+	Seq uint64 `json:"seq,omitempty"` // it has at least so many rounds with records
+	// Position is a time of stamps. The archive lacks no record below it, and tombstones from it on are kept.
+	Position uint64    `json:"position,omitempty"`
+	Stored   time.Time `json:"stored"` // it has all that was acknowledged before
+}
+
+// BeginArchive makes a the cluster's archive, in place of any other.
+func BeginArchive(a Archive) Command { return Command{Op: opBeginArchive, Archive: &a} }
+
+// Archived says how far the cluster's archive has come.
+func Archived(a Archive) Command { return Command{Op: opArchived, Archive: &a} }
+
+// EndArchive says that the archive id is no longer written.
+func EndArchive(id string) Command { return Command{Op: opEndArchive, Archive: &Archive{ID: id}} }
+
+func (s *State) changeArchive(op string, a *Archive) (bool, error) {
+	switch old := s.Archive; {
+	case a == nil || a.ID == "":
+		return false, wire.Errorf(wire.BadRequest, "%s: no archive is named", op)
+	case op == opBeginArchive:
+		s.Archive = a
+	case old == nil && op == opEndArchive:
+		return false, nil
+	case old == nil || old.ID != a.ID:
+		return false, wire.Errorf(wire.Conflict, "%s is not the archive of this cluster", a.ID)
+	case op == opEndArchive:
+		s.Archive = nil
+	case a.Seq < old.Seq || !a.Stored.After(old.Stored):
+		return false, nil
+	default:
+		s.Archive = &Archive{ID: a.ID, Seq: a.Seq, Position: max(a.Position, old.Position), Stored: a.Stored}
+	}
+	return true, nil
+}
+
+// KeepsFrom is the time of stamps from which on tombstones are kept for the archive.
+func (s *State) KeepsFrom() uint64 {
+	if s.Archive == nil {
+		return math.MaxUint64
+	}
+	return s.Archive.Position
+}
+
+// endAbandonedArchive returns the command that ends an archive which has stood still for too long, if it has.
+func (s *State) endAbandonedArchive(now time.Time) []Command {
+	if s.Archive == nil || now.Sub(s.Archive.Stored) < ArchivePatience {
+		return nil
+	}
+	return []Command{EndArchive(s.Archive.ID)}
+}

@@ -1,0 +1,258 @@
+package cut
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+const (
+	maxFollowers = 4
+	followerIdle = time.Minute // without a round, after which a node drops a follower's tails
+	maxTailBytes = 256 << 20   // of one follower at a node, and at most 1/tailShare of the memory
+	tailShare    = 16
+	pieceBytes   = 64 << 10
+)
+
+// Follower describes the reader of a series of rounds.
+type Follower struct {
+	ID       string    `json:"id"`                // of the series
+	Archive  string    `json:"archive,omitempty"` // the archive's id; empty for a backup
+	Services []string  `json:"services"`
+	After    string    `json:"after,omitempty"` // the token of the last round that it has stored
+	Seq      uint64    `json:"seq,omitempty"`   // how many of its rounds have had records
+	Stored   time.Time `json:"stored,omitzero"` // when that round began
+}
+
+// Logs is what rounds need of the replicated logs.
+type Logs interface {
+	Progress(*slot.Vnode) slot.LogProgress
+	// Hurry has a slot apply what is committed. With tell, a leader also sends its commit index at once.
+	Hurry(v *slot.Vnode, tell bool)
+}
+
+// Hints is what rounds need of the hints.
+type Hints interface {
+	CheckPause()
+	Counted(holder ring.NodeID, svc *service.Service, p ring.Partition) bool
+}
+
+// Part is the part of a host that keeps tails and runs rounds.
+type Part struct {
+	*env.Env
+	slots *slot.Table
+	logs  Logs
+	hints Hints
+	hold  hold
+	limit int64 // on the bytes of one follower's tails
+
+	followers atomic.Pointer[[]*follower] // replaced under mu
+
+	mu      sync.Mutex
+	archive string // the newest that this node has been told of, and its Follower.Stored
+	stored  time.Time
+}
+
+// New returns the part.
+func New(slots *slot.Table, logs Logs, hints Hints) *Part {
+	c := &Part{Env: slots.Env, slots: slots, logs: logs, hints: hints, hold: hold{slots: slots}, limit: min(maxTailBytes, memory.Allowed()/tailShare)}
+	c.followers.Store(new([]*follower))
+	return c
+}
+
+// Archived returns the last archive whose rounds this node has taken part in, and when its newest stored round began.
+func (c *Part) Archived() (id string, stored time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.archive, c.stored
+}
+
+// Note adds to the tails the writes that v is about to append. Worker only.
+func (c *Part) Note(v *slot.Vnode, writes []storage.Write) {
+	for _, f := range *c.followers.Load() {
+		first := f.first[v.Service.Index]
+		if first < 0 {
+			continue
+		}
+		s := &f.slots[first+int(v.ID.Partition)]
+		if v.ID.Fallback != "" {
+			if f.archive {
+				s.hints.add(f, writes)
+			}
+		} else if t := s.own.Load(); t != nil && t.v == v {
+			t.add(f, writes)
+		}
+	}
+}
+
+// follower is what a node keeps for a Follower.
+type follower struct {
+	id       string
+	archive  bool
+	names    []string
+	services []*service.Service // by names; nil where this node does not run one
+	first    []int              // by Service.Index: the number of its first slot, -1 if it is not followed
+	slots    []slotTails
+	room     atomic.Int64 // bytes
+	idle     *time.Timer
+
+	mu   sync.Mutex // held for one step of a session, without its waits
+	last *session   // the only one that may go on
+	seq  uint64
+}
+
+type slotTails struct {
+	own   atomic.Pointer[tail]
+	hints writes // what this node has taken for other nodes' slots. They reach those in the end, so it may have gaps.
+}
+
+// tail is the writes of one vnode since some moment.
+type tail struct {
+	writes
+	v     *slot.Vnode
+	fills uint32 // v.Fills
+	begun time.Time
+
+	// follower.mu guards these.
+	trusted bool
+	floor   uint64 // if trusted, the follower has the log's entries up to this time
+}
+
+// writes is a sequence of records. When there is no room for more, it forgets all.
+type writes struct {
+	mu     sync.Mutex
+	pieces [][]byte // items; all but the last are complete
+	marked int      // so many pieces were written before the last mark
+	broken bool
+}
+
+func (w *writes) add(f *follower, all []storage.Write) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	added := 0
+	for i := 0; i < len(all) && !w.broken; i++ {
+		r := &all[i].Record
+		if n := len(w.pieces); n == w.marked || len(w.pieces[n-1])+len(all[i].Key)+len(r.Value) > pieceBytes {
+			w.pieces = append(w.pieces, nil)
+		}
+		piece := &w.pieces[len(w.pieces)-1]
+		added -= cap(*piece)
+		*piece = wire.AppendItem(*piece, &wire.Item{Key: all[i].Key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value})
+		added += cap(*piece)
+	}
+	if added > 0 && f.room.Add(-int64(added)) < 0 {
+		w.forgetLocked(f, len(w.pieces))
+		w.broken = true
+	}
+}
+
+// mark sets aside what has been written so far, and reports whether that is all.
+func (w *writes) mark() (whole bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.marked = len(w.pieces)
+	return !w.broken
+}
+
+// taken returns the marked pieces, which do not change any more; false if they are gone.
+func (w *writes) taken() ([][]byte, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.pieces[:w.marked]), !w.broken
+}
+
+func (w *writes) whole() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.broken
+}
+
+// forgetMarked drops the marked pieces.
+func (w *writes) forgetMarked(f *follower) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetLocked(f, w.marked)
+}
+
+// reset drops all pieces. With broken no more are taken.
+func (w *writes) reset(f *follower, broken bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetLocked(f, len(w.pieces))
+	w.broken = broken
+}
+
+func (w *writes) forgetLocked(f *follower, n int) {
+	for _, piece := range w.pieces[:n] {
+		f.room.Add(int64(cap(piece)))
+	}
+	w.pieces, w.marked = slices.Delete(w.pieces, 0, n), 0
+}
+
+// endTail drops the tail of slot i, if it has one.
+func (f *follower) endTail(i int) {
+	if t := f.slots[i].own.Swap(nil); t != nil {
+		t.reset(f, true)
+	}
+}
+
+// follow returns the follower that o describes, which it begins if need be.
+func (c *Part) follow(o *opening) (*follower, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if o.Archive != "" && !o.Stored.IsZero() {
+		c.archive, c.stored = o.Archive, o.Stored
+	}
+	var kept []*follower
+	for _, f := range *c.followers.Load() {
+		switch {
+		case f.id == o.ID && slices.Equal(f.names, o.Services):
+			return f, nil
+		case f.id == o.ID, f.archive && o.Archive != "": // a cluster has one archive
+			f.idle.Stop()
+		default:
+			kept = append(kept, f)
+		}
+	}
+	if len(kept) >= maxFollowers && o.Archive == "" {
+		return nil, wire.Errorf(wire.Overload, "%d backups are under way, or were broken off in the last minute: try again later", len(kept))
+	}
+	f := &follower{
+		id: o.ID, archive: o.Archive != "", names: o.Services,
+		first: slices.Repeat([]int{-1}, len(c.Services)), slots: make([]slotTails, len(o.Services)*o.Partitions),
+	}
+	for i, name := range o.Services {
+		svc := c.Services[wire.ServiceID(name)]
+		if f.services = append(f.services, svc); svc != nil {
+			f.first[svc.Index] = i * o.Partitions
+		}
+	}
+	f.room.Store(c.limit)
+	f.idle = time.AfterFunc(followerIdle, func() { c.unfollow(func(g *follower) bool { return g == f }) })
+	c.followers.Store(new(append(kept, f)))
+	return f, nil
+}
+
+// unfollow drops the followers that match.
+func (c *Part) unfollow(match func(*follower) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.followers.Store(new(slices.DeleteFunc(slices.Clone(*c.followers.Load()), func(f *follower) bool {
+		if match(f) {
+			f.idle.Stop()
+		}
+		return match(f)
+	})))
+}
+
+// Close drops all followers.
+func (c *Part) Close() { c.unfollow(func(*follower) bool { return true }) }

@@ -1,0 +1,54 @@
+package cut
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// holdTime is the longest that a node holds spanning operations for rounds.
+const holdTime = 400 * time.Millisecond
+
+// hold is the hold that a node's sessions share. It ends by itself, and the node then takes no other for as long as
+// it has lasted. So no coordinator, dead or alive, keeps operations waiting for more than half of the time.
+type hold struct {
+	slots *slot.Table
+
+	mu      sync.Mutex
+	users   map[*session]struct{} // nil while nothing is held
+	release func()
+	timer   *time.Timer
+	begun   time.Time
+	rest    time.Time // no hold before this
+}
+
+// want says whether s wants operations held.
+func (h *hold) want(s *session, held bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch now := time.Now(); {
+	case !held:
+		if delete(h.users, s); h.users != nil && len(h.users) == 0 {
+			h.end()
+		}
+	case h.users != nil:
+		h.users[s] = struct{}{}
+	case !now.Before(h.rest):
+		h.users, h.release, h.begun = map[*session]struct{}{s: {}}, h.slots.HoldSpanning(), now
+		h.timer = time.AfterFunc(holdTime, func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			if h.users != nil && h.begun.Equal(now) {
+				h.end()
+			}
+		})
+	}
+}
+
+// end releases the operations. mu is held.
+func (h *hold) end() {
+	h.timer.Stop()
+	h.release()
+	h.users, h.rest = nil, time.Now().Add(min(time.Since(h.begun), holdTime))
+}

@@ -1,0 +1,130 @@
+package cut
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+)
+
+// answerTime is how long a coordinator waits for a member that it cannot do without.
+const answerTime = 3 * time.Second
+
+// member is the coordinator's end of a session. One goroutine uses it at a time.
+type member struct {
+	node   ring.NodeID
+	ctx    context.Context
+	cancel context.CancelFunc // breaks the session off
+
+	own    *session   // of the coordinator's node; else
+	stream env.Stream //
+	asked  uint64
+
+	pieces []piece // received, and not merged yet
+	more   bool    // chunks follow
+}
+
+// ask takes a step that has a report.
+func (m *member) ask(c *Part, a *ask) (_ *report, err error) {
+	if m.node == c.Node {
+		if a.Open != nil {
+			if m.own, err = c.open(a.Open); err != nil {
+				return nil, err
+			}
+		}
+		return m.own.report(m.ctx, a)
+	}
+	if err := m.tell(c, a); err != nil {
+		return nil, err
+	}
+	f, err := m.read()
+	if err != nil {
+		return nil, err
+	}
+	r := new(report)
+	return r, json.Unmarshal(f.Body, r)
+}
+
+// askPieces begins a send or a flush.
+func (m *member) askPieces(c *Part, a *ask) (err error) {
+	if m.own != nil {
+		m.pieces, err = m.own.send(m.ctx, a)
+		return err
+	}
+	m.more = true
+	return m.tell(c, a)
+}
+
+func (m *member) tell(c *Part, a *ask) error {
+	if m.stream == nil {
+		stream, err := c.Config.Dialer.Dial(m.ctx, m.node)
+		if err != nil {
+			return err
+		}
+		m.stream = stream
+		context.AfterFunc(m.ctx, func() { _ = stream.Close() }) // its user learns of it
+	}
+	body, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	m.asked++
+	if err := m.stream.SetDeadline(time.Now().Add(answerTime)); err != nil {
+		return err
+	}
+	if err := m.stream.WriteFrame(&wire.Header{Kind: wire.KindRequest, Op: wire.OpRound, ID: m.asked, Epoch: c.Epoch()}, body); err != nil {
+		return err
+	}
+	return m.stream.Flush()
+}
+
+func (m *member) read() (wire.Frame, error) {
+	if err := m.stream.SetDeadline(time.Now().Add(answerTime)); err != nil {
+		return wire.Frame{}, err
+	}
+	f, err := m.stream.ReadFrame()
+	if err == nil && f.Code != wire.OK {
+		err = &wire.Error{Code: f.Code, Message: string(f.Body)}
+	}
+	return f, err
+}
+
+// next returns the items of the member's next piece, if that is of slot i; else nil.
+func (m *member) next(i int) ([]byte, error) {
+	for len(m.pieces) == 0 && m.more {
+		f, err := m.read()
+		if err != nil {
+			return nil, err
+		}
+		m.more = f.Flags&wire.FlagLast == 0
+		for rest := bytes.Clone(f.Body); len(rest) > 0; {
+			number, n := binary.Uvarint(rest)
+			items, after, ok := wire.CutBytes(rest[max(n, 0):])
+			if n <= 0 || !ok {
+				return nil, wire.ErrBody
+			}
+			m.pieces, rest = append(m.pieces, piece{int(number), items}), after
+		}
+	}
+	if len(m.pieces) == 0 || m.pieces[0].slot != i {
+		return nil, nil
+	}
+	items := m.pieces[0].items
+	m.pieces[0], m.pieces = piece{}, m.pieces[1:]
+	return items, nil
+}
+
+// close ends the session. No step is under way.
+func (m *member) close() {
+	if m.cancel(); m.stream != nil {
+		_ = m.stream.Close() // nothing is left to flush
+	}
+	if m.own != nil {
+		m.own.close()
+	}
+}

@@ -1,0 +1,114 @@
+package cut
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
+
+// collect has the members send the marked tails whose status has all of want, and emits their merged records.
+func (r *round) collect(how step, want status) error {
+	members := slices.Clone(r.members)
+	if i := slices.IndexFunc(members, func(m *member) bool { return m.own != nil }); i >= 0 { // last: it waits for its disk
+		members = append(slices.Delete(members, i, i+1), r.members[i])
+	}
+	for _, m := range members {
+		a := &ask{Step: how}
+		for i, st := range r.reports[m.node].Slots {
+			if st&want == want {
+				a.Slots = append(a.Slots, i)
+			}
+		}
+		if err := m.askPieces(r.Part, a); err != nil {
+			return broken(m, err)
+		}
+	}
+	var items []wire.Item
+	for i := range len(r.services) * r.ring.Q() {
+		var floor uint64
+		for _, m := range members {
+			var err error
+			if items, err = m.appendItems(items, i); err != nil {
+				return broken(m, err)
+			}
+			if s := r.reports[m.node]; i < len(s.Floors) && s.Slots[i]&want == want {
+				floor = max(floor, s.Floors[i])
+			}
+		}
+		if err := r.emit(i, items, floor); err != nil {
+			return err
+		}
+		clear(items)
+		items = items[:0]
+	}
+	for _, m := range members {
+		if len(m.pieces) > 0 {
+			return broken(m, wire.ErrBody)
+		}
+	}
+	return nil
+}
+
+func broken(m *member, err error) error {
+	return wire.Errorf(wire.Unavailable, "read the changes at node %s: %v", m.node, err)
+}
+
+// appendItems appends what the member sends of slot i.
+func (m *member) appendItems(items []wire.Item, i int) ([]wire.Item, error) {
+	for {
+		rest, err := m.next(i)
+		if rest == nil {
+			return items, err
+		}
+		for len(rest) > 0 {
+			var it wire.Item
+			if it, rest, err = wire.CutItem(rest); err != nil {
+				return items, err
+			}
+			items = append(items, it)
+		}
+	}
+}
+
+// emit emits each key of slot i once, in order. A backup has no tombstones but those of its rounds, so it must not get
+// an old record from a replica that has applied it late: it has the log's entries up to floor already.
+func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
+	svc, p := r.slot(i)
+	order := make([]*wire.Item, len(items))
+	for j := range items {
+		order[j] = &items[j]
+	}
+	slices.SortFunc(order, func(a, b *wire.Item) int { return cmp.Or(bytes.Compare(a.Key, b.Key), a.Stamp.Compare(b.Stamp)) })
+	for len(order) > 0 {
+		it := order[0]
+		for order = order[1:]; len(order) > 0 && bytes.Equal(order[0].Key, it.Key); order = order[1:] {
+			if next := order[0]; next.Stamp != it.Stamp || next.Deleted != it.Deleted || !bytes.Equal(next.Value, it.Value) {
+				if *it, err = svc.Info.MergeFold(nil, it, next); err != nil {
+					return err
+				}
+			}
+		}
+		if r.Archive == "" && (it.Stamp.Time <= floor || !r.exact(svc, it.Key)) {
+			continue
+		}
+		if err := r.Emit(svc.Name, p, it); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exact reports whether the record under key is written by exact commands.
+func (r *round) exact(svc *service.Service, key []byte) (exact bool) {
+	placer, ok := svc.Proto.(vnodes.Placer)
+	if svc.Plain || !ok || svc.Info.Exact == nil {
+		return svc.Info.Exact != nil
+	}
+	defer func() { _ = recover() }() // such a record is in no bucket
+	bucket, _ := placer.Place(key)
+	return svc.Info.Exact(bucket)
+}

@@ -1,0 +1,56 @@
+package cut
+
+import (
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// A session is a stream of OpRound. Each request is an ask and is answered by a report, both JSON. A send is answered
+// by chunks instead, in the order of the slots, the last with FlagLast:
+//
+//	each piece: uvarint slot | uvarint len, items as in wire.AppendItem
+//
+// A slot's number is its partition, plus the ring's size for each service before its own in opening.Services.
+
+type step string
+
+const (
+	stepPoll   step = "poll"
+	stepReread step = "reread" // the follower is about to read the records of Slots
+	stepMark   step = "mark"
+	stepSend   step = "send"  // the marked writes of Slots, and all hints
+	stepFlush  step = "flush" // as send, and the node forgets them: it needs the room
+	stepEnd    step = "end"   // the only one of its stream: the follower has finished
+)
+
+type ask struct {
+	Open  *opening   `json:"open,omitempty"` // in the first one
+	Step  step       `json:"step"`
+	Epoch ring.Epoch `json:"epoch"`           // the coordinator's
+	Begin bool       `json:"begin,omitempty"` // poll: from now on, a slot is current once it has applied what its log has now
+	Hold  bool       `json:"hold,omitempty"`  // poll: hold new spanning operations, or else release them
+	Slots []int      `json:"slots,omitempty"`
+}
+
+type opening struct {
+	Follower
+	Token      string `json:"token"` // of this round
+	Partitions int    `json:"partitions"`
+	Settled    uint64 `json:"settled,omitempty"` // the node is to issue no more stamps up to this time
+}
+
+type report struct {
+	Epoch  ring.Epoch `json:"epoch"`
+	Slots  []status   `json:"slots"`
+	Floors []uint64   `json:"floors,omitempty"` // of a backup's mark; see tail.floor
+}
+
+// status is what a node says of a slot. It is 0 for one that cannot be read there.
+type status = byte
+
+const (
+	readable status = 1 << iota // it serves, and has a tail
+	trusted                     // the follower has, or will have, all that it wrote before that began
+	current                     // it has applied what its log had at the last Begin
+	drained                     // it has no open record
+	steady                      // and has taken no spanning step since the report before
+)

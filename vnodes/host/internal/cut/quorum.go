@@ -1,0 +1,127 @@
+package cut
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
+
+// stragglerTime is how long a step waits for a member that the round can do without.
+const stragglerTime = 100 * time.Millisecond
+
+// slot returns the service and partition of slot i.
+func (r *round) slot(i int) (*service.Service, ring.Partition) {
+	return r.services[i/r.ring.Q()], ring.Partition(i % r.ring.Q())
+}
+
+func (r *round) name(i int) string {
+	svc, p := r.slot(i)
+	return fmt.Sprintf("partition %d of service %s", p, svc.Name)
+}
+
+// count returns how many replicas of slot i have reported all of want, how many it has, and how many make a read
+// quorum: as in a coverage query, those intersect every majority.
+func (r *round) count(i int, want status) (have, of, need int) {
+	svc, p := r.slot(i)
+	replicas := r.ring.Replicas(p, cmp.Or(r.ring.Policy.Services[svc.Name].Readable(), svc.Replicas(r.ring)))
+	for j := range replicas {
+		if s := r.reports[replicas[j].Node]; s != nil && !replicas[j].CatchingUp && s.Slots[i]&want == want {
+			have++
+		}
+	}
+	return have, len(replicas), len(replicas) - ring.Majority(len(replicas)) + 1
+}
+
+// lacking returns the slots that have no read quorum with all of want.
+func (r *round) lacking(want status) (slots []int) {
+	for i := range len(r.services) * r.ring.Q() {
+		if have, _, need := r.count(i, want); have < need {
+			slots = append(slots, i)
+		}
+	}
+	return slots
+}
+
+// step has all members take a step, and replaces the reports. A member that fails, or is late and not needed, takes
+// no further part in the round.
+func (r *round) step(a ask) error {
+	type answer struct {
+		*member
+		report *report
+		err    error
+	}
+	a.Epoch = r.ring.Epoch
+	answers := make(chan answer, len(r.members))
+	for _, m := range r.members {
+		r.running.Go(func() {
+			report, err := m.ask(r.Part, &a)
+			answers <- answer{m, report, err}
+		})
+	}
+	asked, newest, failed := r.members, r.ring.Epoch, error(nil)
+	r.members, r.reports = nil, make(map[ring.NodeID]*report, len(asked))
+	patience := time.NewTicker(stragglerTime)
+	defer patience.Stop()
+	for left, late := len(asked), false; left > 0 && !(late && r.canDoWithout()); {
+		select {
+		case x := <-answers:
+			left--
+			if x.err == nil && len(x.report.Slots) == len(r.services)*r.ring.Q() {
+				r.members, r.reports[x.node], newest = append(r.members, x.member), x.report, max(newest, x.report.Epoch)
+				continue
+			}
+			r.Log.Debug("member left out of a round", "peer", x.node, "err", x.err)
+			if e, ok := errors.AsType[*wire.Error](x.err); ok && (e.Code == wire.Overload || e.Code == wire.Conflict) && x.node == r.Node {
+				failed = e
+			}
+		case <-patience.C:
+			late = true
+		case <-r.ctx.Done():
+			return r.ctx.Err()
+		}
+	}
+	for _, m := range asked {
+		if r.reports[m.node] == nil {
+			m.cancel()
+		}
+	}
+	if failed != nil || newest == r.ring.Epoch {
+		return failed
+	}
+	return r.refresh(newest)
+}
+
+// canDoWithout reports whether the members that have answered are enough, without a reading of records.
+func (r *round) canDoWithout() bool { return len(r.lacking(readable|trusted)) == 0 }
+
+// refresh goes on with a ring of that epoch or a later one. Quorums are counted in the newest that any member has.
+func (r *round) refresh(epoch ring.Epoch) error {
+	if err := r.slots.Fetch(r.ctx, epoch); err != nil {
+		return err
+	}
+	if r.ring = r.slots.Ring(); r.ring.Epoch < epoch { // this host stays on its last ring when a resize replaces it
+		return wire.Errorf(wire.Unavailable, "the ring has changed in size: try again")
+	}
+	return nil
+}
+
+// unread returns an error if a slot may have acknowledged writes that are only with members outside the round.
+func (r *round) unread(want status) error {
+	for _, node := range r.Transfers.Others() {
+		if r.reports[node] != nil {
+			continue
+		}
+		for i := range len(r.services) * r.ring.Q() {
+			svc, p := r.slot(i)
+			if have, of, _ := r.count(i, want); have < of && r.hints.Counted(node, svc, p) {
+				return wire.Errorf(wire.Unavailable, "%s: node %s may hold acknowledged sloppy writes, and does not answer: start it, or remove it from the cluster", r.name(i), node)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,310 @@
+package cut
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
+
+const (
+	cutTries    = 3
+	trustTime   = 200 * time.Millisecond // for a replica with a trusted tail to become readable, before records are read
+	flushEvery  = time.Second
+	settleEvery = 5 * time.Minute // the step by which the position rises where no GC watermark does
+)
+
+// Request asks for a round.
+type Request struct {
+	Follower
+	// Cut makes the round a cut, or fail.
+	Cut bool
+	// Reread reads the records of a partition whose tails are lost: at least those above the follower's position. If
+	// it is nil, the round lists such partitions, and the follower must read them before its last one.
+	Reread func(service string, p ring.Partition, emit func(*wire.Item) error) error
+	// Emit takes the records, with their tombstones. An item is valid during the call. Of a backup's records it gets
+	// only those that are exact: no others take part in spanning operations.
+	Emit func(service string, p ring.Partition, it *wire.Item) error
+}
+
+// Result describes a round.
+type Result struct {
+	Token string
+	Begun time.Time // it has all that was acknowledged before
+	Fixed time.Time // and nothing that was written after
+	// Position is a time of stamps. Once the round is stored, the follower lacks no record below it.
+	Position uint64
+	Lost     []Partition
+}
+
+// Partition names a partition of a service.
+type Partition struct {
+	Service   string `json:"service"`
+	Partition int    `json:"partition"`
+}
+
+// round is the state of a coordinator.
+type round struct {
+	*Part
+	*Request
+	Result
+	ctx      context.Context
+	services []*service.Service
+	ring     *ring.Ring
+	running  sync.WaitGroup
+	members  []*member // that still take part
+	reports  map[ring.NodeID]*report
+	flushed  time.Time
+}
+
+// Round runs a round.
+func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
+	c.slots.Install()
+	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: rand.Text(), Begun: c.Now()}}
+	for _, name := range req.Services {
+		svc, err := c.ServiceNamed(name)
+		if err != nil {
+			return Result{}, err
+		}
+		r.services = append(r.services, svc)
+	}
+	defer r.invite()()
+	o := &opening{Follower: req.Follower, Token: r.Token, Partitions: r.ring.Q()}
+	position := r.position(o)
+	if err := r.step(ask{Open: o, Step: stepPoll, Begin: true}); err != nil {
+		return Result{}, err
+	}
+	if o.Settled == 0 || len(r.members) > len(c.Transfers.Others()) {
+		r.Position = position
+	}
+	want, err := r.fix()
+	if err == nil {
+		err = r.unread(want)
+	}
+	if err == nil {
+		err = r.collect(stepSend, want)
+	}
+	return r.Result, err
+}
+
+// End has the members that are up drop a follower's tails. The others do so after a while.
+func (c *Part) End(ctx context.Context, id string) {
+	c.unfollow(func(f *follower) bool { return f.id == id })
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	r := &round{Part: c, ctx: ctx}
+	defer r.invite()()
+	for _, m := range r.members[1:] {
+		r.running.Go(func() { _, _ = m.ask(c, &ask{Open: &opening{Follower: Follower{ID: id}}, Step: stepEnd}) })
+	}
+	r.running.Wait()
+}
+
+// invite makes this node and the others that are up the round's members. dismiss ends their sessions.
+func (r *round) invite() (dismiss func()) {
+	for _, node := range slices.Concat([]ring.NodeID{r.Node}, r.Transfers.Others()) {
+		if node == r.Node || r.Config.Up(node) {
+			m := &member{node: node}
+			m.ctx, m.cancel = context.WithCancel(r.ctx)
+			r.members = append(r.members, m)
+		}
+	}
+	all := r.members
+	return func() {
+		for _, m := range all {
+			m.cancel()
+		}
+		r.running.Wait()
+		for _, m := range all {
+			m.close()
+		}
+	}
+}
+
+// position returns a time below which every write is on all its replicas: the lowest GC watermark. A partition with
+// one replica has none. There it is a time that all members promise to have passed, which it notes in o.
+func (r *round) position(o *opening) uint64 {
+	settled := clock.Time(r.Begun.Add(-clock.MaxAhead - r.Config.WatermarkLag).Truncate(settleEvery))
+	lowest := settled
+	for p := range ring.Partition(r.ring.Q()) {
+		if len(r.ring.Assignments[p].Replicas) > 1 {
+			watermark, _ := r.Config.GCWatermarks.Watermark(p)
+			lowest = min(lowest, watermark)
+		} else if r.Archive != "" {
+			o.Settled = settled
+		}
+	}
+	return lowest
+}
+
+// fix marks the tails, and returns the status of those that make up the round.
+func (r *round) fix() (want status, err error) {
+	const usable = readable | trusted | current
+	for try := 1; ; try++ {
+		if err := r.awaitUsable(); err != nil {
+			return 0, err
+		}
+		var lacking []int
+		if want = usable; r.Cut {
+			want |= steady
+			lacking, err = r.drain(want)
+		} else {
+			lacking, err = r.mark(want)
+		}
+		if err != nil || len(lacking) == 0 {
+			return want, err
+		}
+		if try == cutTries {
+			return 0, r.noCut(lacking[0], usable)
+		}
+		if err := r.step(ask{Step: stepPoll}); err != nil { // ends the hold
+			return 0, err
+		}
+		if !system.Sleep(r.ctx, holdTime) {
+			return 0, r.ctx.Err()
+		}
+		if err := r.begin(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// begin makes the round include all that has been acknowledged by now.
+func (r *round) begin() error {
+	r.Begun = r.Now()
+	return r.step(ask{Step: stepPoll, Begin: true})
+}
+
+// noCut says why slot i has kept a round from being a cut.
+func (r *round) noCut(i int, usable status) error {
+	if have, _, need := r.count(i, usable); have < need {
+		return wire.Errorf(wire.Unavailable, "the replicas of %s keep changing: try again", r.name(i))
+	}
+	return wire.Errorf(wire.Busy, "a transaction or a delivery of messages in %s does not end: "+
+		"see ringcore cluster status for partitions that are unavailable, and try again", r.name(i))
+}
+
+// poll polls until done, or until limit has passed.
+func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) error {
+	end := time.Now().Add(limit)
+	for wait := (system.Backoff{First: 2 * time.Millisecond, Limit: 10 * time.Millisecond}); ; {
+		if ok, err := done(); ok || err != nil || time.Now().After(end) {
+			return err
+		}
+		if !wait.Sleep(r.ctx) {
+			return r.ctx.Err()
+		}
+		if err := r.step(ask{Step: stepPoll, Hold: hold}); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitUsable waits until every slot has a quorum of current replicas, and mends the tails that are lost.
+func (r *round) awaitUsable() error {
+	begun := time.Now()
+	err := r.poll(false, answerTime, func() (bool, error) {
+		return len(r.lacking(readable|current)) == 0 && (time.Since(begun) > trustTime || !r.mayGainTrust()), nil
+	})
+	if err != nil {
+		return err
+	}
+	if short := r.lacking(readable | current); len(short) > 0 {
+		have, _, need := r.count(short[0], readable|current)
+		return wire.Errorf(wire.Unavailable, "%s has %d replicas that are up to date and can be read, and needs %d: see ringcore cluster status", r.name(short[0]), have, need)
+	}
+	lost := r.lacking(readable | trusted | current)
+	if len(lost) == 0 {
+		return nil
+	}
+	if err := r.step(ask{Step: stepReread, Slots: lost}); err != nil {
+		return err
+	}
+	if err := r.reread(lost); err != nil || r.Reread == nil {
+		return err
+	}
+	if err := r.begin(); err != nil {
+		return err
+	}
+	return r.poll(false, answerTime, func() (bool, error) { return len(r.lacking(readable|trusted|current)) == 0, nil })
+}
+
+// mayGainTrust reports whether a slot without a trusted quorum has a replica that is only late.
+func (r *round) mayGainTrust() bool {
+	return slices.ContainsFunc(r.lacking(readable|trusted|current), func(i int) bool {
+		svc, p := r.slot(i)
+		return slices.ContainsFunc(svc.Members(r.ring, p), func(x ring.Replica) bool {
+			s := r.reports[x.Node]
+			return s != nil && s.Slots[i]&current == 0
+		})
+	})
+}
+
+// reread has the records of slots read. That may take long, so it empties the tails meanwhile.
+func (r *round) reread(slots []int) error {
+	if r.Reread != nil {
+		r.Log.Info("reading records for the archive, since their changes are not known", "items", len(slots))
+	}
+	r.flushed = time.Now()
+	for _, i := range slots {
+		svc, p := r.slot(i)
+		if r.Reread == nil {
+			r.Lost = append(r.Lost, Partition{svc.Name, int(p)})
+			continue
+		}
+		err := r.Reread(svc.Name, p, func(it *wire.Item) error {
+			if err := r.Emit(svc.Name, p, it); err != nil {
+				return err
+			}
+			return r.flushIfDue()
+		})
+		if err == nil {
+			err = r.flushIfDue()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *round) flushIfDue() error {
+	if time.Since(r.flushed) < flushEvery {
+		return nil
+	}
+	defer func() { r.flushed = time.Now() }()
+	if err := r.step(ask{Step: stepMark}); err != nil {
+		return err
+	}
+	return r.collect(stepFlush, readable)
+}
+
+// drain holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were.
+func (r *round) drain(want status) (lacking []int, err error) {
+	if err := r.step(ask{Step: stepPoll, Hold: true}); err != nil {
+		return nil, err
+	}
+	err = r.poll(true, holdTime, func() (_ bool, err error) {
+		if lacking = r.lacking(want); len(lacking) == 0 {
+			lacking, err = r.mark(want)
+		}
+		return len(lacking) == 0, err
+	})
+	return lacking, err
+}
+
+// mark marks the tails, and returns the slots whose marks are not as wanted.
+func (r *round) mark(want status) (lacking []int, err error) {
+	if err := r.step(ask{Step: stepMark}); err != nil {
+		return nil, err
+	}
+	r.Fixed = r.Now()
+	return r.lacking(want), nil
+}

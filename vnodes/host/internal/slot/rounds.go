@@ -1,0 +1,85 @@
+package slot
+
+import (
+	"context"
+	"encoding/binary"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// LogProgress says how far a slot has applied its log.
+type LogProgress struct {
+	Last      uint64 // the index of the log's last entry
+	Unapplied uint64 // of the first whose writes the records lack; math.MaxUint64 if there is none
+	Time      uint64 // of the last entry that is applied
+	Partial   bool   // the slot is copying its leader's records, which come in the order of their keys
+}
+
+// Readable reports whether the slot has all that it has acknowledged, and would answer a coverage call at once.
+func (v *Vnode) Readable() bool {
+	if v.doubted() {
+		v.Post((*Vnode).applyDoubts)
+		return false
+	}
+	phase := v.Gate().Phase
+	return (phase == Serving || phase == Sealed) && v.begun.Load() && v.Check() == nil
+}
+
+// Fills changes whenever the slot may get records other than by Append.
+func (v *Vnode) Fills() uint32 { return v.fills.Load() }
+
+// beginFill precedes a gate that is catching up. Worker only.
+func (v *Vnode) beginFill() { v.fills.Add(1) }
+
+// A fold of this kind asks for the records that are stamped at a time or later, with tombstones. It needs no snapshot,
+// since a round follows it.
+//
+//	'S' time u64
+const foldSince = 'S'
+
+// FoldSince returns the body of such a fold.
+func FoldSince(t uint64) []byte { return binary.BigEndian.AppendUint64([]byte{foldSince}, t) }
+
+func parseFoldSince(body []byte) (t uint64, ok bool) {
+	if len(body) != 9 || body[0] != foldSince {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64(body[1:]), true
+}
+
+// A fold that finds nothing for foldSilence emits an older record, so that it is not taken for a stalled one. It reads
+// the clock once in foldSkips records.
+const (
+	foldSilence = time.Second
+	foldSkips   = 1024
+)
+
+func (v *Vnode) foldSince(ctx context.Context, since uint64, emit func(*wire.Item) error) (failed error) {
+	if err := v.Idle(ctx); err != nil { // a tail has a write just before the store does
+		return err
+	}
+	if err := v.Store.Sync(); err != nil || v.Store.MaxTime() < since {
+		return err
+	}
+	var it wire.Item
+	skipped, emitted := 0, time.Now()
+	err := v.Store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+		if r.Stamp.Time < since {
+			if skipped++; skipped%foldSkips != 0 || time.Since(emitted) < foldSilence {
+				return true
+			}
+			emitted = time.Now()
+		}
+		it = wire.Item{Key: key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}
+		if failed = ctx.Err(); failed == nil {
+			failed = emit(&it)
+		}
+		return failed == nil
+	})
+	if failed != nil {
+		return failed
+	}
+	return err
+}
