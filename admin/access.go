@@ -64,6 +64,9 @@ func need(r *http.Request, pattern string) auth.Need {
 	case "GET /v1/watch":
 		return auth.Bucket(auth.Read, cmp.Or(r.URL.Query().Get("bucket"), defaultBucket))
 
+	case "POST /v1/import":
+		return auth.Bucket(auth.Write, cmp.Or(r.URL.Query().Get("bucket"), defaultBucket))
+
 	case "GET /v1/export/{partition}":
 		if bucket := r.URL.Query().Get("bucket"); bucket != "" {
 			return auth.Bucket(auth.Read, bucket)

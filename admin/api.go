@@ -139,6 +139,7 @@ func kvRoutes(kv http.Handler) []route {
 	return []route{
 		{"", kvMount, "", kv.ServeHTTP},
 		{"GET", "/v1/ping", "?key=K: which vnode answers", kv.ServeHTTP},
+		{"POST", "/v1/import", "?bucket=B: puts the lines of an export, 8 MiB at most", kv.ServeHTTP},
 		{"PUT", "/v1/kv/{bucket}/{key}", "the body is the value", nil},
 		{"GET", "/v1/kv/{bucket}/{key}", "the value; 404 when missing", nil},
 		{"DELETE", "/v1/kv/{bucket}/{key}", "deletes the key and returns the old value", nil},

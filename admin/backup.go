@@ -35,6 +35,7 @@ type BackupView struct {
 	Services   []BackupService             `json:"services"` // by name
 	Buckets    map[string]wire.BucketProps `json:"buckets"`
 	NoHashes   bool                        `json:"no_hashes,omitempty"` // the cluster has had no exact bucket, and restores no hashes
+	Resized    time.Time                   `json:"resized,omitzero"`    // when the number of partitions last changed
 }
 
 // BackupService is a service whose records can be backed up.
@@ -81,6 +82,25 @@ func (a *api) getBackup(r *http.Request) (any, error) {
 	return view, err
 }
 
+// resizeWary is how long after a resize a caller that does not name its ring's size is taken to have begun before.
+const resizeWary = time.Hour
+
+// checkRingSize fails if r's caller counts another number of partitions than the ring has, and so would miss records.
+// It is called once the partition is being read, because from then on a resize ends the read.
+func (a *api) checkRingSize(r *http.Request) error {
+	view, err := a.node.Backup(r.Context())
+	switch of := r.URL.Query().Get("of"); {
+	case err != nil:
+		return err
+	case of != "" && of != strconv.Itoa(view.Partitions):
+		return wire.Errorf(wire.Conflict, "the ring has %d partitions now, not %s: begin the backup or export again", view.Partitions, of)
+	case of == "" && view.Time.Sub(view.Resized) < resizeWary:
+		return wire.Errorf(wire.Conflict, "the ring was resized at %s, and a backup or export from before would miss records: "+
+			"begin again with a current ringcore command or with ?of=%d, or an hour after that time", view.Resized.Format(time.RFC3339), view.Partitions)
+	}
+	return nil
+}
+
 // postBackup streams a partition's records. An error before the first byte is a problem
 // document; a later one is the last block.
 func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
@@ -98,6 +118,9 @@ func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
 	out := wire.NewBlockWriter(w)
 	begun := false
 	err = a.node.Fold(r.Context(), r.PathValue("service"), p, known, func(leaves []byte) error {
+		if err := a.checkRingSize(r); err != nil {
+			return err
+		}
 		begun = true
 		w.Header().Set("Content-Type", RecordBlocks)
 		unbuffered(w)
@@ -168,6 +191,9 @@ func (a *api) getExport(w http.ResponseWriter, r *http.Request) {
 	out, sent := bufio.NewWriterSize(w, 64<<10), time.Time{}
 	err = a.node.Export(r.Context(), p, r.URL.Query().Get("bucket"), func(line []byte) error {
 		if sent.IsZero() {
+			if err := a.checkRingSize(r); err != nil {
+				return err
+			}
 			sent = time.Now()
 		}
 		if _, err := out.Write(line); err != nil || time.Since(sent) < exportSilence {
@@ -182,6 +208,9 @@ func (a *api) getExport(w http.ResponseWriter, r *http.Request) {
 		}
 		return http.NewResponseController(w).Flush()
 	})
+	if err == nil && sent.IsZero() {
+		err = a.checkRingSize(r)
+	}
 	if err != nil && sent.IsZero() {
 		problem.Write(w, r, err)
 		return

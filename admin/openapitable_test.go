@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kvline"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -216,6 +217,10 @@ func kvOperations() []operation {
 		{
 			route:   "GET /v1/kv/{bucket}",
 			replies: []reply{{200, "A line for each item, the last one says whether that is all.", streams("application/x-ndjson", KVItem{}, KVEnd{}), nil}},
+		},
+		{
+			route: "POST /v1/import", body: text("application/x-ndjson"), replies: gives(kvline.Imported{}),
+			about: "Each line is a KVLine. All go into that bucket, whatever the lines name. A key's last line counts. One invalid line refuses all; after any other error some may have been put.",
 		},
 		{route: "DELETE /v1/kv/{bucket}", replies: gives(KVCleared{})},
 		{route: "GET /v1/buckets", replies: gives([]BucketView{})},

@@ -45,6 +45,7 @@ var (
 	service  = Param{Name: "service", About: "kv, if none is named. For any other, the bucket is empty if none is named"}
 	key      = Param{Name: "key", Needed: true}
 	member   = Param{Name: "node", About: "only this member"}
+	ringSize = Param{Name: "of", About: "the partitions of the ring, from GET /v1/backup; conflict if it has been resized since", Of: 0}
 	since    = Param{Name: "since", About: "only what is newer: a time such as 2027-01-01T00:00:00Z, or an age such as 15m", Own: true}
 
 	deferredParams = []Param{{Name: "key", About: "only the calls that are addressed to it"}, {Name: "limit", About: "1 to 10000; 100 by default", Of: 0, Own: true}}
@@ -65,6 +66,7 @@ var routes = map[string]route{
 		{Name: "limit", About: "keys on the page, 1 to 10000; 1000 by default", Of: 0, Own: true},
 		{Name: "cursor", About: "next, from the last line of the previous page", Own: true, Alike: []string{"after", "next", "continuation"}},
 	}},
+	"POST /v1/import":        {body: codec.MaxValue, params: []Param{bucket, quorumW, primaryW, sloppy, timeout}},
 	"DELETE /v1/kv/{bucket}": {params: []Param{quorumW, primaryW, sloppy, timeout}},
 	"GET /v1/ping":           {params: []Param{{Name: "key", About: "the empty key if there is none"}, bucket, timeout}},
 	"GET /v1/preflist": {params: []Param{key, bucket, service, {
@@ -80,7 +82,8 @@ var routes = map[string]route{
 	"GET /v1/parked/{service}":                   {params: deferredParams},
 	"GET /v1/vnodes":                             {params: []Param{{Name: "node", About: "name"}, {Name: "service", About: "name"}, {Name: "partition", Of: 0}}},
 	"GET /metrics":                               {params: []Param{{Name: "name[]", About: "only the metrics of that name; may be repeated", Many: true}}},
-	"GET /v1/export/{partition}":                 {params: []Param{{Name: "bucket", About: "of this bucket only; of all, if none is named"}}},
+	"GET /v1/export/{partition}":                 {params: []Param{{Name: "bucket", About: "of this bucket only; of all, if none is named"}, ringSize}},
+	"POST /v1/backup/{service}/{partition}":      {params: []Param{ringSize}},
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},

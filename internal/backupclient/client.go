@@ -91,12 +91,12 @@ func (c *Client) ReadPartitions(ctx context.Context, w *backup.Writer, m *backup
 		services = append(services, s.Name)
 	}
 	return c.eachPartition(ctx, services, m.Partitions, func(ctx context.Context, service string, p int) error {
-		return c.Retry(ctx, func() error { return c.readPartition(ctx, w, service, p) })
+		return c.Retry(ctx, func() error { return c.readPartition(ctx, w, service, p, m.Partitions) })
 	})
 }
 
-func (c *Client) readPartition(ctx context.Context, w *backup.Writer, service string, p int) error {
-	r := Request{Method: http.MethodPost, Path: partitionPath("/v1/backup", service, p), Body: w.Known(service, p)}
+func (c *Client) readPartition(ctx context.Context, w *backup.Writer, service string, p, of int) error {
+	r := Request{Method: http.MethodPost, Path: partitionPath("/v1/backup", service, p), Query: url.Values{"of": {strconv.Itoa(of)}}, Body: w.Known(service, p)}
 	var records, bytes int64
 	err := c.Send(ctx, r, func(body io.Reader) error {
 		return w.Part(service, p, body, func(n int) {

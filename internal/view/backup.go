@@ -56,6 +56,9 @@ func (v *View) Backup(context.Context) (admin.BackupView, error) {
 		ClusterID: st.ClusterID, Time: time.Now().UTC(), Version: c.Self.Version, Epoch: uint64(st.Epoch),
 		Partitions: st.Ring.Q(), Replicas: st.Ring.N, Buckets: make(map[string]wire.BucketProps), NoHashes: c.noHashes(),
 	}
+	for _, r := range st.Ring.Policy.Resizes {
+		b.Resized = time.UnixMilli(r.Time).UTC()
+	}
 	maps.Copy(b.Buckets, st.Buckets)
 	for _, svc := range st.Services() {
 		s := admin.BackupService{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), PlacedByKey: !c.Vnodes.HasPlacer(svc.Name)}
@@ -135,6 +138,7 @@ func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partit
 type restoreBatcher struct {
 	c       *Cluster
 	service string
+	ring    *ring.Ring // by which records are placed
 	group   *errgroup.Group
 	ctx     context.Context
 	batches map[ring.Partition]*restoreWrites
@@ -158,7 +162,7 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 	if !ring.ValidPartitions(of) || partition < 0 || partition >= of {
 		return done, wire.Errorf(wire.BadRequest, "there is no partition %d in a ring of %d", partition, of)
 	}
-	x := &restoreBatcher{c: c, service: service, batches: make(map[ring.Partition]*restoreWrites)}
+	x := &restoreBatcher{c: c, service: service, ring: c.Meta.Ring(), batches: make(map[ring.Partition]*restoreWrites)}
 	x.group, x.ctx = errgroup.WithContext(ctx)
 	x.group.SetLimit(restoreParallel)
 	for {
@@ -185,7 +189,7 @@ func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
 	if x.service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
 		return nil // open transactions and change feeds are not resumed
 	}
-	p, err := x.c.Vnodes.Place(x.service, it.Key, from, of, x.c.Meta.Ring().Q())
+	p, err := x.c.Vnodes.Place(x.service, it.Key, from, of, x.ring.Q())
 	if err != nil {
 		return err
 	}
@@ -221,6 +225,9 @@ func (x *restoreBatcher) flush(p ring.Partition) {
 	x.group.Go(func() error {
 		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
 		defer cancel()
+		if r := x.c.Meta.Ring(); r.Q() != x.ring.Q() || r.Paused() {
+			return wire.Errorf(wire.Conflict, "the ring is being resized: send the records again")
+		}
 		return x.c.Router.Restore(ctx, x.service, b.bucket, p, body)
 	})
 }
@@ -228,8 +235,18 @@ func (x *restoreBatcher) flush(p ring.Partition) {
 // Export emits a partition's keys and values. The node decodes them, so that clients need not know
 // the storage format.
 func (v *View) Export(ctx context.Context, partition int, bucket string, emit func(line []byte) error) error {
-	begun := time.Now()
-	return v.Fold(ctx, codec.Service, partition, nil, func([]byte) error { return nil }, func(it *wire.Item) error {
+	c, err := v.backupCluster()
+	if err != nil {
+		return err
+	}
+	if partition < 0 || partition >= c.Meta.Ring().Q() {
+		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
+	}
+	begun, fold := time.Now(), host.FoldRecords(new(storage.AllLeaves()), nil)
+	if bucket != "" && c.Meta.State().Common(metadata.MetadataCapability) >= metadata.ElasticVersion {
+		fold = host.FoldPrefix(codec.RecordKey(bucket, nil))
+	}
+	return c.Router.Fold(ctx, codec.Service, ring.Partition(partition), fold, func(it *wire.Item) error {
 		line, ok, err := codec.LineOf(it, begun)
 		if err != nil {
 			return err

@@ -119,6 +119,10 @@ func FoldRecords(leaves *storage.Leaves, rest *storage.Tree) []byte {
 	return body
 }
 
+// FoldPrefix is the body of a fold whose items are a partition's records that begin with prefix. All members must
+// have version 6 of the metadata.
+func FoldPrefix(prefix []byte) []byte { return append([]byte{service.FoldPrefix}, prefix...) }
+
 // HasPlacer reports whether a service of this node is a vnodes.Placer.
 func (m *Manager) HasPlacer(service string) (ok bool) {
 	if svc := m.env.Services[wire.ServiceID(service)]; svc != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// HTTPHandler serves /v1/kv/ and /v1/ping. Keys and buckets are one segment of
+// HTTPHandler serves /v1/kv/, /v1/import and /v1/ping. Keys and buckets are one segment of
 // the path each and may hold any bytes, percent-encoded, slashes too.
 func (k *KV) HTTPHandler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -32,6 +32,7 @@ func (k *KV) HTTPHandler() http.Handler {
 var httpRoutes = map[string]map[string]func(*KV, http.ResponseWriter, *http.Request, Options) error{
 	"/v1/kv/{bucket}/{key}": {http.MethodGet: (*KV).httpGet, http.MethodPut: (*KV).httpPut, http.MethodDelete: (*KV).httpDelete},
 	"/v1/kv/{bucket}":       {http.MethodGet: (*KV).httpList, http.MethodDelete: (*KV).httpClear},
+	"/v1/import":            {http.MethodPost: (*KV).httpImport},
 	"/v1/ping":              {http.MethodGet: (*KV).httpPing},
 }
 
@@ -39,7 +40,9 @@ var httpRoutes = map[string]map[string]func(*KV, http.ResponseWriter, *http.Requ
 // not do: it takes a segment that is an encoded slash for the end of the path.
 func (k *KV) serveHTTP(w http.ResponseWriter, r *http.Request) error {
 	path := r.URL.EscapedPath()
-	if path != "/v1/ping" {
+	if path == "/v1/import" {
+		r.SetPathValue("bucket", cmp.Or(r.URL.Query().Get("bucket"), codec.DefaultBucket))
+	} else if path != "/v1/ping" {
 		p, err := request.ParseKVPath(r)
 		if err != nil {
 			return err
@@ -57,7 +60,10 @@ func (k *KV) serveHTTP(w http.ResponseWriter, r *http.Request) error {
 	}
 	operation, ok := httpRoutes[path][method]
 	if !ok {
-		methods := append(slices.Collect(maps.Keys(httpRoutes[path])), http.MethodHead)
+		methods := slices.Collect(maps.Keys(httpRoutes[path]))
+		if slices.Contains(methods, http.MethodGet) {
+			methods = append(methods, http.MethodHead)
+		}
 		slices.Sort(methods)
 		return problem.NotAllowed(r, strings.Join(methods, ", "))
 	}
@@ -95,15 +101,20 @@ func (k *KV) httpGet(w http.ResponseWriter, r *http.Request, o Options) error {
 	return writeObject(w, &obj)
 }
 
-func (k *KV) httpPut(w http.ResponseWriter, r *http.Request, o Options) error {
+// readValue reads a body of up to the size of a value.
+func readValue(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, codec.MaxValue))
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
-	_, refused := errors.AsType[*wire.Error](err)
-	switch {
-	case tooLarge, refused:
+	if _, refused := errors.AsType[*wire.Error](err); err != nil && !tooLarge && !refused {
+		return nil, wire.Errorf(wire.BadRequest, "read the value: %v", err)
+	}
+	return value, err
+}
+
+func (k *KV) httpPut(w http.ResponseWriter, r *http.Request, o Options) error {
+	value, err := readValue(w, r)
+	if err != nil {
 		return err
-	case err != nil:
-		return wire.Errorf(wire.BadRequest, "read the value: %v", err)
 	}
 	if value, o.hash, err = k.typedValue(r, value); err != nil {
 		return err

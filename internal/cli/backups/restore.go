@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"time"
@@ -173,6 +174,7 @@ func checkEmpty(ctx context.Context, api *base.APIClient, view *admin.BackupView
 	for _, service := range services {
 		for part := range view.Partitions {
 			r := base.Request{Method: http.MethodPost, Path: "/v1/backup/" + base.Segment(service) + "/" + strconv.Itoa(part), Body: new(storage.Tree).Append(nil)}
+			r.Query = url.Values{"of": {strconv.Itoa(view.Partitions)}}
 			refuse := func(body io.Reader) error { return refuseRecords(service, wire.NewBlockReader(body)) }
 			if err := base.Retry(ctx, func() error { return api.Follow(ctx, r, refuse) }); err != nil {
 				return err

@@ -61,6 +61,7 @@ base64-encoded. Output goes to stdout, or to FILE, which appears only when it is
 // exporting is an export under way.
 type exporting struct {
 	bucket string // all if empty
+	of     string // the ring's number of partitions
 	p      *base.Progress
 
 	mu  sync.Mutex // held to write a line
@@ -91,7 +92,7 @@ func (a *app) export(ctx context.Context, x *exporting) error {
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil {
 		return err
 	}
-	x.p = a.NewProgress("export", view.Partitions)
+	x.of, x.p = strconv.Itoa(view.Partitions), a.NewProgress("export", view.Partitions)
 	defer x.p.End()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(4)
@@ -132,9 +133,9 @@ func (x *exporting) part(ctx context.Context, api *base.APIClient, part int) err
 
 // lines has a node write a partition's lines.
 func (x *exporting) lines(ctx context.Context, api *base.APIClient, part int, emit func(line []byte) error) error {
-	r := base.Request{Method: http.MethodGet, Path: "/v1/export/" + strconv.Itoa(part)}
+	r := base.Request{Method: http.MethodGet, Path: "/v1/export/" + strconv.Itoa(part), Query: url.Values{"of": {x.of}}}
 	if x.bucket != "" {
-		r.Query = url.Values{"bucket": {x.bucket}}
+		r.Query.Set("bucket", x.bucket)
 	}
 	return api.Follow(ctx, r, func(body io.Reader) error {
 		in := document.NewLines(body, codec.MaxLine)

@@ -21,6 +21,7 @@ type sample struct {
 	elapsed, p50, p99 time.Duration
 	cpu               time.Duration // of the servers
 	own               time.Duration // CPU of the load
+	child             time.Duration // CPU of a load that is another program
 	others            float64       // the share of the machine that neither load nor servers used
 }
 
@@ -87,7 +88,7 @@ func (s side) measure(ctx context.Context, d time.Duration) (sample, error) {
 		return r, fmt.Errorf("%s: %w", filepath.Base(s.servers.dir), err)
 	}
 	after, err := usage(s.servers.procs)
-	r.cpu, r.own = after.servers-before.servers, after.own-before.own
+	r.cpu, r.own = after.servers-before.servers, after.own-before.own+r.child
 	r.others = float64(after.busy-before.busy-r.own-r.cpu) / float64(after.all-before.all)
 	return r, err
 }

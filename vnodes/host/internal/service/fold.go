@@ -15,11 +15,13 @@ import (
 //	'T' tree            in which leaves does this copy differ from a copy with that tree: one item
 //	'R' leaves          the records in these leaves
 //	'R' leaves | tree   the same, if in all others it equals a copy with that tree, at the same moment; else CONFLICT
+//	'K' prefix          the records whose keys begin with it
 //
 // Replicas' answers merge to the union of the leaves, or to the merged records.
 const (
 	FoldDiffer  = 'T'
 	FoldRecords = 'R'
+	FoldPrefix  = 'K'
 )
 
 // mergeFold merges what two copies have answered to a fold.

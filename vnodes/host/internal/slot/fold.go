@@ -45,16 +45,18 @@ func (v *Vnode) fold(ctx context.Context, c *wire.CoverCall, emit func(*wire.Ite
 				return wire.Errorf(wire.BadRequest, "a hash tree of %d bytes", len(body))
 			}
 		}
-		if len(c.After) > 0 {
-			return wire.Errorf(wire.BadRequest, "records of one moment are not read in pieces")
-		}
-		return v.foldSnapshot(ctx, snap, emit)
+		return v.foldSnapshot(ctx, c, snap, emit)
+	case service.FoldPrefix:
+		return v.foldSnapshot(ctx, c, &snapshot{v: v, had: make(map[string]*vnodes.Record), leaves: storage.AllLeaves(), prefix: body}, emit)
 	}
 	return wire.Errorf(wire.NotSupported, "a fold of kind %q is of another version", question)
 }
 
 // foldSnapshot emits the snapshot's records.
-func (v *Vnode) foldSnapshot(ctx context.Context, snap *snapshot, emit func(*wire.Item) error) error {
+func (v *Vnode) foldSnapshot(ctx context.Context, c *wire.CoverCall, snap *snapshot, emit func(*wire.Item) error) error {
+	if len(c.After) > 0 {
+		return wire.Errorf(wire.BadRequest, "records of one moment are not read in pieces")
+	}
 	defer snap.end()
 	if err := v.Await(ctx, snap.begin); err != nil {
 		return err
@@ -66,8 +68,8 @@ func (v *Vnode) foldSnapshot(ctx context.Context, snap *snapshot, emit func(*wir
 		return err
 	}
 	var failed error
-	err := v.Store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
-		if failed = ctx.Err(); failed != nil {
+	err := v.Store.Ascend(snap.prefix, func(key []byte, r vnodes.Record) bool {
+		if failed = ctx.Err(); failed != nil || !bytes.HasPrefix(key, snap.prefix) {
 			return false
 		}
 		if !snap.leaves.Holds(key) {
@@ -96,6 +98,7 @@ const maxSnapshotBytes = 64 << 20
 type snapshot struct {
 	v      *Vnode
 	leaves storage.Leaves
+	prefix []byte        // of the keys
 	rest   *storage.Tree // what all other leaves must be; nil for anything
 
 	mu    sync.Mutex                // held for a few instructions, and while a record is read that is about to be replaced
@@ -148,7 +151,7 @@ func (snap *snapshot) keep(writes []storage.Write) bool {
 	}
 	for i := range writes {
 		key := writes[i].Key
-		if _, kept := snap.had[string(key)]; kept || bytes.Compare(key, snap.at) <= 0 || !snap.leaves.Holds(key) {
+		if _, kept := snap.had[string(key)]; kept || bytes.Compare(key, snap.at) <= 0 || !bytes.HasPrefix(key, snap.prefix) || !snap.leaves.Holds(key) {
 			continue
 		}
 		old, ok, err := snap.v.Store.Latest(key)
