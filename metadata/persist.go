@@ -77,25 +77,33 @@ func saveState(dir string, e *encodedState) error {
 // persist writes each newest State to state.json until the Store closes, then once
 // more. States that come while one is being written are coalesced.
 func (s *Store) persist() {
-	written := s.loaded
 	for more := true; more; {
 		select {
 		case <-s.wake:
 		case <-s.ctx.Done():
 			more = false
 		}
-		e := s.encodings()
-		if e.state.Epoch == written {
-			continue
-		}
 		pause := persistPause
-		if err := saveState(s.cfg.Dir, e); err != nil {
-			s.log.Error("state not saved", "epoch", e.state.Epoch, "err", err)
+		if err := s.Persist(); err != nil {
+			s.log.Error("state not saved", "epoch", s.State().Epoch, "err", err)
 			pause = persistRetry
 			system.Wake(s.wake)
-		} else {
-			written = e.state.Epoch
 		}
 		system.Sleep(s.ctx, pause) // not at all when closing
 	}
+}
+
+// Persist returns when a restart would begin with the present State, or a newer one.
+func (s *Store) Persist() error {
+	s.saving.Lock()
+	defer s.saving.Unlock()
+	e := s.encodings()
+	if e.state.Epoch == s.saved {
+		return nil
+	}
+	if err := saveState(s.cfg.Dir, e); err != nil {
+		return err
+	}
+	s.saved = e.state.Epoch
+	return nil
 }

@@ -20,15 +20,17 @@ import (
 // Store is a node's copy of the metadata. It forwards proposals to the leader and is safe for concurrent
 // use.
 type Store struct {
-	cfg    Config
-	waits  waits
-	self   ring.NodeID
-	log    *slog.Logger
-	home   *raftHome
-	run    atomic.Pointer[raftNode] // the current run of raft; see Store.raft
-	loaded ring.Epoch               // of the state.json found when opened
-	wake   chan struct{}            // one slot: there is a newer State to persist
+	cfg   Config
+	waits waits
+	self  ring.NodeID
+	log   *slog.Logger
+	home  *raftHome
+	run   atomic.Pointer[raftNode] // the current run of raft; see Store.raft
+	wake  chan struct{}            // one slot: there is a newer State to persist
 	failpoints
+
+	saving system.LongLock // held to write state.json
+	saved  ring.Epoch      // of that file
 
 	current   atomic.Pointer[State] // newest seen; written under mu
 	cache     atomic.Pointer[encodedState]
@@ -70,7 +72,7 @@ func Open(cfg Config, first *State) (*Store, error) {
 	}
 	s := &Store{
 		cfg: cfg, waits: cfg.Timing.waits(), self: cfg.Self.ID, log: cfg.Logger.With("component", "metadata"),
-		loaded: loaded, wake: make(chan struct{}, 1), changed: make(chan struct{}), fetching: make(chan struct{}, 1), failed: make(chan struct{}),
+		saved: loaded, wake: make(chan struct{}, 1), changed: make(chan struct{}), fetching: make(chan struct{}, 1), failed: make(chan struct{}),
 	}
 	s.announcing = make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -11,7 +11,7 @@
 // The work is done by packages under internal. Each imports only those of the rows below it:
 //
 //	exact, handoff, hints, repair,  the parts; none imports another
-//	deferred
+//	deferred, split
 //	transfer                        streams and jobs that carry records between nodes
 //	slot                            the table of slots, and the vnodes with their workers
 //	hidden                          the toolkit's own records: timers, messages, tasks
@@ -19,7 +19,7 @@
 //	service, journal, clock         a service's code; durable notes; stamps
 //
 // A part states what it needs of the others as an interface of its own, and [Manager] connects them in compose. This
-// package keeps what involves several parts: installing a ring, converting slots, removing services, and status.
+// package keeps what involves several parts: installing a ring, converting slots, resizing, removing services, and status.
 //
 // To follow a request, start at [Manager.Dispatch]; to follow a stream, at [Manager.ServeStream].
 //

@@ -84,8 +84,10 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	}
 	e.Clock.ObserveTrusted(highest)                      // no write may be stamped below a GC watermark
 	if old.Epoch == 0 && len(e.Transfers.Others()) > 0 { // this node may have missed something
-		m.repair.AfterRestart(r)
-		m.hints.WaitAfterRestart(r)
+		if !e.Successor {
+			m.repair.AfterRestart(r)
+		}
+		m.hints.WaitAfterRestart(r, e.Successor)
 	}
 	var changed []ring.Partition
 	recounted := old.N != r.N || !maps.Equal(old.Policy.Services, r.Policy.Services) // these raise no gen

@@ -33,6 +33,8 @@ type Env struct {
 	Transfers Transfers
 	Services  map[uint32]*service.Service
 
+	Successor    bool     // it has come from OpenNext, so the node has not been away
+	base         string   // Config.Dir as it was given; see DirOf
 	filesAtStart []string // the slot files in the journal, sorted
 
 	Journal *journal.Journal
@@ -49,13 +51,19 @@ type Env struct {
 }
 
 // Open fills in the defaults of cfg, checks its services and opens the files.
-func Open(cfg Config) (*Env, error) {
+func Open(cfg Config) (*Env, error) { return open(cfg, cfg.Rings.Ring()) }
+
+// open is Open for the rings of the size of r.
+func open(cfg Config, r *ring.Ring) (*Env, error) {
 	cfg = cfg.withDefaults()
 	if _, err := strconv.ParseUint(string(cfg.Node), 16, 64); err != nil {
 		return nil, fmt.Errorf("node id %q: must be 16 hexadecimal digits", cfg.Node)
 	}
+	base, rings := cfg.Dir, &sizedRings{Rings: cfg.Rings}
+	rings.last.Store(r)
+	cfg.Dir = DirOf(base, r)
 	e := &Env{
-		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: cfg.Rings, Transfers: cfg.Transfers,
+		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
 	}
 	if err := e.register(cfg.Services); err != nil {

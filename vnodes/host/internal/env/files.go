@@ -195,6 +195,8 @@ func (e *Env) CollectBelow(id storage.Identity) uint64 {
 	switch {
 	case id.For != "":
 		return 0
+	case e.Rings.Ring().Splitting():
+		return 0 // a child may have the value, until the tail brings the tombstone
 	case e.Moving(ring.Partition(id.Partition)):
 		return 0 // a handoff's digests include tombstones
 	case e.Transfers.Alone():

@@ -214,7 +214,7 @@ func (ls *logStore) take(id service.VnodeID) (_ *storedLog, _ *journal.LogState,
 // replace durably sets the state of a slot whose vnode is not running.
 func (ls *logStore) replace(svc *service.Service, p ring.Partition, state *journal.LogState, stopped time.Time) error {
 	id := svc.Slot(p)
-	if !ls.has(id) && state.Term == 0 && (!UsesLog(ls.Env, svc) || ls.lost == (state.Memory == consensus.Lost)) {
+	if !ls.has(id) && state.Term == 0 && state.Applied.Time == 0 && (!UsesLog(ls.Env, svc) || ls.lost == (state.Memory == consensus.Lost)) {
 		return nil // it would begin like this anyway
 	}
 	done := make(chan error, 1)

@@ -78,14 +78,14 @@ func (hw *waiter) SinceRestart(id service.VnodeID) bool {
 }
 
 // WaitAfterRestart makes all of this node's slots wait for hints. It is called once, before the first ring is
-// installed.
-func (hw *waiter) WaitAfterRestart(r *ring.Ring) {
+// installed. After a resize the node has not been away, and only slots with one replica wait: it may have been paused.
+func (hw *waiter) WaitAfterRestart(r *ring.Ring, resized bool) {
 	hw.mu.Lock()
 	defer hw.mu.Unlock()
 	hw.doubts++
 	for _, svc := range hw.Services {
 		for p := range ring.Partition(r.Q()) {
-			if svc.PlacedOn(r, p, hw.Node) {
+			if svc.PlacedOn(r, p, hw.Node) && (!resized || svc.ReadsOneSlot(r)) {
 				hw.setWait(svc.Slot(p), wait{since: hw.doubts, begun: time.Now(), all: true})
 			}
 		}

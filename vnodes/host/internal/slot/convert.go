@@ -53,3 +53,11 @@ func (v *Vnode) Merged() bool {
 	oldest, pending := policy.Pending[v.env.Node]
 	return !pending || policy.Promoted < oldest || policy.Promoted <= v.table.ConvertedTo(v.Service, v.ID.Partition)
 }
+
+var errResizing = wire.Errorf(wire.Busy, "the ring is being resized")
+
+// pausedFor reports whether a resize refuses op. Effects pass until the seal, since their commands have run.
+func (v *Vnode) pausedFor(op wire.Op) bool {
+	phase := v.env.Rings.Ring().Policy.Split.Phase
+	return op == wire.OpCommand && phase >= ring.Paused || op == wire.OpEffect && phase == ring.Sealed
+}

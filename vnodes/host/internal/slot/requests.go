@@ -34,6 +34,8 @@ func (v *Vnode) serve(r *wire.Request, g *Gate) {
 	case v.refused(r):
 	case r.Call.Imports():
 		v.importRecords(r)
+	case v.pausedFor(r.Op):
+		v.env.FailErr(r, errResizing)
 	case v.wrongMode(g, r):
 		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
 	case v.converting(r):

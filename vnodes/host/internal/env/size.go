@@ -1,0 +1,144 @@
+package env
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/storage"
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
+)
+
+// An Env lives with one number of partitions. A resize opens a second one, with a directory of its own, and neither
+// ever sees a ring or a transfer of the other's size.
+
+// DirOf is the directory of the vnodes under ring r. base is that of a cluster that was never resized.
+func DirOf(base string, r *ring.Ring) string {
+	if r.Resized() == 0 {
+		return base
+	}
+	return base + "-" + strconv.Itoa(r.Q())
+}
+
+// sizedRings is the newest ring of one size.
+type sizedRings struct {
+	Rings
+	last atomic.Pointer[ring.Ring]
+}
+
+func (s *sizedRings) Ring() *ring.Ring {
+	last, r := s.last.Load(), s.Rings.Ring()
+	if r.Q() != last.Q() {
+		return last
+	}
+	if r != last {
+		s.last.CompareAndSwap(last, r)
+	}
+	return r
+}
+
+// sizedTransfers has no sessions while the ring is of another size.
+type sizedTransfers struct {
+	Transfers
+	rings Rings
+	q     int
+}
+
+func (s sizedTransfers) Sessions() []journal.Session {
+	if all := s.Transfers.Sessions(); s.rings.Ring().Q() == s.q {
+		return all
+	}
+	return nil
+}
+
+// OpenNext opens an empty Env for the ring that the resize of r leads to. openFiles is as in Config.
+func (e *Env) OpenNext(r *ring.Ring, openFiles int) (*Env, error) {
+	future := r.Divided(r.Epoch, 0)
+	future.Policy.Split = ring.Split{To: future.Q(), Phase: ring.Sealed} // its tombstones stay
+	cfg := e.Config
+	cfg.Dir, cfg.Fresh, cfg.OpenFiles = e.base, true, openFiles
+	if err := e.removeDir(DirOf(e.base, future)); err != nil {
+		return nil, err
+	}
+	next, err := open(cfg, future)
+	if err != nil {
+		return nil, err
+	}
+	next.Successor = true
+	// The switch waits until no member has hints, so there are no leases to know of.
+	changes := []storage.Change{{Key: journal.NewcomerKey}, storage.Raise(journal.RemovedKey, e.Journal.Uint64(journal.RemovedKey))}
+	for _, svc := range e.Services {
+		changes = append(changes, storage.Change{Key: journal.ReplicasPrefix + svc.Name, Value: []byte(strconv.Itoa(svc.N))})
+		next.Services[svc.ID].N = svc.N
+	}
+	if err := <-next.Journal.Apply(changes...); err != nil {
+		next.Stop()
+		return nil, errors.Join(err, next.Close())
+	}
+	return next, nil
+}
+
+// RemoveOtherSizes deletes the directories of all other numbers of partitions. None may be open.
+func (e *Env) RemoveOtherSizes() error {
+	r := e.Rings.Ring()
+	if err := e.Journal.PinEpoch(r.Resized()); err != nil {
+		return err
+	}
+	dirs := []string{e.base}
+	for q := ring.MinPartitions; q <= ring.MaxPartitions; q *= 2 {
+		dirs = append(dirs, e.base+"-"+strconv.Itoa(q))
+	}
+	var errs []error
+	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == e.Config.Dir }) {
+		if held, _ := journal.ReadEpoch(filepath.Join(dir, journal.File)); held <= r.Epoch { // else the metadata is an old copy
+			errs = append(errs, e.removeDir(dir))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Files are freed in steps, because freeing a large one at once stalls the syncs of the commit log.
+const (
+	freeStep  = 8 << 20
+	freePause = 4 * time.Millisecond
+)
+
+// removeDir deletes dir with all that is in it.
+func (e *Env) removeDir(dir string) error {
+	if _, err := os.Stat(dir); e.Config.Memory || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	files := e.Config.Files
+	if files == nil {
+		files = vfs.OS{}
+	}
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		if info, err := entry.Info(); err == nil {
+			for size := info.Size() - freeStep; size > 0 && os.Truncate(path, size) == nil; size -= freeStep {
+				if !system.Sleep(e.Ctx, freePause) {
+					return e.Ctx.Err()
+				}
+			}
+		}
+		return files.Remove(path)
+	})
+	if err == nil {
+		err = errors.Join(os.RemoveAll(dir), files.SyncDir(filepath.Dir(dir)))
+	}
+	if err != nil {
+		return fmt.Errorf("delete %s: %w", dir, err)
+	}
+	return nil
+}

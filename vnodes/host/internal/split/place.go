@@ -1,0 +1,68 @@
+package split
+
+import (
+	"fmt"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
+
+// Rule places the records of one slot in a ring of To partitions.
+type Rule struct {
+	Service   *service.Service
+	Ring      *ring.Ring // of the slot
+	Partition ring.Partition
+	To        int
+}
+
+// Results of Rule.Place that are no child's index.
+const (
+	All  = -1
+	None = -2
+)
+
+// Place returns the index, in ring.Partition.Children, of the child that gets a record, and its key there. It fails if
+// the record's key belongs to another partition.
+func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			err = fmt.Errorf("service %s cannot place its record %.80q: %w: %v", u.Service.Name, key, service.ErrPanicked, why)
+		}
+	}()
+	var p ring.Partition
+	if u.Service.Plain && hidden.Is(key) {
+		if p, placed = hidden.Place(key, u.Partition, u.Ring.Q(), u.Ring, u.To); placed == nil {
+			return None, nil, nil
+		}
+	} else {
+		bucket, addressed, share := u.address(key, r)
+		switch share {
+		case vnodes.ToAll:
+			return All, key, nil
+		case vnodes.ToNone:
+			return None, nil, nil
+		}
+		p, placed = ring.Locate(u.Ring.Position(bucket, addressed), u.To), key
+	}
+	switch {
+	case p.Parent(u.To, u.Ring.Q()) == u.Partition:
+		return (int(p) + u.To - 1) % (u.To / u.Ring.Q()), placed, nil
+	case r.Deleted(): // no child can have a value under this key
+		return None, nil, nil
+	}
+	return None, nil, fmt.Errorf("service %s cannot be split: its record %.80q is in partition %d, and its key belongs elsewhere; "+
+		"let the service implement Placer or Splitter", u.Service.Name, key, u.Partition)
+}
+
+func (u *Rule) address(key []byte, r vnodes.Record) (bucket string, addressed []byte, share vnodes.Share) {
+	switch proto := u.Service.Proto.(type) {
+	case vnodes.Splitter:
+		return proto.Split(key, r)
+	case vnodes.Placer:
+		bucket, addressed = proto.Place(key)
+		return bucket, addressed, vnodes.ToAddressed
+	}
+	return "", key, vnodes.ToAddressed
+}
