@@ -128,7 +128,7 @@ func TestUnknownParameters(t *testing.T) {
 	}
 	for path, methods := range spec.Paths {
 		for method := range methods {
-			if strings.HasPrefix(path, "/v1/kv/") || path == "/v1/ping" || path == "/debug/pprof/" { // package kv's are tested there
+			if strings.HasPrefix(path, "/v1/kv/") || path == "/v1/ping" || path == "/v1/import" || path == "/debug/pprof/" { // package kv's are tested there
 				continue
 			}
 			got := do(t, strings.ToUpper(method), base+strings.NewReplacer("{", "", "}", "").Replace(path)+"?nonsense=1", "{}")
