@@ -54,6 +54,9 @@ const (
 	opGossipUse  = "gossip-use"  // ... encrypts
 	opGossipDrop = "gossip-drop" // ... is the only one
 
+	opPlacing = "placing" // members open no unused slots
+	opPlace   = "place"   // unused partitions take their target lists
+
 	opRegister  = "register"  // the first replica counts of services
 	opConverted = "converted" // a node's slots follow the newest policy
 
@@ -110,9 +113,11 @@ type Command struct {
 	Key     []byte             `json:"key,omitempty"`     // gossip-add, gossip-use, gossip-drop
 
 	Services map[string]int `json:"services,omitempty"` // register
-	Standby  *StandbyChange `json:"standby,omitempty"`  // restore, import, imported, demote, ask-promotion, promote
-	Archive  *Archive       `json:"archive,omitempty"`  // begin-archive, archived, end-archive
-	Sum      uint64         `json:"sum,omitempty"`      // resize-done
+
+	Partitions []ring.Partition `json:"partitions,omitempty"` // place; Basis is Policy.Placing
+	Standby    *StandbyChange   `json:"standby,omitempty"`    // restore, import, imported, demote, ask-promotion, promote
+	Archive    *Archive         `json:"archive,omitempty"`    // begin-archive, archived, end-archive
+	Sum        uint64           `json:"sum,omitempty"`        // resize-done
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that
@@ -198,6 +203,8 @@ func (c *Command) version() int {
 		return 2
 	case opUserAdd, opUserRotate, opUserRemove, opNodeKey, opUseToken, opGossipAdd, opGossipUse, opGossipDrop:
 		return 3
+	case opPlacing, opPlace:
+		return ElasticVersion
 	case opRegister, opConverted:
 		return PolicyVersion
 	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote, opResizeDone, opResizeRetry, opResizeCancel:

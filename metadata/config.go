@@ -29,6 +29,10 @@ type Config struct {
 	Up     func(ring.NodeID) bool // whether a node can probably be reached; all can if nil
 	Mutual func(ring.NodeID) bool // whether it can also connect to this one; Up if nil
 
+	// Used asks the members that are up which partitions they have used, under a ring as new as st's, and returns the
+	// answers within seconds. Without it all partitions move by transfers.
+	Used func(ctx context.Context, st *State) map[ring.NodeID][]ring.Partition
+
 	// VoterPatience is for how long a voter may be silent before another member votes in
 	// its place, if one can and the other voters are a majority: 30 s if zero, for ever
 	// if negative. It stays a member, and keeps what it owns.
@@ -102,6 +106,9 @@ func (t Timing) waits() waits {
 func (c Config) withDefaults() Config {
 	if c.Up == nil {
 		c.Up = func(ring.NodeID) bool { return true }
+	}
+	if c.Used == nil {
+		c.Used = func(context.Context, *State) map[ring.NodeID][]ring.Partition { return nil }
 	}
 	if c.Mutual == nil {
 		c.Mutual = c.Up

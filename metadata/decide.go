@@ -12,6 +12,8 @@ type view struct {
 	stalled func(*Transfer) bool // a node that it needs has been away for too long
 	session func() string        // draws a fresh session id
 
+	placing bool // no transfer is to begin; see placeUnused
+
 	services []Service // State.Services; set by decide
 }
 
@@ -45,7 +47,7 @@ func decide(s *State, v view) []Command {
 			cs = append(cs, Abort(t, "a node that it needs is down"))
 		}
 	}
-	if s.Target == nil {
+	if s.Target == nil || v.placing {
 		return cs
 	}
 	begin, idle := begins(s, v)

@@ -19,6 +19,7 @@ func (s *Store) lead() {
 	tick := time.NewTimer(system.UntilTick(s.waits.tick))
 	defer tick.Stop()
 	stalled := overdue[string]{patience: s.waits.stalled}
+	var placer placer
 	var caughtUp *raftNode // the run of raft that leads, when all that earlier leaders committed is applied here
 	for {
 		changed, run := s.Changed(), s.raft()
@@ -33,11 +34,13 @@ func (s *Store) lead() {
 			}
 			s.leading.Store(caughtUp == run)
 		default:
+			placing := s.placeUnused(&placer)
 			stalled.observe(s.State().blockedTransfers(s.cfg.Up), time.Now())
 			s.proposeAll(decide(s.State(), view{
 				up:      s.cfg.Up,
 				stalled: func(t *Transfer) bool { return stalled.is(t.ID) },
 				session: func() string { return randomHex(8) },
+				placing: placing,
 			}))
 			s.proposeAll(s.State().adoptions(s.cfg.Capabilities))
 			s.proposeAll(s.State().endAbandonedArchive(time.Now()))

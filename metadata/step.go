@@ -82,6 +82,10 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.commit(c)
 	case opAbort:
 		return s.abort(c)
+	case opPlacing:
+		return s.beginPlacing()
+	case opPlace:
+		return s.place(c.Basis, c.Partitions)
 	case opSettle:
 		return s.settle()
 	case opFloor:

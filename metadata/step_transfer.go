@@ -92,7 +92,7 @@ func (s *State) begin(ts []Transfer, at int64) (bool, error) {
 
 // mayBegin reports whether t is the next step of its partition under a fresh id.
 func (s *State) mayBegin(t *Transfer) bool {
-	if t.ID == "" || s.Target == nil || s.Resize != nil || int(t.Partition) >= s.Ring.Q() {
+	if t.ID == "" || s.Target == nil || s.Ring.Policy.Placing != 0 || s.Resize != nil || int(t.Partition) >= s.Ring.Q() {
 		return false
 	}
 	if _, used := s.Outcome(t.ID); used {

@@ -198,6 +198,7 @@ func (c *conn) put(p []byte) int {
 	n := min(len(p), connBuffer-c.unread)
 	if n > 0 {
 		c.unread += n
+		c.process.machine.sent.add(n)
 		c.out = append(c.out, segment{data: bytes.Clone(p[:n])})
 		c.transmit()
 	}

@@ -30,6 +30,7 @@ type Machine struct {
 	stutter  *time.Timer   // of its next pause or run; nil unless it stutters
 	changed  chan struct{} // closed and replaced when paused, disk or process changes
 	nextPort uint16
+	sent     Traffic
 	conns    map[*conn]struct{} // ends of connections, while they may have something to send or receive
 }
 
@@ -44,6 +45,18 @@ func (m *Machine) Dir() string {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
 	return m.dir
+}
+
+// Traffic counts writes to sockets.
+type Traffic struct{ Writes, Bytes int }
+
+func (t *Traffic) add(bytes int) { t.Writes, t.Bytes = t.Writes+1, t.Bytes+bytes }
+
+// Sent returns what the machine's processes have written to their sockets.
+func (m *Machine) Sent() Traffic {
+	m.world.mu.Lock()
+	defer m.world.mu.Unlock()
+	return m.sent
 }
 
 // Now reads the machine's wall clock.

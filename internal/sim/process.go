@@ -282,6 +282,7 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	if c.closed {
 		return 0, net.ErrClosed
 	}
+	from.sent.add(len(p))
 	to := w.machines[dest.Addr().Unmap()]
 	if to == nil || to.process == nil || from.paused || to.paused || w.drops(from, to, from) || w.loses(from, to) {
 		return len(p), nil

@@ -24,13 +24,14 @@ const (
 
 // question is the JSON body of OpObserve.
 type question struct {
-	What    string    `json:"what"`
-	Since   time.Time `json:"since,omitzero"`    // history
-	Limit   int       `json:"limit,omitempty"`   // log
-	On      bool      `json:"on,omitempty"`      // drain
-	Digest  string    `json:"digest,omitempty"`  // events: that of the caller's log
-	Service string    `json:"service,omitempty"` // activity
-	Events  *eventLog `json:"events,omitempty"`  // record
+	What    string     `json:"what"`
+	Since   time.Time  `json:"since,omitzero"`    // history
+	Limit   int        `json:"limit,omitempty"`   // log
+	On      bool       `json:"on,omitempty"`      // drain
+	Digest  string     `json:"digest,omitempty"`  // events: that of the caller's log
+	Service string     `json:"service,omitempty"` // activity
+	Events  *eventLog  `json:"events,omitempty"`  // record
+	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used
 }
 
 // Observe starts the tasks that keep c's history and event log, in dir, and that publish progress.
@@ -55,6 +56,8 @@ func (v *View) answerQuestion(ctx context.Context, c *Cluster, body []byte) (any
 		return c.history.since(q.Since), nil
 	case "traffic":
 		return c.ownTraffic(), nil
+	case "used":
+		return c.Vnodes.Used(ctx, q.Epoch)
 	case "pace":
 		return c.Pace(), nil
 	case "activity":

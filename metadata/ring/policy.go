@@ -21,6 +21,11 @@ type Policy struct {
 	Restores []string `json:"restores,omitempty"` // the services that Restoring concerns; all if empty
 	Promoted Epoch    `json:"promoted,omitempty"` // of a promotion, until all nodes have merged their replicas for it
 
+	// Unused partitions take their new places without transfers. Placing is the epoch since which nodes open no slot
+	// that is unused, or 0. Placed is the epoch at which lists were last replaced that way.
+	Placing Epoch `json:"placing,omitempty"`
+	Placed  Epoch `json:"placed,omitempty"`
+
 	// While slots are converted to a new policy, Changed is the epoch of the newest change. Pending lists the
 	// nodes that are not done, each with the epoch of the oldest change that it has yet to apply.
 	Changed Epoch            `json:"changed,omitempty"`
@@ -100,6 +105,7 @@ type Mode struct {
 // Equal reports whether p and o are the same policy.
 func (p *Policy) Equal(o *Policy) bool {
 	return p.HashTags == o.HashTags && p.Default == o.Default && p.Changed == o.Changed && slices.Equal(p.Resizes, o.Resizes) &&
+		p.Placing == o.Placing && p.Placed == o.Placed &&
 		p.Role == o.Role && p.Promoted == o.Promoted && slices.Equal(p.Restores, o.Restores) &&
 		p.Split == o.Split && maps.Equal(p.Buckets, o.Buckets) && maps.Equal(p.Services, o.Services) && maps.Equal(p.Pending, o.Pending)
 }

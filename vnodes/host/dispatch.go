@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -42,6 +43,8 @@ func (m *Manager) Dispatch(r *wire.Request) {
 		return
 	}
 	switch v, err := m.slots.Open(svc, ring.Partition(r.Partition), r.Gen); {
+	case errors.Is(err, slot.ErrPlacing):
+		m.slots.RetryWhenPlaced(r)
 	case err == nil:
 		v.Dispatch(r)
 	case env.AsError(err).Code == wire.Behind:

@@ -62,7 +62,6 @@ type write struct {
 	written     wire.Written                  // set by the vnode, to retract the write; may be nil
 	nodes       [ring.MaxReplicas]ring.NodeID // the node of each slot; updated if the slot moves
 	state       [ring.MaxReplicas]slotState
-	lastMarked  int                           // the slot whose state has changed last
 	hintNode    [ring.MaxReplicas]ring.NodeID // the fallback for each slot, all distinct; empty for none or this node
 	redirects   [ring.MaxReplicas]uint8
 	clockAhead  bool                   // a replica's clock and this node's are too far apart

@@ -60,6 +60,9 @@ func (t *Table) Open(svc *service.Service, p ring.Partition, gen uint64) (*Vnode
 	if s.Lost != "" {
 		return nil, wire.Errorf(wire.Unavailable, "%s", s.Lost)
 	}
+	if r.Policy.Placing != 0 && !t.Journal.HasFile(svc.File(p)) {
+		return nil, ErrPlacing
+	}
 	return t.start(svc, p, nil, t.gateLocked(svc, r, p)), nil
 }
 

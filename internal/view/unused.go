@@ -1,0 +1,26 @@
+package view
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// UsedPartitions implements metadata.Config.Used.
+func (v *View) UsedPartitions(ctx context.Context, st *metadata.State) map[ring.NodeID][]ring.Partition {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil
+	}
+	members := slices.DeleteFunc(slices.Clone(st.Members), func(m metadata.Member) bool { return m.Gone() || m.Staged })
+	answers, _ := askMembers[[]ring.Partition](ctx, v, c, members, question{What: "used", Epoch: st.Epoch})
+	used := make(map[ring.NodeID][]ring.Partition)
+	for _, m := range members {
+		if partitions, answered := answers[m.Name]; answered {
+			used[m.ID] = partitions
+		}
+	}
+	return used
+}
