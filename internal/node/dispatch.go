@@ -17,7 +17,7 @@ type requests struct{ c *core }
 // Serve passes r on to the part that answers it.
 func (h requests) Serve(r *dataplane.Request) {
 	c := h.c
-	if c.refuseRemoved(r) {
+	if c.refuseRemoved(r) || c.refuseOldWatcher(r) {
 		return
 	}
 	switch r.Op {
