@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
@@ -323,6 +324,26 @@ func TestTargetThatIsDownHoldsUpOnlyItsOwnMessages(t *testing.T) {
 }
 
 // During a rollout, a command that the node lacks has not failed. A message keeps its place meanwhile.
+// Messages wait while their service is only missing from the program, and go with it when it is removed.
+func TestMessagesForARemovedService(t *testing.T) {
+	d := &diary{check: func(*ringcore.Tx, string) error { return ringcore.Errorf(wire.NotSupported, "not yet") }}
+	cfg := config(1, d.vnode)
+	other := cfg.Services[0]
+	other.Name = "other"
+	cfg.Services = append(cfg.Services, other)
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		d.run(t, c, "k", func(tx *ringcore.Tx) error {
+			return typed.Command[string, none]{Service: other.Name, Name: note.Name}.Send(tx, "k", "")
+		})
+		c.Restart(c.Node(0), testcluster.Services(cfg.Services[0]))
+		time.Sleep(10 * time.Second)
+		want(t, "while the service is missing", counted(c).Messages, 1)
+		c.Change(admin.ChangeRequest{Kind: "remove-service", Service: other.Name, AcceptLoss: true})
+		time.Sleep(10 * time.Second)
+		want(t, "after its removal", counted(c), host.DeferredStatus{})
+	})
+}
+
 func TestLackingMethodIsAwaited(t *testing.T) {
 	var upgraded atomic.Bool
 	d := &diary{check: func(_ *ringcore.Tx, text string) error {

@@ -79,6 +79,9 @@ func (r *runner) deliver(b hidden.Batch) {
 			reply, end.err = r.Config.Command(ctx, r.Services[id].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
 			end.done, end.Listed = hidden.Delivered(batch, reply), end.err == nil
 			end.left = len(end.done) < len(batch) && (end.Listed || refused(end.err))
+		} else if r.removed(id) {
+			r.Log.Warn("messages for a removed service are deleted", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "messages", len(batch))
+			end.done = batch
 		}
 		r.post(func(n *news) { n.deliveries = append(n.deliveries, end) })
 	})
@@ -90,11 +93,11 @@ func refused(err error) bool {
 	return ok && (e.Code == wire.NotSupported || e.Code == wire.DiskFull || e.Code == wire.Refused || e.Code == wire.BadRequest)
 }
 
-// removed reports whether the cluster has removed a service.
+// removed reports whether the cluster has removed a service that this node does not run, and has no new one of that name.
 func (r *runner) removed(service uint32) bool {
 	for name := range r.Config.Registry.Removed() {
 		if wire.ServiceID(name) == service {
-			return true
+			return !r.Config.Registry.Lacks(r.Node, service)
 		}
 	}
 	return false

@@ -46,7 +46,8 @@ type runner struct {
 	news                     news
 	firstTimer, firstMessage uint64 // for Status; 0 if there is none
 
-	lanes   map[hidden.Lane]uint64 // as in hidden.Step
+	lanes   map[hidden.Lane]uint64 // as in hidden.Step, like the next
+	queueID uint64
 	search  bool
 	recount bool
 	leads   bool      // the last step has run here
@@ -114,6 +115,9 @@ func (r *runner) takeNews() bool {
 	for l, t := range n.lanes {
 		if o := r.outboxes[l]; o == nil || t > o.deleted { // a leader hears of its own writes again when it applies them
 			lower(r.lanes, l, t)
+		}
+		if l == hidden.Queue && t == r.lanes[l] {
+			r.queueID = 0
 		}
 		if l == hidden.Tasks && r.tasks != nil {
 			r.tasks.next = min(cmp.Or(r.tasks.next, t), t)
@@ -198,6 +202,7 @@ func (r *runner) settle() error { return cmp.Or(r.v.Idle(r.Ctx), r.v.Store.Sync(
 // look moves the lanes on by the slot's own records. It is for a replica that does not lead: the calls that a leader
 // has noticed may be only in its log.
 func (r *runner) look() error {
+	r.queueID = 0
 	if err := r.settle(); err != nil {
 		return err
 	}
@@ -239,7 +244,7 @@ func (r *runner) step() error {
 			return err
 		}
 	}
-	s := &hidden.Step{Lanes: maps.Clone(r.lanes), Delivered: r.delivered, Room: tasksAtOnce, Recount: r.recount}
+	s := &hidden.Step{Lanes: maps.Clone(r.lanes), QueueID: r.queueID, Delivered: r.delivered, Room: tasksAtOnce, Recount: r.recount}
 	s.Send, _ = r.sendable()
 	r.stepped = false
 	s.Answers, s.Holding = r.answers, r.holdEnds != nil
@@ -251,7 +256,7 @@ func (r *runner) step() error {
 	if err := r.v.RunOwn(r.Ctx, r.elect, r.byRole(s)); err != nil {
 		return err
 	}
-	r.lanes, r.leads, r.elect, r.recount = s.Lanes, true, false, false
+	r.lanes, r.queueID, r.leads, r.elect, r.recount = s.Lanes, s.QueueID, true, false, false
 	for i := range r.delivered {
 		r.outbox(r.delivered[i].Lane).deleted = r.delivered[i].ID
 	}

@@ -49,7 +49,10 @@ func turn(r Runner) (over func() bool) {
 type Step struct {
 	// Lanes says where to look: no call of a lane is earlier than its time. Do moves each time on to the lane's first
 	// call, or deletes the lane if it is empty. It does not see the calls that it adds itself.
-	Lanes     map[Lane]uint64
+	Lanes map[Lane]uint64
+	// QueueID goes with the time of the Queue: no call of that time has a lower ID. Many timers may be due at once, and
+	// each step would otherwise read the tombstones of all that have run.
+	QueueID   uint64
 	Delivered []Call          // messages to delete, each outbox's in their order
 	Outcomes  []Outcome       // of tasks; Do leaves those that it has not taken
 	Send      []Lane          // the outboxes to take a batch from
@@ -229,7 +232,10 @@ func lookAhead(scan Scan, now uint64) Scan {
 func (s *Step) runDue(q Calls, r Runner) error {
 	var calls []Call
 	now, size := Time(q.Tx.Now()), 0
-	err := s.advance(lookAhead(q.scan, now), Queue, nil, func(c Call) bool {
+	scan := func(from []byte, fn func([]byte, vnodes.Record) bool) error {
+		return q.scan(appendID(from, s.QueueID), fn)
+	}
+	err := s.advance(lookAhead(scan, now), Queue, nil, func(c Call) bool {
 		calls, size = append(calls, c), size+len(c.Body)
 		return len(calls) <= stepCalls && c.Time <= now && (size < MaxBody || len(calls) == 1)
 	})
@@ -238,7 +244,7 @@ func (s *Step) runDue(q Calls, r Runner) error {
 	}
 	more, over := len(calls) > stepCalls || size >= MaxBody, turn(r)
 	for i := range calls {
-		s.Lanes[Queue] = calls[i].Time
+		s.Lanes[Queue], s.QueueID = calls[i].Time, calls[i].ID
 		if over() || !q.Tx.Passed(time.UnixMicro(int64(calls[i].Time))) {
 			return nil
 		}
