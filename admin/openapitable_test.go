@@ -324,6 +324,8 @@ func userOperations() []operation {
 		{route: "POST /v1/users", body: sends(UserRequest{}), needs: []string{"name", "role"}, replies: gives(UserToken{})},
 		{route: "POST /v1/users/{name}/rotate", replies: gives(UserToken{})},
 		{route: "DELETE /v1/users/{name}", replies: gives(UserRemoved{})},
+		{route: "GET /v1/backup/users", replies: gives(BackupUsers{})},
+		{route: "POST /v1/restore/users", body: sends(UsersToRestore{}), needs: []string{"users"}, replies: gives(RestoredUsers{})},
 		{route: "GET /v1/session", replies: gives(SessionView{})},
 		{route: "POST /v1/session", about: "The cookie is valid at this node for 12 hours, and ends with the token.", replies: gives(SessionView{})},
 		{route: "DELETE /v1/session", replies: []reply{{204, "Logged out.", nil, nil}}},

@@ -41,6 +41,7 @@ type Manifest struct {
 
 	Services []Service                   `json:"services"`
 	Buckets  map[string]wire.BucketProps `json:"buckets"`
+	Users    json.RawMessage             `json:"users,omitempty"` // with the hashes of their tokens; only on request
 }
 
 // Base names the backup that an incremental one builds on.
