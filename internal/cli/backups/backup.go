@@ -9,11 +9,13 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/metadata"
@@ -27,11 +29,15 @@ type backupFlags struct {
 	parallel int
 	merge    bool
 	verify   bool
+	list     bool
+	users    bool
+	where    storeFlags
 }
 
 func (f *backupFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.services, "service", nil, "only these services; all by default")
 	cmd.Flags().IntVar(&f.parallel, "parallel", 4, "partitions at a time")
+	f.where.add(cmd)
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if f.parallel < 1 || f.parallel > 64 {
 			return base.Usagef("pass for example --parallel 4", "--parallel is %d, must be 1 to 64", f.parallel)
@@ -40,42 +46,60 @@ func (f *backupFlags) add(cmd *cobra.Command) {
 	}
 }
 
-// client copies records through api, and counts them in p.
+// client copies records through api, and counts them in p. After a failure it prefers the next endpoint.
 func (f *backupFlags) client(api *base.APIClient, p *base.Progress) *backupclient.Client {
+	var failures atomic.Uint32
 	return &backupclient.Client{
 		Parallel: f.parallel, Retry: base.Retry,
-		Send: func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
-			req := base.Request(r)
+		Send: func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) (err error) {
+			turn, via := failures.Load(), *api
+			first := turn % uint32(len(api.Endpoints))
+			via.Endpoints = slices.Concat(api.Endpoints[first:], api.Endpoints[:first])
 			if read != nil {
-				return api.Follow(ctx, req, read)
+				err = via.Follow(ctx, base.Request(r), read)
+			} else {
+				_, _, err = via.Do(ctx, base.Request(r))
 			}
-			_, _, err := api.Do(ctx, req)
+			if err != nil {
+				failures.CompareAndSwap(turn, turn+1)
+			}
 			return err
 		},
-		Progress: func(partitions, records, bytes int64) {
-			p.Done.Add(partitions)
-			p.Add(records, bytes)
-		},
+		Progress: countIn(p),
+	}
+}
+
+func countIn(p *base.Progress) func(steps, records, bytes int64) {
+	return func(steps, records, bytes int64) {
+		p.Done.Add(steps)
+		p.Add(records, bytes)
 	}
 }
 
 func (a *app) backupCommand() *cobra.Command {
 	f := &backupFlags{}
 	cmd := &cobra.Command{
-		Use:   "backup DIR",
-		Short: "Back up the running cluster into a new directory",
-		Long: `Back up the records of all services, and the bucket properties, into a new directory. The backup has
-every write acknowledged before it began, and each partition is a snapshot. The directory gets its
-final name only when it is complete.
+		Use:   "backup URL",
+		Short: "Back up the running cluster, once or continuously",
+		Long: `Back up the records of all services, and the bucket properties, into a new folder. The backup has every
+write acknowledged before it began, and no part of a transaction. It is valid only when it is complete.
+With --base it is incremental. A restore then needs the base too, so keep them side by side.
 
-With --base the backup is incremental. A restore then needs the base too, so keep them side by side.`,
-		Example: "  ringcore backup /backups/monday\n  ringcore backup /backups/tuesday --base /backups/monday\n  ringcore restore /backups/tuesday --verify",
-		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
-			return a.backup(ctx, api, args[0], f)
-		}),
+` + urlHelp,
+		Example: `  ringcore backup /backups/monday
+  ringcore backup /backups/tuesday --base /backups/monday`,
 	}
+	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+		folder, err := f.where.open(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		return a.backup(ctx, api, folder, f)
+	})
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
+	cmd.Flags().BoolVar(&f.users, "users", false, "include the users and the hashes of their tokens")
+	cmd.Flags().StringArrayVar(&f.where.recipients, "recipient", nil, "encrypt to this public age key, too or only; may be repeated")
 	return cmd
 }
 
@@ -84,7 +108,8 @@ type Done struct {
 	Dir     string        `json:"dir"`
 	ID      string        `json:"id"`
 	Base    *backup.Base  `json:"base,omitempty"`
-	Begun   time.Time     `json:"begun"` // of the backup: what was acknowledged before is in it
+	Begun   time.Time     `json:"begun"`             // of the backup: what was acknowledged before is in it
+	Segment uint64        `json:"segment,omitempty"` // of an archive: the last that counts
 	Records int64         `json:"records"`
 	Bytes   int64         `json:"bytes"`
 	Took    time.Duration `json:"-"`
@@ -102,7 +127,7 @@ func (d *Done) String() string {
 	return fmt.Sprintf("%d records, %s in %s (%s/s)", d.Records, base.Size(d.Bytes), d.Took.Round(time.Millisecond), base.Size(int64(float64(d.Bytes)/max(d.TookS, 1e-3))))
 }
 
-func (a *app) backup(ctx context.Context, api *base.APIClient, dir string, f *backupFlags) error {
+func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Folder, f *backupFlags) error {
 	defer api.KeepConnections(f.parallel)()
 	var view admin.BackupView
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil {
@@ -116,13 +141,18 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, dir string, f *ba
 	if m.Services, err = f.backedUp(&view, members); err != nil {
 		return err
 	}
-	base, err := f.openBase(&view)
+	if f.users {
+		if m.Users, err = f.client(api, new(base.Progress)).Users(ctx); err != nil {
+			return err
+		}
+	}
+	base, err := f.openBase(ctx, &view)
 	if err != nil {
 		return err
 	}
-	w, err := backup.Create(dir, m, base)
+	w, err := backup.CreateFolder(ctx, folder, m, base)
 	if err != nil {
-		return fmt.Errorf("begin the backup: %w", err)
+		return storeFailed(fmt.Errorf("begin the backup: %w", err))
 	}
 	if left := w.Leftovers(); len(left) > 0 {
 		a.Note("backups to this folder were broken off, and left %v: they can be removed", left)
@@ -137,9 +167,9 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, dir string, f *ba
 	if err != nil {
 		return errors.Join(unfinished("no backup was made", err, "try again when ringcore cluster status is healthy and the disk has room"), w.Abort())
 	}
-	done := Done{Dir: dir, ID: set.ID, Base: set.Base, Begun: set.Begun}
+	done := Done{Dir: set.Dir, ID: set.ID, Base: set.Base, Begun: set.Begun}
 	done.note(p)
-	return a.Done(done.String()+" in "+dir, done)
+	return a.Done(done.String()+" in "+set.Dir, done)
 }
 
 // serviceNames lists services for people.
@@ -152,13 +182,17 @@ func serviceNames(all []admin.BackupService) string {
 }
 
 // openBase opens the backup that an incremental one is to build on; nil if it is to be full.
-func (f *backupFlags) openBase(view *admin.BackupView) (backup.Chain, error) {
+func (f *backupFlags) openBase(ctx context.Context, view *admin.BackupView) (backup.Chain, error) {
 	if f.base == "" {
 		return nil, nil
 	}
-	chain, err := backup.OpenChain(f.base)
+	folder, err := f.where.open(ctx, f.base)
 	if err != nil {
-		return nil, setFailed(err)
+		return nil, err
+	}
+	chain, err := backup.OpenFolder(ctx, folder)
+	if err != nil {
+		return nil, storeFailed(err)
 	}
 	b := chain.Newest()
 	switch {
@@ -177,6 +211,9 @@ func unfinished(what string, err error, hint string) error {
 		return err
 	}
 	code := base.ExitFailed
+	if _, advice := storeAdvice(err); store.Failed(err) {
+		hint = advice
+	}
 	if f, ok := errors.AsType[*base.Failure](err); ok {
 		code = f.Code
 		if p, ok := errors.AsType[*base.ProblemError](err); ok && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden) {
@@ -184,17 +221,6 @@ func unfinished(what string, err error, hint string) error {
 		}
 	}
 	return base.Failf(code, hint, "%s: %w", what, err)
-}
-
-// setFailed gives an error of a backup's folder its exit code and its hint.
-func setFailed(err error) error {
-	switch {
-	case errors.Is(err, backup.ErrDamaged):
-		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "nothing was done with it: use another backup; ringcore restore DIR --verify checks one"}
-	case errors.Is(err, backup.ErrNoBackup):
-		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "pass the folder that ringcore backup has made, and keep those beside it that it builds on"}
-	}
-	return err
 }
 
 // backedUp returns the services that are to be backed up, if the node at the endpoint can read them all.

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -25,27 +26,54 @@ import (
 func (a *app) restoreCommand() *cobra.Command {
 	f := &backupFlags{}
 	cmd := &cobra.Command{
-		Use:   "restore DIR",
-		Short: "Restore a backup into the running cluster",
-		Long: `Restore the records and bucket properties of a backup into the running cluster, which may have other
-numbers of nodes, replicas and partitions. The backup is verified first, and refused if it is
-damaged or incomplete. A cluster that already holds records requires --merge.`,
-		Example: "  ringcore restore /backups/tuesday --verify\n  ringcore restore /backups/tuesday",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			chain, err := backup.OpenChain(args[0])
-			if err != nil {
-				return setFailed(err)
-			}
-			if f.verify {
-				return a.verifyBackup(cmd.Context(), chain)
-			}
-			return a.restore(cmd.Context(), chain, f)
+		Use:   "restore URL",
+		Short: "Restore a backup, or a moment of an archive, into the running cluster",
+		Long: `Restore records and bucket properties into the running cluster, which may have other numbers of nodes,
+replicas and partitions. Everything is
+verified first, and refused if it is damaged or incomplete. The cluster serves no requests until all is
+there. One that already holds records requires --merge.
+
+` + urlHelp,
+		Example: `  ringcore restore /backups/tuesday --verify
+  ringcore restore /backups/tuesday
+  ringcore restore s3://backups/shop --list`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			return storeFailed(a.restoreFrom(cmd.Context(), args[0], f))
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&f.verify, "verify", false, "only verify the backup and its bases; needs no cluster")
+	cmd.Flags().BoolVar(&f.list, "list", false, "only list what can be restored; needs no cluster")
+	cmd.Flags().BoolVar(&f.verify, "verify", false, "only verify the backup and its bases, or the archive; needs no cluster")
 	cmd.Flags().BoolVar(&f.merge, "merge", false, "allow a non-empty cluster: restored records replace existing ones or become their siblings")
+	cmd.Flags().BoolVar(&f.users, "users", false, "also add the users that the cluster does not know; their tokens then work")
 	return cmd
+}
+
+// restoreFrom does what the flags ask with the backup or archive at url.
+func (a *app) restoreFrom(ctx context.Context, url string, f *backupFlags) error {
+	folder, err := f.where.open(ctx, url)
+	if err != nil {
+		return err
+	}
+	if f.list {
+		return a.list(ctx, folder)
+	}
+	chain, err := backup.OpenFolder(ctx, folder)
+	switch {
+	case err != nil:
+		return err
+	case f.verify:
+		return a.verifyBackup(ctx, chain)
+	}
+	return a.restore(ctx, chain, f)
+}
+
+// checkUsers refuses --users if the backup has none.
+func (f *backupFlags) checkUsers(users json.RawMessage) error {
+	if f.users && users == nil {
+		return base.Usagef("leave out --users, and add them with ringcore user add", "nothing was restored: the backup was made without --users")
+	}
+	return nil
 }
 
 // verifySets reads all of a backup and of those that it builds on.
@@ -74,7 +102,7 @@ func (a *app) verifySets(ctx context.Context, chain backup.Chain) (*base.Progres
 func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 	p, err := a.verifySets(ctx, chain)
 	if err != nil {
-		return setFailed(err)
+		return err
 	}
 	var rows base.Rows
 	var done []Done
@@ -113,8 +141,11 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	if err != nil {
 		return err
 	}
+	if err := f.checkUsers(chain.Newest().Users); err != nil {
+		return err
+	}
 	if _, err := a.verifySets(ctx, chain); err != nil {
-		return setFailed(err)
+		return err
 	}
 	if err := checkRecords(ctx, chain, services, &view); err != nil {
 		return err
@@ -134,6 +165,11 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	p.End()
 	if err != nil {
 		return unfinished("the backup was not restored whole", err, "run it again with --merge when ringcore cluster status is healthy: what is there already is stored once more")
+	}
+	if f.users {
+		if err := f.client(api, p).RestoreUsers(ctx, chain.Newest().Users, a.Note); err != nil {
+			return err
+		}
 	}
 	done := doneOf(chain.Newest())
 	done.note(p)

@@ -1,0 +1,104 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/vnodes/backup"
+)
+
+// Restorable is a row of restore --list: a backup, or the moments of an archive that share a base.
+type Restorable struct {
+	URL     string    `json:"url"`
+	Kind    string    `json:"kind"` // full, incremental or archive
+	Cluster string    `json:"cluster_id"`
+	From    time.Time `json:"from"`
+	To      time.Time `json:"to"`
+	Records int64     `json:"records"` // of the backup itself, or of the base
+	Bytes   int64     `json:"bytes"`
+}
+
+// list is restore --list: of the backup or archive in folder, or else of those directly below it.
+func (a *app) list(ctx context.Context, folder store.Folder) error {
+	all, err := restorable(ctx, folder)
+	if errors.Is(err, backup.ErrNoBackup) {
+		if below, listErr := a.restorableBelow(ctx, folder); listErr != nil || len(below) > 0 {
+			all, err = below, listErr
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		a.Note("nothing can be restored yet: the archive's first base is not complete")
+	}
+	var rows base.Rows
+	for _, r := range all {
+		from, to := r.From, r.To
+		if r.Kind == "archive" { // so that --at takes them as printed
+			from, to = nextSecond(from), nextSecond(to)
+		}
+		rows.Add(r.URL, r.Kind, base.LocalTime(from), base.LocalTime(to), r.Records, base.Size(r.Bytes))
+	}
+	return a.Table(append([]Restorable{}, all...), "URL KIND FROM TO RECORDS BYTES", rows)
+}
+
+func nextSecond(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second) }
+
+func restorable(ctx context.Context, folder store.Folder) (all []Restorable, _ error) {
+	ar, err := archive.Open(ctx, folder)
+	if errors.Is(err, fs.ErrNotExist) {
+		chain, err := backup.OpenFolder(ctx, folder)
+		if err != nil {
+			return nil, err
+		}
+		s := chain.Newest()
+		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun}
+		if r.Records, r.Bytes = s.Size(); s.Base != nil {
+			r.Kind = "incremental"
+		}
+		return []Restorable{r}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	spans, err := ar.Spans(ctx)
+	for _, h := range spans {
+		all = append(all, Restorable{
+			URL: folder.String(), Kind: "archive", Cluster: h.Cluster, From: h.Base.Time, To: h.Fixed, Records: h.Base.Records, Bytes: h.Base.Bytes,
+		})
+	}
+	return all, err
+}
+
+// restorableBelow lists the subfolders, and notes those that cannot be restored.
+func (a *app) restorableBelow(ctx context.Context, folder store.Folder) (all []Restorable, _ error) {
+	for after := ""; ; {
+		name, err := nextFolder(ctx, folder, after)
+		if err != nil || name == "" {
+			return all, err
+		}
+		found, err := restorable(ctx, folder.At(name))
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		} else if err != nil {
+			a.Note("%v", err)
+		}
+		all, after = append(all, found...), name+"/\U0010FFFF"
+	}
+}
+
+// nextFolder returns the first subfolder that has a file after the name after; "" if there is none.
+func nextFolder(ctx context.Context, folder store.Folder, after string) (string, error) {
+	for file, err := range folder.List(ctx, after) {
+		if name, _, ok := strings.Cut(file.Name, "/"); ok || err != nil {
+			return name, err
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,125 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/agekey"
+	"github.com/ringcore/ringcore/internal/archive/s3"
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/vnodes/backup"
+)
+
+// urlHelp ends the help of the commands that take a URL.
+const urlHelp = `URL is a directory or s3://bucket/prefix. S3 is reached as by other tools: AWS_ACCESS_KEY_ID,
+AWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION, and AWS_ENDPOINT_URL for another server than Amazon's.`
+
+// storeFlags say how the files at a URL are encrypted.
+type storeFlags struct {
+	keyFile    string
+	recipients []string
+}
+
+func (f *storeFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file of secret age keys, as age-keygen writes it: the files at URL are encrypted")
+}
+
+// otherScheme matches a URL that would else be taken for a relative directory.
+var otherScheme = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]+://|(?i:s3):)`)
+
+// open returns the folder at url, with its key. It reads nothing there.
+func (f *storeFlags) open(ctx context.Context, url string) (folder store.Folder, err error) {
+	switch {
+	case strings.HasPrefix(url, s3.Scheme):
+		if folder, err = s3.Open(ctx, url); err != nil {
+			return folder, base.Usagef("", "the S3 URL cannot be used: %w", err) // not quoted: it may hold a password
+		}
+	case url == "" || otherScheme.MatchString(url):
+		return folder, base.Usagef("pass a directory or s3://bucket/prefix; AWS_ENDPOINT_URL names another server than Amazon's",
+			"a URL that begins with %q is not supported", otherScheme.FindString(url))
+	default:
+		folder = store.Dir(url)
+	}
+	if f.keyFile != "" || len(f.recipients) > 0 {
+		folder.Key, err = f.key()
+	}
+	return folder, err
+}
+
+func (f *storeFlags) key() (store.Key, error) {
+	key := new(agekey.Key)
+	if strings.HasPrefix(f.keyFile, "AGE-SECRET-KEY-") {
+		return nil, base.Usagef("put the key into a file, and pass that file's name", "--key-file is a key")
+	}
+	if f.keyFile != "" {
+		file, err := os.ReadFile(f.keyFile)
+		if err == nil {
+			err = key.AddIdentities(file)
+		}
+		if err != nil {
+			return nil, base.Usagef("age-keygen -o FILE makes a key; keep a copy of it away from this site", "--key-file %s: %w", f.keyFile, err)
+		}
+	}
+	for _, public := range f.recipients {
+		if err := key.AddRecipient(public); err != nil {
+			return nil, base.Usagef("age-keygen -y FILE prints the public key of a secret one", "--recipient: %w", err)
+		}
+	}
+	return key, nil
+}
+
+// restoreLine is the command that restores from where, for a hint.
+func (f *storeFlags) restoreLine(where string) string {
+	line := "ringcore restore " + base.ShellWord(where)
+	if f.keyFile != "" {
+		line += " --key-file " + base.ShellWord(f.keyFile)
+	}
+	return line
+}
+
+// storeFailed gives an error of a store, a backup or an archive its exit code and its hint.
+func storeFailed(err error) error {
+	if _, done := errors.AsType[*base.Failure](err); !done {
+		if code, hint := storeAdvice(err); hint != "" {
+			return &base.Failure{Code: code, Err: err, Hint: hint}
+		}
+	}
+	return err
+}
+
+// storeAdvice returns no hint for an error of something else.
+func storeAdvice(err error) (code int, hint string) {
+	switch {
+	case errors.Is(err, store.ErrKey):
+		return base.ExitFailed, "pass the --key-file that it was written with, and none if it was written without"
+	case errors.Is(err, store.ErrFull):
+		return base.ExitFailed, "make room there, or raise the bucket's quota"
+	case errors.Is(err, store.ErrUnsuitable):
+		return base.ExitFailed, "check the URL, and for S3 that the bucket exists, AWS_REGION and AWS_ENDPOINT_URL; an archive needs conditional writes or hard links"
+	case store.Failed(err) && errors.Is(err, fs.ErrPermission):
+		return base.ExitFailed, "check the permissions and the AWS credentials: reading needs to get and list, writing also to put and delete"
+	case store.Failed(err):
+		return base.ExitFailed, "try again when the store can be reached; for S3, check AWS_ENDPOINT_URL and AWS_REGION"
+	case errors.Is(err, backup.ErrDamaged):
+		return base.ExitFailed, "nothing was done with it: use another backup; ringcore restore URL --verify checks one"
+	case errors.Is(err, backup.ErrNoBackup):
+		return base.ExitFailed, "pass the folder that ringcore backup has made, and keep those beside it that it builds on"
+	case errors.Is(err, archive.ErrDamaged):
+		return base.ExitFailed, "put the file back from a copy, or archive to a new URL; ringcore restore URL --list shows the earlier moments"
+	case errors.Is(err, archive.ErrNoArchive):
+		return base.ExitFailed, "pass the URL of an archive, or a new one to begin an archive with ringcore backup URL --follow"
+	case errors.Is(err, archive.ErrFenced):
+		return base.ExitRefused, "if a standby was promoted, stop this cluster's clients: its writes no longer count. Else archive this cluster to a new URL"
+	case errors.Is(err, archive.ErrConflict):
+		return base.ExitRefused, "run one archiver for a cluster: the other one goes on"
+	}
+	return 0, ""
+}
