@@ -160,6 +160,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Caller:        caller{c},
 		Up:            c.live.Up,
 		Mutual:        c.live.Mutual,
+		Used:          c.n.view.UsedPartitions,
 		Timing:        timing,
 		VoterPatience: c.n.cfg.VoterPatience,
 		Logger:        c.n.log,

@@ -77,6 +77,9 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	if r.Epoch <= old.Epoch || r.Epoch < pinned || e.Ctx.Err() != nil {
 		return nil
 	}
+	if err := e.Journal.PinEpoch(r.Policy.Placed); err != nil { // a slot that is used from now on must not meet its old list
+		return nil // the node stops
+	}
 	highest := uint64(0)
 	for p := range ring.Partition(r.Q()) {
 		watermark, _ := e.Config.GCWatermarks.Watermark(p)
@@ -137,6 +140,8 @@ func (m *Manager) takeOver(old, r *ring.Ring, p ring.Partition, a *handoff.Arriv
 			continue
 		case a.Brings(svc):
 			err = a.Activate(svc, r)
+		case old.Policy.Placing != 0 && r.Policy.Placed > old.Epoch && !r.Assignments[p].Replicas[r.Place(p, m.env.Node)].CatchingUp:
+			// The partition was unused.
 		case old.Epoch > 0: // at the start, existing slots need nothing
 			err = m.startEmpty(svc, r, p)
 		}

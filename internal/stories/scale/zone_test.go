@@ -1,0 +1,105 @@
+package scale
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
+)
+
+// Nodes in three zones form a cluster, lose a zone with raft's leader, serve all keys meanwhile, and recover when it
+// returns. RINGCORE_SOAK_NODES lists sizes, which get 1,024 partitions and report their costs.
+func TestLosingAZone(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	sizes := strings.Split(os.Getenv("RINGCORE_SOAK_NODES"), ",")
+	if sizes[0] == "" {
+		loseAZone(t, 6, 16, func(string, ...any) {})
+		return
+	}
+	for _, size := range sizes {
+		nodes, err := strconv.Atoi(size)
+		if err != nil || nodes < 3 {
+			t.Fatalf("RINGCORE_SOAK_NODES has %q: give numbers of at least 3, as in 10,100", size)
+		}
+		t.Run(size, func(t *testing.T) { loseAZone(t, nodes, 1024, t.Logf) })
+	}
+}
+
+func loseAZone(t *testing.T, nodes, partitions int, report func(format string, args ...any)) {
+	testcluster.Simulate(t, 0, node.Config{Partitions: partitions}, func(t *testing.T, c *testcluster.Cluster) {
+		phase := func(name string, do func()) {
+			began, cpu := time.Now(), system.CPUTime()
+			do()
+			report("%-28s %7.2f s, and %.1f s of real CPU", name, time.Since(began).Seconds(), (system.CPUTime() - cpu).Seconds())
+		}
+		keys := 3 * partitions
+		phase("form", func() { form(t, c, nodes) })
+		phase("write", func() { c.Fill(keys, "a") })
+		if nodes > 6 || partitions > 16 {
+			phase("flush and rest", func() { report("%s", costAtRest(c)) })
+		}
+
+		var lost []*node.Node
+		for _, n := range c.Nodes() {
+			if n.Parts().Self.Zone == "a" {
+				lost = append(lost, n)
+				c.Kill(n)
+			}
+		}
+		phase("serve without a zone", func() {
+			c.WantFilled(keys, "a", c.Node(0))
+			c.Fill(keys, "b")
+			c.AwaitStatus(c.Node(0), "there is a leader, and all data is served", func(s *admin.StatusView) bool {
+				return s.Level == admin.Degraded && len(s.Waiting) == len(lost)
+			})
+		})
+		phase("recover", func() {
+			testcluster.ForEach(t, len(lost), func(i int) error { return c.TryReady(c.TryRestart(lost[i])) })
+			c.Settle()
+			c.AwaitStatus(c.Node(0), "healthy", func(s *admin.StatusView) bool { return s.Healthy })
+		})
+		for _, n := range c.Nodes() { // every majority now needs a node that has returned
+			if n.Parts().Self.Zone == "b" {
+				c.Kill(n)
+			}
+		}
+		phase("read without another zone", func() { c.WantFilled(keys, "b", c.Node(0)) })
+	})
+}
+
+// form starts a node, and then the others at once.
+func form(t *testing.T, c *testcluster.Cluster, nodes int) {
+	in := func(i int) testcluster.Option { return func(s *testcluster.Spec) { s.Zone = string("abc"[i%3]) } }
+	seed := c.Join(in(0)).Info().Addr
+	testcluster.ForEach(t, nodes-1, func(i int) error {
+		return c.TryReady(c.TryOpen(in(i+1), func(s *testcluster.Spec) { s.Join = []string{seed} }))
+	})
+	c.Settle()
+}
+
+// costAtRest waits for the flushes, and then measures what the average node spends in a second.
+func costAtRest(c *testcluster.Cluster) string {
+	const period = 20 * time.Second
+	time.Sleep(70 * time.Second)
+	spent := func() (writes, bytes, cpu float64) {
+		for _, n := range c.Nodes() {
+			sent := c.Machine(n).Sent()
+			writes, bytes = writes+float64(sent.Writes), bytes+float64(sent.Bytes)
+		}
+		return writes, bytes, system.CPUTime().Seconds()
+	}
+	writes0, bytes0, cpu0 := spent()
+	time.Sleep(period)
+	writes, bytes, cpu := spent()
+	per := period.Seconds() * float64(len(c.Nodes()))
+	return fmt.Sprintf("at rest, a node sends %.0f messages and %.1f kB a second, and takes %.1f ms of CPU",
+		(writes-writes0)/per, (bytes-bytes0)/per/1e3, (cpu-cpu0)/per*1e3)
+}
