@@ -84,7 +84,9 @@ func (m *Manager) compose() (err error) {
 			return m.repair.FillAdded(ctx, d, services)
 		},
 	})
-	m.repair = repair.New(repair.Needs{Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Staging: m.handoffs, Hinted: m.hints.KeptPartitions})
+	m.repair = repair.New(repair.Needs{
+		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Staging: m.handoffs, Hinted: m.hints.KeptPartitions, Replaced: m.deferred.Search,
+	})
 	return nil
 }
 

@@ -154,23 +154,27 @@ func (d *Disk) Rename(st Store, name string) error {
 	return nil
 }
 
-// rename moves the file while it is not in use. It keeps its id, by which the log
-// knows it.
 func (d *Disk) rename(s *diskStore, name string) error {
+	if s.isClosed() {
+		return ErrClosed
+	}
+	if d.Has(name) {
+		return fs.ErrExist
+	}
+	return d.move(s, name)
+}
+
+// move renames the file while it is not in use, in place of any other. It keeps its id, by which the log
+// knows it.
+func (d *Disk) move(s *diskStore, name string) error {
 	s.lockFlush()
 	defer s.flushMu.Unlock()
-	s.mu.RLock()
-	closed := s.closed
-	s.mu.RUnlock()
-	if closed {
+	if s.isClosed() {
 		return ErrClosed
 	}
 	s.file.mu.Lock() // prevents reopening by the old name
 	defer s.file.mu.Unlock()
 	path := d.path(name)
-	if _, err := os.Lstat(path); err == nil {
-		return fs.ErrExist
-	}
 	if err := d.fsys.MakeDir(filepath.Dir(path)); err != nil {
 		return err
 	}
@@ -186,6 +190,12 @@ func (d *Disk) rename(s *diskStore, name string) error {
 	s.name = name
 	s.mu.Unlock()
 	return nil
+}
+
+func (s *diskStore) isClosed() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.closed
 }
 
 // List implements Storage.

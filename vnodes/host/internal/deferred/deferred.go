@@ -38,12 +38,19 @@ func (d *Part) Schedule() {
 				delete(d.searched, svc.Slot(p))
 				continue
 			}
-			// A slot that does not open is rebuilt, and all its records then pass its vnode.
+			// A slot that does not open is rebuilt, and searched then.
 			if v, err := d.slots.Open(svc, p, 0); err == nil && d.searched[v.ID] != v {
 				d.searched[v.ID] = v
-				d.tell(v, func(n *news) { n.search = true })
+				d.Search(v)
 			}
 		}
+	}
+}
+
+// Search has v's file searched for deferred calls.
+func (d *Part) Search(v *slot.Vnode) {
+	if v.Service.Plain {
+		d.tell(v, func(n *news) { n.search = true })
 	}
 }
 

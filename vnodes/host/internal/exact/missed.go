@@ -78,7 +78,8 @@ func eachKey(entries []consensus.Entry, fn func(key []byte)) {
 	}
 }
 
-// logOffer describes the end of a follower's log, which it discards for a snapshot.
+// logOffer describes the end of a follower's log, which it discards for a snapshot; or the position of the
+// replica that it has copied.
 type logOffer struct {
 	Last consensus.Mark `json:"last"`
 	Keys [][]byte       `json:"keys"` // that its unapplied entries write
@@ -86,6 +87,9 @@ type logOffer struct {
 
 // offerLog returns nil if the follower may lack more than entries. mu is held.
 func (g *group) offerLog() *logOffer {
+	if g.fetch.filled.Index > g.core.Last().Index {
+		return &logOffer{Last: g.fetch.filled}
+	}
 	if g.core.Hard().Memory != consensus.Intact || g.core.Config().Members[g.core.Self()].CatchingUp {
 		return nil
 	}
@@ -109,13 +113,16 @@ type missedKeys struct {
 
 // missedBy returns nil if the keys are not known. mu is held.
 func (g *group) missedBy(o *logOffer) *missedKeys {
-	m := &g.missed
+	base := g.core.Base()
+	since, dropped := base, []string(nil)
+	if m := &g.missed; m.keys != nil {
+		since, dropped = m.since, m.keys.list
+	}
 	// A later entry of the same term, or of this leader's, shows that the follower's log has the entry since.
-	if o == nil || m.keys == nil || o.Last.Index < m.since.Index || o.Last.Term != m.since.Term && o.Last.Term != g.core.Hard().Term {
+	if o == nil || o.Last.Index < since.Index || o.Last.Term != since.Term && o.Last.Term != g.core.Hard().Term {
 		return nil
 	}
-	base := g.core.Base().Index
-	return &missedKeys{o.Keys, m.keys.list, g.core.After(base)[:g.core.Applied().Index-base]}
+	return &missedKeys{o.Keys, dropped, g.core.After(base.Index)[:g.core.Applied().Index-base.Index]}
 }
 
 // ascend is a scan of the records under the keys.

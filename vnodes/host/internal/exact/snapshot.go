@@ -42,9 +42,9 @@ const barrierTimeout = 5 * time.Second
 // are stamped later than the time of the entry before, so it needs only the records after a time.
 type snapshotFetch struct {
 	running bool
-	after   time.Duration // the next try
-	filled  uint64        // the records hold all entries up to this time, whatever the log says
-	allowed bool          // of a learner: its first fill has ended
+	after   time.Duration  // the next try
+	filled  consensus.Mark // the records hold all entries up to here, whatever the log says
+	allowed bool           // although the slot is catching up: a snapshot will not repeat its fill
 }
 
 // openGroup returns the group of a slot, which it begins if need be.
@@ -182,7 +182,7 @@ func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, as
 	}
 	defer p.Close()
 	if _, err = p.AskJSON(ask, &b, barrierTimeout); err == nil && ask.Records {
-		_, err = p.Receive(func(_ uint32, writes []storage.Write, _ int) error { return g.v.MergeFrom(slot.FromReplica, writes) })
+		_, err = p.Receive(func(_ *wire.Frame, writes []storage.Write) error { return g.v.MergeFrom(slot.FromReplica, writes) })
 	}
 	return b, err
 }
@@ -247,8 +247,8 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 
 // fetchSnapshot starts to copy the leader's newer records, unless that is under way. mu is held.
 func (g *group) fetchSnapshot(now time.Duration) {
-	c, leader := g.core.Config(), g.core.Leader()
-	if g.fetch.running || now < g.fetch.after || leader == consensus.None || c.Members[g.core.Self()].CatchingUp && !g.fetch.allowed {
+	c, leader, gate := g.core.Config(), g.core.Leader(), g.v.Gate()
+	if g.fetch.running || now < g.fetch.after || leader == consensus.None || gate.Phase == slot.Catching && !gate.Retiring && !g.fetch.allowed {
 		return
 	}
 	select {
@@ -257,7 +257,7 @@ func (g *group) fetchSnapshot(now time.Duration) {
 		return
 	}
 	from, gen := c.Members[leader].Node, c.Gen
-	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled), Log: g.offerLog()}
+	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled.Time), Log: g.offerLog()}
 	g.fetch.running = g.Tasks.Go(func() {
 		ctx, cancel := context.WithCancel(g.Ctx)
 		defer cancel()

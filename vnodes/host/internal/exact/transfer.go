@@ -27,7 +27,7 @@ const maxMovedLog = 3 << 20
 // returns when their groups are ready to vote.
 func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p ring.Partition, fill func() error) error {
 	gs.slots.Install()
-	filled := make(map[*group]uint64)
+	filled := make(map[*group]consensus.Mark)
 	for _, svc := range services {
 		if !UsesLog(gs.Env, svc) {
 			continue
@@ -40,14 +40,13 @@ func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p 
 		if err != nil {
 			return err
 		}
-		filled[g] = b.Time
+		filled[g] = b.Mark
 	}
 	if err := fill(); err != nil {
 		return err
 	}
-	for g, t := range filled {
-		g.advance(func() { g.fetch.filled, g.fetch.allowed = t, true })
-		if g.tick(); t == 0 && g.trivial() {
+	for g, m := range filled {
+		if g.continueFrom(m); m.Time == 0 && g.trivial() {
 			continue
 		}
 		if err := gs.CatchUp(ctx, g.v.Service, p); err != nil {
@@ -55,6 +54,48 @@ func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p 
 		}
 	}
 	return nil
+}
+
+// Applied returns the position in the log up to which v's records hold all entries; zero if it has no log.
+func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark) {
+	if !UsesLog(gs.Env, v.Service) {
+		return m
+	}
+	if g, err := gs.openGroup(ctx, v.Service, v.ID.Partition); err == nil && g.v == v {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		m = g.core.Applied()
+	}
+	return m
+}
+
+// Copied tells the group of a slot that is being filled that its records hold all entries up to m, and gives it a
+// moment to get the rest. A zero m says that the fill cannot tell, or has failed: then a voter gets all records from
+// its leader, who may need it to commit.
+func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Partition, m consensus.Mark) {
+	voter := slices.ContainsFunc(svc.Voters(gs.slots.Ring(), p), func(x ring.Replica) bool { return x.Node == gs.Node })
+	if !UsesLog(gs.Env, svc) || m.Index == 0 && !voter {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, slot.FetchTimeout)
+	defer cancel()
+	g, err := gs.openGroup(ctx, svc, p)
+	if err != nil {
+		return // the fill fails too, and is tried again
+	}
+	if g.continueFrom(m); m.Index > 0 {
+		_ = gs.CatchUp(ctx, svc, p) // else the fill finds more differences
+	}
+}
+
+// continueFrom lets a group whose slot is catching up fetch the entries after m.
+func (g *group) continueFrom(m consensus.Mark) {
+	g.advance(func() {
+		if g.fetch.allowed = true; m.Time > g.fetch.filled.Time {
+			g.fetch.filled = m
+		}
+	})
+	g.tick()
 }
 
 // trivial reports whether the group follows a log that has never had a write.

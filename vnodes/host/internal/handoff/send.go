@@ -60,7 +60,7 @@ func (h *outbound) fold(ctx context.Context, x *share) error {
 		from = append(bytes.Clone(x.folded), 0)
 	}
 	sent := x.folded != nil
-	o := transfer.Chunker{Limit: h.source.Config.ChunkBytes, Turns: h.source.Pacer, Ctx: ctx, Flush: func(o *transfer.Chunker) error {
+	err := transfer.Scan(ctx, h.source.Env, v.Store, from, nil, func(o *transfer.Chunker) error {
 		if err := h.send(ctx, v, o); err != nil {
 			return err
 		}
@@ -68,13 +68,12 @@ func (h *outbound) fold(ctx context.Context, x *share) error {
 		key := bytes.Clone(o.Last)
 		h.onAck(func() { x.folded = key })
 		return nil
-	}}
-	err := v.Store.Ascend(from, o.Add)
-	if err = errors.Join(err, o.End()); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	if sent && h.d.Session.Kind != ring.StepDrop {
-		if err := h.send(ctx, v, &o); err != nil { // an empty chunk ends the sorted part
+		if err := h.send(ctx, v, new(transfer.Chunker)); err != nil { // an empty chunk ends the sorted part
 			return err
 		}
 	}
@@ -90,10 +89,7 @@ func (h *outbound) send(ctx context.Context, v *slot.Vnode, o *transfer.Chunker)
 	if !h.sealed && !h.source.Pacer.Out.Pass(ctx, o.Bytes*len(h.pipes)) {
 		return ctx.Err()
 	}
-	body, flags := o.Body(), h.flags
-	if h.source.Pacer.Busy.Load() {
-		flags |= wire.FlagBusy
-	}
+	body, flags := o.Body(), h.flags|transfer.BusyFlag(h.source.Env)
 	for _, p := range h.pipes {
 		if err := p.Chunk(v.Service.ID, flags, body); err != nil {
 			return err

@@ -115,7 +115,7 @@ func (rc *receiver) stage(svc *service.Service, writes []storage.Write) (done <-
 	st := rc.staging.stores[svc.Name]
 	if st == nil {
 		var err error
-		if st, err = rc.target.staging.create(svc, &rc.open.Session); err != nil {
+		if st, err = rc.target.Slots.Stage(svc, rc.p, rc.open.Session.ID); err != nil {
 			return settled(err)
 		}
 		rc.staging.stores[svc.Name] = st

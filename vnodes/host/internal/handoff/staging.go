@@ -104,16 +104,6 @@ func (sg *staging) attach(id string, st env.Stream) (detach func()) {
 	}
 }
 
-// create makes the staging file of svc for a session.
-func (sg *staging) create(svc *service.Service, s *journal.Session) (storage.Store, error) {
-	id, name := sg.Identity(svc, s.Partition, ""), svc.StagingFile(s.Partition, s.ID)
-	id.Session = s.ID
-	if sg.Disk == nil {
-		return sg.Storage.Create(id, name)
-	}
-	return sg.Disk.Fill(id, name)
-}
-
 func (sg *staging) put(s *staged) {
 	sg.mu.Lock()
 	defer sg.mu.Unlock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -143,23 +142,15 @@ func (ht *target) installCommitted(from ring.NodeID, epoch ring.Epoch) error {
 	return err
 }
 
-// bulkBytes is the size from which a chunk needs a turn of the pacer.
-const bulkBytes = 4 << 10
-
 // inTurn is take, paced as bulk work unless writers wait for the frame.
 func (rc *receiver) inTurn(ctx context.Context, f *wire.Frame, many bool) (done <-chan error) {
-	if !many || len(f.Body) < bulkBytes || rc.open.Mode != transfer.ModeStage { // merging waits for the disk
+	if !many || rc.open.Mode != transfer.ModeStage { // merging waits for the disk
 		return rc.take(f)
 	}
-	began, ok := rc.target.Pacer.Begin(ctx)
-	if !ok {
+	if !transfer.InTurn(ctx, rc.target.Env, f, func() { done = rc.take(f) }) {
 		return settled(ctx.Err())
 	}
-	if f.Flags&wire.FlagBusy != 0 {
-		rc.target.Pacer.Told.Store(true)
-	}
-	defer func() { rc.target.Pacer.End(ctx, time.Since(began)) }()
-	return rc.take(f)
+	return done
 }
 
 // passed is the failpoint p in a session's stream; hints have none.

@@ -4,11 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -18,70 +19,28 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-// backfill copies records into a slot from the partition's other replicas. A slot needs
-// that when it is added, is rebuilt after damage, was emptied by a restart with memory
-// storage, or came here because a node was forced out. run takes care of the last two.
+// backfill fills the slots that are added, were emptied by a restart with memory storage, or came here because a node
+// was forced out. run takes care of the last two.
 type backfill struct {
 	*env.Env
-	slots   *slot.Table
-	due     chan struct{}                // wakes run
-	current atomic.Bool                  // the other members' ring has been fetched since the start
-	active  atomic.Pointer[transfer.Job] // of the forced slot that is being filled
+	Needs
+	due     chan struct{} // wakes run
+	current atomic.Bool   // the other members' ring has been fetched since the start
+	active  sync.Map      // by service.VnodeID, the *transfer.Job of each forced slot that is being filled
 }
 
-// incomplete says what a fill does with a replica that is catching up itself.
-type incomplete int
+// fillsAtOnce limits the emptied and forced slots that are filled concurrently.
+const fillsAtOnce = 4
 
-const (
-	awaitIncomplete incomplete = iota // fail, to be tried again
-	skipIncomplete                    // it has nothing that the others lack
-	copyIncomplete                    // take what it has
-)
-
-// fill is one backfill of a partition.
-type fill struct {
-	services   []*service.Service
-	incomplete incomplete
-	copied     map[ring.NodeID]bool // replicas that a retry need not ask; nil if each try starts over
-	whole      bool                 // one of them was complete
-}
-
-// copyFrom merges the records of every other replica in the list. It fails if one is
-// unreachable, because that may be the only one to have some write.
-func (bf *backfill) copyFrom(ctx context.Context, d *transfer.Job, f *fill, replicas []ring.Replica) (missing error) {
-	for _, x := range replicas {
-		if x.Node == bf.Node || f.copied[x.Node] {
-			continue
-		}
-		whole, err := bf.pull(ctx, d, x.Node, f.services, f.incomplete == copyIncomplete)
-		if err != nil && (f.incomplete != skipIncomplete || env.AsError(err).Code != wire.NotReadable) {
-			missing = fmt.Errorf("from %s: %w", x.Node, err)
-			if f.copied == nil {
-				break
-			}
-			continue
-		}
-		if f.copied != nil {
-			f.copied[x.Node] = true
-		}
-		f.whole = f.whole || whole
-	}
-	return missing
-}
-
-// FillAdded fills the slot that d's session adds.
+// FillAdded fills the slots that d's session adds.
 func (bf *backfill) FillAdded(ctx context.Context, d *transfer.Job, services []*service.Service) error {
-	if len(services) == 0 {
-		return nil
-	}
-	p, r := d.Session.Partition, bf.Rings.Ring()
+	p := d.Session.Partition
 	for _, svc := range services {
-		if _, err := bf.slots.Open(svc, p, 0); err != nil {
+		if err := bf.newFill(svc, p, awaitIncomplete).run(ctx, d, service.Established(bf.Rings.Ring().Assignments[p].Replicas)); err != nil {
 			return err
 		}
 	}
-	f := &fill{services: services, incomplete: awaitIncomplete}
-	return bf.copyFrom(ctx, d, f, service.Established(r.Assignments[p].Replicas))
+	return nil
 }
 
 // RingIsCurrent lets the backfill of emptied slots begin.
@@ -104,39 +63,46 @@ func (bf *backfill) run() {
 		case <-bf.Ctx.Done():
 			return
 		}
-		failed := false
-		for id, s := range bf.slots.Matching(func(s slot.State) bool { return s.Emptied || s.Forced }) {
-			var err error
-			if s.Forced {
-				err = bf.fillForced(bf.Ctx, id)
-			}
-			if s.Emptied && bf.current.Load() {
-				err = errors.Join(err, bf.fillEmptied(id, fills))
-			}
-			if err != nil {
-				failed = true
-				bf.Log.Debug("slot not filled yet", "service", bf.Services[id.Service].Name, "partition", id.Partition, "err", err)
-			}
-		}
-		if failed {
+		if !bf.fillAll(fills) {
 			retry = time.After(wait.Next())
 		}
 	}
 }
 
-// fillEmptied fills a slot after a restart with memory storage, and lets it serve.
-func (bf *backfill) fillEmptied(id service.VnodeID, fills map[service.VnodeID]*fill) error {
-	svc, r := bf.Services[id.Service], bf.slots.Ring()
-	if fills[id] == nil {
-		fills[id] = &fill{services: []*service.Service{svc}, incomplete: skipIncomplete, copied: make(map[ring.NodeID]bool)}
+// fillAll tries each emptied and forced slot once, and reports whether all are filled.
+func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
+	var slots errgroup.Group
+	slots.SetLimit(fillsAtOnce)
+	for id, s := range bf.Slots.Matching(func(s slot.State) bool { return s.Emptied || s.Forced }) {
+		svc := bf.Services[id.Service]
+		if s.Emptied && fills[id] == nil {
+			fills[id] = bf.newFill(svc, id.Partition, skipIncomplete)
+		}
+		emptied := fills[id]
+		slots.Go(func() (err error) {
+			if s.Forced {
+				err = bf.fillForced(bf.Ctx, id)
+			}
+			if s.Emptied && bf.current.Load() {
+				err = errors.Join(err, bf.fillEmptied(emptied))
+			}
+			if err != nil {
+				bf.Log.Debug("slot not filled yet", "service", svc.Name, "partition", id.Partition, "err", err)
+			}
+			return err
+		})
 	}
-	d := transfer.NewJob(bf.Env, bf.session(id), "fill")
-	if err := bf.copyFrom(bf.Ctx, d, fills[id], svc.Voters(r, id.Partition)); err != nil {
+	return slots.Wait() == nil
+}
+
+// fillEmptied fills a slot after a restart with memory storage, and lets it serve.
+func (bf *backfill) fillEmptied(f *fill) error {
+	id := f.svc.Slot(f.p)
+	if err := f.run(bf.Ctx, transfer.NewJob(bf.Env, bf.session(id), "fill"), f.svc.Voters(bf.Slots.Ring(), f.p)); err != nil {
 		return err
 	}
-	delete(fills, id)
-	bf.slots.Update(id, func(s *slot.State) { s.Emptied = false })
-	bf.slots.RefreshGate(svc, id.Partition)
+	bf.Slots.Update(id, func(s *slot.State) { s.Emptied = false })
+	bf.Slots.RefreshGate(f.svc, f.p)
 	return nil
 }
 
@@ -156,7 +122,7 @@ func (bf *backfill) NoticeForced(svc *service.Service, old, r *ring.Ring, p ring
 	switch {
 	case r.Assignments[p].Replicas[r.Place(p, bf.Node)].CatchingUp:
 		return false, nil // its session fills it
-	case bf.slots.State(id).Forced:
+	case bf.Slots.State(id).Forced:
 		return false, nil
 	case had, arrives:
 		return false, setFilled(bf.Journal, name, forced)
@@ -165,41 +131,40 @@ func (bf *backfill) NoticeForced(svc *service.Service, old, r *ring.Ring, p ring
 		return false, err
 	}
 	if old.Epoch > 0 && svc.Replicas(r) > 1 {
-		if err := bf.slots.Drop(svc, p); err != nil { // a leftover file is stale
+		if err := bf.Slots.Drop(svc, p); err != nil { // a leftover file is stale
 			return false, err
 		}
 	}
-	bf.slots.Update(id, func(s *slot.State) { s.Forced = true })
+	bf.Slots.Update(id, func(s *slot.State) { s.Forced = true })
 	system.Wake(bf.due)
 	return true, nil
 }
 
 // fillForced fills such a slot and lets it serve. Replicas that are being filled too are
-// copied as well: together they have everything. With one replica the slot starts empty.
+// merged as well: together they have everything. With one replica the slot starts empty.
 func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
-	svc, r, p := bf.Services[id.Service], bf.slots.Ring(), id.Partition
+	svc, r, p := bf.Services[id.Service], bf.Slots.Ring(), id.Partition
 	if r.Epoch == 0 {
 		return errors.New("no ring is in force yet")
 	}
 	d := transfer.NewJob(bf.Env, bf.session(id), "fill")
-	bf.active.Store(d)
-	defer bf.active.Store(nil)
+	bf.active.Store(id, d)
+	defer bf.active.Delete(id)
 	if svc.PlacedOn(r, p, bf.Node) {
-		f := &fill{services: []*service.Service{svc}, incomplete: copyIncomplete}
-		if err := bf.copyFrom(ctx, d, f, svc.Voters(r, p)); err != nil {
+		if err := bf.newFill(svc, p, mergeIncomplete).run(ctx, d, svc.Voters(r, p)); err != nil {
 			return err
 		}
 	}
-	bf.slots.Ownership.Lock()
-	defer bf.slots.Ownership.Unlock()
-	if bf.slots.Ring().Gen(p) != r.Gen(p) {
+	bf.Slots.Ownership.Lock()
+	defer bf.Slots.Ownership.Unlock()
+	if bf.Slots.Ring().Gen(p) != r.Gen(p) {
 		return errors.New("the ring has changed meanwhile")
 	}
 	if err := setFilled(bf.Journal, svc.File(p), r.Assignments[p].Forced); err != nil {
 		return err
 	}
-	bf.slots.Update(id, func(s *slot.State) { s.Forced = false })
-	bf.slots.RefreshGate(svc, p)
+	bf.Slots.Update(id, func(s *slot.State) { s.Forced = false })
+	bf.Slots.RefreshGate(svc, p)
 	bf.Log.Info("slot filled from the other replicas", "service", svc.Name, "partition", p, "items", d.Records.Load())
 	return nil
 }
@@ -210,10 +175,10 @@ func (bf *backfill) session(id service.VnodeID) journal.Session {
 
 // Progress lists the forced slots that are queued or being filled.
 func (bf *backfill) Progress() (all []transfer.Progress) {
-	for id := range bf.slots.Matching(func(s slot.State) bool { return s.Forced }) {
+	for id := range bf.Slots.Matching(func(s slot.State) bool { return s.Forced }) {
 		p := transfer.Progress{Session: bf.session(id), Phase: transfer.PhaseQueued}
-		if d := bf.active.Load(); d != nil && d.Session == p.Session {
-			p = d.Progress()
+		if d, ok := bf.active.Load(id); ok {
+			p = d.(*transfer.Job).Progress()
 		}
 		all = append(all, p)
 	}

@@ -229,7 +229,11 @@ func (s *comparedSlot) scanTime() time.Duration {
 	if s.v == nil || s.pull {
 		return 0
 	}
-	d := s.v.Store.Estimate()
+	return scanTime(s.v.Store.Estimate())
+}
+
+// scanTime is a guess at how long it takes to read the records of d.
+func scanTime(d storage.Digest) time.Duration {
 	return time.Duration(float64(d.Bytes+64*d.Records) / scanRate * float64(time.Second))
 }
 

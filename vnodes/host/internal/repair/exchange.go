@@ -147,28 +147,36 @@ func (c *exchange) ask(body []byte) ([]byte, error) {
 	return f.Body, err
 }
 
-// compareTrees narrows c.leaves to those that differ in every round. A listing reads the whole slot on both
-// sides, so the rounds go on for about as long as that would take, or until no write can be in flight any more.
+// compareTrees narrows c.leaves to those that differ in every round.
 func (c *exchange) compareTrees() error {
-	began, settle := time.Now(), c.comparer.Config.SettleTime
-	for round := 0; round < treeRounds || time.Since(began) < min(c.side.scanTime(), settle); round++ {
-		if round > 0 && !system.Sleep(c.comparer.Ctx, min(treePause*time.Duration(max(round-1, 1)), settle)) {
-			return c.comparer.Ctx.Err()
-		}
+	return narrow(c.comparer.Ctx, c.comparer.Env, c.side.scanTime, func() (bool, error) {
 		own, err := c.side.tree()
 		if err != nil {
-			return err
+			return false, err
 		}
 		b, err := c.ask(own.Append([]byte{askTree}))
 		if err != nil {
-			return err
+			return false, err
 		}
 		if len(b) != len(c.leaves) {
-			return wire.Errorf(wire.BadRequest, "leaves: %v", wire.ErrBody)
+			return false, wire.Errorf(wire.BadRequest, "leaves: %v", wire.ErrBody)
 		}
 		c.leaves.Intersect((*storage.Leaves)(b))
-		if c.leaves.Empty() {
-			return nil
+		return !c.leaves.Empty(), nil
+	})
+}
+
+// narrow repeats a comparison of hash trees while it leaves a difference, which may be a write in flight. To find the
+// records takes a scan of the slot, so the rounds go on for about as long as that, or until no write can be in flight
+// any more.
+func narrow(ctx context.Context, e *env.Env, scanTime func() time.Duration, compare func() (differ bool, err error)) error {
+	began, settle := time.Now(), e.Config.SettleTime
+	for round := 0; round < treeRounds || time.Since(began) < min(scanTime(), settle); round++ {
+		if round > 0 && !system.Sleep(ctx, min(treePause*time.Duration(max(round-1, 1)), settle)) {
+			return ctx.Err()
+		}
+		if differ, err := compare(); !differ || err != nil {
+			return err
 		}
 	}
 	return nil

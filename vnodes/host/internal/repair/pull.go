@@ -4,104 +4,125 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// pullOpen asks a replica for its records of a partition: OpPull. It answers with
-// chunks and a last one whose body is a pullEnd.
+// pullOpen asks a replica for its records of a partition: OpPull. It answers with chunks in key order, and a last one
+// whose body is a pullEnd.
 type pullOpen struct {
-	Services []string `json:"services"`
+	Services []string `json:"services"`          // only older nodes ask for several
 	Partial  bool     `json:"partial,omitempty"` // accept a replica that is catching up itself
+
+	// Each of these asks for fewer records. An older node skips them, and sends all.
+	Held    int64      `json:"held,omitempty"`    // none, unless there are over twice as many
+	Summary bool       `json:"summary,omitempty"` // none, and their summary
+	Only    *selection `json:"only,omitempty"`
 }
 
 type pullEnd struct {
-	Records map[string]int64 `json:"records"`           // sent, by service
-	Partial bool             `json:"partial,omitempty"` // the sender is catching up itself
+	Records  map[string]int64 `json:"records"`            // sent, by service
+	Partial  bool             `json:"partial,omitempty"`  // the sender is catching up itself
+	Withheld bool             `json:"withheld,omitempty"` // because of Held
+	Summary  *summary         `json:"summary,omitempty"`
+	Applied  consensus.Mark   `json:"applied,omitzero"` // its records held all entries of the log up to here when it was asked
 }
 
-// pull merges one replica's records of the services. With partial it accepts a replica that is
-// catching up itself; whole is false then.
-func (bf *backfill) pull(ctx context.Context, d *transfer.Job, from ring.NodeID, services []*service.Service, partial bool) (whole bool, err error) {
-	p := d.Session.Partition
-	if err := bf.HasRoomFor("the slot was not filled", 0); err != nil {
-		return false, err
+// summary tells which records of two replicas are equal.
+type summary struct {
+	Tree       []byte `json:"tree"`
+	Tombstones uint64 `json:"tombstones,string"` // the sum of their hashes, which the tree leaves out
+}
+
+// summarize returns the summary of st. A write between its two reads only makes it differ from others.
+func summarize(st storage.Store) (*summary, error) {
+	sum := st.Digest().Sum
+	tree, err := st.Tree()
+	for _, live := range &tree {
+		sum -= live
 	}
-	pp, err := transfer.Dial(ctx, bf.Env, from, wire.OpPull, p, bf.Rings.Ring().Gen(p))
+	return &summary{Tree: tree.Append(nil), Tombstones: sum}, err
+}
+
+// selection is a part of a replica's records.
+type selection struct {
+	Leaves     storage.Leaves `json:"leaves"`     // all in these
+	Tombstones bool           `json:"tombstones"` // and all tombstones
+}
+
+func everything() selection { return selection{Leaves: storage.AllLeaves(), Tombstones: true} }
+
+func (s *selection) empty() bool { return *s == selection{} }
+
+func (s *selection) holds(key []byte, r *vnodes.Record) bool {
+	return s.Tombstones && r.Deleted() || s.Leaves.Holds(key)
+}
+
+// narrow removes from s the parts in which theirs has the same as own, or nothing.
+func (s *selection) narrow(own, theirs *summary) error {
+	var a, b storage.Tree
+	if !a.Parse(own.Tree) || !b.Parse(theirs.Tree) {
+		return wire.Errorf(wire.BadRequest, "a hash tree of %d bytes", len(theirs.Tree))
+	}
+	s.Leaves.Intersect(new(storage.Differing(&a, &b)))
+	s.Leaves.Intersect(new(storage.Differing(new(storage.Tree), &b)))
+	s.Tombstones = s.Tombstones && theirs.Tombstones != own.Tombstones && theirs.Tombstones != 0
+	return nil
+}
+
+var errIncomplete = wire.Errorf(wire.NotReadable, "this replica is catching up itself")
+
+// pull asks a replica for records, and calls take with each chunk.
+func (f *fill) pull(ctx context.Context, from ring.NodeID, open pullOpen, take func(*wire.Frame, []storage.Write) error) (end pullEnd, err error) {
+	if err := f.HasRoomFor("the slot was not filled", 0); err != nil {
+		return end, err
+	}
+	pp, err := transfer.Dial(ctx, f.Env, from, wire.OpPull, f.p, f.Rings.Ring().Gen(f.p))
 	if err != nil {
-		return false, err
+		return end, err
 	}
 	defer pp.Close()
-	open := pullOpen{Partial: partial}
-	for _, svc := range services {
-		open.Services = append(open.Services, svc.Name)
-	}
+	open.Services = []string{f.svc.Name}
 	body, err := json.Marshal(open)
 	if err == nil {
 		err = pp.Tell(0, body)
 	}
 	if err != nil {
-		return false, err
+		return end, err
 	}
-	got := make(map[string]int64)
-	body, err = pp.Receive(func(id uint32, writes []storage.Write, size int) error {
-		svc := bf.Services[id]
-		if !slices.Contains(services, svc) {
-			return wire.Errorf(wire.BadRequest, "records of service %d were not asked for", id)
+	var got int64
+	body, err = pp.Receive(func(chunk *wire.Frame, writes []storage.Write) error {
+		if chunk.Service != f.svc.ID {
+			return wire.Errorf(wire.BadRequest, "records of service %d were not asked for", chunk.Service)
 		}
-		if err := bf.mergeChunk(svc, p, writes); err != nil {
+		if err := f.Failpoint(wire.FillChunk); err != nil {
 			return err
 		}
-		if !bf.Pacer.In.Pass(ctx, size) {
-			return ctx.Err()
+		if err := errors.Join(take(chunk, writes), f.Failpoint(wire.FillStored)); err != nil {
+			return err
 		}
-		got[svc.Name] += int64(len(writes))
-		d.Moved(writes)
-		return nil
+		f.Pacer.In.Pass(ctx, len(chunk.Body))
+		got += int64(len(writes))
+		f.job.Moved(writes)
+		return ctx.Err()
 	})
 	if err != nil {
-		return false, err
+		return end, err
 	}
-	return checkPulled(body, got)
-}
-
-func (bf *backfill) mergeChunk(svc *service.Service, p ring.Partition, writes []storage.Write) error {
-	v, err := bf.slots.Open(svc, p, 0)
-	if err != nil {
-		return err
-	}
-	if err := bf.Failpoint(wire.FillChunk); err != nil {
-		return err
-	}
-	return errors.Join(mergeTrusted(bf.Env, v, slot.FromReplica, writes), bf.Failpoint(wire.FillStored))
-}
-
-// mergeTrusted merges records that the cluster has accepted before, and moves the clock past them.
-func mergeTrusted(e *env.Env, v *slot.Vnode, from slot.Origin, writes []storage.Write) error {
-	for i := range writes {
-		e.Clock.ObserveTrusted(writes[i].Record.Stamp.Time)
-	}
-	return v.MergeFrom(from, writes)
-}
-
-func checkPulled(body []byte, got map[string]int64) (whole bool, err error) {
-	var end pullEnd
 	if err := json.Unmarshal(body, &end); err != nil {
-		return false, wire.Errorf(wire.BadRequest, "%v", err)
+		return end, wire.Errorf(wire.BadRequest, "%v", err)
 	}
-	for name, n := range end.Records {
-		if got[name] != n {
-			return false, wire.Errorf(wire.Conflict, "service %s: %d records came, %d were sent", name, got[name], n)
-		}
+	if sent := end.Records[f.svc.Name]; got != sent {
+		return end, wire.Errorf(wire.Conflict, "service %s: %d records came, %d were sent", f.svc.Name, got, sent)
 	}
-	return !end.Partial, nil
+	return end, nil
 }
 
 // servePull sends this node's records of a partition. It first installs the asker's ring:
@@ -115,40 +136,15 @@ func (bf *backfill) servePull(ctx context.Context, in *transfer.Inbound) error {
 	if err := bf.Failpoint(wire.PullAsked); err != nil {
 		return err
 	}
-	if err := bf.slots.Fetch(ctx, in.Epoch()); err != nil {
+	if err := bf.Slots.Fetch(ctx, in.Epoch()); err != nil {
 		return err
 	}
-	if err := bf.slots.PinRing(); err != nil { // the asker relies on it, also after a restart
+	if err := bf.Slots.PinRing(); err != nil { // the asker relies on it, also after a restart
 		return err
 	}
 	end := pullEnd{Records: make(map[string]int64)}
 	for _, name := range open.Services {
-		svc, err := bf.ServiceNamed(name)
-		if err != nil {
-			return err
-		}
-		v, whole, err := bf.pullSource(svc, in.Partition(), in.First.Gen)
-		if err != nil {
-			return err
-		}
-		if !whole && !open.Partial {
-			return wire.Errorf(wire.NotReadable, "this replica is catching up itself")
-		}
-		end.Partial = end.Partial || !whole
-		o := transfer.Chunker{Limit: bf.Config.ChunkBytes, Flush: func(o *transfer.Chunker) error {
-			if err := bf.Failpoint(wire.PullChunk); err != nil {
-				return err
-			}
-			if !bf.Pacer.Out.Pass(ctx, o.Bytes) {
-				return ctx.Err()
-			}
-			end.Records[name] += int64(o.Records)
-			return in.Chunk(svc.ID, 0, o.Body())
-		}}
-		if err := v.Store.Ascend(nil, o.Add); err != nil {
-			return err
-		}
-		if err := o.End(); err != nil {
+		if err := bf.sendPulled(ctx, in, name, &open, &end); err != nil {
 			return err
 		}
 	}
@@ -159,23 +155,62 @@ func (bf *backfill) servePull(ctx context.Context, in *transfer.Inbound) error {
 	return in.Chunk(0, wire.FlagLast, body)
 }
 
+// sendPulled sends what open asks for of one service, and adds to end.
+func (bf *backfill) sendPulled(ctx context.Context, in *transfer.Inbound, name string, open *pullOpen, end *pullEnd) error {
+	svc, err := bf.ServiceNamed(name)
+	if err != nil {
+		return err
+	}
+	v, whole, err := bf.pullSource(svc, in.Partition(), in.First.Gen)
+	if err != nil {
+		return err
+	}
+	if end.Partial = end.Partial || !whole; !whole && !open.Partial {
+		return errIncomplete
+	}
+	var keep func([]byte, *vnodes.Record) bool
+	switch {
+	case open.Summary:
+		bf.Pacer.Count(ctx, v.Store)
+		end.Summary, err = summarize(v.Store)
+		return err
+	case open.Only != nil:
+		keep = open.Only.holds
+	default:
+		end.Applied = bf.Logs.Applied(ctx, v)
+		if end.Withheld = open.Held > 0 && v.Store.Estimate().Records <= 2*open.Held; end.Withheld {
+			return nil
+		}
+	}
+	return transfer.Scan(ctx, bf.Env, v.Store, nil, keep, func(o *transfer.Chunker) error {
+		if err := bf.Failpoint(wire.PullChunk); err != nil {
+			return err
+		}
+		if !bf.Pacer.Out.Pass(ctx, o.Bytes) {
+			return ctx.Err()
+		}
+		end.Records[name] += int64(o.Records)
+		return in.Chunk(svc.ID, transfer.BusyFlag(bf.Env), o.Body())
+	})
+}
+
 // pullSource is the slot's vnode at gen or later, with all that it has accepted
 // before durable. whole is false if it is catching up itself.
 func (bf *backfill) pullSource(svc *service.Service, p ring.Partition, gen uint64) (v *slot.Vnode, whole bool, err error) {
-	v, werr := bf.slots.Open(svc, p, 0)
+	v, werr := bf.Slots.Open(svc, p, 0)
 	if werr != nil {
 		return nil, false, werr
 	}
 	v.Do(func(*slot.Vnode) {}) // behind any new gate
 	g := v.Gate()
-	switch s := bf.slots.State(v.ID); {
+	switch s := bf.Slots.State(v.ID); {
 	case g.Gen < gen:
 		return nil, false, wire.Errorf(wire.Behind, "gen %d is not known here", gen)
 	case g.Phase == slot.Lost:
 		return nil, false, wire.Errorf(wire.NotReadable, "this replica has lost its data: %s", g.Reason)
 	case g.Phase == slot.Gone || g.Phase == slot.Proposed:
 		return nil, false, wire.Errorf(wire.Moved, "")
-	case s.Waits && !s.Forced && svc.Count(bf.slots.Ring()).Old == 1:
+	case s.Waits && !s.Forced && svc.Count(bf.Slots.Ring()).Old == 1:
 		return nil, false, wire.Errorf(wire.Unavailable, "the only replica waits for hints, which the new ones would lack")
 	case s.Stage == slot.Filling:
 		return nil, false, wire.Errorf(wire.Unavailable, "this replica is salvaging its damaged file")

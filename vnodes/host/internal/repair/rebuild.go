@@ -35,7 +35,7 @@ type rebuilder struct {
 
 // rebuild is the job that rebuilds one slot. Its stage is in the slot's state:
 //
-//	found ─another replica serves→ aside ─file quarantined→ filled ─all replicas copied→ serving
+//	found ─another replica serves→ aside ─file quarantined→ filled ─all replicas merged→ serving
 //
 // From aside on it is journaled, and the slot is catching up.
 type rebuild struct {
@@ -182,10 +182,6 @@ func (rb *rebuilder) attempt(ctx context.Context, d *transfer.Job, x *rebuild) (
 	if err := rb.salvage(x, d); err != nil {
 		return false, err
 	}
-	d.Enter("settle")
-	if !system.Sleep(ctx, time.Until(x.settled)) {
-		return false, ctx.Err()
-	}
 	d.Enter("fill")
 	if err := rb.refill(ctx, d, x); err != nil {
 		return false, err
@@ -217,17 +213,13 @@ func (rb *rebuilder) othersServe(ctx context.Context, r *ring.Ring, x *rebuild) 
 	return err
 }
 
-// refill copies all other replicas, at least one of which must be complete.
+// refill fills the slot from all other replicas, at least one of which must be complete.
 func (rb *rebuilder) refill(ctx context.Context, d *transfer.Job, x *rebuild) error {
-	r := rb.Slots.Ring()
-	p := x.id.Partition
-	if _, werr := rb.Slots.Open(x.svc, p, 0); werr != nil {
-		return werr
-	}
 	if x.fill == nil {
-		x.fill = &fill{services: []*service.Service{x.svc}, incomplete: copyIncomplete, copied: make(map[ring.NodeID]bool)}
+		x.fill = rb.backfill.newFill(x.svc, x.id.Partition, mergeIncomplete)
+		x.fill.settled = x.settled
 	}
-	if err := rb.backfill.copyFrom(ctx, d, x.fill, x.svc.Members(r, p)); err != nil {
+	if err := x.fill.run(ctx, d, x.svc.Members(rb.Slots.Ring(), x.id.Partition)); err != nil {
 		return err
 	}
 	if !x.fill.whole {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -18,6 +19,9 @@ type Logs interface {
 	CatchesUp(service.VnodeID) bool
 	// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older.
 	UnappliedBefore(t uint64) []ring.Partition
+	// At the source of a fill, and at the slot that is filled.
+	Applied(context.Context, *slot.Vnode) consensus.Mark
+	Copied(context.Context, *service.Service, ring.Partition, consensus.Mark)
 }
 
 // Staging is what repair needs of the files that handoffs have brought.
@@ -36,6 +40,8 @@ type Needs struct {
 	Staging Staging
 	// Hinted lists the partitions for which this node keeps hints.
 	Hinted func(context.Context) []ring.Partition
+	// Replaced is told of a vnode that has a new file, whose records have not passed its worker.
+	Replaced func(*slot.Vnode)
 }
 
 // Part is the part of a host that makes replicas complete and equal.
@@ -49,7 +55,7 @@ type Part struct {
 // New returns the part. It does nothing before Start.
 func New(n Needs) *Part {
 	e := n.Slots.Env
-	bf := &backfill{Env: e, slots: n.Slots, due: make(chan struct{}, 1)}
+	bf := &backfill{Env: e, Needs: n, due: make(chan struct{}, 1)}
 	cp := &comparer{
 		Env: e, Needs: n, rate: env.FixedThrottle(e.Config.CompareBytes),
 		busy: make(map[ring.Partition]bool), last: make(map[ring.Partition]time.Time),
@@ -85,7 +91,7 @@ func (rp *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
 // AfterRestart has this node's slots get what they have missed while it was stopped. It is called once, before the
 // first ring is installed.
 func (rp *Part) AfterRestart(r *ring.Ring) {
-	e, slots := rp.backfill.Env, rp.backfill.slots
+	e, slots := rp.backfill.Env, rp.backfill.Slots
 	rp.compareSoon(sharedPartitions(r, e.Node))
 	for _, svc := range e.Services {
 		for p := range ring.Partition(r.Q()) {

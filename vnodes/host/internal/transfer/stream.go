@@ -170,8 +170,8 @@ func (p *Pipe) AskJSON(question, answer any, timeout time.Duration) (ring.Epoch,
 }
 
 // Receive calls take with each chunk of records that the other node answers with, and returns the body of the last
-// frame. size is that of the encoded chunk.
-func (p *Pipe) Receive(take func(service uint32, writes []storage.Write, size int) error) (last []byte, err error) {
+// frame.
+func (p *Pipe) Receive(take func(f *wire.Frame, writes []storage.Write) error) (last []byte, err error) {
 	for {
 		if err := p.st.SetDeadline(time.Now().Add(env.StreamTimeout)); err != nil {
 			return nil, err
@@ -182,7 +182,7 @@ func (p *Pipe) Receive(take func(service uint32, writes []storage.Write, size in
 		}
 		writes, err := storage.ParseWrites(f.Body)
 		if err == nil {
-			err = take(f.Service, writes, len(f.Body))
+			err = take(&f, writes)
 		}
 		if err != nil {
 			return nil, err

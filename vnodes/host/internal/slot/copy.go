@@ -1,0 +1,199 @@
+package slot
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Stage creates the file that a session fills for a slot. Records that come in key order bypass log and memtable;
+// storage.FinishFill ends that. A restart deletes the file, unless the journal has its session as ready.
+func (t *Table) Stage(svc *service.Service, p ring.Partition, session string) (storage.Store, error) {
+	id, name := t.Identity(svc, p, ""), svc.StagingFile(p, session)
+	id.Session = session
+	if t.Disk == nil {
+		return t.Storage.Create(id, name)
+	}
+	return t.Disk.Fill(id, name)
+}
+
+// Copy is another replica's records on their way into a vnode that is catching up. They fill a staging file, while
+// the vnode takes effects into its own. Install merges the vnode's few records into the copy's many, and makes the
+// copy the vnode's file. A Copy is for one goroutine.
+type Copy struct {
+	v       *Vnode
+	store   storage.Store // nil before the first record, and once it is installed
+	expires expirations
+}
+
+// NewCopy returns an empty copy, which must be closed.
+func (v *Vnode) NewCopy() *Copy { return &Copy{v: v} }
+
+// Append adds records whose keys follow those that it has.
+func (c *Copy) Append(writes []storage.Write) (err error) {
+	v := c.v
+	if err := v.env.TakesRecords(); err != nil {
+		return err
+	}
+	if c.store == nil {
+		if c.store, err = v.table.Stage(v.Service, v.ID.Partition, fmt.Sprintf("fill-%08x", rand.Uint32())); err != nil {
+			return err
+		}
+	}
+	for i := range writes {
+		c.expires.note(v.Service.Expires(writes[i].Record))
+	}
+	return c.append(writes)
+}
+
+func (c *Copy) append(writes []storage.Write) error {
+	done := make(chan error, 1)
+	c.store.Append(writes, func(err error) { done <- err })
+	return Unwritten(<-done)
+}
+
+// Close deletes the copy, unless it is installed.
+func (c *Copy) Close() {
+	if c.store == nil {
+		return
+	}
+	if err := c.store.Drop(); err != nil { // the next start tries again
+		c.v.env.Log.Warn("staging file not removed", "service", c.v.Service.Name, "partition", c.v.ID.Partition, "err", err)
+	}
+}
+
+// Install makes the copy the vnode's file, with all that the vnode had. A crash leaves one file or the other.
+func (c *Copy) Install() error {
+	if c.store == nil {
+		return nil
+	}
+	v := c.v
+	st, err := storage.FinishFill(c.store)
+	if err != nil {
+		return err
+	}
+	c.store = st
+	v.env.Clock.ObserveTrusted(st.MaxTime())
+	own, err := v.Store.make()
+	if err != nil {
+		return err
+	}
+	tail := v.Follow()
+	defer v.Unfollow(tail)
+	if err := c.absorb(func(take visit) error { return own.Ascend(nil, take) }); err != nil {
+		return v.Store.notice(err)
+	}
+	v.table.Ownership.Lock()
+	defer v.table.Ownership.Unlock()
+	err = storage.ErrClosed
+	v.Do(func(*Vnode) { err = c.replace(own, tail) })
+	return err
+}
+
+// replace ends Install. tail has the keys that own has taken since that began. Worker only; Ownership is held.
+func (c *Copy) replace(own storage.Store, tail *Tail) error {
+	v := c.v
+	if now, _ := v.Store.get(); now != own || v.Gate().Phase != Catching {
+		return errors.New("the slot has changed while it was copied")
+	}
+	v.Unfollow(tail)
+	err := c.absorb(func(take visit) error {
+		for key := range tail.Take() {
+			if r, ok, err := v.Store.Get([]byte(key)); err != nil || ok && !take([]byte(key), r) {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		err = c.tellTails()
+	}
+	if err == nil {
+		err = c.noteOpenRecords()
+	}
+	if err == nil {
+		err = storage.Replace(own, c.store)
+	}
+	if err != nil {
+		return err
+	}
+	v.Store.Use(c.store)
+	v.Store.appends.Add(1)
+	c.store = nil
+	v.MarkStale()
+	if ms := c.expires.soonest.Load(); ms != 0 {
+		v.expirations.note(time.UnixMilli(ms))
+	}
+	return nil
+}
+
+// visit has the shape of Store.Ascend's callback.
+type visit = func(key []byte, r vnodes.Record) bool
+
+// absorbBytes is about the most that absorb appends at once.
+const absorbBytes = 1 << 20
+
+// absorb durably merges into the copy the vnode's records that each visits, which includes those appended so far.
+func (c *Copy) absorb(each func(visit) error) error {
+	if err := c.v.Store.Sync(); err != nil {
+		return err
+	}
+	var writes []storage.Write
+	var failed error
+	size := 0
+	err := each(func(key []byte, r vnodes.Record) bool {
+		have, ok, err := c.store.Latest(key)
+		if err == nil && ok {
+			r, _, err = c.v.mergeRecord(key, have, r, false)
+		}
+		if failed = err; err != nil || ok && service.SameRecord(&r, &have) {
+			return err == nil
+		}
+		writes = append(writes, storage.Write{Key: bytes.Clone(key), Record: vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}})
+		if size += len(key) + len(r.Value) + storage.MinWriteSize; size >= absorbBytes {
+			failed, writes, size = c.append(writes), nil, 0
+		}
+		return failed == nil
+	})
+	if err := errors.Join(err, failed); err != nil || len(writes) == 0 {
+		return err
+	}
+	return c.append(writes)
+}
+
+// noteOpenRecords tells the vnode of the copy's open records, as if they were appended. Worker only.
+func (c *Copy) noteOpenRecords() error {
+	for i := range c.v.open {
+		key := []byte(c.v.open[i].key)
+		r, ok, err := c.store.Get(key)
+		if err != nil {
+			return err
+		}
+		if ok {
+			c.v.noteOpenRecords([]storage.Write{{Key: key, Record: r}})
+		}
+	}
+	return nil
+}
+
+// tellTails notes the copy's keys in the vnode's tails, as if they were appended. Worker only.
+func (c *Copy) tellTails() error {
+	c.v.tailMu.Lock()
+	defer c.v.tailMu.Unlock()
+	if len(c.v.tails) == 0 {
+		return nil
+	}
+	return c.store.Ascend(nil, func(key []byte, _ vnodes.Record) bool {
+		for t := range c.v.tails {
+			t.note([]storage.Write{{Key: key}})
+		}
+		return true
+	})
+}
