@@ -165,6 +165,7 @@ func apiKeys(n *node.Node) []apiCall {
 		call("DELETE", "/v1/session", "", 204),
 		call("POST", "/v1/backup/kv/0", "", 200),
 		call("GET", "/v1/export/0", "", 200),
+		call("POST", "/v1/import?bucket=b", `{"key":"k","value":"v"}`, 200),
 		call("POST", "/v1/restore/kv/0?of=8", noRecords.String(), 200),
 		call("POST", "/v1/restore/kv/0", "", 400),
 	}
