@@ -263,8 +263,10 @@ func (d *watchdog) watch(test string) {
 			seen, last = now, nil
 			continue
 		}
+		began := time.Now()
 		stacks := allStacks()
 		why, culprits := diagnose(stacks, *d.bubble.Load())
+		tick.Reset(max(watchEvery, 20*time.Since(began))) // a look stops all goroutines, and a large cluster has many
 		if why != last {
 			last, looks = why, 0
 		}

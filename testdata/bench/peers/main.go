@@ -37,6 +37,8 @@ var rows = []row{
 	{"growth", (*bench).growth, "records"},
 	{"memory", (*bench).memory, "records"},
 	{"disk", (*bench).disk, "records"},
+	{"slow", (*bench).slow, "slow"},
+	{"settle", (*bench).settle, "settle"},
 	{"reboot", (*bench).reboot, "reboot"},
 	{"join", (*bench).join, "join"},
 	{"replace", (*bench).replace, "replace"},
