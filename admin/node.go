@@ -124,6 +124,9 @@ type TransfersView struct {
 	Ended   []EndedView     `json:"ended"`   // newest first, a hundred at most
 	Limits  LimitsView      `json:"limits"`
 	Change  *ChangeProgress `json:"change,omitempty"` // absent when the ring is settled
+
+	Resize          *ResizeView `json:"resize,omitempty"`           // absent unless one is under way
+	ResizeCancelled string      `json:"resize_cancelled,omitempty"` // why the cluster has given the last one up
 }
 
 // ChangeProgress is the progress of all transfers that the latest change of the ring needs.

@@ -26,12 +26,12 @@ type ChangeRequest struct {
 	Node     string  `json:"node,omitempty"`     // name or id, as are old and new
 	Old      string  `json:"old,omitempty"`      // replace, force-replace: the node that leaves
 	New      string  `json:"new,omitempty"`      // replace, force-replace: its successor
-	Weight   *int    `json:"weight,omitempty"`   // set: the node's weight; give only one of weight, zone and replicas
+	Weight   *int    `json:"weight,omitempty"`   // set: the node's weight; give only one of weight, zone, partitions and replicas
 	Zone     *string `json:"zone,omitempty"`     // set: the node's zone
 	Replicas *int    `json:"replicas,omitempty"` // set: the replica count of the cluster, or of service
 	Service  string  `json:"service,omitempty"`  // remove-service; set: with replicas
 
-	Partitions *int `json:"partitions,omitempty"` // always refused, with the reason
+	Partitions *int `json:"partitions,omitempty"` // set: the number of partitions; the present one cancels a resize
 	Commit     bool `json:"commit"`               // at once, not staged; a staged plan stays as it is
 
 	Stopped    *bool `json:"stopped,omitempty"`     // asserts that the node being forced out is stopped; if omitted, assumed when no member reaches it
@@ -46,18 +46,20 @@ type PlanView struct {
 	Warnings  []string          `json:"warnings"`
 	Transfers []PlannedTransfer `json:"transfers"`
 	LosesData bool              `json:"loses_data,omitempty"` // the plan loses data permanently; see the warnings
+	Resize    *PlannedResize    `json:"resize,omitempty"`     // if the plan has one
 }
 
 // PlanChange is a staged change.
 type PlanChange struct {
-	Kind     string `json:"kind"`
-	Node     string `json:"node,omitempty"`
-	New      string `json:"new,omitempty"`
-	Weight   int    `json:"weight,omitempty"`
-	Zone     string `json:"zone,omitempty"`
-	Replicas int    `json:"replicas,omitempty"`
-	Service  string `json:"service,omitempty"`
-	About    string `json:"about"` // human-readable description
+	Kind       string `json:"kind"`
+	Node       string `json:"node,omitempty"`
+	New        string `json:"new,omitempty"`
+	Weight     int    `json:"weight,omitempty"`
+	Zone       string `json:"zone,omitempty"`
+	Replicas   int    `json:"replicas,omitempty"`
+	Partitions int    `json:"partitions,omitempty"`
+	Service    string `json:"service,omitempty"`
+	About      string `json:"about"` // human-readable description
 }
 
 // PlanMember is a member now, and when all transfers of the plan are done.
@@ -119,7 +121,7 @@ func (a *api) planRoutes() []route {
 		{"POST", "/v1/cluster/replace", `{"old":"n2","new":"n4"}: hands off the slots of old to new, and removes old`, a.postChange("replace")},
 		{"POST", "/v1/cluster/force-remove", `{"node":"n2","stopped":true}: removes a lost member without handoff; "accept_loss":true if that loses data`, a.postChange("force-remove")},
 		{"POST", "/v1/cluster/force-replace", `{"old":"n2","new":"n4","stopped":true}: removes a lost member and gives its slots to new`, a.postChange("force-replace")},
-		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"}, {"replicas":3} or {"service":"counter","replicas":3}: changes one setting`, a.postChange("set")},
+		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"}, {"partitions":128}, {"replicas":3} or {"service":"counter","replicas":3}: changes one setting`, a.postChange("set")},
 		{"POST", "/v1/cluster/remove-service", `{"service":"counter"}: deletes a service that no live member runs, and its data on all members; "commit":true needs "accept_loss":true`, a.postChange("remove-service")},
 		{"GET", "/v1/cluster/plan", "what the staged changes would do", answer(a.getPlan)},
 		{"DELETE", "/v1/cluster/plan", "discards the staged changes", answer(a.deletePlan)},
@@ -170,17 +172,14 @@ func (c *ChangeRequest) check() error {
 }
 
 func (c *ChangeRequest) checkSet() error {
-	if c.Partitions != nil {
-		return wire.Errorf(wire.Refused, "the number of partitions is fixed when a cluster is born, and cannot be changed yet: to have another, make a new cluster and copy the data")
-	}
 	given := 0
-	for _, is := range []bool{c.Weight != nil, c.Zone != nil, c.Replicas != nil} {
+	for _, is := range []bool{c.Weight != nil, c.Zone != nil, c.Replicas != nil, c.Partitions != nil} {
 		if is {
 			given++
 		}
 	}
-	if given != 1 || (c.Replicas == nil) != (c.Node != "") || c.Service != "" && c.Replicas == nil {
-		return wire.Errorf(wire.BadRequest, `set one thing: "node" with "weight" or "zone", or "replicas", perhaps of a "service"`)
+	if given != 1 || (c.Replicas == nil && c.Partitions == nil) != (c.Node != "") || c.Service != "" && c.Replicas == nil {
+		return wire.Errorf(wire.BadRequest, `set one thing: "node" with "weight" or "zone"; "partitions"; or "replicas", perhaps of a "service"`)
 	}
 	return nil
 }

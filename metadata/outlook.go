@@ -14,7 +14,7 @@ import (
 // Outlook previews the result of committing the staged plan now.
 type Outlook struct {
 	Changes    []Change
-	Partitions int             // afterwards; those of Transfers and Facts.Size count in that ring
+	Partitions int             // afterwards
 	Ring       *ring.Ring      // right after the commit, before any transfer
 	Members    []MemberOutlook // sorted by id; without those that have left before
 	Transfers  []TransferOutlook
@@ -61,16 +61,29 @@ func Foresee(s *State, f Facts) (*Outlook, error) {
 		return nil, err
 	}
 	o := &Outlook{Changes: s.Plan, Ring: next.Ring, Partitions: len(lists)}
+	committed := *next
 	if next.Resize != nil {
 		next.switchRing(0)
 	}
 	o.foreseeMembers(s, next, lists)
 	steps := stepsTo(next.Ring, lists)
-	o.Transfers = transfersOf(steps, f.Size)
+	o.Transfers = transfersOf(steps, childSizes(f.Size, s.Ring.Q(), o.Partitions))
 	lost, scarce := Losses(s, s.Plan, f)
 	o.Losses = lost
-	o.Warnings = slices.Concat(lost, scarce, outages(s, next, f), next.serviceWarnings(steps), warnings(next, lists, steps, f))
+	o.Warnings = slices.Concat(lost, scarce, outages(s, &committed, f), next.serviceWarnings(steps), warnings(next, lists, steps, f))
 	return o, nil
+}
+
+// childSizes makes size, which knows a ring of from partitions, answer for one of q.
+func childSizes(size func(ring.Step) (Size, bool), from, q int) func(ring.Step) (Size, bool) {
+	if size == nil || from == q {
+		return size
+	}
+	return func(step ring.Step) (Size, bool) {
+		step.Partition = step.Partition.Parent(q, from)
+		n, known := size(step)
+		return Size{n.Records / int64(q/from), n.Bytes / int64(q/from)}, known
+	}
 }
 
 // after is the State right after the commit of its plan, and the lists that it is to reach.

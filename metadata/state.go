@@ -51,7 +51,7 @@ type State struct {
 	Standby *Standby `json:"standby,omitempty"` // nil if the role has always been ring.Primary
 
 	Resize          *Resize `json:"resize,omitempty"`           // nil unless one is under way
-	ResizeCancelled string  `json:"resize_cancelled,omitempty"` // why the last resize was, if it was
+	ResizeCancelled string  `json:"resize_cancelled,omitempty"` // why the cluster has given the last resize up
 
 	Recent []string `json:"recent,omitempty"` // ids of applied requests, newest last; only in raft's snapshots
 }

@@ -53,7 +53,8 @@ func (s *State) setPartitions(q int) error {
 	case !ring.ValidPartitions(q):
 		return wire.Errorf(wire.BadRequest, "%d partitions: must be a power of two from %d to %d", q, ring.MinPartitions, ring.MaxPartitions)
 	case q == now:
-		s.cancelResize("it was cancelled by an operator")
+		s.cancelResize("")
+		s.ResizeCancelled = ""
 		return nil
 	case q == to:
 		return nil

@@ -52,7 +52,7 @@ var kvServiceID = wire.ServiceID(codec.Service)
 // within a request's bucket, so other services need a grant for the whole service.
 func (c *core) dataNeed(r *dataplane.Request, role auth.Role) auth.Need {
 	if r.Service != kvServiceID || c.n.cfg.WithoutKV {
-		if info, ok := c.vnodes.Service(r.Service); ok {
+		if info, ok := c.vnodes().Service(r.Service); ok {
 			return auth.Service(role, info.Name)
 		}
 		return auth.Service(role, "(unknown)")

@@ -56,8 +56,8 @@ func (t transfers) Commit(ctx context.Context, s host.Session) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd := metadata.Commit(&metadata.Transfer{ID: s.ID, Step: s.Step, Gen: s.Gen}, t.c.self.ID)
-	if t.c.hasVnodes.Load() { // false while the vnodes are opening
-		for _, p := range t.c.vnodes.Progress() {
+	if t.c.vnodes() != nil { // nil while the vnodes are opening
+		for _, p := range t.c.vnodes().Progress() {
 			if p.Session.ID == s.ID {
 				cmd.Records, cmd.Bytes = p.Records, p.Bytes
 			}
@@ -228,7 +228,7 @@ func viewOf(c *core, err error) (*view.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.view, nil
+	return c.view.Newest(), nil
 }
 
 // lockProbe returns a probe of the lock tables.
@@ -241,7 +241,7 @@ func (n *Node) resolveTransactions() {
 	probe := lockProbe()
 	local := func() [][]byte {
 		if c := n.core.Load(); c != nil {
-			return probe.Values(c.vnodes)
+			return probe.Values(c.vnodes())
 		}
 		return nil
 	}

@@ -94,9 +94,9 @@ func (n *Node) servingTo(service string) (*core, error) {
 	if why := c.registry.refuse(c.self.ID, wire.ServiceID(service)); why != "" {
 		return nil, wire.Errorf(wire.Unavailable, "%s", why)
 	}
-	if _, ok := c.vnodes.Service(wire.ServiceID(service)); !ok {
+	if _, ok := c.vnodes().Service(wire.ServiceID(service)); !ok {
 		var known []string
-		for _, s := range c.vnodes.Services() {
+		for _, s := range c.vnodes().Services() {
 			known = append(known, s.Name)
 		}
 		slices.Sort(known)

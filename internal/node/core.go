@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,21 +31,22 @@ type core struct {
 	// while the core is open.
 	generation wire.Generation
 
-	live      *dataplane.Liveness
-	server    *dataplane.Server
-	peers     *dataplane.Peers
-	clocks    *dataplane.Clocks
-	cork      *socket.Cork
-	gossip    *dataplane.Gossip
-	router    *dataplane.Router
-	meta      *metadata.Store
-	hasMeta   atomic.Bool // meta is set; checked by callbacks that may run during open
-	vnodes    *host.Manager
-	hasVnodes atomic.Bool // vnodes is set
-	registry  *registry
-	trust     ringTrust
-	book      *addressBook
-	view      *view.Cluster
+	live     *dataplane.Liveness
+	server   *dataplane.Server
+	peers    *dataplane.Peers
+	clocks   *dataplane.Clocks
+	cork     *socket.Cork
+	gossip   *dataplane.Gossip
+	router   *dataplane.Router
+	meta     *metadata.Store
+	hasMeta  atomic.Bool                  // meta is set; checked by callbacks that may run during open
+	host     atomic.Pointer[host.Manager] // see vnodes
+	resizer  resizer
+	resizing sync.WaitGroup // of the resizer
+	registry *registry
+	trust    ringTrust
+	book     *addressBook
+	view     *view.Cluster
 
 	gossipKeys  gossipKeys
 	pace        atomic.Pointer[slowness.Pace] // nil before the first reading
@@ -60,24 +62,31 @@ type core struct {
 // watchStorage stops the node when the commit log or the journal fails, since writes would no
 // longer be durable, or when the local metadata cannot follow the cluster's.
 func (c *core) watchStorage() {
-	select {
-	case <-c.vnodes.StorageFailed():
-		c.n.fail(fmt.Errorf("the commit log failed, so this node stops; see to its disk and start it again: %w", c.vnodes.StorageErr()))
-	case <-c.vnodes.JournalFailed():
-		c.n.fail(fmt.Errorf("the vnodes' journal failed, so this node stops; see to its disk and start it again: %w", c.vnodes.JournalErr()))
-	case <-c.meta.Failed():
-		c.n.fail(fmt.Errorf("this node cannot be a member of its cluster as it is: %w", c.meta.Err()))
-	case <-c.ctx.Done():
+	for {
+		replaced, vnodes := c.n.nextChange(), c.vnodes()
+		select {
+		case <-replaced:
+			continue
+		case <-vnodes.StorageFailed():
+			c.n.fail(fmt.Errorf("the commit log failed, so this node stops; see to its disk and start it again: %w", vnodes.StorageErr()))
+		case <-vnodes.JournalFailed():
+			c.n.fail(fmt.Errorf("the vnodes' journal failed, so this node stops; see to its disk and start it again: %w", vnodes.JournalErr()))
+		case <-c.meta.Failed():
+			c.n.fail(fmt.Errorf("this node cannot be a member of its cluster as it is: %w", c.meta.Err()))
+		case <-c.ctx.Done():
+		}
+		return
 	}
 }
 
 // close stops all components, each before those that it depends on.
 func (c *core) close() error {
 	if c.router != nil {
-		c.vnodes.HandOver()
+		c.vnodes().HandOver()
 	}
 	c.tasks.Stop()
 	c.cancel()
+	c.resizing.Wait() // from here on the host stays
 	var errs []error
 	if c.gossip != nil {
 		if err := c.gossip.Leave(200 * time.Millisecond); err != nil { // peers will detect the stop anyway
@@ -87,8 +96,8 @@ func (c *core) close() error {
 	if c.router != nil {
 		c.router.LastCalls()
 	}
-	if c.vnodes != nil {
-		c.vnodes.LastCommands()
+	if c.vnodes() != nil {
+		c.vnodes().LastCommands()
 	}
 	if c.router != nil {
 		c.router.Idle(time.Second) // let writes in flight finish with a definite result
@@ -100,8 +109,8 @@ func (c *core) close() error {
 	if c.router != nil {
 		c.router.Close()
 	}
-	if c.vnodes != nil {
-		errs = append(errs, c.vnodes.Close())
+	if c.vnodes() != nil {
+		errs = append(errs, c.vnodes().Close())
 	}
 	if c.gossip != nil {
 		errs = append(errs, c.gossip.Close())
@@ -175,7 +184,7 @@ func (c *core) watchTransfers() {
 			watch.idle = nil
 			continue
 		}
-		for _, x := range watch.findStuck(time.Now(), open, c.view.Progress(c.ctx)) {
+		for _, x := range watch.findStuck(time.Now(), open, c.view.Newest().Progress(c.ctx)) {
 			c.n.log.Warn("transfer is stuck and given up", "transfer", x.ID, "partition", x.Partition, "node", x.Driver(), "err", x.reason)
 			ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 			if err := c.meta.AbortTransfer(ctx, x.ID, x.reason); err != nil && c.ctx.Err() == nil {

@@ -121,14 +121,14 @@ func (h streams) ServeStream(ctx context.Context, s *dataplane.Stream) {
 	if err != nil {
 		return
 	}
-	if h.c.n.outdated.Load() || h.c.registry.refuse(s.Peer(), 0) != "" {
+	if h.c.n.outdated.Load() || h.c.registry.refuse(s.Peer(), 0) != "" || !(currentHost{h.c}).admitsStream(ctx, s.Peer(), ring.Epoch(first.Epoch)) {
 		return
 	}
 	if first.Op == wire.OpCover || first.Op == wire.OpFold {
 		h.c.router.ServeStream(ctx, s, first)
 		return
 	}
-	h.c.vnodes.ServeStream(ctx, s, first)
+	h.c.vnodes().ServeStream(ctx, s, first)
 }
 
 // nonMembers handles requests that need no membership.
@@ -146,7 +146,7 @@ func (h nonMembers) Serve(r *dataplane.Request) {
 			}
 		}
 		me := introduceReply{c.introduction(), c.self.Incarnation}
-		me.Epoch = max(c.epoch(), uint64(c.vnodes.HeldEpoch())) // Recover must not roll back past either epoch
+		me.Epoch = max(c.epoch(), uint64(c.vnodes().HeldEpoch())) // Recover must not roll back past either epoch
 		body, err := json.Marshal(me)
 		c.answer(r, body, err)
 	case wire.OpJoin:

@@ -29,7 +29,7 @@ type Env struct {
 // Parts returns the components of the node, for tests; nil while it belongs to no cluster.
 func (n *Node) Parts() *view.Cluster {
 	if c := n.core.Load(); c != nil {
-		return c.view
+		return c.view.Newest()
 	}
 	return nil
 }

@@ -92,8 +92,8 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 	if c == nil || n.closed || n.joining.Swap(true) {
 		return wire.Errorf(wire.Refused, "this node is already joining a cluster")
 	}
-	c.vnodes.Freeze(true)
-	held, err := c.vnodes.Records()
+	c.vnodes().Freeze(true)
+	held, err := c.vnodes().Records()
 	alone := n.admitting.TryLock() // joining is set, so no new admission can start
 	if alone {
 		n.admitting.Unlock()
@@ -115,7 +115,7 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 		}
 	}
 	if err != nil {
-		c.vnodes.Freeze(false)
+		c.vnodes().Freeze(false)
 		n.joining.Store(false)
 	}
 	return err
@@ -274,7 +274,7 @@ func (n *Node) giveUpJoin() error {
 			return err
 		}
 	}
-	n.core.Load().vnodes.Freeze(false)
+	n.core.Load().vnodes().Freeze(false)
 	n.joining.Store(false)
 	n.notify()
 	return nil

@@ -56,7 +56,7 @@ func (c *core) tryExit(st *metadata.State) {
 	if st.Holds(c.self.ID) > 0 {
 		return
 	}
-	if c.vnodes.Retire(); !c.vnodes.Vacant() { // retire first, so that nothing arrives after the check
+	if c.vnodes().Retire(); !c.vnodes().Vacant() { // retire first, so that nothing arrives after the check
 		return
 	}
 	for _, t := range st.Transfers {

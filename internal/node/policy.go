@@ -44,7 +44,7 @@ func (c *core) convert(locks *kv.LockBarrier) error {
 	if c.meta.Ring().Policy.Pending[c.self.ID] == 0 || c.registry.blocksConversion() {
 		return nil
 	}
-	basis, err := c.vnodes.Convert(c.ctx)
+	basis, err := c.vnodes().Convert(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (c *core) convert(locks *kv.LockBarrier) error {
 	if policy.Changed != basis {
 		return errors.New("the policy has changed meanwhile")
 	}
-	if !c.n.cfg.WithoutKV && !locks.Open(policy, func() [][]byte { return lockProbe().Values(c.vnodes) }) {
+	if !c.n.cfg.WithoutKV && !locks.Open(policy, func() [][]byte { return lockProbe().Values(c.vnodes()) }) {
 		return errors.New("transactions from before the change still hold locks")
 	}
 	return c.proposePolicy(metadata.Converted(c.self.ID, basis))
@@ -72,7 +72,7 @@ func (c *core) registerServices() error {
 	for _, s := range c.n.cfg.Services {
 		removing := st.Removed[s.Name] > declared.Removed // what runs here is the removed service
 		if _, known := st.Ring.Policy.Services[s.Name]; !known && !removing {
-			fresh[s.Name] = c.vnodes.Replicas()[s.Name]
+			fresh[s.Name] = c.vnodes().Replicas()[s.Name]
 		}
 	}
 	differs := slices.ContainsFunc(c.n.cfg.Services, func(s vnodes.Service) bool { return fresh[s.Name] != s.N })

@@ -71,7 +71,7 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 	if st == nil {
 		return Survey{}, wire.Errorf(wire.Refused, "%s holds no metadata of cluster %s: recover on another node", d.path, id.ClusterID)
 	}
-	held, err := host.HeldEpoch(filepath.Join(folder, "vnodes"))
+	held, err := host.HeldEpoch(host.DirOf(filepath.Join(folder, "vnodes"), st.Ring))
 	if err != nil {
 		return Survey{}, err
 	}
@@ -227,7 +227,7 @@ func (n *Node) followGeneration(c *core, from ring.NodeID) {
 		n.outdated.Store(false)
 		return
 	}
-	c.vnodes.Freeze(true)
+	c.vnodes().Freeze(true)
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		err := n.askGeneration(c, from)
 		if err == nil || n.ctx.Err() != nil {
@@ -273,7 +273,7 @@ func (n *Node) askGeneration(c *core, from ring.NodeID) error {
 	}
 	if older == len(addrs) { // all answered, and none has a newer generation
 		n.log.Warn("no member is of a later generation after all: this node goes on")
-		c.vnodes.Freeze(false)
+		c.vnodes().Freeze(false)
 		n.outdated.Store(false)
 		return nil
 	}
@@ -293,7 +293,7 @@ func (n *Node) moveGeneration(c *core, reply metadata.JoinReply) error {
 		return nil
 	}
 	n.closeCore(c)
-	if err := c.meta.State().Follows(next, c.vnodes.HeldEpoch()); err != nil { // both are final now that c is closed
+	if err := c.meta.State().Follows(next, c.vnodes().HeldEpoch()); err != nil { // both are final now that c is closed
 		n.markStale(err)
 		return nil
 	}

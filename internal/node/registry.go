@@ -197,7 +197,7 @@ func (r *registry) blocksConversion() bool {
 
 // start makes this node's inventory count, and keeps the registry current until the core closes.
 func (r *registry) start() {
-	r.hear(r.c.self.ID, metadata.Inventory(r.c.vnodes.Inventory()))
+	r.hear(r.c.self.ID, metadata.Inventory(r.c.vnodes().Inventory()))
 	r.c.tasks.Go(r.follow)
 	r.c.tasks.Go(r.followOlder)
 }
@@ -207,7 +207,7 @@ func (r *registry) follow() {
 	c := r.c
 	for {
 		changed := c.meta.Changed()
-		err := c.vnodes.ApplyRemovals()
+		err := c.vnodes().ApplyRemovals()
 		if errors.Is(err, host.ErrReopen) {
 			c.n.tasks.Go(func() { c.n.reopen(c, err) })
 			return
@@ -229,7 +229,7 @@ func (r *registry) follow() {
 }
 
 func (r *registry) declare() error {
-	v := metadata.Inventory(r.c.vnodes.Inventory())
+	v := metadata.Inventory(r.c.vnodes().Inventory())
 	r.hear(r.c.self.ID, v)
 	if r.c.n.env.Undeclared {
 		return nil

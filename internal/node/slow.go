@@ -47,9 +47,9 @@ func (c *core) ownPace() (pace slowness.Pace) {
 }
 
 func (c *core) measure() slowness.Reading {
-	commits := c.vnodes.CommitTimes()
+	commits := c.vnodes().CommitTimes()
 	return slowness.Reading{
-		At: time.Now(), Stalled: c.server.Stalled(), Requests: c.vnodes.Requests(), Trips: slices.Collect(maps.Values(c.peers.Trips())),
+		At: time.Now(), Stalled: c.server.Stalled(), Requests: c.vnodes().Requests(), Trips: slices.Collect(maps.Values(c.peers.Trips())),
 		Commits: commits.Ended, CommitTime: commits.Total, CommitSquares: commits.Squares,
 	}
 }

@@ -26,6 +26,7 @@ import (
 func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
 	c.registry = &registry{c: c, heard: make(map[ring.NodeID]metadata.Inventory)}
+	c.resizer.c = c
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if err := c.open(first); err != nil {
 		return errors.Join(err, c.close())
@@ -71,9 +72,11 @@ func (c *core) open(first *metadata.State) error {
 	}
 	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
 	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
-	if err := c.openVnodes(filepath.Join(dir, "vnodes"), fresh); err != nil {
+	m, err := c.openHost(fresh)
+	if err != nil {
 		return err
 	}
+	c.useHost(m)
 	c.registry.start()
 	c.openRouter()
 	c.n.gateway.Meter(c.router)
@@ -90,6 +93,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchTransfers)
 	c.tasks.Go(c.watchPace)
 	c.n.view.Observe(c.view, dir)
+	c.resizing.Go(c.resizer.run)
 	return nil
 }
 
@@ -206,27 +210,31 @@ func (c *core) openGossip(who dataplane.Identity) error {
 	return nil
 }
 
-func (c *core) openVnodes(dir string, fresh bool) error {
+// openFiles is host.Config.OpenFiles for a ring of q partitions.
+func (c *core) openFiles(q int) int {
+	if c.n.cfg.Storage == "memory" {
+		return 0
+	}
+	return c.n.storeFiles(len(c.n.cfg.inventory().Running) * q) // a node may come to hold all partitions
+}
+
+func (c *core) openHost(fresh bool) (*host.Manager, error) {
 	services := c.n.cfg.Services
 	if !c.n.cfg.WithoutKV {
 		store := kv.WithRing(kv.Service(0, c.self.ID, c.siblings), c.meta.Ring)
 		services = append([]vnodes.Service{kv.WithExact(store, c.exact)}, services...)
 	}
-	openFiles := 0
-	if c.n.cfg.Storage != "memory" {
-		openFiles = c.n.storeFiles(len(services) * c.meta.Ring().Q()) // a node may come to hold all partitions
-	}
 	low, critical, err := c.n.cfg.diskThresholds()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m, err := host.Open(host.Config{
 		ClusterID:     c.clusterID,
 		Node:          c.self.ID,
-		Dir:           dir,
+		Dir:           filepath.Join(c.n.dir.cluster(c.clusterID), "vnodes"),
 		Memory:        c.n.cfg.Storage == "memory",
 		Fresh:         fresh,
-		OpenFiles:     openFiles,
+		OpenFiles:     c.openFiles(c.meta.Ring().Q()),
 		Services:      services,
 		BucketService: codec.Service,
 		Rings:         c.meta,
@@ -260,29 +268,29 @@ func (c *core) openVnodes(dir string, fresh bool) error {
 		Tracer:        c.n.cfg.Tracer,
 	})
 	if err != nil {
-		return fmt.Errorf("open the vnodes: %w", err)
+		return nil, fmt.Errorf("open the vnodes: %w", err)
 	}
-	c.vnodes = m
-	c.hasVnodes.Store(true)
-	return nil
+	return m, nil
 }
 
 func (c *core) openRouter() {
+	local := currentHost{c}
 	c.router = dataplane.NewRouter(dataplane.RouterConfig{
 		Self:      c.self.ID,
-		Rings:     c.meta,
-		Local:     c.vnodes,
+		Rings:     local,
+		Unpaused:  local.unpaused,
+		Local:     local,
 		Peers:     c.peers,
 		Up:        c.live.MaybeUp,
-		Held:      c.vnodes.Held,
-		Counted:   c.vnodes.Counted,
-		Follows:   c.vnodes.Follows,
-		AwaitHere: c.vnodes.Await,
+		Held:      local.Held,
+		Counted:   local.Counted,
+		Follows:   local.Follows,
+		AwaitHere: local.Await,
 		Missing:   c.registry.missing,
 		Buckets:   c.bucket,
 		Logger:    c.n.log,
 		Members:   func() []ring.NodeID { return append(c.others(), c.self.ID) },
-		Repairs:   c.vnodes,
+		Repairs:   local,
 		Draining:  c.isAvoided,
 		Cork:      c.cork,
 		Off:       c.n.env.Off,
@@ -291,10 +299,11 @@ func (c *core) openRouter() {
 }
 
 func (c *core) openView() {
-	c.view = &view.Cluster{
+	c.view = view.NewCluster(view.Cluster{
+		Resize:     c.resizer.progress,
 		Self:       c.self,
 		Meta:       c.meta,
-		Vnodes:     c.vnodes,
+		Vnodes:     c.vnodes(),
 		Router:     c.router,
 		Peers:      c.peers,
 		Live:       c.live,
@@ -308,5 +317,5 @@ func (c *core) openView() {
 		Pace:       c.ownPace,
 		Offered:    c.caps.own,
 		Capability: c.capability,
-	}
+	})
 }

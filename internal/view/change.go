@@ -56,6 +56,10 @@ func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metad
 		change := metadata.Change{Kind: metadata.ChangeRemoveService, Service: req.Service}
 		return change, c.checkService(ctx, change)
 	}
+	if req.Partitions != nil {
+		change := metadata.Change{Kind: metadata.ChangePartitions, Number: *req.Partitions}
+		return change, c.checkResize(ctx, change)
+	}
 	if req.Replicas != nil && req.Service != "" {
 		return c.serviceChange(ctx, req.Service, *req.Replicas)
 	}

@@ -65,6 +65,7 @@ func (v *View) keepEvents(ctx context.Context, c *Cluster) {
 	r := recorder{v: v, c: c, said: make(map[string]recorded)}
 	for running := true; running; r.tick++ {
 		if running = system.Sleep(ctx, eventTick); running {
+			r.c = c.Newest()
 			r.step(ctx)
 		}
 		if err := c.events.save(); err != nil {

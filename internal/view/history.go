@@ -106,7 +106,7 @@ func (c *Cluster) keepHistory(ctx context.Context) {
 			return
 		}
 		after := c.readCounters()
-		if err := c.history.add(c.sample(&before, &after)); err != nil {
+		if err := c.history.add(c.Newest().sample(&before, &after)); err != nil {
 			c.Log.Debug("history not saved", "err", err)
 		}
 		before = after

@@ -58,6 +58,8 @@ func (v *View) answerQuestion(ctx context.Context, c *Cluster, body []byte) (any
 		return c.ownTraffic(), nil
 	case "used":
 		return c.Vnodes.Used(ctx, q.Epoch)
+	case "resize":
+		return c.ownResize(), nil
 	case "pace":
 		return c.Pace(), nil
 	case "activity":

@@ -44,7 +44,7 @@ func (v *View) CommitPlan(ctx context.Context, hash string) error {
 			return err
 		}
 		for _, change := range st.Plan {
-			if err := c.checkService(ctx, change); err != nil {
+			if err := cmp.Or(c.checkService(ctx, change), c.checkResize(ctx, change)); err != nil {
 				return err
 			}
 			if m, ok := st.Member(change.Node); ok {
@@ -115,6 +115,9 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	o.Losses, o.Warnings = slices.Concat(removed, o.Losses), slices.Concat(removed, o.Warnings)
 	o.Transfers = append(o.Transfers, s.refills(o.Ring)...)
 	pv := c.planView(o, up)
+	if o.Partitions != st.Ring.Q() && len(st.Plan) > 0 {
+		pv.Resize = c.plannedResize(ctx, st, o.Partitions, s.of)
+	}
 	if pv.Plan = c.planHash(st); pv.LosesData {
 		pv.Plan += lossSuffix
 	}
@@ -126,6 +129,8 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 	for _, x := range o.Changes {
 		pc := admin.PlanChange{Kind: string(x.Kind), Node: c.name(x.Node), New: c.name(x.New), Zone: x.Zone, About: x.Words(c.name)}
 		switch x.Kind {
+		case metadata.ChangePartitions:
+			pc.Partitions = x.Number
 		case metadata.ChangeWeight:
 			pc.Weight = x.Number
 		case metadata.ChangeReplicas, metadata.ChangeService, metadata.ChangeRemoveService:

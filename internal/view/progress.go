@@ -235,7 +235,7 @@ func (v *View) publishProgress(ctx context.Context, c *Cluster) {
 		if !v.hub.HasSubscribers() || st.Settled() && st.Roster == finished {
 			continue
 		}
-		if change := c.transfers(ctx).Change; change != nil {
+		if change := c.Newest().transfers(ctx).Change; change != nil {
 			v.hub.Publish(admin.Event{Type: admin.EventProgress, Data: change})
 		} else {
 			finished = st.Roster

@@ -96,7 +96,9 @@ func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 	st := c.Meta.State() // after the reports: a transfer that ended in between counts as done
 	all := mergeProgress(st, reports)
 	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: c.endedTransfers(), Limits: c.limits()}
-	if !st.Settled() || slices.ContainsFunc(all, func(p host.Progress) bool { return p.Refills() }) {
+	if tv.ResizeCancelled = st.ResizeCancelled; st.Resize != nil {
+		tv.Resize = c.resizeView(ctx, st)
+	} else if !st.Settled() || slices.ContainsFunc(all, func(p host.Progress) bool { return p.Refills() }) {
 		c.refreshSizes(ctx, st)
 		tv.Change = c.change.progress(st, all, time.Now())
 		if tv.Change.WaitsFor = c.changeWaitsFor(st, all); tv.Change.WaitsFor != "" {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
@@ -64,7 +65,7 @@ func (v *View) Logs(ctx context.Context, since uint64) ([]admin.LogEntry, <-chan
 // Events subscribes to what happens from now on.
 func (v *View) Events(ctx context.Context) <-chan admin.Event { return v.hub.Subscribe(ctx) }
 
-// Cluster is the open parts of a node in one cluster. Its exported fields do not change.
+// Cluster is the open parts of a node in one cluster. Its exported fields do not change; see Newest.
 type Cluster struct {
 	Self   metadata.Member
 	Meta   *metadata.Store
@@ -84,16 +85,40 @@ type Cluster struct {
 	// and those of members of older versions.
 	Known func() *metadata.State
 
-	Pace  func() slowness.Pace        // of this node, lately
-	TLS   func() TLS                  // nil without certificates
-	Guard *auth.Guard                 // nil without certificates
-	Spawn func(func(context.Context)) // runs a goroutine that the node cancels and waits for
+	Pace   func() slowness.Pace        // of this node, lately
+	Resize func() ResizeProgress       // this node's part of it
+	TLS    func() TLS                  // nil without certificates
+	Guard  *auth.Guard                 // nil without certificates
+	Spawn  func(func(context.Context)) // runs a goroutine that the node cancels and waits for
 
+	*observed
+}
+
+// observed is what the Clusters before and after a resize share.
+type observed struct {
+	newest  atomic.Pointer[Cluster]
 	change  changeTracker
 	events  eventStore
 	history history
 	traffic recentTraffic
 }
+
+// NewCluster returns a Cluster with the exported fields of c.
+func NewCluster(c Cluster) *Cluster {
+	c.observed = new(observed)
+	c.newest.Store(&c)
+	return &c
+}
+
+// Succeed makes a Cluster with the vnodes of a resized ring the newest.
+func (c *Cluster) Succeed(vnodes *host.Manager) {
+	next := *c
+	next.Vnodes = vnodes
+	c.newest.Store(&next)
+}
+
+// Newest returns c, or its successor after a resize. Whoever keeps a Cluster for long asks for it.
+func (c *Cluster) Newest() *Cluster { return c.newest.Load() }
 
 func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }
 func (c *Cluster) others() []ring.NodeID      { return c.Meta.State().Others(c.Self.ID) }

@@ -16,3 +16,15 @@ func TestParentHoldsTheKeysOfItsChildren(t *testing.T) {
 		}
 	}
 }
+
+func TestChildrenHaveTheirParent(t *testing.T) {
+	seen := make(map[Partition]bool)
+	for p := range Partition(8) {
+		for _, child := range p.Children(8, 64) {
+			if child.Parent(64, 8) != p || seen[child] {
+				t.Errorf("partition %d has the child %d, whose parent is %d", p, child, child.Parent(64, 8))
+			}
+			seen[child] = true
+		}
+	}
+}

@@ -45,17 +45,36 @@ func Open(cfg Config) (*Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), started: time.Now(), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
+	m, err := newManager(e)
+	if err == nil {
+		err = m.start()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// newManager makes the parts, none of which runs yet. It closes e if it fails.
+func newManager(e *env.Env) (*Manager, error) {
+	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
 	if err := m.compose(); err != nil {
 		e.Stop()
 		return nil, errors.Join(err, e.Close())
 	}
+	return m, nil
+}
+
+// start closes m if it fails.
+func (m *Manager) start() error {
+	e := m.env
+	m.started = time.Now()
 	for _, step := range []func() error{
 		func() error { return m.applyRemovals(false) }, m.forgetRemoved, e.PinReplicas,
 		m.handoffs.Resume, m.resumeFiles, m.repair.Resume,
 	} {
 		if err := step(); err != nil {
-			return nil, errors.Join(err, m.Close())
+			return errors.Join(err, m.Close())
 		}
 	}
 	m.install() // unless the ring is older than the pinned epoch
@@ -64,7 +83,7 @@ func Open(cfg Config) (*Manager, error) {
 	m.slots.Start()
 	m.hints.Start()
 	e.Tasks.Go(m.followRing)
-	return m, nil
+	return nil
 }
 
 // compose makes the parts, and gives each what it needs of the others.

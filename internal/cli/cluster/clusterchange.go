@@ -132,12 +132,16 @@ func (a *app) clusterSet() *cobra.Command {
 			req.Node, req.Zone = args[0], &args[1]
 			return args[0] + " stands in zone " + args[1], nil
 		})
-	partitions, _ := a.changing("partitions N", "Not supported: the number is fixed when the cluster is created", "", path,
+	partitions, _ := a.changing("partitions N", "Raise the number of partitions while the cluster serves",
+		"N is a power of two, at most 4096. Each node copies its records once, on its own disk; then all requests\n"+
+			"wait for a moment. ringcore cluster plan shows what that costs, and ringcore cluster status how it goes.\n"+
+			"Setting the present number cancels a resize.", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			n, err := number("partitions", args[0])
 			req.Partitions = &n
-			return "", err
+			return "the cluster is to have " + args[0] + " partitions; ringcore cluster status shows how it goes", err
 		})
+	partitions.Example = "  ringcore cluster set partitions 256\n  ringcore cluster plan\n  ringcore cluster commit --wait"
 	return base.Group("set", "Change the cluster's settings", replicas, weight, zone, partitions)
 }
 

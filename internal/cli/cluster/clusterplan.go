@@ -36,6 +36,9 @@ func (a *app) printPlan(p admin.PlanView) error {
 	if err := base.PrintTable(a.Out, "MEMBER STATUS ZONE WEIGHT OWNED SLOTS SHARE", planRows(p.Members)); err != nil {
 		return err
 	}
+	if err := a.printResize(p.Resize); err != nil {
+		return err
+	}
 	if len(p.Warnings) > 0 {
 		fmt.Fprintln(a.Out, "\nwarnings")
 		for _, w := range p.Warnings {
@@ -49,6 +52,24 @@ func (a *app) printPlan(p admin.PlanView) error {
 	}
 	_, err := fmt.Fprintln(a.Out, a.Addressed("\nringcore cluster commit --plan "+p.Plan))
 	return err
+}
+
+func (a *app) printResize(r *admin.PlannedResize) error {
+	if r == nil {
+		return nil
+	}
+	size := func(bytes *int64) string {
+		if bytes == nil {
+			return "?"
+		}
+		return base.Size(*bytes)
+	}
+	var rows base.Rows
+	for _, m := range r.Members {
+		rows.Add(m.Name, size(m.Bytes), size(m.Room))
+	}
+	fmt.Fprintf(a.Out, "\nresize from %d to %d partitions: each member copies its records, then all requests wait for about %.1f s\n", r.From, r.To, float64(r.PauseMS)/1000)
+	return base.PrintTable(a.Out, "MEMBER COPY ROOM", rows)
 }
 
 // planRows show what changes as "now>then".
@@ -110,6 +131,10 @@ current plan is applied and its warnings are printed. A plan that loses data req
 					return err
 				}
 			}
+			var staged admin.PlanView
+			if wait {
+				_ = api.Get(ctx, "/v1/cluster/plan", nil, &staged) // the commit reports what is wrong
+			}
 			if err := a.commitPlan(ctx, api, plan, acceptLoss); err != nil {
 				return err
 			}
@@ -117,6 +142,9 @@ current plan is applied and its warnings are printed. A plan that loses data req
 				if err := a.waitSettled(ctx, api, limit); err != nil {
 					return err
 				}
+			}
+			if err := checkResized(ctx, api, staged.Resize); err != nil {
+				return err
 			}
 			return a.Done("committed", map[string]bool{"committed": true})
 		}),
@@ -126,6 +154,19 @@ current plan is applied and its warnings are printed. A plan that loses data req
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all transfers are done, with progress on stderr")
 	cmd.Flags().DurationVar(&limit, "wait-timeout", time.Hour, "how long --wait waits")
 	return cmd
+}
+
+// checkResized fails if the resize r, which may be nil, has ended without a switch.
+func checkResized(ctx context.Context, api *base.APIClient, r *admin.PlannedResize) error {
+	if r == nil {
+		return nil
+	}
+	var s admin.StatusView
+	if err := api.Get(ctx, "/v1/cluster/status", nil, &s); err != nil || s.Partitions >= r.To {
+		return err
+	}
+	return base.Failf(base.ExitRefused, "the cluster still has its "+strconv.Itoa(s.Partitions)+" partitions, and all its data",
+		"the resize was cancelled: %s", cmp.Or(s.Transfers.ResizeCancelled, "an operator has asked for it"))
 }
 
 // commitPlan commits the plan of that hash, or, if it is empty, the plan as it is: while
@@ -185,6 +226,11 @@ func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.D
 		switch {
 		case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return base.Failf(base.ExitTimeout, "see ringcore transfers", "committed, and partitions still move after %s", limit)
+		case err == nil && view.Resize != nil:
+			if waits := strings.Join(view.Resize.Waits, "; "); look < 3 || waits != waitedFor || look%int(every/base.WatchEvery) == 0 {
+				waitedFor = waits
+				tell(strings.TrimSuffix("resize "+view.Resize.About+"; "+waits, "; "))
+			}
 		case err != nil || len(view.Active)+view.Waiting == 0:
 			return err
 		case look < 3 || change.WaitsFor != waitedFor || look%int(every/base.WatchEvery) == 0: // a log gets an early estimate too

@@ -44,7 +44,7 @@ func (g *group) allApplied() bool {
 			return false
 		}
 	}
-	return g.core.Applied().Index == g.core.Last().Index
+	return g.core.Applied().Index == g.core.Last().Index || g.core.Self() == consensus.None // its slot has moved
 }
 
 // Successor returns the state that the logs of v's children begin with. Its Applied.Time is the same on all replicas

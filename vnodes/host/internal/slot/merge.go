@@ -80,6 +80,10 @@ func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
 			done <- wire.Errorf(wire.Unavailable, "the partition is about to move")
 			return
 		}
+		if v.pausedFor(wire.OpEffect) {
+			done <- errResizing
+			return
+		}
 		if err := v.env.TakesRecords(); err != nil {
 			done <- err
 			return

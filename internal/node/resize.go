@@ -1,0 +1,339 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/view"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+const (
+	// A try is given up when drain, pause and seal have taken this long together. Later tries get more, up to
+	// longestTry, which is below the default timeout of requests.
+	firstTry   = 1500 * time.Millisecond
+	longestTry = 4 * time.Second
+
+	followEvery  = 50 * time.Millisecond  // how often the children get what has changed, while other members copy
+	resizeRetry  = 250 * time.Millisecond // after a failure in the phase of copying
+	queriesGrace = 300 * time.Millisecond // coverage queries that take longer are ended by the switch
+	stopGrace    = 500 * time.Millisecond // for the former vnodes to close before their successors open
+)
+
+// resizer does this node's part of resizes. One goroutine runs it.
+type resizer struct {
+	c        *core
+	job      *host.Resize // nil unless slots are being split
+	begun    ring.Epoch   // of the job's resize
+	copied   bool         // the job has got through the phase of copying
+	sealed   bool         // and through the seal of the present try
+	reported ring.Epoch   // the basis of the last phase that is reported
+	deadline time.Time    // of the present try; zero while copying
+	rested   time.Time    // no new try before this
+	tries    int          // that rested is for
+	untidy   bool         // files of another size may exist
+
+	shown atomic.Pointer[resizeStatus]
+}
+
+// resizeStatus is what other goroutines see of a resizer.
+type resizeStatus struct {
+	job     *host.Resize
+	waiting string
+}
+
+func (z *resizer) progress() (p view.ResizeProgress) {
+	if s := z.shown.Load(); s != nil {
+		if p.Waiting = s.waiting; s.job != nil {
+			p.Copied, p.Total = s.job.Progress()
+		}
+	}
+	return p
+}
+
+// run follows the State until the core closes.
+func (z *resizer) run() {
+	c := z.c
+	for z.untidy = true; c.ctx.Err() == nil; {
+		changed, st := c.meta.Changed(), c.meta.State()
+		var again <-chan time.Time
+		switch {
+		case !st.Current(c.self.ID): // it is about to stop, or to return to another cluster
+		case st.Ring.Q() != c.vnodes().Ring().Q():
+			if err := z.switchOver(); err != nil {
+				c.n.fail(fmt.Errorf("open the vnodes of the resized ring: %w", err))
+				return
+			}
+			continue
+		case st.Resize != nil:
+			again = time.After(z.step(st))
+		default:
+			z.discard()
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-c.ctx.Done():
+		}
+	}
+	if z.job != nil {
+		z.note("copies not closed cleanly", z.job.Close())
+	}
+}
+
+func (z *resizer) note(message string, err error) {
+	if err != nil && z.c.ctx.Err() == nil {
+		z.c.n.log.Warn(message, "err", err)
+	}
+}
+
+// forget drops the job, which is closed or has become the host.
+func (z *resizer) forget() {
+	z.job, z.copied, z.sealed, z.reported, z.deadline = nil, false, false, 0, time.Time{}
+}
+
+// discard deletes the files of other sizes. The State has shown that they are not needed: it is durable from the seal
+// on, so it cannot be one from before a switch.
+func (z *resizer) discard() {
+	z.shown.Store(nil)
+	if z.job == nil && !z.untidy {
+		return
+	}
+	if z.job != nil {
+		z.job.Resume()
+	}
+	err := z.c.meta.Persist() // and a restart must not return to a State that needs them
+	switch {
+	case err != nil && z.job != nil:
+		err = errors.Join(err, z.job.Close())
+	case z.job != nil:
+		err = z.job.Discard()
+	case err == nil:
+		err = z.c.vnodes().RemoveOtherSizes()
+	}
+	z.forget()
+	z.untidy = err != nil
+	z.note("files of another ring size not deleted", err)
+}
+
+// step does what is due in the resize of st, and says when to call again if the State stays the same.
+func (z *resizer) step(st *metadata.State) time.Duration {
+	r, phase := st.Resize, st.Ring.Policy.Split.Phase
+	if phase == ring.Copying && (z.job == nil || z.job.Broken() || z.begun != r.Begun) {
+		z.discard()
+	}
+	ctx, cancel := z.phaseContext(r, phase)
+	defer cancel()
+	var err error
+	switch {
+	case phase > ring.Copying && (!z.copied || z.begun != r.Begun):
+		err = errors.New("it has started or joined meanwhile")
+	case phase > ring.Copying && z.job.Broken():
+		err = errors.New("it must copy its slots again")
+	case z.reported != r.Basis:
+		err = z.finishPhase(ctx, st)
+	case phase > ring.Copying && !time.Now().Before(z.deadline):
+		err = errSlow
+	case phase < ring.Sealed:
+		err = z.job.Follow()
+	}
+	if now := z.c.meta.State().Resize; err == nil || now == nil || now.Basis != r.Basis || z.c.ctx.Err() != nil {
+		z.shown.Store(&resizeStatus{job: z.job})
+		return followEvery
+	}
+	return z.failed(st, err)
+}
+
+var errSlow = errors.New("too slow")
+
+// phaseContext ends with the phase, or with the try.
+func (z *resizer) phaseContext(r *metadata.Resize, phase ring.Phase) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(z.c.ctx)
+	if phase == ring.Copying {
+		if z.sealed, z.deadline = false, (time.Time{}); z.job != nil {
+			z.job.Resume()
+		}
+	} else if z.deadline.IsZero() {
+		z.deadline = time.Now().Add(min(firstTry+time.Duration(r.Tries)*firstTry/3, longestTry))
+	}
+	var late <-chan time.Time
+	if phase > ring.Copying {
+		late = time.After(time.Until(z.deadline))
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer cancel()
+		for {
+			changed := z.c.meta.Changed()
+			if now := z.c.meta.State().Resize; now == nil || now.Basis != r.Basis {
+				return
+			}
+			select {
+			case <-changed:
+			case <-late:
+				return
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, func() { cancel(); <-ended }
+}
+
+// finishPhase does this node's work of the phase, and reports it.
+func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err error) {
+	var sum uint64
+	var point wire.Failpoint
+	switch st.Ring.Policy.Split.Phase {
+	case ring.Copying:
+		err, point = z.copy(ctx, st), wire.ResizeCopied
+	case ring.Draining:
+		err, point = z.job.Drain(ctx), wire.ResizeDrained
+	case ring.Paused:
+		err, point = z.pause(ctx), wire.ResizePaused
+	case ring.Sealed:
+		durable := make(chan error, 1)
+		go func() { durable <- z.c.meta.Persist() }() // after a restart too, this node serves nothing until it knows the outcome
+		sum, err = z.job.Seal(ctx)
+		err, point = errors.Join(err, <-durable), wire.ResizeSealed
+		z.sealed = z.sealed || err == nil
+	}
+	if err == nil {
+		err = z.pass(point)
+	}
+	if err == nil {
+		err = z.c.meta.Propose(ctx, metadata.ResizeDone(z.c.self.ID, st.Resize.Basis, sum))
+	}
+	if err == nil {
+		z.reported = st.Resize.Basis
+	}
+	if point == wire.ResizeSealed {
+		_ = z.pass(wire.ResizeReported) // nothing can fail here
+	}
+	return err
+}
+
+func (z *resizer) pass(p wire.Failpoint) error {
+	if hook := z.c.n.cfg.Failpoint; hook != nil {
+		return hook(p)
+	}
+	return nil
+}
+
+// copy splits the slots, and returns when a try has a chance.
+func (z *resizer) copy(ctx context.Context, st *metadata.State) (err error) {
+	c, r := z.c, st.Resize
+	if z.tries != r.Tries || z.begun != r.Begun { // each try pauses the cluster, so they get rarer
+		z.tries, z.rested = r.Tries, time.Now()
+		if r.Tries > 0 {
+			z.rested = z.rested.Add(system.Backoff{First: time.Second, Limit: time.Minute}.Delay(r.Tries - 1))
+		}
+	}
+	if z.begun = r.Begun; z.job == nil {
+		z.untidy = true
+		if z.job, err = c.vnodes().BeginResize(ctx, c.openFiles(st.Ring.Policy.Split.To)); err != nil {
+			return err
+		}
+		z.shown.Store(&resizeStatus{job: z.job})
+	}
+	if err := z.job.Copy(ctx); err != nil {
+		return err
+	}
+	for z.copied = true; ctx.Err() == nil && err == nil; err = z.job.Follow() {
+		waiting := ""
+		for _, id := range c.others() {
+			if !c.live.Up(id) {
+				waiting = c.name(id) + " is down"
+			}
+		}
+		if waiting == "" && !time.Now().Before(z.rested) {
+			return nil
+		}
+		z.shown.Store(&resizeStatus{z.job, waiting})
+		system.Sleep(ctx, followEvery)
+	}
+	return errors.Join(err, ctx.Err())
+}
+
+// pause returns when all requests of this node wait for the switch.
+func (z *resizer) pause(ctx context.Context) error {
+	if err := z.job.Pause(ctx); err != nil {
+		return err
+	}
+	for began := time.Now(); ; {
+		operations, queries := z.c.router.Quiet()
+		if operations && (queries || time.Since(began) > queriesGrace) {
+			return nil
+		}
+		if !system.Sleep(ctx, 2*time.Millisecond) {
+			return errors.New("requests are still under way")
+		}
+	}
+}
+
+// failed cancels the resize, gives the try up, or waits.
+func (z *resizer) failed(st *metadata.State, err error) (again time.Duration) {
+	c, r, phase := z.c, st.Resize, st.Ring.Policy.Split.Phase
+	why := fmt.Sprintf("%s: %v", c.self.Name, err)
+	if pending := st.ResizePending(); errors.Is(err, errSlow) && len(pending) > 0 {
+		why = fmt.Sprintf("%s did not finish the phase %q in time", c.name(pending[0]), phase)
+	}
+	switch {
+	case errors.Is(err, host.ErrCannotSplit):
+		c.n.log.Warn("resize cancelled", "err", err)
+		err = c.proposePolicy(metadata.ResizeCancel(r.Begun, why))
+	case phase > ring.Copying:
+		c.n.log.Info("resize tries again", "phase", phase.String(), "err", why)
+		err = c.proposePolicy(metadata.ResizeRetry(r.Basis, why))
+	default:
+		z.shown.Store(&resizeStatus{z.job, err.Error()})
+		c.n.log.Debug("resize waits", "err", err)
+		return resizeRetry
+	}
+	if err != nil {
+		c.n.log.Debug("resize not changed", "err", err)
+	}
+	return followEvery
+}
+
+// switchOver replaces the vnodes by those of the ring in force.
+func (z *resizer) switchOver() (err error) {
+	c, old, began := z.c, z.c.vnodes(), time.Now()
+	_ = z.pass(wire.ResizeSwitch) // nothing can fail here
+	stopped := make(chan struct{})
+	go func() { defer close(stopped); old.Stop() }()
+	defer func() { <-stopped }()
+	select {
+	case <-stopped:
+	case <-time.After(stopGrace):
+	}
+	var next *host.Manager
+	switch {
+	case z.sealed:
+		next, err = z.job.Switch()
+	case z.job != nil:
+		err = errors.Join(errors.New("the switch was committed without this node's seal"), z.job.Close())
+	default: // it has restarted since the seal
+		next, err = c.openHost(false)
+	}
+	if z.forget(); err != nil {
+		return err
+	}
+	c.useHost(next)
+	c.n.notify()
+	c.n.log.Info("ring resized", "partitions", next.Ring().Q(), "elapsed", time.Since(began))
+	_ = z.pass(wire.ResizeSwitched)
+	<-stopped
+	z.note("former vnodes not closed cleanly", old.Close())
+	z.untidy = true
+	z.discard()
+	return nil
+}

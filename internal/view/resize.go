@@ -1,0 +1,183 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+// ResizeProgress is one node's part of a resize.
+type ResizeProgress struct {
+	Copied  int64  `json:"copied"` // records
+	Total   int64  `json:"total"`
+	Waiting string `json:"waiting,omitempty"` // why it does not go on
+}
+
+// resizeReport is a member's answer to the question "resize".
+type resizeReport struct {
+	ResizeProgress
+	Room    *int64 `json:"room,omitempty"`    // as in admin.ResizeSpace
+	Damaged string `json:"damaged,omitempty"` // the name of a file that is
+}
+
+func (c *Cluster) ownResize() resizeReport {
+	report := resizeReport{ResizeProgress: c.Resize()}
+	if stats, ok := c.Vnodes.Stats(); ok && stats.Space.Known {
+		report.Room = new(max(stats.Space.Free-stats.Space.Low, 0))
+	}
+	for _, f := range c.Vnodes.Faults() {
+		report.Damaged = f.File
+	}
+	return report
+}
+
+func (c *Cluster) askResize(ctx context.Context) map[ring.NodeID]resizeReport {
+	body, _ := json.Marshal(question{What: "resize"}) // strings and numbers
+	all := askOthers[resizeReport](ctx, c, wire.OpObserve, body...)
+	all[c.Self.ID] = c.ownResize()
+	return all
+}
+
+// checkResize checks what the metadata cannot about a change of the number of partitions, when it is staged and when
+// it is committed. It accepts all other changes.
+func (c *Cluster) checkResize(ctx context.Context, change metadata.Change) error {
+	st, q := c.Meta.State(), change.Number
+	if change.Kind != metadata.ChangePartitions || q <= st.Ring.Q() || !ring.ValidPartitions(q) || st.Resize != nil ||
+		st.Common(metadata.MetadataCapability) < metadata.ElasticVersion {
+		return nil // the metadata has the answer
+	}
+	const action = "a resize"
+	if err := c.allRun(action); err != nil {
+		return err
+	}
+	for _, id := range c.others() {
+		if !c.Answers(ctx, id) {
+			return wire.Errorf(wire.Refused, "%s needs all members, and %s cannot be reached: start it, or force-remove it if it is lost", action, c.name(id))
+		}
+	}
+	if err := c.Vnodes.CheckSplit(q); err != nil {
+		return wire.Errorf(wire.Refused, "%v", err)
+	}
+	reports := c.askResize(ctx)
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if file := reports[id].Damaged; file != "" {
+			return wire.Errorf(wire.Refused, "%s needs intact files, and %s on %s is damaged: ringcore cluster status says what to do", action, file, c.name(id))
+		}
+	}
+	for _, m := range c.resizeSpace(st, c.askSizes(ctx), reports) {
+		if m.Bytes != nil && m.Room != nil && *m.Bytes >= *m.Room {
+			return wire.Errorf(wire.Refused, "%s needs %s on %s for a second copy of its records, and its disk has room for %s: make room, or add nodes first",
+				action, sizeText(*m.Bytes), m.Name, sizeText(*m.Room))
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) resizeSpace(st *metadata.State, sizes map[ring.NodeID]nodeSizes, reports map[ring.NodeID]resizeReport) (all []admin.ResizeSpace) {
+	for _, id := range st.Ring.Nodes() {
+		space := admin.ResizeSpace{Name: c.name(id), Room: reports[id].Room}
+		if services, known := sizes[id]; known {
+			space.Bytes = new(int64)
+			for _, slots := range services {
+				for _, size := range slots {
+					*space.Bytes += host.SplitBytes(size.Records, size.Bytes)
+				}
+			}
+		}
+		all = append(all, space)
+	}
+	slices.SortFunc(all, func(a, b admin.ResizeSpace) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// A pause is three commits of the metadata, and then an election in each slot that is used.
+const (
+	pauseOfCommits = 400 * time.Millisecond
+	pausePerSlot   = 400 * time.Microsecond
+)
+
+// plannedResize is the cost of a resize to q partitions.
+func (c *Cluster) plannedResize(ctx context.Context, st *metadata.State, q int, sizes map[ring.NodeID]nodeSizes) *admin.PlannedResize {
+	most := 0
+	for _, share := range ring.Shares(st.Ring) {
+		most = max(most, share.Slots*len(c.replicas())*q/st.Ring.Q())
+	}
+	return &admin.PlannedResize{
+		From: st.Ring.Q(), To: q, Members: c.resizeSpace(st, sizes, c.askResize(ctx)),
+		PauseMS: (pauseOfCommits + time.Duration(most)*pausePerSlot).Round(100 * time.Millisecond).Milliseconds(),
+	}
+}
+
+// resizeView is the progress of the resize of st.
+func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.ResizeView {
+	split, reports := st.Ring.Policy.Split, c.askResize(ctx)
+	v := &admin.ResizeView{From: st.Ring.Q(), To: split.To, Phase: split.Phase.String(), Tries: st.Resize.Tries, Setback: st.Resize.Why}
+	var copied, total int64
+	for _, id := range st.Others("") {
+		r, answered := reports[id]
+		switch copied, total = copied+r.Copied, total+r.Total; {
+		case !answered:
+			v.Waits = append(v.Waits, c.name(id)+" does not answer")
+		case r.Waiting != "":
+			v.Waits = append(v.Waits, c.name(id)+": "+c.namer().Replace(r.Waiting))
+		}
+	}
+	if slices.Sort(v.Waits); total > 0 {
+		v.Percent = percent(float64(copied) / float64(total))
+	}
+	if split.Phase > ring.Copying {
+		v.Percent = 100
+	}
+	v.About = fmt.Sprintf("from %d to %d partitions: %s, %.0f%% copied", v.From, v.To, v.Phase, v.Percent)
+	return v
+}
+
+// A ring is outgrown below fewestPartitions for each member; the advice is for partitionsPerMember at least.
+const fewestPartitions, partitionsPerMember = 8, 16
+
+// outgrown suggests a resize if the members' shares must differ much. While all have every partition, they do not.
+func outgrown(st *metadata.State) string {
+	members, q := 0, st.Ring.Q()
+	for i := range st.Members {
+		if st.Members[i].Stays() {
+			members++
+		}
+	}
+	if members <= st.Wanted() || q >= min(fewestPartitions*members, ring.MaxPartitions) || st.Resize != nil {
+		return ""
+	}
+	for q < min(partitionsPerMember*members, ring.MaxPartitions) {
+		q *= 2
+	}
+	return fmt.Sprintf("%d partitions are too few to load %d members evenly: ringcore cluster set partitions %d", st.Ring.Q(), members, q)
+}
+
+// resizes finds the begin and the end of a resize.
+func (s *survey) resizes(st *metadata.State) {
+	resized := fmt.Sprint(len(st.Ring.Policy.Resizes))
+	if n := len(st.Ring.Policy.Resizes); n > 0 {
+		s.note("resized", resized, info("commit", "", "the ring was resized from %d to %d partitions", st.Ring.Policy.Resizes[n-1].From, st.Ring.Q()))
+	}
+	began := s.facts["resize"].Value // the number of earlier resizes, and the epoch
+	switch r := st.Resize; {
+	case r != nil:
+		s.note("resize", fmt.Sprint(resized, " ", r.Begun), info("commit", "", "a resize from %d to %d partitions has begun", st.Ring.Q(), st.Ring.Policy.Split.To))
+		if r.Tries > 0 {
+			s.note("resize-try", fmt.Sprint(r.Begun, " ", r.Tries), warning("commit", "", "the switch to %d partitions is tried again: %s", st.Ring.Policy.Split.To, r.Why))
+		}
+	case st.ResizeCancelled != "":
+		s.note("resize", "cancelled "+digestOf(st.ResizeCancelled), warning("commit", "", "the resize was cancelled: %s", st.ResizeCancelled))
+	case strings.HasPrefix(began, resized+" "):
+		s.note("resize", "", info("commit", "", "the resize was cancelled"))
+	}
+}
