@@ -75,6 +75,7 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 			g.changed = nil
 		}
 	}
+	g.urgent.Store(int64(g.urgentAt(now)))
 	out.tick = !g.busy.Load() && g.needsTick()
 	if len(out.envelopes) > 0 && g.majorityLacksRoom() != "" {
 		out.flags = wire.FlagReserve

@@ -9,7 +9,8 @@
 //	apply.go      committed writes go into the records in batches; until then they lie in an overlay
 //	calls.go      the format of an entry, and the outcomes that are kept for retries
 //	logstore.go   one store for the logs of all groups
-//	timers.go     ticks; election.go and handover.go say who leads
+//	ticks.go      which groups are ticked when
+//	timers.go     what a tick does; election.go and handover.go say who leads
 //	snapshot.go   a follower that lacks dropped entries copies the leader's newer records
 //	transfer.go   how a log follows a move, an add and a drop
 //

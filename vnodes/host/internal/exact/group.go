@@ -29,6 +29,8 @@ type group struct {
 	v      *slot.Vnode
 	stored *storedLog
 
+	turn    int          // among the busy groups
+	urgent  atomic.Int64 // urgentAt, as of the last advance
 	busy    atomic.Bool  // it is in groups.busy
 	queued  atomic.Bool  // work is in the worker's inbox
 	leaving atomic.Bool  // the slot is about to move
@@ -73,7 +75,7 @@ func (gs *Groups) Begin(v *slot.Vnode) slot.Log {
 		start.Former = 1
 	}
 	g := &group{
-		Env: gs.Env, set: gs, v: v, stored: stored, calls: recentCalls(start.Calls),
+		Env: gs.Env, set: gs, v: v, stored: stored, turn: int(v.ID.Partition), calls: recentCalls(start.Calls),
 		core: consensus.New(gs.Node, start.State, max(stopped.Sub(gs.born), 0)),
 	}
 	g.core.NotSaved()

@@ -1,12 +1,10 @@
 package exact
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -17,11 +15,6 @@ import (
 
 // Capability is in use once a cluster has had an exact bucket.
 const Capability = "exact"
-
-const (
-	busyTick = 20 * time.Millisecond  // for groups with work to do: entries are applied in batches
-	idleTick = 200 * time.Millisecond // for all others
-)
 
 // Groups is what the consensus groups of a node share. A group is the replicated log of one slot.
 type Groups struct {
@@ -38,11 +31,12 @@ type Groups struct {
 	missedBytes atomic.Int64 // of the keys that followers have missed
 	counts      groupCounts
 	proposals   proposals
+	stride      atomic.Int64 // see period
 
 	rejoining sync.Map // the slots that have not caught up since the start
 
 	mu    sync.Mutex
-	busy  []*group
+	busy  []*group // have work to do
 	woken chan struct{}
 }
 
@@ -150,49 +144,6 @@ func (gs *Groups) Forget(svc *service.Service) error {
 	return nil
 }
 
-// tickSoon puts g into the next busy tick.
-func (gs *Groups) tickSoon(g *group) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	if gs.busy = append(gs.busy, g); len(gs.busy) == 1 {
-		system.Wake(gs.woken)
-	}
-}
-
-// runBusy ticks the groups that ask for it, until Close.
-func (gs *Groups) runBusy() {
-	for {
-		select {
-		case <-gs.woken:
-		case <-gs.Ctx.Done():
-		}
-		if !system.Sleep(gs.Ctx, system.UntilTick(busyTick)) {
-			return
-		}
-		gs.mu.Lock()
-		busy := gs.busy
-		gs.busy = nil
-		gs.mu.Unlock()
-		for _, g := range busy {
-			g.busy.Store(false)
-		}
-		gs.tick(busy)
-	}
-}
-
-// runIdle ticks the other groups, and opens the slots whose logs need attention, until Close.
-func (gs *Groups) runIdle() {
-	var seen *ring.Ring
-	for system.Sleep(gs.Ctx, system.UntilTick(idleTick)) {
-		if r := gs.slots.Ring(); r != seen {
-			seen = r
-			gs.openUnfinished(r)
-		}
-		gs.tickRejoin(seen)
-		gs.tick(slices.DeleteFunc(gs.all(), func(g *group) bool { return g.busy.Load() }))
-	}
-}
-
 func (gs *Groups) openUnfinished(r *ring.Ring) {
 	for _, svc := range gs.Services {
 		for p := range r.Assignments {
@@ -202,16 +153,5 @@ func (gs *Groups) openUnfinished(r *ring.Ring) {
 				}
 			}
 		}
-	}
-}
-
-// tick ticks the groups in one batch, so that they share writes to the network and the disk.
-func (gs *Groups) tick(batch []*group) {
-	if cork := gs.Config.Cork; cork != nil && len(batch) > 1 {
-		cork.Hold()
-		defer cork.Release()
-	}
-	for _, g := range batch {
-		g.tick()
 	}
 }

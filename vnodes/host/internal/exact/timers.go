@@ -20,7 +20,7 @@ const (
 	leastTenure   = 800 * time.Millisecond // after a failover: the leader serves what has waited, and the last one learns if it is cut off
 	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
 	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
-	applyEvery    = 5 * busyTick
+	applyTicks    = 5                      // from one batch to the next
 	tidyAfter     = time.Second
 
 	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
@@ -47,25 +47,6 @@ type timers struct {
 	yieldedIn             uint64        // the term in which it has let a preferred candidate go first
 	failedOver            bool          // its last candidacy began when its leader fell silent
 	caughtUp              bool          // it once had all that a ready leader had committed
-}
-
-// needsTick reports whether something is due sooner than the next idle tick. mu is held.
-func (g *group) needsTick() bool {
-	if g.holds || len(g.waiters) > 0 {
-		return true
-	}
-	if g.core.Self() == consensus.None {
-		return false
-	}
-	if !g.core.Leads() {
-		return g.view.commit > g.view.applied || g.core.NeedsSnapshot() || g.wantedUntil > g.heard && g.wantedUntil > g.uptime()
-	}
-	for i, m := range g.core.Config().Members {
-		if i != g.core.Self() && g.core.Follower(i).Lag > 0 && g.Config.Up(m.Node) {
-			return true
-		}
-	}
-	return g.view.commit > g.view.applied || g.core.HandingOver()
 }
 
 // tickBacklog is the most bytes that a tick applies itself. It holds the cork, and other groups wait.
@@ -135,7 +116,7 @@ func (g *group) account(size int) {
 
 // applyDue reports whether it is time for a batch. The groups of a node take turns. mu is held.
 func (g *group) applyDue(now time.Duration) bool {
-	turn := (now + time.Duration(g.v.ID.Partition)*busyTick) / applyEvery
+	turn := (now + time.Duration(g.turn)*busyTick) / (applyTicks * g.set.period())
 	due := turn != g.applyTurn
 	g.applyTurn = turn
 	return due
@@ -151,7 +132,7 @@ func (g *group) tickLeader(now time.Duration) {
 	}
 	for i, m := range c.Members {
 		if i != g.core.Self() && g.Config.Up(m.Node) {
-			quiet := 2 * busyTick // the next entry may bring the commit index along
+			quiet := g.set.period() + busyTick // the next entry may bring the commit index along
 			if g.core.Follower(i).Failing {
 				quiet = busyTick / 2
 			}
@@ -169,7 +150,9 @@ func (g *group) tickLeader(now time.Duration) {
 		}
 	case !g.core.Ready():
 	case before == 0 && g.core.Fitness == consensus.Fit:
-		g.core.SetSpare(g.pickSpare(now))
+		if now < g.stallsAt() {
+			g.core.SetSpare(g.pickSpare(now))
+		}
 	case g.handOverAt > 0 && now < g.handOverAt+successorWait:
 	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
 	default:

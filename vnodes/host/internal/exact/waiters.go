@@ -20,7 +20,7 @@ type waiter struct {
 
 	index  uint64        // it depends on the entries up to this one
 	logged bool          // one of those is its own; else it needs the leader to be confirmed
-	at     time.Duration // when it read
+	at     time.Duration // when it ran
 }
 
 // unanswered is the code for a waiter that is given up: Maybe if it may take effect, else code.
@@ -62,11 +62,11 @@ func (g *group) enqueue(w *waiter, t uint64, data []byte) {
 	} else if t > 0 {
 		w.index = last.Index
 	}
-	if w.logged = data != nil; !w.logged {
-		if w.at = g.set.leaseClock(time.Now()); !g.set.leased(g.core.Confirmed(), w.at) {
-			g.set.counts.leaseMisses.Add(1)
-			g.core.Confirm(w.at)
-		}
+	if w.logged = data != nil; w.logged {
+		w.at = g.uptime()
+	} else if w.at = g.set.leaseClock(time.Now()); !g.set.leased(g.core.Confirmed(), w.at) {
+		g.set.counts.leaseMisses.Add(1)
+		g.core.Confirm(w.at)
 	}
 	if voters := g.core.Config().Voters(); w.logged && w.r.Call.Copies(voters) > ring.Majority(voters) {
 		g.needAll()
@@ -76,6 +76,14 @@ func (g *group) enqueue(w *waiter, t uint64, data []byte) {
 		at--
 	}
 	g.waiters = slices.Insert(g.waiters, at, *w)
+}
+
+// stallsAt returns when the first waiter has waited for a tick; inTurn if there is none. mu is held.
+func (g *group) stallsAt() time.Duration {
+	if len(g.waiters) == 0 {
+		return inTurn
+	}
+	return g.waiters[0].at + busyTick
 }
 
 // takeDue moves the waiters that can be answered to due. mu is held.

@@ -1,0 +1,128 @@
+package exact
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+)
+
+// Most of a tick is routine: it applies a batch, and sends one to the spare follower. That costs as much for one
+// entry as for ten. So when more than tickGroups groups are busy they take turns, and a load that is spread over many
+// partitions has batches as long as one on few. Elections, hand-overs and stalled commits do not wait for a turn.
+const (
+	busyTick   = 20 * time.Millisecond
+	idleTick   = 200 * time.Millisecond // of groups without work; no busy one waits longer for its turn
+	tickGroups = 64
+	inTurn     = time.Duration(math.MaxInt64) // see urgentAt
+)
+
+// needsTick reports whether the group has work to do. mu is held.
+func (g *group) needsTick() bool {
+	if g.holds || len(g.waiters) > 0 {
+		return true
+	}
+	if g.core.Self() == consensus.None {
+		return false
+	}
+	if !g.core.Leads() {
+		return g.view.commit > g.view.applied || g.core.NeedsSnapshot() || g.wantedUntil > g.heard && g.wantedUntil > g.uptime()
+	}
+	for i, m := range g.core.Config().Members {
+		if i != g.core.Self() && g.core.Follower(i).Lag > 0 && g.Config.Up(m.Node) {
+			return true
+		}
+	}
+	return g.view.commit > g.view.applied || g.core.HandingOver()
+}
+
+// urgentAt returns the time from which a busy group is ticked out of turn, or inTurn. mu is held.
+func (g *group) urgentAt(now time.Duration) time.Duration {
+	switch {
+	case g.holds, g.core.NeedsSnapshot(), g.wantedUntil > now:
+		return 0
+	case !g.core.Leads():
+		return inTurn
+	case !g.core.Ready(), g.core.HandingOver(), g.core.Fitness != consensus.Fit:
+		return 0
+	}
+	for i, m := range g.core.Config().Members {
+		if g.core.Follower(i).Failing && g.Config.Up(m.Node) {
+			return 0
+		}
+	}
+	return g.stallsAt()
+}
+
+// period is the time between two turns of a busy group.
+func (gs *Groups) period() time.Duration { return time.Duration(max(gs.stride.Load(), 1)) * busyTick }
+
+// tickSoon adds g to the busy groups.
+func (gs *Groups) tickSoon(g *group) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if gs.busy = append(gs.busy, g); len(gs.busy) == 1 {
+		system.Wake(gs.woken)
+	}
+}
+
+// runBusy ticks the groups that have work to do, until Close.
+func (gs *Groups) runBusy() {
+	for round := 0; ; round++ {
+		select {
+		case <-gs.woken:
+		case <-gs.Ctx.Done():
+		}
+		if !system.Sleep(gs.Ctx, system.UntilTick(busyTick)) {
+			return
+		}
+		gs.tick(gs.takeDue(round, gs.uptime()))
+	}
+}
+
+// takeDue removes the busy groups that are urgent, or whose turn it is in this round.
+func (gs *Groups) takeDue(round int, now time.Duration) (due []*group) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	stride := min(1+(len(gs.busy)-1)/tickGroups, int(idleTick/busyTick))
+	gs.stride.Store(int64(stride))
+	gs.busy = slices.DeleteFunc(gs.busy, func(g *group) bool {
+		if stride > 1 && (round+g.turn)%stride != 0 && now < time.Duration(g.urgent.Load()) {
+			return false
+		}
+		g.busy.Store(false)
+		due = append(due, g)
+		return true
+	})
+	if len(gs.busy) > 0 {
+		system.Wake(gs.woken)
+	}
+	return due
+}
+
+// runIdle ticks the other groups, and opens the slots whose logs need attention, until Close.
+func (gs *Groups) runIdle() {
+	var seen *ring.Ring
+	for system.Sleep(gs.Ctx, system.UntilTick(idleTick)) {
+		if r := gs.slots.Ring(); r != seen {
+			seen = r
+			gs.openUnfinished(r)
+		}
+		gs.tickRejoin(seen)
+		gs.tick(slices.DeleteFunc(gs.all(), func(g *group) bool { return g.busy.Load() }))
+	}
+}
+
+// tick ticks the groups in one batch, so that they share writes to the network and the disk.
+func (gs *Groups) tick(batch []*group) {
+	if cork := gs.Config.Cork; cork != nil && len(batch) > 1 {
+		cork.Hold()
+		defer cork.Release()
+	}
+	for _, g := range batch {
+		g.tick()
+	}
+}
