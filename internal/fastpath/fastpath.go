@@ -41,6 +41,7 @@ const (
 	// Storage.
 	PageIndex   // gets search the file's mapping, and fill no record cache
 	RecordCache // each get that misses the memtables reads the file
+	HugePages   // memtables and the record cache use ordinary pages
 	DirectIO    // the commit log is written through the page cache
 	IOUring     // the commit log is written by blocking system calls
 
@@ -65,7 +66,7 @@ var names = []string{
 	"cork", "inline-writes", "linger", "frame-batches", "shared-bodies",
 	"read-now", "read-batches", "write-batches", "digests",
 	"inline-reads", "prompt-commands", "proposal-batches", "spare-follower", "leases",
-	"page-index", "record-cache", "direct-io", "io-uring",
+	"page-index", "record-cache", "huge-pages", "direct-io", "io-uring",
 	"resp-batches", "resp-coalescing",
 	"client-batches", "long-line",
 	"hedges",

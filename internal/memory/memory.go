@@ -56,6 +56,10 @@ func Dedicate() { dedicated.Store(true) }
 
 var dedicated atomic.Bool
 
+// Ample reports whether the shares are at their largest. Only then are huge pages worth the memory that
+// they waste.
+func (s Shares) Ample() bool { return s.Tables >= fullTables }
+
 // Heap is what is left for Go's heap.
 func (s Shares) Heap(allowed int64) int64 {
 	return max(allowed-s.Tables*3/2-s.Cache-allowed/16, allowed/2)

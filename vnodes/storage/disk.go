@@ -136,7 +136,12 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
 	}
 	d.ctx, d.stop = context.WithCancel(context.Background())
-	d.blocks, d.reclaimer = memtable.NewPool(), vfs.NewReclaimer()
+	shares := memory.Share(memory.Allowed())
+	if opts.MemtableBytes != 0 {
+		shares = memory.Shares{Tables: opts.MemtableBytes, Cache: opts.MemtableBytes / 2}
+	}
+	huge := shares.Ample() && !opts.Off.Has(fastpath.HugePages)
+	d.blocks, d.reclaimer = memtable.NewPool(huge), vfs.NewReclaimer()
 	d.logger, d.fsys, d.stall.L = d.opts.Logger, d.opts.FS, &d.stallMu
 	d.space.check = make(chan struct{}, 1)
 	if err := d.fsys.MakeDir(dir); err != nil {
@@ -154,11 +159,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
-	shares := memory.Share(memory.Allowed())
-	if opts.MemtableBytes != 0 {
-		shares = memory.Shares{Tables: opts.MemtableBytes, Cache: opts.MemtableBytes / 2}
-	}
-	d.log, d.cache = log, cache.New(shares.Cache)
+	d.log, d.cache = log, cache.New(shares.Cache, huge)
 	d.index.Room.Store(memory.Allowed() / indexShare)
 	d.index.Off = opts.Off.Has(fastpath.PageIndex)
 	r.finish(damages)

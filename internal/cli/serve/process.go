@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // What a signal does:
@@ -103,7 +105,7 @@ type collection struct{ _ [64]byte }
 
 // giveHeapRoom begins to keep heapRoom, unless who started this process has decided
 // otherwise. The heap is the process's: one node has it to itself.
-func giveHeapRoom(getenv func(string) string) (end func()) {
+func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
 	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
@@ -111,6 +113,11 @@ func giveHeapRoom(getenv func(string) string) (end func()) {
 	memory.Dedicate()
 	allowed := memory.Allowed() // Go does not know of a container's limit
 	h.wasLimit = debug.SetMemoryLimit(memory.Share(allowed).Heap(allowed))
+	if memory.Share(allowed).Ample() && !off.Has(fastpath.HugePages) {
+		// Go has no setting for this. It reuses the addresses of an allocation once that is collected.
+		system.AdviseHugePages(make([]byte, 2*heapRoom))
+		runtime.GC()
+	}
 	h.collected()
 	return h.end
 }

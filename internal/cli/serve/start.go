@@ -63,7 +63,7 @@ file.`,
 				return err
 			}
 			defer traced()
-			defer giveHeapRoom(a.Getenv)()
+			defer giveHeapRoom(a.Getenv, off)()
 			ctx, done := a.standing(fastpath.With(cmd.Context(), off), cfg.Logger)
 			defer done()
 			return Start(ctx, a.App, Node{cfg, s.listen, s.drainTimeout})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
 )
 
@@ -60,10 +61,13 @@ func NewKey(version uint64, key []byte) Key {
 // tag is never 0, which marks a free slot.
 func (k Key) tag() uint16 { return max(uint16(k.hash>>positionBits), 1) }
 
-// New returns a cache for about so many bytes.
-func New(size int64) *Cache {
+// New returns a cache for about so many bytes, in huge pages if asked.
+func New(size int64, huge bool) *Cache {
 	each := max(int(size/shards), 4*MaxEntry)
 	c := &Cache{memory: mmap.Alloc(each * shards)}
+	if huge {
+		system.AdviseHugePages(c.memory)
+	}
 	for i := range c.shards {
 		c.shards[i].ring = c.memory[i*each:][:each:each]
 		c.shards[i].end = uint64(each) // free slots look oldest

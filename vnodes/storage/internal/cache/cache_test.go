@@ -10,7 +10,7 @@ import (
 )
 
 func TestCache(t *testing.T) {
-	c := New(1 << 20)
+	c := New(1<<20, false)
 	defer c.Close()
 	read := func(version uint64, i int) (hit bool) {
 		k := NewKey(version, fmt.Append(nil, i))

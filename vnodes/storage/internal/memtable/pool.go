@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
@@ -12,7 +13,7 @@ import (
 // blockSize is the unit in which memtables allocate.
 const blockSize = 32 << 10
 
-// regionBlocks is how many blocks are mapped at a time.
+// regionBlocks is how many blocks are mapped at a time: one huge page.
 const regionBlocks = 64
 
 // Pool allocates the memory of tables outside the Go heap. On the heap it would count twice,
@@ -20,6 +21,7 @@ const regionBlocks = 64
 // It is safe for concurrent use.
 type Pool struct {
 	pageSize int          // of the machine
+	huge     bool         // regions after the first get huge pages
 	release  func([]byte) // mmap.Release; tests simulate other page sizes
 
 	mu      sync.Mutex
@@ -31,10 +33,10 @@ type Pool struct {
 	spare map[int][][]byte // not in use, by length
 }
 
-// NewPool returns an empty pool.
-func NewPool() *Pool {
+// NewPool returns an empty pool, which uses huge pages if asked.
+func NewPool(huge bool) *Pool {
 	return &Pool{
-		pageSize: os.Getpagesize(), release: mmap.Release,
+		pageSize: os.Getpagesize(), huge: huge, release: mmap.Release,
 		large: make(map[*byte][]byte), spare: make(map[int][][]byte),
 	}
 }
@@ -45,7 +47,9 @@ func (p *Pool) get() []byte {
 	defer p.mu.Unlock()
 	if len(p.free) == 0 && len(p.empty) == 0 {
 		r := mmap.Alloc(regionBlocks * blockSize)
-		p.regions = append(p.regions, r)
+		if p.regions = append(p.regions, r); p.huge && len(p.regions) > 1 {
+			system.AdviseHugePages(r)
+		}
 		for at := 0; at < len(r); at += blockSize {
 			p.empty = append(p.empty, r[at:at+blockSize:at+blockSize])
 		}

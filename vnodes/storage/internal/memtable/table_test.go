@@ -18,7 +18,7 @@ import (
 // A memtable is like a map of versions, whatever is asked of it in between.
 func TestTableLikeModel(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	pool := NewPool()
+	pool := NewPool(false)
 	defer pool.Close()
 	rapid.Check(t, func(rt *rapid.T) {
 		tab := New(pool)
@@ -111,7 +111,7 @@ func TestTableLikeModel(t *testing.T) {
 
 // Updates of a key reuse its memory, but never that of the version that readers see.
 func TestUpdatesReuseVersions(t *testing.T) {
-	pool := NewPool()
+	pool := NewPool(false)
 	defer pool.Close()
 	for _, size := range []int{100, blockSize} {
 		tab, key := New(pool), []byte("k")
@@ -134,7 +134,7 @@ func TestUpdatesReuseVersions(t *testing.T) {
 
 // Memory of memtables is used again, and goes when it is not needed.
 func TestBlocksComeBack(t *testing.T) {
-	pool := NewPool()
+	pool := NewPool(false)
 	defer pool.Close()
 	for range 10 {
 		tab := New(pool)
@@ -164,7 +164,7 @@ func TestBlocksComeBack(t *testing.T) {
 // Releasing a free memtable block leaves its neighbours intact.
 func TestBlocksSmallerThanPages(t *testing.T) {
 	for _, size := range []int{1 << 10, 4 << 10, 16 << 10, 64 << 10} {
-		p := NewPool()
+		p := NewPool(false)
 		t.Cleanup(p.Close)
 		used, free := p.get(), p.get() // the last two blocks of the region; free comes first
 		region := p.regions[0]
@@ -182,7 +182,7 @@ func TestBlocksSmallerThanPages(t *testing.T) {
 
 // A mark stays with its key, and makes Set tell what it replaces.
 func TestMarks(t *testing.T) {
-	pool := NewPool()
+	pool := NewPool(false)
 	defer pool.Close()
 	tab, at := New(pool), wal.Position(0)
 	set := func(value string) string {

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package system
+
+// AdviseHugePages does nothing on this system.
+func AdviseHugePages([]byte) {}
