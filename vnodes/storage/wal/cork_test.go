@@ -8,54 +8,40 @@ import (
 	"testing/synctest"
 )
 
-// countingCork keeps what it is asked to until the test lets go.
-type countingCork struct {
-	held, kept int
-	wake       func()
-}
+// countingCork counts its holders. It keeps whatever it is asked to, for ever.
+type countingCork struct{ held int }
 
-func (c *countingCork) Hold()    { c.held++ }
-func (c *countingCork) Release() { c.held-- }
-func (c *countingCork) Keep(wake func()) bool {
-	c.kept++
-	c.wake = wake
-	return true
-}
+func (c *countingCork) Hold()          { c.held++ }
+func (c *countingCork) Release()       { c.held-- }
+func (*countingCork) Keep(func()) bool { return true }
 
-// While a batch is being read the log's writer sleeps; it is woken when the batch is over,
-// and holds the cork while it tells those who wait.
-func TestLogUsesCork(t *testing.T) { synctest.Test(t, testLogUsesCork) }
-
-func testLogUsesCork(t *testing.T) {
-	cork, opts := &countingCork{}, testOptions()
-	opts.Cork = cork
-	l, _, _ := openLog(t, t.TempDir(), opts)
-	synctest.Wait() // the writer sleeps
-	done := make(chan int, 2)
-	for _, key := range []string{"a", "b"} {
-		_, err := l.Append(testStream, []byte(key), Checksum([]byte(key)), func(error) { done <- cork.held })
+// The writer does not wait for the cork, and holds it while it runs the callbacks.
+func TestLogUsesCork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cork, opts := &countingCork{}, testOptions()
+		opts.Cork = cork
+		l, _, _ := openLog(t, t.TempDir(), opts)
+		synctest.Wait() // the writer sleeps
+		held := make(chan int, 1)
+		_, err := l.Append(testStream, []byte("a"), Checksum([]byte("a")), func(error) { held <- cork.held })
 		must(t, err)
-	}
-	if cork.kept != 1 || len(done) != 0 {
-		t.Fatalf("kept %d times, %d told", cork.kept, len(done))
-	}
-	cork.wake()
-	for range 2 {
-		if <-done != 1 {
-			t.Error("those who wait were told without the cork")
+		if <-held != 1 {
+			t.Error("a callback ran without the cork")
 		}
-	}
+	})
 }
 
 // What collects during a sync is written in groups of bounded size, and acknowledged in order.
 func TestGroupsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const entries, size = 10, groupBytes / 3
-		dir, cork, opts := t.TempDir(), &countingCork{}, testOptions()
-		opts.Cork, opts.SegmentBytes = cork, 4*groupBytes
+		dir, opts := t.TempDir(), testOptions()
+		opts.SegmentBytes = 4 * groupBytes
 		l, _, _ := openLog(t, dir, opts)
 		must(t, l.AwaitSegment(int(opts.SegmentBytes)))
-		synctest.Wait() // the writer sleeps
+		resume := make(chan struct{})
+		l.After(nil, func(error) { <-resume })
+		synctest.Wait() // the writer is busy
 		var durable []Position
 		want := map[Position]string{}
 		for i := range entries {
@@ -64,6 +50,7 @@ func TestGroupsAreBounded(t *testing.T) {
 			must(t, err)
 			want[at] = string(payload)
 		}
+		close(resume)
 		must(t, l.Close())
 		if commits := slices.Compact(slices.Clone(durable)); len(durable) != entries || !slices.IsSorted(durable) || len(commits) != entries/2 {
 			t.Errorf("acknowledged at %v", durable)

@@ -27,7 +27,6 @@ type Log struct {
 	log                      *slog.Logger
 	cork                     Cork           // may be nil
 	reclaimer                *vfs.Reclaimer // may be nil
-	wake                     func()         // wakes the writer
 
 	durable      atomic.Uint64 // see Durable
 	timer        commitTimer
@@ -174,9 +173,7 @@ func (l *Log) group(size int64) *group {
 	g := freeGroups.Get().(*group)
 	g.segment, g.offset = l.active, l.offset
 	l.groups = append(l.groups, g)
-	if l.cork == nil || !l.cork.Keep(l.wake) {
-		l.work.Signal()
-	}
+	l.work.Signal()
 	return g
 }
 
@@ -258,14 +255,14 @@ func (l *Log) Close() error {
 	return errors.Join(errs...)
 }
 
-// Cork lets the log batch its work with the network's. Its methods are safe for concurrent use
+// Cork lets a node batch its work with the network's. Its methods are safe for concurrent use
 // and do not block.
 type Cork interface {
 	// Hold buffers replies until Release.
 	Hold()
 	Release()
 	// Keep arranges for wake to be called when the request batches being read have ended, or after a
-	// short time. It returns false if none is being read.
+	// short time. It returns false if none is being read. The log itself does not wait for that.
 	Keep(wake func()) bool
 }
 

@@ -11,7 +11,6 @@ import (
 
 func (l *Log) start() {
 	l.work.L, l.segmentReady.L = &l.mu, &l.mu
-	l.wake = l.work.Signal
 	if fsys, real := l.fsys.(vfs.OS); real && !fsys.Off.Has(fastpath.IOUring) {
 		l.uring = vfs.OpenRing()
 	}
