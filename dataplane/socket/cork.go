@@ -17,16 +17,17 @@ type Cork struct {
 
 	mu        sync.Mutex // held for a few instructions
 	holders   int
-	deferred  []Output // flushed by the next Release
-	callbacks []func() // called by the next Release
-	spare     []Output // reused for deferred
-	rounds    uint32   // how often deferred was taken
-
+	deferred  []Output   // flushed by the next Release
+	callbacks []func()   // called by the next Release
+	spare     []Output   // reused for deferred
+	since     time.Time  // when the first of those was added
+	lingering []lingerer // oldest first; their output may have left
 	timer     *time.Timer
-	armed     bool
-	lastRound uint32   // rounds at the last tick
-	lingering []Output // since the last tick
-	overdue   []Output // lingering since before it
+}
+
+type lingerer struct {
+	Output
+	since time.Time
 }
 
 // Output is the write queue of a connection. Its methods must not block.
@@ -37,7 +38,7 @@ type Output interface {
 	Wake()
 }
 
-// CorkTick is the period of a Cork's timer. Output is delayed by two ticks at most.
+// CorkTick is the resolution of a Cork's timer. Output is delayed by two ticks at most.
 const CorkTick = 2 * time.Millisecond
 
 // Hold begins a batch: what is deferred until Release is written together.
@@ -77,9 +78,7 @@ func (k *Cork) take() (outputs []Output, callbacks []func()) {
 	if len(outputs) > 0 {
 		k.deferred, k.spare = k.spare, nil
 	}
-	if k.callbacks = nil; len(outputs)+len(callbacks) > 0 {
-		k.rounds++
-	}
+	k.callbacks = nil
 	return outputs, callbacks
 }
 
@@ -99,52 +98,60 @@ func (k *Cork) whileHeld(add func()) bool {
 	if k.holders == 0 || k.Off {
 		return false
 	}
-	add()
-	k.arm()
+	first := !k.waits()
+	if add(); first {
+		k.since = time.Now()
+		k.arm(k.since)
+	}
 	return true
 }
+
+// waits reports whether anything waits for a Release. mu is held.
+func (k *Cork) waits() bool { return len(k.deferred)+len(k.callbacks) > 0 }
 
 // Linger leaves o to the timer: its output is not urgent, and may leave with a later write.
 // Call it for the first frame of an empty queue.
 func (k *Cork) Linger(o Output) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !slices.Contains(k.lingering, o) {
-		k.overdue = slices.DeleteFunc(k.overdue, func(x Output) bool { return x == o }) // that output has left
-		k.lingering = append(k.lingering, o)
-		k.arm()
-	}
+	now := time.Now()
+	k.lingering = slices.DeleteFunc(k.lingering, func(x lingerer) bool { return x.Output == o }) // that output has left
+	k.lingering = append(k.lingering, lingerer{o, now})
+	k.arm(now)
 }
 
-// arm starts the timer. mu is held.
-func (k *Cork) arm() {
-	if k.armed {
-		return
+// arm sets the timer for what has waited longest. Traffic keeps putting it off, which costs far less than a timer
+// that fires: that wakes a thread. mu is held.
+func (k *Cork) arm(now time.Time) {
+	oldest := now
+	if k.waits() {
+		oldest = k.since
 	}
-	k.armed, k.lastRound = true, k.rounds
-	if k.timer == nil {
-		k.timer = time.AfterFunc(CorkTick, k.tick)
+	if len(k.lingering) > 0 && k.lingering[0].since.Before(oldest) {
+		oldest = k.lingering[0].since
+	}
+	if wait := max(2*CorkTick-now.Sub(oldest), 1); k.timer == nil {
+		k.timer = time.AfterFunc(wait, k.expire)
 	} else {
-		k.timer.Reset(CorkTick)
+		k.timer.Reset(wait)
 	}
 }
 
-// tick wakes the writers of what has waited since the previous tick. It repeats while there is traffic.
-func (k *Cork) tick() {
-	k.mu.Lock()
-	late := k.overdue
-	k.overdue, k.lingering = k.lingering, nil
-	released := k.lastRound != k.rounds
-	if k.armed = released || len(k.deferred)+len(k.callbacks)+len(k.overdue) > 0; k.armed {
-		k.timer.Reset(CorkTick)
-	}
+// expire wakes the writers of what has waited for a tick or longer.
+func (k *Cork) expire() {
+	var late []Output
 	var callbacks []func()
-	if !released {
-		var outputs []Output
-		outputs, callbacks = k.take()
-		late = append(late, outputs...)
+	k.mu.Lock()
+	now := time.Now()
+	if now.Sub(k.since) >= CorkTick {
+		late, callbacks = k.take()
 	}
-	k.lastRound = k.rounds
+	for len(k.lingering) > 0 && now.Sub(k.lingering[0].since) >= CorkTick {
+		late, k.lingering = append(late, k.lingering[0].Output), slices.Delete(k.lingering, 0, 1)
+	}
+	if k.waits() || len(k.lingering) > 0 {
+		k.arm(now)
+	}
 	k.mu.Unlock()
 	for _, o := range late {
 		o.Wake()
