@@ -58,8 +58,7 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 	now := g.uptime()
 	out.replies = g.takeDue(replies) // first: Outbox may complete a hand-over
 	out.envelopes, out.members = g.core.Outbox(envelopes, now), g.core.Config().Members
-	view := coreView{leader: g.core.Leader(), commit: g.core.Commit().Index, applied: g.core.Applied().Index}
-	view.gone = g.v.Gate().Phase == slot.Gone
+	view := coreView{leader: g.core.Leader(), commit: g.core.Commit().Index, applied: g.core.Applied().Index, gone: g.gone}
 	if g.core.Leads() {
 		view.leading = g.core.Hard().Term
 	}
@@ -104,7 +103,7 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
 		g.advance(func() {
 			if err == nil && f.Code == wire.DiskFull {
-				g.noRoom[e.To] = diskRefusal{g.uptime(), string(f.Body)}
+				g.refused(e.To, string(f.Body))
 			}
 			if answered {
 				g.received(to, &e, &a)
@@ -125,7 +124,7 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 // received takes a node's response to e. mu is held.
 func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.Response) {
 	if a.Fitness != consensus.Unfit {
-		g.noRoom[e.To] = diskRefusal{}
+		delete(g.noRoom, e.To)
 	}
 	g.core.Receive(e, a)
 	if len(e.Entries) > 1 || len(e.Entries) == 1 && e.Index%4 == 0 { // a sample will do
@@ -202,7 +201,7 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 	}
 	receipt := change.Receipt()
 	done := func(err error) {
-		g.advance(func() {
+		g.advanceIf(func() bool {
 			g.saving--
 			if g.savedAt = g.uptime(); err == nil {
 				g.core.Saved(receipt)
@@ -210,6 +209,7 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 				g.core.NotSaved()
 				g.saveAfter = g.savedAt + idleTick
 			}
+			return err != nil || g.core.Leads() || g.core.Campaigning() // a follower has only its reply to send
 		})
 		if r != nil {
 			g.Reply(r, reply, slot.Unwritten(err))

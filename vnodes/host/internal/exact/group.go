@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -24,40 +23,42 @@ const (
 // entries. Responses and timers enter on any goroutine. Whatever writes to a store runs in the
 // vnode's worker.
 type group struct {
+	// Fields that every entry needs come first, to share cache lines.
 	*env.Env
 	set    *Groups
 	v      *slot.Vnode
 	stored *storedLog
 
-	turn    int          // among the busy groups
-	urgent  atomic.Int64 // urgentAt, as of the last advance
-	busy    atomic.Bool  // it is in groups.busy
-	queued  atomic.Bool  // work is in the worker's inbox
-	leaving atomic.Bool  // the slot is about to move
-	logged  atomic.Int32 // about how many writes the log has and the records lack; 0 if none
+	turn    int           // among the busy groups
+	urgent  atomic.Int64  // urgentAt, as of the last advance
+	renewed atomic.Uint64 // the term in which the user's vnode serves
+	busy    atomic.Bool   // it is in groups.busy
+	queued  atomic.Bool   // work is in the worker's inbox
+	leaving atomic.Bool   // the slot is about to move
+	logged  atomic.Int32  // about how many writes the log has and the records lack; 0 if none
 
-	renewed atomic.Uint64     // the term in which the user's vnode serves
-	request consensus.Request // reused by the worker
-
-	mu   sync.Mutex // held for arithmetic only; core changes in advance
-	core *consensus.Replica
-	view coreView // as of the last advance
+	mu        sync.Mutex // held for arithmetic only; core changes in advance
+	core      *consensus.Replica
+	view      coreView            // as of the last advance
+	waiters   []waiter            // by index
+	changed   chan struct{}       // closed when view changes; nil unless somebody waits
+	noRoom    map[int]diskRefusal // by member; usually nil
+	saving    int                 // saves that are not durable yet
+	holds     bool                // requests wait in the vnode for view to change
+	gathering bool                // new entries wait for save; see proposals
+	untidy    bool                // the log store has applied entries
+	gone      bool                // as the gate says
 	unapplied
 	timers
 	inherited consensus.Mark // the last entry when the user's vnode was replaced
 	calls     recentCalls
-	waiters   []waiter      // by index
-	holds     bool          // requests wait in the vnode for view to change
-	changed   chan struct{} // closed when view changes; nil unless somebody waits
-	saving    int           // saves that are not durable yet
-	gathering bool          // new entries wait for save; see proposals
-	untidy    bool          // the log store has applied entries
 	fetch     snapshotFetch
 	missed    missed
 	term      term
 	spare     spareChoice
-	accounted int                           // its part of keptBytes
-	noRoom    [ring.MaxReplicas]diskRefusal // by member
+	accounted int // its part of keptBytes
+
+	request consensus.Request // reused by the worker
 }
 
 // coreView is the part of a replica's state that requests wait for.
@@ -106,6 +107,7 @@ func (g *group) Configure(to *slot.Gate) {
 	}
 	g.advance(func() {
 		g.core.Configure(c)
+		g.gone = to.Phase == slot.Gone
 		g.core.Fitness = g.fitness(g.uptime())
 	})
 }

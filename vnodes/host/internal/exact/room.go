@@ -16,15 +16,26 @@ const refusalLasts = time.Minute
 // diskRefusal is a follower's refusal of entries for lack of space.
 type diskRefusal struct {
 	at   time.Duration
-	text string // empty for none
+	text string
+}
+
+// refused notes a member's refusal. mu is held.
+func (g *group) refused(member int, text string) {
+	if g.noRoom == nil {
+		g.noRoom = make(map[int]diskRefusal)
+	}
+	g.noRoom[member] = diskRefusal{g.uptime(), text}
 }
 
 // lacksRoom returns the end of an error message if the followers that have refused entries within that time
 // leave fewer than need voters to store one. mu is held.
 func (g *group) lacksRoom(need int, within time.Duration) (why string) {
+	if len(g.noRoom) == 0 {
+		return ""
+	}
 	full, c := 0, g.core.Config()
 	for i, m := range c.Members[:c.Voters()] {
-		if x := &g.noRoom[i]; x.text != "" && g.uptime() < x.at+within && m.Node != g.Node && g.Config.Up(m.Node) {
+		if x, ok := g.noRoom[i]; ok && g.uptime() < x.at+within && m.Node != g.Node && g.Config.Up(m.Node) {
 			full, why = full+1, x.text
 		}
 	}
