@@ -87,8 +87,8 @@ type logOffer struct {
 
 // offerLog returns nil if the follower may lack more than entries. mu is held.
 func (g *group) offerLog() *logOffer {
-	if g.fetch.filled.Index > g.core.Last().Index {
-		return &logOffer{Last: g.fetch.filled}
+	if filled := g.fetch.filled; filled.Index >= max(g.core.Last().Index, 1) {
+		return &logOffer{Last: filled}
 	}
 	if g.core.Hard().Memory != consensus.Intact || g.core.Config().Members[g.core.Self()].CatchingUp {
 		return nil

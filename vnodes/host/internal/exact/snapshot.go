@@ -279,7 +279,7 @@ func (g *group) restore(b *barrier, err error) {
 	g.advanceAndSave(func() bool {
 		g.fetch.running, g.fetch.after = false, g.uptime()+idleTick
 		if restored = err == nil && g.core.Restore(b.Mark, b.Leading); restored {
-			g.calls = recentCalls(b.Calls)
+			g.calls, g.fetch.filled = recentCalls(b.Calls), b.Mark
 			g.trimOverlay()
 			g.set.counts.snapshots.Add(1)
 		}

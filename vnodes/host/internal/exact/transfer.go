@@ -1,6 +1,7 @@
 package exact
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,7 +92,7 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 // continueFrom lets a group whose slot is catching up fetch the entries after m.
 func (g *group) continueFrom(m consensus.Mark) {
 	g.advance(func() {
-		if g.fetch.allowed = true; m.Time > g.fetch.filled.Time {
+		if g.fetch.allowed = true; cmp.Or(cmp.Compare(m.Time, g.fetch.filled.Time), cmp.Compare(m.Index, g.fetch.filled.Index)) > 0 {
 			g.fetch.filled = m
 		}
 	})
