@@ -86,6 +86,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
 		"POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/backup/users", "POST /v1/restore/users",
+		"GET /v1/rounds", "POST /v1/rounds", "POST /v1/rounds/end", "GET /v1/base/{service}/{partition}",
 		"GET /v1/users", "POST /v1/users", "POST /v1/users/{name}/rotate", "DELETE /v1/users/{name}",
 		"GET /v1/nodes/{node}/log", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume",
 		"GET /v1/logs", "GET /debug/pprof/", "GET /debug/pprof/cmdline", "GET /debug/pprof/profile",

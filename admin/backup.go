@@ -35,6 +35,7 @@ type BackupView struct {
 	Services   []BackupService             `json:"services"` // by name
 	Buckets    map[string]wire.BucketProps `json:"buckets"`
 	NoHashes   bool                        `json:"no_hashes,omitempty"` // the cluster has had no exact bucket, and restores no hashes
+	Whole      bool                        `json:"whole,omitempty"`     // it has rounds, so a backup can wait for transactions and messages
 	Resized    time.Time                   `json:"resized,omitzero"`    // when the number of partitions last changed
 }
 
@@ -68,12 +69,12 @@ type Backups interface {
 }
 
 func (a *api) backupRoutes() []route {
-	return []route{
+	return append([]route{
 		{"GET", "/v1/backup", "the services, buckets and ring size that a backup covers", answer(a.getBackup)},
 		{"POST", "/v1/backup/{service}/{partition}", "the partition's records, for a backup; the body is the hash tree of those it has, or nothing", a.postBackup},
 		{"GET", "/v1/export/{partition}", "?bucket=B: the partition's keys and what they hold, a line of JSON each; of all buckets if none is named", a.getExport},
 		{"POST", "/v1/restore/{service}/{partition}", "?of=64: stores the records of a partition of a ring of 64, 16 MiB at most", a.postRestore},
-	}
+	}, a.roundRoutes()...)
 }
 
 func (a *api) getBackup(r *http.Request) (any, error) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kvline"
+	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -301,6 +302,10 @@ func transferOperations() []operation {
 }
 
 func backupOperations() []operation {
+	type (
+		roundsHead   rounds.Head
+		roundRequest rounds.Request
+	)
 	return []operation{
 		{route: "GET /v1/backup", replies: gives(BackupView{})},
 		{
@@ -315,6 +320,13 @@ func backupOperations() []operation {
 			route: "POST /v1/restore/{service}/{partition}", body: text(RecordBlocks),
 			replies: []reply{{200, "All are durable on a majority of their replicas.", sends(Restored{}), nil}},
 		},
+		{route: "GET /v1/rounds", replies: gives(roundsHead{})},
+		{
+			route: "POST /v1/rounds", body: sends(roundRequest{}),
+			replies: []reply{{200, "The head, the records by partition, and the round with its cursor. The last block is the end, or an error.", text(RecordBlocks), nil}},
+		},
+		{route: "POST /v1/rounds/end", body: sends(rounds.Cursor{}), replies: gives(roundsEnded{})},
+		{route: "GET /v1/base/{service}/{partition}", replies: []reply{{200, "As a round, without a cursor.", text(RecordBlocks), nil}}},
 	}
 }
 

@@ -84,6 +84,7 @@ var routes = map[string]route{
 	"GET /metrics":                               {params: []Param{{Name: "name[]", About: "only the metrics of that name; may be repeated", Many: true}}},
 	"GET /v1/export/{partition}":                 {params: []Param{{Name: "bucket", About: "of this bucket only; of all, if none is named"}, ringSize}},
 	"POST /v1/backup/{service}/{partition}":      {params: []Param{ringSize}},
+	"GET /v1/base/{service}/{partition}":         {params: []Param{{Name: "of", About: "partitions of the ring", Needed: true, Of: 0}}},
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -53,15 +54,26 @@ func (c *Client) report(partitions, records, bytes int64) {
 
 // eachPartition calls do for all partitions of the services, until one fails.
 func (c *Client) eachPartition(ctx context.Context, services []string, partitions int, do func(ctx context.Context, service string, p int) error) error {
+	return c.eachPart(ctx, allParts(services, partitions), do)
+}
+
+func allParts(services []string, partitions int) (all []rounds.Part) {
+	for _, service := range services {
+		for p := range partitions {
+			all = append(all, rounds.Part{Service: service, Partition: p})
+		}
+	}
+	return all
+}
+
+func (c *Client) eachPart(ctx context.Context, parts []rounds.Part, do func(ctx context.Context, service string, p int) error) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(c.Parallel)
-	for _, service := range services {
-		for p := 0; p < partitions && running.Err() == nil; p++ {
-			group.Go(func() error {
-				defer c.report(1, 0, 0)
-				return do(running, service, p)
-			})
-		}
+	for i := 0; i < len(parts) && running.Err() == nil; i++ {
+		group.Go(func() error {
+			defer c.report(1, 0, 0)
+			return do(running, parts[i].Service, parts[i].Partition)
+		})
 	}
 	if err := group.Wait(); err != nil {
 		return err
@@ -80,17 +92,24 @@ func segment(s string) string { return strings.ReplaceAll(url.PathEscape(s), "."
 func NewManifest(view *admin.BackupView) backup.Manifest {
 	return backup.Manifest{
 		ClusterID: view.ClusterID, Begun: view.Time, Version: view.Version, Epoch: view.Epoch,
-		Partitions: view.Partitions, Replicas: view.Replicas, Buckets: view.Buckets,
+		Partitions: view.Partitions, Replicas: view.Replicas, Buckets: view.Buckets, Whole: view.Whole,
 	}
 }
 
-// ReadPartitions copies all partitions of m's services into w.
+// ReadPartitions copies all partitions of m's services into w, and if m is to be whole, what changes meanwhile.
 func (c *Client) ReadPartitions(ctx context.Context, w *backup.Writer, m *backup.Manifest) error {
 	var services []string
 	for _, s := range m.Services {
 		services = append(services, s.Name)
 	}
-	return c.eachPartition(ctx, services, m.Partitions, func(ctx context.Context, service string, p int) error {
+	if m.Whole {
+		return c.readWhole(ctx, w, m, allParts(services, m.Partitions))
+	}
+	return c.readParts(ctx, w, m, allParts(services, m.Partitions))
+}
+
+func (c *Client) readParts(ctx context.Context, w *backup.Writer, m *backup.Manifest, parts []rounds.Part) error {
+	return c.eachPart(ctx, parts, func(ctx context.Context, service string, p int) error {
 		return c.Retry(ctx, func() error { return c.readPartition(ctx, w, service, p, m.Partitions) })
 	})
 }

@@ -55,6 +55,7 @@ func (v *View) Backup(context.Context) (admin.BackupView, error) {
 	b := admin.BackupView{
 		ClusterID: st.ClusterID, Time: time.Now().UTC(), Version: c.Self.Version, Epoch: uint64(st.Epoch),
 		Partitions: st.Ring.Q(), Replicas: st.Ring.N, Buckets: make(map[string]wire.BucketProps), NoHashes: c.noHashes(),
+		Whole: c.checkRounds(st) == nil,
 	}
 	for _, r := range st.Ring.Policy.Resizes {
 		b.Resized = time.UnixMilli(r.Time).UTC()

@@ -21,9 +21,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Format is the newest form of backups. A backup has it only if a reader of format 1 would restore one of
-// its records wrongly.
-const Format = 2
+// Format is the newest form of backups. A backup has the oldest format whose readers restore it correctly.
+const Format = changesFormat
 
 // Manifest says what a backup holds.
 type Manifest struct {
@@ -38,6 +37,8 @@ type Manifest struct {
 	Replicas   int       `json:"replicas"`
 	Base       *Base     `json:"base,omitempty"` // what it builds on, if it is incremental
 	Newest     time.Time `json:"newest"`         // of the records' stamps: no clock may be behind that when they are restored
+	// Whole says that it has no part of a transaction, and each message once. Older clusters cannot promise that.
+	Whole bool `json:"whole,omitempty"`
 
 	Services []Service                   `json:"services"`
 	Buckets  map[string]wire.BucketProps `json:"buckets"`
@@ -56,6 +57,8 @@ type Service struct {
 	Replicas int    `json:"replicas"`
 	Full     bool   `json:"full"`  // nothing of earlier backups counts
 	Parts    []Part `json:"parts"` // by partition; without those that have not changed since the base, and if Full the empty ones
+	// Changes are by partition too: what was written while the parts were read, with tombstones.
+	Changes []Part `json:"changes,omitempty"`
 }
 
 // Part is what a backup holds of a partition of a service.
@@ -99,6 +102,9 @@ func (m *Manifest) files() []string {
 		names = append(names, s.Name+"/"+treesName)
 		for _, p := range s.Parts {
 			names = append(names, partName(s.Name, p.Partition))
+		}
+		for _, p := range s.Changes {
+			names = append(names, changesName(s.Name, p.Partition))
 		}
 	}
 	slices.Sort(names)
@@ -285,8 +291,12 @@ func (m *Manifest) checkService(s *Service) error {
 	case m.service(s.Name) != s:
 		return errors.New("it is listed twice")
 	}
+	return errors.Join(m.checkParts(s.Parts), m.checkParts(s.Changes))
+}
+
+func (m *Manifest) checkParts(parts []Part) error {
 	last := -1
-	for _, p := range s.Parts {
+	for _, p := range parts {
 		if p.Partition <= last || p.Partition >= m.Partitions {
 			return fmt.Errorf("partition %d is out of order, or not in a ring of %d", p.Partition, m.Partitions)
 		}

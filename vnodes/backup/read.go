@@ -75,8 +75,12 @@ func (s *Set) trees(service string) ([]storage.Tree, error) {
 }
 
 // part reads what s itself has of a partition, and returns in which leaves that lies.
-func (s *Set) part(service string, p int, emit func(*wire.Item) error) (leaves storage.Leaves, err error) {
-	name := partName(service, p)
+func (s *Set) part(service string, p int, emit func(*wire.Item) error) (storage.Leaves, error) {
+	return s.items(partName(service, p), emit)
+}
+
+// items reads a file of records, and returns its set of leaves if it has one.
+func (s *Set) items(name string, emit func(*wire.Item) error) (leaves storage.Leaves, err error) {
 	f, err := s.open(name)
 	if err != nil {
 		return leaves, err
@@ -115,10 +119,8 @@ func (s *Set) has(service string, p int) (something, all bool) {
 	return slices.ContainsFunc(sv.Parts, func(part Part) bool { return part.Partition == p }), sv.Full
 }
 
-// Records hands over the records of a partition as they were when the newest backup was
-// made: those of one backup in key order, then those of the one before. begin is called
-// before each of these rows. An item is valid only during the call.
-func (c Chain) Records(service string, p int, begin func() error, emit func(*wire.Item) error) error {
+// parts is Records without the changes.
+func (c Chain) parts(service string, p int, begin func() error, emit func(*wire.Item) error) error {
 	var taken storage.Leaves // which newer backups have
 	for _, s := range c {
 		something, all := s.has(service, p)
@@ -161,6 +163,11 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 		for p := range trees {
 			if listed, full := s.has(sv.Name, p); full && !listed && trees[p] != (storage.Tree{}) {
 				return damaged("%s lacks partition %d of service %s", manifestName, p, sv.Name)
+			}
+		}
+		for _, want := range sv.Changes {
+			if _, err := s.changes(sv.Name, want.Partition); err != nil {
+				return err
 			}
 		}
 		for _, want := range sv.Parts {

@@ -31,9 +31,11 @@ const abortTime = time.Minute
 // Writer makes a backup. It is valid, and a directory gets its name, only when everything is in it and durable.
 // Part may be called from several goroutines at a time.
 type Writer struct {
-	ctx    context.Context // of all writes
-	folder store.Folder
-	draft  *store.Draft
+	ctx     context.Context // of all writes
+	folder  store.Folder
+	draft   *store.Draft
+	known   map[string][]storage.Tree // of the base, by service; none for a service that is Full
+	changes spool
 
 	mu    sync.Mutex // of what follows; held for map operations
 	m     Manifest
@@ -50,6 +52,7 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 // CreateFolder is Create for any store. The backup can be written until ctx ends.
 func CreateFolder(ctx context.Context, f store.Folder, m Manifest, base Chain) (*Writer, error) {
 	w := &Writer{ctx: ctx, folder: f, m: m, sums: sums{}, trees: make(map[string][]storage.Tree), made: make(map[string]bool)}
+	w.known, w.changes = make(map[string][]storage.Tree), spool{parts: make(map[partID]*spooled), limit: maxUnspooled}
 	w.m.Format, w.m.ID = 1, rand.Text()
 	if err := w.m.check(); err != nil {
 		return nil, fmt.Errorf("the node's description of its cluster is invalid: %w", err)
@@ -76,12 +79,14 @@ func (w *Writer) buildOn(base Chain) (err error) {
 	}
 	for i := range w.m.Services {
 		s := &w.m.Services[i]
-		s.Parts, s.Full = nil, base == nil || base.Newest().service(s.Name) == nil
-		if s.Full {
-			w.trees[s.Name] = make([]storage.Tree, w.m.Partitions)
-		} else if w.trees[s.Name], err = base.Newest().trees(s.Name); err != nil {
-			return err
+		s.Parts, s.Changes, s.Full = nil, nil, base == nil || base.Newest().service(s.Name) == nil
+		if !s.Full {
+			if w.known[s.Name], err = base.Newest().trees(s.Name); err != nil {
+				return err
+			}
 		}
+		w.trees[s.Name] = make([]storage.Tree, w.m.Partitions)
+		copy(w.trees[s.Name], w.known[s.Name])
 	}
 	return nil
 }
@@ -90,6 +95,7 @@ func (w *Writer) buildOn(base Chain) (err error) {
 func (w *Writer) Abort() error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), abortTime)
 	defer cancel()
+	w.changes.close()
 	return w.draft.Abort(ctx, slices.Sorted(maps.Keys(w.made)))
 }
 
@@ -98,22 +104,32 @@ func (w *Writer) Leftovers() []string { return w.draft.Leftovers() }
 
 // Known is the hash tree of what is there of a partition from the base; nil for nothing.
 func (w *Writer) Known(service string, p int) []byte {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.m.service(service).Full {
+	if w.known[service] == nil {
 		return nil
 	}
-	return w.trees[service][p].Append(nil)
+	return w.known[service][p].Append(nil)
+}
+
+// forget undoes Part, but for its file.
+func (w *Writer) forget(s *Service, p int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s.Parts = slices.DeleteFunc(s.Parts, func(part Part) bool { return part.Partition == p })
+	delete(w.sums, partName(s.Name, p))
+	if w.trees[s.Name][p] = (storage.Tree{}); !s.Full {
+		w.trees[s.Name][p] = w.known[s.Name][p]
+	}
 }
 
 // Part writes a partition's records from a row of blocks, of which the first says in
-// which leaves they lie, and calls count with each record's size. After an error it may be called again.
+// which leaves they lie, and calls count with each record's size. Another call replaces what it has written.
 func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)) error {
 	t := partWriter{count: count}
 	if service == codec.Service {
 		t.needsFormat2 = func(it *wire.Item) bool { return codec.HoldsHash(it.Value) || placedByTag(it.Key, p, w.m.Partitions) }
 	}
 	s := w.m.service(service)
+	w.forget(s, p)
 	err := w.create(partName(service, p), compressed(func(out io.Writer) error {
 		t.to = wire.NewBlockWriter(out)
 		err := t.copy(wire.NewBlockReader(in))
@@ -217,10 +233,11 @@ func (t *partWriter) other(kind wire.BlockKind, body []byte) error {
 
 // Finish makes the backup whole and gives it its name.
 func (w *Writer) Finish() (*Set, error) {
+	defer w.changes.close()
 	for i := range w.m.Services {
 		s := &w.m.Services[i]
 		slices.SortFunc(s.Parts, func(a, b Part) int { return a.Partition - b.Partition })
-		if err := w.writeTrees(s.Name); err != nil {
+		if err := errors.Join(w.writeTrees(s.Name), w.writeChanges(s)); err != nil {
 			return nil, err
 		}
 	}

@@ -121,6 +121,8 @@ func (m *Manager) ServeStream(ctx context.Context, st Stream, first wire.Frame) 
 		err = wire.Errorf(wire.BadRequest, "no such partition")
 	case op == wire.OpHandoff:
 		err = m.handoffs.Serve(ctx, in)
+	case op == wire.OpRound:
+		err = m.rounds.Serve(ctx, in)
 	case op == wire.OpConfirm:
 		err = transfer.ServeConfirm(ctx, m.slots, in)
 	case op == wire.OpBarrier:

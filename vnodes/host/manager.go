@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/cut"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
@@ -32,6 +33,7 @@ type Manager struct {
 	hints    *hints.Part
 	repair   *repair.Part
 	deferred *deferred.Part
+	rounds   *cut.Part
 
 	started time.Time
 	frozen  atomic.Bool // see Freeze
@@ -95,6 +97,8 @@ func (m *Manager) compose() (err error) {
 		return err
 	}
 	m.slots.Logs, m.slots.Install, m.slots.Dispatch = m.groups, m.install, m.Dispatch
+	m.rounds = cut.New(m.slots, m.groups, m.hints)
+	m.slots.Appending = m.rounds.Note
 	m.deferred = deferred.New(m.slots)
 	m.slots.Deferred = m.deferred.Notice
 	m.handoffs = handoff.New(handoff.Needs{
@@ -173,6 +177,7 @@ func (m *Manager) LastCommands() { m.slots.LastCommands() }
 // Close stops all transfers and vnodes; everything acknowledged stays on disk.
 func (m *Manager) Close() error {
 	m.env.Stop()
+	m.rounds.Close()
 	m.slots.Ownership.Lock() // from here on install does nothing
 	defer m.slots.Ownership.Unlock()
 	return errors.Join(m.slots.Close(m.hints.All()), m.handoffs.Close(), m.groups.Close(), m.env.Close())

@@ -108,7 +108,7 @@ func trade(t *testing.T, c *testcluster.Cluster, pace time.Duration) (stop func(
 	for i := range 4 {
 		r := rand.New(rand.NewPCG(c.Seed, uint64(i)))
 		callers.Go(func() {
-			for system.Sleep(ctx, testcluster.Between(r, 0, 2*pace)) {
+			for system.Sleep(ctx, testcluster.Between(r, pace/2, 2*pace)) {
 				nodes, from := c.Nodes(), r.IntN(accounts)
 				if len(nodes) == 0 {
 					continue
@@ -149,6 +149,6 @@ func wantBalanced(t *testing.T, what string, n *node.Node) {
 	t.Helper()
 	time.Sleep(5 * time.Second)
 	if a, b, used := sums(t, n); a != 0 || b != 0 || used == 0 {
-		t.Fatalf("%s: the accounts add up to %d and the tills to %d, and %d are in use", what, a, b, used)
+		t.Fatalf("%s: the accounts add up to %d and the tills to %d, and %d are in use; pending: %+v", what, a, b, used, n.Parts().Vnodes.Deferred())
 	}
 }

@@ -102,10 +102,13 @@ func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
 	return nil
 }
 
-// exact reports whether the record under key is written by exact commands.
+// exact reports whether the record under key is written by exact commands, as all are with one replica.
 func (r *round) exact(svc *service.Service, key []byte) (exact bool) {
+	if svc.Plain || svc.Replicas(r.ring) == 1 {
+		return true
+	}
 	placer, ok := svc.Proto.(vnodes.Placer)
-	if svc.Plain || !ok || svc.Info.Exact == nil {
+	if !ok || svc.Info.Exact == nil {
 		return svc.Info.Exact != nil
 	}
 	defer func() { _ = recover() }() // such a record is in no bucket

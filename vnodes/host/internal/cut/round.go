@@ -66,7 +66,9 @@ type round struct {
 
 // Round runs a round.
 func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
-	c.slots.Install()
+	if c.slots.Ring().Epoch < c.Rings.Ring().Epoch {
+		c.slots.Install()
+	}
 	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: rand.Text(), Begun: c.Now()}}
 	for _, name := range req.Services {
 		svc, err := c.ServiceNamed(name)

@@ -190,7 +190,7 @@ func (e *Env) HasRoomFor(doing string, size int64) error {
 
 // CollectBelow is the stamp time below which a store's tombstones may be collected, 0 if
 // unknown. Tombstones only guard against older records from other nodes, so a lone node needs
-// none.
+// only those that an archive may lack.
 func (e *Env) CollectBelow(id storage.Identity) uint64 {
 	switch {
 	case id.For != "":
@@ -200,7 +200,7 @@ func (e *Env) CollectBelow(id storage.Identity) uint64 {
 	case e.Moving(ring.Partition(id.Partition)):
 		return 0 // a handoff's digests include tombstones
 	case e.Transfers.Alone():
-		return e.Clock.Latest() + 1
+		return min(e.Clock.Latest()+1, e.Config.KeepsFrom())
 	}
 	_, reap := e.Config.GCWatermarks.Watermark(ring.Partition(id.Partition))
 	return reap

@@ -1,0 +1,115 @@
+package backupclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/rounds"
+)
+
+func postJSON(path string, v any) (Request, error) {
+	body, err := json.Marshal(v)
+	return Request{Method: http.MethodPost, Path: path, Header: http.Header{"Content-Type": {"application/json"}}, Body: body}, err
+}
+
+// RoundsHead describes the cluster.
+func (c *Client) RoundsHead(ctx context.Context) (h rounds.Head, err error) {
+	err = c.Send(ctx, Request{Method: http.MethodGet, Path: "/v1/rounds"}, func(body io.Reader) error { return json.NewDecoder(body).Decode(&h) })
+	return h, err
+}
+
+// EndRounds tells the cluster that no round follows last. It then keeps neither changes nor tombstones for that
+// archive, and reports no lag. Of an archive's cursor the field Archive is enough.
+func (c *Client) EndRounds(ctx context.Context, last rounds.Cursor) error {
+	r, err := postJSON("/v1/rounds/end", last)
+	if err != nil {
+		return err
+	}
+	return c.Send(ctx, r, nil)
+}
+
+// copyStream sends r, and copies the stream that answers it to w.
+func (c *Client) copyStream(ctx context.Context, r Request, w io.Writer) (head *rounds.Head, round rounds.Round, err error) {
+	err = c.Send(ctx, r, func(body io.Reader) (err error) {
+		round, err = rounds.Read(io.TeeReader(body, w), func(h *rounds.Head) error { head = h; return nil }, nil)
+		return err
+	})
+	return head, round, err
+}
+
+// Source returns the cluster as the source of an archive. Its segments and parts are streams of package rounds, a
+// round's Meta is a rounds.Head, and its Position a rounds.Cursor.
+func (c *Client) Source() archive.Source { return &source{c: c} }
+
+type source struct {
+	c *Client
+
+	// The newest round had no records, and followed the segment with the position emptyAfter. The archiver may have
+	// skipped it; as far as the cluster is concerned it is stored.
+	empty      rounds.Cursor
+	emptyAfter []byte
+}
+
+func (s *source) Cluster(ctx context.Context) (id string, standby bool, err error) {
+	h, err := s.c.RoundsHead(ctx)
+	return h.ClusterID, h.Standby, err
+}
+
+func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head, blocks io.Writer) (archive.Round, error) {
+	req := rounds.Request{After: rounds.Cursor{Archive: archiveID}, Begin: last == nil}
+	switch {
+	case last == nil:
+	case s.emptyAfter != nil && bytes.Equal(last.Position, s.emptyAfter):
+		req.After = s.empty
+	case json.Unmarshal(last.Position, &req.After) != nil || req.After.Archive != archiveID:
+		return archive.Round{}, fmt.Errorf("%w: segment %d does not say where to go on", archive.ErrStartOver, last.Number)
+	}
+	r, err := postJSON("/v1/rounds", req)
+	if err != nil {
+		return archive.Round{}, err
+	}
+	head, round, err := s.c.copyStream(ctx, r, blocks)
+	if err != nil {
+		return archive.Round{}, startOverAt(wire.PositionGone, err)
+	}
+	if s.emptyAfter = nil; round.Records == 0 && last != nil {
+		s.empty, s.emptyAfter = round.Cursor, last.Position
+	}
+	meta, errMeta := json.Marshal(head)
+	position, err := json.Marshal(round.Cursor)
+	return archive.Round{
+		Cluster: head.ClusterID, Begun: round.Begun, Fixed: round.Fixed, End: head.Demoted, Meta: meta, Position: position,
+		Records: round.Records, Bytes: round.Bytes,
+	}, errors.Join(errMeta, err)
+}
+
+func (s *source) Base(ctx context.Context) (parts []archive.Part, err error) {
+	h, err := s.c.RoundsHead(ctx)
+	for _, svc := range h.Services {
+		for p := range h.Partitions {
+			r := Request{Method: http.MethodGet, Path: partitionPath("/v1/base", svc.Name, p), Query: url.Values{"of": {strconv.Itoa(h.Partitions)}}}
+			parts = append(parts, func(ctx context.Context, blocks io.Writer) (archive.Round, error) {
+				_, round, err := s.c.copyStream(ctx, r, blocks)
+				return archive.Round{Records: round.Records, Bytes: round.Bytes}, startOverAt(wire.Conflict, err)
+			})
+		}
+	}
+	return parts, err
+}
+
+// startOverAt makes an error of that code an archive.ErrStartOver.
+func startOverAt(code wire.Code, err error) error {
+	if errors.Is(err, &wire.Error{Code: code}) {
+		return fmt.Errorf("%w: %w", archive.ErrStartOver, err)
+	}
+	return err
+}
