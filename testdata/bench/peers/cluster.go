@@ -32,6 +32,7 @@ type cluster struct {
 	client        *client.Client // of Ringcore
 	addr          string         // of Redis' primary
 	binary        string         // of Ringcore; the run's if empty
+	partitions    int            // of Ringcore; the default if 0
 	off           fastpath.Off   // in Ringcore's nodes and client
 }
 

@@ -31,6 +31,7 @@ var rows = []row{
 	{"put", (*bench).put, "small"},
 	{"get", (*bench).get, "small"},
 	{"resp", (*bench).resp, "small"},
+	{"partitions", (*bench).partitions, "small"},
 	{"bulk", (*bench).bulk, "bulk"},
 	{"raft", (*bench).raft, "raft"},
 	{"large", (*bench).large, "values"},

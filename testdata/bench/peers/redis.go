@@ -17,11 +17,16 @@ import (
 // redis is a primary that holds records. If it has replicas, all servers sync every write.
 // A single one is only read, and keeps no files.
 func (b *bench) redis(ctx context.Context, replicas, records int) (*cluster, error) {
+	return b.redisWith(ctx, replicas, records, replicas > 0)
+}
+
+// redisWith is redis, whose servers sync every write or keep no files.
+func (b *bench) redisWith(ctx context.Context, replicas, records int, syncs bool) (*cluster, error) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		return nil, fmt.Errorf("%w: redis-server is not installed", errSkipped)
 	}
-	return b.cluster(fmt.Sprintf("redis-%d-%d", 1+replicas, records), records, valueSize, func(c *cluster) error {
-		if err := startRedis(ctx, c, replicas); err != nil {
+	return b.cluster(fmt.Sprintf("redis-%d-%d-%t", 1+replicas, records, syncs), records, valueSize, func(c *cluster) error {
+		if err := startRedis(ctx, c, replicas, syncs); err != nil {
 			return err
 		}
 		client := redis.NewClient(&redis.Options{Addr: c.addr, PoolSize: 512}) // a connection for each caller
@@ -45,7 +50,7 @@ func (b *bench) redis(ctx context.Context, replicas, records int) (*cluster, err
 	})
 }
 
-func startRedis(ctx context.Context, c *cluster, replicas int) error {
+func startRedis(ctx context.Context, c *cluster, replicas int, syncs bool) error {
 	ports, err := freePorts(1 + replicas)
 	if err != nil {
 		return err
@@ -53,7 +58,7 @@ func startRedis(ctx context.Context, c *cluster, replicas int) error {
 	c.addr = at(ports[0])
 	for i, port := range ports {
 		command := []string{"redis-server", "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--save", ""}
-		if replicas > 0 {
+		if syncs {
 			command = append(command, "--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0")
 		}
 		if i > 0 {

@@ -57,11 +57,13 @@ func (c *cluster) putMany(ctx context.Context, bucket string, keys, values [][]b
 // grow starts nodes until there are so many, and waits until no partition moves.
 func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 	for i := len(c.procs); i < nodes; i++ {
-		var join []string
+		var flags []string
 		if i > 0 {
-			join = []string{"--join", c.procs[0].field("addr")}
+			flags = []string{"--join", c.procs[0].field("addr")}
+		} else if c.partitions > 0 {
+			flags = []string{"--partitions", fmt.Sprint(c.partitions)}
 		}
-		if err := b.startNode(ctx, c, fmt.Sprint("n", i+1), join...); err != nil {
+		if err := b.startNode(ctx, c, fmt.Sprint("n", i+1), flags...); err != nil {
 			return err
 		}
 	}

@@ -18,7 +18,7 @@ const (
 	respPipeline = 16
 )
 
-// resp measures the Redis protocol. Gets come from redis-benchmark. It cannot send WAIT, so sets come
+// resp measures the Redis protocol. The load comes from redis-benchmark. It cannot send WAIT, so pipelined sets come
 // from this program, with its keys and values.
 func (b *bench) resp(ctx context.Context) error {
 	if _, err := exec.LookPath("redis-benchmark"); err != nil {
@@ -43,7 +43,7 @@ func (b *bench) resp(ctx context.Context) error {
 	}
 	b.report.remark("%d connections to one of three nodes, pipelines of %d, values of 3 bytes; gets are linearizable and sent by "+
 		"redis-benchmark; Redis gets one `WAIT 1` for each pipeline of sets", respConns, respPipeline)
-	s, err := b.compete(ctx, b.duration, b.respGets(ours, addr), b.respGets(theirs, theirs.addr))
+	s, err := b.compete(ctx, b.duration, b.redisBenchmark(ours, addr, "GET", respPipeline), b.redisBenchmark(theirs, theirs.addr, "GET", respPipeline))
 	if err != nil {
 		return err
 	}
@@ -52,19 +52,41 @@ func (b *bench) resp(ctx context.Context) error {
 		return err
 	}
 	b.report.compare("pipelined sets/s, to replicated Redis", goal{Least: 1.5}, rate, s[0], s[1])
+	return b.respSingly(ctx, ours, addr)
+}
+
+// respSingly measures commands without a pipeline.
+func (b *bench) respSingly(ctx context.Context, ours *cluster, addr string) error {
+	theirs, err := b.redisWith(ctx, 0, b.keys, true)
+	if err != nil {
+		return err
+	}
+	if _, err := b.respSets(theirs, theirs.addr, false); err != nil { // so that all gets find their key
+		return err
+	}
+	for _, c := range []struct {
+		command string
+		least   float64
+	}{{"SET", 0.6}, {"GET", 0.8}} {
+		s, err := b.compete(ctx, b.duration, b.redisBenchmark(ours, addr, c.command, 1), b.redisBenchmark(theirs, theirs.addr, c.command, 1))
+		if err != nil {
+			return err
+		}
+		b.report.compare(c.command+"/s without a pipeline, to a single Redis that syncs always", goal{Least: c.least}, rate, s[0], s[1])
+	}
 	return nil
 }
 
-// respGets runs redis-benchmark, which takes a count: the rate of the previous turn gives it.
-func (b *bench) respGets(c *cluster, addr string) side {
+// redisBenchmark runs redis-benchmark, which takes a count: the rate of the previous turn gives it.
+func (b *bench) redisBenchmark(c *cluster, addr, command string, pipeline int) side {
 	host, port, _ := strings.Cut(addr, ":")
-	perSecond := 200_000.0
+	perSecond := 12_500 * float64(pipeline)
 	return side{c, func(ctx context.Context, d time.Duration) (sample, error) {
-		n := max(int(perSecond*d.Seconds()), 10*respConns*respPipeline)
-		args := fmt.Sprintf("-h %s -p %s -t get -c %d -P %d -n %d -r %d --csv", host, port, respConns, respPipeline, n, b.keys)
+		n := max(int(perSecond*d.Seconds()), 10*respConns*pipeline)
+		args := fmt.Sprintf("-h %s -p %s -t %s -c %d -P %d -n %d -r %d --csv", host, port, command, respConns, pipeline, n, b.keys)
 		out, err := exec.CommandContext(ctx, "redis-benchmark", strings.Fields(args)...).CombinedOutput()
 		if err == nil {
-			_, rest, _ := strings.Cut(string(out), `"GET","`)
+			_, rest, _ := strings.Cut(string(out), `"`+command+`","`)
 			_, err = fmt.Sscanf(rest, "%f", &perSecond)
 		}
 		if err != nil {

@@ -35,7 +35,7 @@ func (b *bench) put(ctx context.Context) error {
 			continue
 		}
 		b.report.compare(fmt.Sprint(callers, " callers, ops/s, to replicated Redis"), goal{Least: 3}, rate, s[0], s[1])
-		b.report.compare(fmt.Sprint(callers, " callers, CPU µs, to replicated Redis"), goal{Most: 0.5}, cpu, s[0], s[1])
+		b.report.compare(fmt.Sprint(callers, " callers, CPU µs, to replicated Redis"), goal{Most: 0.4}, cpu, s[0], s[1])
 	}
 	return nil
 }
