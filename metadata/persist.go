@@ -62,12 +62,10 @@ func Load(dir string) (*State, error) {
 // saveState replaces dir's state.json by e's State; when it returns nil, that is durable.
 func saveState(dir string, e *encodedState) error {
 	b, err := e.member()
-	if err == nil {
-		b, err = json.Marshal(checksummedState{crc32.Checksum(b, castagnoli), b})
-	}
 	if err != nil {
 		return fmt.Errorf("encode state: %w", err)
 	}
+	b = fmt.Appendf(nil, `{"crc32c":%d,"state":%s}`, crc32.Checksum(b, castagnoli), b) // json.Marshal would parse b again
 	if err := system.ReplaceFile(filepath.Join(dir, stateFile), b); err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}

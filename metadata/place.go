@@ -38,7 +38,7 @@ func (s *Store) placeUnused(p *placer) (wait bool) {
 		return false // a cluster that uses no newer version may be meant to admit older nodes
 	case p.planned != st.Planned:
 		*p = placer{planned: st.Planned}
-		if len(st.unusedToMove(nil)) > fewPartitions && s.manyUnused(st) {
+		if s.worthPlacing(st) {
 			p.until = time.Now().Add(placePatience)
 		}
 	}
@@ -52,11 +52,19 @@ func (s *Store) placeUnused(p *placer) (wait bool) {
 	return true
 }
 
-// manyUnused asks the members that are up, without binding them.
-func (s *Store) manyUnused(st *State) bool {
+// worthPlacing asks the members that are up, without binding them. The first placing brings a metadata version into
+// use, so it must save more than a few transfers.
+func (s *Store) worthPlacing(st *State) bool {
+	least := 1
+	if st.Ring.Policy.Placed == 0 {
+		least += fewPartitions
+	}
+	if len(st.unusedToMove(nil)) < least {
+		return false
+	}
 	used := s.cfg.Used(s.ctx, st)
 	_, answered := used[s.self]
-	return answered && len(st.unusedToMove(used)) > fewPartitions
+	return answered && len(st.unusedToMove(used)) >= least
 }
 
 // allAdmitted reports whether ok holds for each member that may hold slots.

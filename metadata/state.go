@@ -136,8 +136,8 @@ func (s *State) Transfer(p ring.Partition) (Transfer, bool) {
 // Outcome says how a session ended. known is false while it is open, and when it
 // ended so long ago that State no longer remembers it.
 func (s *State) Outcome(session string) (committed, known bool) {
-	for _, e := range slices.Backward(s.Ended) {
-		if e.ID == session {
+	for i := len(s.Ended) - 1; i >= 0; i-- {
+		if e := &s.Ended[i]; e.ID == session {
 			return e.Committed, true
 		}
 	}
