@@ -111,6 +111,15 @@ func (a *Archive) writeLabel(ctx context.Context) error {
 	return a.folder.WriteFile(ctx, labelName, append(b, '\n'))
 }
 
+// checkLabel fails if the folder no longer holds this archive.
+func (a *Archive) checkLabel(ctx context.Context) error {
+	now, err := Open(ctx, a.folder)
+	if err == nil && now.ID != a.ID {
+		err = fmt.Errorf("%w: %s has been replaced by another one, %s", ErrDamaged, a, now.ID)
+	}
+	return err
+}
+
 // checkStore proves that the store refuses to replace a file, by writing the label once more.
 func (a *Archive) checkStore(ctx context.Context) error {
 	switch err := a.writeLabel(ctx); {

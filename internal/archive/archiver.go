@@ -21,6 +21,10 @@ import (
 // Heartbeat is the longest time between two segments of a cluster at rest.
 const Heartbeat = 30 * time.Second
 
+// syncEvery is how often an archiver looks at the store although its writes succeed. They also do if the archive has
+// been removed, or if the archiver has been paused until retention has freed the next number.
+const syncEvery = time.Minute
+
 // Defaults of an Archiver.
 const (
 	DefaultEvery = time.Second
@@ -58,12 +62,12 @@ type writer struct {
 	Archiver
 	session string // begins the IDs of its segments
 
-	archive   *Archive // nil until it is open
-	last      *Head    // nil in an empty archive
-	stored    time.Time
-	inSync    bool // last was the newest segment at the time stored
-	leading   bool // last is a segment of this session
-	working   bool // a round has succeeded
+	archive   *Archive  // nil until it is open
+	last      *Head     // nil in an empty archive
+	inSync    bool      // last is the newest segment, as far as it knows
+	synced    time.Time // when it has last made sure of that
+	leading   bool      // last is a segment of this session
+	working   bool      // a round has succeeded
 	startOver bool
 	users     json.RawMessage // as this session has last stored them
 	state     string          // as last logged
@@ -123,8 +127,7 @@ func (w *writer) report(level slog.Level, message string, args ...any) {
 
 // step makes one round, if this cluster is to write.
 func (w *writer) step(ctx context.Context) error {
-	// After a long pause the next number may be free only because retention has deleted its segment.
-	if !w.inSync || time.Since(w.stored) > 2*Heartbeat || w.last != nil && w.last.End {
+	if !w.inSync || time.Since(w.synced) > syncEvery || w.last != nil && w.last.End {
 		if ours, err := w.sync(ctx); err != nil || !ours {
 			return err
 		}
@@ -185,13 +188,15 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 		} else if err != nil {
 			return false, err
 		}
+	} else if err := w.archive.checkLabel(ctx); err != nil {
+		return false, err
 	}
 	if err := w.catchUp(ctx, cluster); err != nil {
 		return false, err
 	}
 	switch {
 	case w.last != nil && w.last.Cluster == cluster || w.last == nil && !standby:
-		w.inSync, w.stored = true, time.Now()
+		w.inSync, w.synced = true, time.Now()
 		return true, nil
 	case standby:
 		w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
@@ -291,7 +296,7 @@ func (w *writer) addUsers(ctx context.Context, h *Head) error {
 
 // advance notes a segment of this session.
 func (w *writer) advance(h *Head) {
-	w.last, w.stored, w.leading, w.wantsSegment = h, time.Now(), true, false
+	w.last, w.leading, w.wantsSegment = h, true, false
 	if h.Users != nil {
 		w.users = h.Users
 	}

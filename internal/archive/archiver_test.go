@@ -301,3 +301,15 @@ func TestFailedBasesLeaveNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovedArchiveIsNoticed(t *testing.T) {
+	story(t, func(t *testing.T, s *site) {
+		r := s.start()
+		s.load(5 * time.Second)
+		for _, name := range s.files("") {
+			s.memory.Set("p/"+name, nil)
+		}
+		s.load(syncEvery)
+		wantError(t, r.stop(), ErrNoArchive, "memory:/p")
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"regexp"
 	"sync/atomic"
 	"time"
@@ -68,16 +69,14 @@ func writePart(ctx context.Context, f file, part Part) (r Round, err error) {
 	head := &Head{Archive: f.archive, Number: f.number, ID: f.base, Since: 1}
 	backoff := system.Backoff{First: 100 * time.Millisecond, Limit: 5 * time.Second}
 	for try := 1; ; try++ {
-		if try > 1 {
-			err = f.folder.Delete(ctx, f.name) // the last try may have lost only its reply
-		}
-		if err == nil {
-			err = f.create(ctx, head, func(w io.Writer) error {
-				return compress(w, func(blocks io.Writer) (err error) {
-					r, err = part(ctx, blocks)
-					return err
-				})
+		err = f.create(ctx, head, func(w io.Writer) error {
+			return compress(w, func(blocks io.Writer) (err error) {
+				r, err = part(ctx, blocks)
+				return err
 			})
+		})
+		if errors.Is(err, fs.ErrExist) { // an earlier try has lost only its reply
+			err = errors.Join(err, f.folder.Delete(ctx, f.name))
 		}
 		if err == nil || try == partTries || errors.Is(err, ErrStartOver) || !backoff.Sleep(ctx) {
 			return r, err

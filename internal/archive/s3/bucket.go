@@ -70,6 +70,9 @@ func (b *bucket) List(ctx context.Context, dir, after string) iter.Seq2[store.Fi
 		}
 		for {
 			page, err := call(ctx, firstPatience, func(t *try) (*sdk.ListObjectsV2Output, error) { return b.client.ListObjectsV2(t.ctx, &in) })
+			if errors.Is(err, fs.ErrNotExist) {
+				err = &refusal{err.Error() + " (is that an S3 server?)", store.ErrUnsuitable}
+			}
 			if err != nil {
 				yield(store.File{}, err)
 				return
