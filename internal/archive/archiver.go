@@ -43,6 +43,12 @@ type Source interface {
 	Base(ctx context.Context) ([]Part, error)
 }
 
+// RoleChanger is a Source whose cluster changes its role at certain segments.
+type RoleChanger interface {
+	// Reached tells it of its own End or takeover. No round follows before it has succeeded.
+	Reached(ctx context.Context, a *Archive, h *Head) error
+}
+
 // Archiver writes a cluster's archive. It keeps nothing but the archive, so it may be killed at any time.
 type Archiver struct {
 	Folder    store.Folder
@@ -69,6 +75,7 @@ type writer struct {
 	leading   bool      // last is a segment of this session
 	working   bool      // a round has succeeded
 	startOver bool
+	reached   uint64          // see RoleChanger
 	users     json.RawMessage // as this session has last stored them
 	state     string          // as last logged
 
@@ -131,6 +138,12 @@ func (w *writer) step(ctx context.Context) error {
 		if ours, err := w.sync(ctx); err != nil || !ours {
 			return err
 		}
+	}
+	if s, ok := w.Source.(RoleChanger); ok && w.last != nil && (w.last.End || w.last.Takeover) && w.reached != w.last.Number {
+		if err := s.Reached(ctx, w.archive, w.last); err != nil {
+			return err
+		}
+		w.reached = w.last.Number
 	}
 	w.tend(ctx) // before the round: only one that begins after a base has ended may name it
 	if w.last != nil && w.last.End {

@@ -291,7 +291,7 @@ func (w *Writer) create(name string, write func(io.Writer) error) error {
 	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if written && !errors.Is(err, fs.ErrExist) { // else the file is none, or another writer's
+	if refused := errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrPermission); written && !refused { // else it is none, or another's
 		w.made[name] = true
 	}
 	if err == nil {

@@ -30,8 +30,10 @@ type backupFlags struct {
 	merge    bool
 	verify   bool
 	list     bool
+	at       string
 	users    bool
 	where    storeFlags
+	follow   followFlags
 }
 
 func (f *backupFlags) add(cmd *cobra.Command) {
@@ -82,21 +84,34 @@ func (a *app) backupCommand() *cobra.Command {
 		Use:   "backup URL",
 		Short: "Back up the running cluster, once or continuously",
 		Long: `Back up the records of all services, and the bucket properties, into a new folder. The backup has every
-write acknowledged before it began, and no part of a transaction. It is valid only when it is complete.
-With --base it is incremental. A restore then needs the base too, so keep them side by side.
+write acknowledged before it began, no part of a transaction, and each message once. It is valid only
+when it is complete. With --base it is incremental; keep the two side by side, since a restore needs both.
+
+With --follow the command keeps an archive at URL until it is stopped: any second of it can be restored,
+and a standby can follow it. Started again, it goes on where it was.
 
 ` + urlHelp,
 		Example: `  ringcore backup /backups/monday
-  ringcore backup /backups/tuesday --base /backups/monday`,
+  ringcore backup /backups/tuesday --base /backups/monday
+  ringcore backup s3://backups/shop --follow --keep 168h --key-file backup.key`,
 	}
 	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
-		folder, err := f.where.open(ctx, args[0])
-		if err != nil {
+		if err := f.follow.check(cmd, &f.where); err != nil {
 			return err
+		}
+		folder, err := f.where.open(ctx, args[0])
+		switch {
+		case err != nil:
+			return err
+		case f.follow.end:
+			return a.endArchive(ctx, api, folder, f)
+		case f.follow.on:
+			return a.follow(ctx, api, folder, f)
 		}
 		return a.backup(ctx, api, folder, f)
 	})
 	f.add(cmd)
+	f.follow.add(cmd)
 	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
 	cmd.Flags().BoolVar(&f.users, "users", false, "include the users and the hashes of their tokens")
 	cmd.Flags().StringArrayVar(&f.where.recipients, "recipient", nil, "encrypt to this public age key, too or only; may be repeated")
@@ -110,6 +125,7 @@ type Done struct {
 	Base    *backup.Base  `json:"base,omitempty"`
 	Begun   time.Time     `json:"begun"`             // of the backup: what was acknowledged before is in it
 	Segment uint64        `json:"segment,omitempty"` // of an archive: the last that counts
+	Whole   bool          `json:"whole"`             // it has no part of a transaction
 	Records int64         `json:"records"`
 	Bytes   int64         `json:"bytes"`
 	Took    time.Duration `json:"-"`
@@ -167,18 +183,27 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	if err != nil {
 		return errors.Join(unfinished("no backup was made", err, "try again when ringcore cluster status is healthy and the disk has room"), w.Abort())
 	}
-	done := Done{Dir: set.Dir, ID: set.ID, Base: set.Base, Begun: set.Begun}
+	a.noteTorn(set)
+	done := doneOf(set)
 	done.note(p)
 	return a.Done(done.String()+" in "+set.Dir, done)
 }
 
+// noteTorn warns of a backup that is not whole.
+func (a *app) noteTorn(s *backup.Set) {
+	if !s.Whole {
+		a.Note("note: this backup may hold a part of a transaction: it is of a standby, or of a cluster with members of an older version")
+	}
+}
+
 // serviceNames lists services for people.
-func serviceNames(all []admin.BackupService) string {
-	var names []string
+func serviceNames(all []admin.BackupService) string { return strings.Join(namesOf(all), ", ") }
+
+func namesOf(all []admin.BackupService) (names []string) {
 	for _, s := range all {
 		names = append(names, s.Name)
 	}
-	return strings.Join(names, ", ")
+	return names
 }
 
 // openBase opens the backup that an incremental one is to build on; nil if it is to be full.

@@ -235,7 +235,7 @@ func refuseRecords(service string, records *wire.BlockReader) error {
 	}
 }
 
-func doneOf(s *backup.Set) Done { return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun} }
+func doneOf(s *backup.Set) Done { return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole} }
 
 // checkRecords refuses a backup that has a record which the cluster would refuse, before any is written.
 func checkRecords(ctx context.Context, chain backup.Chain, services []string, view *admin.BackupView) error {

@@ -1,0 +1,109 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/rounds"
+)
+
+// followFlags are those of backup --follow.
+type followFlags struct {
+	on, end                bool
+	every, keep, baseEvery time.Duration
+}
+
+// Limits of --every. An archiver that is silent for much longer counts as lagging.
+const (
+	minEvery = 100 * time.Millisecond
+	maxEvery = time.Hour
+)
+
+func (f *followFlags) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.on, "follow", false, "keep an archive of all changes, until stopped")
+	cmd.Flags().BoolVar(&f.end, "end", false, "tell the cluster that the archive at URL will not be continued; it can still be restored")
+	cmd.Flags().DurationVar(&f.every, "every", archive.DefaultEvery, "with --follow: how often changes are stored")
+	cmd.Flags().DurationVar(&f.keep, "keep", archive.DefaultKeep, "with --follow: how far back any moment can be restored")
+	cmd.Flags().DurationVar(&f.baseEvery, "base-every", 0, "with --follow: how often all records are stored anew; 24h by default, or --keep if that is shorter")
+}
+
+func (f *followFlags) check(cmd *cobra.Command, where *storeFlags) error {
+	if f.end {
+		return refuseFlags(cmd, "does not go with --end", "follow", "every", "keep", "base-every", "base", "service", "users")
+	}
+	if !f.on {
+		return refuseFlags(cmd, "needs --follow", "every", "keep", "base-every")
+	}
+	switch {
+	case f.every < minEvery || f.every > maxEvery:
+		return base.Usagef("pass for example --every 1s", "--every is %s, must be %s to %s", f.every, minEvery, maxEvery)
+	case f.keep < f.every:
+		return base.Usagef("pass for example --keep 168h", "--keep is %s, must be at least --every, %s", f.keep, f.every)
+	case f.baseEvery < f.every && cmd.Flags().Changed("base-every"):
+		return base.Usagef("pass for example --base-every 24h", "--base-every is %s, must be at least --every, %s", f.baseEvery, f.every)
+	case where.keyFile == "" && len(where.recipients) > 0:
+		return base.Usagef("pass --key-file too", "--follow reads the archive that it continues, and --recipient cannot decrypt")
+	}
+	return refuseFlags(cmd, "does not go with --follow: an archive holds all services and makes its own bases", "base", "service", "parallel")
+}
+
+// refuseFlags fails if one of the flags was given.
+func refuseFlags(cmd *cobra.Command, why string, names ...string) error {
+	for _, name := range names {
+		if cmd.Flags().Changed(name) {
+			return base.Usagef("see "+cmd.CommandPath()+" --help", "--%s %s", name, why)
+		}
+	}
+	return nil
+}
+
+// follow is backup --follow. Being stopped is its normal end.
+func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Folder, f *backupFlags) error {
+	defer api.KeepConnections(f.parallel)()
+	if err := api.KnowAll(ctx); err != nil {
+		return err
+	}
+	client := f.client(api, new(base.Progress))
+	archiver := archive.Archiver{
+		Folder: folder, Source: client.Source(), Every: f.follow.every, Keep: f.follow.keep, BaseEvery: f.follow.baseEvery,
+		Logger: slog.New(slog.NewTextHandler(a.Err, nil)), Fatal: misconfigured,
+	}
+	if a.JSON() {
+		archiver.Logger = slog.New(slog.NewJSONHandler(a.Err, nil))
+	}
+	if f.users {
+		archiver.Users = client.Users
+	}
+	if err := archiver.Run(ctx); ctx.Err() == nil {
+		return storeFailed(err)
+	}
+	return nil
+}
+
+// endArchive is backup --end.
+func (a *app) endArchive(ctx context.Context, api *base.APIClient, folder store.Folder, f *backupFlags) error {
+	ar, err := archive.Open(ctx, folder)
+	if err == nil {
+		err = f.client(api, new(base.Progress)).EndRounds(ctx, rounds.Cursor{Archive: ar.ID})
+	}
+	if err != nil {
+		return storeFailed(err)
+	}
+	return a.Done("the cluster no longer keeps changes for "+ar.String(), map[string]string{"ended": ar.ID})
+}
+
+// misconfigured reports whether err is one that waiting does not mend, or that hides a wrong URL.
+func misconfigured(err error) bool {
+	if f, ok := errors.AsType[*base.Failure](err); ok {
+		return f.Code == base.ExitRefused || f.Code == base.ExitUsage
+	}
+	return store.Failed(err) && !errors.Is(err, fs.ErrExist)
+}
