@@ -82,16 +82,20 @@ func (q Calls) Restore(records Records, key, value []byte) error {
 	if err != nil || c.Kind == Chore {
 		return err
 	}
+	if _, out := c.Lane.Target(); out {
+		if _, waits := q.Tx.Get(key); waits {
+			return nil
+		}
+		// An outbox that is in use may have passed this ID, or be about to: the message joins its end.
+		if q.head(c.Lane).id != 0 || q.sending().of(c.Lane) != nil {
+			c.ID, c.Time = 0, 0
+		}
+	}
 	if _, _, err = q.take(key); err == nil && c.Kind == Timer && c.Lane == Queue {
 		err = q.Cancel(c.Owner, c.Name)
 	}
 	if err != nil {
 		return err
-	}
-	if _, out := c.Lane.Target(); out {
-		if h := q.head(c.Lane); h.id > c.ID { // it has been delivered since the backup, and runs again under a new number
-			q.setHead(c.Lane, head{c.ID, h.number})
-		}
 	}
 	q.change(func(s *state) { s.lastID = max(s.lastID, int64(c.ID)) })
 	return q.put(&c)
