@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -90,7 +90,7 @@ bench-list: ## time and memory to list a million keys; RECORDS=1000000 SOFT=1
 bench-overload: ## p99 of other callers while a vnode or node hangs; LENGTH=10s SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_OVERLOAD=$(or $(LENGTH),10s) $(GO) test -count=1 -timeout 10m -run '^Test(Overload|StoppedNode)Bench$$' -v ./internal/stories/data/ ./cmd/ringcore/
 
-bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,reboot,join, more in peers.sh
+bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,slow,settle,reboot,join, more in peers.sh
 	testdata/bench/peers.sh
 
 bench-fastpaths: ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
@@ -157,6 +157,9 @@ soak-model: ## model-check handoff and consensus with large bounds; seven minute
 
 soak-nodes: ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle cost needs root
 	RINGCORE_SOAK_NODES=1 $(GO) test -count=1 -timeout 10m -run '^Test(ManyNodes|IdleNodes)$$' -v ./metadata/ ./cmd/ringcore/
+
+soak-zones: ## simulated nodes with 1,024 partitions form, rest, lose a zone and recover; NODES=100 or a list
+	RINGCORE_SOAK_ZONES=$(or $(NODES),100) $(GO) test -count=1 -timeout 60m -run '^TestLosingAZone$$' -v ./internal/stories/scale/
 
 browser: ## test the web console with headless Chromium and axe-core, installing them if possible
 	admin/console/testdata/chromium.sh
