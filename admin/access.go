@@ -34,7 +34,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"GET /v1/session", "POST /v1/session", "GET /v1/openapi.json", "GET /metrics",
 		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/services", "GET /v1/events",
 		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
-		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
+		"GET /v1/standby", "GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
 		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // /v1/backup has no records, and exports need it
 		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
 		return auth.AnyUser()
@@ -86,6 +86,8 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
 		"POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/backup/users", "POST /v1/restore/users",
+		"POST /v1/restore/begin", "POST /v1/restore/end", "POST /v1/merge/{service}", "POST /v1/standby/demote", "POST /v1/standby/promote",
+		"POST /v1/standby/import/begin", "POST /v1/standby/import/records", "POST /v1/standby/import/end",
 		"GET /v1/rounds", "POST /v1/rounds", "POST /v1/rounds/end", "GET /v1/base/{service}/{partition}",
 		"GET /v1/users", "POST /v1/users", "POST /v1/users/{name}/rotate", "DELETE /v1/users/{name}",
 		"GET /v1/nodes/{node}/log", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume",

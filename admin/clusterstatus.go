@@ -44,6 +44,8 @@ type StatusView struct {
 
 	Cuts   []CutView    `json:"cuts,omitempty"`   // links that work in one direction only
 	Needed []NeededView `json:"needed,omitempty"` // nodes whose stop would end a majority
+
+	Standby *StandbyView `json:"standby,omitempty"` // unless the cluster is a primary without an archive
 }
 
 // MovingView adds up the transfers under way.
@@ -119,6 +121,9 @@ func (s *StatusView) Assess() {
 		s.waitForLeader()
 	}
 	s.Causes = append(append(s.clusterCauses(leader), s.slowCauses()...), s.nodeCauses()...)
+	if s.Standby != nil && s.Standby.Role == IsRestoring {
+		s.Causes = append(s.Causes, Cause{Kind: "restore", Severity: Unavailable, About: "a restore is unfinished"})
+	}
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
@@ -194,7 +199,7 @@ func (v *LiveView) Count(p int, a Alive) {
 
 // Cause is one reason why the cluster is not healthy.
 type Cause struct {
-	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check or slow: what it is about
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow or restore: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
 	Node     string `json:"node,omitempty"` // the affected node, if any
 	About    string `json:"about"`          // human-readable description

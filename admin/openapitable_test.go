@@ -188,6 +188,7 @@ func chapters() []chapter {
 		{"Cluster", "Members, ownership and topology changes. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "Handoff progress and limits, and repair on demand.", transferOperations()},
 		{"Backup and restore", "The routes behind `ringcore backup` and `ringcore restore`. Records travel in blocks, see formats.md.", backupOperations()},
+		{"Standby", "The role of a cluster, and the routes behind `ringcore standby`; see disaster-recovery.md.", standbyOperations()},
 		{"Users", "Who may use a secure cluster. A request carries `Authorization: Bearer TOKEN` or a client certificate; security.md has the roles.", userOperations()},
 		{"Node", "The node that is asked, and what it sees of the others.", nodeOperations()},
 	}
@@ -327,6 +328,23 @@ func backupOperations() []operation {
 		},
 		{route: "POST /v1/rounds/end", body: sends(rounds.Cursor{}), replies: gives(roundsEnded{})},
 		{route: "GET /v1/base/{service}/{partition}", replies: []reply{{200, "As a round, without a cursor.", text(RecordBlocks), nil}}},
+	}
+}
+
+func standbyOperations() []operation {
+	return []operation{
+		{route: "GET /v1/standby", replies: gives(StandbyView{})},
+		{route: "POST /v1/standby/demote", body: sends(demoteRequest{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/standby/promote", body: sends(PromoteRequest{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/standby/import/begin", body: sends(ImportRequest{}), replies: gives(StandbyView{})},
+		{
+			route: "POST /v1/standby/import/records", body: text(RecordBlocks),
+			replies: []reply{{200, "All are durable on a majority of their replicas.", sends(Restored{}), nil}},
+		},
+		{route: "POST /v1/standby/import/end", body: sends(Imported{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/restore/begin", body: sends(RestoreRequest{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/restore/end", body: sends(RestoreRequest{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/merge/{service}", body: text(RecordBlocks), replies: []reply{{200, "The merged records, tombstones included.", text(RecordBlocks), nil}}},
 	}
 }
 

@@ -182,3 +182,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use its certificate files, and would not start with them"
           description: ringcore cluster status names the cause.
+      - alert: RingcoreArchiveLags
+        expr: ringcore_archive_lag_seconds > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} lacks the writes of the last {{ $value | humanizeDuration }}"
+          description: A disaster would lose them. See the log of ringcore backup --follow.
+      - alert: RingcoreStandbyLags
+        expr: ringcore_standby_lag_seconds > 90 # at rest an archive gets a segment every 30 s
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind its primary"
+          description: See the logs of ringcore standby follow here, and of ringcore backup --follow at the primary.
+      - alert: RingcoreRoleUnfinished
+        expr: ringcore_cluster_role{role=~"demoting|restoring"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has been {{ $labels.role }} for an hour"
+          description: ringcore standby status says what to do.

@@ -30,6 +30,7 @@ type Segment struct {
 	Time     time.Time `json:"time,omitzero"`      // the archive has all writes that were acknowledged before
 	Position uint64    `json:"position,omitempty"` // no later segment adds a record that is stamped below this time
 	End      bool      `json:"end,omitempty"`      // its writer was demoted, and has written nothing since
+	Takeover bool      `json:"takeover,omitempty"` // it has no records, and gives the archive to its writer
 }
 
 // Whole reports whether the imported records are those of one segment.
@@ -58,13 +59,14 @@ func BeginImport(source, url string, to uint64, buckets map[string]wire.BucketPr
 
 // EndImport says that all records after the segment numbered from and up to to are on a majority of their replicas.
 // With serve, a cluster that has been restoring becomes a standby. So does one that is demoting, if to is its End.
-func EndImport(source string, from uint64, to Segment, serve bool) Command {
-	return Command{Op: opImported, Standby: &StandbyChange{Standby: Standby{Source: source, Applied: to}, From: from, Serve: serve}}
+// A takeover by this cluster promotes it.
+func EndImport(source, url string, from uint64, to Segment, serve bool) Command {
+	return Command{Op: opImported, Standby: &StandbyChange{Standby: Standby{Source: source, URL: url, Applied: to}, From: from, Serve: serve}}
 }
 
-// Demote makes a primary refuse commands, so that its archive can end. That has the segment numbered stored.
-func Demote(archive string, stored uint64) Command {
-	return Command{Op: opDemote, Standby: &StandbyChange{Standby: Standby{Source: archive}, From: stored}}
+// Demote makes a primary refuse commands from now on, so that its archive can end.
+func Demote(now time.Time) Command {
+	return Command{Op: opDemote, Standby: &StandbyChange{Standby: Standby{Applied: Segment{Time: now.UTC()}}}}
 }
 
 // AskPromotion asks the follower to promote the cluster before a time. See Standby for lossy.
@@ -72,7 +74,7 @@ func AskPromotion(by time.Time, lossy bool) Command {
 	return Command{Op: opAskPromotion, Standby: &StandbyChange{Standby: Standby{AskedBy: millis(by), Lossy: lossy}}}
 }
 
-// Promote makes the cluster a primary, unless its progress is no longer as in seen.
+// Promote makes the cluster a primary without a takeover, unless its progress is no longer as in seen.
 func Promote(seen *Standby) Command {
 	return Command{Op: opPromote, Standby: &StandbyChange{Standby: Standby{Source: seen.Source, Begun: seen.Begun, Applied: seen.Applied}}}
 }
@@ -106,11 +108,17 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 	case c.Begun != s.Standby.Begun || c.Applied.Number != s.Standby.Applied.Number:
 		return false, wire.Errorf(wire.Conflict, "the follower has imported more meanwhile")
 	}
+	if role == ring.Demoting {
+		s.Archive = nil // it may have its End
+	}
 	return true, s.promote()
 }
 
 // setRole begins a conversion, whose new gens fence off the requests that were planned under the old role.
 func (s *State) setRole(role ring.Role, services []string) error {
+	if s.Ring.Splitting() {
+		return wire.Errorf(wire.Refused, "the cluster is changing its number of partitions: wait for that, or cancel it; see ringcore cluster status")
+	}
 	p := s.editPolicy()
 	p.Role, p.Restores = role, services
 	return s.beginConversion(false)
@@ -120,10 +128,13 @@ func (s *State) beginRestore(c *StandbyChange) (bool, error) {
 	switch role := s.Ring.Policy.Role; {
 	case role == ring.Restoring && s.Standby.Source == c.Source && s.Standby.Base == c.Base && slices.Equal(s.Ring.Policy.Restores, c.Services):
 		return false, nil
+	case role == ring.Restoring && s.Standby.Base != "" && s.Standby.Begun == 0: // no record has come
 	case role == ring.Restoring:
 		return false, wire.Errorf(wire.Refused, "another restore, of %s, is unfinished here: run that again as it was, or use a new cluster", s.Standby.Source)
 	case role != ring.Primary:
 		return false, wire.Errorf(wire.Refused, "this cluster is a standby: promote it first, or use a new cluster")
+	case c.Base != "" && s.Archive != nil:
+		return false, wire.Errorf(wire.Unmet, "this cluster writes an archive: import one into a new cluster")
 	case c.Source == "":
 		return false, wire.Errorf(wire.BadRequest, "a restore needs the id of its backup or archive")
 	}
@@ -132,13 +143,13 @@ func (s *State) beginRestore(c *StandbyChange) (bool, error) {
 }
 
 func (s *State) beginImport(c *StandbyChange) (bool, error) {
-	if s.Standby.Begun == 0 && s.Ring.Policy.Role == ring.Restoring {
+	switch role := s.Ring.Policy.Role; {
+	case role == ring.Demoting || role == ring.Restoring && s.Standby.Base == "":
+		return false, wire.Errorf(wire.Conflict, "this cluster is %s, and imports nothing", role)
+	case role == ring.Restoring && s.Standby.Begun == 0:
 		s.Floors = nil // the cluster is empty, and the records to come are old
 	}
 	s.Standby.URL = cmp.Or(c.URL, s.Standby.URL)
-	if s.Ring.Policy.Role == ring.Demoting {
-		return true, nil // its own segments add nothing
-	}
 	s.Standby.Begun = max(s.Standby.Begun, c.Begun)
 	if c.Buckets == nil || c.Exact == nil || c.Begun < s.Standby.Begun {
 		return true, nil
@@ -161,11 +172,6 @@ func (s *State) followBuckets(buckets map[string]wire.BucketProps, exact bool) e
 	s.Buckets = nil
 	for _, name := range names {
 		props := buckets[name]
-		for _, q := range []*wire.Quorum{&props.R, &props.W, &props.PR, &props.PW} {
-			if *q <= wire.MaxQuorum && int(*q) > s.Wanted() {
-				*q = wire.QuorumAll
-			}
-		}
 		if err := s.setMode(name, props); err != nil {
 			return err
 		}
@@ -178,17 +184,23 @@ func (s *State) followBuckets(buckets map[string]wire.BucketProps, exact bool) e
 
 func (s *State) endImport(c *StandbyChange) (bool, error) {
 	at, role := s.Standby, s.Ring.Policy.Role
+	own := c.Applied.Writer == s.ClusterID
 	switch {
-	case c.Applied.Number < at.Applied.Number:
+	case c.Applied.Number < at.Applied.Number, c.Applied.Number == at.Applied.Number && role != ring.Restoring:
 		return false, nil
 	case c.From > at.Applied.Number:
 		return false, wire.Errorf(wire.Conflict, "the segments after %d are missing: the import began after %d", at.Applied.Number, c.From)
-	case role == ring.Demoting && c.Applied.Writer != s.ClusterID:
+	case role == ring.Demoting && !own:
 		return false, wire.Errorf(wire.Refused, "cluster %s has taken the archive over, and this one has writes that never reached it: "+
 			"back this cluster up, and follow with a new one", c.Applied.Writer)
 	}
-	at.Applied, at.Begun = c.Applied, max(at.Begun, c.Applied.Number)
-	if role == ring.Demoting && c.Applied.End || role == ring.Restoring && c.Serve && at.Whole() {
+	at.Applied, at.Begun, at.URL = c.Applied, max(at.Begun, c.Applied.Number), cmp.Or(at.URL, c.URL)
+	switch {
+	case own && c.Applied.Takeover && role != ring.Restoring:
+		s.Archive = &Archive{ID: at.Source, Position: at.Applied.Position, Stored: at.Applied.Time} // tombstones are kept from now on
+		return true, s.promote()
+	case role == ring.Demoting && c.Applied.End, role == ring.Restoring && c.Serve && at.Whole():
+		s.Archive = nil
 		return true, s.setRole(ring.Standby, nil)
 	}
 	return true, nil
@@ -201,10 +213,13 @@ func (s *State) demote(c *StandbyChange) (bool, error) {
 	case ring.Demoting, ring.Standby:
 		return false, nil
 	}
+	if s.Archive == nil {
+		return false, wire.Errorf(wire.Refused, "this cluster writes no archive, so no standby could take over: start ringcore backup URL --follow first")
+	}
 	before := s.Standby
-	s.Standby = &Standby{Source: c.Source, Applied: Segment{Number: c.From, Writer: s.ClusterID}}
-	if before != nil && before.Source == c.Source {
-		s.Standby.URL = before.URL
+	s.Standby = &Standby{Source: s.Archive.ID, Applied: Segment{Writer: s.ClusterID, Time: c.Applied.Time}}
+	if before != nil && before.Source == s.Archive.ID { // an End before its takeover is that of an earlier demotion
+		s.Standby.URL, s.Standby.Applied.Number = before.URL, before.Applied.Number
 	}
 	return true, s.setRole(ring.Demoting, nil)
 }

@@ -88,6 +88,9 @@ var routes = map[string]route{
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 	}},
+	"POST /v1/standby/import/begin":   {body: MaxRecords},
+	"POST /v1/standby/import/records": {body: MaxRecords, params: []Param{{Name: "archive", About: "the id of the archive", Needed: true}}},
+	"POST /v1/merge/{service}":        {body: MaxRecords},
 	"GET /v1/watch": {params: []Param{
 		bucket,
 		{Name: "prefix", About: "only keys that begin with it", Own: true},

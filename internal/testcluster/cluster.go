@@ -68,6 +68,8 @@ type Cluster struct {
 	running   []*node.Node     // in the order in which they were opened
 	made      int              // nodes so far, for names
 	draws     uint64           // calls of RandomFaults so far; each has its own stream of the seed
+	sites     int              // calls of Site so far
+	other     bool             // it is a result of Site, and shares the timeline
 	authority string           // see Authority; empty until it is needed
 }
 
@@ -113,7 +115,7 @@ func (c *Cluster) start(t testing.TB, n int, cfg node.Config, opts []Option) {
 	t.Helper()
 	cfg.Partitions = cmp.Or(cfg.Partitions, 16)
 	cfg.Name, cfg.Dir = "", ""
-	c.t, c.hosts, c.timeline = t, make(map[string]*host), newTimeline()
+	c.t, c.hosts, c.timeline = t, make(map[string]*host), cmp.Or(c.timeline, newTimeline())
 	c.spec = Spec{Config: cfg}.with(opts)
 	if c.world == nil {
 		testenv.TempDir(t) // creates the parent of the nodes' directories, so that it is removed only after they have stopped
@@ -151,7 +153,7 @@ func (c *Cluster) close() {
 	}
 	c.mu.Unlock()
 	c.closing.Wait()
-	if c.t.Failed() && c.world != nil {
+	if c.t.Failed() && c.world != nil && !c.other {
 		c.timeline.report(c.t, c.Seed)
 	}
 }

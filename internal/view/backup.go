@@ -86,6 +86,9 @@ func (v *View) Fold(ctx context.Context, service string, partition int, known []
 	if partition < 0 || partition >= c.Meta.Ring().Q() {
 		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
 	}
+	if err := c.checkRestored(service); err != nil {
+		return err
+	}
 	if len(known) == 0 {
 		return c.foldRecords(ctx, service, p, storage.AllLeaves(), nil, begin, emit)
 	}
@@ -242,6 +245,9 @@ func (v *View) Export(ctx context.Context, partition int, bucket string, emit fu
 	}
 	if partition < 0 || partition >= c.Meta.Ring().Q() {
 		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
+	}
+	if err := c.checkRestored(codec.Service); err != nil {
+		return err
 	}
 	begun, fold := time.Now(), host.FoldRecords(new(storage.AllLeaves()), nil)
 	if bucket != "" && c.Meta.State().Common(metadata.MetadataCapability) >= metadata.ElasticVersion {

@@ -80,6 +80,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.requestMetrics()...)
 	metrics = append(metrics, c.methodMetrics()...)
 	metrics = append(metrics, c.deferredMetrics()...)
+	metrics = append(metrics, c.lagMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
 	metrics = append(metrics, c.exactMetrics()...)
 	metrics = append(metrics, c.paceMetrics()...)

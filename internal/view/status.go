@@ -80,6 +80,9 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	s.Services = c.incompleteServices()
 	s.Failing = failingBuckets(nodes)
+	if standby := c.standby(); standby.Role != admin.IsPrimary || standby.Archive != nil {
+		s.Standby = &standby
+	}
 	if !slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Leader }) {
 		s.DataDir, _ = filepath.Abs(c.Dir) // on an error the advice has a placeholder
 	}

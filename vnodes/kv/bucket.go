@@ -84,6 +84,9 @@ type Cleared struct {
 // Clear lists the keys of a bucket and deletes each blindly, with all its siblings. It skips and reports
 // what it cannot reach.
 func (k *KV) Clear(ctx context.Context, bucket string, o Options) (Cleared, error) {
+	if role := k.cluster.Ring().Policy.Role; role == ring.Standby || role == ring.Demoting { // else each key would fail
+		return Cleared{}, wire.Errorf(wire.Refused, "%s", wire.ReadOnly)
+	}
 	ctx, cancel := o.bound(ctx, defaultCoverTimeout)
 	defer cancel()
 	one := Options{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: caller.DefaultTimeout}

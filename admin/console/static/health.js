@@ -34,8 +34,8 @@ function summary(s) {
   if (s.level === "unavailable") return "Unavailable: some data cannot be read or written.";
   if (s.level === "degraded") return `Degraded: ${s.failing ? "some requests fail" : "all data is served"}. Do not stop another node.`;
   if (s.failing) return "All nodes are healthy, but some requests fail.";
-  const n = s.members.length;
-  return `All is well: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read and written.`;
+  const n = s.members.length, writes = (s.standby?.role ?? "primary") === "primary";
+  return `All is well: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
 }
 
 function failure(b) {
@@ -56,6 +56,7 @@ export function causeText(s, c) {
 
 function causeLink(c) {
   if (c.kind === "transfer") return h("a", { href: link("transfers") }, "See the transfers");
+  if (c.kind === "restore") return null;
   if (c.node) return h("a", { href: nodeLink(c.node) }, "Open " + c.node);
   if (c.kind === "partition") return h("a", { href: link("ring", { show: c.severity === "unavailable" ? "trouble" : "short" }) }, "Show them on the ring");
   return h("a", { href: link("members") }, "See the members");
@@ -92,4 +93,18 @@ export function progress(app) {
         .map((text) => h("span", null, text))),
     bar(c.percent / 100, "Progress of the ring change", c.waits_for && "var(--warn)"),
     c.waits_for && notice("warn", `The change waits for ${c.waits_for}.`));
+}
+
+/** role shows how far the cluster's archive is behind, or a standby's import. */
+export function role({ standby: v }) {
+  if (!v) return null;
+  const behind = (lag) => (lag < 10 ? lag.toFixed(1) + " s" : seconds(lag));
+  const text = {
+    primary: () => `The archive is ${behind(v.archive.lag_seconds)} behind: a disaster would lose the writes since.`,
+    demoting: () => "The cluster takes no writes, and completes its archive.",
+    standby: () => `The cluster takes no writes. It has imported segment ${count(v.applied.number)}` +
+      (v.applied.end ? ", the last of a demoted primary." : `, and is ${behind(v.lag_seconds ?? 0)} behind its primary.`),
+    restoring: () => `The cluster serves ${v.services ? "nothing of " + v.services.join(", ") : "nothing"} until all records have arrived.`,
+  }[v.role];
+  return card(capital(v.role), v.url && h("code", null, v.url), text && h("p", null, text()), v.advice && notice("warn", capital(v.advice) + "."));
 }

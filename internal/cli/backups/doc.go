@@ -1,4 +1,4 @@
-// Package backups has the commands backup and restore.
+// Package backups has the commands backup, restore and standby.
 package backups
 
 import (
@@ -12,5 +12,5 @@ type app struct{ *base.App }
 // Commands returns this package's commands.
 func Commands(shared *base.App) []*cobra.Command {
 	a := &app{shared}
-	return []*cobra.Command{a.backupCommand(), a.restoreCommand()}
+	return []*cobra.Command{a.backupCommand(), a.restoreCommand(), a.standbyCommand()}
 }

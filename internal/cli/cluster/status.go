@@ -111,6 +111,14 @@ func replicasKept(s *admin.StatusView) string {
 func statusLines(s *admin.StatusView) []string {
 	var lines []string
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	if s.Standby != nil {
+		add("role       %s", s.Standby.Summary())
+		for clause := range strings.SplitSeq(s.Standby.Advice, "; ") {
+			if clause != "" {
+				add("           %s", clause)
+			}
+		}
+	}
 	for _, w := range s.Waiting {
 		add("waiting    for %s: %s", cmp.Or(w.For, "a leader"), w.About)
 		for clause := range strings.SplitSeq(w.Help, "; ") {

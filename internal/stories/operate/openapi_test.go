@@ -2,6 +2,7 @@ package operate
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/internal/testcluster"
 )
 
@@ -88,6 +90,9 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		for _, call := range apiServices(banker) {
 			walk.call(call)
 		}
+		for _, call := range apiStandby(c.Join(testcluster.Alone)) {
+			walk.call(call)
+		}
 		for path, operations := range walk.doc.Paths {
 			for method, o := range operations {
 				for status := range o.Responses {
@@ -98,6 +103,22 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 			}
 		}
 	})
+}
+
+// apiStandby makes a new cluster a standby, promotes it, and restores nothing into it.
+func apiStandby(n *node.Node) (calls []apiCall) {
+	var round, noRecords bytes.Buffer // which do not fail
+	out, _ := rounds.NewWriter(&round, &rounds.Head{Partitions: 8})
+	_, _ = out.End(&rounds.Round{}), wire.NewBlockWriter(&noRecords).End()
+	for _, call := range [][2]string{
+		{"/v1/standby/import/begin", `{"archive":"a","base":"b","to":1}`}, {"/v1/standby/import/records?archive=a", round.String()},
+		{"/v1/standby/import/end", `{"archive":"a","from":0,"to":{"number":1,"writer":"w"},"serve":true}`}, {"/v1/standby/demote", "{}"},
+		{"/v1/standby/promote", `{"without_archive":true,"stopped":true,"accept_loss":true}`},
+		{"/v1/restore/begin", `{"backup":"b"}`}, {"/v1/restore/end", `{"backup":"b"}`}, {"/v1/merge/kv", noRecords.String()},
+	} {
+		calls = append(calls, apiCall{node: n, method: "POST", path: call[0], body: call[1], want: 200}, apiCall{node: n, method: "GET", path: "/v1/standby", want: 200})
+	}
+	return calls
 }
 
 func apiServices(n *node.Node) (calls []apiCall) {

@@ -4,7 +4,7 @@ import { bar, sparkline, valueAt } from "../chart.js";
 import { crowded, hasKV, worstFirst } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, count, listed, micros, plural, rate } from "../format.js";
-import { clusterHealth, progress } from "../health.js";
+import { clusterHealth, progress, role } from "../health.js";
 import { card, link, loaded, memberState, nodeTag, notice, swatch, wait } from "../parts.js";
 import { highlighted, ringLegend, ringView } from "../ringview.js";
 import { eventList, eventSource } from "./events.js";
@@ -28,7 +28,7 @@ export default {
     const s = app.source.data("status");
     if (!s) return wait(app, "status", "The cluster's health");
     return [
-      clusterHealth(app, s), progress(app), figures(app, s),
+      clusterHealth(app, s), role(s), progress(app), figures(app, s),
       h("div", { key: "columns", class: "columns" },
         card("Ring", h("a", { href: link("ring") }, "Open the ring"), loaded(app, "ring", "The ring", (ring) => smallRing(app, s, ring))),
         h("div", { class: "stack" }, nodes(app, s), card("Recent events", h("a", { href: link("events") }, "All events"), eventList(app)))),

@@ -1,0 +1,269 @@
+package backupclient
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/backup"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// spoolBytes is how much of the records that Flatten sorts by partition may be in memory.
+const spoolBytes = 32 << 20
+
+// Flatten turns a plan into an ordinary backup below dir, which must exist. That can be restored over newer records and
+// tombstones, since a restore gives each record a new stamp. The cluster merges the versions of a key, and stays
+// unchanged. One partition's changes since the base must fit into memory.
+func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, dir string) (backup.Chain, error) {
+	var head rounds.Head
+	if err := json.Unmarshal(p.To.Meta, &head); err != nil {
+		return nil, fmt.Errorf("%w: the description of segment %d: %w", archive.ErrDamaged, p.To.Number, err)
+	}
+	s := &spool{dir: dir, waiting: make(map[string][]byte)}
+	err := a.EachPart(ctx, p.Base, 1, func(part *archive.Segment) error { return s.add(ctx, part, true) })
+	if err == nil {
+		err = a.Each(ctx, p.From, p.To, func(segment *archive.Segment) error { return s.add(ctx, segment, false) })
+	}
+	if err = cmp.Or(err, s.flush()); err != nil {
+		return nil, err
+	}
+	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: cmp.Or(s.partitions, head.Partitions), Replicas: head.Replicas, Buckets: head.Buckets}
+	var services []string
+	for _, svc := range head.Services {
+		m.Services, services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas}), append(services, svc.Name)
+	}
+	w, err := backup.Create(filepath.Join(dir, "backup"), m, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = c.eachPartition(ctx, services, m.Partitions, func(ctx context.Context, service string, p int) error {
+		blocks, out := io.Pipe()
+		merged := make(chan struct{})
+		go func() {
+			defer close(merged)
+			out.CloseWithError(c.mergePartition(ctx, s, rounds.Part{Service: service, Partition: p}, out))
+		}()
+		err := w.Part(service, p, blocks, func(int) {})
+		blocks.CloseWithError(err)
+		<-merged
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	set, err := w.Finish()
+	if err != nil {
+		return nil, err
+	}
+	set.ID = fmt.Sprintf("%s-%d", a.ID, p.To.Number) // the same in each try of a restore
+	return backup.Chain{set}, nil
+}
+
+// spool sorts records into two files for each partition of a base: those of the base, in key order, and the others.
+// A file is a sequence of items, each after its length as a u32.
+type spool struct {
+	dir        string
+	partitions int                      // of the base; a resize may have raised that of later segments
+	waiting    map[string][]byte // by file
+	size       int
+}
+
+func (s *spool) file(part rounds.Part, base bool) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%x-%d-%v", part.Service, part.Partition, base))
+}
+
+func (s *spool) add(ctx context.Context, segment *archive.Segment, base bool) error {
+	if segment.Takeover {
+		return nil
+	}
+	var of int
+	head := func(h *rounds.Head) error {
+		of, s.partitions = h.Partitions, cmp.Or(s.partitions, h.Partitions)
+		return nil
+	}
+	item := func(service string, p int, it *wire.Item) error {
+		placed := *it
+		if host.IsHidden(it.Key) { // a message's key depends on the ring
+			if _, placed.Key = host.PlaceHidden(it.Key, ring.Partition(p), of, new(ring.Ring), s.partitions); placed.Key == nil {
+				return nil
+			}
+		}
+		name := s.file(rounds.Part{Service: service, Partition: int(ring.Partition(p).Parent(of, s.partitions))}, base && bytes.Equal(placed.Key, it.Key))
+		body := wire.AppendItem(nil, &placed)
+		s.waiting[name] = append(binary.BigEndian.AppendUint32(s.waiting[name], uint32(len(body))), body...)
+		if s.size += len(body); s.size < spoolBytes {
+			return nil
+		}
+		return s.flush()
+	}
+	return segment.Read(ctx, func(blocks io.Reader) error {
+		_, err := rounds.Read(blocks, head, item)
+		return err
+	})
+}
+
+func (s *spool) flush() error {
+	for name, b := range s.waiting {
+		file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		if err != nil {
+			return err
+		}
+		_, err = file.Write(b)
+		if err = errors.Join(err, file.Close()); err != nil {
+			return err
+		}
+	}
+	clear(s.waiting)
+	s.size = 0
+	return nil
+}
+
+// take calls fn with the items of a file, which fn may keep, and deletes the file.
+func (s *spool) take(name string, fn func(wire.Item) error) error {
+	file, err := os.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer file.Close()
+	for in := bufio.NewReader(file); ; {
+		var size [4]byte
+		if _, err := io.ReadFull(in, size[:]); err == io.EOF {
+			return os.Remove(name)
+		} else if err != nil {
+			return err
+		}
+		body := make([]byte, binary.BigEndian.Uint32(size[:]))
+		if _, err := io.ReadFull(in, body); err != nil {
+			return err
+		}
+		it, _, err := wire.CutItem(body)
+		if err == nil {
+			err = fn(it)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// mergePartition writes the live records of a partition to w, as the cluster would for a backup.
+func (c *Client) mergePartition(ctx context.Context, s *spool, part rounds.Part, w io.Writer) error {
+	var changes []wire.Item
+	err := s.take(s.file(part, false), func(it wire.Item) error { changes = append(changes, it); return nil })
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(changes, func(a, b wire.Item) int { return bytes.Compare(a.Key, b.Key) })
+	m := &versionMerger{c: c, service: part.Service, out: wire.NewBlockWriter(w)}
+	leaves := storage.AllLeaves()
+	if err := m.out.Block(wire.BlockLeaves, leaves[:]); err != nil {
+		return err
+	}
+	changesBefore := func(key []byte) (err error) {
+		for ; err == nil && len(changes) > 0 && (key == nil || bytes.Compare(changes[0].Key, key) < 0); changes = changes[1:] {
+			err = m.add(ctx, changes[0])
+		}
+		return err
+	}
+	err = s.take(s.file(part, true), func(it wire.Item) error {
+		if err := changesBefore(it.Key); err != nil {
+			return err
+		}
+		return m.add(ctx, it)
+	})
+	if err == nil {
+		err = changesBefore(nil)
+	}
+	if err == nil {
+		err = m.flush(ctx, 0)
+	}
+	if err != nil {
+		return err
+	}
+	return m.out.End()
+}
+
+// versionMerger takes items in key order, and writes one for each key that is not deleted.
+type versionMerger struct {
+	c       *Client
+	service string
+	out     *wire.BlockWriter
+
+	items    []wire.Item
+	size     int
+	repeated bool // a key is in items twice
+}
+
+func (m *versionMerger) add(ctx context.Context, it wire.Item) error {
+	m.repeated = m.repeated || len(m.items) > 0 && bytes.Equal(m.items[len(m.items)-1].Key, it.Key)
+	m.items = append(m.items, it)
+	if m.size += len(it.Key) + len(it.Value) + 32; m.size < importBody {
+		return nil
+	}
+	return m.flush(ctx, 1) // more versions of the last key may follow
+}
+
+// flush merges the items, and writes all but the last keep of them.
+func (m *versionMerger) flush(ctx context.Context, keep int) error {
+	if m.repeated {
+		if err := m.merge(ctx); err != nil {
+			return fmt.Errorf("merge versions of records of service %s: %w", m.service, err)
+		}
+	}
+	for ; len(m.items) > keep; m.items = m.items[1:] {
+		if m.items[0].Deleted {
+			continue
+		}
+		if err := m.out.Item(&m.items[0]); err != nil {
+			return err
+		}
+	}
+	m.size, m.repeated = 0, false
+	return nil
+}
+
+// merge asks the cluster, which has the service's code.
+func (m *versionMerger) merge(ctx context.Context) error {
+	var body bytes.Buffer
+	out := wire.NewBlockWriter(&body)
+	for i := range m.items {
+		_ = out.Item(&m.items[i]) // a buffer does not fail
+	}
+	_ = out.End() // likewise
+	r := Request{Method: http.MethodPost, Path: "/v1/merge/" + segment(m.service), Header: http.Header{"Content-Type": {admin.RecordBlocks}}, Body: body.Bytes()}
+	return m.c.Retry(ctx, func() error {
+		return m.c.Send(ctx, r, func(blocks io.Reader) error {
+			m.items = nil
+			for in := wire.NewBlockReader(blocks); ; {
+				it, err := in.Item(nil)
+				if err == io.EOF {
+					return nil
+				} else if err != nil {
+					return err
+				}
+				it.Key, it.Value = bytes.Clone(it.Key), bytes.Clone(it.Value)
+				m.items = append(m.items, it)
+			}
+		})
+	})
+}

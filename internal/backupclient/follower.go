@@ -1,0 +1,251 @@
+package backupclient
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/system"
+)
+
+const (
+	followPoll = 500 * time.Millisecond // between two looks at the cluster, while there is nothing to import
+
+	// A follower that is further behind than this imports many segments at a time, up to the bounds below.
+	behindAfter   = 3 * time.Second
+	batchSegments = 1000
+	batchBytes    = 32 << 20
+
+	// clockMargin is more than the clocks of a cluster's nodes differ.
+	clockMargin = 2 * time.Second
+)
+
+// Follower keeps a standby up to date with an archive. The cluster stores its progress, so it may be killed at any
+// time, and several may run at once. A Follower belongs to one goroutine.
+type Follower struct {
+	Client  *Client
+	Archive *archive.Archive
+	Logger  *slog.Logger // required
+
+	head  *archive.Head // the last that was read for applied
+	named bool          // the cluster has been told the archive's URL
+	state string        // as last logged
+}
+
+// Run makes a new or a demoted cluster a standby, and imports each segment as it appears. It returns nil when the
+// cluster has been promoted. It retries all errors but those that need an operator.
+func (f *Follower) Run(ctx context.Context) error {
+	standby := false // the cluster has been seen as no primary
+	for failures := 0; ; {
+		view, err := f.Client.Standby(ctx)
+		if err == nil && view.Role == admin.IsPrimary && standby {
+			f.Logger.Info("the cluster has been promoted")
+			return nil
+		}
+		if err == nil {
+			standby = standby || view.Role != admin.IsPrimary && view.Role != admin.IsRestoring
+			err = f.step(ctx, &view)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil:
+			failures = 0
+		case needsOperator(err) && !(standby && f.promoted(ctx)):
+			return err
+		default:
+			f.report(slog.LevelWarn, "import failed; retrying", "err", err)
+			system.Sleep(ctx, system.Jitter(system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}.Delay(min(failures, 8))))
+			failures++
+		}
+	}
+}
+
+// promoted reports whether the cluster is a primary, which refuses a follower's requests.
+func (f *Follower) promoted(ctx context.Context) bool {
+	view, err := f.Client.Standby(ctx)
+	return err == nil && view.Role == admin.IsPrimary
+}
+
+func needsOperator(err error) bool {
+	return hasCode(err, wire.Refused, wire.Unmet, wire.NotSupported, wire.NotFound, wire.BadRequest, wire.Unauthenticated, wire.Forbidden) ||
+		errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrStartOver) || errors.Is(err, store.ErrKey)
+}
+
+// report logs the follower's state when that changes.
+func (f *Follower) report(level slog.Level, message string, args ...any) {
+	if message != f.state {
+		f.state = message
+		f.Logger.Log(context.Background(), level, message, args...)
+	}
+}
+
+// step does the next thing that the cluster needs, or waits for it.
+func (f *Follower) step(ctx context.Context, view *admin.StandbyView) error {
+	if err := f.checkSource(view); err != nil {
+		return err
+	}
+	switch {
+	case view.Role == admin.IsPrimary || view.Role == admin.IsRestoring:
+		return f.importBase(ctx, view)
+	case view.Asked != nil:
+		_, err := f.Promote(ctx, *view.Asked)
+		if !errors.Is(err, ErrLoss) {
+			return err
+		}
+		f.report(slog.LevelWarn, "promotion refused", "err", err)
+	case view.Role != admin.IsStandby:
+		f.report(slog.LevelInfo, "waiting for the archive to get this cluster's last writes")
+		if last, err := f.passOwn(ctx, view); err != nil || last.End {
+			return err
+		}
+	default:
+		f.report(slog.LevelInfo, "following", "from", f.Archive.String(), "segment", view.Applied.Number)
+		return f.follow(ctx, view)
+	}
+	system.Sleep(ctx, followPoll)
+	return nil
+}
+
+// checkSource refuses a cluster that has its records from elsewhere.
+func (f *Follower) checkSource(view *admin.StandbyView) error {
+	switch {
+	case view.Role == admin.IsPrimary && view.Archive != nil && view.Archive.ID == f.Archive.ID:
+		return wire.Errorf(wire.Refused, "this cluster is the primary that writes %s: follow with another cluster, or run ringcore standby demote first", f.Archive)
+	case view.Role != admin.IsPrimary && view.Source != f.Archive.ID:
+		return wire.Errorf(wire.Refused, "%s is archive %s, and this cluster has the records of %s: give the URL of that, or use a new cluster", f.Archive, f.Archive.ID, view.Source)
+	}
+	return nil
+}
+
+// importBase makes a new cluster a standby. It repeats an unfinished import as that began: a later base would lack the
+// deletions since the first.
+func (f *Follower) importBase(ctx context.Context, view *admin.StandbyView) (err error) {
+	var plan *archive.Plan
+	if begun := max(view.Importing, view.Applied.Number); begun == 0 {
+		plan, err = f.Archive.Plan(ctx, time.Time{})
+	} else if f.head, err = f.Archive.Head(ctx, begun); err == nil {
+		plan, err = f.Archive.PlanOf(ctx, f.head)
+	}
+	if errors.Is(err, archive.ErrNoBase) {
+		f.report(slog.LevelInfo, "waiting for the archive's first base", "from", f.Archive.String())
+		system.Sleep(ctx, followPoll)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	f.report(slog.LevelInfo, "importing the base", "from", f.Archive.String(), "items", plan.Base.Records, "bytes", plan.Base.Bytes, "segment", plan.To.Number)
+	return f.Client.importPlan(ctx, f.Archive, plan, true)
+}
+
+// passOwn moves a demoted cluster past the segments that it has written itself, and returns the last of them. The
+// cluster is a standby once it has seen its End, and refuses a segment of another cluster before that.
+func (f *Follower) passOwn(ctx context.Context, view *admin.StandbyView) (*archive.Head, error) {
+	h, err := f.Archive.Before(ctx, view.Applied.Time.Add(-clockMargin))
+	if err == nil && h.Number < view.Applied.Number {
+		h, err = f.Archive.Head(ctx, view.Applied.Number)
+	}
+	for err == nil && h.Cluster == view.ClusterID && !h.End && (!h.Takeover || h.Number == view.Applied.Number) {
+		var next *archive.Head
+		if next, err = f.Archive.Head(ctx, h.Number+1); errors.Is(err, fs.ErrNotExist) {
+			return h, nil
+		}
+		h = next
+	}
+	if err != nil {
+		return nil, err
+	}
+	_, err = f.Client.changeStandby(ctx, "/v1/standby/import/end", imported(f.Archive, 0, h))
+	return h, err
+}
+
+// applied returns the head of the segment that the standby has reached.
+func (f *Follower) applied(ctx context.Context, view *admin.StandbyView) (_ *archive.Head, err error) {
+	if f.head == nil || f.head.Number != view.Applied.Number {
+		f.head, err = f.Archive.Head(ctx, view.Applied.Number)
+	}
+	return f.head, err
+}
+
+// follow waits for the next segment and imports it. It returns early if the cluster wants something else.
+func (f *Follower) follow(ctx context.Context, view *admin.StandbyView) error {
+	after, err := f.applied(ctx, view)
+	if err != nil {
+		return err
+	}
+	if !f.named && view.URL != f.Archive.String() { // the cluster remembers where the archive is, for a promotion
+		_, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", admin.ImportRequest{Archive: f.Archive.ID, URL: f.Archive.String()})
+		f.named = err == nil
+		return err
+	}
+	waiting, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for system.Sleep(waiting, followPoll) {
+			if now, err := f.Client.Standby(waiting); err == nil && (now.Role != admin.IsStandby || now.Asked != nil) {
+				stop()
+			}
+		}
+	})
+	began := time.Now()
+	next, err := f.Archive.Wait(waiting, after)
+	stopped := waiting.Err() != nil
+	stop()
+	watcher.Wait()
+	switch {
+	case stopped:
+		return nil
+	case err != nil:
+		return err
+	}
+	return f.importFrom(ctx, after, next, view.Time.Add(time.Since(began)).Sub(next.Fixed) > behindAfter)
+}
+
+var errBatchFull = errors.New("the batch is full")
+
+// importFrom imports the segment first, which follows after, and with more the next ones too. All are fetched and
+// checked beforehand: a standby that has only a part of them cannot be promoted.
+func (f *Follower) importFrom(ctx context.Context, after *archive.Head, first *archive.Segment, more bool) error {
+	batch, size := []*archive.Segment{first}, first.Bytes
+	if more {
+		last, err := f.Archive.Last(ctx)
+		if err != nil {
+			return err
+		}
+		_ = f.Archive.Each(ctx, &first.Head, last, func(s *archive.Segment) error { // the next batch meets an error again
+			if len(batch) == batchSegments || size >= batchBytes || !bytes.Equal(s.Meta, first.Meta) {
+				return errBatchFull
+			}
+			batch, size = append(batch, s), size+s.Bytes
+			return nil
+		})
+	}
+	return f.importBatch(ctx, after, batch)
+}
+
+func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch []*archive.Segment) error {
+	to := batch[len(batch)-1].Head
+	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Meta: to.Meta}); err != nil {
+		return err
+	}
+	err := f.Client.importing(ctx, f.Archive, f.Client.Parallel, func(add func(*archive.Segment) error) (err error) {
+		for i := 0; i < len(batch) && err == nil; i++ {
+			err = add(batch[i])
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	f.head = &to
+	_, err = f.Client.changeStandby(ctx, "/v1/standby/import/end", imported(f.Archive, after.Number, &to))
+	return err
+}

@@ -1,0 +1,123 @@
+package backupclient
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/internal/system"
+)
+
+// maxClockWait is how long a promotion waits for the cluster's clock to pass the archive's.
+const maxClockWait = 3 * time.Second
+
+var (
+	// ErrLoss reports a promotion that would lose writes, and was not allowed to.
+	ErrLoss = errors.New("not promoted")
+	// ErrRefused matches what a rule forbids.
+	ErrRefused error = &wire.Error{Code: wire.Refused}
+)
+
+// Promote imports the rest of the archive, takes the archive over, which fences the primary's archiver, and makes the
+// cluster a primary. It logs what is lost before it acts. After an error it may be called again.
+func (f *Follower) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	for {
+		view, err := f.Client.Standby(ctx)
+		switch {
+		case err != nil:
+			return view, err
+		case view.Role == admin.IsPrimary || view.Role == admin.IsRestoring: // the cluster waits for its members, or refuses
+			return f.Client.AskPromotion(ctx, admin.PromoteRequest{})
+		}
+		if err = f.checkSource(&view); err == nil {
+			err = f.towardsPromotion(ctx, &view, req.Stopped && req.AcceptLoss)
+		}
+		if errors.Is(err, archive.ErrConflict) {
+			f.Logger.Warn("another cluster still writes the archive", "err", err)
+		} else if err != nil && !f.promoted(ctx) { // a follower may have seen the takeover first
+			return view, err
+		}
+	}
+}
+
+// towardsPromotion imports some segments or, if none is left, appends the takeover. Importing that promotes the cluster.
+func (f *Follower) towardsPromotion(ctx context.Context, view *admin.StandbyView, lossy bool) error {
+	if view.Role != admin.IsStandby {
+		last, err := f.passOwn(ctx, view)
+		if err != nil || last.End || last.Takeover && last.Number > view.Applied.Number {
+			return err
+		}
+		return f.takeOver(ctx, view, last, positionOf(last)) // the writes after last are still to be archived
+	}
+	last, err := f.applied(ctx, view)
+	if err != nil {
+		return err
+	}
+	switch next, err := f.Archive.Next(ctx, last); {
+	case err == nil && !lossy: // a primary that goes on may never be caught up with
+		newest, err := f.Archive.Last(ctx)
+		if err != nil {
+			return err
+		}
+		if view.Applied = imported(f.Archive, 0, newest).To; view.Loss() != "" {
+			return fmt.Errorf("%w: %s", ErrLoss, view.Loss())
+		}
+		fallthrough
+	case err == nil:
+		return f.importFrom(ctx, last, next, true)
+	case !errors.Is(err, archive.ErrNotYet):
+		return err
+	}
+	if loss := view.Loss(); loss != "" && !lossy {
+		return fmt.Errorf("%w: %s", ErrLoss, loss)
+	} else if loss != "" {
+		f.Logger.Warn(loss)
+	}
+	ahead := last.Fixed.Sub(view.Time)
+	if ahead > maxClockWait {
+		return wire.Errorf(wire.Refused, "not promoted: the archive ends %s ahead of this cluster's clock, so new writes would lie behind old ones: set the clocks",
+			ahead.Round(time.Millisecond))
+	}
+	if !system.Sleep(ctx, ahead) {
+		return ctx.Err()
+	}
+	return f.takeOver(ctx, view, last, uint64(view.Time.Add(-clockMargin).UnixMilli())<<16) // as in wire.Stamp
+}
+
+// takeOver gives the archive to the cluster, whose archiver goes on with the records stamped after position.
+func (f *Follower) takeOver(ctx context.Context, view *admin.StandbyView, last *archive.Head, position uint64) error {
+	cursor, err := json.Marshal(rounds.Cursor{Archive: f.Archive.ID, Position: position})
+	if err != nil {
+		return err
+	}
+	h, err := f.Archive.TakeOver(ctx, last, view.ClusterID, cursor)
+	if err != nil {
+		return fmt.Errorf("take the archive over: %w", err)
+	}
+	_, err = f.Client.changeStandby(ctx, "/v1/standby/import/end", imported(f.Archive, view.Applied.Number, h))
+	return err
+}
+
+// Demote stops the cluster's writes, and returns when its archive has all of them.
+func (c *Client) Demote(ctx context.Context) (admin.StandbyView, error) {
+	return c.changeStandby(ctx, "/v1/standby/demote", struct{}{})
+}
+
+// AskPromotion leaves the promotion to the cluster and its follower.
+func (c *Client) AskPromotion(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	return c.changeStandby(ctx, "/v1/standby/promote", req)
+}
+
+// Reached implements archive.Source. A cluster that is a primary, or has its records from elsewhere, refuses that.
+func (s *source) Reached(ctx context.Context, a *archive.Archive, h *archive.Head) error {
+	if _, err := s.c.changeStandby(ctx, "/v1/standby/import/end", imported(a, 0, h)); !errors.Is(err, ErrRefused) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+package sites
+
+import (
+	"math/rand/v2"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
+)
+
+// size is that of a random run.
+type size struct {
+	nodes, partitions [2]int // of the two sites
+	faults            int    // in each of the run's three phases
+	restores          int
+}
+
+// TestRandomSites runs a load through a switch-over, the way back and a disaster, under faults at both sites and with
+// all commands killed at random steps. RINGCORE_SOAK_SITES makes it long; make soak-sites runs many seeds.
+func TestRandomSites(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	z := size{[2]int{3, 3}, [2]int{16, 8}, 1, 1}
+	if os.Getenv("RINGCORE_SOAK_SITES") != "" {
+		z = size{[2]int{3, 5}, [2]int{16, 64}, 4, 3}
+	}
+	simulate(t, z.nodes[0], withShops(z.partitions[0]), func(t *testing.T, a *site) {
+		began, r := time.Now(), rand.New(rand.NewPCG(a.Seed, 0))
+		defer func() { a.Logf("simulated %.0f s", time.Since(began).Seconds()) }()
+		b, l := a.another(z.nodes[1], withShops(z.partitions[1])), newLoad(a)
+		lives := func() func() int { // mostly short, but some outlast a base
+			r := rand.New(rand.NewPCG(r.Uint64(), 0))
+			return func() int { return 1 + r.IntN(30<<(2*r.IntN(3))) }
+		}
+		archivers := []*process{a.start(backUp, lives())}
+		a.archive()
+
+		primary, standby := a, b
+		for phase := range 3 {
+			l.start(primary, 250*time.Millisecond)
+			follower := standby.start(follow, lives())
+			for range z.faults {
+				strike(r, primary, standby)
+			}
+			standby.awaitImported(primary)
+			if phase == 0 {
+				archivers = append(archivers, b.start(backUp, lives())) // it waits for the promotion
+			}
+			if phase < 2 {
+				_, err := primary.BackupClient().Demote(t.Context())
+				for tries := 0; err != nil && tries < 5; tries++ { // the archiver may be killed too often for one try
+					_, err = primary.BackupClient().Demote(t.Context())
+				}
+				primary.Must(err)
+				standby.Must(standby.start(promote(admin.PromoteRequest{}), eachStep()).wait())
+				l.stop()
+				follower.stop()
+				l.check(standby, time.Now())
+				primary, standby = standby, primary
+				continue
+			}
+			time.Sleep(testcluster.Between(r, time.Millisecond, 3*time.Second))
+			primary.destroy()
+			l.stop()
+			if r.IntN(2) == 0 {
+				standby.Kill(testcluster.Pick(r, standby.Nodes()))
+			}
+			standby.Must(standby.start(promote(afterDisaster), eachStep()).wait())
+			follower.stop()
+		}
+		for _, p := range archivers {
+			p.stop()
+		}
+		last, err := a.archive().Plan(t.Context(), time.Time{})
+		a.Must(err)
+		l.check(standby, last.To.Begun)
+		standby.destroy()
+
+		for range z.restores {
+			plan, err := a.archive().Plan(t.Context(), last.Base.Time.Add(testcluster.Between(r, 0, last.To.Fixed.Sub(last.Base.Time)+time.Millisecond)))
+			a.Must(err)
+			c := a.another(1, withShops(8<<r.IntN(3)))
+			c.Must(c.start(restore(plan), lives()).wait())
+			l.check(c, plan.To.Begun)
+			c.destroy()
+		}
+	})
+}
+
+// strike begins a fault at each site, and ends them after a while.
+func strike(r *rand.Rand, sites ...*site) {
+	var before [][]*node.Node
+	for _, s := range sites {
+		before = append(before, s.Nodes())
+		s.Inject(r, testcluster.Pick(r, testcluster.Faults))
+		time.Sleep(testcluster.Between(r, 200*time.Millisecond, 5*time.Second))
+	}
+	for _, s := range sites { // Recover heals all sites, but must first see the failed disks of each
+		for _, n := range s.Nodes() {
+			if s.Machine(n).Disk().Fault != nil {
+				s.Crash(n)
+			}
+		}
+	}
+	for i, s := range sites {
+		s.Recover(before[i]...)
+	}
+	for _, s := range sites {
+		s.Settle()
+	}
+}

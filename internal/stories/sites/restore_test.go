@@ -1,0 +1,128 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/backupclient"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/vnodes/kv"
+)
+
+// failingAt returns cmd with a cluster that cannot be reached for one route.
+func failingAt(path string, cmd command) command {
+	return func(ctx context.Context, s *site, client *backupclient.Client, folder store.Folder) error {
+		send := client.Send
+		client.Send = func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
+			if r.Path == path {
+				return errors.New("unreachable")
+			}
+			return send(ctx, r, read)
+		}
+		return cmd(ctx, s, client, folder)
+	}
+}
+
+func TestUnfinishedRestoreServesNothing(t *testing.T) {
+	simulate(t, 1, withShops(8), func(t *testing.T, a *site) {
+		a.start(backUp, nil)
+		a.Put("k", "1")
+		earlier := a.awaitArchived()
+		_, err := order.Do(t.Context(), a.Node(0), shopKey(0), time.Minute)
+		a.Must(err)
+		plan := a.awaitArchived()
+
+		b := a.another(1, withShops(16))
+		b.WantError(b.run(failingAt("/v1/standby/import/end", restore(plan))), "unreachable")
+		b.Restart(b.Node(0))
+		time.Sleep(2 * time.Minute)
+		b.wantHTTP("GET", "/v1/kv/default/k", "", http.StatusConflict, "a restore is unfinished")
+		b.wantHTTP("GET", "/v1/kv/default?list=keys", "", http.StatusConflict, "a restore is unfinished")
+		b.wantHTTP("GET", "/v1/export/0?of=16", "", http.StatusConflict, "unfinished")
+		b.wantHTTP("PUT", "/v1/kv/default/k", "2", http.StatusConflict, "a restore is unfinished")
+		b.AwaitLevel(b.Node(0), admin.Unavailable, "a restore is unfinished")
+		b.WantError(b.run(promote(afterDisaster)), "unfinished", "ringcore restore again")
+		b.WantError(b.run(restore(earlier)), "use a new cluster")
+
+		before := time.Now()
+		b.Must(b.start(restore(plan), eachStep()).wait())
+		b.WantGet("k", "1")
+		time.Sleep(time.Second)
+		if got := b.shop(0); got.Fired != 1 || got.Receipts != 1 || got.FiredAt.Before(before) {
+			t.Fatalf("the timer after the restore: %+v", got)
+		}
+	})
+}
+
+// While one service is restored, the others serve.
+func TestRestoreClosesItsServicesOnly(t *testing.T) {
+	simulate(t, 3, withShops(8), func(t *testing.T, a *site) {
+		client := a.BackupClient()
+		_, err := order.Do(t.Context(), a.Node(0), shopKey(0), 5*time.Second)
+		a.Must(err)
+		a.Must(client.BeginRestore(t.Context(), "monday", []string{"shops"}))
+		a.Put("k", "1")
+		_, err = inspect.Do(t.Context(), a.Node(1), shopKey(0), none{})
+		a.WantError(err, "a restore is unfinished")
+		a.WantError(client.BeginRestore(t.Context(), "tuesday", nil), "another restore, of monday")
+		a.WantError(client.EndRestore(t.Context(), "tuesday"), "backup monday is unfinished")
+		time.Sleep(time.Minute)
+		before := time.Now()
+		a.Must(client.EndRestore(t.Context(), "monday"))
+		time.Sleep(time.Second)
+		if got := a.shop(0); got.Fired != 1 || got.FiredAt.Before(before) {
+			t.Fatalf("the timer: %+v", got)
+		}
+	})
+}
+
+// The state before an accident is restored into the same cluster, over its tombstones and across a resize. Its standby
+// follows that.
+func TestFlushIsUndoneInPlace(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	sets := testcluster.Services(testcluster.Service("sets", 0, set{}))
+	simulate(t, 1, small, func(t *testing.T, a *site) {
+		const keys = 30
+		b := a.another(1, small, sets)
+		a.setBucket("carts", wire.BucketChange{Siblings: new(true)})
+		a.Fill(keys, "in the base")
+		a.Put("deleted", "v")
+		a.add("a")
+		pair(a, b)
+		a.Resize(16)
+		a.Fill(keys/2, "later")
+		a.add("b")
+		_, err := a.Node(0).KV().Delete(t.Context(), "default", []byte("deleted"), kv.Options{})
+		a.Must(errors.Join(err, put(t.Context(), a.Node(0), "carts", "c", "1"), put(t.Context(), a.Node(0), "carts", "c", "2")))
+		plan := a.awaitArchived()
+		for _, bucket := range []string{"default", "carts"} {
+			_, err = a.Node(0).KV().Clear(t.Context(), bucket, kv.Options{})
+			a.Must(err)
+		}
+
+		if err := a.run(restore(plan)); !errors.Is(err, backupclient.ErrNotNew) {
+			t.Fatalf("an import over tombstones: %v", err)
+		}
+		client := a.BackupClient()
+		chain, err := client.Flatten(t.Context(), a.archive(), plan, testenv.MemoryDir(t))
+		a.Must(err)
+		a.Must(client.RestorePartitions(t.Context(), chain, []string{"kv", "sets"}))
+		b.awaitImported(a)
+		for _, s := range []*site{a, b} {
+			s.WantFilled(keys/2, "later")
+			s.WantGet(testcluster.Key(keys-1), fmt.Sprint("in the base", keys-1))
+			s.WantGet("deleted", "")
+			s.wantSet("ab")
+			s.wantCart("1", "2")
+		}
+	}, sets)
+}

@@ -1,0 +1,256 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// roleTimeout limits the wait for the members, the archiver or the follower to act on a change of role.
+const roleTimeout = 10 * time.Second
+
+// lagLimit is the lag beyond which status warns. At rest an archive gets a segment only every 30 s.
+const lagLimit = 2 * time.Minute
+
+var _ admin.Standbys = (*View)(nil)
+
+// Standby returns the cluster's role and lag.
+func (v *View) Standby(context.Context) (admin.StandbyView, error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	return c.standby(), nil
+}
+
+func (c *Cluster) standby() admin.StandbyView {
+	st, now := c.Meta.State(), c.Clocks.Now().UTC()
+	role, at := st.Ring.Policy.Role, st.Standby
+	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now}
+	if id, stored := c.Archived(); id != "" {
+		s.Archive = &admin.ArchiveLag{ID: id, Stored: stored.UTC(), Lag: max(now.Sub(stored).Seconds(), 0)}
+	}
+	switch {
+	case role == ring.Primary:
+		s.Role = admin.IsPrimary
+		s.Advice = advice(&s)
+		return s
+	case role == ring.Standby:
+		s.Lag = max(now.Sub(at.Applied.Time).Seconds(), 0)
+	}
+	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.ImportedSegment(at.Applied)
+	if at.Begun > at.Applied.Number {
+		s.Importing = at.Begun
+	}
+	if at.AskedBy > now.UnixMilli() {
+		s.Asked = &admin.PromoteRequest{Stopped: at.Lossy, AcceptLoss: at.Lossy}
+	}
+	s.Advice = advice(&s)
+	return s
+}
+
+// advice says what the operator must do, if anything.
+func advice(s *admin.StandbyView) string {
+	const giveUp = "; to serve the part that has arrived, run ringcore standby promote --without-archive --incomplete"
+	switch {
+	case s.Role == admin.IsRestoring && s.Base == "":
+		return "the restore of backup " + s.Source + " is unfinished: unless it is running, run the same ringcore restore again" + giveUp
+	case s.Role == admin.IsRestoring:
+		return "the import of archive " + s.Source + " is unfinished: unless it is running, run the same ringcore standby follow or ringcore restore again" + giveUp
+	case s.Role == admin.IsDemoting:
+		return "the archive lacks the last writes: keep ringcore backup --follow running; ringcore standby promote URL ends the demotion"
+	case s.Applied.End && s.Applied.Writer == s.ClusterID:
+		return "the archive is complete: run ringcore standby promote at the other site, and ringcore standby follow URL here"
+	case s.Applied.End:
+		return "the primary is demoted: ringcore standby promote loses nothing"
+	case s.Lag > lagLimit.Seconds():
+		return "the standby is far behind: see that ringcore standby follow runs here, and ringcore backup --follow at the primary"
+	case s.Archive != nil && s.Archive.Lag > lagLimit.Seconds():
+		return "the archive is far behind, and a disaster would lose all writes since: see that ringcore backup --follow runs"
+	}
+	return ""
+}
+
+// lagMetrics are those of the archive and of the standby.
+func (c *Cluster) lagMetrics() (all []admin.Metric) {
+	s := c.standby()
+	if s.Archive != nil {
+		all = append(all, gauge("archive_lag_seconds", "Age of the newest point in the archive: the writes that a disaster would lose.", s.Archive.Lag))
+	}
+	if s.Role == admin.IsStandby {
+		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported.", s.Lag))
+	}
+	role := gauge("cluster_role", "1 for the cluster's role: primary, demoting, standby or restoring.", 1)
+	role.Labels = map[string]string{"role": s.Role}
+	return append(all, role)
+}
+
+// changeStandby commits cmd. If the role changes, it waits a while for the members that are up to act on that.
+func (c *Cluster) changeStandby(ctx context.Context, cmd metadata.Command) (admin.StandbyView, error) {
+	before := c.Meta.Ring().Policy.Role
+	if err := c.Meta.Propose(ctx, cmd); err != nil {
+		return admin.StandbyView{}, err
+	}
+	if c.Meta.Ring().Policy.Role != before {
+		c.awaitMembers(ctx)
+	}
+	return c.standby(), nil
+}
+
+func (c *Cluster) awaitMembers(ctx context.Context) {
+	c.awaitState(ctx, roleTimeout, func(st *metadata.State) bool {
+		for id := range st.Ring.Policy.Pending {
+			if c.Live.Up(id) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// awaitState reports whether the metadata has become as wanted in time.
+func (c *Cluster) awaitState(ctx context.Context, limit time.Duration, wanted func(*metadata.State) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		changed := c.Meta.Changed()
+		if wanted(c.Meta.State()) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-c.Live.Changed():
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// Demote stops the cluster's writes, and waits until the archiver has stored the last of them.
+func (v *View) Demote(ctx context.Context) (admin.StandbyView, error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	if s := c.standby(); s.Role == admin.IsPrimary && s.Archive != nil && s.Archive.Lag > lagLimit.Seconds() {
+		return s, wire.Errorf(wire.Refused, "nothing was changed: %s", s.Advice)
+	}
+	if _, err := c.changeStandby(ctx, metadata.Demote(c.Clocks.Now())); err != nil {
+		return admin.StandbyView{}, err
+	}
+	c.awaitState(ctx, roleTimeout, func(*metadata.State) bool { return c.standby().Role != admin.IsDemoting })
+	switch s := c.standby(); s.Role {
+	case admin.IsDemoting:
+		return s, wire.Errorf(wire.Unavailable, "the cluster takes no writes any more, but %s", s.Advice)
+	case admin.IsPrimary:
+		return s, wire.Errorf(wire.Conflict, "the cluster was promoted again meanwhile")
+	default:
+		return s, nil
+	}
+}
+
+// Promote has the follower promote the cluster, since only that can reach the archive.
+func (v *View) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	s, lossy := c.standby(), req.Stopped && req.AcceptLoss
+	switch {
+	case s.Role == admin.IsPrimary:
+		c.awaitMembers(ctx)
+		return s, nil
+	case req.WithoutArchive:
+		return c.promoteAsItIs(ctx, req)
+	case s.Role == admin.IsRestoring:
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
+	}
+	if !lossy { // the follower may be about to import the last segment
+		c.awaitState(ctx, time.Second, func(*metadata.State) bool { s = c.standby(); return s.Loss() == "" })
+		if loss := s.Loss(); loss != "" {
+			return s, refuseLoss(loss)
+		}
+	}
+	if err := c.Meta.Propose(ctx, metadata.AskPromotion(s.Time.Add(roleTimeout), lossy)); err != nil {
+		return s, err
+	}
+	if !c.awaitState(ctx, roleTimeout+time.Second, func(st *metadata.State) bool { return st.Ring.Policy.Role == ring.Primary }) {
+		return s, wire.Errorf(wire.Unavailable, "no follower has promoted the cluster in time: run ringcore standby promote, which reads the archive itself")
+	}
+	c.awaitMembers(ctx)
+	return c.standby(), nil
+}
+
+func refuseLoss(loss string) error {
+	return wire.Errorf(wire.Refused, "not promoted: %s; demote it first, or make sure that it is stopped and pass --stopped --accept-loss", loss)
+}
+
+// promoteAsItIs promotes without the archive, which may have more, and may have another primary by now.
+func (c *Cluster) promoteAsItIs(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	at, s := c.Meta.State().Standby, c.standby()
+	switch restoring := s.Role == admin.IsRestoring; {
+	case restoring && !req.Incomplete:
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
+	case restoring:
+	case !at.Whole() && !req.Incomplete:
+		return s, wire.Errorf(wire.Refused, "not promoted: the import of segments %d to %d is unfinished, so some transactions may be half here; "+
+			"let a follower finish it, or pass --incomplete", at.Applied.Number+1, at.Begun)
+	case req.Stopped && req.AcceptLoss:
+	case s.Loss() != "":
+		return s, refuseLoss(s.Loss())
+	default:
+		return s, wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
+			"make sure that none takes writes, and pass --stopped --accept-loss")
+	}
+	return c.changeStandby(ctx, metadata.Promote(at))
+}
+
+// checkRestored refuses to hand out the records of a service whose restore is unfinished.
+func (c *Cluster) checkRestored(service string) error {
+	if c.Meta.Ring().Policy.RoleOf(service) == ring.Restoring {
+		return wire.Errorf(wire.Refused, "%s", c.standby().Advice)
+	}
+	return nil
+}
+
+// BeginRestore closes services until EndRestore.
+func (v *View) BeginRestore(ctx context.Context, req admin.RestoreRequest) (admin.StandbyView, error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	st := c.Known()
+	if st.Common(metadata.MetadataCapability) < metadata.ElasticVersion {
+		return c.standby(), nil
+	}
+	return c.changeStandby(ctx, metadata.BeginRestore(req.Backup, "", req.Services))
+}
+
+// EndRestore opens the services again, if they were closed for that backup.
+func (v *View) EndRestore(ctx context.Context, req admin.RestoreRequest) (admin.StandbyView, error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	switch at, s := c.Meta.State().Standby, c.standby(); {
+	case s.Role != admin.IsRestoring:
+		return s, nil
+	case at.Source != req.Backup || at.Base != "" && !at.Whole():
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
+	default:
+		return c.changeStandby(ctx, metadata.Promote(at))
+	}
+}
+
+// asWire returns the coded error in err; one with the code OK if there is none.
+func asWire(err error) *wire.Error {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		return e
+	}
+	return new(wire.Error)
+}
