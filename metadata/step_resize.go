@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -119,7 +120,14 @@ func (s *State) resize(c *Command) (changed bool) {
 	return true
 }
 
+// mostTries bounds the tries of one resize, each of which pauses the cluster.
+const mostTries = 12
+
 func (s *State) retryResize(why string) {
+	if s.Resize.Tries+1 == mostTries {
+		s.cancelResize(fmt.Sprintf("%d tries to switch were given up, the last for this reason: %s", mostTries, why))
+		return
+	}
 	s.editPolicy().Split.Phase = ring.Copying
 	s.Resize = &Resize{Begun: s.Resize.Begun, Basis: s.Epoch, Tries: s.Resize.Tries + 1, Why: why}
 }

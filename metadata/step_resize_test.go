@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -79,6 +80,12 @@ func TestResizeTriesAgain(t *testing.T) {
 	y.must(ResizeRetry(y.s.Resize.Basis, "slow"))
 	if y.wantPhase(ring.Copying); y.s.Resize.Tries != 2 || y.s.Resize.Why != "slow" || len(y.s.ResizePending()) != 3 {
 		t.Errorf("%+v", y.s.Resize)
+	}
+	for range mostTries - 2 {
+		y.must(ResizeRetry(y.s.Resize.Basis, "slow"))
+	}
+	if y.wantPhase(0); !strings.HasSuffix(y.s.ResizeCancelled, ": slow") {
+		t.Errorf("cancelled because %q", y.s.ResizeCancelled)
 	}
 }
 

@@ -212,7 +212,7 @@ func (r *registry) follow() {
 			c.n.tasks.Go(func() { c.n.reopen(c, err) })
 			return
 		}
-		if err != nil && c.ctx.Err() == nil {
+		if err != nil && !errors.Is(err, context.Canceled) { // else the host is closed, or being replaced
 			c.n.log.Warn("removal of a service not applied yet", "err", err)
 		}
 		var retry <-chan time.Time

@@ -190,6 +190,7 @@ func (z *resizer) phaseContext(r *metadata.Resize, phase ring.Phase) (context.Co
 
 // finishPhase does this node's work of the phase, and reports it.
 func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err error) {
+	began := time.Now()
 	var sum uint64
 	var point wire.Failpoint
 	switch st.Ring.Policy.Split.Phase {
@@ -207,6 +208,7 @@ func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 		z.sealed = z.sealed || err == nil
 	}
 	if err == nil {
+		z.c.n.log.Info("phase of the resize done", "phase", st.Ring.Policy.Split.Phase.String(), "elapsed", time.Since(began))
 		err = z.pass(point)
 	}
 	if err == nil {
@@ -255,7 +257,7 @@ func (z *resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 			}
 		}
 		if waiting == "" && !time.Now().Before(z.rested) {
-			return nil
+			return z.job.CatchUp(ctx)
 		}
 		z.shown.Store(&resizeStatus{z.job, waiting})
 		system.Sleep(ctx, followEvery)
@@ -332,7 +334,11 @@ func (z *resizer) switchOver() (err error) {
 	c.n.log.Info("ring resized", "partitions", next.Ring().Q(), "elapsed", time.Since(began))
 	_ = z.pass(wire.ResizeSwitched)
 	<-stopped
-	z.note("former vnodes not closed cleanly", old.Close())
+	end := old.Delete
+	if c.meta.Persist() != nil { // a restart would open them
+		end = old.Close
+	}
+	z.note("former vnodes not closed cleanly", end())
 	z.untidy = true
 	z.discard()
 	return nil

@@ -159,7 +159,7 @@ func (c *Cluster) beginRepair(body []byte) error {
 		return wire.Errorf(wire.BadRequest, "%v", err)
 	}
 	for _, p := range ask.Partitions {
-		if int(p) >= c.Meta.Ring().Q() {
+		if int(p) >= c.Vnodes.Ring().Q() {
 			return wire.Errorf(wire.BadRequest, "there is no partition %d", p)
 		}
 	}

@@ -124,11 +124,19 @@ func (z *Resize) Progress() (copied, total int64) { return z.split.Progress() }
 // Broken reports whether the children may lack records for good.
 func (z *Resize) Broken() bool { return z.broken }
 
-// Copy returns when the slots and their logs are up to date, and their children are close behind.
+// Copy returns when the children have got all records once.
 func (z *Resize) Copy(ctx context.Context) error {
 	if done, err := z.split.Scan(ctx); !done {
 		z.broken = err != nil
 		return cmp.Or(err, ctx.Err())
+	}
+	return nil
+}
+
+// CatchUp returns when the slots and their logs are up to date, and their children are close behind.
+func (z *Resize) CatchUp(ctx context.Context) error {
+	if err := cmp.Or(z.Follow(), z.m.checkWhole(ctx)); err != nil {
+		return err
 	}
 	var slots errgroup.Group
 	slots.SetLimit(convertAtOnce)
@@ -147,7 +155,7 @@ func (z *Resize) Copy(ctx context.Context) error {
 			break
 		}
 	}
-	return cmp.Or(behind, z.m.checkWhole(ctx))
+	return behind
 }
 
 // Follow passes what has changed on to the children.
@@ -164,7 +172,10 @@ func (z *Resize) Drain(ctx context.Context) error {
 	}
 	for {
 		err := z.checkDrained()
-		if err == nil || !system.Sleep(ctx, 2*time.Millisecond) {
+		if err == nil {
+			return z.Follow()
+		}
+		if !system.Sleep(ctx, 2*time.Millisecond) {
 			return err
 		}
 	}
@@ -252,7 +263,7 @@ func (m *Manager) logSum(v *slot.Vnode, position uint64) uint64 {
 	return hash(me) - hash(me+1)
 }
 
-// Switch starts the Manager of the larger ring, which is in force. The caller closes the former one.
+// Switch starts the Manager of the larger ring, which is in force. The caller then stops and deletes the former one.
 func (z *Resize) Switch() (*Manager, error) {
 	next := z.next
 	for v, children := range z.split.Families() {
@@ -267,12 +278,18 @@ func (z *Resize) Switch() (*Manager, error) {
 	return next, next.start()
 }
 
-// Stop ends all work of the Manager and its vnodes. It leaves the files to Close, which may take long.
+// Stop ends all work of the Manager and its vnodes. It leaves the files to Close or Delete, which may take long.
 func (m *Manager) Stop() {
 	m.env.Stop()
 	for _, v := range m.slots.WithFallbacks() {
 		v.Stop()
 	}
+}
+
+// Delete is Close for a Manager that was succeeded, once that is durable. It flushes nothing, and frees its memory.
+func (m *Manager) Delete() error {
+	m.Stop()
+	return errors.Join(m.slots.DropAll(), m.Close())
 }
 
 // Discard deletes the children.

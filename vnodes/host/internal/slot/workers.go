@@ -140,3 +140,13 @@ func (v *Vnode) watch() {
 		v.stuck.Store(false) // it has moved meanwhile
 	}
 }
+
+// DropAll deletes the stores of the slots' vnodes, which have stopped, and forgets those.
+func (t *Table) DropAll() error {
+	var errs []error
+	for _, v := range t.All() {
+		t.cells[v.Service.Index][v.ID.Partition].vnode.Store(nil)
+		errs = append(errs, v.Store.Drop())
+	}
+	return errors.Join(errs...)
+}
