@@ -34,14 +34,16 @@ type StandbyView struct {
 	Archive *ArchiveLag `json:"archive,omitempty"` // the archive that this cluster writes
 
 	// These are set unless it is a primary.
-	Source    string          `json:"source,omitempty"`      // the id of the archive or backup that it imports
-	URL       string          `json:"url,omitempty"`         // where the follower has last found that archive
-	Base      string          `json:"base,omitempty"`        // the archive's full backup that it began with
-	Services  []string        `json:"services,omitempty"`    // those that a restore concerns; all if empty
-	Applied   ImportedSegment `json:"applied,omitzero"`      // all records up to here are imported
-	Importing uint64          `json:"importing,omitempty"`   // the segment up to which some more may be
-	Lag       float64         `json:"lag_seconds,omitempty"` // of a standby: the age of Applied
-	Asked     *PromoteRequest `json:"asked,omitempty"`       // the follower is to promote the cluster
+	Source    string         `json:"source,omitempty"`      // the id of the archive or backup that it imports
+	URL       string         `json:"url,omitempty"`         // where the follower has last found that archive
+	Base      string         `json:"base,omitempty"`        // the archive's full backup that it began with
+	Services  []string       `json:"services,omitempty"`    // those that a restore concerns; all if empty
+	Applied   AppliedSegment `json:"applied,omitzero"`      // all records up to here are imported
+	Importing uint64         `json:"importing,omitempty"`   // the segment up to which some more may be
+	Lag       float64        `json:"lag_seconds,omitempty"` // of a standby: the age of Applied
+
+	Asked bool `json:"asked,omitempty"` // the follower is to promote the cluster
+	Lossy bool `json:"lossy,omitempty"` // even if the primary was not demoted
 }
 
 // ArchiveLag says how much a disaster would lose.
@@ -60,6 +62,9 @@ type ImportedSegment struct {
 	End      bool      `json:"end,omitempty"`             // its writer was demoted, so a promotion loses nothing
 	Takeover bool      `json:"takeover,omitempty"`        // it gives the archive to its writer; importing its own promotes a cluster
 }
+
+// AppliedSegment is the segment that a standby has reached.
+type AppliedSegment ImportedSegment
 
 // PromoteRequest is the body of POST /v1/standby/promote. Unless the primary was demoted, it needs Stopped and AcceptLoss.
 type PromoteRequest struct {

@@ -96,8 +96,8 @@ func (f *Follower) step(ctx context.Context, view *admin.StandbyView) error {
 	switch {
 	case view.Role == admin.IsPrimary || view.Role == admin.IsRestoring:
 		return f.importBase(ctx, view)
-	case view.Asked != nil:
-		_, err := f.Promote(ctx, *view.Asked)
+	case view.Asked:
+		_, err := f.Promote(ctx, admin.PromoteRequest{Stopped: view.Lossy, AcceptLoss: view.Lossy})
 		if !errors.Is(err, ErrLoss) {
 			return err
 		}
@@ -190,7 +190,7 @@ func (f *Follower) follow(ctx context.Context, view *admin.StandbyView) error {
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for system.Sleep(waiting, followPoll) {
-			if now, err := f.Client.Standby(waiting); err == nil && (now.Role != admin.IsStandby || now.Asked != nil) {
+			if now, err := f.Client.Standby(waiting); err == nil && (now.Role != admin.IsStandby || now.Asked) {
 				stop()
 			}
 		}

@@ -65,7 +65,7 @@ func (f *Follower) towardsPromotion(ctx context.Context, view *admin.StandbyView
 		if err != nil {
 			return err
 		}
-		if view.Applied = imported(f.Archive, 0, newest).To; view.Loss() != "" {
+		if view.Applied = admin.AppliedSegment(imported(f.Archive, 0, newest).To); view.Loss() != "" {
 			return fmt.Errorf("%w: %s", ErrLoss, view.Loss())
 		}
 		fallthrough

@@ -43,12 +43,12 @@ func (c *Cluster) standby() admin.StandbyView {
 	case role == ring.Standby:
 		s.Lag = max(now.Sub(at.Applied.Time).Seconds(), 0)
 	}
-	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.ImportedSegment(at.Applied)
+	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.AppliedSegment(at.Applied)
 	if at.Begun > at.Applied.Number {
 		s.Importing = at.Begun
 	}
 	if at.AskedBy > now.UnixMilli() {
-		s.Asked = &admin.PromoteRequest{Stopped: at.Lossy, AcceptLoss: at.Lossy}
+		s.Asked, s.Lossy = true, at.Lossy
 	}
 	s.Advice = advice(&s)
 	return s
