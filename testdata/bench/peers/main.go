@@ -41,6 +41,7 @@ var rows = []row{
 	{"slow", (*bench).slow, "slow"},
 	{"settle", (*bench).settle, "settle"},
 	{"reboot", (*bench).reboot, "reboot"},
+	{"resize", (*bench).resize, "resize"},
 	{"join", (*bench).join, "join"},
 	{"replace", (*bench).replace, "replace"},
 }
@@ -156,7 +157,7 @@ func parse(args []string) (b *bench, err error) {
 	fs.DurationVar(&b.timeout, "timeout", 10*time.Minute, "of a row")
 	fs.IntVar(&b.rounds, "rounds", 5, "turns of each side")
 	fs.IntVar(&b.keys, "keys", 100_000, "records in the small data set")
-	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth, disk and reboot")
+	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth, disk, reboot and resize")
 	fs.IntVar(&b.joinMB, "join-mb", 2000, "megabytes of values on each node in the rows join and replace")
 	fs.IntVar(&b.joinValue, "join-value", 850, "bytes of each of those values")
 	fs.IntVar(&b.joinLoad, "join-load", 20, "load in those rows, in percent of the cluster's throughput")
