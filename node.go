@@ -81,6 +81,6 @@ func (n *Node) Cover(ctx context.Context, service string, body []byte, opts Cove
 	return n.inner().Cover(ctx, service, body, opts, emit)
 }
 
-// Locate returns the partition of a key. It is the same on every node and never changes;
+// Locate returns the partition of a key. It is the same on every node, and changes only when the ring is resized;
 // 0 while the node belongs to no cluster.
 func (n *Node) Locate(bucket string, key []byte) Partition { return n.inner().Locate(bucket, key) }
