@@ -11,16 +11,21 @@ import (
 
 type backup struct {
 	dir          string
+	partitions   int
 	began, ended workload.Mark
 }
 
-// backUp makes a full backup, and later incremental ones.
+// backUp makes a full backup, and later incremental ones until the ring is resized.
 func (r *run) backUp() {
-	b, base := backup{dir: filepath.Join(testenv.MemoryDir(r.t), "backup")}, ""
-	if len(r.backups) > 0 {
-		base = r.backups[len(r.backups)-1].dir
-	}
+	b := backup{dir: filepath.Join(testenv.MemoryDir(r.t), "backup")}
 	r.underFaults("backup", func(at *node.Node) error {
+		parts, base := at.Parts(), ""
+		if parts == nil {
+			return errNoNode
+		}
+		if b.partitions = parts.Meta.Ring().Q(); len(r.backups) > 0 && r.backups[len(r.backups)-1].partitions == b.partitions {
+			base = r.backups[len(r.backups)-1].dir
+		}
 		b.began = r.load.Mark()
 		defer func() { b.ended = r.load.Mark() }()
 		return r.c.TryBackup(at, b.dir, base)

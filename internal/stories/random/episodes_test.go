@@ -36,6 +36,7 @@ var episodes = []episode{
 	{"replicas", 2, nil, (*run).setReplicas},
 	{"service replicas", 3, nil, (*run).setServiceReplicas},
 	{"bucket mode", 4, nil, (*run).switchBucket},
+	{"resize", 5, func(r *run) bool { return r.partitions() < maxPartitions }, (*run).resize},
 	{"drain", 1, nil, (*run).drain},
 	{"marked down", 1, nil, (*run).markDown},
 	{"repair", 1, nil, (*run).repair},
@@ -139,7 +140,7 @@ func (r *run) recover() {
 func (r *run) damage() {
 	victim := r.member()
 	testcluster.Pick(r.rand, []func(*node.Node){r.c.Stop, r.c.Kill})(victim)
-	vnodes, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "vnodes"))
+	vnodes, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "vnodes*"))
 	var files []string
 	r.c.Must(filepath.WalkDir(vnodes[0], func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && e.Name() != "journal.bolt" { // a node without its journal does not start

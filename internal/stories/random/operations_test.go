@@ -78,6 +78,8 @@ func describe(req admin.ChangeRequest) string {
 	switch {
 	case req.Replicas != nil:
 		words = append(words, "replicas", *req.Replicas)
+	case req.Partitions != nil:
+		words = append(words, "partitions", *req.Partitions)
 	case req.Weight != nil:
 		words = append(words, "weight", *req.Weight)
 	case req.Zone != nil:

@@ -1,6 +1,7 @@
 package random
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -29,7 +30,7 @@ const (
 )
 
 // TestRandom runs a fresh seed and two fixed ones, or RINGCORE_SIM_SEED. RINGCORE_SIM_ONLY limits the episodes
-// to those of one name. make soak-sim runs many seeds.
+// to those of one name, and RINGCORE_SIM_EPISODES their number. make soak-sim runs many seeds.
 func TestRandom(t *testing.T) {
 	seeds := []uint64{uint64(rand.Uint32()), 1, 2}[:testenv.Size(3, 1)]
 	if text := os.Getenv("RINGCORE_SIM_SEED"); text != "" {
@@ -65,6 +66,10 @@ type run struct {
 }
 
 func runSeed(t *testing.T, seed uint64) {
+	most, err := strconv.Atoi(cmp.Or(os.Getenv("RINGCORE_SIM_EPISODES"), "1000"))
+	if err != nil {
+		t.Fatalf("RINGCORE_SIM_EPISODES: %v", err)
+	}
 	random := rand.New(rand.NewPCG(seed, 1))
 	cfg := node.Config{
 		Partitions:   testcluster.Pick(random, []int{8, 8, 16, 32}),
@@ -88,8 +93,9 @@ func runSeed(t *testing.T, seed uint64) {
 		r.setUpProbes()
 		r.load = workload.Start(t, c, workload.Options{Seed: seed, Kinds: r.kinds, Pause: busy})
 		defer r.load.Stop()
-		for r.converge(); c.World().Elapsed() < runLength && !t.Failed(); r.converge() {
-			r.episode()
+		r.converge()
+		for n := 0; n < most && c.World().Elapsed() < runLength && !t.Failed() && r.episode(); n++ {
+			r.converge()
 		}
 		r.load.Check()
 		r.wantRelayed()
@@ -99,8 +105,8 @@ func runSeed(t *testing.T, seed uint64) {
 	}, surroundings)
 }
 
-// episode runs a random episode on a healthy cluster.
-func (r *run) episode() {
+// episode runs a random episode on a healthy cluster, and reports whether one was possible.
+func (r *run) episode() bool {
 	only := os.Getenv("RINGCORE_SIM_ONLY")
 	var choices []episode
 	for _, e := range slices.Concat(episodes, races) {
@@ -109,8 +115,7 @@ func (r *run) episode() {
 		}
 	}
 	if len(choices) == 0 {
-		time.Sleep(runLength)
-		return
+		return false
 	}
 	e := testcluster.Pick(r.rand, choices)
 	r.c.Logf("EPISODE %s", e.name)
@@ -119,6 +124,7 @@ func (r *run) episode() {
 	r.kickSoon()
 	r.sleep(200*time.Millisecond, time.Second)
 	e.run(r)
+	return true
 }
 
 // leastReplicas is the lowest number of copies that any data has.

@@ -1,0 +1,96 @@
+package random
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/workload"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// maxPartitions bounds the CPU that the rest of a run takes.
+const maxPartitions = 64
+
+func (r *run) partitions() int { return r.running().Parts().Meta.Ring().Q() }
+
+// resize raises the number of partitions. One of its phases, or the moment after the switch, meets much load and
+// then a fault, a cancellation, a backup, or nothing. In the last case no call may fail.
+func (r *run) resize() {
+	from := r.partitions()
+	to, phase := min(from<<(1+r.rand.IntN(4)/3), maxPartitions), ring.Copying+ring.Phase(r.rand.IntN(5))
+	if r.rand.IntN(2) == 0 {
+		r.slowDownDisks()
+	}
+	r.stage(admin.ChangeRequest{Kind: "set", Partitions: &to})
+	began := r.load.Mark()
+	r.load.SetPause(4 * intense)
+	r.sleep(time.Millisecond, 200*time.Millisecond)
+	r.insist("commit the plan", r.commitPlan)
+	r.awaitPhase(r.running(), from, phase)
+	r.sleep(10*time.Microsecond, 50*time.Millisecond)
+	switch r.rand.IntN(8) {
+	case 0, 1:
+		r.awaitPartitions(to)
+		r.hold(stallLimit)
+		r.wantNoErrors(began)
+	case 2:
+		r.backUp()
+	case 3:
+		_, err := r.running().Admin().Change(r.ctx(), admin.ChangeRequest{Kind: "set", Partitions: &from, Commit: true})
+		r.c.Logf("cancel: %v", err)
+		if r.hold(time.Second); err == nil {
+			to = from
+		}
+		r.insist("clear the plan", func(at *node.Node) error { return at.Admin().ClearPlan(r.ctx()) })
+	case 4:
+		for _, n := range r.c.Nodes() {
+			r.c.Kill(n)
+		}
+	default:
+		r.fault()
+		r.hold(testcluster.Between(r.rand, 100*time.Millisecond, 15*time.Second))
+	}
+	r.load.SetPause(busy)
+	r.recover()
+	r.awaitPartitions(to)
+	r.hold(time.Second)
+}
+
+// awaitPhase waits until n sees the resize of a ring of q in a phase, or later. The phase after the last is the switch.
+func (r *run) awaitPhase(n *node.Node, q int, phase ring.Phase) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		if now := n.Parts().Meta.Ring(); now.Policy.Split.Phase >= phase || now.Q() > q {
+			r.c.Logf("%s has %d partitions, and the resize is %+v", n.Name(), now.Q(), now.Policy.Split)
+			return
+		}
+	}
+	r.t.Fatalf("the resize stays %+v at %s", n.Parts().Meta.State().Resize, n.Name())
+}
+
+func (r *run) awaitPartitions(q int) {
+	testcluster.Eventually(r.t, fmt.Sprint("all have ", q, " partitions"), func() error {
+		for _, n := range r.c.Nodes() {
+			parts := n.Parts()
+			if parts == nil {
+				return fmt.Errorf("%s is starting", n.Name())
+			}
+			if st := parts.Meta.State(); st.Ring.Q() != q || st.Resize != nil {
+				return fmt.Errorf("%s has %d, and the resize is %+v, %+v; last cancelled: %q", n.Name(), st.Ring.Q(), st.Ring.Policy.Split, st.Resize, st.ResizeCancelled)
+			}
+		}
+		return nil
+	})
+	r.c.Logf("%d partitions", q)
+}
+
+// wantNoErrors checks the calls since a mark. A quorum bucket refuses transactions at any time.
+func (r *run) wantNoErrors(since workload.Mark) {
+	for kind, s := range r.load.Since(since) {
+		if len(s.Errors) > 0 && kind != workload.SwitchingTransactions {
+			r.t.Errorf("%s: an error in a resize without faults: %s", kind, s.FirstError)
+		}
+	}
+}
