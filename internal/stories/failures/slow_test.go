@@ -227,3 +227,28 @@ func TestFewNodesAreAvoided(t *testing.T) {
 		c.WantFilled(30, "v")
 	})
 }
+
+// A hand-over waits for the entries under way, which takes a round trip of the slow link.
+func TestABusyLeaderBehindASlowLinkHandsOver(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	t.Parallel()
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		victim := c.Leader("hot")
+		for _, other := range c.Others(victim) {
+			c.SetLink(victim, other, sim.Link{Delay: 280 * time.Millisecond, Steady: true})
+			c.SetLink(other, victim, sim.Link{Delay: 280 * time.Millisecond, Steady: true})
+		}
+		var writes sync.WaitGroup
+		defer writes.Wait()
+		defer repeat(t, 30*time.Millisecond, func(int) error {
+			writes.Go(func() { _ = victim.KV().Put(t.Context(), bucket, []byte("hot"), nil, kv.Options{}) }) // it may be too slow
+			return nil
+		})()
+		testcluster.Within(t, 20*time.Second, "another replica leads", func() error {
+			if metric(t, victim, "exact_leaders") > 0 {
+				return errors.New("it still leads")
+			}
+			return nil
+		})
+	})
+}

@@ -16,10 +16,11 @@ import (
 )
 
 // Nodes in three zones form a cluster, lose a zone with raft's leader, serve all keys meanwhile, and recover when it
-// returns. RINGCORE_SOAK_NODES lists sizes, which get 1,024 partitions and report their costs.
+// returns. Another zone is lost for good, and its replicas are rebuilt. RINGCORE_SOAK_ZONES lists numbers of nodes,
+// which get 1,024 partitions and report their costs.
 func TestLosingAZone(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	sizes := strings.Split(os.Getenv("RINGCORE_SOAK_NODES"), ",")
+	sizes := strings.Split(os.Getenv("RINGCORE_SOAK_ZONES"), ",")
 	if sizes[0] == "" {
 		loseAZone(t, 6, 16, func(string, ...any) {})
 		return
@@ -27,7 +28,7 @@ func TestLosingAZone(t *testing.T) {
 	for _, size := range sizes {
 		nodes, err := strconv.Atoi(size)
 		if err != nil || nodes < 3 {
-			t.Fatalf("RINGCORE_SOAK_NODES has %q: give numbers of at least 3, as in 10,100", size)
+			t.Fatalf("RINGCORE_SOAK_ZONES has %q: give numbers of at least 3, as in 10,100", size)
 		}
 		t.Run(size, func(t *testing.T) { loseAZone(t, nodes, 1024, t.Logf) })
 	}
@@ -47,13 +48,7 @@ func loseAZone(t *testing.T, nodes, partitions int, report func(format string, a
 			phase("flush and rest", func() { report("%s", costAtRest(c)) })
 		}
 
-		var lost []*node.Node
-		for _, n := range c.Nodes() {
-			if n.Parts().Self.Zone == "a" {
-				lost = append(lost, n)
-				c.Kill(n)
-			}
-		}
+		lost := killZone(c, "a")
 		phase("serve without a zone", func() {
 			c.WantFilled(keys, "a", c.Node(0))
 			c.Fill(keys, "b")
@@ -66,13 +61,39 @@ func loseAZone(t *testing.T, nodes, partitions int, report func(format string, a
 			c.Settle()
 			c.AwaitStatus(c.Node(0), "healthy", func(s *admin.StatusView) bool { return s.Healthy })
 		})
-		for _, n := range c.Nodes() { // every majority now needs a node that has returned
-			if n.Parts().Self.Zone == "b" {
-				c.Kill(n)
-			}
-		}
+		lost = killZone(c, "b") // every majority now needs a node that has returned
 		phase("read without another zone", func() { c.WantFilled(keys, "b", c.Node(0)) })
+		phase("rebuild that zone's replicas", func() {
+			forceRemove(t, c, lost)
+			c.WantFilled(keys, "b", c.Node(0))
+		})
 	})
+}
+
+func killZone(c *testcluster.Cluster, zone string) (killed []*node.Node) {
+	for _, n := range c.Nodes() {
+		if n.Parts().Self.Zone == zone {
+			killed = append(killed, n)
+			c.Kill(n)
+		}
+	}
+	return killed
+}
+
+// forceRemove removes nodes in one plan, and waits until the others hold all replicas.
+func forceRemove(t *testing.T, c *testcluster.Cluster, nodes []*node.Node) {
+	at := c.Node(0).Admin()
+	for _, n := range nodes {
+		testcluster.Eventually(t, "stage the removal of "+n.Name(), func() error {
+			_, err := at.Change(t.Context(), admin.ChangeRequest{Kind: "force-remove", Node: n.Name(), Stopped: new(true)})
+			return err
+		})
+	}
+	plan, err := at.Plan(t.Context())
+	c.Must(err)
+	c.Must(at.CommitPlan(t.Context(), plan.Plan))
+	c.Settle()
+	c.AwaitStatus(c.Node(0), "healthy", func(s *admin.StatusView) bool { return s.Healthy })
 }
 
 // form starts a node, and then the others at once.

@@ -18,6 +18,7 @@ const (
 	successorWait = time.Second
 	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
 	leastTenure   = 800 * time.Millisecond // after a failover: the leader serves what has waited, and the last one learns if it is cut off
+	slowTrip      = 700 * time.Millisecond // a slow leader allows for this round trip in a hand-over
 	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
 	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
 	applyTicks    = 5                      // from one batch to the next
@@ -145,7 +146,7 @@ func (g *group) tickLeader(now time.Duration) {
 	g.core.SetSpare(consensus.None)
 	switch {
 	case g.core.HandingOver():
-		if now > g.handOverAt+handOverTime {
+		if now > g.handOverAt+handOverTime+g.slack() {
 			g.core.HandOver(consensus.None)
 		}
 	case !g.core.Ready():
@@ -153,16 +154,24 @@ func (g *group) tickLeader(now time.Duration) {
 		if now < g.stallsAt() {
 			g.core.SetSpare(g.pickSpare(now))
 		}
-	case g.handOverAt > 0 && now < g.handOverAt+successorWait:
+	case g.handOverAt > 0 && now < g.handOverAt+successorWait+g.slack():
 	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
 	default:
 		g.core.Confirm(now - successorAge/2)
-		if to := g.core.Successor(now - successorAge); to != consensus.None {
+		if to := g.core.Successor(now - successorAge - g.slack()); to != consensus.None {
 			g.handOverAt = now
 			g.core.HandOver(to)
 			g.set.counts.handOvers.Add(1)
 		}
 	}
+}
+
+// slack extends the times of a hand-over if this node is slow, since its link may be the cause.
+func (g *group) slack() time.Duration {
+	if g.Config.Avoided(g.Node) && !g.Config.Draining() {
+		return slowTrip
+	}
+	return 0
 }
 
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
