@@ -2,6 +2,7 @@ package backupclient
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -36,10 +38,11 @@ func (c *Client) readWhole(ctx context.Context, w *backup.Writer, m *backup.Mani
 	for _, s := range m.Services {
 		f.req.Services = append(f.req.Services, s.Name)
 	}
-	if _, err := f.round(ctx, true); err != nil {
+	f.req.After.Series = rand.Text()
+	defer f.end(ctx)
+	if _, err := f.round(ctx, true); err != nil { // a cut, so that no transaction of a bucket that was exact is left
 		return err
 	}
-	defer f.end(ctx)
 	for pass := 1; ; pass++ {
 		clear(f.lost)
 		if err := f.during(ctx, func(ctx context.Context) error { return c.readParts(ctx, w, m, all) }); err != nil {
@@ -69,9 +72,10 @@ func (f *follower) during(ctx context.Context, read func(context.Context) error)
 	group.Go(func() error {
 		for pause := roundEvery; system.Sleep(reading, pause); {
 			r, err := f.round(running, false)
-			if pause = roundEvery; err != nil {
+			switch pause = roundEvery; {
+			case errors.Is(err, &wire.Error{Code: wire.Conflict}): // after other errors, a later round has the changes
 				return err
-			} else if r.Bytes > largeRound {
+			case r.Bytes > largeRound:
 				pause = time.Millisecond
 			}
 		}

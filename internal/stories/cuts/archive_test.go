@@ -318,3 +318,23 @@ func TestCutWaitsLittle(t *testing.T) {
 		m.wantWhole()
 	})
 }
+
+// The archive goes on in a ring of another size, with what was written just before.
+func TestRoundsAcrossResize(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	testcluster.Simulate(t, 3, bankConfig(3, nil), func(t *testing.T, c *testcluster.Cluster) {
+		c.Put("deleted", "v")
+		m := beginMirror(t, c)
+		c.Must(transfer(t.Context(), c.Node(0), 0, 1, 1))
+		_, err := c.Node(0).KV().Delete(t.Context(), testcluster.Bucket, []byte("deleted"), kv.Options{})
+		c.Must(err)
+		c.Resize(16)
+		c.Put("after", "v")
+		m.round()
+		m.want(testcluster.Bucket, testcluster.Key(1), "1")
+		m.want(testcluster.Bucket, "deleted", "")
+		m.want(testcluster.Bucket, "after", "v")
+		err = c.Node(0).Admin().(roundsNode).Base(t.Context(), codec.Service, 0, 8, io.Discard)
+		c.WantError(err, "resized from 8 to 16")
+	})
+}

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	maxFollowers = 4
+	maxBackups   = 8
 	followerIdle = time.Minute // without a round, after which a node drops a follower's tails
-	maxTailBytes = 256 << 20   // of one follower at a node, and at most 1/tailShare of the memory
+	maxTailBytes = 256 << 20   // for the archive at a node, and as much for all backups; each at most 1/tailShare of the memory
 	tailShare    = 16
 	pieceBytes   = 64 << 10
 )
@@ -53,7 +53,8 @@ type Part struct {
 	logs  Logs
 	hints Hints
 	hold  hold
-	limit int64 // on the bytes of one follower's tails
+
+	archiveRoom, backupRoom atomic.Int64 // bytes that tails may still take
 
 	followers atomic.Pointer[[]*follower] // replaced under mu
 
@@ -64,7 +65,9 @@ type Part struct {
 
 // New returns the part.
 func New(slots *slot.Table, logs Logs, hints Hints) *Part {
-	c := &Part{Env: slots.Env, slots: slots, logs: logs, hints: hints, hold: hold{slots: slots}, limit: min(maxTailBytes, memory.Allowed()/tailShare)}
+	c := &Part{Env: slots.Env, slots: slots, logs: logs, hints: hints, hold: hold{slots: slots}}
+	c.archiveRoom.Store(min(maxTailBytes, memory.Allowed()/tailShare))
+	c.backupRoom.Store(c.archiveRoom.Load())
 	c.followers.Store(new([]*follower))
 	return c
 }
@@ -102,12 +105,14 @@ type follower struct {
 	services []*service.Service // by names; nil where this node does not run one
 	first    []int              // by Service.Index: the number of its first slot, -1 if it is not followed
 	slots    []slotTails
-	room     atomic.Int64 // bytes
+	room     *atomic.Int64
+	heard    time.Time // its last round; under Part.mu
 	idle     *time.Timer
 
-	mu   sync.Mutex // held for one step of a session, without its waits
-	last *session   // the only one that may go on
-	seq  uint64
+	mu    sync.Mutex // held for one step of a session, without its waits
+	last  *session   // the only one that may go on
+	seq   uint64
+	ended bool
 }
 
 type slotTails struct {
@@ -205,29 +210,29 @@ func (f *follower) endTail(i int) {
 	}
 }
 
-// follow returns the follower that o describes, which it begins if need be.
-func (c *Part) follow(o *opening) (*follower, error) {
+// follow returns the follower that o describes, which it begins if need be. That ends the archive before, or the
+// backup that has been silent for the longest time if there are too many.
+func (c *Part) follow(o *opening) *follower {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if o.Archive != "" && !o.Stored.IsZero() {
+	archive, room, most := o.Archive != "", &c.backupRoom, maxBackups
+	if archive {
+		room, most = &c.archiveRoom, 1
+	}
+	if archive && !o.Stored.IsZero() {
 		c.archive, c.stored = o.Archive, o.Stored
 	}
-	var kept []*follower
-	for _, f := range *c.followers.Load() {
-		switch {
-		case f.id == o.ID && slices.Equal(f.names, o.Services):
-			return f, nil
-		case f.id == o.ID, f.archive && o.Archive != "": // a cluster has one archive
-			f.idle.Stop()
-		default:
-			kept = append(kept, f)
-		}
-	}
-	if len(kept) >= maxFollowers && o.Archive == "" {
-		return nil, wire.Errorf(wire.Overload, "%d backups are under way, or were broken off in the last minute: try again later", len(kept))
+	others := slices.DeleteFunc(slices.Clone(*c.followers.Load()), func(f *follower) bool { return f.archive != archive })
+	if i := slices.IndexFunc(others, func(f *follower) bool { return f.id == o.ID }); i >= 0 && slices.Equal(others[i].names, o.Services) {
+		others[i].heard = time.Now()
+		return others[i]
+	} else if i >= 0 {
+		c.drop(others[i])
+	} else if len(others) == most {
+		c.drop(slices.MinFunc(others, func(a, b *follower) int { return a.heard.Compare(b.heard) }))
 	}
 	f := &follower{
-		id: o.ID, archive: o.Archive != "", names: o.Services,
+		id: o.ID, archive: archive, names: o.Services, room: room, heard: time.Now(),
 		first: slices.Repeat([]int{-1}, len(c.Services)), slots: make([]slotTails, len(o.Services)*o.Partitions),
 	}
 	for i, name := range o.Services {
@@ -236,22 +241,33 @@ func (c *Part) follow(o *opening) (*follower, error) {
 			f.first[svc.Index] = i * o.Partitions
 		}
 	}
-	f.room.Store(c.limit)
 	f.idle = time.AfterFunc(followerIdle, func() { c.unfollow(func(g *follower) bool { return g == f }) })
-	c.followers.Store(new(append(kept, f)))
-	return f, nil
+	c.followers.Store(new(append(slices.Clone(*c.followers.Load()), f)))
+	return f
+}
+
+// drop ends a follower, and frees its tails. mu is held.
+func (c *Part) drop(f *follower) {
+	c.followers.Store(new(slices.DeleteFunc(slices.Clone(*c.followers.Load()), func(g *follower) bool { return g == f })))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.idle.Stop()
+	f.last, f.ended = nil, true
+	for i := range f.slots {
+		f.endTail(i)
+		f.slots[i].hints.reset(f, true)
+	}
 }
 
 // unfollow drops the followers that match.
 func (c *Part) unfollow(match func(*follower) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.followers.Store(new(slices.DeleteFunc(slices.Clone(*c.followers.Load()), func(f *follower) bool {
+	for _, f := range *c.followers.Load() {
 		if match(f) {
-			f.idle.Stop()
+			c.drop(f)
 		}
-		return match(f)
-	})))
+	}
 }
 
 // Close drops all followers.

@@ -2,7 +2,6 @@ package cut
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"time"
 
@@ -76,8 +75,8 @@ func (r *round) step(a ask) error {
 				continue
 			}
 			r.Log.Debug("member left out of a round", "peer", x.node, "err", x.err)
-			if e, ok := errors.AsType[*wire.Error](x.err); ok && (e.Code == wire.Overload || e.Code == wire.Conflict) && x.node == r.Node {
-				failed = e
+			if x.node == r.Node {
+				failed = x.err
 			}
 		case <-patience.C:
 			late = true

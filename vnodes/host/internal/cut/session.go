@@ -41,7 +41,7 @@ type piece struct {
 	items []byte
 }
 
-var errSuperseded = wire.Errorf(wire.Conflict, "a later round of the same backup or archive has begun")
+var errSuperseded = wire.Errorf(wire.Unavailable, "a later round has taken this one's place")
 
 // open begins a session. It settles the follower's last one first.
 func (c *Part) open(o *opening) (*session, error) {
@@ -51,14 +51,13 @@ func (c *Part) open(o *opening) (*session, error) {
 	if err := c.Clock.Pass(o.Settled); err != nil {
 		return nil, err
 	}
-	f, err := c.follow(o)
-	if err != nil {
-		return nil, err
-	}
+	f := c.follow(o)
 	s := &session{Part: c, f: f, token: o.Token, opened: time.Now(), q: o.Partitions, views: make([]slotView, len(f.slots))}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch last := f.last; {
+	case f.ended:
+		return nil, errSuperseded
 	case last == nil:
 	case last.token == o.After:
 		last.stored()
@@ -236,7 +235,7 @@ func (s *session) take(a *ask) (pieces []piece, written []*slot.Vnode, err error
 		if w.sent = len(wanted) > 0 && wanted[0] == i && w.tail != nil; w.sent {
 			own, whole := w.tail.taken()
 			if !whole {
-				return nil, nil, wire.Errorf(wire.Overload, "more was written since the last round than a node keeps, %d MiB", s.limit>>20)
+				return nil, nil, wire.Errorf(wire.Overload, "more was written since the last round than a node keeps")
 			}
 			if wanted, all = wanted[1:], append(all, own...); len(own) > 0 {
 				written = append(written, w.tail.v)

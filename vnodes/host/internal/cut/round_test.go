@@ -1,0 +1,194 @@
+package cut_test
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/cut"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// logs are those of slots that have applied everything, up to a time.
+type logs struct{ applied atomic.Uint64 }
+
+func (l *logs) Progress(*slot.Vnode) slot.LogProgress {
+	return slot.LogProgress{Unapplied: math.MaxUint64, Time: l.applied.Load()}
+}
+
+func (*logs) Hurry(*slot.Vnode, bool) {}
+
+// reader follows a lone node.
+type reader struct {
+	*cut.Part
+	t      *testing.T
+	node   *hosttest.Node
+	logs   logs
+	req    cut.Request
+	reread []ring.Partition
+}
+
+func withReader(t *testing.T, archive string, story func(*reader)) {
+	sim.Bubble(t, func(t *testing.T) {
+		r := &reader{t: t, req: cut.Request{Follower: cut.Follower{ID: "f", Archive: archive, Services: []string{"kv"}}, Cut: true}}
+		_, r.node = hosttest.OneNode(t, 1, func(ring.Partition) vnodes.Vnode { return hosttest.Plain{} })
+		slots, hints, _ := r.node.Host.Load().Parts()
+		r.Part = cut.New(slots, &r.logs, hints)
+		defer r.Close()
+		slots.Appending = r.Note
+		r.req.Reread = func(_ string, p ring.Partition, _ func(*wire.Item) error) error {
+			r.reread = append(r.reread, p)
+			return nil
+		}
+		r.want(true, "")
+		r.reread = nil
+		story(r)
+	})
+}
+
+// write stores a record in a partition, stamped that long ago.
+func (r *reader) write(p ring.Partition, key, value string, age time.Duration) {
+	r.t.Helper()
+	w := hosttest.Write(key, value, clock.Time(time.Now().Add(-age)))
+	if err := hosttest.VnodeOf(r.node.Host.Load(), p).MergeFrom(slot.FromReplica, []storage.Write{w}); err != nil {
+		r.t.Fatal(err)
+	}
+	time.Sleep(time.Millisecond)
+}
+
+// want checks the records of the next round, and stores it or not.
+func (r *reader) want(store bool, want string) {
+	r.t.Helper()
+	var got []string
+	r.req.Emit = func(_ string, _ ring.Partition, it *wire.Item) error {
+		got = append(got, string(it.Key)+"="+string(it.Value))
+		return nil
+	}
+	res, err := r.Round(r.t.Context(), &r.req)
+	if err != nil || strings.Join(got, " ") != want {
+		r.t.Fatalf("the round has %q, %v; want %q", got, err, want)
+	}
+	if store {
+		r.req.After, r.req.Seq = res.Token, r.req.Seq+1
+	}
+}
+
+func (r *reader) wantReread(want ...ring.Partition) {
+	r.t.Helper()
+	if !slices.Equal(r.reread, want) {
+		r.t.Fatalf("the partitions %v were read again, want %v", r.reread, want)
+	}
+	r.reread = nil
+}
+
+func TestTailIsKeptUntilStored(t *testing.T) {
+	withReader(t, "archive", func(r *reader) {
+		room := r.Room()
+		r.write(1, "b", "1", 0)
+		r.write(1, "b", "2", 0)
+		r.want(false, "b=2")
+		r.write(1, "a", "3", 0)
+		r.want(true, "a=3 b=2")
+		r.want(true, "")
+		r.wantReread()
+		if r.Room() != room {
+			t.Errorf("empty tails take %d bytes", room-r.Room())
+		}
+	})
+}
+
+func TestLostTailsAreReread(t *testing.T) {
+	everyPartition := func(r *reader) (all []ring.Partition) {
+		for p := range ring.Partition(r.node.World.Ring().Q()) {
+			all = append(all, p)
+		}
+		return all
+	}
+	hosttest.Subtest(t, "no room", func(t *testing.T) {
+		withReader(t, "archive", func(r *reader) {
+			r.SetRoom(1000)
+			r.write(1, "short", "v", 0)
+			r.write(2, "long", strings.Repeat("v", 2000), 0)
+			r.want(true, "short=v")
+			r.wantReread(2)
+			r.write(2, "later", "v", 0)
+			r.want(true, "later=v")
+			r.wantReread()
+		})
+	})
+	hosttest.Subtest(t, "follower away", func(t *testing.T) {
+		withReader(t, "archive", func(r *reader) {
+			room := r.Room()
+			r.write(1, "k", "v", 0)
+			if time.Sleep(2 * time.Minute); r.Room() != room {
+				t.Error("the tails are kept")
+			}
+			r.want(true, "")
+			r.wantReread(everyPartition(r)...)
+		})
+	})
+	hosttest.Subtest(t, "follower set back", func(t *testing.T) {
+		withReader(t, "archive", func(r *reader) {
+			old := r.req.Follower
+			r.write(1, "k", "v", 0)
+			r.want(true, "k=v")
+			r.want(true, "")
+			r.req.Follower = old
+			r.want(true, "")
+			r.wantReread(everyPartition(r)...)
+		})
+	})
+	// A long reading empties the tails as it goes. If that round is not stored, their writes are lost.
+	for _, stored := range []bool{true, false} {
+		hosttest.Subtest(t, map[bool]string{true: "flushed", false: "flushed in vain"}[stored], func(t *testing.T) {
+			withReader(t, "archive", func(r *reader) {
+				r.SetRoom(1000)
+				r.write(2, "long", strings.Repeat("v", 2000), 0)
+				quick := r.req.Reread
+				r.req.Reread = func(_ string, _ ring.Partition, emit func(*wire.Item) error) (err error) {
+					for range 3 { // more than there is room for
+						r.write(1, "k", strings.Repeat("v", 600), 0)
+						time.Sleep(time.Second)
+						err = errors.Join(err, emit(&wire.Item{Key: []byte("old")}))
+					}
+					return err
+				}
+				r.want(stored, strings.TrimSpace(strings.Repeat("old= k="+strings.Repeat("v", 600)+" ", 3)))
+				r.req.Reread = quick
+				if r.want(true, ""); stored {
+					r.wantReread()
+				} else {
+					r.wantReread(everyPartition(r)...)
+				}
+			})
+		})
+	}
+}
+
+// A backup's parts have no tombstones, so a record that a replica applies late could revive a deleted key.
+func TestBackupGetsNoLateRecord(t *testing.T) {
+	for _, archive := range []string{"", "archive"} {
+		hosttest.Subtest(t, cmp.Or(archive, "backup"), func(t *testing.T) {
+			withReader(t, archive, func(r *reader) {
+				r.logs.applied.Store(clock.Time(time.Now()))
+				r.want(true, "")
+				time.Sleep(time.Second)
+				r.write(1, "late", "v", time.Minute)
+				r.write(1, "new", "v", 0)
+				r.want(true, map[string]string{"": "new=v", "archive": "late=v new=v"}[archive])
+			})
+		})
+	}
+}
