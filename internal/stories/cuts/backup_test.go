@@ -23,9 +23,7 @@ func wantRestoresBalanced(t *testing.T, c *testcluster.Cluster, dirs ...string) 
 	for i, dir := range dirs {
 		n := c.Join(testcluster.Alone, func(s *testcluster.Spec) { s.Partitions = 8 << (i % 2) })
 		c.Settle()
-		release := holdAll(c) // no message is delivered before all are restored
 		c.Must(c.TryRestore(n, dir))
-		release()
 		wantBalanced(t, filepath.Base(dir), n)
 		c.Forget(n)
 	}

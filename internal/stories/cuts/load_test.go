@@ -36,7 +36,6 @@ func TestCutsUnderContention(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			begun := time.Now()
 			r := m.round()
-			t.Log(time.Since(begun), r.Records)
 			if m.wantWhole(); r.Records == 0 || time.Since(begun) > time.Second {
 				t.Errorf("a round of %d records took %v", r.Records, time.Since(begun))
 			}

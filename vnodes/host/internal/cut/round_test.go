@@ -116,7 +116,7 @@ func TestLostTailsAreReread(t *testing.T) {
 		}
 		return all
 	}
-	hosttest.Subtest(t, "no room", func(t *testing.T) {
+	t.Run("no room", func(t *testing.T) {
 		withReader(t, "archive", func(r *reader) {
 			r.SetRoom(1000)
 			r.write(1, "short", "v", 0)
@@ -128,7 +128,7 @@ func TestLostTailsAreReread(t *testing.T) {
 			r.wantReread()
 		})
 	})
-	hosttest.Subtest(t, "follower away", func(t *testing.T) {
+	t.Run("follower away", func(t *testing.T) {
 		withReader(t, "archive", func(r *reader) {
 			room := r.Room()
 			r.write(1, "k", "v", 0)
@@ -139,7 +139,7 @@ func TestLostTailsAreReread(t *testing.T) {
 			r.wantReread(everyPartition(r)...)
 		})
 	})
-	hosttest.Subtest(t, "follower set back", func(t *testing.T) {
+	t.Run("follower set back", func(t *testing.T) {
 		withReader(t, "archive", func(r *reader) {
 			old := r.req.Follower
 			r.write(1, "k", "v", 0)
@@ -152,7 +152,7 @@ func TestLostTailsAreReread(t *testing.T) {
 	})
 	// A long reading empties the tails as it goes. If that round is not stored, their writes are lost.
 	for _, stored := range []bool{true, false} {
-		hosttest.Subtest(t, map[bool]string{true: "flushed", false: "flushed in vain"}[stored], func(t *testing.T) {
+		t.Run(map[bool]string{true: "flushed", false: "flushed in vain"}[stored], func(t *testing.T) {
 			withReader(t, "archive", func(r *reader) {
 				r.SetRoom(1000)
 				r.write(2, "long", strings.Repeat("v", 2000), 0)
@@ -180,7 +180,7 @@ func TestLostTailsAreReread(t *testing.T) {
 // A backup's parts have no tombstones, so a record that a replica applies late could revive a deleted key.
 func TestBackupGetsNoLateRecord(t *testing.T) {
 	for _, archive := range []string{"", "archive"} {
-		hosttest.Subtest(t, cmp.Or(archive, "backup"), func(t *testing.T) {
+		t.Run(cmp.Or(archive, "backup"), func(t *testing.T) {
 			withReader(t, archive, func(r *reader) {
 				r.logs.applied.Store(clock.Time(time.Now()))
 				r.want(true, "")
