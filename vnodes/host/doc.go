@@ -11,7 +11,7 @@
 // The work is done by packages under internal. Each imports only those of the rows below it:
 //
 //	exact, handoff, hints, repair,  the parts; none imports another
-//	deferred, split
+//	deferred, split, cut
 //	transfer                        streams and jobs that carry records between nodes
 //	slot                            the table of slots, and the vnodes with their workers
 //	hidden                          the toolkit's own records: timers, messages, tasks
