@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-crash soak-sim soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -118,6 +118,9 @@ bench-guard: ## fail if allocations exceed testdata/bench/baseline.json by 15 %;
 
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
 	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/internal/repair/ ./internal/stories/failures/
+
+soak-resize: ## a crash of a node, the leader and all at every step of a resize
+	RINGCORE_SOAK_RESIZE=1 $(GO) test -count=$(or $(COUNT),10) -timeout 30m ./internal/stories/resize/
 
 soak-changes: ## change modes, replica counts and members under load: plain, with a node down, with a full disk
 	RINGCORE_SOAK_CHANGES=1 $(GO) test -count=1 -timeout 30m -run '^TestChangesUnderLoad$$' -v ./internal/stories/members/

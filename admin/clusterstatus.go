@@ -34,6 +34,7 @@ type StatusView struct {
 	DataDir    string        `json:"data_dir,omitempty"` // its data directory, while there is no leader
 
 	Warnings []string `json:"warnings,omitempty"` // problems that do not affect health yet, such as expiring certificates
+	Outgrown string   `json:"outgrown,omitempty"` // advice, if the ring has too few partitions for its members
 
 	Failing []BucketTraffic `json:"failing,omitempty"` // buckets with many errors in the last minute; they do not affect the level
 
@@ -124,6 +125,7 @@ func (s *StatusView) Assess() {
 	if s.Standby != nil && s.Standby.Role == IsRestoring {
 		s.Causes = append(s.Causes, Cause{Kind: "restore", Severity: Unavailable, About: "a restore is unfinished"})
 	}
+	s.Causes = append(s.Causes, s.resizeCauses()...)
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()

@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -77,6 +78,9 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Cuts, s.Needed = c.cuts(nodes), c.needed(st, nodes)
 	if st.Settled() && len(st.Ring.Assignments[0].Replicas) == 2 {
 		s.Warnings = append(s.Warnings, pairWarning)
+	}
+	if s.Outgrown = outgrown(st); st.ResizeCancelled != "" {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("the last resize was cancelled: %s; ringcore cluster set partitions %d --commit dismisses this", st.ResizeCancelled, st.Ring.Q()))
 	}
 	s.Services = c.incompleteServices()
 	s.Failing = failingBuckets(nodes)

@@ -27,6 +27,7 @@ export function clusterHealth(app, s) {
     ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
     ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
     ...(s.warnings ?? []),
+    ...(s.outgrown ? [s.outgrown] : []),
   ]), advice(app, s));
 }
 
@@ -84,7 +85,8 @@ function step(app, clause) {
 
 /** progress shows the ring change under way, if any, with the node's own figures. */
 export function progress(app) {
-  const c = app.change;
+  const c = app.change, resize = app.source.data("status")?.transfers.resize;
+  if (resize) return resizing(resize);
   if (!c) return null;
   const left = c.eta_s && !c.waits_for ? `about ${seconds(c.eta_s)} left` : "time left unknown";
   return card("Ring change", app.page !== "transfers" && h("a", { href: link("transfers") }, "Transfers and limits"),
@@ -107,4 +109,12 @@ export function role({ standby: v }) {
     restoring: () => `The cluster serves ${v.services ? "nothing of " + v.services.join(", ") : "nothing"} until all records have arrived.`,
   }[v.role];
   return card(capital(v.role), v.url && h("code", null, v.url), text && h("p", null, text()), v.advice && notice("warn", capital(v.advice) + "."));
+}
+
+function resizing(r) {
+  return card("Resize", null,
+    h("p", { class: "progress" }, h("b", null, r.percent.toFixed(1) + " %"), h("span", null, `from ${r.from} to ${r.to} partitions`), h("span", null, r.phase)),
+    bar(r.percent / 100, "Progress of the resize", r.waits && "var(--warn)"),
+    r.waits && notice("warn", `The resize waits: ${r.waits.join("; ")}.`),
+    r.setback && notice("warn", `The last of ${count(r.tries)} tries to switch was given up: ${r.setback}.`));
 }

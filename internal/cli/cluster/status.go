@@ -119,6 +119,15 @@ func statusLines(s *admin.StatusView) []string {
 			}
 		}
 	}
+	if r := s.Transfers.Resize; r != nil {
+		add("resize     %s", r.About)
+		for _, w := range r.Waits {
+			add("           waits: %s", w)
+		}
+		if r.Tries > 0 {
+			add("           try %d; the last was given up: %s", r.Tries+1, r.Setback)
+		}
+	}
 	for _, w := range s.Waiting {
 		add("waiting    for %s: %s", cmp.Or(w.For, "a leader"), w.About)
 		for clause := range strings.SplitSeq(w.Help, "; ") {
@@ -157,6 +166,9 @@ func statusLines(s *admin.StatusView) []string {
 	}
 	for _, w := range s.Warnings {
 		add("warning    %s", w)
+	}
+	if s.Outgrown != "" {
+		add("advice     %s", s.Outgrown)
 	}
 	if len(s.Staged) > 0 {
 		add("staged     %s", strings.Join(s.Staged, "; "))

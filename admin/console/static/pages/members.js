@@ -62,6 +62,7 @@ function plan(app, s) {
     h("div", { class: "card-head" }, h("h2", null, `Plan: ${plural(p.changes.length, "change")} staged`), h("code", { class: "muted", title: "The plan's hash: commit is refused if it has changed" }, p.plan.slice(0, 12))),
     h("ul", { class: "changes" }, p.changes.map((c) => h("li", { key: c.about }, badge("info", "staged"), c.about))),
     p.warnings.map((w) => h("p", { key: w, class: "notice notice-warn" }, icon("warn"), w)),
+    p.resize && h("p", { class: "notice notice-warn" }, icon("warn"), resizeCost(p.resize)),
     h("h3", null, "Members, most affected first"), sides(app, p),
     h("h3", null, "Transfers"), planned(app, p),
     h("div", { class: "plan-foot" },
@@ -137,3 +138,8 @@ async function join(app, form) {
   if (ok) await get("/v1/cluster/plan").catch(() => null); // so that it is there when the page asks
 }
 
+
+function resizeCost(r) {
+  const most = Math.max(...r.members.map((m) => m.bytes ?? 0));
+  return `Each member copies its records, up to ${bytes(most)}. Then all requests wait for about ${(r.pause_ms / 1000).toFixed(1)} s.`;
+}

@@ -1,0 +1,2 @@
+// Package resize has the simulator's stories about a ring that gets more partitions.
+package resize
