@@ -115,6 +115,7 @@ func TestUpgradeFrom(t *testing.T) {
 		t.Skip("make upgrade builds another binary and runs this")
 	}
 	t.Run("new clusters", func(t *testing.T) { meetNewClusters(t, old) })
+	t.Run("backups", func(t *testing.T) { restoreOlderBackups(t, old) })
 	nodes := mixedNodes(t, 3, old)
 	older := capabilitiesOf(t, nodes[0])
 	hold, exact := holdAt(t, older), older[metadata.ExactCapability].Common // where there are exact buckets, they are the default

@@ -180,7 +180,7 @@ func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
 			best, low = h, h.Number+1
 		}
 	}
-	if best != nil && best.Number < last && best.Fixed.Before(t) {
+	if best != nil && best.Number < last && t.Sub(best.Fixed) >= time.Millisecond { // times are printed rounded up
 		if _, err := a.Head(ctx, best.Number+1); err != nil {
 			return nil, &BrokenError{Last: best, Err: err}
 		}

@@ -63,7 +63,7 @@ func (c *Client) EndRestore(ctx context.Context, backupID string) error {
 }
 
 func (c *Client) markRestore(ctx context.Context, path string, req admin.RestoreRequest) error {
-	if _, err := c.changeStandby(ctx, path, req); !hasCode(err, wire.NotFound) {
+	if _, err := c.changeStandby(ctx, path, req); !hasCode(err, wire.NotFound, wire.NotSupported) {
 		return err
 	}
 	return nil

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/cli/base"
@@ -74,18 +74,21 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Fold
 	client := f.client(api, new(base.Progress))
 	archiver := archive.Archiver{
 		Folder: folder, Source: client.Source(), Every: f.follow.every, Keep: f.follow.keep, BaseEvery: f.follow.baseEvery,
-		Logger: slog.New(slog.NewTextHandler(a.Err, nil)), Fatal: misconfigured,
-	}
-	if a.JSON() {
-		archiver.Logger = slog.New(slog.NewJSONHandler(a.Err, nil))
+		Logger: a.logger(), Fatal: misconfigured,
 	}
 	if f.users {
 		archiver.Users = client.Users
 	}
-	if err := archiver.Run(ctx); ctx.Err() == nil {
+	switch err := archiver.Run(ctx); {
+	case ctx.Err() != nil:
+		return nil
+	case errors.Is(err, &wire.Error{Code: wire.Conflict}):
+		return base.Failf(base.ExitRefused, "to move to another URL, stop the archiver, and end the old archive with ringcore backup URL --end", "%w", err)
+	case base.IsProblem(err, wire.NotFound):
+		return base.Failf(base.ExitRefused, "upgrade all nodes, or leave out --follow", "the node is of a version that knows no archives: %w", err)
+	default:
 		return storeFailed(err)
 	}
-	return nil
 }
 
 // endArchive is backup --end.
@@ -100,10 +103,12 @@ func (a *app) endArchive(ctx context.Context, api *base.APIClient, folder store.
 	return a.Done("the cluster no longer keeps changes for "+ar.String(), map[string]string{"ended": ar.ID})
 }
 
-// misconfigured reports whether err is one that waiting does not mend, or that hides a wrong URL.
+// misconfigured reports whether err is one that waiting does not mend, or that may come of a wrong URL.
 func misconfigured(err error) bool {
-	if f, ok := errors.AsType[*base.Failure](err); ok {
-		return f.Code == base.ExitRefused || f.Code == base.ExitUsage
+	for _, code := range []wire.Code{wire.Conflict, wire.NotSupported, wire.NotFound, wire.BadRequest, wire.Unauthenticated, wire.Forbidden} {
+		if errors.Is(err, &wire.Error{Code: code}) {
+			return true
+		}
 	}
 	return store.Failed(err) && !errors.Is(err, fs.ErrExist)
 }

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 	"time"
@@ -101,4 +102,38 @@ func nextFolder(ctx context.Context, folder store.Folder, after string) (string,
 		}
 	}
 	return "", nil
+}
+
+// Moment is a row of restore --list --at: a segment of an archive.
+type Moment struct {
+	Segment uint64    `json:"segment"`
+	Time    time.Time `json:"time"`
+	Records int64     `json:"records"` // written or deleted since the segment before
+	Bytes   int64     `json:"bytes"`
+	Chosen  bool      `json:"chosen,omitempty"` // a restore with this --at ends here
+}
+
+// momentsAround is how many segments restore --list --at shows on each side.
+const momentsAround = 10
+
+// listAround shows the segments around at, among which a mass deletion stands out.
+func (a *app) listAround(ctx context.Context, ar *archive.Archive, at time.Time) error {
+	plan, err := ar.Plan(ctx, at)
+	if err != nil {
+		return err
+	}
+	var all []Moment
+	var rows base.Rows
+	chosen := plan.To.Number
+	for n := max(chosen, plan.From.Number+momentsAround) - momentsAround; n <= chosen+momentsAround; n++ {
+		h, err := ar.Head(ctx, n)
+		if errors.Is(err, fs.ErrNotExist) && n > chosen {
+			break
+		} else if err != nil {
+			return err
+		}
+		all = append(all, Moment{Segment: n, Time: h.Fixed, Records: h.Records, Bytes: h.Bytes, Chosen: n == chosen})
+		rows.Add(fmt.Sprint(n), momentText(h.Fixed), h.Records, base.Size(h.Bytes), base.Mark(n == chosen))
+	}
+	return a.Table(all, "SEGMENT TIME CHANGES BYTES CHOSEN", rows)
 }

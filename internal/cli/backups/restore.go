@@ -3,8 +3,10 @@ package backups
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,6 +17,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -29,20 +33,32 @@ func (a *app) restoreCommand() *cobra.Command {
 		Use:   "restore URL",
 		Short: "Restore a backup, or a moment of an archive, into the running cluster",
 		Long: `Restore records and bucket properties into the running cluster, which may have other numbers of nodes,
-replicas and partitions. Everything is
+replicas and partitions. From an archive, the newest state is restored, or that of --at. Everything is
 verified first, and refused if it is damaged or incomplete. The cluster serves no requests until all is
 there. One that already holds records requires --merge.
 
 ` + urlHelp,
 		Example: `  ringcore restore /backups/tuesday --verify
   ringcore restore /backups/tuesday
-  ringcore restore s3://backups/shop --list`,
+  ringcore restore s3://backups/shop --list
+  ringcore restore s3://backups/shop --at 2026-03-01T14:05:09Z`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			return storeFailed(a.restoreFrom(cmd.Context(), args[0], f))
+			var at time.Time
+			if cmd.Flags().Changed("at") {
+				at, err = parseMoment(f.at, time.Now())
+			}
+			if err == nil && f.list {
+				err = refuseFlags(cmd, "does not go with --list", "verify", "merge", "users")
+			}
+			if err != nil {
+				return err
+			}
+			return storeFailed(a.restoreFrom(cmd.Context(), args[0], at, f))
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&f.list, "list", false, "only list what can be restored; needs no cluster")
+	cmd.Flags().StringVar(&f.at, "at", "", `the moment of an archive: 2026-03-01T14:05:09Z, 14:05:09 of today, or "10m ago"; nothing written later is restored`)
+	cmd.Flags().BoolVar(&f.list, "list", false, "only list what can be restored, or with --at the segments around that moment; needs no cluster")
 	cmd.Flags().BoolVar(&f.verify, "verify", false, "only verify the backup and its bases, or the archive; needs no cluster")
 	cmd.Flags().BoolVar(&f.merge, "merge", false, "allow a non-empty cluster: restored records replace existing ones or become their siblings")
 	cmd.Flags().BoolVar(&f.users, "users", false, "also add the users that the cluster does not know; their tokens then work")
@@ -50,18 +66,26 @@ there. One that already holds records requires --merge.
 }
 
 // restoreFrom does what the flags ask with the backup or archive at url.
-func (a *app) restoreFrom(ctx context.Context, url string, f *backupFlags) error {
+func (a *app) restoreFrom(ctx context.Context, url string, at time.Time, f *backupFlags) error {
 	folder, err := f.where.open(ctx, url)
 	if err != nil {
 		return err
 	}
-	if f.list {
+	if f.list && at.IsZero() {
 		return a.list(ctx, folder)
+	}
+	if ar, err := archive.Open(ctx, folder); err == nil {
+		return a.fromArchive(ctx, ar, at, f)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	chain, err := backup.OpenFolder(ctx, folder)
 	switch {
 	case err != nil:
 		return err
+	case !at.IsZero():
+		return base.Usagef("leave out --at; only an archive, which backup --follow keeps, has many moments",
+			"%s is a backup of one moment, %s", folder, base.LocalTime(chain.Newest().Begun))
 	case f.verify:
 		return a.verifyBackup(ctx, chain)
 	}
@@ -150,30 +174,49 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	if err := checkRecords(ctx, chain, services, &view); err != nil {
 		return err
 	}
+	control, id := f.client(api, new(base.Progress)), chain.Newest().ID
 	if !f.merge {
-		if err := checkEmpty(ctx, api, &view, services); err != nil {
+		if err := beginRestore(ctx, api, control, &view, id, services); err != nil {
 			return err
 		}
 	}
 	if slices.Contains(services, codec.Service) { // buckets are of the key/value service
-		if err := f.client(api, new(base.Progress)).RestoreBuckets(ctx, chain.Newest().Buckets, &view, a.Note); err != nil {
+		if err := control.RestoreBuckets(ctx, chain.Newest().Buckets, &view, a.Note); err != nil {
 			return err
 		}
 	}
 	p := a.NewProgress("restore", len(services)*chain.Newest().Partitions)
 	err = f.client(api, p).RestorePartitions(ctx, chain, services)
 	p.End()
+	if err == nil {
+		err = control.EndRestore(ctx, id)
+	}
 	if err != nil {
-		return unfinished("the backup was not restored whole", err, "run it again with --merge when ringcore cluster status is healthy: what is there already is stored once more")
+		return unfinished("the backup was not restored whole", err, "run it again with --merge when all nodes are up: what is there already is stored once more")
 	}
 	if f.users {
-		if err := f.client(api, p).RestoreUsers(ctx, chain.Newest().Users, a.Note); err != nil {
+		if err := control.RestoreUsers(ctx, chain.Newest().Users, a.Note); err != nil {
 			return err
 		}
 	}
+	a.noteTorn(chain.Newest())
 	done := doneOf(chain.Newest())
 	done.note(p)
 	return a.Done("restored "+done.String(), done)
+}
+
+// beginRestore closes the services of a cluster that is empty, or has a part of this same backup.
+func beginRestore(ctx context.Context, api *base.APIClient, control *backupclient.Client, view *admin.BackupView, id string, services []string) error {
+	state, err := control.Standby(ctx)
+	if err != nil && !base.IsProblem(err, wire.NotFound) && !base.IsProblem(err, wire.NotSupported) { // an older node has no roles
+		return err
+	}
+	if err != nil || state.Role == admin.IsPrimary { // in other roles, the cluster decides
+		if err := checkEmpty(ctx, api, view, services); err != nil {
+			return err
+		}
+	}
+	return control.BeginRestore(ctx, id, services)
 }
 
 // restored are the services that are to be restored, if the cluster can take them.
@@ -235,7 +278,9 @@ func refuseRecords(service string, records *wire.BlockReader) error {
 	}
 }
 
-func doneOf(s *backup.Set) Done { return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole} }
+func doneOf(s *backup.Set) Done {
+	return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole}
+}
 
 // checkRecords refuses a backup that has a record which the cluster would refuse, before any is written.
 func checkRecords(ctx context.Context, chain backup.Chain, services []string, view *admin.BackupView) error {

@@ -93,7 +93,9 @@ func (a *app) standbyStatus() *cobra.Command {
 		"Show whether the cluster is a primary or a standby, how far its archive or its import is behind, and what to do next.",
 		"/v1/standby", func(v admin.StandbyView) error {
 			var text strings.Builder
-			line := func(label, format string, args ...any) { fmt.Fprintf(&text, "%-10s %s\n", label, fmt.Sprintf(format, args...)) }
+			line := func(label, format string, args ...any) {
+				fmt.Fprintf(&text, "%-10s %s\n", label, fmt.Sprintf(format, args...))
+			}
 			line("role", "%s", v.Summary())
 			if v.Archive != nil {
 				line("archive", "%s, with all writes before %s", v.Archive.ID, base.LocalTime(v.Archive.Stored))

@@ -1,0 +1,166 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/backupclient"
+	"github.com/ringcore/ringcore/internal/cli/base"
+)
+
+// fromArchive is restore, for a URL that holds an archive. The zero time stands for its newest state.
+func (a *app) fromArchive(ctx context.Context, ar *archive.Archive, at time.Time, f *backupFlags) (err error) {
+	switch {
+	case f.list:
+		err = a.listAround(ctx, ar, at)
+	case f.verify:
+		err = a.verifyArchive(ctx, ar, at)
+	default:
+		err = a.restoreArchive(ctx, ar, at, f)
+	}
+	if _, explained := errors.AsType[*base.Failure](err); explained {
+		return err
+	}
+	line := f.where.restoreLine(ar.String())
+	if broken, ok := errors.AsType[*archive.BrokenError](err); ok && errors.Is(err, archive.ErrDamaged) {
+		return base.Failf(base.ExitFailed, "nothing was restored; put the file back from a copy, or go back to the moment before it: "+
+			line+" --at "+momentText(broken.Last.Fixed), "%w", err)
+	}
+	if errors.Is(err, archive.ErrNoBase) {
+		return base.Failf(base.ExitFailed, "see what can be restored: "+line+" --list", "%w", err)
+	}
+	return err
+}
+
+// verifyPlan reads all files of a plan.
+func (a *app) verifyPlan(ctx context.Context, ar *archive.Archive, plan *archive.Plan) (Done, error) {
+	p := a.NewProgress("verify", plan.Steps())
+	defer p.End()
+	err := ar.Verify(ctx, plan, countIn(p))
+	done := doneOfPlan(ar, plan)
+	done.note(p)
+	return done, err
+}
+
+func doneOfPlan(ar *archive.Archive, plan *archive.Plan) Done {
+	return Done{Dir: ar.String(), ID: ar.ID, Begun: plan.To.Begun, Segment: plan.To.Number, Whole: true}
+}
+
+// verifyArchive is restore --verify: of the state at a moment, or of all that can be restored.
+func (a *app) verifyArchive(ctx context.Context, ar *archive.Archive, at time.Time) (err error) {
+	var ends []*archive.Head
+	if at.IsZero() {
+		if ends, err = ar.Spans(ctx); err != nil {
+			return err
+		}
+	}
+	if len(ends) == 0 {
+		plan, err := ar.Plan(ctx, at)
+		if err != nil {
+			return err
+		}
+		ends = append(ends, plan.To)
+	}
+	var all []Done
+	var rows base.Rows
+	for _, end := range ends {
+		plan, err := ar.PlanOf(ctx, end)
+		if err != nil {
+			return err
+		}
+		done, err := a.verifyPlan(ctx, ar, plan)
+		if err != nil {
+			return err
+		}
+		all = append(all, done)
+		rows.Add(base.LocalTime(nextSecond(plan.Base.Time)), base.LocalTime(nextSecond(end.Fixed)), plan.Steps(), done.Records, base.Size(done.Bytes))
+	}
+	if err := a.Table(all, "FROM TO FILES RECORDS BYTES", rows); err != nil || a.JSON() {
+		return err
+	}
+	_, err = fmt.Fprintln(a.Out, "whole and undamaged")
+	return err
+}
+
+// restoreArchive puts the state at a moment into the cluster.
+func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.Time, f *backupFlags) error {
+	api, err := a.API()
+	if err != nil {
+		return err
+	}
+	defer api.KeepConnections(f.parallel)()
+	var view admin.BackupView
+	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil { // before the long verification
+		return err
+	}
+	plan, err := ar.Plan(ctx, at)
+	if err != nil {
+		return err
+	}
+	users, err := ar.Users(ctx, plan.To)
+	if err != nil {
+		return err
+	}
+	if err := f.checkUsers(users); err != nil {
+		return err
+	}
+	if gap := at.Sub(plan.To.Fixed); !at.IsZero() && gap > 2*archive.Heartbeat {
+		a.Note("note: nothing was archived in the %s before that time", gap.Round(time.Second))
+	}
+	if _, err := a.verifyPlan(ctx, ar, plan); err != nil {
+		return err
+	}
+	state, err := f.client(api, new(base.Progress)).Standby(ctx)
+	if err != nil {
+		return err
+	}
+	if f.merge || f.services != nil || state.Role == admin.IsRestoring && state.Source != ar.ID {
+		return a.restoreInPlace(ctx, api, ar, plan, users, f)
+	}
+	p := a.NewProgress("restore", plan.Steps())
+	client := f.client(api, p)
+	err = client.RestoreArchive(ctx, ar, plan)
+	p.End()
+	if errors.Is(err, backupclient.ErrNotNew) {
+		if err := checkEmpty(ctx, api, &view, namesOf(view.Services)); err != nil { // before the long merge
+			return err
+		}
+		return a.restoreInPlace(ctx, api, ar, plan, users, f)
+	}
+	if err != nil {
+		again := f.where.restoreLine(ar.String()) + " --at " + momentText(plan.To.Fixed)
+		return unfinished("the archive was not restored whole", err, "when the cluster is healthy, run "+again)
+	}
+	if f.users {
+		if err := client.RestoreUsers(ctx, users, a.Note); err != nil {
+			return err
+		}
+	}
+	done := doneOfPlan(ar, plan)
+	done.note(p)
+	return a.Done("restored the state of "+momentText(plan.To.Fixed)+": "+done.String(), done)
+}
+
+// restoreInPlace restores a plan as a backup, whose records get new stamps. Only so do they win over the newer records
+// and tombstones of a cluster that has been used.
+func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archive.Archive, plan *archive.Plan, users json.RawMessage, f *backupFlags) error {
+	dir, err := os.MkdirTemp("", "ringcore-restore-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }() // the system clears its temporary directory too
+	a.Note("merging the state of %s in %s", momentText(plan.To.Fixed), dir)
+	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, dir)
+	if err != nil {
+		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records in the directory that TMPDIR names")
+	}
+	set := chain.Newest()
+	set.Dir, set.Users, set.Whole = ar.String(), users, true
+	return a.restore(ctx, chain, f)
+}
