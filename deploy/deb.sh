@@ -40,7 +40,7 @@ gzip -n9 "$share"/man/man1/*
 "$ringcore" completion zsh >"$share/zsh/vendor-completions/_ringcore"
 "$ringcore" completion fish >"$share/fish/vendor_completions.d/ringcore.fish"
 install -m 644 LICENSE "$share/doc/ringcore/copyright"
-install -m 644 deploy/ringcore.service "$root/usr/lib/systemd/system"
+install -m 644 deploy/*.service "$root/usr/lib/systemd/system"
 install deploy/postinstall.sh "$root/DEBIAN/postinst"
 install deploy/preremove.sh "$root/DEBIAN/prerm"
 install deploy/postremove.sh "$root/DEBIAN/postrm"

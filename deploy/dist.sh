@@ -16,7 +16,7 @@ for platform in "${platforms[@]}"; do
 	name=ringcore_${version}_${platform/\//_}
 	mkdir -p "$work/$name"
 	VERSION=$version deploy/build.sh "$platform" "$work/$name/ringcore"
-	cp LICENSE deploy/ringcore.service "$work/$name"
+	cp LICENSE deploy/*.service "$work/$name"
 	cp deploy/archive.md "$work/$name/README.md"
 	"$tar" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -C "$work" -cf - "$name" | gzip -n >"$work/$name.tar.gz"
 	echo "$platform: dist/$name.tar.gz, $((SECONDS - began)) s" >&2

@@ -28,22 +28,24 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestService: systemd has nothing to say against the unit, and the unit leaves the settings to the file.
-func TestService(t *testing.T) {
+// TestServices: systemd has nothing to say against the units, and they leave the node's settings to its file.
+func TestServices(t *testing.T) {
 	verify := tool(t, "systemd-analyze")
-	text, err := os.ReadFile("../../deploy/ringcore.service")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(string(text), "--data-dir") {
-		t.Error("the unit's --data-dir counts before the file's data_dir")
-	}
-	unit := filepath.Join(t.TempDir(), "ringcore.service") // with a program that is there
-	if err := os.WriteFile(unit, []byte(strings.ReplaceAll(string(text), "/usr/bin/ringcore", "/bin/true")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.CommandContext(t.Context(), verify, "verify", "--man=no", unit).CombinedOutput(); err != nil || len(out) > 0 {
-		t.Errorf("%v: %s", err, out)
+	for _, name := range []string{"ringcore.service", "ringcore-archiver.service", "ringcore-follower.service"} {
+		text, err := os.ReadFile("../../deploy/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(text), "--data-dir") {
+			t.Error("the unit's --data-dir counts before the file's data_dir")
+		}
+		unit := filepath.Join(t.TempDir(), name) // with a program that is there
+		if err := os.WriteFile(unit, []byte(strings.ReplaceAll(string(text), "/usr/bin/ringcore", "/bin/true")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := exec.CommandContext(t.Context(), verify, "verify", "--man=no", unit).CombinedOutput(); err != nil || len(out) > 0 {
+			t.Errorf("%s: %v: %s", name, err, out)
+		}
 	}
 }
 
@@ -65,7 +67,7 @@ func TestCompose(t *testing.T) {
 // TestPackageStopsService: when the package is removed its service stops, and an upgrade leaves it running.
 func TestPackageStopsService(t *testing.T) {
 	for _, x := range []struct{ script, args, want string }{
-		{"preremove.sh", "remove", "disable --now ringcore.service\n"},
+		{"preremove.sh", "remove", "disable --now ringcore-archiver.service ringcore-follower.service ringcore.service\n"},
 		{"preremove.sh", "upgrade 2.0", ""},
 		{"postremove.sh", "remove", "daemon-reload\n"},
 	} {

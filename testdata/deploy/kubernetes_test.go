@@ -61,3 +61,30 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 }
+
+// TestKubernetesArchive: archiver and follower run once each, the network policy lets them in, the cluster's services
+// do not take them for nodes, and their volumes exist.
+func TestKubernetesArchive(t *testing.T) {
+	for _, name := range []string{"archiver", "follower"} {
+		text, err := os.ReadFile("../../deploy/kubernetes-" + name + ".yaml")
+		var d apps.Deployment
+		if err == nil {
+			err = yaml.UnmarshalStrict(text, &d)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		pod, labels := d.Spec.Template.Spec, d.Spec.Template.Labels
+		if *d.Spec.Replicas != 1 || d.Spec.Strategy.Type != apps.RecreateDeploymentStrategyType {
+			t.Errorf("two of the %s may run", name)
+		}
+		if labels["ringcore-client"] != "true" || labels["app.kubernetes.io/name"] == "ringcore" {
+			t.Errorf("the %s has the labels %v", name, labels)
+		}
+		for _, mount := range pod.Containers[0].VolumeMounts {
+			if !slices.ContainsFunc(pod.Volumes, func(v core.Volume) bool { return v.Name == mount.Name }) {
+				t.Errorf("the %s mounts %s, which is no volume", name, mount.Name)
+			}
+		}
+	}
+}
