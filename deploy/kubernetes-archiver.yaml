@@ -1,4 +1,5 @@
-# The archiver of the cluster in kubernetes.yaml. Apply it at each site: a standby's archiver waits for the promotion.
+# The archiver of the cluster in kubernetes.yaml. Apply it at each site, the primary's first: a standby's archiver waits
+# for the promotion.
 #   ringcore certs client --certs-dir certs --out archiver archiver --role admin
 #   kubectl create secret generic ringcore-archiver-tls --from-file=archiver
 #   age-keygen -o backup.key      once for both sites; keep a copy elsewhere

@@ -89,7 +89,7 @@ func TestFlushAllIsUndone(t *testing.T) {
 		other.ok(restore("--at", at)...)
 		other.wantBucket("default", want)
 		other.exits(base.ExitRefused, "--merge", restore("--at", at)...)
-		other.exits(base.ExitRefused, "belongs to another cluster", "backup", dir, "--follow", "--key-file", key)
+		other.exits(base.ExitFailed, "belongs to another cluster", "backup", dir, "--follow", "--key-file", key)
 
 		rc.ok(restore("--at", at)...)
 		rc.wantBucket("default", want)

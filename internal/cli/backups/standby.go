@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/system"
@@ -188,7 +189,7 @@ func (a *app) promote(ctx context.Context, api *base.APIClient, args []string, f
 	if err == nil {
 		view, err = follower.Promote(ctx, req)
 	}
-	if failure, ok := errors.AsType[*base.Failure](followFailed(err)); ok && failure.Code == base.ExitFailed {
+	if failure, ok := errors.AsType[*base.Failure](followFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {
 		failure.Hint += "; if the archive is beyond repair, pass --without-archive"
 		return view, failure
 	}

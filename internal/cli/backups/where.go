@@ -116,8 +116,8 @@ func storeAdvice(err error) (code int, hint string) {
 		return base.ExitFailed, "put the file back from a copy, or archive to a new URL; ringcore restore URL --list shows the earlier moments"
 	case errors.Is(err, archive.ErrNoArchive):
 		return base.ExitFailed, "pass the URL of an archive, or a new one to begin an archive with ringcore backup URL --follow"
-	case errors.Is(err, archive.ErrFenced):
-		return base.ExitRefused, "if a standby was promoted, stop this cluster's clients: its writes no longer count. Else archive this cluster to a new URL"
+	case errors.Is(err, archive.ErrFenced): // no refusal for good: the cluster may be about to become a standby
+		return base.ExitFailed, "if a standby was promoted, stop this cluster's clients: its writes no longer count. Else archive this cluster to a new URL"
 	case errors.Is(err, archive.ErrConflict):
 		return base.ExitRefused, "run one archiver for a cluster: the other one goes on"
 	}
