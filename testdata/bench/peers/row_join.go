@@ -73,12 +73,16 @@ func (b *bench) moves(ctx context.Context, prepare, stage func(*cluster) error) 
 		if err == nil {
 			err = stage(c)
 		}
+		var staged struct{ Plan string }
+		if err == nil {
+			err = ask(ctx, c.procs[0].field("http"), "/v1/cluster/plan", &staged)
+		}
 		if err != nil {
 			return err
 		}
 		note("the new node gets its slots")
 		moved, err := whileCold(ctx, c, l, func() error {
-			if err := c.commit(ctx); err != nil {
+			if err := post(ctx, c.procs[0], "/v1/cluster/commit", map[string]any{"plan": staged.Plan}); err != nil {
 				return err
 			}
 			return until(ctx, "the cluster is healthy", c.healthy)
@@ -150,15 +154,6 @@ func (b *bench) stageJoin(ctx context.Context, c *cluster, name string) error {
 		return err
 	}
 	return post(ctx, c.procs[len(c.procs)-1], "/v1/cluster/join", map[string]any{"seed": c.procs[0].field("addr")})
-}
-
-// commit commits the staged changes.
-func (c *cluster) commit(ctx context.Context) error {
-	var staged struct{ Plan string }
-	if err := ask(ctx, c.procs[0].field("http"), "/v1/cluster/plan", &staged); err != nil {
-		return err
-	}
-	return post(ctx, c.procs[0], "/v1/cluster/commit", map[string]any{"plan": staged.Plan})
 }
 
 // destroyLast kills the last node, and deletes its data.
