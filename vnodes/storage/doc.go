@@ -18,7 +18,8 @@
 //	disk*.go, recovery.go   Disk: opening, log replay, stores by name, free space
 //	diskstore*.go           one store: append, read, scan, digest; Mirrored, for the consensus log
 //	flusher.go, flush*.go   when a memtable is flushed, and how
-//	filler.go               bulk load of a handoff, bypassing log and memtable
+//	filler.go               bulk load of a slot's copy, bypassing log and memtable
+//	replace.go              one store takes the place of another
 //	damage.go               finding damage and rescuing records
 //
 // # Parts

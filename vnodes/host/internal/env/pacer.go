@@ -18,7 +18,7 @@ type Pacer struct {
 	Hints   *Throttle // on hints that are delivered
 
 	turn    chan struct{}  // a lock: its holder works
-	debt    time.Duration  // work not yet rested for; guarded by turn
+	debt    time.Duration  // work not yet rested for, negative after too long a rest; guarded by turn
 	yielder system.Yielder // guarded by turn
 	asked   atomic.Bool    // a request arrived here since the last turn
 	Told    atomic.Bool    // a request arrived at a sending node since the last turn
@@ -83,9 +83,11 @@ func (b *Pacer) End(ctx context.Context, work time.Duration) {
 	b.debt = 0
 	asked, told := b.asked.Swap(false), b.Told.Swap(false)
 	b.Busy.Store(asked)
+	began := time.Now()
 	if !asked && !told || !system.Sleep(ctx, rest) {
 		return
 	}
+	b.debt = max(rest-time.Since(began), -bulkRest) // on a busy machine a short sleep takes several times as long
 	for rested := time.Duration(0); b.sealed.Load() > 0 && rested < bulkSeal && system.Sleep(ctx, bulkLeast); rested += bulkLeast {
 	}
 }

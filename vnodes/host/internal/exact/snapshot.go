@@ -259,14 +259,8 @@ func (g *group) fetchSnapshot(now time.Duration) {
 	from, gen := c.Members[leader].Node, c.Gen
 	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled.Time), Log: g.offerLog()}
 	g.fetch.running = g.Tasks.Go(func() {
-		ctx, cancel := context.WithCancel(g.Ctx)
+		ctx, cancel := transfer.WhileUp(g.Ctx, g.Env, from) // a leader that hangs must not hold up the catch-up from the next one
 		defer cancel()
-		g.Tasks.Go(func() { // a leader that hangs must not hold up the catch-up from the next one
-			for g.Config.Up(from) && system.Sleep(ctx, idleTick) {
-				continue
-			}
-			cancel()
-		})
 		b, err := g.askBarrier(ctx, from, gen, ask)
 		<-g.set.restores
 		g.v.Post(func(*slot.Vnode) { g.restore(&b, err) })

@@ -43,6 +43,7 @@ type outbound struct {
 // share is one service's part of an outbound.
 type share struct {
 	v      *slot.Vnode
+	size   storage.Digest // estimated at the beginning
 	tail   *slot.Tail
 	folded []byte              // all up to this key is acknowledged by the target
 	whole  bool                // everything has been folded and acknowledged
@@ -83,7 +84,7 @@ func (h *outbound) attempt(ctx context.Context) error {
 	}
 	if d.Total.Load() == 0 {
 		for _, x := range h.shares {
-			d.Total.Add(x.v.Store.Digest().Records)
+			d.Total.Add(x.size.Records)
 		}
 	}
 	d.Enter("fold")
@@ -97,6 +98,9 @@ func (h *outbound) attempt(ctx context.Context) error {
 		return err
 	}
 	d.Enter("tail")
+	for _, x := range h.shares {
+		hs.Pacer.Count(ctx, x.v.Store) // its lookups find the file in the page cache now
+	}
 	for round := 0; round < tailRounds; round++ {
 		n, err := h.sendTails(ctx)
 		if err = errors.Join(err, hs.Failpoint(wire.SourceTail)); err != nil {
@@ -156,8 +160,7 @@ func (h *outbound) open(ctx context.Context) error {
 				return werr
 			}
 			v.Store.AwaitFlush()
-			h.source.Pacer.Count(ctx, v.Store)
-			h.shares = append(h.shares, &share{v: v, tail: v.Follow(), taken: make(map[string]struct{})})
+			h.shares = append(h.shares, &share{v: v, size: v.Store.Estimate(), tail: v.Follow(), taken: make(map[string]struct{})})
 		}
 	}
 	for _, x := range h.shares {
@@ -204,7 +207,7 @@ func (h *outbound) dial(ctx context.Context, to ring.NodeID, open transfer.Openi
 // size is about how many bytes the records have.
 func (h *outbound) size() (n int64) {
 	for _, x := range h.shares {
-		n += x.v.Store.Digest().Bytes
+		n += x.size.Bytes
 	}
 	return n
 }

@@ -1,7 +1,8 @@
 // Package repair makes a slot complete and equal to its other replicas, when it lacks records or has damaged ones.
 //
-//	backfill.go, pull.go      copy all other replicas into a slot that is added, emptied or forced here
-//	faults.go, rebuild.go     take reports of damage, set the file aside, salvage what can be read, and backfill;
+//	fill.go, pull.go          fill a slot with a copy of one replica, then with what the others have besides
+//	backfill.go               does that for a slot that is added, emptied or forced here
+//	faults.go, rebuild.go     take reports of damage, set the file aside, salvage what can be read, and fill;
 //	                          the journal notes each stage, so that a restart continues it
 //	compare*.go, exchange.go  compare two replicas by hash trees, and merge what differs both ways
 //	antientropy.go            decides when: in rounds, and soon after a write was missed

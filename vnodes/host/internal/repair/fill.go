@@ -3,7 +3,6 @@ package repair
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -55,8 +54,6 @@ const (
 func (bf *backfill) newFill(svc *service.Service, p ring.Partition, i incomplete) *fill {
 	return &fill{Env: bf.Env, Needs: bf.Needs, svc: svc, p: p, incomplete: i, merged: map[ring.NodeID]bool{bf.Node: true}}
 }
-
-var errDown = errors.New("it is down")
 
 // run makes one attempt. It fails if a replica is unreachable, because that may be the only one to have some write.
 func (f *fill) run(ctx context.Context, job *transfer.Job, replicas []ring.Replica) (missing error) {
@@ -136,9 +133,6 @@ func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, 
 // mergeDifferences merges the records of node's replica that the slot may lack. whole is false if that is catching
 // up itself.
 func (f *fill) mergeDifferences(ctx context.Context, node ring.NodeID) (whole bool, err error) {
-	if !f.Config.Up(node) {
-		return false, errDown
-	}
 	partial := f.incomplete == mergeIncomplete
 	merge := func(_ *wire.Frame, writes []storage.Write) error {
 		return mergeTrusted(f.Env, f.v, slot.FromReplica, writes)

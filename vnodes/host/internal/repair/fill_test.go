@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -158,6 +159,34 @@ func TestFillContinuesAfterItsCopy(t *testing.T) {
 		if chunks(1) > 1 || chunks(2) != 1 {
 			t.Errorf("the replicas have sent %d and %d chunks", chunks(1), chunks(2))
 		}
+	})
+}
+
+// If the replica that is copied hangs, the next one is copied as soon as that is known.
+func TestFillLeavesAHungReplica(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		var hung atomic.Bool
+		w := addWorld(t, func(n *hosttest.Node) {
+			n.TunedBy(func(c *env.Config) {
+				c.Up = func(id ring.NodeID) bool { return id != hosttest.NodeID(1) || !hung.Load() }
+			})
+		})
+		want, n := seedSources(w, 1, 2), w.Node(3)
+		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment {
+			if f.Opened == wire.OpPull && f.To == hosttest.NodeID(1) && f.N > 5 {
+				hung.Store(true)
+				return hosttest.Lose
+			}
+			return hosttest.Deliver
+		})
+		w.Begin(hosttest.Add(repairP, 2, 3))
+		time.Sleep(time.Second)
+		if got := n.StoreOf(repairP).Digest(); got != want || n.Phase(repairP) != slot.Catching {
+			t.Errorf("the slot has %+v in phase %v, want %+v", got, n.Phase(repairP), want)
+		}
+		w.Net.SetHook(nil)
+		hung.Store(false)
+		wantFilled(n, want)
 	})
 }
 

@@ -84,6 +84,11 @@ func (f *fill) pull(ctx context.Context, from ring.NodeID, open pullOpen, take f
 	if err := f.HasRoomFor("the slot was not filled", 0); err != nil {
 		return end, err
 	}
+	if !f.Config.Up(from) {
+		return end, errors.New("it is down")
+	}
+	ctx, cancel := transfer.WhileUp(ctx, f.Env, from)
+	defer cancel()
 	pp, err := transfer.Dial(ctx, f.Env, from, wire.OpPull, f.p, f.Rings.Ring().Gen(f.p))
 	if err != nil {
 		return end, err

@@ -14,13 +14,14 @@
 //	requests.go   the gate admits, holds or refuses it
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
-//	merge.go      an effect is merged; Append is the only way in which records change
+//	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
 //	tx.go         the user's code reads and writes through a txn
 //
 // A followed query waits in await.go for a write to what it has read (readset.go), and runs again in rerun.go.
 //
 // The table knows the replicated log only as [Logs] and [Log], and nothing of handoff, hints or repair. Those merge
-// records with MergeFrom, read the Store, follow changes with a [Tail], and change the gate's [Phase].
+// records with MergeFrom or bring them in a [Copy], read the Store, follow changes with a [Tail], and change the
+// gate's [Phase].
 //
 // # Concurrency
 //

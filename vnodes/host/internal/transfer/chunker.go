@@ -15,7 +15,7 @@ import (
 const (
 	recordBytes = 64              // about what a record takes in the receiver's memory, besides key and value
 	bulkBytes   = 4 << 10         // the size from which a chunk needs a turn of the pacer
-	bulkSource  = 2               // weighs a source's work for the pacer: its targets work while it rests
+	workPerRest = 2               // while requests arrive, either end of a transfer works this many times as long as it rests
 	keepAlive   = 2 * time.Second // after this long a scan that selects few records sends what it has
 )
 
@@ -26,7 +26,7 @@ func Scan(ctx context.Context, e *env.Env, st storage.Store, from []byte, keep f
 	inTurn, skipped, sent := false, 0, time.Now()
 	rest := func() {
 		if inTurn {
-			e.Pacer.End(ctx, bulkSource*time.Since(began))
+			e.Pacer.End(ctx, time.Since(began)/workPerRest)
 		}
 		inTurn, skipped = false, 0
 	}
@@ -80,7 +80,7 @@ func InTurn(ctx context.Context, e *env.Env, f *wire.Frame, take func()) bool {
 		e.Pacer.Told.Store(true)
 	}
 	take()
-	e.Pacer.End(ctx, time.Since(began))
+	e.Pacer.End(ctx, time.Since(began)/workPerRest)
 	return true
 }
 

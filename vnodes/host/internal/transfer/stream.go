@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -16,6 +17,7 @@ const Window = 16
 
 const (
 	ackInterval = 500 * time.Millisecond // a slow sender reads answers this old, so that its progress is current
+	upInterval  = 200 * time.Millisecond // of WhileUp
 	briefDrain  = 50 * time.Millisecond  // for answers that are here already
 )
 
@@ -29,6 +31,19 @@ func Dial(ctx context.Context, e *env.Env, node ring.NodeID, op wire.Op, p ring.
 		st: st, unwatch: context.AfterFunc(ctx, func() { _ = st.Close() }), // the reader learns of it
 		head: wire.Header{Op: op, Partition: uint16(p), Gen: uint64(gen), Epoch: e.Epoch()},
 	}, nil
+}
+
+// WhileUp returns a context that also ends when node is found down. A stream to a node that hangs would else wait
+// for its timeout.
+func WhileUp(ctx context.Context, e *env.Env, node ring.NodeID) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	e.Tasks.Go(func() {
+		for e.Config.Up(node) && system.Sleep(ctx, upInterval) {
+			continue
+		}
+		cancel()
+	})
+	return ctx, cancel
 }
 
 // Ask is AskJSON on a stream of its own. It returns the epoch of node's ring.
