@@ -341,7 +341,7 @@ func standbyOperations() []operation {
 			route: "POST /v1/standby/import/records", body: text(RecordBlocks),
 			replies: []reply{{200, "All are durable on a majority of their replicas.", sends(Restored{}), nil}},
 		},
-		{route: "POST /v1/standby/import/end", body: sends(Imported{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/standby/import/end", body: sends(ImportEnd{}), replies: gives(StandbyView{})},
 		{route: "POST /v1/restore/begin", body: sends(RestoreRequest{}), replies: gives(StandbyView{})},
 		{route: "POST /v1/restore/end", body: sends(RestoreRequest{}), replies: gives(StandbyView{})},
 		{route: "POST /v1/merge/{service}", body: text(RecordBlocks), replies: []reply{{200, "The merged records, tombstones included.", text(RecordBlocks), nil}}},

@@ -88,8 +88,8 @@ type ImportRequest struct {
 	Meta    json.RawMessage `json:"meta,omitempty"` // of segment To
 }
 
-// Imported is the body of POST /v1/standby/import/end, which says that all records after segment From and up to To are stored.
-type Imported struct {
+// ImportEnd is the body of POST /v1/standby/import/end, which says that all records after segment From and up to To are stored.
+type ImportEnd struct {
 	Archive string          `json:"archive"`
 	URL     string          `json:"url,omitempty"`
 	From    uint64          `json:"from"`
@@ -114,7 +114,7 @@ type Standbys interface {
 	BeginImport(ctx context.Context, req ImportRequest) (StandbyView, error)
 	// Import merges the records of a round's stream, and returns when all are on a majority of their replicas.
 	Import(ctx context.Context, archive string, blocks io.Reader) (Restored, error)
-	EndImport(ctx context.Context, req Imported) (StandbyView, error)
+	EndImport(ctx context.Context, req ImportEnd) (StandbyView, error)
 	// MergeVersions copies items of a service, which are in key order, and makes one of those with the same key.
 	MergeVersions(ctx context.Context, service string, in *wire.BlockReader, out *wire.BlockWriter) error
 

@@ -100,9 +100,9 @@ func (c *Client) importPlan(ctx context.Context, a *archive.Archive, p *archive.
 }
 
 // imported says that the segments after from and up to h are imported.
-func imported(a *archive.Archive, from uint64, h *archive.Head) admin.Imported {
+func imported(a *archive.Archive, from uint64, h *archive.Head) admin.ImportEnd {
 	to := admin.ImportedSegment{Number: h.Number, Writer: h.Cluster, Time: h.Begun.UTC(), Position: positionOf(h), End: h.End, Takeover: h.Takeover}
-	return admin.Imported{Archive: a.ID, URL: a.String(), From: from, To: to}
+	return admin.ImportEnd{Archive: a.ID, URL: a.String(), From: from, To: to}
 }
 
 // positionOf returns the Position of a segment's cursor. Without one it is 0, which keeps all tombstones.

@@ -137,7 +137,7 @@ func (c *Cluster) checkNew(ctx context.Context) error {
 }
 
 // EndImport commits that the announced records have arrived.
-func (v *View) EndImport(ctx context.Context, req admin.Imported) (admin.StandbyView, error) {
+func (v *View) EndImport(ctx context.Context, req admin.ImportEnd) (admin.StandbyView, error) {
 	c, err := v.node.Serving()
 	if err != nil {
 		return admin.StandbyView{}, err
