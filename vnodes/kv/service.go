@@ -181,6 +181,18 @@ func (v vnode) Restored(record []byte, r vnodes.Record) []byte {
 	return codec.AppendObject(nil, &o)
 }
 
+// Revived brings back siblings that were deleted since the backup. The host calls it in a restore.
+func (v vnode) Revived(deleted, restored vnodes.Record) vnodes.Record {
+	d, r := stored(&deleted), stored(&restored)
+	o, err := d.Object()
+	old, errOld := r.Object()
+	if err != nil || errOld != nil {
+		return deleted
+	}
+	o.PutAgain(&old, deleted.Stamp)
+	return record(codec.StoredObject(deleted.Stamp, &o))
+}
+
 // Invalidate implements vnodes.Invalidator. The vnode caches only the absence of locks and of feeds, whose
 // records are those of the empty bucket.
 func (v vnode) Invalidate(key []byte) {

@@ -104,6 +104,19 @@ func (o *Object) Put(s Sibling) {
 	o.seen = o.seen.join(seen{s.Dot}, o.Base.Stamp.Time)
 }
 
+// PutAgain adds the values of old as new siblings, written at a stamp that is later than all that o has seen. Each gets
+// an actor of its own, made from the stamp.
+func (o *Object) PutAgain(old *Object, at wire.Stamp) {
+	values := old.Siblings
+	if old.Base.Live {
+		values = append([]Sibling{{ID: old.Base.Stamp.ID, Envelope: old.Base.Envelope}}, values...)
+	}
+	for i, s := range values {
+		s.Dot = Dot{Actor: at.ID>>1 + uint64(i) + 1, Time: at.Time}
+		o.Put(s)
+	}
+}
+
 // KeptActors is the length up to which a version vector is never pruned, since pruning makes
 // readers' contexts stale.
 const KeptActors = 50

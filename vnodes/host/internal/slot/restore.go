@@ -40,6 +40,12 @@ func (x *running) restore() (err error) {
 	return x.derive()
 }
 
+// reviver is a Merger in which a deletion outweighs a restored value, although that has the newer stamp.
+type reviver interface {
+	// Revived returns deleted, the result of that merge, with the content of restored.
+	Revived(deleted, restored vnodes.Record) vnodes.Record
+}
+
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
 	if x.v.Service.Plain && hidden.Is(w.Key) {
@@ -67,7 +73,11 @@ func (x *running) restoreOne(w *storage.Write) error {
 		return err
 	}
 	if ok {
-		r = x.v.Service.Merge(w.Key, have, r)
+		restored := r
+		r = x.v.Service.Merge(w.Key, have, restored)
+		if re, ok := x.v.Service.Proto.(reviver); ok && r.Deleted() {
+			r = re.Revived(r, restored)
+		}
 	}
 	w.Record = r
 	if err := storage.CheckWrites([]storage.Write{*w}); err != nil {
