@@ -130,9 +130,15 @@ func promote(req admin.PromoteRequest) command {
 	})
 }
 
+// restore does nothing if an earlier run was killed only after the restore had ended.
 func restore(plan *archive.Plan) command {
+	runs := 0
 	return asFollower(func(ctx context.Context, f *backupclient.Follower) error {
-		return f.Client.RestoreArchive(ctx, f.Archive, plan)
+		err := f.Client.RestoreArchive(ctx, f.Archive, plan)
+		if runs++; runs > 1 && errors.Is(err, backupclient.ErrNotNew) {
+			return nil
+		}
+		return err
 	})
 }
 

@@ -29,7 +29,7 @@ func TestRandomSites(t *testing.T) {
 	}
 	simulate(t, z.nodes[0], withShops(z.partitions[0]), func(t *testing.T, a *site) {
 		began, r := time.Now(), rand.New(rand.NewPCG(a.Seed, 0))
-		defer func() { a.Logf("simulated %.0f s", time.Since(began).Seconds()) }()
+		defer func() { t.Logf("simulated %.0f s", time.Since(began).Seconds()) }()
 		b, l := a.another(z.nodes[1], withShops(z.partitions[1])), newLoad(a)
 		lives := func() func() int { // mostly short, but some outlast a base
 			r := rand.New(rand.NewPCG(r.Uint64(), 0))
@@ -74,13 +74,16 @@ func TestRandomSites(t *testing.T) {
 		for _, p := range archivers {
 			p.stop()
 		}
-		last, err := a.archive().Plan(t.Context(), time.Time{})
+		last, err := a.archive().Last(t.Context())
+		for err == nil && !last.Takeover { // the promoted cluster may have gone on
+			last, err = a.archive().Head(t.Context(), last.Number-1)
+		}
 		a.Must(err)
-		l.check(standby, last.To.Begun)
+		l.check(standby, last.Begun)
 		standby.destroy()
 
 		for range z.restores {
-			plan, err := a.archive().Plan(t.Context(), last.Base.Time.Add(testcluster.Between(r, 0, last.To.Fixed.Sub(last.Base.Time)+time.Millisecond)))
+			plan, err := a.archive().Plan(t.Context(), last.Base.Time.Add(time.Duration(r.Float64()*float64(last.Fixed.Sub(last.Base.Time)))))
 			a.Must(err)
 			c := a.another(1, withShops(8<<r.IntN(3)))
 			c.Must(c.start(restore(plan), lives()).wait())
