@@ -96,7 +96,7 @@ bench-list: ## time and memory to list a million keys; RECORDS=1000000 SOFT=1
 bench-overload: ## p99 of other callers while a vnode or node hangs; LENGTH=10s SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_OVERLOAD=$(or $(LENGTH),10s) $(GO) test -count=1 -timeout 10m -run '^Test(Overload|StoppedNode)Bench$$' -v ./internal/stories/data/ ./cmd/ringcore/
 
-bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,slow,settle,reboot,join, more in peers.sh
+bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,slow,settle,reboot,join,replace, more in peers.sh
 	testdata/bench/peers.sh
 
 bench-fastpaths: ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
