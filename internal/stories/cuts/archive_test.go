@@ -197,6 +197,10 @@ func TestRoundsUnderFaults(t *testing.T) {
 			return true
 		}
 		for range 3 {
+			if r.IntN(3) == 0 { // slots move during the faults
+				c.Settle()
+				c.Join()
+			}
 			nodes := c.Nodes()
 			step()
 			for range 1 + r.IntN(2) {

@@ -8,10 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/backup"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/kv/txn"
 )
 
 // wantRestoresBalanced restores each backup into a new cluster, of alternating sizes.
@@ -94,6 +97,28 @@ func TestBackupsUnderFaults(t *testing.T) {
 		}
 		stop()
 		wantRestoresBalanced(t, c, slices.Delete(dirs, 0, 1)...)
+	})
+}
+
+// A backup waits for a transaction whose coordinator has died between its parts.
+func TestBackupAwaitsTransaction(t *testing.T) {
+	testcluster.Simulate(t, 1, bankConfig(1, nil), func(t *testing.T, c *testcluster.Cluster) {
+		n, dir := c.Node(0), filepath.Join(testenv.MemoryDir(t), "backup")
+		send := func(account int, cmd codec.TxnCommand) []byte {
+			reply, err := n.Command(t.Context(), codec.Service, wire.Call{
+				Bucket: testcluster.Bucket, Key: []byte(testcluster.Key(account)), Body: codec.AppendTxnCommand(nil, &cmd),
+			})
+			c.Must(err)
+			return reply
+		}
+		prepare := func(account int, by int64, primary codec.LockID) codec.LockID {
+			program := txn.Increment([]byte(testcluster.Key(account)), by, time.Time{})
+			return codec.LockID(send(account, codec.TxnCommand{Op: codec.OpPrepare, Lock: primary, TTL: 2 * time.Second, Program: program}))
+		}
+		primary := prepare(0, -1, codec.LockID{})
+		send(0, codec.TxnCommand{Op: codec.OpCommit, Lock: primary, Others: []codec.LockID{prepare(1, 1, primary)}})
+		c.Must(c.TryBackup(n, dir, ""))
+		wantRestoresBalanced(t, c, dir)
 	})
 }
 
