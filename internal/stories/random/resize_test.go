@@ -2,12 +2,14 @@ package random
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/workload"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -31,9 +33,10 @@ func (r *run) resize() {
 	r.insist("commit the plan", r.commitPlan)
 	r.awaitPhase(r.running(), from, phase)
 	r.sleep(10*time.Microsecond, 50*time.Millisecond)
+	excuse := "make room" // for a cancellation: a full disk
 	switch r.rand.IntN(8) {
 	case 0, 1:
-		r.awaitPartitions(to)
+		r.awaitResize()
 		r.hold(stallLimit)
 		r.wantNoErrors(began)
 	case 2:
@@ -41,10 +44,8 @@ func (r *run) resize() {
 	case 3:
 		_, err := r.running().Admin().Change(r.ctx(), admin.ChangeRequest{Kind: "set", Partitions: &from, Commit: true})
 		r.c.Logf("cancel: %v", err)
-		if r.hold(time.Second); err == nil {
-			to = from
-		}
-		r.insist("clear the plan", func(at *node.Node) error { return at.Admin().ClearPlan(r.ctx()) })
+		excuse = "by an operator"
+		r.hold(time.Second)
 	case 4:
 		for _, n := range r.c.Nodes() {
 			r.c.Kill(n)
@@ -55,7 +56,9 @@ func (r *run) resize() {
 	}
 	r.load.SetPause(busy)
 	r.recover()
-	r.awaitPartitions(to)
+	if st := r.awaitResize(); st.Ring.Q() != to && !strings.Contains(st.ResizeCancelled, excuse) {
+		r.t.Errorf("the ring has %d partitions, not %d: %s", st.Ring.Q(), to, st.ResizeCancelled)
+	}
 	r.hold(time.Second)
 }
 
@@ -70,20 +73,27 @@ func (r *run) awaitPhase(n *node.Node, q int, phase ring.Phase) {
 	r.t.Fatalf("the resize stays %+v at %s", n.Parts().Meta.State().Resize, n.Name())
 }
 
-func (r *run) awaitPartitions(q int) {
-	testcluster.Eventually(r.t, fmt.Sprint("all have ", q, " partitions"), func() error {
+// awaitResize waits until all nodes have the same ring size, without a resize, and returns the state of one.
+func (r *run) awaitResize() (st *metadata.State) {
+	testcluster.Eventually(r.t, "the resize ends", func() error {
+		sizes := map[int]bool{}
 		for _, n := range r.c.Nodes() {
 			parts := n.Parts()
 			if parts == nil {
 				return fmt.Errorf("%s is starting", n.Name())
 			}
-			if st := parts.Meta.State(); st.Ring.Q() != q || st.Resize != nil {
-				return fmt.Errorf("%s has %d, and the resize is %+v, %+v; last cancelled: %q", n.Name(), st.Ring.Q(), st.Ring.Policy.Split, st.Resize, st.ResizeCancelled)
+			if st = parts.Meta.State(); st.Resize != nil || len(st.Plan) > 0 {
+				return fmt.Errorf("at %s it is %+v, %+v", n.Name(), st.Ring.Policy.Split, st.Resize)
 			}
+			sizes[st.Ring.Q()], sizes[parts.Vnodes.Ring().Q()] = true, true
+		}
+		if len(sizes) != 1 {
+			return fmt.Errorf("the nodes have the sizes %v", sizes)
 		}
 		return nil
 	})
-	r.c.Logf("%d partitions", q)
+	r.c.Logf("%d partitions", st.Ring.Q())
+	return st
 }
 
 // wantNoErrors checks the calls since a mark. A quorum bucket refuses transactions at any time.
