@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"maps"
@@ -28,6 +29,7 @@ const BackupCapability = "backup"
 // flight per request.
 const (
 	restoreBatch    = 256 << 10
+	restoreOverhead = 40 // bytes that a record counts for, besides its encoding
 	restoreParallel = 8
 	restoreTimeout  = 30 * time.Second // per command
 )
@@ -150,9 +152,9 @@ type restoreBatcher struct {
 
 // restoreWrites gathers the records of one partition.
 type restoreWrites struct {
-	writes []storage.Write
-	size   int
-	bucket string // of one of the records; all have the same mode
+	encoded []byte // room for their count, then the records as storage.AppendWrites has them
+	count   int
+	bucket  string // of one of the records; all have the same mode
 }
 
 // Restore stores the records of one backed-up partition. The parameter of is the source ring's
@@ -210,12 +212,11 @@ func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
 	}
 	b := x.batches[p]
 	if b == nil {
-		b = &restoreWrites{bucket: string(bucket)}
+		b = &restoreWrites{bucket: string(bucket), encoded: make([]byte, binary.MaxVarintLen32)}
 		x.batches[p] = b
 	}
-	w := storage.Write{Key: slices.Clone(it.Key), Record: vnodes.Record{Stamp: it.Stamp, Value: slices.Clone(it.Value)}}
-	b.writes = append(b.writes, w)
-	if b.size += len(w.Key) + len(w.Record.Value) + 64; b.size >= restoreBatch {
+	b.encoded = storage.AppendWrite(b.encoded, it.Key, &vnodes.Record{Stamp: it.Stamp, Value: it.Value})
+	if b.count++; len(b.encoded)+restoreOverhead*b.count >= restoreBatch {
 		x.flush(p)
 	}
 	return x.ctx.Err()
@@ -225,7 +226,9 @@ func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
 func (x *restoreBatcher) flush(p ring.Partition) {
 	b := x.batches[p]
 	delete(x.batches, p)
-	body := storage.AppendWrites(nil, b.writes)
+	count := binary.AppendUvarint(nil, uint64(b.count))
+	body := b.encoded[binary.MaxVarintLen32-len(count):]
+	copy(body, count)
 	x.group.Go(func() error {
 		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
 		defer cancel()

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -158,9 +159,10 @@ func parseSums(b []byte) (sums, error) {
 type Set struct {
 	Dir string // or the URL of a folder that is no directory
 	Manifest
-	sums   sums
-	folder store.Folder
-	ctx    context.Context // of all reads
+	sums    sums
+	folder  store.Folder
+	ctx     context.Context // of all reads
+	readers *sync.Pool      // of *reader
 }
 
 // Open reads what the backup in dir says of itself, and checks that. The other files are
@@ -182,7 +184,7 @@ func open(ctx context.Context, f store.Folder) (*Set, error) {
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
-	s := &Set{Dir: dir, folder: f, ctx: ctx}
+	s := &Set{readers: new(sync.Pool), Dir: dir, folder: f, ctx: ctx}
 	if s.sums, err = parseSums(b); err != nil {
 		return nil, err
 	}

@@ -2,16 +2,22 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"io"
 	"maps"
+	"runtime"
 	"slices"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -21,18 +27,28 @@ func (s *Set) open(name string) (*reader, error) {
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
-	r := &reader{name: name, f: f}
-	if r.z, err = zstd.NewReader(bufio.NewReaderSize(f, 256<<10), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow)); err != nil {
+	r, reused := s.readers.Get().(*reader)
+	if !reused {
+		r = &reader{in: bufio.NewReaderSize(nil, 256<<10), idle: s.readers}
+		r.z, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
+	}
+	if r.name, r.f = name, f; err == nil {
+		r.in.Reset(f)
+		err = r.z.Reset(r.in)
+	}
+	if err != nil {
 		return nil, errors.Join(damaged("%s: %w", name, err), f.Close())
 	}
 	return r, nil
 }
 
-// reader reads one of the compressed files.
+// reader reads one of the compressed files. It is reused, since its window takes megabytes.
 type reader struct {
 	name string
 	f    io.Closer
-	z    *zstd.Decoder
+	in   *bufio.Reader
+	z    *zstd.Decoder // has no goroutine
+	idle *sync.Pool
 }
 
 // Read implements io.Reader: what does not decompress is damaged.
@@ -45,8 +61,8 @@ func (r *reader) Read(b []byte) (int, error) {
 }
 
 func (r *reader) close() {
-	r.z.Close()
 	_ = r.f.Close() // only read
+	r.idle.Put(r)
 }
 
 // trees are the hash trees of a service's partitions as of this backup.
@@ -148,12 +164,22 @@ func (c Chain) parts(service string, p int, begin func() error, emit func(*wire.
 
 // Verify reads everything that s itself holds, and compares it with its checksums, its
 // hash trees and its manifest. count is called with the bytes of each record, and ends
-// it by an error; step after each partition.
+// it by an error; step after each partition. They are called one at a time.
 func (s *Set) Verify(count func(bytes int) error, step func()) error {
-	for _, name := range slices.Sorted(maps.Keys(s.sums)) {
-		if err := s.verifySum(name); err != nil {
-			return err
+	if err := inParallel(slices.Sorted(maps.Keys(s.sums)), s.verifySum); err != nil {
+		return err
+	}
+	var reporting system.LongLock
+	report := func(sizes []int, last bool) (err error) {
+		reporting.Lock()
+		defer reporting.Unlock()
+		for i := 0; i < len(sizes) && err == nil; i++ {
+			err = count(sizes[i])
 		}
+		if last && err == nil {
+			step()
+		}
+		return err
 	}
 	for _, sv := range s.Services {
 		trees, err := s.trees(sv.Name)
@@ -170,14 +196,26 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 				return err
 			}
 		}
-		for _, want := range sv.Parts {
-			if err := s.verifyPart(sv.Name, want, &trees[want.Partition], count); err != nil {
-				return err
-			}
-			step()
+		if err := inParallel(sv.Parts, func(want Part) error { return s.verifyPart(sv.Name, want, &trees[want.Partition], report) }); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// inParallel calls check for all items, on up to four processors. It returns the error of the first that fails.
+func inParallel[T any](items []T, check func(T) error) error {
+	errs := make([]error, len(items))
+	group, running := errgroup.WithContext(context.Background())
+	group.SetLimit(min(runtime.GOMAXPROCS(0), 4))
+	for i := 0; i < len(items) && running.Err() == nil; i++ {
+		group.Go(func() error {
+			errs[i] = check(items[i])
+			return errs[i]
+		})
+	}
+	_ = group.Wait() // errs has the same in order
+	return cmp.Or(errs...)
 }
 
 // verifySum compares a file with its checksum.
@@ -198,11 +236,15 @@ func (s *Set) verifySum(name string) error {
 }
 
 // verifyPart compares a partition's records with their tree and the manifest.
-func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, count func(bytes int) error) error {
-	got := Part{Partition: want.Partition}
+func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, report func(sizes []int, last bool) error) error {
+	got, sizes := Part{Partition: want.Partition}, make([]int, 0, 256)
 	var own, wanted storage.Tree
 	leaves, err := s.part(service, want.Partition, func(it *wire.Item) error {
-		return count(got.add(it, &own))
+		if sizes = append(sizes, got.add(it, &own)); len(sizes) < cap(sizes) {
+			return nil
+		}
+		defer func() { sizes = sizes[:0] }()
+		return report(sizes, false)
 	})
 	if err != nil {
 		return err
@@ -210,5 +252,5 @@ func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, count fu
 	if wanted.Take(tree, &leaves); got != want || own != wanted {
 		return damaged("%s does not hold the records that it should", partName(service, want.Partition))
 	}
-	return nil
+	return report(sizes, true)
 }

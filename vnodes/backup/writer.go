@@ -256,7 +256,7 @@ func (w *Writer) Finish() (*Set, error) {
 	if err := w.draft.Commit(); err != nil {
 		return nil, err
 	}
-	return &Set{Dir: w.folder.String(), Manifest: w.m, sums: w.sums, folder: w.folder, ctx: w.ctx}, nil
+	return &Set{readers: new(sync.Pool), Dir: w.folder.String(), Manifest: w.m, sums: w.sums, folder: w.folder, ctx: w.ctx}, nil
 }
 
 func (w *Writer) writeTrees(service string) error {
