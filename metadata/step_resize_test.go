@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -115,7 +116,7 @@ func TestMembersDuringAResize(t *testing.T) {
 	y.settle()
 	y.must(Make(partitions(32)))
 	y.ignores(ResizeCancel(begun, "of the earlier one"))
-	y.refused(Demote("archive", 0), wire.Refused, "resized")
+	y.refused(Demote(time.Time{}), wire.Refused, "resized")
 }
 
 func TestResizeNeedsAllMembersUpgraded(t *testing.T) {

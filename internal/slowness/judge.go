@@ -71,7 +71,7 @@ const (
 	firstCalm    = 10  // it is fast for this long before it counts as recovered
 	longestCalm  = 640 // each relapse doubles that, up to this
 	relapseTime  = 60  // a later finding is no relapse
-	peersFresh   = 10  // paces of peers that have acquitted the node are used again for this long
+	peersFresh   = 3   // paces of peers that have acquitted the node are used again for this long
 )
 
 // A Judge follows one node's pace. The zero value has found nothing.

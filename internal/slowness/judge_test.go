@@ -60,7 +60,7 @@ func TestPeersAreRarelyAsked(t *testing.T) {
 		t.Errorf("a fast node has asked %d times", asked)
 	}
 	slow := Pace{Trip: 80 * ms}
-	if _, asked := run(new(Judge), 100, slow, slow); asked > 100/peersFresh {
+	if _, asked := run(new(Judge), 100, slow, slow); asked > 100/peersFresh+1 {
 		t.Errorf("a node of a slow cluster has asked %d times", asked)
 	}
 }

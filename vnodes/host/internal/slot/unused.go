@@ -40,10 +40,7 @@ func (t *Table) RetryWhenPlaced(r *wire.Request) {
 				return
 			}
 		}
-		if t.Install(); t.Ring().Policy.Placing != 0 && t.Rings.Ring().Policy.Placing == 0 { // the manager is closing
-			t.Fail(r, wire.ShuttingDown, "the node is stopping")
-			return
-		}
+		t.Install()
 		t.Dispatch(r)
 	})
 	if !started {
