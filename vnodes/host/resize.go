@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -17,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/split"
 )
@@ -238,7 +238,8 @@ func (z *Resize) Seal(ctx context.Context) (sum uint64, err error) {
 		if !intact {
 			err = fmt.Errorf("the log of partition %d of service %s is not up to date", v.ID.Partition, v.Service.Name)
 		}
-		sum += z.m.logSum(v, log.Applied.Time)
+		r, p := z.m.Ring(), v.ID.Partition
+		sum += logSum(v.ID, r.Place(p, z.m.env.Node), len(v.Service.Members(r, p)), log.Applied.Time)
 		for _, c := range children {
 			work.Go(func() error { return z.next.groups.Inherit(z.next.env.Services[v.ID.Service], c.Partition, log) })
 		}
@@ -250,17 +251,15 @@ func (z *Resize) Seal(ctx context.Context) (sum uint64, err error) {
 
 // logSum is a replica's part of the sum of Seal. It adds a hash of its own position, and subtracts the one that the next
 // replica adds if it has the same.
-func (m *Manager) logSum(v *slot.Vnode, position uint64) uint64 {
-	members := v.Service.Members(m.Ring(), v.ID.Partition)
+func logSum(id service.VnodeID, place, replicas int, position uint64) uint64 {
 	hash := func(place int) uint64 {
 		var b []byte
-		for _, n := range []uint64{uint64(v.ID.Service), uint64(v.ID.Partition), uint64(place % len(members)), position} {
+		for _, n := range []uint64{uint64(id.Service), uint64(id.Partition), uint64(place % replicas), position} {
 			b = binary.BigEndian.AppendUint64(b, n)
 		}
 		return xxhash.Sum64(b)
 	}
-	me := slices.IndexFunc(members, func(x ring.Replica) bool { return x.Node == m.env.Node })
-	return hash(me) - hash(me+1)
+	return hash(place) - hash(place+1)
 }
 
 // Switch starts the Manager of the larger ring, which is in force. The caller then stops and deletes the former one.

@@ -229,7 +229,7 @@ func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.D
 		case err == nil && view.Resize != nil:
 			if waits := strings.Join(view.Resize.Waits, "; "); look < 3 || waits != waitedFor || look%int(every/base.WatchEvery) == 0 {
 				waitedFor = waits
-				tell(strings.TrimSuffix("resize "+view.Resize.About+"; "+waits, "; "))
+				tell(transfersLine(&view))
 			}
 		case err != nil || len(view.Active)+view.Waiting == 0:
 			return err

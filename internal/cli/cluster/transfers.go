@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,6 +78,9 @@ func (a *app) printEnded(view admin.TransfersView) error {
 
 // transfersLine sums the transfers up, with the progress of the whole change if there is one.
 func transfersLine(v *admin.TransfersView) string {
+	if v.Resize != nil {
+		return strings.Join(append([]string{"resize " + v.Resize.About}, v.Resize.Waits...), "; ")
+	}
 	return base.MovingLine(admin.MovingView{Active: len(v.Active), Waiting: v.Waiting}, v.Change)
 }
 

@@ -21,7 +21,7 @@ import (
 // longestPause is the most that a request may wait for a resize without faults.
 const longestPause = time.Second
 
-// hooks lets a story act when a node passes a failpoint.
+// hooks lets a story act when a node passes a failpoint of a resize.
 type hooks struct {
 	act atomic.Pointer[func(n *node.Node, p wire.Failpoint) error]
 }
@@ -56,7 +56,7 @@ func simulate(t *testing.T, nodes int, cfg node.Config, story func(t *testing.T,
 			name := fmt.Sprint("n", i+1)
 			c.Join(testcluster.Named(name), func(s *testcluster.Spec) {
 				s.Failpoint = func(p wire.Failpoint) error {
-					if act, n := h.act.Load(), c.Named(name); act != nil && n != nil && n.Parts() != nil {
+					if act, n := h.act.Load(), c.Named(name); act != nil && n != nil && n.Parts() != nil && slices.Contains(wire.ResizeFailpoints(), p) {
 						return (*act)(n, p)
 					}
 					return nil

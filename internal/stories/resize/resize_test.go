@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/internal/workload"
+	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // Callers of every kind, at every door, see nothing of a resize but a short wait. Timers and messages run once.
@@ -29,10 +30,13 @@ func TestResizeUnderLoad(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x.cfg.Services = withStations(0, workload.Services()...)
-			simulate(t, x.nodes, x.cfg, func(t *testing.T, c *testcluster.Cluster, _ *hooks) {
+			simulate(t, x.nodes, x.cfg, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
 				c.Fill(100, "v")
+				h.set(func(*node.Node, wire.Failpoint) error { // each step takes a while, as with much data
+					time.Sleep(50 * time.Millisecond)
+					return nil
+				})
 				load, checkStations := workload.Start(t, c, workload.Options{Seed: 4*c.Seed + 2, Pause: 200 * time.Millisecond}), kickStations(t, c, 40*time.Millisecond)
-				time.Sleep(500 * time.Millisecond)
 				c.Resize(16)
 				time.Sleep(500 * time.Millisecond)
 				wantServed(t, load.Since(0), longestPause)
@@ -49,6 +53,38 @@ func TestResizeUnderLoad(t *testing.T) {
 				}
 				c.WantFilled(100, "v", c.Node(0))
 			}, x.opts...)
+		})
+	}
+}
+
+// What is written or deleted between the last two passes of the tails is in the children. A lone node would have
+// collected the tombstones by then.
+func TestLastWritesReachTheChildren(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{1, 3} {
+		simulate(t, 1, node.Config{Replicas: replicas}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+			c.Fill(40, "old")
+			n := c.Node(0)
+			h.set(func(_ *node.Node, p wire.Failpoint) error {
+				switch p {
+				case wire.ResizeCopied:
+					for i := 20; i < 40; i++ {
+						_, err := n.KV().Delete(t.Context(), testcluster.Bucket, []byte(testcluster.Key(i)), kv.Options{})
+						c.Must(err)
+					}
+					time.Sleep(70 * time.Second) // until they are flushed
+				case wire.ResizeDrained:
+					c.Fill(20, "new")
+				}
+				return nil
+			})
+			c.BeginResize(16)
+			time.Sleep(70 * time.Second)
+			c.AwaitResize(16)
+			c.WantFilled(20, "new")
+			for i := 20; i < 40; i++ {
+				c.WantGet(testcluster.Key(i), "")
+			}
 		})
 	}
 }
