@@ -22,7 +22,7 @@ const allTrials = `
 	cork=get-64 inline-writes=get-1 linger=put-64,resp-get-50 frame-batches=get-256 shared-bodies=huge-get-2
 	read-now=get-256 read-batches=resp-get-50 write-batches=resp-set-50 digests=large-quorum-get-16
 	inline-reads=get-64 prompt-commands=put-64 proposal-batches=hot-put-64 spare-follower=put-256 leases=get-64
-	page-index=cold-get-64 record-cache=cold-zipf-64 huge-pages=put-256 direct-io=put-1 io-uring=put-1
+	page-index=cold-get-64 record-cache=cold-zipf-64 huge-pages=wide-get-256 direct-io=put-1 io-uring=put-1
 	resp-batches=resp-get-50 resp-coalescing=resp-incr-50
 	client-batches=get-many-4 long-line=beside-large-1
 	hedges=silent-node-256

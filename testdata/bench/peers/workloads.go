@@ -34,6 +34,7 @@ type preparer func(b *bench, ctx context.Context, c *cluster, callers int) (side
 const (
 	quorumBucket = "quorum"
 	smallKeys    = 10_000
+	wideKeys     = 100_000 // too many for the TLB
 	largeKeys    = 64
 	manyKeys     = 100 // of one GetMany or PutMany
 )
@@ -41,6 +42,7 @@ const (
 var workloads = map[string]workload{
 	"get":        {nodes: 3, prepare: single("get", bucket, smallKeys, valueSize)},
 	"put":        {nodes: 3, prepare: single("put", bucket, smallKeys, valueSize)},
+	"wide-get":   {nodes: 3, prepare: single("get", "wide", wideKeys, valueSize)},
 	"hot-put":    {nodes: 3, prepare: single("put", "hot", 4, valueSize)},
 	"large-get":  {nodes: 3, prepare: single("get", "large", largeKeys, 256<<10)},
 	"large-put":  {nodes: 3, prepare: single("put", "large", largeKeys, 256<<10)},

@@ -151,9 +151,7 @@ func (g *group) tickLeader(now time.Duration) {
 		}
 	case !g.core.Ready():
 	case before == 0 && g.core.Fitness == consensus.Fit:
-		if now < g.stallsAt() {
-			g.core.SetSpare(g.pickSpare(now))
-		}
+		g.core.SetSpare(g.pickSpare(now))
 	case g.handOverAt > 0 && now < g.handOverAt+successorWait+g.slack():
 	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
 	default:
