@@ -64,3 +64,24 @@ func TestCorkTimesOnlyTheLatestLinger(t *testing.T) {
 		}
 	})
 }
+
+// Traffic puts the timer off, but not beyond the limit of what has waited longest.
+func TestCorkTimerIsPutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, slow, busy := new(Cork), new(countedOutput), new(countedOutput)
+		k.Linger(slow)
+		for round := range 20 {
+			k.Hold()
+			k.Defer(busy)
+			time.Sleep(CorkTick / 2)
+			synctest.Wait()
+			k.Release()
+			if woken := slow.wakes.Load() == 1; woken != (round >= 3) {
+				t.Fatalf("after %d half ticks the lingering output was woken %d times", round+1, slow.wakes.Load())
+			}
+		}
+		if n := busy.wakes.Load(); n != 0 {
+			t.Errorf("%d wake-ups for output that was released in time", n)
+		}
+	})
+}

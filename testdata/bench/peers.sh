@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # make bench-peers: builds Ringcore and testdata/bench/peers, and runs that. These variables become its flags:
 #
-#   ROWS=put,get,resp,partitions,bulk,raft,large,memory,growth,disk,reboot,resize,join  DURATION=1s  ROUNDS=5  TIMEOUT=10m  JSON=file  DIR=folder
-#   KEYS=100000  RECORDS=10000000  JOIN_MB=5000  JOIN_VALUE=850  JOIN_LOAD=20  CGROUP=folder
+#   ROWS=put,get,resp,partitions,bulk,raft,large,growth,memory,disk,slow,settle,reboot,resize,join,replace
+#   DURATION=1s  ROUNDS=5  TIMEOUT=10m  JSON=file  DIR=folder
+#   KEYS=100000  RECORDS=10000000  JOIN_MB=2000  JOIN_VALUE=850  JOIN_LOAD=20  CGROUP=folder
 #   FASTPATHS=all  REFERENCE=binary  (make bench-fastpaths)
 set -euo pipefail
 root=$(dirname "$0")/../..
