@@ -117,6 +117,7 @@ func audited(r *http.Request, pattern string) bool {
 type caller struct {
 	session *auth.Session // nil without security
 	body    any           // what readJSON has decoded, for the audit log
+	routine bool          // see markRoutine
 }
 
 type callerKey struct{}
@@ -126,6 +127,13 @@ func callerOf(r *http.Request) *caller {
 		return c
 	}
 	return &caller{}
+}
+
+// markRoutine keeps a request out of the audit log if it succeeds. A follower sends several each second.
+func markRoutine(ctx context.Context, routine bool) {
+	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
+		c.routine = routine
+	}
 }
 
 // authenticate finds r's credentials: a bearer token, else the console's cookie, else a
@@ -184,6 +192,9 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 // audit records a change. Of a malformed request only the route is recorded: the rest may
 // be anything, also a token in the wrong place.
 func (c *caller) audit(r *http.Request, route string, status int) {
+	if c.routine && status == http.StatusOK {
+		return
+	}
 	if status == http.StatusBadRequest {
 		c.session.Audit(route, "status", status)
 		return

@@ -85,7 +85,8 @@ type ImportRequest struct {
 	URL     string          `json:"url,omitempty"`
 	Base    string          `json:"base,omitempty"` // the name of the full backup that comes first, into a new cluster
 	To      uint64          `json:"to"`
-	Meta    json.RawMessage `json:"meta,omitempty"` // of segment To
+	Meta    json.RawMessage `json:"meta,omitempty"`    // of segment To
+	Removed []string        `json:"removed,omitempty"` // the services that the primary has removed since the applied segment
 }
 
 // ImportEnd is the body of POST /v1/standby/import/end, which says that all records after segment From and up to To are stored.
@@ -125,13 +126,17 @@ type Standbys interface {
 
 func (a *api) standbyRoutes() []route {
 	demote := func(s Standbys, ctx context.Context, _ demoteRequest) (StandbyView, error) { return s.Demote(ctx) }
+	endImport := func(s Standbys, ctx context.Context, req ImportEnd) (StandbyView, error) {
+		markRoutine(ctx, !req.Serve && !req.To.End && !req.To.Takeover)
+		return s.EndImport(ctx, req)
+	}
 	return []route{
 		{"GET", "/v1/standby", "the cluster's role, and the lag of its archive or of its import", answer(a.getStandby)},
 		{"POST", "/v1/standby/demote", "{}: the primary stops taking writes, and completes its archive", changeRole(a, demote)},
 		{"POST", "/v1/standby/promote", `{"stopped":true,"accept_loss":true}: the standby becomes a primary; {} after a demotion`, changeRole(a, Standbys.Promote)},
 		{"POST", "/v1/standby/import/begin", "a follower announces the records of an archive's segments", withWriter(a.postImportBegin)},
 		{"POST", "/v1/standby/import/records", "?archive=ID: merges the records of a round under their own stamps, 16 MiB at most", withWriter(a.postImportRecords)},
-		{"POST", "/v1/standby/import/end", "a follower says that the announced records are stored", changeRole(a, Standbys.EndImport)},
+		{"POST", "/v1/standby/import/end", "a follower says that the announced records are stored", changeRole(a, endImport)},
 		{"POST", "/v1/restore/begin", "the cluster serves nothing of the services until the restore ends", changeRole(a, Standbys.BeginRestore)},
 		{"POST", "/v1/restore/end", "the cluster serves the restored services again", changeRole(a, Standbys.EndRestore)},
 		{"POST", "/v1/merge/{service}", "answers records in key order with one for each key, merged by the service; stores nothing", a.postMerge},
@@ -180,6 +185,7 @@ func (a *api) postImportBegin(w http.ResponseWriter, r *http.Request) (any, erro
 	if err != nil {
 		return nil, err
 	}
+	markRoutine(r.Context(), req.Base == "")
 	return s.BeginImport(r.Context(), req)
 }
 
@@ -192,6 +198,7 @@ func (a *api) postImportRecords(w http.ResponseWriter, r *http.Request) (any, er
 	if err != nil {
 		return nil, err
 	}
+	markRoutine(r.Context(), true)
 	done, err := s.Import(r.Context(), r.URL.Query().Get("archive"), body)
 	return done, recordsFailed(err)
 }

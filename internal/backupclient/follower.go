@@ -3,9 +3,11 @@ package backupclient
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/internal/system"
 )
 
@@ -233,7 +236,8 @@ func (f *Follower) importFrom(ctx context.Context, after *archive.Head, first *a
 
 func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch []*archive.Segment) error {
 	to := batch[len(batch)-1].Head
-	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Meta: to.Meta}); err != nil {
+	begin := admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Meta: to.Meta, Removed: removedServices(after.Meta, to.Meta)}
+	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}
 	err := f.Client.importing(ctx, f.Archive, f.Client.Parallel, func(add func(*archive.Segment) error) (err error) {
@@ -248,4 +252,18 @@ func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch [
 	f.head = &to
 	_, err = f.Client.changeStandby(ctx, "/v1/standby/import/end", imported(f.Archive, after.Number, &to))
 	return err
+}
+
+// removedServices compares the descriptions of two segments.
+func removedServices(before, after json.RawMessage) (names []string) {
+	var old, now rounds.Head
+	if bytes.Equal(before, after) || json.Unmarshal(before, &old) != nil || json.Unmarshal(after, &now) != nil {
+		return nil // the cluster refuses a description that does not parse
+	}
+	for _, s := range old.Services {
+		if !slices.ContainsFunc(now.Services, func(x rounds.Service) bool { return x.Name == s.Name }) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }

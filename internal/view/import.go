@@ -37,6 +37,11 @@ func (v *View) BeginImport(ctx context.Context, req admin.ImportRequest) (admin.
 			return admin.StandbyView{}, wire.Errorf(wire.BadRequest, "the description of segment %d: %v", req.To, err)
 		}
 	}
+	for _, name := range req.Removed { // the name may return, and must start empty then
+		if _, known := c.Known().Service(name); known {
+			return admin.StandbyView{}, wire.Errorf(wire.Refused, "the primary has removed service %q: remove it here too, and follow again", name)
+		}
+	}
 	if err = c.checkSupports(&head); err == nil && req.Base != "" {
 		err = c.beginBase(ctx, &req)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -57,6 +58,11 @@ const archivePatience = 5 * time.Second
 
 // follower opens the archive at url.
 func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*backupclient.Follower, error) {
+	if url != "" && !otherScheme.MatchString(url) { // the cluster remembers it for a promotion, which may run elsewhere
+		if whole, err := filepath.Abs(url); err == nil {
+			url = whole
+		}
+	}
 	folder, err := f.where.open(ctx, url)
 	if err != nil {
 		return nil, err

@@ -66,8 +66,8 @@ func changeShop(tx *ringcore.Tx, change func(*shop) error) error {
 	return errors.Join(err, change(&s), shopRecords.Put(tx, tx.Key(), s))
 }
 
-func shopService(replicas int) ringcore.Service {
-	return testcluster.Service("shops", replicas, typed.Methods{
+func shopService() ringcore.Service {
+	return testcluster.Service("shops", 0, typed.Methods{
 		order.By(func(tx *ringcore.Tx, in time.Duration) (n int, err error) {
 			err = changeShop(tx, func(s *shop) error {
 				s.Orders++
@@ -103,7 +103,7 @@ func shopService(replicas int) ringcore.Service {
 }
 
 func withShops(partitions int) node.Config {
-	return node.Config{Partitions: partitions, Services: []ringcore.Service{shopService(0)}}
+	return node.Config{Partitions: partitions, Services: []ringcore.Service{shopService()}}
 }
 
 func put(ctx context.Context, n *node.Node, bucket, key, value string) error {

@@ -30,7 +30,11 @@ func TestRandomSites(t *testing.T) {
 	simulate(t, z.nodes[0], withShops(z.partitions[0]), func(t *testing.T, a *site) {
 		began, r := time.Now(), rand.New(rand.NewPCG(a.Seed, 0))
 		defer func() { t.Logf("simulated %.0f s", time.Since(began).Seconds()) }()
-		b, l := a.another(z.nodes[1], withShops(z.partitions[1])), newLoad(a)
+		cfg := withShops(z.partitions[1])
+		if r.IntN(3) == 0 {
+			cfg.Services[0].N = 1
+		}
+		b, l := a.another(z.nodes[1], cfg), newLoad(a)
 		lives := func() func() int { // mostly short, but some outlast a base
 			r := rand.New(rand.NewPCG(r.Uint64(), 0))
 			return func() int { return 1 + r.IntN(30<<(2*r.IntN(3))) }
@@ -65,7 +69,7 @@ func TestRandomSites(t *testing.T) {
 			time.Sleep(testcluster.Between(r, time.Millisecond, 3*time.Second))
 			primary.destroy()
 			l.stop()
-			if r.IntN(2) == 0 {
+			if r.IntN(2) == 0 && cfg.Services[0].N == 0 {
 				standby.Kill(testcluster.Pick(r, standby.Nodes()))
 			}
 			standby.Must(standby.start(promote(afterDisaster), eachStep()).wait())

@@ -41,10 +41,8 @@ func (s *site) wantHTTP(method, path, body string, status int, words ...string) 
 }
 
 func TestStandbyServesReadsAndRunsNothing(t *testing.T) {
-	cfg := withShops(8)
-
-	simulate(t, 1, cfg, func(t *testing.T, a *site) {
-		b := a.another(1, cfg)
+	simulate(t, 1, withShops(8), func(t *testing.T, a *site) {
+		b := a.another(1, withShops(8))
 		a.Put("k", "1")
 		_, err := order.Do(t.Context(), a.Node(0), shopKey(0), 10*time.Second)
 		a.Must(err)
@@ -380,6 +378,24 @@ func TestFollowerRefusals(t *testing.T) {
 		b.wantHTTP("POST", "/v1/standby/promote", `{"without_archive":true}`, http.StatusConflict, "is lost")
 		b.wantHTTP("POST", "/v1/standby/promote", `{"without_archive":true,"stopped":true,"accept_loss":true}`, http.StatusOK)
 		b.WantGet("k", "3")
+	})
+}
+
+// The name of a removed service may return, so a standby does not go on with its records.
+func TestStandbyStopsAtRemovedService(t *testing.T) {
+	simulate(t, 1, withShops(8), func(t *testing.T, a *site) {
+		b := a.another(1, withShops(8))
+		_, follower := pair(a, b)
+		remove := func(s *site) {
+			s.Restart(s.Node(0), testcluster.Services())
+			s.Settle()
+			s.wantHTTP("POST", "/v1/cluster/remove-service", `{"service":"shops","commit":true,"accept_loss":true}`, http.StatusOK)
+		}
+		remove(a)
+		b.WantError(follower.wait(), `has removed service "shops"`)
+		remove(b)
+		b.start(follow, nil)
+		b.awaitImported(a)
 	})
 }
 

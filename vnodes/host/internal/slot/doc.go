@@ -12,6 +12,7 @@
 //
 //	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
 //	requests.go   the gate admits, holds or refuses it
+//	standby.go    the cluster's role may refuse it; an import is merged there
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
