@@ -85,6 +85,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 	switch {
 	case c == nil:
 		return false, wire.Errorf(wire.BadRequest, "%s: no argument", op)
+	case s.Ring.Splitting() && (op == opRestore || op == opDemote): // only a primary is resized
+		return false, s.resizing()
 	case op == opRestore:
 		return s.beginRestore(c)
 	case op == opDemote:
@@ -116,9 +118,6 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 
 // setRole begins a conversion, whose new gens fence off the requests that were planned under the old role.
 func (s *State) setRole(role ring.Role, services []string) error {
-	if s.Ring.Splitting() {
-		return wire.Errorf(wire.Refused, "the cluster is changing its number of partitions: wait for that, or cancel it; see ringcore cluster status")
-	}
 	p := s.editPolicy()
 	p.Role, p.Restores = role, services
 	return s.beginConversion(false)
