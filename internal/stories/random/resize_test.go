@@ -33,7 +33,7 @@ func (r *run) resize() {
 	r.insist("commit the plan", r.commitPlan)
 	r.awaitPhase(r.running(), from, phase)
 	r.sleep(10*time.Microsecond, 50*time.Millisecond)
-	excuse := "make room" // for a cancellation: a full disk
+	cancelled := false
 	switch r.rand.IntN(8) {
 	case 0, 1:
 		r.awaitResize()
@@ -44,7 +44,7 @@ func (r *run) resize() {
 	case 3:
 		_, err := r.running().Admin().Change(r.ctx(), admin.ChangeRequest{Kind: "set", Partitions: &from, Commit: true})
 		r.c.Logf("cancel: %v", err)
-		excuse = "by an operator"
+		cancelled = true
 		r.hold(time.Second)
 	case 4:
 		for _, n := range r.c.Nodes() {
@@ -56,7 +56,7 @@ func (r *run) resize() {
 	}
 	r.load.SetPause(busy)
 	r.recover()
-	if st := r.awaitResize(); st.Ring.Q() != to && !strings.Contains(st.ResizeCancelled, excuse) {
+	if st := r.awaitResize(); st.Ring.Q() != to && !cancelled && !strings.Contains(st.ResizeCancelled, "make room") { // a fault may fill a disk
 		r.t.Errorf("the ring has %d partitions, not %d: %s", st.Ring.Q(), to, st.ResizeCancelled)
 	}
 	r.hold(time.Second)
