@@ -96,7 +96,7 @@ bench-list: ## time and memory to list a million keys; RECORDS=1000000 SOFT=1
 bench-overload: ## p99 of other callers while a vnode or node hangs; LENGTH=10s SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_OVERLOAD=$(or $(LENGTH),10s) $(GO) test -count=1 -timeout 10m -run '^Test(Overload|StoppedNode)Bench$$' -v ./internal/stories/data/ ./cmd/ringcore/
 
-bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,raft,large,memory,growth,disk,slow,settle,reboot,join,replace, more in peers.sh
+bench-peers: ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,bulk,raft,large,memory,growth,disk,slow,settle,reboot,resize,join,replace, more in peers.sh
 	testdata/bench/peers.sh
 
 bench-fastpaths: ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
@@ -110,7 +110,7 @@ soak-lots: ## timers close lots and messages credit wallets, each once, through 
 	$(build-lots)
 	RINGCORE_SOAK_LOTS=$(or $(LOTS),100000) $(GO) test -count=1 -timeout 30m -run '^TestSoakLots$$' -v ./cmd/ringcore/
 
-bench-services soak-lots: export RINGCORE_LOTS_NODE = $(abspath bin/lots)
+bench-services soak-lots soak-resize: export RINGCORE_LOTS_NODE = $(abspath bin/lots)
 build-lots = CGO_ENABLED=0 $(GO) build -o bin/lots ./testdata/bench/lots/node
 
 bench-resp: export ROWS = resp
@@ -125,8 +125,10 @@ bench-guard: ## fail if allocations exceed testdata/bench/baseline.json by 15 %;
 anti-entropy: ## check that wiped and diverged replicas converge; RECORDS=100000
 	RINGCORE_TEST_RECORDS=$(or $(RECORDS),100000) $(GO) test -count=1 -timeout 30m -run '^Test(WipedReplicaComesBack|DivergedReplicasConverge)$$' -v ./vnodes/host/internal/repair/ ./internal/stories/failures/
 
-soak-resize: ## a crash of a node, the leader and all at every step of a resize
+soak-resize: ## simulated crashes at every step of a resize, then real processes under load, kill -9 and older clients; COUNT=10 ROUNDS=3
 	RINGCORE_SOAK_RESIZE=1 $(GO) test -count=$(or $(COUNT),10) -timeout 30m ./internal/stories/resize/
+	$(build-lots)
+	RINGCORE_SOAK_RESIZE=$(or $(ROUNDS),3) testdata/soak-resize.sh
 
 soak-changes: ## change modes, replica counts and members under load: plain, with a node down, with a full disk
 	RINGCORE_SOAK_CHANGES=1 $(GO) test -count=1 -timeout 30m -run '^TestChangesUnderLoad$$' -v ./internal/stories/members/
