@@ -105,6 +105,26 @@ func TestFlushAllIsUndone(t *testing.T) {
 	})
 }
 
+// The archiver was given one endpoint, and that node hangs.
+func TestArchiverLeavesAHungNode(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	simulate(t, 3, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		dir := filepath.Join(t.TempDir(), "archive")
+		defer rc.at(c.Node(0)).archiving(dir)()
+		time.Sleep(3 * time.Second)
+		c.Pause(c.Node(0))
+		defer c.Resume(c.Node(0))
+		time.Sleep(5 * time.Second)
+		rc.at(c.Node(1)).ok("kv", "put", "k", "v")
+		written := time.Now()
+		time.Sleep(3 * time.Second)
+		var spans []backups.Restorable
+		if rc.json(&spans, "restore", dir, "--list"); spans[0].To.Before(written) {
+			t.Errorf("the archive ends %s before the write", written.Sub(spans[0].To))
+		}
+	})
+}
+
 func TestDamagedArchiveRestoresNothing(t *testing.T) {
 	simulate(t, 1, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
 		dir, key := filepath.Join(t.TempDir(), "archive"), newKeyFile(t)

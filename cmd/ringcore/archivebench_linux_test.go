@@ -50,32 +50,40 @@ func TestArchiveBench(t *testing.T) {
 		return r.Runs[0].Rate, (cpuOf(t, all...) - before).Seconds() / float64(r.Runs[0].Ops)
 	}
 	awaitArchived()
-	var full, rates, cpus []float64
-	for i := range pairs {
-		var rate, cpu [2]float64
-		for _, side := range []int{i % 2, 1 - i%2} {
-			rate[side], cpu[side] = turn([][]*process{plain, archived}[side])
+	t.Run("cost", func(t *testing.T) {
+		var rates, cpus []float64
+		for i := range pairs {
+			var rate, cpu [2]float64
+			for _, side := range []int{i % 2, 1 - i%2} {
+				rate[side], cpu[side] = turn([][]*process{plain, archived}[side])
+			}
+			say("puts/s: %.0f without the archive, %.0f with it; CPU per put: %.1f and %.1f µs", rate[0], rate[1], cpu[0]*1e6, cpu[1]*1e6)
+			rates, cpus = append(rates, rate[1]/rate[0]), append(cpus, cpu[1]/cpu[0])
 		}
-		say("puts/s: %.0f without the archive, %.0f with it; CPU per put: %.1f and %.1f µs", rate[0], rate[1], cpu[0]*1e6, cpu[1]*1e6)
-		full, rates, cpus = append(full, rate[0]), append(rates, rate[1]/rate[0]), append(cpus, cpu[1]/cpu[0])
-	}
-	middle := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
-	bar(t, middle(rates) >= 0.85, "puts/s with the archive to without: %.2f, and CPU per put: %.2f; bar 0.85", middle(rates), middle(cpus))
+		middle := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+		bar(t, middle(rates) >= 0.85, "puts/s with the archive to without: %.2f, and CPU per put: %.2f; bar 0.85", middle(rates), middle(cpus))
+	})
 
 	each, _ := time.ParseDuration(length) // bench has taken it
-	began, half := time.Now(), middle(full)/2
-	rate, _ := turn(archived, "--rate", strconv.Itoa(int(half)), "--duration", (3 * each).String())
-	lag := worstLag(t, dir, began)
-	bar(t, rate > 0.95*half && lag < 3*time.Second, "at %.0f puts/s, half of full load, the archive was at most %s behind; bar 3s", rate, round(lag))
+	t.Run("lag", func(t *testing.T) {
+		full, _ := turn(plain)
+		began, half := time.Now(), full/2
+		rate, _ := turn(archived, "--rate", strconv.Itoa(int(half)), "--duration", (3 * each).String())
+		lag := worstLag(t, dir, began)
+		bar(t, rate > 0.95*half && lag < 3*time.Second, "at %.0f puts/s, half of full load, the archive was at most %s behind; bar 3s", rate, round(lag))
+	})
 
-	rest := 16 * each
-	files, bytes := sizeOfDir(t, dir)
-	busy, idle := cpuOf(t, archived...), cpuOf(t, plain...)
-	system.Sleep(t.Context(), rest)
-	moreFiles, moreBytes := sizeOfDir(t, dir)
-	busy, idle = cpuOf(t, archived...)-busy, cpuOf(t, plain...)-idle
-	bar(t, moreFiles-files <= int(rest/archive.Heartbeat)+1 && moreBytes-bytes < 8<<10, "at rest for %s: %d files of %s; %s of CPU, and %s without the archive",
-		rest, moreFiles-files, base.Size(moreBytes-bytes), round(busy), round(idle))
+	t.Run("rest", func(t *testing.T) {
+		system.Sleep(t.Context(), 3*time.Second)
+		rest := 16 * each
+		files, bytes := sizeOfDir(t, dir)
+		busy, idle := cpuOf(t, archived...), cpuOf(t, plain...)
+		system.Sleep(t.Context(), rest)
+		moreFiles, moreBytes := sizeOfDir(t, dir)
+		busy, idle = cpuOf(t, archived...)-busy, cpuOf(t, plain...)-idle
+		bar(t, moreFiles-files <= int(rest/archive.Heartbeat)+1 && moreBytes-bytes < 8<<10, "at rest for %s: %d files of %s; %s of CPU, and %s without the archive",
+			rest, moreFiles-files, base.Size(moreBytes-bytes), round(busy), round(idle))
+	})
 }
 
 // worstLag is the greatest age that the archive's newest segment has reached since began, while changes waited.

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -48,27 +46,9 @@ func (f *backupFlags) add(cmd *cobra.Command) {
 	}
 }
 
-// client copies records through api, and counts them in p. After a failure it prefers the next endpoint.
+// client copies records through api, and counts them in p.
 func (f *backupFlags) client(api *base.APIClient, p *base.Progress) *backupclient.Client {
-	var failures atomic.Uint32
-	return &backupclient.Client{
-		Parallel: f.parallel, Retry: base.Retry,
-		Send: func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) (err error) {
-			turn, via := failures.Load(), *api
-			first := turn % uint32(len(api.Endpoints))
-			via.Endpoints = slices.Concat(api.Endpoints[first:], api.Endpoints[:first])
-			if read != nil {
-				err = via.Follow(ctx, base.Request(r), read)
-			} else {
-				_, _, err = via.Do(ctx, base.Request(r))
-			}
-			if err != nil {
-				failures.CompareAndSwap(turn, turn+1)
-			}
-			return err
-		},
-		Progress: countIn(p),
-	}
+	return &backupclient.Client{Parallel: f.parallel, Retry: base.Retry, Send: (&endpoints{api: api}).send, Progress: countIn(p)}
 }
 
 func countIn(p *base.Progress) func(steps, records, bytes int64) {
