@@ -34,12 +34,15 @@ func TestCrashAtEveryStep(t *testing.T) {
 			simulate(t, 3, node.Config{Services: withStations(0)}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
 				c.Fill(50, "v")
 				r, q := rand.New(rand.NewPCG(c.Seed, 0)), 8
-				load, checkStations := startLoad(t, c), kickStations(t, c, 200*time.Millisecond)
+				load, checkStations := startLoad(t, c, 300*time.Millisecond), kickStations(t, c, 200*time.Millisecond)
 				time.Sleep(time.Second)
 				var victims []*node.Node
 				for i, point := range wire.ResizeFailpoints() {
 					if !soak && (first+i)%3 != turn {
 						continue
+					}
+					if point == wire.ResizeCopied { // the victim may have passed it already
+						c.BeginResize(q)
 					}
 					all, strike := c.Nodes(), testcluster.Pick(r, []func(*node.Node){c.Crash, c.Kill})
 					struck := h.once(point, pick, func(n *node.Node) error {
@@ -219,15 +222,21 @@ func TestRecoveryInThePause(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
 		c.Fill(50, "v")
-		var lost []*node.Node
-		sealed := h.once(wire.ResizeSealed, follows, func(n *node.Node) error {
-			lost = c.Others(n)
-			c.Kill(lost[0])
-			c.Kill(lost[1])
+		survivor, sealed := c.Node(2), make(chan *node.Node, 3)
+		lost := c.Others(survivor)
+		h.set(func(n *node.Node, p wire.Failpoint) error {
+			if p == wire.ResizeSealed {
+				sealed <- n
+				time.Sleep(time.Second) // none reports
+			}
 			return nil
 		})
 		c.BeginResize(16)
-		survivor := receive(t, sealed, wire.ResizeSealed)
+		for range 3 {
+			receive(t, sealed, wire.ResizeSealed)
+		}
+		c.Kill(lost[0])
+		c.Kill(lost[1])
 		c.AwaitLevel(survivor, admin.Unavailable, "requests wait for the switch to 16 partitions")
 		c.Stop(survivor)
 		_, err := node.Recover(t.Context(), node.Env{Network: c.Network()}, c.Dir(survivor), true, false)

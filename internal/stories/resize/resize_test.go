@@ -156,7 +156,7 @@ func TestCancel(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{Services: withStations(0)}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
 		c.Fill(50, "v")
-		load, checkStations := startLoad(t, c), kickStations(t, c, 100*time.Millisecond)
+		load, checkStations := startLoad(t, c, 80*time.Millisecond), kickStations(t, c, 100*time.Millisecond)
 		for _, point := range []wire.Failpoint{wire.ResizeChunk, wire.ResizeDrained, wire.ResizePaused, wire.ResizeSealed} {
 			time.Sleep(400 * time.Millisecond)
 			cancelled := h.once(point, anyNode, func(n *node.Node) error {
@@ -179,9 +179,9 @@ func TestCancel(t *testing.T) {
 	})
 }
 
-func startLoad(t *testing.T, c *testcluster.Cluster) *workload.Load {
+func startLoad(t *testing.T, c *testcluster.Cluster, pause time.Duration) *workload.Load {
 	t.Helper()
 	return workload.Start(t, c, workload.Options{
-		Pause: 400 * time.Millisecond, Kinds: []workload.Kind{workload.Counters, workload.Lists, workload.QuorumRegisters},
+		Pause: pause, Kinds: []workload.Kind{workload.Counters, workload.Lists, workload.QuorumRegisters},
 	})
 }

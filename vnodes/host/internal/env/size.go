@@ -1,6 +1,7 @@
 package env
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -44,6 +45,15 @@ func (s *sizedRings) Ring() *ring.Ring {
 		s.last.CompareAndSwap(last, r)
 	}
 	return r
+}
+
+// Fetch fails for an epoch after the switch, which Ring never reaches.
+func (s *sizedRings) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) error {
+	err := s.Rings.Fetch(ctx, epoch, from)
+	if err == nil && s.Rings.Ring().Q() != s.Ring().Q() && s.Ring().Epoch < epoch {
+		err = errors.New("the ring has been resized")
+	}
+	return err
 }
 
 // sizedTransfers has no sessions while the ring is of another size.
