@@ -145,6 +145,7 @@ func (k *Cork) expire() {
 	now := time.Now()
 	if now.Sub(k.since) >= CorkTick {
 		late, callbacks = k.take()
+		late = slices.Clip(late) // an empty one is still the buffer of deferred
 	}
 	for len(k.lingering) > 0 && now.Sub(k.lingering[0].since) >= CorkTick {
 		late, k.lingering = append(late, k.lingering[0].Output), slices.Delete(k.lingering, 0, 1)

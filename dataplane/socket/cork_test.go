@@ -85,3 +85,30 @@ func TestCorkTimerIsPutOff(t *testing.T) {
 		}
 	})
 }
+
+// wakingOutput calls a function when it is woken.
+type wakingOutput struct{ woken func() }
+
+func (*wakingOutput) Flush()  {}
+func (o *wakingOutput) Wake() { o.woken() }
+
+// The timer wakes outputs outside the lock, while others use the cork.
+func TestCorkIsUsedWhileItsTimerWakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, last := new(Cork), new(countedOutput)
+		batch := func() {
+			k.Hold()
+			k.Defer(new(countedOutput))
+			k.Defer(new(countedOutput))
+			k.Release()
+		}
+		batch()
+		batch() // leaves buffers to be reused
+		k.Linger(&wakingOutput{batch})
+		k.Linger(last)
+		time.Sleep(3 * CorkTick)
+		if n := last.wakes.Load(); n != 1 {
+			t.Errorf("%d wake-ups, want 1", n)
+		}
+	})
+}
