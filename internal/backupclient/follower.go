@@ -62,8 +62,10 @@ func (f *Follower) Run(ctx context.Context) error {
 			return ctx.Err()
 		case err == nil:
 			failures = 0
-		case needsOperator(err) && !(standby && f.promoted(ctx)):
-			return err
+		case needsOperator(err):
+			if !standby || !f.promoted(ctx) {
+				return err
+			}
 		default:
 			f.report(slog.LevelWarn, "import failed; retrying", "err", err)
 			system.Sleep(ctx, system.Jitter(system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}.Delay(min(failures, 8))))

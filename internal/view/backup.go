@@ -91,6 +91,9 @@ func (v *View) Fold(ctx context.Context, service string, partition int, known []
 	if err := c.checkRestored(service); err != nil {
 		return err
 	}
+	if c.Meta.Ring().Policy.Role == ring.Standby { // an import may bring a part of a transaction at any moment
+		return wire.Errorf(wire.Refused, "this cluster is a standby, which is neither backed up nor restored: use its primary or its archive, or promote it")
+	}
 	if len(known) == 0 {
 		return c.foldRecords(ctx, service, p, storage.AllLeaves(), nil, begin, emit)
 	}

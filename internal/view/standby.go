@@ -54,24 +54,25 @@ func (c *Cluster) standby() admin.StandbyView {
 	return s
 }
 
-// advice says what the operator must do, if anything.
+// advice says what the operator must do, if anything. It names only commands for this cluster: the command line adds
+// this endpoint to each.
 func advice(s *admin.StandbyView) string {
 	const giveUp = "; to serve the part that has arrived, run ringcore standby promote --without-archive --incomplete"
 	switch {
 	case s.Role == admin.IsRestoring && s.Base == "":
-		return "the restore of backup " + s.Source + " is unfinished: unless it is running, run the same ringcore restore again" + giveUp
+		return "the restore of backup " + s.Source + " is unfinished: unless it is running, run the same restore again" + giveUp
 	case s.Role == admin.IsRestoring:
-		return "the import of archive " + s.Source + " is unfinished: unless it is running, run the same ringcore standby follow or ringcore restore again" + giveUp
+		return "the import of archive " + s.Source + " is unfinished: unless it is running, run the same follower or restore again" + giveUp
 	case s.Role == admin.IsDemoting:
-		return "the archive lacks the last writes: keep ringcore backup --follow running; ringcore standby promote URL ends the demotion"
+		return "the archive lacks the last writes: see that the archiver runs; to take writes again, run ringcore standby promote URL"
 	case s.Applied.End && s.Applied.Writer == s.ClusterID:
-		return "the archive is complete: run ringcore standby promote at the other site, and ringcore standby follow URL here"
+		return "the archive is complete: promote the standby at the other site; to follow that, run here: ringcore standby follow URL"
 	case s.Applied.End:
 		return "the primary is demoted: ringcore standby promote loses nothing"
 	case s.Lag > lagLimit.Seconds():
-		return "the standby is far behind: see that ringcore standby follow runs here, and ringcore backup --follow at the primary"
+		return "the standby is far behind: see that its follower runs, and the archiver at the primary"
 	case s.Archive != nil && s.Archive.Lag > lagLimit.Seconds():
-		return "the archive is far behind, and a disaster would lose all writes since: see that ringcore backup --follow runs"
+		return "the archive is far behind, and a disaster would lose all writes since: see that the archiver runs"
 	}
 	return ""
 }
@@ -97,6 +98,7 @@ func (c *Cluster) changeStandby(ctx context.Context, cmd metadata.Command) (admi
 		return admin.StandbyView{}, err
 	}
 	if c.Meta.Ring().Policy.Role != before {
+		c.Log.Info("the cluster has a new role", "role", c.standby().Role)
 		c.awaitMembers(ctx)
 	}
 	return c.standby(), nil

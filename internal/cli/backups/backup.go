@@ -172,7 +172,7 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 // noteTorn warns of a backup that is not whole.
 func (a *app) noteTorn(s *backup.Set) {
 	if !s.Whole {
-		a.Note("note: this backup may hold a part of a transaction: it is of a standby, or of a cluster with members of an older version")
+		a.Note("note: this backup may hold a part of a transaction: it is of a cluster with members of an older version")
 	}
 }
 

@@ -86,7 +86,7 @@ func followFailed(err error) error {
 	case err == nil || done:
 		return err
 	case errors.Is(err, backupclient.ErrLoss):
-		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "run ringcore standby demote at the primary; if that is gone, make sure that it stays stopped and pass --stopped --accept-loss"}
+		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "demote the primary first; if that is gone, make sure that it stays stopped and pass --stopped --accept-loss"}
 	case errors.Is(err, backupclient.ErrRefused):
 		return &base.Failure{Code: base.ExitRefused, Err: err}
 	case errors.Is(err, archive.ErrStartOver):
@@ -163,7 +163,7 @@ and acts only with --stopped --accept-loss. It cannot stop the old primary's cli
 		}
 		said := "promoted: the cluster takes writes"
 		if view.Archive != nil {
-			said += "; ringcore backup --follow goes on with the same archive"
+			said += "; its archiver goes on with the same archive"
 		}
 		return a.Done(said, view)
 	})

@@ -50,7 +50,7 @@ func TestUnfinishedRestoreServesNothing(t *testing.T) {
 		b.wantHTTP("GET", "/v1/export/0?of=16", "", http.StatusConflict, "unfinished")
 		b.wantHTTP("PUT", "/v1/kv/default/k", "2", http.StatusConflict, "a restore is unfinished")
 		b.AwaitLevel(b.Node(0), admin.Unavailable, "a restore is unfinished")
-		b.WantError(b.run(promote(afterDisaster)), "unfinished", "ringcore restore again")
+		b.WantError(b.run(promote(afterDisaster)), "unfinished", "restore again")
 		b.WantError(b.run(restore(earlier)), "use a new cluster")
 
 		before := time.Now()

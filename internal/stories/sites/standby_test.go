@@ -57,6 +57,7 @@ func TestStandbyServesReadsAndRunsNothing(t *testing.T) {
 		b.wantHTTP("PUT", "/v1/kv/default/k", "2", http.StatusConflict, "refused", "standby")
 		b.wantHTTP("PUT", "/v1/buckets/carts", `{"siblings":false}`, http.StatusConflict, "follow those of its primary")
 		b.wantHTTP("POST", "/v1/cluster/set", `{"partitions":16}`, http.StatusConflict, "standby")
+		b.wantHTTP("POST", "/v1/backup/kv/0?of=8", "", http.StatusConflict, "standby")
 		if _, err = order.Do(t.Context(), b.Node(0), shopKey(0), 0); !errors.Is(err, ringcore.ErrRefused) {
 			t.Fatalf("a command: %v", err)
 		}
@@ -280,7 +281,7 @@ func records(nodes ...*node.Node) (n int64) {
 // would need to collect its tombstone. In the end they do.
 func TestDeleteThatReplicasMiss(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	cfg := node.Config{Partitions: 8, CompareEvery: 20 * time.Second}
+	cfg := node.Config{Partitions: 8, CompareEvery: 30 * time.Second}
 	simulate(t, 3, cfg, func(t *testing.T, a *site) {
 		b := a.another(3, cfg)
 		a.setBucket("default", wire.BucketChange{Exact: new(wire.SwitchOff)})
@@ -294,7 +295,7 @@ func TestDeleteThatReplicasMiss(t *testing.T) {
 		_, err := a.Node(0).KV().Delete(t.Context(), "default", []byte("deleted"), kv.Options{})
 		a.Must(err)
 		a.Restart(missed)
-		time.Sleep(4 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		for _, n := range a.Nodes() { // they lose their tails
 			a.Restart(n)
 		}
