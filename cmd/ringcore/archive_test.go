@@ -2,13 +2,18 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"maps"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -156,6 +161,40 @@ func TestDamagedArchiveRestoresNothing(t *testing.T) {
 		to.wantBucket("default", map[string]string{})
 		to.ok(strings.Fields(recommended(refusal, "restore"))[1:]...)
 		to.wantBucket("default", map[string]string{"k": "1"})
+	})
+}
+
+func TestBrokenOffRestoreServesNothing(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		plain, archive := filepath.Join(t.TempDir(), "plain"), filepath.Join(t.TempDir(), "archive")
+		for i := range 16 {
+			rc.ok("kv", "put", fmt.Sprint(i), "v")
+		}
+		rc.ok("backup", plain)
+		stop := rc.archiving(archive)
+		time.Sleep(3 * time.Second)
+		stop()
+		want := rc.exported("default")
+		var to operator
+		var stored atomic.Int64
+		proxy := &httputil.ReverseProxy{Transport: c.HTTP().Transport, Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: to.endpoint}) }}
+		failing := rc.mock(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Content-Type") == admin.RecordBlocks && stored.Add(1) > 2 {
+				hangUp(w, r)
+			}
+			proxy.ServeHTTP(w, r)
+		})
+		for _, from := range [][]string{{plain}, {archive}, {archive, "--service", "kv"}} {
+			to = rc.newCluster(8)
+			stored.Store(0)
+			restore := append([]string{"restore"}, from...)
+			to.exits(base.ExitTimeout, "not restored whole", append(restore, "--endpoint", failing)...)
+			for key := range want {
+				to.exits(base.ExitRefused, "restore", "kv", "get", key)
+			}
+			to.ok(restore...)
+			to.wantBucket("default", want)
+		}
 	})
 }
 

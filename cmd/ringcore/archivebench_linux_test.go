@@ -40,7 +40,7 @@ func TestArchiveBench(t *testing.T) {
 	turn := func(all []*process, args ...string) (rate, cpuPerPut float64) {
 		var r struct{ Runs []bench.Run }
 		before := cpuOf(t, all...)
-		out := all[0].ok(append([]string{"bench", "--json", "--addr", all[0].addr, "--op", "put", "--callers", "256", "--duration", length}, args...)...)
+		out := all[0].ok(append([]string{"bench", "--json", "--addr", all[0].addr, "--op", "put", "--callers", "256", "--keys", "1000000", "--duration", length}, args...)...)
 		if err := json.Unmarshal([]byte(out), &r); err != nil || r.Runs[0].Errors > 0 {
 			t.Fatalf("%s: %v", out, err)
 		}

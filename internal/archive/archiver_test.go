@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -311,5 +312,21 @@ func TestRemovedArchiveIsNoticed(t *testing.T) {
 		}
 		s.load(syncEvery)
 		wantError(t, r.stop(), ErrNoArchive, "memory:/p")
+	})
+}
+
+func TestBaseWithoutRoomIsReportedAtOnce(t *testing.T) {
+	story(t, func(t *testing.T, s *site) {
+		var log strings.Builder
+		s.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		s.memory.SetFault(func(op store.Op, name string) error {
+			if op == store.OpCreate && strings.HasPrefix(name, "p/base/") {
+				return store.ErrFull
+			}
+			return nil
+		})
+		if s.archived(3 * time.Second); !strings.Contains(log.String(), store.ErrFull.Error()) {
+			t.Errorf("it says:\n%s", &log)
+		}
 	})
 }

@@ -78,7 +78,8 @@ func writePart(ctx context.Context, f file, part Part) (r Round, err error) {
 		if errors.Is(err, fs.ErrExist) { // an earlier try has lost only its reply
 			err = errors.Join(err, f.folder.Delete(ctx, f.name))
 		}
-		if err == nil || try == partTries || errors.Is(err, ErrStartOver) || !backoff.Sleep(ctx) {
+		hopeless := errors.Is(err, ErrStartOver) || errors.Is(err, store.ErrFull) || errors.Is(err, fs.ErrPermission)
+		if err == nil || try == partTries || hopeless || !backoff.Sleep(ctx) {
 			return r, err
 		}
 	}
