@@ -195,8 +195,11 @@ func (r *round) noCut(i int, usable status) error {
 
 // poll polls until done, or until limit has passed.
 func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) error {
-	end := time.Now().Add(limit)
-	for wait := (system.Backoff{First: 2 * time.Millisecond, Limit: 10 * time.Millisecond}); ; {
+	end, wait := time.Now().Add(limit), system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}
+	if hold { // callers are waiting
+		wait.Limit = 10 * time.Millisecond
+	}
+	for {
 		if ok, err := done(); ok || err != nil || time.Now().After(end) {
 			return err
 		}
