@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"net"
@@ -183,9 +184,8 @@ func (c *core) contactMissing(missing []ring.NodeID, told map[ring.NodeID]bool) 
 		}
 	}
 	var gossip []string
-	for addr := range addrs {
-		i, err := c.introduce(addr)
-		if err != nil || i.ClusterID != c.clusterID || !c.isCurrent(ring.NodeID(i.NodeID)) || i.NodeID == string(c.self.ID) {
+	for i := range c.introduceAll(addrs) {
+		if i.ClusterID != c.clusterID || !c.isCurrent(ring.NodeID(i.NodeID)) || i.NodeID == string(c.self.ID) {
 			continue
 		}
 		c.book.put(i.Introduction)
@@ -194,8 +194,35 @@ func (c *core) contactMissing(missing []ring.NodeID, told map[ring.NodeID]bool) 
 		c.sawEpoch(ring.NodeID(i.NodeID), i.Epoch)
 	}
 	if len(gossip) > 0 {
-		if _, err := c.gossip.Join(gossip); err != nil {
+		if _, err := c.gossip.Join(gossip[:min(len(gossip), gossipJoins)]); err != nil {
 			c.n.log.Debug("gossip not joined yet", "err", err)
+		}
+	}
+}
+
+// gossipJoins is the number of members with which a node exchanges all that gossip knows. The others hear it from them.
+const gossipJoins = 8
+
+// introduceAll introduces this node at all addresses at once, since each silent one takes a second. It yields the
+// replies as they arrive.
+func (c *core) introduceAll(addrs map[string]bool) iter.Seq[introduceReply] {
+	return func(yield func(introduceReply) bool) {
+		var asking sync.WaitGroup
+		defer asking.Wait()
+		replies := make(chan *introduceReply, len(addrs)) // nil for a failure
+		for addr := range addrs {
+			asking.Go(func() {
+				if i, err := c.introduce(addr); err == nil {
+					replies <- &i
+				} else {
+					replies <- nil
+				}
+			})
+		}
+		for range addrs {
+			if i := <-replies; i != nil && !yield(*i) {
+				return
+			}
 		}
 	}
 }

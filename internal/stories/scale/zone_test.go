@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -123,4 +124,26 @@ func costAtRest(c *testcluster.Cluster) string {
 	per := period.Seconds() * float64(len(c.Nodes()))
 	return fmt.Sprintf("at rest, a node sends %.0f messages and %.1f kB a second, and takes %.1f ms of CPU",
 		(writes-writes0)/per, (bytes-bytes0)/per/1e3, (cpu-cpu0)/per*1e3)
+}
+
+// Each member that has no power costs a starting node a second's timeout. They must not add up.
+func TestStartWhileManyAreDown(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	testcluster.Simulate(t, 0, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		form(t, c, 7)
+		nodes := c.Nodes()
+		for _, n := range nodes {
+			c.Kill(n)
+		}
+		a, err := c.TryRestart(nodes[0])
+		c.Must(err)
+		b, err := c.TryRestart(nodes[1])
+		c.Must(err)
+		testcluster.Within(t, 2*time.Second, "they gossip", func() error {
+			if !a.Parts().Live.Seen(b.Info().ID) {
+				return errors.New("one has not seen the other")
+			}
+			return nil
+		})
+	})
 }
