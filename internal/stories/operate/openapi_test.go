@@ -203,7 +203,8 @@ func apiChanges(n1, n2, n3 *node.Node) []apiCall {
 	}
 	return []apiCall{
 		post(n1, "/v1/cluster/set", `{"node":"n1","weight":2}`, 200),
-		post(n1, "/v1/cluster/set", `{"partitions":16}`, 409),
+		post(n1, "/v1/cluster/set", `{"partitions":12}`, 400),
+		post(n1, "/v1/cluster/set", `{"partitions":64}`, 200),
 		post(n1, "/v1/cluster/remove-service", `{"service":"kv"}`, 409),
 		post(n1, "/v1/cluster/leave", `{"node":"n2"}`, 200),
 		{node: n1, method: "GET", path: "/v1/cluster/plan", want: 200},

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testcluster"
+)
+
+// commit --wait returns after the switch, and fails with the cause if the cluster gives the resize up.
+func TestResizeFromTheCommandLine(t *testing.T) {
+	var whileCopying atomic.Pointer[func()]
+	hook := func(p wire.Failpoint) error {
+		if act := whileCopying.Load(); p == wire.ResizeChunk && act != nil && whileCopying.CompareAndSwap(act, nil) {
+			(*act)()
+			time.Sleep(3 * time.Second)
+		}
+		return nil
+	}
+	simulate(t, 1, node.Config{Partitions: 8, Failpoint: hook}, func(_ *testing.T, c *testcluster.Cluster, rc operator) {
+		c.Fill(20, "v")
+		rc.ok("cluster", "set", "partitions", "16")
+		c.Must(testcluster.Mentions(rc.ok("cluster", "plan"), "partitions: 16", "8 > 16", "resize from 8 to 16 partitions", "all requests wait for about", "COPY"))
+
+		whileCopying.Store(new(func() { c.FillDisk(c.Node(0)) }))
+		rc.exits(base.ExitRefused, "the resize was cancelled: n1: its disk has", "cluster", "commit", "--wait")
+		c.Heal()
+		time.Sleep(3 * time.Second)
+
+		whileCopying.Store(new(func() {}))
+		rc.ok("cluster", "set", "partitions", "16")
+		_, progress, code := rc.run("cluster", "commit", "--wait")
+		c.Must(testcluster.Mentions([]any{code, progress}, "[0 ", "resize from 8 to 16 partitions: copying"))
+		rc.awaitOutput(`partitions 16 `, "cluster", "status")
+		c.WantFilled(20, "v")
+	})
+}
