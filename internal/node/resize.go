@@ -293,6 +293,9 @@ func (z *resizer) failed(st *metadata.State, err error) (again time.Duration) {
 		c.n.log.Warn("resize cancelled", "err", err)
 		err = c.proposePolicy(metadata.ResizeCancel(r.Begun, why))
 	case phase > ring.Copying:
+		if z.job != nil {
+			z.job.Resume() // raft may take long, and the seal checks the drain again
+		}
 		c.n.log.Info("resize tries again", "phase", phase.String(), "err", why)
 		err = c.proposePolicy(metadata.ResizeRetry(r.Basis, why))
 	default:

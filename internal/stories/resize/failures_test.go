@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -169,6 +170,28 @@ func TestHungMemberEndsThePause(t *testing.T) {
 		c.AwaitResize(16)
 		load.Check()
 	})
+}
+
+// Raft commits nothing from the drain on. Nodes end the drain by themselves, so transactions go on.
+func TestDrainEndsWithoutRaft(t *testing.T) {
+	t.Parallel()
+	var stalled atomic.Bool
+	stall := func(s *testcluster.Spec) {
+		s.BeforeRaftWrite = func(string) error {
+			if stalled.Load() {
+				return errFailpoint
+			}
+			return nil
+		}
+	}
+	simulate(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+		drained := h.once(wire.ResizeDrained, anyNode, func(*node.Node) error { stalled.Store(true); return nil })
+		c.BeginResize(16)
+		n := receive(t, drained, wire.ResizeDrained)
+		c.RESP(n).Want("OK", "MSET", "a", 1, "b", 2, "c", 3, "d", 4)
+		stalled.Store(false)
+		c.AwaitResize(16)
+	}, stall)
 }
 
 // A disk that runs low while the records are copied cancels the resize, before any write is refused.
