@@ -58,19 +58,20 @@ func TestEveryStepMayFail(t *testing.T) {
 			story(t, func(t *testing.T, s *site) {
 				s.config.Every, s.config.Keep, s.config.BaseEvery = 2*time.Second, 4*time.Second, 4*time.Second
 				var steps atomic.Int64
-				var first running
+				started := make(chan running, 1)
 				began := time.Now()
 				s.memory.SetFault(func(op store.Op, _ string) error {
 					searching := (op == store.OpList || op == store.OpOpen) && time.Since(began) > time.Second
 					if searching || steps.Add(1) != step {
 						return nil
 					}
-					if time.Sleep(time.Millisecond); kill {
-						first.kill()
+					if kill {
+						(<-started).kill()
 					}
 					return errors.New("the store fails")
 				})
-				first = s.start()
+				first := s.start()
+				started <- first
 				s.load(22 * time.Second)
 				s.memory.SetFault(nil)
 				if reached = steps.Load() >= step; kill {

@@ -114,7 +114,7 @@ func diskError(err error) error {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("%w: %w", fs.ErrPermission, err)
-	case errors.Is(err, syscall.ENOTDIR):
+	case errors.Is(err, syscall.ENOTDIR) && !errors.Is(err, fs.ErrNotExist): // on Windows a missing directory is both
 		return fmt.Errorf("%w: %w", ErrUnsuitable, err)
 	}
 	return err

@@ -107,7 +107,7 @@ func storeAdvice(err error) (code int, hint string) {
 	case store.Failed(err) && errors.Is(err, fs.ErrPermission):
 		return base.ExitFailed, "check the permissions and the AWS credentials: reading needs to get and list, writing also to put and delete"
 	case store.Failed(err):
-		return base.ExitFailed, "try again when the store can be reached; for S3, check AWS_ENDPOINT_URL and AWS_REGION"
+		return base.ExitFailed, "try again when the store works; for S3, check AWS_ENDPOINT_URL and AWS_REGION, and after a 500 whether the bucket is full or read-only"
 	case errors.Is(err, backup.ErrDamaged):
 		return base.ExitFailed, "nothing was done with it: use another backup; ringcore restore URL --verify checks one"
 	case errors.Is(err, backup.ErrNoBackup):
