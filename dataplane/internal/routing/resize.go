@@ -49,6 +49,17 @@ func (o *operation) forwardedPartition() ring.Partition {
 	return o.ring.Locate(o.call.Bucket, o.call.Key)
 }
 
+// locatedBy reports whether the commands of a batch that the caller has grouped name their partitions in g.
+func locatedBy(g *ring.Ring, batch *wire.Call) bool {
+	for rest, ok := batch.Body, true; len(rest) > 0; {
+		var c wire.BatchedCall
+		if rest, ok = c.Cut(rest); !ok || g.Locate(batch.Bucket, c.Key) != ring.Partition(c.Partition) {
+			return false
+		}
+	}
+	return true
+}
+
 func resized() []byte { return message("the ring has got more partitions since the request began") }
 
 // park plans again when the pause has ended.

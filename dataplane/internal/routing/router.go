@@ -143,6 +143,10 @@ func (r *Router) do(o *operation) {
 		o.deadline = time.Now().Add(r.Timeout)
 	}
 	g := r.Rings.Ring()
+	if o.partitions == 0 && o.from == "" && o.batch() && g.Resized() != 0 && !locatedBy(g, &o.call) {
+		o.finish(wire.Refused, resized())
+		return
+	}
 	if o.partitions = cmp.Or(o.partitions, g.Q()); !restores {
 		o.part = g.Locate(o.call.Bucket, o.call.Key)
 	}

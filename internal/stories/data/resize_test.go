@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -247,6 +248,23 @@ func TestRedisCommandsOnSeveralKeysPassAResize(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		stop()
 		callers.Wait()
+	})
+}
+
+// An import groups its puts by partition. After a resize, partition 0 is another one of the same number.
+func TestBatchOfTheOldRingIsRefused(t *testing.T) {
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		c.Resize(16)
+		n, call := c.Node(0), wire.Call{Bucket: testcluster.Bucket, Flags: wire.CallBatch}
+		for _, child := range []ring.Partition{15, 0} {
+			for i := 0; call.Key == nil || n.Locate(call.Bucket, call.Key) != child; i++ {
+				call.Key = []byte(testcluster.Key(i))
+			}
+			call.Body = (&wire.BatchedCall{Key: call.Key, Body: codec.AppendCommand(nil, &codec.Command{Op: codec.OpPut})}).Append(call.Body)
+		}
+		if _, err := n.Command(t.Context(), codec.Service, call); !errors.Is(err, &wire.Error{Code: wire.Refused}) {
+			t.Errorf("got %v, want refused", err)
+		}
 	})
 }
 
