@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata"
@@ -340,5 +341,20 @@ func TestRoundsAcrossResize(t *testing.T) {
 		m.want(testcluster.Bucket, "after", "v")
 		err = c.Node(0).Admin().(roundsNode).Base(t.Context(), codec.Service, 0, 8, io.Discard)
 		c.WantError(err, "resized from 8 to 16")
+	})
+}
+
+// A write that the disk has refused does not reach the archive, and leaves no lock that keeps cuts away.
+func TestRoundsAfterFailedWrites(t *testing.T) {
+	testcluster.Simulate(t, 1, bankConfig(1, nil), func(t *testing.T, c *testcluster.Cluster) {
+		m, n := beginMirror(t, c), c.Node(0)
+		c.Machine(n).SetDisk(func(d *sim.Disk) { d.Free = 0 })
+		if n.KV().Put(t.Context(), testcluster.Bucket, []byte("k"), []byte("v"), kv.Options{}) == nil || transfer(t.Context(), n, 0, 1, 1) == nil {
+			t.Fatal("a disk without a free byte takes writes")
+		}
+		c.Heal()
+		m.round()
+		c.WantGet("k", "")
+		m.want(testcluster.Bucket, "k", "")
 	})
 }

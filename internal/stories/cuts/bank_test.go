@@ -147,8 +147,15 @@ func sums(t *testing.T, n *node.Node) (ofAccounts, ofTills, used int) {
 // wantBalanced waits for timers and messages, and checks that money has moved and none was made or lost.
 func wantBalanced(t *testing.T, what string, n *node.Node) {
 	t.Helper()
-	time.Sleep(5 * time.Second)
+	testcluster.Eventually(t, "no timer or message is pending", func() error {
+		time.Sleep(time.Second)
+		if s := n.Parts().Vnodes.Deferred()[0]; s.Timers+s.Messages > 0 {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
+	time.Sleep(2 * time.Second) // for those of other nodes
 	if a, b, used := sums(t, n); a != 0 || b != 0 || used == 0 {
-		t.Fatalf("%s: the accounts add up to %d and the tills to %d, and %d are in use; pending: %+v", what, a, b, used, n.Parts().Vnodes.Deferred())
+		t.Fatalf("%s: the accounts add up to %d and the tills to %d, and %d are in use", what, a, b, used)
 	}
 }

@@ -79,8 +79,8 @@ func (c *Part) Archived() (id string, stored time.Time) {
 	return c.archive, c.stored
 }
 
-// Note adds to the tails the writes that v is about to append. Worker only.
-func (c *Part) Note(v *slot.Vnode, writes []storage.Write) {
+// Note adds to the tails the writes that v is about to append, and reports whether v has one. Worker only.
+func (c *Part) Note(v *slot.Vnode, writes []storage.Write) (noted bool) {
 	for _, f := range *c.followers.Load() {
 		first := f.first[v.Service.Index]
 		if first < 0 {
@@ -88,13 +88,15 @@ func (c *Part) Note(v *slot.Vnode, writes []storage.Write) {
 		}
 		s := &f.slots[first+int(v.ID.Partition)]
 		if v.ID.Fallback != "" {
-			if f.archive {
+			if f.archive && v.Service.Replicas(c.Rings.Ring()) > 1 { // a single replica collects its hints before it is read
 				s.hints.add(f, writes)
 			}
 		} else if t := s.own.Load(); t != nil && t.v == v {
 			t.add(f, writes)
+			noted = true
 		}
 	}
+	return noted
 }
 
 // follower is what a node keeps for a Follower.
@@ -123,14 +125,17 @@ type slotTails struct {
 // tail is the writes of one vnode since some moment.
 type tail struct {
 	writes
-	v     *slot.Vnode
-	fills uint32 // v.Fills
-	begun time.Time
+	v      *slot.Vnode
+	breaks uint32 // v.Breaks when it began
+	begun  time.Time
 
 	// follower.mu guards these.
 	trusted bool
 	floor   uint64 // if trusted, the follower has the log's entries up to this time
 }
+
+// intact reports whether t has exactly the writes of its vnode.
+func (t *tail) intact() bool { return t.breaks == t.v.Breaks() && t.whole() }
 
 // writes is a sequence of records. When there is no room for more, it forgets all.
 type writes struct {

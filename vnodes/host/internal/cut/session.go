@@ -156,9 +156,9 @@ func (s *session) readable() []*slot.Vnode {
 // look returns the status of slot i, and takes a's step there. follower.mu is held.
 func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	w, t := &s.views[i], s.f.slots[i].own.Load()
-	if t == nil || t.v != v || t.fills != v.Fills() || !t.whole() {
+	if t == nil || t.v != v || !t.intact() {
 		s.f.endTail(i)
-		t = &tail{v: v, fills: v.Fills(), begun: time.Now(), floor: s.logs.Progress(v).Time}
+		t = &tail{v: v, breaks: v.Breaks(), begun: time.Now(), floor: s.logs.Progress(v).Time}
 		s.f.slots[i].own.Store(t)
 	}
 	if w.tail != t {
@@ -201,11 +201,17 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A write that a crash takes back here must not have left the cluster.
+	// A write that fails, or that a crash takes back, must not have left the cluster.
 	synced := make(chan error, len(written))
-	for _, v := range written {
-		if !v.Post(func(v *slot.Vnode) { v.Store.Append(nil, func(err error) { synced <- err }) }) {
-			return nil, wire.Errorf(wire.Unavailable, "partition %d has stopped here", v.ID.Partition)
+	for _, t := range written {
+		done := func(err error) {
+			if err == nil && t.breaks != t.v.Breaks() {
+				err = wire.Errorf(wire.Unavailable, "a write to partition %d has failed", t.v.ID.Partition)
+			}
+			synced <- err
+		}
+		if !t.v.Post(func(v *slot.Vnode) { v.Store.Append(nil, done) }) {
+			return nil, wire.Errorf(wire.Unavailable, "partition %d has stopped here", t.v.ID.Partition)
 		}
 	}
 	for range written {
@@ -221,8 +227,8 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	return pieces, nil
 }
 
-// take returns the pieces that a asks for, and the vnodes that have written some.
-func (s *session) take(a *ask) (pieces []piece, written []*slot.Vnode, err error) {
+// take returns the pieces that a asks for, and the tails that have some.
+func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
 	s.f.mu.Lock()
 	defer s.f.mu.Unlock()
 	if s.f.last != s {
@@ -238,7 +244,7 @@ func (s *session) take(a *ask) (pieces []piece, written []*slot.Vnode, err error
 				return nil, nil, wire.Errorf(wire.Overload, "more was written since the last round than a node keeps")
 			}
 			if wanted, all = wanted[1:], append(all, own...); len(own) > 0 {
-				written = append(written, w.tail.v)
+				written = append(written, w.tail)
 			}
 		}
 		for _, items := range all {

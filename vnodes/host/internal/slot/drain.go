@@ -43,15 +43,29 @@ func recordState(present bool) uint64 {
 	return recordAbsent
 }
 
-// noteOpenRecords precedes the append of writes. Worker only.
-func (v *Vnode) noteOpenRecords(writes []storage.Write) {
+// noteOpenRecords precedes the append of writes, and reports whether they have an open record. Worker only.
+func (v *Vnode) noteOpenRecords(writes []storage.Write) (some bool) {
 	for i := range v.open {
 		o := &v.open[i]
 		for j := range writes {
 			if string(writes[j].Key) == o.key {
-				o.state.Store((o.state.Load()/recordStates+1)*recordStates + recordState(!writes[j].Record.Deleted()))
+				o.written(!writes[j].Record.Deleted())
+				some = true
 			}
 		}
+	}
+	return some
+}
+
+func (o *openRecord) written(present bool) {
+	o.state.Store((o.state.Load()/recordStates+1)*recordStates + recordState(present))
+}
+
+// rereadOpenRecords asks the store which open records there are. Worker only.
+func (v *Vnode) rereadOpenRecords() {
+	for i := range v.open {
+		r, ok, err := v.Store.Latest([]byte(v.open[i].key))
+		v.open[i].written(err != nil || ok && !r.Deleted())
 	}
 }
 

@@ -113,7 +113,7 @@ func (g *Gate) admits(r *wire.Request) (verdict, wire.Code) {
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
 	if g.Phase == Catching {
-		v.beginFill()
+		v.breaks.Add(1)
 	}
 	v.gate.Store(&g)
 	v.endSoleTerm()

@@ -186,8 +186,9 @@ func (v *Vnode) mergeRecord(key []byte, have, incoming vnodes.Record, fresh bool
 // Append is the only way in which a vnode's records change. Tails are updated last: a handoff
 // that starts in between finds the writes in the store when it syncs. Worker only.
 func (v *Vnode) Append(writes []storage.Write, done func(error)) {
-	v.noteOpenRecords(writes)
-	v.table.Appending(v, writes)
+	if open, followed := v.noteOpenRecords(writes), v.table.Appending(v, writes); open || followed {
+		done = v.retractingOnFailure(done)
+	}
 	if len(v.snapshots) > 0 {
 		v.saveForSnapshots(writes)
 	}

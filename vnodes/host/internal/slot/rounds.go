@@ -27,11 +27,20 @@ func (v *Vnode) Readable() bool {
 	return (phase == Serving || phase == Sealed) && v.begun.Load() && v.Check() == nil
 }
 
-// Fills changes whenever the slot may get records other than by Append.
-func (v *Vnode) Fills() uint32 { return v.fills.Load() }
+// Breaks changes whenever the writes that Table.Appending is told of may differ from those that the records get: the
+// slot is being filled, or an append has failed.
+func (v *Vnode) Breaks() uint32 { return v.breaks.Load() }
 
-// beginFill precedes a gate that is catching up. Worker only.
-func (v *Vnode) beginFill() { v.fills.Add(1) }
+// retractingOnFailure wraps the done of an append whose writes have been noted already.
+func (v *Vnode) retractingOnFailure(done func(error)) func(error) {
+	return func(err error) {
+		if err != nil {
+			v.breaks.Add(1)
+			v.Post((*Vnode).rereadOpenRecords)
+		}
+		done(err)
+	}
+}
 
 // A fold of this kind asks for the records that are stamped at a time or later, with tombstones. It needs no snapshot,
 // since a round follows it.

@@ -49,7 +49,7 @@ type Vnode struct {
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
 	open        []openRecord
-	fills       atomic.Uint32 // see Fills
+	breaks      atomic.Uint32 // see Breaks
 	expirations expirations
 	followed    followed
 
