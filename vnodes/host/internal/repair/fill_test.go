@@ -101,11 +101,13 @@ func TestFillCopiesOneReplica(t *testing.T) {
 			func(t *testing.T) *hosttest.World {
 				return hosttest.NewWorld(t, 3, 3, hosttest.QuickRepairs, hosttest.InMemory)
 			},
-			[]int{1, 2, 3}, func(w *hosttest.World) { w.Node(3).Restart() },
+			[]int{1, 2, 3},
+			func(w *hosttest.World) { w.Node(3).Restart() },
 		},
 		"rebuilt": {
 			func(t *testing.T) *hosttest.World { return hosttest.NewWorld(t, 3, 3, hosttest.QuickRepairs) },
-			[]int{1, 2, 3}, func(w *hosttest.World) {
+			[]int{1, 2, 3},
+			func(w *hosttest.World) {
 				w.Node(3).Stop()
 				if err := os.Remove(w.Node(3).SlotPath(repairP)); err != nil {
 					w.T.Fatal(err)
@@ -123,7 +125,8 @@ func TestFillCopiesOneReplica(t *testing.T) {
 				}
 				return hosttest.NewWorldOf(t, 4, r, hosttest.QuickRepairs, threeReplicas)
 			},
-			[]int{1, 2}, func(w *hosttest.World) { w.Expel(4, 1) },
+			[]int{1, 2},
+			func(w *hosttest.World) { w.Expel(4, 1) },
 		},
 	} {
 		hosttest.Subtest(t, name, func(t *testing.T) {
