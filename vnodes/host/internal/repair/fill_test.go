@@ -262,6 +262,51 @@ func TestKillAtEachStepOfACopy(t *testing.T) {
 	}
 }
 
+// watchedLetters tells of each merge, before it is made.
+type watchedLetters struct {
+	letters
+	merging func(have string)
+}
+
+func (w *watchedLetters) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
+	w.merging(string(have.Value))
+	return w.letters.Merge(key, have, incoming)
+}
+
+// An effect that comes while the slot's own records are being merged into the copy is kept too.
+func TestEffectWhileACopyIsInstalled(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		key := hosttest.KeyIn(repairP, 0)
+		var w *hosttest.World
+		effect := func(letter string) {
+			if a := w.Node(3).Effect(key, old(key, 2, letter).Record, 0); a.Code != wire.OK {
+				t.Errorf("effect %s: %v", letter, a)
+			}
+		}
+		early, late := sync.OnceFunc(func() { effect("b") }), sync.OnceFunc(func() { effect("c") })
+		w = addWorld(t, func(n *hosttest.Node) {
+			n.Services[0].New = func(ring.Partition) vnodes.Vnode {
+				return &watchedLetters{merging: func(have string) {
+					if have == "A" { // the copy's record
+						late()
+					}
+				}}
+			}
+			n.TunedBy(func(c *env.Config) {
+				c.Failpoint = func(p wire.Failpoint) error {
+					if p == wire.FillStored {
+						early()
+					}
+					return nil
+				}
+			})
+		})
+		seed(w.Node(1), repairP, old(key, 1, "A"))
+		add(w)
+		w.Node(3).MustGet(key, "Abc")
+	})
+}
+
 // Damage in the replica that is copied does not travel, and hides no record, whether that replica notices it or not.
 func TestFillFromDamagedReplica(t *testing.T) {
 	for _, what := range []string{"value", "key", "leaf count", "leaf element", "branch child", "branch count"} {
