@@ -21,7 +21,10 @@ func (b *bench) slow(ctx context.Context) error {
 		return err
 	}
 	mix := c.side(load.Load{Op: "mix", Reads: 50, Callers: 64, Rate: perSecond})
-	without, err := b.compete(ctx, b.duration, mix)
+	if err := warmUp(ctx, 8*b.duration, mix); err != nil { // the preload's aftermath would flatter the ratio
+		return err
+	}
+	without, err := b.turns(ctx, b.duration, mix)
 	if err != nil {
 		return err
 	}
