@@ -23,7 +23,7 @@ const (
 
 	followEvery  = 50 * time.Millisecond  // how often the children get what has changed, while other members copy
 	resizeRetry  = 250 * time.Millisecond // after a failure in the phase of copying
-	queriesGrace = 300 * time.Millisecond // coverage queries that take longer are ended by the switch
+	queriesGrace = 300 * time.Millisecond // for coverage reads to end: some cannot continue after the switch
 	stopGrace    = 500 * time.Millisecond // for the former vnodes to close before their successors open
 )
 
@@ -316,9 +316,12 @@ func (z *resizer) switchOver() (err error) {
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); old.Stop() }()
 	defer func() { <-stopped }()
+	grace := time.After(stopGrace)
+	// Before the children take writes: a recovery from an earlier State would delete them.
+	z.note("the switch is not saved", c.meta.Persist())
 	select {
 	case <-stopped:
-	case <-time.After(stopGrace):
+	case <-grace:
 	}
 	var next *host.Manager
 	switch {

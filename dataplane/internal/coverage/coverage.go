@@ -3,7 +3,6 @@ package coverage
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -115,7 +114,7 @@ func (c *Coverage) Quiet() bool { return c.reading.Load() == 0 }
 // long as it takes, replicas wait.
 //
 // What other nodes keep as hints counts too. A replica that fails is replaced while the
-// query runs. When ctx's deadline passes, what was not read is missing. The error is
+// query runs, and so is a partition that a resize splits, by its children. When ctx's deadline passes, what was not read is missing. The error is
 // emit's, or ctx's if it was cancelled, or a *wire.Error if nothing was asked at all or the
 // service keeps refusing the request.
 func (c *Coverage) Cover(ctx context.Context, service string, body []byte, opts CoverOptions, emit func(CoverItem) error) (CoverResult, error) {
@@ -139,12 +138,19 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 		return CoverResult{}, err
 	}
 	partitions := c.Rings.Ring().Q()
+	var asked []ring.Partition
 	for p := range ring.Partition(partitions) {
 		if why, unserved := c.Missing(id, p); unserved {
 			return CoverResult{}, wire.Errorf(wire.Unavailable, "%s", why)
 		}
+		if info.Prune == nil || !info.Prune(body, uint16(p)) {
+			asked = append(asked, p)
+		}
 	}
-	q := &query{c: c, partitions: partitions, service: id, info: info, r: opts.R, body: body, merge: info.MergeItems, emit: emit}
+	q := &query{
+		c: c, partitions: partitions, divisible: len(asked) == partitions,
+		service: id, info: info, r: opts.R, body: body, merge: info.MergeItems, emit: emit,
+	}
 	run, end := q.begin(ctx)
 	defer end()
 	if opts.Parallel <= 0 {
@@ -154,17 +160,14 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	var readers sync.WaitGroup
 	for range min(opts.Parallel, partitions) {
 		readers.Go(func() {
-			for p := next.Add(1) - 1; int(p) < partitions; p = next.Add(1) - 1 {
-				if info.Prune == nil || !info.Prune(body, uint16(p)) {
-					q.partition(run, ring.Partition(p))
-				}
+			for i := next.Add(1) - 1; int(i) < len(asked); i = next.Add(1) - 1 {
+				q.partition(run, q.newReader(asked[i]))
 			}
 		})
 	}
 	readers.Wait()
-	slices.Sort(q.missing)
 	res := CoverResult{
-		Complete: len(q.missing) == 0, Missing: q.missing,
+		Complete: len(q.missing) == 0, Missing: q.missed(),
 		Reduced: cluster.CoverQuorum(opts.R, info.N) < cluster.CoverQuorum(wire.QuorumDefault, info.N),
 	}
 	switch {

@@ -20,6 +20,7 @@ type query struct {
 	c          *Coverage
 	cancel     context.CancelFunc // ends the readers
 	partitions int                // of the ring when it began
+	divisible  bool               // it continues in the children after a resize: it does not single out partitions
 	service    uint32
 	info       wire.ServiceInfo
 	r          wire.Quorum
@@ -35,7 +36,7 @@ type query struct {
 
 	mu        sync.Mutex // held for a few instructions
 	failed    error      // of emit, or of merge
-	missing   []ring.Partition
+	missing   []*partitionReader
 	graceEnds time.Time // wait for down nodes until then; zero until the first wait
 }
 
@@ -49,39 +50,68 @@ func (q *query) begin(ctx context.Context) (run context.Context, end func()) {
 }
 
 func (q *query) newReader(p ring.Partition) *partitionReader {
-	read := &partitionReader{q: q, p: p, hints: q.hints[p]}
+	read := &partitionReader{q: q, p: p, of: q.partitions, hints: q.hints[p]}
 	read.noteUnreadHints(q.silent...)
 	return read
 }
 
-// partition reads p to its end, retrying while attempts make progress. If that fails, it emits
-// what can be read and marks p missing.
-func (q *query) partition(ctx context.Context, p ring.Partition) {
-	read := q.newReader(p)
+// partition reads one to its end, retrying while attempts make progress. If that fails, it emits
+// what can be read and marks it missing.
+func (q *query) partition(ctx context.Context, read *partitionReader) {
 	for tries := 0; ctx.Err() == nil; tries++ {
 		before := read.items
 		err := read.attempt(ctx, false)
 		if err == nil && read.hintsUnread {
 			break
 		}
-		if err == nil {
+		if err == nil || q.inChildren(ctx, read) {
 			return
 		}
 		if read.items > before {
 			tries = 0
 		}
 		if tries == maxTries || err == errTooFew && !q.inGrace() {
-			if err = read.attempt(ctx, true); err == nil && !read.hintsUnread {
+			if err = read.attempt(ctx, true); err == nil && !read.hintsUnread || err != nil && q.inChildren(ctx, read) {
 				return
 			}
-			q.c.Log.Debug("partition not covered", "partition", p, "err", err)
+			q.c.Log.Debug("partition not covered", "partition", read.p, "err", err)
 			break
 		}
 		read.prepareRetry(ctx, err, tries)
 	}
 	q.mu.Lock()
-	q.missing = append(q.missing, p)
+	q.missing = append(q.missing, read)
 	q.mu.Unlock()
+}
+
+// inChildren reports whether a resize has split the partition, and then reads the rest of it from its children, as from
+// other replicas. They have all that was in hints before the switch.
+func (q *query) inChildren(ctx context.Context, parent *partitionReader) bool {
+	if !q.divisible {
+		return false
+	}
+	if err := q.c.awaitSwitch(ctx); err != nil && ctx.Err() == nil {
+		_ = q.fail(err) // it ends ctx
+	}
+	now := q.c.Rings.Ring().Q()
+	if now == parent.of {
+		return false
+	}
+	for _, p := range parent.p.Children(parent.of, now) {
+		at := position{parent.at.begun, slices.Clone(parent.at.key)}
+		q.partition(ctx, &partitionReader{q: q, p: p, of: now, at: at, hintsUnread: parent.hintsUnread})
+	}
+	return true
+}
+
+// missed returns the partitions that were not read to their end, in order, by their numbers in the ring in force.
+func (q *query) missed() (all []ring.Partition) {
+	now := q.c.Rings.Ring().Q()
+	for _, r := range q.missing {
+		all = append(all, r.p.Children(r.of, now)...)
+	}
+	slices.Sort(all)
+	return all
 }
 
 // inGrace reports whether to keep waiting for down nodes, which may have joined or returned unnoticed.
@@ -179,6 +209,7 @@ type origin struct {
 type partitionReader struct {
 	q     *query
 	p     ring.Partition
+	of    int        // partitions
 	ring  *ring.Ring // of the last attempt
 	parts []origin   // of the last attempt, hints first
 	hints []origin
@@ -200,8 +231,12 @@ var errTooManyFailed = errors.New("too many slots have failed")
 // error, after reading those that are if partly is set.
 func (r *partitionReader) attempt(ctx context.Context, partly bool) error {
 	g, unconfirmed := r.confirmedRing(ctx)
-	if g.Q() != r.q.partitions {
-		return r.q.fail(wire.Errorf(wire.Conflict, "the ring has got more partitions since the query began: run it again"))
+	if g.Q() != r.of {
+		err := wire.Errorf(wire.Conflict, "the ring has got more partitions since the query began: run it again")
+		if r.q.divisible {
+			return err
+		}
+		return r.q.fail(err)
 	}
 	if r.ring != nil && g.Gen(r.p) != r.ring.Gen(r.p) {
 		r.bad = nil
