@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -230,8 +231,14 @@ func (n *raftNode) leader() (ring.NodeID, bool) {
 // await waits for f until ctx ends or raft has stopped. f's results may be read unless the error
 // is errUnanswered.
 func (n *raftNode) await(ctx context.Context, f raft.Future) error {
+	// Raft never completes a future that waits for the FSM when it stops, unless this field is set. No method sets it.
+	if v := reflect.Indirect(reflect.ValueOf(f)); v.CanSet() {
+		if shutdown := v.FieldByName("ShutdownCh"); shutdown.CanSet() {
+			shutdown.Set(reflect.ValueOf(n.ended))
+		}
+	}
 	answer := make(chan error, 1)
-	go func() { answer <- f.Error() }() // f completes at the latest when raft stops
+	go func() { answer <- f.Error() }()
 	select {
 	case err := <-answer:
 		return err
