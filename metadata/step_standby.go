@@ -145,8 +145,13 @@ func (s *State) beginImport(c *StandbyChange) (bool, error) {
 	switch role := s.Ring.Policy.Role; {
 	case role == ring.Demoting || role == ring.Restoring && s.Standby.Base == "":
 		return false, wire.Errorf(wire.Conflict, "this cluster is %s, and imports nothing", role)
-	case role == ring.Restoring && s.Standby.Begun == 0:
-		s.Floors = nil // the cluster is empty, and the records to come are old
+	case role == ring.Restoring && s.Standby.Begun == 0 && s.Floors != nil:
+		// The cluster is empty, and the records to come are old. The new gens make each replica learn that before it
+		// takes any.
+		s.Floors = nil
+		if err := s.beginConversion(false); err != nil {
+			return false, err
+		}
 	}
 	s.Standby.URL = cmp.Or(c.URL, s.Standby.URL)
 	s.Standby.Begun = max(s.Standby.Begun, c.Begun)

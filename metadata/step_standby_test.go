@@ -30,7 +30,10 @@ func TestStandbyKeepsWatermarksBelowWhatItHas(t *testing.T) {
 	}
 	y.must(raise())
 	y.must(BeginRestore("archive", "base", nil))
-	y.must(BeginImport("archive", "url", 5, nil, false))
+	gen := y.s.Ring.Gen(0)
+	if y.must(BeginImport("archive", "url", 5, nil, false)); y.s.Ring.Gen(0) == gen {
+		t.Error("a replica that still knows the old watermark may take an import, and would skip its records")
+	}
 	y.refused(raise(), wire.Conflict, "may rise")
 	if got := y.s.Floor(0); got != (Floor{}) {
 		t.Fatalf("before the base: %+v", got)
