@@ -48,10 +48,11 @@ func (s *State) changeArchive(op string, a *Archive) (bool, error) {
 	return true, nil
 }
 
-// KeepsFrom is the time of stamps from which on tombstones are kept for the archive.
+// KeepsFrom is the time of stamps from which on tombstones are kept: for the archive, or against the records
+// that an import may still bring.
 func (s *State) KeepsFrom() uint64 {
 	if s.Archive == nil {
-		return math.MaxUint64
+		return s.importFloor(math.MaxUint64)
 	}
 	return s.Archive.Position
 }

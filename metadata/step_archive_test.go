@@ -4,11 +4,13 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 func TestArchiveKeepsTombstones(t *testing.T) {
 	at := func(minute int) time.Time { return time.Unix(int64(minute)*60, 0) }
-	s := new(State)
+	s := &State{Ring: new(ring.Ring)}
 	for _, x := range []struct {
 		c     Command
 		keeps uint64

@@ -3,7 +3,9 @@ package sites
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -286,7 +288,9 @@ func TestDeleteThatReplicasMiss(t *testing.T) {
 		b := a.another(3, cfg)
 		a.setBucket("default", wire.BucketChange{Exact: new(wire.SwitchOff)})
 		a.Put("deleted", "v")
+		time.Sleep(time.Minute) // the new cluster's watermarks pass that record
 		archiver, follower := pair(a, b)
+		b.WantGet("deleted", "v")
 		archiver.stop()
 		follower.stop()
 		a.Put("late", "v")
@@ -314,6 +318,48 @@ func TestDeleteThatReplicasMiss(t *testing.T) {
 		switchOver(a, b)
 		b.WantGet("deleted", "")
 		b.WantGet("late", "v")
+	})
+}
+
+// resend imports the records of the segments between two plans, as a follower does whose requests are late.
+func (s *site) resend(after, to *archive.Plan) {
+	s.t.Helper()
+	ctx, a := s.t.Context(), s.archive()
+	s.Must(a.Each(ctx, after.To, to.To, func(segment *archive.Segment) error {
+		return segment.Read(ctx, func(blocks io.Reader) error {
+			body, err := io.ReadAll(blocks)
+			r := backupclient.Request{Method: http.MethodPost, Path: "/v1/standby/import/records", Query: url.Values{"archive": {a.ID}}, Body: body}
+			return errors.Join(err, s.BackupClient().Send(ctx, r, nil))
+		})
+	}))
+}
+
+// A lone node has no watermarks, and collects tombstones by itself. But the value that one hides may be imported later.
+func TestLoneStandbyKeepsDeletes(t *testing.T) {
+	simulate(t, 1, small, func(t *testing.T, a *site) {
+		b := a.another(1, node.Config{Partitions: 8, Storage: "memory", CompareEvery: 10 * time.Second})
+		_, follower := pair(a, b)
+		follower.stop()
+		before := a.awaitArchived()
+		a.Put("k", "v")
+		written := a.awaitArchived()
+		_, err := a.Node(0).KV().Delete(t.Context(), "default", []byte("k"), kv.Options{})
+		a.Must(err)
+		b.resend(written, a.awaitArchived())
+		time.Sleep(2 * time.Minute)
+		b.resend(before, written)
+		b.WantGet("k", "")
+
+		b.start(follow, nil)
+		testcluster.Within(t, 10*time.Minute, "the standby has collected the tombstone", func() error {
+			time.Sleep(10 * time.Second)
+			if n := records(b.Nodes()...); n != 1 { // that of nudge
+				return fmt.Errorf("%d records", n)
+			}
+			return nil
+		})
+		b.resend(before, written)
+		b.WantGet("k", "")
 	})
 }
 

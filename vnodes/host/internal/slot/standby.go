@@ -82,6 +82,9 @@ func (v *Vnode) importRecords(r *wire.Request) {
 		v.refuse(r, err)
 		return
 	}
+	for i := range changed { // a lone node collects only the tombstones that its clock has passed
+		_ = v.env.Clock.Observe(changed[i].Record.Stamp.Time) // one that is far ahead is stored all the same
+	}
 	if len(writes) > 0 && r.Spreader != nil {
 		r.Spreader.Spread(storage.AppendWrites(nil, writes), nil)
 	}
@@ -101,6 +104,9 @@ func (v *Vnode) toImport(body []byte) (kept []storage.Write, err error) {
 	}
 	slices.SortFunc(writes, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
 	kept, watermark := writes[:0], v.tooOld(effect)
+	if len(v.env.Transfers.Others()) == 0 { // a lone node collects tombstones without a watermark
+		watermark = max(watermark, v.env.Config.KeepsFrom())
+	}
 	for _, w := range writes {
 		switch last := len(kept) - 1; {
 		case w.Record.Stamp.Time < watermark:
