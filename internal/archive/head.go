@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -36,6 +37,7 @@ type Head struct {
 	Takeover bool   `json:"takeover,omitempty"` // it has no records, and gives the archive to Cluster
 	Since    uint64 `json:"since"`              // the newest segment with Start
 	Changed  uint64 `json:"changed,omitempty"`  // the newest segment with records
+	MetaIn   uint64 `json:"meta_in,omitempty"`  // the newest segment whose Meta differs from that of the one before
 	Base     *Base  `json:"base,omitempty"`     // the newest base since the start
 
 	Users   json.RawMessage `json:"users,omitempty"`    // only if they have changed, or the segment is the first with its base
@@ -48,6 +50,9 @@ func (a *Archive) successor(last *Head, r Round) *Head {
 	if last != nil {
 		h.Number, h.Previous, h.Start = last.Number+1, last.ID, false
 		h.Since, h.Changed, h.Base, h.UsersIn = last.Since, last.Changed, last.Base, last.UsersIn
+		if h.MetaIn = last.MetaIn; !bytes.Equal(h.Meta, last.Meta) {
+			h.MetaIn = h.Number
+		}
 		if h.Fixed.Before(last.Fixed) { // another node's clock; the search by time needs order
 			h.Fixed = last.Fixed
 		}
@@ -60,6 +65,8 @@ func (h *Head) check() error {
 	switch b := h.Base; {
 	case h.Since < 1 || h.Since > h.Number:
 		return errors.New("its start is out of range")
+	case h.MetaIn > h.Number:
+		return errors.New("its last change is out of range")
 	case b != nil && (!baseName.MatchString(b.Name) || b.After < h.Since || b.Ready <= b.After || b.Ready > h.Number):
 		return errors.New("its base is invalid")
 	}

@@ -51,6 +51,17 @@ func (a *Archive) PlanOf(ctx context.Context, to *Head) (*Plan, error) {
 	return &Plan{Base: to.Base, From: from, To: to}, nil
 }
 
+// Metas returns the last segment of each stretch of a plan that has one Meta, the oldest first.
+func (a *Archive) Metas(ctx context.Context, p *Plan) (heads []*Head, err error) {
+	for h := p.To; err == nil; h, err = a.Head(ctx, h.MetaIn-1) {
+		if heads = append(heads, h); h.MetaIn <= p.From.Number {
+			slices.Reverse(heads)
+			return heads, nil
+		}
+	}
+	return nil, err
+}
+
 // Users returns the cluster's users as of a segment; nil if they were not archived.
 func (a *Archive) Users(ctx context.Context, h *Head) (json.RawMessage, error) {
 	if h.UsersIn == 0 {

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -31,21 +30,22 @@ const spoolBytes = 32 << 20
 
 // Flatten turns a plan into an ordinary backup below dir, which must exist. That can be restored over newer records and
 // tombstones, since a restore gives each record a new stamp. The cluster merges the versions of a key, and stays
-// unchanged. One partition's changes since the base must fit into memory.
+// unchanged. One partition's changes since the base must fit into memory; after a switch-over to fewer
+// partitions, all its records.
 func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, dir string) (backup.Chain, error) {
-	var head rounds.Head
-	if err := json.Unmarshal(p.To.Meta, &head); err != nil {
-		return nil, fmt.Errorf("%w: the description of segment %d: %w", archive.ErrDamaged, p.To.Number, err)
+	past, err := readHistory(ctx, a, p)
+	if err != nil {
+		return nil, err
 	}
-	s := &spool{dir: dir, waiting: make(map[string][]byte)}
-	err := a.EachPart(ctx, p.Base, 1, func(part *archive.Segment) error { return s.add(ctx, part, true) })
+	head, s := &past.last, &spool{dir: dir, partitions: past.partitions, waiting: make(map[string][]byte)}
+	err = a.EachPart(ctx, p.Base, 1, func(part *archive.Segment) error { return s.add(ctx, part, true, past.inBase) })
 	if err == nil {
-		err = a.Each(ctx, p.From, p.To, func(segment *archive.Segment) error { return s.add(ctx, segment, false) })
+		err = a.Each(ctx, p.From, p.To, func(segment *archive.Segment) error { return s.add(ctx, segment, false, past.inLog) })
 	}
 	if err = cmp.Or(err, s.flush()); err != nil {
 		return nil, err
 	}
-	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: cmp.Or(s.partitions, head.Partitions), Replicas: head.Replicas, Buckets: head.Buckets}
+	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: s.partitions, Replicas: head.Replicas, Buckets: head.Buckets}
 	var services []string
 	for _, svc := range head.Services {
 		m.Services, services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas}), append(services, svc.Name)
@@ -77,11 +77,11 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	return backup.Chain{set}, nil
 }
 
-// spool sorts records into two files for each partition of a base: those of the base, in key order, and the others.
+// spool sorts records into two files for each partition: those of the base, in key order, and the others.
 // A file is a sequence of items, each after its length as a u32.
 type spool struct {
 	dir        string
-	partitions int                      // of the base; a resize may have raised that of later segments
+	partitions int               // no segment has fewer
 	waiting    map[string][]byte // by file
 	size       int
 }
@@ -90,23 +90,29 @@ func (s *spool) file(part rounds.Part, base bool) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%x-%d-%v", part.Service, part.Partition, base))
 }
 
-func (s *spool) add(ctx context.Context, segment *archive.Segment, base bool) error {
+func (s *spool) add(ctx context.Context, segment *archive.Segment, base bool, skip outdated) error {
 	if segment.Takeover {
 		return nil
 	}
 	var of int
 	head := func(h *rounds.Head) error {
-		of, s.partitions = h.Partitions, cmp.Or(s.partitions, h.Partitions)
+		if of = h.Partitions; of < s.partitions {
+			return fmt.Errorf("%w: a file has %d partitions, and the log names no fewer than %d", archive.ErrDamaged, of, s.partitions)
+		}
 		return nil
 	}
 	item := func(service string, p int, it *wire.Item) error {
+		if skip.has(service, segment) {
+			return nil
+		}
 		placed := *it
 		if host.IsHidden(it.Key) { // a message's key depends on the ring
 			if _, placed.Key = host.PlaceHidden(it.Key, ring.Partition(p), of, new(ring.Ring), s.partitions); placed.Key == nil {
 				return nil
 			}
 		}
-		name := s.file(rounds.Part{Service: service, Partition: int(ring.Partition(p).Parent(of, s.partitions))}, base && bytes.Equal(placed.Key, it.Key))
+		inOrder := base && of == s.partitions && bytes.Equal(placed.Key, it.Key)
+		name := s.file(rounds.Part{Service: service, Partition: int(ring.Partition(p).Parent(of, s.partitions))}, inOrder)
 		body := wire.AppendItem(nil, &placed)
 		s.waiting[name] = append(binary.BigEndian.AppendUint32(s.waiting[name], uint32(len(body))), body...)
 		if s.size += len(body); s.size < spoolBytes {

@@ -3,11 +3,9 @@ package backupclient
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +13,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
-	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/internal/system"
 )
 
@@ -242,7 +239,7 @@ func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch [
 	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}
-	err := f.Client.importing(ctx, f.Archive, f.Client.Parallel, func(add func(*archive.Segment) error) (err error) {
+	err := f.Client.importing(ctx, f.Archive, f.Client.Parallel, nil, func(add func(*archive.Segment) error) (err error) {
 		for i := 0; i < len(batch) && err == nil; i++ {
 			err = add(batch[i])
 		}
@@ -254,18 +251,4 @@ func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch [
 	f.head = &to
 	_, err = f.Client.changeStandby(ctx, "/v1/standby/import/end", imported(f.Archive, after.Number, &to))
 	return err
-}
-
-// removedServices compares the descriptions of two segments.
-func removedServices(before, after json.RawMessage) (names []string) {
-	var old, now rounds.Head
-	if bytes.Equal(before, after) || json.Unmarshal(before, &old) != nil || json.Unmarshal(after, &now) != nil {
-		return nil // the cluster refuses a description that does not parse
-	}
-	for _, s := range old.Services {
-		if !slices.ContainsFunc(now.Services, func(x rounds.Service) bool { return x.Name == s.Name }) {
-			names = append(names, s.Name)
-		}
-	}
-	return names
 }

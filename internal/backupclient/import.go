@@ -80,15 +80,19 @@ func (c *Client) RestoreArchive(ctx context.Context, a *archive.Archive, p *arch
 
 // importPlan imports a base and the segments that make it whole. With serve the cluster is a standby then.
 func (c *Client) importPlan(ctx context.Context, a *archive.Archive, p *archive.Plan, serve bool) error {
+	past, err := readHistory(ctx, a, p)
+	if err != nil {
+		return err
+	}
 	begin := admin.ImportRequest{Archive: a.ID, URL: a.String(), Base: p.Base.Name, To: p.To.Number, Meta: p.To.Meta}
 	if _, err := c.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}
-	err := a.EachPart(ctx, p.Base, c.Parallel, func(part *archive.Segment) error {
-		return c.importing(ctx, a, 2, func(add func(*archive.Segment) error) error { return add(part) })
+	err = a.EachPart(ctx, p.Base, c.Parallel, func(part *archive.Segment) error {
+		return c.importing(ctx, a, 2, past.inBase, func(add func(*archive.Segment) error) error { return add(part) })
 	})
 	if err == nil {
-		err = c.importing(ctx, a, c.Parallel, func(add func(*archive.Segment) error) error { return a.Each(ctx, p.From, p.To, add) })
+		err = c.importing(ctx, a, c.Parallel, past.inLog, func(add func(*archive.Segment) error) error { return a.Each(ctx, p.From, p.To, add) })
 	}
 	if err != nil {
 		return err
@@ -114,8 +118,8 @@ func positionOf(h *archive.Head) uint64 {
 
 // importing sends the records of the segments that feed adds, with up to parallel requests in flight. Records carry
 // their stamps, so their order does not matter.
-func (c *Client) importing(ctx context.Context, a *archive.Archive, parallel int, feed func(add func(*archive.Segment) error) error) error {
-	s := &importSender{c: c, archive: a.ID}
+func (c *Client) importing(ctx context.Context, a *archive.Archive, parallel int, skip outdated, feed func(add func(*archive.Segment) error) error) error {
+	s := &importSender{c: c, archive: a.ID, skip: skip}
 	s.group, s.ctx = errgroup.WithContext(ctx)
 	s.group.SetLimit(max(parallel, 1))
 	err := feed(s.add)
@@ -132,6 +136,7 @@ func (c *Client) importing(ctx context.Context, a *archive.Archive, parallel int
 type importSender struct {
 	c       *Client
 	archive string
+	skip    outdated
 	group   *errgroup.Group
 	ctx     context.Context
 
@@ -147,7 +152,12 @@ func (s *importSender) add(segment *archive.Segment) error {
 		return nil
 	}
 	return segment.Read(s.ctx, func(blocks io.Reader) error {
-		_, err := rounds.Read(blocks, s.head, s.item)
+		_, err := rounds.Read(blocks, s.head, func(service string, partition int, it *wire.Item) error {
+			if s.skip.has(service, segment) {
+				return nil
+			}
+			return s.item(service, partition, it)
+		})
 		return err
 	})
 }

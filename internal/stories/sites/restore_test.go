@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backupclient"
+	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
@@ -124,5 +125,62 @@ func TestFlushIsUndoneInPlace(t *testing.T) {
 			s.wantSet("ab")
 			s.wantCart("1", "2")
 		}
+	}, sets)
+}
+
+// After a switch-over the archive goes on with the base of the old primary, which may have had more partitions.
+func TestRestoreInPlaceAfterSwitchOverToFewerPartitions(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 16}, func(t *testing.T, a *site) {
+		const keys = 30
+		b := a.another(1, small)
+		a.Fill(keys, "in the base")
+		pair(a, b)
+		switchOver(a, b)
+		b.start(backUp, nil)
+		b.Fill(keys/2, "later")
+		_, err := b.Node(0).KV().Delete(t.Context(), "default", []byte(testcluster.Key(keys-2)), kv.Options{})
+		b.Must(err)
+		plan := b.awaitArchived()
+		_, err = b.Node(0).KV().Clear(t.Context(), "default", kv.Options{})
+		b.Must(err)
+
+		client := b.BackupClient()
+		chain, err := client.Flatten(t.Context(), b.archive(), plan, testenv.MemoryDir(t))
+		b.Must(err)
+		b.Must(client.RestorePartitions(t.Context(), chain, []string{"kv"}))
+		b.WantFilled(keys/2, "later")
+		b.WantGet(testcluster.Key(keys-2), "")
+		b.WantGet(testcluster.Key(keys-1), fmt.Sprint("in the base", keys-1))
+	})
+}
+
+// The base and the segments before the removal of a service have its records. No later moment has them.
+func TestRestoreLeavesOutRemovedService(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	sets := testcluster.Services(testcluster.Service("sets", 0, set{}))
+	simulate(t, 1, small, func(t *testing.T, a *site) {
+		a.add("a")
+		a.start(backUp, nil)
+		a.awaitArchived()
+		a.add("b")
+		a.awaitArchived()
+		a.Restart(a.Node(0), testcluster.Services())
+		a.Settle()
+		a.wantHTTP("POST", "/v1/cluster/remove-service", `{"service":"sets","commit":true,"accept_loss":true}`, http.StatusOK)
+		a.Must(a.another(1, small, testcluster.Services()).run(restore(a.awaitArchived())))
+
+		a.Restart(a.Node(0), sets)
+		a.Settle()
+		a.add("c")
+		plan := a.awaitArchived()
+		b := a.another(1, small, sets)
+		b.Must(b.run(restore(plan)))
+		b.wantSet("c")
+
+		client := b.BackupClient()
+		chain, err := client.Flatten(t.Context(), b.archive(), plan, testenv.MemoryDir(t))
+		b.Must(err)
+		b.Must(client.RestorePartitions(t.Context(), chain, []string{"sets"}))
+		b.wantSet("c")
 	}, sets)
 }

@@ -1,0 +1,60 @@
+package backupclient
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/rounds"
+)
+
+// history is how the source has changed between a plan's base and its end.
+type history struct {
+	last       rounds.Head // at the end
+	partitions int         // the fewest that it has had: a resize raises them, and a switch-over may lower them
+
+	inBase, inLog outdated
+}
+
+// outdated names the services that were removed, each with the number of the last file whose records of it are void.
+type outdated map[string]uint64
+
+func (o outdated) has(service string, file *archive.Segment) bool { return file.Number <= o[service] }
+
+func readHistory(ctx context.Context, a *archive.Archive, p *archive.Plan) (*history, error) {
+	heads, err := a.Metas(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	y := &history{inBase: outdated{}, inLog: outdated{}}
+	for i, h := range heads {
+		y.last = rounds.Head{}
+		if err := json.Unmarshal(h.Meta, &y.last); err != nil {
+			return nil, fmt.Errorf("%w: the description of segment %d: %w", archive.ErrDamaged, h.Number, err)
+		}
+		y.partitions = min(cmp.Or(y.partitions, y.last.Partitions), y.last.Partitions)
+		for _, name := range removedServices(heads[max(i-1, 0)].Meta, h.Meta) {
+			y.inBase[name], y.inLog[name] = math.MaxUint64, h.Number
+		}
+	}
+	return y, nil
+}
+
+// removedServices compares the descriptions of two segments.
+func removedServices(before, after json.RawMessage) (names []string) {
+	var old, now rounds.Head
+	if bytes.Equal(before, after) || json.Unmarshal(before, &old) != nil || json.Unmarshal(after, &now) != nil {
+		return nil // the cluster refuses a description that does not parse
+	}
+	for _, s := range old.Services {
+		if !slices.ContainsFunc(now.Services, func(x rounds.Service) bool { return x.Name == s.Name }) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
