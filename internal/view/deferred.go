@@ -78,6 +78,7 @@ func (c *Cluster) eachDeferred(ctx context.Context, service string, q admin.Defe
 	if !exact || c.Capability(metadata.DeferredCapability) < 1 {
 		return true, nil // it cannot have any
 	}
+	partitions := c.Vnodes.Ring().Q()
 	result, err := c.Router.Cover(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
 		call, err := host.ParseDeferred(it.Partition, &it.Item)
 		if err == nil {
@@ -85,7 +86,7 @@ func (c *Cluster) eachDeferred(ctx context.Context, service string, q admin.Defe
 		}
 		return err
 	})
-	return result.Complete, err
+	return result.Complete && c.Meta.Ring().Q() == partitions, err // a resize gives messages other keys
 }
 
 // DeferredCalls lists the earliest of a service's pending or parked calls.
