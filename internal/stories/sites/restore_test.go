@@ -184,3 +184,16 @@ func TestRestoreLeavesOutRemovedService(t *testing.T) {
 		b.wantSet("c")
 	}, sets)
 }
+
+// A cluster that is held at an older version stays open during a restore, and can still be rolled back.
+func TestRestoreKeepsAHold(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, Hold: map[string]int{"metadata": 5}}, func(t *testing.T, a *site) {
+		client, before := a.BackupClient(), a.Node(0).Parts().Meta.State().Format
+		a.Must(client.BeginRestore(t.Context(), "monday", nil))
+		a.Put("k", "v")
+		a.Must(client.EndRestore(t.Context(), "monday"))
+		if got := a.Node(0).Parts().Meta.State().Format; got != before {
+			t.Fatalf("metadata version %d is in use, and was %d", got, before)
+		}
+	})
+}
