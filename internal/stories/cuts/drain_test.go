@@ -2,6 +2,7 @@ package cuts
 
 import (
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 func holdAll(c *testcluster.Cluster) (release func()) {
@@ -118,5 +120,35 @@ func TestDrainWithRefusedMessage(t *testing.T) {
 		upgraded.Store(true)
 		release()
 		wantBalanced(t, "after the upgrade", c.Node(0))
+	})
+}
+
+// Nor does one that waits for room, even if nobody knows the answer to its first try.
+func TestDrainOnFullDisk(t *testing.T) {
+	var upgraded atomic.Bool
+	slow := func() error {
+		if !upgraded.Load() {
+			time.Sleep(time.Second)
+			return wire.Errorf(wire.NotSupported, "not yet")
+		}
+		return nil
+	}
+	testcluster.Simulate(t, 1, bankConfig(1, slow), func(t *testing.T, c *testcluster.Cluster) {
+		n := c.Node(0)
+		_, err := pay.Do(t.Context(), n, testcluster.Key(0), payment{To: testcluster.Key(1), Amount: 1})
+		c.Must(err)
+		time.Sleep(500 * time.Millisecond)
+		c.Kill(n)
+		c.FillDisk(n)
+		upgraded.Store(true)
+		n = c.Restart(n)
+		time.Sleep(20 * time.Second)
+		c.Must(c.TryBackup(n, filepath.Join(testenv.MemoryDir(t), "backup"), ""))
+		if got, err := balance.Do(t.Context(), n, testcluster.Key(1), none{}); got != 0 || err != nil {
+			t.Fatalf("the balance on a full disk is %d, %v", got, err)
+		}
+		c.Heal()
+		time.Sleep(5 * time.Second)
+		wantBalanced(t, "with room", n)
 	})
 }

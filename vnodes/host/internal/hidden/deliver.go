@@ -2,6 +2,7 @@ package hidden
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -103,8 +104,8 @@ func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 			continue
 		}
 		failed, err := r.Run(c.Owner, c.Body)
-		if lacking(failed, id, q.Tx.Now()) { // it keeps its place, and the sender tries again
-			break
+		if lacking(failed, id, q.Tx.Now()) || errors.Is(err, &wire.Error{Code: wire.DiskFull}) {
+			break // it keeps its place; an error would not tell the sender what earlier tries have run
 		}
 		if failed != nil && err == nil {
 			err = q.retry(&c, failed)
