@@ -66,7 +66,7 @@ func (s *State) setPartitions(q int) error {
 	case s.Ring.Policy.Role != ring.Primary:
 		return wire.Errorf(wire.Refused, "%d partitions: the cluster is %s: promote it first, or let a new cluster of that size follow", q, s.Ring.Policy.Role)
 	case s.Target != nil || len(s.Transfers) > 0:
-		return wire.Errorf(wire.Refused, "%d partitions: slots are still moving: wait until ringcore cluster transfers shows none", q)
+		return wire.Errorf(wire.Refused, "%d partitions: slots are still moving: wait until ringcore transfers shows none", q)
 	case s.Ring.Policy.Changed != 0:
 		return wire.Errorf(wire.Refused, "%d partitions: a bucket or a service is still being converted: wait until ringcore cluster status no longer shows that", q)
 	}

@@ -291,7 +291,14 @@ func TestFolderIsDescribed(t *testing.T) {
 	w := newWorld()
 	w.put(3, "k", "v", 1)
 	dir := filepath.Join(t.TempDir(), "b")
-	w.backup(t, dir, nil)
+	b, err := Create(dir, Manifest{ClusterID: "c", Partitions: len(w), Services: []Service{{Name: "kv"}}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(b.Part("kv", 3, w.part(3, nil), func(int) {}), b.Change("kv", 3, &wire.Item{Key: []byte("new"), Stamp: wire.Stamp{Time: 1 << 20}}))
+	if _, finished := b.Finish(); err != nil || finished != nil {
+		t.Fatal(err, finished)
+	}
 	made := map[string]bool{}
 	err = filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {

@@ -121,6 +121,8 @@ func TestFilesAreDescribed(t *testing.T) {
 		setBucket(t, n1, "default", exact(true))
 		awaitConverted(t, c)
 		awaitFile("")
+		c.Resize(16)
+		awaitFile("vnodes-<n>/…")
 		rare := regexp.MustCompile(`/snapshots/|\.aside$|\.tmp$|raft-<n>`)
 		for _, path := range page.paths {
 			if !rare.MatchString(path) && !page.seen[path] {

@@ -54,6 +54,7 @@ func TestTailBegunDuringAppend(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := &Vnode{Service: new(service.Service), tails: make(map[*Tail]struct{})}
+	v.table = &Table{Appending: func(*Vnode, []storage.Write) bool { return false }}
 	followed := &followedStore{Store: st, v: v}
 	v.Store = openSlotStore(followed)
 	v.Append([]storage.Write{{Key: []byte("k"), Record: vnodes.Record{Stamp: vnodes.Stamp{Time: 1}}}}, func(error) {})
