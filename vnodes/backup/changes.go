@@ -16,9 +16,6 @@ import (
 // moment at which no transaction or message was half done. They have tombstones, and replace older records. They count
 // only in the newest backup of a chain: the hash trees describe the parts alone.
 
-// changesFormat is the format of a backup with changes.
-const changesFormat = 3
-
 func changesName(service string, p int) string { return fmt.Sprintf("%s/%04d.changes.zst", service, p) }
 
 // changeSet is the newest change of each key of a partition.
@@ -185,7 +182,7 @@ func (w *Writer) writeChanges(s *Service) error {
 		if err != nil {
 			return err
 		}
-		s.Changes, w.m.Format = append(s.Changes, counts), changesFormat
+		s.Changes, w.m.Format = append(s.Changes, counts), NewestFormat
 	}
 	return nil
 }

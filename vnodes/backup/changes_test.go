@@ -47,7 +47,7 @@ func TestChangesReplaceOlderRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		full := chain.Newest()
-		if got := records(t, chain); !equal(got, want) || verify(full) != nil || full.Format != changesFormat || full.Newest.UnixMilli() != 9 {
+		if got := records(t, chain); !equal(got, want) || verify(full) != nil || full.Format != NewestFormat || full.Newest.UnixMilli() != 9 {
 			t.Errorf("the backup has %v, want %v; %v; %+v", got, want, verify(full), full.Manifest)
 		}
 

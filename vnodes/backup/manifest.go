@@ -22,8 +22,11 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Format is the newest form of backups. A backup has the oldest format whose readers restore it correctly.
-const Format = changesFormat
+// The forms of backups after the first. A backup has the oldest format whose readers restore it correctly.
+const (
+	Format       = 2 // with hashes, or keys that a {tag} places
+	NewestFormat = 3 // with changes
+)
 
 // Manifest says what a backup holds.
 type Manifest struct {
@@ -81,8 +84,10 @@ func (m *Manifest) Size() (records, bytes int64) {
 
 // service is what m holds of a service; nil if nothing.
 func (m *Manifest) service(name string) *Service {
-	if i := slices.IndexFunc(m.Services, func(s Service) bool { return s.Name == name }); i >= 0 {
-		return &m.Services[i]
+	for i := range m.Services { // copies none: a Writer changes their parts meanwhile
+		if s := &m.Services[i]; s.Name == name {
+			return s
+		}
 	}
 	return nil
 }
@@ -198,8 +203,8 @@ func open(ctx context.Context, f store.Folder) (*Set, error) {
 	if err := json.Unmarshal(b, &s.Manifest); err != nil {
 		return nil, damaged("%s: %w", manifestName, err)
 	}
-	if s.Format > Format {
-		return nil, fmt.Errorf("%w that this version knows: %s is of format %d, this version reads up to %d: use a newer one", ErrNoBackup, dir, s.Format, Format)
+	if s.Format > NewestFormat {
+		return nil, fmt.Errorf("%w that this version knows: %s is of format %d, this version reads up to %d: use a newer one", ErrNoBackup, dir, s.Format, NewestFormat)
 	}
 	if err := s.check(); err != nil {
 		return nil, damaged("%s: %w", manifestName, err)

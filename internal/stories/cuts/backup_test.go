@@ -58,7 +58,7 @@ func TestBackupsAreWhole(t *testing.T) {
 				set, err := backup.Open(later)
 				c.Must(err)
 				c.Must(set.Verify(func(int) error { return nil }, func() {}))
-				if !set.Whole || set.Format != backup.Format {
+				if !set.Whole || set.Format != backup.NewestFormat {
 					t.Errorf("the backup is of format %d, and whole: %v", set.Format, set.Whole)
 				}
 				wantRestoresBalanced(t, c, full, later)
