@@ -150,7 +150,7 @@ func (s *spool) take(name string, fn func(wire.Item) error) error {
 	} else if err != nil {
 		return err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // it is only read
 	for in := bufio.NewReader(file); ; {
 		var size [4]byte
 		if _, err := io.ReadFull(in, size[:]); err == io.EOF {

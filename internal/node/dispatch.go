@@ -121,7 +121,7 @@ func (h streams) ServeStream(ctx context.Context, s *dataplane.Stream) {
 	if err != nil {
 		return
 	}
-	if h.c.n.outdated.Load() || h.c.registry.refuse(s.Peer(), 0) != "" || !(currentHost{h.c}).admitsStream(ctx, s.Peer(), ring.Epoch(first.Epoch)) {
+	if h.c.n.outdated.Load() || h.c.registry.refuse(s.Peer(), 0) != "" || !currentHost(h).admitsStream(ctx, s.Peer(), ring.Epoch(first.Epoch)) {
 		return
 	}
 	if first.Op == wire.OpCover || first.Op == wire.OpFold {

@@ -35,12 +35,12 @@ func (c *Cluster) standby() admin.StandbyView {
 	if id, stored := c.Archived(); id != "" {
 		s.Archive = &admin.ArchiveLag{ID: id, Stored: stored.UTC(), Lag: max(now.Sub(stored).Seconds(), 0)}
 	}
-	switch {
-	case role == ring.Primary:
+	if role == ring.Primary {
 		s.Role = admin.IsPrimary
 		s.Advice = advice(&s)
 		return s
-	case role == ring.Standby:
+	}
+	if role == ring.Standby {
 		s.Lag = max(now.Sub(at.Applied.Time).Seconds(), 0)
 	}
 	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.AppliedSegment(at.Applied)

@@ -51,8 +51,9 @@ func (o *operation) forwardedPartition() ring.Partition {
 
 // locatedBy reports whether the commands of a batch that the caller has grouped name their partitions in g.
 func locatedBy(g *ring.Ring, batch *wire.Call) bool {
-	for rest, ok := batch.Body, true; len(rest) > 0; {
+	for rest := batch.Body; len(rest) > 0; {
 		var c wire.BatchedCall
+		var ok bool
 		if rest, ok = c.Cut(rest); !ok || g.Locate(batch.Bucket, c.Key) != ring.Partition(c.Partition) {
 			return false
 		}

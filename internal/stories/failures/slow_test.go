@@ -97,7 +97,7 @@ func timeRequests(t *testing.T, c *testcluster.Cluster, through *node.Node) (slo
 		} {
 			repeat(t, 170*time.Millisecond, func(i int) error {
 				began := time.Now()
-				err := request([]byte(testcluster.Key(i%64)))
+				err := request([]byte(testcluster.Key(i % 64)))
 				mu.Lock()
 				defer mu.Unlock()
 				if longest = max(longest, time.Since(began)); errors.Is(err, kv.ErrNotFound) || errors.Is(err, client.ErrNotFound) {

@@ -111,10 +111,14 @@ func apiStandby(n *node.Node) (calls []apiCall) {
 	out, _ := rounds.NewWriter(&round, &rounds.Head{Partitions: 8})
 	_, _ = out.End(&rounds.Round{}), wire.NewBlockWriter(&noRecords).End()
 	for _, call := range [][2]string{
-		{"/v1/standby/import/begin", `{"archive":"a","base":"b","to":1}`}, {"/v1/standby/import/records?archive=a", round.String()},
-		{"/v1/standby/import/end", `{"archive":"a","from":0,"to":{"number":1,"writer":"w"},"serve":true}`}, {"/v1/standby/demote", "{}"},
+		{"/v1/standby/import/begin", `{"archive":"a","base":"b","to":1}`},
+		{"/v1/standby/import/records?archive=a", round.String()},
+		{"/v1/standby/import/end", `{"archive":"a","from":0,"to":{"number":1,"writer":"w"},"serve":true}`},
+		{"/v1/standby/demote", "{}"},
 		{"/v1/standby/promote", `{"without_archive":true,"stopped":true,"accept_loss":true}`},
-		{"/v1/restore/begin", `{"backup":"b"}`}, {"/v1/restore/end", `{"backup":"b"}`}, {"/v1/merge/kv", noRecords.String()},
+		{"/v1/restore/begin", `{"backup":"b"}`},
+		{"/v1/restore/end", `{"backup":"b"}`},
+		{"/v1/merge/kv", noRecords.String()},
 	} {
 		calls = append(calls, apiCall{node: n, method: "POST", path: call[0], body: call[1], want: 200}, apiCall{node: n, method: "GET", path: "/v1/standby", want: 200})
 	}

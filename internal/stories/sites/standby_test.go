@@ -306,7 +306,7 @@ func TestDeleteThatReplicasMiss(t *testing.T) {
 
 		missed = b.Node(0)
 		b.Kill(missed)
-		archiver, _ = pair(a, b)
+		pair(a, b)
 		b.Restart(missed)
 		testcluster.Within(t, 10*time.Minute, "the standby has collected the tombstone", func() error {
 			time.Sleep(10 * time.Second)
