@@ -90,14 +90,15 @@ func (c Archiver) Run(ctx context.Context) error {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	w := &writer{Archiver: c, session: rand.Text()[:13]}
 	defer w.stopJob()
-	for failures := 0; ; {
+	first := system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}
+	for backoff := first; ; {
 		began := time.Now()
 		pause, err := c.Every, w.step(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			failures = 0
+			backoff = first
 		case final(err) || !w.working && c.Fatal != nil && c.Fatal(err):
 			if errors.Is(err, store.ErrFull) && w.archive != nil { // a shorter Keep may be the remedy
 				err = errors.Join(err, w.archive.prune(ctx, w.oldestKept()))
@@ -105,8 +106,7 @@ func (c Archiver) Run(ctx context.Context) error {
 			return err
 		default:
 			w.report(slog.LevelWarn, "round failed; retrying", "err", err)
-			began, pause = time.Now(), system.Jitter(system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}.Delay(min(failures, 8)))
-			w.inSync, failures = false, failures+1
+			began, pause, w.inSync = time.Now(), backoff.Next(), false
 		}
 		if !system.Sleep(ctx, pause-time.Since(began)) {
 			return ctx.Err()

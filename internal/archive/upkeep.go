@@ -86,7 +86,7 @@ func (w *writer) collect() {
 	switch {
 	case j.isBase && j.err != nil:
 		w.Logger.Warn("base failed; retrying", "err", j.err)
-		w.baseAt = time.Now().Add(system.Backoff{First: time.Second, Limit: 10 * time.Minute}.Delay(min(w.baseFailures, 16)))
+		w.baseAt = time.Now().Add(system.Backoff{First: time.Second, Limit: 10 * time.Minute}.Delay(w.baseFailures))
 		w.baseFailures++
 		w.wantsSegment = true // so that the next try begins after a later segment, and deletes this one's remains
 	case j.isBase:

@@ -44,7 +44,8 @@ type Follower struct {
 // cluster has been promoted. It retries all errors but those that need an operator.
 func (f *Follower) Run(ctx context.Context) error {
 	standby := false // the cluster has been seen as no primary
-	for failures := 0; ; {
+	first := system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}
+	for backoff := first; ; {
 		view, err := f.Client.Standby(ctx)
 		if err == nil && view.Role == admin.IsPrimary && standby {
 			f.Logger.Info("the cluster has been promoted")
@@ -58,15 +59,14 @@ func (f *Follower) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			failures = 0
+			backoff = first
 		case needsOperator(err):
 			if !standby || !f.promoted(ctx) {
 				return err
 			}
 		default:
 			f.report(slog.LevelWarn, "import failed; retrying", "err", err)
-			system.Sleep(ctx, system.Jitter(system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}.Delay(min(failures, 8))))
-			failures++
+			backoff.Sleep(ctx)
 		}
 	}
 }
