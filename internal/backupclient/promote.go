@@ -113,11 +113,3 @@ func (c *Client) Demote(ctx context.Context) (admin.StandbyView, error) {
 func (c *Client) AskPromotion(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
 	return c.changeStandby(ctx, "/v1/standby/promote", req)
 }
-
-// Reached implements archive.Source. A cluster that is a primary, or has its records from elsewhere, refuses that.
-func (s *source) Reached(ctx context.Context, a *archive.Archive, h *archive.Head) error {
-	if _, err := s.c.changeStandby(ctx, "/v1/standby/import/end", imported(a, 0, h)); !errors.Is(err, ErrRefused) {
-		return err
-	}
-	return nil
-}

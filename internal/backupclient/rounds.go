@@ -106,9 +106,17 @@ func (s *source) Base(ctx context.Context) (parts []archive.Part, err error) {
 	return parts, err
 }
 
+// Reached implements archive.RoleChanger. A cluster that is a primary, or has its records from elsewhere, refuses that.
+func (s *source) Reached(ctx context.Context, a *archive.Archive, h *archive.Head) error {
+	if _, err := s.c.changeStandby(ctx, "/v1/standby/import/end", imported(a, 0, h)); !errors.Is(err, ErrRefused) {
+		return err
+	}
+	return nil
+}
+
 // startOverAt makes an error of that code an archive.ErrStartOver.
 func startOverAt(code wire.Code, err error) error {
-	if errors.Is(err, &wire.Error{Code: code}) {
+	if hasCode(err, code) {
 		return fmt.Errorf("%w: %w", archive.ErrStartOver, err)
 	}
 	return err

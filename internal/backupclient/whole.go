@@ -24,8 +24,8 @@ const (
 	maxPasses  = 8
 )
 
-// follower collects what changes while a backup's partitions are read. Those and the changes up to a cut are whole.
-type follower struct {
+// collector collects what changes while a backup's partitions are read. Those and the changes up to a cut are whole.
+type collector struct {
 	c    *Client
 	w    *backup.Writer
 	req  rounds.Request
@@ -34,35 +34,35 @@ type follower struct {
 
 // readWhole reads the partitions all, between two cuts.
 func (c *Client) readWhole(ctx context.Context, w *backup.Writer, m *backup.Manifest, all []rounds.Part) error {
-	f := &follower{c: c, w: w, req: rounds.Request{Partitions: m.Partitions}, lost: make(map[rounds.Part]bool)}
+	x := &collector{c: c, w: w, req: rounds.Request{Partitions: m.Partitions}, lost: make(map[rounds.Part]bool)}
 	for _, s := range m.Services {
-		f.req.Services = append(f.req.Services, s.Name)
+		x.req.Services = append(x.req.Services, s.Name)
 	}
-	f.req.After.Series = rand.Text()
-	defer f.end(ctx)
-	if _, err := f.round(ctx, true); err != nil { // a cut, so that no transaction of a bucket that was exact is left
+	x.req.After.Series = rand.Text()
+	defer x.end(ctx)
+	if _, err := x.round(ctx, true); err != nil { // a cut, so that no transaction of a bucket that was exact is left
 		return err
 	}
 	for pass := 1; ; pass++ {
-		clear(f.lost)
-		if err := f.during(ctx, func(ctx context.Context) error { return c.readParts(ctx, w, m, all) }); err != nil {
+		clear(x.lost)
+		if err := x.during(ctx, func(ctx context.Context) error { return c.readParts(ctx, w, m, all) }); err != nil {
 			return err
 		}
-		if len(f.lost) == 0 {
-			if _, err := f.round(ctx, true); err != nil || len(f.lost) == 0 {
+		if len(x.lost) == 0 {
+			if _, err := x.round(ctx, true); err != nil || len(x.lost) == 0 {
 				return err
 			}
 		}
 		if pass == maxPasses {
 			return errors.New("the nodes keep losing track of what is written: they restart, or more is written than this command can take")
 		}
-		all = slices.Collect(maps.Keys(f.lost))
+		all = slices.Collect(maps.Keys(x.lost))
 		c.report(-int64(len(all)), 0, 0)
 	}
 }
 
 // during takes rounds while read runs.
-func (f *follower) during(ctx context.Context, read func(context.Context) error) error {
+func (x *collector) during(ctx context.Context, read func(context.Context) error) error {
 	group, running := errgroup.WithContext(ctx)
 	reading, done := context.WithCancel(running)
 	group.Go(func() error {
@@ -71,9 +71,9 @@ func (f *follower) during(ctx context.Context, read func(context.Context) error)
 	})
 	group.Go(func() error {
 		for pause := roundEvery; system.Sleep(reading, pause); {
-			r, err := f.round(running, false)
+			r, err := x.round(running, false)
 			switch pause = roundEvery; {
-			case errors.Is(err, &wire.Error{Code: wire.Conflict}): // after other errors, a later round has the changes
+			case hasCode(err, wire.Conflict): // after other errors, a later round has the changes
 				return err
 			case r.Bytes > largeRound:
 				pause = time.Millisecond
@@ -85,32 +85,32 @@ func (f *follower) during(ctx context.Context, read func(context.Context) error)
 }
 
 // round adds the next round to the backup.
-func (f *follower) round(ctx context.Context, cut bool) (round rounds.Round, err error) {
-	f.req.Cut = cut
-	r, err := postJSON("/v1/rounds", f.req)
+func (x *collector) round(ctx context.Context, cut bool) (round rounds.Round, err error) {
+	x.req.Cut = cut
+	r, err := postJSON("/v1/rounds", x.req)
 	if err != nil {
 		return round, err
 	}
-	err = f.c.Retry(ctx, func() error {
-		return f.c.Send(ctx, r, func(body io.Reader) (err error) {
-			round, err = rounds.Read(body, nil, f.w.Change)
+	err = x.c.Retry(ctx, func() error {
+		return x.c.Send(ctx, r, func(body io.Reader) (err error) {
+			round, err = rounds.Read(body, nil, x.w.Change)
 			return err
 		})
 	})
 	if err != nil {
 		return round, fmt.Errorf("follow the writes: %w", err)
 	}
-	f.req.After = round.Cursor
+	x.req.After = round.Cursor
 	for _, p := range round.Lost {
-		f.lost[p] = true
-		f.w.DropChanges(p.Service, p.Partition)
+		x.lost[p] = true
+		x.w.DropChanges(p.Service, p.Partition)
 	}
 	return round, nil
 }
 
 // end spares the nodes the minute after which they would drop the tails themselves.
-func (f *follower) end(ctx context.Context) {
+func (x *collector) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	_ = f.c.EndRounds(ctx, f.req.After)
+	_ = x.c.EndRounds(ctx, x.req.After)
 }
