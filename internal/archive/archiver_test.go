@@ -126,6 +126,15 @@ func TestAtRestOnlyHeartbeatsAreWritten(t *testing.T) {
 	})
 }
 
+// wantRestoredFromOneBase checks that the present state is restored, and that the archive has no second base.
+func (s *site) wantRestoredFromOneBase() {
+	s.t.Helper()
+	s.wantRestored(time.Now(), time.Second)
+	if parts := s.files("base"); len(parts) != keys {
+		s.t.Errorf("the bases have %v", parts)
+	}
+}
+
 func TestLaterArchiverWins(t *testing.T) {
 	story(t, func(t *testing.T, s *site) {
 		first := s.start()
@@ -134,10 +143,7 @@ func TestLaterArchiverWins(t *testing.T) {
 		s.load(8 * time.Second)
 		wantError(t, first.stop(), ErrConflict, "a later archiver")
 		s.must(second.stop())
-		s.wantRestored(time.Now(), time.Second)
-		if parts := s.files("base"); len(parts) != keys {
-			t.Errorf("the bases have %v", parts)
-		}
+		s.wantRestoredFromOneBase()
 	})
 }
 
@@ -188,10 +194,7 @@ func TestSwitchOverAndBack(t *testing.T) {
 		}
 		a.load(3 * time.Second)
 		a.must(errors.Join(runs[0].stop(), runs[1].stop()))
-		a.wantRestored(time.Now(), time.Second)
-		if parts := a.files("base"); len(parts) != keys {
-			t.Errorf("the bases have %v", parts)
-		}
+		a.wantRestoredFromOneBase()
 	})
 }
 
