@@ -2,10 +2,11 @@ package host
 
 import (
 	"context"
+	"encoding/binary"
 	"time"
 
 	"github.com/ringcore/ringcore/vnodes/host/internal/cut"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
 // A round reads what has changed in the whole cluster, for an archive or a backup.
@@ -31,7 +32,7 @@ func (m *Manager) Archived() (id string, stored time.Time) { return m.rounds.Arc
 
 // FoldSince returns the body of a fold for the records that are stamped at time t or later, with tombstones. It is no
 // snapshot, and may emit older records too.
-func FoldSince(t uint64) []byte { return slot.FoldSince(t) }
+func FoldSince(t uint64) []byte { return binary.BigEndian.AppendUint64([]byte{service.FoldSince}, t) }
 
 // CanSpan reports whether a service's records can be part of a transaction or a message.
 func (m *Manager) CanSpan(service string) bool {

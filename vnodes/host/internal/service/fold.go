@@ -16,12 +16,14 @@ import (
 //	'R' leaves          the records in these leaves
 //	'R' leaves | tree   the same, if in all others it equals a copy with that tree, at the same moment; else CONFLICT
 //	'K' prefix          the records whose keys begin with it
+//	'S' time u64        those stamped then or later, and maybe others; not of one moment, since a round follows it
 //
 // Replicas' answers merge to the union of the leaves, or to the merged records.
 const (
 	FoldDiffer  = 'T'
 	FoldRecords = 'R'
 	FoldPrefix  = 'K'
+	FoldSince   = 'S'
 )
 
 // mergeFold merges what two copies have answered to a fold.

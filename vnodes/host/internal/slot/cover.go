@@ -60,9 +60,7 @@ func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.
 // Cover answers a coverage call or a fold. current says that the records hold all that the log has committed.
 func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit func(*wire.Item) error) (err error) {
 	tx := &txn{v: v, stop: ctx.Err, current: current}
-	if since, ok := parseFoldSince(c.Body); c.Fold && ok {
-		err = v.foldSince(ctx, since, emit)
-	} else if c.Fold {
+	if c.Fold {
 		err = v.fold(ctx, c, emit)
 	} else if v.Role() == ring.Restoring {
 		err = errRestoring

@@ -3,6 +3,7 @@ package slot
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"slices"
 	"sync"
 
@@ -48,6 +49,10 @@ func (v *Vnode) fold(ctx context.Context, c *wire.CoverCall, emit func(*wire.Ite
 		return v.foldSnapshot(ctx, c, snap, emit)
 	case service.FoldPrefix:
 		return v.foldSnapshot(ctx, c, &snapshot{v: v, had: make(map[string]*vnodes.Record), leaves: storage.AllLeaves(), prefix: body}, emit)
+	case service.FoldSince:
+		if len(body) == 8 {
+			return v.foldSince(ctx, binary.BigEndian.Uint64(body), emit)
+		}
 	}
 	return wire.Errorf(wire.NotSupported, "a fold of kind %q is of another version", question)
 }

@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"encoding/binary"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -42,22 +41,6 @@ func (v *Vnode) retractingOnFailure(done func(error)) func(error) {
 	}
 }
 
-// A fold of this kind asks for the records that are stamped at a time or later, with tombstones. It needs no snapshot,
-// since a round follows it.
-//
-//	'S' time u64
-const foldSince = 'S'
-
-// FoldSince returns the body of such a fold.
-func FoldSince(t uint64) []byte { return binary.BigEndian.AppendUint64([]byte{foldSince}, t) }
-
-func parseFoldSince(body []byte) (t uint64, ok bool) {
-	if len(body) != 9 || body[0] != foldSince {
-		return 0, false
-	}
-	return binary.BigEndian.Uint64(body[1:]), true
-}
-
 // A fold that finds nothing for foldSilence emits an older record, so that it is not taken for a stalled one. It reads
 // the clock once in foldSkips records.
 const (
@@ -65,6 +48,7 @@ const (
 	foldSkips   = 1024
 )
 
+// foldSince emits the records that are stamped at since or later, with tombstones.
 func (v *Vnode) foldSince(ctx context.Context, since uint64, emit func(*wire.Item) error) (failed error) {
 	if err := v.Idle(ctx); err != nil { // a tail has a write just before the store does
 		return err
