@@ -17,7 +17,7 @@ func (m *Manager) Undrained() (slots []string) {
 	r := m.slots.Ring()
 	for _, svc := range m.env.Services {
 		for p := range ring.Partition(r.Q()) {
-			if !svc.PlacedOn(r, p, m.env.Node) || !svc.Plain && svc.Spanner == nil {
+			if !svc.PlacedOn(r, p, m.env.Node) || !svc.CanSpan() {
 				continue
 			}
 			if v, err := m.slots.Open(svc, p, 0); err != nil || !v.Drained() {

@@ -37,5 +37,5 @@ func FoldSince(t uint64) []byte { return binary.BigEndian.AppendUint64([]byte{se
 // CanSpan reports whether a service's records can be part of a transaction or a message.
 func (m *Manager) CanSpan(service string) bool {
 	svc, err := m.env.ServiceNamed(service)
-	return err == nil && (svc.Plain || svc.Spanner != nil)
+	return err == nil && svc.CanSpan()
 }

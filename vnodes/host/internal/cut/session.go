@@ -136,6 +136,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	return r, nil
 }
 
+// unknown is slotView.wanted until the next look at the slot's log.
 const unknown = ^uint64(0)
 
 // readable returns the vnodes of the slots that serve here, and nil for the others. It may open their files.

@@ -213,6 +213,9 @@ func (s *Service) Promptly(cmd []byte) (prompt bool) {
 	return s.Prompt.Prompt(cmd)
 }
 
+// CanSpan reports whether its records can be part of a transaction or a message.
+func (s *Service) CanSpan() bool { return s.Plain || s.Spanner != nil }
+
 // Opens reports whether cmd begins an operation over several partitions. One that makes Opens panic does not.
 func (s *Service) Opens(cmd []byte) (opens bool) {
 	defer func() { _ = recover() }()

@@ -30,7 +30,11 @@ func (v *Vnode) converting(r *wire.Request) bool {
 	case v.Service.Name == v.env.Config.BucketService:
 		since = policy.Buckets[r.Call.Bucket].Since
 	}
-	since = max(since, policy.Promoted)
+	return v.unconverted(policy, max(since, policy.Promoted))
+}
+
+// unconverted reports whether the slot has yet to be converted for the change that was made at epoch since.
+func (v *Vnode) unconverted(policy *ring.Policy, since ring.Epoch) bool {
 	oldest, pending := policy.Pending[v.env.Node]
 	return pending && since >= oldest && since > v.table.ConvertedTo(v.Service, v.ID.Partition)
 }
@@ -50,8 +54,7 @@ func (v *Vnode) awaitConversion(r *wire.Request) {
 // Merged reports whether the slot has the imports of a majority, which it may lack for a while after a promotion.
 func (v *Vnode) Merged() bool {
 	policy := &v.env.Rings.Ring().Policy
-	oldest, pending := policy.Pending[v.env.Node]
-	return !pending || policy.Promoted < oldest || policy.Promoted <= v.table.ConvertedTo(v.Service, v.ID.Partition)
+	return !v.unconverted(policy, policy.Promoted)
 }
 
 var errResizing = wire.Errorf(wire.Busy, "the ring is being resized")
