@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"strconv"
@@ -134,9 +133,14 @@ func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
 	case !begun:
 		problem.Write(w, r, err)
 	default:
-		if body, jsonErr := json.Marshal(problem.From(err)); jsonErr == nil {
-			_ = out.Block(wire.BlockError, body)
-		}
+		endWithError(out, err)
+	}
+}
+
+// endWithError writes err as the last block of a response.
+func endWithError(out *wire.BlockWriter, err error) {
+	if body, jsonErr := json.Marshal(problem.From(err)); jsonErr == nil {
+		_ = out.Block(wire.BlockError, body) // the caller has gone: nothing to do about it
 	}
 }
 
@@ -155,15 +159,8 @@ func (a *api) postRestore(w http.ResponseWriter, r *http.Request) {
 		}
 		return it, err
 	})
-	tooLong, ok := errors.AsType[*http.MaxBytesError](err)
-	switch {
-	case ok:
-		err = wire.Errorf(wire.TooLarge, "the records are longer than %d bytes: send fewer at a time", tooLong.Limit)
-	case errors.Is(err, wire.ErrBlocks):
-		err = wire.Errorf(wire.BadRequest, "the records: %v", err)
-	}
 	if err != nil {
-		problem.Write(w, r, err)
+		problem.Write(w, r, recordsFailed(err))
 		return
 	}
 	writeJSON(w, http.StatusOK, done)

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"net/http"
 	"strconv"
@@ -94,9 +93,7 @@ func (a *api) streamRound(w http.ResponseWriter, r *http.Request, write func(rou
 	case out.flushed.IsZero():
 		problem.Write(w, r, err)
 	default:
-		if body, jsonErr := json.Marshal(problem.From(err)); jsonErr == nil {
-			_ = wire.NewBlockWriter(w).Block(wire.BlockError, body) // the caller has gone: nothing to do about it
-		}
+		endWithError(wire.NewBlockWriter(w), err)
 	}
 }
 
