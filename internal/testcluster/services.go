@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -45,4 +46,28 @@ func (Highest) Resolve(_ []byte, replies [][]byte) ([]byte, error) {
 		highest = max(highest, n)
 	}
 	return strconv.AppendInt(nil, int64(highest), 10), nil
+}
+
+// Set is a Merger: each record is a set of bytes.
+type Set struct{ Register }
+
+// Command adds the bytes of cmd to the set.
+func (Set) Command(tx *vnodes.Tx, cmd []byte) ([]byte, error) {
+	have, _ := tx.Get(tx.Key())
+	tx.Put(tx.Key(), union(have, cmd))
+	return nil, nil
+}
+
+// Merge returns the union of both records.
+func (Set) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
+	r := have.Newer(incoming)
+	r.Value = union(have.Value, incoming.Value)
+	return r
+}
+
+// Resolve returns the union of the replies.
+func (Set) Resolve(_ []byte, replies [][]byte) ([]byte, error) { return union(replies...), nil }
+
+func union(sets ...[]byte) []byte {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(sets...))))
 }

@@ -16,31 +16,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// set is a Merger: each record is a set of bytes, to which a command adds one.
-type set struct{ testcluster.Register }
-
-func union(sets ...[]byte) []byte {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(sets...))))
-}
-
-func (set) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
-	have, _ := tx.Get(tx.Key())
-	tx.Put(tx.Key(), union(have, cmd))
-	return nil, nil
-}
-
-func (set) Merge(_ []byte, have, incoming ringcore.Record) ringcore.Record {
-	r := have.Newer(incoming)
-	r.Value = union(have.Value, incoming.Value)
-	return r
-}
-
 // Both sides of a network partition write a key with siblings, and a Merger's record. The only replica on one side
 // dies, and the others have no room for its fallback's hints. A round has the writes of both sides, merged.
 func TestRoundMergesHints(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	cfg := bankConfig(3, nil)
-	cfg.Services = append(cfg.Services, testcluster.Service("sets", 0, set{}))
+	cfg.Services = append(cfg.Services, testcluster.Service("sets", 0, testcluster.Set{}))
 	testcluster.Simulate(t, 4, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		const carts = "carts"
 		if res, body := c.Request(c.Node(0), "PUT", "/v1/buckets/"+carts, `{"exact":false,"siblings":true}`); res.StatusCode != 200 {

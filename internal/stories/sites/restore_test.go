@@ -90,7 +90,7 @@ func TestRestoreClosesItsServicesOnly(t *testing.T) {
 // follows that.
 func TestFlushIsUndoneInPlace(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	sets := testcluster.Services(testcluster.Service("sets", 0, set{}))
+	sets := testcluster.Services(testcluster.Service("sets", 0, testcluster.Set{}))
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		const keys = 30
 		b := a.another(1, small, sets)
@@ -157,7 +157,7 @@ func TestRestoreInPlaceAfterSwitchOverToFewerPartitions(t *testing.T) {
 // The base and the segments before the removal of a service have its records. No later moment has them.
 func TestRestoreLeavesOutRemovedService(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	sets := testcluster.Services(testcluster.Service("sets", 0, set{}))
+	sets := testcluster.Services(testcluster.Service("sets", 0, testcluster.Set{}))
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		a.add("a")
 		a.start(backUp, nil)

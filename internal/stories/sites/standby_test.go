@@ -175,27 +175,6 @@ func TestDemotionIsUndone(t *testing.T) {
 	})
 }
 
-// set is a Merger: each record is a set of bytes, to which a command adds one.
-type set struct{ testcluster.Register }
-
-func union(sets ...[]byte) []byte {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(sets...))))
-}
-
-func (set) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
-	have, _ := tx.Get(tx.Key())
-	tx.Put(tx.Key(), union(have, cmd))
-	return nil, nil
-}
-
-func (set) Merge(_ []byte, have, incoming ringcore.Record) ringcore.Record {
-	r := have.Newer(incoming)
-	r.Value = union(have.Value, incoming.Value)
-	return r
-}
-
-func (set) Resolve(_ []byte, replies [][]byte) ([]byte, error) { return union(replies...), nil }
-
 func (s *site) add(member string) {
 	s.t.Helper()
 	_, err := s.Node(0).Command(s.t.Context(), "sets", ringcore.Call{Key: []byte("s"), Body: []byte(member)})
@@ -227,7 +206,7 @@ func (s *site) wantCart(want ...string) kv.Options {
 // Stamps survive, so a causal context of one site means the same at the other. A change feed does not.
 func TestSwitchOverAndBackWithSiblingsAndMerger(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	sets := testcluster.Services(testcluster.Service("sets", 0, set{}))
+	sets := testcluster.Services(testcluster.Service("sets", 0, testcluster.Set{}))
 	simulate(t, 3, small, func(t *testing.T, a *site) {
 		b := a.another(2, node.Config{Partitions: 32}, sets, testcluster.Secure)
 		cart := func(s *site, value string, o kv.Options) {
