@@ -203,13 +203,10 @@ func (c *Command) version() int {
 		return 2
 	case opUserAdd, opUserRotate, opUserRemove, opNodeKey, opUseToken, opGossipAdd, opGossipUse, opGossipDrop:
 		return 3
-	case opPlacing, opPlace:
-		return ElasticVersion
 	case opRegister, opConverted:
 		return PolicyVersion
-	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote, opResizeDone, opResizeRetry, opResizeCancel:
-		return ElasticVersion
-	case opBeginArchive, opArchived, opEndArchive:
+	case opPlacing, opPlace, opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote,
+		opBeginArchive, opArchived, opEndArchive, opResizeDone, opResizeRetry, opResizeCancel:
 		return ElasticVersion
 	}
 	return newestCommand

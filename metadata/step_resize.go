@@ -23,7 +23,7 @@ type Resize struct {
 	Done  []ring.NodeID `json:"done,omitempty"`  // the members that have reported the phase
 	Sum   uint64        `json:"sum,string"`      // of their reports
 	Tries int           `json:"tries,omitempty"` // that were given up
-	Why   string        `json:"why,omitempty"`   // the last one was
+	Why   string        `json:"why,omitempty"`   // the reason for giving up the last try
 }
 
 // ResizeDone reports that member id has finished the phase that began at basis. The sums of all members must add up

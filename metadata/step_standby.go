@@ -18,7 +18,7 @@ type Standby struct {
 	Base   string `json:"base,omitempty"` // the archive's full backup that the import began with; empty for a restore with new stamps
 
 	Applied Segment `json:"applied,omitzero"`   // all records up to here are imported
-	Begun   uint64  `json:"begun,omitempty"`    // records of the segments up to this one may be
+	Begun   uint64  `json:"begun,omitempty"`    // records of the segments up to this one may have arrived
 	AskedBy int64   `json:"asked_by,omitempty"` // until this time, in ms, the follower is asked to promote the cluster
 	Lossy   bool    `json:"lossy,omitempty"`    // even if the primary was not demoted
 }

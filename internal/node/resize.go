@@ -37,7 +37,7 @@ type resizer struct {
 	reported ring.Epoch   // the basis of the last phase that is reported
 	deadline time.Time    // of the present try; zero while copying
 	rested   time.Time    // no new try before this
-	tries    int          // that rested is for
+	tries    int          // the Resize.Tries from which rested was computed
 	untidy   bool         // files of another size may exist
 
 	shown atomic.Pointer[resizeStatus]

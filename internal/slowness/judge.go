@@ -85,7 +85,7 @@ type Judge struct {
 	streak int    // comparisons in a row with that result
 
 	peers []Pace
-	asked int // when they were
+	asked int // when they were asked
 }
 
 // Step takes the node's pace, once an Interval, and returns the finding in force. It calls ask only if it needs the

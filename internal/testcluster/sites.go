@@ -88,10 +88,8 @@ func exchange(ctx context.Context, web *http.Client, endpoint string, r backupcl
 	}
 	var problem struct{ Code, Detail string }
 	_ = json.NewDecoder(res.Body).Decode(&problem) // the status says enough
-	for code := range wire.Code(255) {
-		if code.String() == problem.Code {
-			return &wire.Error{Code: code, Message: problem.Detail}
-		}
+	if code := wire.CodeNamed(problem.Code); code.String() == problem.Code {
+		return &wire.Error{Code: code, Message: problem.Detail}
 	}
 	return fmt.Errorf("%s: %s", res.Status, problem.Detail)
 }

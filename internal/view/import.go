@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"slices"
@@ -114,7 +115,7 @@ func (c *Cluster) beginBase(ctx context.Context, req *admin.ImportRequest) error
 		return wire.Errorf(wire.Unavailable, "some members have not stopped taking writes yet: see ringcore cluster status")
 	}
 	err := c.checkNew(ctx)
-	if asWire(err).Code == wire.Unmet {
+	if errors.Is(err, &wire.Error{Code: wire.Unmet}) {
 		return cmp.Or(c.Meta.Propose(ctx, metadata.Promote(c.Meta.State().Standby)), err)
 	}
 	return err

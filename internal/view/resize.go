@@ -27,7 +27,7 @@ type ResizeProgress struct {
 type resizeReport struct {
 	ResizeProgress
 	Room    *int64 `json:"room,omitempty"`    // as in admin.ResizeSpace
-	Damaged string `json:"damaged,omitempty"` // the name of a file that is
+	Damaged string `json:"damaged,omitempty"` // the name of a damaged file
 }
 
 func (c *Cluster) ownResize() resizeReport {

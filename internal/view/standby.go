@@ -2,7 +2,6 @@ package view
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
@@ -247,12 +246,4 @@ func (v *View) EndRestore(ctx context.Context, req admin.RestoreRequest) (admin.
 	default:
 		return c.changeStandby(ctx, metadata.Promote(at))
 	}
-}
-
-// asWire returns the coded error in err; one with the code OK if there is none.
-func asWire(err error) *wire.Error {
-	if e, ok := errors.AsType[*wire.Error](err); ok {
-		return e
-	}
-	return new(wire.Error)
 }
