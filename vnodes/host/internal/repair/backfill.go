@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,7 +93,9 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 			return err
 		})
 	}
-	return slots.Wait() == nil
+	err := slots.Wait()
+	maps.DeleteFunc(fills, func(id service.VnodeID, _ *fill) bool { return !bf.Slots.State(id).Emptied })
+	return err == nil
 }
 
 // fillEmptied fills a slot after a restart with memory storage, and lets it serve.
