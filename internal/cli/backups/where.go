@@ -115,7 +115,7 @@ func storeAdvice(err error) (code int, hint string) {
 	case errors.Is(err, archive.ErrDamaged):
 		return base.ExitFailed, "put the file back from a copy, or archive to a new URL; ringcore restore URL --list shows the earlier moments"
 	case errors.Is(err, archive.ErrNoArchive):
-		return base.ExitFailed, "pass the URL of an archive, or a new one to begin an archive with ringcore backup URL --follow"
+		return base.ExitFailed, "pass the URL that the primary's archiver writes to; a new archive needs an empty one"
 	case errors.Is(err, archive.ErrFenced): // no refusal for good: the cluster may be about to become a standby
 		return base.ExitFailed, "if a standby was promoted, stop this cluster's clients: its writes no longer count. Else archive this cluster to a new URL"
 	case errors.Is(err, archive.ErrConflict):
