@@ -270,3 +270,32 @@ func TestRecoveryInThePause(t *testing.T) {
 		c.WantFilled(50, "v")
 	})
 }
+
+// After a resize no partition has a leader. A node whose disk fails cannot become one, and must
+// not keep reads waiting for that.
+func TestDiskFailsBeforeTheFirstElections(t *testing.T) {
+	const keys = 32
+	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, _ *hooks) {
+		c.Resize(32)
+		time.Sleep(10 * time.Second)
+		failing := c.Node(2)
+		c.Machine(failing).SetDisk(func(d *sim.Disk) {
+			d.Fault = func(op, _ string) error {
+				if op == "sync" {
+					return errors.New("input/output error")
+				}
+				return nil
+			}
+		})
+		c.Put("first", "write")
+		testcluster.ForEach(t, keys, func(i int) error {
+			began := time.Now()
+			_, err := c.Node(0).KV().Get(t.Context(), "default", []byte(testcluster.Key(i)), kv.Options{})
+			if took := time.Since(began); !errors.Is(err, kv.ErrNotFound) || took > time.Second {
+				return fmt.Errorf("get of key %d took %v: %w", i, took, err)
+			}
+			return nil
+		})
+		c.Kill(failing)
+	})
+}

@@ -130,6 +130,7 @@ func (g *group) redirect(r *wire.Request) admission {
 		g.doubtLeader(now)
 	case now < g.relayUntil:
 		to = g.relay
+	case g.set.stopping.Load(), g.saveAfter > 0 && now < g.saveAfter+slowSave: // it would not win, or cannot store its vote
 	case r.Hasty && before > 0, !g.mayLead(), g.core.Self() == consensus.None, up < ring.Majority(c.Voters()):
 	default:
 		g.wantLeader(now)
