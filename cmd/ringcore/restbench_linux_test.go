@@ -45,8 +45,8 @@ func benchRest(c *lotsCluster) {
 	bar(c.t, inNodes+inClient < 20_000, "memory of a follower: %d B in the nodes and %d B in the client; goal under 20 kB", inNodes, inClient)
 }
 
-// restPause lets the nodes write their memtables to their files.
-const restPause = 35 * time.Second
+// restPause lets the nodes write their memtables to their files, which they begin after 30 to 60 s.
+const restPause = 75 * time.Second
 
 // follow follows n lots until the test ends, and returns when each follower has its first value.
 func (c *lotsCluster) follow(n int) {
