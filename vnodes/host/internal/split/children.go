@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -132,9 +133,10 @@ type impossibleError struct{ error }
 func (e impossibleError) Is(target error) bool { return target == ErrImpossible }
 func (e impossibleError) Unwrap() error        { return e.error }
 
+// impossible marks err, unless it is an I/O error: the node then stops for its disk, and the resize waits as after a crash.
 func impossible(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, syscall.EIO) {
+		return err
 	}
 	return impossibleError{err}
 }
