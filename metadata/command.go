@@ -56,6 +56,7 @@ const (
 
 	opPlacing = "placing" // members open no unused slots
 	opPlace   = "place"   // unused partitions take their target lists
+	opConfirm = "confirm" // changes nothing: it shows that raft has a majority
 
 	opRegister  = "register"  // the first replica counts of services
 	opConverted = "converted" // a node's slots follow the newest policy
@@ -205,7 +206,7 @@ func (c *Command) version() int {
 		return 3
 	case opRegister, opConverted:
 		return PolicyVersion
-	case opPlacing, opPlace, opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote,
+	case opPlacing, opPlace, opConfirm, opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote,
 		opBeginArchive, opArchived, opEndArchive, opResizeDone, opResizeRetry, opResizeCancel:
 		return ElasticVersion
 	}

@@ -17,6 +17,8 @@ import (
 type watchCall struct {
 	Probe bool `json:"probe,omitempty"` // answer at once and without a State
 	Delta bool `json:"delta,omitempty"` // prefer a delta to a whole State; also for OpRing
+
+	Abandon ring.Epoch `json:"abandon,omitempty"` // a try to give up, if the node still may
 }
 
 // watchReply is the JSON reply of OpWatch. From its durations the caller computes the time of
@@ -27,6 +29,8 @@ type watchReply struct {
 	HeldMS  int64           `json:"held_ms"`    // from the request's arrival to the answer
 	Contact int64           `json:"contact_ms"` // milliseconds since the last leader contact, at the time of the reply
 	Applied uint64          `json:"applied"`    // raft's log index that the answering node has applied
+
+	Abandoned bool `json:"abandoned,omitempty"` // the try that the call names
 }
 
 // follow keeps State current by watching another member whenever raft does not deliver it. It
@@ -130,7 +134,7 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 		}
 	}
 	arrived := time.Now()
-	var r watchReply
+	r := watchReply{Abandoned: c.Abandon != 0 && s.serveAbandon(ctx, from, c.Abandon)}
 	if !c.Probe {
 		hold, cancel := context.WithTimeout(ctx, s.waits.hold)
 		defer cancel()

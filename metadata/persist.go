@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 const stateFile = "state.json"
@@ -92,13 +93,16 @@ func (s *Store) persist() {
 }
 
 // Persist returns when a restart would begin with the present State, or a newer one.
-func (s *Store) Persist() error {
+func (s *Store) Persist() error { return s.save(s.State().Epoch) }
+
+// save writes the newest State, unless state.json has reached epoch.
+func (s *Store) save(epoch ring.Epoch) error {
 	s.saving.Lock()
 	defer s.saving.Unlock()
-	e := s.encodings()
-	if e.state.Epoch == s.saved {
+	if s.saved >= epoch {
 		return nil
 	}
+	e := s.encodings()
 	if err := saveState(s.cfg.Dir, e); err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 // A partition that no member has ever used has nothing to transfer, so all such take their target lists at once:
 //
 //	placing ─▶ each member opens no unused slot any more, and says which partitions it has used ─▶ place
+//
+// That is a try: a member promises before it answers.
 
 const (
 	fewPartitions = 64              // so many are moved by transfers within about a second
@@ -69,7 +71,7 @@ func (s *Store) worthPlacing(st *State) bool {
 
 // allAdmitted reports whether ok holds for each member that may hold slots.
 func (s *State) allAdmitted(ok func(ring.NodeID) bool) bool {
-	return !slices.ContainsFunc(s.Members, func(m Member) bool { return !m.Gone() && !m.Staged && !ok(m.ID) })
+	return len(slices.DeleteFunc(s.admitted(), ok)) == 0
 }
 
 // unusedToMove returns the partitions that are off their target, and that no member has used.
@@ -102,8 +104,8 @@ func (s *State) beginPlacing() (bool, error) {
 	return true, nil
 }
 
-// place ends the placing that began at basis. The unused partitions get their target lists, unless the members have
-// changed since: a new one has not been asked.
+// place ends the placing that began at basis. The unused partitions get their target lists, unless those are
+// planned anew.
 func (s *State) place(basis ring.Epoch, unused []ring.Partition) (bool, error) {
 	if basis == 0 || basis != s.Ring.Policy.Placing {
 		return false, wire.Errorf(wire.Conflict, "place: the placing of epoch %d has ended", basis)

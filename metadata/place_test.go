@@ -35,13 +35,14 @@ func TestPlace(t *testing.T) {
 	if !placing.Moves(1) || placed.Ring.Policy.Placing != 0 || placed.Ring.Policy.Placed != placed.Epoch {
 		t.Errorf("the earlier State has changed, or the policy is %+v", placed.Ring.Policy)
 	}
-	if void := apply(admit(placing, "c"), place); void.Ring.Policy.Placing != 0 || void.Ring.Gen(1) != joined.Ring.Gen(1) {
+	if void := admit(placing, "c"); void.Ring.Policy.Placing != 0 || void.Ring.Gen(1) != joined.Ring.Gen(1) {
 		t.Errorf("with a member that was not asked: %+v, %+v", void.Ring.Policy, void.Ring.Assignments[1])
 	}
 	for what, x := range map[string]struct {
 		s *State
 		c Command
 	}{
+		"answers without a new member's":   {admit(placing, "c"), place},
 		"a transfer while placing":         {placing, begin},
 		"placing while a transfer is open": {apply(joined, begin), Command{Op: opPlacing}},
 		"the answers to an earlier round":  {apply(placed, Command{Op: opPlacing}), place},

@@ -28,6 +28,7 @@ func step(s *State, c *Command) (*State, error) {
 	next.Epoch++
 	changed, err := next.apply(c)
 	if err == nil && changed {
+		next.fitTry(s)
 		err = next.advanceResize(c.At)
 	}
 	if err != nil || !changed {
@@ -86,6 +87,8 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.beginPlacing()
 	case opPlace:
 		return s.place(c.Basis, c.Partitions)
+	case opConfirm:
+		return false, nil
 	case opSettle:
 		return s.settle()
 	case opFloor:

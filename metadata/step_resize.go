@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -65,7 +66,7 @@ func (s *State) setPartitions(q int) error {
 		return s.resizing()
 	case s.Ring.Policy.Role != ring.Primary:
 		return wire.Errorf(wire.Refused, "%d partitions: the cluster is %s: promote it first, or let a new cluster of that size follow", q, s.Ring.Policy.Role)
-	case s.Target != nil || len(s.Transfers) > 0:
+	case s.Target != nil || len(s.Transfers) > 0 || s.Ring.Policy.Placing != 0:
 		return wire.Errorf(wire.Refused, "%d partitions: slots are still moving: wait until ringcore transfers shows none", q)
 	case s.Ring.Policy.Changed != 0:
 		return wire.Errorf(wire.Refused, "%d partitions: a bucket or a service is still being converted: wait until ringcore cluster status no longer shows that", q)
@@ -128,7 +129,8 @@ func (s *State) retryResize(why string) {
 		s.cancelResize(fmt.Sprintf("%d tries to switch were given up, the last for this reason: %s", mostTries, why))
 		return
 	}
-	s.editPolicy().Split.Phase = ring.Copying
+	split := &s.editPolicy().Split
+	split.Phase, split.Try = ring.Copying, 0
 	s.Resize = &Resize{Begun: s.Resize.Begun, Basis: s.Epoch, Tries: s.Resize.Tries + 1, Why: why}
 }
 
@@ -141,7 +143,8 @@ func (s *State) advanceResize(at int64) error {
 		return s.resizing()
 	case len(s.ResizePending()) > 0:
 	case s.Ring.Policy.Split.Phase < ring.Sealed:
-		s.editPolicy().Split.Phase++
+		split := &s.editPolicy().Split
+		split.Phase, split.Try = split.Phase+1, cmp.Or(split.Try, s.Epoch)
 		s.Resize = &Resize{Begun: r.Begun, Basis: s.Epoch, Tries: r.Tries, Why: r.Why}
 	case r.Sum != 0:
 		s.retryResize("the replicas of a partition had not applied the same log")

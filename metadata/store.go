@@ -32,6 +32,10 @@ type Store struct {
 	saving system.LongLock // held to write state.json
 	saved  ring.Epoch      // of that file
 
+	voting  system.LongLock           // held to cast a vote
+	vote    atomic.Pointer[vote]      // as in vote.json; written under voting and mu
+	resumed atomic.Pointer[ring.Ring] // the newest ring whose try is abandoned, without that; written under mu
+
 	current   atomic.Pointer[State] // newest seen; written under mu
 	cache     atomic.Pointer[encodedState]
 	inventory atomic.Pointer[Inventory] // see Declare; nil before
@@ -56,7 +60,7 @@ type Store struct {
 
 	ctx    context.Context // of the goroutines; ended by Close
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // persist, follow, announce, lead, govern, keepRaft
+	wg     sync.WaitGroup // persist, follow, announce, lead, govern, keepRaft, endTries
 }
 
 // Open starts the node's Store. first is the State of Birth, which makes a cluster
@@ -76,7 +80,8 @@ func Open(cfg Config, first *State) (*Store, error) {
 	}
 	s.announcing = make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.current.Store(st)
+	s.vote.Store(new(loadVote(cfg.Dir, st)))
+	s.setCurrent(st)
 	s.remember(st)
 	s.failpoints = failpoints{cfg.Failpoint}
 	if s.home, err = openRaft(s.ctx, &s.cfg, s.waits, st, s.log); err != nil {
@@ -87,7 +92,7 @@ func Open(cfg Config, first *State) (*Store, error) {
 		s.cancel()
 		return nil, errors.Join(err, s.home.close())
 	}
-	for _, run := range []func(){s.persist, s.follow, s.announce, s.lead, s.govern, s.keepRaft} {
+	for _, run := range []func(){s.persist, s.follow, s.announce, s.lead, s.govern, s.keepRaft, s.endTries} {
 		s.wg.Go(run)
 	}
 	return s, nil
@@ -125,10 +130,16 @@ func openState(cfg *Config, first *State) (st *State, loaded ring.Epoch, err err
 // State is the newest State seen. Callers must not change what it points to.
 func (s *Store) State() *State { return s.current.Load() }
 
-// Ring is State().Ring.
-func (s *Store) Ring() *ring.Ring { return s.current.Load().Ring }
+// Ring is the ring in force at this node: State().Ring, without a try that the node has abandoned.
+func (s *Store) Ring() *ring.Ring {
+	r := s.current.Load().Ring
+	if resumed := s.resumed.Load(); resumed != nil && resumed.Epoch == r.Epoch {
+		return resumed
+	}
+	return r
+}
 
-// Changed is closed when State changes next. Get it before reading State, so that
+// Changed is closed when State or Ring changes next. Get it before reading them, so that
 // no change is missed.
 func (s *Store) Changed() <-chan struct{} {
 	s.mu.Lock()
@@ -138,20 +149,40 @@ func (s *Store) Changed() <-chan struct{} {
 
 // WaitEpoch waits until State has at least that epoch, or ctx or the Store ends.
 func (s *Store) WaitEpoch(ctx context.Context, epoch ring.Epoch) error {
+	st, err := s.Await(ctx, func(st *State) bool { return st.Epoch >= epoch })
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("wait for epoch %d, have %d: %w", epoch, st.Epoch, err)
+	}
+	return err
+}
+
+// Await returns the first State seen of which done is true. If ctx or the Store ends first, it returns the last one
+// and an error.
+func (s *Store) Await(ctx context.Context, done func(*State) bool) (*State, error) {
 	for {
-		changed := s.Changed()
-		have := s.State().Epoch
-		if have >= epoch {
-			return nil
+		changed, st := s.Changed(), s.State()
+		if done(st) {
+			return st, nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("wait for epoch %d, have %d: %w", epoch, have, context.Cause(ctx))
+			return st, context.Cause(ctx)
 		case <-s.ctx.Done():
-			return errClosed()
+			return st, errClosed()
 		}
 	}
+}
+
+// While returns a context that also ends when holds is false of the State. cancel must follow.
+func (s *Store) While(ctx context.Context, holds func(*State) bool) (_ context.Context, cancel func()) {
+	ctx, end := context.WithCancel(ctx)
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		defer end()
+		_, _ = s.Await(ctx, func(st *State) bool { return !holds(st) }) // it ends either way
+	})
+	return ctx, func() { end(); watch.Wait() }
 }
 
 // publish makes st the current State if it is newer.
@@ -164,11 +195,19 @@ func (s *Store) publish(st *State) {
 	if s.cfg.Publishing != nil {
 		s.cfg.Publishing(st)
 	}
-	s.current.Store(st)
 	s.remember(st)
+	s.setCurrent(st)
+	system.Wake(s.wake)
+}
+
+// setCurrent puts st in force. s.mu is held.
+func (s *Store) setCurrent(st *State) {
+	if s.Abandoned(st) {
+		s.resumed.Store(st.Ring.Resumed())
+	}
+	s.current.Store(st)
 	close(s.changed)
 	s.changed = make(chan struct{})
-	system.Wake(s.wake)
 }
 
 // Learn takes a newer State from another node. An older one is ignored; one of

@@ -113,6 +113,7 @@ const (
 	ResizeDrained  Failpoint = "resize-drained"  // no transaction or delivery is under way; not reported
 	ResizePaused   Failpoint = "resize-paused"   // no request is under way; not reported
 	ResizeSealed   Failpoint = "resize-sealed"   // the children are complete and durable; not reported
+	ResizePromised Failpoint = "resize-promised" // it may no longer give the try up; not reported
 	ResizeReported Failpoint = "resize-reported" // that is reported, so the switch may be committed
 	ResizeSwitch   Failpoint = "resize-switch"   // it knows of the switch; the children do not serve yet
 	ResizeSwitched Failpoint = "resize-switched" // they serve; the old files are still there
@@ -146,7 +147,7 @@ func Failpoints() []Failpoint {
 
 // ResizeFailpoints lists those of a resize, in their order.
 func ResizeFailpoints() []Failpoint {
-	return []Failpoint{ResizeChunk, ResizeCopied, ResizeDrained, ResizePaused, ResizeSealed, ResizeReported, ResizeSwitch, ResizeSwitched}
+	return []Failpoint{ResizeChunk, ResizeCopied, ResizeDrained, ResizePaused, ResizeSealed, ResizePromised, ResizeReported, ResizeSwitch, ResizeSwitched}
 }
 
 // Known reports whether p is one of Failpoints or ResizeFailpoints.

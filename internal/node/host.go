@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -56,7 +57,7 @@ func (h currentHost) await(ctx context.Context, done func(*ring.Ring) bool) erro
 // have switched first.
 func (h currentHost) admitsStream(ctx context.Context, from ring.NodeID, epoch ring.Epoch) bool {
 	if r := h.Ring(); epoch > r.Epoch && r.Splitting() {
-		ctx, cancel := context.WithTimeout(ctx, longestTry)
+		ctx, cancel := context.WithTimeout(ctx, metadata.LongestTry)
 		defer cancel()
 		if h.Fetch(ctx, epoch, from) != nil {
 			return false

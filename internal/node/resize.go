@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,11 +17,6 @@ import (
 )
 
 const (
-	// A try is given up when drain, pause and seal have taken this long together. Later tries get more, up to
-	// longestTry, which is below the default timeout of requests.
-	firstTry   = 1500 * time.Millisecond
-	longestTry = 4 * time.Second
-
 	followEvery  = 50 * time.Millisecond  // how often the children get what has changed, while other members copy
 	resizeRetry  = 250 * time.Millisecond // after a failure in the phase of copying
 	queriesGrace = 300 * time.Millisecond // for coverage reads to end: some cannot continue after the switch
@@ -35,7 +31,6 @@ type resizer struct {
 	copied   bool         // the job has got through the phase of copying
 	sealed   bool         // and through the seal of the present try
 	reported ring.Epoch   // the basis of the last phase that is reported
-	deadline time.Time    // of the present try; zero while copying
 	rested   time.Time    // no new try before this
 	tries    int          // the Resize.Tries from which rested was computed
 	untidy   bool         // files of another size may exist
@@ -69,7 +64,7 @@ func (z *resizer) run() {
 		case st.Ring.Q() != c.vnodes().Ring().Q():
 			if err := z.switchOver(); err != nil {
 				c.n.fail(fmt.Errorf("open the vnodes of the resized ring: %w", err))
-				return
+				<-c.ctx.Done()
 			}
 			continue
 		case st.Resize != nil:
@@ -96,10 +91,10 @@ func (z *resizer) note(message string, err error) {
 
 // forget drops the job, which is closed or has become the host.
 func (z *resizer) forget() {
-	z.job, z.copied, z.sealed, z.reported, z.deadline = nil, false, false, 0, time.Time{}
+	z.job, z.copied, z.sealed, z.reported = nil, false, false, 0
 }
 
-// discard deletes the files of other sizes. The State has shown that they are not needed: it is durable from the seal
+// discard deletes the files of other sizes. The State has shown that they are not needed: it is durable from the promise
 // on, so it cannot be one from before a switch.
 func (z *resizer) discard() {
 	z.shown.Store(nil)
@@ -129,7 +124,12 @@ func (z *resizer) step(st *metadata.State) time.Duration {
 	if phase == ring.Copying && (z.job == nil || z.job.Broken() || z.begun != r.Begun) {
 		z.discard()
 	}
-	ctx, cancel := z.phaseContext(r, phase)
+	if phase == ring.Copying && z.job != nil {
+		z.sealed = false
+		z.job.Resume()
+	}
+	inPhase := func(now *metadata.State) bool { return now.Resize != nil && now.Resize.Basis == r.Basis }
+	ctx, cancel := z.c.meta.While(z.c.ctx, func(now *metadata.State) bool { return inPhase(now) && !z.c.meta.Abandoned(now) })
 	defer cancel()
 	var err error
 	switch {
@@ -137,14 +137,15 @@ func (z *resizer) step(st *metadata.State) time.Duration {
 		err = errors.New("it has started or joined meanwhile")
 	case phase > ring.Copying && z.job.Broken():
 		err = errors.New("it must copy its slots again")
+	case z.c.meta.Abandoned(st):
+		z.job.Resume()
+		err = cmp.Or(z.job.Follow(), errSlow) // raft may be away for long, and the tails grow
 	case z.reported != r.Basis:
 		err = z.finishPhase(ctx, st)
-	case phase > ring.Copying && !time.Now().Before(z.deadline):
-		err = errSlow
 	case phase < ring.Sealed:
 		err = z.job.Follow()
 	}
-	if now := z.c.meta.State().Resize; err == nil || now == nil || now.Basis != r.Basis || z.c.ctx.Err() != nil {
+	if err == nil || !inPhase(z.c.meta.State()) || z.c.ctx.Err() != nil {
 		z.shown.Store(&resizeStatus{job: z.job})
 		return followEvery
 	}
@@ -152,41 +153,6 @@ func (z *resizer) step(st *metadata.State) time.Duration {
 }
 
 var errSlow = errors.New("too slow")
-
-// phaseContext ends with the phase, or with the try.
-func (z *resizer) phaseContext(r *metadata.Resize, phase ring.Phase) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(z.c.ctx)
-	if phase == ring.Copying {
-		if z.sealed, z.deadline = false, (time.Time{}); z.job != nil {
-			z.job.Resume()
-		}
-	} else if z.deadline.IsZero() {
-		z.deadline = time.Now().Add(min(firstTry+time.Duration(r.Tries)*firstTry/3, longestTry))
-	}
-	var late <-chan time.Time
-	if phase > ring.Copying {
-		late = time.After(time.Until(z.deadline))
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		defer cancel()
-		for {
-			changed := z.c.meta.Changed()
-			if now := z.c.meta.State().Resize; now == nil || now.Basis != r.Basis {
-				return
-			}
-			select {
-			case <-changed:
-			case <-late:
-				return
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return ctx, func() { cancel(); <-ended }
-}
 
 // finishPhase does this node's work of the phase, and reports it.
 func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err error) {
@@ -201,15 +167,17 @@ func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 	case ring.Paused:
 		err, point = z.pause(ctx), wire.ResizePaused
 	case ring.Sealed:
-		durable := make(chan error, 1)
-		go func() { durable <- z.c.meta.Persist() }() // after a restart too, this node serves nothing until it knows the outcome
 		sum, err = z.job.Seal(ctx)
-		err, point = errors.Join(err, <-durable), wire.ResizeSealed
-		z.sealed = z.sealed || err == nil
+		point, z.sealed = wire.ResizeSealed, z.sealed || err == nil
 	}
 	if err == nil {
 		z.c.n.log.Info("phase of the resize done", "phase", st.Ring.Policy.Split.Phase.String(), "elapsed", time.Since(began))
 		err = z.pass(point)
+	}
+	if err == nil && point == wire.ResizeSealed {
+		if err = z.c.meta.Promise(ctx, st); err == nil {
+			err = z.pass(wire.ResizePromised)
+		}
 	}
 	if err == nil {
 		err = z.c.meta.Propose(ctx, metadata.ResizeDone(z.c.self.ID, st.Resize.Basis, sum))
@@ -296,8 +264,9 @@ func (z *resizer) failed(st *metadata.State, err error) (again time.Duration) {
 		if z.job != nil {
 			z.job.Resume() // raft may take long, and the seal checks the drain again
 		}
-		c.n.log.Info("resize tries again", "phase", phase.String(), "err", why)
-		err = c.proposePolicy(metadata.ResizeRetry(r.Basis, why))
+		if err = c.proposePolicy(metadata.ResizeRetry(r.Basis, why)); err == nil {
+			c.n.log.Info("resize tries again", "phase", phase.String(), "err", why)
+		}
 	default:
 		z.shown.Store(&resizeStatus{z.job, err.Error()})
 		c.n.log.Debug("resize waits", "err", err)
@@ -318,7 +287,9 @@ func (z *resizer) switchOver() (err error) {
 	defer func() { <-stopped }()
 	grace := time.After(stopGrace)
 	// Before the children take writes: a recovery from an earlier State would delete them.
-	z.note("the switch is not saved", c.meta.Persist())
+	if err := c.meta.Persist(); err != nil {
+		return fmt.Errorf("the switch is not saved, so this node stops; see to its disk and start it again: %w", err)
+	}
 	select {
 	case <-stopped:
 	case <-grace:
@@ -340,11 +311,7 @@ func (z *resizer) switchOver() (err error) {
 	c.n.log.Info("ring resized", "partitions", next.Ring().Q(), "elapsed", time.Since(began))
 	_ = z.pass(wire.ResizeSwitched)
 	<-stopped
-	end := old.Delete
-	if c.meta.Persist() != nil { // a restart would open them
-		end = old.Close
-	}
-	z.note("former vnodes not closed cleanly", end())
+	z.note("former vnodes not closed cleanly", old.Delete())
 	z.untidy = true
 	z.discard()
 	return nil

@@ -57,7 +57,7 @@ func (v *View) answerQuestion(ctx context.Context, c *Cluster, body []byte) (any
 	case "traffic":
 		return c.ownTraffic(), nil
 	case "used":
-		return c.Vnodes.Used(ctx, q.Epoch)
+		return c.ownUsed(ctx, q.Epoch)
 	case "resize":
 		return c.ownResize(), nil
 	case "pace":

@@ -122,6 +122,9 @@ func (c *Cluster) plannedResize(ctx context.Context, st *metadata.State, q int, 
 func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.ResizeView {
 	split, reports := st.Ring.Policy.Split, c.askResize(ctx)
 	v := &admin.ResizeView{From: st.Ring.Q(), To: split.To, Phase: split.Phase.String(), Tries: st.Resize.Tries, Setback: st.Resize.Why}
+	if c.Meta.Abandoned(st) {
+		v.Phase, v.Waits = ring.Copying.String(), []string{"the last try was given up, and the next needs a raft leader"}
+	}
 	var copied, total int64
 	for _, id := range st.Others("") {
 		r, answered := reports[id]

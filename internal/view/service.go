@@ -190,17 +190,9 @@ const conversionWait = 4 * time.Second
 func (c *Cluster) awaitConversion(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, conversionWait)
 	defer cancel()
-	for {
-		changed := c.Meta.Changed()
-		if !slices.ContainsFunc(slices.Collect(maps.Keys(c.Meta.Ring().Policy.Pending)), c.Live.Up) {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
-	}
+	_, _ = c.Meta.Await(ctx, func(st *metadata.State) bool { // the others may take longer
+		return !slices.ContainsFunc(slices.Collect(maps.Keys(st.Ring.Policy.Pending)), c.Live.Up)
+	})
 }
 
 // Buckets lists the buckets with custom properties.

@@ -24,3 +24,12 @@ func (v *View) UsedPartitions(ctx context.Context, st *metadata.State) map[ring.
 	}
 	return used
 }
+
+// ownUsed answers a leader whose State has that epoch. If that is placing, the answer binds this node.
+func (c *Cluster) ownUsed(ctx context.Context, epoch ring.Epoch) ([]ring.Partition, error) {
+	used, err := c.Vnodes.Used(ctx, epoch)
+	if st := c.Meta.State(); err == nil && st.Ring.Policy.Placing != 0 && st.Ring.Policy.Placing <= epoch {
+		err = c.Meta.Promise(ctx, st)
+	}
+	return used, err
+}

@@ -1,6 +1,9 @@
 package ring
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Resize records a rise of the number of partitions. Callers' positions and cursors may be older than that.
 type Resize struct {
@@ -35,6 +38,7 @@ func (p Partition) Children(from, q int) []Partition {
 type Split struct {
 	To    int   `json:"to"` // partitions afterwards
 	Phase Phase `json:"phase"`
+	Try   Epoch `json:"try,omitempty"` // when the phases after copying began
 }
 
 // Phase is how far a resize has come.
@@ -57,6 +61,16 @@ func (r *Ring) Splitting() bool { return r.Policy.Split.To != 0 }
 
 // Paused reports whether requests must wait for a resize.
 func (r *Ring) Paused() bool { return r.Policy.Split.Phase >= Paused }
+
+// Try returns the epoch since which requests are held up for a resize's switch or for a placing; 0 if they are not.
+func (r *Ring) Try() Epoch { return cmp.Or(r.Policy.Split.Try, r.Policy.Placing) }
+
+// Resumed returns r as it is in force when its try is known to fail.
+func (r *Ring) Resumed() *Ring {
+	c := r.WithEpoch(r.Epoch)
+	c.Policy.Placing, c.Policy.Split = 0, Split{To: r.Policy.Split.To, Phase: min(r.Policy.Split.Phase, Copying)}
+	return c
+}
 
 // Divided returns the ring that ends r's resize, at an epoch and a time in milliseconds. Children have their
 // parent's list, under a gen above all of r, so that any request that was planned with r is stale.

@@ -74,10 +74,11 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	e := m.env
 	pinned := e.Journal.Epoch() // read first: it only rises to rings that were in force
 	old, r := m.slots.Ring(), e.Rings.Ring()
-	if r.Epoch <= old.Epoch || r.Epoch < pinned || e.Ctx.Err() != nil {
+	if r.Epoch < max(old.Epoch, pinned) || r.Epoch == old.Epoch && r.Try() == old.Try() || e.Ctx.Err() != nil {
 		return nil
 	}
-	if err := e.Journal.PinEpoch(r.Policy.Placed); err != nil { // a slot that is used from now on must not meet its old list
+	// A slot that is used from now on must not meet its old list, nor be deleted as a mere copy.
+	if err := e.Journal.PinEpoch(max(r.Policy.Placed, r.Resized())); err != nil {
 		return nil // the node stops
 	}
 	highest := uint64(0)

@@ -14,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -39,9 +38,6 @@ const (
 	inheritings = 1024                  // at once; they share a sync
 	sampleSize  = 100                   // records of each slot that CheckSplit reads
 )
-
-// DirOf is the directory of the vnodes under ring r, if Config.Dir is dir.
-func DirOf(dir string, r *ring.Ring) string { return env.DirOf(dir, r) }
 
 // SplitBytes is about how much disk the copies of records take, whose keys and values have that many bytes.
 func SplitBytes(records, bytes int64) int64 { return split.DiskBytes(records, bytes) }

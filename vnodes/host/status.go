@@ -3,13 +3,11 @@ package host
 import (
 	"cmp"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -96,10 +94,8 @@ func (m *Manager) JournalErr() error { return m.env.Journal.Err() }
 // metadata's. It may be called after Close.
 func (m *Manager) HeldEpoch() ring.Epoch { return m.env.Journal.Epoch() }
 
-// HeldEpoch reads that epoch from the directory of a closed Manager; 0 if there is no journal.
-func HeldEpoch(dir string) (ring.Epoch, error) {
-	return journal.ReadEpoch(filepath.Join(dir, journal.File))
-}
+// HeldEpoch reads that epoch from the Config.Dir of a closed Manager, whose metadata has ring r; 0 if there is no journal.
+func HeldEpoch(dir string, r *ring.Ring) (ring.Epoch, error) { return env.HeldEpoch(dir, r) }
 
 // Condition is what an operator should know of this node's vnodes; nothing, when all is well.
 type Condition struct {

@@ -176,14 +176,6 @@ func TestHungMemberEndsThePause(t *testing.T) {
 func TestDrainEndsWithoutRaft(t *testing.T) {
 	t.Parallel()
 	var stalled atomic.Bool
-	stall := func(s *testcluster.Spec) {
-		s.BeforeRaftWrite = func(string) error {
-			if stalled.Load() {
-				return errFailpoint
-			}
-			return nil
-		}
-	}
 	simulate(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
 		drained := h.once(wire.ResizeDrained, anyNode, func(*node.Node) error { stalled.Store(true); return nil })
 		c.BeginResize(16)
@@ -191,7 +183,7 @@ func TestDrainEndsWithoutRaft(t *testing.T) {
 		c.RESP(n).Want("OK", "MSET", "a", 1, "b", 2, "c", 3, "d", 4)
 		stalled.Store(false)
 		c.AwaitResize(16)
-	}, stall)
+	}, stallable(&stalled))
 }
 
 // A disk that runs low while the records are copied cancels the resize, before any write is refused.
@@ -240,7 +232,7 @@ func TestForcedRemovalCancels(t *testing.T) {
 	})
 }
 
-// The voters are lost in the pause. The survivor says why it serves nothing, and its recovery cancels the resize.
+// The voters are lost when all have promised. The survivor says why it serves nothing, and its recovery cancels the resize.
 func TestRecoveryInThePause(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
@@ -248,7 +240,7 @@ func TestRecoveryInThePause(t *testing.T) {
 		survivor, sealed := c.Node(2), make(chan *node.Node, 3)
 		lost := c.Others(survivor)
 		h.set(func(n *node.Node, p wire.Failpoint) error {
-			if p == wire.ResizeSealed {
+			if p == wire.ResizePromised {
 				sealed <- n
 				time.Sleep(time.Second) // none reports
 			}
@@ -256,7 +248,7 @@ func TestRecoveryInThePause(t *testing.T) {
 		})
 		c.BeginResize(16)
 		for range 3 {
-			receive(t, sealed, wire.ResizeSealed)
+			receive(t, sealed, wire.ResizePromised)
 		}
 		c.Kill(lost[0])
 		c.Kill(lost[1])

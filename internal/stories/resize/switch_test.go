@@ -39,8 +39,37 @@ func TestSwitchIsDurableBeforeItServes(t *testing.T) {
 	})
 }
 
+// A node that cannot save the switch stops before its children serve. The others serve, and it follows at its next start.
+func TestUnsavedSwitchStopsTheNode(t *testing.T) {
+	t.Parallel()
+	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+		c.Fill(10, "old")
+		n := c.Node(2)
+		obstacle := filepath.Join(clusterDir(c, n), "state.json.tmp")
+		h.set(func(at *node.Node, p wire.Failpoint) error {
+			switch {
+			case at == n && p == wire.ResizePromised:
+				testcluster.Eventually(t, "state.json cannot be written", func() error { return os.Mkdir(obstacle, 0o700) })
+			case at == n && p == wire.ResizeSwitched:
+				t.Error("the children serve")
+			}
+			return nil
+		})
+		c.BeginResize(16)
+		c.AwaitStop(n)
+		c.WantError(n.Err(), "the switch is not saved")
+		_ = c.TryStop(n) // the same error
+		c.AwaitResize(16)
+		c.Fill(10, "new")
+		c.Must(os.Remove(obstacle))
+		c.Recover(n)
+		c.AwaitResize(16)
+		c.WantFilled(10, "new")
+	})
+}
+
 // A node starts with a copy of state.json from the phase of copying. It does not begin that resize again, over its
-// only records.
+// only records, nor does it recover from that State.
 func TestOldStateSparesTheChildren(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{Replicas: 1}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
@@ -60,7 +89,9 @@ func TestOldStateSparesTheChildren(t *testing.T) {
 			c.Stop(n)
 		}
 		c.Must(os.WriteFile(path, old, 0o600))
-		c.Recover(n)
+		_, err := node.Recover(t.Context(), node.Env{Network: c.Network()}, c.Dir(n), true, false)
+		c.WantError(err, "the records here are of epoch")
+		_, _ = c.TryRestart(n) // it waits for newer metadata
 		time.Sleep(10 * time.Second)
 		c.Recover(all...)
 		c.AwaitResize(16)

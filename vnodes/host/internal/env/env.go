@@ -34,7 +34,7 @@ type Env struct {
 	Services  map[uint32]*service.Service
 
 	Successor    bool     // it has come from OpenNext, so the node has not been away
-	base         string   // Config.Dir as it was given; see DirOf
+	base         string   // Config.Dir as it was given; see dirOf
 	filesAtStart []string // the slot files in the journal, sorted
 
 	Journal *journal.Journal
@@ -61,7 +61,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	}
 	base, rings := cfg.Dir, &sizedRings{Rings: cfg.Rings}
 	rings.last.Store(r)
-	cfg.Dir = DirOf(base, r)
+	cfg.Dir = dirOf(base, r)
 	e := &Env{
 		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
@@ -71,6 +71,9 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	}
 	if err := e.openFiles(); err != nil {
 		return nil, err
+	}
+	if err := e.Journal.PinEpoch(heldIn(dirsAbove(base, r.Q())...)); err != nil { // r may be from before a resize
+		return nil, errors.Join(err, e.Close())
 	}
 	e.Ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil

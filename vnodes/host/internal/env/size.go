@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -22,12 +21,35 @@ import (
 // An Env lives with one number of partitions. A resize opens a second one, with a directory of its own, and neither
 // ever sees a ring or a transfer of the other's size.
 
-// DirOf is the directory of the vnodes under ring r. base is that of a cluster that was never resized.
-func DirOf(base string, r *ring.Ring) string {
+// dirOf is the directory of the vnodes under ring r. base is that of a cluster that was never resized.
+func dirOf(base string, r *ring.Ring) string {
 	if r.Resized() == 0 {
 		return base
 	}
 	return base + "-" + strconv.Itoa(r.Q())
+}
+
+// dirsAbove returns the directories of all rings of more than q partitions.
+func dirsAbove(base string, q int) (dirs []string) {
+	for q *= 2; q <= ring.MaxPartitions; q *= 2 {
+		dirs = append(dirs, base+"-"+strconv.Itoa(q))
+	}
+	return dirs
+}
+
+// heldIn returns the newest epoch that is pinned in any of dirs, which are closed and may be half deleted.
+func heldIn(dirs ...string) (newest ring.Epoch) {
+	for _, dir := range dirs {
+		held, _ := journal.ReadEpoch(filepath.Join(dir, journal.File))
+		newest = max(newest, held)
+	}
+	return newest
+}
+
+// HeldEpoch returns the newest epoch that closed vnodes have acted on, under ring r or a resized one.
+func HeldEpoch(base string, r *ring.Ring) (ring.Epoch, error) {
+	held, err := journal.ReadEpoch(filepath.Join(dirOf(base, r), journal.File))
+	return max(held, heldIn(dirsAbove(base, r.Q())...)), err
 }
 
 // sizedRings is the newest ring of one size.
@@ -76,7 +98,7 @@ func (e *Env) OpenNext(r *ring.Ring, openFiles int) (*Env, error) {
 	future.Policy.Split = ring.Split{To: future.Q(), Phase: ring.Sealed} // its tombstones stay
 	cfg := e.Config
 	cfg.Dir, cfg.Fresh, cfg.OpenFiles = e.base, true, openFiles
-	if err := e.removeDir(DirOf(e.base, future)); err != nil {
+	if err := e.removeDir(dirOf(e.base, future)); err != nil {
 		return nil, err
 	}
 	next, err := open(cfg, future)
@@ -99,17 +121,9 @@ func (e *Env) OpenNext(r *ring.Ring, openFiles int) (*Env, error) {
 
 // RemoveOtherSizes deletes the directories of all other numbers of partitions. None may be open.
 func (e *Env) RemoveOtherSizes() error {
-	r := e.Rings.Ring()
-	if err := e.Journal.PinEpoch(r.Resized()); err != nil {
-		return err
-	}
-	dirs := []string{e.base}
-	for q := ring.MinPartitions; q <= ring.MaxPartitions; q *= 2 {
-		dirs = append(dirs, e.base+"-"+strconv.Itoa(q))
-	}
 	var errs []error
-	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == e.Config.Dir }) {
-		if held, _ := journal.ReadEpoch(filepath.Join(dir, journal.File)); held <= r.Epoch { // else the metadata is an old copy
+	for _, dir := range append(dirsAbove(e.base, ring.MinPartitions), e.base) {
+		if dir != e.Config.Dir {
 			errs = append(errs, e.removeDir(dir))
 		}
 	}
@@ -122,10 +136,13 @@ const (
 	freePause = 4 * time.Millisecond
 )
 
-// removeDir deletes dir with all that is in it.
+// removeDir deletes dir with all that is in it, unless that has served under a newer ring: then the metadata is an old copy.
 func (e *Env) removeDir(dir string) error {
 	if _, err := os.Stat(dir); e.Config.Memory || errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if held := heldIn(dir); held > e.Rings.Ring().Epoch {
+		return fmt.Errorf("%s has records of epoch %d, which is newer than this node's metadata", dir, held)
 	}
 	files := e.Config.Files
 	if files == nil {

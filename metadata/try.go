@@ -1,0 +1,178 @@
+package metadata
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// A try is a two-phase commit whose coordinator is raft: the switch of a resize, or a placing. Requests wait during it,
+// and it commits only if each member has promised to wait for its outcome. So the members can end it without raft:
+//
+//   - one that has not promised may abandon it, and then never promises;
+//   - one that has promised abandons it when another has.
+//
+// A try ends when the members change, so the vote of each stays necessary.
+
+const (
+	// A try is abandoned after firstTry. The later ones of a resize get more, up to LongestTry, which is below the
+	// default timeout of requests.
+	firstTry = 1500 * time.Millisecond
+	// LongestTry bounds a try, unless all members that can be reached have promised and raft has no majority.
+	LongestTry = 4 * time.Second
+
+	voteFile = "vote.json"
+)
+
+// vote is a node's word on the newest try that it has voted in.
+type vote struct {
+	Try       ring.Epoch `json:"try"`
+	Promised  bool       `json:"promised,omitempty"`
+	Abandoned bool       `json:"abandoned,omitempty"`
+}
+
+// permits reports whether next may follow v. told says that another member has abandoned next's try.
+func (v vote) permits(next vote, told bool) bool {
+	return next == v || next.Try > v.Try || next.Try == v.Try && told
+}
+
+// loadVote reads the vote in dir. A node that cannot has no say in the try of st.
+func loadVote(dir string, st *State) (v vote) {
+	b, err := os.ReadFile(filepath.Join(dir, voteFile))
+	if !errors.Is(err, fs.ErrNotExist) && json.Unmarshal(b, &v) != nil {
+		return vote{Try: st.Epoch}
+	}
+	return v
+}
+
+// admitted returns the members that may hold slots.
+func (s *State) admitted() (ids []ring.NodeID) {
+	for i := range s.Members {
+		if m := &s.Members[i]; !m.Gone() && !m.Staged {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// fitTry follows every command, and ends the try of old if the members have changed.
+func (s *State) fitTry(old *State) {
+	switch try := old.Ring.Try(); {
+	case try == 0 || try != s.Ring.Try() || slices.Equal(old.admitted(), s.admitted()):
+	case s.Resize != nil:
+		s.retryResize("the members have changed")
+	default:
+		s.editPolicy().Placing = 0
+	}
+}
+
+// patience is how long the try of s may take.
+func (s *State) patience() time.Duration {
+	if s.Resize == nil {
+		return firstTry
+	}
+	return min(firstTry+time.Duration(s.Resize.Tries)*firstTry/3, LongestTry)
+}
+
+// Promise binds this node to the outcome of the try of st, also across a restart, which begins with st or a newer State.
+// It must precede the node's last word for that try. It fails if the node has abandoned it.
+func (s *Store) Promise(ctx context.Context, st *State) error {
+	// A promise to a raft without a majority would be of no use, and could not be taken back.
+	if err := s.Propose(ctx, Command{Op: opConfirm}); err != nil {
+		return err
+	}
+	return s.cast(st, vote{Try: st.Ring.Try(), Promised: true}, false)
+}
+
+// Abandoned reports whether st has a try that this node has abandoned.
+func (s *Store) Abandoned(st *State) bool {
+	return *s.vote.Load() == vote{Try: st.Ring.Try(), Abandoned: true}
+}
+
+var errVoted = wire.Errorf(wire.Conflict, "this node has voted otherwise in the try")
+
+// cast durably makes next this node's vote in the try of st.
+func (s *Store) cast(st *State, next vote, told bool) error {
+	s.voting.Lock()
+	defer s.voting.Unlock()
+	switch v := *s.vote.Load(); {
+	case v == next:
+		return nil
+	case !v.permits(next, told):
+		return errVoted
+	}
+	if err := s.save(st.Epoch); err != nil {
+		return err
+	}
+	b, _ := json.Marshal(next) // a number and flags
+	if err := system.ReplaceFile(filepath.Join(s.cfg.Dir, voteFile), b); err != nil {
+		return fmt.Errorf("write the vote: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.vote.Store(&next); next.Abandoned {
+		s.log.Info("try abandoned: requests go on", "epoch", next.Try)
+		s.setCurrent(s.State())
+	}
+	return nil
+}
+
+// endTries abandons each try that takes too long. It ends with the Store.
+func (s *Store) endTries() {
+	for s.ctx.Err() == nil {
+		st, err := s.Await(s.ctx, func(st *State) bool { return st.Ring.Try() != 0 && !s.Abandoned(st) })
+		if err != nil {
+			return
+		}
+		ctx, cancel := s.While(s.ctx, func(now *State) bool { return now.Ring.Try() == st.Ring.Try() && !s.Abandoned(st) })
+		for wait := st.patience(); system.Sleep(ctx, wait); wait = s.waits.tick {
+			if err := s.abandon(ctx, st); err != nil {
+				s.log.Debug("try not abandoned", "err", err)
+			}
+		}
+		cancel()
+	}
+}
+
+// abandon gives the try of st up. If this node has promised, it asks the others to.
+func (s *Store) abandon(ctx context.Context, st *State) error {
+	next := vote{Try: st.Ring.Try(), Abandoned: true}
+	if err := s.cast(st, next, false); err != errVoted {
+		return err
+	}
+	others, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var asked sync.WaitGroup
+	for _, id := range st.admitted() {
+		if id != s.self && s.cfg.Up(id) {
+			asked.Go(func() {
+				var r watchReply
+				if s.call(others, id, wire.OpWatch, watchCall{Probe: true, Abandon: next.Try}, &r) == nil && r.Abandoned {
+					cancel()
+				}
+			})
+		}
+	}
+	if asked.Wait(); others.Err() == nil || ctx.Err() != nil {
+		return errVoted
+	}
+	return s.cast(st, next, true)
+}
+
+// serveAbandon gives a try up for a member that waits no longer, and reports whether it could.
+func (s *Store) serveAbandon(ctx context.Context, from ring.NodeID, try ring.Epoch) bool {
+	err := s.Fetch(ctx, try, from)
+	st := s.State()
+	return err == nil && st.Ring.Try() == try && s.cast(st, vote{Try: try, Abandoned: true}, false) == nil
+}
