@@ -158,6 +158,18 @@ type Stamp struct {
 	ID   uint64 // the write's id; the same in every retry of it
 }
 
+// StampTime is t as a Stamp's Time. Times before 1970 are 1970.
+func StampTime(t time.Time) uint64 {
+	ms := t.UnixMilli()
+	if ms < 0 {
+		return 0
+	}
+	return uint64(ms)<<16 | uint64(t.Nanosecond()%1e6)<<16/1e6
+}
+
+// StampSpan is d as a difference of such times, in whole milliseconds.
+func StampSpan(d time.Duration) uint64 { return uint64(d.Milliseconds()) << 16 }
+
 // StampSize is the length of an encoded Stamp in bytes.
 const StampSize = 24
 

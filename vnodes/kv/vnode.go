@@ -334,7 +334,7 @@ func (v vnode) after(tx records, have vnodes.Stamp, seen codec.Context) (vnodes.
 		return at, tx.Err()
 	case newest < at.Time:
 		return at, nil
-	case newest-at.Time > uint64(maxContextAhead.Milliseconds())<<16:
+	case newest-at.Time > wire.StampSpan(maxContextAhead):
 		return at, wire.Errorf(wire.ClockAhead, "the context has seen writes of %d ms ahead of this node's clock: "+
 			"read the key again; if that does not help, set the nodes' clocks", (newest-at.Time)>>16)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -244,13 +245,7 @@ func (c *Clock) Close() error {
 }
 
 // Time is t as a time of the clock; times before 1970 are 1970.
-func Time(t time.Time) uint64 {
-	ms := t.UnixMilli()
-	if ms < 0 {
-		return 0
-	}
-	return uint64(ms)<<16 | uint64(t.Nanosecond()%1e6)<<16/1e6
-}
+func Time(t time.Time) uint64 { return wire.StampTime(t) }
 
 // Span is d as a difference of clock times, in whole milliseconds.
-func Span(d time.Duration) uint64 { return uint64(d.Milliseconds()) << 16 }
+func Span(d time.Duration) uint64 { return wire.StampSpan(d) }
