@@ -12,16 +12,21 @@ func (m *Manager) HasHidden(name string) bool {
 	return svc != nil && svc.Plain
 }
 
+// promotes reports whether r has a promotion for which this node has yet to convert its slots.
+func (m *Manager) promotes(r *ring.Ring) bool {
+	return r.Policy.Promoted != 0 && r.Policy.Promoted >= r.Policy.Pending[m.env.Node]
+}
+
 // planForRole adds what a change of the cluster's role asks of c's slots.
 func (m *Manager) planForRole(c *conversion) {
-	switch policy := &c.ring.Policy; {
-	case policy.Promoted != 0 && policy.Promoted >= policy.Pending[m.env.Node]:
+	switch {
+	case m.promotes(c.ring):
 		// An import is on a majority. So its hints add nothing, and would only delay the promotion.
 		if c.pulls == nil {
 			c.hinted = func(string, ring.Partition) bool { return false }
 		}
 		c.pulls = func([]byte) bool { return true }
-	case policy.Role == ring.Restoring:
+	case c.ring.Policy.Role == ring.Restoring:
 		c.catchUp = true // the check that the cluster is new reads the records
 	}
 }
@@ -32,6 +37,6 @@ func (m *Manager) resumeCalls(svc *service.Service, r *ring.Ring, p ring.Partiti
 		return
 	}
 	if v, err := m.slots.Open(svc, p, 0); err == nil { // else it is rebuilt, and searched then
-		m.deferred.Resume(v, r.Policy.Promoted != 0)
+		m.deferred.Resume(v, m.promotes(r))
 	}
 }
