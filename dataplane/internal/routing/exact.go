@@ -124,6 +124,8 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	switch v := judge(code); {
 	case forwarded && better >= 0 && node == o.r.Self && !o.noHop() && o.slots[better].Node != o.from && o.r.Up(o.slots[better].Node):
 		o.askReplica(better)
+	case v == final && o.call.Flags&wire.CallDeliver != 0 && o.leavesOpen(code): // the first try may arrive yet
+		o.finishOpen(code, body)
 	case forwarded, v == final:
 		o.finish(code, body)
 	case code == wire.Overload, v == unsure && o.ran && o.maybes == maxMaybes:

@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"bytes"
 	"fmt"
 	"sync"
 	"time"
@@ -116,14 +115,23 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 		o.lastCode, o.lastText = code, body
 		o.ran = true
 		o.forward() // that coordinator may be the one that is cut off
-	case code == wire.Refused && o.ran && bytes.HasPrefix(body, []byte(wire.ReadOnly)):
-		o.finish(wire.Maybe, message("the command may have run before the cluster was demoted"))
+	case v == final && o.leavesOpen(code):
+		o.finishOpen(code, body)
 	case v == final, v == unsure && !o.repeatable(), o.noHop():
 		o.finish(code, body)
 	default:
 		o.ran = o.ran || v == unsure
 		o.forward()
 	}
+}
+
+// leavesOpen reports whether code is the failure of a retry that says nothing of the try before, which may have run.
+func (o *operation) leavesOpen(code wire.Code) bool {
+	return o.ran && o.op == wire.OpCommand && code != wire.OK && code != wire.QuorumNotMet
+}
+
+func (o *operation) finishOpen(code wire.Code, body []byte) {
+	o.finish(wire.Maybe, message("the command may have run, and its retry has failed: %s: %s", code, body))
 }
 
 // full reports whether a live replica rejected the operation for lack of disk or queue space.

@@ -169,3 +169,18 @@ func TestReplicaThatHoldsIsWaitedFor(t *testing.T) {
 		time.Sleep(2 * hangTime)
 	})
 }
+
+// The failure of a retry does not show that the first try has not run, whatever its code and text.
+func TestFailedRetryLeavesOutcomeOpen(t *testing.T) {
+	for _, code := range []wire.Code{wire.Refused, wire.NotSupported, wire.Internal} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
+			c.gate([]ring.NodeID{"a", "b", "c"}, func(*wire.Request) wire.Code { return code })
+			_, err := c.command("x", "put 1")
+			wantCode(t, err, code, "")
+			c.gate([]ring.NodeID{"a"}, func(*wire.Request) wire.Code { return wire.Maybe })
+			_, err = c.command("x", "put 2")
+			wantCode(t, err, wire.Maybe, code.String())
+		})
+	}
+}
