@@ -58,9 +58,10 @@ func till(refuse func() error) ringcore.Vnode {
 		}),
 		forward.By(func(tx *ringcore.Tx, p payment) (none, error) { return none{}, credit.Send(tx, p.To, p.Amount) }),
 		credit.By(func(tx *ringcore.Tx, amount int) (none, error) {
-			if refuse != nil && refuse() != nil {
-				return none{}, refuse()
+			if refuse == nil {
+				return none{}, add(tx, amount)
 			}
+			tx.Fail(refuse())
 			return none{}, add(tx, amount)
 		}),
 		balance.By(func(tx *ringcore.Tx, _ none) (int, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 func holdAll(c *testcluster.Cluster) (release func()) {
@@ -151,4 +152,38 @@ func TestDrainOnFullDisk(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		wantBalanced(t, "with room", n)
 	})
+}
+
+// Nor does one whose target fails every try, even after a try that has had no answer.
+func TestDrainWithFailingTarget(t *testing.T) {
+	for _, fault := range []string{"damage", "no byte free"} {
+		t.Run(fault, func(t *testing.T) {
+			var tried, mended atomic.Bool
+			run := func() error {
+				if !tried.Swap(true) {
+					time.Sleep(6 * time.Second)
+				} else if mended.Load() || fault != "damage" {
+					return nil
+				}
+				return storage.ErrCorrupt
+			}
+			testcluster.Simulate(t, 2, bankConfig(1, run), func(t *testing.T, c *testcluster.Cluster) {
+				sender, to := c.LeaderOf(tills, "", testcluster.Key(0)), 1
+				for c.LeaderOf(tills, "", testcluster.Key(to)) == sender {
+					to++
+				}
+				_, err := pay.Do(t.Context(), sender, testcluster.Key(0), payment{To: testcluster.Key(to), Amount: 1})
+				c.Must(err)
+				if time.Sleep(time.Second); fault != "damage" {
+					c.Machine(c.Others(sender)[0]).SetDisk(func(d *sim.Disk) { d.Free = 0 })
+				}
+				time.Sleep(25 * time.Second)
+				c.Must(c.TryBackup(sender, filepath.Join(testenv.MemoryDir(t), "backup"), ""))
+				mended.Store(true)
+				c.Heal()
+				time.Sleep(5 * time.Second)
+				wantBalanced(t, "once the target runs it", sender)
+			})
+		})
+	}
 }

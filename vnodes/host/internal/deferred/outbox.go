@@ -73,12 +73,13 @@ func (r *runner) deliver(b hidden.Batch) {
 	r.outbox(l).busy = r.Tasks.Go(func() {
 		end := delivery{Answer: hidden.Answer{Lane: l, Picked: b.Picked}, err: errNoService}
 		if id, _ := l.Target(); r.Services[id] != nil {
-			ctx, cancel := context.WithTimeout(r.Ctx, hidden.DeliveryTimeout)
-			defer cancel()
-			var reply []byte
-			reply, end.err = r.Config.Command(ctx, r.Services[id].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
-			end.done, end.Listed = hidden.Delivered(batch, reply), end.err == nil
-			end.left = len(end.done) < len(batch) && (end.Listed || refused(end.err))
+			reply, err := r.send(id, batch)
+			ended := !mayRun(err)
+			if end.err = err; err != nil && ended && b.Doubted {
+				reply, err = r.send(id, hidden.Inquiry(batch))
+			}
+			end.done, end.Listed = hidden.Delivered(batch, reply), err == nil
+			end.left = ended && len(end.done) < len(batch)
 		} else if r.removed(id) {
 			r.Log.Warn("messages for a removed service are deleted", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "messages", len(batch))
 			end.done = batch
@@ -87,10 +88,16 @@ func (r *runner) deliver(b hidden.Batch) {
 	})
 }
 
-// refused reports whether err is a target's answer to a batch of which it has run nothing.
-func refused(err error) bool {
+func (r *runner) send(service uint32, batch []hidden.Call) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(r.Ctx, hidden.DeliveryTimeout)
+	defer cancel()
+	return r.Config.Command(ctx, r.Services[service].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
+}
+
+// mayRun reports whether a batch whose delivery has returned err may have run without a reply, or may run yet.
+func mayRun(err error) bool {
 	e, ok := errors.AsType[*wire.Error](err)
-	return ok && (e.Code == wire.NotSupported || e.Code == wire.DiskFull || e.Code == wire.Refused || e.Code == wire.BadRequest)
+	return err != nil && (!ok || e.Code == wire.Maybe || e.Code == wire.QuorumNotMet)
 }
 
 // removed reports whether the cluster has removed a service that this node does not run, and has no new one of that name.

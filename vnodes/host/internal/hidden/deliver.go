@@ -2,7 +2,6 @@ package hidden
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -50,6 +49,9 @@ func Delivery(service uint32, p ring.Partition, batch []Call) wire.Call {
 	}
 	return wire.Call{Bucket: batch[0].Bucket, Key: batch[0].Key, Flags: wire.CallDeliver, Body: body}
 }
+
+// Inquiry returns a batch that stands for another one, and of which no message runs. Its reply is the same.
+func Inquiry(batch []Call) []Call { return []Call{{Owner: batch[0].Owner}} }
 
 // Delivered returns the messages of batch that have run, by the reply to its delivery.
 func Delivered(batch []Call, reply []byte) []Call {
@@ -104,14 +106,13 @@ func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 			continue
 		}
 		failed, err := r.Run(c.Owner, c.Body)
-		if lacking(failed, id, q.Tx.Now()) || errors.Is(err, &wire.Error{Code: wire.DiskFull}) {
+		if err != nil || lacking(failed, id, q.Tx.Now()) {
 			break // it keeps its place; an error would not tell the sender what earlier tries have run
 		}
-		if failed != nil && err == nil {
-			err = q.retry(&c, failed)
-		}
-		if err != nil {
-			return nil, err
+		if failed != nil {
+			if err := q.retry(&c, failed); err != nil {
+				return nil, err
+			}
 		}
 		last = id
 	}

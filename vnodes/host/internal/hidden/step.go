@@ -75,6 +75,8 @@ type Step struct {
 type Batch struct {
 	Calls  []Call
 	Picked uint64 // identifies this try
+	// Doubted says that an earlier try has had no answer. Only the target's list of what has run ends that doubt.
+	Doubted bool
 }
 
 // Outcome is how a run of a task has ended.
@@ -144,6 +146,7 @@ func (s *Step) pickBatches(q Calls) error {
 		b := Batch{Calls: calls}
 		if target, _ := l.Target(); s.Runs(target) && q.Tx.Capability(Capability) > 1 { // an older leader would leave the entry
 			b.Picked = open.add(l, calls[len(calls)-1].Number, Time(q.Tx.Now()))
+			b.Doubted = open.of(l).doubted != 0
 		}
 		s.Batches = append(s.Batches, b)
 	}
