@@ -28,7 +28,10 @@ func (m *Manager) Round(ctx context.Context, req *RoundRequest) (RoundResult, er
 func (m *Manager) EndRounds(ctx context.Context, follower string) { m.rounds.End(ctx, follower) }
 
 // Archived returns the last archive whose rounds this node has taken part in, and when its newest stored round began.
-func (m *Manager) Archived() (id string, stored time.Time) { return m.rounds.Archived() }
+func (m *Manager) Archived() (id string, stored time.Time) {
+	f := m.rounds.Archived()
+	return f.Archive, f.Stored
+}
 
 // FoldSince returns the body of a fold for the records that are stamped at time t or later, with tombstones. It is no
 // snapshot, and may emit older records too.

@@ -17,9 +17,15 @@ import (
 )
 
 // Both sides of a network partition write a key with siblings, and a Merger's record. The only replica on one side
-// dies, and the others have no room for its fallback's hints. A round has the writes of both sides, merged.
+// dies, and the others have no room for its fallback's hints. A round has the writes of both sides, merged, also if the
+// fallback has restarted and lost its tails.
 func TestRoundMergesHints(t *testing.T) {
 	testenv.SlowUnderRace(t)
+	t.Run("in tails", func(t *testing.T) { roundMergesHints(t, false) })
+	t.Run("only on disk", func(t *testing.T) { roundMergesHints(t, true) })
+}
+
+func roundMergesHints(t *testing.T, restart bool) {
 	cfg := bankConfig(3, nil)
 	cfg.Services = append(cfg.Services, testcluster.Service("sets", 0, testcluster.Set{}))
 	testcluster.Simulate(t, 4, cfg, func(t *testing.T, c *testcluster.Cluster) {
@@ -46,6 +52,9 @@ func TestRoundMergesHints(t *testing.T) {
 		c.FillDisk(replicas[1])
 		c.FillDisk(replicas[2])
 		time.Sleep(2 * time.Second) // until they have noticed
+		if restart {
+			fallback = c.Restart(killed(c, fallback))
+		}
 		c.SetLink(fallback, replicas[1], sim.Link{})
 		c.SetLink(replicas[1], fallback, sim.Link{})
 		time.Sleep(3 * time.Second)
@@ -53,7 +62,7 @@ func TestRoundMergesHints(t *testing.T) {
 		stream, err := ask(replicas[1], &rounds.Request{After: m.cursor})
 		c.Must(err)
 		var got []string
-		_, err = rounds.Read(stream, nil, func(service string, _ int, it *wire.Item) error {
+		round, err := rounds.Read(stream, nil, func(service string, _ int, it *wire.Item) error {
 			if service != codec.Service {
 				got = append(got, string(it.Value))
 				return nil
@@ -65,8 +74,15 @@ func TestRoundMergesHints(t *testing.T) {
 			return err
 		})
 		c.Must(err)
-		if slices.Sort(got); !slices.Equal(got, []string{"a", "ab", "b"}) {
+		if slices.Sort(got); restart { // the tails repeat some of the records that are read
+			got = slices.Compact(got)
+		}
+		if !slices.Equal(got, []string{"a", "ab", "b"}) {
 			t.Errorf("the round has %q, want the siblings a and b, and the set ab", got)
+		}
+		m.cursor = round.Cursor
+		if next, err := m.tryRound(replicas[1]); err != nil || next.Records != 0 {
+			t.Errorf("the next round has %d records, %v", next.Records, err)
 		}
 	})
 }

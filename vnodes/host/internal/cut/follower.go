@@ -43,6 +43,7 @@ type Logs interface {
 // Hints is what rounds need of the hints.
 type Hints interface {
 	CheckPause()
+	All() []*slot.Vnode
 	Counted(holder ring.NodeID, svc *service.Service, p ring.Partition) bool
 }
 
@@ -58,9 +59,8 @@ type Part struct {
 
 	followers atomic.Pointer[[]*follower] // replaced under mu
 
-	mu      sync.Mutex
-	archive string // the newest that this node has been told of, and its Follower.Stored
-	stored  time.Time
+	mu       sync.Mutex
+	archived Follower
 }
 
 // New returns the part.
@@ -72,21 +72,20 @@ func New(slots *slot.Table, logs Logs, hints Hints) *Part {
 	return c
 }
 
-// Archived returns the last archive whose rounds this node has taken part in, and when its newest stored round began.
-func (c *Part) Archived() (id string, stored time.Time) {
+// Archived returns what this node was last told of an archive that has stored a round.
+func (c *Part) Archived() Follower {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.archive, c.stored
+	return c.archived
 }
 
 // Note adds to the tails the writes that v is about to append, and reports whether v has one. Worker only.
 func (c *Part) Note(v *slot.Vnode, writes []storage.Write) (noted bool) {
 	for _, f := range *c.followers.Load() {
-		first := f.first[v.Service.Index]
-		if first < 0 {
+		s := f.tailsOf(v)
+		if s == nil {
 			continue
 		}
-		s := &f.slots[first+int(v.ID.Partition)]
 		if v.ID.Fallback != "" {
 			if f.archive && v.Service.Replicas(c.Rings.Ring()) > 1 { // a single replica collects its hints before it is read
 				s.hints.add(f, writes)
@@ -119,7 +118,19 @@ type follower struct {
 
 type slotTails struct {
 	own   atomic.Pointer[tail]
-	hints writes // what this node has taken for other nodes' slots. They reach those in the end, so it may have gaps.
+	hints writes // what this node has taken for other nodes' slots
+
+	// follower.mu guards these.
+	hintsLost bool     // the follower may lack hints that are not among those
+	rereadBy  *session // whose round reads them from the records
+}
+
+// tailsOf returns those of v's slot; nil if its service is not followed.
+func (f *follower) tailsOf(v *slot.Vnode) *slotTails {
+	if first := f.first[v.Service.Index]; first >= 0 {
+		return &f.slots[first+int(v.ID.Partition)]
+	}
+	return nil
 }
 
 // tail is the writes of one vnode since some moment.
@@ -225,7 +236,7 @@ func (c *Part) follow(o *opening) *follower {
 		room, most = &c.archiveRoom, 1
 	}
 	if archive && !o.Stored.IsZero() {
-		c.archive, c.stored = o.Archive, o.Stored
+		c.archived = o.Follower
 	}
 	others := slices.DeleteFunc(slices.Clone(*c.followers.Load()), func(f *follower) bool { return f.archive != archive })
 	if i := slices.IndexFunc(others, func(f *follower) bool { return f.id == o.ID }); i >= 0 && slices.Equal(others[i].names, o.Services) {
@@ -248,6 +259,11 @@ func (c *Part) follow(o *opening) *follower {
 	}
 	f.idle = time.AfterFunc(followerIdle, func() { c.unfollow(func(g *follower) bool { return g == f }) })
 	c.followers.Store(new(append(slices.Clone(*c.followers.Load()), f)))
+	for _, v := range c.hints.All() { // later ones are noted from their first write
+		if s := f.tailsOf(v); s != nil {
+			s.hintsLost = archive
+		}
+	}
 	return f
 }
 

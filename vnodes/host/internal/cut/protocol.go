@@ -42,6 +42,8 @@ type report struct {
 	Epoch  ring.Epoch `json:"epoch"`
 	Slots  []status   `json:"slots"`
 	Floors []uint64   `json:"floors,omitempty"` // of a backup's mark; see tail.floor
+	// LostHints are the slots for which the node may have acknowledged writes that are in none of its tails.
+	LostHints []int `json:"lost_hints,omitempty"`
 }
 
 // status is what a node says of a slot. It is 0 for one that cannot be read there.
@@ -51,6 +53,6 @@ const (
 	readable status = 1 << iota // it serves, and has a tail
 	trusted                     // the follower has, or will have, all that it wrote before that began
 	current                     // it has applied what its log had at the last Begin
-	drained                     // it has no open record
-	steady                      // and has taken no spanning step since the report before
+
+	steady status = 1 << 4 // it has no open record, and has taken no spanning step since the report before
 )

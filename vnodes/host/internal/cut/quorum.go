@@ -3,6 +3,7 @@ package cut
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -36,14 +37,20 @@ func (r *round) count(i int, want status) (have, of, need int) {
 	return have, len(replicas), len(replicas) - ring.Majority(len(replicas)) + 1
 }
 
-// lacking returns the slots that have no read quorum with all of want.
+// lacking returns the slots that have no read quorum with all of want. None with lost hints has a trusted one.
 func (r *round) lacking(want status) (slots []int) {
 	for i := range len(r.services) * r.ring.Q() {
 		if have, _, need := r.count(i, want); have < need {
 			slots = append(slots, i)
 		}
 	}
-	return slots
+	if want&trusted != 0 {
+		for _, s := range r.reports {
+			slots = append(slots, s.LostHints...)
+		}
+	}
+	slices.Sort(slots)
+	return slices.Compact(slots)
 }
 
 // step has all members take a step, and replaces the reports. A member that fails, or is late and not needed, takes

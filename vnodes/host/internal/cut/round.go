@@ -186,7 +186,7 @@ func (r *round) begin() error {
 
 // noCut says why slot i has kept a round from being a cut.
 func (r *round) noCut(i int, usable status) error {
-	if have, _, need := r.count(i, usable); have < need {
+	if slices.Contains(r.lacking(usable), i) {
 		return wire.Errorf(wire.Unavailable, "the replicas of %s keep changing: try again", r.name(i))
 	}
 	return wire.Errorf(wire.Busy, "a transaction or a delivery of messages in %s does not end: "+

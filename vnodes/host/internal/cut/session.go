@@ -41,7 +41,10 @@ type piece struct {
 	items []byte
 }
 
-var errSuperseded = wire.Errorf(wire.Unavailable, "a later round has taken this one's place")
+var (
+	errSuperseded = wire.Errorf(wire.Unavailable, "a later round has taken this one's place")
+	errNoRoom     = wire.Errorf(wire.Overload, "more was written since the last round than a node keeps")
+)
 
 // open begins a session. It settles the follower's last one first.
 func (c *Part) open(o *opening) (*session, error) {
@@ -64,6 +67,7 @@ func (c *Part) open(o *opening) (*session, error) {
 	case last.flushed, o.Seq < f.seq: // the follower lacks writes that were dropped
 		for i := range f.slots {
 			f.endTail(i)
+			f.slots[i].hintsLost = f.archive
 		}
 	}
 	f.last, f.seq = s, o.Seq
@@ -75,8 +79,9 @@ func (c *Part) open(o *opening) (*session, error) {
 func (s *session) stored() {
 	for i := range s.views {
 		w := &s.views[i]
-		if s.sent {
-			s.f.slots[i].hints.forgetMarked(s.f)
+		if t := &s.f.slots[i]; s.sent {
+			t.hints.forgetMarked(s.f)
+			t.hintsLost, t.rereadBy = t.hintsLost && t.rereadBy != s, nil
 		}
 		if w.tail == nil {
 			continue
@@ -111,13 +116,13 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	s.f.idle.Reset(followerIdle)
 	for _, i := range a.Slots {
 		if i >= 0 && i < len(s.views) {
-			s.views[i].reread = s.views[i].tail != nil
+			s.views[i].reread, s.f.slots[i].rereadBy = s.views[i].tail != nil, s
 		}
 	}
 	r := &report{Slots: make([]status, len(s.views))}
 	for i, v := range vnodes {
-		if a.Step == stepMark && !s.f.slots[i].hints.mark() {
-			s.f.slots[i].hints.reset(s.f, false)
+		if s.lookAtHints(i, a) {
+			r.LostHints = append(r.LostHints, i)
 		}
 		if a.Begin {
 			s.views[i].wanted = unknown
@@ -134,6 +139,22 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	}
 	r.Epoch = s.slots.Ring().Epoch // last: no gate is of a later one
 	return r, nil
+}
+
+// lookAtHints takes a's step for the hints of slot i, and reports whether the round may lack some that a quorum has
+// counted. follower.mu is held.
+func (s *session) lookAtHints(i int, a *ask) (lost bool) {
+	t := &s.f.slots[i]
+	if a.Step == stepMark {
+		t.hints.mark()
+	}
+	if !t.hints.whole() {
+		t.hints.reset(s.f, false)
+		t.hintsLost, t.rereadBy = true, nil
+		return true // even if they have just been delivered: their owner may have marked its tail before
+	}
+	svc := s.f.services[i/s.q]
+	return t.hintsLost && t.rereadBy != s && svc != nil && s.hints.Counted(s.Node, svc, ring.Partition(i%s.q))
 }
 
 // unknown is slotView.wanted until the next look at the slot's log.
@@ -181,9 +202,6 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	}
 	if !log.Partial && log.Unapplied > w.wanted {
 		st |= current
-	}
-	if isDrained {
-		st |= drained
 	}
 	if isDrained && w.drained && steps == w.steps {
 		st |= steady
@@ -237,12 +255,15 @@ func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
 	}
 	wanted := a.Slots
 	for i := range s.views {
-		all, _ := s.f.slots[i].hints.taken()
+		all, whole := s.f.slots[i].hints.taken()
+		if !whole {
+			return nil, nil, errNoRoom
+		}
 		w := &s.views[i]
 		if w.sent = len(wanted) > 0 && wanted[0] == i && w.tail != nil; w.sent {
 			own, whole := w.tail.taken()
 			if !whole {
-				return nil, nil, wire.Errorf(wire.Overload, "more was written since the last round than a node keeps")
+				return nil, nil, errNoRoom
 			}
 			if wanted, all = wanted[1:], append(all, own...); len(own) > 0 {
 				written = append(written, w.tail)
