@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/storage"
+	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
 // chunkBytes is about how many bytes of records are read before they are written.
@@ -135,8 +136,11 @@ func (e impossibleError) Unwrap() error        { return e.error }
 
 // impossible marks err, unless it is an I/O error: the node then stops for its disk, and the resize waits as after a crash.
 func impossible(err error) error {
-	if err == nil || errors.Is(err, syscall.EIO) {
+	switch {
+	case err == nil, errors.Is(err, syscall.EIO):
 		return err
+	case vfs.IsDiskFull(err):
+		err = fmt.Errorf("its disk is full: make room, or add nodes first: %w", err)
 	}
 	return impossibleError{err}
 }
