@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-archive bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-site soak-sites soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-archive bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-s3 soak-sites soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -87,8 +87,8 @@ bench-backup: ## full and incremental backup, with and without load, and restore
 bench-archive: ## puts/s with and without an archive, its lag at half load, its writes at rest; LENGTH=4s PAIRS=7 SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_ARCHIVE=$(or $(LENGTH),4s) RINGCORE_BENCH_PAIRS=$(PAIRS) $(GO) test -count=1 -timeout 30m -run '^TestArchiveBench$$' -v ./cmd/ringcore/
 
-soak-site: ## switch-over and loss of a site under load, through SeaweedFS's S3; needs Linux and micromamba; ONLY=backups|sites ROUNDS=1
-	ONLY=$(ONLY) ROUNDS=$(ROUNDS) testdata/soak-site.sh
+soak-s3: ## switch-over and loss of a site under load, through SeaweedFS's S3; needs Linux and micromamba; ONLY=backups|sites ROUNDS=1
+	ONLY=$(ONLY) ROUNDS=$(ROUNDS) testdata/soak-s3.sh
 
 bench-list: ## time and memory to list a million keys; RECORDS=1000000 SOFT=1
 	SOFT=$(SOFT) RINGCORE_BENCH_LIST=$(or $(RECORDS),1000000) $(GO) test -count=1 -timeout 30m -run '^TestListBench$$' -v ./cmd/ringcore/

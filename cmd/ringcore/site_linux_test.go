@@ -22,11 +22,11 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// TestSoakSite is make soak-site.
+// TestSoakSite is make soak-s3.
 func TestSoakSite(t *testing.T) {
 	weed := os.Getenv("RINGCORE_WEED")
 	if weed == "" {
-		t.Skip("make soak-site runs it")
+		t.Skip("make soak-s3 runs it")
 	}
 	startSeaweed(t, weed)
 	t.Run("backups", backupsInS3)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make soak-site`: backups, an archive and a standby against a real S3 server, SeaweedFS. The script installs it from
+# `make soak-s3`: backups, an archive and a standby against a real S3 server, SeaweedFS. The script installs it from
 # conda-forge unless weed is on the PATH. The test starts it, in a network namespace that has only loopback.
 set -euo pipefail
 cd "$(dirname "$0")/.."
