@@ -40,7 +40,7 @@ type StandbyView struct {
 	Services  []string       `json:"services,omitempty"`    // those that a restore concerns; all if empty
 	Applied   AppliedSegment `json:"applied,omitzero"`      // all records up to here are imported
 	Importing uint64         `json:"importing,omitempty"`   // the segment up to which some more may be
-	Lag       float64        `json:"lag_seconds,omitempty"` // of a standby: the age of Applied
+	Lag       float64        `json:"lag_seconds,omitempty"` // of a standby: the age of Applied; 0 while the primary is idle
 
 	Asked bool `json:"asked,omitempty"` // the follower is to promote the cluster
 	Lossy bool `json:"lossy,omitempty"` // even if the primary was not demoted
@@ -48,9 +48,11 @@ type StandbyView struct {
 
 // ArchiveLag says how much a disaster would lose.
 type ArchiveLag struct {
-	ID     string    `json:"id"`
-	Stored time.Time `json:"stored"` // the archive has all writes that were acknowledged before
-	Lag    float64   `json:"lag_seconds"`
+	ID      string    `json:"id"`
+	Stored  time.Time `json:"stored"` // the archive has all writes that were acknowledged before
+	Lag     float64   `json:"lag_seconds"`
+	Segment uint64    `json:"segment,omitempty"` // the newest that the cluster knows to be stored
+	Failing string    `json:"failing,omitempty"` // why the archiver stores no base, or deletes no expired files
 }
 
 // ImportedSegment is a segment of an archive.
@@ -61,6 +63,7 @@ type ImportedSegment struct {
 	Position uint64    `json:"position,omitempty,string"` // no later segment adds a record that is stamped below this time
 	End      bool      `json:"end,omitempty"`             // its writer was demoted, so a promotion loses nothing
 	Takeover bool      `json:"takeover,omitempty"`        // it gives the archive to its writer; importing its own promotes a cluster
+	Idle     bool      `json:"idle,omitempty"`            // nobody wrote at that time, so the next segment may come only after 30 s
 }
 
 // AppliedSegment is the segment that a standby has reached.
@@ -85,6 +88,7 @@ type ImportRequest struct {
 	URL     string          `json:"url,omitempty"`
 	Base    string          `json:"base,omitempty"` // the name of the full backup that comes first, into a new cluster
 	To      uint64          `json:"to"`
+	Fixed   time.Time       `json:"fixed,omitzero"`    // of segment To: no record was written after
 	Meta    json.RawMessage `json:"meta,omitempty"`    // of segment To
 	Removed []string        `json:"removed,omitempty"` // the services that the primary has removed since the applied segment
 }
@@ -263,6 +267,8 @@ func (v *StandbyView) Summary() string {
 		return "restoring " + strings.Join(v.Services, ", ")
 	case v.Role == IsStandby && v.Applied.End:
 		return fmt.Sprintf("standby at segment %d, the last of a demoted primary", v.Applied.Number)
+	case v.Role == IsStandby && v.Applied.Idle && v.Lag == 0:
+		return fmt.Sprintf("standby at segment %d, up to date with a primary that was idle %s ago", v.Applied.Number, seconds(v.Time.Sub(v.Applied.Time).Seconds()))
 	case v.Role == IsStandby:
 		return fmt.Sprintf("standby at segment %d, %s behind its primary", v.Applied.Number, seconds(v.Lag))
 	case v.Archive != nil:

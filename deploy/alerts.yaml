@@ -189,6 +189,13 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.instance }} lacks the writes of the last {{ $value | humanizeDuration }}"
           description: A disaster would lose them. See the log of ringcore backup --follow.
+      - alert: RingcoreArchiveFails
+        expr: ringcore_archive_failing == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archiver of {{ $labels.instance }} cannot store a base, or cannot delete expired files"
+          description: ringcore standby status names the cause. Without a first base nothing can be restored.
       - alert: RingcoreStandbyLags
         expr: ringcore_standby_lag_seconds > 90 # at rest an archive gets a segment every 30 s
         for: 1m

@@ -13,10 +13,11 @@ const ArchivePatience = 24 * time.Hour
 // Archive is a recent state of the archive that is being written of the cluster.
 type Archive struct {
 	ID  string `json:"id"`
-	Seq uint64 `json:"seq,omitempty"` // it has at least so many rounds with records
+	Seq uint64 `json:"seq,omitempty"` // it has had the segment of this number
 	// Position is a time of stamps. The archive lacks no record below it, and tombstones from it on are kept.
 	Position uint64    `json:"position,omitempty"`
-	Stored   time.Time `json:"stored"` // it has all that was acknowledged before
+	Stored   time.Time `json:"stored"`            // it has all that was acknowledged before
+	Failing  string    `json:"failing,omitempty"` // why its archiver stores no base, or deletes nothing
 }
 
 // BeginArchive makes a the cluster's archive, in place of any other.
@@ -43,7 +44,7 @@ func (s *State) changeArchive(op string, a *Archive) (bool, error) {
 	case a.Seq < old.Seq || !a.Stored.After(old.Stored):
 		return false, nil
 	default:
-		s.Archive = &Archive{ID: a.ID, Seq: a.Seq, Position: max(a.Position, old.Position), Stored: a.Stored}
+		s.Archive = &Archive{ID: a.ID, Seq: a.Seq, Position: max(a.Position, old.Position), Stored: a.Stored, Failing: a.Failing}
 	}
 	return true, nil
 }

@@ -17,10 +17,11 @@ type Standby struct {
 	URL    string `json:"url,omitempty"`  // where a follower has last found the archive
 	Base   string `json:"base,omitempty"` // the archive's full backup that the import began with; empty for a restore with new stamps
 
-	Applied Segment `json:"applied,omitzero"`   // all records up to here are imported
-	Begun   uint64  `json:"begun,omitempty"`    // records of the segments up to this one may have arrived
-	AskedBy int64   `json:"asked_by,omitempty"` // until this time, in ms, the follower is asked to promote the cluster
-	Lossy   bool    `json:"lossy,omitempty"`    // even if the primary was not demoted
+	Applied Segment   `json:"applied,omitzero"`   // all records up to here are imported
+	Begun   uint64    `json:"begun,omitempty"`    // records of the segments up to this one may have arrived
+	Fixed   time.Time `json:"fixed,omitzero"`     // none of them was written after
+	AskedBy int64     `json:"asked_by,omitempty"` // until this time, in ms, the follower is asked to promote the cluster
+	Lossy   bool      `json:"lossy,omitempty"`    // even if the primary was not demoted
 }
 
 // Segment is a point of an archive at which no transaction is half done.
@@ -31,6 +32,7 @@ type Segment struct {
 	Position uint64    `json:"position,omitempty"` // no later segment adds a record that is stamped below this time
 	End      bool      `json:"end,omitempty"`      // its writer was demoted, and has written nothing since
 	Takeover bool      `json:"takeover,omitempty"` // it has no records, and gives the archive to its writer
+	Idle     bool      `json:"idle,omitempty"`     // nobody wrote at that time, so the next segment may be a heartbeat
 }
 
 // Whole reports whether the imported records are those of one segment.
@@ -51,10 +53,10 @@ func BeginRestore(source, base string, services []string) Command {
 	return Command{Op: opRestore, Standby: &StandbyChange{Standby: Standby{Source: source, Base: base}, Services: services}}
 }
 
-// BeginImport announces the records of the segments up to the one numbered to. Unless buckets is nil, the buckets
-// get those properties, and exact is their default mode.
-func BeginImport(source, url string, to uint64, buckets map[string]wire.BucketProps, exact bool) Command {
-	return Command{Op: opImport, Standby: &StandbyChange{Standby: Standby{Source: source, URL: url, Begun: to}, Buckets: buckets, Exact: &exact}}
+// BeginImport announces the records of the segments up to the one numbered to, which were written before fixed.
+// Unless buckets is nil, the buckets get those properties, and exact is their default mode.
+func BeginImport(source, url string, to uint64, fixed time.Time, buckets map[string]wire.BucketProps, exact bool) Command {
+	return Command{Op: opImport, Standby: &StandbyChange{Standby: Standby{Source: source, URL: url, Begun: to, Fixed: fixed.UTC()}, Buckets: buckets, Exact: &exact}}
 }
 
 // EndImport says that all records after the segment numbered from and up to to are on a majority of their replicas.
@@ -155,6 +157,9 @@ func (s *State) beginImport(c *StandbyChange) (bool, error) {
 	}
 	s.Standby.URL = cmp.Or(c.URL, s.Standby.URL)
 	s.Standby.Begun = max(s.Standby.Begun, c.Begun)
+	if c.Fixed.After(s.Standby.Fixed) {
+		s.Standby.Fixed = c.Fixed
+	}
 	if c.Buckets == nil || c.Exact == nil || c.Begun < s.Standby.Begun {
 		return true, nil
 	}
@@ -201,7 +206,7 @@ func (s *State) endImport(c *StandbyChange) (bool, error) {
 	at.Applied, at.Begun, at.URL = c.Applied, max(at.Begun, c.Applied.Number), cmp.Or(at.URL, c.URL)
 	switch {
 	case own && c.Applied.Takeover && role != ring.Restoring:
-		s.Archive = &Archive{ID: at.Source, Position: at.Applied.Position, Stored: at.Applied.Time} // tombstones are kept from now on
+		s.Archive = &Archive{ID: at.Source, Seq: at.Applied.Number, Position: at.Applied.Position, Stored: at.Applied.Time} // tombstones are kept from now on
 		return true, s.promote()
 	case role == ring.Demoting && c.Applied.End, role == ring.Restoring && c.Serve && at.Whole():
 		s.Archive = nil

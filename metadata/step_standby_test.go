@@ -31,7 +31,7 @@ func TestStandbyKeepsWatermarksBelowWhatItHas(t *testing.T) {
 	y.must(raise())
 	y.must(BeginRestore("archive", "base", nil))
 	gen := y.s.Ring.Gen(0)
-	if y.must(BeginImport("archive", "url", 5, nil, false)); y.s.Ring.Gen(0) == gen {
+	if y.must(BeginImport("archive", "url", 5, time.Time{}, nil, false)); y.s.Ring.Gen(0) == gen {
 		t.Error("a replica that still knows the old watermark may take an import, and would skip its records")
 	}
 	y.refused(raise(), wire.Conflict, "may rise")
@@ -44,10 +44,10 @@ func TestStandbyKeepsWatermarksBelowWhatItHas(t *testing.T) {
 		t.Fatalf("on a standby: %+v", y.s.Floor(0))
 	}
 	y.refused(EndImport("archive", "", 6, Segment{Number: 7, Writer: "primary"}, false), wire.Conflict, "missing")
-	y.refused(BeginImport("another", "", 6, nil, false), wire.Refused, "records of archive")
+	y.refused(BeginImport("another", "", 6, time.Time{}, nil, false), wire.Refused, "records of archive")
 
 	seen := y.s.Standby
-	y.must(BeginImport("archive", "", 6, nil, false))
+	y.must(BeginImport("archive", "", 6, time.Time{}, nil, false))
 	y.refused(Promote(seen), wire.Conflict, "meanwhile")
 	y.must(Promote(y.s.Standby))
 	if y.must(raise()); y.s.Floor(0).Time != 900 || y.s.Ring.Policy.Promoted == 0 {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -86,7 +87,7 @@ func TestFlushAllIsUndone(t *testing.T) {
 
 		var moments []backups.Moment
 		rc.json(&moments, restore("--list", "--at", at)...)
-		if flush := moments[len(moments)-1]; flush.Records < 3 || !moments[len(moments)-2].Chosen {
+		if chosen := slices.IndexFunc(moments, func(m backups.Moment) bool { return m.Chosen }); chosen < 0 || moments[chosen+1].Records < 3 {
 			t.Errorf("the listing does not show the flush after the chosen moment: %+v", moments)
 		}
 		rc.exits(base.ExitRefused, "one archive", "backup", dir+"2", "--follow")
@@ -152,10 +153,11 @@ func TestDamagedArchiveRestoresNothing(t *testing.T) {
 		}
 
 		segments, _ := filepath.Glob(filepath.Join(dir, "log", "*", "*"))
-		c.Must(os.Remove(segments[len(segments)-2]))
+		missing := segments[len(segments)-4] // that of the second put: an empty one follows each
+		c.Must(os.Remove(missing))
 		to.exits(base.ExitFailed, "does not exist", "restore", dir, "--key-file", key, "--verify")
 		_, refusal, code := to.run("restore", dir, "--key-file", key, "--endpoint", to.endpoint)
-		if code != base.ExitFailed || !strings.Contains(refusal, segments[len(segments)-2]) {
+		if code != base.ExitFailed || !strings.Contains(refusal, missing) {
 			t.Errorf("exit %d, or the file is not named: %s", code, refusal)
 		}
 		to.wantBucket("default", map[string]string{})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -24,6 +25,8 @@ var (
 	ErrNoArchive = errors.New("no archive")
 	// ErrDamaged reports a damaged, missing or foreign file.
 	ErrDamaged = errors.New("the archive is damaged")
+	// ErrExpired reports that retention has deleted a segment.
+	ErrExpired = errors.New("the segments have expired")
 	// ErrNotYet reports that the wanted segment has not been written yet.
 	ErrNotYet = errors.New("no such segment yet")
 	// ErrNoBase reports that a moment cannot be restored: no base was complete by then, or it has expired.
@@ -49,6 +52,7 @@ func damaged(format string, args ...any) error {
 type Archive struct {
 	ID     string
 	folder store.Folder
+	known  uint64 // see Expecting
 }
 
 // label is the content of archive.json.
@@ -79,6 +83,15 @@ func Open(ctx context.Context, f store.Folder) (*Archive, error) {
 }
 
 func (a *Archive) String() string { return a.folder.String() }
+
+// Expecting returns a for a caller who knows that segment n has been written. A log that ends earlier is damaged.
+func (a *Archive) Expecting(n uint64) *Archive { return &Archive{ID: a.ID, folder: a.folder, known: n} }
+
+// Final reports whether err is one that trying again cannot mend.
+func Final(err error) bool {
+	causes := []error{ErrConflict, ErrFenced, ErrDamaged, ErrExpired, ErrNoArchive, store.ErrKey, store.ErrUnsuitable}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
 
 // openOrCreate opens the archive in f, or begins one if f is empty.
 func openOrCreate(ctx context.Context, f store.Folder) (*Archive, error) {
@@ -134,16 +147,16 @@ func (a *Archive) checkStore(ctx context.Context) error {
 // TakeOver appends an empty segment after last that gives the archive to cluster, which has applied last. No
 // archiver of another cluster can append after that. ErrConflict says that another segment came first. A repeated
 // call returns the first one's head.
-func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, position json.RawMessage) (*Head, error) {
+func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, meta, position json.RawMessage) (*Head, error) {
 	if last.Takeover && last.Cluster == cluster {
 		return last, nil
 	}
 	if err := a.checkStore(ctx); err != nil {
 		return nil, err
 	}
-	h := a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: last.Meta, Position: position})
+	h := a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: meta, Position: position})
 	h.Takeover = true
-	err := a.segmentFile(h.Number).create(ctx, h, noRecords)
+	err := a.append(ctx, last, h, noRecords)
 	if errors.Is(err, fs.ErrExist) {
 		if h, err = a.Head(ctx, h.Number); err == nil && (!h.Takeover || h.Cluster != cluster) {
 			err = fmt.Errorf("%w: cluster %s has appended segment %d to %s", ErrConflict, h.Cluster, h.Number, a)

@@ -21,10 +21,6 @@ import (
 // Heartbeat is the longest time between two segments of a cluster at rest.
 const Heartbeat = 30 * time.Second
 
-// syncEvery is how often an archiver looks at the store although its writes succeed. They also do if the archive has
-// been removed, or if the archiver has been paused until retention has freed the next number.
-const syncEvery = time.Minute
-
 // Defaults of an Archiver.
 const (
 	DefaultEvery = time.Second
@@ -33,14 +29,24 @@ const (
 
 // Source is the cluster that is archived. Base runs beside the other methods.
 type Source interface {
-	// Cluster returns its id, and whether it is a standby.
-	Cluster(ctx context.Context) (id string, standby bool, err error)
+	Cluster(ctx context.Context) (Cluster, error)
 	// Round writes what has changed since last, the newest stored segment. If last is nil, it begins to track
 	// changes. It fails with ErrStartOver if it cannot continue from last. A round is not always stored: the next
 	// call's last tells.
 	Round(ctx context.Context, archiveID string, last *Head, blocks io.Writer) (Round, error)
 	// Base returns the parts that together hold all records.
 	Base(ctx context.Context) ([]Part, error)
+	// Upkeep tells it why bases or retention fail; nil if they work.
+	Upkeep(failure error)
+}
+
+// Cluster is what a Source says of itself.
+type Cluster struct {
+	ID      string
+	Standby bool   // it has no rounds
+	Demoted bool   // it takes no writes, and its next round is an End
+	Archive string // the id of the archive that it writes or follows
+	Segment uint64 // that archive has had this one
 }
 
 // RoleChanger is a Source whose cluster changes its role at certain segments.
@@ -68,12 +74,12 @@ type writer struct {
 	Archiver
 	session string // begins the IDs of its segments
 
-	archive   *Archive  // nil until it is open
-	last      *Head     // nil in an empty archive
-	inSync    bool      // last is the newest segment, as far as it knows
-	synced    time.Time // when it has last made sure of that
-	leading   bool      // last is a segment of this session
-	working   bool      // a round has succeeded
+	archive   *Archive // nil until it is open
+	last      *Head    // nil in an empty archive
+	inSync    bool     // last is the newest segment, as far as it knows
+	revived   bool     // last is an End, but the cluster has been promoted without a takeover
+	leading   bool     // last is a segment of this session
+	working   bool     // a round has succeeded
 	startOver bool
 	reached   uint64          // see RoleChanger
 	users     json.RawMessage // as this session has last stored them
@@ -92,14 +98,16 @@ func (c Archiver) Run(ctx context.Context) error {
 	defer w.stopJob()
 	first := system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}
 	for backoff := first; ; {
-		began := time.Now()
+		began, assumed := time.Now(), w.inSync
 		pause, err := c.Every, w.step(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
 			backoff = first
-		case final(err) || !w.working && c.Fatal != nil && c.Fatal(err):
+		case Final(err) && assumed: // the store may tell more, such as that another writer has gone on
+			pause, w.inSync = 0, false
+		case Final(err) || !w.working && c.Fatal != nil && c.Fatal(err):
 			if errors.Is(err, store.ErrFull) && w.archive != nil { // a shorter Keep may be the remedy
 				err = errors.Join(err, w.archive.prune(ctx, w.oldestKept()))
 			}
@@ -114,16 +122,6 @@ func (c Archiver) Run(ctx context.Context) error {
 	}
 }
 
-// final reports whether trying again cannot help.
-func final(err error) bool {
-	for _, cause := range []error{ErrConflict, ErrFenced, ErrDamaged, ErrNoArchive, store.ErrKey, store.ErrUnsuitable} {
-		if errors.Is(err, cause) {
-			return true
-		}
-	}
-	return false
-}
-
 // report logs the archiver's state when that changes.
 func (w *writer) report(level slog.Level, message string, args ...any) {
 	if state := fmt.Sprint(message, args); state != w.state {
@@ -134,7 +132,7 @@ func (w *writer) report(level slog.Level, message string, args ...any) {
 
 // step makes one round, if this cluster is to write.
 func (w *writer) step(ctx context.Context) error {
-	if !w.inSync || time.Since(w.synced) > syncEvery || w.last != nil && w.last.End {
+	if !w.inSync || w.last != nil && w.last.End {
 		if ours, err := w.sync(ctx); err != nil || !ours {
 			return err
 		}
@@ -146,7 +144,7 @@ func (w *writer) step(ctx context.Context) error {
 		w.reached = w.last.Number
 	}
 	w.tend(ctx) // before the round: only one that begins after a base has ended may name it
-	if w.last != nil && w.last.End {
+	if w.last != nil && w.last.End && !w.revived {
 		w.report(slog.LevelInfo, "the cluster is demoted and the archive is complete; waiting for a promotion", "segment", w.last.Number)
 		if w.last.Base != nil || w.leading && w.ready == nil {
 			return nil
@@ -174,7 +172,7 @@ func (w *writer) round(ctx context.Context) error {
 	if errors.Is(err, ErrStartOver) && last != nil {
 		w.Logger.Warn("the cluster cannot continue the log; starting over with a new base", "err", err)
 		w.stopJob()
-		w.startOver = true
+		w.startOver, w.inSync = true, false // unless a later archiver is the cause
 		return nil
 	}
 	if err == nil {
@@ -190,12 +188,12 @@ func (w *writer) round(ctx context.Context) error {
 // sync finds the newest segment, and reports whether this cluster may append to it.
 func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 	w.inSync = false
-	cluster, standby, err := w.Source.Cluster(ctx) // first: a promotion takes the archive over before it ends
+	cluster, err := w.Source.Cluster(ctx) // first: a promotion takes the archive over before it ends
 	if err != nil {
 		return false, err
 	}
 	if w.archive == nil {
-		if err := w.open(ctx, standby); standby && errors.Is(err, fs.ErrNotExist) {
+		if err := w.open(ctx, cluster.Standby); cluster.Standby && errors.Is(err, fs.ErrNotExist) {
 			w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
 			return false, nil
 		} else if err != nil {
@@ -204,18 +202,21 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 	} else if err := w.archive.checkLabel(ctx); err != nil {
 		return false, err
 	}
+	if cluster.Archive != w.archive.ID {
+		cluster.Segment = 0
+	}
 	if err := w.catchUp(ctx, cluster); err != nil {
 		return false, err
 	}
 	switch {
-	case w.last != nil && w.last.Cluster == cluster || w.last == nil && !standby:
-		w.inSync, w.synced = true, time.Now()
+	case w.last != nil && w.last.Cluster == cluster.ID || w.last == nil && !cluster.Standby:
+		w.inSync, w.revived = true, w.last != nil && w.last.End && !cluster.Standby && !cluster.Demoted
 		return true, nil
-	case standby:
+	case cluster.Standby:
 		w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
 		return false, nil
 	}
-	return false, fmt.Errorf("%w: cluster %s has written %s up to segment %d, and this is %s", ErrFenced, w.last.Cluster, w.archive, w.last.Number, cluster)
+	return false, fmt.Errorf("%w: cluster %s has written %s up to segment %d, and this is %s", ErrFenced, w.last.Cluster, w.archive, w.last.Number, cluster.ID)
 }
 
 // open opens the archive. Only a primary begins one.
@@ -236,12 +237,15 @@ func (w *writer) open(ctx context.Context, standby bool) (err error) {
 }
 
 // catchUp reads the newest head. It may be this session's own, whose reply was lost.
-func (w *writer) catchUp(ctx context.Context, cluster string) error {
+func (w *writer) catchUp(ctx context.Context, cluster Cluster) error {
 	var known uint64
 	if w.last != nil {
 		known = w.last.Number
 	}
 	n, err := w.archive.lastFrom(ctx, known)
+	if err == nil {
+		err = w.archive.Expecting(cluster.Segment).checkEnd(ctx, n)
+	}
 	if err != nil || n == known {
 		return err
 	}
@@ -252,7 +256,7 @@ func (w *writer) catchUp(ctx context.Context, cluster string) error {
 	case strings.HasPrefix(h.ID, w.session):
 		w.advance(h)
 		return nil
-	case w.leading && h.Cluster == cluster && !h.Takeover && !w.last.End:
+	case w.leading && h.Cluster == cluster.ID && !h.Takeover && !w.last.End:
 		return fmt.Errorf("%w: a later archiver of this cluster has appended segment %d to %s", ErrConflict, n, w.archive)
 	}
 	w.stopJob()
@@ -282,16 +286,17 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 	if r.Records > 0 {
 		h.Changed = h.Number
 	}
-	if err := w.archive.segmentFile(h.Number).create(ctx, h, body); err != nil {
+	if err := w.archive.append(ctx, w.last, h, body); err != nil {
 		return err
 	}
 	w.advance(h)
 	return nil
 }
 
-// repeats reports whether h says nothing that last does not, and is not due as a heartbeat.
+// repeats reports whether h says nothing that last does not, and is not due as a heartbeat. The first empty round
+// says that the cluster is idle.
 func (h *Head) repeats(last *Head) bool {
-	return h.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed) < Heartbeat
+	return h.Records+last.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed) < Heartbeat
 }
 
 // addUsers gives h the users if they have changed, and with each base, so that they expire no earlier than that.

@@ -153,16 +153,16 @@ func TestTakeoverFencesTheOldPrimary(t *testing.T) {
 		s.load(6 * time.Second)
 		a, behind := s.open(), s.last()
 		s.load(2 * time.Second)
-		_, err := a.TakeOver(t.Context(), behind, "b", nil)
+		_, err := a.TakeOver(t.Context(), behind, "b", nil, nil)
 		wantError(t, err, ErrConflict, "cluster a has appended")
 		last := s.last()
 		for range 2 {
-			h, err := a.TakeOver(t.Context(), last, "b", nil)
+			h, err := a.TakeOver(t.Context(), last, "b", nil, nil)
 			if err != nil || h.Number != last.Number+1 {
 				t.Fatal(h, err)
 			}
 		}
-		_, err = a.TakeOver(t.Context(), last, "c", nil)
+		_, err = a.TakeOver(t.Context(), last, "c", nil, nil)
 		wantError(t, err, ErrConflict, "cluster b has appended")
 		s.load(2 * time.Second)
 		wantError(t, old.stop(), ErrFenced, "cluster b")
@@ -188,7 +188,7 @@ func TestSwitchOverAndBack(t *testing.T) {
 			if !last.End || last.Base == nil {
 				t.Fatalf("the archive ends with %+v", last)
 			}
-			_, err := to.open().TakeOver(t.Context(), last, to.id, from.position())
+			_, err := to.open().TakeOver(t.Context(), last, to.id, nil, from.position())
 			to.must(err)
 			to.locked(func() { to.standby, to.writes = false, from.writes })
 		}
@@ -213,6 +213,8 @@ func TestStartingOverKeepsWhatWas(t *testing.T) {
 		s.load(5 * time.Second)
 		s.wantRestored(time.Now(), time.Second)
 		s.wantRestored(before.Fixed, 0)
+		_, err = s.restore(before.Fixed.Add(2 * time.Second))
+		wantError(t, err, ErrStartOver, "missing")
 		_, err = s.open().Next(t.Context(), before)
 		wantError(t, err, ErrStartOver, "missing")
 		if spans, err := s.open().Spans(t.Context()); len(spans) != 2 || spans[0].Number != before.Number {
@@ -314,7 +316,7 @@ func TestRemovedArchiveIsNoticed(t *testing.T) {
 		for _, name := range s.files("") {
 			s.memory.Set("p/"+name, nil)
 		}
-		s.load(syncEvery)
+		s.load(2 * time.Second)
 		wantError(t, r.stop(), ErrNoArchive, "memory:/p")
 	})
 }

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"regexp"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +42,14 @@ var baseName = regexp.MustCompile(`^\d{12}-[A-Z2-7]{8}$`)
 
 // basePrefix sorts after the bases begun before segment n, and before all others.
 func basePrefix(n uint64) string { return fmt.Sprintf("%012d", n) }
+
+// baseBegun returns the segment after which the base of a part's file was begun; 0 for other names.
+func baseBegun(file string) (after uint64) {
+	if name := path.Dir(file); baseName.MatchString(name) {
+		after, _ = strconv.ParseUint(name[:12], 10, 64) // digits
+	}
+	return after
+}
 
 func (a *Archive) bases() store.Folder { return a.folder.At("base") }
 

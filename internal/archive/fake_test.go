@@ -61,10 +61,12 @@ func (c *fakeCluster) stateAt(t time.Time) map[string]uint64 {
 	return state
 }
 
-func (c *fakeCluster) Cluster(context.Context) (id string, standby bool, _ error) {
-	c.locked(func() { id, standby = c.id, c.standby })
-	return id, standby, nil
+func (c *fakeCluster) Cluster(context.Context) (is Cluster, _ error) {
+	c.locked(func() { is = Cluster{ID: c.id, Standby: c.standby} })
+	return is, nil
 }
+
+func (c *fakeCluster) Upkeep(error) {}
 
 func (c *fakeCluster) Round(_ context.Context, _ string, last *Head, blocks io.Writer) (Round, error) {
 	c.mu.Lock()

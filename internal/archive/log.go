@@ -1,9 +1,11 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"sync"
 	"time"
@@ -24,13 +26,23 @@ func (a *Archive) segmentFile(n uint64) file {
 	return file{folder: a.log(), name: segmentName(n), archive: a.ID, number: n}
 }
 
-// Head reads the head of segment n. A missing one is both ErrDamaged and fs.ErrNotExist.
+// Head reads the head of segment n. A missing one is fs.ErrNotExist, and also ErrExpired or ErrDamaged.
 func (a *Archive) Head(ctx context.Context, n uint64) (*Head, error) {
 	h, rest, err := a.segmentFile(n).open(ctx)
 	if err == nil {
 		_ = rest.Close() // only read
 	}
-	return h, err
+	return h, a.whyMissing(ctx, n, err)
+}
+
+// append stores h after last, which may be nil. A free number is not enough: last may have been lost or deleted.
+func (a *Archive) append(ctx context.Context, last, h *Head, body func(io.Writer) error) error {
+	if last != nil {
+		if err := a.checkKept(ctx, last); err != nil {
+			return err
+		}
+	}
+	return a.segmentFile(h.Number).create(ctx, h, body)
 }
 
 // firstFrom returns the lowest number from n on that has a segment; 0 if there is none.
@@ -62,6 +74,9 @@ func (a *Archive) lastFrom(ctx context.Context, known uint64) (uint64, error) {
 // Last returns the head of the newest segment, or ErrNotYet.
 func (a *Archive) Last(ctx context.Context) (*Head, error) {
 	n, err := a.lastFrom(ctx, 0)
+	if err == nil {
+		err = a.checkEnd(ctx, n)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -82,9 +97,10 @@ func (a *Archive) Next(ctx context.Context, after *Head) (*Segment, error) {
 	case err != nil:
 		return nil, err
 	case later == 0:
-		return nil, ErrNotYet
+		return nil, cmp.Or(a.checkKept(ctx, after), a.checkEnd(ctx, after.Number), ErrNotYet)
 	}
-	return a.next(ctx, after) // it has arrived meanwhile, or it is missing
+	s, err = a.next(ctx, after) // it has arrived meanwhile, or it is missing
+	return s, a.whyMissing(ctx, after.Number+1, err)
 }
 
 func (a *Archive) next(ctx context.Context, after *Head) (*Segment, error) {
@@ -154,15 +170,15 @@ func (a *Archive) Each(ctx context.Context, after, to *Head, do func(*Segment) e
 			r.err = do(r.segment)
 		}
 		if r.err != nil {
-			return r.err
+			return a.whyMissing(ctx, after.Number+1, r.err)
 		}
 		after, ahead = &r.segment.Head, ahead[1:]
 	}
 	return nil
 }
 
-// find returns the newest segment that holds nothing written after t; nil if there is none. A damaged segment fails
-// it only if that one might be the answer.
+// find returns the newest segment that holds nothing written after t; nil if there is none. It passes over damaged
+// segments.
 func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
 	last, err := a.lastFrom(ctx, 0)
 	if err != nil {
@@ -178,11 +194,6 @@ func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
 			high = middle
 		default:
 			best, low = h, h.Number+1
-		}
-	}
-	if best != nil && best.Number < last && t.Sub(best.Fixed) >= time.Millisecond { // times are printed rounded up
-		if _, err := a.Head(ctx, best.Number+1); err != nil {
-			return nil, &BrokenError{Last: best, Err: err}
 		}
 	}
 	return best, nil
@@ -204,7 +215,7 @@ func (a *Archive) Before(ctx context.Context, t time.Time) (*Head, error) {
 func (a *Archive) firstReadable(ctx context.Context, n, limit uint64) (*Head, error) {
 	for n > 0 && n < limit {
 		h, err := a.Head(ctx, n)
-		if !errors.Is(err, ErrDamaged) {
+		if !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrExpired) {
 			return h, err
 		}
 		if n, err = a.firstFrom(ctx, n+1); err != nil {
@@ -213,13 +224,3 @@ func (a *Archive) firstReadable(ctx context.Context, n, limit uint64) (*Head, er
 	}
 	return nil, nil
 }
-
-// BrokenError says how far the log could be read.
-type BrokenError struct {
-	Last *Head // the segment before the one that failed
-	Err  error
-}
-
-func (e *BrokenError) Error() string { return e.Err.Error() }
-
-func (e *BrokenError) Unwrap() error { return e.Err }

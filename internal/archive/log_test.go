@@ -136,3 +136,47 @@ func TestSegmentLargerThanTheCache(t *testing.T) {
 		t.Errorf("%v, or it is held in memory", err)
 	}
 }
+
+// The name of a base shows that the log has been longer.
+func TestBaseTellsOfLostSegments(t *testing.T) {
+	story(t, func(t *testing.T, s *site) {
+		s.config.BaseEvery = 5 * time.Second
+		s.archived(20 * time.Second)
+		kept, err := s.open().Head(t.Context(), s.last().Base.After-1)
+		s.must(err)
+		for _, name := range s.files("log")[kept.Number:] {
+			s.memory.Set("p/log/"+name, nil)
+		}
+		_, restoring := s.restore(time.Time{})
+		_, following := s.open().Next(t.Context(), kept)
+		spans, listing := s.open().Spans(t.Context())
+		r := s.start()
+		time.Sleep(2 * time.Second)
+		for _, err := range []error{restoring, following, listing, r.stop()} {
+			wantError(t, err, ErrDamaged, "newest segments are missing")
+		}
+		if len(spans) == 0 {
+			t.Error("what is left is not listed")
+		}
+		s.wantRestored(kept.Fixed, 0)
+	})
+}
+
+// A standby that never saw the lost segments takes the archive over at a number that the old archiver has passed.
+func TestTakeoverAfterLostSegmentsFences(t *testing.T) {
+	story(t, func(t *testing.T, s *site) {
+		old := s.start()
+		s.load(6 * time.Second)
+		kept := s.last()
+		s.load(3 * time.Second)
+		for _, name := range s.files("log")[kept.Number:] {
+			s.memory.Set("p/log/"+name, nil)
+		}
+		_, err := s.open().TakeOver(t.Context(), kept, "b", nil, nil)
+		s.must(err)
+		s.load(3 * time.Second)
+		if old.stop() == nil || !s.last().Takeover {
+			t.Errorf("the old archiver has gone on to %+v", s.last())
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -20,6 +21,9 @@ func (a *Archive) Plan(ctx context.Context, at time.Time) (*Plan, error) {
 		at = time.Unix(1<<40, 0)
 	}
 	to, err := a.find(ctx, at)
+	if to != nil && at.Sub(to.Fixed) >= time.Millisecond { // times are printed rounded up
+		err = a.checkAfter(ctx, to)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +32,7 @@ func (a *Archive) Plan(ctx context.Context, at time.Time) (*Plan, error) {
 	case err != nil:
 		return nil, err
 	case first == 0:
-		return nil, fmt.Errorf("%w: %s has no segment yet", ErrNoBase, a)
+		return nil, cmp.Or(a.checkEnd(ctx, 0), fmt.Errorf("%w: %s has no segment yet", ErrNoBase, a))
 	case to == nil:
 		if _, err := a.Head(ctx, first); err != nil {
 			return nil, err
@@ -101,18 +105,19 @@ func (a *Archive) Verify(ctx context.Context, p *Plan, progress func(steps, reco
 }
 
 // Spans returns the last segment of each base, the oldest first. Any moment from its Base.Time to its Fixed can be
-// restored. It reads only some heads, and so does not show that the rest is undamaged.
+// restored. It reads only some heads, and so does not show that the rest is undamaged. If the newest segments are
+// missing, it returns the spans too.
 func (a *Archive) Spans(ctx context.Context) ([]*Head, error) {
 	first, err := a.firstFrom(ctx, 1)
-	if err != nil || first == 0 {
+	if err != nil {
 		return nil, err
 	}
-	n, err := a.lastFrom(ctx, first)
+	last, err := a.lastFrom(ctx, first)
 	if err != nil {
 		return nil, err
 	}
 	var spans []*Head
-	for n >= first {
+	for n := last; n >= max(first, 1); {
 		h, err := a.Head(ctx, n)
 		if err != nil {
 			return nil, err
@@ -122,5 +127,5 @@ func (a *Archive) Spans(ctx context.Context) ([]*Head, error) {
 		}
 	}
 	slices.Reverse(spans)
-	return spans, nil
+	return spans, a.checkEnd(ctx, last)
 }

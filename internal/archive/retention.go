@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
@@ -12,9 +11,6 @@ import (
 // a kill a moment can be restored exactly if the first segment that it needs exists.
 func (a *Archive) prune(ctx context.Context, oldest time.Time) error {
 	h, err := a.find(ctx, oldest)
-	if broken, ok := errors.AsType[*BrokenError](err); ok {
-		h, err = broken.Last, nil
-	}
 	if err != nil || h == nil || h.Base == nil {
 		return err
 	}

@@ -1,7 +1,9 @@
 package archive
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/system"
@@ -16,8 +18,9 @@ type upkeep struct {
 	ready        *Base // complete, but named by no segment yet
 	wantsSegment bool  // the next round is stored even if it is empty
 
-	baseAt, pruneAt time.Time // not before
-	baseFailures    int
+	baseAt, pruneAt   time.Time // not before
+	baseFailures      int
+	baseErr, pruneErr error // of the last job of each kind
 }
 
 // job is a goroutine. Its result is valid once done is closed.
@@ -83,6 +86,12 @@ func (w *writer) start(ctx context.Context, isBase bool, run func(context.Contex
 func (w *writer) collect() {
 	j := w.job
 	w.job, w.ready = nil, j.base
+	if j.isBase {
+		w.baseErr = explained("store a base", j.err)
+	} else {
+		w.pruneErr = explained("delete expired files", j.err)
+	}
+	w.Source.Upkeep(cmp.Or(w.baseErr, w.pruneErr))
 	switch {
 	case j.isBase && j.err != nil:
 		w.Logger.Warn("base failed; retrying", "err", j.err)
@@ -94,6 +103,13 @@ func (w *writer) collect() {
 	case j.err != nil:
 		w.Logger.Warn("expired files were not deleted", "err", j.err)
 	}
+}
+
+func explained(job string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", job, err)
 }
 
 // stopJob ends the job, and forgets a base that no segment names.

@@ -2,8 +2,10 @@ package backupclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"sync"
@@ -12,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
-	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/system"
 )
 
@@ -34,10 +35,13 @@ type Follower struct {
 	Client  *Client
 	Archive *archive.Archive
 	Logger  *slog.Logger // required
+	// Note, if not nil, takes the warnings of a promotion in place of Logger.
+	Note func(format string, args ...any)
 
-	head  *archive.Head // the last that was read for applied
-	named bool          // the cluster has been told the archive's URL
-	state string        // as last logged
+	head    *archive.Head // the last that was read for applied
+	named   bool          // the cluster has been told the archive's URL
+	state   string        // as last logged
+	failure string        // likewise; empty once a step has succeeded
 }
 
 // Run makes a new or a demoted cluster a standby, and imports each segment as it appears. It returns nil when the
@@ -59,13 +63,19 @@ func (f *Follower) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			backoff = first
-		case needsOperator(err):
+			if backoff = first; f.failure != "" {
+				f.failure = ""
+				f.Logger.Info("the import works again")
+			}
+		case Misconfigured(err) || hasCode(err, wire.Refused, wire.Unmet) || archive.Final(err) || errors.Is(err, archive.ErrStartOver):
 			if !standby || !f.promoted(ctx) {
 				return err
 			}
 		default:
-			f.report(slog.LevelWarn, "import failed; retrying", "err", err)
+			if err.Error() != f.failure {
+				f.failure = err.Error()
+				f.Logger.Warn("import failed; retrying", "err", err)
+			}
 			backoff.Sleep(ctx)
 		}
 	}
@@ -75,11 +85,6 @@ func (f *Follower) Run(ctx context.Context) error {
 func (f *Follower) promoted(ctx context.Context) bool {
 	view, err := f.Client.Standby(ctx)
 	return err == nil && view.Role == admin.IsPrimary
-}
-
-func needsOperator(err error) bool {
-	return hasCode(err, wire.Refused, wire.Unmet, wire.NotSupported, wire.NotFound, wire.BadRequest, wire.Unauthenticated, wire.Forbidden) ||
-		errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrStartOver) || errors.Is(err, store.ErrKey)
 }
 
 // report logs the follower's state when that changes.
@@ -117,7 +122,7 @@ func (f *Follower) step(ctx context.Context, view *admin.StandbyView) error {
 	return nil
 }
 
-// checkSource refuses a cluster that has its records from elsewhere.
+// checkSource refuses a cluster that has its records from elsewhere, and notes how much it knows of the archive.
 func (f *Follower) checkSource(view *admin.StandbyView) error {
 	switch {
 	case view.Role == admin.IsPrimary && view.Archive != nil && view.Archive.ID == f.Archive.ID:
@@ -125,6 +130,7 @@ func (f *Follower) checkSource(view *admin.StandbyView) error {
 	case view.Role != admin.IsPrimary && view.Source != f.Archive.ID:
 		return wire.Errorf(wire.Refused, "%s is archive %s, and this cluster has the records of %s: give the URL of that, or use a new cluster", f.Archive, f.Archive.ID, view.Source)
 	}
+	f.Archive = AsKnown(f.Archive, view)
 	return nil
 }
 
@@ -158,7 +164,11 @@ func (f *Follower) passOwn(ctx context.Context, view *admin.StandbyView) (*archi
 	for err == nil && h.Cluster == view.ClusterID && !h.End && (!h.Takeover || h.Number == view.Applied.Number) {
 		var next *archive.Head
 		if next, err = f.Archive.Head(ctx, h.Number+1); errors.Is(err, fs.ErrNotExist) {
-			return h, nil
+			_, err = f.Archive.Next(ctx, h) // is that the end?
+			if errors.Is(err, archive.ErrNotYet) {
+				err = nil
+			}
+			return h, err
 		}
 		h = next
 	}
@@ -173,6 +183,14 @@ func (f *Follower) passOwn(ctx context.Context, view *admin.StandbyView) (*archi
 func (f *Follower) applied(ctx context.Context, view *admin.StandbyView) (_ *archive.Head, err error) {
 	if f.head == nil || f.head.Number != view.Applied.Number {
 		f.head, err = f.Archive.Head(ctx, view.Applied.Number)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		_, lost := f.Archive.Last(ctx)
+		return nil, cmp.Or(lost, err)
+	case err == nil && (f.head.Cluster != view.Applied.Writer || !f.head.Begun.Equal(view.Applied.Time)):
+		return nil, fmt.Errorf("%w: segment %d of %s is not the one that this cluster has imported: that was lost, and another has taken its number",
+			archive.ErrDamaged, f.head.Number, f.Archive)
 	}
 	return f.head, err
 }
@@ -217,13 +235,10 @@ var errBatchFull = errors.New("the batch is full")
 // checked beforehand: a standby that has only a part of them cannot be promoted.
 func (f *Follower) importFrom(ctx context.Context, after *archive.Head, first *archive.Segment, more bool) error {
 	batch, size := []*archive.Segment{first}, first.Bytes
-	if more {
-		last, err := f.Archive.Last(ctx)
-		if err != nil {
-			return err
-		}
-		_ = f.Archive.Each(ctx, &first.Head, last, func(s *archive.Segment) error { // the next batch meets an error again
-			if len(batch) == batchSegments || size >= batchBytes || !bytes.Equal(s.Meta, first.Meta) {
+	if more && removedServices(after.Meta, first.Meta) == nil { // the cluster checks a removal once for each end of a batch
+		limit := &archive.Head{Number: after.Number + batchSegments}
+		_ = f.Archive.Each(ctx, &first.Head, limit, func(s *archive.Segment) error { // the next batch meets an error again
+			if size >= batchBytes || !bytes.Equal(s.Meta, first.Meta) {
 				return errBatchFull
 			}
 			batch, size = append(batch, s), size+s.Bytes
@@ -235,7 +250,7 @@ func (f *Follower) importFrom(ctx context.Context, after *archive.Head, first *a
 
 func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch []*archive.Segment) error {
 	to := batch[len(batch)-1].Head
-	begin := admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Meta: to.Meta, Removed: removedServices(after.Meta, to.Meta)}
+	begin := admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Fixed: to.Fixed, Meta: to.Meta, Removed: removedServices(after.Meta, to.Meta)}
 	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}

@@ -51,6 +51,11 @@ func hasCode(err error, codes ...wire.Code) bool {
 	return slices.ContainsFunc(codes, func(code wire.Code) bool { return errors.Is(err, &wire.Error{Code: code}) })
 }
 
+// Misconfigured reports whether the cluster has answered that it does not know or allow a request.
+func Misconfigured(err error) bool {
+	return hasCode(err, wire.NotSupported, wire.NotFound, wire.BadRequest, wire.Unauthenticated, wire.Forbidden)
+}
+
 // BeginRestore has the cluster refuse requests to the services, and hold their deferred calls, until EndRestore.
 // Both do nothing with nodes of an older version.
 func (c *Client) BeginRestore(ctx context.Context, backupID string, services []string) error {
@@ -72,7 +77,14 @@ func (c *Client) markRestore(ctx context.Context, path string, req admin.Restore
 // RestoreArchive imports a plan into a new cluster, which serves nothing until all of it is there. After an error it
 // may be called again with the same plan. See ErrNotNew.
 func (c *Client) RestoreArchive(ctx context.Context, a *archive.Archive, p *archive.Plan) error {
-	if err := c.importPlan(ctx, a, p, false); err != nil {
+	view, err := c.Standby(ctx)
+	if err == nil {
+		err = rounds.AwaitClock(ctx, view.Time, p.To.Fixed)
+	}
+	if err == nil {
+		err = c.importPlan(ctx, a, p, false)
+	}
+	if err != nil {
 		return err
 	}
 	return c.EndRestore(ctx, a.ID)
@@ -84,7 +96,7 @@ func (c *Client) importPlan(ctx context.Context, a *archive.Archive, p *archive.
 	if err != nil {
 		return err
 	}
-	begin := admin.ImportRequest{Archive: a.ID, URL: a.String(), Base: p.Base.Name, To: p.To.Number, Meta: p.To.Meta}
+	begin := admin.ImportRequest{Archive: a.ID, URL: a.String(), Base: p.Base.Name, To: p.To.Number, Fixed: p.To.Fixed, Meta: p.To.Meta}
 	if _, err := c.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}
@@ -106,6 +118,7 @@ func (c *Client) importPlan(ctx context.Context, a *archive.Archive, p *archive.
 // imported says that the segments after from and up to h are imported.
 func imported(a *archive.Archive, from uint64, h *archive.Head) admin.ImportEnd {
 	to := admin.ImportedSegment{Number: h.Number, Writer: h.Cluster, Time: h.Begun.UTC(), Position: positionOf(h), End: h.End, Takeover: h.Takeover}
+	to.Idle = h.Records == 0 && !h.End && !h.Takeover
 	return admin.ImportEnd{Archive: a.ID, URL: a.String(), From: from, To: to}
 }
 

@@ -5,17 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/rounds"
-	"github.com/ringcore/ringcore/internal/system"
 )
-
-// maxClockWait is how long a promotion waits for the cluster's clock to pass the archive's.
-const maxClockWait = 3 * time.Second
 
 var (
 	// ErrLoss reports a promotion that would lose writes, and was not allowed to.
@@ -39,10 +34,18 @@ func (f *Follower) Promote(ctx context.Context, req admin.PromoteRequest) (admin
 			err = f.towardsPromotion(ctx, &view, req.Stopped && req.AcceptLoss)
 		}
 		if errors.Is(err, archive.ErrConflict) {
-			f.Logger.Warn("another cluster still writes the archive", "err", err)
+			f.warn("another cluster still writes the archive: " + err.Error())
 		} else if err != nil && !f.promoted(ctx) { // a follower may have seen the takeover first
 			return view, err
 		}
+	}
+}
+
+func (f *Follower) warn(text string) {
+	if f.Note != nil {
+		f.Note("%s", text)
+	} else {
+		f.Logger.Warn(text)
 	}
 }
 
@@ -77,15 +80,10 @@ func (f *Follower) towardsPromotion(ctx context.Context, view *admin.StandbyView
 	if loss := view.Loss(); loss != "" && !lossy {
 		return fmt.Errorf("%w: %s", ErrLoss, loss)
 	} else if loss != "" {
-		f.Logger.Warn(loss)
+		f.warn(loss)
 	}
-	ahead := last.Fixed.Sub(view.Time)
-	if ahead > maxClockWait {
-		return wire.Errorf(wire.Refused, "not promoted: the archive ends %s ahead of this cluster's clock, so new writes would lie behind old ones: set the clocks",
-			ahead.Round(time.Millisecond))
-	}
-	if !system.Sleep(ctx, ahead) {
-		return ctx.Err()
+	if err := rounds.AwaitClock(ctx, view.Time, last.Fixed); err != nil {
+		return err
 	}
 	return f.takeOver(ctx, view, last, uint64(view.Time.Add(-clockMargin).UnixMilli())<<16) // as in wire.Stamp
 }
@@ -96,7 +94,11 @@ func (f *Follower) takeOver(ctx context.Context, view *admin.StandbyView, last *
 	if err != nil {
 		return err
 	}
-	h, err := f.Archive.TakeOver(ctx, last, view.ClusterID, cursor)
+	meta, err := f.Client.takenOver(ctx, last)
+	if err != nil {
+		return err
+	}
+	h, err := f.Archive.TakeOver(ctx, last, view.ClusterID, meta, cursor)
 	if err != nil {
 		return fmt.Errorf("take the archive over: %w", err)
 	}

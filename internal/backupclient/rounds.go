@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/rounds"
@@ -51,7 +52,8 @@ func (c *Client) copyStream(ctx context.Context, r Request, w io.Writer) (head *
 func (c *Client) Source() archive.Source { return &source{c: c} }
 
 type source struct {
-	c *Client
+	c       *Client
+	failing *string // see rounds.Request
 
 	// The newest round had no records, and followed the segment with the position emptyAfter. The archiver may have
 	// skipped it; as far as the cluster is concerned it is stored.
@@ -59,19 +61,49 @@ type source struct {
 	emptyAfter []byte
 }
 
-func (s *source) Cluster(ctx context.Context) (id string, standby bool, err error) {
+func (s *source) Cluster(ctx context.Context) (archive.Cluster, error) {
 	h, err := s.c.RoundsHead(ctx)
-	return h.ClusterID, h.Standby, err
+	if err != nil {
+		return archive.Cluster{}, err
+	}
+	view, err := s.c.Standby(ctx)
+	id, segment := newestKnown(&view)
+	return archive.Cluster{ID: h.ClusterID, Standby: h.Standby, Demoted: h.Demoted, Archive: id, Segment: segment}, err
+}
+
+// newestKnown returns the archive that a cluster writes or follows, and the newest segment that it knows of.
+func newestKnown(view *admin.StandbyView) (id string, segment uint64) {
+	if view.Archive != nil {
+		return view.Archive.ID, view.Archive.Segment
+	}
+	return view.Source, max(view.Applied.Number, view.Importing)
+}
+
+// AsKnown returns a, which fails at its end if the cluster knows of later segments.
+func AsKnown(a *archive.Archive, view *admin.StandbyView) *archive.Archive {
+	if id, segment := newestKnown(view); id == a.ID {
+		return a.Expecting(segment)
+	}
+	return a
+}
+
+func (s *source) Upkeep(failure error) {
+	if s.failing = new(""); failure != nil {
+		*s.failing = failure.Error()
+	}
 }
 
 func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head, blocks io.Writer) (archive.Round, error) {
-	req := rounds.Request{After: rounds.Cursor{Archive: archiveID}, Begin: last == nil}
+	req := rounds.Request{After: rounds.Cursor{Archive: archiveID}, Begin: last == nil, Failing: s.failing}
 	switch {
 	case last == nil:
 	case s.emptyAfter != nil && bytes.Equal(last.Position, s.emptyAfter):
 		req.After = s.empty
 	case json.Unmarshal(last.Position, &req.After) != nil || req.After.Archive != archiveID:
 		return archive.Round{}, fmt.Errorf("%w: segment %d does not say where to go on", archive.ErrStartOver, last.Number)
+	}
+	if last != nil {
+		req.After.Seq = last.Number
 	}
 	r, err := postJSON("/v1/rounds", req)
 	if err != nil {

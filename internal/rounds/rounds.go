@@ -11,7 +11,7 @@ type Cursor struct {
 	Archive string `json:"archive,omitempty"` // the archive's id; empty for a backup
 	Series  string `json:"series,omitempty"`  // what the nodes keep their tails under; a round draws one if it is empty
 	Token   string `json:"token,omitempty"`   // of the round
-	Seq     uint64 `json:"seq,omitempty"`     // rises with each round that has records
+	Seq     uint64 `json:"seq,omitempty"`     // rises with each round that has records; an archiver gives its segment's number
 	// Position is a time of stamps. No record below it is missing from the rounds so far.
 	Position uint64    `json:"position,omitempty"`
 	Time     time.Time `json:"time,omitzero"`   // the round's Begun
@@ -24,6 +24,8 @@ type Request struct {
 	After Cursor `json:"after"`
 	// Begin begins the archive After.Archive, or begins it anew. It is whole once a base has been read.
 	Begin bool `json:"begin,omitempty"`
+	// Failing says why the archiver stores no base or deletes nothing; empty if it does. nil leaves that as it was.
+	Failing *string `json:"failing,omitempty"`
 
 	// The rest is for a backup, whose rounds have only the records that can be part of a transaction or a message.
 	Services   []string `json:"services,omitempty"`
@@ -48,6 +50,8 @@ type Head struct {
 type Service struct {
 	Name     string `json:"name"`
 	Replicas int    `json:"replicas"`
+	// Generation changes when the cluster removes the service, whose name may return. It is 0 if that is not known.
+	Generation uint64 `json:"generation,omitempty"`
 }
 
 // Part names a partition of a service.

@@ -38,10 +38,8 @@ func (v *View) BeginImport(ctx context.Context, req admin.ImportRequest) (admin.
 			return admin.StandbyView{}, wire.Errorf(wire.BadRequest, "the description of segment %d: %v", req.To, err)
 		}
 	}
-	for _, name := range req.Removed { // the name may return, and must start empty then
-		if _, known := c.Known().Service(name); known {
-			return admin.StandbyView{}, wire.Errorf(wire.Refused, "the primary has removed service %q: remove it here too, and follow again", name)
-		}
+	if err := c.checkRemoved(ctx, &req, &head); err != nil {
+		return admin.StandbyView{}, err
 	}
 	if err = c.checkSupports(&head); err == nil && req.Base != "" {
 		err = c.beginBase(ctx, &req)
@@ -53,7 +51,29 @@ func (v *View) BeginImport(ctx context.Context, req admin.ImportRequest) (admin.
 	if req.Meta != nil {
 		buckets = changedBuckets(c.Meta.State(), &head)
 	}
-	return c.changeStandby(ctx, metadata.BeginImport(req.Archive, req.URL, req.To, buckets, head.Exact))
+	return c.changeStandby(ctx, metadata.BeginImport(req.Archive, req.URL, req.To, req.Fixed, buckets, head.Exact))
+}
+
+// checkRemoved refuses an import while the cluster has a service that the primary has removed. If its name has
+// returned, the service must be empty.
+func (c *Cluster) checkRemoved(ctx context.Context, req *admin.ImportRequest, head *rounds.Head) error {
+	if at := c.Meta.State().Standby; at != nil && at.Begun >= req.To { // an earlier try has passed, and brought records
+		return nil
+	}
+	for _, name := range req.Removed {
+		if _, known := c.Known().Service(name); !known {
+			continue
+		}
+		if !slices.ContainsFunc(head.Services, func(s rounds.Service) bool { return s.Name == name }) {
+			return wire.Errorf(wire.Refused, "the primary has removed service %q: remove it here too, and follow again", name)
+		}
+		if used, err := c.withRecords(ctx); used[name] {
+			return wire.Errorf(wire.Refused, "the primary has removed service %q and added it again: do the same here, and follow again", name)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // changedBuckets returns the properties that the buckets must get to be as in head; nil if they have them. A quorum
@@ -123,23 +143,32 @@ func (c *Cluster) beginBase(ctx context.Context, req *admin.ImportRequest) error
 
 // checkNew fails with Unmet if a slot has any record. Even a tombstone would hide an older record of the archive.
 func (c *Cluster) checkNew(ctx context.Context) error {
-	sizes := c.askSizes(ctx)
+	used, err := c.withRecords(ctx)
+	if len(used) > 0 {
+		return wire.Errorf(wire.Unmet, "this cluster has records of service %s, or has had some: an archive is imported into a new cluster, "+
+			"or into its own primary after ringcore standby demote", slices.Sorted(maps.Keys(used))[0])
+	}
+	return err
+}
+
+// withRecords returns the services that have records or tombstones, and an error if there may be more.
+func (c *Cluster) withRecords(ctx context.Context) (map[string]bool, error) {
+	sizes, used := c.askSizes(ctx), make(map[string]bool)
 	for _, node := range sizes {
 		for service, slots := range node {
 			for _, size := range slots {
 				if size.Records > 0 {
-					return wire.Errorf(wire.Unmet, "this cluster has records of service %s, or has had some: an archive is imported into a new cluster, "+
-						"or into its own primary after ringcore standby demote", service)
+					used[service] = true
 				}
 			}
 		}
 	}
 	for _, id := range c.others() {
 		if _, answered := sizes[id]; !answered {
-			return wire.Errorf(wire.Unavailable, "%s does not answer, and may have records: start it, or remove it from the cluster", c.name(id))
+			return used, wire.Errorf(wire.Unavailable, "%s does not answer, and may have records: start it, or remove it from the cluster", c.name(id))
 		}
 	}
-	return nil
+	return used, nil
 }
 
 // EndImport commits that the announced records have arrived.

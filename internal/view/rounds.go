@@ -9,7 +9,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -70,7 +72,7 @@ func roundsHead(st *metadata.State) *rounds.Head {
 	maps.Copy(h.Buckets, st.Buckets)
 	maps.Copy(h.Capabilities, st.Used)
 	for _, svc := range st.Services() {
-		h.Services = append(h.Services, rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N)})
+		h.Services = append(h.Services, rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), Generation: uint64(st.Removed[svc.Name]) + 1})
 	}
 	return h
 }
@@ -240,7 +242,7 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 	if req.Begin {
 		err = s.c.beginArchive(ctx, next.Archive)
 	} else {
-		err = s.c.continueArchive(next)
+		err = s.c.continueArchive(next, req.Failing)
 	}
 	if err == nil {
 		done, err = s.c.Vnodes.Round(ctx, ask)
@@ -249,26 +251,24 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 	return done, cmp.Or(err, s.checkSize(s.head.Partitions))
 }
 
-// Archived returns the id of the cluster's archive, and the time before which it has all acknowledged writes. The id
-// is empty if there is none.
-func (c *Cluster) Archived() (id string, stored time.Time) {
-	a := c.Meta.State().Archive
-	if a == nil {
-		return "", time.Time{}
+// Archived returns how far the cluster's archive has come. Its ID is empty if there is none.
+func (c *Cluster) Archived() (a metadata.Archive) {
+	if committed := c.Meta.State().Archive; committed != nil {
+		a = *committed
 	}
 	if id, stored := c.Vnodes.Archived(); id == a.ID && stored.After(a.Stored) {
-		return id, stored
+		a.Stored = stored
 	}
-	return a.ID, a.Stored
+	return a
 }
 
 func (c *Cluster) beginArchive(ctx context.Context, id string) error {
 	if err := wire.CheckText(id); err != nil || len(id) > 64 {
 		return wire.Errorf(wire.BadRequest, "an archive's id is text of at most 64 bytes")
 	}
-	if other, stored := c.Archived(); other != "" && other != id && time.Since(stored) < archiveSilence {
+	if other := c.Archived(); other.ID != "" && other.ID != id && time.Since(other.Stored) < archiveSilence {
 		return wire.Errorf(wire.Conflict, "a cluster has one archive, and %s was written %s ago: stop its archiver, and wait %s",
-			other, time.Since(stored).Round(time.Second), archiveSilence)
+			other.ID, time.Since(other.Stored).Round(time.Second), archiveSilence)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -276,7 +276,7 @@ func (c *Cluster) beginArchive(ctx context.Context, id string) error {
 }
 
 // continueArchive checks that the cluster has kept what the archive lacks after a stored round, and notes its progress.
-func (c *Cluster) continueArchive(stored *rounds.Cursor) error {
+func (c *Cluster) continueArchive(stored *rounds.Cursor, failing *string) error {
 	a := c.Meta.State().Archive
 	switch {
 	case a == nil || a.ID != stored.Archive:
@@ -286,12 +286,15 @@ func (c *Cluster) continueArchive(stored *rounds.Cursor) error {
 		return wire.Errorf(wire.PositionGone, "archive %s lacks rounds that it has had: it was set back to an older copy", a.ID)
 	}
 	stored.Position = max(stored.Position, a.Position) // the rounds since may have been empty, and not stored
-	if age := stored.Time.Sub(a.Stored); age > commitAnyway || age > commitRisen && stored.Position > a.Position {
-		progress := metadata.Archived(metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Stored: stored.Time})
+	now := metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Stored: stored.Time, Failing: a.Failing}
+	if failing != nil {
+		now.Failing = strings.Join(strings.FieldsFunc(fmt.Sprintf("%.400s", *failing), unicode.IsControl), " ")
+	}
+	if age := now.Stored.Sub(a.Stored); age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
 		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			if err := c.Meta.Propose(ctx, progress); err != nil {
+			if err := c.Meta.Propose(ctx, metadata.Archived(now)); err != nil {
 				c.Log.Debug("progress of the archive not committed", "err", err)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -15,6 +16,9 @@ const roleTimeout = 10 * time.Second
 
 // lagLimit is the lag beyond which status warns. At rest an archive gets a segment only every 30 s.
 const lagLimit = 2 * time.Minute
+
+// idleLimit is how long after an idle primary's segment the next one is overdue.
+const idleLimit = 35 * time.Second
 
 var _ admin.Standbys = (*View)(nil)
 
@@ -31,16 +35,16 @@ func (c *Cluster) standby() admin.StandbyView {
 	st, now := c.Meta.State(), c.Clocks.Now().UTC()
 	role, at := st.Ring.Policy.Role, st.Standby
 	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now}
-	if id, stored := c.Archived(); id != "" {
-		s.Archive = &admin.ArchiveLag{ID: id, Stored: stored.UTC(), Lag: max(now.Sub(stored).Seconds(), 0)}
+	if a := c.Archived(); a.ID != "" {
+		s.Archive = &admin.ArchiveLag{ID: a.ID, Stored: a.Stored.UTC(), Lag: max(now.Sub(a.Stored).Seconds(), 0), Segment: a.Seq, Failing: a.Failing}
 	}
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
 		s.Advice = advice(&s)
 		return s
 	}
-	if role == ring.Standby {
-		s.Lag = max(now.Sub(at.Applied.Time).Seconds(), 0)
+	if age := now.Sub(at.Applied.Time); role == ring.Standby && (!at.Applied.Idle || at.Begun > at.Applied.Number || age > idleLimit) {
+		s.Lag = max(age.Seconds(), 0)
 	}
 	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.AppliedSegment(at.Applied)
 	if at.Begun > at.Applied.Number {
@@ -72,6 +76,8 @@ func advice(s *admin.StandbyView) string {
 		return "the standby is far behind: see that its follower runs, and the archiver at the primary"
 	case s.Archive != nil && s.Archive.Lag > lagLimit.Seconds():
 		return "the archive is far behind, and a disaster would lose all writes since: see that the archiver runs"
+	case s.Archive != nil && s.Archive.Failing != "":
+		return "the archiver cannot " + s.Archive.Failing + "; it keeps trying, and ringcore restore URL --list shows what can be restored"
 	}
 	return ""
 }
@@ -80,10 +86,11 @@ func advice(s *admin.StandbyView) string {
 func (c *Cluster) lagMetrics() (all []admin.Metric) {
 	s := c.standby()
 	if s.Archive != nil {
-		all = append(all, gauge("archive_lag_seconds", "Age of the newest point in the archive: the writes that a disaster would lose.", s.Archive.Lag))
+		all = append(all, gauge("archive_lag_seconds", "Age of the newest point in the archive: the writes that a disaster would lose.", s.Archive.Lag),
+			gauge("archive_failing", "1 while the archiver cannot store a base, or cannot delete expired files.", float64(min(len(s.Archive.Failing), 1))))
 	}
 	if s.Role == admin.IsStandby {
-		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported.", s.Lag))
+		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported; 0 while the primary is idle.", s.Lag))
 	}
 	role := gauge("cluster_role", "1 for the cluster's role: primary, demoting, standby or restoring.", 1)
 	role.Labels = map[string]string{"role": s.Role}
@@ -207,6 +214,9 @@ func (c *Cluster) promoteAsItIs(ctx context.Context, req admin.PromoteRequest) (
 	default:
 		return s, wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
 			"make sure that none takes writes, and pass --stopped --accept-loss")
+	}
+	if err := rounds.AwaitClock(ctx, s.Time, at.Fixed); err != nil {
+		return s, err
 	}
 	return c.changeStandby(ctx, metadata.Promote(at))
 }

@@ -105,7 +105,8 @@ export function role({ standby: v }) {
     primary: () => `The archive is ${behind(v.archive.lag_seconds)} behind: a disaster would lose the writes since.`,
     demoting: () => "The cluster takes no writes, and completes its archive.",
     standby: () => `The cluster takes no writes. It has imported segment ${count(v.applied.number)}` +
-      (v.applied.end ? ", the last of a demoted primary." : `, and is ${behind(v.lag_seconds ?? 0)} behind its primary.`),
+      (v.applied.end ? ", the last of a demoted primary." : v.applied.idle && !v.lag_seconds ? ", and is up to date with its idle primary." :
+        `, and is ${behind(v.lag_seconds ?? 0)} behind its primary.`),
     restoring: () => `The cluster serves ${v.services ? "nothing of " + v.services.join(", ") : "nothing"} until all records have arrived.`,
   }[v.role];
   return card(capital(v.role), v.url && h("code", null, v.url), text && h("p", null, text()), v.advice && notice("warn", capital(v.advice) + "."));

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/rounds"
 )
@@ -74,7 +75,7 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Fold
 	client := f.client(api, new(base.Progress))
 	archiver := archive.Archiver{
 		Folder: folder, Source: client.Source(), Every: f.follow.every, Keep: f.follow.keep, BaseEvery: f.follow.baseEvery,
-		Logger: a.logger(), Fatal: misconfigured,
+		Logger: a.logger(), Fatal: wrongStart,
 	}
 	if f.users {
 		archiver.Users = client.Users
@@ -103,12 +104,7 @@ func (a *app) endArchive(ctx context.Context, api *base.APIClient, folder store.
 	return a.Done("the cluster no longer keeps changes for "+ar.String(), map[string]string{"ended": ar.ID})
 }
 
-// misconfigured reports whether err is one that waiting does not mend, or that may come of a wrong URL.
-func misconfigured(err error) bool {
-	for _, code := range []wire.Code{wire.Conflict, wire.NotSupported, wire.NotFound, wire.BadRequest, wire.Unauthenticated, wire.Forbidden} {
-		if errors.Is(err, &wire.Error{Code: code}) {
-			return true
-		}
-	}
-	return store.Failed(err) && !errors.Is(err, fs.ErrExist)
+// wrongStart reports whether an archiver's first error may come of a wrong URL or endpoint.
+func wrongStart(err error) bool {
+	return backupclient.Misconfigured(err) || errors.Is(err, &wire.Error{Code: wire.Conflict}) || store.Failed(err) && !errors.Is(err, fs.ErrExist)
 }

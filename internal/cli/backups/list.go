@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 			all, err = below, listErr
 		}
 	}
-	if err != nil {
+	if err != nil && len(all) == 0 {
 		return err
 	}
 	if len(all) == 0 {
@@ -47,7 +48,7 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 		}
 		rows.Add(r.URL, r.Kind, base.LocalTime(from), base.LocalTime(to), r.Records, base.Size(r.Bytes))
 	}
-	return a.Table(append([]Restorable{}, all...), "URL KIND FROM TO RECORDS BYTES", rows)
+	return cmp.Or(a.Table(append([]Restorable{}, all...), "URL KIND FROM TO RECORDS BYTES", rows), err)
 }
 
 func nextSecond(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
 )
@@ -28,11 +29,14 @@ func (a *app) fromArchive(ctx context.Context, ar *archive.Archive, at time.Time
 		return err
 	}
 	line := f.where.restoreLine(ar.String())
-	if broken, ok := errors.AsType[*archive.BrokenError](err); ok && errors.Is(err, archive.ErrDamaged) {
-		return base.Failf(base.ExitFailed, "nothing was restored; put the file back from a copy, or go back to the moment before it: "+
-			line+" --at "+momentText(broken.Last.Fixed), "%w", err)
+	if broken, ok := errors.AsType[*archive.BrokenError](err); ok && !store.Failed(err) {
+		hint := "go back to the moment before it: " + line + " --at " + momentText(broken.Last.Fixed)
+		if errors.Is(err, archive.ErrDamaged) {
+			hint = "put the file back from a copy, or " + hint
+		}
+		return base.Failf(base.ExitFailed, "nothing was restored; "+hint, "%w", err)
 	}
-	if errors.Is(err, archive.ErrNoBase) {
+	if errors.Is(err, archive.ErrNoBase) || errors.Is(err, archive.ErrExpired) {
 		return base.Failf(base.ExitFailed, "see what can be restored: "+line+" --list", "%w", err)
 	}
 	return err
@@ -99,7 +103,11 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil { // before the long verification
 		return err
 	}
-	plan, err := ar.Plan(ctx, at)
+	state, err := f.client(api, new(base.Progress)).Standby(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := backupclient.AsKnown(ar, &state).Plan(ctx, at)
 	if err != nil {
 		return err
 	}
@@ -114,10 +122,6 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 		a.Note("note: nothing was archived in the %s before that time", gap.Round(time.Second))
 	}
 	if _, err := a.verifyPlan(ctx, ar, plan); err != nil {
-		return err
-	}
-	state, err := f.client(api, new(base.Progress)).Standby(ctx)
-	if err != nil {
 		return err
 	}
 	if f.merge || f.services != nil || state.Role == admin.IsRestoring && state.Source != ar.ID {

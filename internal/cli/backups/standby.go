@@ -89,6 +89,10 @@ func followFailed(err error) error {
 		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "demote the primary first; if that is gone, make sure that it stays stopped and pass --stopped --accept-loss"}
 	case errors.Is(err, backupclient.ErrRefused):
 		return &base.Failure{Code: base.ExitRefused, Err: err}
+	case errors.Is(err, archive.ErrExpired):
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby is further behind than the archiver's --keep, and cannot catch up: follow with a new cluster"}
+	case errors.Is(err, archive.ErrDamaged):
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "put the files back from a copy; or archive the primary to a new URL, and follow that with a new cluster"}
 	case errors.Is(err, archive.ErrStartOver):
 		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby cannot catch up: follow with a new cluster"}
 	}
@@ -157,12 +161,18 @@ and acts only with --stopped --accept-loss. It cannot stop the old primary's cli
 		if req.Incomplete && !req.WithoutArchive {
 			return base.Usagef("with the archive, the import is finished first", "--incomplete needs --without-archive")
 		}
-		view, err := a.promote(ctx, api, args, f, req)
+		before, err := f.client(api, new(base.Progress)).Standby(ctx)
+		if err != nil {
+			return err
+		}
+		view, err := a.promote(ctx, api, before, args, f, req)
 		if err != nil {
 			return err
 		}
 		said := "promoted: the cluster takes writes"
-		if view.Archive != nil {
+		if before.Role == admin.IsPrimary {
+			said = "nothing was changed: this cluster is a primary already"
+		} else if view.Archive != nil {
 			said += "; its archiver goes on with the same archive"
 		}
 		return a.Done(said, view)
@@ -175,17 +185,13 @@ and acts only with --stopped --accept-loss. It cannot stop the old primary's cli
 	return cmd
 }
 
-func (a *app) promote(ctx context.Context, api *base.APIClient, args []string, f *backupFlags, req admin.PromoteRequest) (admin.StandbyView, error) {
-	client := f.client(api, new(base.Progress))
-	view, err := client.Standby(ctx)
+func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.StandbyView, args []string, f *backupFlags, req admin.PromoteRequest) (admin.StandbyView, error) {
 	switch {
-	case err != nil:
-		return view, err
 	case req.WithoutArchive || view.Role == admin.IsPrimary || view.Role == admin.IsRestoring: // the cluster decides
 		if loss := view.Loss(); loss != "" && view.Role == admin.IsStandby && req.Stopped && req.AcceptLoss {
 			a.Note("%s", loss)
 		}
-		return client.AskPromotion(ctx, req)
+		return f.client(api, new(base.Progress)).AskPromotion(ctx, req)
 	case len(args) > 0:
 		view.URL = args[0]
 	case view.URL == "":
@@ -193,6 +199,7 @@ func (a *app) promote(ctx context.Context, api *base.APIClient, args []string, f
 	}
 	follower, err := a.follower(ctx, api, view.URL, f, false)
 	if err == nil {
+		follower.Note = a.Note
 		view, err = follower.Promote(ctx, req)
 	}
 	if failure, ok := errors.AsType[*base.Failure](followFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {

@@ -113,7 +113,7 @@ func storeAdvice(err error) (code int, hint string) {
 	case errors.Is(err, backup.ErrNoBackup):
 		return base.ExitFailed, "pass the folder that ringcore backup has made, and keep those beside it that it builds on"
 	case errors.Is(err, archive.ErrDamaged):
-		return base.ExitFailed, "put the file back from a copy, or archive to a new URL; ringcore restore URL --list shows the earlier moments"
+		return base.ExitFailed, "put the files back from a copy, or end this archive with --end and begin one at a new URL; ringcore restore URL --list shows the earlier moments"
 	case errors.Is(err, archive.ErrNoArchive):
 		return base.ExitFailed, "pass the URL that the primary's archiver writes to; a new archive needs an empty one"
 	case errors.Is(err, archive.ErrFenced): // no refusal for good: the cluster may be about to become a standby

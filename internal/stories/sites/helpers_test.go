@@ -256,7 +256,5 @@ func pair(a, b *site) (archiver, follower *process) {
 // switchOver demotes from and promotes to.
 func switchOver(from, to *site) {
 	from.t.Helper()
-	_, err := from.BackupClient().Demote(from.t.Context())
-	from.Must(err)
-	to.Must(to.run(promote(admin.PromoteRequest{})))
+	to.Must(to.run(promoteOnceDemoted(from)))
 }
