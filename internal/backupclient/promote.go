@@ -85,7 +85,7 @@ func (f *Follower) towardsPromotion(ctx context.Context, view *admin.StandbyView
 	if err := rounds.AwaitClock(ctx, view.Time, last.Fixed); err != nil {
 		return err
 	}
-	return f.takeOver(ctx, view, last, uint64(view.Time.Add(-clockMargin).UnixMilli())<<16) // as in wire.Stamp
+	return f.takeOver(ctx, view, last, wire.StampTime(view.Time.Add(-clockMargin)))
 }
 
 // takeOver gives the archive to the cluster, whose archiver goes on with the records stamped after position.

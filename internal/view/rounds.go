@@ -256,8 +256,8 @@ func (c *Cluster) Archived() (a metadata.Archive) {
 	if committed := c.Meta.State().Archive; committed != nil {
 		a = *committed
 	}
-	if id, stored := c.Vnodes.Archived(); id == a.ID && stored.After(a.Stored) {
-		a.Stored = stored
+	if f := c.Vnodes.Archived(); f.Archive == a.ID && f.Stored.After(a.Stored) {
+		a.Seq, a.Stored = f.Seq, f.Stored
 	}
 	return a
 }

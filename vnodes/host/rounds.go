@@ -3,7 +3,6 @@ package host
 import (
 	"context"
 	"encoding/binary"
-	"time"
 
 	"github.com/ringcore/ringcore/vnodes/host/internal/cut"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -27,11 +26,8 @@ func (m *Manager) Round(ctx context.Context, req *RoundRequest) (RoundResult, er
 // EndRounds has the members forget a follower.
 func (m *Manager) EndRounds(ctx context.Context, follower string) { m.rounds.End(ctx, follower) }
 
-// Archived returns the last archive whose rounds this node has taken part in, and when its newest stored round began.
-func (m *Manager) Archived() (id string, stored time.Time) {
-	f := m.rounds.Archived()
-	return f.Archive, f.Stored
-}
+// Archived returns the last archive whose rounds this node has taken part in, as of its newest stored round.
+func (m *Manager) Archived() RoundFollower { return m.rounds.Archived() }
 
 // FoldSince returns the body of a fold for the records that are stamped at time t or later, with tombstones. It is no
 // snapshot, and may emit older records too.

@@ -100,6 +100,7 @@ func TestLostNewestSegments(t *testing.T) {
 
 		a.Put("k", "2")
 		a.WantError(archiver.wait(), lost)
+		a.WantError(a.run(backUp), lost)
 		b.WantError(follower.wait(), lost)
 		b.WantError(b.run(follow), lost)
 		b.WantError(b.run(promote(afterDisaster)), lost)
