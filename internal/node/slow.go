@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -27,8 +26,6 @@ func (c *core) watchPace() {
 			wait(c.ctx)
 		}
 		pace := gauge.Add(c.measure())
-		member, _ := c.meta.State().Member(c.self.ID)
-		pace.Zone = member.Zone
 		if c.pace.Store(&pace); !judges {
 			continue
 		}
@@ -47,11 +44,19 @@ func (c *core) ownPace() (pace slowness.Pace) {
 }
 
 func (c *core) measure() slowness.Reading {
-	commits := c.vnodes().CommitTimes()
-	return slowness.Reading{
-		At: time.Now(), Stalled: c.server.Stalled(), Requests: c.vnodes().Requests(), Trips: slices.Collect(maps.Values(c.peers.Trips())),
+	commits, trips := c.vnodes().CommitTimes(), c.peers.Trips()
+	r := slowness.Reading{
+		At: time.Now(), Stalled: c.server.Stalled(), Requests: c.vnodes().Requests(), Trips: make(map[string]time.Duration),
 		Commits: commits.Ended, CommitTime: commits.Total, CommitSquares: commits.Squares,
 	}
+	for _, m := range c.meta.State().Members {
+		if m.ID == c.self.ID {
+			r.Zone = m.Zone
+		} else if !m.Gone() {
+			r.Trips[string(m.ID)] = trips[m.ID]
+		}
+	}
+	return r
 }
 
 // announceSlowness logs a change of the finding, and keeps the metadata up to date.

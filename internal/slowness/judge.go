@@ -44,18 +44,29 @@ func rounded(d time.Duration) time.Duration {
 type symptom struct {
 	cause      string
 	figure     func(Pace) time.Duration
-	least      time.Duration // a lower figure is never slow
+	least      func(own Pace) time.Duration // a lower figure is never slow
 	comparable func(own, peer Pace) bool
 }
 
 // symptoms are in the order of blame: a stalled process also measures slow commits and round trips.
 var symptoms = []symptom{
-	{Process, func(p Pace) time.Duration { return p.Stall }, 125 * time.Millisecond, func(_, _ Pace) bool { return true }},
-	{Disk, func(p Pace) time.Duration { return p.Commit }, 15 * time.Millisecond, func(_, peer Pace) bool { return peer.Commit > 0 }},
-	{Link, func(p Pace) time.Duration { return p.Trip }, 15 * time.Millisecond, func(own, peer Pace) bool { return peer.Trip > 0 && peer.Zone == own.Zone }},
+	{Process, func(p Pace) time.Duration { return p.Stall }, fixed(leastStall), func(_, _ Pace) bool { return true }},
+	{Disk, func(p Pace) time.Duration { return p.Commit }, fixed(leastWait), func(_, peer Pace) bool { return peer.Commit > 0 }},
+	{Link, trip, fixed(leastWait), func(own, peer Pace) bool { return peer.Trip > 0 && peer.Zone == own.Zone }},
+	// Other zones may be nearer to each other, so against those only a link counts that has been faster.
+	{Link, trip, func(own Pace) time.Duration { return max(leastWait, timesPeers*own.Usual) }, func(_, peer Pace) bool { return peer.Trip > 0 }},
+}
+
+func trip(p Pace) time.Duration { return p.Trip }
+
+func fixed(d time.Duration) func(Pace) time.Duration {
+	return func(Pace) time.Duration { return d }
 }
 
 const (
+	leastStall = 125 * time.Millisecond
+	leastWait  = 15 * time.Millisecond
+
 	timesPeers = 4 // a slow node's figure is this many times the median of its peers'
 
 	// A node with hotTimes the load of its peers, and hotLoad at least, may exceed symptom.least by hotAllowance.
@@ -113,7 +124,7 @@ func (j *Judge) Step(own Pace, ask func() []Pace) Finding {
 // examine compares own with the peers. Only fresh paces can show it to be slow.
 func (j *Judge) examine(own Pace, ask func() []Pace) Finding {
 	switch {
-	case !slices.ContainsFunc(symptoms, func(s symptom) bool { return j.reaches(s.figure(own), s.least) }):
+	case !slices.ContainsFunc(symptoms, func(s symptom) bool { return j.reaches(s.figure(own), s.least(own)) }):
 		return Finding{}
 	case len(j.peers) > 0 && j.now-j.asked < peersFresh && j.compare(own).Cause == "":
 		return Finding{}
@@ -135,7 +146,7 @@ func (j *Judge) compare(own Pace) Finding {
 		if len(peers) == 0 {
 			continue
 		}
-		if usual := median(peers, s.figure); j.reaches(s.figure(own), max(allowance*s.least, timesPeers*usual)) {
+		if usual := median(peers, s.figure); j.reaches(s.figure(own), max(allowance*s.least(own), timesPeers*usual)) {
 			return Finding{s.cause, s.figure(own), usual}
 		}
 	}

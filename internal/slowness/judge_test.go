@@ -26,7 +26,8 @@ func run(j *Judge, n int, own Pace, peers ...Pace) (found Finding, asked int) {
 func TestComparison(t *testing.T) {
 	stalls := like(fast, func(p *Pace) { p.Stall, p.Commit, p.Trip = 3*time.Second, 50*ms, 50*ms })
 	disk := like(fast, func(p *Pace) { p.Commit = 30 * ms })
-	link := like(fast, func(p *Pace) { p.Trip = 30 * ms })
+	link := like(fast, func(p *Pace) { p.Trip, p.Usual = 30*ms, 30*ms })
+	slowed := func(p *Pace) { p.Zone, p.Usual = "b", ms }
 	hot := func(p *Pace) { p.Load *= 10 }
 	elsewhere := func(p *Pace) { p.Zone = "b" }
 	for name, x := range map[string]struct {
@@ -46,6 +47,8 @@ func TestComparison(t *testing.T) {
 		"a hot key":                         {like(disk, hot), []Pace{fast, fast}, ""},
 		"a hot key and a stalled process":   {like(stalls, hot), []Pace{fast, fast}, Process},
 		"alone in its zone":                 {like(link, elsewhere), []Pace{fast, fast}, ""},
+		"alone, and slower than it was":     {like(link, slowed), []Pace{fast, fast}, Link},
+		"slower than it was, like all":      {like(link, slowed), []Pace{link, link}, ""},
 		"in a distant zone":                 {like(link, elsewhere), []Pace{like(link, elsewhere), fast, fast}, ""},
 		"slower than its zone":              {like(link, elsewhere), []Pace{like(fast, elsewhere), link, link}, Link},
 	} {
@@ -118,7 +121,29 @@ func TestGauge(t *testing.T) {
 	if p := pace(func(_ int, r *Reading) { commit(r, 1000, ms/3); commit(r, 2, 300*ms) }); p.Commit < 80*ms {
 		t.Errorf("a disk that stalls between fast commits: %+v", p)
 	}
-	if p := pace(func(_ int, r *Reading) { r.Trips = []time.Duration{time.Second, ms} }); p.Trip != ms {
+	if p := pace(func(_ int, r *Reading) { r.Trips = map[string]time.Duration{"a": time.Second, "b": ms} }); p.Trip != ms {
 		t.Errorf("one slow peer of two: %+v", p)
 	}
+}
+
+func TestUsualRoundTrip(t *testing.T) {
+	var g Gauge
+	r := Reading{At: time.Unix(1, 0)}
+	want := func(what string, lasts, near, far, usual time.Duration) {
+		t.Helper()
+		var p Pace
+		for r.Trips = map[string]time.Duration{"near": near, "far": far}; lasts > 0; lasts -= Interval {
+			r.At = r.At.Add(Interval)
+			p = g.Add(r)
+		}
+		if p.Usual.Round(ms) != usual {
+			t.Errorf("%s: the usual round trip is %v, want %v", what, p.Usual, usual)
+		}
+	}
+	want("at first", time.Minute, ms, 80*ms, ms)
+	want("the near peer is down", time.Minute, 0, 80*ms, 80*ms)
+	want("it is back, and the link is slow", time.Minute, 100*ms, 180*ms, ms)
+	want("the link stays slow", 48*time.Hour, 100*ms, 180*ms, 100*ms)
+	r.Zone = "other"
+	want("the node has moved", time.Minute, 400*ms, 500*ms, 400*ms)
 }

@@ -17,16 +17,18 @@ type Pace struct {
 	Stall  time.Duration `json:"stall"`  // for which the process has not run, per second that it has
 	Commit time.Duration `json:"commit"` // latency of the commit log; 0 if too little was written to tell
 	Trip   time.Duration `json:"trip"`   // round trip that half of its peers do not exceed; 0 if it has none
+	Usual  time.Duration `json:"-"`      // what Trip would be if each link were as fast as it has been
 	Load   float64       `json:"load"`   // requests per second
 	Zone   string        `json:"zone,omitempty"`
 }
 
-// Reading is what a node has measured. All but At and Trips are sums since some start.
+// Reading is what a node has measured. All but At, Trips and Zone are sums since some start.
 type Reading struct {
 	At       time.Time
 	Stalled  time.Duration
 	Requests uint64
-	Trips    []time.Duration // one for each connected peer
+	Trips    map[string]time.Duration // by member; 0 for one that is not connected
+	Zone     string
 
 	Commits       uint64
 	CommitTime    time.Duration // the commit under way included, like the next
@@ -44,9 +46,6 @@ func (r *Reading) since(old *Reading) (p Pace) {
 		wait := seconds((r.CommitSquares - old.CommitSquares) / 2 / elapsed.Seconds())
 		p.Commit = max(busy/time.Duration(max(r.Commits-old.Commits, 1)), wait)
 	}
-	if n := len(r.Trips); n > 0 {
-		p.Trip = slices.Sorted(slices.Values(r.Trips))[(n-1)/2]
-	}
 	return p
 }
 
@@ -57,12 +56,40 @@ type Gauge struct {
 	last   Reading
 	recent [window]Pace
 	n      int
+	best   map[string]time.Duration // the shortest round trip to each member
+}
+
+// forgetting is the number of intervals over which a link's best round trip rises by the factor e, unless it is
+// reached again. So a link that stays slow counts as a long one after a day or two.
+const forgetting = 9 * 3600
+
+// trips returns Trip and Usual of r.
+func (g *Gauge) trips(r *Reading) (trip, usual time.Duration) {
+	if r.Zone != g.last.Zone { // the operator says that the node has moved
+		g.best = nil
+	}
+	var now, before []time.Duration
+	best := make(map[string]time.Duration, len(r.Trips))
+	for member, took := range r.Trips {
+		if best[member] = g.best[member] + g.best[member]/forgetting; took > 0 {
+			best[member] = min(cmp.Or(best[member], took), took)
+			now, before = append(now, took), append(before, best[member])
+		}
+	}
+	if g.best = best; len(now) == 0 {
+		return 0, 0
+	}
+	slices.Sort(now)
+	slices.Sort(before)
+	return now[(len(now)-1)/2], before[(len(now)-1)/2]
 }
 
 // Add takes the next reading. It returns the medians of the last intervals, which no single event changes.
 func (g *Gauge) Add(r Reading) Pace {
 	if !g.last.At.IsZero() {
-		g.recent[g.n%window] = r.since(&g.last)
+		p := r.since(&g.last)
+		p.Trip, p.Usual = g.trips(&r)
+		g.recent[g.n%window] = p
 		g.n++
 	}
 	g.last = r
@@ -70,7 +97,9 @@ func (g *Gauge) Add(r Reading) Pace {
 		Stall:  median(g.recent[:], func(p Pace) time.Duration { return p.Stall }),
 		Commit: median(g.recent[:], func(p Pace) time.Duration { return p.Commit }),
 		Trip:   median(g.recent[:], func(p Pace) time.Duration { return p.Trip }),
+		Usual:  median(g.recent[:], func(p Pace) time.Duration { return p.Usual }),
 		Load:   median(g.recent[:], func(p Pace) float64 { return p.Load }),
+		Zone:   r.Zone,
 	}
 }
 

@@ -172,7 +172,9 @@ func TestNobodyIsBlamed(t *testing.T) {
 		"a zone is distant": func(c *testcluster.Cluster) {
 			c.Change(admin.ChangeRequest{Kind: "zone", Node: "n1", Zone: new("far")})
 			c.Settle()
-			slowLinks(c, c.Node(0))
+			far := c.Node(0)
+			slowLinks(c, far)
+			c.Restart(far) // it has never been nearer
 		},
 		"one pause": func(c *testcluster.Cluster) {
 			c.Pause(c.Node(0))
@@ -198,6 +200,22 @@ func TestNobodyIsBlamed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlowLinkOfALoneNodeIsFound(t *testing.T) {
+	t.Parallel()
+	testcluster.Simulate(t, 0, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		for _, zone := range []string{"a", "b", "c"} {
+			c.Join(func(s *testcluster.Spec) { s.Zone = zone })
+		}
+		c.Settle()
+		time.Sleep(5 * time.Second)
+		slowLinks(c, c.Node(0))
+		time.Sleep(20 * time.Second)
+		c.Heal()
+		time.Sleep(25 * time.Second)
+		wantSlowEvents(t, c.Node(1), "n1 is slow: a round trip", "n1 is no longer slow")
+	})
 }
 
 // Of four nodes one is avoided at most. A drain takes that place, and a restart ends a finding.
