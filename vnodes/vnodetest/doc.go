@@ -34,8 +34,9 @@
 // A plain vnode, without Merge or Blind, is exact with any number of replicas, and the laws of
 // merging do not apply to it. Tx.Now advances by a second with each command.
 //
-// Maps work as on a node. Timers, messages and tasks are stored and never run: test what they do
-// with ringcoretest.Simulate.
+// Maps work as on a node. If the commands set timers or send messages to this service, the laws are
+// checked once more, with up to 32 of those running after the commands, each at its time. Tasks run only
+// with [Inputs.RunTasks]. Test retries, and messages to other services, with ringcoretest.Simulate.
 //
 // Replies and writes may contain random numbers and the machine's time. When two outcomes
 // differ, the comparison is repeated, and only a part that differs in the same way every time

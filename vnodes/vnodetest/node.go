@@ -159,6 +159,9 @@ func clobber(b []byte) {
 
 // run runs command i of the inputs: at a time and under an id of its own.
 func (n *node) run(i int, c wire.Call) (outcome, error) {
+	if due, deferred := n.s.due[i]; deferred {
+		n.now.Store(max(n.now.Load(), due.UnixMilli()+1))
+	}
 	c.ID = uint64(i) + 1
 	o := n.do(wire.OpCommand, c)
 	return o, n.acceptable(title("command", i, &c), &o)

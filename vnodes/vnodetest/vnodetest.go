@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 	"unicode"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -26,6 +27,9 @@ type Inputs struct {
 	// MayOverwrite names the commands of a Merger that may by design undo a concurrent
 	// command, or be undone by it. They are not checked for lost updates. None if nil.
 	MayOverwrite func(command wire.Call) bool
+	// RunTasks has each task run once, so that the command that takes its result is checked too. Set it if the tasks
+	// may run in a test.
+	RunTasks bool
 }
 
 // Run checks service and reports what is wrong as failures of t, one subtest for
@@ -35,23 +39,42 @@ func Run(t *testing.T, service vnodes.Service, in Inputs) {
 	if len(in.Commands) == 0 {
 		t.Fatal("vnodetest: Inputs.Commands is empty, so that there is nothing to check")
 	}
+	s := &suite{service: service, in: in}
+	s.check(t)
+	if !s.exact() {
+		return
+	}
+	more, err := s.within(t).withDeferred()
+	if err != nil {
+		t.Error(err)
+	} else if more != nil {
+		t.Run("Deferred", more.check)
+	}
+}
+
+// check checks each law in a subtest.
+func (s *suite) check(t *testing.T) {
 	for _, c := range checks() {
 		t.Run(c.name, func(t *testing.T) {
-			s := &suite{
-				service: service, in: in, tempDir: t.TempDir,
-				log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
-			}
-			if err := c.run(s); err != nil {
+			if err := c.run(s.within(t)); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
+// within returns s with the files and the log of t.
+func (s *suite) within(t *testing.T) *suite {
+	own := *s
+	own.tempDir, own.log = t.TempDir, slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
+	return &own
+}
+
 // suite is what a check works with.
 type suite struct {
 	service vnodes.Service
 	in      Inputs
+	due     map[int]time.Time // of the commands that are deferred ones, by number
 	tempDir func() string
 	log     *slog.Logger
 }
@@ -110,6 +133,9 @@ func all(int) bool { return true }
 
 // title names one input for people.
 func title(kind string, i int, c *wire.Call) string {
+	if c.Flags&wire.CallDeliver != 0 {
+		kind = "deferred " + kind
+	}
 	return fmt.Sprintf("%s %d (bucket %q, key %q, body %q)", kind, i, c.Bucket, c.Key, brief(c.Body))
 }
 

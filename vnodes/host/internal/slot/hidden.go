@@ -183,6 +183,12 @@ func (x *running) runForCalls() (err error) {
 	if !x.v.Service.Plain {
 		return wire.Errorf(wire.Refused, "service %s is not exact", x.v.Service.Name)
 	}
+	if x.v.env.Config.HoldCalls {
+		tx := x.tx.user(x.r.Call.Bucket, x.r.Call.Key)
+		x.tx.handle.Call().Deferred = true
+		x.reply, err = x.v.User().Command(tx, x.r.Call.Body)
+		return service.UserError(err)
+	}
 	tx := x.tx.user("", nil)
 	c := x.tx.handle.Call()
 	c.Host, c.Reserve = &x.tx, true // only the service's own writes need room
