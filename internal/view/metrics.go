@@ -74,6 +74,11 @@ func (v *View) Metrics() []admin.Metric {
 		gauge("hint_stores", "Slots of other nodes for which this node keeps hints.", float64(c.Vnodes.Holding())),
 		gauge("transfers_driven", "Transfers, hint deliveries and clean-ups that this node drives.", float64(len(c.Vnodes.Progress()))),
 	}
+	for service, n := range c.Vnodes.Followers() {
+		m := gauge("followers", "Followers that wait for a change in the partitions that this node leads. A watcher of a bucket waits in each of them.", float64(n))
+		m.Labels = map[string]string{"service": service}
+		metrics = append(metrics, m)
+	}
 	metrics = append(metrics, raftMetrics(new(c.Meta.Figures()))...)
 	metrics = append(metrics, gossipMetrics(new(c.Gossip.Figures()))...)
 	metrics = append(metrics, c.authMetrics()...)
@@ -98,7 +103,7 @@ func loadMetrics(load *host.Load) []admin.Metric {
 		gauge("vnodes_queued", "Requests and tasks that wait for a vnode.", float64(load.Queue)),
 		gauge("vnodes_queued_deepest", "Length of the longest vnode queue.", float64(load.Deepest)),
 		gauge("vnodes_busy", "Vnodes stuck in one request.", float64(load.Busy)),
-		gauge("records", "Records of this node's slots whose files are open, tombstones included. The last minute's change of a large file is estimated.", float64(load.Records)),
+		gauge("records", "Records of this node's slots whose files are open, with tombstones and those of timers, messages and tasks. The last minute's change of a large file is estimated.", float64(load.Records)),
 		gauge("records_bytes", "Keys and values of these records.", float64(load.Bytes)),
 	}
 }

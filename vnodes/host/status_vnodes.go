@@ -106,6 +106,18 @@ func (m *Manager) Requests() (sum uint64) {
 	return sum
 }
 
+// Followers counts the followers that wait at this node's slots, for each service.
+func (m *Manager) Followers() map[string]int {
+	sums := make(map[string]int)
+	for _, svc := range m.env.Services {
+		sums[svc.Name] = 0
+	}
+	for _, v := range m.slots.All() {
+		sums[v.Service.Name] += v.Awaiting()
+	}
+	return sums
+}
+
 // CommitTimes returns the latency of the commit log; none with memory storage.
 func (m *Manager) CommitTimes() wal.CommitTimes {
 	if m.env.Disk == nil {

@@ -137,6 +137,21 @@ func wantAll(readers []*reader, item any, within time.Duration) {
 	}
 }
 
+func wantFollowers(t *testing.T, c *cluster, want int) {
+	t.Helper()
+	got := 0
+	for _, n := range c.Nodes() {
+		for _, m := range n.Admin().Metrics() {
+			if m.Name == "followers" && m.Labels["service"] == "board" {
+				got += int(m.Value)
+			}
+		}
+	}
+	if got != want {
+		t.Errorf("the metrics count %d followers, want %d", got, want)
+	}
+}
+
 func TestFollowersWaitWithoutPolling(t *testing.T) {
 	t.Parallel()
 	for _, variant := range []struct {
@@ -158,6 +173,7 @@ func TestFollowersWaitWithoutPolling(t *testing.T) {
 			wantAll(all, 1, time.Second)
 
 			time.Sleep(time.Second)
+			wantFollowers(t, c, len(all))
 			runs := b.runs.Load()
 			setBoard(t, writer, record{Key: "/other", Value: 1})
 			if time.Sleep(15 * time.Second); b.runs.Load() != runs {
@@ -175,6 +191,7 @@ func TestFollowersWaitWithoutPolling(t *testing.T) {
 				r.stop()
 			}
 			time.Sleep(time.Second)
+			wantFollowers(t, c, 0)
 			runs = b.runs.Load()
 			setBoard(t, writer, record{Value: 3})
 			if time.Sleep(time.Second); b.runs.Load() != runs {

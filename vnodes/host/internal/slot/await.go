@@ -165,6 +165,16 @@ func (v *Vnode) wake(q *followedQuery) {
 // Followed reports whether any query is followed.
 func (v *Vnode) Followed() bool { return v.followed.count.Load() > 0 }
 
+// Awaiting counts the followers that wait here.
+func (v *Vnode) Awaiting() (n int) {
+	v.followed.mu.Lock()
+	defer v.followed.mu.Unlock()
+	for _, q := range v.followed.queries {
+		n += len(q.followers)
+	}
+	return n
+}
+
 // WakeFollowers has all followed queries run again. It does not block.
 func (v *Vnode) WakeFollowers() {
 	v.followed.mu.Lock()
