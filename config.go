@@ -29,6 +29,8 @@ type Config struct {
 	// advertised name. If it is empty, a node on a non-loopback address rejects other public names
 	// only in requests from browsers.
 	HTTPHosts []string
+	// HTTPOrigins lists the origins, such as https://app.example, whose pages may call the methods of services.
+	HTTPOrigins []string
 
 	// CertsDir holds ca.crt, node.crt and node.key, as `ringcore certs` makes them. With it all
 	// listeners speak TLS 1.3, and nodes and clients must authenticate. The files are reread when they

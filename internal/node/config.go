@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -32,6 +33,7 @@ type Config struct {
 	Advertise     string
 	Insecure      bool
 	HTTPHosts     []string
+	HTTPOrigins   []string
 	CertsDir      string
 	JoinToken     string
 	Join          []string
@@ -82,7 +84,7 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("node name (--name) %w", err)
 	}
 	c.Addr = cmp.Or(c.Addr, "127.0.0.1:7400")
-	c.Join, c.HTTPHosts = trimmed(c.Join), trimmed(c.HTTPHosts)
+	c.Join, c.HTTPHosts, c.HTTPOrigins = trimmed(c.Join), trimmed(c.HTTPHosts), trimmed(c.HTTPOrigins)
 	if err := c.checkAddrs(); err != nil { // first: the default ports derive from Addr
 		return c, err
 	}
@@ -196,6 +198,12 @@ func (c *Config) checkAddrs() error {
 			return fmt.Errorf("--http-hosts: %w", err)
 		}
 	}
+	for _, origin := range c.HTTPOrigins {
+		if !originForm.MatchString(origin) || defaultPort.MatchString(origin) {
+			return fmt.Errorf("--http-origins: %q is not an origin as browsers send it: write https://app.example or http://localhost:5173, "+
+				"in lower case, without a path, a wildcard or the default port", origin)
+		}
+	}
 	for _, seed := range c.Join {
 		if err := wire.CheckAddr(seed); err != nil {
 			return fmt.Errorf("--join: %w", err)
@@ -306,3 +314,8 @@ var builtVersion = sync.OnceValue(func() string {
 	}
 	return "devel"
 })
+
+var (
+	originForm  = regexp.MustCompile(`^https?://([a-z0-9._-]+|\[[0-9a-f:]+\])(:\d+)?$`)
+	defaultPort = regexp.MustCompile(`^(http:.*:80|https:.*:443)$`)
+)

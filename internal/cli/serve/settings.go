@@ -50,6 +50,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringVar(&cfg.GossipAddr, "gossip-addr", cfg.GossipAddr, "address for gossip (port of --addr + 1)")
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "address for HTTP (port of --addr + 2)")
 	f.StringSliceVar(&cfg.HTTPHosts, "http-hosts", cfg.HTTPHosts, "host names under which HTTP without TLS is served, such as a proxy's")
+	f.StringSliceVar(&cfg.HTTPOrigins, "http-origins", cfg.HTTPOrigins, "origins whose pages may call the methods of services, such as https://app.example")
 	f.StringVar(&cfg.RESPAddr, "resp-addr", cfg.RESPAddr, "address for the Redis protocol, or off (port of --addr + 3)")
 	f.StringSliceVar(&cfg.Join, "join", cfg.Join, "addresses of members of the cluster to join")
 	f.StringVar(&cfg.Advertise, "advertise", cfg.Advertise, "host that others dial, if it is not that of --addr")
