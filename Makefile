@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-archive bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-s3 soak-sites soak-faults soak-feed soak-lots soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-archive bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-s3 soak-sites soak-faults soak-feed soak-lots soak-month soak-slow soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -110,6 +110,9 @@ soak-lots: ## timers close lots and messages credit wallets, each once, through 
 	$(build-lots)
 	RINGCORE_SOAK_LOTS=$(or $(LOTS),100000) $(GO) test -count=1 -timeout 30m -run '^TestSoakLots$$' -v ./cmd/ringcore/
 
+soak-month: ## a recurring job for a month of virtual time: records, files, heap and goroutines must not grow; six minutes
+	RINGCORE_SOAK_MONTH=1 $(GO) test -count=1 -timeout 60m -run '^TestMonth$$' -v ./vnodes/host/internal/deferred/
+
 bench-services soak-lots soak-resize: export RINGCORE_LOTS_NODE = $(abspath bin/lots)
 build-lots = CGO_ENABLED=0 $(GO) build -o bin/lots ./testdata/bench/lots/node
 
@@ -158,6 +161,9 @@ soak-memory: ## peak memory of a node with GOMEMLIMIT=512MiB while hundreds of c
 
 soak-faults: ## real processes meet each fault of cmd/ringcore/nemesis_linux_test.go under load; needs root; ROUNDS=10 ONLY=kill,cut,…
 	RINGCORE_SOAK_FAULTS=$(or $(ROUNDS),10) RINGCORE_SOAK_ONLY=$(ONLY) $(GO) test -count=1 -timeout 0 -run '^TestSoakFaults$$' -v ./cmd/ringcore/
+
+soak-slow: ## a real process gets a slow link, then a slow disk, and must be named and avoided; needs root and cgroups
+	RINGCORE_SOAK_SLOW=1 $(GO) test -count=1 -run '^TestSoakSlow$$' -v ./cmd/ringcore/
 
 upgrade: ## rolling upgrade from a commit, rollback and upgrade again, under load; FROM=30fa2c8
 	testdata/older.sh $(or $(FROM),30fa2c8) TestUpgradeFrom
