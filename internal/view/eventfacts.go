@@ -40,6 +40,8 @@ func findChanges(log eventLog, st *metadata.State, up map[ring.NodeID]bool, lead
 			s.note("recoveries", strconv.Itoa(n), warning("commit", "", "the cluster was recovered without its raft majority"))
 		}
 		s.noteChange("gossip-key", fmt.Sprintf("%.4x", sha256.Sum256(st.GossipKey)), info("commit", "", "the gossip key was rotated"))
+		role := cmp.Or(string(st.Ring.Policy.Role), admin.IsPrimary)
+		s.noteChange("role", role, warning("commit", "", "the cluster's role is now %s", role))
 		s.resizes(st)
 		s.services(st)
 		s.limits(st)

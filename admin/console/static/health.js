@@ -36,7 +36,7 @@ function summary(s) {
   if (s.level === "degraded") return `Degraded: ${s.failing ? "some requests fail" : "all data is served"}. Do not stop another node.`;
   if (s.failing) return "All nodes are healthy, but some requests fail.";
   const n = s.members.length, writes = (s.standby?.role ?? "primary") === "primary";
-  return `All is well: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
+  return `${s.standby?.advice ? "Healthy, but see the advice below" : "All is well"}: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
 }
 
 function failure(b) {

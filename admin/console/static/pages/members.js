@@ -66,7 +66,7 @@ function plan(app, s) {
     h("h3", null, "Members, most affected first"), sides(app, p),
     h("h3", null, "Transfers"), planned(app, p),
     h("div", { class: "plan-foot" },
-      h("p", { class: "muted" }, partitions === 0 ? "No data moves." : `${plural(partitions, "transfer")}, ${size} to move. Everything is served meanwhile.`),
+      h("p", { class: "muted" }, partitions === 0 ? "No data moves." : `${plural(partitions, "transfer")}, ${size} to move.${p.resize ? "" : " Everything is served meanwhile."}`),
       adminButton(app, "Clear the plan", () => clear(app, p)), adminButton(app, "Commit the plan", () => commit(app, p, partitions, size), "primary")));
 }
 

@@ -21,7 +21,7 @@ const columns = {
 
 export default {
   title: "Vnodes",
-  about: "Each serves one partition of one service on one node.",
+  about: "Each serves one partition of one service on one node. Its records include tombstones, and those of timers, messages and tasks.",
   shortcut: "v",
   needs: () => ["vnodes"],
 
