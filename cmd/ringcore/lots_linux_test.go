@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/cli/serve"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 	"github.com/ringcore/ringcore/typed"
@@ -24,12 +26,18 @@ type lotsCluster struct {
 	*benchNode
 	nodes []*process
 	bare  []string // where the nodes serve a handler that does nothing
+	dir   string   // of the nodes' failpoint files; empty for none
 }
 
 // startLots starts three nodes of the binary that RINGCORE_LOTS_NODE names.
 func startLots(t *testing.T) *lotsCluster {
 	t.Helper()
-	c := &lotsCluster{benchNode: &benchNode{t: t}}
+	return startLotsWithFailpoints(t, "")
+}
+
+func startLotsWithFailpoints(t *testing.T, dir string) *lotsCluster {
+	t.Helper()
+	c := &lotsCluster{benchNode: &benchNode{t: t}, dir: dir}
 	for range 3 {
 		c.add()
 	}
@@ -46,6 +54,9 @@ func (c *lotsCluster) add() {
 	name, bare := fmt.Sprint("n", len(c.bare)+1), freeAddr(c.t)
 	p := &process{t: c.t, name: name, spawn: startAs(os.Getenv("RINGCORE_LOTS_NODE"))}
 	p.args = []string{"--name", name, "--data-dir", filepath.Join(c.t.TempDir(), name), "--log-level", "warn", "--listen", bare}
+	if c.dir != "" {
+		p.env = []string{base.TestEnv + "=1", serve.FailpointEnv + "=file:" + c.failpointFile(name)}
+	}
 	if c.node == nil {
 		c.node = p
 	} else {
@@ -55,6 +66,11 @@ func (c *lotsCluster) add() {
 	c.t.Cleanup(p.kill)
 	p.awaitReady()
 	c.nodes, c.bare = append(c.nodes, p), append(c.bare, bare)
+}
+
+// failpointFile says what a node does at failpoints. It need not exist.
+func (c *lotsCluster) failpointFile(name string) string {
+	return filepath.Join(c.dir, name+".failpoints")
 }
 
 // all is each for calls that must succeed.

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -19,13 +20,17 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/workload"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 
 // TestSoakResize is make soak-resize: real processes go from 16 to 64 to 256 partitions under transactions, watchers,
-// timers and the Go clients of older releases. In the first round no request may fail. In the others nodes are killed.
+// timers and the Go clients of older releases. In the first round no request may fail. In the others a follower, the
+// raft leader and all nodes are killed in the pause, at the seal, and around the switch.
 func TestSoakResize(t *testing.T) {
 	rounds := setting(t, "RINGCORE_SOAK_RESIZE", 0)
 	if rounds == 0 {
@@ -40,7 +45,7 @@ func TestSoakResize(t *testing.T) {
 
 func soakResize(t *testing.T, kills bool) {
 	const records = 50_000
-	c := startLots(t)
+	c := startLotsWithFailpoints(t, t.TempDir())
 	each := func(do func(context.Context, *client.Client, int) error) {
 		t.Helper()
 		if _, err := c.each(t.Context(), records, do); err != nil {
@@ -54,18 +59,20 @@ func soakResize(t *testing.T, kills bool) {
 		workload.ExactRegisters, workload.Counters, workload.Lists, workload.Watcher, workload.QuorumRegisters, workload.Siblings, workload.SwitchingRegisters,
 	}, Pause: 60 * time.Millisecond})
 	checkLots, checkOlder := c.openLots(), c.startOlderClients(kills)
-	for _, partitions := range []int{64, 256} {
+	random, victims := rand.New(rand.NewPCG(rand.Uint64(), 0)), []string{"a follower", "the leader", "all"}
+	for i, point := range []wire.Failpoint{wire.ResizePaused, wire.ResizeSealed} {
+		partitions := 64 << (2 * i)
 		time.Sleep(2 * time.Second)
 		began := time.Now()
+		c.setFailpoints(c.nodes, noTry)
 		c.node.ok("cluster", "set", "partitions", strconv.Itoa(partitions), "--commit")
 		if kills {
-			victims := [][]*process{{c.nodes[rand.N(len(c.nodes))]}, c.nodes}
-			first := rand.N(2)
-			time.Sleep(rand.N(300 * time.Millisecond))
-			c.crashWhen(func(*admin.ResizeView) bool { return true }, victims[first]...)
-			phase := []string{"draining", "paused", "sealed", "switched"}[rand.N(4)]
-			c.crashWhen(func(r *admin.ResizeView) bool { return r.Phase == phase }, victims[1-first]...)
+			for _, who := range victims {
+				c.crashAt(point, who)
+			}
+			c.crashAt(testcluster.Pick(random, []wire.Failpoint{wire.ResizePromised, wire.ResizeReported, wire.ResizeSwitch, wire.ResizeSwitched}), testcluster.Pick(random, victims))
 		}
+		c.setFailpoints(c.nodes, "")
 		for _, p := range c.nodes {
 			until(t, fmt.Sprint(p.name, " has ", partitions, " partitions"), func() error {
 				var s admin.StatusView
@@ -91,17 +98,49 @@ func soakResize(t *testing.T, kills bool) {
 	each(func(ctx context.Context, cl *client.Client, i int) error { return c.expect(ctx, cl, i, 1, 100) })
 }
 
-// crashWhen kills nodes as soon as the resize is at some point, or has ended.
-func (c *lotsCluster) crashWhen(at func(*admin.ResizeView) bool, nodes ...*process) {
-	var view admin.TransfersView
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		view = admin.TransfersView{}
-		if err := c.node.get("/v1/transfers", &view); err == nil && (view.Resize == nil || at(view.Resize)) {
-			break
+// noTry keeps a resize in the phase of copying.
+const noTry = string(wire.ResizeCopied) + "=error@every"
+
+func (c *lotsCluster) setFailpoints(nodes []*process, text string) {
+	for _, p := range nodes {
+		if err := system.ReplaceFile(c.failpointFile(p.name), []byte(text)); err != nil {
+			c.t.Fatal(err)
 		}
 	}
-	c.t.Logf("kill -9 of %d nodes; the resize: %+v", len(nodes), view.Resize)
-	c.crash(nodes...)
+}
+
+// crashAt lets a try begin, in which a follower, the leader or all nodes get kill -9 at point. It starts them again.
+func (c *lotsCluster) crashAt(point wire.Failpoint, who string) {
+	var victims []*process
+	until(c.t, "raft has a leader, and no try is under way", func() error {
+		var s admin.StatusView
+		if err := c.node.get("/v1/cluster/status", &s); err != nil || !s.Healthy || s.Transfers.Resize == nil || s.Transfers.Resize.Phase != "copying" {
+			return errors.Join(err, fmt.Errorf("%q, %+v", s.Reasons, s.Transfers.Resize))
+		}
+		leader := s.Members[slices.IndexFunc(s.Members, func(m admin.MemberView) bool { return m.Leader })].Name
+		if victims = slices.Clone(c.nodes); who != "all" {
+			victims = slices.DeleteFunc(victims, func(p *process) bool { return (p.name == leader) != (who == "the leader") })[:1]
+		}
+		return nil
+	})
+	c.setFailpoints(victims, string(point)+"=kill")
+	c.setFailpoints(slices.DeleteFunc(slices.Clone(c.nodes), func(p *process) bool { return slices.Contains(victims, p) }), "")
+	first := make(chan string, len(victims))
+	for _, p := range victims {
+		go func(exited <-chan struct{}) { <-exited; first <- p.name }(p.exited)
+	}
+	select {
+	case name := <-first:
+		file := c.failpointFile(name) + ".sprung"
+		if sprung, err := os.ReadFile(file); err != nil || !bytes.HasSuffix(sprung, []byte(point+"\n")) {
+			c.t.Fatalf("%s has ended, but not at %s: %v", name, point, err)
+		}
+	case <-time.After(2 * time.Minute):
+		c.t.Fatalf("no node has passed %s", point)
+	}
+	c.t.Logf("kill -9 of %s at %s", who, point)
+	c.setFailpoints(c.nodes, noTry)
+	c.crash(victims...)
 }
 
 func (c *lotsCluster) addrs() (all []string) {
