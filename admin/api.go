@@ -53,6 +53,7 @@ type api struct {
 
 	origins *http.CrossOriginProtection
 	logins  logins
+	told    toldSizes
 }
 
 // route is one line of the routing table.

@@ -78,35 +78,53 @@ func (a *api) backupRoutes() []route {
 
 func (a *api) getBackup(r *http.Request) (any, error) {
 	view, err := a.node.Backup(r.Context())
-	view.Services = orEmpty(view.Services)
+	if view.Services = orEmpty(view.Services); err == nil {
+		a.told.note(r, view.Partitions)
+	}
 	return view, err
 }
 
-// resizeWary is how long after a resize a caller that does not name its ring's size is taken to have begun before.
-const resizeWary = time.Hour
-
-// checkRingSize fails if r's caller counts another number of partitions than the ring has, and so would miss records.
-// It is called once the partition is being read, because from then on a resize ends the read.
-func (a *api) checkRingSize(r *http.Request) error {
-	view, err := a.node.Backup(r.Context())
-	switch of := r.URL.Query().Get("of"); {
-	case err != nil:
-		return err
-	case of != "" && of != strconv.Itoa(view.Partitions):
-		return wire.Errorf(wire.Conflict, "the ring has %d partitions now, not %s: begin the backup or export again", view.Partitions, of)
-	case of == "" && view.Time.Sub(view.Resized) < resizeWary:
-		return wire.Errorf(wire.Conflict, "the ring was resized at %s, and a backup or export from before would miss records: "+
-			"begin again with a current ringcore command or with ?of=%d, or an hour after that time", view.Resized.Format(time.RFC3339), view.Partitions)
+// partitionOf returns the partition that r names, and of how many.
+func (a *api) partitionOf(r *http.Request) (p, of int, err error) {
+	if p, err = strconv.Atoi(r.PathValue("partition")); err != nil {
+		return 0, 0, wire.Errorf(wire.BadRequest, "%q is no partition: write its number", r.PathValue("partition"))
 	}
-	return nil
+	of, err = a.ringSize(r)
+	return p, of, err
+}
+
+// sizedBackups is Backups for callers that count of partitions, whatever a resize does meanwhile.
+type sizedBackups interface {
+	// FoldOf fails with Conflict unless the ring has that many.
+	FoldOf(ctx context.Context, service string, partition, of int, known []byte, begin func(leaves []byte) error, emit func(*wire.Item) error) error
+	// ExportOf reads the partition's keys wherever they are now.
+	ExportOf(ctx context.Context, partition, of int, bucket string, emit func(line []byte) error) error
+}
+
+// unsized is the sizedBackups of a Node whose ring is never resized.
+type unsized struct{ Backups }
+
+func (n unsized) FoldOf(ctx context.Context, service string, p, _ int, known []byte, begin func([]byte) error, emit func(*wire.Item) error) error {
+	return n.Fold(ctx, service, p, known, begin, emit)
+}
+
+func (n unsized) ExportOf(ctx context.Context, p, _ int, bucket string, emit func([]byte) error) error {
+	return n.Export(ctx, p, bucket, emit)
+}
+
+func (a *api) backups() sizedBackups {
+	if node, ok := a.node.(sizedBackups); ok {
+		return node
+	}
+	return unsized{a.node}
 }
 
 // postBackup streams a partition's records. An error before the first byte is a problem
 // document; a later one is the last block.
 func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
-	p, err := strconv.Atoi(r.PathValue("partition"))
+	p, of, err := a.partitionOf(r)
 	if err != nil {
-		problem.Write(w, r, wire.Errorf(wire.BadRequest, "%q is no partition: write its number", r.PathValue("partition")))
+		problem.Write(w, r, err)
 		return
 	}
 	known, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxKnown))
@@ -117,10 +135,7 @@ func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
 	setReadDeadline(w, time.Time{})
 	out := wire.NewBlockWriter(w)
 	begun := false
-	err = a.node.Fold(r.Context(), r.PathValue("service"), p, known, func(leaves []byte) error {
-		if err := a.checkRingSize(r); err != nil {
-			return err
-		}
+	err = a.backups().FoldOf(r.Context(), r.PathValue("service"), p, of, known, func(leaves []byte) error {
 		begun = true
 		w.Header().Set("Content-Type", RecordBlocks)
 		unbuffered(w)
@@ -178,20 +193,17 @@ type ExportEnd struct {
 
 // getExport streams a partition's lines. An error before the first one is a problem document.
 func (a *api) getExport(w http.ResponseWriter, r *http.Request) {
-	p, err := strconv.Atoi(r.PathValue("partition"))
+	p, of, err := a.partitionOf(r)
 	if err != nil {
-		problem.Write(w, r, wire.Errorf(wire.BadRequest, "%q is no partition: write its number", r.PathValue("partition")))
+		problem.Write(w, r, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("Cache-Control", "no-store")
 	unbuffered(w)
 	out, sent := bufio.NewWriterSize(w, 64<<10), time.Time{}
-	err = a.node.Export(r.Context(), p, r.URL.Query().Get("bucket"), func(line []byte) error {
+	err = a.backups().ExportOf(r.Context(), p, of, r.URL.Query().Get("bucket"), func(line []byte) error {
 		if sent.IsZero() {
-			if err := a.checkRingSize(r); err != nil {
-				return err
-			}
 			sent = time.Now()
 		}
 		if _, err := out.Write(line); err != nil || time.Since(sent) < exportSilence {
@@ -206,9 +218,6 @@ func (a *api) getExport(w http.ResponseWriter, r *http.Request) {
 		}
 		return http.NewResponseController(w).Flush()
 	})
-	if err == nil && sent.IsZero() {
-		err = a.checkRingSize(r)
-	}
 	if err != nil && sent.IsZero() {
 		problem.Write(w, r, err)
 		return

@@ -182,6 +182,8 @@ type limitedConn struct {
 	dispatched atomic.Bool // the current request has reached a handler; see trackDispatch
 
 	counted *atomic.Int64 // the counter that includes the current request, or nil; owned by its handler
+
+	partitions int // that its caller counts; 0 if that is not known. Owned by the current handler
 }
 
 // NetConn returns the connection that c wraps.

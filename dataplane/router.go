@@ -195,8 +195,11 @@ func (r *Router) LastCalls() { r.routing.LastCalls() }
 // Idle returns when all operations under way are answered, or after limit.
 func (r *Router) Idle(limit time.Duration) { r.routing.Idle(limit) }
 
-// Quiet reports whether all operations wait for a paused ring, and whether no coverage query is reading.
-func (r *Router) Quiet() (operations, queries bool) { return r.routing.Quiet(), r.coverage.Quiet() }
+// Quiet reports whether all operations wait for a paused ring.
+func (r *Router) Quiet() bool { return r.routing.Quiet() }
+
+// Narrowed reports whether a coverage query of only some partitions has been under way for d or longer.
+func (r *Router) Narrowed(d time.Duration) bool { return r.coverage.Narrowed(d) }
 
 // Close ends coverage queries and fails the requests that wait for a retry, and waits for their replies.
 func (r *Router) Close() {

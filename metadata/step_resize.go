@@ -166,5 +166,5 @@ func (s *State) switchRing(at int64) {
 			s.Floors[p] = floors[ring.Partition(p).Parent(len(s.Floors), from)]
 		}
 	}
-	s.Resize, s.Target, s.Ended, s.Roster = nil, nil, nil, s.Epoch
+	s.Resize, s.Target, s.Roster = nil, nil, s.Epoch
 }

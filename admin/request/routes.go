@@ -45,7 +45,7 @@ var (
 	service  = Param{Name: "service", About: "kv, if none is named. For any other, the bucket is empty if none is named"}
 	key      = Param{Name: "key", Needed: true}
 	member   = Param{Name: "node", About: "only this member"}
-	ringSize = Param{Name: "of", About: "the partitions of the ring, from GET /v1/backup; conflict if it has been resized since", Of: 0}
+	ringSize = Param{Name: "of", About: "the partitions of the ring, from GET /v1/backup; if it has been resized since, an export goes on and a backup gets conflict", Of: 0}
 	since    = Param{Name: "since", About: "only what is newer: a time such as 2027-01-01T00:00:00Z, or an age such as 15m", Own: true}
 
 	deferredParams = []Param{{Name: "key", About: "only the calls that are addressed to it"}, {Name: "limit", About: "1 to 10000; 100 by default", Of: 0, Own: true}}

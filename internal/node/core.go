@@ -48,11 +48,10 @@ type core struct {
 	book     *addressBook
 	view     *view.Cluster
 
-	gossipKeys  gossipKeys
-	pace        atomic.Pointer[slowness.Pace] // nil before the first reading
-	avoided     atomic.Pointer[avoidedMembers]
-	fetching    atomic.Bool               // newer metadata is being fetched
-	oldRingSeen atomic.Pointer[time.Time] // when a client last showed a ring from before a resize; nil if that is long ago
+	gossipKeys gossipKeys
+	pace       atomic.Pointer[slowness.Pace] // nil before the first reading
+	avoided    atomic.Pointer[avoidedMembers]
+	fetching   atomic.Bool // newer metadata is being fetched
 
 	ctx    context.Context // ends when the core closes
 	cancel context.CancelFunc

@@ -17,7 +17,7 @@ type requests struct{ c *core }
 // Serve passes r on to the part that answers it.
 func (h requests) Serve(r *dataplane.Request) {
 	c := h.c
-	if c.refuseRemoved(r) || c.refuseOldWatcher(r) {
+	if c.refuseRemoved(r) {
 		return
 	}
 	switch r.Op {
@@ -32,7 +32,7 @@ func (h requests) Serve(r *dataplane.Request) {
 			r.Reply(wire.Unavailable, c.epoch(), []byte(why))
 		case gone:
 			r.Reply(wire.NotMember, c.epoch(), []byte("the calling node has left the cluster"))
-		case !c.refuseAwait(r) && !c.registry.refuseRequest(r):
+		case !c.refuseAwait(r) && !c.registry.refuseRequest(r) && !c.serveOldWatcher(r):
 			c.router.Serve(r)
 		}
 	case wire.OpRing:

@@ -1,38 +1,93 @@
 package node
 
 import (
+	"context"
+	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// oldRingLinger is how long a client that has shown a ring from before a resize may still act on it.
-const oldRingLinger = time.Second
+// A watcher of release 30fa2c8 does not name its ring's size. It begins with OpFeed for the first of the keys 0, 1, 2 …
+// in each partition that it knows, and fails if one is refused. One that knows too few must not begin.
 
-var errOldWatcher = wire.Errorf(wire.PositionGone, "the ring has just got more partitions, and this client may know too few: watch again in a second")
+// refusalDelay is how long a refusal waits: for a proof, and so that the client has the new ring when it tries again.
+const refusalDelay = 250 * time.Millisecond
 
-// refuseOldWatcher answers a client's request that would begin a watch on too few partitions, and reports whether it has.
-// The watchers of release 30fa2c8 do not name their ring's size, and a request's epoch may be newer than their ring.
-// So they cannot begin around the switch, nor just after any client has asked with the old ring.
-func (c *core) refuseOldWatcher(r *dataplane.Request) bool {
-	now := c.meta.Ring()
-	if r.From == "" && r.Epoch != 0 && ring.Epoch(r.Epoch) < now.Resized() {
-		c.oldRingSeen.Store(new(time.Now()))
-	}
-	seen := c.oldRingSeen.Load()
-	if seen != nil && time.Since(*seen) > oldRingLinger && c.oldRingSeen.CompareAndSwap(seen, nil) {
-		seen = nil
-	}
-	if seen == nil && now.Policy.Split.Phase < ring.Draining || r.From != "" || r.Op != wire.OpCommand || r.Service != kvServiceID {
+var errOldWatcher = wire.Errorf(wire.PositionGone, "the ring has got more partitions, and this watcher may know too few: watch again")
+
+// serveOldWatcher takes a client's request if it may begin such a watch, and reports whether it has.
+func (c *core) serveOldWatcher(r *dataplane.Request) bool {
+	if r.From != "" || r.Op != wire.OpCommand || r.Service != kvServiceID || len(r.Body) == 0 || !codec.OpFeed.Is(r.Body[len(r.Body)-1:]) {
 		return false
 	}
 	call, err := wire.ParseCall(r.Body)
-	refused := err == nil && codec.OpFeed.Is(call.Body) && codec.FeedRouteSize(call.Key) == 0
-	if refused {
-		c.answer(r, nil, errOldWatcher)
+	if err != nil || !codec.OpFeed.Is(call.Body) || codec.FeedRouteSize(call.Key) != 0 {
+		return false
 	}
-	return refused
+	return c.tasks.Go(func() {
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		defer context.AfterFunc(c.ctx, cancel)()
+		reply, err := c.router.Command(ctx, codec.Service, call) // first, since it may wait for the switch
+		if err == nil && !knowsAllPartitions(ctx, r, &call, c.meta.Ring()) {
+			err = errOldWatcher
+		}
+		c.answer(r, reply, err)
+	})
+}
+
+// watchNote names, among the notes of a connection, what it has shown of a bucket's watchers since a resize.
+type watchNote struct {
+	resized ring.Epoch
+	bucket  string
+}
+
+// The values of a watchNote.
+const (
+	watcherRefused = 1 + iota
+	watcherProven
+)
+
+// knowsAllPartitions judges an older watcher's request by ring g. The request's epoch can be newer than the watcher's
+// ring. So a connection that has carried an older ring must also ask by a key that the older ring has no use for.
+func knowsAllPartitions(ctx context.Context, r *dataplane.Request, call *wire.Call, g *ring.Ring) bool {
+	if ring.Epoch(r.Epoch) < g.Resized() {
+		system.Sleep(ctx, refusalDelay)
+		return false
+	}
+	if ring.Epoch(r.FirstEpoch()) >= g.Resized() {
+		return true
+	}
+	noted, _ := r.Notes().LoadOrStore(watchNote{g.Resized(), call.Bucket}, new(atomic.Int32))
+	note := noted.(*atomic.Int32)
+	if !routedBefore(g, call) {
+		note.Store(watcherProven)
+	}
+	if note.Load() != 0 { // after a refusal too: the other keys may never come this way
+		return true
+	}
+	for end := time.Now().Add(refusalDelay); note.Load() != watcherProven; {
+		if !time.Now().Before(end) || !system.Sleep(ctx, 5*time.Millisecond) {
+			note.CompareAndSwap(0, watcherRefused)
+			return false
+		}
+	}
+	return true
+}
+
+// routedBefore reports whether call's key was the first of its partition before the last resize.
+func routedBefore(g *ring.Ring, call *wire.Call) bool {
+	q := g.Policy.Resizes[len(g.Policy.Resizes)-1].From
+	locate := func(key []byte) ring.Partition { return ring.Locate(g.Position(call.Bucket, key), q) }
+	for i, p := int64(0), locate(call.Key); ; i++ {
+		if key := strconv.AppendInt(nil, i, 36); locate(key) == p {
+			return string(key) == string(call.Key)
+		}
+	}
 }

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	followEvery  = 50 * time.Millisecond  // how often the children get what has changed, while other members copy
-	resizeRetry  = 250 * time.Millisecond // after a failure in the phase of copying
-	queriesGrace = 300 * time.Millisecond // for coverage reads to end: some cannot continue after the switch
-	stopGrace    = 500 * time.Millisecond // for the former vnodes to close before their successors open
+	followEvery = 50 * time.Millisecond  // how often the children get what has changed, while other members copy
+	resizeRetry = 250 * time.Millisecond // after a failure in the phase of copying
+	longQuery   = 300 * time.Millisecond // a narrowed coverage query that has run this long puts the next try off
+	stopGrace   = 500 * time.Millisecond // for the former vnodes to close before their successors open
 )
 
 // resizer does this node's part of resizes. One goroutine runs it.
@@ -152,7 +152,10 @@ func (z *resizer) step(st *metadata.State) time.Duration {
 	return z.failed(st, err)
 }
 
-var errSlow = errors.New("too slow")
+var (
+	errSlow     = errors.New("too slow")
+	errNarrowed = errors.New("a coverage query of only some partitions is under way")
+)
 
 // finishPhase does this node's work of the phase, and reports it.
 func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err error) {
@@ -163,7 +166,7 @@ func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 	case ring.Copying:
 		err, point = z.copy(ctx, st), wire.ResizeCopied
 	case ring.Draining:
-		err, point = z.job.Drain(ctx), wire.ResizeDrained
+		err, point = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, longQuery)), wire.ResizeDrained
 	case ring.Paused:
 		err, point = z.pause(ctx), wire.ResizePaused
 	case ring.Sealed:
@@ -219,6 +222,9 @@ func (z *resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	}
 	for z.copied = true; ctx.Err() == nil && err == nil; err = z.job.Follow() {
 		waiting := ""
+		if c.router.Narrowed(longQuery) {
+			waiting = errNarrowed.Error()
+		}
 		for _, id := range c.others() {
 			if !c.live.Up(id) {
 				waiting = c.name(id) + " is down"
@@ -238,15 +244,22 @@ func (z *resizer) pause(ctx context.Context) error {
 	if err := z.job.Pause(ctx); err != nil {
 		return err
 	}
-	for began := time.Now(); ; {
-		operations, queries := z.c.router.Quiet()
-		if operations && (queries || time.Since(began) > queriesGrace) {
-			return nil
-		}
+	for !z.c.router.Quiet() {
 		if !system.Sleep(ctx, 2*time.Millisecond) {
 			return errors.New("requests are still under way")
 		}
 	}
+	return z.awaitQueries(ctx, 0)
+}
+
+// awaitQueries returns when no narrowed coverage query has run for d or longer.
+func (z *resizer) awaitQueries(ctx context.Context, d time.Duration) error {
+	for z.c.router.Narrowed(d) {
+		if !system.Sleep(ctx, 2*time.Millisecond) {
+			return errNarrowed
+		}
+	}
+	return nil
 }
 
 // failed cancels the resize, gives the try up, or waits.
@@ -306,6 +319,7 @@ func (z *resizer) switchOver() (err error) {
 	if z.forget(); err != nil {
 		return err
 	}
+	next.InheritRepairs(old)
 	c.useHost(next)
 	c.n.notify()
 	c.n.log.Info("ring resized", "partitions", next.Ring().Q(), "elapsed", time.Since(began))

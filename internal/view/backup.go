@@ -1,6 +1,7 @@
 package view
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -78,18 +79,54 @@ func (c *Cluster) noHashes() bool {
 	return c.Capability(metadata.MetadataCapability) < metadata.PolicyVersion
 }
 
-// Fold reads a partition's records in the leaves that differ from the hash tree known.
-func (v *View) Fold(ctx context.Context, service string, partition int, known []byte, begin func(leaves []byte) error, emit func(*wire.Item) error) error {
+// readablePartition is backupCluster for a read of a service's partition, in a ring whose size is of.
+func (v *View) readablePartition(service string, partition, of int) (*Cluster, error) {
 	c, err := v.backupCluster()
+	switch {
+	case err != nil:
+		return nil, err
+	case !ring.ValidPartitions(of):
+		return nil, wire.Errorf(wire.BadRequest, "no ring has %d partitions: GET /v1/backup gives their number", of)
+	case partition < 0 || partition >= of:
+		return nil, wire.Errorf(wire.NotFound, "there is no partition %d", partition)
+	}
+	return c, c.checkRestored(service)
+}
+
+// partitions is the size of the ring that the node serves; 0 without one.
+func (v *View) partitions() int {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return 0
+	}
+	return c.Vnodes.Ring().Q()
+}
+
+// checkSize fails unless the node serves that many partitions. That number only rises, so if it holds after a read, it has
+// held when that began.
+func (c *Cluster) checkSize(partitions int) error {
+	if q := c.Newest().Vnodes.Ring().Q(); q != partitions {
+		return wire.Errorf(wire.Conflict, "the ring has %d partitions now, not %d: begin again", q, partitions)
+	}
+	return nil
+}
+
+// Fold is FoldOf in the present ring.
+func (v *View) Fold(ctx context.Context, service string, partition int, known []byte, begin func(leaves []byte) error, emit func(*wire.Item) error) error {
+	return v.FoldOf(ctx, service, partition, v.partitions(), known, begin, emit)
+}
+
+// FoldOf reads a partition's records in the leaves that differ from the hash tree known.
+func (v *View) FoldOf(ctx context.Context, service string, partition, of int, known []byte, ready func(leaves []byte) error, emit func(*wire.Item) error) error {
+	c, err := v.readablePartition(service, partition, of)
 	if err != nil {
 		return err
 	}
-	p := ring.Partition(partition)
-	if partition < 0 || partition >= c.Meta.Ring().Q() {
-		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
-	}
-	if err := c.checkRestored(service); err != nil {
-		return err
+	p, begin := ring.Partition(partition), func(leaves []byte) error {
+		if err := c.checkSize(of); err != nil {
+			return err
+		}
+		return ready(leaves)
 	}
 	if c.Meta.Ring().Policy.Role == ring.Standby { // an import may bring a part of a transaction at any moment
 		return wire.Errorf(wire.Refused, "this cluster is a standby, which is neither backed up nor restored: use its primary or its archive, or promote it")
@@ -235,31 +272,36 @@ func (x *restoreBatcher) flush(p ring.Partition) {
 	x.group.Go(func() error {
 		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
 		defer cancel()
-		if r := x.c.Meta.Ring(); r.Q() != x.ring.Q() || r.Paused() {
-			return wire.Errorf(wire.Conflict, "the ring is being resized: send the records again")
+		err := x.c.awaitSwitch(ctx)
+		if err == nil && x.c.Meta.Ring().Q() == x.ring.Q() {
+			if err = x.c.Router.Restore(ctx, x.service, b.bucket, p, body); err == nil {
+				return nil
+			}
 		}
-		return x.c.Router.Restore(ctx, x.service, b.bucket, p, body)
+		if x.c.Meta.Ring().Q() != x.ring.Q() { // with this code, clients of all versions do
+			return wire.Errorf(wire.Unavailable, "the ring has been resized: send the records again")
+		}
+		return err
 	})
 }
 
-// Export emits a partition's keys and values. The node decodes them, so that clients need not know
-// the storage format.
+// Export is ExportOf in the present ring.
 func (v *View) Export(ctx context.Context, partition int, bucket string, emit func(line []byte) error) error {
-	c, err := v.backupCluster()
+	return v.ExportOf(ctx, partition, v.partitions(), bucket, emit)
+}
+
+// ExportOf emits a partition's keys and values. The node decodes them, so that clients need not know
+// the storage format.
+func (v *View) ExportOf(ctx context.Context, partition, of int, bucket string, emit func(line []byte) error) error {
+	c, err := v.readablePartition(codec.Service, partition, of)
 	if err != nil {
-		return err
-	}
-	if partition < 0 || partition >= c.Meta.Ring().Q() {
-		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
-	}
-	if err := c.checkRestored(codec.Service); err != nil {
 		return err
 	}
 	begun, fold := time.Now(), host.FoldRecords(new(storage.AllLeaves()), nil)
 	if bucket != "" && c.Meta.State().Common(metadata.MetadataCapability) >= metadata.ElasticVersion {
 		fold = host.FoldPrefix(codec.RecordKey(bucket, nil))
 	}
-	return c.Router.Fold(ctx, codec.Service, ring.Partition(partition), fold, func(it *wire.Item) error {
+	return c.foldKeys(ctx, ring.Partition(partition), of, fold, nil, func(it *wire.Item) error {
 		line, ok, err := codec.LineOf(it, begun)
 		if err != nil {
 			return err
@@ -273,4 +315,33 @@ func (v *View) Export(ctx context.Context, partition int, bucket string, emit fu
 		}
 		return emit(b)
 	})
+}
+
+// foldKeys emits the key/value records of partition p of a ring whose size is of, beyond the key after. Once a resize has
+// split p, it goes on in its children.
+func (c *Cluster) foldKeys(ctx context.Context, p ring.Partition, of int, fold, after []byte, emit func(*wire.Item) error) error {
+	begun, after := false, slices.Clone(after)
+	err := c.Router.Fold(ctx, codec.Service, p, fold, func(it *wire.Item) error {
+		if err := c.checkSize(of); err != nil && !begun {
+			return err
+		}
+		if begun = true; bytes.Compare(it.Key, after) <= 0 {
+			return nil
+		}
+		after = append(after[:0], it.Key...)
+		return emit(it)
+	})
+	if !begun {
+		err = cmp.Or(c.checkSize(of), err)
+	}
+	q := c.Newest().Vnodes.Ring().Q()
+	if q <= of || !errors.Is(err, &wire.Error{Code: wire.Conflict}) {
+		return err
+	}
+	for _, child := range p.Children(of, q) {
+		if err := c.foldKeys(ctx, child, q, fold, after, emit); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -26,6 +26,9 @@ type repairRequest struct {
 // replica of each partition drives it.
 func (v *View) Repair(ctx context.Context, req admin.RepairRequest) (admin.RepairStarted, error) {
 	c, err := v.node.Cluster()
+	if err == nil {
+		err = c.awaitSwitch(ctx)
+	}
 	if err != nil {
 		return admin.RepairStarted{}, err
 	}

@@ -184,3 +184,11 @@ func (s *survey) resizes(st *metadata.State) {
 		s.note("resize", "", info("commit", "", "the resize was cancelled"))
 	}
 }
+
+// awaitSwitch returns when the ring is not paused, so that no switch is imminent.
+func (c *Cluster) awaitSwitch(ctx context.Context) error {
+	if _, err := c.Meta.Await(ctx, func(*metadata.State) bool { return !c.Meta.Ring().Paused() }); err != nil {
+		return wire.Errorf(wire.Unavailable, "the ring is being resized, and the switch has not come in time")
+	}
+	return nil
+}

@@ -273,6 +273,12 @@ func (z *Resize) Switch() (*Manager, error) {
 	return next, next.start()
 }
 
+// InheritRepairs takes over the history of requested repairs from the stopped Manager of a smaller ring. Those that
+// have not ended go on.
+func (m *Manager) InheritRepairs(former *Manager) {
+	m.repair.Inherit(former.Repairs().Runs, former.Ring().Q())
+}
+
 // Stop ends all work of the Manager and its vnodes. It leaves the files to Close or Delete, which may take long.
 func (m *Manager) Stop() {
 	m.env.Stop()

@@ -69,11 +69,9 @@ func (m *Manager) Place(service string, key []byte, from ring.Partition, fromQ, 
 		p, _ := hidden.Place(key, from, fromQ, m.env.Rings.Ring(), q)
 		return p, nil
 	}
-	bucket, addressed := "", key
-	if pl, ok := svc.Proto.(vnodes.Placer); ok {
-		if _, err := m.env.Guard(svc, from, func() ([]byte, error) { bucket, addressed = pl.Place(key); return nil, nil }); err != nil {
-			return 0, err
-		}
+	bucket, addressed, err := svc.Address(key)
+	if err != nil {
+		return 0, err
 	}
 	if !addressedTo(bucket, addressed, from, fromQ) {
 		if q == fromQ {

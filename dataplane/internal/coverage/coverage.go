@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -60,7 +61,7 @@ type Config struct {
 type Coverage struct {
 	Config
 	queries, parts atomic.Int32 // under way
-	reading        atomic.Int32 // queries that do not wait for a resize
+	narrowed       sync.Map     // of *query to when it began: those under way that single out partitions
 
 	stop       context.Context // ends with Close
 	cancel     context.CancelFunc
@@ -104,8 +105,14 @@ func (c *Coverage) awaitSwitch(ctx context.Context) error {
 	return nil
 }
 
-// Quiet reports whether no query is reading.
-func (c *Coverage) Quiet() bool { return c.reading.Load() == 0 }
+// Narrowed reports whether a query that singles out partitions has been under way for d or longer. Its request means
+// nothing in another ring, so a resize waits for it.
+func (c *Coverage) Narrowed(d time.Duration) (found bool) {
+	for _, began := range c.narrowed.Range {
+		found = found || time.Since(began.(time.Time)) >= d
+	}
+	return found
+}
 
 // Cover asks every partition of a service for its part of the answer to body, and
 // calls emit with the items: those of one partition in key order, each key once in
@@ -134,9 +141,6 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	if need := cluster.CoverQuorum(opts.R, info.N); need > info.N {
 		return CoverResult{}, &wire.Error{Code: wire.QuorumNotMet, Message: string(cluster.TooMany("r", need, info.N))}
 	}
-	if err := c.awaitSwitch(ctx); err != nil {
-		return CoverResult{}, err
-	}
 	partitions := c.Rings.Ring().Q()
 	var asked []ring.Partition
 	for p := range ring.Partition(partitions) {
@@ -150,6 +154,15 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	q := &query{
 		c: c, partitions: partitions, divisible: len(asked) == partitions,
 		service: id, info: info, r: opts.R, body: body, merge: info.MergeItems, emit: emit,
+	}
+	if err := c.awaitSwitch(ctx); err != nil {
+		return CoverResult{}, err
+	}
+	if !q.divisible {
+		c.narrowed.Store(q, time.Now())
+		defer c.narrowed.Delete(q)
+	} else if q.partitions = c.Rings.Ring().Q(); q.partitions != partitions {
+		asked = ring.Partition(0).Children(1, q.partitions)
 	}
 	run, end := q.begin(ctx)
 	defer end()
@@ -234,6 +247,8 @@ func (c *Coverage) fold(ctx context.Context, service string, p ring.Partition, b
 		return ctx.Err()
 	case c.stop.Err() != nil:
 		return wire.Errorf(wire.ShuttingDown, "the node shuts down")
+	case c.awaitSwitch(ctx) == nil && c.Rings.Ring().Q() != partitions: // the replicas may have switched first
+		return errResized
 	}
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code != wire.Moved && e.Code != wire.Stale && e.Code != wire.Behind {
 		return e
@@ -243,6 +258,8 @@ func (c *Coverage) fold(ctx context.Context, service string, p ring.Partition, b
 
 // errConflict says that the requested data no longer exists, so no other replica is tried.
 var errConflict error = &wire.Error{Code: wire.Conflict}
+
+var errResized = wire.Errorf(wire.Conflict, "the ring has got more partitions since the query began: run it again")
 
 var errHintsUnreachable = errors.New("a node that may hold acknowledged sloppy writes does not answer: start it, or remove it from the cluster")
 

@@ -45,8 +45,7 @@ func (q *query) begin(ctx context.Context) (run context.Context, end func()) {
 	run, q.cancel = context.WithCancel(ctx)
 	unhook := context.AfterFunc(q.c.stop, q.cancel)
 	q.hints, q.silent = q.c.hintStores(run, q.service)
-	q.c.reading.Add(1)
-	return run, func() { unhook(); q.cancel(); q.c.reading.Add(-1) }
+	return run, func() { unhook(); q.cancel() }
 }
 
 func (q *query) newReader(p ring.Partition) *partitionReader {
@@ -232,11 +231,10 @@ var errTooManyFailed = errors.New("too many slots have failed")
 func (r *partitionReader) attempt(ctx context.Context, partly bool) error {
 	g, unconfirmed := r.confirmedRing(ctx)
 	if g.Q() != r.of {
-		err := wire.Errorf(wire.Conflict, "the ring has got more partitions since the query began: run it again")
 		if r.q.divisible {
-			return err
+			return errResized
 		}
-		return r.q.fail(err)
+		return r.q.fail(errResized)
 	}
 	if r.ring != nil && g.Gen(r.p) != r.ring.Gen(r.p) {
 		r.bad = nil

@@ -46,6 +46,8 @@ type conn struct {
 	bytes       atomic.Int64 // of their bodies
 	goAway      goAway
 	awaits      awaits
+	firstEpoch  atomic.Uint64 // see Request.FirstEpoch
+	notes       sync.Map
 }
 
 // serve reads requests until the connection ends, and says why it did. It owns
@@ -124,6 +126,9 @@ func (c *conn) handle(f wire.Frame) error {
 	age := c.transit.age(now, f.Sent)
 	c.silence.note(now) // the frame may come from the reader's buffer
 	*r = Request{Header: f.Header, Body: f.Body, From: c.from, conn: c, held: held, arrived: now, transit: age, delayed: c.silence.overlaps(now, age)}
+	if c.firstEpoch.Load() == 0 {
+		c.firstEpoch.Store(f.Epoch)
+	}
 	late := f.TimeoutMS > 0 && age >= f.Timeout()
 	if late && age > longTransit {
 		return fmt.Errorf("request dropped: %v in transit exceed its timeout", age)

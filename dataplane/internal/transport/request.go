@@ -87,6 +87,12 @@ func (r *Request) Context() context.Context {
 	return r.ctx
 }
 
+// FirstEpoch is the first epoch other than 0 that a request on r's connection has named.
+func (r *Request) FirstEpoch() uint64 { return r.conn.firstEpoch.Load() }
+
+// Notes is what the Handler keeps about r's connection, for as long as that lasts.
+func (r *Request) Notes() *sync.Map { return &r.conn.notes }
+
 // finish reports whether this is the first answer, and ends the context.
 func (r *Request) finish() bool {
 	r.mu.Lock()

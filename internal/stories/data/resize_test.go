@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -130,31 +128,6 @@ func TestPositionFromBeforeAResizeExpires(t *testing.T) {
 	}
 }
 
-// The watchers of release 30fa2c8 send their requests by keys that do not name the ring's size.
-func TestOlderWatcherIsToldOfAResize(t *testing.T) {
-	testcluster.Simulate(t, 1, node.Config{Partitions: 8, Replicas: 1}, func(t *testing.T, c *testcluster.Cluster) {
-		cl := c.Client(client.Config{})
-		begin := func() (uint64, error) {
-			reply, err := cl.Command(t.Context(), codec.Service, client.Call{Bucket: "b", Key: []byte("0"), Body: []byte{byte(codec.OpFeed)}})
-			page, _ := codec.ParseFeedPage(reply)
-			return page.ID, err
-		}
-		before, err := begin()
-		c.Must(err)
-		c.Resize(16)
-		for _, when := range []string{"with the old ring", "when it has just learnt the new one"} {
-			if _, err := begin(); !errors.Is(err, client.ErrPositionGone) {
-				t.Errorf("%s: %v, want position_gone", when, err)
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-		time.Sleep(2 * time.Second)
-		if after, err := begin(); err != nil || after == before {
-			t.Errorf("the feed's id was %d and is %d: %v", before, after, err)
-		}
-	})
-}
-
 func TestScanAcrossResizesMissesNoKey(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	const keys = 3000 // of one tag, so that a step ends inside their partition
@@ -265,26 +238,5 @@ func TestBatchOfTheOldRingIsRefused(t *testing.T) {
 		if _, err := n.Command(t.Context(), codec.Service, call); !errors.Is(err, &wire.Error{Code: wire.Refused}) {
 			t.Errorf("got %v, want refused", err)
 		}
-	})
-}
-
-func TestBackupAndExportOfTheOldRingAreRefused(t *testing.T) {
-	testcluster.Simulate(t, 1, node.Config{Partitions: 8, Replicas: 1}, func(t *testing.T, c *testcluster.Cluster) {
-		want := func(query string, status int) {
-			t.Helper()
-			for p := range 8 { // some are empty
-				for method, path := range map[string]string{http.MethodPost: "/v1/backup/kv/", http.MethodGet: "/v1/export/"} {
-					if res, body := c.Request(c.Node(0), method, path+strconv.Itoa(p)+query, ""); res.StatusCode != status {
-						t.Fatalf("%s%d%s: %s %s, want %d", path, p, query, res.Status, body, status)
-					}
-				}
-			}
-		}
-		c.Fill(8, "v")
-		want("", http.StatusOK)
-		c.Resize(16)
-		want("?of=8", wire.Conflict.HTTPStatus())
-		want("", wire.Conflict.HTTPStatus()) // as older commands ask
-		want("?of=16", http.StatusOK)
 	})
 }

@@ -33,14 +33,38 @@ type RepairRun struct {
 // Repair starts comparing every record of the partitions, in the background. It ignores the hash trees, which may be wrong themselves.
 // Differing records that may still be in flight are compared again later.
 func (ae *antiEntropy) Repair(id string, partitions []ring.Partition) {
-	run := &RepairRun{ID: id, Node: ae.Node, Partitions: partitions, Started: ae.Now()}
+	ae.keep(&RepairRun{ID: id, Node: ae.Node, Partitions: partitions, Started: ae.Now()})
+}
+
+// Inherit keeps the runs of a ring of q partitions, given the newest first. Those under way go on in the children.
+func (ae *antiEntropy) Inherit(runs []RepairRun, q int) {
+	now := ae.Rings.Ring().Q()
+	for _, run := range slices.Backward(runs) {
+		if parents := run.Partitions; run.Ended.IsZero() {
+			run.Partitions, run.Done, run.Failed = nil, run.Done*now/q, run.Failed*now/q
+			for _, p := range parents {
+				run.Partitions = append(run.Partitions, p.Children(q, now)...)
+			}
+		}
+		ae.keep(&run)
+	}
+}
+
+// keep adds run to the history, and does what is left of it.
+func (ae *antiEntropy) keep(run *RepairRun) {
 	ae.mu.Lock()
 	ae.runs = append(ae.runs, run)
 	ae.runs = ae.runs[max(0, len(ae.runs)-runsKept):]
 	ae.mu.Unlock()
+	if !run.Ended.IsZero() {
+		return
+	}
 	ae.Tasks.Go(func() {
-		for _, p := range partitions {
+		for _, p := range run.Partitions[run.Done:] {
 			missed, tally, err := ae.repairPartition(p)
+			if ae.Ctx.Err() != nil {
+				return
+			}
 			ae.mu.Lock()
 			run.note(p, missed, tally, err)
 			ae.mu.Unlock()

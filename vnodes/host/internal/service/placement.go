@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
 )
 
 // VnodeID names a vnode on this node. fallback is empty for a slot's own vnode; otherwise it
@@ -74,4 +75,31 @@ func (s *Service) StagingFile(p ring.Partition, session string) string {
 // HintFile is the name of the file with the hints for owner's slot of p.
 func (s *Service) HintFile(p ring.Partition, owner ring.NodeID) string {
 	return fmt.Sprintf("%s/hints/p%04d.%s.bolt", s.Name, p, owner)
+}
+
+// Address returns the bucket and key of the commands that own a record: what a vnodes.Placer says, or else the record's key.
+func (s *Service) Address(record []byte) (bucket string, key []byte, err error) {
+	defer s.placing(record, &err)
+	if placer, ok := s.Proto.(vnodes.Placer); ok {
+		bucket, record = placer.Place(record)
+	}
+	return bucket, record, nil
+}
+
+// Split is Address for a resize, in which a vnodes.Splitter may give a record to all children or to none.
+func (s *Service) Split(record []byte, r vnodes.Record) (bucket string, key []byte, share vnodes.Share, err error) {
+	defer s.placing(record, &err)
+	if splitter, ok := s.Proto.(vnodes.Splitter); ok {
+		bucket, key, share = splitter.Split(record, r)
+		return bucket, key, share, nil
+	}
+	bucket, key, err = s.Address(record)
+	return bucket, key, vnodes.ToAddressed, err
+}
+
+// placing is deferred, and turns a panic into an error.
+func (s *Service) placing(record []byte, err *error) {
+	if why := recover(); why != nil {
+		*err = fmt.Errorf("service %s cannot place its record %.80q: %w: %v", s.Name, record, ErrPanicked, why)
+	}
 }

@@ -26,22 +26,19 @@ const (
 // Place returns the index, in ring.Partition.Children, of the child that gets a record, and its key there. It fails if
 // the record's key belongs to another partition.
 func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err error) {
-	defer func() {
-		if why := recover(); why != nil {
-			err = fmt.Errorf("service %s cannot place its record %.80q: %w: %v", u.Service.Name, key, service.ErrPanicked, why)
-		}
-	}()
 	var p ring.Partition
 	if u.Service.Plain && hidden.Is(key) {
 		if p, placed = hidden.Place(key, u.Partition, u.Ring.Q(), u.Ring, u.To); placed == nil {
 			return None, nil, nil
 		}
 	} else {
-		bucket, addressed, share := u.address(key, r)
-		switch share {
-		case vnodes.ToAll:
+		bucket, addressed, share, err := u.Service.Split(key, r)
+		switch {
+		case err != nil:
+			return None, nil, err
+		case share == vnodes.ToAll:
 			return All, key, nil
-		case vnodes.ToNone:
+		case share == vnodes.ToNone:
 			return None, nil, nil
 		}
 		p, placed = ring.Locate(u.Ring.Position(bucket, addressed), u.To), key
@@ -54,15 +51,4 @@ func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err
 	}
 	return None, nil, fmt.Errorf("service %s cannot be split: its record %.80q is in partition %d, and its key belongs elsewhere; "+
 		"let the service implement Placer or Splitter", u.Service.Name, key, u.Partition)
-}
-
-func (u *Rule) address(key []byte, r vnodes.Record) (bucket string, addressed []byte, share vnodes.Share) {
-	switch proto := u.Service.Proto.(type) {
-	case vnodes.Splitter:
-		return proto.Split(key, r)
-	case vnodes.Placer:
-		bucket, addressed = proto.Place(key)
-		return bucket, addressed, vnodes.ToAddressed
-	}
-	return "", key, vnodes.ToAddressed
 }
