@@ -157,7 +157,10 @@ func AppendWrite(dst []byte, w *Write) []byte {
 	} else {
 		dst = appendFlag(dst, w.Deleted)
 	}
-	return wire.AppendBytes(wire.AppendString(dst, w.Event), AppendEnvelope(nil, &w.Envelope))
+	var buf [16]byte
+	head := AppendEnvelope(buf[:0], &Envelope{Expires: w.Expires, Hash: w.Hash})
+	dst = binary.AppendUvarint(wire.AppendString(dst, w.Event), uint64(len(head)+len(w.Value)))
+	return append(append(dst, head...), w.Value...)
 }
 
 // CutWrite reads a Write from the start of b.
@@ -165,7 +168,10 @@ func CutWrite(b []byte) (w Write, rest []byte, ok bool) {
 	d := decoder{rest: b}
 	w.Key = d.bytes()
 	w.KeptExpiry = bytes.HasPrefix(d.rest, longZero)
-	w.Deleted, w.Event = d.flag(), string(d.bytes())
+	w.Deleted, w.Event = d.flag(), "set"
+	if event := d.bytes(); string(event) != w.Event { // the usual one needs no copy
+		w.Event = string(event)
+	}
 	w.Envelope, ok = cutEnvelope(d.bytes())
 	return w, d.rest, ok
 }
