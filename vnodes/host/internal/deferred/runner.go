@@ -246,6 +246,7 @@ func (r *runner) step() error {
 	}
 	s := &hidden.Step{Lanes: maps.Clone(r.lanes), QueueID: r.queueID, Delivered: r.delivered, Room: tasksAtOnce, Recount: r.recount}
 	s.Send, _ = r.sendable()
+	slices.Sort(s.Send) // scans that move forward cost less
 	r.stepped = false
 	s.Answers, s.Holding = r.answers, r.holdEnds != nil
 	s.Runs, s.Removed = func(service uint32) bool { return r.Services[service] != nil }, r.removed

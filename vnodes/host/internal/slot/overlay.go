@@ -118,6 +118,19 @@ type View struct {
 
 	finds    int
 	newestOf map[uint64]int // by hash of a key: the length of overlay up to its last write; nil at first
+
+	sorted     []storage.Write // the last writes of overlay from the key sortedFrom on; nil at first
+	sortedFrom []byte
+}
+
+// ascend is overlay.ascend. The scans of a call share the sorting as long as they move forward, like those of a step
+// through its outboxes.
+func (v *View) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if v.sorted == nil || bytes.Compare(from, v.sortedFrom) < 0 {
+		v.sorted, v.sortedFrom = inScanOrder(v.Overlay.AppendWrites(make([]storage.Write, 0, len(v.Overlay))), from, false), bytes.Clone(from)
+	}
+	first, _ := slices.BinarySearchFunc(v.sorted, from, func(w storage.Write, from []byte) int { return bytes.Compare(w.Key, from) })
+	return mergeScan(v.sorted[first:], records, from, false, fn)
 }
 
 // find is overlay.find. A call that reads many keys beside many unapplied writes, as a restore does, indexes them.

@@ -36,15 +36,28 @@ func (t *txn) Scan(from []byte, descending bool, fn func(key []byte, r vnodes.Re
 // scanUnder is a scan of the records with some writes laid on top, of which the last of each key counts. It
 // reorders the writes.
 func scanUnder(above []storage.Write, records scan, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
-	sign := 1
+	return mergeScan(inScanOrder(above, from, descending), records, from, descending, fn)
+}
+
+func direction(descending bool) (sign int) {
 	if descending {
-		sign = -1
+		return -1
 	}
+	return 1
+}
+
+// inScanOrder returns the last write of each key that a scan from a key on visits, in its order. It reorders above.
+func inScanOrder(above []storage.Write, from []byte, descending bool) []storage.Write {
+	sign := direction(descending)
 	above = slices.DeleteFunc(above, func(w storage.Write) bool { return len(from) > 0 && (bytes.Compare(w.Key, from) < 0) != descending })
 	slices.Reverse(above)
 	slices.SortStableFunc(above, func(a, b storage.Write) int { return sign * bytes.Compare(a.Key, b.Key) })
-	above = slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
-	more := true
+	return slices.CompactFunc(above, func(a, b storage.Write) bool { return bytes.Equal(a.Key, b.Key) })
+}
+
+// mergeScan is scanUnder for a result of inScanOrder, which it leaves unchanged.
+func mergeScan(above []storage.Write, records scan, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
+	sign, more := direction(descending), true
 	err := records(from, func(key []byte, r vnodes.Record) bool {
 		for ; more && len(above) > 0 && sign*bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
 			more = fn(above[0].Key, above[0].Record)

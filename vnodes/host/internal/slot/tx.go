@@ -176,9 +176,9 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 		view.reads += 2
 		view.unsure = len(view.Uncommitted) > 0
 		if view.Stale {
-			return view.Overlay.ascend(t.v.Store.Ascend, from, fn)
+			return view.ascend(t.v.Store.Ascend, from, fn)
 		}
-		return view.Overlay.ascend(t.v.Store.ascendShort, from, fn) // the log makes it a snapshot
+		return view.ascend(t.v.Store.ascendShort, from, fn) // the log makes it a snapshot
 	}
 	if t.stop == nil {
 		return t.v.Store.Ascend(from, fn)
