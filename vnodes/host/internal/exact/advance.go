@@ -110,6 +110,9 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 			} else {
 				g.core.Failed(&e)
 			}
+			if e.Kind == consensus.TakeOver && err == nil && f.Code != wire.OK {
+				g.takeOverRefused(e.Term, g.uptime())
+			}
 		})
 	}
 	if !g.Config.Up(to) {

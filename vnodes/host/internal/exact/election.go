@@ -139,6 +139,15 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 	}
 }
 
+// takeOverRefused ends the wait for a successor that has not campaigned, as when the gen has just changed. The other
+// voters have leased their votes to this replica, so no other could win meanwhile. mu is held.
+func (g *group) takeOverRefused(term uint64, now time.Duration) {
+	if g.core.Hard().Term == term && g.core.Fitness != consensus.Unfit && !g.core.Campaigning() {
+		g.campaignAfter, g.wantedUntil = now, now+leaderSilence
+		g.campaign(now)
+	}
+}
+
 // leadershipChanged adds the waiters of a former leader to due. mu is held.
 func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	for _, w := range g.waiters {

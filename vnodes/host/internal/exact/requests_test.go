@@ -1,6 +1,7 @@
 package exact
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,6 +47,30 @@ func TestCandidateYieldsToAPreferredOneOnce(t *testing.T) {
 		a, _ := g.core.Handle(q, 0)
 		if g.handled(q, &a, 0); !a.OK || g.core.Campaigning() == x.yields {
 			t.Errorf("pre-vote %d: granted %v, campaigns %v", i, a.OK, g.core.Campaigning())
+		}
+	}
+}
+
+// refuser refuses all requests, as a replica does that has another gen, and notes their kinds.
+type refuser struct{ kinds []consensus.Kind }
+
+func (r *refuser) Send(_ ring.NodeID, _ wire.Header, body []byte, _ time.Time, done func(wire.Frame, error)) {
+	var q consensus.Request
+	err := q.Parse(body)
+	r.kinds = append(r.kinds, q.Kind)
+	done(wire.Frame{Header: wire.Header{Code: wire.Unavailable}}, err)
+}
+
+// The partition would else have no leader until the successor's time is up.
+func TestFormerLeaderCampaignsWhenItsHandOverIsRefused(t *testing.T) {
+	for fitness, campaigns := range map[consensus.Fitness]bool{consensus.Fit: true, consensus.Unfit: false} {
+		g, others := newTestGroup("b", everybody, everybody), new(refuser)
+		g.queued.Store(true) // it has no worker
+		g.busy.Store(true)
+		g.Config.Sender, g.core.Fitness, g.campaignAfter = others, fitness, time.Hour
+		g.send("a", consensus.Envelope{Request: consensus.Request{Kind: consensus.TakeOver}}, 0)
+		if slices.Contains(others.kinds, consensus.PreVote) != campaigns {
+			t.Errorf("with fitness %v it has sent %v", fitness, others.kinds)
 		}
 	}
 }
