@@ -95,21 +95,23 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	}
 	var changed []ring.Partition
 	recounted := old.N != r.N || !maps.Equal(old.Policy.Services, r.Policy.Services) // these raise no gen
-	var arriving sync.WaitGroup
+	var noting sync.WaitGroup // slots that write to the journal share its syncs, since requests wait meanwhile
 	for p := range ring.Partition(r.Q()) {
 		if old.Gen(p) != r.Gen(p) {
 			changed = append(changed, p)
 			if a := m.handoffs.Committed(r, p); a != nil {
 				arrivals = append(arrivals, a)
-				arriving.Go(func() { m.takeOver(old, r, p, a); a.Settle() }) // in parallel, to share journal syncs
-				continue
+				noting.Go(func() { m.takeOver(old, r, p, a); a.Settle() })
+			} else if r.Assignments[p].Forced != 0 {
+				noting.Go(func() { m.takeOver(old, r, p, nil) })
+			} else {
+				m.takeOver(old, r, p, nil)
 			}
-			m.takeOver(old, r, p, nil)
 		} else if recounted {
 			changed = append(changed, p)
 		}
 	}
-	arriving.Wait()
+	noting.Wait()
 	m.slots.HoldWhileDemoting(r)
 	m.slots.SetRing(r)
 	for _, svc := range e.Services {
