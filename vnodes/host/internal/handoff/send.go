@@ -14,9 +14,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-// foldLarge is the file size from which a partition queues in awaitFold.
-const foldLarge = 4 << 20
-
 // awaitFold lets large partitions go to a target one at a time. Together they would be no faster, since
 // bulk work runs in turns; but each would collect a longer tail, and all would switch at once. done is idempotent.
 func (h *outbound) awaitFold(ctx context.Context) (done func(), err error) {
@@ -28,21 +25,10 @@ func (h *outbound) awaitFold(ctx context.Context) (done func(), err error) {
 		}
 	}
 	resumed := h.d.Records.Load() > 0 // its tails are growing
-	if size < foldLarge || resumed || s.Kind == ring.StepDrop {
+	if size < transfer.LargeBytes || resumed || s.Kind == ring.StepDrop {
 		return func() {}, nil
 	}
-	h.d.Enter(transfer.PhaseQueued)
-	entry, _ := hs.folding.LoadOrStore(s.To, make(chan struct{}, 1))
-	lock := entry.(chan struct{})
-	select {
-	case lock <- struct{}{}:
-		h.d.Enter("begun")
-		held, done := context.WithCancel(ctx) // an abort frees the lock even if the vnode hangs
-		context.AfterFunc(held, func() { <-lock })
-		return done, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return hs.folding.Await(ctx, h.d, s.To)
 }
 
 // fold sends all durable records after those that the target has acknowledged. The tail

@@ -9,7 +9,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
@@ -29,7 +28,7 @@ func TestLargePartitionsQueue(t *testing.T) {
 				}
 			}
 		})
-		a, large := w.Node(1), strings.Repeat("x", handoff.FoldLarge)
+		a, large := w.Node(1), strings.Repeat("x", transfer.LargeBytes)
 		a.MustPut(hosttest.KeyIn(0, 0), large)
 		a.MustPut(hosttest.KeyIn(2, 0), large)
 		a.Fill(4, 10)

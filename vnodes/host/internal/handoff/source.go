@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -24,7 +23,7 @@ type source struct {
 	Needs
 	cleaner *cleaner
 
-	folding sync.Map // by target, a chan struct{} as a lock; see awaitFold
+	folding transfer.Queue // see awaitFold
 }
 
 // schedule starts a driver for each open session that this node drives, and cancels those

@@ -28,6 +28,7 @@ type backfill struct {
 	due     chan struct{} // wakes run
 	current atomic.Bool   // the other members' ring has been fetched since the start
 	active  sync.Map      // by service.VnodeID, the *transfer.Job of each forced slot that is being filled
+	copies  transfer.Queue
 }
 
 // fillsAtOnce limits the emptied and forced slots that are filled concurrently.

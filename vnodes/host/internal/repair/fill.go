@@ -27,6 +27,7 @@ import (
 type fill struct {
 	*env.Env
 	Needs
+	copies     *transfer.Queue
 	svc        *service.Service
 	p          ring.Partition
 	incomplete incomplete
@@ -52,7 +53,7 @@ const (
 )
 
 func (bf *backfill) newFill(svc *service.Service, p ring.Partition, i incomplete) *fill {
-	return &fill{Env: bf.Env, Needs: bf.Needs, svc: svc, p: p, incomplete: i, merged: map[ring.NodeID]bool{bf.Node: true}}
+	return &fill{Env: bf.Env, Needs: bf.Needs, copies: &bf.copies, svc: svc, p: p, incomplete: i, merged: map[ring.NodeID]bool{bf.Node: true}}
 }
 
 // run makes one attempt. It fails if a replica is unreachable, because that may be the only one to have some write.
@@ -109,7 +110,7 @@ func (f *fill) copyAny(ctx context.Context, replicas []ring.Replica) (_ consensu
 func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, error) {
 	c := f.v.NewCopy()
 	defer c.Close()
-	end, err := f.pull(ctx, node, pullOpen{Held: f.v.Store.Estimate().Records}, func(chunk *wire.Frame, writes []storage.Write) (err error) {
+	end, err := f.pullAll(ctx, node, func(chunk *wire.Frame, writes []storage.Write) (err error) {
 		if !transfer.InTurn(ctx, f.Env, chunk, func() { err = c.Append(writes) }) {
 			return ctx.Err()
 		}
@@ -128,6 +129,23 @@ func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, 
 		}
 	}
 	return end.Applied, err
+}
+
+// pullAll is the pull of a copy. Large ones come from a node one at a time. Together they would be no faster, since
+// bulk work runs in turns; but their streams would keep all processors busy between the turns, and all would switch at once.
+func (f *fill) pullAll(ctx context.Context, node ring.NodeID, take func(*wire.Frame, []storage.Write) error) (pullEnd, error) {
+	open := pullOpen{Held: f.v.Store.Estimate().Records, AtMost: transfer.LargeBytes}
+	end, err := f.pull(ctx, node, open, take)
+	if err != nil || !end.Large {
+		return end, err
+	}
+	done, err := f.copies.Await(ctx, f.job, node)
+	if err != nil {
+		return end, err
+	}
+	defer done()
+	open.AtMost = 0
+	return f.pull(ctx, node, open, take)
 }
 
 // mergeDifferences merges the records of node's replica that the slot may lack. whole is false if that is catching

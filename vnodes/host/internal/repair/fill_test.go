@@ -193,6 +193,47 @@ func TestFillLeavesAHungReplica(t *testing.T) {
 	})
 }
 
+// Large partitions come from a node one at a time. Those that wait are not stuck, small ones pass, and a hung copy
+// holds the others back only until it is aborted.
+func TestLargeCopiesQueue(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		const hangs, waits, small = 0, 3, 6
+		var hung atomic.Bool
+		w := addWorld(t, func(n *hosttest.Node) {
+			n.TunedBy(func(c *env.Config) {
+				c.Failpoint = func(p wire.Failpoint) error {
+					if p == wire.PullChunk && !hung.Swap(true) {
+						<-t.Context().Done()
+					}
+					return nil
+				}
+			})
+		})
+		for _, i := range []int{1, 2} {
+			for p, size := range map[ring.Partition]int{hangs: transfer.LargeBytes / 4, waits: transfer.LargeBytes / 4, small: 1} {
+				w.Until("the slot serves", func() bool { return w.Node(i).Get(hosttest.KeyIn(p, 0)).Code == wire.OK })
+				for k := range 5 {
+					seed(w.Node(i), p, old(hosttest.KeyIn(p, k), 1, strings.Repeat("x", size)))
+				}
+			}
+		}
+		first := w.Begin(hosttest.Add(hangs, 2, 3))
+		w.Until("the first copy hangs", hung.Load)
+		second := w.Begin(hosttest.Add(waits, 2, 3))
+		w.Committed(w.Begin(hosttest.Add(small, 2, 3)))
+		w.Until("the second is queued, and not stuck", func() bool {
+			return slices.ContainsFunc(w.Node(3).Host.Load().Progress(), func(p transfer.Progress) bool {
+				return p.Session == second && p.Queued() && p.Still == 0
+			})
+		})
+		w.Abort(first.ID)
+		w.Committed(second)
+		if got, want := w.Node(3).StoreOf(waits).Digest(), w.Node(1).StoreOf(waits).Digest(); got != want {
+			t.Errorf("the copy has %+v, want %+v", got, want)
+		}
+	})
+}
+
 // letters merges values as sets of letters.
 type letters struct{ hosttest.Vnode }
 

@@ -23,6 +23,7 @@ type pullOpen struct {
 
 	// Each of these asks for fewer records. An older node skips them, and sends all.
 	Held    int64      `json:"held,omitempty"`    // none, unless there are over twice as many
+	AtMost  int64      `json:"at_most,omitempty"` // none, if they have more bytes
 	Summary bool       `json:"summary,omitempty"` // none, and their summary
 	Only    *selection `json:"only,omitempty"`
 }
@@ -31,6 +32,7 @@ type pullEnd struct {
 	Records  map[string]int64 `json:"records"`            // sent, by service
 	Partial  bool             `json:"partial,omitempty"`  // the sender is catching up itself
 	Withheld bool             `json:"withheld,omitempty"` // because of Held
+	Large    bool             `json:"large,omitempty"`    // none were sent because of AtMost
 	Summary  *summary         `json:"summary,omitempty"`
 	Applied  consensus.Mark   `json:"applied,omitzero"` // its records held all entries of the log up to here when it was asked
 }
@@ -183,7 +185,9 @@ func (bf *backfill) sendPulled(ctx context.Context, in *transfer.Inbound, name s
 		keep = open.Only.holds
 	default:
 		end.Applied = bf.Logs.Applied(ctx, v)
-		if end.Withheld = open.Held > 0 && v.Store.Estimate().Records <= 2*open.Held; end.Withheld {
+		size := v.Store.Estimate()
+		end.Withheld = open.Held > 0 && size.Records <= 2*open.Held
+		if end.Large = !end.Withheld && open.AtMost > 0 && size.Bytes > open.AtMost; end.Withheld || end.Large {
 			return nil
 		}
 	}

@@ -6,4 +6,5 @@
 // [Push] and [Confirm] are the exchanges that several parts need.
 //
 // A [Job] is one such piece of work with its [Progress]. [Jobs] runs them as tasks of the env, and lists them.
+// Large ones wait in a [Queue].
 package transfer

@@ -1,3 +1,0 @@
-package handoff
-
-const FoldLarge = foldLarge
