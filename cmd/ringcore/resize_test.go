@@ -1,6 +1,8 @@
 package main
 
 import (
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -37,5 +39,29 @@ func TestResizeFromTheCommandLine(t *testing.T) {
 		c.Must(testcluster.Mentions([]any{code, progress}, "[0 ", "resize from 8 to 16 partitions: copying"))
 		rc.awaitOutput(`partitions 16 `, "cluster", "status")
 		c.WantFilled(20, "v")
+	})
+}
+
+// A backup and an export that begin in the pause count the old partitions. Both are complete.
+func TestBackupAndExportAcrossAResize(t *testing.T) {
+	paused := make(chan struct{})
+	hook := func(p wire.Failpoint) error {
+		if p == wire.ResizePaused {
+			close(paused)
+			time.Sleep(500 * time.Millisecond)
+		}
+		return nil
+	}
+	simulate(t, 1, node.Config{Partitions: 8, Failpoint: hook}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		c.Fill(40, "v")
+		c.BeginResize(16)
+		<-paused
+		exported := make(chan string, 1)
+		go func() { lines, _, _ := rc.run("kv", "export"); exported <- lines }()
+		out, notes, code := rc.run("backup", filepath.Join(t.TempDir(), "backup"))
+		c.Must(testcluster.Mentions([]any{code, out, notes}, "[0 40 records", "the backup begins again"))
+		if n := strings.Count(<-exported, "\n"); n != 40 {
+			t.Errorf("%d of 40 keys were exported", n)
+		}
 	})
 }

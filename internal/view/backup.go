@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"maps"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -26,14 +23,8 @@ import (
 // BackupCapability marks support for backup and restore.
 const BackupCapability = "backup"
 
-// A restore writes about restoreBatch bytes per command, with up to restoreParallel commands in
-// flight per request.
-const (
-	restoreBatch    = 256 << 10
-	restoreOverhead = 40 // bytes that a record counts for, besides its encoding
-	restoreParallel = 8
-	restoreTimeout  = 30 * time.Second // per command
-)
+// restoreParallel bounds the commands in flight per request.
+const restoreParallel = 8
 
 // leafTries limits the attempts to read only the changed hash tree leaves. If concurrent writes
 // keep changing other leaves, the whole partition is read.
@@ -180,23 +171,6 @@ func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partit
 	return err
 }
 
-// restoreBatcher groups the records of one restore request by partition and sends them.
-type restoreBatcher struct {
-	c       *Cluster
-	service string
-	ring    *ring.Ring // by which records are placed
-	group   *errgroup.Group
-	ctx     context.Context
-	batches map[ring.Partition]*restoreWrites
-}
-
-// restoreWrites gathers the records of one partition.
-type restoreWrites struct {
-	encoded []byte // room for their count, then the records as storage.AppendWrites has them
-	count   int
-	bucket  string // of one of the records; all have the same mode
-}
-
 // Restore stores the records of one backed-up partition. The parameter of is the source ring's
 // size.
 func (v *View) Restore(ctx context.Context, service string, partition, of int, next func() (wire.Item, error)) (admin.Restored, error) {
@@ -208,81 +182,63 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 	if !ring.ValidPartitions(of) || partition < 0 || partition >= of {
 		return done, wire.Errorf(wire.BadRequest, "there is no partition %d in a ring of %d", partition, of)
 	}
-	x := &restoreBatcher{c: c, service: service, ring: c.Meta.Ring(), batches: make(map[ring.Partition]*restoreWrites)}
-	x.group, x.ctx = errgroup.WithContext(ctx)
-	x.group.SetLimit(restoreParallel)
+	q := c.Meta.Ring().Q()
+	x := newBatcher(ctx, restoreParallel, func(ctx context.Context, b *batch, body []byte) error { return c.restoreBatch(ctx, b, q, body) })
 	for {
 		it, err := next()
 		if err == io.EOF {
-			break
+			return done, x.finish(nil)
 		}
 		if err == nil {
-			err = x.add(&it, ring.Partition(partition), of)
+			err = c.restoreRecord(x, q, service, ring.Partition(partition), of, &it)
 		}
 		if err != nil {
-			return done, cmp.Or(x.group.Wait(), err) // a failed batch is the root cause
+			return done, x.finish(err)
 		}
 		done.Records++
 	}
-	for p := range x.batches {
-		x.flush(p)
-	}
-	return done, x.group.Wait()
 }
 
-// add appends a record to the batch of its partition in the current ring.
-func (x *restoreBatcher) add(it *wire.Item, from ring.Partition, of int) error {
-	if x.service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
+// restoreRecord gives x, for a ring of q partitions, a record from a partition of a ring whose size is of.
+func (c *Cluster) restoreRecord(x *batcher, q int, service string, from ring.Partition, of int, it *wire.Item) error {
+	if service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
 		return nil // open transactions and change feeds are not resumed
 	}
-	p, err := x.c.Vnodes.Place(x.service, it.Key, from, of, x.ring.Q())
+	p, err := c.Vnodes.Place(service, it.Key, from, of, q)
 	if err != nil {
 		return err
 	}
 	var bucket []byte
-	if x.service == codec.Service {
+	if service == codec.Service {
 		bucket, _, _ = codec.SplitRecordKey(it.Key) // a malformed key has no bucket
-		if x.c.noHashes() && codec.HoldsHash(it.Value) {
+		if c.noHashes() && codec.HoldsHash(it.Value) {
 			return wire.Errorf(wire.Refused, "bucket %q holds hashes, which need an exact bucket, and this cluster has only quorum buckets: "+
 				"first run ringcore bucket set %s exact=true", bucket, bucket)
 		}
 	}
-	if b, r := x.batches[p], x.c.Meta.Ring(); b != nil && (r.Exact(b.bucket) != r.Exact(string(bucket)) || b.bucket == "" && len(bucket) > 0) {
-		x.flush(p)
+	b := x.batchOf(service, p)
+	if r := c.Meta.Ring(); b.count > 0 && (r.Exact(b.bucket) != r.Exact(string(bucket)) || b.bucket == "" && len(bucket) > 0) {
+		x.flush(b)
+		b = x.batchOf(service, p)
 	}
-	b := x.batches[p]
-	if b == nil {
-		b = &restoreWrites{bucket: string(bucket), encoded: make([]byte, binary.MaxVarintLen32)}
-		x.batches[p] = b
+	if b.count == 0 {
+		b.bucket = string(bucket)
 	}
-	b.encoded = storage.AppendWrite(b.encoded, it.Key, &vnodes.Record{Stamp: it.Stamp, Value: it.Value})
-	if b.count++; len(b.encoded)+restoreOverhead*b.count >= restoreBatch {
-		x.flush(p)
-	}
-	return x.ctx.Err()
+	return x.add(b, it.Key, &vnodes.Record{Stamp: it.Stamp, Value: it.Value})
 }
 
-// flush sends the batch of p.
-func (x *restoreBatcher) flush(p ring.Partition) {
-	b := x.batches[p]
-	delete(x.batches, p)
-	count := binary.AppendUvarint(nil, uint64(b.count))
-	body := b.encoded[binary.MaxVarintLen32-len(count):]
-	copy(body, count)
-	x.group.Go(func() error {
-		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
-		defer cancel()
-		err := x.c.awaitSwitch(ctx)
-		if err == nil && x.c.Meta.Ring().Q() == x.ring.Q() {
-			if err = x.c.Router.Restore(ctx, x.service, b.bucket, p, body); err == nil {
-				return nil
-			}
+// restoreBatch stores a batch that was made for a ring of q partitions.
+func (c *Cluster) restoreBatch(ctx context.Context, b *batch, q int, body []byte) error {
+	err := c.awaitSwitch(ctx)
+	if err == nil && c.Meta.Ring().Q() == q {
+		if err = c.Router.Restore(ctx, b.service, b.bucket, b.partition, body); err == nil {
+			return nil
 		}
-		if x.c.Meta.Ring().Q() != x.ring.Q() { // with this code, clients of all versions do
-			return wire.Errorf(wire.Unavailable, "the ring has been resized: send the records again")
-		}
-		return err
-	})
+	}
+	if c.Meta.Ring().Q() != q { // with this code, clients of all versions do
+		return wire.Errorf(wire.Unavailable, "the ring has been resized: send the records again")
+	}
+	return err
 }
 
 // Export is ExportOf in the present ring.

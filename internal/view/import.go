@@ -10,8 +10,6 @@ import (
 	"maps"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/rounds"
@@ -20,7 +18,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // importParallel bounds the commands in flight per request. A segment has a few records for each of many partitions.
@@ -190,94 +187,41 @@ func (v *View) Import(ctx context.Context, archive string, blocks io.Reader) (do
 	if st.Standby == nil || st.Standby.Source != archive || st.Standby.Begun == 0 {
 		return done, wire.Errorf(wire.Conflict, "no import of archive %q has begun here", archive)
 	}
-	x := &importer{c: c, ring: st.Ring, demoted: st.Standby.Base == "", batches: make(map[importTarget]*importBatch)}
-	x.group, x.ctx = errgroup.WithContext(ctx)
-	x.group.SetLimit(importParallel)
-	_, err = rounds.Read(blocks, func(h *rounds.Head) error {
-		x.of = h.Partitions
-		return nil
-	}, func(service string, p int, it *wire.Item) error {
-		done.Records++
-		return x.add(service, p, it)
+	x := newBatcher(ctx, importParallel, func(ctx context.Context, b *batch, body []byte) error {
+		return c.Router.Import(ctx, b.service, b.partition, body)
 	})
-	if err == nil {
-		for to := range x.batches {
-			x.flush(to)
-		}
-	}
-	return done, cmp.Or(x.group.Wait(), err) // a failed batch is the root cause
+	var of int // partitions of the source
+	_, err = rounds.Read(blocks, func(h *rounds.Head) error {
+		of = h.Partitions
+		return nil
+	}, func(service string, from int, it *wire.Item) error {
+		done.Records++
+		return c.importRecord(x, st, service, ring.Partition(from), of, it)
+	})
+	return done, x.finish(err)
 }
 
-// importer groups the records of one request by partition, and sends them.
-type importer struct {
-	c       *Cluster
-	ring    *ring.Ring
-	demoted bool // the cluster has been a primary
-	of      int  // partitions of the source
-	group   *errgroup.Group
-	ctx     context.Context
-	batches map[importTarget]*importBatch
-}
-
-type importTarget struct {
-	service   string
-	partition ring.Partition
-}
-
-type importBatch struct {
-	writes []storage.Write
-	size   int
-	feeds  map[string]int // by bucket: the index of the write that ends its feed
-}
-
-func (x *importer) add(service string, from int, it *wire.Item) error {
-	p, err := x.c.Vnodes.Place(service, it.Key, ring.Partition(from), x.of, x.ring.Q())
+// importRecord gives x a record from a partition of a ring whose size is of.
+func (c *Cluster) importRecord(x *batcher, st *metadata.State, service string, from ring.Partition, of int, it *wire.Item) error {
+	p, err := c.Vnodes.Place(service, it.Key, from, of, st.Ring.Q())
 	key := it.Key
-	if err == nil && host.IsHidden(key) && x.c.Vnodes.HasHidden(service) {
-		_, key = host.PlaceHidden(key, ring.Partition(from), x.of, x.ring, x.ring.Q())
+	if err == nil && host.IsHidden(key) && c.Vnodes.HasHidden(service) {
+		_, key = host.PlaceHidden(key, from, of, st.Ring, st.Ring.Q())
 	}
 	if err != nil || key == nil {
 		return err
 	}
-	to := importTarget{service, p}
-	b := x.batches[to]
-	if b == nil {
-		b = &importBatch{feeds: make(map[string]int)}
-		x.batches[to] = b
-	}
-	w := storage.Write{Key: bytes.Clone(key), Record: vnodes.Record{Stamp: it.Stamp, Value: bytes.Clone(it.Value)}}
+	b, r := x.batchOf(service, p), vnodes.Record{Stamp: it.Stamp, Value: it.Value}
 	if it.Deleted {
-		w.Record.Flags = vnodes.FlagTombstone
+		r.Flags = vnodes.FlagTombstone
 	}
-	b.writes = append(b.writes, w)
-	if service == codec.Service && x.demoted {
-		b.endFeed(&w)
+	// The record bypasses its bucket's change feed. Without the head, watchers from before a demotion learn of the gap.
+	if demoted := st.Standby.Base == ""; demoted && service == codec.Service {
+		bucket, _, _ := codec.SplitRecordKey(key)
+		head := string(codec.FeedHeadKey(string(bucket)))
+		b.last[head] = b.last[head].Newer(vnodes.Record{Stamp: it.Stamp, Flags: vnodes.FlagTombstone})
 	}
-	if b.size += len(key) + len(it.Value) + 64; b.size >= restoreBatch {
-		x.flush(to)
-	}
-	return x.ctx.Err()
-}
-
-// endFeed deletes the head of the change feed that w bypasses, so that watchers from before a demotion learn of the gap.
-func (b *importBatch) endFeed(w *storage.Write) {
-	bucket, _, _ := codec.SplitRecordKey(w.Key)
-	i, ok := b.feeds[string(bucket)]
-	if !ok {
-		i, b.feeds[string(bucket)] = len(b.writes), len(b.writes)
-		b.writes = append(b.writes, storage.Write{Key: codec.FeedHeadKey(string(bucket))})
-	}
-	b.writes[i].Record = b.writes[i].Record.Newer(vnodes.Record{Stamp: w.Record.Stamp, Flags: vnodes.FlagTombstone})
-}
-
-func (x *importer) flush(to importTarget) {
-	body := storage.AppendWrites(nil, x.batches[to].writes)
-	delete(x.batches, to)
-	x.group.Go(func() error {
-		ctx, cancel := context.WithTimeout(x.ctx, restoreTimeout)
-		defer cancel()
-		return x.c.Router.Import(ctx, to.service, to.partition, body)
-	})
+	return x.add(b, key, &r)
 }
 
 // MergeVersions copies items in key order, and merges those of one key as the service's replicas would.

@@ -161,7 +161,13 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 		set, err = w.Finish()
 	}
 	if err != nil {
-		return errors.Join(unfinished("no backup was made", err, "try again when ringcore cluster status is healthy and the disk has room"), w.Abort())
+		var now admin.BackupView
+		aborted := w.Abort()
+		if aborted == nil && api.Get(ctx, "/v1/backup", nil, &now) == nil && now.Partitions > view.Partitions {
+			a.Note("the ring has been resized to %d partitions: the backup begins again", now.Partitions)
+			return a.backup(ctx, api, folder, f)
+		}
+		return errors.Join(unfinished("no backup was made", err, "try again when ringcore cluster status is healthy and the disk has room"), aborted)
 	}
 	a.noteTorn(set)
 	done := doneOf(set)
