@@ -71,7 +71,7 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 	if st == nil {
 		return Survey{}, wire.Errorf(wire.Refused, "%s holds no metadata of cluster %s: recover on another node", d.path, id.ClusterID)
 	}
-	held, err := host.HeldEpoch(filepath.Join(folder, "vnodes"), st.Ring)
+	held, err := host.HeldEpoch(filepath.Join(folder, "vnodes"))
 	if err != nil {
 		return Survey{}, err
 	}

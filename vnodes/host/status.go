@@ -94,8 +94,8 @@ func (m *Manager) JournalErr() error { return m.env.Journal.Err() }
 // metadata's. It may be called after Close.
 func (m *Manager) HeldEpoch() ring.Epoch { return m.env.Journal.Epoch() }
 
-// HeldEpoch reads that epoch from the Config.Dir of a closed Manager, whose metadata has ring r; 0 if there is no journal.
-func HeldEpoch(dir string, r *ring.Ring) (ring.Epoch, error) { return env.HeldEpoch(dir, r) }
+// HeldEpoch reads that epoch from the Config.Dir of a closed Manager, at any size of its ring; 0 if there is no journal.
+func HeldEpoch(dir string) (ring.Epoch, error) { return env.HeldEpoch(dir) }
 
 // Condition is what an operator should know of this node's vnodes; nothing, when all is well.
 type Condition struct {

@@ -46,10 +46,13 @@ func heldIn(dirs ...string) (newest ring.Epoch) {
 	return newest
 }
 
-// HeldEpoch returns the newest epoch that closed vnodes have acted on, under ring r or a resized one.
-func HeldEpoch(base string, r *ring.Ring) (ring.Epoch, error) {
-	held, err := journal.ReadEpoch(filepath.Join(dirOf(base, r), journal.File))
-	return max(held, heldIn(dirsAbove(base, r.Q())...)), err
+// HeldEpoch returns the newest epoch that closed vnodes have acted on, at any size of the ring.
+func HeldEpoch(base string) (newest ring.Epoch, err error) {
+	for _, dir := range append(dirsAbove(base, ring.MinPartitions), base) {
+		held, failed := journal.ReadEpoch(filepath.Join(dir, journal.File))
+		newest, err = max(newest, held), errors.Join(err, failed)
+	}
+	return newest, err
 }
 
 // sizedRings is the newest ring of one size.
