@@ -35,8 +35,8 @@ type startSettings struct {
 
 // StartNames are the flags of start that the file and the environment can set.
 var StartNames = []string{
-	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "resp-addr", "join", "advertise", "insecure", "certs-dir", "join-token",
-	"zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
+	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
+	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
 	"drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format",
 }
 
