@@ -270,8 +270,8 @@ func TestArchiverAway(t *testing.T) {
 				last := m.round()
 				m.round()
 				for _, n := range c.Nodes() {
-					if id, stored := n.Parts().Archived(); id != "mirror" || !stored.Equal(last.Begun) {
-						t.Errorf("%s knows archive %q as of %v, want %v", n.Name(), id, stored, last.Begun)
+					if known := n.Parts().Archived(); known.ID != "mirror" || !known.Stored.Equal(last.Begun) {
+						t.Errorf("%s knows archive %q as of %v, want %v", n.Name(), known.ID, known.Stored, last.Begun)
 					}
 				}
 				_, err := c.Node(0).KV().Delete(t.Context(), testcluster.Bucket, []byte("k"), kv.Options{})
