@@ -57,16 +57,30 @@ func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p 
 	return nil
 }
 
+// applyPatience is how long Applied waits for the entries that the slot has in its log.
+const applyPatience = 250 * time.Millisecond
+
 // Applied returns the position in the log up to which v's records hold all entries; zero if it has no log.
 func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark) {
 	if !UsesLog(gs.Env, v.Service) {
 		return m
 	}
-	if g, err := gs.openGroup(ctx, v.Service, v.ID.Partition); err == nil && g.v == v {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		m = g.core.Applied()
+	g, err := gs.openGroup(ctx, v.Service, v.ID.Partition)
+	if err != nil || g.v != v {
+		return m
 	}
+	// The leader may have dropped the entries that this replica has yet to apply. To continue a copy from before
+	// those, it would have to scan its partition.
+	ctx, cancel := context.WithTimeout(ctx, applyPatience)
+	defer cancel()
+	var last uint64
+	_ = g.await(ctx, func() bool {
+		last, m = cmp.Or(last, g.core.Last().Index), g.core.Applied()
+		if m.Index < last && !g.core.Leads() {
+			g.wantLeader(g.uptime()) // an idle leader then repeats its commit index
+		}
+		return m.Index >= last
+	})
 	return m
 }
 
