@@ -39,19 +39,13 @@ var (
 	ErrFenced = errors.New("the archive belongs to another cluster")
 )
 
-// damaged reports damage, unless the cause is a store that cannot be read.
-func damaged(format string, args ...any) error {
-	err := fmt.Errorf(format, args...)
-	if store.Failed(err) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", ErrDamaged, err)
-}
+var damaged = store.Damage(ErrDamaged)
 
 // Archive is an open archive. Any goroutine may use it.
 type Archive struct {
 	ID     string
 	folder store.Folder
+	zstd   *store.Decompressor
 	known  uint64 // see Expecting
 }
 
@@ -79,13 +73,15 @@ func Open(ctx context.Context, f store.Folder) (*Archive, error) {
 	case l.Format < 1 || l.ID == "" || wire.CheckText(l.ID) != nil:
 		return nil, damaged("%s lacks a valid format or id", f.At(labelName))
 	}
-	return &Archive{ID: l.ID, folder: f}, nil
+	return &Archive{ID: l.ID, folder: f, zstd: new(store.Decompressor)}, nil
 }
 
 func (a *Archive) String() string { return a.folder.String() }
 
 // Expecting returns a for a caller who knows that segment n has been written. A log that ends earlier is damaged.
-func (a *Archive) Expecting(n uint64) *Archive { return &Archive{ID: a.ID, folder: a.folder, known: n} }
+func (a *Archive) Expecting(n uint64) *Archive {
+	return &Archive{ID: a.ID, folder: a.folder, zstd: a.zstd, known: n}
+}
 
 // Final reports whether err is one that trying again cannot mend.
 func Final(err error) bool {
@@ -107,7 +103,7 @@ func openOrCreate(ctx context.Context, f store.Folder) (*Archive, error) {
 			return nil, fmt.Errorf("%w in %s, and it is not empty: it has %q", ErrNoArchive, f, file.Name)
 		}
 	}
-	a = &Archive{ID: rand.Text(), folder: f}
+	a = &Archive{ID: rand.Text(), folder: f, zstd: new(store.Decompressor)}
 	if err := a.writeLabel(ctx); errors.Is(err, fs.ErrExist) {
 		return Open(ctx, f)
 	} else if err != nil {

@@ -163,12 +163,12 @@ func (w *writer) round(ctx context.Context) error {
 		last = nil
 	}
 	var r Round
-	var body spool
-	defer body.close()
-	err := compress(&body, func(blocks io.Writer) (err error) {
+	body := &store.Spool{Memory: store.SpoolMemory} // the head comes first, and is known last
+	defer body.Close()
+	err := body.Create(ctx, "", store.Compressed(func(blocks io.Writer) (err error) {
 		r, err = w.Source.Round(ctx, w.archive.ID, last, blocks)
 		return err
-	})
+	}))
 	if errors.Is(err, ErrStartOver) && last != nil {
 		w.Logger.Warn("the cluster cannot continue the log; starting over with a new base", "err", err)
 		w.stopJob()
@@ -176,7 +176,7 @@ func (w *writer) round(ctx context.Context) error {
 		return nil
 	}
 	if err == nil {
-		err = w.store(ctx, r, body.writeTo)
+		err = w.store(ctx, r, func(to io.Writer) error { return body.CopyTo(to, "") })
 	}
 	if err == nil && !w.last.End {
 		w.working = true

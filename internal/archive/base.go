@@ -13,9 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/parallel"
 	"github.com/ringcore/ringcore/internal/system"
 )
 
@@ -55,15 +54,15 @@ func (a *Archive) bases() store.Folder { return a.folder.At("base") }
 
 // partFile is that of part n, counted from 1.
 func (a *Archive) partFile(b *Base, n int) file {
-	return file{folder: a.bases().At(b.Name), name: fmt.Sprintf("%06d.seg", n), archive: a.ID, base: b.Name, number: uint64(n)}
+	return file{folder: a.bases().At(b.Name), name: fmt.Sprintf("%06d.seg", n), zstd: a.zstd, archive: a.ID, base: b.Name, number: uint64(n)}
 }
 
 // writeBase stores a base that is begun after segment after.
 func (a *Archive) writeBase(ctx context.Context, after uint64, parts []Part) (*Base, error) {
 	b := &Base{Name: basePrefix(after) + "-" + rand.Text()[:8], Parts: len(parts), After: after}
 	var records, size atomic.Int64
-	err := inParallel(ctx, len(parts), baseParallel, func(ctx context.Context, n int) error {
-		r, err := writePart(ctx, a.partFile(b, n), parts[n-1])
+	err := parallel.For(ctx, len(parts), baseParallel, func(ctx context.Context, i int) error {
+		r, err := writePart(ctx, a.partFile(b, i+1), parts[i])
 		records.Add(r.Records)
 		size.Add(r.Bytes)
 		return err
@@ -79,12 +78,10 @@ func writePart(ctx context.Context, f file, part Part) (r Round, err error) {
 	head := &Head{Archive: f.archive, Number: f.number, ID: f.base, Since: 1}
 	backoff := system.Backoff{First: 100 * time.Millisecond, Limit: 5 * time.Second}
 	for try := 1; ; try++ {
-		err = f.create(ctx, head, func(w io.Writer) error {
-			return compress(w, func(blocks io.Writer) (err error) {
-				r, err = part(ctx, blocks)
-				return err
-			})
-		})
+		err = f.create(ctx, head, store.Compressed(func(blocks io.Writer) (err error) {
+			r, err = part(ctx, blocks)
+			return err
+		}))
 		if errors.Is(err, fs.ErrExist) { // an earlier try has lost only its reply
 			err = errors.Join(err, f.folder.Delete(ctx, f.name))
 		}
@@ -95,26 +92,13 @@ func writePart(ctx context.Context, f file, part Part) (r Round, err error) {
 	}
 }
 
-// EachPart calls do with each part of b, from up to parallel goroutines at a time.
-func (a *Archive) EachPart(ctx context.Context, b *Base, parallel int, do func(*Segment) error) error {
-	return inParallel(ctx, b.Parts, parallel, func(ctx context.Context, n int) error {
-		s, err := a.partFile(b, n).fetch(ctx)
+// EachPart calls do with each part of b, from up to limit goroutines at a time.
+func (a *Archive) EachPart(ctx context.Context, b *Base, limit int, do func(*Segment) error) error {
+	return parallel.For(ctx, b.Parts, limit, func(ctx context.Context, i int) error {
+		s, err := a.partFile(b, i+1).fetch(ctx)
 		if err != nil {
 			return err
 		}
 		return do(s)
 	})
-}
-
-// inParallel calls do with 1 to count, until one call fails.
-func inParallel(ctx context.Context, count, parallel int, do func(ctx context.Context, n int) error) error {
-	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(max(parallel, 1))
-	for n := 1; n <= count && running.Err() == nil; n++ {
-		group.Go(func() error { return do(running, n) })
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err() // parts may have been skipped
 }

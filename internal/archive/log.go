@@ -23,7 +23,7 @@ const (
 func (a *Archive) log() store.Folder { return a.folder.At("log") }
 
 func (a *Archive) segmentFile(n uint64) file {
-	return file{folder: a.log(), name: segmentName(n), archive: a.ID, number: n}
+	return file{folder: a.log(), name: segmentName(n), zstd: a.zstd, archive: a.ID, number: n}
 }
 
 // Head reads the head of segment n. A missing one is fs.ErrNotExist, and also ErrExpired or ErrDamaged.

@@ -109,15 +109,12 @@ func TestSearchOfALongLogIsShort(t *testing.T) {
 }
 
 func TestSegmentLargerThanTheCache(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
 	a, err := openOrCreate(t.Context(), store.Dir(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var body spool
-	defer body.close()
 	value := make([]byte, 1<<20)
-	err = compress(&body, func(blocks io.Writer) error {
+	body := store.Compressed(func(blocks io.Writer) error {
 		out := wire.NewBlockWriter(blocks)
 		for range 17 {
 			rand.Read(value)
@@ -125,14 +122,14 @@ func TestSegmentLargerThanTheCache(t *testing.T) {
 		}
 		return out.End()
 	})
-	if err := errors.Join(err, a.segmentFile(1).create(t.Context(), a.successor(nil, Round{Cluster: "a"}), body.writeTo)); err != nil {
+	if err := a.segmentFile(1).create(t.Context(), a.successor(nil, Round{Cluster: "a"}), body); err != nil {
 		t.Fatal(err)
 	}
 	s, err := a.segmentFile(1).fetch(t.Context())
 	if err == nil {
 		err = s.Read(t.Context(), s.count)
 	}
-	if err != nil || s.Records != 17 || s.cached != nil || body.file == nil {
+	if err != nil || s.Records != 17 || s.cached != nil {
 		t.Errorf("%v, or it is held in memory", err)
 	}
 }

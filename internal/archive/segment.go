@@ -8,9 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"sync"
-
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
@@ -23,15 +20,14 @@ import (
 // See wire.BlockWriter for blocks.
 const blockHead wire.BlockKind = 'H'
 
-const (
-	maxCached = 16 << 20 // bytes of a file that stay in memory; a larger one is fetched for each reading
-	maxWindow = 64 << 20 // bytes that a compressed file may ask its reader to keep
-)
+// maxCached is how many bytes of a file stay in memory. A larger one is fetched for each reading.
+const maxCached = 16 << 20
 
 // file says where a segment or a base's part lies, and what its head must say.
 type file struct {
 	folder store.Folder
 	name   string
+	zstd   *store.Decompressor
 
 	archive string
 	base    string // empty for a segment
@@ -67,9 +63,7 @@ func (f file) create(ctx context.Context, h *Head, body func(io.Writer) error) e
 }
 
 // noRecords is the body of a segment that no round has made.
-func noRecords(w io.Writer) error {
-	return compress(w, func(blocks io.Writer) error { return wire.NewBlockWriter(blocks).End() })
-}
+var noRecords = store.Compressed(func(blocks io.Writer) error { return wire.NewBlockWriter(blocks).End() })
 
 // open returns the head, and the rest of the file. A missing file is both ErrDamaged and fs.ErrNotExist.
 func (f file) open(ctx context.Context) (*Head, io.ReadCloser, error) {
@@ -124,7 +118,7 @@ func (f file) fetch(ctx context.Context) (*Segment, error) {
 	defer r.Close()
 	s := &Segment{Head: *h, file: f}
 	if s.cached, err = io.ReadAll(io.LimitReader(r, maxCached)); err == nil {
-		err = decompress(io.MultiReader(bytes.NewReader(s.cached), r), s.count)
+		err = f.zstd.Read(io.MultiReader(bytes.NewReader(s.cached), r), s.count)
 	}
 	if err != nil {
 		return nil, f.damaged(err)
@@ -152,7 +146,7 @@ func (s *Segment) count(blocks io.Reader) error {
 // Read passes the blocks to read. It may be called again. Those of a takeover are only a wire.BlockEnd.
 func (s *Segment) Read(ctx context.Context, read func(blocks io.Reader) error) error {
 	if s.cached != nil {
-		return decompress(bytes.NewReader(s.cached), read)
+		return s.file.zstd.Read(bytes.NewReader(s.cached), read)
 	}
 	h, r, err := s.file.open(ctx)
 	if err != nil {
@@ -162,34 +156,5 @@ func (s *Segment) Read(ctx context.Context, read func(blocks io.Reader) error) e
 	if h.ID != s.ID {
 		return s.file.damaged(errors.New("it was replaced"))
 	}
-	return decompress(r, read)
-}
-
-// encoders holds *zstd.Encoder, each of which has megabytes of tables.
-var encoders sync.Pool
-
-// compress compresses into w what write writes.
-func compress(w io.Writer, write func(io.Writer) error) (err error) {
-	z, ok := encoders.Get().(*zstd.Encoder)
-	if !ok {
-		if z, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest)); err != nil {
-			return err
-		}
-	}
-	z.Reset(w)
-	if err = write(z); err == nil {
-		err = z.Close()
-	}
-	z.Reset(nil)
-	encoders.Put(z)
-	return err
-}
-
-func decompress(r io.Reader, read func(io.Reader) error) error {
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-	if err != nil {
-		return err
-	}
-	defer z.Close()
-	return read(z)
+	return s.file.zstd.Read(r, read)
 }

@@ -16,10 +16,9 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/parallel"
 	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -67,18 +66,10 @@ func allParts(services []string, partitions int) (all []rounds.Part) {
 }
 
 func (c *Client) eachPart(ctx context.Context, parts []rounds.Part, do func(ctx context.Context, service string, p int) error) error {
-	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(c.Parallel)
-	for i := 0; i < len(parts) && running.Err() == nil; i++ {
-		group.Go(func() error {
-			defer c.report(1, 0, 0)
-			return do(running, parts[i].Service, parts[i].Partition)
-		})
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err() // partitions may have been skipped
+	return parallel.For(ctx, len(parts), c.Parallel, func(ctx context.Context, i int) error {
+		defer c.report(1, 0, 0)
+		return do(ctx, parts[i].Service, parts[i].Partition)
+	})
 }
 
 func partitionPath(route, service string, p int) string {
@@ -195,12 +186,7 @@ func (c *Client) RestorePartitions(ctx context.Context, chain backup.Chain, serv
 	if err != nil {
 		return err
 	}
-	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(c.Parallel)
-	for _, calls := range last {
-		group.Go(func() error { return calls(running) })
-	}
-	return group.Wait()
+	return parallel.For(ctx, len(last), c.Parallel, func(ctx context.Context, i int) error { return last[i](ctx) })
 }
 
 // restorePartition stores the wanted records of one partition, a few megabytes at a time.

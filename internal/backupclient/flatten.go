@@ -1,23 +1,17 @@
 package backupclient
 
 import (
-	"bufio"
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -25,24 +19,22 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// spoolBytes is how much of the records that Flatten sorts by partition may be in memory.
-const spoolBytes = 32 << 20
-
-// Flatten turns a plan into an ordinary backup below dir, which must exist. That can be restored over newer records and
+// Flatten turns a plan into an ordinary backup in the empty folder to. That can be restored over newer records and
 // tombstones, since a restore gives each record a new stamp. The cluster merges the versions of a key, and stays
 // unchanged. One partition's changes since the base must fit into memory; after a switch-over to fewer
 // partitions, all its records.
-func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, dir string) (backup.Chain, error) {
+func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, to store.Folder) (backup.Chain, error) {
 	past, err := readHistory(ctx, a, p)
 	if err != nil {
 		return nil, err
 	}
-	head, s := &past.last, &spool{dir: dir, partitions: past.partitions, waiting: make(map[string][]byte)}
+	head, s := &past.last, &sorter{store.Spool{Memory: store.SpoolMemory}, past.partitions}
+	defer s.Close()
 	err = a.EachPart(ctx, p.Base, 1, func(part *archive.Segment) error { return s.add(ctx, part, true, past.inBase) })
 	if err == nil {
 		err = a.Each(ctx, p.From, p.To, func(segment *archive.Segment) error { return s.add(ctx, segment, false, past.inLog) })
 	}
-	if err = cmp.Or(err, s.flush()); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: s.partitions, Replicas: head.Replicas, Buckets: head.Buckets}
@@ -50,7 +42,7 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	for _, svc := range head.Services {
 		m.Services, services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas}), append(services, svc.Name)
 	}
-	w, err := backup.Create(filepath.Join(dir, "backup"), m, nil)
+	w, err := backup.CreateFolder(ctx, to, m, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -77,20 +69,15 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	return backup.Chain{set}, nil
 }
 
-// spool sorts records into two files for each partition: those of the base, in key order, and the others.
-// A file is a sequence of items, each after its length as a u32.
-type spool struct {
-	dir        string
-	partitions int               // no segment has fewer
-	waiting    map[string][]byte // by file
-	size       int
+// sorter sorts records into two files for each partition: those of the base, in key order, and the others.
+type sorter struct {
+	store.Spool
+	partitions int // no segment has fewer
 }
 
-func (s *spool) file(part rounds.Part, base bool) string {
-	return filepath.Join(s.dir, fmt.Sprintf("%x-%d-%v", part.Service, part.Partition, base))
-}
+func sortedFile(part rounds.Part, base bool) string { return fmt.Sprint(part, base) }
 
-func (s *spool) add(ctx context.Context, segment *archive.Segment, base bool, skip outdated) error {
+func (s *sorter) add(ctx context.Context, segment *archive.Segment, base bool, skip outdated) error {
 	if segment.Takeover {
 		return nil
 	}
@@ -112,13 +99,8 @@ func (s *spool) add(ctx context.Context, segment *archive.Segment, base bool, sk
 			}
 		}
 		inOrder := base && of == s.partitions && bytes.Equal(placed.Key, it.Key)
-		name := s.file(rounds.Part{Service: service, Partition: int(ring.Partition(p).Parent(of, s.partitions))}, inOrder)
-		body := wire.AppendItem(nil, &placed)
-		s.waiting[name] = append(binary.BigEndian.AppendUint32(s.waiting[name], uint32(len(body))), body...)
-		if s.size += len(body); s.size < spoolBytes {
-			return nil
-		}
-		return s.flush()
+		name := sortedFile(rounds.Part{Service: service, Partition: int(ring.Partition(p).Parent(of, s.partitions))}, inOrder)
+		return s.Append(name, wire.AppendItem(nil, &placed))
 	}
 	return segment.Read(ctx, func(blocks io.Reader) error {
 		_, err := rounds.Read(blocks, head, item)
@@ -126,56 +108,10 @@ func (s *spool) add(ctx context.Context, segment *archive.Segment, base bool, sk
 	})
 }
 
-func (s *spool) flush() error {
-	for name, b := range s.waiting {
-		file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-		if err != nil {
-			return err
-		}
-		_, err = file.Write(b)
-		if err = errors.Join(err, file.Close()); err != nil {
-			return err
-		}
-	}
-	clear(s.waiting)
-	s.size = 0
-	return nil
-}
-
-// take calls fn with the items of a file, which fn may keep, and deletes the file.
-func (s *spool) take(name string, fn func(wire.Item) error) error {
-	file, err := os.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	defer func() { _ = file.Close() }() // it is only read
-	for in := bufio.NewReader(file); ; {
-		var size [4]byte
-		if _, err := io.ReadFull(in, size[:]); err == io.EOF {
-			return os.Remove(name)
-		} else if err != nil {
-			return err
-		}
-		body := make([]byte, binary.BigEndian.Uint32(size[:]))
-		if _, err := io.ReadFull(in, body); err != nil {
-			return err
-		}
-		it, _, err := wire.CutItem(body)
-		if err == nil {
-			err = fn(it)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
 // mergePartition writes the live records of a partition to w, as the cluster would for a backup.
-func (c *Client) mergePartition(ctx context.Context, s *spool, part rounds.Part, w io.Writer) error {
+func (c *Client) mergePartition(ctx context.Context, s *sorter, part rounds.Part, w io.Writer) error {
 	var changes []wire.Item
-	err := s.take(s.file(part, false), func(it wire.Item) error { changes = append(changes, it); return nil })
+	err := s.Items(sortedFile(part, false), func(it wire.Item) error { changes = append(changes, it); return nil })
 	if err != nil {
 		return err
 	}
@@ -191,7 +127,7 @@ func (c *Client) mergePartition(ctx context.Context, s *spool, part rounds.Part,
 		}
 		return err
 	}
-	err = s.take(s.file(part, true), func(it wire.Item) error {
+	err = s.Items(sortedFile(part, true), func(it wire.Item) error {
 		if err := changesBefore(it.Key); err != nil {
 			return err
 		}

@@ -129,12 +129,12 @@ func positionOf(h *archive.Head) uint64 {
 	return cursor.Position
 }
 
-// importing sends the records of the segments that feed adds, with up to parallel requests in flight. Records carry
+// importing sends the records of the segments that feed adds, with up to limit requests in flight. Records carry
 // their stamps, so their order does not matter.
-func (c *Client) importing(ctx context.Context, a *archive.Archive, parallel int, skip outdated, feed func(add func(*archive.Segment) error) error) error {
+func (c *Client) importing(ctx context.Context, a *archive.Archive, limit int, skip outdated, feed func(add func(*archive.Segment) error) error) error {
 	s := &importSender{c: c, archive: a.ID, skip: skip}
 	s.group, s.ctx = errgroup.WithContext(ctx)
-	s.group.SetLimit(max(parallel, 1))
+	s.group.SetLimit(max(limit, 1))
 	err := feed(s.add)
 	if err == nil {
 		err = s.flush()

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // A backup's parts are read at different moments. Its changes are what was written to exact records meanwhile, up to a
@@ -48,127 +48,32 @@ func (c changeSet) each(fn func(*wire.Item) error) error {
 	return nil
 }
 
-// maxUnspooled is how many bytes of changes a Writer keeps in memory.
-const maxUnspooled = 32 << 20
-
-// spool holds the changes of a backup until it is finished, beyond maxUnspooled in a temporary file.
-type spool struct {
-	parts    map[partID]*spooled
-	inMemory int
-	limit    int
-	file     *os.File
-	size     int64 // of the file
-}
-
-type partID struct {
-	service   string
-	partition int
-}
-
-// spooled is the items of one partition: those in the file, and then those in memory.
-type spooled struct {
-	extents [][2]int64 // offset and length
-	items   []byte
-}
-
 // Change adds a record that was written while the parts were read. Change and DropChanges are for one goroutine, which
 // may run beside Part.
 func (w *Writer) Change(service string, p int, it *wire.Item) error {
 	if w.m.service(service) == nil || p < 0 || p >= w.m.Partitions {
 		return fmt.Errorf("a change of partition %d of service %.80q, which is not backed up: %w", p, service, wire.ErrBlocks)
 	}
-	s, id := &w.changes, partID{service, p}
-	if s.parts[id] == nil {
-		s.parts[id] = new(spooled)
-	}
-	part := s.parts[id]
-	s.inMemory -= len(part.items)
-	part.items = wire.AppendItem(part.items, it)
-	if s.inMemory += len(part.items); s.inMemory <= s.limit {
-		return nil
-	}
-	if err := s.spill(); err != nil {
-		return fmt.Errorf("keep what is written during the backup in the temporary directory, which TMPDIR names: %w", err)
-	}
-	return nil
+	return w.changes.Append(changesName(service, p), wire.AppendItem(nil, it))
 }
 
 // DropChanges forgets the changes of a partition, whose part must then be read again.
 func (w *Writer) DropChanges(service string, p int) {
-	if part := w.changes.parts[partID{service, p}]; part != nil {
-		w.changes.inMemory -= len(part.items)
-		*part = spooled{}
-	}
-}
-
-func (s *spool) spill() (err error) {
-	if s.file == nil {
-		if s.file, err = os.CreateTemp("", "ringcore-changes-"); err != nil {
-			return err
-		}
-		_ = os.Remove(s.file.Name()) // so that a kill leaves nothing; on Windows, close does it
-	}
-	for _, part := range s.parts {
-		if len(part.items) == 0 {
-			continue
-		}
-		if _, err := s.file.WriteAt(part.items, s.size); err != nil {
-			return err
-		}
-		n := int64(len(part.items))
-		part.extents, part.items = append(part.extents, [2]int64{s.size, n}), nil
-		s.size, s.inMemory = s.size+n, s.inMemory-int(n)
-	}
-	return nil
-}
-
-// read returns the changes of one partition.
-func (s *spool) read(part *spooled) (changeSet, error) {
-	set := changeSet{}
-	add := func(items []byte) (err error) {
-		for len(items) > 0 && err == nil {
-			var it wire.Item
-			it, items, err = wire.CutItem(items)
-			set.add(it)
-		}
-		return err
-	}
-	for _, extent := range part.extents {
-		items := make([]byte, extent[1])
-		if _, err := s.file.ReadAt(items, extent[0]); err != nil {
-			return nil, err
-		}
-		if err := add(items); err != nil {
-			return nil, err
-		}
-	}
-	return set, add(part.items)
-}
-
-func (s *spool) close() {
-	if s.file != nil {
-		_ = s.file.Close() // its content is of no further use
-		_ = os.Remove(s.file.Name())
-		s.file = nil
-	}
+	_ = w.changes.Delete(w.ctx, changesName(service, p)) // it does not fail
 }
 
 // writeChanges stores the changes of a service.
 func (w *Writer) writeChanges(s *Service) error {
 	for p := range w.m.Partitions {
-		part := w.changes.parts[partID{s.Name, p}]
-		if part == nil {
-			continue
-		}
-		set, err := w.changes.read(part)
-		if err != nil {
+		set := changeSet{}
+		if err := w.changes.Items(changesName(s.Name, p), func(it wire.Item) error { set.add(it); return nil }); err != nil {
 			return err
 		}
 		if len(set) == 0 {
 			continue
 		}
 		counts := Part{Partition: p}
-		err = w.create(changesName(s.Name, p), compressed(func(out io.Writer) error {
+		err := w.create(changesName(s.Name, p), store.Compressed(func(out io.Writer) error {
 			counts = Part{Partition: p}
 			blocks := wire.NewBlockWriter(out)
 			err := set.each(func(it *wire.Item) error {

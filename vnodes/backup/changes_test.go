@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 func TestChangesReplaceOlderRecords(t *testing.T) {
-	for _, inMemory := range []int{maxUnspooled, 50} {
+	for _, inMemory := range []int{store.SpoolMemory, 50} {
 		dir, read, want := t.TempDir(), newWorld(), newWorld()
 		for _, key := range []string{"deleted", "kept", "newer", "replaced"} {
 			read.put(1, key, "read", 5)
@@ -20,7 +21,7 @@ func TestChangesReplaceOlderRecords(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.changes.limit = inMemory
+		w.changes.Memory = inMemory
 		change := func(p int, key, value string, at uint64) error {
 			return w.Change("kv", p, &wire.Item{Key: []byte(key), Stamp: wire.Stamp{Time: at << 16, Node: 1, ID: at}, Deleted: value == "", Value: []byte(value)})
 		}

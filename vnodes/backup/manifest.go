@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
@@ -123,14 +122,7 @@ var ErrDamaged = errors.New("the backup is damaged")
 // ErrNoBackup says that a folder is no whole backup.
 var ErrNoBackup = errors.New("no whole backup")
 
-// damaged reports damage, unless the cause is a store that cannot be read.
-func damaged(format string, args ...any) error {
-	err := fmt.Errorf(format, args...)
-	if store.Failed(err) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", ErrDamaged, err)
-}
+var damaged = store.Damage(ErrDamaged)
 
 // sums are the checksums of files, in hexadecimal, by name.
 type sums map[string]string
@@ -164,10 +156,10 @@ func parseSums(b []byte) (sums, error) {
 type Set struct {
 	Dir string // or the URL of a folder that is no directory
 	Manifest
-	sums    sums
-	folder  store.Folder
-	ctx     context.Context // of all reads
-	readers *sync.Pool      // of *reader
+	sums   sums
+	folder store.Folder
+	ctx    context.Context // of all reads
+	zstd   *store.Decompressor
 }
 
 // Open reads what the backup in dir says of itself, and checks that. The other files are
@@ -189,7 +181,7 @@ func open(ctx context.Context, f store.Folder) (*Set, error) {
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
-	s := &Set{readers: new(sync.Pool), Dir: dir, folder: f, ctx: ctx}
+	s := &Set{zstd: new(store.Decompressor), Dir: dir, folder: f, ctx: ctx}
 	if s.sums, err = parseSums(b); err != nil {
 		return nil, err
 	}
@@ -262,7 +254,6 @@ func (c Chain) Newest() *Set { return c[0] }
 const (
 	maxServices  = 1024
 	maxIndexFile = 64 << 20 // bytes of the manifest, and of the checksums
-	maxWindow    = 64 << 20 // bytes that a compressed file may ask its reader to keep
 )
 
 // serviceName is the rule by which nodes register services. Such a name is safe as a folder's.

@@ -1,8 +1,6 @@
 package backup
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,58 +9,35 @@ import (
 	"maps"
 	"runtime"
 	"slices"
-	"sync"
-
-	"github.com/klauspost/compress/zstd"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/parallel"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// open opens one of the compressed files.
-func (s *Set) open(name string) (*reader, error) {
+// read passes the content of one of the compressed files to read.
+func (s *Set) read(name string, read func(io.Reader) error) error {
 	f, err := s.folder.Open(s.ctx, name)
 	if err != nil {
-		return nil, damaged("%w", err)
+		return damaged("%w", err)
 	}
-	r, reused := s.readers.Get().(*reader)
-	if !reused {
-		r = &reader{in: bufio.NewReaderSize(nil, 256<<10), idle: s.readers}
-		r.z, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-	}
-	if r.name, r.f = name, f; err == nil {
-		r.in.Reset(f)
-		err = r.z.Reset(r.in)
-	}
-	if err != nil {
-		return nil, errors.Join(damaged("%s: %w", name, err), f.Close())
-	}
-	return r, nil
+	defer f.Close()
+	return s.zstd.Read(f, func(r io.Reader) error { return read(reader{name, r}) })
 }
 
-// reader reads one of the compressed files. It is reused, since its window takes megabytes.
+// reader reads a compressed file. What does not decompress is damaged.
 type reader struct {
 	name string
-	f    io.Closer
-	in   *bufio.Reader
-	z    *zstd.Decoder // has no goroutine
-	idle *sync.Pool
+	from io.Reader
 }
 
-// Read implements io.Reader: what does not decompress is damaged.
-func (r *reader) Read(b []byte) (int, error) {
-	n, err := r.z.Read(b)
+func (r reader) Read(b []byte) (int, error) {
+	n, err := r.from.Read(b)
 	if err != nil && err != io.EOF {
 		err = damaged("%s: %w", r.name, err)
 	}
 	return n, err
-}
-
-func (r *reader) close() {
-	_ = r.f.Close() // only read
-	r.idle.Put(r)
 }
 
 // trees are the hash trees of a service's partitions as of this backup.
@@ -71,23 +46,20 @@ func (s *Set) trees(service string) ([]storage.Tree, error) {
 	if err := s.verifySum(name); err != nil {
 		return nil, err
 	}
-	f, err := s.open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.close()
 	trees := make([]storage.Tree, s.Partitions)
-	b := make([]byte, storage.TreeSize)
-	for i := range trees {
-		if _, err := io.ReadFull(f, b); err != nil {
-			return nil, damaged("%s: %w", name, err)
+	return trees, s.read(name, func(f io.Reader) error {
+		b := make([]byte, storage.TreeSize)
+		for i := range trees {
+			if _, err := io.ReadFull(f, b); err != nil {
+				return damaged("%s: %w", name, err)
+			}
+			trees[i], _ = storage.ParseTree(b)
 		}
-		trees[i], _ = storage.ParseTree(b)
-	}
-	if n, _ := io.ReadFull(f, b); n > 0 {
-		return nil, damaged("%s has more than %d partitions", name, s.Partitions)
-	}
-	return trees, nil
+		if n, _ := io.ReadFull(f, b); n > 0 {
+			return damaged("%s has more than %d partitions", name, s.Partitions)
+		}
+		return nil
+	})
 }
 
 // part reads what s itself has of a partition, and returns in which leaves that lies.
@@ -97,32 +69,30 @@ func (s *Set) part(service string, p int, emit func(*wire.Item) error) (storage.
 
 // items reads a file of records, and returns its set of leaves if it has one.
 func (s *Set) items(name string, emit func(*wire.Item) error) (leaves storage.Leaves, err error) {
-	f, err := s.open(name)
-	if err != nil {
-		return leaves, err
+	other := func(kind wire.BlockKind, body []byte) error {
+		var ok bool
+		if leaves, ok = storage.ParseLeaves(body); kind != wire.BlockLeaves || !ok {
+			return wire.ErrBlocks
+		}
+		return nil
 	}
-	defer f.close()
-	in := wire.NewBlockReader(f)
-	for {
-		it, err := in.Item(func(kind wire.BlockKind, body []byte) error {
-			var ok bool
-			if leaves, ok = storage.ParseLeaves(body); kind != wire.BlockLeaves || !ok {
-				return wire.ErrBlocks
+	err = s.read(name, func(f io.Reader) error {
+		for in := wire.NewBlockReader(f); ; {
+			it, err := in.Item(other)
+			switch {
+			case err == io.EOF:
+				return nil
+			case errors.Is(err, wire.ErrBlocks):
+				err = damaged("%s: %w", name, err)
+			case err == nil:
+				err = emit(&it)
 			}
-			return nil
-		})
-		switch {
-		case err == io.EOF:
-			return leaves, nil
-		case errors.Is(err, wire.ErrBlocks):
-			err = damaged("%s: %w", name, err)
-		case err == nil:
-			err = emit(&it)
+			if err != nil {
+				return err
+			}
 		}
-		if err != nil {
-			return leaves, err
-		}
-	}
+	})
+	return leaves, err
 }
 
 // has reports whether s itself has something of a partition, and whether nothing of
@@ -203,19 +173,9 @@ func (s *Set) Verify(count func(bytes int) error, step func()) error {
 	return nil
 }
 
-// inParallel calls check for all items, on up to four processors. It returns the error of the first that fails.
+// inParallel calls check for all items, on up to four processors.
 func inParallel[T any](items []T, check func(T) error) error {
-	errs := make([]error, len(items))
-	group, running := errgroup.WithContext(context.Background())
-	group.SetLimit(min(runtime.GOMAXPROCS(0), 4))
-	for i := 0; i < len(items) && running.Err() == nil; i++ {
-		group.Go(func() error {
-			errs[i] = check(items[i])
-			return errs[i]
-		})
-	}
-	_ = group.Wait() // errs has the same in order
-	return cmp.Or(errs...)
+	return parallel.For(context.Background(), len(items), min(runtime.GOMAXPROCS(0), 4), func(_ context.Context, i int) error { return check(items[i]) })
 }
 
 // verifySum compares a file with its checksum.

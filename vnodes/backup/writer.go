@@ -15,8 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -35,7 +33,7 @@ type Writer struct {
 	folder  store.Folder
 	draft   *store.Draft
 	known   map[string][]storage.Tree // of the base, by service; none for a service that is Full
-	changes spool
+	changes *store.Spool
 
 	mu    sync.Mutex // of what follows; held for map operations
 	m     Manifest
@@ -52,7 +50,7 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 // CreateFolder is Create for any store. The backup can be written until ctx ends.
 func CreateFolder(ctx context.Context, f store.Folder, m Manifest, base Chain) (*Writer, error) {
 	w := &Writer{ctx: ctx, folder: f, m: m, sums: sums{}, trees: make(map[string][]storage.Tree), made: make(map[string]bool)}
-	w.known, w.changes = make(map[string][]storage.Tree), spool{parts: make(map[partID]*spooled), limit: maxUnspooled}
+	w.known, w.changes = make(map[string][]storage.Tree), &store.Spool{Memory: store.SpoolMemory}
 	w.m.Format, w.m.ID = 1, rand.Text()
 	if err := w.m.check(); err != nil {
 		return nil, fmt.Errorf("the node's description of its cluster is invalid: %w", err)
@@ -95,7 +93,7 @@ func (w *Writer) buildOn(base Chain) (err error) {
 func (w *Writer) Abort() error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), abortTime)
 	defer cancel()
-	w.changes.close()
+	w.changes.Close()
 	return w.draft.Abort(ctx, slices.Sorted(maps.Keys(w.made)))
 }
 
@@ -130,7 +128,7 @@ func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)
 	}
 	s := w.m.service(service)
 	w.forget(s, p)
-	err := w.create(partName(service, p), compressed(func(out io.Writer) error {
+	err := w.create(partName(service, p), store.Compressed(func(out io.Writer) error {
 		t.to = wire.NewBlockWriter(out)
 		err := t.copy(wire.NewBlockReader(in))
 		if err == nil && (t.leaves.Empty() || t.part.Records == 0 && s.Full) {
@@ -233,7 +231,7 @@ func (t *partWriter) other(kind wire.BlockKind, body []byte) error {
 
 // Finish makes the backup whole and gives it its name.
 func (w *Writer) Finish() (*Set, error) {
-	defer w.changes.close()
+	defer w.changes.Close()
 	for i := range w.m.Services {
 		s := &w.m.Services[i]
 		slices.SortFunc(s.Parts, func(a, b Part) int { return a.Partition - b.Partition })
@@ -256,11 +254,11 @@ func (w *Writer) Finish() (*Set, error) {
 	if err := w.draft.Commit(); err != nil {
 		return nil, err
 	}
-	return &Set{readers: new(sync.Pool), Dir: w.folder.String(), Manifest: w.m, sums: w.sums, folder: w.folder, ctx: w.ctx}, nil
+	return &Set{zstd: new(store.Decompressor), Dir: w.folder.String(), Manifest: w.m, sums: w.sums, folder: w.folder, ctx: w.ctx}, nil
 }
 
 func (w *Writer) writeTrees(service string) error {
-	return w.create(service+"/"+treesName, compressed(func(out io.Writer) error {
+	return w.create(service+"/"+treesName, store.Compressed(func(out io.Writer) error {
 		for i := range w.trees[service] {
 			if _, err := out.Write(w.trees[service][i].Append(nil)); err != nil {
 				return err
@@ -304,19 +302,5 @@ func content(b []byte) func(io.Writer) error {
 	return func(out io.Writer) error {
 		_, err := out.Write(b)
 		return err
-	}
-}
-
-// compressed returns write with its output compressed.
-func compressed(write func(io.Writer) error) func(io.Writer) error {
-	return func(out io.Writer) error {
-		z, err := zstd.NewWriter(out, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
-		if err != nil {
-			return err
-		}
-		if err := write(z); err != nil {
-			return err // z holds only memory
-		}
-		return z.Close()
 	}
 }

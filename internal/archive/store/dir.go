@@ -156,8 +156,12 @@ func (d disk) walk(dir, after string, yield func(File, error) bool) bool {
 				return false
 			}
 		} else if name > after {
-			info, err := e.Info()
-			if err == nil && !yield(File{Name: name, Size: info.Size()}, nil) {
+			switch info, err := e.Info(); {
+			case errors.Is(err, fs.ErrNotExist):
+			case err != nil:
+				yield(File{}, diskError(err))
+				return false
+			case !yield(File{Name: name, Size: info.Size()}, nil):
 				return false
 			}
 		}

@@ -192,6 +192,17 @@ func Failed(err error) bool {
 	return ok && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrCorrupt)
 }
 
+// Damage returns a function that formats an error of the kind damaged, unless its cause is a store that has Failed.
+func Damage(damaged error) func(format string, args ...any) error {
+	return func(format string, args ...any) error {
+		err := fmt.Errorf(format, args...)
+		if Failed(err) {
+			return err
+		}
+		return fmt.Errorf("%w: %w", damaged, err)
+	}
+}
+
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }

@@ -108,20 +108,24 @@ func (m *Memory) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 
 // List implements Store.
 func (m *Memory) List(ctx context.Context, dir, after string) iter.Seq2[File, error] {
+	if err := m.step(ctx, OpList, dir); err != nil {
+		return func(yield func(File, error) bool) { yield(File{}, err) }
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return listOf(m.files, dir, after, func(b []byte) int64 { return int64(len(b)) })
+}
+
+// listOf is the listing of a store that has its files in a map.
+func listOf[T any](all map[string]T, dir, after string, size func(T) int64) iter.Seq2[File, error] {
+	var files []File
+	for name, f := range all {
+		if name > after && (dir == "" || strings.HasPrefix(name, dir+"/")) {
+			files = append(files, File{Name: name, Size: size(f)})
+		}
+	}
+	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
 	return func(yield func(File, error) bool) {
-		if err := m.step(ctx, OpList, dir); err != nil {
-			yield(File{}, err)
-			return
-		}
-		var files []File
-		m.mu.Lock()
-		for name, b := range m.files {
-			if name > after && (dir == "" || strings.HasPrefix(name, dir+"/")) {
-				files = append(files, File{Name: name, Size: int64(len(b))})
-			}
-		}
-		m.mu.Unlock()
-		slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
 		for _, f := range files {
 			if !yield(f, nil) {
 				return

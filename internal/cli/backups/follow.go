@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/internal/system"
 )
 
 // followFlags are those of backup --follow.
@@ -31,9 +34,9 @@ const (
 func (f *followFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.on, "follow", false, "keep an archive of all changes, until stopped")
 	cmd.Flags().BoolVar(&f.end, "end", false, "tell the cluster that the archive at URL will not be continued; it can still be restored")
-	cmd.Flags().DurationVar(&f.every, "every", archive.DefaultEvery, "with --follow: how often changes are stored")
-	cmd.Flags().DurationVar(&f.keep, "keep", archive.DefaultKeep, "with --follow: how far back any moment can be restored")
-	cmd.Flags().DurationVar(&f.baseEvery, "base-every", 0, "with --follow: how often all records are stored anew; 24h by default, or --keep if that is shorter")
+	base.DurationFlag(cmd, &f.every, "every", archive.DefaultEvery, "with --follow: how often changes are stored")
+	base.DurationFlag(cmd, &f.keep, "keep", archive.DefaultKeep, "with --follow: how far back any moment can be restored, such as 36h or 30d")
+	base.DurationFlag(cmd, &f.baseEvery, "base-every", 0, "with --follow: how often all records are stored anew; 24h by default, or --keep if that is shorter")
 }
 
 func (f *followFlags) check(cmd *cobra.Command, where *storeFlags) error {
@@ -47,7 +50,7 @@ func (f *followFlags) check(cmd *cobra.Command, where *storeFlags) error {
 	case f.every < minEvery || f.every > maxEvery:
 		return base.Usagef("pass for example --every 1s", "--every is %s, must be %s to %s", f.every, minEvery, maxEvery)
 	case f.keep < f.every:
-		return base.Usagef("pass for example --keep 168h", "--keep is %s, must be at least --every, %s", f.keep, f.every)
+		return base.Usagef("pass for example --keep 7d", "--keep is %s, must be at least --every, %s", f.keep, f.every)
 	case f.baseEvery < f.every && cmd.Flags().Changed("base-every"):
 		return base.Usagef("pass for example --base-every 24h", "--base-every is %s, must be at least --every, %s", f.baseEvery, f.every)
 	case where.keyFile == "" && len(where.recipients) > 0:
@@ -80,7 +83,11 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Fold
 	if f.users {
 		archiver.Users = client.Users
 	}
-	switch err := archiver.Run(ctx); {
+	err := archiver.Run(ctx)
+	for errors.Is(err, archive.ErrFenced) && awaitFollower(ctx, api, client, archiver.Logger) {
+		err = archiver.Run(ctx)
+	}
+	switch {
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, &wire.Error{Code: wire.Conflict}):
@@ -90,6 +97,26 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Fold
 	default:
 		return storeFailed(err)
 	}
+}
+
+// awaitFollower waits a while for a new cluster to become a standby, as it probably will if it was given another's
+// archive. It reports false for a primary that has records, or an archive.
+func awaitFollower(ctx context.Context, api *base.APIClient, client *backupclient.Client, log *slog.Logger) bool {
+	var view admin.BackupView
+	empty := api.Get(ctx, "/v1/backup", nil, &view) == nil && checkEmpty(ctx, api, &view, namesOf(view.Services)) == nil
+	for began, said := time.Now(), false; time.Since(began) < time.Minute && system.Sleep(ctx, 250*time.Millisecond); said = true {
+		switch state, err := client.Standby(ctx); {
+		case err != nil || state.Archive != nil:
+			return false
+		case state.Role != admin.IsPrimary:
+			return true
+		case !empty:
+			return false
+		case !said:
+			log.Warn("the archive is another cluster's, and this one is empty; waiting for ringcore standby follow to make it a standby")
+		}
+	}
+	return ctx.Err() == nil
 }
 
 // endArchive is backup --end.

@@ -22,7 +22,7 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 
 func readMoment(text string, now time.Time) (time.Time, bool) {
 	if ago, ok := strings.CutSuffix(text, "ago"); ok || strings.HasPrefix(text, "-") {
-		d, err := time.ParseDuration(strings.TrimSpace(ago))
+		d, err := base.ParseDuration(strings.TrimPrefix(strings.TrimSpace(ago), "-"))
 		return now.Add(-d.Abs()), err == nil
 	}
 	if len(text) > 2 && text[2] == ':' {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
@@ -154,15 +153,12 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 // restoreInPlace restores a plan as a backup, whose records get new stamps. Only so do they win over the newer records
 // and tombstones of a cluster that has been used.
 func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archive.Archive, plan *archive.Plan, users json.RawMessage, f *backupFlags) error {
-	dir, err := os.MkdirTemp("", "ringcore-restore-")
+	spool := &store.Spool{Memory: store.SpoolMemory}
+	defer spool.Close()
+	a.Note("merging the state of %s", momentText(plan.To.Fixed))
+	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, store.Folder{Store: spool})
 	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }() // the system clears its temporary directory too
-	a.Note("merging the state of %s in %s", momentText(plan.To.Fixed), dir)
-	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, dir)
-	if err != nil {
-		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records in the directory that TMPDIR names")
+		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records twice in the directory that TMPDIR names")
 	}
 	set := chain.Newest()
 	set.Dir, set.Users, set.Whole = ar.String(), users, true

@@ -164,8 +164,7 @@ func (s *site) start(cmd command, steps func() int) *process {
 	go func() {
 		defer close(p.done)
 		for killed := true; killed; killed = killed && system.Sleep(ctx, 100*time.Millisecond) {
-			life := new(life)
-			life.ctx, life.kill = context.WithCancel(ctx)
+			life := newLife(ctx, 0)
 			if steps != nil {
 				life.left.Store(int64(steps()))
 			}
@@ -205,6 +204,14 @@ type life struct {
 	ctx  context.Context
 	kill context.CancelFunc
 	left atomic.Int64
+}
+
+// newLife returns a life that ends at a step; never if that is 0.
+func newLife(ctx context.Context, step int) *life {
+	l := new(life)
+	l.ctx, l.kill = context.WithCancel(ctx)
+	l.left.Store(int64(step))
+	return l
 }
 
 func (l *life) around(do func() error) error {

@@ -114,7 +114,7 @@ func TestFlushIsUndoneInPlace(t *testing.T) {
 			t.Fatalf("an import over tombstones: %v", err)
 		}
 		client := a.BackupClient()
-		chain, err := client.Flatten(t.Context(), a.archive(), plan, testenv.MemoryDir(t))
+		chain, err := client.Flatten(t.Context(), a.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
 		a.Must(err)
 		a.Must(client.RestorePartitions(t.Context(), chain, []string{"kv", "sets"}))
 		b.awaitImported(a)
@@ -145,7 +145,7 @@ func TestRestoreInPlaceAfterSwitchOverToFewerPartitions(t *testing.T) {
 		b.Must(err)
 
 		client := b.BackupClient()
-		chain, err := client.Flatten(t.Context(), b.archive(), plan, testenv.MemoryDir(t))
+		chain, err := client.Flatten(t.Context(), b.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
 		b.Must(err)
 		b.Must(client.RestorePartitions(t.Context(), chain, []string{"kv"}))
 		b.WantFilled(keys/2, "later")
@@ -178,7 +178,7 @@ func TestRestoreLeavesOutRemovedService(t *testing.T) {
 		b.wantSet("c")
 
 		client := b.BackupClient()
-		chain, err := client.Flatten(t.Context(), b.archive(), plan, testenv.MemoryDir(t))
+		chain, err := client.Flatten(t.Context(), b.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
 		b.Must(err)
 		b.Must(client.RestorePartitions(t.Context(), chain, []string{"sets"}))
 		b.wantSet("c")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -133,9 +134,13 @@ func TestStandbyBehindRetention(t *testing.T) {
 		follower := b.start(follow, nil)
 		b.awaitImported(a)
 		follower.stop()
-		for range 60 {
+		testcluster.Eventually(t, "the standby's next segment has expired", func() error {
 			a.nudge()
-		}
+			if _, err := a.archive().Head(t.Context(), b.view().Applied.Number+1); err == nil || a.awaitArchived().From.Number <= b.view().Applied.Number {
+				return errors.New("it is kept")
+			}
+			return nil
+		})
 		if err := b.run(follow); err == nil || errors.Is(err, archive.ErrDamaged) || !strings.Contains(err.Error(), "have expired") {
 			t.Fatal(err)
 		}
@@ -230,6 +235,26 @@ func TestIdleStandbyHasNoLag(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		if view := b.view(); view.Lag < 40 {
 			t.Fatalf("without heartbeats: %s", view.Summary())
+		}
+	})
+}
+
+func TestFollowerLogsAnOutageOnce(t *testing.T) {
+	simulate(t, 1, small, func(t *testing.T, a *site) {
+		b, memory := a.another(1, small), a.store.(*store.Memory)
+		archiver, follower := pair(a, b)
+		archiver.stop()
+		follower.stop()
+		var log strings.Builder
+		follower = b.start(asFollower(func(ctx context.Context, f *backupclient.Follower) error {
+			f.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			return f.Run(ctx)
+		}), nil)
+		time.Sleep(time.Second)
+		memory.SetFault(func(store.Op, string) error { return errors.New("the store is down") })
+		time.Sleep(20 * time.Second)
+		if follower.stop(); strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), "the store is down") {
+			t.Errorf("it logs:\n%s", &log)
 		}
 	})
 }
