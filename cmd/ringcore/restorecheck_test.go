@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -44,4 +47,31 @@ func TestHopelessRestoreWritesNothing(t *testing.T) {
 		larger.exits(base.ExitRefused, "8 partitions", "restore", dir)
 		larger.ok("restore", dir, "--service", "kv")
 	}, testcluster.Services(testcluster.Service("suffixed", 1, suffixed{})))
+}
+
+func TestBackupOfAnOlderCommandIsNotCalledWhole(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		old, next := filepath.Join(t.TempDir(), "old"), filepath.Join(t.TempDir(), "next")
+		rc.ok("kv", "put", "k", "v")
+		rc.ok("backup", old)
+		replace := func(name, from, to string) (before, after string) {
+			b, err := os.ReadFile(filepath.Join(old, name))
+			c.Must(err)
+			edited := bytes.Replace(b, []byte(from), []byte(to), 1)
+			c.Must(os.WriteFile(filepath.Join(old, name), edited, 0o600))
+			return fmt.Sprintf("%x", sha256.Sum256(b)), fmt.Sprintf("%x", sha256.Sum256(edited))
+		}
+		before, after := replace("manifest.json", `"whole": true,`, "") // an older command does not know the field
+		replace("SHA256SUMS", before, after)
+		rc.ok("backup", next, "--base", old)
+
+		for _, flags := range []string{"--verify", "--verify -o json", "--list", "--merge"} {
+			for dir, torn := range map[string]bool{old: true, next: false} {
+				out, said, code := rc.run(append([]string{"restore", dir}, strings.Fields(flags)...)...)
+				if code != base.ExitOK || strings.Contains(said, "a part of a transaction") != torn || flags == "--verify" && strings.Contains(out, "may be torn") != torn {
+					t.Errorf("restore %s %s ends with %d:\n%s%s", filepath.Base(dir), flags, code, said, out)
+				}
+			}
+		}
+	})
 }

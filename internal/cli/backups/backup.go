@@ -169,16 +169,16 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 		}
 		return errors.Join(unfinished("no backup was made", err, "try again when ringcore cluster status is healthy and the disk has room"), aborted)
 	}
-	a.noteTorn(set)
+	a.noteTorn(set.Dir, set.Whole)
 	done := doneOf(set)
 	done.note(p)
 	return a.Done(done.String()+" in "+set.Dir, done)
 }
 
 // noteTorn warns of a backup that is not whole.
-func (a *app) noteTorn(s *backup.Set) {
-	if !s.Whole {
-		a.Note("note: this backup may hold a part of a transaction: it is of a cluster with members of an older version")
+func (a *app) noteTorn(url string, whole bool) {
+	if !whole {
+		a.Note("note: %s may hold a part of a transaction, and lack or repeat a message: the backup command or a node was of an older version", url)
 	}
 }
 

@@ -24,6 +24,7 @@ type Restorable struct {
 	To      time.Time `json:"to"`
 	Records int64     `json:"records"` // of the backup itself, or of the base
 	Bytes   int64     `json:"bytes"`
+	Whole   bool      `json:"whole"` // it has no part of a transaction
 }
 
 // list is restore --list: of the backup or archive in folder, or else of those directly below it.
@@ -42,6 +43,7 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 	}
 	var rows base.Rows
 	for _, r := range all {
+		a.noteTorn(r.URL, r.Whole)
 		from, to := r.From, r.To
 		if r.Kind == "archive" { // so that --at takes them as printed
 			from, to = nextSecond(from), nextSecond(to)
@@ -61,7 +63,7 @@ func restorable(ctx context.Context, folder store.Folder) (all []Restorable, _ e
 			return nil, err
 		}
 		s := chain.Newest()
-		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun}
+		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun, Whole: s.Whole}
 		if r.Records, r.Bytes = s.Size(); s.Base != nil {
 			r.Kind = "incremental"
 		}
@@ -73,6 +75,7 @@ func restorable(ctx context.Context, folder store.Folder) (all []Restorable, _ e
 	for _, h := range spans {
 		all = append(all, Restorable{
 			URL: folder.String(), Kind: "archive", Cluster: h.Cluster, From: h.Base.Time, To: h.Fixed, Records: h.Base.Records, Bytes: h.Base.Bytes,
+			Whole: true,
 		})
 	}
 	return all, err

@@ -140,13 +140,18 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 		}
 		rows.Add(s.Dir, base.LocalTime(s.Begun), kind, d.Records, base.Size(d.Bytes))
 	}
+	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole) // it replaces all that differs in its bases
 	if a.JSON() {
 		return a.PrintJSON(done)
 	}
 	if err := base.PrintTable(a.Out, "DIR BEGUN KIND RECORDS BYTES", rows); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Out, "whole and undamaged: %d records, %s read in %s\n", p.Records.Load(), base.Size(p.Bytes.Load()), time.Since(p.Begun).Round(time.Millisecond))
+	verdict := "whole and undamaged"
+	if !chain.Newest().Whole {
+		verdict = "the files are whole and undamaged, but transactions may be torn"
+	}
+	_, err = fmt.Fprintf(a.Out, "%s: %d records, %s read in %s\n", verdict, p.Records.Load(), base.Size(p.Bytes.Load()), time.Since(p.Begun).Round(time.Millisecond))
 	return err
 }
 
@@ -174,6 +179,7 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	if err := checkRecords(ctx, chain, services, &view); err != nil {
 		return err
 	}
+	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole)
 	control, id := f.client(api, new(base.Progress)), chain.Newest().ID
 	if !f.merge {
 		if err := beginRestore(ctx, api, control, &view, id, services); err != nil {
@@ -199,7 +205,6 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 			return err
 		}
 	}
-	a.noteTorn(chain.Newest())
 	done := doneOf(chain.Newest())
 	done.note(p)
 	return a.Done("restored "+done.String(), done)
