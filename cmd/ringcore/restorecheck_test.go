@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/cli/base"
@@ -73,5 +74,49 @@ func TestBackupOfAnOlderCommandIsNotCalledWhole(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestOneServiceOfAnArchiveNeedsNoOther(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		dir := filepath.Join(t.TempDir(), "archive")
+		stop := rc.archiving(dir)
+		for _, value := range []string{"1", "2"} { // versions, which only the service can merge
+			rc.ok("kv", "put", "k", value)
+			_, err := c.Node(0).Command(t.Context(), "suffixed", ringcore.Call{Key: []byte("k"), Body: []byte(value)})
+			c.Must(err)
+			time.Sleep(3 * time.Second)
+		}
+		stop()
+		plain := rc.at(c.Join(testcluster.Alone, func(s *testcluster.Spec) { s.Services = nil }))
+		plain.exits(base.ExitRefused, "choose others with --service", "restore", dir, "--merge")
+		plain.exits(base.ExitRefused, "choose others with --service", "restore", dir)
+		plain.ok("restore", dir, "--service", "kv")
+		plain.wantBucket("default", map[string]string{"k": "2"})
+	}, testcluster.Services(testcluster.Service("suffixed", 1, suffixed{})))
+}
+
+// An empty file is what a crash of the machine, or a broken copy, tends to leave.
+func TestEmptyEncryptedFileIsDamageNotAWrongKey(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		dir, backup, key := filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "b"), newKeyFile(t)
+		stop := rc.archiving(dir, "--key-file", key)
+		for _, value := range []string{"1", "2"} {
+			time.Sleep(3500 * time.Millisecond)
+			rc.ok("kv", "put", "k", value)
+		}
+		time.Sleep(3 * time.Second)
+		stop()
+		segments, _ := filepath.Glob(filepath.Join(dir, "log", "*", "*"))
+		c.Must(os.Truncate(segments[len(segments)-2], 0))
+		other := rc.newCluster(8)
+		_, refusal, _ := other.run("restore", dir, "--key-file", key)
+		c.Must(testcluster.Mentions(refusal, "the archive is damaged"))
+		other.ok(strings.Fields(recommended(refusal, "restore"))[1:]...)
+		other.wantBucket("default", map[string]string{"k": "1"})
+
+		rc.ok("backup", backup, "--key-file", key)
+		c.Must(os.Truncate(filepath.Join(backup, "kv", "trees.zst"), 0))
+		rc.exits(base.ExitFailed, "the backup is damaged", "restore", backup, "--verify", "--key-file", key)
 	})
 }

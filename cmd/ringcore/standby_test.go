@@ -54,6 +54,9 @@ func TestStandbyCommands(t *testing.T) {
 		restored := a.newCluster(8)
 		restored.ok("restore", dir)
 		restored.wantBucket("default", map[string]string{"k": "b"})
+		if _, said, code := restored.run("standby", "follow", dir); code != base.ExitRefused || !strings.Contains(said, "hint: start a cluster") {
+			t.Errorf("the follower of a used cluster ends with %d, and says: %s", code, said)
+		}
 	})
 }
 

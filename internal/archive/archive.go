@@ -73,7 +73,12 @@ func Open(ctx context.Context, f store.Folder) (*Archive, error) {
 	case l.Format < 1 || l.ID == "" || wire.CheckText(l.ID) != nil:
 		return nil, damaged("%s lacks a valid format or id", f.At(labelName))
 	}
-	return &Archive{ID: l.ID, folder: f, zstd: new(store.Decompressor)}, nil
+	return newArchive(l.ID, f), nil
+}
+
+func newArchive(id string, f store.Folder) *Archive {
+	f.Uniform = true
+	return &Archive{ID: id, folder: f, zstd: new(store.Decompressor)}
 }
 
 func (a *Archive) String() string { return a.folder.String() }
@@ -103,7 +108,7 @@ func openOrCreate(ctx context.Context, f store.Folder) (*Archive, error) {
 			return nil, fmt.Errorf("%w in %s, and it is not empty: it has %q", ErrNoArchive, f, file.Name)
 		}
 	}
-	a = &Archive{ID: rand.Text(), folder: f, zstd: new(store.Decompressor)}
+	a = newArchive(rand.Text(), f)
 	if err := a.writeLabel(ctx); errors.Is(err, fs.ErrExist) {
 		return Open(ctx, f)
 	} else if err != nil {

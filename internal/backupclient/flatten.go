@@ -22,13 +22,20 @@ import (
 // Flatten turns a plan into an ordinary backup in the empty folder to. That can be restored over newer records and
 // tombstones, since a restore gives each record a new stamp. The cluster merges the versions of a key, and stays
 // unchanged. One partition's changes since the base must fit into memory; after a switch-over to fewer
-// partitions, all its records.
-func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, to store.Folder) (backup.Chain, error) {
+// partitions, all its records. If services are named, it leaves the others out, and the cluster need not have those.
+func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, to store.Folder, services ...string) (backup.Chain, error) {
 	past, err := readHistory(ctx, a, p)
 	if err != nil {
 		return nil, err
 	}
-	head, s := &past.last, &sorter{store.Spool{Memory: store.SpoolMemory}, past.partitions}
+	head := &past.last
+	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: past.partitions, Replicas: head.Replicas, Buckets: head.Buckets}
+	s := &sorter{Spool: store.Spool{Memory: store.SpoolMemory}, partitions: m.Partitions}
+	for _, svc := range head.Services {
+		if len(services) == 0 || slices.Contains(services, svc.Name) {
+			m.Services, s.services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas}), append(s.services, svc.Name)
+		}
+	}
 	defer s.Close()
 	err = a.EachPart(ctx, p.Base, 1, func(part *archive.Segment) error { return s.add(ctx, part, true, past.inBase) })
 	if err == nil {
@@ -37,16 +44,11 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	if err != nil {
 		return nil, err
 	}
-	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: s.partitions, Replicas: head.Replicas, Buckets: head.Buckets}
-	var services []string
-	for _, svc := range head.Services {
-		m.Services, services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas}), append(services, svc.Name)
-	}
 	w, err := backup.CreateFolder(ctx, to, m, nil)
 	if err != nil {
 		return nil, err
 	}
-	err = c.eachPartition(ctx, services, m.Partitions, func(ctx context.Context, service string, p int) error {
+	err = c.eachPartition(ctx, s.services, m.Partitions, func(ctx context.Context, service string, p int) error {
 		blocks, out := io.Pipe()
 		merged := make(chan struct{})
 		go func() {
@@ -72,7 +74,8 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 // sorter sorts records into two files for each partition: those of the base, in key order, and the others.
 type sorter struct {
 	store.Spool
-	partitions int // no segment has fewer
+	partitions int      // no segment has fewer
+	services   []string // it drops the records of others
 }
 
 func sortedFile(part rounds.Part, base bool) string { return fmt.Sprint(part, base) }
@@ -89,7 +92,7 @@ func (s *sorter) add(ctx context.Context, segment *archive.Segment, base bool, s
 		return nil
 	}
 	item := func(service string, p int, it *wire.Item) error {
-		if skip.has(service, segment) {
+		if skip.has(service, segment) || !slices.Contains(s.services, service) {
 			return nil
 		}
 		placed := *it

@@ -40,7 +40,7 @@ type Manifest struct {
 	Replicas   int       `json:"replicas"`
 	Base       *Base     `json:"base,omitempty"` // what it builds on, if it is incremental
 	Newest     time.Time `json:"newest"`         // of the records' stamps: no clock may be behind that when they are restored
-	// Whole says that it has no part of a transaction, and each message once. Older clusters cannot promise that.
+	// Whole says that it has no part of a transaction, and each message once. Older nodes and commands cannot promise that.
 	Whole bool `json:"whole,omitempty"`
 
 	Services []Service                   `json:"services"`
@@ -181,6 +181,7 @@ func open(ctx context.Context, f store.Folder) (*Set, error) {
 	if err != nil {
 		return nil, damaged("%w", err)
 	}
+	f.Uniform = true
 	s := &Set{zstd: new(store.Decompressor), Dir: dir, folder: f, ctx: ctx}
 	if s.sums, err = parseSums(b); err != nil {
 		return nil, err

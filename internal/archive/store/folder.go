@@ -18,6 +18,8 @@ type Folder struct {
 	Store Store
 	Path  string
 	Key   Key // nil if the files are not encrypted
+	// Uniform says that a file has been read here. So one that is encrypted although Key is nil, or the reverse, is corrupt.
+	Uniform bool
 }
 
 // Key encrypts and decrypts files in the age format.
@@ -130,6 +132,8 @@ func (f Folder) decrypt(name string, in *bufio.Reader) (io.Reader, error) {
 	switch encrypted := string(head) == ageMagic; {
 	case err != nil && err != io.EOF:
 		return nil, err
+	case f.Uniform && encrypted != (f.Key != nil):
+		return nil, fmt.Errorf("%w: it is not encrypted as the others are", ErrCorrupt)
 	case encrypted && f.Key == nil:
 		return nil, fmt.Errorf("%w: the file is encrypted, and no key was given", ErrKey)
 	case !encrypted && f.Key != nil:

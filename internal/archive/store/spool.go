@@ -58,7 +58,7 @@ func (s *Spool) Append(name string, b []byte) error {
 		return nil
 	}
 	if err := s.spill(); err != nil {
-		return fmt.Errorf("keep records in the temporary directory, which TMPDIR names: %w", err)
+		return fmt.Errorf("%w: %w", ErrSpool, err)
 	}
 	return nil
 }

@@ -32,6 +32,8 @@ type File struct {
 var (
 	// ErrFull reports that the disk or bucket has no room.
 	ErrFull = errors.New("there is no room")
+	// ErrSpool reports that the temporary file of a Spool cannot be written.
+	ErrSpool = errors.New("keep records in the temporary directory, which TMPDIR names")
 	// ErrKey reports that a file needs another key, or none.
 	ErrKey = errors.New("wrong key")
 	// ErrCorrupt reports that a name holds something else than was written.

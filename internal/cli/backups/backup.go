@@ -222,7 +222,7 @@ func unfinished(what string, err error, hint string) error {
 		return err
 	}
 	code := base.ExitFailed
-	if _, advice := storeAdvice(err); store.Failed(err) {
+	if _, advice := storeAdvice(err); store.Failed(err) || errors.Is(err, store.ErrSpool) {
 		hint = advice
 	}
 	if f, ok := errors.AsType[*base.Failure](err); ok {

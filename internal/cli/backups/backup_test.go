@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
@@ -43,6 +45,16 @@ func TestBackupLeavesOutNoService(t *testing.T) {
 func TestUnfinishedKeepsTheHintOfARefusedUser(t *testing.T) {
 	refused := base.Refusal(&http.Response{StatusCode: http.StatusForbidden}, []byte(`{"code":"forbidden","detail":"no","hint":"ask an administrator"}`))
 	if f, _ := errors.AsType[*base.Failure](unfinished("no backup was made", refused, "try again")); f.Hint != "ask an administrator" {
+		t.Errorf("the hint is %q", f.Hint)
+	}
+}
+
+func TestFailingSpoolIsNotBlamedOnTheBucket(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	t.Setenv("TMPDIR", missing)
+	t.Setenv("TMP", missing) // on Windows
+	err := store.Folder{Store: new(store.Spool)}.WriteFile(t.Context(), "x", []byte("x"))
+	if f, _ := errors.AsType[*base.Failure](unfinished("nothing was restored", err, "")); !strings.Contains(f.Hint, "TMPDIR") {
 		t.Errorf("the hint is %q", f.Hint)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
 // fromArchive is restore, for a URL that holds an archive. The zero time stands for its newest state.
@@ -110,6 +112,9 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err != nil {
 		return err
 	}
+	if err := f.checkServices(plan.To, &view); err != nil {
+		return err
+	}
 	users, err := ar.Users(ctx, plan.To)
 	if err != nil {
 		return err
@@ -150,13 +155,27 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	return a.Done("restored the state of "+momentText(plan.To.Fixed)+": "+done.String(), done)
 }
 
+// checkServices refuses a cluster that cannot take the chosen services of a segment.
+func (f *backupFlags) checkServices(h *archive.Head, view *admin.BackupView) error {
+	var source rounds.Head
+	if err := json.Unmarshal(h.Meta, &source); err != nil {
+		return fmt.Errorf("%w: the description of segment %d: %w", archive.ErrDamaged, h.Number, err)
+	}
+	var set backup.Set
+	for _, s := range source.Services {
+		set.Services = append(set.Services, backup.Service{Name: s.Name})
+	}
+	_, err := f.restored(&set, view)
+	return err
+}
+
 // restoreInPlace restores a plan as a backup, whose records get new stamps. Only so do they win over the newer records
 // and tombstones of a cluster that has been used.
 func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archive.Archive, plan *archive.Plan, users json.RawMessage, f *backupFlags) error {
 	spool := &store.Spool{Memory: store.SpoolMemory}
 	defer spool.Close()
 	a.Note("merging the state of %s", momentText(plan.To.Fixed))
-	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, store.Folder{Store: spool})
+	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, store.Folder{Store: spool}, f.services...)
 	if err != nil {
 		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records twice in the directory that TMPDIR names")
 	}

@@ -83,6 +83,8 @@ func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *
 // followFailed gives a follower's error its exit code and its hint.
 func followFailed(err error) error {
 	switch _, done := errors.AsType[*base.Failure](err); {
+	case errors.Is(err, backupclient.ErrNotNew): // the hint of its code is for a conditional write
+		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "start a cluster with empty data directories, and follow with that"}
 	case err == nil || done:
 		return err
 	case errors.Is(err, backupclient.ErrLoss):

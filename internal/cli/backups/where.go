@@ -100,6 +100,8 @@ func storeAdvice(err error) (code int, hint string) {
 	switch {
 	case errors.Is(err, store.ErrKey):
 		return base.ExitFailed, "pass the --key-file that it was written with, and none if it was written without"
+	case errors.Is(err, store.ErrSpool):
+		return base.ExitFailed, "set TMPDIR to a directory that has room; a restore of an archive may keep all records there twice"
 	case errors.Is(err, store.ErrFull):
 		return base.ExitFailed, "make room there, or raise the bucket's quota"
 	case errors.Is(err, store.ErrUnsuitable):
