@@ -79,6 +79,9 @@ func healthOf(s *admin.StatusView) health {
 		h.Hints += x.Records
 	}
 	switch {
+	case s.Healthy && s.Live.Filling > 0:
+		// The status calls a new cluster healthy while it has no data. But who waits for ok goes on to write and to stop nodes.
+		h.State, h.Reasons = "warning", []string{"replicas are still being added"}
 	case s.Healthy:
 	case slices.ContainsFunc(s.Causes, func(c admin.Cause) bool { return c.Severity == admin.Unavailable || c.Kind == "leader" }):
 		h.State = "critical"
