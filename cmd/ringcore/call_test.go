@@ -53,6 +53,8 @@ func TestCallAndSteerAService(t *testing.T) {
 		rc.exits(base.ExitFailed, "(negative)", "call", "tally", "add", "k", "--", "-1")
 		rc.exits(base.ExitUsage, "ringcore call tally add KEY 0", "call", "tally", "add")
 		rc.exits(base.ExitUsage, "must be a whole number", "call", "tally", "add", "k", "{}")
+		rc.exits(base.ExitUsage, "ringcore call tally add KEY '{\"n\":1}'", "call", "tally", "add", `{"n":1}`)
+		rc.ok("call", "tally", "get", `{"n":1}`, "{}")
 		rc.exits(base.ExitUsage, "takes none", "call", "tally", "keys", "k", "{}")
 		rc.exits(base.ExitUsage, "it has add, get, keys, later", "call", "tally", "ad", "k")
 		rc.exits(base.ExitUsage, "only queries", "call", "tally", "add", "k", "--follow")
@@ -75,6 +77,17 @@ func TestCallAndSteerAService(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		if got := rc.ok("service", "parked", "tally"); strings.Contains(got, "\n") {
 			t.Errorf("after the drop:\n%s", got)
+		}
+	}, tally())
+}
+
+// Scripts cut the ids out of this table, and errors.Join puts line breaks into errors.
+func TestParkedCallTakesOneLine(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, WithoutKV: true}, func(t *testing.T, _ *testcluster.Cluster, rc operator) {
+		rc.ok("call", "tally", "later", "a\nb", `"no stock\nno card"`)
+		time.Sleep(2 * time.Second)
+		if got := rc.ok("service", "parked", "tally"); strings.Count(got, "\n") != 1 || !strings.HasSuffix(got, "no card") {
+			t.Errorf("want a header and one row:\n%s", got)
 		}
 	}, tally())
 }

@@ -129,9 +129,9 @@ func (a *app) printCalls(service string, view *admin.DeferredView) error {
 		if c.Encoding != "" {
 			c.Key = c.Encoding + ":" + c.Key
 		}
-		rows = append(rows, []string{
-			c.ID, strings.TrimSpace(c.Kind + " " + c.Name), c.Key, base.Dash(c.Method), base.Dash(string(c.Args)),
-			base.LocalTime(c.Time), strconv.Itoa(c.Tries), base.Dash(c.Error),
+		rows = append(rows, []string{ // a call takes one line, also in a pipe
+			c.ID, base.Printable(strings.TrimSpace(c.Kind+" "+c.Name), ""), base.Printable(c.Key, ""), base.Dash(c.Method), base.Dash(string(c.Args)),
+			base.LocalTime(c.Time), strconv.Itoa(c.Tries), base.Dash(strings.ReplaceAll(c.Error, "\n", "; ")),
 		})
 	}
 	err := base.PrintTable(a.Out, "ID KIND KEY METHOD ARGUMENTS TIME TRIES ERROR", rows, "ARGUMENTS")

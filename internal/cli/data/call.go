@@ -59,6 +59,8 @@ func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, meth
 	switch example := " " + base.ShellWord(string(m.Args)); {
 	case m.Keyed() && len(rest) == 0:
 		return base.Usagef(usage+" KEY"+example, "%s needs a key", method)
+	case m.Keyed() && len(rest) == 1 && looksLikeArguments(rest[0]):
+		return base.Usagef(usage+" KEY "+base.ShellWord(rest[0])+"; if that is the key, give the arguments after it", "%s needs a key before its arguments", method)
 	case m.Keyed():
 		r.Path, rest = r.Path+"/"+base.Segment(rest[0]), rest[1:]
 	case len(rest) > 1:
@@ -79,6 +81,12 @@ func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, meth
 		return c.followQuery(ctx, api, r)
 	}
 	return c.send(ctx, api, r)
+}
+
+// looksLikeArguments reports whether word is a JSON object or list. Taken for the key, it would have the method run
+// there with zero values.
+func looksLikeArguments(word string) bool {
+	return json.Valid([]byte(word)) && (word[0] == '{' || word[0] == '[')
 }
 
 // find returns the method to call, if the flags fit it.
