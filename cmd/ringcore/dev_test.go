@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/cli/commands"
+	"github.com/ringcore/ringcore/typed"
 )
 
 // fakeNode serves from the beginning, until a test stops it.
@@ -178,6 +179,21 @@ func TestDev(t *testing.T) {
 		t.Errorf("closed %v, want all three once", d.closed)
 	}
 	d.errs.wait(t, "curl http://127.0.0.1:1/v1/kv/default/hello")
+}
+
+func TestDevPointsToTheProgramsServices(t *testing.T) {
+	d := newDevRun()
+	d.app.Program.Config.Services = []ringcore.Service{{Name: "shop", New: func(ringcore.Partition) ringcore.Vnode { return typed.Methods{} }}}
+	ctx, cancel := context.WithCancel(t.Context())
+	d.start(ctx, "--data-dir", t.TempDir())
+	d.errs.wait(t, "Ctrl-C")
+	cancel()
+	<-d.code
+	for _, want := range []string{"ringcore service describe shop\n", "The console is at http://127.0.0.1:1/"} {
+		if !strings.Contains(d.errs.String(), want) {
+			t.Errorf("no %q in\n%s", want, d.errs)
+		}
+	}
 }
 
 func TestDevEndsWhenAllHaveLeft(t *testing.T) {

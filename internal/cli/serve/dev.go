@@ -252,6 +252,9 @@ func (d *devCluster) tips(first ready) {
 	if saved, err := d.app.LoadContexts(); err != nil || saved.Current != "" || first.HTTPAddr != "127.0.0.1:7402" {
 		d.app.Note("  export RINGCORE_ENDPOINT=%s://%s", scheme, first.HTTPAddr)
 	}
+	for _, s := range d.configs[0].Services {
+		d.app.Note("  ringcore service describe %s", base.ShellWord(s.Name))
+	}
 	if d.configs[0].WithoutKV {
 		d.app.Note("  ringcore service list")
 	} else {
@@ -264,6 +267,8 @@ func (d *devCluster) tips(first ready) {
 	}
 	if dir := d.configs[0].CertsDir; dir != "" {
 		d.app.Note("The token of the user %s, also for the console at https://%s, is in %s.", devAdmin, first.HTTPAddr, filepath.Join(dir, devTokenFile))
+	} else {
+		d.app.Note("The console is at http://%s/.", first.HTTPAddr)
 	}
 	d.app.Note("Ctrl-C stops the cluster. Its folder is %s.", d.dir)
 }
