@@ -166,7 +166,7 @@ func hint(c wire.Code) string {
 	case wire.ServiceError:
 		return "The service returned this error. Nothing was written."
 	case wire.Internal:
-		return "This is a bug of Ringcore; the node's log says more."
+		return "A service's code has panicked, or Ringcore has a bug. The log of the node that ran the request says more."
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -30,6 +31,12 @@ func TestFrom(t *testing.T) {
 		if p.Status != c.status || p.Code != c.code || p.Type != "urn:ringcore:problem:"+c.code {
 			t.Errorf("From(%v) = %+v, want status %d, code %s", c.err, p, c.status, c.code)
 		}
+	}
+}
+
+func TestPanicOfAServiceIsNotBlamedOnRingcoreAlone(t *testing.T) {
+	if p := From(wire.Errorf(wire.Internal, "the vnode panicked: nil map")); !strings.Contains(p.Hint, "service's code") {
+		t.Errorf("the hint is %q", p.Hint)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
@@ -138,7 +139,7 @@ func explain(b []byte, err error) (at int, cause error) {
 		if kind.Field != "" {
 			what = strconv.Quote(kind.Field)
 		}
-		return int(kind.Offset), fmt.Errorf("%s is %s, and must be %s", what, article(kind.Value), kindName(kind.Type))
+		return int(kind.Offset), fmt.Errorf("%s is %s, and must be %s", what, article(kind.Value), kindName(kind.Type)+rangeOf(kind))
 	}
 	if _, ok := errors.AsType[*time.ParseError](err); ok || strings.HasPrefix(err.Error(), "Time.UnmarshalJSON") {
 		return -1, errors.New(`a time is written "2027-01-02T03:04:05Z"`)
@@ -204,6 +205,20 @@ func kindName(t reflect.Type) string {
 		return "a number"
 	}
 	return "a whole number"
+}
+
+// rangeOf gives the limits of an integer type that has refused a whole number; else it is empty.
+func rangeOf(e *json.UnmarshalTypeError) string {
+	digits, isNumber := strings.CutPrefix(e.Value, "number ")
+	switch zero := reflect.Zero(e.Type); {
+	case !isNumber || strings.ContainsAny(digits, ".eE"):
+	case zero.CanInt():
+		most := int64(math.MaxInt64) >> (64 - e.Type.Bits())
+		return fmt.Sprintf(" from %d to %d", -most-1, most)
+	case zero.CanUint():
+		return fmt.Sprintf(" from 0 to %d", uint64(math.MaxUint64)>>(64-e.Type.Bits()))
+	}
+	return ""
 }
 
 // check rejects valid JSON that encoding/json would silently alter: duplicate fields, and unpaired

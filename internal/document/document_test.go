@@ -14,6 +14,8 @@ type doc struct {
 	Count int       `json:"count"`
 	At    time.Time `json:"at,omitzero"`
 	List  []doc     `json:"list"`
+	Byte  uint8     `json:"byte,omitzero"`
+	Small int16     `json:"small,omitzero"`
 }
 
 func inUTF16(order binary.AppendByteOrder, text string) string {
@@ -66,6 +68,8 @@ func TestCauses(t *testing.T) {
 		{`{"name":5}`, `"name" is a number, and must be text, in "quotes"`},
 		{`{"count":"5"}`, `"count" is text, and must be a whole number`},
 		{`{"count":1.0}`, `"count" is the number 1.0, and must be a whole number`},
+		{`{"byte":300}`, `"byte" is the number 300, and must be a whole number from 0 to 255`},
+		{`{"small":-40000}`, `must be a whole number from -32768 to 32767`},
 		{`{"list":{}}`, `"list" is an object, and must be a list`},
 		{`[]`, "the document is a list, and must be an object"},
 		{`{"at":"2027-01-01"}`, `a time is written "2027-01-02T03:04:05Z"`},

@@ -83,7 +83,7 @@ func arguments(e *vnodes.Endpoint, text []byte) (any, error) {
 	args := reflect.New(e.Args)
 	if len(bytes.TrimSpace(text)) > 0 {
 		if err := document.Strict(text, args.Interface()); err != nil {
-			return nil, wire.Errorf(wire.BadRequest, "the arguments of %s: %v; they look like %.500s", e.Name, err, newSchemas().of(e.Args, true).example())
+			return nil, wire.Errorf(wire.BadRequest, "the arguments of %s: %v; valid ones look like %.500s", e.Name, err, newSchemas().of(e.Args, true).example())
 		}
 	}
 	return args.Elem().Interface(), nil

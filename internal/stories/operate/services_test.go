@@ -148,7 +148,7 @@ func TestServicesAnswerOverHTTP(t *testing.T) {
 			{"GET bank/balance/bob", "", 404, `"code":"not_found"`},
 			{"POST bank/deposit/ann", `{"n":1`, 400, "ends in the middle"},
 			{"POST bank/deposit/ann", `{"n":1} 2`, 400, "something follows"},
-			{"POST bank/deposit/ann", `{"m":1}`, 400, `there is no field \"m\"; they look like {\"n\":0}`},
+			{"POST bank/deposit/ann", `{"m":1}`, 400, `there is no field \"m\"; valid ones look like {\"n\":0}`},
 			{"POST bank/gob/ann", `{"n":"1"}`, 400, "must be a whole number"},
 			{"POST bank/deposit/ann", strings.Repeat(" ", request.MaxArgs+1), 413, "too_large"},
 			{"POST bank/deposit/ann?n=1", "", 400, `no parameter \"n\"`},
