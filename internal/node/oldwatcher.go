@@ -27,7 +27,8 @@ func (c *core) serveOldWatcher(r *dataplane.Request) bool {
 		return false
 	}
 	call, err := wire.ParseCall(r.Body)
-	if err != nil || !codec.OpFeed.Is(call.Body) || codec.FeedRouteSize(call.Key) != 0 {
+	const ofNodes = wire.CallRestore | wire.CallDeliver | wire.CallBatch // Router.Serve refuses these, and Command does not
+	if err != nil || call.Flags&ofNodes != 0 || !codec.OpFeed.Is(call.Body) || codec.FeedRouteSize(call.Key) != 0 {
 		return false
 	}
 	return c.tasks.Go(func() {

@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 const accessTableHead = `# Who may do what, as a secure node answers: see TestAccessTable.
@@ -161,4 +162,19 @@ func wireRows(t *testing.T, c *testcluster.Cluster) []accessRow {
 		t.Fatal("no operations found in the source of package wire")
 	}
 	return rows
+}
+
+// Only nodes may restore records, also if their encoding begins and ends like the command of a watcher.
+func TestClientCannotRestoreAsAWatcher(t *testing.T) {
+	secureStory(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		writes := make([]storage.Write, codec.OpFeed)
+		for i := range writes {
+			writes[i].Key, writes[i].Record.Value = codec.RecordKey("other", []byte{byte(i)}), []byte{0, byte(codec.OpFeed)}
+		}
+		call := wire.Call{Bucket: "default", Flags: wire.CallRestore, Body: storage.AppendWrites(nil, writes)}
+		h := wire.Header{Kind: wire.KindRequest, Op: wire.OpCommand, Service: wire.ServiceID(codec.Service)}
+		if code := addUser(t, c, "writer", "write", "default").frame(h, wire.AppendCall(nil, &call)); code != wire.BadRequest {
+			t.Errorf("the answer is %v, want bad_request", code)
+		}
+	})
 }
