@@ -44,7 +44,7 @@ func TestResizeFromTheCommandLine(t *testing.T) {
 
 // A backup and an export that begin in the pause count the old partitions. Both are complete.
 func TestBackupAndExportAcrossAResize(t *testing.T) {
-	paused := make(chan struct{})
+	var paused chan struct{}
 	hook := func(p wire.Failpoint) error {
 		if p == wire.ResizePaused {
 			close(paused)
@@ -53,6 +53,7 @@ func TestBackupAndExportAcrossAResize(t *testing.T) {
 		return nil
 	}
 	simulate(t, 1, node.Config{Partitions: 8, Failpoint: hook}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		paused = make(chan struct{}) // in the simulation: waiting for any other channel stops its clock
 		c.Fill(40, "v")
 		c.BeginResize(16)
 		<-paused
