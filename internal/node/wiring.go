@@ -301,6 +301,7 @@ func (c *core) openRouter() {
 func (c *core) openView() {
 	c.view = view.NewCluster(view.Cluster{
 		Resize:     c.resizer.progress,
+		Unpaused:   currentHost{c}.unpaused,
 		Self:       c.self,
 		Meta:       c.meta,
 		Vnodes:     c.vnodes(),

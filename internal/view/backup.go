@@ -71,7 +71,7 @@ func (c *Cluster) noHashes() bool {
 }
 
 // readablePartition is backupCluster for a read of a service's partition, in a ring whose size is of.
-func (v *View) readablePartition(service string, partition, of int) (*Cluster, error) {
+func (v *View) readablePartition(ctx context.Context, service string, partition, of int) (*Cluster, error) {
 	c, err := v.backupCluster()
 	switch {
 	case err != nil:
@@ -81,7 +81,10 @@ func (v *View) readablePartition(service string, partition, of int) (*Cluster, e
 	case partition < 0 || partition >= of:
 		return nil, wire.Errorf(wire.NotFound, "there is no partition %d", partition)
 	}
-	return c, c.checkRestored(service)
+	if err := c.checkRestored(service); err != nil {
+		return nil, err
+	}
+	return c.awaitSwitch(ctx) // the caller may count the new partitions already
 }
 
 // partitions is the size of the ring that the node serves; 0 without one.
@@ -109,7 +112,7 @@ func (v *View) Fold(ctx context.Context, service string, partition int, known []
 
 // FoldOf reads a partition's records in the leaves that differ from the hash tree known.
 func (v *View) FoldOf(ctx context.Context, service string, partition, of int, known []byte, ready func(leaves []byte) error, emit func(*wire.Item) error) error {
-	c, err := v.readablePartition(service, partition, of)
+	c, err := v.readablePartition(ctx, service, partition, of)
 	if err != nil {
 		return err
 	}
@@ -229,7 +232,7 @@ func (c *Cluster) restoreRecord(x *batcher, q int, service string, from ring.Par
 
 // restoreBatch stores a batch that was made for a ring of q partitions.
 func (c *Cluster) restoreBatch(ctx context.Context, b *batch, q int, body []byte) error {
-	err := c.awaitSwitch(ctx)
+	_, err := c.awaitSwitch(ctx)
 	if err == nil && c.Meta.Ring().Q() == q {
 		if err = c.Router.Restore(ctx, b.service, b.bucket, b.partition, body); err == nil {
 			return nil
@@ -249,7 +252,7 @@ func (v *View) Export(ctx context.Context, partition int, bucket string, emit fu
 // ExportOf emits a partition's keys and values. The node decodes them, so that clients need not know
 // the storage format.
 func (v *View) ExportOf(ctx context.Context, partition, of int, bucket string, emit func(line []byte) error) error {
-	c, err := v.readablePartition(codec.Service, partition, of)
+	c, err := v.readablePartition(ctx, codec.Service, partition, of)
 	if err != nil {
 		return err
 	}
@@ -278,8 +281,10 @@ func (v *View) ExportOf(ctx context.Context, partition, of int, bucket string, e
 func (c *Cluster) foldKeys(ctx context.Context, p ring.Partition, of int, fold, after []byte, emit func(*wire.Item) error) error {
 	begun, after := false, slices.Clone(after)
 	err := c.Router.Fold(ctx, codec.Service, p, fold, func(it *wire.Item) error {
-		if err := c.checkSize(of); err != nil && !begun {
-			return err
+		if !begun {
+			if err := c.checkSize(of); err != nil {
+				return err
+			}
 		}
 		if begun = true; bytes.Compare(it.Key, after) <= 0 {
 			return nil

@@ -20,6 +20,7 @@ import (
 type repairRequest struct {
 	ID         string           `json:"id"`
 	Partitions []ring.Partition `json:"partitions"`
+	Of         int              `json:"of,omitempty"` // the size of the asker's ring; older nodes do not say
 }
 
 // Repair starts a full comparison of the replicas of the requested partitions. The first live
@@ -27,19 +28,19 @@ type repairRequest struct {
 func (v *View) Repair(ctx context.Context, req admin.RepairRequest) (admin.RepairStarted, error) {
 	c, err := v.node.Cluster()
 	if err == nil {
-		err = c.awaitSwitch(ctx)
+		c, err = c.awaitSwitch(ctx)
 	}
 	if err != nil {
 		return admin.RepairStarted{}, err
 	}
-	asked, err := c.repairScope(&req)
+	r := c.Meta.Ring()
+	asked, err := c.repairScope(r, &req)
 	if err != nil {
 		return admin.RepairStarted{}, err
 	}
 	if err := c.allRun("a repair"); err != nil {
 		return admin.RepairStarted{}, err
 	}
-	r := c.Meta.Ring()
 	started := admin.RepairStarted{ID: fmt.Sprintf("%016x", rand.Uint64())}
 	shares := make(map[ring.NodeID][]ring.Partition)
 	for _, p := range asked {
@@ -50,7 +51,7 @@ func (v *View) Repair(ctx context.Context, req admin.RepairRequest) (admin.Repai
 		started.Skipped = append(started.Skipped, int(p))
 	}
 	for _, node := range slices.Sorted(maps.Keys(shares)) {
-		if err := c.askRepair(ctx, node, repairRequest{started.ID, shares[node]}); err != nil {
+		if err := c.askRepair(ctx, node, repairRequest{started.ID, shares[node], r.Q()}); err != nil {
 			c.Log.Warn("repair not begun", "peer", node, "err", err)
 			for _, p := range shares[node] {
 				started.Skipped = append(started.Skipped, int(p))
@@ -66,9 +67,8 @@ func (v *View) Repair(ctx context.Context, req admin.RepairRequest) (admin.Repai
 	return started, nil
 }
 
-// repairScope is the partitions that a request is about.
-func (c *Cluster) repairScope(req *admin.RepairRequest) ([]ring.Partition, error) {
-	r := c.Meta.Ring()
+// repairScope is the partitions of r that a request is about.
+func (c *Cluster) repairScope(r *ring.Ring, req *admin.RepairRequest) ([]ring.Partition, error) {
 	var node ring.NodeID
 	switch {
 	case req.Partition != nil && req.Node != "":
@@ -98,8 +98,7 @@ func (c *Cluster) repairScope(req *admin.RepairRequest) ([]ring.Partition, error
 
 func (c *Cluster) askRepair(ctx context.Context, node ring.NodeID, ask repairRequest) error {
 	if node == c.Self.ID {
-		c.Vnodes.Repair(ask.ID, ask.Partitions)
-		return nil
+		return c.beginRepair(ctx, ask)
 	}
 	body, err := json.Marshal(ask)
 	if err != nil {
@@ -155,17 +154,30 @@ func (c *Cluster) repairView(run *host.RepairRun) admin.RepairView {
 	return rv
 }
 
-// beginRepair starts this node's share of a repair; body is a repairRequest.
-func (c *Cluster) beginRepair(body []byte) error {
+// serveRepair answers OpRepair.
+func (c *Cluster) serveRepair(ctx context.Context, body []byte) error {
 	var ask repairRequest
 	if err := json.Unmarshal(body, &ask); err != nil {
 		return wire.Errorf(wire.BadRequest, "%v", err)
 	}
-	for _, p := range ask.Partitions {
-		if int(p) >= c.Vnodes.Ring().Q() {
-			return wire.Errorf(wire.BadRequest, "there is no partition %d", p)
-		}
+	return c.beginRepair(ctx, ask)
+}
+
+// beginRepair starts this node's share of a repair. If the ring has been resized since, that is the partitions' children.
+func (c *Cluster) beginRepair(ctx context.Context, ask repairRequest) error {
+	c, err := c.awaitSwitch(ctx)
+	if err != nil {
+		return err
 	}
-	c.Vnodes.Repair(ask.ID, ask.Partitions)
+	var share []ring.Partition
+	q := c.Vnodes.Ring().Q()
+	of := cmp.Or(ask.Of, q)
+	for _, p := range ask.Partitions {
+		if int(p) >= of || of > q {
+			return wire.Errorf(wire.BadRequest, "there is no partition %d of %d", p, of)
+		}
+		share = append(share, p.Children(of, q)...)
+	}
+	c.Vnodes.Repair(ask.ID, share)
 	return nil
 }

@@ -185,10 +185,12 @@ func (s *survey) resizes(st *metadata.State) {
 	}
 }
 
-// awaitSwitch returns when the ring is not paused, so that no switch is imminent.
-func (c *Cluster) awaitSwitch(ctx context.Context) error {
-	if _, err := c.Meta.Await(ctx, func(*metadata.State) bool { return !c.Meta.Ring().Paused() }); err != nil {
-		return wire.Errorf(wire.Unavailable, "the ring is being resized, and the switch has not come in time")
+// awaitSwitch returns the newest Cluster when no switch is imminent or under way.
+func (c *Cluster) awaitSwitch(ctx context.Context) (*Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*metadata.LongestTry)
+	defer cancel()
+	if c.Unpaused(ctx) != nil {
+		return nil, wire.Errorf(wire.Unavailable, "the ring is being resized, and the switch has not come in time")
 	}
-	return nil
+	return c.Newest(), nil
 }

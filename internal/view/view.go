@@ -85,6 +85,9 @@ type Cluster struct {
 	// and those of members of older versions.
 	Known func() *metadata.State
 
+	// Unpaused returns when no resize pauses the router: after a switch, when the new vnodes serve.
+	Unpaused func(context.Context) error
+
 	Pace   func() slowness.Pace        // of this node, lately
 	Resize func() ResizeProgress       // this node's part of it
 	TLS    func() TLS                  // nil without certificates
@@ -227,7 +230,7 @@ func (v *View) Answer(ctx context.Context, op wire.Op, body []byte) (any, error)
 	case wire.OpRepairs:
 		return c.Vnodes.Repairs(), nil
 	case wire.OpRepair:
-		return nil, c.beginRepair(body)
+		return nil, c.serveRepair(ctx, body)
 	case wire.OpObserve:
 		return v.answerQuestion(ctx, c, body)
 	case wire.OpCopies:

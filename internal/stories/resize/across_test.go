@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -124,5 +125,70 @@ func TestHistoryAndRepairsSurvive(t *testing.T) {
 		})
 		after, err := a.Transfers(t.Context())
 		c.Must(errors.Join(err, testcluster.Mentions(after.Ended, before.Ended[0].Session)))
+	})
+}
+
+// switching begins a resize to 16 partitions, and returns when n knows of the switch. Its new vnodes serve 300 ms later.
+func switching(c *testcluster.Cluster, h *hooks, n *node.Node) {
+	known := make(chan struct{})
+	h.once(wire.ResizeSwitch, func(at *node.Node) bool { return at == n }, func(*node.Node) error {
+		close(known)
+		time.Sleep(300 * time.Millisecond)
+		return nil
+	})
+	c.BeginResize(16)
+	<-known
+}
+
+// A repair is asked for while a node still has its former vnodes: the one that is asked, or another.
+func TestRepairAtTheSwitch(t *testing.T) {
+	t.Parallel()
+	for late := range 2 {
+		simulate(t, 2, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+			c.Fill(20, "v")
+			a := c.Node(0).Admin()
+			switching(c, h, c.Node(late))
+			started, err := a.Repair(t.Context(), admin.RepairRequest{})
+			if err != nil || started.Partitions != 16 {
+				t.Fatalf("%+v, %v", started, err)
+			}
+			testcluster.Eventually(t, "each partition is compared once", func() error {
+				all, err := a.Repairs(t.Context())
+				done := 0
+				for _, r := range all.Repairs {
+					if r.Ended != nil {
+						done += r.Done - r.Failed
+					}
+				}
+				if done != 16 {
+					return fmt.Errorf("%+v, %v", all.Repairs, err)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// An export and a restore count the new partitions while the node still has its former vnodes.
+func TestExportAndRestoreAtTheSwitch(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+		n := c.Node(0)
+		switching(c, h, n)
+		var export sync.WaitGroup
+		defer export.Wait()
+		export.Go(func() {
+			if res, body := c.Request(n, http.MethodGet, "/v1/export/15?of=16", ""); res.StatusCode != http.StatusOK {
+				t.Errorf("export: %s %s", res.Status, body)
+			}
+		})
+		p, end := ring.Locate(ring.HashKey(testcluster.Bucket, []byte("k")), 8), error(nil)
+		_, err := n.Admin().Restore(t.Context(), codec.Service, int(p), 8, func() (wire.Item, error) {
+			defer func() { end = io.EOF }()
+			return wire.Item{Key: codec.RecordKey(testcluster.Bucket, []byte("k")), Value: []byte("\x00v")}, end
+		})
+		if err != nil {
+			t.Errorf("restore: %v", err)
+		}
 	})
 }
