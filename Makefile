@@ -7,7 +7,7 @@ GO ?= go
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-archive bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-s3 soak-sites soak-faults soak-feed soak-lots soak-month soak-slow soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
+.PHONY: help build test race lint vuln floors outside upgrade bench bench-exact bench-tls bench-storage bench-start bench-big bench-list bench-backup bench-archive bench-transfers bench-overload bench-peers bench-fastpaths bench-resp bench-services bench-guard bench-growth anti-entropy mutants soak-changes soak-resize soak-crash soak-sim soak-s3 soak-sites soak-site-steps soak-faults soak-feed soak-lots soak-month soak-slow soak-scripts soak-memory soak-outages soak-stalls soak-nodes soak-zones soak-transfers soak-model claim-table flips browser screenshots newcomer demo docs man dist deb fmt vet cover fuzz clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -141,6 +141,9 @@ soak-sim: ## random faults and operations on simulated clusters, with all answer
 
 soak-sites: ## two simulated sites through switch-overs and a disaster, under faults; SEEDS=200 FIRST=<seed> JOBS=<cores>
 	RINGCORE_SOAK_SITES=1 STORIES=sites SEEDS=$(or $(SEEDS),200) FIRST=$(FIRST) JOBS=$(JOBS) testdata/soak-sim.sh
+
+soak-site-steps: ## kill the archiver, the follower, a promotion and a restore at each of their steps; about ten minutes
+	RINGCORE_SOAK_SITES=1 $(GO) test -count=1 -timeout 1h -run '^TestKilledAtEachStep$$' ./internal/stories/sites/
 
 mutants: ## put known faults into the product, and check that the random run finds each; ONLY=<patch> LIMIT=600
 	LIMIT=$(LIMIT) testdata/mutants/run.sh $(ONLY)

@@ -21,7 +21,7 @@ import (
 )
 
 // TestKilledAtEachStep runs one story again and again, and kills one of its commands at its first step, its second, and
-// so on. RINGCORE_SOAK_SITES tries all steps; without it, one is drawn for each command.
+// so on. make soak-site-steps tries all steps; without it, one is drawn for each command.
 func TestKilledAtEachStep(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	for _, c := range []struct {
@@ -29,7 +29,7 @@ func TestKilledAtEachStep(t *testing.T) {
 		disaster bool // the story ends with one, and not with a switch-over
 		steps    int  // more than the victim has, but not twice as many
 	}{
-		{"archiver", false, 520}, {"follower", false, 240}, {"follower", true, 190}, {"promotion", false, 170}, {"promotion", true, 80}, {"restore", true, 100},
+		{"archiver", false, 760}, {"follower", false, 240}, {"follower", true, 190}, {"promotion", false, 170}, {"promotion", true, 80}, {"restore", true, 100},
 	} {
 		first, last := 1, c.steps
 		if os.Getenv("RINGCORE_SOAK_SITES") == "" {
