@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -192,6 +193,10 @@ func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64
 		w.superseded(i, body)
 	case wire.Moved, wire.Stale, wire.Behind:
 		w.moved(i, node, code, ring.Epoch(epoch))
+	case wire.Busy:
+		if !w.r.goroutines.Go(func() { w.outlastTry(i, node) }) {
+			w.missed(i, false)
+		}
 	case wire.ClockAhead:
 		w.mu.Lock()
 		w.clockAhead = true
@@ -205,6 +210,16 @@ func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64
 	default:
 		w.missed(i, code == wire.Unavailable || code == wire.Maybe || code == wire.ShuttingDown)
 	}
+}
+
+// outlastTry sends slot i's effect again if its node is in a try that this one has seen end. It will soon see that too.
+func (w *write) outlastTry(i int, node ring.NodeID) {
+	const every = 10 * time.Millisecond
+	if w.r.Rings.Ring().Try() != 0 || time.Until(w.until) < 2*every || !system.Sleep(w.r.stop, every) {
+		w.missed(i, false)
+		return
+	}
+	w.send(i, node, w.fresh, w.until)
 }
 
 // superseded handles a newer stamp at slot i. A blind command runs again above that stamp, here or, if i

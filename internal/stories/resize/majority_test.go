@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/metadata"
 )
@@ -88,6 +89,29 @@ func TestRestartedMemberEndsThePause(t *testing.T) {
 		c.AwaitResize(16)
 		c.WantFilled(16, "v")
 	}, stallable(&stalled))
+}
+
+// One member abandons a try, and takes writes while the others, who are far away, are still sealed.
+func TestQuorumWriteOutlastsAnAbandonedTry(t *testing.T) {
+	t.Parallel()
+	simulate(t, 3, node.Config{Buckets: "quorum"}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+		c.Fill(16, "old")
+		sealed := make(chan *node.Node, 1)
+		h.once(wire.ResizeSealed, follows, func(n *node.Node) error {
+			time.Sleep(200 * time.Millisecond) // the others promise
+			for _, other := range c.Nodes() {
+				c.SetLink(other, n, sim.Link{Delay: 100 * time.Millisecond, Steady: true})
+			}
+			sealed <- n
+			time.Sleep(2 * time.Second)
+			return nil
+		})
+		c.BeginResize(16)
+		c.PutAt(receive(t, sealed, wire.ResizeSealed), "k", "v")
+		c.Heal()
+		c.AwaitResize(16)
+		c.WantFilled(16, "old")
+	})
 }
 
 // Raft loses its majority when a placing has begun. Unused partitions are served where they are.
