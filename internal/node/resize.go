@@ -177,19 +177,30 @@ func (z *resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 		z.c.n.log.Info("phase of the resize done", "phase", st.Ring.Policy.Split.Phase.String(), "elapsed", time.Since(began))
 		err = z.pass(point)
 	}
-	if err == nil && point == wire.ResizeSealed {
-		if err = z.c.meta.Promise(ctx, st); err == nil {
-			err = z.pass(wire.ResizePromised)
+	if err == nil {
+		if err = z.report(ctx, st, sum); err != nil && z.c.meta.Abandoned(st) {
+			err = errSlow
 		}
-	}
-	if err == nil {
-		err = z.c.meta.Propose(ctx, metadata.ResizeDone(z.c.self.ID, st.Resize.Basis, sum))
-	}
-	if err == nil {
-		z.reported = st.Resize.Basis
 	}
 	if point == wire.ResizeSealed {
 		_ = z.pass(wire.ResizeReported) // nothing can fail here
+	}
+	return err
+}
+
+// report tells raft that this node is done with the phase. The last report needs its promise.
+func (z *resizer) report(ctx context.Context, st *metadata.State, sum uint64) error {
+	if st.Ring.Policy.Split.Phase == ring.Sealed {
+		if err := z.c.meta.Promise(ctx, st); err != nil {
+			return err
+		}
+		if err := z.pass(wire.ResizePromised); err != nil {
+			return err
+		}
+	}
+	err := z.c.meta.Propose(ctx, metadata.ResizeDone(z.c.self.ID, st.Resize.Basis, sum))
+	if err == nil {
+		z.reported = st.Resize.Basis
 	}
 	return err
 }
@@ -266,7 +277,7 @@ func (z *resizer) awaitQueries(ctx context.Context, d time.Duration) error {
 func (z *resizer) failed(st *metadata.State, err error) (again time.Duration) {
 	c, r, phase := z.c, st.Resize, st.Ring.Policy.Split.Phase
 	why := fmt.Sprintf("%s: %v", c.self.Name, err)
-	if pending := st.ResizePending(); errors.Is(err, errSlow) && len(pending) > 0 {
+	if pending := c.meta.State().ResizePending(); errors.Is(err, errSlow) && len(pending) > 0 {
 		why = fmt.Sprintf("%s did not finish the phase %q in time", c.name(pending[0]), phase)
 	}
 	switch {

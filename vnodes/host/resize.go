@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -34,7 +35,6 @@ type Resize struct {
 
 const (
 	shortPass   = 50 * time.Millisecond // tails that take this long to pass on are left to the seal
-	mostPasses  = 20                    // but writers may be as fast
 	inheritings = 1024                  // at once; they share a sync
 	sampleSize  = 100                   // records of each slot that CheckSplit reads
 )
@@ -142,16 +142,17 @@ func (z *Resize) CatchUp(ctx context.Context) error {
 		}
 	}
 	behind := slots.Wait()
-	for range mostPasses {
+	for before := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
 		if err := z.Follow(); err != nil {
 			return err
 		}
-		if time.Since(began) < shortPass || ctx.Err() != nil {
-			break
+		took := time.Since(began)
+		if took < shortPass || took > before-before/10 || ctx.Err() != nil { // the disk may be slow, or the writers fast
+			return behind
 		}
+		before = took
 	}
-	return behind
 }
 
 // Follow passes what has changed on to the children.

@@ -1,13 +1,16 @@
 package resize
 
 import (
+	"log/slog"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/internal/workload"
@@ -54,6 +57,25 @@ func TestResizeUnderLoad(t *testing.T) {
 				c.WantFilled(100, "v", c.Node(0))
 			}, x.opts...)
 		})
+	}
+}
+
+// On a slow disk no pass over the tails gets short. The time of the copying is not taken for a pause of the node.
+func TestResizeOnASlowDisk(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	simulate(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster, _ *hooks) {
+		c.Machine(c.Node(0)).SetDisk(func(d *sim.Disk) { d.CommitTime = 50 * time.Millisecond })
+		load := workload.Start(t, c, workload.Options{Seed: c.Seed, Kinds: []workload.Kind{workload.ExactRegisters}, Pause: 50 * time.Millisecond})
+		time.Sleep(time.Second)
+		began := time.Now()
+		if c.Resize(16); time.Since(began) > 3*time.Second {
+			t.Errorf("it took %v", time.Since(began))
+		}
+		wantServed(t, load.Since(0), longestPause)
+	}, func(s *testcluster.Spec) { s.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	if !strings.Contains(log.String(), "ring resized") || strings.Contains(log.String(), "did not run") {
+		t.Errorf("it logs:\n%s", &log)
 	}
 }
 

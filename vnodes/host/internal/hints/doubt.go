@@ -39,7 +39,9 @@ func (hw *waiter) beat() {
 	defer hw.beatMu.Unlock()
 	now := time.Since(hw.started)
 	if gap := now - time.Duration(hw.beaten.Load()); gap > absentAfter {
-		hw.Log.Info("this node did not run for a while; it asks the others whether they have stood in for it", "elapsed", gap)
+		if gap < now { // the first beat is late after every resize
+			hw.Log.Info("this node did not run for a while; it asks the others whether they have stood in for it", "elapsed", gap)
+		}
 		hw.doubt(hw.soleSlots())
 	}
 	up := int32(0)
