@@ -39,12 +39,13 @@ func runs(kinds ...workload.Kind) func(*run) bool {
 	}
 }
 
-func (r *run) slowDownDisks() {
-	commit := testcluster.Between(r.rand, 10*time.Millisecond, 60*time.Millisecond)
+func (r *run) slowDownDisks() (commit time.Duration) {
+	commit = testcluster.Between(r.rand, 10*time.Millisecond, 60*time.Millisecond)
 	r.c.Logf("commits take %v", commit)
 	for _, n := range r.c.Nodes() {
 		r.c.Machine(n).SetDisk(func(d *sim.Disk) { d.CommitTime = commit })
 	}
+	return commit
 }
 
 func (r *run) faultAmidWrites() {

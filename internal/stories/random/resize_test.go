@@ -23,21 +23,26 @@ func (r *run) partitions() int { return r.running().Parts().Meta.Ring().Q() }
 func (r *run) resize() {
 	from := r.partitions()
 	to, phase := min(from<<(1+r.rand.IntN(4)/3), maxPartitions), ring.Copying+ring.Phase(r.rand.IntN(5))
+	var commit time.Duration
 	if r.rand.IntN(2) == 0 {
-		r.slowDownDisks()
+		commit = r.slowDownDisks()
+	}
+	meets, pause := r.rand.IntN(8), 4*intense
+	if meets < 2 { // else transactions queue for their locks on a slow disk, and need most of their time without a resize
+		pause = max(pause, 6*commit)
 	}
 	r.stage(admin.ChangeRequest{Kind: "set", Partitions: &to})
 	began := r.load.Mark()
-	r.load.SetPause(4 * intense)
+	r.load.SetPause(pause)
 	r.sleep(time.Millisecond, 200*time.Millisecond)
 	r.insist("commit the plan", r.commitPlan)
 	r.awaitPhase(r.running(), from, phase)
 	r.sleep(10*time.Microsecond, 50*time.Millisecond)
 	cancelled := false
-	switch r.rand.IntN(8) {
+	switch meets {
 	case 0, 1:
 		r.awaitResize()
-		r.hold(stallLimit)
+		time.Sleep(stallLimit)
 		r.wantNoErrors(began)
 	case 2:
 		r.backUp()
