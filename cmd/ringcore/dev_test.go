@@ -119,6 +119,10 @@ func newDevRun() *devRun {
 func (d *devRun) open(_ context.Context, cfg ringcore.Config) (base.RunningNode, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	log := cfg.Logger.With("node", cfg.Name)
+	if len(cfg.Join) > 0 && !strings.Contains(d.out.String(), "ready name=n1") {
+		log.Warn("nobody to join")
+	}
 	cfg.Logger = nil
 	d.configs[cfg.Name] = cfg
 	if err := d.failOpen[cfg.Name]; err != nil {
@@ -129,6 +133,8 @@ func (d *devRun) open(_ context.Context, cfg ringcore.Config) (base.RunningNode,
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.closed = append(d.closed, name)
+		log.Warn("a peer is gone")
+		log.Error("not closed cleanly")
 	}
 	d.nodes[cfg.Name] = n
 	return n, nil
@@ -179,6 +185,18 @@ func TestDev(t *testing.T) {
 		t.Errorf("closed %v, want all three once", d.closed)
 	}
 	d.errs.wait(t, "curl http://127.0.0.1:1/v1/kv/default/hello")
+}
+
+func TestDevStartsAndStopsWithoutWarnings(t *testing.T) {
+	d := newDevRun()
+	ctx, cancel := context.WithCancel(t.Context())
+	d.start(ctx, "--data-dir", t.TempDir())
+	d.errs.wait(t, "Ctrl-C")
+	cancel()
+	<-d.code
+	if said := d.errs.String(); strings.Contains(said, "WARN") || strings.Count(said, "ERROR") != 3 {
+		t.Errorf("it logs:\n%s", said)
+	}
 }
 
 func TestDevPointsToTheProgramsServices(t *testing.T) {

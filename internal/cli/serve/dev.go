@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -60,6 +61,9 @@ func (a *app) devCommand() *cobra.Command {
 			if o.node.Logger, err = logger(namedLog{out, a}, level, format, o.node.Logger); err != nil {
 				return err
 			}
+			if level == "warn" {
+				o.node.Logger = slog.New(quietAtStop{o.node.Logger.Handler(), cmd.Context()})
+			}
 			if err := o.prepareCerts(); err != nil {
 				return err
 			}
@@ -98,6 +102,20 @@ func (a *app) devCommand() *cobra.Command {
 	f.StringVar(&file, "config", "", "TOML file with settings")
 	a.addProgramFlags(cmd)
 	return cmd
+}
+
+// quietAtStop drops the warnings of nodes that miss each other because all of them stop.
+type quietAtStop struct {
+	slog.Handler
+	running context.Context
+}
+
+func (h quietAtStop) Enabled(ctx context.Context, level slog.Level) bool {
+	return (level > slog.LevelWarn || h.running.Err() == nil) && h.Handler.Enabled(ctx, level)
+}
+
+func (h quietAtStop) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return quietAtStop{h.Handler.WithAttrs(attrs), h.running}
 }
 
 // configs makes the configurations of the nodes to start, which are those that
@@ -170,25 +188,34 @@ type devEvent struct {
 	err    error // it ended by this
 }
 
-// run starts all nodes at once and returns when they have all ended: because ctx
-// has, because they have left their cluster, or because one could not start.
+// run starts the nodes and returns when they have all ended: because ctx has, because they have left their cluster,
+// or because one could not start. The first node of a new cluster starts alone, so that the others find it.
 func (d *devCluster) run(ctx context.Context) error {
 	d.events = make(chan devEvent, 2*len(d.configs))
 	ctx, stop := context.WithCancel(ctx)
 	defer d.wg.Wait()
 	defer stop()
-	for _, cfg := range d.configs {
-		d.wg.Go(func() { d.runNode(ctx, cfg) })
+	pending, serving, announced := 0, 0, false
+	start := func(configs []ringcore.Config) {
+		for _, cfg := range configs {
+			pending++
+			d.wg.Go(func() { d.runNode(ctx, cfg) })
+		}
+	}
+	now, later := d.configs, []ringcore.Config(nil)
+	if used, _ := traces(now[0].Dir); !used && len(now[0].Join) == 0 {
+		now, later = now[:1], now[1:]
 	}
 	var failed error
 	var first ready // of those that serve, by name
-	pending, serving, announced := len(d.configs), 0, false
-	for pending+serving > 0 {
+	for start(now); pending+serving > 0; {
 		e := <-d.events
 		switch {
 		case e.ready:
 			pending, serving = pending-1, serving+1
 			fmt.Fprintln(d.app.Out, e.info)
+			start(later)
+			later = nil
 			if first.Name == "" || e.info.Name < first.Name {
 				first = e.info
 			}
