@@ -22,6 +22,8 @@ import (
 	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/cli/serve"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 )
 
@@ -220,4 +222,13 @@ func TestTokenGoesOnlyToVerifiedNodes(t *testing.T) {
 	bundle := []string{"debug", "bundle", "--token", "secret", "--file", filepath.Join(t.TempDir(), "b.tar.gz"), "--endpoint"}
 	d.cli(t, "", base.ExitUnreachable, append(bundle, foreign.URL)...)
 	d.cli(t, "RINGCORE_CERTS_DIR=", base.ExitOK, append(bundle, plain.URL)...)
+}
+
+func TestUserOfAnUnknownServiceGetsANote(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8}, func(t *testing.T, _ *testcluster.Cluster, rc operator) {
+		_, said, code := rc.run("user", "add", "shop", "--role", "read", "--service", "kv", "--service", "lost")
+		if code != base.ExitOK || !strings.Contains(said, `no service "lost"`) || strings.Contains(said, `"kv"`) {
+			t.Errorf("it ends with %d, and says: %s", code, said)
+		}
+	})
 }

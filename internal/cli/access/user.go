@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,6 +49,7 @@ With --bucket or --service the role holds only for those, and an admin cannot ch
 			if err := grant.Check(); err != nil { // here too: JSON would change names that are not UTF-8
 				return base.Usagef("see ringcore user add --help", "%w", err)
 			}
+			a.noteUnknownServices(cmd.Context(), req.Services)
 			return base.Hinted(a.printNewToken(cmd.Context(), "/v1/users", req), wire.Conflict,
 				"ringcore user rotate "+req.Name+" replaces its token; to change its role, remove the user and add it again")
 		},
@@ -69,6 +71,19 @@ func (a *app) userRotate() *cobra.Command {
 			err := a.printNewToken(cmd.Context(), "/v1/users/"+args[0]+"/rotate", struct{}{})
 			return base.Hinted(err, wire.NotFound, "ringcore user list shows the users")
 		},
+	}
+}
+
+// noteUnknownServices warns of what may be a typing error. A user may well be added before its service.
+func (a *app) noteUnknownServices(ctx context.Context, names []string) {
+	var known []admin.ServiceView
+	if api, err := a.API(); len(names) == 0 || err != nil || api.Get(ctx, "/v1/services", nil, &known) != nil {
+		return // the next request reports that
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(known, func(s admin.ServiceView) bool { return s.Name == name }) {
+			a.Note("note: the cluster has no service %q yet; ringcore service list shows those that it has", name)
+		}
 	}
 }
 
