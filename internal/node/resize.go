@@ -145,11 +145,11 @@ func (z *resizer) step(st *metadata.State) time.Duration {
 	case phase < ring.Sealed:
 		err = z.job.Follow()
 	}
-	if err == nil || !inPhase(z.c.meta.State()) || z.c.ctx.Err() != nil {
-		z.shown.Store(&resizeStatus{job: z.job})
-		return followEvery
+	if now := z.c.meta.State(); err != nil && inPhase(now) && z.c.ctx.Err() == nil {
+		return z.failed(now, err)
 	}
-	return z.failed(st, err)
+	z.shown.Store(&resizeStatus{job: z.job})
+	return followEvery
 }
 
 var (
@@ -277,7 +277,7 @@ func (z *resizer) awaitQueries(ctx context.Context, d time.Duration) error {
 func (z *resizer) failed(st *metadata.State, err error) (again time.Duration) {
 	c, r, phase := z.c, st.Resize, st.Ring.Policy.Split.Phase
 	why := fmt.Sprintf("%s: %v", c.self.Name, err)
-	if pending := c.meta.State().ResizePending(); errors.Is(err, errSlow) && len(pending) > 0 {
+	if pending := st.ResizePending(); errors.Is(err, errSlow) && len(pending) > 0 {
 		why = fmt.Sprintf("%s did not finish the phase %q in time", c.name(pending[0]), phase)
 	}
 	switch {
