@@ -21,7 +21,7 @@ import (
 // and it commits only if each member has promised to wait for its outcome. So the members can end it without raft:
 //
 //   - one that has not promised may abandon it, and then never promises;
-//   - one that has promised abandons it when another has.
+//   - one that has promised abandons it when another has, and meanwhile asks raft to end it.
 //
 // A try ends when the members change, so the vote of each stays necessary.
 
@@ -128,7 +128,7 @@ func (s *Store) cast(st *State, next vote, told bool) error {
 	return nil
 }
 
-// endTries abandons each try that takes too long. It ends with the Store.
+// endTries ends each try that takes too long. It ends with the Store.
 func (s *Store) endTries() {
 	for s.ctx.Err() == nil {
 		st, err := s.Await(s.ctx, func(st *State) bool { return st.Ring.Try() != 0 && !s.Abandoned(st) })
@@ -136,13 +136,30 @@ func (s *Store) endTries() {
 			return
 		}
 		ctx, cancel := s.While(s.ctx, func(now *State) bool { return now.Ring.Try() == st.Ring.Try() && !s.Abandoned(st) })
-		for wait := st.patience(); system.Sleep(ctx, wait); wait = s.waits.tick {
-			if err := s.abandon(ctx, st); err != nil {
-				s.log.Debug("try not abandoned", "err", err)
-			}
+		var ways sync.WaitGroup // one needs a member that has not promised, the other raft; either may wait for long
+		for _, end := range []func(context.Context, *State) error{s.abandon, s.retrySwitch} {
+			ways.Go(func() {
+				for wait := st.patience(); system.Sleep(ctx, wait); wait = s.waits.tick {
+					if err := end(ctx, st); err != nil {
+						s.log.Debug("try not ended", "err", err)
+					}
+				}
+			})
 		}
+		ways.Wait()
 		cancel()
 	}
+}
+
+// retrySwitch has raft end the try of st, if this node has promised in a resize: the member that it waits for may be
+// down. A placing is ended by the leader.
+func (s *Store) retrySwitch(ctx context.Context, st *State) error {
+	try, now := st.Ring.Try(), s.State()
+	if now.Resize == nil || now.Ring.Try() != try || *s.vote.Load() != (vote{Try: try, Promised: true}) {
+		return nil
+	}
+	why := fmt.Sprintf("%s did not finish the phase %q in time", now.NameOf(now.ResizePending()[0]), now.Ring.Policy.Split.Phase)
+	return s.Propose(ctx, ResizeRetry(now.Resize.Basis, why))
 }
 
 // abandon gives the try of st up. If this node has promised, it asks the others to.

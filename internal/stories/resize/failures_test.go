@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -169,6 +171,28 @@ func TestHungMemberEndsThePause(t *testing.T) {
 		c.Heal()
 		c.AwaitResize(16)
 		load.Check()
+	})
+}
+
+// A member hangs when the others have promised, so none of them may abandon the try. They have raft end it.
+func TestHungMemberEndsTheSeal(t *testing.T) {
+	t.Parallel()
+	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
+		hung := h.once(wire.ResizeSealed, follows, func(n *node.Node) error {
+			c.Pause(n)
+			time.Sleep(time.Minute)
+			return nil
+		})
+		c.BeginResize(16)
+		time.Sleep(3 * time.Second)
+		n := c.Nodes()[slices.IndexFunc(c.Nodes(), leads)]
+		if r := n.Parts().Meta.State().Resize; r.Tries != 1 || !strings.Contains(r.Why, `did not finish the phase "sealed" in time`) {
+			t.Errorf("the resize is %+v", r)
+		}
+		c.PutAt(n, "k", "v")
+		receive(t, hung, wire.ResizeSealed)
+		c.Heal()
+		c.AwaitResize(16)
 	})
 }
 
