@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,6 +67,7 @@ type devRun struct {
 	configs   map[string]ringcore.Config
 	closed    []string
 	failOpen  map[string]error
+	logs      bool // nodes complain as real ones do
 	code      chan int
 }
 
@@ -119,7 +121,10 @@ func newDevRun() *devRun {
 func (d *devRun) open(_ context.Context, cfg ringcore.Config) (base.RunningNode, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	log := cfg.Logger.With("node", cfg.Name)
+	log := slog.New(slog.DiscardHandler)
+	if d.logs {
+		log = cfg.Logger.With("node", cfg.Name)
+	}
 	if len(cfg.Join) > 0 && !strings.Contains(d.out.String(), "ready name=n1") {
 		log.Warn("nobody to join")
 	}
@@ -189,6 +194,7 @@ func TestDev(t *testing.T) {
 
 func TestDevStartsAndStopsWithoutWarnings(t *testing.T) {
 	d := newDevRun()
+	d.logs = true
 	ctx, cancel := context.WithCancel(t.Context())
 	d.start(ctx, "--data-dir", t.TempDir())
 	d.errs.wait(t, "Ctrl-C")
