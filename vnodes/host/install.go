@@ -95,7 +95,7 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	}
 	var changed []ring.Partition
 	recounted := old.N != r.N || !maps.Equal(old.Policy.Services, r.Policy.Services) // these raise no gen
-	var noting sync.WaitGroup // slots that write to the journal share its syncs, since requests wait meanwhile
+	var noting sync.WaitGroup                                                        // slots that write to the journal share its syncs, since requests wait meanwhile
 	for p := range ring.Partition(r.Q()) {
 		if old.Gen(p) != r.Gen(p) {
 			changed = append(changed, p)

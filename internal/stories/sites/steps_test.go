@@ -89,7 +89,8 @@ func (k *kill) story(t *testing.T) {
 			})
 		}
 
-		promotion, whole := promote(afterDisaster), time.Time{}
+		promotion := promote(afterDisaster)
+		var whole time.Time
 		if k.disaster {
 			archiver.stop()
 			a.destroy()
