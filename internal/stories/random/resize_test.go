@@ -56,8 +56,7 @@ func (r *run) resize() {
 			r.c.Kill(n)
 		}
 	default:
-		r.fault()
-		r.hold(testcluster.Between(r.rand, 100*time.Millisecond, 15*time.Second))
+		r.faultInResize()
 	}
 	r.load.SetPause(busy)
 	r.recover()
@@ -65,6 +64,18 @@ func (r *run) resize() {
 		r.t.Errorf("the ring has %d partitions, not %d: %s", st.Ring.Q(), to, st.ResizeCancelled)
 	}
 	r.hold(time.Second)
+}
+
+// faultInResize holds one fault. If a node has failed, the others must serve once the try has had its time.
+func (r *run) faultInResize() {
+	f, victim := testcluster.Pick(r.rand, r.faults()), r.running()
+	r.c.InjectAt(r.rand, f, victim)
+	d := testcluster.Between(r.rand, 100*time.Millisecond, 15*time.Second)
+	pause := min(d, metadata.LongestTry)
+	if r.hold(pause); d > pause && f.Reach == testcluster.Fails && min(r.replicas, len(r.members)) >= 3 {
+		defer r.startProbes("in a resize, through "+f.Name+" at "+victim.Name(), r.c.Others(victim))()
+	}
+	r.hold(d - pause)
 }
 
 // awaitPhase waits until n sees the resize of a ring of q in a phase, or later. The phase after the last is the switch.
