@@ -31,8 +31,9 @@ test race browser: export RINGCORE_TEST_TMPFS = $(TMPFS)
 test: ## run all tests; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 15m $(testflags) $(slowest) ./...
 
+# Without debug information, compiling takes a quarter less time.
 race: ## run the tests of concurrent code under the race detector; LONG=1 runs all
-	RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(GO) test -race -timeout $(if $(LONG),60m,20m) $(testflags) $(slowest) $(if $(LONG),./...,$(concurrent))
+	RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false -timeout $(if $(LONG),60m,20m) $(testflags) $(slowest) $(if $(LONG),./...,$(concurrent))
 
 lint: ## run golangci-lint, and check that the patches of make mutants still apply
 	testdata/mutants/run.sh --check

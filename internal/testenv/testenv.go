@@ -4,6 +4,8 @@ package testenv
 import (
 	"errors"
 	"os"
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"testing"
 
@@ -20,6 +22,16 @@ func SlowUnderRace(t *testing.T) {
 	if shortRace() {
 		t.Skip("slow under the race detector: make race LONG=1 runs it")
 	}
+}
+
+// RunSimulations is the TestMain of a package of simulations. make race without LONG=1 gives them one processor, which
+// saves a third of their CPU time: the detector goes by what is synchronized, not by what overlaps.
+func RunSimulations(m *testing.M) {
+	if shortRace() {
+		runtime.GOMAXPROCS(1)
+		debug.SetGCPercent(200)
+	}
+	m.Run()
 }
 
 // Size returns the size of a test's input: underRace in make race without LONG=1, else full.
