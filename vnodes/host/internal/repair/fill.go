@@ -131,7 +131,7 @@ func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, 
 	return end.Applied, err
 }
 
-// pullAll is the pull of a copy. Large ones come from a node one at a time. Together they would be no faster, since
+// pullAll is the pull of a copy. Large ones come from a node one at a time. Together they would be little faster, since
 // bulk work runs in turns; but their streams would keep all processors busy between the turns, and all would switch at once.
 func (f *fill) pullAll(ctx context.Context, node ring.NodeID, take func(*wire.Frame, []storage.Write) error) (pullEnd, error) {
 	open := pullOpen{Held: f.v.Store.Estimate().Records, AtMost: transfer.LargeBytes}
