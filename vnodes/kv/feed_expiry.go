@@ -23,14 +23,13 @@ func (f *feedWriter) setTimer(key []byte, expires uint64, stamp vnodes.Stamp) {
 // expire does a bounded part of the work on timers, and renews the feed.
 func (f *feedWriter) expire() error {
 	// With one replica, Ascend misses the writes that are not durable yet. The head that it sees tells which.
-	seen, ok, err := loadFeedHead(f.tx, f.durable, nil)
+	seen, ok, err := loadFeedHead(f.tx, f.durable)
 	if !ok || seen.ID != f.ID || seen.Renewals != f.Renewals {
 		return err // the watcher asks again
 	}
 	unseen := uint64(math.MaxUint64)
-	entries := feedEntries{tx: f.tx}
 	for seq := seen.Next; seq < f.Next; seq++ {
-		e, _, err := entries.load(seq)
+		e, _, err := loadFeedEntry(f.tx, seq)
 		if err != nil {
 			return err
 		}
@@ -105,7 +104,9 @@ func (f *feedWriter) replacing(key []byte) (codec.Result, error) {
 	if err != nil || !ok || r.Deleted() || old.Exists() {
 		return old, err
 	}
-	expired, _, err := newestValue(&r)
+	s := stored(&r)
+	object, err := s.Object()
+	expired, _ := (&codec.Result{State: codec.Versions, Object: object}).Newest()
 	return codec.Result{}, cmp.Or(err, f.fire(codec.FeedTimerKey(f.tx.Bucket(), expired.Expires, r.Stamp)), f.save())
 }
 

@@ -42,10 +42,8 @@ type awaiter interface {
 // feedWork bounds the records that one request of a watcher reads, since writes may wait for it.
 type feedWork struct{ records, bytes int }
 
-const maxFeedRecords = 512
-
 func (w *feedWork) add(bytes int) { w.records, w.bytes = w.records+1, w.bytes+bytes }
-func (w *feedWork) spent() bool   { return w.records >= maxFeedRecords || w.bytes >= 1<<20 }
+func (w *feedWork) spent() bool   { return w.records >= 512 || w.bytes >= 1<<20 }
 
 // checkFeed reports why the call cannot use a feed.
 func (v vnode) checkFeed(tx reader) error {
@@ -74,12 +72,12 @@ func (v vnode) renewFeed(tx records) ([]byte, error) {
 	if reply := v.otherRing(tx); reply != nil {
 		return reply, nil
 	}
-	head, ok, err := loadFeedHead(tx, tx.Record, nil)
+	head, ok, err := loadFeedHead(tx, tx.Record)
 	if err != nil {
 		return nil, err
 	}
 	*v.unwatched = unwatched{}
-	f := &feedWriter{FeedHead: head, tx: tx}
+	f := &feedWriter{head, tx}
 	switch {
 	case !ok:
 		f.FeedHead = codec.FeedHead{ID: tx.NewStamp(wire.Stamp{}).Time, Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil)}
@@ -121,7 +119,7 @@ func (v vnode) queryFeed(tx reader, body []byte) ([]byte, error) {
 	if reply := v.otherRing(tx); reply != nil {
 		return reply, nil
 	}
-	head, ok, err := loadFeedHead(tx, tx.Record, nil)
+	head, ok, err := loadFeedHead(tx, tx.Record)
 	if !ok {
 		return nil, cmp.Or(err, codec.ErrPositionGone)
 	}
@@ -147,9 +145,8 @@ func (v vnode) readFeed(tx reader, body []byte, end uint64, page *codec.FeedPage
 		return err
 	}
 	var work feedWork
-	entries := feedEntries{tx: tx}
 	for page.Next = q.From; page.Next < end; {
-		e, encoded, err := entries.load(page.Next)
+		e, encoded, err := loadFeedEntry(tx, page.Next)
 		if errors.Is(err, codec.ErrPositionGone) && page.Next > q.From && v.ring().Resized() != 0 {
 			if next := nextFeedEntry(tx, page.Next, end); next > page.Next {
 				page.Next = next
@@ -162,9 +159,6 @@ func (v vnode) readFeed(tx reader, body []byte, end uint64, page *codec.FeedPage
 		if work.add(len(encoded)); bytes.HasPrefix(e.Key, q.Prefix) {
 			if uint64(len(page.Entries)+len(encoded)) > q.Limit {
 				break
-			}
-			if page.Entries == nil { // the others are likely to be as long
-				page.Entries = make([]byte, 0, min(min(end-page.Next, maxFeedRecords)*uint64(len(encoded)+1), q.Limit, 32<<10))
 			}
 			page.Entries = append(page.Entries, encoded...)
 		}
@@ -200,23 +194,12 @@ func nextFeedEntry(tx reader, seq, end uint64) uint64 {
 	return end
 }
 
-// feedEntries reads entries of the call's bucket.
-type feedEntries struct {
-	tx     reader
-	key    []byte
-	oldest int64 // Time of those that are kept; 0 before the first, since reading the clock makes a waiting query rerun
-}
-
-func (r *feedEntries) load(seq uint64) (e codec.FeedEntry, encoded []byte, err error) {
-	r.key = codec.AppendFeedEntryKey(r.key[:0], r.tx.Bucket(), seq)
-	if encoded, err = getPrivate(r.tx, r.key); err != nil {
+func loadFeedEntry(tx reader, seq uint64) (e codec.FeedEntry, encoded []byte, err error) {
+	if encoded, err = getPrivate(tx, codec.FeedEntryKey(tx.Bucket(), seq)); err != nil {
 		return e, nil, err
 	}
-	if r.oldest == 0 {
-		r.oldest = r.tx.Now().Add(-feedRetention).UnixMicro()
-	}
 	e, _, ok := codec.CutFeedEntry(encoded)
-	if !ok || int64(e.Time) < r.oldest {
+	if !ok || int64(e.Time) < tx.Now().Add(-feedRetention).UnixMicro() {
 		return e, nil, codec.ErrPositionGone
 	}
 	return e, encoded, nil

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -54,16 +53,7 @@ func (u *unwatched) add(bucket string) {
 // feedWriter changes the feed of a command's bucket.
 type feedWriter struct {
 	codec.FeedHead
-	tx      records
-	scratch [384]byte // for the key and value of a record, which tx copies
-}
-
-var feedWriters = sync.Pool{New: func() any { return new(feedWriter) }}
-
-// release ends the use of a result of feedFor.
-func (f *feedWriter) release() {
-	f.tx, f.Scan = nil, nil
-	feedWriters.Put(f)
+	tx records
 }
 
 // exactBucket reports whether all writes to bucket pass one vnode of each partition.
@@ -76,7 +66,7 @@ func (v vnode) watched(tx reader) bool {
 	if v.ring == nil || v.unwatched.has(v.ring().Epoch, tx.Bucket()) {
 		return false
 	}
-	_, ok, _ := loadFeedHead(tx, tx.Record, nil)
+	_, ok, _ := loadFeedHead(tx, tx.Record)
 	return ok
 }
 
@@ -87,8 +77,7 @@ func (v vnode) feedFor(tx records) (*feedWriter, error) {
 	if v.ring == nil || v.unwatched.has(v.ring().Epoch, bucket) {
 		return nil, nil
 	}
-	f := feedWriters.Get().(*feedWriter)
-	head, ok, err := loadFeedHead(tx, tx.Held, f.scratch[:0])
+	head, ok, err := loadFeedHead(tx, tx.Held)
 	switch {
 	case err != nil:
 	case !ok:
@@ -96,17 +85,14 @@ func (v vnode) feedFor(tx records) (*feedWriter, error) {
 	case !tx.Exact() || !v.exactBucket(bucket):
 		tx.Delete(codec.FeedHeadKey(bucket))
 	default:
-		f.FeedHead, f.tx = head, tx
-		return f, nil
+		return &feedWriter{head, tx}, nil
 	}
-	f.release()
 	return nil, err
 }
 
-// loadFeedHead reads the head of the call's bucket with get; false if the bucket has no feed. It builds the key in
-// scratch, which may be nil.
-func loadFeedHead(tx reader, get func([]byte) (vnodes.Record, bool), scratch []byte) (codec.FeedHead, bool, error) {
-	r, ok := get(codec.AppendFeedHeadKey(scratch, tx.Bucket()))
+// loadFeedHead reads the head of the call's bucket with get; false if the bucket has no feed.
+func loadFeedHead(tx reader, get func([]byte) (vnodes.Record, bool)) (codec.FeedHead, bool, error) {
+	r, ok := get(codec.FeedHeadKey(tx.Bucket()))
 	if !ok || r.Deleted() {
 		return codec.FeedHead{}, false, tx.Err()
 	}
@@ -131,8 +117,11 @@ func (f *feedWriter) write(key []byte, c change) error {
 
 // record adds the change of a key from old to next, and moves the key's timer.
 func (f *feedWriter) record(key []byte, old *codec.Result, next *vnodes.Record, c change) error {
+	s := stored(next)
+	object, err := s.Object() // a value that has expired already is recorded too, and its timer fires
+	now := codec.Result{State: codec.Versions, Object: object}
 	before, existed := old.Newest()
-	after, exists, err := newestValue(next) // one that has expired already is recorded too, and its timer fires
+	after, exists := now.Newest()
 	if err = cmp.Or(f.tx.Err(), err); err != nil || !existed && !exists && !c.certain && !f.mayHideExpiry(old) {
 		return err
 	}
@@ -151,30 +140,16 @@ func (f *feedWriter) record(key []byte, old *codec.Result, next *vnodes.Record, 
 	return f.save()
 }
 
-// newestValue returns the newest value in r, expired or not; false if r has none.
-func newestValue(r *vnodes.Record) (codec.Envelope, bool, error) {
-	s := stored(r)
-	if !s.Deleted && !s.IsObject() {
-		e, err := codec.ParseEnvelope(s.Value)
-		return e, err == nil, err
-	}
-	object, err := s.Object()
-	e, ok := (&codec.Result{State: codec.Versions, Object: object}).Newest()
-	return e, ok, err
-}
-
 func (f *feedWriter) append(e *codec.FeedEntry) {
 	now := f.tx.Now()
 	e.Seq, e.Time = f.Next, uint64(now.UnixMicro())
 	f.Next++
-	key := codec.AppendFeedEntryKey(f.scratch[:0], f.tx.Bucket(), e.Seq)
-	envelope := codec.AppendEnvelope(key[len(key):], &codec.Envelope{Expires: unixMS(now.Add(feedRetention))})
-	f.tx.Put(key, codec.AppendFeedEntry(envelope, e))
+	envelope := codec.AppendEnvelope(nil, &codec.Envelope{Expires: unixMS(now.Add(feedRetention))})
+	f.tx.Put(codec.FeedEntryKey(f.tx.Bucket(), e.Seq), codec.AppendFeedEntry(envelope, e))
 }
 
 func (f *feedWriter) save() error {
-	key := codec.AppendFeedHeadKey(f.scratch[:0], f.tx.Bucket())
-	f.tx.Put(key, codec.AppendFeedHead(key[len(key):], &f.FeedHead))
+	f.tx.Put(codec.FeedHeadKey(f.tx.Bucket()), codec.AppendFeedHead(nil, &f.FeedHead))
 	return f.tx.Err()
 }
 
@@ -186,7 +161,6 @@ func (v vnode) Importing(tx *vnodes.Tx, key []byte, r vnodes.Record) error {
 	if f == nil {
 		return err
 	}
-	defer f.release()
 	old, err := f.replacing(key)
 	if err != nil {
 		return err

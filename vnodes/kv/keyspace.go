@@ -43,7 +43,6 @@ func (v vnode) write(tx records, key []byte, c change) error {
 	case err != nil:
 		return err
 	case f != nil:
-		defer f.release()
 		return f.write(key, c)
 	}
 	c.store(tx, key)

@@ -165,25 +165,16 @@ const feedPrefix = "\x00feed"
 var ErrFeedRecord error = wire.Errorf(wire.Corrupt, "a record of the change feed does not parse")
 
 func feedKey(bucket string, kind byte) []byte {
-	return appendFeedKey(make([]byte, 0, len(bucket)+48), bucket, kind)
-}
-
-func appendFeedKey(dst []byte, bucket string, kind byte) []byte {
-	return append(wire.AppendString(append(dst, feedPrefix...), bucket), kind)
+	key := append(make([]byte, 0, len(bucket)+48), feedPrefix...)
+	return append(wire.AppendString(key, bucket), kind)
 }
 
 // FeedHeadKey returns the record key of a bucket's FeedHead.
 func FeedHeadKey(bucket string) []byte { return feedKey(bucket, 'h') }
 
-// AppendFeedHeadKey appends FeedHeadKey to dst.
-func AppendFeedHeadKey(dst []byte, bucket string) []byte { return appendFeedKey(dst, bucket, 'h') }
-
 // FeedEntryKey returns the record key of a FeedEntry.
-func FeedEntryKey(bucket string, seq uint64) []byte { return AppendFeedEntryKey(nil, bucket, seq) }
-
-// AppendFeedEntryKey appends FeedEntryKey to dst.
-func AppendFeedEntryKey(dst []byte, bucket string, seq uint64) []byte {
-	return binary.BigEndian.AppendUint64(appendFeedKey(dst, bucket, 'e'), seq)
+func FeedEntryKey(bucket string, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(feedKey(bucket, 'e'), seq)
 }
 
 // FeedEntrySeq returns the sequence number in a record key; false if that is not an entry of bucket.

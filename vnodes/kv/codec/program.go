@@ -157,10 +157,7 @@ func AppendWrite(dst []byte, w *Write) []byte {
 	} else {
 		dst = appendFlag(dst, w.Deleted)
 	}
-	var buf [16]byte
-	head := AppendEnvelope(buf[:0], &Envelope{Expires: w.Expires, Hash: w.Hash})
-	dst = binary.AppendUvarint(wire.AppendString(dst, w.Event), uint64(len(head)+len(w.Value)))
-	return append(append(dst, head...), w.Value...)
+	return wire.AppendBytes(wire.AppendString(dst, w.Event), AppendEnvelope(nil, &w.Envelope))
 }
 
 // CutWrite reads a Write from the start of b.
@@ -168,10 +165,7 @@ func CutWrite(b []byte) (w Write, rest []byte, ok bool) {
 	d := decoder{rest: b}
 	w.Key = d.bytes()
 	w.KeptExpiry = bytes.HasPrefix(d.rest, longZero)
-	w.Deleted, w.Event = d.flag(), "set"
-	if event := d.bytes(); string(event) != w.Event { // the usual one needs no copy
-		w.Event = string(event)
-	}
+	w.Deleted, w.Event = d.flag(), string(d.bytes())
 	w.Envelope, ok = cutEnvelope(d.bytes())
 	return w, d.rest, ok
 }

@@ -97,8 +97,6 @@ func (p *Pool) join(c Cluster, bucket string, prefix []byte, partitions int) *hu
 // parsePage returns the page in a reply to a query that began at from.
 func parsePage(reply *codec.FeedPage, from uint64) (*page, error) {
 	pg := &page{from: from, next: reply.Next, more: reply.More, readAt: time.Now()}
-	const leastEntry = 16 // bytes; a prefix may leave few of the changes
-	pg.entries = make([]codec.FeedEntry, 0, min(reply.Next-from, uint64(len(reply.Entries)/leastEntry)))
 	for rest := bytes.Clone(reply.Entries); len(rest) > 0; {
 		e, after, ok := codec.CutFeedEntry(rest)
 		if !ok {
