@@ -18,8 +18,12 @@ func TestJournalGroups(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 64 {
 		wg.Go(func() {
-			for k := range 4 {
-				if err := j.Set(fmt.Sprintf("kv/p%04d.%d.bolt", i, k), []byte{}); err != nil {
+			var pending [4]<-chan error // on one processor and a disk that never blocks, the goroutines may not overlap
+			for k := range pending {
+				pending[k] = j.Apply(Change{Key: fmt.Sprintf("kv/p%04d.%d.bolt", i, k), Value: []byte{}})
+			}
+			for _, done := range pending {
+				if err := <-done; err != nil {
 					t.Error(err)
 				}
 			}
