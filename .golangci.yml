@@ -17,7 +17,7 @@ linters:
   settings:
     depguard:
       # One door for each third-party module. What our own packages may import of
-      # each other is checked over the whole graph by `make floors`.
+      # each other is checked over the whole graph by `make lint`.
       rules:
         raft:
           files: ["$all", "!**/metadata/*.go"]

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/vnodes"
@@ -113,7 +113,7 @@ func TestIncrementalBackupIsOfOneMoment(t *testing.T) {
 	}
 	for range 16 {
 		moving.Go(func() {
-			for from := 0; move(from, (from+1+rand.IntN(accounts-1))%accounts) == nil; from = rand.IntN(accounts) {
+			for from := 0; move(from, (from+1+testenv.Rand(t).IntN(accounts-1))%accounts) == nil; from = testenv.Rand(t).IntN(accounts) {
 			}
 		})
 	}

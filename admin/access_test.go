@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestEveryRouteHasAnAccessRule(t *testing.T) {
@@ -72,7 +72,8 @@ func TestProfilesWithoutCredentials(t *testing.T) {
 }
 
 func TestLoginsAreBoundedAndExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 2*loginLifetime)
 		var l logins
 		logIn := func(token string) *http.Request {
 			<-time.After(time.Second)

@@ -6,12 +6,13 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestPauseIsNotIdleTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		l := newConns(nil, 1, nil, nil)
 		defer l.stopBacklog()
 		c, _ := net.Pipe()

@@ -12,11 +12,12 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Stalled data requests leave room for operators, and both leave room for probes.
 func TestRequestsLeaveRoomForProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		l := &conns{limit: 8}
 		h := l.limitRequests(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 		for _, c := range []struct {
@@ -41,7 +42,7 @@ func TestRequestsLeaveRoomForProbes(t *testing.T) {
 
 // A stalled request without credentials takes no place from users.
 func TestUnauthenticatedRequestsYield(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		a := &api{Options: Options{Auth: &auth.Guard{Log: slog.New(slog.DiscardHandler)}}, metrics: newMetrics(nil), origins: http.NewCrossOriginProtection()}
 		l := &conns{limit: 1, limiter: socket.NewLimiter(1)}
 		body, sender := io.Pipe()

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // oneReply is a gateway whose followed queries end after that reply.
@@ -29,7 +31,7 @@ func (g oneReply) Follow(context.Context, *MethodCall) iter.Seq2[[]byte, error] 
 // kept meanwhile.
 func TestFollowWaitsForRoom(t *testing.T) {
 	for _, size := range []int{10, smallChange, allChanges} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			reply := `"` + strings.Repeat("x", size) + `"`
 			a := &api{streams: newStreamSet()}
 			var runs atomic.Int32

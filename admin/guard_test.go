@@ -7,8 +7,9 @@ import (
 	"net/http"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // pipeListener gives out one connection.
@@ -30,7 +31,7 @@ func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 // A caller may take long over a long answer, also if he has kept the connection for long;
 // one who stops reading is given up.
 func TestAnswersTakeTheirTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		const each, length = time.Second, 1 << 20
 		wrote := make(chan error, 1)
 		srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

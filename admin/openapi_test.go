@@ -17,10 +17,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
-
-// writeReference has TestOpenAPIIsCurrent write the files instead of comparing them: make docs.
-const writeReference = "RINGCORE_WRITE_REFERENCE"
 
 // TestOpenAPIIsCurrent: openapi.json and docs/http.md say what the routing table and the types say.
 func TestOpenAPIIsCurrent(t *testing.T) {
@@ -33,7 +31,7 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{"openapi.json": spec.String(), filepath.Join("..", "docs", "http.md"): r.page()} {
-		if os.Getenv(writeReference) != "" {
+		if testenv.Update() {
 			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 				t.Fatal(err)
 			}

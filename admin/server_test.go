@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // start runs a real server and returns its address.
@@ -98,7 +99,7 @@ func TestHeadersAreLimited(t *testing.T) {
 
 // TestHubLag: a subscriber that does not read loses its place, not the others.
 func TestHubLag(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var hub admin.Hub
 		slow, quick := hub.Subscribe(t.Context()), hub.Subscribe(t.Context())
 		for i := range 1000 {
@@ -118,7 +119,7 @@ func TestHubLag(t *testing.T) {
 }
 
 func TestHubEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var hub admin.Hub
 		ctx, cancel := context.WithCancel(t.Context())
 		one, two := hub.Subscribe(ctx), hub.Subscribe(t.Context())

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // serveHandler runs a server of h, and returns its address and a client of it.
@@ -48,7 +48,7 @@ func TestCloseBreaksNoRequest(t *testing.T) {
 					_ = res.Body.Close()
 				}
 			}()
-			time.Sleep(time.Millisecond + rand.N(time.Millisecond))
+			time.Sleep(time.Millisecond + testenv.Below(t, time.Millisecond))
 			if err := srv.Close(); err != nil {
 				t.Fatal(err)
 			}

@@ -6,14 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestLists(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		want := map[string]string{}
@@ -48,7 +48,7 @@ func TestLists(t *testing.T) {
 }
 
 func TestListsSurviveNodesThatAreDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		put(t, c, "a", "1")
@@ -72,7 +72,7 @@ func (due) Deadline() (time.Time, bool) { return time.Now(), true }
 // Partitions that a node has not read in time are not missing for want of replicas, also if
 // its answer comes before the client's own clock strikes.
 func TestListOutOfTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		f.mu.Lock()
 		f.missing = []uint16{1, 2}
@@ -88,7 +88,7 @@ func TestListOutOfTime(t *testing.T) {
 }
 
 func TestListRefusals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		c := f.client()
 		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.NotSupported, "no" })
@@ -102,7 +102,7 @@ func TestListRefusals(t *testing.T) {
 }
 
 func TestClear(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		for i := range 200 {

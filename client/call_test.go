@@ -7,15 +7,16 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Calls share their link's timer. Each is hedged once and ends on time, also if it is due before older ones.
 func TestCallsExpireInAnyOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		nc, silent := net.Pipe()
 		c := &Client{born: time.Now()}
 		c.calls.New = func() any { return newCall() }

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -69,7 +69,7 @@ func TestPutGetDelete(t *testing.T) {
 
 // Whether fallbacks count is the bucket's to say, unless the options do.
 func TestFallbacksCountAsAsked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, x := range []struct {
 			sloppy, strict bool
 			want           wire.CallFlags
@@ -98,7 +98,7 @@ func TestFallbacksCountAsAsked(t *testing.T) {
 }
 
 func TestRequestsGoStraightToTheOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		for i := range 100 {
@@ -120,7 +120,7 @@ func TestRequestsGoStraightToTheOwner(t *testing.T) {
 // What several replicas answer together one of them is asked for, whatever the key, until it
 // has enough to do.
 func TestReadsOfAQuorumGoToOneNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		for i := range 50 {
@@ -172,7 +172,7 @@ func TestReadsOfAQuorumGoToOneNode(t *testing.T) {
 }
 
 func TestManyCallersShareOneConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		c := f.open(Config{Timeout: time.Minute})
 		var wg sync.WaitGroup
@@ -198,7 +198,7 @@ func TestManyCallersShareOneConnection(t *testing.T) {
 
 // An answer that names a newer ring has it fetched; routing follows.
 func TestLearnsTheRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 1)
 		c := f.client()
 		put(t, c, "a", "1")
@@ -220,7 +220,7 @@ func TestLearnsTheRing(t *testing.T) {
 
 // A node that leaves is not asked any more, and what it was asked for is still answered.
 func TestNodeThatLeavesAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 1)
 		c := f.client()
 		put(t, c, "a", "1")
@@ -248,7 +248,7 @@ func TestNodeThatLeavesAnswers(t *testing.T) {
 
 // Each node is replaced by another one while the client asks for nothing.
 func TestIdleClientKeepsTrack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		for i := range 20 {
@@ -270,7 +270,7 @@ func TestIdleClientKeepsTrack(t *testing.T) {
 
 // A refusal that says that nothing ran is tried again until it works.
 func TestTriesAgainWhatDidNotRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, code := range []wire.Code{wire.Moved, wire.Overload, wire.ShuttingDown, wire.NotReadable} {
 			f := newCluster(t, 3, 1)
 			c := f.client()
@@ -294,7 +294,7 @@ func TestTriesAgainWhatDidNotRun(t *testing.T) {
 }
 
 func TestFinalErrorsAreNotTriedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for code, want := range map[wire.Code]error{
 			wire.Unavailable: ErrUnavailable, wire.TooLarge: ErrTooLarge, wire.Corrupt: &Error{Code: wire.Corrupt},
 		} {
@@ -319,7 +319,7 @@ func TestFinalErrorsAreNotTriedAgain(t *testing.T) {
 // A coordinator that reaches too few replicas may be the one that is cut off: each
 // node is asked once before that is the answer. What may not run twice is told at once.
 func TestQuorumNotMetIsAskedElsewhere(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		cut := f.owner("a", 0)
@@ -370,7 +370,7 @@ func TestQuorumNotMetIsAskedElsewhere(t *testing.T) {
 // same, is asked again as long as there is time: a slot that moves holds its requests until
 // the outcome is known.
 func TestQuorumNotMetAfterLongIsAskedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		put(t, c, "a", "1")
@@ -398,7 +398,7 @@ func TestQuorumNotMetAfterLongIsAskedAgain(t *testing.T) {
 // A node that is none of the replicas any more, and is cut off, is not the last word: the
 // client sent the request there because its ring was old.
 func TestFormerReplicaThatIsCutOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 4, 1)
 		c := f.client()
 		put(t, c, "a", "1")
@@ -423,7 +423,7 @@ func TestFormerReplicaThatIsCutOff(t *testing.T) {
 }
 
 func TestOverloadEndsAtTheDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.Overload, "full" })
 		err := f.client().Put(t.Context(), "b", []byte("a"), nil, WriteOptions{Timeout: 50 * time.Millisecond})
@@ -437,7 +437,7 @@ func TestOverloadEndsAtTheDeadline(t *testing.T) {
 }
 
 func TestOverloadIsReturnedAtOnceIfAsked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.Overload, "full" })
 		c := f.open(Config{NoBackoff: true})
@@ -455,7 +455,7 @@ func TestOverloadIsReturnedAtOnceIfAsked(t *testing.T) {
 
 // A full disk is the cluster's last word: its nodes have asked each other.
 func TestFullDiskIsFinal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.DiskFull, "no room" })
 		err := f.client().Put(t.Context(), "b", []byte("a"), nil, WriteOptions{})
@@ -473,7 +473,7 @@ func TestFullDiskIsFinal(t *testing.T) {
 }
 
 func TestGoesOnWithoutANodeThatIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		for i := range 50 {
@@ -498,7 +498,7 @@ func TestGoesOnWithoutANodeThatIsDown(t *testing.T) {
 
 // The owner takes requests and answers none: others are asked in time.
 func TestGoesOnWithoutANodeThatHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		put(t, c, "a", "1")
@@ -519,7 +519,7 @@ func TestGoesOnWithoutANodeThatHangs(t *testing.T) {
 // The connection breaks after the command ran: a blind write is sent again under
 // the same id, any other command is reported.
 func TestBrokenConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 1)
 		c := f.client()
 		put(t, c, "a", "0")
@@ -556,7 +556,7 @@ func mapValues(m map[uint64]int) func(func(int) bool) {
 }
 
 func TestWritesWithoutAnAnswerInTimeAreMaybe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		c := f.client()
 		put(t, c, "a", "0")
@@ -592,7 +592,7 @@ func TestWritesWithoutAnAnswerInTimeAreMaybe(t *testing.T) {
 
 // Nobody can be reached: that is unavailable, and nothing was sent.
 func TestNobodyAtHome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		for _, n := range f.nodes {
@@ -609,7 +609,7 @@ func TestNobodyAtHome(t *testing.T) {
 }
 
 func TestCommandAndQueryOfAnyService(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		c := f.client()
 		if _, err := c.Query(t.Context(), "nosuch", Call{Bucket: "b", Key: []byte("k")}); !errors.Is(err, &Error{Code: wire.BadRequest}) {
@@ -623,7 +623,7 @@ func TestCommandAndQueryOfAnyService(t *testing.T) {
 }
 
 func TestOpen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		open := func(cluster string, addrs ...string) (*Client, error) {
 			return Open(t.Context(), Config{Addrs: addrs, ClusterID: cluster, Dial: f.dial, Logger: slog.New(slog.DiscardHandler)})
@@ -646,7 +646,7 @@ func TestOpen(t *testing.T) {
 }
 
 func TestCloseEndsWhatIsUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		c := f.client()
 		f.nodes[0].set(func() { f.nodes[0].mute = true })

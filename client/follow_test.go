@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // An older node would log each OpAwait as a refused operation.
 func TestFollowPollsAnOlderNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		f.setRefuse(func(_ *node, r *wire.Frame) (wire.Code, string) {
 			if r.Op == wire.OpQuery {

@@ -9,12 +9,13 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Requests are written at once while few are under way, and gather behind those. The reader writes
 // them when the callers that it has woken have run, and the cork's timer when no answer comes.
 func TestRequestsGather(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		nc, other := net.Pipe()
 		c := &Client{born: time.Now()}
 		l := newLink(c, newPeer(c, "n1", "n1", ""), nc)

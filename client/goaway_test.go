@@ -2,12 +2,13 @@ package client
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // A command that must not run twice goes to another node after a go-away: it has not run.
 func TestGoAwayIsNoMaybe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 1)
 		c := f.client()
 		put(t, c, "a", "1")

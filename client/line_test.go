@@ -5,15 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Long requests, and queries whose answers have been long lately, go over a connection of
 // their own, which nobody makes before.
 func TestLongLine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		cl := c.client()
 		p := cl.view.Load().order[0]

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // batchOf is n keys, and a write of each.
@@ -41,7 +42,7 @@ func wantBatch(t *testing.T, c *Client, keys [][]byte) {
 // What a batch of any length has written a batch finds, in order, with few keys under way
 // and no goroutine for each.
 func TestManyKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, n := range []int{0, 1, 100, 3000} {
 			f := newCluster(t, 3, 3)
 			c := f.client()
@@ -70,7 +71,7 @@ func TestManyKeys(t *testing.T) {
 
 // When all is connected and nothing is hedged, one goroutine does it all.
 func TestBatchNeedsNoGoroutines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		_, writes := batchOf(1000)
 		if err := c.PutMany(t.Context(), "b", writes[:100], WriteOptions{}); err != nil { // connects to all
@@ -94,7 +95,7 @@ func TestBatchNeedsNoGoroutines(t *testing.T) {
 // The bound of what is under way holds for keys and for bytes.
 func TestBatchIsBounded(t *testing.T) {
 	for size, bound := range map[int]int{10: batchInFlight, 1 << 20: batchBytes >> 20} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			f, c := bubbleClient(t, Config{})
 			for i := range 20 {
 				put(t, c, fmt.Sprint(i), "1") // connects to all
@@ -119,7 +120,7 @@ func TestBatchIsBounded(t *testing.T) {
 
 // Every key has its own outcome, and the batch's error finds all of them.
 func TestBatchErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		keys, writes := batchOf(200)
@@ -181,7 +182,7 @@ func TestBatchErrors(t *testing.T) {
 // three keys two are refused by the first nodes that are asked, once and twice.
 func TestBatchTriesAgain(t *testing.T) {
 	for _, code := range []wire.Code{wire.Moved, wire.Overload, wire.ShuttingDown, wire.Maybe, wire.QuorumNotMet} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			f, c := bubbleClient(t, Config{})
 			keys, writes := batchOf(500)
 			left := map[string]int{}
@@ -213,7 +214,7 @@ func TestBatchTriesAgain(t *testing.T) {
 // A node whose connection breaks in the midst of a batch, after it has run something, and
 // one that goes for good: every write is done, under its one id.
 func TestNodeFailsInABatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		keys, writes := batchOf(1500)
@@ -243,7 +244,7 @@ func TestNodeFailsInABatch(t *testing.T) {
 // A node that hangs costs a batch what it costs a single request: reads a hedge, writes the
 // time until it is given up.
 func TestHungNodeInABatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		keys, writes := batchOf(600)
 		if err := c.PutMany(t.Context(), "b", writes, WriteOptions{}); err != nil {
@@ -273,7 +274,7 @@ func TestHungNodeInABatch(t *testing.T) {
 
 // Keys that are sent after the first slow node was found wait for the next one no longer.
 func TestBatchHedgesAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		keys, writes := batchOf(20_000)
 		if err := c.PutMany(t.Context(), "b", writes, WriteOptions{}); err != nil {
@@ -296,7 +297,7 @@ func TestBatchHedgesAgain(t *testing.T) {
 // A batch ends when its context does. What was sent may have run; the rest surely did not.
 func TestBatchEndsWithItsContext(t *testing.T) {
 	for _, cancelled := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			f, c := bubbleClient(t, Config{})
 			for i := range 20 {
 				put(t, c, fmt.Sprint(i), "1") // connects to all
@@ -336,7 +337,7 @@ func TestBatchEndsWithItsContext(t *testing.T) {
 
 // A Timeout is each key's, and a node that never answers holds nobody up for longer.
 func TestBatchTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		keys, writes := batchOf(600)
 		if err := c.PutMany(t.Context(), "b", writes, WriteOptions{}); err != nil {
@@ -357,7 +358,7 @@ func TestBatchTimeout(t *testing.T) {
 }
 
 func TestBatchOfAClosedClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		_, writes := batchOf(2000)

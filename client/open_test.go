@@ -10,8 +10,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // An address that cannot be that of a node is told at once, and what to give instead.
@@ -51,7 +52,7 @@ func TestOpenTellsWrongAddresses(t *testing.T) {
 		}
 		cancel()
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
 		_, err := Open(ctx, Config{Addrs: []string{"dead:1"}, Dial: newCluster(t, 1, 1).dial, Logger: log})

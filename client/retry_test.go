@@ -3,17 +3,17 @@ package client
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // A retry carries the id of the first try. It has an age only in an exact bucket: older nodes have none of
 // those, and would misread it.
 func TestRetryOfALostCommand(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, exact := range []bool{true, false} {
 			f := newCluster(t, 3, 3)
 			f.change(func(r *ring.Ring) { r.Policy.Default.Exact = exact })
@@ -35,7 +35,7 @@ func TestRetryOfALostCommand(t *testing.T) {
 }
 
 func TestRefusedRetryIsMaybe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, code := range []wire.Code{wire.Maybe, wire.Unavailable, wire.Forbidden, wire.DiskFull} {
 			f := newCluster(t, 3, 3)
 			f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
@@ -50,7 +50,7 @@ func TestRefusedRetryIsMaybe(t *testing.T) {
 }
 
 func TestExactReadsGoToTheFirstReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
 		c := f.client()
@@ -65,7 +65,7 @@ func TestExactReadsGoToTheFirstReplica(t *testing.T) {
 
 // Otherwise each step of a transaction would wait for that node to give up.
 func TestCutOffLeaderIsAvoided(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
 		c, cut := f.client(), f.owner("a", 0)
@@ -87,7 +87,7 @@ func TestCutOffLeaderIsAvoided(t *testing.T) {
 
 // A service without a leader answers every retry with Maybe, which must not hide why the first try failed.
 func TestRetryKeepsTheQuorumError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
 		f.setRefuse(func(_ *node, frame *wire.Frame) (wire.Code, string) {

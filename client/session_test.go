@@ -7,12 +7,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -52,7 +52,7 @@ func wantSession(t *testing.T, f *cluster, s *Session, want string, queries int)
 }
 
 func TestSessionReadsItsWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		s, key := c.Session(), []byte("k")
@@ -120,7 +120,7 @@ func wantValueOne(t *testing.T, c *Client, want string) {
 
 // Writes of a Session wait for a majority, or for more if they are asked to.
 func TestSessionsWritesAreStrong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, n := range []int{1, 3} {
 			f := newCluster(t, 3, n)
 			var quorums []Quorum
@@ -150,7 +150,7 @@ func TestSessionsWritesAreStrong(t *testing.T) {
 // When a majority knows less than was seen all are asked, and their word counts: what has
 // expired or was deleted leaves no trace in the end. If they cannot be reached the read fails.
 func TestSessionSeesWhatIsGoneForGood(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
 		s := c.Session()
@@ -192,7 +192,7 @@ func TestSessionSeesWhatIsGoneForGood(t *testing.T) {
 
 // Whatever a Session forgets, it reads what it has written.
 func TestSessionForgets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		s := f.client().Session()
 		s.most = 10 * memoryBytes
@@ -219,7 +219,7 @@ func TestSessionForgets(t *testing.T) {
 }
 
 func TestSessionFromManyGoroutines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		s := f.client().Session()
 		s.most = 5 * memoryBytes

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // bubbleClient is a client of a newCluster of three replicas.
@@ -20,7 +21,7 @@ func bubbleClient(t *testing.T, cfg Config) (*cluster, *Client) {
 // A node that hangs is left within a second: what may run twice goes to another node,
 // the rest is reported. It is used again as soon as it answers.
 func TestHungNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		put(t, c, "a", "1")
 		owner := f.owner("a", 0)
@@ -57,7 +58,7 @@ func TestHungNode(t *testing.T) {
 
 // Two nodes that hang cost no more time than one: both are found out at once.
 func TestTwoHungNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		for i := range 20 {
 			put(t, c, fmt.Sprint(i), "1") // connects to all
@@ -76,7 +77,8 @@ func TestTwoHungNodes(t *testing.T) {
 // A node that is merely slow keeps its connection, and a client that waits for nothing
 // sends nothing.
 func TestSlowNodeIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		f, c := bubbleClient(t, Config{})
 		put(t, c, "a", "1")
 		owner := f.owner("a", 0)
@@ -99,7 +101,7 @@ func TestSlowNodeIsKept(t *testing.T) {
 // A query that a node takes long for is answered by another one, without waiting for the
 // first to be given up. A command is not: it may run twice then.
 func TestHedge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		for i := range 20 {
 			put(t, c, fmt.Sprint(i), "1") // connects to all
@@ -135,7 +137,7 @@ func TestHedge(t *testing.T) {
 // take its place.
 func TestHedgeThatKnowsLess(t *testing.T) {
 	for _, code := range []wire.Code{wire.QuorumNotMet, wire.Unavailable, wire.Internal} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			f, c := bubbleClient(t, Config{})
 			for i := range 20 {
 				put(t, c, fmt.Sprint(i), "1") // connects to all
@@ -158,7 +160,7 @@ func TestHedgeThatKnowsLess(t *testing.T) {
 // A replica that is much further away than another one is asked after it, until it is near
 // again: what it coordinates would be as slow as it is far.
 func TestFarNodeIsAskedLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		owner := f.owner("a", 0)
 		for _, far := range []time.Duration{0, 100 * time.Millisecond, 0} {
@@ -180,7 +182,7 @@ func TestFarNodeIsAskedLast(t *testing.T) {
 // Callers wait for answers that come one after the other, and ask nothing else: the node hears
 // of them all the same, or it would take them for gone.
 func TestWhoWaitsSaysSo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		put(t, c, "a", "1")
 		owner := f.owner("a", 0)

@@ -3,9 +3,9 @@ package client
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 type traceOfTest struct{}
@@ -13,7 +13,7 @@ type traceOfTest struct{}
 // A request is sent with the trace of its context, to nodes that read traces; to others without, and
 // nothing at all goes of one that is not sampled.
 func TestTraceTravels(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		at := f.nodes[0]
 		arrived := make(chan *wire.Trace, 1)

@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"net"
 	"testing"
-	"testing/synctest"
 
 	"go.uber.org/goleak"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -49,7 +49,7 @@ func (n *oneOwner) ServeStream(ctx context.Context, s *Stream) {
 
 // A Router that is given Peers sends requests and opens streams through them, and serves both for a Server.
 func TestPartsWorkTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		servers, routers := map[string]*Server{}, map[ring.NodeID]*Router{}
 		for _, id := range []ring.NodeID{"a", "b"} {
 			who, n, yes := Identity{ClusterID: "c", NodeID: id}, &oneOwner{name: id}, func(ring.NodeID) bool { return true }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -51,7 +51,7 @@ type node struct {
 // simulate runs story in virtual time, with a cluster that has no nodes yet.
 func simulate(t *testing.T, story func(t *testing.T, c *cluster)) {
 	t.Helper()
-	sim.Run(t, rand.Uint64(), func(t *testing.T, w *sim.World) {
+	sim.Run(t, testenv.Rand(t).Uint64(), func(t *testing.T, w *sim.World) {
 		c := &cluster{t: t, world: w, machines: make(map[ring.NodeID]*sim.Machine), nodes: make(map[ring.NodeID]*node)}
 		t.Cleanup(func() {
 			w.Heal()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -128,7 +127,7 @@ func (c *cluster) ringSpread(f func()) (all []time.Duration) {
 	return all
 }
 
-// TestManyNodes: clusters of 7 and 14 nodes (make soak-nodes: 10, 25 and 50) have five voters at most, see a change
+// TestManyNodes: clusters of 7 and 14 nodes (make soak NAME=nodes: 10, 25 and 50) have five voters at most, see a change
 // everywhere within a second, be it of the ring, let nodes join and leave in 15 s, and cost each node the same
 // whatever their number: nothing grows with its square.
 func TestManyNodes(t *testing.T) {
@@ -136,7 +135,7 @@ func TestManyNodes(t *testing.T) {
 	const changes, changeBound = 9, 15 * time.Second
 	idle, change := make(map[int]perNode), make(map[int]perNode)
 	sizes := []int{7, 14} // 50 take too long for every run
-	if os.Getenv("RINGCORE_SOAK_NODES") != "" {
+	if testenv.Soaking() {
 		sizes = []int{10, 25, 50}
 	}
 	for _, size := range sizes {

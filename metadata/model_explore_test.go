@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"hash/maphash"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -117,9 +116,9 @@ func (e *exploration) stuck() int32 {
 	return int32(slices.Index(ends, false))
 }
 
-// modelBounds are those of a run of the tests; RINGCORE_SOAK_MODEL=1 takes more.
+// modelBounds are those of a run of the tests; make soak takes more.
 func modelBounds() []bounds {
-	if os.Getenv("RINGCORE_SOAK_MODEL") != "" {
+	if testenv.Soaking() {
 		return []bounds{
 			{sessions: 2, crashes: 1, aborts: 1},
 			{sessions: 1, crashes: 2, aborts: 1},

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 type slowFSM struct{ raft.MockFSM }
@@ -15,7 +17,7 @@ func (*slowFSM) Apply(*raft.Log) any { time.Sleep(time.Minute); return nil }
 
 // Raft never answers what is committed and not yet applied when it stops. The bubble fails if a goroutine still waits.
 func TestAwaitLeavesNoGoroutine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		conf, store, snaps := raft.DefaultConfig(), raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 		conf.LocalID, conf.LogOutput = "a", io.Discard
 		addr, transport := raft.NewInmemTransport("a")

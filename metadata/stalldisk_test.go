@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // within is how soon a follower has caught up when its disk is back.
@@ -25,10 +24,7 @@ const within = 5 * time.Second
 // TestFollowerWithoutDisk: a follower's disk hangs, or has no room, for five seconds. The others go
 // on; it has caught up soon after. Then each of the three can be closed, and the other two go on.
 func TestFollowerWithoutDisk(t *testing.T) {
-	rounds := 3
-	if n, err := strconv.Atoi(os.Getenv("RINGCORE_SOAK_STALLS")); err == nil {
-		rounds = n
-	}
+	rounds := testenv.Rounds(t, 3)
 	for name, fault := range map[string]func(*sim.Disk){"hangs": hang, "full": fill} {
 		for round := range rounds {
 			t.Run(fmt.Sprint(name, round), func(t *testing.T) {
@@ -297,12 +293,23 @@ func TestTransferToAFollowerWithoutDisk(t *testing.T) {
 func TestTransferWithoutEnd(t *testing.T) {
 	simulate(t, func(t *testing.T, c *cluster) {
 		n := c.birth("n1", 8)
-		n.settled(1, 1)
+		c.eventually("leader", n.store.Leading) // one that does not lead forgets its refusals
+		time.Sleep(time.Second)                 // and so does one whose proposal is committed
 		run := n.store.raft()
-		run.transferring.Store(time.Now().Add(-time.Minute).UnixNano())
-		if err := run.refusal(raft.ErrLeadershipTransferInProgress); !errors.Is(err, &wire.Error{Code: wire.NotLeader}) {
-			t.Errorf("its proposer hears %v", err)
+		refuse := func() {
+			if err := run.refusal(raft.ErrLeadershipTransferInProgress); !errors.Is(err, &wire.Error{Code: wire.NotLeader}) {
+				t.Errorf("its proposer hears %v", err)
+			}
 		}
+		refuse()
+		time.Sleep(time.Second)
+		refuse()
+		if run.disk.isOver() {
+			t.Fatal("raft is restarted in a transfer that may still end")
+		}
+		time.Sleep(time.Minute)
+		refuse()
+		c.eventually("end of the run", run.closing.Load)
 		<-run.ended
 		if err := n.store.Propose(t.Context(), Down(n.id)); err != nil || n.store.raft() == run {
 			t.Errorf("the next run: %v", err)

@@ -2,10 +2,11 @@ package metadata
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // sentPipeline notes what is sent.
@@ -22,7 +23,7 @@ func (p *sentPipeline) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.App
 // TestQuietPipeline: a leader says what is new at once, and else a few times a second that it has
 // nothing to say.
 func TestQuietPipeline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		to := &sentPipeline{}
 		p := &pipeline{AppendPipeline: to}
 		say := func(committed uint64, entries ...*raft.Log) (said int) {

@@ -45,6 +45,17 @@
 //
 // Idle time is cheap but not free: three nodes use a few milliseconds of CPU per virtual second.
 //
+// # Tests that hang
+//
+// The nodes' timers keep the clock running, so a test that waits for something that never happens would run until go
+// test times out. Give it a limit of virtual time with [Cluster.Limit], or give one to all tests with
+// RINGCORE_SIM_LIMIT=10m. At its limit the test panics, with its timeline and its waiting goroutines. An idle cluster
+// gets through ten minutes in a few seconds.
+//
+// There is no limit by default, since a long wait for a timer cannot be told from a hang. Instead the same report
+// goes to stderr when a test has waited in one place for ten minutes, other than in time.Sleep, and again just before
+// go test times out.
+//
 // # Limits
 //
 // Goroutines cannot be killed or stopped. A killed node loses its network and disk at once, and is then closed, so its

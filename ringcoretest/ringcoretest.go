@@ -1,6 +1,8 @@
 package ringcoretest
 
 import (
+	"math/rand/v2"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -8,6 +10,8 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Cluster is a set of nodes in the test's process. Call its methods from any goroutine that may fail the
@@ -34,10 +38,35 @@ func Simulate(t *testing.T, n int, cfg ringcore.Config, test func(t *testing.T, 
 	if err := base.Check(); err != nil { // here, because a failure in the bubble cannot name the caller's line
 		t.Fatalf("ringcore.Config: %v", err)
 	}
-	testcluster.Simulate(t, n, base, func(t *testing.T, nodes *testcluster.Cluster) {
+	s := testcluster.Simulation{Seed: testenv.SeedOr(t, uint64(rand.Uint32())), Limit: limit(t)}
+	s.Run(t, n, base, func(t *testing.T, nodes *testcluster.Cluster) {
 		t.Helper()
 		test(t, &Cluster{t: t, nodes: nodes, simulated: true})
 	})
+}
+
+// limit is the virtual time that a test may take unless it calls Cluster.Limit.
+func limit(t *testing.T) time.Duration {
+	t.Helper()
+	text := os.Getenv("RINGCORE_SIM_LIMIT")
+	if text == "" {
+		return bubble.NoLimit
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d <= 0 {
+		t.Fatalf("RINGCORE_SIM_LIMIT is %q: give a duration above 0, such as 10m, or unset it for no limit", text)
+	}
+	return d
+}
+
+// Limit ends the test once it has taken d of virtual time since its start, so that one that hangs fails within
+// seconds. It overrides RINGCORE_SIM_LIMIT. See "Tests that hang" in the package's documentation.
+func (c *Cluster) Limit(d time.Duration) {
+	c.t.Helper()
+	if d <= 0 {
+		c.t.Fatalf("Limit needs a duration above 0, not %v", d)
+	}
+	c.machines("Limit").Limit(d)
 }
 
 // Start opens a cluster of n nodes in real time, on free ports of 127.0.0.1, and waits until it has settled. All nodes

@@ -38,16 +38,6 @@ type message struct {
 	} `json:"error,omitempty"`
 }
 
-// chromium is the browser's program; empty if there is none.
-func chromium() string {
-	for _, name := range []string{os.Getenv("CHROMIUM"), "chromium", "chromium-browser", "google-chrome"} {
-		if path, err := exec.LookPath(name); name != "" && err == nil {
-			return path
-		}
-	}
-	return ""
-}
-
 // openBrowser starts a browser that ends with the test.
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
@@ -59,7 +49,7 @@ func openBrowser(t *testing.T) *browser {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(chromium(), "--headless=new", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+	cmd := exec.Command(needBrowser(t), "--headless=new", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--no-default-browser-check", "--disable-background-networking", "--disable-component-update", "--disable-extensions",
 		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,SpareRendererForSitePerProcess", // saves CPU
 		"--hide-scrollbars", "--force-device-scale-factor=1", "--user-data-dir="+t.TempDir(), "about:blank")
@@ -67,7 +57,7 @@ func openBrowser(t *testing.T) *browser {
 	// Its children inherit this pipe, so Wait also waits until they have stopped writing to the profile.
 	cmd.Stderr, cmd.WaitDelay = io.Discard, 10*time.Second
 	if err := cmd.Start(); err != nil {
-		t.Fatalf("start %s: %v", chromium(), err)
+		t.Fatalf("start %s: %v", needBrowser(t), err)
 	}
 	_, _ = toRead.Close(), fromWrite.Close()
 	b := &browser{t: t, cmd: cmd, out: toWrite, waiting: map[int]chan message{}, pages: map[string]*page{}}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -17,15 +16,10 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
-// needBrowser skips a test that nobody has asked for, and fails it if it was and cannot run.
-func needBrowser(t *testing.T) {
+// needBrowser returns the browser's program. It skips the test outside make browser.
+func needBrowser(t *testing.T) string {
 	t.Helper()
-	switch {
-	case os.Getenv("RINGCORE_BROWSER") == "":
-		t.Skip("the console in a real browser: make browser")
-	case chromium() == "":
-		t.Fatal("there is no Chromium: install the package chromium, or name a browser in CHROMIUM")
-	}
+	return testenv.Program(t, "chromium", "make browser")
 }
 
 func must(t *testing.T, err error) {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // page is one tab.
@@ -251,12 +253,13 @@ func (p *page) press(keys ...string) {
 // accessible checks the page with axe-core: WCAG 2.2 AA and best practices, and contrast in both colour schemes.
 func (p *page) accessible(where string) {
 	p.t.Helper()
-	if os.Getenv("RINGCORE_AXE") == "" {
-		p.t.Logf("%s: accessibility is not checked: RINGCORE_AXE does not name axe.min.js", where)
+	axe := testenv.Programs("axe.min.js")
+	if axe == nil {
+		p.t.Logf("%s: accessibility is not checked: axe-core is not installed", where)
 		return
 	}
 	if p.try("axe.version", nil) != nil {
-		source, err := os.ReadFile(os.Getenv("RINGCORE_AXE"))
+		source, err := os.ReadFile(axe[0])
 		must(p.t, err)
 		p.eval(string(source)+";0", nil)
 	}

@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // TestScreenshots saves pictures of every page for review: of a small and a large cluster, during a
 // throttled join and then with a dead node, light and dark, on a desktop and on a phone.
 func TestScreenshots(t *testing.T) {
-	if os.Getenv("RINGCORE_SHOTS") == "" {
-		t.Skip("pictures of the console: make screenshots")
+	if !testenv.Update() {
+		t.Skip("pictures of the console: make browser SHOTS=1")
 	}
 	needBrowser(t)
 	t.Run("3", func(t *testing.T) { photograph(t, 3, 64) })
@@ -83,7 +84,7 @@ func tour(p *page, prefix, node, show string) {
 
 // shoot saves the whole page in both sizes and colour schemes.
 func shoot(p *page, name string) {
-	dir := os.Getenv("RINGCORE_SHOTS")
+	dir := filepath.Join("..", "..", "dist", "screenshots")
 	must(p.t, os.MkdirAll(dir, 0o755))
 	for device, width := range map[string]int{"desktop": 1280, "phone": 390} {
 		p.size(width, 800)

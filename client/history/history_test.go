@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // parse reads operations on key k, one a line: "put 1 0-10 ok", "get 1 20-30",
@@ -108,7 +109,7 @@ func do(h *History, kind Kind, key string, value Value, outcome Outcome) Value {
 
 // After Final, an acknowledged Put that is not read is lost, whatever is read instead.
 func TestFinal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		h := New()
 		one := do(h, Put, "a", None, OK)
 		two := do(h, Put, "a", None, OK)
@@ -166,7 +167,7 @@ func TestListing(t *testing.T) {
 		{"never there", "there read", true, Phantom},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				h := New()
 				do(h, Put, "there", None, OK)
 				do(h, Put, "gone", None, OK)

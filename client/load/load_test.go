@@ -4,17 +4,18 @@ import (
 	"context"
 	"errors"
 	"math"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
+
+	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -75,7 +76,7 @@ func TestHistogramBuckets(t *testing.T) {
 func TestHistogramAdd(t *testing.T) {
 	var a, b, both, none Histogram
 	for range 1000 {
-		d := time.Duration(rand.Int64N(int64(time.Second)))
+		d := time.Duration(testenv.Rand(t).Int64N(int64(time.Second)))
 		both.Record(d)
 		if d%2 == 0 {
 			a.Record(d)
@@ -103,7 +104,7 @@ func slow(ctx context.Context) error {
 // TestClosedLoop: four callers and requests of 10 ms give 400 requests in a second, each
 // counted as 10 ms; a request that fails counts as an error only.
 func TestClosedLoop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		broken := errors.New("broken")
 		l := &Load{
 			Op: "mix", Reads: 50, Callers: 4, Duration: time.Second + time.Millisecond, Keys: 10, Sizes: Size(8),
@@ -125,7 +126,7 @@ func TestClosedLoop(t *testing.T) {
 // The shares of a mix are exact, whatever they are.
 func TestMix(t *testing.T) {
 	for _, reads := range []int{0, 1, 5, 50, 95, 100} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			var puts, gets, deletes atomic.Int64
 			count := func(n *atomic.Int64) func(context.Context, int, []byte) error {
 				return func(ctx context.Context, _ int, _ []byte) error {
@@ -156,7 +157,7 @@ func TestMix(t *testing.T) {
 // answers 100 operations late, evenly from 0 to a second, though only 10 callers could
 // wait at a time. A closed loop would tell of 10.
 func TestOpenLoop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		begun := time.Now()
 		stall := func(ctx context.Context, _ int, _ []byte) error {
 			if now := time.Since(begun); now >= time.Second && now < 2*time.Second {
@@ -190,7 +191,7 @@ func TestOpenLoop(t *testing.T) {
 // A store that is too slow for the rate: what was never sent is told, and what was
 // sent is waited for.
 func TestOpenLoopTooSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		l := &Load{
 			Op: "get", Callers: 2, Duration: time.Second, Keys: 10, Rate: 1000,
 			Target: Target{Get: func(ctx context.Context, _ int, _ []byte) error { return slow(ctx) }},
@@ -207,7 +208,7 @@ func TestOpenLoopTooSlow(t *testing.T) {
 
 // What has no answer at all is an error of an open loop; an interrupt is none.
 func TestOpenLoopEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		stuck := func(ctx context.Context, _ int, _ []byte) error {
 			<-ctx.Done()
 			return ctx.Err()
@@ -227,7 +228,7 @@ func TestOpenLoopEnds(t *testing.T) {
 
 // Progress tells of everything before the end once, and the result of everything.
 func TestProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var told []uint64
 		l := &Load{
 			Op: "get", Callers: 4, Duration: 3500 * time.Millisecond, Keys: 10, Every: time.Second,

@@ -15,16 +15,15 @@ import (
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/cli/bench"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
-// TestArchiveBench is make bench-archive. Two clusters of three nodes take turns, so that both meet the same machine.
+// TestArchiveBench is make bench NAME=archive. Two clusters of three nodes take turns, so that both meet the same machine.
 // One of them is archived into a directory.
 func TestArchiveBench(t *testing.T) {
-	length := os.Getenv("RINGCORE_BENCH_ARCHIVE")
-	if length == "" {
-		t.Skip("make bench-archive runs it")
-	}
-	pairs, dir := setting(t, "RINGCORE_BENCH_PAIRS", 7), filepath.Join(t.TempDir(), "archive")
+	testenv.Bench(t, "archive")
+	length := testenv.Length(t, 4*time.Second).String()
+	pairs, dir := testenv.Rounds(t, 7), filepath.Join(t.TempDir(), "archive")
 	plain, archived := startThree(t, "", "--log-level", "warn"), startThree(t, "", "--log-level", "warn")
 	archived = append(archived, archived[0].background("backup", dir, "--follow"))
 	awaitArchived := func() {

@@ -17,18 +17,17 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/cli/backups"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 const backupBar = 128_000_000 // bytes of RssAnon that a backup under load adds to the node that is asked
 
 // TestBackupBench backs up three nodes, three replicas, without load and under it, and
-// once more what has changed; and restores that into two nodes, two replicas. RINGCORE_BENCH_BACKUP
+// once more what has changed; and restores that into two nodes, two replicas. COUNT
 // is how many records of a kilobyte.
 func TestBackupBench(t *testing.T) {
-	n := setting(t, "RINGCORE_BENCH_BACKUP", 0)
-	if n == 0 {
-		t.Skip("make bench-backup runs it")
-	}
+	testenv.Bench(t, "backup")
+	n := testenv.Count(t, 300_000)
 	b := startBenchNode(t, "--replicas", "3")
 	n2 := startProcess(t, "n2", "--join", b.node.addr, "--log-level", "warn")
 	n3 := startProcess(t, "n3", "--join", b.node.addr, "--log-level", "warn")

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // refusedStart runs start, which must fail, and returns what it says.
@@ -38,6 +39,7 @@ func says(t *testing.T, said string, words ...string) {
 
 // A start that the machine does not allow says why and what to do.
 func TestBadStart(t *testing.T) {
+	testenv.Processes(t)
 	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "8")
 	says(t, refusedStart(t, "--data-dir", t.TempDir(), "--addr", n1.addr), "in use", n1.addr, "port")
@@ -124,6 +126,7 @@ func TestKeyAndValueLimits(t *testing.T) {
 
 // Random bytes and half frames on every port, TCP and UDP: the node lives.
 func TestGarbageOnEveryPort(t *testing.T) {
+	testenv.Processes(t)
 	n1 := startProcess(t, "n1")
 	n2 := startProcess(t, "n2", "--join", n1.addr)
 	settle(t, n1, n2)

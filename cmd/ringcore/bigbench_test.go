@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
 	"github.com/ringcore/ringcore/internal/cli/bench"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -29,12 +30,10 @@ const (
 )
 
 // TestBigBench loads a node with many records, reads them, deletes most of them, and
-// waits for the files to shrink. RINGCORE_BENCH_BIG is how many records.
+// waits for the files to shrink. COUNT is how many records.
 func TestBigBench(t *testing.T) {
-	n := setting(t, "RINGCORE_BENCH_BIG", 0)
-	if n == 0 {
-		t.Skip("make bench-big runs it")
-	}
+	testenv.Bench(t, "big")
+	n := testenv.Count(t, 10_000_000)
 	b := startBenchNode(t)
 	memory := b.watchMemory()
 	rate, err := b.each(t.Context(), n, func(ctx context.Context, c *client.Client, i int) error {
@@ -60,7 +59,7 @@ func TestBigBench(t *testing.T) {
 		t.Fatal(err)
 	}
 	say("deleted: all but one of %d, %.0f/s", bigKept, rate*(bigKept-1)/bigKept)
-	b.awaitShrunk(n, time.Duration(setting(t, "RINGCORE_BENCH_WAIT", 600))*time.Second)
+	b.awaitShrunk(n, testenv.Length(t, 10*time.Minute))
 	peak = max(peak, memory.end())
 	bar(t, peak < bigAnonBar, "RssAnon at most %s; bar %s", mb(peak), mb(bigAnonBar))
 	_, err = b.each(t.Context(), bigSamples, func(ctx context.Context, c *client.Client, _ int) error {

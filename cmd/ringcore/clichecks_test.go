@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net/http"
 	"regexp"
 	"slices"
@@ -23,6 +22,7 @@ import (
 	"github.com/ringcore/ringcore/internal/cli/serve"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // What the stories of the command line share: options for nodes, views of the cluster, and loads.
@@ -233,7 +233,7 @@ func (rc operator) whileReading(nodes []*node.Node, change func()) {
 	for _, n := range nodes {
 		readers.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-				i := rand.IntN(storyKeys)
+				i := testenv.Rand(rc.t).IntN(storyKeys)
 				switch status, body := rc.at(n).http(http.MethodGet, fmt.Sprint("/v1/kv/default/key", i), ""); {
 				case status == http.StatusOK && body == fmt.Sprint("v", i):
 					right.Add(1)

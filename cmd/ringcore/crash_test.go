@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"sync"
@@ -71,6 +70,7 @@ func (w *writers) check(t *testing.T, nodes []*process) {
 // All nodes die at once while they take writes, again and again, and are started
 // again on the same ports and on others: every acknowledged write is there.
 func TestKillOfAllNodes(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, replicas := range []string{"1", "3"} {
@@ -85,7 +85,7 @@ func TestKillOfAllNodes(t *testing.T) {
 					}
 					return nil
 				})
-				<-time.After(rand.N(100 * time.Millisecond)) // a random moment, not a wait for something
+				<-time.After(testenv.Below(t, 100*time.Millisecond)) // a random moment, not a wait for something
 				killAll(nodes)
 				w.end()
 				t.Logf("round %d: versions up to %d acknowledged", round, w.acked[0].Load())

@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -113,8 +110,8 @@ func (s *nodeSoak) writeAndKill(atMost time.Duration) {
 			}
 		})
 	}
-	s.node.awaitCommands(soakKeys + 1) // more than the reads of the last check
-	<-time.After(rand.N(atMost))       // a random moment, not a wait for something
+	s.node.awaitCommands(soakKeys + 1)       // more than the reads of the last check
+	<-time.After(testenv.Below(s.t, atMost)) // a random moment, not a wait for something
 	killed.Store(true)
 	s.node.kill()
 	cancel()
@@ -154,17 +151,12 @@ func (s *nodeSoak) check() {
 }
 
 // A node is killed at random moments, while it serves and while it starts: nothing
-// acknowledged is lost, and nothing deleted is back. RINGCORE_SOAK_ROUNDS is how often.
+// acknowledged is lost, and nothing deleted is back. ROUNDS is how often.
 func TestSoakNode(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	rounds := 3
-	if v := os.Getenv("RINGCORE_SOAK_ROUNDS"); v != "" {
-		var err error
-		if rounds, err = strconv.Atoi(v); err != nil {
-			t.Fatal(err)
-		}
-	}
+	rounds := testenv.Rounds(t, 3)
 	s := &nodeSoak{t: t, node: startProcess(t, "n1", "--replicas", "1", "--log-level", "warn")}
 	for i := range soakKeys {
 		s.keys = append(s.keys, &soakKey{bucket: fmt.Sprint("soak", i%soakBuckets), key: fmt.Append(nil, "key", i)})
@@ -172,10 +164,10 @@ func TestSoakNode(t *testing.T) {
 	early := 0
 	for range rounds {
 		s.writeAndKill(500 * time.Millisecond)
-		for rand.IntN(3) == 0 { // again, while it starts
+		for testenv.Rand(t).IntN(3) == 0 { // again, while it starts
 			early++
 			s.node.start(s.node.places()...)
-			<-time.After(rand.N(150 * time.Millisecond)) // a random moment, not a wait for something
+			<-time.After(testenv.Below(t, 150*time.Millisecond)) // a random moment, not a wait for something
 			s.node.kill()
 		}
 		s.node.restart()

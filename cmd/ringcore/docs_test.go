@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -98,6 +99,30 @@ func anchorsOf(page string) []string {
 
 // docCommand is a command of ringcore in a page: in a console block, or between backquotes.
 var docCommand = regexp.MustCompile("(?m)(?:^\\$ (?:.* )?|`)(?:go run \\./cmd/)?ringcore ([a-z-][^`\n#&|<>]*)")
+
+// Every job of make soak, bench and compat that a page or a test names is one.
+func TestDocMakeJobs(t *testing.T) {
+	texts := docPages(t)
+	maps.Copy(texts, testFiles(t))
+	named := regexp.MustCompile(`(?:make (soak|bench|compat) NAME=|testenv\.(Soak|Bench)\(t, ")([a-z0-9-]+)`)
+	n := 0
+	for file, text := range texts {
+		for _, m := range named.FindAllStringSubmatch(text, -1) {
+			n++
+			target, job := strings.ToLower(m[1]+m[2]), m[3]
+			script, err := os.ReadFile(filepath.Join("..", "..", "testdata", "jobs", target+".sh"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(string(script), "\njob-"+job+"()") {
+				t.Errorf("%s names make %s NAME=%s, which is no job", file, target, job)
+			}
+		}
+	}
+	if n < 50 {
+		t.Errorf("only %d jobs were found", n)
+	}
+}
 
 // Every make target that a page names is one.
 func TestDocMakeTargets(t *testing.T) {
@@ -243,22 +268,33 @@ func TestDocErrors(t *testing.T) {
 	}
 }
 
-// testsOfCheckout are the names of all tests.
-func testsOfCheckout(t *testing.T) map[string]bool {
+// testFiles are the checkout's files of tests, by their paths.
+func testFiles(t *testing.T) map[string]string {
 	t.Helper()
-	tests := make(map[string]bool)
+	files := make(map[string]string)
 	err := filepath.WalkDir(filepath.Join("..", ".."), func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		b, err := os.ReadFile(path)
-		for _, m := range regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`).FindAllStringSubmatch(string(b), -1) {
-			tests[m[1]] = true
-		}
+		files[path] = string(b)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+	return files
+}
+
+// testsOfCheckout are the names of all tests.
+func testsOfCheckout(t *testing.T) map[string]bool {
+	t.Helper()
+	tests := make(map[string]bool)
+	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
+	for _, text := range testFiles(t) {
+		for _, m := range declared.FindAllStringSubmatch(text, -1) {
+			tests[m[1]] = true
+		}
 	}
 	return tests
 }

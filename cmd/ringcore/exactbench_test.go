@@ -3,20 +3,19 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/cli/bench"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
-// TestExactBench is make bench-exact. An exact and a quorum bucket of one cluster take turns, so that
+// TestExactBench is make bench NAME=exact. An exact and a quorum bucket of one cluster take turns, so that
 // both meet the same machine.
 func TestExactBench(t *testing.T) {
-	length := os.Getenv("RINGCORE_BENCH_EXACT")
-	if length == "" {
-		t.Skip("make bench-exact runs it")
-	}
+	testenv.Bench(t, "exact")
+	length := testenv.Length(t, time.Second).String()
 	n := startThree(t, "", "--buckets", "exact")
 	n[0].ok("bucket", "set", "quorum", "exact=false")
 	pids := fmt.Sprintf("%d,%d,%d", n[0].cmd.Process.Pid, n[1].cmd.Process.Pid, n[2].cmd.Process.Pid)

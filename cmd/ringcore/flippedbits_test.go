@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 // With one replica there is nothing to rebuild from: the node names the corrupt file, and the other partitions serve.
 func TestFlippedBitsWithoutReplica(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys = 600
@@ -25,7 +25,7 @@ func TestFlippedBitsWithoutReplica(t *testing.T) {
 	if err != nil || len(files) != 16 {
 		t.Fatal(files, err)
 	}
-	hurt := files[rand.IntN(len(files))]
+	hurt := files[testenv.Rand(t).IntN(len(files))]
 	for range 20 { // half of a page may be unused
 		testenv.FlipEveryPage(t, hurt)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/cli/bench"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -54,12 +55,10 @@ func TestAllocationsExceed(t *testing.T) {
 	}
 }
 
-// TestGuardAllocations is make bench-guard. A regression shows in every operation, while background work shows in
+// TestGuardAllocations is make bench NAME=allocations. A regression shows in every operation, while background work shows in
 // some. So it fails only if the lower quartile exceeds the bound in every try.
 func TestGuardAllocations(t *testing.T) {
-	if os.Getenv("RINGCORE_GUARD") != "check" {
-		t.Skip("make bench-guard runs it, with the process to itself")
-	}
+	testenv.Bench(t, "allocations")
 	var base baseline
 	raw, err := os.ReadFile(guardBaseline)
 	if err := errors.Join(err, json.Unmarshal(raw, &base)); err != nil {
@@ -73,15 +72,13 @@ func TestGuardAllocations(t *testing.T) {
 		bar(t, !is.exceed(was), "%s: %.0f allocations of %.0f bytes; baseline %.0f of %.0f", op.name, is.Count, is.Bytes, was.Count, was.Bytes)
 	}
 	if t.Failed() {
-		t.Log("if this is intended: make bench-guard UPDATE=1, and commit the baseline")
+		t.Log("if this is intended: make bench NAME=baseline, and commit the baseline")
 	}
 }
 
 // TestGuardUpdate writes the baseline.
 func TestGuardUpdate(t *testing.T) {
-	if os.Getenv("RINGCORE_GUARD") != "update" {
-		t.Skip("make bench-guard UPDATE=1 runs it")
-	}
+	testenv.Bench(t, "baseline")
 	if err := exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/*.go").Run(); err != nil {
 		t.Fatalf("commit first, since the baseline names a commit: %v", err)
 	}
@@ -190,12 +187,9 @@ func inMemory(t *testing.T) {
 	}
 }
 
-// TestGuardCPU is make bench-guard CPU=1: the baseline's commit and this one take turns, with default buckets.
+// TestGuardCPU is make bench NAME=cpu: the baseline's commit and this one take turns, with default buckets.
 func TestGuardCPU(t *testing.T) {
-	older := os.Getenv("RINGCORE_OLDER")
-	if older == "" {
-		t.Skip("make bench-guard CPU=1 builds another binary and runs this")
-	}
+	older := testenv.Program(t, "ringcore-*", "make bench NAME=cpu")
 	present, err := exec.LookPath("ringcore")
 	if err != nil {
 		t.Fatal(err)

@@ -1,11 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -56,7 +53,7 @@ func (f *counterFeed) await(total int64) {
 func TestWatchThroughFaults(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	const keys = 100
-	changes, _ := strconv.ParseInt(cmp.Or(os.Getenv("RINGCORE_SOAK_FEED"), "400"), 10, 64)
+	changes := int64(testenv.Count(t, 400))
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
 		n1, killed, leaver := c.Node(0), c.Node(1), c.Node(2)
 		cl := c.Client(client.Config{Addrs: []string{n1.Info().Addr}})

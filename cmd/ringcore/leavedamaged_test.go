@@ -1,7 +1,6 @@
 package main
 
 import (
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,7 +30,7 @@ func TestLeaveOfDamagedNode(t *testing.T) {
 			for _, file := range files {
 				b := mustRead(t, file)
 				for _, at := range regexp.MustCompile(`key\d+`).FindAllIndex(b, -1) {
-					b[at[0]+rand.IntN(at[1]-at[0])] ^= 1 << rand.IntN(8)
+					b[at[0]+testenv.Rand(t).IntN(at[1]-at[0])] ^= 1 << testenv.Rand(t).IntN(8)
 					damaged++
 				}
 				c.Must(os.WriteFile(file, b, 0o600))
@@ -79,6 +78,7 @@ func TestOneReadOnlyDiskOfThree(t *testing.T) {
 // The kernel takes the file system for one with errors, after which even files that are open for writing may only
 // be read. The node ends, and starts with its data once the disk is mounted again.
 func TestReadOnlyDisk(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	disk, mount := ownDisk(t)

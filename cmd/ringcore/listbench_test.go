@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 const (
@@ -21,13 +22,11 @@ const (
 )
 
 // TestListBench lists a large bucket of three nodes, three replicas, through the Go
-// client and through HTTP, and watches the memory of both ends. RINGCORE_BENCH_LIST is
+// client and through HTTP, and watches the memory of both ends. COUNT is
 // how many keys.
 func TestListBench(t *testing.T) {
-	n := setting(t, "RINGCORE_BENCH_LIST", 0)
-	if n == 0 {
-		t.Skip("make bench-list runs it")
-	}
+	testenv.Bench(t, "list")
+	n := testenv.Count(t, 1_000_000)
 	b := startBenchNode(t, "--replicas", "3")
 	n2 := startProcess(t, "n2", "--join", b.node.addr, "--log-level", "warn")
 	n3 := startProcess(t, "n3", "--join", b.node.addr, "--log-level", "warn")

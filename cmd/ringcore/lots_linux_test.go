@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/cli/serve"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 	"github.com/ringcore/ringcore/typed"
@@ -52,7 +52,7 @@ func startLotsWithFailpoints(t *testing.T, dir string) *lotsCluster {
 func (c *lotsCluster) add() {
 	c.t.Helper()
 	name, bare := fmt.Sprint("n", len(c.bare)+1), freeAddr(c.t)
-	p := &process{t: c.t, name: name, spawn: startAs(os.Getenv("RINGCORE_LOTS_NODE"))}
+	p := &process{t: c.t, name: name, spawn: startAs(testenv.Program(c.t, "lots", "make soak NAME=lots"))}
 	p.args = []string{"--name", name, "--data-dir", filepath.Join(c.t.TempDir(), name), "--log-level", "warn", "--listen", bare}
 	if c.dir != "" {
 		p.env = []string{base.TestEnv + "=1", serve.FailpointEnv + "=file:" + c.failpointFile(name)}
@@ -133,13 +133,11 @@ var lotsFaults = []struct {
 	}},
 }
 
-// TestSoakLots is make soak-lots. Each fault strikes while lots are opened, closed and credited.
+// TestSoakLots is make soak NAME=lots. Each fault strikes while lots are opened, closed and credited.
 func TestSoakLots(t *testing.T) {
 	const longest = 10 * time.Second // that a lot is open
-	share := setting(t, "RINGCORE_SOAK_LOTS", 0) / len(lotsFaults)
-	if share == 0 {
-		t.Skip("make soak-lots runs it")
-	}
+	testenv.Soak(t, "lots")
+	share := testenv.Count(t, 100_000) / len(lotsFaults)
 	c := startLots(t)
 	ends := make([]time.Time, share*len(lotsFaults))
 	for round, f := range lotsFaults {

@@ -3,20 +3,35 @@ package main
 import (
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) != "ringcore" {
 		os.Setenv("RINGCORE_CONTEXTS_FILE", os.DevNull) // no test may reach a developer's clusters
 		os.Unsetenv("RINGCORE_CONTEXT")
+		startSignalHandling()
+		if testenv.Quick() {
+			testenv.TuneForSimulations()
+		}
 	}
 	testscript.Main(m, map[string]func(){"ringcore": main})
+}
+
+// startSignalHandling has the runtime start its goroutine for signals. If a test in virtual time were the first to
+// ask for a signal, that goroutine and its channels would belong to the test's bubble.
+func startSignalHandling() {
+	c := make(chan os.Signal, 1)
+	signal.Notify(c, os.Interrupt)
+	signal.Stop(c)
 }
 
 // TestScripts runs the command line, as a process of its own, against a fake
@@ -24,6 +39,7 @@ func TestMain(m *testing.M) {
 // REQUEST` what it asked the key/value API last, `node-down` and `list-incomplete` break
 // the cluster.
 func TestScripts(t *testing.T) {
+	testenv.Processes(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // usage is what a process, alone in a network namespace, has used: its CPU time, and what went
@@ -108,11 +110,9 @@ func idleCost(t *testing.T, nodes int) (u usage) {
 
 // TestIdleNodes: what each of 10, 25 and 50 nodes costs that nobody asks for anything: raft, watches, pings between
 // all, gossip. Every node pings every other, so a node's own cost grows with their number, and
-// no faster than that. Part of make soak-nodes.
+// no faster than that. Part of make soak NAME=nodes.
 func TestIdleNodes(t *testing.T) {
-	if os.Getenv("RINGCORE_SOAK_NODES") == "" {
-		t.Skip("takes minutes: make soak-nodes")
-	}
+	testenv.Soak(t, "nodes")
 	sizes := []int{10, 25, 50}
 	all := make(map[int]usage)
 	for _, n := range sizes {

@@ -20,10 +20,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// The benches of a whole node, `make bench-start` and `make bench-big`, are loads
+// The benches of a whole node, `make bench NAME=start` and `make bench NAME=big`, are loads
 // for one process with default settings, and bars that it must keep. SOFT=1 only
 // reports what it does not keep.
 
@@ -40,20 +41,6 @@ type benchNode struct {
 	clients []*client.Client
 }
 
-// setting is an environment variable that must be a number.
-func setting(t *testing.T, name string, fallback int) int {
-	t.Helper()
-	s := os.Getenv(name)
-	if s == "" {
-		return fallback
-	}
-	n, err := strconv.Atoi(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 // say prints at once: a bench takes minutes.
 func say(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
@@ -64,7 +51,7 @@ func bar(t *testing.T, kept bool, format string, args ...any) {
 	switch {
 	case kept:
 		t.Logf("kept:   %s", what)
-	case os.Getenv("SOFT") == "1":
+	case testenv.Soft():
 		say("MISSED: %s", what)
 	default:
 		t.Errorf("MISSED: %s", what)

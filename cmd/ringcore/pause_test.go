@@ -4,7 +4,6 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"sync"
 	"testing"
@@ -17,14 +16,15 @@ import (
 // A node that is stopped for a second finds writes in its sockets that still have time, but that their senders
 // have since had done elsewhere. Run now, they would replace newer values. The other nodes get SIGTERM and SIGKILL.
 func TestStoppedForASecond(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := threeNodes(t, "--partitions", "16")
-	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	testenv.Rand(t).Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	load := startCheck(t, nodes, nil, "--keys", "100", "--rate", "1500")
-	time.Sleep(rand.N(20 * time.Millisecond)) // the first requests of a connection are among those under way
+	time.Sleep(testenv.Below(t, 20*time.Millisecond)) // the first requests of a connection are among those under way
 	freeze(nodes[0])
-	time.Sleep(950*time.Millisecond + rand.N(500*time.Millisecond)) // it is given up after 900 ms; requests have 1.7 s
+	time.Sleep(950*time.Millisecond + testenv.Below(t, 500*time.Millisecond)) // it is given up after 900 ms; requests have 1.7 s
 	thaw(nodes[0])
 	for i, end := range []func(*process){(*process).stop, (*process).kill} {
 		settle(t, nodes...)
@@ -39,6 +39,7 @@ func TestStoppedForASecond(t *testing.T) {
 
 // A stopped node is not told that others have stood in for it. With one replica it must not answer what it had.
 func TestStoppedOwnerAnswersNothingOld(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys = 120 // a third each is overwritten, deleted and new

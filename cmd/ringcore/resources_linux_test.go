@@ -85,6 +85,7 @@ func setKeys(t *testing.T, p *process, n int, value string) error {
 
 // More idle clients than the node may open files stop neither writes, nor probes, nor a join.
 func TestIdleClientsUnderAFileLimit(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	p := startLimited(t, "ulimit -n 1024")
@@ -106,6 +107,7 @@ func TestIdleClientsUnderAFileLimit(t *testing.T) {
 // What RESP clients hold is not available to the other listeners, and a pipeline may read more
 // than fits at one time.
 func TestListenersShareOneBudget(t *testing.T) {
+	testenv.Processes(t)
 	t.Parallel()
 	p := startLimited(t, "export GOMEMLIMIT=256MiB") // 32 MiB for requests and replies
 	settle(t, p, startProcess(t, "replica", "--join", p.addr))
@@ -143,9 +145,7 @@ func TestListenersShareOneBudget(t *testing.T) {
 
 // A node that is to live in 512 MiB does so while hundreds of clients stall in long messages.
 func TestSoakMemory(t *testing.T) {
-	if os.Getenv("RINGCORE_SOAK_MEMORY") == "" {
-		t.Skip("run by make soak-memory")
-	}
+	testenv.Soak(t, "memory")
 	value, key := strings.Repeat("x", codec.MaxValue), fmt.Sprintf("%032d", 0)
 	frame := func(body []byte) string {
 		return string(wire.AppendFrame(nil, &wire.Header{Kind: wire.KindRequest, Op: wire.OpQuery, Service: wire.ServiceID(codec.Service)}, body))

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,11 +19,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 
-// serviceRows are the rows of make bench-services. Each has its goal in its call of bar.
+// serviceRows are the rows of make bench NAME=services. Each has its goal in its call of bar.
 var serviceRows = map[string]func(*lotsCluster){
 	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers,
 	"rest": benchRest, "wake": benchWake, "watched": benchWatched,
@@ -36,18 +36,16 @@ const (
 	serviceTurn    = 500 * time.Millisecond
 )
 
-// TestServicesBench is make bench-services. Each row has a new cluster.
+// TestServicesBench is make bench NAME=services. Each row has a new cluster.
 func TestServicesBench(t *testing.T) {
-	chosen, known := os.Getenv("RINGCORE_BENCH_SERVICES"), strings.Join(slices.Sorted(maps.Keys(serviceRows)), ",")
-	switch chosen {
-	case "":
-		t.Skip("make bench-services runs it")
-	case "all":
-		chosen = known
+	testenv.Bench(t, "services")
+	known := slices.Sorted(maps.Keys(serviceRows))
+	rows := testenv.Only()
+	if rows == nil {
+		rows = known
 	}
-	rows := strings.Split(chosen, ",")
 	if i := slices.IndexFunc(rows, func(row string) bool { return serviceRows[row] == nil }); i >= 0 {
-		t.Fatalf("there is no row %q: choose from %s", rows[i], known)
+		t.Fatalf("there is no row %q: choose from %s", rows[i], strings.Join(known, ","))
 	}
 	for _, row := range rows {
 		t.Run(row, func(t *testing.T) { serviceRows[row](startLots(t)) })

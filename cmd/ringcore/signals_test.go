@@ -9,11 +9,14 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // A node goes on when nobody reads its log any more, and after the signals that are meant for
 // other programs. The next SIGTERM ends it in order.
 func TestNodeOutlivesReaderAndSignals(t *testing.T) {
+	testenv.Processes(t)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

@@ -19,15 +19,13 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// TestSoakSite is make soak-s3.
+// TestSoakSite is make soak NAME=s3.
 func TestSoakSite(t *testing.T) {
-	weed := os.Getenv("RINGCORE_WEED")
-	if weed == "" {
-		t.Skip("make soak-s3 runs it")
-	}
+	weed := testenv.Program(t, "weed", "make soak NAME=s3")
 	startSeaweed(t, weed)
 	t.Run("backups", backupsInS3)
 	t.Run("sites", twoSites)

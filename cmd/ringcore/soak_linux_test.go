@@ -6,9 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/cli/bench"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/internal/workload"
 )
 
@@ -27,17 +26,15 @@ var longestStall = map[workload.Kind]time.Duration{
 	workload.SwitchingTransactions: 2 * time.Second, // they do not compete for locks
 }
 
-// TestSoakFaults is make soak-faults: real processes, TCP and disks meet each fault in turn, under the workloads and
+// TestSoakFaults is make soak NAME=faults: real processes, TCP and disks meet each fault in turn, under the workloads and
 // checks of the simulator. It judges errors and stalls, so it needs an idle machine.
 func TestSoakFaults(t *testing.T) {
-	rounds, err := strconv.Atoi(os.Getenv("RINGCORE_SOAK_FAULTS"))
-	if err != nil {
-		t.Skip("a long test: make soak-faults")
-	}
-	only := os.Getenv("RINGCORE_SOAK_ONLY")
-	chosen := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return only != "" && !slices.Contains(strings.Split(only, ","), f.name) })
+	testenv.Soak(t, "faults")
+	rounds := testenv.Rounds(t, 10)
+	only := testenv.Only()
+	chosen := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return only != nil && !slices.Contains(only, f.name) })
 	if len(chosen) == 0 {
-		t.Fatalf("ONLY=%s names no fault of nemesis_linux_test.go", only)
+		t.Fatalf("ONLY=%s names no fault of nemesis_linux_test.go", strings.Join(only, ","))
 	}
 	b := newTestbed(t)
 	var servers atomic.Pointer[[]workload.Server]

@@ -23,19 +23,18 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/internal/workload"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 
-// TestSoakResize is make soak-resize: real processes go from 16 to 64 to 256 partitions under transactions, watchers,
+// TestSoakResize is make soak NAME=resize: real processes go from 16 to 64 to 256 partitions under transactions, watchers,
 // timers and the Go clients of older releases. In the first round no request may fail. In the others a follower, the
 // raft leader and all nodes are killed in the pause, at the seal, and around the switch.
 func TestSoakResize(t *testing.T) {
-	rounds := setting(t, "RINGCORE_SOAK_RESIZE", 0)
-	if rounds == 0 {
-		t.Skip("make soak-resize runs it")
-	}
+	testenv.Soak(t, "resize")
+	rounds := testenv.Rounds(t, 3)
 	t.Setenv("RINGCORE_PARTITIONS", "16")
 	t.Run("calm", func(t *testing.T) { soakResize(t, false) })
 	for range rounds {
@@ -202,11 +201,7 @@ func (c *lotsCluster) openLots() (check func()) {
 // startOlderClients runs the programs in RINGCORE_OLDER_CLIENTS until check is called.
 func (c *lotsCluster) startOlderClients(mayFail bool) (check func()) {
 	var checks []func()
-	programs := func(pattern string) []string {
-		paths, _ := filepath.Glob(filepath.Join(os.Getenv("RINGCORE_OLDER_CLIENTS"), pattern)) // the pattern is valid
-		return paths
-	}
-	for _, path := range programs("ringcore-*") {
+	for _, path := range testenv.Programs("ringcore-*") {
 		l := startCheck(c.t, c.nodes, startAs(path), "--bucket", filepath.Base(path), "--callers", "8", "--rate", "200")
 		checks = append(checks, func() {
 			v := l.verdict()
@@ -216,7 +211,7 @@ func (c *lotsCluster) startOlderClients(mayFail bool) (check func()) {
 			}
 		})
 	}
-	for _, path := range programs("transactor-*") {
+	for _, path := range testenv.Programs("transactor-*") {
 		var out bytes.Buffer
 		cmd := exec.CommandContext(c.t.Context(), path, c.addrs()...)
 		cmd.Stdout, cmd.Stderr = &out, &out

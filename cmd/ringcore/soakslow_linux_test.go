@@ -15,14 +15,13 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
-// TestSoakSlow is make soak-slow. Of three processes in three zones, one gets a slow link and then a slow disk. Status
+// TestSoakSlow is make soak NAME=slow. Of three processes in three zones, one gets a slow link and then a slow disk. Status
 // must name it with the cause, puts must become fast again, and it must return when it is healed.
 func TestSoakSlow(t *testing.T) {
-	if os.Getenv("RINGCORE_SOAK_SLOW") == "" {
-		t.Skip("a long test: make soak-slow")
-	}
+	testenv.Soak(t, "slow")
 	b := &testbed{t: t, lan: newLAN(t, lanClient, lanNode(0), lanNode(1), lanNode(2))}
 	disk := newLoopDisk(t)
 	first := b.start("--zone", "a")

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 const (
@@ -41,12 +42,10 @@ func (s *startTimes) serving() time.Duration { return max(s.get, s.put) }
 type benchCall func(ctx context.Context, c *client.Client, i int) error
 
 // TestStartBench measures starts after kill -9: with a gigabyte of state and a full
-// log, and with a thousand partitions. RINGCORE_BENCH_START is the state's megabytes.
+// log, and with a thousand partitions. COUNT is the state's megabytes.
 func TestStartBench(t *testing.T) {
-	size := setting(t, "RINGCORE_BENCH_START", 0)
-	if size == 0 {
-		t.Skip("make bench-start runs it")
-	}
+	testenv.Bench(t, "start")
+	size := testenv.Count(t, 1200)
 	t.Run("state", func(t *testing.T) { benchStartState(t, size) })
 	t.Run("partitions", benchStartPartitions)
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -30,12 +30,10 @@ const (
 
 // TestStoppedNodeBench measures what a thousand callers of a node that hangs cost: how
 // soon they are refused, the memory of a node beside it, and what callers of other keys
-// notice. See make bench-overload.
+// notice. See make bench NAME=overload.
 func TestStoppedNodeBench(t *testing.T) {
-	length, err := time.ParseDuration(os.Getenv("RINGCORE_BENCH_OVERLOAD"))
-	if err != nil {
-		t.Skip("make bench-overload runs it")
-	}
+	testenv.Bench(t, "overload")
+	length := testenv.Length(t, 10*time.Second)
 	b := startBenchNode(t, "--replicas", "1")
 	n2 := startProcess(t, "n2", "--join", b.node.addr, "--log-level", "warn")
 	n3 := startProcess(t, "n3", "--join", b.node.addr, "--log-level", "warn")

@@ -3,15 +3,15 @@ package main
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/cli/base"
 	"github.com/ringcore/ringcore/internal/cli/serve"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestTestClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for _, c := range []struct {
 			text         string
 			before, then time.Duration

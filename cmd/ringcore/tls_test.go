@@ -155,12 +155,10 @@ func rotateGossipKey(t *testing.T, c *testcluster.Cluster, rc operator) {
 	})
 }
 
-// TestTLSBench is make bench-tls: two clusters take turns, so that both meet the same machine.
+// TestTLSBench is make bench NAME=tls: two clusters take turns, so that both meet the same machine.
 func TestTLSBench(t *testing.T) {
-	length := os.Getenv("RINGCORE_BENCH_TLS")
-	if length == "" {
-		t.Skip("make bench-tls runs it")
-	}
+	testenv.Bench(t, "tls")
+	length := testenv.Length(t, time.Second).String()
 	ca := t.TempDir()
 	certsRun(t, ca, "init")
 	certsRun(t, ca, "node", "127.0.0.1")

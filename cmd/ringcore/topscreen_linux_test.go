@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // pseudoTerminal is a terminal whose keys and screen are a test's.
@@ -93,6 +95,7 @@ func (p *pseudoTerminal) resize(width, height uint16) {
 // TestTopAtATerminal: the real binary at a terminal of its own, in a session of its own, so that a
 // change of the terminal's size reaches it as it does a person's.
 func TestTopAtATerminal(t *testing.T) {
+	testenv.Processes(t)
 	f := &fakeCluster{}
 	srv := newFakeAPI(f)
 	defer srv.Close()

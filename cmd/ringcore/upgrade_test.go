@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -110,10 +110,7 @@ func holdAt(t *testing.T, older map[string]admin.CapabilityView) string {
 // then back, and then for good. Then the bucket turns exact, unless it is, and all restart once more,
 // under load from clients of both: no error, and no wrong answer.
 func TestUpgradeFrom(t *testing.T) {
-	old := os.Getenv("RINGCORE_OLDER")
-	if old == "" {
-		t.Skip("make upgrade builds another binary and runs this")
-	}
+	old := testenv.Program(t, "ringcore-*", "make compat NAME=upgrade")
 	t.Run("new clusters", func(t *testing.T) { meetNewClusters(t, old) })
 	t.Run("backups", func(t *testing.T) { restoreOlderBackups(t, old) })
 	nodes := mixedNodes(t, 3, old)

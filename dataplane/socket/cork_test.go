@@ -5,12 +5,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Who keeps to the cork is woken when it is released, or soon, if that takes long; nobody
 // is kept waiting for a cork that nobody holds.
 func TestCorkKeeps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		k := new(Cork)
 		woken := make(chan struct{}, 3)
 		wake := func() { woken <- struct{}{} }
@@ -49,7 +51,7 @@ func (*countedOutput) Flush()  {}
 func (o *countedOutput) Wake() { o.wakes.Add(1) }
 
 func TestCorkTimesOnlyTheLatestLinger(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		k, o := new(Cork), new(countedOutput)
 		for range 10 {
 			k.Linger(o)
@@ -67,7 +69,7 @@ func TestCorkTimesOnlyTheLatestLinger(t *testing.T) {
 
 // Traffic puts the timer off, but not beyond the limit of what has waited longest.
 func TestCorkTimerIsPutOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		k, slow, busy := new(Cork), new(countedOutput), new(countedOutput)
 		k.Linger(slow)
 		for round := range 20 {
@@ -94,7 +96,7 @@ func (o *wakingOutput) Wake() { o.woken() }
 
 // The timer wakes outputs outside the lock, while others use the cork.
 func TestCorkIsUsedWhileItsTimerWakes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		k, last := new(Cork), new(countedOutput)
 		batch := func() {
 			k.Hold()

@@ -3,12 +3,13 @@ package socket
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestLimiterEvictsIdleConnectionsOnly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		l, start := NewLimiter(3), time.Now()
 		var evicted []string
 		admit := func(name string) *Slot {

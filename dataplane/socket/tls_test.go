@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func check(t testing.TB, err error) {
@@ -157,7 +158,7 @@ func firstRead(ln net.Listener) error {
 
 func TestHandshakesAreBounded(t *testing.T) {
 	n := nodeCerts(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		record := append([]byte{0x16, 3, 1, 0x40, 0, 1, 0, 0xff, 0xff}, make([]byte, 0x4000-4)...)
 		ln := &socket.TLSListener{Listener: pipeListener{input: bytes.Repeat(record, 3)}, Config: n.Server}
 		if err := firstRead(ln); err == nil || !strings.Contains(err.Error(), "longer than") {
@@ -186,7 +187,7 @@ func FuzzTLSListener(f *testing.F) {
 	}
 	n := nodeCerts(f)
 	f.Fuzz(func(t *testing.T, input []byte) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			if firstRead(&socket.TLSListener{Listener: pipeListener{input: input}, Config: n.Server}) == nil {
 				t.Error("data came through without a handshake")
 			}

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	gocmp "github.com/google/go-cmp/cmp"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // named is a constant of this package, with the comment beside it.
@@ -156,7 +158,7 @@ func TestWirePage(t *testing.T) {
 		}
 		want = part.ReplaceAllLiteralString(want, "<!-- "+name+" -->\n"+text+"<!-- end -->")
 	}
-	write := os.Getenv("RINGCORE_WRITE_REFERENCE") != ""
+	write := testenv.Update()
 	if write {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

@@ -12,16 +12,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func story(t *testing.T, run func(t *testing.T, s *site)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { run(t, newSite(t)) })
+	bubble.Run(t, func(t *testing.T) { run(t, newSite(t)) })
 }
 
 func TestRetentionKeepsEveryMoment(t *testing.T) {

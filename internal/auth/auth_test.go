@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func guardOf(users Users) (*Guard, *bytes.Buffer) {
@@ -102,7 +102,7 @@ func TestChangeOver(t *testing.T) {
 }
 
 func TestWatchEndsWithinASecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var users atomic.Pointer[Users]
 		users.Store(&Users{})
 		token := users.Load().add("app", Grant{Role: Read})
@@ -118,7 +118,7 @@ func TestWatchEndsWithinASecond(t *testing.T) {
 }
 
 func TestRefusalsAreLoggedAtABoundedRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		users := Users{}
 		token := users.add("app", Grant{Role: Read})
 		g, log := guardOf(users)

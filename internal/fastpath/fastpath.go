@@ -2,7 +2,7 @@
 // turn each off. A switch changes how long an answer takes, never the answer.
 //
 // A node gets its switches in node.Env. A Go client, and a node in a process of its own, get them in the context of Open;
-// see [With]. make bench-fastpaths measures what each gains.
+// see [With]. make bench NAME=fastpaths measures what each gains.
 package fastpath
 
 import (

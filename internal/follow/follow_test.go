@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // script is a source whose requests have the given results in turn: a reply, or the name of a code. The last repeats.
@@ -47,7 +47,7 @@ func TestReplies(t *testing.T) {
 		{"ends at a bad request", "bad_request", "r=quorum r=1", "bad_request"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				s, yields := &script{results: strings.Fields(c.results)}, ""
 				for reply, err := range Replies(t.Context(), s.source(), wire.Call{Quorum: 1}) {
 					if yields += " " + string(reply); err != nil {
@@ -63,7 +63,7 @@ func TestReplies(t *testing.T) {
 }
 
 func TestOutagesAreReportedEachMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
 		defer cancel()
 		s, began, got := &script{results: []string{"a", "unavailable"}}, time.Now(), ""

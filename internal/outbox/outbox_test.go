@@ -11,12 +11,13 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // corked runs f in a bubble with an outbox whose frames arrive on a channel, those of one
 // write together.
 func corked(t *testing.T, f func(k *socket.Cork, o *Outbox, writes chan int)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c, other := net.Pipe()
 		k := new(socket.Cork)
 		o := New(c, Config{Cork: k, Limit: 1 << 20})
@@ -185,7 +186,7 @@ func TestReleaseWrites(t *testing.T) {
 // What each way of queueing does as the queue fills, here of 10 kB and without
 // anybody who writes it.
 func TestOutboxBounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c, other := net.Pipe()
 		defer other.Close()
 		defer c.Close()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"syscall"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // pair is two machines that listen on port 1, and a connection that a has dialled.
@@ -24,7 +24,7 @@ type pair struct {
 }
 
 func runPair(t *testing.T, f func(p pair)) {
-	Run(t, rand.Uint64(), func(t *testing.T, w *World) {
+	Run(t, testenv.Rand(t).Uint64(), func(t *testing.T, w *World) {
 		p := pair{T: t, w: w, a: w.NewMachine("a"), b: w.NewMachine("b")}
 		must(p.a.Start().Listen(t.Context(), p.a.Addr(1)))
 		ln := must(p.b.Start().Listen(t.Context(), p.b.Addr(1)))

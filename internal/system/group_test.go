@@ -3,12 +3,13 @@ package system
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestGroupWaitsForWhatItAdmitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var g Group
 		began := time.Now()
 		var late bool

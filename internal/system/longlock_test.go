@@ -4,13 +4,14 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // With a sync.Mutex, virtual time would stand still and the test would hang.
 func TestLongLockIsHeldOverWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var l LongLock
 		var holders sync.WaitGroup
 		began := time.Now()

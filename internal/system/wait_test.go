@@ -4,12 +4,13 @@ import (
 	"context"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func TestSleepEndsWithItsTimeOrItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		for _, want := range []struct {
@@ -34,7 +35,8 @@ func TestBackoffDoublesUpToItsLimit(t *testing.T) {
 }
 
 func TestBackoffSleepsWithJitter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		b := Backoff{First: time.Second, Limit: time.Minute}
 		seen := map[time.Duration]bool{}
 		for try := range 100 {
@@ -52,7 +54,7 @@ func TestBackoffSleepsWithJitter(t *testing.T) {
 }
 
 func TestUntilTickAlignsLoops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		time.Sleep(300 * time.Millisecond) // the clock of a bubble starts at midnight
 		if got := UntilTick(time.Second); got != 700*time.Millisecond {
 			t.Errorf("UntilTick = %v, want 700ms", got)

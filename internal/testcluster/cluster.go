@@ -12,7 +12,7 @@
 // A node is known by its name, so any *node.Node that has had the name stands for it. Methods fail the test
 // instead of returning errors, unless their name begins with Try.
 //
-// RINGCORE_SIM_SEED sets the seed. RINGCORE_TEST_LOG=debug (or info, warn) prints the nodes' logs as they are written.
+// The seed is [testenv.Seed]. RINGCORE_TEST_LOG=debug (or info, warn) prints the nodes' logs as they are written.
 // RINGCORE_SIM_OFF turns fast paths off in all simulated clusters; see [fastpath.Parse].
 package testcluster
 
@@ -20,14 +20,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,6 +31,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Spec says how a node is opened.
@@ -75,30 +71,40 @@ type Cluster struct {
 
 // Simulate runs story in virtual time, with a settled cluster of n nodes; n may be 0. Each node has a machine of
 // its own, with the default ports and the timing of a LAN. Partitions defaults to 16. A failure prints the seed
-// and a timeline.
+// and a timeline. The story fails after bubble.DefaultLimit, unless it calls Limit.
 func Simulate(t *testing.T, n int, cfg node.Config, story func(t *testing.T, c *Cluster), opts ...Option) {
 	t.Helper()
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("RINGCORE_SIM_SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
-	if err != nil {
-		t.Fatalf("RINGCORE_SIM_SEED: %v", err)
-	}
-	SimulateSeed(t, seed, n, cfg, story, opts...)
+	Simulation{Seed: testenv.Seed(t)}.Run(t, n, cfg, story, opts...)
 }
 
-// SimulateSeed is Simulate with a given seed.
-func SimulateSeed(t *testing.T, seed uint64, n int, cfg node.Config, story func(t *testing.T, c *Cluster), opts ...Option) {
+// Simulation is what Simulate chooses by itself.
+type Simulation struct {
+	Seed  uint64
+	Limit time.Duration // of virtual time, as in bubble.Options
+}
+
+// Run is Simulate with these choices.
+func (s Simulation) Run(t *testing.T, n int, cfg node.Config, story func(t *testing.T, c *Cluster), opts ...Option) {
 	t.Helper()
 	off, err := fastpath.Parse(os.Getenv("RINGCORE_SIM_OFF"))
 	if err != nil {
 		t.Fatalf("RINGCORE_SIM_OFF: %v", err)
 	}
-	opts = append(slices.Clip(opts), func(s *Spec) { s.Off |= off })
-	sim.Run(t, seed, func(t *testing.T, w *sim.World) {
+	opts = append(slices.Clip(opts), func(spec *Spec) { spec.Off |= off })
+	sim.BubbleWithin(t, s.Limit, func(t *testing.T) {
 		t.Helper()
-		c := &Cluster{Seed: seed, world: w, outside: w.NewMachine("client")}
+		w := sim.NewWorld(t, s.Seed)
+		c := &Cluster{Seed: s.Seed, world: w, outside: w.NewMachine("client"), timeline: newTimeline()}
+		bubble.SetTimeline(t, func() string { return c.timeline.report(c.Seed) })
 		c.start(t, n, cfg, opts)
 		story(t, c)
 	})
+}
+
+// Limit sets the virtual time that the story may take from its start.
+func (c *Cluster) Limit(d time.Duration) {
+	c.t.Helper()
+	bubble.SetLimit(c.t, d)
 }
 
 // Start opens a settled cluster of n nodes in real time, on free ports of 127.0.0.1. It is for what needs real
@@ -154,7 +160,7 @@ func (c *Cluster) close() {
 	c.mu.Unlock()
 	c.closing.Wait()
 	if c.t.Failed() && c.world != nil && !c.other {
-		c.timeline.report(c.t, c.Seed)
+		c.t.Log(c.timeline.report(c.Seed))
 	}
 }
 
@@ -213,88 +219,4 @@ func (c *Cluster) Logf(format string, args ...any) { c.timeline.event(fmt.Sprint
 // patient returns a context for one of the cluster's waits.
 func (c *Cluster) patient() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.t.Context(), patience)
-}
-
-const (
-	keptLines    = 100_000 // of the nodes' logs; the oldest half goes when there are more
-	printedLines = 60      // of the test's own, at a failure
-)
-
-// timeline is what the test did and the nodes logged, in one order.
-type timeline struct {
-	began time.Time
-	live  bool // lines also go to stderr
-	level slog.Level
-
-	mu      sync.Mutex
-	events  []string // the test's own
-	lines   []string // those and the nodes'
-	stopped bool
-}
-
-func newTimeline() *timeline {
-	l := &timeline{began: time.Now()}
-	l.live = l.level.UnmarshalText([]byte(os.Getenv("RINGCORE_TEST_LOG"))) == nil
-	return l
-}
-
-func (l *timeline) event(text string) { l.add("== "+text, true) }
-
-func (l *timeline) add(text string, own bool) {
-	line := fmt.Sprintf("%10.4f %s", time.Since(l.began).Seconds(), text)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stopped {
-		return
-	}
-	if l.live {
-		fmt.Fprintln(os.Stderr, line)
-	}
-	if own {
-		l.events = append(l.events, line)
-	}
-	if l.lines = append(l.lines, line); len(l.lines) > keptLines {
-		l.lines = slices.Delete(l.lines, 0, keptLines/2)
-	}
-}
-
-func (l *timeline) stop() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.stopped = true
-}
-
-// logger returns a logger that writes to the timeline until mute, and to also if that is not nil.
-func (l *timeline) logger(also *slog.Logger) (_ *slog.Logger, mute func()) {
-	w := &nodeLog{timeline: l}
-	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: l.level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey {
-			return slog.Attr{}
-		}
-		return a
-	}})
-	if also != nil {
-		h = slog.NewMultiHandler(h, also.Handler())
-	}
-	return slog.New(h), func() { w.muted.Store(true) }
-}
-
-// nodeLog takes the lines of one run of a node.
-type nodeLog struct {
-	timeline *timeline
-	muted    atomic.Bool
-}
-
-func (w *nodeLog) Write(line []byte) (int, error) {
-	if !w.muted.Load() {
-		w.timeline.add(strings.TrimSuffix(string(line), "\n"), false)
-	}
-	return len(line), nil
-}
-
-// report prints the last of the test's own lines, and keeps all in a file. The timeline has stopped.
-func (l *timeline) report(t testing.TB, seed uint64) {
-	t.Helper()
-	t.Logf("seed %d (RINGCORE_SIM_SEED); the timeline ends, in seconds:\n%s\nall of it, with the nodes' logs: %s",
-		seed, strings.Join(l.events[max(0, len(l.events)-printedLines):], "\n"), testenv.Keep("timeline", strings.Join(l.lines, "\n")+"\n"))
 }

@@ -47,6 +47,7 @@ func TestTenMinutesAwayThenAJoinAndALeave(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	Simulate(t, 3, node.Config{}, func(t *testing.T, c *Cluster) {
+		c.Limit(30 * time.Minute)
 		away := c.Node(2)
 		c.Isolate(away)
 		c.Put("k", "1")

@@ -1,7 +1,6 @@
 package testenv
 
 import (
-	"math/rand/v2"
 	"os"
 	"testing"
 )
@@ -21,12 +20,12 @@ func FlipBit(t testing.TB, path string, page int) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at, b := int64(page)*PageSize+rand.Int64N(PageSize), make([]byte, 1)
+	at, b := int64(page)*PageSize+Rand(t).Int64N(PageSize), make([]byte, 1)
 	if at >= info.Size() {
 		return false
 	}
 	if _, err = f.ReadAt(b, at); err == nil {
-		b[0] ^= 1 << rand.IntN(8)
+		b[0] ^= 1 << Rand(t).IntN(8)
 		_, err = f.WriteAt(b, at)
 	}
 	if err != nil {

@@ -2,7 +2,6 @@
 package testenv
 
 import (
-	"errors"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -24,14 +23,20 @@ func SlowUnderRace(t *testing.T) {
 	}
 }
 
-// RunSimulations is the TestMain of a package of simulations. make race without LONG=1 gives them one processor, which
-// saves a third of their CPU time: the detector goes by what is synchronized, not by what overlaps.
+// RunSimulations is the TestMain of a package of simulations.
 func RunSimulations(m *testing.M) {
-	if shortRace() {
-		runtime.GOMAXPROCS(1)
-		debug.SetGCPercent(200)
-	}
+	TuneForSimulations()
 	m.Run()
+}
+
+// TuneForSimulations gives the process one processor and more heap, which saves simulations a third of their CPU time;
+// go test runs several packages at once. The race detector goes by what is synchronized, not by what overlaps.
+// The flag -cpu, which make shake varies, overrides the processors.
+func TuneForSimulations() {
+	if !Benchmarking() && os.Getenv("RINGCORE_TEST_LONG") == "" {
+		runtime.GOMAXPROCS(1)
+		debug.SetGCPercent(Size(400, 200))
+	}
 }
 
 // Size returns the size of a test's input: underRace in make race without LONG=1, else full.
@@ -87,16 +92,3 @@ func tempDirIn(t testing.TB, tmpfs string) string {
 // roots maps each test to a function that returns the parent of its directories. As with
 // t.TempDir, they are removed together, after all cleanups registered since the first was made.
 var roots sync.Map
-
-// Keep writes text to a file that outlives the test, and returns its path or the reason why there is none.
-func Keep(name, text string) string {
-	f, err := os.CreateTemp("", "ringcore-"+name+"-*.txt")
-	if err == nil {
-		_, err = f.WriteString(text)
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		return "not kept: " + err.Error()
-	}
-	return f.Name()
-}

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -161,7 +161,7 @@ func (l *Load) keepHistory(failedBefore bool) {
 			}
 		}
 	}
-	l.t.Logf("all calls, in seconds since the load began: %s", testenv.Keep("history", b.String()))
+	l.t.Logf("all calls, in seconds since the load began: %s", bubble.Keep("history", b.String()))
 }
 
 // Mark is a moment of a Load. The zero Mark is its start.

@@ -127,11 +127,11 @@ var claimChanges = []struct {
 	{"n - 1", func(s setting, m int) ([]ring.Claimant, int) { return s.members(m), max(1, s.n-1) }},
 }
 
-// TestClaimTable compares the cheaper rows of the golden file with Claim's results. With
-// RINGCORE_CLAIM_TABLE=1 it computes all of it and rewrites the file: `make claim-table`.
+// TestClaimTable compares the cheaper rows of the golden file with Claim's results.
+// `make bench NAME=claim` computes all of it and rewrites the file.
 func TestClaimTable(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	all := os.Getenv("RINGCORE_CLAIM_TABLE") != ""
+	all := testenv.Benchmarking()
 	doc, err := os.ReadFile(claimDoc)
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestClaimTable(t *testing.T) {
 	}
 	for line := range strings.Lines(table) {
 		if line = withoutTime(line); line != "" && !strings.Contains(withoutTimes(string(doc)), line) {
-			t.Errorf("%s does not have this any more, run make claim-table and look at what has changed:\n%s", claimDoc, line)
+			t.Errorf("%s does not have this any more, run make bench NAME=claim and look at what has changed:\n%s", claimDoc, line)
 		}
 	}
 }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# make bench-peers: builds Ringcore and testdata/bench/peers, and runs that. These variables become its flags:
+# make bench NAME=peers: builds Ringcore and testdata/bench/peers, and runs that. These variables become its flags:
 #
 #   ROWS=put,get,resp,partitions,bulk,raft,large,growth,memory,disk,slow,settle,reboot,resize,join,replace
 #   DURATION=1s  ROUNDS=5  TIMEOUT=10m  JSON=file  DIR=folder
 #   KEYS=100000  RECORDS=10000000  JOIN_MB=2000  JOIN_VALUE=850  JOIN_LOAD=20  CGROUP=folder
-#   FASTPATHS=all  REFERENCE=binary  (make bench-fastpaths)
+#   FASTPATHS=all  REFERENCE=binary  (make bench NAME=fastpaths)
 set -euo pipefail
 root=$(dirname "$0")/../..
 bin=$(mktemp -d)

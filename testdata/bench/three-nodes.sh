@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts a cluster of three processes on this machine, measures puts and gets, and
-# stops it; `make bench` runs it. The nodes and the load share the processors.
+# stops it; `make bench NAME=kv` runs it. The nodes and the load share the processors.
 #
 #   REPLICAS=3  DURATION=5s  CALLERS=1,16,64,256  KEYS=100000  OPS="put get"  DIR=a folder on the disk to measure
 set -euo pipefail

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks what packages import against the floors of docs/design.md; `make floors` runs it. Lines are
+# Checks what packages import against the floors of docs/design.md; `make lint` runs it. Lines are
 # "importer imported", with the module called ringcore.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -30,7 +30,7 @@ overlay() {
 # passes BINARY SEED: runs one seed, on one thread, which is the cheapest way. Its output and the files that a
 # failure keeps go to $work.
 passes() {
-	(cd "$package" && TMPDIR=$work GOMAXPROCS=1 GOGC=400 RINGCORE_SIM_SEED=$2 "$work/$1" -test.run '^TestRandom$' -test.timeout 10m) >"$work/$1-$2.log" 2>&1
+	(cd "$package" && TMPDIR=$work RINGCORE_TEST_JOB=soak RINGCORE_SIM_SEED=$2 "$work/$1" -test.run '^TestRandom$' -test.timeout 10m) >"$work/$1-$2.log" 2>&1
 }
 
 # search: runs seeds until one fails with the patch and passes without it, here or in another search.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds and runs the module beside this file as a user's would be: in a folder of its
-# own, with this checkout as the ringcore that it requires. `make outside` runs it.
+# own, with this checkout as the ringcore that it requires. `make lint` runs it.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)

@@ -3,7 +3,6 @@ package consensus
 import (
 	"flag"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
@@ -11,7 +10,7 @@ import (
 )
 
 var (
-	long      = os.Getenv("RINGCORE_SOAK_MODEL") != ""
+	long      = testenv.Soaking()
 	firstSeed = flag.Uint64("seed", 0, "the first seed of TestModelRandom")
 )
 

@@ -8,13 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
@@ -154,13 +154,13 @@ func usedByte(rnd *rand.Rand, content []byte) []int {
 // misfortune breaks streams and loses proposals.
 func (r *randomWalk) misfortune() {
 	r.w.Net.SetHook(func(*hosttest.Passing) hosttest.Treatment {
-		if rand.IntN(150) == 0 {
+		if testenv.Rand(r.w.T).IntN(150) == 0 {
 			return hosttest.Sever
 		}
 		return hosttest.Deliver
 	})
 	r.w.SetFate(func(*hosttest.Node, journal.Session) hosttest.Fate {
-		switch n := rand.IntN(20); {
+		switch n := testenv.Rand(r.w.T).IntN(20); {
 		case n < 2:
 			return hosttest.LostBefore
 		case n < 4:
@@ -172,17 +172,17 @@ func (r *randomWalk) misfortune() {
 
 // Whatever happens on the way: what was acknowledged is read, never something older
 // and never nothing; no slot has two owners; and in the end every node has the files of
-// its slots and no others. RINGCORE_SOAK_TRANSFERS is after how many committed transfers
+// its slots and no others. In make soak, COUNT is after how many committed transfers
 // it ends, in worlds of many shapes; else each kind of storage has one walk.
 func TestRandomWalk(t *testing.T) {
 	kinds := []string{"disk", "memory", "damaged disk"}
-	limit, err := strconv.Atoi(os.Getenv("RINGCORE_SOAK_TRANSFERS"))
-	if err != nil {
+	if !testenv.Soaking() {
 		for _, storage := range kinds {
 			hosttest.Subtest(t, storage, func(t *testing.T) { walkRandomly(t, storage, 4, 2) })
 		}
 		return
 	}
+	limit := testenv.Count(t, 10_000)
 	committed := 0
 	for i := 0; committed < limit && !t.Failed(); i++ {
 		storage, nodes := kinds[i%len(kinds)], 3+i%4
@@ -213,7 +213,7 @@ func (r *randomWalk) committed() (n int) {
 
 // walkRandomly walks until it is done, and returns how many transfers were committed.
 func walkRandomly(t *testing.T, storage string, nodes, replicas int) (committed int) {
-	seed := rand.Uint64()
+	seed := testenv.Rand(t).Uint64()
 	t.Logf("seed %d", seed)
 	w := hosttest.NewWorld(t, nodes, replicas, hosttest.QuickRepairs, func(n *hosttest.Node) {
 		n.Memory = storage == "memory"

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kvcall"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
@@ -22,7 +22,7 @@ type feedTest struct {
 }
 
 func runFeedTest(t *testing.T, test func(feedTest)) {
-	synctest.Test(t, func(t *testing.T) { test(feedTest{t, newExactFake()}) })
+	bubble.Run(t, func(t *testing.T) { test(feedTest{t, newExactFake()}) })
 }
 
 func (t feedTest) is(got, want error) {

@@ -12,11 +12,11 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -271,7 +271,7 @@ func TestHTTPListOutOfTime(t *testing.T) {
 	for i := range 40 {
 		w.put(fmt.Sprintf("/v1/kv/b/k%d", i), "v")
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		listed := 0

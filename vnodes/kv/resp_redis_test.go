@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // realRedis starts a Redis of its own on a socket in a temporary folder, without a port.
@@ -81,6 +83,7 @@ func respAnswer(r *bufio.Reader) (string, error) {
 // A client cannot tell the commands that are served from those of Redis: the same sequences
 // have the same answers, errors too.
 func TestRESPAnswersAsRedis(t *testing.T) {
+	testenv.Processes(t)
 	redis := realRedis(t)
 	answers := bufio.NewReader(redis)
 	for kind, cluster := range map[string]func() *fakeCluster{

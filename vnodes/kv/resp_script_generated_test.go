@@ -56,18 +56,16 @@ func (g scriptGrammar) expand(out *strings.Builder, rnd *rand.Rand, kind string,
 }
 
 // Generated scripts give Redis' value or an error, and write what they write there. Most of a script runs in
-// pcall and logs what it sees, so the texts of errors are compared too. RINGCORE_SOAK_SCRIPTS sets their
-// number, and RINGCORE_SOAK_SEED the first seed.
+// pcall and logs what it sees, so the texts of errors are compared too. In make soak, COUNT sets their
+// number.
 func TestGeneratedScripts(t *testing.T) {
+	testenv.Processes(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	c := realRedis(t)
 	redis, ours := respPeer{t, c, bufio.NewReader(c)}, dialPeer(t, serveRESP(t, newExactFake()))
-	grammar, n := readScriptGrammar(t), 2000
-	if soak, err := strconv.Atoi(os.Getenv("RINGCORE_SOAK_SCRIPTS")); err == nil {
-		n = soak
-	}
-	first, _ := strconv.Atoi(os.Getenv("RINGCORE_SOAK_SEED"))
+	grammar, n := readScriptGrammar(t), testenv.Count(t, 2000)
+	first := int(testenv.Seed(t)) - 1
 	var equal, failed, refused, differ int
 	for seed := first; seed < first+n && differ < 10; seed++ {
 		var script strings.Builder

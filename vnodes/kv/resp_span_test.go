@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -43,6 +44,7 @@ func randomEdit(rnd *rand.Rand) []string {
 }
 
 func TestEditsAnswerAsRedis(t *testing.T) {
+	testenv.Processes(t)
 	t.Parallel()
 	for _, proto := range []uint64{2, 3} {
 		c := realRedis(t)

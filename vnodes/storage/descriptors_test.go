@@ -8,9 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
@@ -27,7 +27,7 @@ func denyDescriptors(f *storagetest.FaultFS, folder string) {
 // A process that has too many files open for a moment goes on afterwards: neither a store
 // nor the log has failed.
 func TestOutOfDescriptors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		files := storagetest.NewFaultFS()
 		d := openDisk(t, testenv.TempDir(t), Options{FS: files, SegmentBytes: 8 << 10})
 		st := createStore(t, d).(*diskStore)

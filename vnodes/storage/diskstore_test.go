@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
@@ -154,7 +155,7 @@ func TestFailedLogPoisons(t *testing.T) {
 
 // A full disk refuses what finds no space, and nothing else; with space, all goes on.
 func TestFullDiskRecovers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		st, sim := createSim(t, Options{SegmentBytes: 8 << 10})
 		full := true
 		sim.setHook(func(_ int, what string) error {
@@ -219,7 +220,7 @@ func TestAppendWaitsForRoom(t *testing.T) {
 // The log is shortened as flushes go on, its files are used again, and what is
 // left is enough after a kill.
 func TestLogIsShortened(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		dir := testenv.TempDir(t)
 		opts := Options{SegmentBytes: 64 << 10, LogBytes: 256 << 10}
 		d := startDisk(t, dir, opts)

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // A store that cannot be written keeps the log from its oldest record on. To write the
 // others again and again would not make that shorter.
 func TestFailedStoreForcesNoFlushes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		opts := Options{SegmentBytes: 16 << 10, LogBytes: 64 << 10, FlushAge: time.Hour}
 		d := startDisk(t, testenv.TempDir(t), opts)
 		failed, st := createStore(t, d).(*diskStore), createNamed(t, d, "kv/p0009.bolt")

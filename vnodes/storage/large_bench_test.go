@@ -1,18 +1,14 @@
 package storage
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -23,30 +19,22 @@ type largeDisk struct {
 	batch   [32]Write
 }
 
-// openLargeDisk loads RINGCORE_BENCH_KEYS records, or reuses those in RINGCORE_BENCH_DIR.
+// openLargeDisk loads RINGCORE_TEST_COUNT records.
 func openLargeDisk(b *testing.B) *largeDisk {
-	keys := cmp.Or(os.Getenv("RINGCORE_BENCH_KEYS"), "100000")
-	records, err := strconv.Atoi(keys)
-	if err != nil {
-		b.Fatal(err)
-	}
-	d := startDisk(b, filepath.Join(cmp.Or(os.Getenv("RINGCORE_BENCH_DIR"), b.TempDir()), keys), Options{ScrubBytes: 1})
+	records := testenv.Count(b, 100_000)
+	d := startDisk(b, b.TempDir(), Options{ScrubBytes: 1})
 	l := &largeDisk{records: records}
 	for i := range l.batch {
 		l.batch[i].Record = vnodes.Record{Value: make([]byte, benchValue)}
 	}
 	for p := range l.stores {
 		id, name := Identity{Service: "bench", Partition: p}, fmt.Sprintf("bench/p%04d.bolt", p)
-		st, err := d.Open(id, name)
-		fresh := errors.Is(err, fs.ErrNotExist)
-		if fresh {
-			st, err = d.Create(id, name)
-		}
+		st, err := d.Create(id, name)
 		if err != nil {
 			b.Fatal(err)
 		}
 		l.stores[p] = st.(*diskStore)
-		for next := -1; fresh && next < records/benchVnodes; {
+		for next := -1; next < records/benchVnodes; {
 			l.put(p, func() int { next++; return next })
 		}
 		if err := l.stores[p].flush(); err != nil {

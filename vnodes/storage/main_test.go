@@ -2,11 +2,12 @@ package storage
 
 import (
 	"flag"
-	"os"
 	"runtime/debug"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -14,8 +15,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// soak is true under make soak-crash, which runs the long form of each test that has one.
-var soak = os.Getenv("RINGCORE_SOAK_ROUNDS") != ""
+// soak is true under make soak NAME=crash, which runs the long form of each test that has one.
+var soak = testenv.Soaking()
 
 // rounds returns the length of a random test.
 func rounds(short, long int) int {

@@ -7,14 +7,14 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // The soak kills a process that writes to a Disk, at a random moment, again and
@@ -23,8 +23,7 @@ import (
 // acknowledgement is noted once it was given, and never lost. This is the process's
 // death, which the page cache outlives; the machine's is simDisk's.
 //
-// RINGCORE_SOAK_ROUNDS is how many processes die, RINGCORE_SOAK_DIR where, if what is
-// left is to be looked at afterwards.
+// In make soak, ROUNDS is how many processes die.
 
 const soakRounds = 12 // in the normal tests
 
@@ -43,7 +42,7 @@ func (p *soakProcess) said() string { return p.out.String() + p.err.String() }
 func startSoak(t *testing.T, dir string) *soakProcess {
 	t.Helper()
 	p := &soakProcess{t: t, cmd: exec.Command(os.Args[0], "-test.run=^TestSoakWriter$")}
-	p.cmd.Env = append(os.Environ(), "RINGCORE_SOAK_WRITER="+dir)
+	p.cmd.Env = append(os.Environ(), "RINGCORE_TEST_CHILD="+dir)
 	p.cmd.Stderr = &p.err
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
@@ -118,25 +117,17 @@ func (b *notebook) await(t *testing.T, acked int64) {
 // whenever the process dies: while it writes, flushes, makes and drops stores,
 // and while it starts.
 func TestSoakKill(t *testing.T) {
-	rounds := soakRounds
-	if s := os.Getenv("RINGCORE_SOAK_ROUNDS"); s != "" {
-		var err error
-		if rounds, err = strconv.Atoi(s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	dir := os.Getenv("RINGCORE_SOAK_DIR")
-	if dir == "" {
-		dir = t.TempDir()
-	}
+	testenv.Processes(t)
+	rounds := testenv.Rounds(t, soakRounds)
+	dir := t.TempDir()
 	book := openNotebook(t, filepath.Join(dir, "notebook"))
 	early, clean := 0, 0
 	for range rounds {
 		p := startSoak(t, dir)
-		switch n := rand.IntN(10); {
+		switch n := testenv.Rand(t).IntN(10); {
 		case n < 2: // while it starts
 			early++
-			<-time.After(rand.N(40 * time.Millisecond)) // a random moment, not a wait for something
+			<-time.After(testenv.Below(t, 40*time.Millisecond)) // a random moment, not a wait for something
 			p.kill()
 		case n < 3:
 			clean++
@@ -144,8 +135,8 @@ func TestSoakKill(t *testing.T) {
 			p.stop()
 		default:
 			p.awaitVerified()
-			book.await(t, book.acked.Load()+rand.Int64N(40)) // also on a slow disk
-			<-time.After(rand.N(200 * time.Millisecond))     // a random moment, not a wait for something
+			book.await(t, book.acked.Load()+testenv.Rand(t).Int64N(40)) // also on a slow disk
+			<-time.After(testenv.Below(t, 200*time.Millisecond))        // a random moment, not a wait for something
 			p.kill()
 		}
 	}

@@ -347,7 +347,7 @@ func (w *soakWriter) reopen() (err error) {
 // TestSoakWriter is the process that TestSoakKill kills. Small limits let
 // flushes, new segments and trims go on all the time.
 func TestSoakWriter(t *testing.T) {
-	dir := os.Getenv("RINGCORE_SOAK_WRITER")
+	dir := os.Getenv("RINGCORE_TEST_CHILD")
 	if dir == "" {
 		t.Skip("TestSoakKill starts it")
 	}

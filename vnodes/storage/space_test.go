@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -93,7 +93,7 @@ func TestSmallDiskLimits(t *testing.T) {
 
 // The space that is kept is enough for full memtables and a copy of the largest file.
 func TestReserve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		room := storagetest.NewSpaceFS(vfs.OS{})
 		d := startDisk(t, testenv.TempDir(t), Options{FS: room, MemtableBytes: 1 << 20, Critical: Mark{Bytes: 1}, Low: Mark{Bytes: 1}})
 		st := createStore(t, d)

@@ -3,21 +3,20 @@ package storage
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // TestStallBench measures for how long a vnode stands still while its file, of a
 // million records, is copied: the longest of the calls that its worker and its
-// readers make meanwhile. `make bench-storage` runs it.
+// readers make meanwhile. `make bench NAME=storage` runs it.
 func TestStallBench(t *testing.T) {
-	if os.Getenv("RINGCORE_BENCH_STORAGE") == "" {
-		t.Skip("make bench-storage runs it")
-	}
+	testenv.Bench(t, "storage")
 	const records, batch, bar = 1_000_000, 10_000, 50 * time.Millisecond
 	d := startDisk(t, t.TempDir(), Options{})
 	st := createNamed(t, d, testName).(*diskStore)

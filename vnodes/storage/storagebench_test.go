@@ -10,13 +10,13 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"text/tabwriter"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -30,10 +30,8 @@ import (
 //	(b) the engine
 //	(c) a transaction per bbolt file for all that wait for that file
 //
-// RINGCORE_BENCH_STORAGE is how long each measurement takes ("3s"); empty skips
-// it. RINGCORE_BENCH_SUSTAINED is how long (b) is measured with 64 callers at the
-// end, so that flushes run throughout. RINGCORE_BENCH_KEYS, _CALLERS, _SUBJECTS
-// and _DIR change the rest.
+// LENGTH is how long each measurement takes, and COUNT the number of keys. At the end (b) is measured
+// with 64 callers for twelve times as long, so that flushes run throughout.
 
 const (
 	benchVnodes = 64
@@ -41,40 +39,12 @@ const (
 )
 
 func TestStorageBench(t *testing.T) {
-	setting := func(name, fallback string) string {
-		if v := os.Getenv("RINGCORE_BENCH_" + name); v != "" {
-			return v
-		}
-		return fallback
-	}
-	if setting("STORAGE", "") == "" {
-		t.Skip("make bench-storage runs it")
-	}
-	length, err := time.ParseDuration(setting("STORAGE", ""))
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys, err := strconv.Atoi(setting("KEYS", "2000000"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	sustained, err := time.ParseDuration(setting("SUSTAINED", "0s"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var counts []int
-	for _, s := range strings.Split(setting("CALLERS", "1,16,64,256"), ",") {
-		n, err := strconv.Atoi(s)
-		if err != nil {
-			t.Fatal(err)
-		}
-		counts = append(counts, n)
-	}
-	dir, err := os.MkdirTemp(setting("DIR", ""), "storage-bench") //nolint:usetesting // on the disk that is to be measured
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
+	testenv.Bench(t, "storage")
+	length := testenv.Length(t, 5*time.Second)
+	sustained := 12 * length
+	keys := testenv.Count(t, 2_000_000)
+	counts := []int{1, 16, 64, 256}
+	dir := t.TempDir()
 
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	defer func() { _ = out.Flush() }()
@@ -82,7 +52,7 @@ func TestStorageBench(t *testing.T) {
 	row := func(n int, subject string, m measured, ratios string) {
 		fmt.Fprintf(out, "%d\t%s\t%.0f\t%v\t%v\t%.2f\t%s\t\n", n, subject, m.rate, m.p50, m.p99, m.cpu, ratios)
 	}
-	kinds := setting("SUBJECTS", "abc")
+	const kinds = "abc"
 	results := make(map[string]measured)
 	subjects := make(map[rune]benchSubject)
 	open := func(kind rune) benchSubject {
@@ -102,10 +72,8 @@ func TestStorageBench(t *testing.T) {
 		}
 		if e, ok := subject.(*engineBench); ok {
 			fmt.Fprintf(out, "16\t(b) get\t%s\t\n", e.gets(t, keys))
-			if sustained > 0 {
-				m := measure(t, 64, sustained, keys, subject.put)
-				row(64, fmt.Sprintf("(b) for %v: p99/p50 %.1f", sustained, float64(m.p99)/float64(m.p50)), m, "\t")
-			}
+			m := measure(t, 64, sustained, keys, subject.put)
+			row(64, fmt.Sprintf("(b) for %v: p99/p50 %.1f", sustained, float64(m.p99)/float64(m.p50)), m, "\t")
 		}
 		subject.close(t)
 	}

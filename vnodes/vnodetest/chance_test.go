@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -98,7 +98,7 @@ func TestChanceHidesNoMistake(t *testing.T) {
 		law := checks()[slices.IndexFunc(checks(), func(c check) bool { return c.name == name })]
 		s := &suite{service: service, in: Inputs{Commands: words("", "").Commands}, tempDir: func() string { return testenv.TempDir(t) }, log: slog.New(slog.DiscardHandler)}
 		var err error
-		synctest.Test(t, func(*testing.T) { err = law.run(s) })
+		bubble.Run(t, func(*testing.T) { err = law.run(s) })
 		if err == nil {
 			t.Errorf("the law %s holds for a wrong vnode", name)
 		}

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv"
@@ -137,7 +137,7 @@ func TestWrongVnodes(t *testing.T) {
 			s := &suite{service: tt.service, in: in, tempDir: func() string { return testenv.TempDir(t) }, log: slog.New(slog.DiscardHandler)}
 			i := slices.IndexFunc(checks(), func(c check) bool { return c.name == tt.check })
 			var err error
-			synctest.Test(t, func(*testing.T) { err = checks()[i].run(s) })
+			bubble.Run(t, func(*testing.T) { err = checks()[i].run(s) })
 			if err == nil || !strings.Contains(err.Error(), tt.says) {
 				t.Fatalf("%s says %v, want something with %q", tt.check, err, tt.says)
 			}

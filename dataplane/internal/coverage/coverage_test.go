@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -56,7 +56,7 @@ func (s seen) wantAll(t *testing.T, n int) {
 
 func TestCoverComplete(t *testing.T) {
 	for _, n := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, n, abc("a", "b", "c"), "a", "b", "c", "x")
 			c.fill(5, "a", "b", "c")
 			for _, at := range []ring.NodeID{"a", "c", "x"} {
@@ -73,7 +73,7 @@ func TestCoverComplete(t *testing.T) {
 
 // A pruned partition is not asked, and is not missing if its node is down.
 func TestCoverPrunes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "b"), "a", "b")
 		c.fill(1, "a", "b")
 		c.info.Prune = func(_ []byte, p uint16) bool { return p != 3 }
@@ -91,7 +91,7 @@ func TestCoverPrunes(t *testing.T) {
 
 // The newest version of a key wins, a tombstone too, and from any majority.
 func TestCoverMergesVersions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		a, b, cc := c.nodes["a"], c.nodes["b"], c.nodes["c"]
 		for _, x := range []*fakeNode{a, cc} {
@@ -117,7 +117,7 @@ func TestCoverMergesVersions(t *testing.T) {
 }
 
 func TestCoverMissing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		g := withOwners(abc("a"), "b")
 		c := newFakeCluster(t, 1, g, "a", "b")
 		p := partitionOf("k")
@@ -153,7 +153,7 @@ func TestCoverMissesWhatFallbacksAcknowledged(t *testing.T) {
 		down     bool // the fallback; else it is up and hangs
 		complete bool
 	}{{true, true, false}, {true, false, false}, {false, true, true}, {false, false, true}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d"), "a", "b", "c", "d")
 			p := partitionOf("k")
 			c.writeWithHints(x.counted)
@@ -177,7 +177,7 @@ func TestCoverMissesWhatFallbacksAcknowledged(t *testing.T) {
 
 // The fallback says what it keeps, and is silent when the partition is read once more.
 func TestCoverMissesAFallbackThatFallsSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d"), "a", "b", "c", "d")
 		c.writeWithHints(true)
 		c.nodes["a"].down.Store(true)
@@ -202,7 +202,7 @@ func TestCoverMissesAFallbackThatFallsSilent(t *testing.T) {
 }
 
 func TestCoverMissingReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.fill(2, "a", "b", "c")
 		c.nodes["b"].down.Store(true)
@@ -226,7 +226,7 @@ func TestCoverMissingReplicas(t *testing.T) {
 // A replica that breaks in the middle is replaced; nothing comes twice.
 func TestCoverResumes(t *testing.T) {
 	for _, broken := range []ring.NodeID{"a", "b", "c"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 			c.fill(20, "a", "b", "c")
 			var breaks atomic.Int32
@@ -248,7 +248,7 @@ func TestCoverResumes(t *testing.T) {
 
 // The only replica moves while it is read: the rest comes from the new one.
 func TestCoverDuringMove(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b", "x")
 		c.fill(20, "a", "b")
 		moved := listRing(11, 6, "b")
@@ -269,7 +269,7 @@ func TestCoverDuringMove(t *testing.T) {
 }
 
 func TestCoverEmitFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.fill(20, "a", "b", "c")
 		enough := errors.New("enough")
@@ -288,7 +288,8 @@ func TestCoverEmitFails(t *testing.T) {
 
 // A peer that stops sending is given up and replaced; without another, ctx ends it.
 func TestCoverStalledPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.fill(3, "a", "b", "c")
 		hang := func(*wire.CoverCall, int) error { time.Sleep(hangTime); return errors.New("late") }
@@ -312,7 +313,7 @@ func TestCoverStalledPeer(t *testing.T) {
 }
 
 func TestCoverChunks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "x")
 		big := string(bytes.Repeat([]byte("v"), 30<<10))
 		for i := range 10 {
@@ -327,7 +328,7 @@ func TestCoverChunks(t *testing.T) {
 }
 
 func TestServeStreamRefuses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		for _, x := range []struct {
 			h    wire.Header
@@ -392,7 +393,8 @@ func TestClientChunks(t *testing.T) {
 // Whoever asks for more replicas than there are hears it at once, and one who goes away
 // is not kept by nodes that say nothing.
 func TestCoverEndsAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		for _, r := range []wire.Quorum{4, 8, 100} {
 			_, _, err := c.cover(t.Context(), "a", CoverOptions{R: r})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -32,7 +33,7 @@ func (x *fakeNode) keepHint(owner ring.NodeID, value string, time uint64) {
 // a fallback still keeps for an owner that is back.
 func TestCoverSeesHints(t *testing.T) {
 	for _, n := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, n, withOwners(abc("a", "b", "c"), "x"), "a", "b", "c", "x")
 			c.nodes["x"].keepHint("b", "new", 9)
 			for _, at := range []ring.NodeID{"a", "b", "x"} {
@@ -49,7 +50,7 @@ func TestCoverSeesHints(t *testing.T) {
 // Hints that are delivered when their turn comes are found where they have gone, also
 // if that slot was asked before.
 func TestCoverWhileHintsAreDelivered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "x"), "a", "b", "c", "x")
 		p := partitionOf("k")
 		c.nodes["b"].put(p, "first", "v", 1, false)
@@ -76,7 +77,7 @@ func TestCoverWhileHintsAreDelivered(t *testing.T) {
 // No slot is read before the hints have been found to be there: else they could reach the
 // slot behind the query's back, and make room for others.
 func TestCoverReadsHintsFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "x"), "a", "b", "c", "x")
 		p := partitionOf("k")
 		c.nodes["x"].keepHint("b", "new", 9)
@@ -105,7 +106,7 @@ func TestCoverReadsHintsFirst(t *testing.T) {
 
 // Hints that cannot be read do not keep the slots' records back.
 func TestCoverWithoutUnreadableHints(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.fill(3, "a", "b", "c")
 		c.nodes["a"].keepHint("b", "new", 9)
@@ -151,7 +152,7 @@ func (c *fakeCluster) fillAll(n int) {
 // held are named, and the others are there.
 func TestCoverFiveNodes(t *testing.T) {
 	for _, n := range []int{2, 3} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, n, fiveNodes(n), "a", "b", "c", "d", "e")
 			c.fillAll(4)
 			c.nodes["a"].down.Store(true)
@@ -190,7 +191,7 @@ func TestCoverFiveNodes(t *testing.T) {
 
 // What cannot be had whole is said soon, and what there is of it comes nevertheless.
 func TestCoverTooFewReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.fill(2, "a", "b", "c")
 		c.nodes["b"].down.Store(true)
@@ -209,7 +210,8 @@ func TestCoverTooFewReplicas(t *testing.T) {
 // more than a second, wherever it stands still.
 func TestCoverHungPeer(t *testing.T) {
 	for _, after := range []int{0, 10} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
+			bubble.SetLimit(t, 3*time.Hour)
 			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 			c.fill(20, "a", "b", "c")
 			var hung atomic.Bool
@@ -252,7 +254,7 @@ func joined(_ []byte, a, b *wire.Item) (wire.Item, error) {
 }
 
 func TestCoverMergesItemsByRule(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.info.MergeItems = joined
 		c.nodes["a"].put(3, "k", "one", 1, false)
@@ -273,7 +275,7 @@ func TestCoverMergesItemsByRule(t *testing.T) {
 
 // Past its bound a node refuses coverage queries at once, those of its own callers too.
 func TestCoverOverload(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a")
 		c.fill(1, "a")
 		hold := make(chan struct{})
@@ -305,7 +307,7 @@ func TestCoverOverload(t *testing.T) {
 // A node that streams parts of others' queries bounds them too, and ends each at the
 // query's deadline, also if nobody reads it.
 func TestCoverPartsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		c.fill(1, "a")
 		h := wire.Header{Kind: wire.KindRequest, Op: wire.OpCover, Service: wire.ServiceID(testService), Gen: 5}
@@ -336,7 +338,7 @@ func TestCoverPartsAreBounded(t *testing.T) {
 
 // The deadline of a query ends it: what was not read is missing.
 func TestCoverDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "x")
 		c.fill(5, "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -354,7 +356,7 @@ func TestCoverDeadline(t *testing.T) {
 // A draining node is in no coverage plan, and the answer
 // is whole; it is read all the same when too few others can be.
 func TestDrainingNodeIsNotCovered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.fill(5, "a", "b", "c")
 		c.nodes["x"].cover.Avoided = func(id ring.NodeID) bool { return id == "a" }
@@ -389,7 +391,7 @@ func TestDrainingNodeIsNotCovered(t *testing.T) {
 
 // A query that gets little time says what is missing; with more time it is complete.
 func TestCoverWithLittleTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.meddle = func(ring.NodeID, wire.Header) { time.Sleep(50 * time.Millisecond) }
 		for _, x := range c.nodes {
@@ -419,7 +421,7 @@ func countRing(epoch ring.Epoch, count ring.Count, nodes ...string) *ring.Ring {
 // majority, and have acknowledged a write without it.
 func TestCoverAtAReplicaThatMissedTheEndOfARise(t *testing.T) {
 	for _, fold := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c, p := newFakeCluster(t, 3, countRing(5, ring.Count{N: 3, Old: 1}, "a", "b", "c"), "a", "b", "c"), partitionOf("k")
 			c.nodes["a"].put(p, "k", "32", 1, false)
 			c.learn(countRing(6, ring.Count{N: 3}, "a", "b", "c"), "b", "c")

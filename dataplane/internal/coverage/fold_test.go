@@ -5,15 +5,15 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // A fold gives one partition once, merged from a majority, without what is deleted.
 func TestFold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.fill(3, "a", "b", "c")
 		for _, id := range []ring.NodeID{"a", "c"} {
@@ -44,7 +44,7 @@ func TestFold(t *testing.T) {
 // fold, because what another one goes on with is of another moment.
 func TestFoldIsNotResumed(t *testing.T) {
 	for failAt, want := range map[int]int{0: 20, 7: 0} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 			c.fill(20, "a", "b", "c")
 			var breaks atomic.Int32
@@ -66,7 +66,7 @@ func TestFoldIsNotResumed(t *testing.T) {
 
 // Too few replicas: the fold says so, and gives nothing.
 func TestFoldNeedsAMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.fill(2, "a", "b", "c")
 		c.nodes["b"].down.Store(true)

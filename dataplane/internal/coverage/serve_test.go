@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/transport"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/outbox"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -66,7 +67,7 @@ func bigCluster(t *testing.T, n int) *fakeCluster {
 // A client that reads nothing stops the replicas after a few chunks; when it reads,
 // everything comes.
 func TestCoverSlowReaderStopsReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		const n = 2000
 		c := bigCluster(t, n)
 		client, given, s := coverClient(t, c, c.nodes["x"])
@@ -107,7 +108,7 @@ func TestCoverSlowReaderStopsReplicas(t *testing.T) {
 
 // A scan that outlasts stallAfter without filling a chunk is not taken for a stalled one.
 func TestCoverLongScanWithFewItems(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := bigCluster(t, 10)
 		for _, n := range c.nodes {
 			n.local.coverGate = func(*wire.CoverCall, int) error { time.Sleep(stallAfter / 5); return nil }
@@ -123,7 +124,7 @@ func TestCoverLongScanWithFewItems(t *testing.T) {
 // A client that is gone, or has stopped reading for good, sets everything free.
 func TestCoverVanishedReader(t *testing.T) {
 	for _, how := range []string{"closes", "hangs"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := bigCluster(t, 2000)
 			x := c.nodes["x"]
 			client, given, s := coverClient(t, c, x)
@@ -149,7 +150,7 @@ func TestCoverVanishedReader(t *testing.T) {
 }
 
 func TestClientCover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a")
 		c.fill(300, "a")
 		conn, s := connect(t, c.nodes["a"])

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/transport"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -38,7 +38,7 @@ func loopback(t *testing.T) *testNet { return &testNet{t: t} }
 // simulate runs story in virtual time.
 func simulate(t *testing.T, story func(t *testing.T, w *testNet)) {
 	t.Helper()
-	sim.Run(t, rand.Uint64(), func(t *testing.T, world *sim.World) { story(t, &testNet{t, world, map[ring.NodeID]*sim.Machine{}}) })
+	sim.Run(t, testenv.Rand(t).Uint64(), func(t *testing.T, world *sim.World) { story(t, &testNet{t, world, map[ring.NodeID]*sim.Machine{}}) })
 }
 
 func (w *testNet) machine(id ring.NodeID) *sim.Machine {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -28,7 +29,7 @@ func (*fakeOrigin) Budget() *memory.Budget { return nil }
 // had it run elsewhere, and a newer write may be in its place. Any other is run, as its
 // sender asks nobody else.
 func TestDelayedBlindCommandIsNotRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a")
 		ask := func(op wire.Op, body string, transit time.Duration) wire.Code {
 			code := make(chan wire.Code, 1)
@@ -58,7 +59,7 @@ func TestDelayedBlindCommandIsNotRun(t *testing.T) {
 // node: he has asked elsewhere, and others may have written since. The same when this
 // node stops.
 func TestAbandonedCommandIsNotRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		a := c.nodes["a"]
 		var tried atomic.Pointer[func()]
@@ -97,7 +98,7 @@ func TestAbandonedCommandIsNotRetried(t *testing.T) {
 // The sender of a stalled exact command retries it elsewhere. The leader may have forgotten that by now,
 // and must learn how old the command is.
 func TestStalledExactCommandIsARetry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.info.Exact = func(string) bool { return true }
 		a, seen := c.nodes["a"], make(chan *wire.Request, 1)

@@ -3,9 +3,9 @@ package routing
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -30,7 +30,7 @@ func TestReadWithDigest(t *testing.T) {
 		{name: "a node of before", here: old, there: old, newest: old, older: "b", atLeast: len(old), most: 2 * len(old)},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				c := newFakeCluster(t, 2, abc("a", "b"), "a", "b")
 				c.older = x.older
 				for node, value := range map[ring.NodeID]string{"a": x.here, "b": x.there} {

@@ -3,9 +3,9 @@ package routing
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -19,7 +19,7 @@ func (c *fakeCluster) drain(ids ...ring.NodeID) {
 // A node that is about to stop leaves what comes to it to another replica, is asked by
 // nobody, and still takes the effects; when there is nobody else it coordinates itself.
 func TestDrainingNodeDoesNotCoordinate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.drain("a")
 		for range 6 {
@@ -52,7 +52,7 @@ func TestDrainingNodeDoesNotCoordinate(t *testing.T) {
 
 // With one replica there is nobody to leave it to.
 func TestDrainingOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		c.drain("a")
 		for _, at := range []ring.NodeID{"a", "b"} {

@@ -3,10 +3,10 @@ package routing
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -35,7 +35,7 @@ func FuzzParseHint(f *testing.F) {
 
 // With one replica the fallback takes blind writes and serves what it holds.
 func TestOwnerDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f", "g"), "a", "f", "g", "x")
 		c.nodes["a"].down.Store(true)
 		for _, at := range []ring.NodeID{"x", "f"} { // asked of any node, and of the fallback itself
@@ -66,7 +66,7 @@ func TestOwnerDown(t *testing.T) {
 
 // Only the caller cannot reach the owner: the fallback says so, and the owner is asked again.
 func TestOwnerUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f"), "a", "f", "x")
 		cut := true
 		c.meddle = func(from, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
@@ -91,7 +91,7 @@ func TestOwnerUp(t *testing.T) {
 // A fallback does not stand in for a node that it can reach, or that owns nothing there,
 // and takes a client's word for nothing.
 func TestStandInRefuses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f"), "a", "f", "x")
 		ask := func(of string, from ring.NodeID) wire.Code {
 			code := make(chan wire.Code, 1)
@@ -121,7 +121,7 @@ func TestStandInRefuses(t *testing.T) {
 
 // The call breaks on its way to the owner: the fallback takes the same write id.
 func TestOwnerLostUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f"), "a", "f", "x")
 		var id uint64
 		c.meddle = func(from, to ring.NodeID, h wire.Header, body []byte) (wire.Frame, error, bool) {
@@ -146,7 +146,7 @@ func TestOwnerLostUnderWay(t *testing.T) {
 
 // An owner hears with the request that another node may hold writes for its slot.
 func TestOwnerIsToldOfHolders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f", "g"), "a", "f", "g", "x")
 		var told, heard atomic.Int32
 		c.nodes["a"].local.gate = func(r *wire.Request) wire.Code {

@@ -3,18 +3,18 @@ package routing
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Who needs only a node that is away is refused at once. Where it is not known to be, or
 // others of its replicas are there, he is kept waiting, since it may be back unnoticed.
 func TestNoWaitForALongAbsentNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var absent atomic.Int64 // nanoseconds
 		for name, n := range map[string]int{"one replica": 1, "three": 3} {
 			list := []string{"a", "b", "c"}[:n]
@@ -52,7 +52,7 @@ func TestNoWaitForALongAbsentNode(t *testing.T) {
 // With one replica a fallback is asked for what an owner that is away has missed if a note
 // says that somebody holds something, and not else; a write is brought to it all the same.
 func TestFallbackIsAskedOnlyIfHintsAreHeld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f", "g"), "a", "f", "g", "x")
 		held := false
 		x := c.nodes["x"].router
@@ -92,7 +92,7 @@ func justBack(r *wire.Request) wire.Code {
 func TestReturnedNodeDefersToOthers(t *testing.T) {
 	for name, back := range map[string][]ring.NodeID{"one": {"a"}, "all": {"a", "b", "c"}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 				for _, id := range back {
 					c.nodes[id].local.gate = justBack
@@ -111,7 +111,7 @@ func TestReturnedNodeDefersToOthers(t *testing.T) {
 // What it has left to another one, which does not know yet that it is back and so finds no
 // majority, it runs itself when it is ready.
 func TestReturnedNodeTakesOverIfOthersFail(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["c"].down.Store(true)
 		c.nodes["b"].router.Up = func(id ring.NodeID) bool { return id == "b" }
@@ -125,7 +125,8 @@ func TestReturnedNodeTakesOverIfOthersFail(t *testing.T) {
 // takes an election if the leader dies just then, maybe together with another replica. As long
 // as the caller has time, and that replica is up, too few answers are not the last word.
 func TestReplicaThatHoldsIsWaitedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.nodes["c"].down.Store(true)
 		begun := time.Now()
@@ -173,7 +174,7 @@ func TestReplicaThatHoldsIsWaitedFor(t *testing.T) {
 // The failure of a retry does not show that the first try has not run, whatever its code and text.
 func TestFailedRetryLeavesOutcomeOpen(t *testing.T) {
 	for _, code := range []wire.Code{wire.Refused, wire.NotSupported, wire.Internal} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 			c.gate([]ring.NodeID{"a", "b", "c"}, func(*wire.Request) wire.Code { return code })
 			_, err := c.command("x", "put 1")

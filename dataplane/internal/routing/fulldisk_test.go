@@ -3,10 +3,10 @@ package routing
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -33,7 +33,7 @@ func (c *fakeCluster) full(nodes ...ring.NodeID) {
 // A coordinator without room on its disk has another replica coordinate, also a
 // command that may not run twice: it surely did not run.
 func TestFullCoordinatorPassesOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.full("a")
 		for _, at := range []ring.NodeID{"a", "x"} {
@@ -48,7 +48,7 @@ func TestFullCoordinatorPassesOn(t *testing.T) {
 
 // Replicas whose disks are full do not count, and the caller hears why.
 func TestFullReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.full("c")
 		_, err := c.command("a", "put 1")
@@ -67,7 +67,7 @@ func TestFullReplicas(t *testing.T) {
 // An owner alone whose disk is full is the last word, at once: nobody may stand in
 // for a node that is there.
 func TestFullOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f", "g"), "a", "f", "g", "x")
 		c.full("a")
 		for _, at := range []ring.NodeID{"a", "f", "x"} {

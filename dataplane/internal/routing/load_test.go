@@ -5,12 +5,13 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Past its bounds a node refuses operations at once, and counts each in and out once,
 // however it ends.
 func TestOperationsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		load := &c.nodes["a"].router.load
 		load.operations.Store(maxOperations)

@@ -2,7 +2,6 @@ package routing
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"testing"
@@ -25,7 +24,9 @@ type netCluster struct {
 }
 
 // simulate runs story in virtual time.
-func simulate(t *testing.T, story func(t *testing.T, w *sim.World)) { sim.Run(t, rand.Uint64(), story) }
+func simulate(t *testing.T, story func(t *testing.T, w *sim.World)) {
+	sim.Run(t, testenv.Rand(t).Uint64(), story)
+}
 
 func (x *fakeNode) Serve(r *transport.Request) {
 	x.router.Serve(Inbound{r.Header, r.Body, r.From, r.Deadline, transport.Origin{Request: r}, r})
@@ -157,7 +158,7 @@ func TestNoStallWhileAQuorumLives(t *testing.T) {
 								if err != nil {
 									t.Errorf("%s at %s after %v: %v", key, at, took, err)
 								}
-								time.Sleep(time.Duration(rand.IntN(30)) * time.Millisecond)
+								time.Sleep(time.Duration(testenv.Rand(t).IntN(30)) * time.Millisecond)
 							}
 						})
 					}

@@ -8,13 +8,14 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // A disk of the coordinator's own that stands still does not hold up a blind write that
 // two other slots have. A command that has read this copy waits for it.
 func TestSlowDiskOfTheCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["a"].local.disk = func() { time.Sleep(3 * time.Second) }
 		for cmd, want := range map[string]time.Duration{"put 1": 0, "add": 3 * time.Second} {
@@ -48,7 +49,7 @@ func (c *fakeCluster) busy(nodes ...ring.NodeID) {
 // A replica with a full queue counts as one that fails. When too few others are left the
 // caller hears of the overload at once.
 func TestOverloadedReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		try := func(code wire.Code, text string) {
 			t.Helper()
@@ -92,7 +93,7 @@ func TestOverloadedReplicas(t *testing.T) {
 // With one replica an owner that is busy is there: nobody stands in for it, and no
 // fallback is asked.
 func TestOverloadedOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f"), "a", "f", "x")
 		c.busy("a")
 		for _, at := range []ring.NodeID{"a", "f", "x"} {
@@ -111,7 +112,7 @@ func TestOverloadedOwner(t *testing.T) {
 // AT22: PR and PW count slots that hold the key by the ring. They fail while those are
 // down, whatever fallbacks keep, and say so; they are met when they are up.
 func TestPrimaryQuorums(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "e"), "a", "b", "c", "d", "e")
 		for _, x := range []struct {
 			pr, pw wire.Quorum
@@ -148,7 +149,7 @@ func TestPrimaryQuorums(t *testing.T) {
 
 // A caller who gives little time hears that it was too little, and how many have the write. With more time it works.
 func TestTimeouts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.meddle = func(ring.NodeID, ring.NodeID, wire.Header, []byte) (wire.Frame, error, bool) {
 			time.Sleep(50 * time.Millisecond)
@@ -184,7 +185,7 @@ func TestTimeouts(t *testing.T) {
 // A sloppy read also asks fallbacks, for what they hold for slots that are down; one that
 // holds nothing does not count, and none counts for PR. None coordinates a write, either.
 func TestSloppyRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "e"), "a", "b", "c", "d", "e")
 		c.nodes["b"].down.Store(true)
 		c.nodes["c"].down.Store(true)
@@ -216,7 +217,7 @@ func TestSloppyRead(t *testing.T) {
 // a clear error, never "not found", and the second waits for as many as were asked.
 func TestNoNodeUp(t *testing.T) {
 	for _, n := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, n, abc([]string{"a", "b", "c"}[:n]...), "a", "b", "c", "x")
 			for _, id := range []ring.NodeID{"a", "b", "c"} {
 				c.nodes[id].put(partitionOf("k"), "k", "v", 1, false)
@@ -237,7 +238,7 @@ func TestNoNodeUp(t *testing.T) {
 }
 
 func TestFirstAnswerAloneIsNotTaken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		for _, id := range []ring.NodeID{"b", "c"} { // the write reached a majority, without a
 			c.nodes[id].put(partitionOf("k"), "k", "v", 1, false)

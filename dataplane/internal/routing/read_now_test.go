@@ -3,9 +3,9 @@ package routing
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -31,7 +31,7 @@ func TestReadNow(t *testing.T) {
 		{name: "its records are damaged", list: []string{"a", "b", "c"}, at: "a", r: 1, broken: true, atOnce: 2, frames: 1},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				c := newFakeCluster(t, 3, abc(x.list...), "a", "b", "c")
 				for _, n := range c.nodes {
 					n.put(partitionOf("k"), "k", "value", 1, false)
@@ -51,7 +51,7 @@ func TestReadNow(t *testing.T) {
 
 // Of a batch some queries are answered at once and others are not: each gets its own key's value.
 func TestQueriesOfBothKinds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		var calls []wire.Call
 		for i, r := range []wire.Quorum{2, 1, 2, 1, 1, 2} {

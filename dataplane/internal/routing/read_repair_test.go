@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -29,7 +29,7 @@ func TestReadRepair(t *testing.T) {
 		"a tombstone is as": {"a": 1, "b": 3, "c": 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 				for id, at := range holds {
 					c.nodes[id].put(partitionOf("k"), "k", fmt.Sprint(at), at, at == 3)
@@ -68,7 +68,7 @@ func TestReadRepair(t *testing.T) {
 
 // A service that answers NotFound where it has nothing is repaired as well.
 func TestReadRepairOfNotFound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["b"].put(partitionOf("k"), "k", "v", 1, false)
 		for _, id := range []ring.NodeID{"a", "c"} {
@@ -97,7 +97,7 @@ func TestReadRepairOfNotFound(t *testing.T) {
 // Replicas that differ because a write is on its way are equal when they are compared;
 // a key that is read all the time is repaired once at a time.
 func TestReadRepairOfWriteUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["a"].put(partitionOf("k"), "k", "2", 2, false)
 		time.AfterFunc(repairAfter/2, func() {
@@ -120,7 +120,7 @@ func TestReadRepairOfWriteUnderWay(t *testing.T) {
 // Only readable slots whose nodes are up take part; without two of them there is
 // nothing to compare.
 func TestReadRepairAsksReadableSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 5, withOwners(abc("a", "b", "c*", "d", "e"), "f"), "a", "b", "c", "d", "e", "f")
 		c.nodes["d"].down.Store(true)
 		c.nodes["a"].put(partitionOf("k"), "k", "1", 1, false)
@@ -154,7 +154,7 @@ func TestReadRepairAsksReadableSlots(t *testing.T) {
 // Repairs are few at a time and wait in a bounded queue; what is beyond it is dropped
 // and counted. Closing the router ends those under way.
 func TestReadRepairIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		var open, most atomic.Int32
 		hung := func(r *wire.Request) wire.Code {

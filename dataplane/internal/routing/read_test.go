@@ -3,15 +3,15 @@ package routing
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 func TestReadMergesReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		p := partitionOf("k")
 		c.nodes["a"].put(p, "k", "old", 1, false)
@@ -49,7 +49,7 @@ func TestReadQuorum(t *testing.T) {
 		{name: "nobody knows", list: []string{"a*", "b*"}, code: wire.Unavailable, refuse: "no replica"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				c := newFakeCluster(t, 3, abc(x.list...), "a", "b", "c")
 				for _, id := range x.down {
 					c.nodes[id].down.Store(true)
@@ -67,7 +67,7 @@ func TestReadQuorum(t *testing.T) {
 
 // A slow replica is not waited for: after 30 ms another is asked.
 func TestHedging(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		slow := map[ring.NodeID]bool{"b": true}
 		c.meddle = func(_, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
@@ -99,7 +99,7 @@ func TestHedging(t *testing.T) {
 // A slow coordinator is hedged too, wherever it is slow; one that fails is replaced at
 // once, and of two answers the first counts.
 func TestHedgingOfCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		var fails atomic.Uint32 // the code of what the others answer
 		c.meddle = func(_, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
@@ -146,7 +146,7 @@ func TestHedgingOfCoordinator(t *testing.T) {
 
 // A slow vnode of the coordinator itself is hedged as well.
 func TestHedgingSelf(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["a"].local.gate = func(*wire.Request) wire.Code { time.Sleep(time.Second); return wire.OK }
 		begun := time.Now()
@@ -162,7 +162,7 @@ func TestHedgingSelf(t *testing.T) {
 // A replica that cannot answer is replaced at once.
 func TestReadReplacesFailures(t *testing.T) {
 	for _, code := range []wire.Code{wire.NotReadable, wire.Unavailable, wire.Overload, wire.Corrupt, wire.Moved, wire.Maybe} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 			for _, broken := range []ring.NodeID{"a", "b"} {
 				c.nodes["a"].local.gate, c.nodes["b"].local.gate = nil, nil
@@ -179,7 +179,7 @@ func TestReadReplacesFailures(t *testing.T) {
 }
 
 func TestReadPlansAnewWhenReplicasMoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 2, abc("a", "b"), "a", "b", "c")
 		c.learn(listRing(11, 6, "a", "c"), "b", "c")
 		_, err := c.query("a", want(2))
@@ -191,7 +191,7 @@ func TestReadPlansAnewWhenReplicasMoved(t *testing.T) {
 }
 
 func TestReadNotFoundFromService(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		for _, x := range c.nodes {
 			x.local.gate = func(*wire.Request) wire.Code { return wire.NotFound }
@@ -210,7 +210,7 @@ func TestReadNotFoundFromService(t *testing.T) {
 }
 
 func TestReadNeedsResolver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.info.Resolves = false
 		_, err := c.query("a")
@@ -224,7 +224,7 @@ func TestReadNeedsResolver(t *testing.T) {
 }
 
 func TestReadDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.meddle = func(_, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
 			time.Sleep(time.Minute)
@@ -241,7 +241,7 @@ func TestReadDeadline(t *testing.T) {
 }
 
 func TestReadResolveFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 2, abc("a", "b"), "a", "b")
 		c.meddle = func(_, _ ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
 			return reply(wire.OK, 10, []byte{1}), nil, true // no item
@@ -254,7 +254,7 @@ func TestReadResolveFails(t *testing.T) {
 // With one replica the caller learns that the node is busy; with several, that too.
 func TestReadOverload(t *testing.T) {
 	for _, n := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, n, abc("a", "b", "c"), "a", "b", "c")
 			for _, x := range c.nodes {
 				x.local.gate = func(*wire.Request) wire.Code { return wire.Overload }
@@ -267,7 +267,7 @@ func TestReadOverload(t *testing.T) {
 
 // A read is hedged again and again, while each replica that it asks stays silent.
 func TestHedgingRepeats(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 5, abc("a", "b", "c", "d", "e"), "a", "b", "c", "d", "e")
 		var asked atomic.Int32
 		c.meddle = func(ring.NodeID, ring.NodeID, wire.Header, []byte) (wire.Frame, error, bool) {

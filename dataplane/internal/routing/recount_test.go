@@ -2,11 +2,11 @@ package routing
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -20,7 +20,7 @@ func countRing(epoch ring.Epoch, count ring.Count, nodes ...string) *ring.Ring {
 // The last stage of a rise from one replica to three has ended, but a has not heard of it. The others
 // are a majority, and acknowledge a write without it.
 func TestOldReplicaMissesTheEndOfARise(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, countRing(5, ring.Count{N: 3, Old: 1}, "a", "b", "c"), "a", "b", "c")
 		_, err := c.command("a", "put 32", want(wire.QuorumAll))
 		wantOK(t, err)
@@ -36,7 +36,7 @@ func TestOldReplicaMissesTheEndOfARise(t *testing.T) {
 
 // Without a majority of the new count, a cannot tell whether the rise has ended.
 func TestOldReplicaIsCutOffDuringARise(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, countRing(5, ring.Count{N: 3, Old: 1}, "a", "b", "c"), "a", "b", "c")
 		c.nodes["a"].put(partitionOf("k"), "k", "1", 5, false)
 		c.nodes["b"].down.Store(true)
@@ -56,7 +56,7 @@ func TestOldReplicaIsCutOffDuringARise(t *testing.T) {
 // Three of five slots are a majority, but reads ask two of the first three.
 func TestWriteMeetsTheQuorumsOfBothCounts(t *testing.T) {
 	for _, count := range []ring.Count{{N: 5, Old: 3}, {N: 5, Next: 3}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 5, countRing(5, count, "a", "b", "c", "d", "e"), "a", "b", "c", "d", "e")
 			c.nodes["b"].down.Store(true)
 			_, err := c.command("a", "put 1")
@@ -76,7 +76,7 @@ func TestWriteOutlastsAChangeOfTheSlots(t *testing.T) {
 		"a drop":  listRing(6, 7, "a"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				c := newFakeCluster(t, 2, countRing(5, ring.Count{N: 2}, "a", "b"), "a", "b")
 				c.learn(next, "b")
 				_, err := c.command("a", "add")
@@ -93,7 +93,7 @@ func TestWriteOutlastsAChangeOfTheSlots(t *testing.T) {
 
 // Each replica sends a forwarded command on while it converts its slot, so none holds it.
 func TestForwardedWriteOutlastsAConversion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		g := countRing(5, ring.Count{N: 2, Old: 3}, "a", "b")
 		g.Policy.Changed = 5
 		c := newFakeCluster(t, 2, g, "a", "b", "c")

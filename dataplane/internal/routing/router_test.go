@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -62,7 +63,7 @@ func wantCode(t *testing.T, err error, code wire.Code, text string) {
 func abc(list ...string) *ring.Ring { return listRing(10, 5, list...) }
 
 func TestOneReplicaCommandAndQuery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		for _, at := range []ring.NodeID{"a", "b"} {
 			got, err := c.command(at, "put from "+string(at))
@@ -82,7 +83,7 @@ func TestOneReplicaCommandAndQuery(t *testing.T) {
 }
 
 func TestUnknownServiceAndOperation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a")
 		_, err := c.nodes["a"].router.Command(t.Context(), "else", wire.Call{})
 		wantCode(t, err, wire.BadRequest, "no such service")
@@ -107,7 +108,7 @@ func TestUnknownServiceAndOperation(t *testing.T) {
 
 // A node of a newer ring is asked, the caller's node learns of it and asks the right one.
 func TestMovedThenNewRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b", "x")
 		c.learn(listRing(11, 6, "b"), "a", "b") // x still believes in a
 		got, err := c.command("x", "add")
@@ -120,7 +121,7 @@ func TestMovedThenNewRing(t *testing.T) {
 
 // The owner of a switch holds on for longer than any fixed number of tries.
 func TestMovedWithoutNewRingWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		c.nodes["a"].local.gate = func(r *wire.Request) wire.Code { return wire.Moved }
 		go func() {
@@ -137,7 +138,7 @@ func TestMovedWithoutNewRingWaits(t *testing.T) {
 }
 
 func TestMovedForEverEndsAsUnavailable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		c.nodes["a"].local.gate = func(r *wire.Request) wire.Code { return wire.Moved }
 		begun := time.Now()
@@ -151,7 +152,7 @@ func TestMovedForEverEndsAsUnavailable(t *testing.T) {
 
 // A deadline that has passed already is no word about replicas.
 func TestDeadlineBeforeAnybodyWasAsked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
 		defer cancel()
@@ -166,7 +167,7 @@ func TestDeadlineBeforeAnybodyWasAsked(t *testing.T) {
 // A request that may not hop and reaches a node without the slot is answered Moved,
 // unless that node's own ring is the old one.
 func TestNoHop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a", "b")
 		ask := func(epoch uint64) wire.Code {
 			code := make(chan wire.Code, 1)
@@ -197,7 +198,7 @@ func TestNoHop(t *testing.T) {
 }
 
 func TestForwardTriesNextReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.meddle = func(from, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
 			if h.Op == wire.OpCommand && to != "c" {
@@ -218,7 +219,7 @@ func TestForwardTriesNextReplica(t *testing.T) {
 // A coordinator that is cut off from the other replicas is not the last word for
 // what may run twice.
 func TestForwardGoesRoundACutCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		cut := map[ring.NodeID]bool{"a": true}
 		c.meddle = func(_, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
@@ -255,7 +256,7 @@ func TestForwardGoesRoundACutCoordinator(t *testing.T) {
 
 // What may have run is not run again, unless it is blind: then under the same id.
 func TestMaybe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		var ids []uint64
 		c.meddle = func(from, to ring.NodeID, h wire.Header, body []byte) (wire.Frame, error, bool) {
@@ -285,7 +286,7 @@ func TestMaybe(t *testing.T) {
 
 // A node that hangs costs a blind command and a query part of their time, not all.
 func TestHungCoordinatorIsReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		c.meddle = func(from, to ring.NodeID, h wire.Header, body []byte) (wire.Frame, error, bool) {
 			if to == "a" && (h.Op == wire.OpCommand || h.Op == wire.OpQuery) {
@@ -304,7 +305,7 @@ func TestHungCoordinatorIsReplaced(t *testing.T) {
 }
 
 func TestCloseAnswersWaiting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, abc("a"), "a")
 		c.nodes["a"].local.gate = func(r *wire.Request) wire.Code { return wire.Moved }
 		go func() {
@@ -319,7 +320,7 @@ func TestCloseAnswersWaiting(t *testing.T) {
 // A bubble whose timers of no length fire in two goroutines at once is more than the race
 // detector of Go 1.26 bears: it ends the process.
 func TestSleepThatIsOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		r := newFakeCluster(t, 1, abc("a"), "a").nodes["a"].router
 		var sleepers sync.WaitGroup
 		for range 8 {
@@ -341,7 +342,7 @@ func hasCode(err error, c wire.Code) bool { return errors.Is(err, &wire.Error{Co
 // Records to restore go to the partition that they are said to be of, from any node; a
 // client may not send them.
 func TestRestoreGoesByPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
 		for _, at := range []ring.NodeID{"a", "x"} {
 			for p := range ring.Partition(8) {

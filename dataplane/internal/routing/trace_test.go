@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -78,7 +79,7 @@ func TestWhatIsTraced(t *testing.T) {
 
 // With a tracer that samples nothing, reads are answered at once as without one.
 func TestUnsampledReadsTakeTheFastPath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		a := c.nodes["a"]
 		a.put(partitionOf("k"), "k", "value", 1, false)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -28,7 +29,7 @@ type leaderRequest struct {
 }
 
 func withManualLeader(t *testing.T, test func(*manualLeader)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		node := &instant{g: abc("b", "c"), info: wire.ServiceInfo{N: 2, Exact: func(string) bool { return true }}}
 		node.g.Policy.HashTags = true
 		l := &manualLeader{t: t, requests: make(chan leaderRequest, 16)}

@@ -2,10 +2,10 @@ package routing
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -22,7 +22,7 @@ func TestSlotThatIsBackGetsTheWrite(t *testing.T) {
 	} {
 		for _, command := range []string{"put 1", "add"} {
 			t.Run(name+", "+command, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Run(t, func(t *testing.T) {
 					c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "e"), "a", "b", "c", "d", "e")
 					c.nodes["b"].down.Store(x.hangs == 0)
 					c.nodes["c"].down.Store(true)
@@ -56,7 +56,7 @@ func TestSlotThatIsBackGetsTheWrite(t *testing.T) {
 // Of three nodes one has just gone, and another one is back but was not noticed yet: the
 // third reaches nobody, and yet it is not cut off, since the others' systems answer.
 func TestWhoReachesSystemsIsNotCutOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["a"].router.Absent = func(ring.NodeID) time.Duration { return time.Millisecond }
 		c.nodes["b"].down.Store(true)
@@ -70,7 +70,7 @@ func TestWhoReachesSystemsIsNotCutOff(t *testing.T) {
 // A coordinator that reaches hardly anybody is cut off itself: it says so at once, and
 // whoever asks it asks another one.
 func TestCutOffCoordinatorRefusesAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "e"), "a", "b", "c", "d", "e")
 		for _, id := range []ring.NodeID{"b", "c", "d"} {
 			c.nodes[id].down.Store(true)
@@ -87,7 +87,7 @@ func TestCutOffCoordinatorRefusesAtOnce(t *testing.T) {
 // A coordinator that is about to stop does not wait for replicas that may be back in a moment. So
 // it does not have the last word either: who has asked it goes on until they are.
 func TestCoordinatorThatStopsHasNotTheLastWord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "x"), "a", "b", "c", "d", "x")
 		c.nodes["b"].down.Store(true)
 		c.nodes["c"].down.Store(true)
@@ -103,7 +103,7 @@ func TestCoordinatorThatStopsHasNotTheLastWord(t *testing.T) {
 // A replica that has just been started answers that it does not know the ring yet, for longer
 // than the others try to bring it up to date. It gets the write all the same, and counts.
 func TestReplicaThatDoesNotKnowTheRingYetIsWaitedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "e"), "a", "b", "c", "d", "e")
 		c.nodes["c"].down.Store(true)
 		ready := time.Now().Add(200 * time.Millisecond)

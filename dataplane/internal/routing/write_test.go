@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 func TestWriteReachesAllSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c*"), "a", "b", "c")
 		_, err := c.command("b", "put 1", want(wire.QuorumAll))
 		wantOK(t, err)
@@ -29,7 +30,7 @@ func TestWriteReachesAllSlots(t *testing.T) {
 }
 
 func TestCommandWithoutWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		got, err := c.command("a", "nop")
 		wantOK(t, err)
@@ -65,7 +66,7 @@ func TestWriteQuorum(t *testing.T) {
 	} {
 		for _, how := range []string{"down", "unavailable", "maybe", "late", "overload"} {
 			t.Run(fmt.Sprintf("w=%d,pw=%d,flags=%d,fails=%d,%s", x.w, x.pw, x.flags, x.fails, how), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Run(t, func(t *testing.T) {
 					g := withOwners(abc("a", "b", "c"), "d", "e")
 					c := newFakeCluster(t, 3, g, "a", "b", "c", "d", "e")
 					c.fail(how, []ring.NodeID{"b", "c"}[:x.fails])
@@ -135,7 +136,7 @@ func (c *fakeCluster) wantHints(refusal string, fails int) {
 
 // One node is one acknowledgement: what the coordinator keeps for others does not count.
 func TestHintKeptHereDoesNotCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 2, abc("a", "b"), "a", "b")
 		c.nodes["b"].down.Store(true)
 		_, err := c.command("a", "put 1", flagged(wire.CallSloppy))
@@ -149,7 +150,7 @@ func TestHintKeptHereDoesNotCount(t *testing.T) {
 
 // A fallback that fails too leaves the hint with the coordinator.
 func TestHintFallsBackToCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d"), "a", "b", "c", "d")
 		c.nodes["c"].down.Store(true)
 		c.nodes["d"].local.gate = func(*wire.Request) wire.Code { return wire.Overload }
@@ -163,7 +164,7 @@ func TestHintFallsBackToCoordinator(t *testing.T) {
 }
 
 func TestSuperseded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["b"].put(partitionOf("k"), "k", "newer", 1000, false)
 		c.nodes["c"].put(partitionOf("k"), "k", "newer", 1000, false)
@@ -184,7 +185,7 @@ func TestSuperseded(t *testing.T) {
 // A node behind a slow link hears late that a key has been written again, and would so for
 // ever where many write it: after the first time another node coordinates.
 func TestSupersededFarAway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		var written atomic.Uint64
 		c.meddle = func(from, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
@@ -209,7 +210,7 @@ func TestSupersededFarAway(t *testing.T) {
 
 // What a request leaves to the default its bucket says.
 func TestBucketsSayTheDefaults(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		props := wire.BucketProps{W: wire.QuorumAll, R: wire.QuorumAll}
 		c.nodes["a"].router.Buckets = func(bucket string) wire.BucketProps {
@@ -234,7 +235,7 @@ func TestBucketsSayTheDefaults(t *testing.T) {
 // A command that reads cannot run again: that a replica holds what it has not seen is
 // its caller's business, whatever the others say.
 func TestSupersededCommandThatReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["b"].put(partitionOf("k"), "k", "newer", 1000, false)
 		_, err := c.command("a", "add", want(3))
@@ -246,7 +247,7 @@ func TestSupersededCommandThatReads(t *testing.T) {
 }
 
 func TestSupersededForEver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.meddle = func(_, _ ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
 			return reply(wire.Superseded, 10, wire.Stamp{Time: 5}.Append(nil)), nil, h.Op == wire.OpEffect
@@ -264,7 +265,7 @@ func TestSupersededForEver(t *testing.T) {
 // One replica holds a stamp that this node's clock may not follow, as one whose clock was
 // far ahead has left it: what replaces it is stamped above it, and counts everywhere.
 func TestSupersededBeyondTheClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		for _, x := range c.nodes {
 			x.local.behind = true
@@ -286,7 +287,7 @@ func TestSupersededBeyondTheClock(t *testing.T) {
 // A node whose clock is far behind stamps above what the others hold, though that does
 // not take its clock along.
 func TestCoordinatorWhoseClockIsBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		for id, x := range c.nodes {
 			if x.local.behind = id == "a"; !x.local.behind {
@@ -313,7 +314,7 @@ func TestCoordinatorWhoseClockIsBehind(t *testing.T) {
 
 // A replica set that was rebuilt: a blind command is planned anew, any other fails.
 func TestStaleReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 2, abc("a", "b"), "a", "b", "c")
 		g := listRing(11, 6, "a", "c")
 		for p := range g.Assignments {
@@ -337,7 +338,7 @@ func TestStaleReplica(t *testing.T) {
 // The effect follows a slot that moved while the command ran, whoever waits for it.
 func TestEffectFollowsMovedSlot(t *testing.T) {
 	for _, body := range []string{"put *", "add"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "d")
 			c.learn(listRing(11, 6, "a", "b", "d"), "b", "c", "d")
 			_, err := c.command("a", body, want(wire.QuorumAll))
@@ -354,7 +355,7 @@ func TestEffectFollowsMovedSlot(t *testing.T) {
 
 // A replica that cannot learn the ring does not hold up a quorum without it.
 func TestReplicaBehindDoesNotBlock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.nodes["c"].local.gate = func(*wire.Request) wire.Code { return wire.Behind }
 		begun := time.Now()
@@ -371,7 +372,7 @@ func TestReplicaBehindDoesNotBlock(t *testing.T) {
 
 // Two replicas refuse the coordinator's clock: another slot coordinates.
 func TestClockAhead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		c.meddle = func(from, _ ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
 			return reply(wire.ClockAhead, 10, []byte("600 ms")), nil, h.Op == wire.OpEffect && from == "a"
@@ -388,7 +389,7 @@ func TestClockAhead(t *testing.T) {
 
 // The disk fails after the effect has gone out: a reading command may have run.
 func TestLocalFailsAfterEffect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		broken := func(r *wire.Request) wire.Code {
 			if r.Op == wire.OpCommand && r.Spreader != nil {
@@ -410,7 +411,7 @@ func TestLocalFailsAfterEffect(t *testing.T) {
 }
 
 func TestNotReadableHereForwards(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c*"), "a", "b", "c")
 		c.nodes["a"].local.gate = func(r *wire.Request) wire.Code {
 			if r.Op != wire.OpEffect {
@@ -430,7 +431,7 @@ func TestNotReadableHereForwards(t *testing.T) {
 
 // A hint that nobody can keep is not counted, and the write is answered all the same.
 func TestHintKeptNowhere(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 2, abc("a", "b"), "a", "b")
 		c.nodes["b"].down.Store(true)
 		c.nodes["a"].local.gate = func(r *wire.Request) wire.Code {
@@ -456,7 +457,7 @@ func TestHintKeptNowhere(t *testing.T) {
 // Whoever passes commands on, and whichever replica cannot take them, one node coordinates
 // those of a key: two would supersede each other.
 func TestCommandsOfAKeyMeet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "d", "e")
 		ask := func() {
 			t.Helper()
@@ -481,7 +482,7 @@ func TestCommandsOfAKeyMeet(t *testing.T) {
 // A fallback is told whether a quorum may count its hint, because coverage must then be able to read it.
 func TestFallbackKnowsThatItsHintCounts(t *testing.T) {
 	for _, flags := range []wire.CallFlags{0, wire.CallSloppy} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d"), "a", "b", "c", "d")
 			c.nodes["b"].down.Store(true)
 			c.nodes["c"].down.Store(true)

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -84,7 +84,7 @@ func (w *clockWorld) spread() time.Duration {
 // its clock is set while it runs, after its restart, and with one of the others down.
 func TestOneWrongClockMovesNobody(t *testing.T) {
 	for _, wrong := range []time.Duration{time.Hour, -time.Hour, 80 * 365 * 24 * time.Hour, 700 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			w := newClockWorld(t, map[ring.NodeID]time.Duration{"a": wrong, "b": 0, "c": 0})
 			w.start("a", "b", "c")
 			w.run(time.Second)
@@ -115,7 +115,7 @@ func TestOneWrongClockMovesNobody(t *testing.T) {
 // A node that starts and reaches one that is sure takes its time, whatever its own
 // clock says, and though the third one could decide and is down.
 func TestStartTakesTheTimeOfThoseThatAreSure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		w := newClockWorld(t, map[ring.NodeID]time.Duration{"a": 0, "b": 0, "c": 0})
 		w.start("a", "b", "c")
 		w.run(time.Second)
@@ -140,7 +140,7 @@ func TestStartTakesTheTimeOfThoseThatAreSure(t *testing.T) {
 // The first node of three that starts has nobody to ask and goes by its own clock, a
 // century ahead, but does not take the next one for sure; when both are sure they agree.
 func TestANodeThatIsUnsureConvincesNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		const century = 100 * 365 * 24 * time.Hour
 		w := newClockWorld(t, map[ring.NodeID]time.Duration{"a": century, "b": 0, "c": 0})
 		w.start("a")
@@ -158,7 +158,7 @@ func TestANodeThatIsUnsureConvincesNobody(t *testing.T) {
 // Of two that do not agree nobody knows which is right: both follow the earlier, as fast
 // as both can without losing each other. A node that is alone follows its own.
 func TestTwoNodesFollowTheEarlierClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		w := newClockWorld(t, map[ring.NodeID]time.Duration{"a": time.Hour, "b": 0})
 		w.start("a", "b")
 		w.run(time.Second)
@@ -173,7 +173,7 @@ func TestTwoNodesFollowTheEarlierClock(t *testing.T) {
 		}
 		w.want("one set back", -10*time.Second)
 	})
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		w := newClockWorld(t, map[ring.NodeID]time.Duration{"a": time.Hour})
 		w.start("a")
 		w.run(tickEvery)
@@ -187,7 +187,7 @@ func TestTwoNodesFollowTheEarlierClock(t *testing.T) {
 // All clocks are set at once, ahead or back: the time follows slowly, and never stands.
 func TestTheTimeRunsOnWhateverIsSet(t *testing.T) {
 	for _, by := range []time.Duration{10 * time.Second, -10 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			w := newClockWorld(t, map[ring.NodeID]time.Duration{"a": 0, "b": 0, "c": 0})
 			w.start("a", "b", "c")
 			w.run(time.Second)
@@ -210,7 +210,7 @@ func TestTheTimeRunsOnWhateverIsSet(t *testing.T) {
 // A machine that has slept is behind, with its monotonic clock; it jumps to the others.
 func TestANodeThatHasSlept(t *testing.T) {
 	for _, names := range [][]ring.NodeID{{"a", "b"}, {"a", "b", "c"}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			w := newClockWorld(t, map[ring.NodeID]time.Duration{})
 			for _, n := range names {
 				w.off[n] = 0
@@ -233,7 +233,7 @@ func TestANodeThatHasSlept(t *testing.T) {
 // A slow exchange says little, and does not replace what is known better; a clock that
 // was set is noticed all the same. What is no time is no news.
 func TestWhatATellingIsWorth(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		a, b := NewClocks(nil), NewClocks(nil)
 		slow := func(told []byte) {
 			sent := time.Now()
@@ -267,7 +267,7 @@ func TestWhatATellingIsWorth(t *testing.T) {
 
 // Nobody waits for those who are down, nor long for those who do not tell the time.
 func TestAwaitTheTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		took := func(ctx context.Context, anybody bool) time.Duration {
 			began := time.Now()
 			NewClocks(nil).await(ctx, func() bool { return anybody })
@@ -299,7 +299,7 @@ func TestPeersTellTheTime(t *testing.T) {
 // A node that gossip knows and that cannot be reached for the time is not taken for down:
 // nobody needed it. It is as soon as somebody does.
 func TestAskingForTheTimeTakesNobodyForDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var dials atomic.Int32
 		live := NewLiveness("a")
 		live.GossipAlive("b", true)

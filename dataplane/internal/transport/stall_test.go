@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -37,7 +38,7 @@ func TestTransit(t *testing.T) {
 // What lay in a buffer for longer than its caller waits is not run when the buffer is
 // read at last: the caller has written elsewhere since.
 func TestDelayedRequestIsNotRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		h, here, clock := heldServer(t)
 		send := func(id uint64, sent uint32, timeout time.Duration) {
 			t.Helper()
@@ -124,7 +125,7 @@ func TestSilence(t *testing.T) {
 // A node is stopped for a second. What was sent meanwhile is marked when it goes on:
 // also what was sent last, and had time for much longer.
 func TestRequestsSentDuringASilenceAreDelayed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		h, here, clock := heldServer(t)
 		arrives := func(id uint64, sent uint32) bool {
 			t.Helper()
@@ -153,7 +154,7 @@ func TestRequestsSentDuringASilenceAreDelayed(t *testing.T) {
 // A long request is on its way for over a second, on a connection that has been idle for as
 // long. The link works all the time.
 func TestLongRequestIsNoSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		h, here, clock := heldServer(t)
 		time.Sleep(2 * time.Second)
 		f := wire.Header{Kind: wire.KindRequest, Op: wire.OpCommand, ID: 1, Sent: clock()}
@@ -201,7 +202,7 @@ func TestWaitingCallerIsNotGone(t *testing.T) {
 
 // The link is cut when a connection has just been made: what was sent on it first is marked.
 func TestFirstRequestCanBeDelayed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		h, here, clock := heldServer(t)
 		f := wire.Header{Kind: wire.KindRequest, Op: wire.OpCommand, ID: 1, Sent: clock()}
 		f.SetTimeout(5 * time.Second)
@@ -223,7 +224,7 @@ func TestSenderIsGone(t *testing.T) {
 		"paused": func(_ *testing.T, c *conn, _ net.Conn) { c.server.pauses.last.Add(-int64(longSilence)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				h, client, clock := heldServer(t)
 				time.Sleep(10 * time.Second) // the process runs all the time
 				_, err := client.Write(wire.AppendFrame(nil, &wire.Header{Kind: wire.KindRequest, Op: wire.OpCommand, Sent: clock()}, nil))
@@ -243,7 +244,7 @@ func TestSenderIsGone(t *testing.T) {
 
 // A pause concerns exactly those who began before it ended, whoever runs first after it.
 func TestPauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		r, began := Origin{&Request{conn: &conn{ctx: t.Context(), server: &Server{}}}}, time.Now()
 		r.conn.server.pauses.begin(began)
 		for range 100 {

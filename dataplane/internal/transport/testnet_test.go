@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -41,7 +41,7 @@ func loopback(t testing.TB) *testNet {
 // simulate runs story in virtual time.
 func simulate(t *testing.T, story func(t *testing.T, w *testNet)) {
 	t.Helper()
-	sim.Run(t, rand.Uint64(), func(t *testing.T, world *sim.World) {
+	sim.Run(t, testenv.Rand(t).Uint64(), func(t *testing.T, world *sim.World) {
 		w := loopback(t)
 		w.world = world
 		story(t, w)

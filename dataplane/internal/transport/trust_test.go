@@ -7,9 +7,9 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -29,7 +29,7 @@ func FuzzNodeWithoutCertificate(f *testing.F) {
 		if bytes.HasPrefix(sent, []byte{wire.ConnClient}) {
 			t.Skip()
 		}
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			s := NewServer(ServerConfig{
 				Identity: self, Requests: echo, Strangers: echo, Streams: streamFunc(echoStream), Member: func(ring.NodeID) bool { return true },
 				Enroll: func(context.Context, string, []byte) ([]byte, *wire.Error) {

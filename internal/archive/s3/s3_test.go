@@ -13,10 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 func randomBytes(n int) []byte {
@@ -45,7 +45,7 @@ func TestFaultsAreRetried(t *testing.T) {
 	} {
 		for _, op := range c.ops {
 			t.Run(name+"/"+op, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Run(t, func(t *testing.T) {
 					m, f := newMock()
 					m.faults[op] = slices.Repeat([]fault{c.fault}, 3)
 					useAll(t, f)
@@ -117,7 +117,7 @@ func TestRefusalsAreNotRetried(t *testing.T) {
 }
 
 func TestRetriesEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		m, f := newMock()
 		m.faults["part"] = slices.Repeat([]fault{hang}, 100)
 		began := time.Now()
@@ -134,7 +134,7 @@ func TestRetriesEnd(t *testing.T) {
 // A retry finds an object, but it is another writer's.
 func TestLostRequestIsNoSuccess(t *testing.T) {
 	for op, size := range map[string]int{"put": 10, "complete": 1500} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Run(t, func(t *testing.T) {
 			m, f := newMock()
 			m.faults[op] = []fault{func(*http.Request, func() *http.Response) (*http.Response, error) {
 				m.objects["p/x"] = object{token: "another's"}
@@ -154,7 +154,8 @@ func TestCarelessCompletionReplacesNothing(t *testing.T) {
 }
 
 func TestDownloadWaitsForItsReader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		m, f := newMock()
 		m.objects["p/x"] = object{[][]byte{randomBytes(100)}, "first"}
 		m.faults["get"] = []fault{cutBody(50, errReset)}

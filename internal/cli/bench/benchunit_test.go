@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/client/load"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // The runs of a ramp: rates if there are some, else callers, and none twice.
@@ -48,7 +48,7 @@ func TestProgressLine(t *testing.T) {
 	if got, want := progressLine(10*time.Second, time.Minute, 2*time.Second, &last), "10s of 1m0s: 50/s, p50 2.000 ms, p99 2.000 ms, longest 2.000 ms, 3 errors"; got != want {
 		t.Errorf("%q\nwant %q", got, want)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var said strings.Builder
 		a := &app{&base.App{Streams: base.Streams{Err: &said}}}
 		l := &load.Load{Op: "get", Callers: 2, Duration: 25 * time.Second, Keys: 1, Rate: 100, Target: load.Target{Get: func(context.Context, int, []byte) error { return nil }}}

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // collector is an OpenTelemetry collector that keeps what it is sent.
@@ -121,7 +121,7 @@ func (h inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // A collector that answers 503 gets the batch again, when it has asked for it.
 func TestCollectorBusy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		var calls []time.Time
 		var req otlpRequest
 		e := newExporter(otelTarget{url: "http://collector.invalid", timeout: exportTimeout}, "n1", 1, slog.New(slog.DiscardHandler))

@@ -2,7 +2,6 @@ package cuts
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
@@ -27,8 +26,8 @@ func TestCutsUnderContention(t *testing.T) {
 		for i := range 32 {
 			callers.Go(func() {
 				for ctx.Err() == nil {
-					from := rand.IntN(accounts)
-					_ = transfer(ctx, c.Node(i%3), from, (from+1+rand.IntN(accounts-1))%accounts, 1) // the sum tells
+					from := testenv.Rand(t).IntN(accounts)
+					_ = transfer(ctx, c.Node(i%3), from, (from+1+testenv.Rand(t).IntN(accounts-1))%accounts, 1) // the sum tells
 				}
 			})
 		}

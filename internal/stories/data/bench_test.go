@@ -2,7 +2,6 @@ package data
 
 import (
 	"fmt"
-	"os"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -125,12 +125,10 @@ func benchClient(b *testing.B, count int) *client.Client {
 }
 
 // TestOverloadBench measures what a thousand callers of a stuck vnode cost the callers of other keys:
-// see make bench-overload.
+// see make bench NAME=overload.
 func TestOverloadBench(t *testing.T) {
-	length, err := time.ParseDuration(os.Getenv("RINGCORE_BENCH_OVERLOAD"))
-	if err != nil {
-		t.Skip("RINGCORE_BENCH_OVERLOAD=10s measures")
-	}
+	testenv.Bench(t, "overload")
+	length := testenv.Length(t, 10*time.Second)
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a node's process has room for garbage too
 	c := testcluster.Start(t, 0, node.Config{Partitions: ring.DefaultPartitions})
 	startGated(t, c)
@@ -139,7 +137,7 @@ func TestOverloadBench(t *testing.T) {
 	storm(t, c)
 	with := measure(t, length, c.Nodes(), keys)
 	t.Logf("p99 of 16 other callers: %v without, %v with 1,000 callers of a stuck vnode: %.2f times", without, with, float64(with)/float64(without))
-	if with > 2*without && os.Getenv("SOFT") == "" {
+	if with > 2*without && !testenv.Soft() {
 		t.Errorf("more than 2 times")
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"strconv"
 	"sync"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testenv"
 )
 
 // tappedConn lets a test see what a client is about to send, and break the connection instead of a reply.
@@ -98,7 +98,7 @@ func testTransfers(t *testing.T, c *client.Client) {
 	}
 	transfer := func(tx *client.Tx) error {
 		for _, amount := range []int{-3, 1, 2} {
-			i := rand.N(accounts)
+			i := testenv.Below(t, accounts)
 			tx.Put("accounts", fmt.Append(nil, i), fmt.Append(nil, balance(tx, i)+amount))
 		}
 		return nil

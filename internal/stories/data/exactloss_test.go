@@ -3,7 +3,6 @@ package data
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -252,7 +251,7 @@ func TestMemoryNodeWaitsForAllReplicas(t *testing.T) {
 		c.Stop(n2)
 		n3 = c.Restart(n3)
 		await(t, "the error names the cause", func() (any, bool) {
-			_, err := values(t.Context(), n1, "default", testcluster.Key(rand.N(versionedKeys)), kv.Options{})
+			_, err := values(t.Context(), n1, "default", testcluster.Key(testenv.Below(t, versionedKeys)), kv.Options{})
 			return err, regexp.MustCompile("no leader|no majority").MatchString(fmt.Sprint(err))
 		})
 		n2 = c.Restart(n2)

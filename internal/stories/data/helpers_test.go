@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -241,7 +241,7 @@ func keepCalling(t *testing.T, callers int, pause time.Duration, round func(ctx 
 					return
 				}
 				done[caller].Add(1)
-				time.Sleep(rand.N(2 * pause))
+				time.Sleep(testenv.Below(t, 2*pause))
 			}
 		})
 	}

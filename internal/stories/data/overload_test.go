@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
@@ -75,7 +75,7 @@ func storm(t *testing.T, c *cluster) (stop func()) {
 		n := c.Node(i % 2)
 		callers.Go(func() {
 			const backoff = 250 * time.Millisecond
-			for time.Sleep(rand.N(backoff)); ctx.Err() == nil; time.Sleep(backoff) {
+			for time.Sleep(testenv.Below(t, backoff)); ctx.Err() == nil; time.Sleep(backoff) {
 				one, cancel := context.WithTimeout(ctx, 2*time.Second)
 				_, err := n.Command(one, "s", stuckCall)
 				cancel()

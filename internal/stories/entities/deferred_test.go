@@ -205,6 +205,7 @@ func TestFailingCommandsAreRetriedAndParked(t *testing.T) {
 		return nil
 	}}
 	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(30 * time.Minute)
 		d.run(t, c, "from", func(tx *ringcore.Tx) (err error) {
 			for _, text := range []string{"before", "broken", "hopeless", "after"} {
 				err = errors.Join(err, note.Send(tx, "k", text))
@@ -353,6 +354,7 @@ func TestLackingMethodIsAwaited(t *testing.T) {
 		return nil
 	}}
 	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(30 * time.Minute)
 		d.run(t, c, "t", func(tx *ringcore.Tx) error {
 			return errors.Join(note.Send(tx, "k", "1"), note.Send(tx, "k", "new"), note.Send(tx, "k", "2"), note.At(tx, "", time.Time{}, "new timer"))
 		})
@@ -567,6 +569,7 @@ func TestLackingMethodIsAwaitedForAnHour(t *testing.T) {
 	cfg := config(1, d.vnode)
 	cfg.Storage = "memory"
 	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(3 * time.Hour)
 		d.run(t, c, "t", func(tx *ringcore.Tx) error {
 			return errors.Join(note.Send(tx, "k", "new"), note.Send(tx, "k", "behind"), work.Start(tx, ""),
 				note.At(tx, "", tx.Now().Add(time.Hour), "new")) // its hour begins when it is due
@@ -595,6 +598,7 @@ func TestCommandThatFailsWithTheToolkitsCodesIsParked(t *testing.T) {
 		return nil
 	}}
 	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(30 * time.Minute)
 		d.run(t, c, "k", func(tx *ringcore.Tx) error {
 			for i := range codes {
 				text := strings.Repeat("x", i)
@@ -615,6 +619,7 @@ func TestTimerThatNeedsRoomHoldsUpNoOthers(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		d := new(diary)
 		testcluster.Simulate(t, replicas, config(replicas, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+			c.Limit(30 * time.Minute)
 			d.run(t, c, "k", func(tx *ringcore.Tx) error { tx.Put([]byte("old"), nil); return nil })
 			var runs atomic.Int32
 			d.run(t, c, "k", func(tx *ringcore.Tx) error {

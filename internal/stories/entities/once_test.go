@@ -36,6 +36,7 @@ func wallet() ringcore.Vnode {
 
 func TestIdempotencyKey(t *testing.T) {
 	testcluster.Simulate(t, 1, config(1, wallet), func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(time.Hour)
 		client := typed.Client(c.Client(client.Config{}))
 		_, err := withdraw.Once("w").Do(t.Context(), client, "ann", 3)
 		c.WantError(err, "not covered")

@@ -112,7 +112,7 @@ func TestCutOffForASecond(t *testing.T) {
 			c.Isolate(victim)
 			c.World().SetLink(c.ClientMachine(), c.Machine(victim), sim.Link{Cut: true})
 			c.World().SetLink(c.Machine(victim), c.ClientMachine(), sim.Link{Cut: true})
-			time.Sleep(800*time.Millisecond + rand.N(150*time.Millisecond))
+			time.Sleep(800*time.Millisecond + testenv.Below(t, 150*time.Millisecond))
 			c.Heal()
 			time.Sleep(time.Second)
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -30,7 +29,7 @@ func TestFlippedBits(t *testing.T) {
 		victim, rebuilt, answered := c.Node(1), 0, 0
 		stopReading := repeat(t, 25*time.Millisecond, func(i int) error {
 			nodes := c.Nodes()
-			n, k := nodes[i%len(nodes)], rand.IntN(flipKeys)
+			n, k := nodes[i%len(nodes)], testenv.Rand(t).IntN(flipKeys)
 			obj, err := n.KV().Get(t.Context(), bucket, []byte(testcluster.Key(k)), kv.Options{})
 			if errors.Is(err, kv.ErrNotFound) || err == nil && string(obj.Value) != fmt.Sprint(flipValue, k) {
 				return fmt.Errorf("key %d at %s: %q, error %v", k, n.Name(), obj.Value, err)
@@ -75,7 +74,7 @@ func TestFlippedBits(t *testing.T) {
 
 		scrubs := metric(t, victim, "scrub_passes_total")
 		for _, path := range vnodeFiles(c, victim, "kv/*.bolt") {
-			testenv.FlipBit(t, path, 2+rand.IntN(3))
+			testenv.FlipBit(t, path, 2+testenv.Rand(t).IntN(3))
 		}
 		heals(scrubs + 2) // a pass under way may be past the flipped bits
 
@@ -95,7 +94,7 @@ func TestFlippedBits(t *testing.T) {
 	})
 }
 
-// pagesToFlip samples the pages of files. With RINGCORE_TEST_DEEP, as set by make flips, it returns all.
+// pagesToFlip samples the pages of files. With RINGCORE_TEST_DEEP, as set by make soak NAME=flips, it returns all.
 func pagesToFlip(t *testing.T, files []string) (pages []int) {
 	for _, path := range files {
 		info, err := os.Stat(path)
@@ -104,8 +103,8 @@ func pagesToFlip(t *testing.T, files []string) (pages []int) {
 			pages = append(pages, len(pages))
 		}
 	}
-	if os.Getenv("RINGCORE_TEST_DEEP") != "" {
+	if testenv.Soaking() {
 		return pages
 	}
-	return []int{0, 2 + rand.IntN(2), len(pages) / 2}
+	return []int{0, 2 + testenv.Rand(t).IntN(2), len(pages) / 2}
 }

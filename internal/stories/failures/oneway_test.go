@@ -2,7 +2,6 @@ package failures
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -93,8 +92,8 @@ func TestLeadersSettleBehindAOneWayCut(t *testing.T) {
 		c.CutOneWay(c.Node(0), c.Node(1))
 		testcluster.ForEach(t, len(keys), func(p int) (err error) {
 			for i := 0; i < 30 && err == nil; i++ {
-				err = c.Node(rand.IntN(3)).KV().Put(t.Context(), bucket, []byte(keys[p]), []byte("v"), kv.Options{})
-				time.Sleep(rand.N(1200 * time.Millisecond))
+				err = c.Node(testenv.Rand(t).IntN(3)).KV().Put(t.Context(), bucket, []byte(keys[p]), []byte("v"), kv.Options{})
+				time.Sleep(testenv.Below(t, 1200*time.Millisecond))
 			}
 			return err
 		})

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -82,12 +81,11 @@ func repair(t *testing.T, n *node.Node, req admin.RepairRequest) (compared, move
 }
 
 // A replica that was wiped or set back while its node was down is whole again within a minute, by itself.
-// make anti-entropy sets the number of records.
+// make soak NAME=anti-entropy sets the number of records.
 func TestWipedReplicaComesBack(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	records, err := strconv.Atoi(cmp.Or(os.Getenv("RINGCORE_TEST_RECORDS"), "1000"))
-	must(t, err)
+	records := testenv.Count(t, 1000)
 	older, padding := t.TempDir(), strings.Repeat(".", 3_000_000/records) // more than the consensus logs keep
 	testcluster.Simulate(t, 2, node.Config{CompareEvery: 2 * time.Second}, func(t *testing.T, c *testcluster.Cluster) {
 		n1 := c.Node(0)

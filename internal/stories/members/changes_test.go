@@ -3,7 +3,6 @@ package members
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -53,7 +52,7 @@ var changeFaults = map[string]func(c *testcluster.Cluster, n *node.Node) (end fu
 }
 
 // Each change of a mode, a count or the members is made under load. No answer may be wrong, and each key is
-// served while a majority of its replicas works. make soak-changes tries each change with each fault.
+// served while a majority of its replicas works. make soak NAME=changes tries each change with each fault.
 func TestChangesUnderLoad(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
@@ -66,7 +65,7 @@ func TestChangesUnderLoad(t *testing.T) {
 			services = append(services, testcluster.Service("single", 1, testcluster.Highest{}))
 		}
 		for fault := range changeFaults {
-			if fault == change.quick || os.Getenv("RINGCORE_SOAK_CHANGES") != "" {
+			if fault == change.quick || testenv.Soaking() {
 				t.Run(change.name+"/"+fault, func(t *testing.T) {
 					story(t, 3, node.Config{Buckets: "exact", DiskLow: "3GiB", DiskCritical: "2GiB", Services: services}, func(t *testing.T, c *testcluster.Cluster) {
 						changeUnderLoad(t, c, change.steps, fault)

@@ -37,7 +37,7 @@ type accessRow struct {
 
 // TestAccessTable tries every operation of every listener with every kind of credentials. The
 // operations come from the node's OpenAPI document, its COMMAND table and the source of package
-// wire, so a new one changes the table. RINGCORE_WRITE_REFERENCE=1 writes it anew.
+// wire, so a new one changes the table. RINGCORE_TEST_UPDATE=1 writes it anew.
 func TestAccessTable(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	secureStory(t, 1, func(t *testing.T, c *testcluster.Cluster) {
@@ -73,13 +73,13 @@ func TestAccessTable(t *testing.T) {
 		fmt.Fprintln(w)
 		c.Must(w.Flush())
 		const file = "testdata/access.txt"
-		if os.Getenv("RINGCORE_WRITE_REFERENCE") != "" {
+		if testenv.Update() {
 			c.Must(os.WriteFile(file, []byte(table.String()), 0o644))
 		}
 		want, err := os.ReadFile(file)
 		c.Must(err)
 		if diff := gocmp.Diff(strings.Split(string(want), "\n"), strings.Split(table.String(), "\n")); diff != "" {
-			t.Errorf("%s differs; if that is meant, run this test with RINGCORE_WRITE_REFERENCE=1:\n%s", file, diff)
+			t.Errorf("%s differs; if that is meant, run this test with RINGCORE_TEST_UPDATE=1:\n%s", file, diff)
 		}
 	})
 }

@@ -1,12 +1,9 @@
 package random
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -20,6 +17,9 @@ import (
 // runLength is the virtual time after which a run begins no more episodes.
 var runLength = time.Duration(testenv.Size(300, 40)) * time.Second
 
+// runLimit leaves room for the longest episode, and for the checks at the end.
+const runLimit = time.Hour
+
 // kindsPerRun is how many of the workloads a seed chooses.
 const kindsPerRun = 4
 
@@ -29,18 +29,15 @@ const (
 	quiet = 8 * time.Second
 )
 
-// TestRandom runs a fresh seed and two fixed ones, or RINGCORE_SIM_SEED. RINGCORE_SIM_ONLY limits the episodes
-// to those of one name, and RINGCORE_SIM_EPISODES their number. make soak-sim runs many seeds.
+// TestRandom runs testenv.Seed and the next one. make soak NAME=sim runs many, each in a process of its own. Its
+// ONLY limits the episodes to those of some names, and its COUNT their number.
 func TestRandom(t *testing.T) {
-	seeds := []uint64{uint64(rand.Uint32()), 1, 2}[:testenv.Size(3, 1)]
-	if text := os.Getenv("RINGCORE_SIM_SEED"); text != "" {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("RINGCORE_SIM_SEED: %v", err)
-		}
-		seeds = []uint64{seed}
+	seeds := uint64(testenv.Size(2, 1))
+	if testenv.Soaking() {
+		seeds = 1
 	}
-	for _, seed := range seeds {
+	first := testenv.Seed(t)
+	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			runSeed(t, seed)
@@ -66,10 +63,7 @@ type run struct {
 }
 
 func runSeed(t *testing.T, seed uint64) {
-	most, err := strconv.Atoi(cmp.Or(os.Getenv("RINGCORE_SIM_EPISODES"), "1000"))
-	if err != nil {
-		t.Fatalf("RINGCORE_SIM_EPISODES: %v", err)
-	}
+	most := testenv.Count(t, 1000)
 	random := rand.New(rand.NewPCG(seed, 1))
 	cfg := node.Config{
 		Partitions:   testcluster.Pick(random, []int{8, 8, 16, 32}),
@@ -82,7 +76,7 @@ func runSeed(t *testing.T, seed uint64) {
 	nodes := max(cfg.Replicas, testcluster.Pick(random, []int{3, 3, 3, 4, 5}))
 	off, secure := fastpath.Random(random), random.IntN(8) == 0
 	surroundings := func(s *testcluster.Spec) { s.Off, s.Secure = off, secure }
-	testcluster.SimulateSeed(t, seed, nodes, cfg, func(t *testing.T, c *testcluster.Cluster) {
+	testcluster.Simulation{Seed: seed, Limit: runLimit}.Run(t, nodes, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		c.Logf("%d nodes, %d partitions, %d replicas, %s buckets, no leases: %v, anti-entropy every %v, TLS: %v, fast paths off: %v",
 			nodes, cfg.Partitions, cfg.Replicas, cfg.Buckets, cfg.NoLeases, cfg.CompareEvery, secure, off)
 		r := &run{t: t, c: c, rand: random, members: c.Nodes(), replicas: cfg.Replicas, services: map[string]int{}}
@@ -107,10 +101,10 @@ func runSeed(t *testing.T, seed uint64) {
 
 // episode runs a random episode on a healthy cluster, and reports whether one was possible.
 func (r *run) episode() bool {
-	only := os.Getenv("RINGCORE_SIM_ONLY")
+	only := testenv.Only()
 	var choices []episode
 	for _, e := range slices.Concat(episodes, races) {
-		if (only == "" || only == e.name) && (e.possible == nil || e.possible(r)) {
+		if (only == nil || slices.Contains(only, e.name)) && (e.possible == nil || e.possible(r)) {
 			choices = append(choices, slices.Repeat([]episode{e}, e.weight)...)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -25,11 +24,11 @@ import (
 var errFailpoint = errors.New("failpoint")
 
 // At each step of a resize a node, the raft leader or every node crashes or loses power, under load. The resize ends
-// when they are back, and no answer is wrong. Chance chooses who fails at a step, unless RINGCORE_SOAK_RESIZE is set.
+// when they are back, and no answer is wrong. The seed chooses who fails at a step; make soak tries all.
 func TestCrashAtEveryStep(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	first, soak := rand.IntN(3), os.Getenv("RINGCORE_SOAK_RESIZE") != ""
+	first, soak := testenv.Rand(t).IntN(3), testenv.Soaking()
 	for turn, name := range []string{"follower", "leader", "all"} {
 		pick := []func(*node.Node) bool{follows, leads, anyNode}[turn]
 		t.Run(name, func(t *testing.T) {

@@ -3,9 +3,6 @@ package scale
 import (
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,22 +14,19 @@ import (
 )
 
 // Nodes in three zones form a cluster, lose a zone with raft's leader, serve all keys meanwhile, and recover when it
-// returns. Another zone is lost for good, and its replicas are rebuilt. RINGCORE_SOAK_ZONES lists numbers of nodes,
-// which get 1,024 partitions and report their costs.
+// returns. Another zone is lost for good, and its replicas are rebuilt. In make soak, COUNT nodes
+// get 1,024 partitions and report their costs.
 func TestLosingAZone(t *testing.T) {
 	testenv.SlowUnderRace(t)
-	sizes := strings.Split(os.Getenv("RINGCORE_SOAK_ZONES"), ",")
-	if sizes[0] == "" {
+	if !testenv.Soaking() {
 		loseAZone(t, 6, 16, func(string, ...any) {})
 		return
 	}
-	for _, size := range sizes {
-		nodes, err := strconv.Atoi(size)
-		if err != nil || nodes < 3 {
-			t.Fatalf("RINGCORE_SOAK_ZONES has %q: give numbers of at least 3, as in 10,100", size)
-		}
-		t.Run(size, func(t *testing.T) { loseAZone(t, nodes, 1024, t.Logf) })
+	nodes := testenv.Count(t, 100)
+	if nodes < 3 {
+		t.Fatalf("COUNT is %d: three zones need at least 3 nodes", nodes)
 	}
+	loseAZone(t, nodes, 1024, t.Logf)
 }
 
 func loseAZone(t *testing.T, nodes, partitions int, report func(format string, args ...any)) {

@@ -2,7 +2,6 @@ package sites
 
 import (
 	"math/rand/v2"
-	"os"
 	"testing"
 	"time"
 
@@ -20,11 +19,11 @@ type size struct {
 }
 
 // TestRandomSites runs a load through a switch-over, the way back and a disaster, under faults at both sites and with
-// all commands killed at random steps. RINGCORE_SOAK_SITES makes it long; make soak-sites runs many seeds.
+// all commands killed at random steps. make soak NAME=sites runs a long form with many seeds.
 func TestRandomSites(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	z := size{[2]int{3, 3}, [2]int{16, 8}, 1, 1}
-	if os.Getenv("RINGCORE_SOAK_SITES") != "" {
+	if testenv.Soaking() {
 		z = size{[2]int{3, 5}, [2]int{16, 64}, 4, 3}
 	}
 	simulate(t, z.nodes[0], withShops(z.partitions[0]), func(t *testing.T, a *site) {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"math/rand/v2"
-	"os"
 	"testing"
 	"time"
 
@@ -21,7 +19,7 @@ import (
 )
 
 // TestKilledAtEachStep runs one story again and again, and kills one of its commands at its first step, its second, and
-// so on. make soak-site-steps tries all steps; without it, one is drawn for each command.
+// so on. make soak NAME=site-steps tries all steps; without it, one is drawn for each command.
 func TestKilledAtEachStep(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	for _, c := range []struct {
@@ -32,8 +30,8 @@ func TestKilledAtEachStep(t *testing.T) {
 		{"archiver", false, 760}, {"follower", false, 240}, {"follower", true, 190}, {"promotion", false, 170}, {"promotion", true, 80}, {"restore", true, 100},
 	} {
 		first, last := 1, c.steps
-		if os.Getenv("RINGCORE_SOAK_SITES") == "" {
-			first += rand.IntN(c.steps)
+		if !testenv.Soaking() {
+			first += testenv.Rand(t).IntN(c.steps)
 			last = first
 		}
 		for step := first; step <= last; step++ {

@@ -1,4 +1,4 @@
-// Package lots is the services that make soak-lots and make bench-services load: lots that a timer closes, and
+// Package lots is the services that make soak NAME=lots and make bench NAME=services load: lots that a timer closes, and
 // wallets that a message credits. The program in node runs them.
 package lots
 

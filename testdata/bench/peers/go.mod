@@ -1,4 +1,4 @@
-// The peers that `make bench-peers` measures beside Ringcore: a module of its own, so that
+// The peers that `make bench NAME=peers` measures beside Ringcore: a module of its own, so that
 // what they need is not what Ringcore needs.
 module github.com/ringcore/ringcore/testdata/bench/peers
 

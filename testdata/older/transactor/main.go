@@ -1,4 +1,4 @@
-// Command transactor runs transactions and watches them, until it is interrupted. make soak-resize builds it with the
+// Command transactor runs transactions and watches them, until it is interrupted. make soak NAME=resize builds it with the
 // Go client of an older release. It fails if a change is missing or wrong, and else prints what it has counted.
 //
 //	transactor ADDRESS...

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -25,7 +25,7 @@ func TestStuckLocksDelayNoOthers(t *testing.T) {
 		"the lock itself is unavailable":  func(n int) codec.Lock { return codec.Lock{ID: lockID(0, n), Primary: lockID(1, n)} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				var locks []codec.Lock
 				for n := range 1000 {
 					locks = append(locks, stuck(n))

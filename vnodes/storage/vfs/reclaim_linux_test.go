@@ -6,8 +6,9 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // A deleted file shrinks step by step. One that still has a name, or may get it back in a crash, stays whole.
@@ -24,7 +25,7 @@ func TestReclaimer(t *testing.T) {
 		"not durable": {remove: func(path string) error { return errors.Join(os.Remove(path), errors.New("no sync")) }, want: size},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
 				f, err := OS{}.Create(filepath.Join(t.TempDir(), "file"), size)
 				if err != nil {
 					t.Fatal(err)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // countingCork counts its holders. It keeps whatever it is asked to, for ever.
@@ -17,7 +19,7 @@ func (*countingCork) Keep(func()) bool { return true }
 
 // The writer does not wait for the cork, and holds it while it runs the callbacks.
 func TestLogUsesCork(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		cork, opts := &countingCork{}, testOptions()
 		opts.Cork = cork
 		l, _, _ := openLog(t, t.TempDir(), opts)
@@ -33,7 +35,7 @@ func TestLogUsesCork(t *testing.T) {
 
 // What collects during a sync is written in groups of bounded size, and acknowledged in order.
 func TestGroupsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		const entries, size = 10, groupBytes / 3
 		dir, opts := t.TempDir(), testOptions()
 		opts.SegmentBytes = 4 * groupBytes

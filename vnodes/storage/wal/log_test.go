@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -92,7 +92,7 @@ func TestReplayAfterTrim(t *testing.T) {
 
 // A busy log keeps its trimmed segments for reuse, and an idle one only SpareBytes of them.
 func TestSparesOfABusyLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		opts := testOptions()
 		opts.SpareBytes = opts.SegmentBytes
 		l, _, _ := openLog(t, t.TempDir(), opts)

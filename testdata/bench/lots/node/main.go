@@ -1,5 +1,5 @@
 // Command node runs the services of package lots. At --listen it serves a handler that does nothing, which
-// make bench-services compares them with.
+// make bench NAME=services compares them with.
 package main
 
 import (

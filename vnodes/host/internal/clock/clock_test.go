@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -177,7 +178,8 @@ func TestClocksAgreeWithinAMillisecond(t *testing.T) {
 // A busy clock writes its ceiling a few times a second, without making anyone
 // wait; an idle one not at all.
 func TestClockReservesAhead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		disk := &memReserver{delay: 20 * time.Millisecond}
 		c := newTestClock(t, time.Now, disk)
 		if _, err := c.Now(); err != nil {

@@ -3,7 +3,6 @@ package deferred_test
 import (
 	"context"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -48,14 +48,12 @@ func (*job) RunTask(context.Context, vnodes.Run, []byte) ([]byte, error) {
 
 func (*job) TaskFailed(vnodes.Run, []byte, error) []byte { return nil }
 
-// TestMonth is make soak-month: 30 days of virtual time, on a lone host with the default settings. In the second half
+// TestMonth is make soak NAME=month: 30 days of virtual time, on a lone host with the default settings. In the second half
 // nothing may be a tenth larger than it has been in the first.
 func TestMonth(t *testing.T) {
-	if os.Getenv("RINGCORE_SOAK_MONTH") == "" {
-		t.Skip("a long test: make soak-month")
-	}
+	testenv.Soak(t, "month")
 	const days = 30
-	sim.Bubble(t, func(t *testing.T) {
+	sim.BubbleWithin(t, (days+1)*24*time.Hour, func(t *testing.T) {
 		j, sizes := new(job), make(map[string][]int64)
 		n := loneHost(t, vnodes.Service{Name: "job", N: 1, New: func(ring.Partition) vnodes.Vnode { return j }})
 		if _, err := command(n, wire.Call{Key: []byte("k"), Body: []byte("run")}); err != nil {

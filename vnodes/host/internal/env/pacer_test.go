@@ -2,14 +2,15 @@ package env
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // Bulk work rests as long as it has worked, if requests have come, and until
 // slots that change hands have done so.
 func TestBulkRests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		b := newPacer(nil, 0)
 		turn := func(work time.Duration, during func()) (rested time.Duration) {
 			began, ok := b.Begin(t.Context())

@@ -4,13 +4,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // A throttle limits all its callers together, and admits at once after an idle period.
 func TestSharedThrottle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		r := FixedThrottle(1000)
 		begun := time.Now()
 		var wg sync.WaitGroup

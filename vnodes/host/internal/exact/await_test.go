@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 func TestGroupAwaitEndsWhenTheSlotHasMoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		g := &group{set: newGroups(nil), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New("a", consensus.State{}, 0)}
 		setGate := func(to slot.Gate) { g.v.SetGate(to); g.Configure(&to) }
 		setGate(slot.Gate{Phase: slot.Proposed})

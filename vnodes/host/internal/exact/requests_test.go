@@ -3,10 +3,10 @@ package exact
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -15,7 +15,7 @@ import (
 // A restarted leader holds a retry that it cannot remember, for a replica that can. All commands of the
 // partition wait behind it, so that must end when no hand-over is to come.
 func TestForgottenRetryBlocksOnlyBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		for name, x := range map[string]struct {
 			fitness consensus.Fitness
 			elected time.Duration // relative to now

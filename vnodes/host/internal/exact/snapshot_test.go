@@ -2,15 +2,15 @@ package exact
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
 // A follower whose leader falls silent before the snapshot looks for another, and is compared meanwhile.
 func TestSnapshotWithoutALeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		g := newTestGroup("b", everybody, everybody)
 		g.set.restores = nil // no snapshot begins
 		g.core.Handle(&consensus.Request{Kind: consensus.Append, Flags: consensus.Oldest, Gen: 1, Term: 1, Index: 9, LogTerm: 1}, 0)

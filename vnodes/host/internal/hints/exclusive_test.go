@@ -2,7 +2,6 @@ package hints_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -172,7 +171,7 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 		var readers sync.WaitGroup
 		for _, n := range []int{2, 3} {
 			readers.Go(func() {
-				for system.Sleep(t.Context(), rand.N(10*time.Millisecond)) && !over.Load() {
+				for system.Sleep(t.Context(), testenv.Below(t, 10*time.Millisecond)) && !over.Load() {
 					before := acked.Load()
 					got := asFallback(w.Node(n), wire.OpRead, key, "", 1)
 					var version int64
@@ -187,7 +186,7 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 		}
 		version, turns := int64(0), 0
 		w.Until("each has had five turns", func() bool {
-			time.Sleep(rand.N(10 * time.Millisecond)) // each request to the rival costs a round of the lease
+			time.Sleep(testenv.Below(t, 10*time.Millisecond)) // each request to the rival costs a round of the lease
 			version++
 			if got := asFallback(w.Node(2+turns%2), wire.OpCommand, key, fmt.Sprint("put ", version), 1); got.Code == wire.OK {
 				acked.Store(version)

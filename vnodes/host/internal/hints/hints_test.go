@@ -2,7 +2,6 @@ package hints_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -357,7 +357,7 @@ func TestHintsWhileDropping(t *testing.T) {
 					default:
 						t.Errorf("hint: %v", got)
 					}
-					time.Sleep(rand.N(4 * time.Millisecond))
+					time.Sleep(testenv.Below(t, 4*time.Millisecond))
 				}
 			})
 		}

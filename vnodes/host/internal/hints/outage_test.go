@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -100,16 +98,11 @@ func (o *outages) restartAll() {
 // them, and no two clocks agree: what was acknowledged, by a fallback too, is read by
 // everybody from then on.
 //
-// `make soak-outages` runs it twenty times: some things show in few runs only.
+// `make soak NAME=outages` runs it twenty times: some things show in few runs only.
 func TestRandomOutages(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	sim.Bubble(t, func(t *testing.T) {
-		seed := rand.Uint64()
-		if s, err := strconv.ParseUint(os.Getenv("RINGCORE_SOAK_SEED"), 10, 64); err == nil {
-			seed = s
-		}
-		t.Logf("seed %d: RINGCORE_SOAK_SEED=%d does the same to the nodes", seed, seed)
-		rnd := rand.New(rand.NewPCG(seed, 0))
+		rnd := testenv.Rand(t)
 		const nodes = 4
 		r := ring.New(hosttest.Q, 3, hosttest.NodeID(1))
 		for p := range r.Assignments { // each node owns something: a fallback is the owner of the next partitions

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
@@ -126,7 +127,7 @@ func (tr *Traffic) put(ctx context.Context, k int, version int64) {
 func (tr *Traffic) tryPut(k int, version int64, id uint64) bool {
 	r := tr.w.Ring()
 	slots := r.Replicas(PartitionOf(tr.Keys[k]), tr.n)
-	me := rand.IntN(len(slots))
+	me := testenv.Rand(tr.w.T).IntN(len(slots))
 	if slots[me].CatchingUp {
 		return false
 	}
@@ -204,7 +205,7 @@ func (tr *Traffic) get(ctx context.Context, k int) bool {
 func (tr *Traffic) tryGet(k int) (version int64, ok bool) {
 	r := tr.w.Ring()
 	slots := slices.DeleteFunc(slices.Clone(r.Replicas(PartitionOf(tr.Keys[k]), tr.n)), func(x ring.Replica) bool { return x.CatchingUp })
-	rand.Shuffle(len(slots), func(i, j int) { slots[i], slots[j] = slots[j], slots[i] })
+	testenv.Rand(tr.w.T).Shuffle(len(slots), func(i, j int) { slots[i], slots[j] = slots[j], slots[i] })
 	got := 0
 	for _, s := range slots {
 		req := Request(wire.OpRead, r, tr.service, tr.Keys[k], "")

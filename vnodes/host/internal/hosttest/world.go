@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -89,7 +89,7 @@ func NewWorldOf(t testing.TB, n int, r *ring.Ring, change ...func(*Node)) *World
 	t.Helper()
 	w := &World{T: t, Nodes: make(map[ring.NodeID]*Node)}
 	w.Net = &Net{w: w, links: make(map[string]*Link)}
-	w.machines = sim.NewWorld(t, rand.Uint64())
+	w.machines = sim.NewWorld(t, testenv.Rand(t).Uint64())
 	w.States = []*State{{Ring: r, Ended: make(map[string]bool)}}
 	for i := 1; i <= n; i++ {
 		x := &Node{Machine: w.machines.NewMachine(fmt.Sprint(i)), World: w, ID: NodeID(i), Log: &logs{}, Services: []vnodes.Service{Service("kv", 0)}}

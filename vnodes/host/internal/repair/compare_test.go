@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -355,7 +353,7 @@ func TestCompareUnderTraffic(t *testing.T) {
 		tr := w.StartTraffic("kv", 3, hosttest.KeysIn(compareP, 30))
 		compared := 0
 		w.Until("20 comparisons have run, and reads and writes beside them", func() bool {
-			m := w.Node(1 + rand.IntN(3)).Host.Load()
+			m := w.Node(1 + testenv.Rand(t).IntN(3)).Host.Load()
 			if _, err := m.Repairer.CompareOnce(compareP); err != nil {
 				t.Error(err)
 			}
@@ -373,13 +371,7 @@ func TestCompareUnderTraffic(t *testing.T) {
 // converge, deletions too; and a third comparison moves nothing.
 func TestDivergedReplicasConverge(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		n := 10_000
-		if s := os.Getenv("RINGCORE_TEST_RECORDS"); s != "" {
-			var err error
-			if n, err = strconv.Atoi(s); err != nil {
-				t.Fatal(err)
-			}
-		}
+		n := testenv.Count(t, 10_000)
 		w := hosttest.NewWorld(t, 2, 2, quickCompares)
 		want := 0
 		for p := range ring.Partition(hosttest.Q) {

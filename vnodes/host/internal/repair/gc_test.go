@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -402,7 +403,7 @@ func TestNothingResurrects(t *testing.T) {
 				c.Now = func() time.Time { return time.UnixMilli(clock.Load()) }
 			})
 		})
-		seed := rand.Uint64()
+		seed := testenv.Rand(t).Uint64()
 		x := &resurrection{w: w, rng: rand.New(rand.NewPCG(seed, 1)), clock: &clock, want: make(map[string]vnodes.Record)}
 		for range 6 {
 			for range 60 {

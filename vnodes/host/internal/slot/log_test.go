@@ -2,9 +2,9 @@ package slot
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -29,7 +29,7 @@ func (s *oneRecordStore) Latest([]byte) (vnodes.Record, bool, error) {
 
 // An exact write reads the record that it replaces only if it must, and is newer in any case.
 func TestExactWritesSkipTheRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
 		const logTime = 100
 		for name, c := range map[string]struct {
 			stored        uint64

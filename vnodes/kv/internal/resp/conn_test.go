@@ -5,10 +5,10 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -45,7 +45,8 @@ func TestRESPStops(t *testing.T) {
 
 // At the limit of connections a subscriber keeps its place, however long it has been silent.
 func TestRESPSubscriberIsNotEvicted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		bubble.SetLimit(t, 3*time.Hour)
 		s := &server{ctx: t.Context(), limiter: socket.NewLimiter(1)}
 		ours, theirs := net.Pipe()
 		defer theirs.Close()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 
@@ -29,7 +28,7 @@ func TestFlippedWhileOpen(t *testing.T) {
 		t.Fatalf("%d records: %v", len(got), err)
 	}
 	flips := 30
-	if os.Getenv("RINGCORE_SOAK_ROUNDS") != "" {
+	if testenv.Soaking() {
 		flips = 150
 	}
 	page := int(PageSize())

@@ -1,4 +1,4 @@
-package sim
+package bubble
 
 import (
 	"net"
@@ -33,7 +33,7 @@ func TestWatchdogNamesTheStall(t *testing.T) {
 			for slices.ContainsFunc(states, func(s string) bool { return !strings.Contains(stacks, s+", "+name) }) {
 				stacks = allStacks()
 			}
-			if got, culprits := diagnose(stacks, name); got != why || len(culprits) != 1 || !strings.Contains(culprits[0], culprit) {
+			if got, culprits := diagnose(stacks, name); got != why || len(culprits) != 1 || !strings.Contains(string(culprits[0]), culprit) {
 				t.Errorf("got %q, want %q:\n%s", got.advice, why.advice, culprits)
 			}
 		}

@@ -1,0 +1,87 @@
+#!/usr/bin/env bash
+# make bench: the figures of docs/performance.md. Lines that begin with "#>" end the list of jobs.
+#>
+#> A missed goal fails the job, unless SOFT=1. DIR=… puts the files on the disk to measure.
+# shellcheck source=testdata/jobs/common.sh
+. "$(dirname "$0")/common.sh"
+export RINGCORE_TEST_JOB=bench
+
+job-kv() { ## puts and gets against three local processes; REPLICAS=3 DURATION=5s CALLERS=1,16,64,256
+	testdata/bench/three-nodes.sh
+}
+
+job-peers() { ## the speed goals, against Redis, bbolt, etcd and others; ROWS=put,get,resp,… and more in testdata/bench/peers.sh
+	testdata/bench/peers.sh
+}
+
+job-fastpaths() { ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
+	FASTPATHS=${FASTPATHS:-all} ROUNDS=${ROUNDS:-40} DURATION=${DURATION:-100ms} RECORDS=${RECORDS:-4000000} testdata/bench/peers.sh
+}
+
+job-services() { ## the goals of timers, messages, following and HTTP; ONLY=counter,http,messages,timers,rest,wake,watched
+	build-lots
+	tests TestServicesBench ./cmd/ringcore
+}
+
+job-exact() { ## exact against quorum buckets; the goal is 1.2 times the CPU for puts, 1.1 for gets; LENGTH=1s
+	tests TestExactBench ./cmd/ringcore
+}
+
+job-tls() { ## CPU per put and get with and without TLS; the goal is 1.3 times; LENGTH=1s
+	tests TestTLSBench ./cmd/ringcore
+}
+
+job-storage() { ## the storage engine against a raw loop of writes and syncs; LENGTH=5s COUNT=2000000 keys
+	tests 'Test(Storage|Stall)Bench' ./vnodes/storage
+}
+
+job-start() { ## startup time after kill -9, with much data, a full log and 1,024 partitions; COUNT=1200 megabytes
+	tests TestStartBench ./cmd/ringcore
+}
+
+job-big() { ## memory and latency with many records, and compaction after deletes; COUNT=10000000 records, LENGTH=10m for it
+	tests TestBigBench ./cmd/ringcore
+}
+
+job-list() { ## time and memory to list keys; COUNT=1000000
+	tests TestListBench ./cmd/ringcore
+}
+
+job-backup() { ## full and incremental backup, with and without load, and restore; COUNT=300000 records
+	tests TestBackupBench ./cmd/ringcore
+}
+
+job-archive() { ## puts/s with and without an archive, its lag at half load, its writes at rest; LENGTH=4s ROUNDS=7
+	tests TestArchiveBench ./cmd/ringcore
+}
+
+job-overload() { ## p99 of other callers while a vnode or node hangs; LENGTH=10s
+	tests 'Test(Overload|StoppedNode)Bench' ./internal/stories/data ./cmd/ringcore
+}
+
+job-allocations() { ## fail if allocations exceed testdata/bench/baseline.json by 15 %
+	tests TestGuardAllocations ./cmd/ringcore
+}
+
+job-cpu() { ## CPU per operation against the commit of that baseline
+	local commit
+	commit=$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json)
+	checkout "$commit"
+	build-older "$commit" ringcore
+	tests TestGuardCPU ./cmd/ringcore
+}
+
+job-baseline() { ## write that baseline
+	tests TestGuardUpdate ./cmd/ringcore
+}
+
+job-claim() { ## balance, moves and time of placement for 16 to 1,024 partitions and 1 to 100 nodes; rewrites its table
+	tests TestClaimTable ./metadata/ring >&2
+	cat metadata/ring/testdata/claim.md
+}
+
+job-newcomer() { ## time the README's steps from a fresh clone; CACHE=cold,build,warm
+	testdata/newcomer/newcomer.sh
+}
+
+choose bench "$@"

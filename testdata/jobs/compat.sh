@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# make compat: what was written for a release, or stored by it, works with this commit. Lines that begin with "#>" end
+# the list of jobs.
+#>
+#> Each runs once for each release; FROM=<commit> picks one. All but upgrade need python3.
+# shellcheck source=testdata/jobs/common.sh
+. "$(dirname "$0")/common.sh"
+[ -z "${FROM:-}" ] || releases=("$FROM")
+
+job-all() { ## all that follow
+	local name status=0
+	for name in api cli data redis services upgrade; do
+		"$script" "$name" || status=1
+	done
+	return $status
+}
+
+job-api() { ## Go programs compile, and find their records
+	check api
+}
+
+job-cli() { ## commands, flags, settings, and HTTP routes and fields
+	check cli
+}
+
+job-data() { ## data directories, backups and exports
+	check data
+}
+
+job-redis() { ## Redis commands, hashes, tags, and a watcher's position
+	check redis
+}
+
+job-services() { ## timers, tasks, parked calls, maps, stored replies, a resized ring, an archive, and the names of metrics
+	check services
+}
+
+job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
+	local release
+	for release in "${releases[@]}"; do
+		checkout "$release" || continue
+		echo "from $release:"
+		build-older "$release" ringcore
+		RINGCORE_TEST_JOB=processes tests TestUpgradeFrom ./cmd/ringcore
+		rm "$RINGCORE_TEST_PROGRAMS/ringcore-$release"
+	done
+}
+
+check() {
+	local release status=0
+	command -v python3 >/dev/null || { echo "install python3: the checks are written in it" >&2 && exit 1; }
+	for release in "${releases[@]}"; do
+		echo "from $release:"
+		FROM=$release testdata/compat/check "$1" || status=1
+	done
+	return $status
+}
+
+choose compat "$@"
