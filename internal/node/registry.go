@@ -25,6 +25,9 @@ const (
 	// count as current. Without a leader, a restarted node cannot declare a new service, so requests try it.
 	trustInventories = 2 * time.Second
 
+	// declarationLag is how long the declaration of a node that has started may take to reach this one.
+	declarationLag = 600 * time.Millisecond
+
 	askOlderEvery = 30 * time.Second // besides each time that a member comes up
 )
 
@@ -178,12 +181,30 @@ func (r *registry) refuseRequest(req *dataplane.Request) bool {
 	if gap == nil || !slices.Contains(gap.Missing, r.c.self.ID) && !slices.Contains(gap.stale, req.From) {
 		return false
 	}
-	code := wire.Unavailable
-	if p := ring.Partition(req.Partition); req.From == "" && int(p) < k.state.Ring.Q() && k.state.Serves(gap.Service, p) {
-		code = wire.NotReadable // clients of all versions then ask another node
+	if req.From != "" || int(req.Partition) >= k.state.Ring.Q() {
+		req.Reply(wire.Unavailable, r.c.epoch(), []byte(gap.why))
+	} else if !r.c.tasks.Go(func() { r.refuseClient(req) }) {
+		req.Reply(wire.ShuttingDown, r.c.epoch(), nil)
 	}
-	req.Reply(code, r.c.epoch(), []byte(gap.why))
 	return true
+}
+
+// refuseClient sends a client on to the other replicas, unless too few of them run the service. It says that only
+// after declarationLag, since one may just have started with it.
+func (r *registry) refuseClient(req *dataplane.Request) {
+	ctx, cancel := context.WithTimeout(req.Context(), declarationLag)
+	defer cancel()
+	var why string
+	_, err := r.c.meta.Await(ctx, func(*metadata.State) bool {
+		var unserved bool
+		why, unserved = r.missing(req.Service, ring.Partition(req.Partition))
+		return !unserved
+	})
+	code := wire.NotReadable // clients of all versions then ask another node
+	if err != nil {
+		code = wire.Unavailable
+	}
+	req.Reply(code, r.c.epoch(), []byte(why))
 }
 
 // blocksConversion reports whether the conversion under way concerns a service that this node does not run.

@@ -144,7 +144,7 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	partitions := c.Rings.Ring().Q()
 	var asked []ring.Partition
 	for p := range ring.Partition(partitions) {
-		if why, unserved := c.Missing(id, p); unserved {
+		if why, unserved := c.missingAfterGrace(ctx, id, p); unserved {
 			return CoverResult{}, wire.Errorf(wire.Unavailable, "%s", why)
 		}
 		if info.Prune == nil || !info.Prune(body, uint16(p)) {
@@ -211,6 +211,17 @@ func (c *Coverage) FoldAll(ctx context.Context, service string, p ring.Partition
 	return c.fold(ctx, service, p, body, true, emit)
 }
 
+// missingAfterGrace is Missing, which it asks again for cluster.Grace while p is unserved: a node may just have
+// started with the service.
+func (c *Coverage) missingAfterGrace(ctx context.Context, service uint32, p ring.Partition) (why string, unserved bool) {
+	const tries = 30
+	why, unserved = c.Missing(service, p)
+	for i := 0; unserved && i < tries && system.Sleep(ctx, cluster.Grace/tries); i++ {
+		why, unserved = c.Missing(service, p)
+	}
+	return why, unserved
+}
+
 func (c *Coverage) fold(ctx context.Context, service string, p ring.Partition, body []byte, all bool, emit func(*wire.Item) error) error {
 	id := wire.ServiceID(service)
 	info, ok := c.Local.Service(id)
@@ -218,7 +229,7 @@ func (c *Coverage) fold(ctx context.Context, service string, p ring.Partition, b
 	if int(p) >= partitions {
 		return wire.Errorf(wire.NotFound, "there is no partition %d", p)
 	}
-	switch why, unserved := c.Missing(id, p); {
+	switch why, unserved := c.missingAfterGrace(ctx, id, p); {
 	case unserved, !ok && why != "":
 		return wire.Errorf(wire.Unavailable, "%s", why)
 	case !ok:

@@ -2,6 +2,7 @@ package members
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,12 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
 	"github.com/ringcore/ringcore/vnodes"
@@ -155,6 +158,44 @@ func TestServiceIsAddedAndRolledBackNodeByNode(t *testing.T) {
 				wantMemos(t, n[2], "1")
 				writeMemos(t, n[1], "2")
 				wantMemos(t, n[2], "2")
+			})
+		})
+	}
+}
+
+// The second of three nodes starts with the service, and the others hear of that late. Nobody may say meanwhile that
+// the service lacks a majority.
+func TestServiceThatHasJustStartedIsNotCalledMissing(t *testing.T) {
+	t.Parallel()
+	for name, read := range map[string]func(ctx context.Context, cl *client.Client, first *node.Node, k []byte) error{
+		"client": func(ctx context.Context, cl *client.Client, _ *node.Node, k []byte) error {
+			_, err := cl.Query(ctx, "memos", client.Call{Key: k})
+			return err
+		},
+		"backup": func(ctx context.Context, _ *client.Client, first *node.Node, _ []byte) error {
+			return first.Admin().Fold(ctx, "memos", 0, nil, func([]byte) error { return nil }, func(*wire.Item) error { return nil })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			story(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {
+				first := c.Restart(c.Node(0), memos("leaderless", 3))
+				for _, n := range c.Nodes() {
+					c.AwaitLevel(n, admin.Unavailable, "service memos is not running on n2, n3")
+				}
+				second, without := c.Named("n2"), c.Named("n3")
+				if second.Parts().Meta.Leading() {
+					second, without = without, second
+				}
+				k, r := 0, first.Parts().Meta.Ring()
+				for !holds(r, r.Locate("", key(k)), 1, without) {
+					k++
+				}
+				cl := c.Client(client.Config{Addrs: []string{without.Info().Addr}})
+				for _, n := range c.Others(second) {
+					c.SetLink(second, n, sim.Link{Delay: 10 * time.Millisecond})
+				}
+				c.Restart(second, memos("leaderless", 3))
+				c.Must(read(t.Context(), cl, first, key(k)))
 			})
 		})
 	}
