@@ -37,7 +37,8 @@ func (f *Method) runOnce(tx *ringcore.Tx, id, cmd, args []byte) ([]byte, error) 
 			return reply, nil
 		}
 		return nil, ringcore.Errorf(ringcore.CodeBadRequest,
-			"the idempotency key %q was used for another command or with other arguments: nothing was done; give each request a key of its own", id)
+			"the idempotency key %q belongs to an earlier request, which has run, with another command or other arguments; "+
+				"this one has not run. If it is a repeat, do not send it under a new key: it would run twice", id)
 	}
 	if err := tx.Err(); err != nil {
 		return nil, err

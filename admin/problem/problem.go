@@ -138,13 +138,17 @@ func classify(err error) (wire.Code, string) {
 	return wire.Internal, err.Error()
 }
 
+// mayHaveRun is the advice after an error that leaves a write's outcome open. A read does not settle it.
+const mayHaveRun = "A write may have taken effect, or may still do so. Repeat it only if running it twice does no harm, " +
+	"or with the Idempotency-Key that it had. A read can be repeated."
+
 // hint is what the caller of a failed request should do.
 func hint(c wire.Code) string {
 	switch c {
 	case wire.Unavailable, wire.NotReadable:
 		return "The data may exist on nodes that cannot be reached now. Try again, or see `ringcore cluster status`."
 	case wire.QuorumNotMet:
-		return "Fewer replicas answered than asked. The write may survive on those that did; writing again is safe."
+		return "Fewer replicas answered than asked. " + mayHaveRun
 	case wire.Unmet:
 		return "Nothing was written. Read the key, and decide anew."
 	case wire.DataLoss:
@@ -154,9 +158,9 @@ func hint(c wire.Code) string {
 	case wire.DiskFull:
 		return "The disk of a node is full. Nothing was written. Make room on it, or let another node join; see /readyz."
 	case wire.Deadline:
-		return "Try again, or allow more time with timeout=."
+		return "Allow more time with timeout=. " + mayHaveRun
 	case wire.Maybe:
-		return "The request may or may not have run. Read before you repeat it."
+		return mayHaveRun
 	case wire.ShuttingDown:
 		return "This node is stopping. Ask another one."
 	case wire.Unauthenticated:

@@ -40,6 +40,16 @@ func TestPanicOfAServiceIsNotBlamedOnRingcoreAlone(t *testing.T) {
 	}
 }
 
+// A command that adds 100 may have run in each of these cases.
+func TestHintsDoNotAdviseRunningACommandTwice(t *testing.T) {
+	for _, code := range []wire.Code{wire.QuorumNotMet, wire.Deadline, wire.Maybe} {
+		hint := From(wire.Errorf(code, "x")).Hint
+		if !strings.Contains(hint, "only if running it twice does no harm") || !strings.Contains(hint, "Idempotency-Key") {
+			t.Errorf("%s: the hint is %q", code, hint)
+		}
+	}
+}
+
 func TestWrite(t *testing.T) {
 	w := httptest.NewRecorder()
 	err := &Extended{Err: wire.Errorf(wire.Overload, "queue full"), Extra: map[string]any{"missing": []int{3}, "status": "spoofed"}}

@@ -44,7 +44,7 @@ func TestIdempotencyKey(t *testing.T) {
 		want(t, "a call that had failed", do(t, c, withdraw.Once("w"), "ann", 3), 7)
 		want(t, "another key", do(t, c, deposit.Once("d"), "bob", 1), 1)
 		_, err = deposit.Once("d").Do(t.Context(), client, "ann", 11)
-		c.WantError(err, `idempotency key "d"`, "other arguments")
+		c.WantError(err, `idempotency key "d"`, "other arguments", "an earlier request, which has run", "do not send it under a new key")
 		_, err = withdraw.Once("d").Do(t.Context(), client, "ann", 10)
 		c.WantError(err, "another command")
 
