@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/jsoncodec"
 )
 
 // Codec turns values into bytes and back. Unmarshal must copy what it keeps of data.
@@ -15,8 +16,9 @@ type Codec interface {
 // JSON is the Codec of whatever names none.
 type JSON struct{}
 
-// Marshal is json.Marshal.
-func (JSON) Marshal(v any) ([]byte, error) { return json.Marshal(v) }
+// Marshal is json.Marshal, and also calls marshalers that have pointer receivers, such as that of a big.Int. It
+// cannot call them for the values of a map: use a map of pointers.
+func (JSON) Marshal(v any) ([]byte, error) { return jsoncodec.Marshal(v) }
 
 // Unmarshal is json.Unmarshal.
 func (JSON) Unmarshal(data []byte, v any) error { return json.Unmarshal(data, v) }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/jsoncodec"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -98,7 +99,7 @@ func encode(e *vnodes.Endpoint, c *admin.MethodCall) (_ wire.Call, err error) {
 		return call, err
 	}
 	if marshal == nil {
-		marshal = json.Marshal
+		marshal = jsoncodec.Marshal
 	}
 	b, err := marshal(args)
 	if err != nil {
@@ -146,7 +147,7 @@ func (g *Gateway) aggregate(ctx context.Context, c *admin.MethodCall, e *vnodes.
 	if err != nil {
 		return nil, err
 	}
-	text, err := json.Marshal(result)
+	text, err := jsoncodec.Marshal(result)
 	if err != nil {
 		return nil, wire.Errorf(wire.Internal, "the result of %s cannot be written as JSON: %v", e.Name, err)
 	}
