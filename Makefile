@@ -8,7 +8,7 @@ export GO
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test test-processes race browser compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
+.PHONY: help build test test-slow race browser compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -18,13 +18,13 @@ build: ## build bin/ringcore
 
 # Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
 TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
-test test-processes race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
+test test-slow race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
 
 # These jobs check what is known, so their seed is fixed. The examples use ringcoretest as users do, which by itself
 # draws a fresh seed and has no limit of virtual time.
-test test-processes race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
-test test-processes race cover: export RAPID_SEED = $(or $(SEED),1)
-test test-processes race cover shake: export RINGCORE_SIM_LIMIT = 10m
+test test-slow race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
+test test-slow race cover: export RAPID_SEED = $(or $(SEED),1)
+test test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
@@ -34,12 +34,12 @@ slowest = ./cmd/ringcore ./internal/stories/... ./vnodes/storage ./vnodes/kv ./v
 test: ## run the tests, with fixed seeds; needs only Go
 	CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) $(slowest) ./...
 
-# The tests whose first line is testenv.Processes(t).
-process-packages = ./cmd/ringcore ./vnodes/kv ./vnodes/storage
-process-tests = $(shell grep -h -B1 'testenv.Processes(t)' $(addsuffix /*_test.go,$(process-packages)) | grep -o 'Test[A-Za-z0-9]*' | paste -sd '|' -)
+# The tests whose first line is testenv.Slow(t), and their packages.
+slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
+slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9]*' | paste -sd '|' -)
 
-test-processes: ## run the tests of real processes: signals, kill -9, full disks, other clients, the tutorials
-	RINGCORE_TEST_JOB=processes CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) -run '^($(process-tests))$$' $(process-packages)
+test-slow: ## run the tests of real processes and the tutorials, and the short forms of the soaks
+	RINGCORE_TEST_JOB=slow CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
 
 # Packages that are sequential, or only use what others test under the race detector.
 sequential = examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(certs|document|view)
@@ -47,7 +47,7 @@ concurrent = $(shell $(GO) list ./... | grep -vE '/ringcore/($(sequential))$$')
 
 # Without debug information, compiling takes a quarter less time.
 race: ## run the tests of concurrent code under the race detector; LONG=1 runs all
-	RINGCORE_TEST_JOB=processes RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 \
+	RINGCORE_TEST_JOB=slow RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 \
 		$(GO) test -race -gcflags=all=-dwarf=false -timeout $(if $(LONG),60m,20m) $(testflags) $(if $(LONG),./...,$(filter-out ./vnodes/vnodetest,$(slowest)) $(concurrent))
 
 browser: ## test the web console with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
@@ -56,8 +56,8 @@ browser: ## test the web console with headless Chromium and axe-core; SHOTS=1 sa
 compat: ## check that programs and data of the releases work with this commit; NAME=… (alone, it lists the names)
 	@testdata/jobs/compat.sh $(NAME)
 
-shake: ## run each test many times on a busy machine, and list failures by rate; ROUNDS=40 SEED= CPU= JOBS= PACKAGES= ONLY= PROCESSES=1
-	RINGCORE_TEST_JOB=$(if $(PROCESSES),processes) CGO_ENABLED=0 $(GO) run ./testdata/shake $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
+shake: ## run each test many times on a busy machine, and list failures by rate; ROUNDS=40 SEED= CPU= JOBS= PACKAGES= ONLY= SLOW=1
+	RINGCORE_TEST_JOB=$(if $(SLOW),slow) CGO_ENABLED=0 $(GO) run ./testdata/shake $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
 		$(if $(CPU),-cpu $(CPU)) $(if $(JOBS),-jobs $(JOBS)) $(if $(ONLY),-run '$(value ONLY)') $(or $(PACKAGES),./...)
 
 soak: ## search for faults, with fresh seeds and for long; NAME=… (alone, it lists the names)
@@ -79,7 +79,7 @@ bench: ## measure; NAME=… (alone, it lists the names)
 
 cover: ## write test coverage by function to dist/cover.txt
 	@mkdir -p dist
-	RINGCORE_TEST_JOB=processes $(GO) test -timeout 30m -coverpkg=./... -coverprofile=dist/cover.out ./...
+	RINGCORE_TEST_JOB=slow $(GO) test -timeout 30m -coverpkg=./... -coverprofile=dist/cover.out ./...
 	$(GO) tool cover -func=dist/cover.out >dist/cover.txt
 	@tail -1 dist/cover.txt
 

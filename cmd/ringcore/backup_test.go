@@ -221,7 +221,7 @@ func inBucket(records map[string]string, bucket string) map[string]string {
 
 // Kill -9 in the middle of a backup leaves nothing that restore takes for one.
 func TestKillDuringBackup(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	f := &fakeCluster{}
 	api := newFakeAPI(f)
 	defer api.Close()

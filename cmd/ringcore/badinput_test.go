@@ -39,7 +39,7 @@ func says(t *testing.T, said string, words ...string) {
 
 // A start that the machine does not allow says why and what to do.
 func TestBadStart(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "8")
 	says(t, refusedStart(t, "--data-dir", t.TempDir(), "--addr", n1.addr), "in use", n1.addr, "port")
@@ -126,7 +126,7 @@ func TestKeyAndValueLimits(t *testing.T) {
 
 // Random bytes and half frames on every port, TCP and UDP: the node lives.
 func TestGarbageOnEveryPort(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	n1 := startProcess(t, "n1")
 	n2 := startProcess(t, "n2", "--join", n1.addr)
 	settle(t, n1, n2)

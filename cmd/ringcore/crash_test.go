@@ -70,7 +70,7 @@ func (w *writers) check(t *testing.T, nodes []*process) {
 // All nodes die at once while they take writes, again and again, and are started
 // again on the same ports and on others: every acknowledged write is there.
 func TestKillOfAllNodes(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, replicas := range []string{"1", "3"} {

@@ -153,7 +153,7 @@ func (s *nodeSoak) check() {
 // A node is killed at random moments, while it serves and while it starts: nothing
 // acknowledged is lost, and nothing deleted is back. ROUNDS is how often.
 func TestSoakNode(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	rounds := testenv.Rounds(t, 3)

@@ -100,7 +100,7 @@ func TestDeployIsYAML(t *testing.T) {
 // A service manager may send SIGTERM after a stop command has done so, and a terminal's Ctrl-C
 // may reach the node directly and through a program that passes it on: it stops in order.
 func TestStopSignalMayComeTwice(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	p := startProcess(t, "n1", "--partitions", "8")
 	for range 2 {
 		if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -113,7 +113,7 @@ func TestStopSignalMayComeTwice(t *testing.T) {
 // TestComposeCertificates runs the commands of compose.yaml without containers, with a directory
 // for each volume, and a node with the certificates that they make.
 func TestComposeCertificates(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var file struct {
 		Services map[string]struct {
@@ -149,7 +149,7 @@ func TestComposeCertificates(t *testing.T) {
 
 // With --drain-timeout, SIGTERM is enough for the others to learn that a node is stopping.
 func TestStopSignalDrains(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "8")
 	n2 := startProcess(t, "n2", "--join", n1.addr, "--drain-timeout", "15s")
@@ -170,7 +170,7 @@ func deployFile(t *testing.T, name string) string {
 
 // Go ends with one status after a panic, a fatal error and SIGQUIT.
 func TestSupervisorsRestartACrashedNode(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := startProcess(t, "n1", "--partitions", "8")
 	if err := p.cmd.Process.Signal(syscall.SIGQUIT); err != nil {
@@ -228,7 +228,7 @@ func podContainers(t *testing.T) (all []container) {
 
 // OpenSSL, and with it curl and redis-cli, is stricter about wildcards than Go.
 func TestKubernetesCertificateSuitsOpenSSL(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
@@ -255,7 +255,7 @@ func TestKubernetesCertificateSuitsOpenSSL(t *testing.T) {
 
 // After a shrink, a pod of a larger StatefulSet gets the volume of a node that has left.
 func TestKubernetesPodJoinsOnAKeptVolume(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "8", "--replicas", "1")
 	volume := t.TempDir()

@@ -67,7 +67,7 @@ func runDev(t *testing.T, dir string, base int, flags ...string) (stop func()) {
 // every node of a dev cluster; stopped and started again, there and on other
 // ports, it is the same cluster with the same data.
 func TestDevClusterThroughEveryDoor(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	dir := t.TempDir()

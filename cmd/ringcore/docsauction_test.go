@@ -13,7 +13,7 @@ import (
 
 // TestTutorial runs docs/tutorial.md: it builds and tests what ringcore new makes, and then the page's listings.
 func TestTutorial(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	root, err := filepath.Abs(filepath.Join("..", ".."))

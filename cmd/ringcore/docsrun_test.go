@@ -228,7 +228,7 @@ func runPage(t *testing.T, path string, adapt func(line string) string, env ...s
 func asWritten(line string) string { return line }
 
 func TestQuickstart(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	s := runPage(t, "docs/quickstart.md", asWritten)
 	until(t, "its last command has stopped all nodes", func() error {
 		if jobs := s.run("jobs -r"); len(jobs) > 0 {

@@ -168,7 +168,7 @@ func (s *session) answer() string {
 
 // TestOwnVnodePage builds the listings of docs/own-vnode.md and runs its console blocks.
 func TestOwnVnodePage(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "own-vnode.md"))
@@ -194,7 +194,7 @@ func TestOwnVnodePage(t *testing.T) {
 // The last program of docs/programs.md has a service in under 60 lines, and counts on when it is started again.
 // Only its address differs here.
 func TestEmbeddedProgram(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	blocks := docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "programs.md")], -1)

@@ -11,7 +11,7 @@ import (
 // Nodes that are all killed and started on other ports, one after the other and without a word
 // of where the others are, are the same cluster again; also on ports that were each other's.
 func TestAllNodesMoveWithoutJoin(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "16")

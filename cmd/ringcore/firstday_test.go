@@ -46,7 +46,7 @@ func mistakesOf(t *testing.T) map[string]mistake {
 // TestFirstDay makes the mistakes that newcomers make, with the real binary: each is answered with
 // what, why and what to do, as docs/errors.md has it.
 func TestFirstDay(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	n1, n2 := startProcess(t, "n1"), startProcess(t, "n2")
 	n2.ok("cluster", "join", n1.addr, "--commit")

@@ -13,7 +13,7 @@ import (
 
 // With one replica there is nothing to rebuild from: the node names the corrupt file, and the other partitions serve.
 func TestFlippedBitsWithoutReplica(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys = 600

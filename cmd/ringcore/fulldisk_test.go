@@ -22,7 +22,7 @@ import (
 // A full disk: clear errors, reads all the time, then room, then normal service
 // without a restart; nothing acknowledged is missing, also after a kill.
 func TestFullDisk(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	disk := smallDisk(t, 64)
@@ -117,7 +117,7 @@ func TestFullDisk(t *testing.T) {
 
 // A full disk is relieved by another node, which joins and takes partitions.
 func TestFullDiskIsRelieved(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	disk := smallDisk(t, 48)

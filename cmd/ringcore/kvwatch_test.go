@@ -51,6 +51,7 @@ func (f *counterFeed) await(total int64) {
 // TestWatchThroughFaults follows increments through a join, a kill -9 and a leave. The command line is
 // connected to the node that is killed, and then to the one that leaves.
 func TestWatchThroughFaults(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	const keys = 100
 	changes := int64(testenv.Count(t, 400))

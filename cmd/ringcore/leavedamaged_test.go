@@ -78,7 +78,7 @@ func TestOneReadOnlyDiskOfThree(t *testing.T) {
 // The kernel takes the file system for one with errors, after which even files that are open for writing may only
 // be read. The node ends, and starts with its data once the disk is mounted again.
 func TestReadOnlyDisk(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	disk, mount := ownDisk(t)

@@ -19,7 +19,7 @@ import (
 // A node that loses its commit log stops with status 1 and says why; started again,
 // it has everything that it acknowledged.
 func TestLostLog(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "n1")
 	p := startProcess(t, "n1", "--partitions", "8", "--replicas", "1", "--data-dir", dir)
@@ -73,7 +73,7 @@ func mustEndForLog(t *testing.T, p *process) {
 // The same on a file system that fails under the node: every write and sync is an
 // I/O error from one moment on.
 func TestFailingFileSystem(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	disk, mount := ownDisk(t)
 	p := startProcess(t, "n1", "--partitions", "8", "--replicas", "1", "--data-dir", filepath.Join(disk, "n1"))

@@ -39,7 +39,7 @@ func startSignalHandling() {
 // REQUEST` what it asked the key/value API last, `node-down` and `list-incomplete` break
 // the cluster.
 func TestScripts(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

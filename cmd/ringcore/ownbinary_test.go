@@ -23,7 +23,7 @@ import (
 
 // A program in a module of its own runs the manual's pages, and has no ringcore to fall back on.
 func TestOwnBinary(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	m := newDocModule(t)

@@ -16,7 +16,7 @@ import (
 // A node that is stopped for a second finds writes in its sockets that still have time, but that their senders
 // have since had done elsewhere. Run now, they would replace newer values. The other nodes get SIGTERM and SIGKILL.
 func TestStoppedForASecond(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	nodes := threeNodes(t, "--partitions", "16")
@@ -39,7 +39,7 @@ func TestStoppedForASecond(t *testing.T) {
 
 // A stopped node is not told that others have stood in for it. With one replica it must not answer what it had.
 func TestStoppedOwnerAnswersNothingOld(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const keys = 120 // a third each is overwritten, deleted and new

@@ -103,7 +103,7 @@ func TestNodeThatFindsNobodyIsNotReady(t *testing.T) {
 }
 
 func TestJSONLogNamesPeers(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	n1 := startProcess(t, "n1", "--partitions", "8", "--log-format", "json")
 	n2 := startProcess(t, "n2", "--join", n1.addr)

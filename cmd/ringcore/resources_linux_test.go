@@ -85,7 +85,7 @@ func setKeys(t *testing.T, p *process, n int, value string) error {
 
 // More idle clients than the node may open files stop neither writes, nor probes, nor a join.
 func TestIdleClientsUnderAFileLimit(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	p := startLimited(t, "ulimit -n 1024")
@@ -107,7 +107,7 @@ func TestIdleClientsUnderAFileLimit(t *testing.T) {
 // What RESP clients hold is not available to the other listeners, and a pipeline may read more
 // than fits at one time.
 func TestListenersShareOneBudget(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	p := startLimited(t, "export GOMEMLIMIT=256MiB") // 32 MiB for requests and replies
 	settle(t, p, startProcess(t, "replica", "--join", p.addr))

@@ -16,7 +16,7 @@ import (
 // A node goes on when nobody reads its log any more, and after the signals that are meant for
 // other programs. The next SIGTERM ends it in order.
 func TestNodeOutlivesReaderAndSignals(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

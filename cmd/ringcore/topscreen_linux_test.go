@@ -95,7 +95,7 @@ func (p *pseudoTerminal) resize(width, height uint16) {
 // TestTopAtATerminal: the real binary at a terminal of its own, in a session of its own, so that a
 // change of the terminal's size reaches it as it does a person's.
 func TestTopAtATerminal(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	f := &fakeCluster{}
 	srv := newFakeAPI(f)
 	defer srv.Close()

@@ -60,7 +60,7 @@ func mustRead(t *testing.T, path ...string) []byte {
 
 // Every kind of client puts and gets with the token that dev writes, and is refused without it.
 func TestDevSecure(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	dir := t.TempDir()

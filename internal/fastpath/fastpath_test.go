@@ -45,6 +45,7 @@ func TestNames(t *testing.T) {
 }
 
 func TestSwitchesChangeNoAnswer(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	want := answers(t, 0)
 	for _, off := range append(fastpath.All.Each(), fastpath.All) {

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// job is what the tests are run for: empty in make test, or "processes", "soak" or "bench".
+// job is what the tests are run for: empty in make test, or "slow", "soak" or "bench".
 func job() string { return os.Getenv("RINGCORE_TEST_JOB") }
 
 // Quick reports whether this is make test, or a plain go test.
 func Quick() bool { return job() == "" }
 
-// Processes leaves a test to make test-processes. It is for tests that start nodes or other programs as processes.
-// It must be the test's first line, where the Makefile looks for it.
-func Processes(t testing.TB) {
+// Slow leaves a test to make test-slow. It is for tests that start nodes or other programs as processes, and for the
+// short forms of soaks. It must be the test's first line, where the Makefile looks for it.
+func Slow(t testing.TB) {
 	t.Helper()
 	if Quick() {
-		t.Skip("real processes: make test-processes runs it")
+		t.Skip("a slow test: make test-slow runs it")
 	}
 }
 

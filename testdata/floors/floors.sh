@@ -60,7 +60,7 @@ door 'github.com/aws/[^ /]+' 'ringcore/internal/archive/s3' 'the AWS SDK has one
 door 'filippo.io/[^ /]+' 'ringcore/internal/archive/agekey' 'age has one door, agekey'
 door 'ringcore/internal/archive/(s3|agekey)' 'ringcore/internal/cli/backups' 'only the command line reaches S3 and holds keys'
 never 'ringcore(/(client|typed|ringcoretest|internal/node))?' '(github.com/aws|filippo.io)/[^ ]*' 'nodes and clients link neither S3 nor age'
-door 'testing|pgregory.net/[^ ]+|go.uber.org/goleak|github.com/(redis|google/go-cmp|rogpeppe)/[^ ]+' 'ringcore/(vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/(testenv|sim|testcluster|workload)|ringcoretest)' 'tests are not part of the program'
+door 'testing|pgregory.net/[^ ]+|go.uber.org/goleak|github.com/(redis|google/go-cmp|rogpeppe)/[^ ]+' 'ringcore/(vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/(testenv(/bubble)?|sim|testcluster|workload)|ringcoretest)' 'tests are not part of the program'
 
 [ "$bad" = 0 ] && echo "floors: $(wc -l <<<"$direct") imports, all as they should be"
 exit "$bad"

@@ -41,7 +41,7 @@ job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
 		checkout "$release" || continue
 		echo "from $release:"
 		build-older "$release" ringcore
-		RINGCORE_TEST_JOB=processes tests TestUpgradeFrom ./cmd/ringcore
+		RINGCORE_TEST_JOB=slow tests TestUpgradeFrom ./cmd/ringcore
 		rm "$RINGCORE_TEST_PROGRAMS/ringcore-$release"
 	done
 }

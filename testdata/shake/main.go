@@ -76,7 +76,7 @@ func (s settings) shake(ctx context.Context, patterns []string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(work)
+	defer os.RemoveAll(work) //nolint:errcheck // it only has the binaries
 	if err := os.MkdirAll(s.logs, 0o755); err != nil {
 		return err
 	}

@@ -54,6 +54,7 @@ func runRandom(seed uint64, m mutant, logf func(string, ...any)) (*world, violat
 }
 
 func TestModelRandom(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	seeds, reached := uint64(1500), map[string]int{}
@@ -183,6 +184,7 @@ func explore(t *testing.T, sc scenario, budget int, kinds ...*action) {
 }
 
 func TestModelExhaustive(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, sc := range scenarios {

@@ -175,6 +175,7 @@ func (r *randomWalk) misfortune() {
 // its slots and no others. In make soak, COUNT is after how many committed transfers
 // it ends, in worlds of many shapes; else each kind of storage has one walk.
 func TestRandomWalk(t *testing.T) {
+	testenv.Slow(t)
 	kinds := []string{"disk", "memory", "damaged disk"}
 	if !testenv.Soaking() {
 		for _, storage := range kinds {

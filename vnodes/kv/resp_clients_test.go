@@ -47,7 +47,7 @@ func threeNodes(t *testing.T) (addrs []string) {
 
 // The clients that people have work as they come, with their retries on. .ci/run installs them.
 func TestRedisClients(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	addrs := threeNodes(t)
 	urls := []string{"redis://" + addrs[0], "redis://" + addrs[1]}
 	t.Run("go-redis", func(t *testing.T) { goRedis(t, addrs) })

@@ -83,7 +83,7 @@ func respAnswer(r *bufio.Reader) (string, error) {
 // A client cannot tell the commands that are served from those of Redis: the same sequences
 // have the same answers, errors too.
 func TestRESPAnswersAsRedis(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	redis := realRedis(t)
 	answers := bufio.NewReader(redis)
 	for kind, cluster := range map[string]func() *fakeCluster{

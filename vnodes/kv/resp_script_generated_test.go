@@ -59,7 +59,7 @@ func (g scriptGrammar) expand(out *strings.Builder, rnd *rand.Rand, kind string,
 // pcall and logs what it sees, so the texts of errors are compared too. In make soak, COUNT sets their
 // number.
 func TestGeneratedScripts(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	c := realRedis(t)

@@ -44,7 +44,7 @@ func randomEdit(rnd *rand.Rand) []string {
 }
 
 func TestEditsAnswerAsRedis(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, proto := range []uint64{2, 3} {
 		c := realRedis(t)

@@ -117,7 +117,7 @@ func (b *notebook) await(t *testing.T, acked int64) {
 // whenever the process dies: while it writes, flushes, makes and drops stores,
 // and while it starts.
 func TestSoakKill(t *testing.T) {
-	testenv.Processes(t)
+	testenv.Slow(t)
 	rounds := testenv.Rounds(t, soakRounds)
 	dir := t.TempDir()
 	book := openNotebook(t, filepath.Join(dir, "notebook"))

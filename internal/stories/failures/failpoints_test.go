@@ -35,6 +35,7 @@ type trap struct {
 // At each step of moving or adding a slot, a node crashes, loses power, hangs or gets an error, under load.
 // No call to another node fails, no answer is wrong, and each node ends with exactly its own files.
 func TestFailureAtEveryStepOfATransfer(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	testcluster.Simulate(t, 0, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {

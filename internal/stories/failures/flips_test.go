@@ -22,6 +22,7 @@ var flipValue = strings.Repeat("<value>", 40)
 // Bits are flipped in the files of one node of three, while it is down and while it runs. No reader gets a
 // wrong value or "not found", and the node's own copy is whole again within a minute.
 func TestFlippedBits(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	testcluster.Simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {

@@ -83,6 +83,7 @@ func repair(t *testing.T, n *node.Node, req admin.RepairRequest) (compared, move
 // A replica that was wiped or set back while its node was down is whole again within a minute, by itself.
 // make soak NAME=anti-entropy sets the number of records.
 func TestWipedReplicaComesBack(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	records := testenv.Count(t, 1000)

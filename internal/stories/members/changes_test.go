@@ -54,6 +54,7 @@ var changeFaults = map[string]func(c *testcluster.Cluster, n *node.Node) (end fu
 // Each change of a mode, a count or the members is made under load. No answer may be wrong, and each key is
 // served while a majority of its replicas works. make soak NAME=changes tries each change with each fault.
 func TestChangesUnderLoad(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, change := range changes {

@@ -32,6 +32,7 @@ const (
 // TestRandom runs testenv.Seed and the next one. make soak NAME=sim runs many, each in a process of its own. Its
 // ONLY limits the episodes to those of some names, and its COUNT their number.
 func TestRandom(t *testing.T) {
+	testenv.Slow(t)
 	seeds := uint64(testenv.Size(2, 1))
 	if testenv.Soaking() {
 		seeds = 1

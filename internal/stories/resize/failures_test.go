@@ -26,6 +26,7 @@ var errFailpoint = errors.New("failpoint")
 // At each step of a resize a node, the raft leader or every node crashes or loses power, under load. The resize ends
 // when they are back, and no answer is wrong. The seed chooses who fails at a step; make soak tries all.
 func TestCrashAtEveryStep(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	first, soak := testenv.Rand(t).IntN(3), testenv.Soaking()

@@ -17,6 +17,7 @@ import (
 // returns. Another zone is lost for good, and its replicas are rebuilt. In make soak, COUNT nodes
 // get 1,024 partitions and report their costs.
 func TestLosingAZone(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	if !testenv.Soaking() {
 		loseAZone(t, 6, 16, func(string, ...any) {})

@@ -21,6 +21,7 @@ type size struct {
 // TestRandomSites runs a load through a switch-over, the way back and a disaster, under faults at both sites and with
 // all commands killed at random steps. make soak NAME=sites runs a long form with many seeds.
 func TestRandomSites(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	z := size{[2]int{3, 3}, [2]int{16, 8}, 1, 1}
 	if testenv.Soaking() {

@@ -21,6 +21,7 @@ import (
 // TestKilledAtEachStep runs one story again and again, and kills one of its commands at its first step, its second, and
 // so on. make soak NAME=site-steps tries all steps; without it, one is drawn for each command.
 func TestKilledAtEachStep(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	for _, c := range []struct {
 		victim   string

@@ -28,6 +28,7 @@ func (g goroutine) id() string {
 
 func (g goroutine) bubble() string   { return bubbleName.FindString(g.header()) }
 func (g goroutine) sleeps() bool     { return strings.Contains(g.header(), "[sleep") }
+func (g goroutine) runsBubble() bool { return strings.Contains(g.header(), "[synctest.Run") }
 func (g goroutine) inTestFile() bool { return strings.Contains(g.frames(), "_test.go:") }
 
 func allStacks() string {

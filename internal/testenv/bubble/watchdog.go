@@ -166,7 +166,7 @@ func (d *watchdog) reportWaits(why string) string {
 		switch {
 		case g.id() == root.id():
 			own = append(own, g)
-		case g.inTestFile():
+		case g.inTestFile() && !g.runsBubble():
 			others = append(others, g)
 		}
 	}

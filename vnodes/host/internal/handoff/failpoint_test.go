@@ -60,6 +60,7 @@ var elsewhere = []wire.Failpoint{
 // Every step of every kind of transfer fails once, and again later: nothing
 // acknowledged is lost, and the step is done in the end.
 func TestEveryFailpoint(t *testing.T) {
+	testenv.Slow(t)
 	steps := func(p ring.Partition) []ring.Step {
 		return []ring.Step{hosttest.Move(p, 0, 1, 2), hosttest.Add(p, 1, 3), hosttest.Swap(p, 0, 1, 2, 3), hosttest.Drop(p, 1, 2), hosttest.Move(p, 0, 3, 1)}
 	}

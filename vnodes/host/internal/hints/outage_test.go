@@ -100,6 +100,7 @@ func (o *outages) restartAll() {
 //
 // `make soak NAME=outages` runs it twenty times: some things show in few runs only.
 func TestRandomOutages(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	sim.Bubble(t, func(t *testing.T) {
 		rnd := testenv.Rand(t)
