@@ -31,8 +31,9 @@ test test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 testflags = -count=1 -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS)
 slowest = ./cmd/ringcore ./internal/stories/... ./vnodes/storage ./vnodes/kv ./vnodes/vnodetest ./vnodes/host/...
 
+# The compiler and the linker are faster with more heap. The tests keep the default.
 test: ## run the tests, with fixed seeds; needs only Go
-	CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) $(slowest) ./...
+	GOGC=400 CGO_ENABLED=0 $(GO) test -exec 'env -u GOGC' -timeout 10m $(testflags) $(slowest) ./...
 
 # The tests whose first line is testenv.Slow(t), and their packages.
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
