@@ -5,7 +5,9 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"unsafe"
 )
 
 // With all processors busy, a goroutine whose input has arrived runs within a few calls of yield. With
@@ -20,11 +22,7 @@ func TestYieldPollsTheNetwork(t *testing.T) {
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		defer r.Close()
-		for b := []byte{0}; ; received.Add(1) {
-			if _, err := r.Read(b); err != nil {
-				return
-			}
-		}
+		countBytes(t, r, &received)
 	})
 	defer reader.Wait()
 	defer w.Close()
@@ -38,6 +36,27 @@ func TestYieldPollsTheNetwork(t *testing.T) {
 			}
 			yield()
 		}
+	}
+}
+
+// countBytes reads r to its end. It keeps its processor during each read. An ordinary read gives that up if the kernel
+// suspends the thread, and then the goroutine waits for the kernel, which no yield can help.
+func countBytes(t *testing.T, r *os.File, count *atomic.Int64) {
+	raw, err := r.SyscallConn()
+	if err == nil {
+		err = raw.Read(func(fd uintptr) (done bool) {
+			for {
+				var b byte
+				n, _, errno := syscall.RawSyscall(syscall.SYS_READ, fd, uintptr(unsafe.Pointer(&b)), 1)
+				if errno != 0 || n == 0 {
+					return errno != syscall.EAGAIN
+				}
+				count.Add(1)
+			}
+		})
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
 
