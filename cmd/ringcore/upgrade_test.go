@@ -106,11 +106,21 @@ func holdAt(t *testing.T, older map[string]admin.CapabilityView) string {
 	return "RINGCORE_HOLD=" + strings.Join(holds, ",")
 }
 
-// The binary that RINGCORE_OLDER names is rolled to the present one, held so that there is a way back,
+// All releases are tried at once, since each mostly waits for restarts.
+func TestUpgradeFrom(t *testing.T) {
+	testenv.Program(t, "ringcore-*", "make compat NAME=upgrade")
+	for _, old := range testenv.Programs("ringcore-*") {
+		t.Run(filepath.Base(old), func(t *testing.T) {
+			t.Parallel()
+			upgradeFrom(t, old)
+		})
+	}
+}
+
+// The binary of a release is rolled to the present one, held so that there is a way back,
 // then back, and then for good. Then the bucket turns exact, unless it is, and all restart once more,
 // under load from clients of both: no error, and no wrong answer.
-func TestUpgradeFrom(t *testing.T) {
-	old := testenv.Program(t, "ringcore-*", "make compat NAME=upgrade")
+func upgradeFrom(t *testing.T, old string) {
 	t.Run("new clusters", func(t *testing.T) { meetNewClusters(t, old) })
 	t.Run("backups", func(t *testing.T) { restoreOlderBackups(t, old) })
 	nodes := mixedNodes(t, 3, old)

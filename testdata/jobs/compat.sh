@@ -39,11 +39,9 @@ job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
 	local release
 	for release in "${releases[@]}"; do
 		checkout "$release" || continue
-		echo "from $release:"
 		build-older "$release" ringcore
-		RINGCORE_TEST_JOB=slow tests TestUpgradeFrom ./cmd/ringcore
-		rm "$RINGCORE_TEST_PROGRAMS/ringcore-$release"
 	done
+	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom -parallel ${#releases[@]} ./cmd/ringcore
 }
 
 check() {
