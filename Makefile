@@ -39,7 +39,7 @@ test: ## run the tests, with fixed seeds; needs only Go
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
 slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9]*' | paste -sd '|' -)
 
-test-slow: ## run the tests of real processes and the tutorials, and the short forms of the soaks
+test-slow: ## run the tests of real processes, the tutorials, long stories, and the short forms of the soaks
 	RINGCORE_TEST_JOB=slow CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
 
 # Packages that are sequential, or only use what others test under the race detector.

@@ -29,7 +29,7 @@ type lotsCluster struct {
 	dir   string   // of the nodes' failpoint files; empty for none
 }
 
-// startLots starts three nodes of the binary that RINGCORE_LOTS_NODE names.
+// startLots starts three nodes with the services of testdata/bench/lots.
 func startLots(t *testing.T) *lotsCluster {
 	t.Helper()
 	return startLotsWithFailpoints(t, "")

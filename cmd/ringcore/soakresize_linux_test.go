@@ -198,7 +198,7 @@ func (c *lotsCluster) openLots() (check func()) {
 	}
 }
 
-// startOlderClients runs the programs in RINGCORE_OLDER_CLIENTS until check is called.
+// startOlderClients runs the programs of the releases until check is called.
 func (c *lotsCluster) startOlderClients(mayFail bool) (check func()) {
 	var checks []func()
 	for _, path := range testenv.Programs("ringcore-*") {

@@ -44,6 +44,7 @@ func TestWritesOutliveAPowerCutOfAllNodes(t *testing.T) {
 }
 
 func TestTenMinutesAwayThenAJoinAndALeave(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	Simulate(t, 3, node.Config{}, func(t *testing.T, c *Cluster) {

@@ -15,7 +15,7 @@ import (
 func shortRace() bool { return raceDetector && os.Getenv("RINGCORE_TEST_LONG") == "" }
 
 // SlowUnderRace leaves a test out of make race, unless LONG=1. It is for slow tests whose code
-// is sequential, or runs under the race detector in shorter tests. make test always runs it.
+// is sequential, or runs under the race detector in shorter tests. Other jobs still run it.
 func SlowUnderRace(t *testing.T) {
 	t.Helper()
 	if shortRace() {

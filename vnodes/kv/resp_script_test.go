@@ -203,6 +203,7 @@ func TestScriptsAreConfined(t *testing.T) {
 
 // A script that exceeds a limit cannot catch that, and writes nothing.
 func TestScriptLimits(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	p := dialPeer(t, serveRESP(t, newExactFake()))
 	for _, script := range []string{

@@ -65,6 +65,7 @@ func TestScanSeesEveryKeyOnce(t *testing.T) {
 
 // A scan reads each partition about twice, however many keys it has, and its replies stay bounded.
 func TestScanIsLinear(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	for _, c := range []struct{ keys, size, passes, most int }{
 		{keys: 80_000, size: 8, passes: 3, most: 6000},

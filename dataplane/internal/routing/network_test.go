@@ -117,6 +117,7 @@ func (c *netCluster) cut(node ring.NodeID, says, hears bool) {
 // long as a majority of the slots lives, whoever asks a node that is well gets a right
 // answer, soon.
 func TestNoStallWhileAQuorumLives(t *testing.T) {
+	testenv.Slow(t)
 	ids := []ring.NodeID{"a", "b", "c", "d", "e", "x"}
 	for name, x := range map[string]struct {
 		list  []string

@@ -88,6 +88,7 @@ func sendWithEachBitFlipped(t *testing.T, c *cluster, addr string, message []byt
 
 // Real traffic is played to a node again with each bit flipped. Package dataplane does that for gossip.
 func TestFlippedBitsOnEveryPort(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	simulate(t, 0, node.Config{Replicas: 2}, func(t *testing.T, c *cluster) {
 		r := &recorder{longest: make(map[recording][]byte)}

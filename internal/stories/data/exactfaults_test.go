@@ -49,6 +49,7 @@ func (k *counter) increment(ctx context.Context, cl *client.Client) (failure, wr
 // Power fails at each moment of a commit, again and again. No acknowledged increment is lost, and none counts twice.
 // While a majority has power, none fails or waits longer than a failover.
 func TestPowerCutInMidCommit(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	const commit = 10 * time.Millisecond

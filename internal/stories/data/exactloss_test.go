@@ -89,6 +89,7 @@ func awaitRecovered(t *testing.T, n *node.Node) {
 // Two replicas acknowledge writes, and one of them loses files. It and the third are a majority that
 // lacks those writes, and must not answer with older values.
 func TestExactReplicaLosesFiles(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for name, loss := range map[string]struct {
@@ -177,6 +178,7 @@ func TestCatchUpNeedsNoScan(t *testing.T) {
 
 // Leaders do not keep in memory all that an absent follower misses.
 func TestEntriesForAnAbsentFollowerAreBounded(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *cluster) {
 		n1, _, n3 := three(c)

@@ -43,6 +43,7 @@ func TestHiddenDamageOfTheConsensusLog(t *testing.T) {
 }
 
 func TestConsensusLogIsDamagedWhileItsNodeRuns(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	for finder, end := range map[string]func(*cluster, *node.Node){
 		"flush": func(c *cluster, n *node.Node) { c.Fill(32, "1"); c.Stop(n) },

@@ -12,6 +12,7 @@ import (
 
 // Through three joins and a leave, callers see no error, nothing missing and nothing old.
 func TestNothingIsLostWhileNodesJoinAndLeave(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, count := range []int{1, 3} {

@@ -97,6 +97,7 @@ func TestBucketChangesModeWithAReplicaAway(t *testing.T) {
 }
 
 func TestReplicasChangeWhileAServiceServes(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for name, x := range map[string]struct {
 		services []vnodes.Service

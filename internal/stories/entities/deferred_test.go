@@ -557,6 +557,7 @@ func TestDeliveryWaitsForTheCapability(t *testing.T) {
 }
 
 func TestLackingMethodIsAwaitedForAnHour(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	lacking := ringcore.Errorf(wire.NotSupported, "there is no such command here")
 	d := &diary{task: func(context.Context, typed.Run, string) (string, error) { return "", lacking }}
@@ -615,6 +616,7 @@ func TestCommandThatFailsWithTheToolkitsCodesIsParked(t *testing.T) {
 }
 
 func TestTimerThatNeedsRoomHoldsUpNoOthers(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	for _, replicas := range []int{1, 3} {
 		d := new(diary)

@@ -52,6 +52,7 @@ func wantServed(t *testing.T, stats workload.Stats, bound time.Duration) {
 
 // One node of three fails and returns. Those who ask other nodes get no error, and wait only until it is noticed.
 func TestNodeFailsUnderLoad(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	type step = func(*testcluster.Cluster, *node.Node)
@@ -124,6 +125,7 @@ func TestCutOffForASecond(t *testing.T) {
 // Two of five nodes crash or hang at a time, and the next two soon after they are back. Each key that has a
 // majority of its replicas is served within the bound.
 func TestTwoOfFiveNodesFail(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, replicas := range []int{3, 5} {

@@ -19,6 +19,7 @@ import (
 // Raft's leader, or another node, loses its input, its output or one direction of a link. The majority serves
 // every key within the bound, after at most two elections, and can change the ring. Status names the cut.
 func TestOneWayCuts(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for a := range 2 {

@@ -42,6 +42,7 @@ func slowLinks(c *testcluster.Cluster, n *node.Node) {
 // Raft's leader becomes slow. Soon no request waits for it, and everything names it. It leads again when it has
 // recovered.
 func TestASlowNodeIsAvoided(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for cause, begin := range map[string]func(*testcluster.Cluster, *node.Node){"process": stutter, "disk": slowDisk, "link": slowLinks} {
@@ -155,6 +156,7 @@ func wantSlowEvents(t *testing.T, at *node.Node, want ...string) {
 }
 
 func TestNobodyIsBlamed(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	all := func(begin func(*testcluster.Cluster, *node.Node)) func(*testcluster.Cluster) {

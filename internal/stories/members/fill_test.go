@@ -20,6 +20,7 @@ import (
 // A node that lacks its slots gets their records once, while writes go on: no second replica sends them, and no
 // leader reads its partition for a snapshot.
 func TestRecordsTravelOnceIntoEmptySlots(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	const keys, partitions = 200, 8
 	replace := func(t *testing.T, c *testcluster.Cluster, lost *node.Node, count testcluster.Option) {

@@ -19,6 +19,7 @@ import (
 
 // Callers of every kind, at every door, see nothing of a resize but a short wait. Timers and messages run once.
 func TestResizeUnderLoad(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for name, x := range map[string]struct {

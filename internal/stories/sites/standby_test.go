@@ -261,6 +261,7 @@ func records(nodes ...*node.Node) (n int64) {
 // A delete that a replica at each site misses, while neither archiver nor follower runs for as long as both clusters
 // would need to collect its tombstone. In the end they do.
 func TestDeleteThatReplicasMiss(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	cfg := node.Config{Partitions: 8, CompareEvery: 30 * time.Second}
 	simulate(t, 3, cfg, func(t *testing.T, a *site) {

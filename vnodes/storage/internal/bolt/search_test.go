@@ -17,6 +17,7 @@ import (
 // branch pages, in pages' heads, anywhere. Nothing is said not to be there, nothing
 // has another value, no walk leaves anything out.
 func TestFlippedWhileOpen(t *testing.T) {
+	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	m := model{}
 	for i := range 6000 {
