@@ -56,6 +56,7 @@ func TestWatchThroughFaults(t *testing.T) {
 	const keys = 100
 	changes := int64(testenv.Count(t, 400))
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		c.Limit(time.Hour) // for its long form
 		n1, killed, leaver := c.Node(0), c.Node(1), c.Node(2)
 		cl := c.Client(client.Config{Addrs: []string{n1.Info().Addr}})
 		var watchers, writers sync.WaitGroup

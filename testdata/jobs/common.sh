@@ -14,7 +14,10 @@ trap 'rm -rf "$work"' EXIT
 export RINGCORE_TEST_ROUNDS=${ROUNDS:-} RINGCORE_TEST_COUNT=${COUNT:-} RINGCORE_TEST_LENGTH=${LENGTH:-}
 export RINGCORE_TEST_ONLY=${ONLY:-} RINGCORE_TEST_SOFT=${SOFT:-} RINGCORE_TEST_PROGRAMS=$work/programs
 mkdir "$RINGCORE_TEST_PROGRAMS"
-[ -z "${DIR:-}" ] || export TMPDIR=$DIR
+if [ -n "${DIR:-}" ]; then
+	mkdir -p "$DIR"
+	export TMPDIR=$DIR
+fi
 
 # choose TARGET [NAME] runs the job of that name, or lists the jobs.
 choose() {

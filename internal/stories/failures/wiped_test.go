@@ -89,6 +89,7 @@ func TestWipedReplicaComesBack(t *testing.T) {
 	records := testenv.Count(t, 1000)
 	older, padding := t.TempDir(), strings.Repeat(".", 3_000_000/records) // more than the consensus logs keep
 	testcluster.Simulate(t, 2, node.Config{CompareEvery: 2 * time.Second}, func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(time.Hour) // for its long form
 		n1 := c.Node(0)
 		n3 := c.Join(func(s *testcluster.Spec) { s.CompareEvery = time.Hour }) // it compares only when it starts
 		c.Settle()

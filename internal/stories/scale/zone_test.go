@@ -32,6 +32,7 @@ func TestLosingAZone(t *testing.T) {
 
 func loseAZone(t *testing.T, nodes, partitions int, report func(format string, args ...any)) {
 	testcluster.Simulate(t, 0, node.Config{Partitions: partitions}, func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(time.Hour) // for its long form
 		phase := func(name string, do func()) {
 			began, cpu := time.Now(), system.CPUTime()
 			do()

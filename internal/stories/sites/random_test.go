@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
 // size is that of a random run.
@@ -28,6 +29,7 @@ func TestRandomSites(t *testing.T) {
 		z = size{[2]int{3, 5}, [2]int{16, 64}, 4, 3}
 	}
 	simulate(t, z.nodes[0], withShops(z.partitions[0]), func(t *testing.T, a *site) {
+		bubble.SetLimit(t, time.Hour) // for its long form
 		began, r := time.Now(), rand.New(rand.NewPCG(a.Seed, 0))
 		defer func() { t.Logf("simulated %.0f s", time.Since(began).Seconds()) }()
 		cfg := withShops(z.partitions[1])

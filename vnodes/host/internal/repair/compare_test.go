@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -371,6 +372,7 @@ func TestCompareUnderTraffic(t *testing.T) {
 // converge, deletions too; and a third comparison moves nothing.
 func TestDivergedReplicasConverge(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
+		bubble.SetLimit(t, time.Hour) // for its long form
 		n := testenv.Count(t, 10_000)
 		w := hosttest.NewWorld(t, 2, 2, quickCompares)
 		want := 0
