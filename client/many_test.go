@@ -39,6 +39,16 @@ func wantBatch(t *testing.T, c *Client, keys [][]byte) {
 	}
 }
 
+// mostGoroutines returns the number of goroutines, or soFar if that is higher. runtime.NumGoroutine alone also counts
+// those that have ended while the garbage collector frees their stacks; a profile stops the world to count.
+func mostGoroutines(soFar int) int {
+	if runtime.NumGoroutine() <= soFar {
+		return soFar
+	}
+	n, _ := runtime.GoroutineProfile(make([]runtime.StackRecord, 1))
+	return max(soFar, n)
+}
+
 // What a batch of any length has written a batch finds, in order, with few keys under way
 // and no goroutine for each.
 func TestManyKeys(t *testing.T) {
@@ -46,9 +56,9 @@ func TestManyKeys(t *testing.T) {
 		for _, n := range []int{0, 1, 100, 3000} {
 			f := newCluster(t, 3, 3)
 			c := f.client()
-			before, most := runtime.NumGoroutine(), 0
+			before, most := mostGoroutines(0), 0
 			f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) {
-				most = max(most, runtime.NumGoroutine())
+				most = mostGoroutines(most)
 				return wire.OK, ""
 			})
 			keys, writes := batchOf(n)
@@ -78,9 +88,9 @@ func TestBatchNeedsNoGoroutines(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		before, most := runtime.NumGoroutine(), 0
+		before, most := mostGoroutines(0), 0
 		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) {
-			most = max(most, runtime.NumGoroutine())
+			most = mostGoroutines(most)
 			return wire.OK, ""
 		})
 		if err := c.PutMany(t.Context(), "b", writes, WriteOptions{}); err != nil {
