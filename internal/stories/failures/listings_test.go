@@ -36,13 +36,21 @@ func TestDrainedNodeIsInNoPlan(t *testing.T) {
 	t.Parallel()
 	const keys = 100
 	testcluster.Simulate(t, 4, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {
-		n3 := c.Node(2)
-		putEverywhere(t, n3, 0, keys, "v")
+		putEverywhere(t, c.Node(0), 0, keys, "v")
+		// Which replica is asked for a partition depends on the ring, and that on the order in which the joins
+		// were committed. So the story drains a node that another one is seen to ask.
+		from, err := list(t, c.Node(0), bucket, 1, keys)
+		must(t, err)
+		asked := slices.DeleteFunc(c.Others(c.Node(0)), func(n *node.Node) bool { return from[n.Info().ID] == 0 })
+		if len(asked) == 0 {
+			t.Fatalf("one node of four has given all keys: %v", from)
+		}
+		drained := asked[0]
 		for _, draining := range []bool{false, true, false} {
-			must(t, n3.Admin().Drain(t.Context(), draining))
+			must(t, drained.Admin().Drain(t.Context(), draining))
 			for _, n := range c.Nodes() {
 				c.AwaitStatus(n, "the drain is known", func(s *admin.StatusView) bool {
-					return slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Name == n3.Name() && m.Draining == draining })
+					return slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Name == drained.Name() && m.Draining == draining })
 				})
 			}
 			for _, r := range []wire.Quorum{1, wire.QuorumDefault} {
@@ -50,12 +58,12 @@ func TestDrainedNodeIsInNoPlan(t *testing.T) {
 					for _, n := range at {
 						from, err := list(t, n, bucket, r, keys)
 						must(t, err)
-						count += from[n3.Info().ID]
+						count += from[drained.Info().ID]
 					}
 					return count
 				}
-				if own, others := given(n3), given(c.Others(n3)...); (own == 0) != draining || (others == 0) != draining {
-					t.Errorf("draining %t, r=%v: n3 gives %d keys to itself and %d to others", draining, r, own, others)
+				if own, others := given(drained), given(c.Others(drained)...); (own == 0) != draining || (others == 0) != draining {
+					t.Errorf("draining %t, r=%v: %s gives %d keys to itself and %d to others", draining, r, drained.Name(), own, others)
 				}
 			}
 		}
