@@ -178,7 +178,7 @@ func (a *api) postRestore(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, recordsFailed(err))
 		return
 	}
-	writeJSON(w, http.StatusOK, done)
+	writeJSON(w, r, http.StatusOK, done)
 }
 
 // exportSilence is how long an export may skip records without output. It then sends a blank line

@@ -69,7 +69,7 @@ func answer(fn func(r *http.Request) (any, error)) http.HandlerFunc {
 			problem.Write(w, r, err)
 			return
 		}
-		writeJSON(w, http.StatusOK, v)
+		writeJSON(w, r, http.StatusOK, v)
 	}
 }
 
@@ -107,12 +107,17 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	return wire.Errorf(wire.BadRequest, "the body: %v", err)
 }
 
-// writeJSON answers 200 or another status with v.
-func writeJSON(w http.ResponseWriter, status int, v any) {
+// writeJSON answers r with v, or with an error if JSON cannot express v.
+func writeJSON(w http.ResponseWriter, r *http.Request, status int, v any) {
+	body, err := json.Marshal(v)
+	if err != nil {
+		problem.Write(w, r, wire.Errorf(wire.Internal, "the request was carried out, but its answer cannot be written as JSON: %v", err))
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // an error means that the client has gone
+	_, _ = w.Write(append(body, '\n')) // an error means that the client has gone
 }
 
 // orEmpty makes an absent list [] in JSON, not null.

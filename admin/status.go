@@ -63,7 +63,7 @@ func (a *api) getReady(w http.ResponseWriter, r *http.Request) {
 	if !ready {
 		status = http.StatusServiceUnavailable
 	}
-	writeJSON(w, status, readiness{Ready: ready, Node: a.node.Name(), Checks: orEmpty(checks)})
+	writeJSON(w, r, status, readiness{Ready: ready, Node: a.node.Name(), Checks: orEmpty(checks)})
 }
 
 // getRing uses the epoch as the ETag, and answers 304 if it matches.
@@ -85,7 +85,7 @@ func (a *api) getRing(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	view.Owners, view.Gens = orEmpty(view.Owners), orEmpty(view.Gens)
-	writeJSON(w, http.StatusOK, view)
+	writeJSON(w, r, http.StatusOK, view)
 }
 
 func (a *api) getMembers(r *http.Request) (any, error) {

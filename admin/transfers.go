@@ -172,7 +172,7 @@ func (a *api) postRepair(w http.ResponseWriter, r *http.Request) {
 	}
 	a.log.Info("repair begun", "repair", started.ID, "items", started.Partitions)
 	started.Nodes, started.Skipped = orEmpty(started.Nodes), orEmpty(started.Skipped)
-	writeJSON(w, http.StatusAccepted, started)
+	writeJSON(w, r, http.StatusAccepted, started)
 }
 
 func (a *api) getRepairs(r *http.Request) (any, error) {
