@@ -87,6 +87,9 @@ type Config struct {
 	// Hold caps capabilities, including built-in ones, below their newest version. The node offers
 	// nothing newer, so no member uses anything newer, and a rollback remains possible.
 	Hold map[string]int
+	// Pause names the services whose timers, tasks and incoming messages do not run on this node, from its
+	// start until `ringcore service resume`; "all" stands for every service. Callers are served.
+	Pause []string
 	// Version is the program's version, shown to operators; this module's version if empty.
 	Version string
 

@@ -30,6 +30,8 @@ type ActivityView struct {
 	OverdueMS int64            `json:"overdue_ms"` // for how long the most overdue timer has been due
 	BacklogMS int64            `json:"backlog_ms"` // for how long the oldest message has waited
 	Silent    []string         `json:"silent"`     // members that are down, too old or did not report
+
+	Pause *PauseView `json:"pause,omitempty"` // if its deferred calls are paused
 }
 
 // MethodActivity describes the calls of a method by clients in the last minute, over all protocols.
@@ -67,7 +69,7 @@ type DeferredCall struct {
 	Name     string          `json:"name,omitempty"`     // of a timer
 	Method   string          `json:"method,omitempty"`   // of a typed service
 	Args     json.RawMessage `json:"args,omitempty"`     // if they are JSON of at most 4 KiB
-	Time     time.Time       `json:"time"`               // when it is due; of a parked call or a message, since when it is one
+	Time     time.Time       `json:"time"`               // when it is due; of a parked call or a message, since when it is one; in the year 9999 at the latest
 	Tries    int             `json:"tries"`              // that have failed
 	Error    string          `json:"error,omitempty"`    // of the last one
 }
@@ -78,7 +80,7 @@ type UnparkRequest struct {
 	All bool     `json:"all,omitempty"` // instead of ids
 }
 
-// Unparked is the answer to a retry or a drop.
+// Unparked is the answer to a retry or a drop of parked calls.
 type Unparked struct {
 	Calls int `json:"calls"` // how many were retried or dropped
 }

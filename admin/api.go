@@ -129,7 +129,7 @@ func (a *api) routes() []route {
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},
 	}
-	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.standbyRoutes(), a.userRoutes(), a.serviceRoutes(), a.activityRoutes())
+	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.standbyRoutes(), a.userRoutes(), a.serviceRoutes(), a.activityRoutes(), a.brakeRoutes())
 }
 
 // kvMount is where package kv serves keys and buckets.

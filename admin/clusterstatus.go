@@ -43,6 +43,9 @@ type StatusView struct {
 
 	Services []ServiceView `json:"services,omitempty"` // the services that some members do not run
 
+	Paused  []PauseView   `json:"paused,omitempty"`  // the services whose deferred calls are paused; they do not affect the level
+	Overdue []OverdueView `json:"overdue,omitempty"` // the others whose timers are late by 30 s or more
+
 	Cuts   []CutView    `json:"cuts,omitempty"`   // links that work in one direction only
 	Needed []NeededView `json:"needed,omitempty"` // nodes whose stop would end a majority
 
@@ -126,6 +129,7 @@ func (s *StatusView) Assess() {
 		s.Causes = append(s.Causes, Cause{Kind: "restore", Severity: Unavailable, About: "a restore is unfinished"})
 	}
 	s.Causes = append(s.Causes, s.resizeCauses()...)
+	s.Causes = append(s.Causes, s.overdueCauses()...)
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
@@ -201,7 +205,7 @@ func (v *LiveView) Count(p int, a Alive) {
 
 // Cause is one reason why the cluster is not healthy.
 type Cause struct {
-	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow or restore: what it is about
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, timers or restore: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
 	Node     string `json:"node,omitempty"` // the affected node, if any
 	About    string `json:"about"`          // human-readable description

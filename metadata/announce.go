@@ -65,7 +65,7 @@ func (s *Store) proposeProfile(ctx context.Context) error {
 // and its vote, and still serves as a replica. A restart ends the drain.
 func (s *Store) Drain(ctx context.Context, on bool) error {
 	was := s.draining.Swap(on)
-	if err := s.Propose(ctx, Address(s.profile())); err != nil {
+	if err := s.proposeProfile(ctx); err != nil {
 		s.draining.Store(was)
 		return err
 	}
@@ -115,6 +115,7 @@ func (s *Store) profile() Member {
 	} else if v, declared := known.Inventory(); declared { // kept until the vnodes are open
 		profile.SetInventory(v)
 	}
+	profile.setPauseOrders(s.State().pauseOrders())
 	return profile
 }
 

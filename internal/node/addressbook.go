@@ -117,6 +117,7 @@ func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 		c.sawGeneration(from, g) // nothing can be fetched across generations
 		return
 	}
+	c.brake.hear(epoch)
 	if !c.hasMeta.Load() || epoch <= c.epoch() || c.fetching.Swap(true) {
 		return
 	}

@@ -62,6 +62,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: view.PlanCapability, Newest: 1},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
+		{Name: metadata.PauseCapability, Newest: 1},
 	}, c.Capabilities...)
 	held := maps.Clone(c.Hold)
 	for i := range all {

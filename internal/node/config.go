@@ -52,6 +52,7 @@ type Config struct {
 	VoterPatience time.Duration
 	Capabilities  []metadata.Capability
 	Hold          map[string]int
+	Pause         []string
 	Version       string
 	Services      []vnodes.Service
 	WithoutKV     bool
@@ -85,6 +86,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.Addr = cmp.Or(c.Addr, "127.0.0.1:7400")
 	c.Join, c.HTTPHosts, c.HTTPOrigins = trimmed(c.Join), trimmed(c.HTTPHosts), trimmed(c.HTTPOrigins)
+	c.Pause = trimmed(c.Pause)
 	if err := c.checkAddrs(); err != nil { // first: the default ports derive from Addr
 		return c, err
 	}
@@ -131,6 +133,9 @@ func (c *Config) check() error {
 		return err
 	}
 	if err := c.checkBuckets(); err != nil {
+		return err
+	}
+	if err := c.checkPause(); err != nil {
 		return err
 	}
 	if err := c.checkDistinct(); err != nil {

@@ -44,6 +44,7 @@ type core struct {
 	resizer  resizer
 	resizing sync.WaitGroup // of the resizer
 	registry *registry
+	brake    brake
 	trust    ringTrust
 	book     *addressBook
 	view     *view.Cluster

@@ -40,6 +40,8 @@ type Node struct {
 	gateway   *gateway.Gateway
 	guard     *auth.Guard // nil without security
 
+	startPauses atomic.Pointer[[]string] // see pausedAtStart
+
 	kvOnce sync.Once
 	kv     *kv.KV // one for all callers, whose watchers share their polls
 

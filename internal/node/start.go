@@ -48,6 +48,7 @@ func OpenIn(ctx context.Context, cfg Config, env Env) (*Node, error) {
 		started: make(chan struct{}),
 	}
 	n.handle.node = n
+	n.startPauses.Store(new(cfg.pausedServices()))
 	n.log = n.logger(tail.Handler(cfg.Logger.Handler()))
 	n.guard = n.newGuard()
 	n.view = view.New(viewNode{n}, cfg.Name, &n.hub, tail)

@@ -27,6 +27,7 @@ func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
 	c.registry = &registry{c: c, heard: make(map[ring.NodeID]metadata.Inventory)}
 	c.resizer.c = c
+	c.brake.c = c
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if err := c.open(first); err != nil {
 		return errors.Join(err, c.close())
@@ -92,6 +93,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchStorage)
 	c.tasks.Go(c.watchTransfers)
 	c.tasks.Go(c.watchPace)
+	c.tasks.Go(c.brake.follow)
 	c.n.view.Observe(c.view, dir)
 	c.resizing.Go(c.resizer.run)
 	return nil
@@ -243,6 +245,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Dialer:        dialer{c},
 		Sender:        c.peers,
 		Command:       c.n.Command,
+		Paused:        c.brake.paused,
 		Draining:      c.meta.Draining,
 		KeepsFrom:     func() uint64 { return c.meta.State().KeepsFrom() },
 		Avoided:       c.isAvoided,
@@ -318,5 +321,8 @@ func (c *core) openView() {
 		Pace:       c.ownPace,
 		Offered:    c.caps.own,
 		Capability: c.capability,
+
+		PausedAtStart: c.n.pausedAtStart,
+		EndStartPause: c.brake.endStartPause,
 	})
 }

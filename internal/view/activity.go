@@ -75,6 +75,8 @@ type activityReport struct {
 	Seconds  float64             `json:"seconds"` // that the counts cover
 	Methods  []methodReport      `json:"methods"`
 	Deferred host.DeferredStatus `json:"deferred"`
+
+	PausedAtStart bool `json:"paused_at_start,omitempty"`
 }
 
 type methodReport struct {
@@ -86,6 +88,7 @@ type methodReport struct {
 func (c *Cluster) ownActivity(service string) activityReport {
 	before, now := c.traffic.oldestReading(), readMethods(c.Router)
 	report := activityReport{Seconds: max(now.at.Sub(before.at).Seconds(), 1)}
+	report.PausedAtStart = slices.Contains(c.PausedAtStart(), service)
 	for id, counts := range now.counts {
 		if id.Service != service {
 			continue
@@ -119,7 +122,11 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 	var reports map[string]activityReport
 	reports, view.Silent = askMembers[activityReport](ctx, v, c, members, question{What: "activity", Service: service})
 	sums := make(map[methodID]*methodSum)
-	for _, r := range reports {
+	var startedPaused []string
+	for name, r := range reports {
+		if r.PausedAtStart {
+			startedPaused = append(startedPaused, name)
+		}
 		d := &r.Deferred
 		view.Timers, view.Messages, view.Tasks, view.Parked = view.Timers+d.Timers, view.Messages+d.Messages, view.Tasks+d.Tasks, view.Parked+d.Parked
 		view.OverdueMS, view.BacklogMS = max(view.OverdueMS, d.Overdue.Milliseconds()), max(view.BacklogMS, d.Backlog.Milliseconds())
@@ -130,6 +137,9 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 			}
 			sums[m.methodID].add(&m.methodCounts, r.Seconds)
 		}
+	}
+	if pause := c.pauseView(service, startedPaused); pause.Paused {
+		view.Pause = &pause
 	}
 	for _, sum := range sums {
 		sum.P50US, sum.P99US = percentile(new(counters), &sum.all, 0.5).Microseconds(), percentile(new(counters), &sum.all, 0.99).Microseconds()

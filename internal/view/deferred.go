@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/ringcore/ringcore/admin"
@@ -24,7 +25,12 @@ const maxArgsShown = 4 << 10
 
 // deferredMetrics count the deferred calls in this node's share of the partitions.
 func (c *Cluster) deferredMetrics() (all []admin.Metric) {
+	inCluster := c.Meta.State().Paused()
 	for _, d := range c.Vnodes.Deferred() {
+		paused := 0.0
+		if _, is := inCluster[d.Service]; is || slices.Contains(c.PausedAtStart(), d.Service) {
+			paused = 1
+		}
 		for _, m := range []admin.Metric{
 			gauge("timers_pending", "Timers that have yet to run, and failed calls that wait for their next try.", float64(d.Timers)),
 			gauge("timers_overdue_seconds", "For how long the most overdue timer has been due.", d.Overdue.Seconds()),
@@ -32,6 +38,7 @@ func (c *Cluster) deferredMetrics() (all []admin.Metric) {
 			gauge("messages_oldest_seconds", "For how long the oldest undelivered message has waited.", d.Backlog.Seconds()),
 			gauge("tasks_pending", "Tasks that run, or wait for their turn or their next try.", float64(d.Tasks)),
 			gauge("calls_parked", "Timers, messages and tasks that have failed for good and wait for an operator.", float64(d.Parked)),
+			gauge("calls_paused", "1 while an operator has paused the service's timers, tasks and incoming messages on this node.", paused),
 			gauge("deferred_bytes", "Size of pending and parked calls.", float64(d.Bytes)),
 		} {
 			m.Labels = map[string]string{"service": d.Service}
@@ -41,15 +48,22 @@ func (c *Cluster) deferredMetrics() (all []admin.Metric) {
 	return all
 }
 
-// ownParked counts the parked calls in this node's share of the partitions, by service.
-func (c *Cluster) ownParked() map[string]int64 {
-	parked := make(map[string]int64)
+// overdueTime is how late a timer may be in a healthy cluster.
+const overdueTime = 30 * time.Second
+
+// ownDeferred counts the parked calls in this node's share of the partitions, and says how overdue its timers are, by
+// service.
+func (c *Cluster) ownDeferred() (parked map[string]int64, overdue map[string]time.Duration) {
+	parked, overdue = make(map[string]int64), make(map[string]time.Duration)
 	for _, d := range c.Vnodes.Deferred() {
 		if d.Parked > 0 {
 			parked[d.Service] = d.Parked
 		}
+		if d.Overdue >= overdueTime {
+			overdue[d.Service] = d.Overdue
+		}
 	}
-	return parked
+	return parked, overdue
 }
 
 // parkedWarnings name the services that have parked calls.
@@ -109,9 +123,15 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 	return view, err
 }
 
+// lastTime is in the year 9999 in any time zone: JSON has no later times.
+var lastTime = time.Date(9999, 12, 30, 0, 0, 0, 0, time.UTC)
+
 func (c *Cluster) deferredCall(service string, call *host.DeferredCall) admin.DeferredCall {
 	shown := admin.DeferredCall{
 		ID: call.ID, Kind: call.Kind, Service: service, Key: string(call.Key), Name: call.Name, Time: call.Time.UTC(), Tries: call.Tries, Error: call.Error,
+	}
+	if shown.Time.After(lastTime) {
+		shown.Time = lastTime
 	}
 	if !utf8.Valid(call.Key) {
 		shown.Key, shown.Encoding = base64.StdEncoding.EncodeToString(call.Key), "base64"

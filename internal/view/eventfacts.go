@@ -143,6 +143,14 @@ func (s *survey) services(st *metadata.State) {
 	for _, name := range slices.Sorted(maps.Keys(st.Removed)) {
 		s.note("removed/"+name, fmt.Sprint(st.Removed[name]), warning("commit", "", "service %s was removed", name))
 	}
+	paused := st.Paused()
+	for _, svc := range st.Services() {
+		if _, is := paused[svc.Name]; is {
+			s.note("paused/"+svc.Name, "paused", warning("commit", "", "the deferred calls of service %s were paused", svc.Name))
+		} else {
+			s.note("paused/"+svc.Name, "", info("commit", "", "the deferred calls of service %s were resumed", svc.Name))
+		}
+	}
 }
 
 func (s *survey) limits(st *metadata.State) {

@@ -27,11 +27,11 @@ type question struct {
 	What    string     `json:"what"`
 	Since   time.Time  `json:"since,omitzero"`    // history
 	Limit   int        `json:"limit,omitempty"`   // log
-	On      bool       `json:"on,omitempty"`      // drain
+	On      bool       `json:"on,omitempty"`      // drain, pause
 	Digest  string     `json:"digest,omitempty"`  // events: that of the caller's log
-	Service string     `json:"service,omitempty"` // activity
+	Service string     `json:"service,omitempty"` // activity, pause
 	Events  *eventLog  `json:"events,omitempty"`  // record
-	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used
+	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 }
 
 // Observe starts the tasks that keep c's history and event log, in dir, and that publish progress.
@@ -64,6 +64,8 @@ func (v *View) answerQuestion(ctx context.Context, c *Cluster, body []byte) (any
 		return c.Pace(), nil
 	case "activity":
 		return c.ownActivity(q.Service), nil
+	case "pause":
+		return c.learnPause(ctx, &q)
 	case "log":
 		return v.tail.Last(q.Limit), nil
 	case "drain":

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -26,6 +27,9 @@ type nodeStatus struct {
 	Parked  map[string]int64      `json:"parked,omitempty"` // calls, by service
 	Leads   admin.LeaderView      `json:"leads,omitzero"`
 
+	Overdue       map[string]time.Duration `json:"overdue,omitempty"` // timers, by service
+	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
+
 	OnlyFrom []ring.NodeID `json:"only_from,omitempty"` // as dataplane.Liveness.OneWay
 	OnlyTo   []ring.NodeID `json:"only_to,omitempty"`
 }
@@ -33,7 +37,8 @@ type nodeStatus struct {
 func (v *View) ownStatus(c *Cluster) nodeStatus {
 	window, _ := c.traffic.read(c.Router)
 	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets(), Leads: c.ownLeads(c.Vnodes.Groups())}
-	s.Parked = c.ownParked()
+	s.Parked, s.Overdue = c.ownDeferred()
+	s.PausedAtStart = c.PausedAtStart()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
@@ -73,6 +78,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes), c.unserved(st, nodes))
 	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
+	c.addDeferred(&s, nodes)
 	c.addNodes(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
 	s.Cuts, s.Needed = c.cuts(nodes), c.needed(st, nodes)

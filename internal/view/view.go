@@ -88,6 +88,9 @@ type Cluster struct {
 	// Unpaused returns when no resize pauses the router: after a switch, when the new vnodes serve.
 	Unpaused func(context.Context) error
 
+	PausedAtStart func() []string      // the services whose deferred calls this node has paused since its start
+	EndStartPause func(service string) // resumes one of them
+
 	Pace   func() slowness.Pace        // of this node, lately
 	Resize func() ResizeProgress       // this node's part of it
 	TLS    func() TLS                  // nil without certificates

@@ -28,6 +28,9 @@ func (m *Manager) Deferred() (all []DeferredStatus) {
 	return all
 }
 
+// WakeDeferred must follow a change of what Config.Paused reports.
+func (m *Manager) WakeDeferred() { m.deferred.Wake() }
+
 // DeferredCall is a timer, a message or a task that has not run yet, or has failed.
 type DeferredCall struct {
 	ID     string // unique in its service
@@ -41,7 +44,8 @@ type DeferredCall struct {
 	Error  string    // of the last one
 	Body   []byte    // the command, or the task
 
-	call hidden.Call
+	call      hidden.Call
+	partition ring.Partition
 }
 
 // ListDeferred returns the body of a coverage query for a service's parked calls, or for all its others; with a key,
@@ -55,10 +59,23 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 		return DeferredCall{}, err
 	}
 	to, _ := c.Lane.Target()
-	return DeferredCall{
+	call := DeferredCall{
 		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key, Name: c.Name,
-		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c,
-	}, nil
+		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c, partition: p,
+	}
+	if service, owner, cmd, ok := c.Unsent(); ok {
+		call.To, call.Body = service, cmd
+		call.Bucket, call.Key = owner.Bucket, owner.Key
+	}
+	return call, nil
+}
+
+// ErrUnderWay refuses to park or drop a message that may have run. That ends when its target has answered.
+var ErrUnderWay = hidden.ErrUnderWay
+
+// Withdraw returns the command that parks a pending call, or drops it. r is the ring in which it was listed.
+func (c *DeferredCall) Withdraw(drop bool, r *ring.Ring) wire.Call {
+	return hidden.Withdraw(&c.call, drop, r, c.partition)
 }
 
 // Unpark returns the command that has a parked call tried again from the start, or drops it.

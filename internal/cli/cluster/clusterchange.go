@@ -158,8 +158,9 @@ func (a *app) serviceCommand() *cobra.Command {
 		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(),
 		a.serviceCalls("pending", "List the timers, messages and tasks that have yet to run"),
 		a.serviceCalls("parked", "List the calls that have failed for good, with their errors"),
+		a.servicePause(), a.serviceResume(), a.servicePark(),
 		a.serviceUnpark("retry", "retried", "Have parked calls tried again from the start"),
-		a.serviceUnpark("drop", "dropped", "Delete parked calls without running them"))
+		a.serviceUnpark("drop", "dropped", "Delete parked or pending calls without running them"))
 }
 
 func (a *app) serviceList() *cobra.Command {

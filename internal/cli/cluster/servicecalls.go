@@ -93,6 +93,9 @@ func (a *app) printService(s *serviceDescription) (err error) {
 	}
 	d := &s.Activity
 	a.NoteSilent(d.Silent)
+	if d.Pause != nil {
+		a.Note("%s", d.Pause.Summary())
+	}
 	return cmp.Or(err, base.PrintTable(a.Out, "TIMERS MESSAGES TASKS PARKED",
 		[][]string{{late(d.Timers, d.OverdueMS, "overdue by"), late(d.Messages, d.BacklogMS, "the oldest for"), fmt.Sprint(d.Tasks), fmt.Sprint(d.Parked)}}))
 }
@@ -155,7 +158,11 @@ func (a *app) serviceUnpark(verb, done, short string) *cobra.Command {
 				return base.Usagef("ringcore service parked "+base.ShellWord(args[0])+" lists the ids", "name the calls either by their ids or by --all")
 			}
 			var result admin.Unparked
-			if err := a.Call(cmd.Context(), http.MethodPost, "/v1/parked/"+base.Segment(args[0])+"/"+verb, req, &result); err != nil {
+			err := a.Call(cmd.Context(), http.MethodPost, "/v1/parked/"+base.Segment(args[0])+"/"+verb, req, &result)
+			if verb == "drop" && !req.All && isNotFound(err) { // nothing was changed, and some of the calls may be pending
+				return a.withdraw(cmd, args[0], verb, done, admin.WithdrawRequest{IDs: req.IDs})
+			}
+			if err != nil {
 				return err
 			}
 			return a.Done(fmt.Sprintf("parked calls %s: %d", done, result.Calls), result)

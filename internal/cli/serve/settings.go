@@ -37,7 +37,7 @@ type startSettings struct {
 var StartNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
 	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
-	"drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format",
+	"drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
 }
 
 // newSettings gives cmd a flag for each setting. The program's Config has the defaults.
@@ -77,6 +77,9 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 		markOwn(f.Lookup("listen"))
 	}
 	a.addProgramFlags(cmd)
+	if f.Lookup("pause") == nil { // a program's own flag of that name keeps working
+		f.StringSliceVar(&cfg.Pause, "pause", cfg.Pause, "services, or all, whose timers, tasks and incoming messages do not run here until service resume")
+	}
 	return s
 }
 

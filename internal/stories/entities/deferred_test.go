@@ -453,10 +453,14 @@ func TestDeferredCallsAreRefusedWithTheCause(t *testing.T) {
 		timer := func(i int) error {
 			return try(func(tx *ringcore.Tx) error { tx.At(fmt.Sprint(i), later, make([]byte, 1<<20)); return nil })
 		}
+		small := func(tx *ringcore.Tx) error { tx.At("small", later, nil); return nil }
+		c.Must(try(small))
 		for i := range 64 {
 			c.Must(timer(i))
 		}
+		c.Must(try(small))
 		want("too many timers", timer(64), wire.Overload, "64 MiB")
+		c.Must(try(func(tx *ringcore.Tx) error { tx.Cancel("small"); tx.At("renamed", later, nil); return nil }))
 		c.Must(try(func(tx *ringcore.Tx) error { tx.Cancel("0"); return nil }))
 		c.Must(timer(64))
 	})

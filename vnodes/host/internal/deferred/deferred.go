@@ -92,8 +92,8 @@ func (d *Part) tell(v *slot.Vnode, add func(*news)) {
 	system.Wake(r.woken)
 }
 
-// Status is the deferred calls of a service, in the partitions whose first replica that is up is this node. So the
-// statuses of all nodes add up.
+// Status is the deferred calls of a service, in the partitions whose first replica that is up and runs it is this
+// node. So the statuses of all nodes add up.
 type Status struct {
 	Service  string        `json:"service"`
 	Timers   int64         `json:"timers"` // and failed calls that wait for their next try
@@ -101,7 +101,7 @@ type Status struct {
 	Tasks    int64         `json:"tasks"`
 	Parked   int64         `json:"parked"`
 	Bytes    int64         `json:"bytes"`
-	Overdue  time.Duration `json:"overdue_ns"` // for how long the most overdue timer has been due
+	Overdue  time.Duration `json:"overdue_ns"` // for how long the most overdue timer has been due; 0 while they are paused
 	Backlog  time.Duration `json:"backlog_ns"` // for how long the oldest message has waited
 }
 
@@ -114,21 +114,38 @@ func (d *Part) Status(svc *service.Service) Status {
 		}
 		return now.Sub(time.UnixMicro(int64(t)))
 	}
-	up := func(node ring.NodeID) bool { return node == d.env.Node || d.env.Config.Up(node) }
+	up := func(node ring.NodeID) bool {
+		return node == d.env.Node || d.env.Config.Up(node) && !d.env.Config.Registry.Lacks(node, svc.ID)
+	}
 	for p := range ring.Partition(r.Q()) {
 		v := d.slots.Get(svc, p)
 		if v == nil || !svc.PlacedOn(r, p, d.env.Node) || r.FirstUp(p, up) != d.env.Node {
 			continue
 		}
-		if record, ok, _ := v.Store.Get([]byte(hidden.StateKey)); ok { // damage is reported by the store
-			c := hidden.ParseCounts(record.Value)
-			s.Timers, s.Messages, s.Tasks, s.Parked, s.Bytes = s.Timers+c.Timers, s.Messages+c.Messages, s.Tasks+c.Tasks, s.Parked+c.Parked, s.Bytes+c.Bytes
-		}
+		c, _ := countsOf(v)
+		s.Timers += c.Timers
+		s.Messages += c.Messages
+		s.Tasks += c.Tasks
+		s.Parked += c.Parked
+		s.Bytes += c.Bytes
 		d.mu.Lock()
 		if r := d.runners[v]; r != nil {
 			s.Overdue, s.Backlog = max(s.Overdue, age(r.firstTimer)), max(s.Backlog, age(r.firstMessage))
 		}
 		d.mu.Unlock()
 	}
+	if d.env.Config.Paused(svc.ID) || r.Policy.RoleOf(svc.Name) != ring.Primary { // no timer is meant to run
+		s.Overdue = 0
+	}
 	return s
+}
+
+// countsOf returns the counts of a slot. A resize or an import drops them (see hidden.Place), and until a step has
+// stored them again only the parked calls are counted. The store itself reports its damage.
+func countsOf(v *slot.Vnode) (c hidden.Counts, stored bool) {
+	if record, ok, _ := v.Store.Get([]byte(hidden.StateKey)); ok {
+		return hidden.ParseCounts(record.Value), true
+	}
+	c.Parked, _ = hidden.CountParked(v.Store.Ascend)
+	return c, false
 }

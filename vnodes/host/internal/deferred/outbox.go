@@ -52,7 +52,7 @@ func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
 			continue
 		}
 		switch o := r.outbox(l); {
-		case o.busy:
+		case o.busy, r.waitsForTarget(l):
 		case r.holdEnds != nil && r.stepped && !slices.Contains(r.sending, l):
 		case o.pause.After(now):
 			wait = min(wait, o.pause.Sub(now))

@@ -54,6 +54,8 @@ type runner struct {
 	elect   bool      // and if not, no leader was known
 	pause   time.Time // no step before this
 	wait    system.Backoff
+	paused  bool      // by an operator: see pause.go
+	probeAt time.Time // see probeLeader; zero unless due calls are left to another leader
 
 	outboxes  map[hidden.Lane]*outbox
 	delivered []hidden.Call   // to be deleted by the next step
@@ -79,6 +81,7 @@ func (r *runner) run() {
 	defer timer.Stop()
 	for r.takeNews() {
 		r.holdEnds = r.part.slots.HoldEnds()
+		r.paused = r.v.Paused()
 		wait := max(r.untilDue(), time.Until(r.pause))
 		if wait <= 0 {
 			r.try()
@@ -154,16 +157,16 @@ func (r *runner) untilDue() time.Duration {
 	}
 	wait, now := longestSleep, r.Now()
 	until := func(t uint64) time.Duration { return time.UnixMicro(int64(t)).Sub(now) }
-	if t, ok := r.lanes[hidden.Queue]; ok {
+	if t, ok := r.lanes[hidden.Queue]; ok && !r.paused {
 		wait = min(wait, until(t))
 	}
-	if t, ok := r.lanes[hidden.Tasks]; ok && (r.tasks == nil || len(r.tasks.running) == 0) {
-		wait = min(wait, until(t))
-	} else if ok {
+	if t, ok := r.lanes[hidden.Tasks]; ok && r.tasks != nil && len(r.tasks.running) > 0 {
 		wait = min(wait, time.Until(r.tasks.checked.Add(recheck)))
-		if next := r.tasks.next; next != 0 && len(r.tasks.running) < tasksAtOnce {
+		if next := r.tasks.next; next != 0 && len(r.tasks.running) < tasksAtOnce && !r.paused {
 			wait = min(wait, until(next))
 		}
+	} else if ok && !r.paused {
+		wait = min(wait, until(t))
 	}
 	_, ready := r.sendable()
 	return min(wait, ready)
@@ -180,6 +183,7 @@ func (r *runner) try() {
 	}
 	if err == nil {
 		r.wait = system.Backoff{}
+		r.probeAt = time.Time{}
 		return
 	}
 	e, _ := errors.AsType[*wire.Error](err)
@@ -189,6 +193,9 @@ func (r *runner) try() {
 		r.answers = nil
 		r.recount = r.recount && r.elect // a leader counts by itself
 		r.stopTasks()
+		if !r.elect {
+			r.probeLeader()
+		}
 		return
 	}
 	r.Log.Debug("deferred calls wait", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
@@ -211,7 +218,7 @@ func (r *runner) look() error {
 		for l, t := range found {
 			lower(r.lanes, l, t)
 		}
-		if _, counted, _ := r.v.Store.Get([]byte(hidden.StateKey)); !counted && len(found) > 0 { // see hidden.Place
+		if counts, stored := countsOf(r.v); !stored && (len(found) > 0 || counts.Parked > 0) {
 			r.recount = true
 		}
 		r.search = err != nil
@@ -239,6 +246,9 @@ func (r *runner) look() error {
 
 // step runs a step, and starts the deliveries and tasks that it has picked.
 func (r *runner) step() error {
+	r.part.mu.Lock()
+	r.firstTimer = r.lanes[hidden.Queue] // the step may take long
+	r.part.mu.Unlock()
 	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // its scans see only durable records
 		if err := r.settle(); err != nil {
 			return err
@@ -254,7 +264,7 @@ func (r *runner) step() error {
 		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)
 		s.Room += len(s.Outcomes)
 	}
-	if err := r.v.RunOwn(r.Ctx, r.elect, r.byRole(s)); err != nil {
+	if err := r.runStep(s); err != nil {
 		return err
 	}
 	r.lanes, r.queueID, r.leads, r.elect, r.recount = s.Lanes, s.QueueID, true, false, false

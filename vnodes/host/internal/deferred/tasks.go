@@ -23,6 +23,8 @@ type tasks struct {
 	outcomes []hidden.Outcome
 	next     uint64    // when the next task is due; 0 if none waits
 	checked  time.Time // the last step
+
+	cancels map[string]context.CancelFunc // by the key of the task's record: see contextOf
 }
 
 // outcome is the end of one of some tasks.
@@ -47,8 +49,9 @@ func (r *runner) startTasks(s *hidden.Step) {
 	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.NextTask, time.Now()
 	for _, c := range s.Start {
 		ts.running[c.Identity()] = true
+		ctx := ts.contextOf(&c)
 		r.Tasks.Go(func() {
-			o := r.runTask(ts.ctx, c)
+			o := r.runTask(ctx, c)
 			r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
 		})
 	}

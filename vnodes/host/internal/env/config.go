@@ -50,6 +50,9 @@ type Config struct {
 	// Command runs a command on whichever node has its key. Without it, messages between services are not delivered.
 	Command func(ctx context.Context, service string, call wire.Call) ([]byte, error)
 
+	// Paused reports whether the deferred calls of a service must wait; optional. Manager.WakeDeferred follows a change.
+	Paused func(service uint32) bool
+
 	// KeepsFrom returns the time from which on a lone node must keep tombstones; optional.
 	KeepsFrom func() uint64
 
@@ -92,6 +95,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.KeepsFrom == nil {
 		c.KeepsFrom = func() uint64 { return math.MaxUint64 }
+	}
+	if c.Paused == nil {
+		c.Paused = func(uint32) bool { return false }
 	}
 	if c.Draining == nil {
 		c.Draining = func() bool { return false }

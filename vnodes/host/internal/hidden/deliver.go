@@ -8,18 +8,12 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// The body of a command with wire.CallDeliver is one of
+// The body of a command with wire.CallDeliver is an operator's (operator.go), or
 //
 //	'D' service u32 | partition u16 | messages   each: number u64 | owner | uvarint len, command
-//	'R' key                                      retries the parked call under key
-//	'X' key                                      drops it
 //
 // The reply to 'D' is the number of the last message from that partition that has run, u64.
-const (
-	opDeliver = 'D'
-	opRetry   = 'R'
-	opDrop    = 'X'
-)
+const opDeliver = 'D'
 
 // head is the last message that an outbox has delivered and deleted.
 //
@@ -64,24 +58,12 @@ func Delivered(batch []Call, reply []byte) []Call {
 	return batch
 }
 
-// Unpark returns the command that tries a parked call again, or drops it.
-func Unpark(c *Call, drop bool) wire.Call {
-	op := byte(opRetry)
-	if drop {
-		op = opDrop
-	}
-	return wire.Call{Bucket: c.Bucket, Key: c.Key, Flags: wire.CallDeliver, Body: append([]byte{op}, c.RecordKey()...)}
-}
-
 // Serve runs a command with wire.CallDeliver.
 func (q Calls) Serve(r Runner, body []byte) ([]byte, error) {
-	switch {
-	case len(body) > 7 && body[0] == opDeliver:
+	if len(body) > 7 && body[0] == opDeliver {
 		return q.deliver(r, append([]byte(Prefix+string(tagInbox)), body[1:7]...), body[7:])
-	case len(body) > 0 && (body[0] == opRetry || body[0] == opDrop) && parked.has(body[1:]):
-		return nil, q.unpark(body[1:], body[0] == opDrop)
 	}
-	return nil, wire.Errorf(wire.NotSupported, "this node does not know the command for deferred calls")
+	return nil, q.operate(body)
 }
 
 // deliver runs the messages that are newer than the inbox says. A sender begins each batch with its oldest message,
@@ -122,21 +104,4 @@ func (q Calls) deliver(r Runner, inbox, messages []byte) ([]byte, error) {
 		q.sending().store(q)
 	}
 	return reply, q.Tx.Err()
-}
-
-func (q Calls) unpark(key []byte, drop bool) error {
-	c, there, err := q.take(key)
-	switch {
-	case err != nil:
-		return err
-	case !there:
-		return wire.Errorf(wire.NotFound, "the call is no longer parked")
-	case drop:
-		return nil
-	}
-	if _, set := q.Tx.Get(nameKey(c.Owner, c.Name)); set && c.Kind == Timer {
-		return wire.Errorf(wire.Conflict, "the timer %q has been set again since it was parked: drop the parked one", c.Name)
-	}
-	c.Lane, c.Time, c.Tries = c.home(), Time(q.Tx.Now()), 0
-	return q.put(&c)
 }

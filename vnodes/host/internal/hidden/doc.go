@@ -8,9 +8,10 @@
 // A deferred [Call] is a timer, a message or a task. Each waits in a [Lane], a range of keys in the order of time.
 // Whatever runs a call deletes it in the same command, so it takes effect once:
 //
-//	queue.go     a service's command adds and cancels calls
+//	queue.go     a service's command adds calls, and cancels timers by their names (names.go)
 //	step.go      a command of the partition's leader runs what is due, and picks messages and tasks
-//	deliver.go   the target's command runs a batch of messages; an operator's retries or drops a parked call
+//	deliver.go   the target's command runs a batch of messages
+//	operator.go  an operator's command parks, retries or drops a call
 //	list.go      a coverage query lists calls
 //
 // A [Map] is an owner's ordered records (map.go). Its header says which are deleted (mapheader.go), and calls in the

@@ -26,7 +26,7 @@ const (
 	tagHead   = 'h' // service u32 | partition u16                                        see head
 	tagInbox  = 'i' // service u32 | partition u16                                        the number of its last message that has run
 	tagMap    = 'm' // owner | uvarint len, name | position                               see map.go
-	tagName   = 'n' // owner | name                                                       a timer's due u64 | id u64
+	tagName   = 'n' // owner | name                                                       a timer's time u64 | id u64; see names.go
 	tagOutbox = 'o' // service u32 | partition u16 | id u64 | id u64 | owner | from u16   a message for that partition
 	tagParked = 'p' // since u64 | id u64 | owner                                         a call that has failed for good
 	tagQueue  = 'q' // due u64 | id u64 | owner                                           a call that runs here

@@ -35,11 +35,20 @@ func List(scan Scan, body, after []byte, emit func(*wire.Item) error) (err error
 			return false
 		}
 		if n := laneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) && parked.has(key) == onlyParked {
-			if o, _, _ := cutOwner(key[n+16:]); len(wanted) == 0 || bytes.Equal(o.Key, wanted) {
+			if len(wanted) == 0 || isFor(wanted, key, r.Value) {
 				err = emit(&wire.Item{Key: key, Stamp: r.Stamp, Value: r.Value})
 			}
 		}
 		return err == nil
 	})
 	return cmp.Or(err, failed)
+}
+
+// isFor reports whether the record of a call is addressed to the wanted key.
+func isFor(wanted, key, value []byte) bool {
+	c, _ := ParseCall(key, value) // a listing of all calls reports damage
+	if _, to, _, ok := c.Unsent(); ok {
+		return bytes.Equal(to.Key, wanted)
+	}
+	return bytes.Equal(c.Key, wanted)
 }

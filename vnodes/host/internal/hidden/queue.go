@@ -32,13 +32,14 @@ type state struct {
 	Counts
 	lastID                int64
 	partition, partitions int64 // where it was counted
+	named                 int64 // 1 if every parked timer has the record of its name: see parkedName
 }
 
 // StateKey is the key of the record that ParseCounts reads.
 const StateKey = Prefix + string(tagState)
 
-func (s *state) numbers() [8]*int64 {
-	return [...]*int64{&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes}
+func (s *state) numbers() [9]*int64 {
+	return [...]*int64{&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes, &s.named}
 }
 
 func (s *state) parse(b []byte) {
@@ -76,6 +77,28 @@ type Calls struct {
 	// Limited refuses new calls beyond MaxPending. Deferred commands are not limited: two partitions that are both
 	// full could otherwise not take each other's messages.
 	Limited bool
+	// Freed counts the bytes of calls that the command has deleted and not replaced; optional. It may use them again
+	// although it is Limited.
+	Freed *int
+	Ring  *ring.Ring // for Serve
+}
+
+// refuses reports whether a partition with that many bytes of calls refuses one more of that size. A call that replaces
+// a smaller one passes too, up to twice the limit.
+func (q Calls) refuses(pending int64, size int) bool {
+	if !q.Limited || pending <= MaxPending {
+		return false
+	}
+	if q.Freed == nil || *q.Freed <= 0 {
+		return true
+	}
+	return size > *q.Freed && pending > 2*MaxPending
+}
+
+func (q Calls) free(size int) {
+	if q.Freed != nil {
+		*q.Freed = max(*q.Freed+size, 0)
+	}
 }
 
 // Recount counts the calls anew. That is needed after records have arrived without a command of this partition.
@@ -95,15 +118,24 @@ func (q Calls) recount(s *state) {
 	})
 }
 
-// change changes the partition's state, which it first makes if Place has dropped it.
-func (q Calls) change(fn func(*state)) {
-	var s state
+// state reads the partition's state, or counts it if Place has dropped it.
+func (q Calls) state() (s state) {
 	value, _ := q.Tx.Get([]byte(StateKey))
-	if s.parse(value); s.partition != int64(q.Tx.Partition()) || s.partitions != int64(q.Partitions) {
+	s.parse(value)
+	if s.partition != int64(q.Tx.Partition()) || s.partitions != int64(q.Partitions) {
 		q.recount(&s)
 	}
+	if s.Parked == 0 {
+		s.named = 1
+	}
+	return s
+}
+
+// change changes the partition's state.
+func (q Calls) change(fn func(*state)) {
+	s := q.state()
 	fn(&s)
-	value = make([]byte, 0, 48)
+	value := make([]byte, 0, 48)
 	for _, n := range s.numbers() {
 		value = binary.AppendVarint(value, *n)
 	}
@@ -113,24 +145,29 @@ func (q Calls) change(fn func(*state)) {
 // put stores c, and gives it an ID if it has none. IDs follow the time, so that they keep rising after a restore.
 func (q Calls) put(c *Call) (err error) {
 	q.change(func(s *state) {
-		if q.Limited && s.Bytes > MaxPending {
-			err = wire.Errorf(wire.Overload, "partition %d has over %d MiB of timers, messages and tasks: try again when some have run, and look for parked calls", s.partition, MaxPending>>20)
-			return
-		}
 		if c.ID == 0 {
 			s.lastID = max(s.lastID+1, int64(Time(q.Tx.Now())))
 			c.ID = uint64(s.lastID)
 		}
 		c.Time = cmp.Or(c.Time, c.ID)
 		key, value := c.RecordKey(), c.value()
+		if q.refuses(s.Bytes, len(key)+len(value)) {
+			err = wire.Errorf(wire.Overload, "partition %d has over %d MiB of timers, messages and tasks: try again when some have run, "+
+				"and look for parked calls and paused services", s.partition, MaxPending>>20)
+			return
+		}
 		q.Tx.Put(key, value)
+		q.free(-len(key) - len(value))
 		if c.Kind != Chore {
 			s.count(c.Lane, 1, len(key)+len(value))
 		}
 		if c.Kind == Timer && c.Lane == Queue {
-			q.Tx.Put(nameKey(c.Owner, c.Name), key[len(Queue):len(Queue)+16])
+			q.Tx.Put(c.nameKey(), key[len(Queue):len(Queue)+16])
 		}
 	})
+	if err == nil && c.Kind == Timer && c.Lane == parked {
+		err = q.name(c)
+	}
 	return cmp.Or(err, q.Tx.Err())
 }
 
@@ -148,8 +185,9 @@ func (q Calls) take(key []byte) (Call, bool, error) {
 		q.change(func(s *state) { s.count(c.Lane, -1, len(key)+len(value)) })
 	}
 	q.Tx.Delete(key)
-	if c.Kind == Timer && c.Lane == Queue {
-		q.Tx.Delete(nameKey(c.Owner, c.Name))
+	q.free(len(key) + len(value))
+	if c.Kind == Timer && (c.Lane == Queue || q.isNamed(&c)) {
+		q.Tx.Delete(c.nameKey())
 	}
 	return c, true, q.Tx.Err()
 }
@@ -169,16 +207,6 @@ func (q Calls) At(o Owner, name string, when time.Time, cmd []byte) error {
 	}
 	// No call is due in the past, so that a step need not look among the tombstones there.
 	return q.add(Call{Lane: Queue, Time: max(Time(when), Time(q.Tx.Now())), Owner: o, Kind: Timer, Name: name, Body: cmd})
-}
-
-// Cancel deletes the owner's timer of that name, if there is one.
-func (q Calls) Cancel(o Owner, name string) error {
-	place, ok := q.Tx.Get(nameKey(o, name))
-	if !ok {
-		return q.Tx.Err()
-	}
-	_, _, err := q.take(o.append(append([]byte(Queue), place...)))
-	return err
 }
 
 // Send adds a message for an owner in partition p of a service. from is as in Call.
@@ -216,6 +244,17 @@ func each(scan Scan, l Lane, t uint64, fn func(Call) bool) (err error) {
 func First(scan Scan, l Lane, t uint64) (first uint64, err error) {
 	err = each(scan, l, t, func(c Call) bool { first = c.Time; return false })
 	return first, err
+}
+
+// CountParked counts the parked calls of a partition whose state Place has dropped.
+func CountParked(scan Scan) (n int64, err error) {
+	err = scan([]byte(parked), func(key []byte, r vnodes.Record) bool {
+		if parked.has(key) && !r.Deleted() {
+			n++
+		}
+		return parked.has(key)
+	})
+	return n, err
 }
 
 // Lanes returns the lanes that have calls, each with the time of its first.

@@ -87,7 +87,7 @@ func (t *txn) withCalls(fn func(hidden.Calls) error) error {
 	if err := t.checkHidden("timers, messages and tasks"); err != nil {
 		return err
 	}
-	return fn(hidden.Calls{Tx: t.whole(), Partitions: t.v.Service.Partitions, Limited: t.parent == nil})
+	return fn(hidden.Calls{Tx: t.whole(), Partitions: t.v.Service.Partitions, Limited: t.parent == nil, Freed: &t.freedCalls})
 }
 
 func (t *txn) At(name string, when time.Time, cmd []byte) error {
@@ -138,6 +138,9 @@ func (v *Vnode) notice(writes []storage.Write, own bool) {
 		}
 	}
 }
+
+// Paused reports whether an operator has paused the deferred calls of the vnode's service.
+func (v *Vnode) Paused() bool { return v.env.Config.Paused(v.ID.Service) }
 
 // FirstCall is hidden.First in the slot's own records.
 func (v *Vnode) FirstCall(l hidden.Lane, from uint64) (uint64, error) {
@@ -192,7 +195,7 @@ func (x *running) runForCalls() (err error) {
 	tx := x.tx.user("", nil)
 	c := x.tx.handle.Call()
 	c.Host, c.Reserve = &x.tx, true // only the service's own writes need room
-	q, r := hidden.Calls{Tx: tx, Partitions: x.v.Service.Partitions}, &nested{x: x}
+	q, r := hidden.Calls{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring()}, &nested{x: x}
 	if own, ok := x.r.Caller.(ownCommand); ok {
 		err = own(q, r)
 	} else if err = x.tx.checkHidden("messages"); err == nil { // an older node passes on a client's CallDeliver
@@ -211,7 +214,7 @@ type nested struct {
 	spoiled bool // the user's vnode must be replaced before it runs another
 }
 
-func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites }
+func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites || n.x.v.Paused() }
 
 func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 	v, parent := n.x.v, &n.x.tx

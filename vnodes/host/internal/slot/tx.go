@@ -35,6 +35,8 @@ type txn struct {
 	noWait    bool             // in a query: a read that needs the disk fails it
 	room      room             // in a command
 	usedActor bool
+
+	freedCalls int // see hidden.Calls.Freed
 }
 
 // room says whether a command's writes need free space, and have it.

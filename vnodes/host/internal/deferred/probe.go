@@ -1,0 +1,36 @@
+package deferred
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// A follower with due calls leaves them to the leader that it knows. But that node may be up and no longer lead: it
+// has come back without the service, or without the slot. An election of the follower's own could depose a leader that
+// is merely idle. So it sends an empty command through the router, which has a leader elected only if there is none.
+const (
+	probeAfter   = 500 * time.Millisecond // for the leader to do the work, and this replica to learn of it
+	probeEvery   = 5 * time.Second
+	probeTimeout = probeEvery / 2
+)
+
+// probeLeader is called whenever due calls are left to a known leader.
+func (r *runner) probeLeader() {
+	now := time.Now()
+	if r.probeAt.IsZero() {
+		r.probeAt = now.Add(probeAfter)
+	}
+	if now.Before(r.probeAt) {
+		return
+	}
+	r.probeAt = now.Add(probeEvery)
+	r.Tasks.Go(func() {
+		ctx, cancel := context.WithTimeout(r.Ctx, probeTimeout)
+		defer cancel()
+		if _, err := r.Config.Command(ctx, r.v.Service.Name, hidden.Probe(r.part.slots.Ring(), r.v.ID.Partition)); err != nil {
+			r.Log.Debug("leader of deferred calls not reached", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
+		}
+	})
+}
