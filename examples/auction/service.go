@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -65,7 +64,10 @@ func onOpen(tx *ringcore.Tx, o Offer) (Lot, error) {
 		return Lot{}, ringcore.Errorf(ringcore.CodeConflict, "the lot %q exists", tx.Key())
 	}
 	lot := Lot{State: "open", Seller: o.Seller, Ends: tx.Now().Add(time.Duration(o.Seconds) * time.Second)}
-	return lot, cmp.Or(lots.Put(tx, tx.Key(), lot), closing.At(tx, "deadline", lot.Ends, none{}))
+	if err := lots.Put(tx, tx.Key(), lot); err != nil {
+		return Lot{}, err
+	}
+	return lot, closing.At(tx, "deadline", lot.Ends, none{})
 }
 
 func onGet(tx *ringcore.Tx, _ none) (Lot, error) {
@@ -80,10 +82,13 @@ func onGet(tx *ringcore.Tx, _ none) (Lot, error) {
 func change[A any](fn func(*ringcore.Tx, *Lot, A) error) func(*ringcore.Tx, A) (Lot, error) {
 	return func(tx *ringcore.Tx, args A) (Lot, error) {
 		lot, err := onGet(tx, none{})
-		if err == nil {
-			err = fn(tx, &lot, args)
+		if err != nil {
+			return Lot{}, err
 		}
-		return lot, cmp.Or(err, lots.Put(tx, tx.Key(), lot))
+		if err := fn(tx, &lot, args); err != nil {
+			return Lot{}, err
+		}
+		return lot, lots.Put(tx, tx.Key(), lot)
 	}
 }
 
@@ -121,7 +126,10 @@ func onDeclined(_ *ringcore.Tx, lot *Lot, _ typed.Failure) error {
 
 func onCredit(tx *ringcore.Tx, amount int64) (int64, error) {
 	have, err := onBalance(tx, none{})
-	return have + amount, cmp.Or(err, wallets.Put(tx, tx.Key(), have+amount))
+	if err != nil {
+		return 0, err
+	}
+	return have + amount, wallets.Put(tx, tx.Key(), have+amount)
 }
 
 func onBalance(tx *ringcore.Tx, _ none) (int64, error) {

@@ -2,7 +2,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -60,7 +59,10 @@ func onSay(tx *ringcore.Tx, l line) (line, error) {
 			return l, err
 		}
 	}
-	return l, cmp.Or(lines.Put(tx, lineKey(l.N), l), present.PutUntil(tx, l.From, struct{}{}, tx.Now().Add(presence)))
+	if err := lines.Put(tx, lineKey(l.N), l); err != nil {
+		return l, err
+	}
+	return l, present.PutUntil(tx, l.From, struct{}{}, tx.Now().Add(presence))
 }
 
 func onHistory(tx *ringcore.Tx, p page) ([]line, error) {
