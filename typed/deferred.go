@@ -62,9 +62,12 @@ type Run = vnodes.Run
 type Failure struct {
 	ID       string `json:"id"` // as in Run
 	Attempts int    `json:"attempts"`
-	Error    string `json:"error"` // of the last one
+	Error    string `json:"error"` // of the last one; its first 16 KiB
 	Args     []byte `json:"args"`  // encoded; see Task.Args
 }
+
+// maxFailureText keeps a Failure small enough to be passed on.
+const maxFailureText = 16 << 10
 
 // Taker is a [Command] that takes an A, with any reply.
 type Taker[A any] interface {
@@ -84,7 +87,7 @@ type Task[A, R any] struct {
 	Name    string         // unique among the service's tasks, for ever
 	Codec   Codec          // JSON if nil
 	Then    Taker[R]       // gets the result, exactly once, for the key that has started the task; optional
-	Else    Taker[Failure] // gets the failure of a task that would be parked otherwise; optional
+	Else    Taker[Failure] // gets the failure of a task that would be parked otherwise, also for a result over 1 MiB; optional
 }
 
 // By says which function does the task. It runs on the partition's leader, beside its commands, and at least once:
@@ -138,6 +141,8 @@ func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
 	if err != nil || f.failed == nil {
 		return nil
 	}
-	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: failure.Error(), Args: args}) // else the task is parked
+	why := failure.Error()
+	why = why[:min(len(why), maxFailureText)]
+	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: why, Args: args}) // else the task is parked
 	return cmd
 }

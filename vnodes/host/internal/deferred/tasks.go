@@ -15,6 +15,10 @@ import (
 // tasksAtOnce is how many tasks of a partition run at a time.
 const tasksAtOnce = 16
 
+// maxFailed is the longest command that takes a task's failure; with a longer one the task is parked. It has room for
+// the longest arguments in base64, and the error.
+const maxFailed = hidden.MaxBody * 3 / 2
+
 // tasks is the tasks that a runner has started since its replica last began to lead.
 type tasks struct {
 	ctx      context.Context
@@ -79,13 +83,13 @@ func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) 
 	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: hex.EncodeToString(sum[:16]), Attempt: c.Tries + 1}
 	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
 	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
+	if o.Err == nil && len(o.Then) > hidden.MaxBody {
+		o.Err = vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(o.Then), hidden.MaxBody))
+	}
 	if failure := o.Err; failure != nil && c.Final(failure, r.Now()) {
-		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil {
+		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil && len(cmd) <= maxFailed {
 			o.Then, o.Err = cmd, nil
 		}
-	}
-	if o.Err == nil && len(o.Then) > hidden.MaxBody {
-		o.Err = vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task's result has %d bytes, and at most %d are passed on", len(o.Then), hidden.MaxBody))
 	}
 	return o
 }
