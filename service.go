@@ -73,6 +73,9 @@ type (
 	// Spanner lets backups wait for a service's own operations over several partitions.
 	Spanner = vnodes.Spanner
 
+	// Warning is what Tx.Warn shows in the cluster's status.
+	Warning = vnodes.Warning
+
 	// Map is ordered records that belong to the key of a call; see Tx.Map.
 	Map = vnodes.Map
 

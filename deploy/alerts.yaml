@@ -117,6 +117,12 @@ groups:
         annotations:
           summary: "{{ $value }} calls of service {{ $labels.service }} have failed for good"
           description: ringcore service parked shows their errors. Mend the cause, then ringcore service retry, or drop.
+      - alert: RingcoreServiceWarns
+        expr: sum by (job, service, kind) (ringcore_service_warnings) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Service {{ $labels.service }} warns of {{ $labels.kind }}"
+          description: ringcore cluster status names the key, the field and what to do.
       - alert: RingcoreDiskLow
         expr: ringcore_disk_level == 1
         for: 10m

@@ -18,7 +18,8 @@
 // [Cluster.RandomFaults] chooses the faults for you, and [Cluster.Repeat] runs your workload meanwhile. A failure
 // prints what was done to the cluster and when, a file with the nodes' logs, and a seed. RINGCORE_SIM_SEED=seed
 // draws delays and faults from the same source again; goroutines still run in another order, so add -count.
-// RINGCORE_TEST_LOG=info or debug prints the logs as they are written.
+// RINGCORE_TEST_LOG=info or debug prints the logs as they are written. The services' warnings are logged at the end,
+// which go test shows with -v or a failure; [Cluster.Warnings] lets a test insist on none.
 //
 // [Start] runs the nodes in real time on loopback, for tests that need real sockets or other processes.
 // Package vnodetest checks a vnode without a cluster.

@@ -186,6 +186,10 @@ func (c *Cluster) Settle() {
 	c.nodes.Settle()
 }
 
+// Warnings returns what the services have warned of so far on any node, such as a record outside its key's partition
+// or a field that an older release has lost. They fail no test, and are logged at its end.
+func (c *Cluster) Warnings() []string { return c.nodes.Warnings() }
+
 // Repeat calls step again and again on a goroutine of its own, with a pause after each call, until stop is called or
 // the test ends. stop waits for the call under way.
 func (c *Cluster) Repeat(pause time.Duration, step func()) (stop func()) {

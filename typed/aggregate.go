@@ -49,7 +49,7 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 				if ok && err == nil {
 					sum.add(v)
 				}
-				return err
+				return inRecord(key, err)
 			},
 			take: func() ([]byte, bool, error) {
 				if !sum.begun {

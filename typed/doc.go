@@ -45,7 +45,8 @@
 //
 // Names are part of the protocol, and so are the fields of arguments and replies: while
 // nodes are upgraded both sides may be of another version. JSON ignores unknown
-// fields; a method that a node does not have answers "not_supported".
+// fields; a method that a node does not have answers "not_supported". Stored fields that a program does not know stay
+// when it reads a value and stores it again, so a release may add a field and be rolled back; see docs/releases.md.
 //
-// The package starts no goroutine and keeps no state.
+// The package starts no goroutine.
 package typed

@@ -1,11 +1,13 @@
 package typed
 
 import (
+	"fmt"
 	"iter"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/jsoncodec"
 )
 
 // Map declares an ordered collection that belongs to the key of the command or query: each key has its own.
@@ -16,6 +18,8 @@ import (
 //
 // Keys are ordered as strings, so give numbers a fixed width: fmt.Sprintf("%020d", n). A range is the keys from from
 // up to, but without, to; an empty to stands for the end. [ringcore.Map] has the guarantees.
+//
+// Fields of a stored value that V lacks stay when it is read and put again under its key, as in [Records].
 //
 // Every error is also the failure of the Tx, so the call fails and writes nothing even if the error is ignored.
 type Map[V any] struct {
@@ -38,6 +42,8 @@ func (m Map[V]) in(tx *ringcore.Tx) ringcore.Map {
 	return tx.Map(m.Name)
 }
 
+func (m Map[V]) at(key string) location { return location{inMap: true, mapName: m.Name, key: key} }
+
 // Get returns the value under key; false if there is none.
 func (m Map[V]) Get(tx *ringcore.Tx, key string) (v V, ok bool, err error) {
 	b, ok := m.in(tx).Get([]byte(key))
@@ -57,6 +63,9 @@ func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) er
 	b, err := or(m.Codec).Marshal(v)
 	if err != nil {
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "encode the value under %q in the map %q: %v", key, m.Name, err))
+	}
+	if values := storingOf[V](m.Codec); values.shape.Suspected() {
+		b = values.keep(tx, m.at(key), b)
 	}
 	m.in(tx).PutUntil([]byte(key), b, expires)
 	return tx.Err()
@@ -96,8 +105,13 @@ func (m Map[V]) decodeAll(tx *ringcore.Tx, entries iter.Seq2[[]byte, []byte]) it
 }
 
 func (m Map[V]) decode(tx *ringcore.Tx, key string, b []byte) (v V, ok bool) {
-	err := or(m.Codec).Unmarshal(b, &v)
+	values := storingOf[V](m.Codec)
+	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
+	if suspect {
+		values.noteRead(tx, m.at(key), b)
+	}
 	if err != nil {
+		m.at(key).warn(tx, jsoncodec.UndecodableKind, "", fmt.Sprintf("a stored %T: %v%s", v, err, jsoncodec.UndecodableAdvice))
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "the value under %q in the map %q is no %T: %v", key, m.Name, v, err))
 	}
 	return v, err == nil

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -13,6 +14,9 @@ import (
 // All records of the vnode must be of type T, and the codec must encode equal values to
 // equal bytes, as JSON does. Mark deletions inside T: a tombstone does not say what it
 // has deleted, so a merge would bring that back.
+//
+// A merge keeps the fields that T lacks. If both versions have one, it is taken from the version that equals the result,
+// or else from the newer.
 type Mergeable[T any] struct {
 	Records[T]
 	// Merge makes one value of two; it may change and return either. It must be idempotent,
@@ -26,7 +30,8 @@ func (s Mergeable[T]) Vnode(methods ...Method) Merged {
 	return Merged{Methods: methods, values: s.mergeValues}
 }
 
-// mergeValues merges two encoded values; an empty one is a tombstone's.
+// mergeValues merges two encoded values; an empty one is a tombstone's. Of a field that T lacks, the version in a
+// is preferred.
 func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
 	switch {
 	case len(a) == 0:
@@ -42,7 +47,11 @@ func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return or(s.Codec).Marshal(s.Merge(x, y))
+	merged, err := or(s.Codec).Marshal(s.Merge(x, y))
+	if values := storingOf[T](s.Codec); err == nil && values.shape.Suspected() {
+		merged = values.shape.KeepOfBoth(values.codec, merged, a, b)
+	}
+	return merged, err
 }
 
 // Of implements the query as a read of the record under its key, merged over the replicas
@@ -94,10 +103,15 @@ type Merged struct {
 
 // Merge implements ringcore.Merger. It panics on a value that cannot be decoded: that
 // fails the one call, where choosing a version would lose the other.
-func (m Merged) Merge(_ []byte, have, incoming ringcore.Record) ringcore.Record {
-	value, err := m.values(have.Value, incoming.Value)
+func (m Merged) Merge(key []byte, have, incoming ringcore.Record) ringcore.Record {
+	preferred, other := have.Value, incoming.Value
+	// Equal stamps are left by merges. Of two such values, the longer has usually absorbed the other.
+	if cmp.Or(have.Stamp.Compare(incoming.Stamp), cmp.Compare(len(preferred), len(other)), bytes.Compare(preferred, other)) < 0 {
+		preferred, other = other, preferred
+	}
+	value, err := m.values(preferred, other)
 	if err != nil {
-		panic(err)
+		panic(inRecord(key, err))
 	}
 	r := have.Newer(incoming)
 	r.Value = value

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -84,6 +85,19 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 	return f.cover(tx, args, emit)
 }
 
+// CheckMethods fails if two methods of one kind have the same name. A node calls it at its start.
+func (m Methods) CheckMethods() error {
+	seen := make(map[[2]string]bool)
+	for i := range m {
+		id := [2]string{m[i].kind, m[i].name}
+		if seen[id] && m[i].kind != "" {
+			return fmt.Errorf("the %s %q is implemented twice, and only the first would ever run: remove one, or give it another Name", m[i].kind, m[i].name)
+		}
+		seen[id] = true
+	}
+	return nil
+}
+
 // find is the method that a body names, and its encoded arguments.
 func (m Methods) find(kind string, body []byte) (*Method, []byte, error) {
 	name, args, ok := wire.CutBytes(body)
@@ -131,6 +145,7 @@ func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.T
 		if err != nil {
 			return nil, err
 		}
+		warnOfCopies(tx)
 		return or(c).Marshal(reply)
 	}
 }

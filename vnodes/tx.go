@@ -48,6 +48,7 @@ func (t *Tx) Get(key []byte) ([]byte, bool) {
 // missing key fails the call, because the owner may have it.
 func (t *Tx) Record(key []byte) (r Record, ok bool) {
 	if c := t.call(); c.Err == nil {
+		c.Memo.Read = true
 		r, ok, c.Err = c.Host.Record(key)
 	}
 	return r, ok && t.Err() == nil
@@ -57,6 +58,7 @@ func (t *Tx) Record(key []byte) (r Record, ok bool) {
 // instead of failing the call.
 func (t *Tx) Held(key []byte) (r Record, ok bool) {
 	if c := t.call(); c.Err == nil {
+		c.Memo.Read = true
 		r, ok, c.Err = c.Host.Held(key)
 	}
 	return r, ok && t.Err() == nil
@@ -70,12 +72,14 @@ func (t *Tx) Ascend(from []byte, fn func(key []byte, r Record) bool) {
 	if c.Err != nil {
 		return
 	}
+	c.Memo.Read = true
 	if err := c.Host.Ascend(from, fn); c.Err == nil { // fn may have failed t first
 		c.Err = err
 	}
 }
 
-// Put stores value under key. Both are copied.
+// Put stores value under key. Both are copied. The record lies in this partition, whatever its key: calls to another
+// key may go elsewhere, and then do not see it. Status warns of that unless the vnode is a [Placer] or a [Splitter].
 func (t *Tx) Put(key, value []byte) { t.write(key, 0, value) }
 
 // Delete leaves a tombstone under key, so that the deletion reaches every replica.

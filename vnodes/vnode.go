@@ -47,7 +47,7 @@ type Querier interface {
 type Coverer interface {
 	// Cover emits this vnode's part of the answer to req, in key order. It runs concurrently with
 	// commands. If emit fails, it must return that error. An error of its own, other than corrupt,
-	// unavailable or busy, ends the query and reaches the caller if other replicas fail too. With more
+	// unavailable or busy, ends the query and reaches the caller if other replicas fail too; so does a panic. With more
 	// than one replica it must emit every record with its stamp, tombstones too, so that the
 	// replicas' versions can be reconciled; see Tx.Ascend and CoverMerger.
 	Cover(tx *Tx, req []byte, emit func(Item) error) error

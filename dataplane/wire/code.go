@@ -147,3 +147,6 @@ func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }
+
+// PanicText begins the message of the Internal error that a panic of a service's code becomes.
+const PanicText = "the vnode panicked"

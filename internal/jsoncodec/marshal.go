@@ -1,4 +1,3 @@
-// Package jsoncodec writes the values of typed services as JSON, for package typed and for the HTTP gateway.
 package jsoncodec
 
 import (
@@ -9,32 +8,69 @@ import (
 )
 
 // Marshal is json.Marshal, but also calls the marshalers that have pointer receivers, such as that of a big.Int.
-// json.Marshal skips them in a value that is not addressable, while json.Unmarshal calls their counterparts, and
-// then cannot read what was written.
+// json.Marshal skips them in a value that is not addressable: one that is passed by value, or lies in a map or an
+// interface. json.Unmarshal calls their counterparts all the same, and then cannot read what was written.
 //
-// A type that has such a marshaler without a counterpart is still written by value, which can be read back. So are
-// the values of a map, which are never addressable.
+// A type that has such a marshaler without a counterpart is written as json.Marshal does, which can be read back.
 func Marshal(v any) ([]byte, error) {
-	if v == nil || !needsAddress(reflect.TypeOf(v)) {
+	if v == nil {
 		return json.Marshal(v)
 	}
-	addressable := reflect.New(reflect.TypeOf(v))
-	addressable.Elem().Set(reflect.ValueOf(v))
-	return json.Marshal(addressable.Interface())
+	w := writingOf(reflect.TypeOf(v))
+	if w.byAddress {
+		v = addressOf(reflect.ValueOf(v))
+	}
+	text, err := json.Marshal(v)
+	if err != nil || !w.maySkip {
+		return text, err
+	}
+	return mendSkipped(reflect.ValueOf(v), text)
 }
 
-// decided maps each reflect.Type that was marshalled to the result of needsAddress.
-var decided sync.Map
+// addressOf returns a pointer to a copy of v.
+func addressOf(v reflect.Value) any {
+	pointer := reflect.New(v.Type())
+	pointer.Elem().Set(v)
+	return pointer.Interface()
+}
 
-func needsAddress(t reflect.Type) bool {
-	if needs, ok := decided.Load(t); ok {
-		return needs.(bool)
+// writing says how the values of a type are written.
+type writing struct {
+	paired    bool // it has a marshaler only when it is addressable, and an unmarshaler
+	marshals  bool // it has a marshaler when it is addressable
+	searched  bool // it may have a paired value anywhere inside
+	byAddress bool // Marshal passes a pointer
+	maySkip   bool // json.Marshal may skip a marshaler even so
+}
+
+// writings maps a reflect.Type to its writing.
+var writings sync.Map
+
+func writingOf(t reflect.Type) writing {
+	if w, ok := writings.Load(t); ok {
+		return w.(writing)
 	}
-	var found pointerMarshalers
-	found.addFrom(t)
-	needs := found.paired > 0 && found.unpaired == 0
-	decided.Store(t, needs)
-	return needs
+	var own pointerMarshalers
+	own.addFrom(t)
+	w := writing{paired: paired(t), marshals: marshals(t) || marshals(reflect.PointerTo(t)), searched: mayHavePaired(t)}
+	w.byAddress = own.paired > 0 && own.unpaired == 0
+	w.maySkip = own.paired > 0 && !w.byAddress
+	eachType(t, func(inner reflect.Type) bool {
+		if inner.Kind() == reflect.Interface || inner.Kind() == reflect.Map && mayHavePaired(inner) {
+			w.maySkip = true
+		}
+		return !marshals(inner)
+	})
+	writings.Store(t, w)
+	return w
+}
+
+func mayHavePaired(t reflect.Type) (may bool) {
+	eachType(t, func(inner reflect.Type) bool {
+		may = may || inner.Kind() == reflect.Interface || paired(inner)
+		return !marshals(inner)
+	})
+	return may
 }
 
 // pointerMarshalers counts the types in a value that have a marshaler only when they are addressable.
@@ -45,22 +81,34 @@ type pointerMarshalers struct {
 
 // addFrom looks at t and at what lies in its own memory. What a pointer or a slice refers to is addressable anyway.
 func (found *pointerMarshalers) addFrom(t reflect.Type) {
-	pointer := reflect.PointerTo(t)
 	switch {
 	case marshals(t):
-	case marshals(pointer) && unmarshals(pointer):
+	case paired(t):
 		found.paired++
-	case marshals(pointer):
+	case marshals(reflect.PointerTo(t)):
 		found.unpaired++
-	case t.Kind() == reflect.Array:
+		found.addFromInside(t) // it is written field by field
+	default:
+		found.addFromInside(t)
+	}
+}
+
+func (found *pointerMarshalers) addFromInside(t reflect.Type) {
+	switch t.Kind() {
+	case reflect.Array:
 		found.addFrom(t.Elem())
-	case t.Kind() == reflect.Struct:
-		for field := range t.Fields() {
-			if (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-" {
-				found.addFrom(field.Type)
+	case reflect.Struct:
+		for _, f := range fieldsOf(t) {
+			if !f.behindPointer {
+				found.addFrom(f.typ)
 			}
 		}
 	}
+}
+
+func paired(t reflect.Type) bool {
+	pointer := reflect.PointerTo(t)
+	return !marshals(t) && marshals(pointer) && unmarshals(pointer)
 }
 
 func marshals(t reflect.Type) bool {

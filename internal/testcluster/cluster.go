@@ -159,6 +159,11 @@ func (c *Cluster) close() {
 	}
 	c.mu.Unlock()
 	c.closing.Wait()
+	if !c.other {
+		for _, w := range c.Warnings() {
+			c.t.Log("warning:", w)
+		}
+	}
 	if c.t.Failed() && c.world != nil && !c.other {
 		c.t.Log(c.timeline.report(c.Seed))
 	}

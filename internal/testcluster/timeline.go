@@ -28,6 +28,8 @@ type timeline struct {
 	events  []string // the test's own
 	lines   []string // those and the nodes'
 	stopped bool
+
+	warnings []string // of services, each once
 }
 
 func newTimeline() *timeline {
@@ -71,6 +73,7 @@ func (l *timeline) logger(also *slog.Logger) (_ *slog.Logger, mute func()) {
 		}
 		return a
 	}})
+	h = slog.NewMultiHandler(h, warningCatcher{l})
 	if also != nil {
 		h = slog.NewMultiHandler(h, also.Handler())
 	}

@@ -84,6 +84,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.authMetrics()...)
 	metrics = append(metrics, c.requestMetrics()...)
 	metrics = append(metrics, c.methodMetrics()...)
+	metrics = append(metrics, c.warningMetrics()...)
 	metrics = append(metrics, c.deferredMetrics()...)
 	metrics = append(metrics, c.lagMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)

@@ -23,6 +23,8 @@ type nodeStatus struct {
 	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
 	Warnings []string      `json:"warnings,omitempty"`
 
+	Raised []host.Warning `json:"raised,omitempty"` // by vnodes
+
 	Traffic []admin.BucketTraffic `json:"traffic,omitempty"`
 	Parked  map[string]int64      `json:"parked,omitempty"` // calls, by service
 	Leads   admin.LeaderView      `json:"leads,omitzero"`
@@ -39,6 +41,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s := nodeStatus{Condition: c.Vnodes.Condition(), Traffic: window.buckets(), Leads: c.ownLeads(c.Vnodes.Groups())}
 	s.Parked, s.Overdue = c.ownDeferred()
 	s.PausedAtStart = c.PausedAtStart()
+	s.Raised = c.Vnodes.Warnings()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
@@ -76,6 +79,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	for _, w := range waits {
 		s.Waiting = append(s.Waiting, admin.WaitView{For: c.name(w.Node), Partitions: len(w.Partitions)})
 	}
+	s.Warnings = append(s.Warnings, serviceWarnings(nodes)...)
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes), c.unserved(st, nodes))
 	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
 	c.addDeferred(&s, nodes)

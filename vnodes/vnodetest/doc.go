@@ -38,6 +38,9 @@
 // checked once more, with up to 32 of those running after the commands, each at its time. Tasks run only
 // with [Inputs.RunTasks]. Test retries, and messages to other services, with ringcoretest.Simulate.
 //
+// Warnings, such as that of a record outside its key's partition, fail no test. They are logged, which go test
+// shows with -v or a failure.
+//
 // Replies and writes may contain random numbers and the machine's time. When two outcomes
 // differ, the comparison is repeated, and only a part that differs in the same way every time
 // counts. Take the time that decides anything, such as an expiry, from Tx.Now.

@@ -41,6 +41,8 @@ func Run(t *testing.T, service vnodes.Service, in Inputs) {
 	}
 	s := &suite{service: service, in: in}
 	s.check(t)
+	fullest := s
+	defer func() { fullest.logWarnings(t) }()
 	if !s.exact() {
 		return
 	}
@@ -48,8 +50,30 @@ func Run(t *testing.T, service vnodes.Service, in Inputs) {
 	if err != nil {
 		t.Error(err)
 	} else if more != nil {
+		fullest = more
 		t.Run("Deferred", more.check)
 	}
+}
+
+// logWarnings logs what the service warns of while it answers the inputs. The laws report what else goes wrong.
+func (s *suite) logWarnings(t *testing.T) {
+	t.Helper()
+	for _, w := range s.within(t).warnings() {
+		t.Log("warning:", w)
+	}
+}
+
+// warnings runs the commands and queries, and returns the warnings that they raise.
+func (s *suite) warnings() (lines []string) {
+	_ = s.withNode(0, all, func(n *node, _ []outcome) error {
+		_, err := n.askAll()
+		for _, w := range n.m.Warnings() {
+			lines = append(lines, w.String())
+		}
+		return err
+	})
+	slices.Sort(lines)
+	return lines
 }
 
 // check checks each law in a subtest.

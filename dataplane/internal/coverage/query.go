@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -337,11 +338,13 @@ func (r *partitionReader) noteUnreadHints(nodes ...ring.NodeID) {
 	}
 }
 
-// refuses reports whether code is a service's answer to a request, as opposed to the failure of a replica.
-func refuses(code wire.Code) bool {
-	switch code {
-	case wire.ServiceError, wire.NotFound, wire.BadRequest, wire.TooLarge, wire.Refused, wire.Conflict:
+// refuses reports whether e is a service's answer to a request, as opposed to the failure of a replica.
+func refuses(e *wire.Error) bool {
+	switch e.Code {
+	case wire.ServiceError, wire.NotFound, wire.BadRequest, wire.TooLarge, wire.Refused, wire.Conflict, wire.NotSupported:
 		return true
+	case wire.Internal:
+		return strings.HasPrefix(e.Message, wire.PanicText)
 	}
 	return false
 }
@@ -356,7 +359,7 @@ func (r *partitionReader) prepareRetry(ctx context.Context, err error, tries int
 		part := r.parts[e.source]
 		r.bad = append(r.bad, part)
 		we, ok := errors.AsType[*wire.Error](e.err)
-		if r.refusal = nil; ok && refuses(we.Code) {
+		if r.refusal = nil; ok && refuses(we) {
 			r.refusal = we
 		}
 		if ok && part.node != c.Self {

@@ -144,6 +144,9 @@ func (b *bundleWriter) fetch(ctx context.Context, api *base.APIClient, name, tar
 		b.fail(name, err)
 		return
 	}
+	if target == "/v1/cluster/status" {
+		body = withoutKeys(body)
+	}
 	b.add(name, body)
 }
 

@@ -32,6 +32,22 @@ type Call[R any] struct {
 	Key       []byte
 	After     []byte // in a coverage call that resumes
 	Err       error  // the first failure
+	Memo      Memo
+}
+
+// Memo is vnodes.Memo.
+type Memo struct {
+	Read     bool
+	Stateful bool
+	Value    any
+}
+
+// Warning is vnodes.Warning.
+type Warning struct {
+	Kind    string
+	Subject string
+	Record  []byte
+	Text    string
 }
 
 // Host implements the methods of vnodes.Tx, which documents them. Those from Actor on
@@ -46,6 +62,7 @@ type Host[R any] interface {
 	Now() time.Time
 	Passed(t time.Time) bool
 	Map(bucket string, key []byte, name string) (Map, error)
+	Warn(w Warning)
 
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)

@@ -45,6 +45,8 @@ type Env struct {
 	Faults  *Faults
 	Pacer   *Pacer
 
+	Warnings *Warnings
+
 	Ctx    context.Context // ends at Stop
 	cancel context.CancelFunc
 	Tasks  system.Group // every goroutine of the host except the vnodes' workers
@@ -65,6 +67,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	e := &Env{
 		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
+		Warnings: newWarnings(cfg.Logger),
 	}
 	if err := e.register(cfg.Services); err != nil {
 		return nil, err

@@ -109,6 +109,7 @@ func (e *Env) OpenNext(r *ring.Ring, openFiles int) (*Env, error) {
 		return nil, err
 	}
 	next.Successor = true
+	next.Warnings = e.Warnings
 	// The switch waits until no member has hints, so there are no leases to know of.
 	changes := []storage.Change{{Key: journal.NewcomerKey}, storage.Raise(journal.RemovedKey, e.Journal.Uint64(journal.RemovedKey))}
 	for _, svc := range e.Services {

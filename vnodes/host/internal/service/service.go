@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -39,6 +40,9 @@ type Service struct {
 	Plain   bool                   // all its requests are exact
 	Info    wire.ServiceInfo
 
+	Places   bool // it is a vnodes.Placer or Splitter
+	Stateful bool // see vnodes.Memo
+
 	Index      int // among the services of the node, from 0
 	Partitions int
 }
@@ -54,6 +58,11 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		return nil, fmt.Errorf("service %s: New is missing", s.Name)
 	}
 	svc := &Service{Service: s, ID: wire.ServiceID(s.Name), Proto: s.New(0), Index: index, Partitions: partitions}
+	if typed, ok := svc.Proto.(interface{ CheckMethods() error }); ok {
+		if err := typed.CheckMethods(); err != nil {
+			return nil, fmt.Errorf("service %s: %w", s.Name, err)
+		}
+	}
 	svc.Merger, _ = svc.Proto.(vnodes.Merger)
 	svc.judge, _ = svc.Proto.(vnodes.Superseder)
 	svc.blind, _ = svc.Proto.(vnodes.BlindCommander)
@@ -62,6 +71,11 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 	case vnodes.Opener, vnodes.Closer, vnodes.Leader:
 		svc.Hooks = true
 	}
+	switch svc.Proto.(type) {
+	case vnodes.Placer, vnodes.Splitter:
+		svc.Places = true
+	}
+	svc.Stateful = svc.Proto != nil && svc.blind == nil && hasFields(reflect.TypeOf(svc.Proto))
 	svc.Prompt, _ = svc.Proto.(vnodes.PromptCommander)
 	svc.items, _ = svc.Proto.(vnodes.CoverMerger)
 	svc.Solver, _ = svc.Proto.(vnodes.Resolver)
@@ -87,6 +101,19 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		svc.Info.Exact = func(string) bool { return true }
 	}
 	return svc, nil
+}
+
+// hasFields reports whether a vnode of type t has more than a list of methods, which it may embed.
+func hasFields(t reflect.Type) bool {
+	if t.Kind() != reflect.Struct {
+		return t.Kind() != reflect.Slice
+	}
+	for field := range t.Fields() {
+		if !field.Anonymous || hasFields(field.Type) {
+			return true
+		}
+	}
+	return false
 }
 
 // Reads reports whether cmd must see the newest record to be right. One that makes
@@ -250,7 +277,7 @@ func UserError(err error) error {
 }
 
 // ErrPanicked is wrapped by the error that a panic of the user's code becomes.
-var ErrPanicked = errors.New("the vnode panicked")
+var ErrPanicked = errors.New(wire.PanicText)
 
 // SameRecord reports whether two records are equal.
 func SameRecord(a, b *vnodes.Record) bool {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -73,7 +74,11 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 				return env.AsError(err)
 			}
 		}
-		_, err = v.call(func() ([]byte, error) { return nil, runCover(ctx, coverer, tx, c, emit) })
+		scan := &scanning{visible: visible{tx}}
+		_, err = v.call(func() ([]byte, error) { return nil, runCover(ctx, coverer, scan, c, emit) })
+		if errors.Is(err, service.ErrPanicked) {
+			err = fmt.Errorf("%w%s", err, scan.where())
+		}
 	}
 	switch {
 	case tx.err() != nil && !errors.Is(tx.err(), storage.ErrClosed):
@@ -87,11 +92,12 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 }
 
 // runCover calls the user's Cover.
-func runCover(ctx context.Context, coverer vnodes.Coverer, tx *txn, c *wire.CoverCall, emit func(*wire.Item) error) error {
+func runCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wire.CoverCall, emit func(*wire.Item) error) error {
 	var item vnodes.Item // one allocation for all
 	var stopped error
 	user := tx.user("", nil)
 	tx.handle.Call().After = c.After
+	tx.handle.Call().Host = tx
 	err := coverer.Cover(user, c.Body, func(it vnodes.Item) error {
 		if len(c.After) > 0 && bytes.Compare(it.Key, c.After) <= 0 {
 			return nil
@@ -105,7 +111,7 @@ func runCover(ctx context.Context, coverer vnodes.Coverer, tx *txn, c *wire.Cove
 	if stopped != nil {
 		return err
 	}
-	return service.UserError(err)
+	return service.UserError(tx.explain(err))
 }
 
 // coverer returns the user's vnode for a coverage call, brought up to date if the call is exact.

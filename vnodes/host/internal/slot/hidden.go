@@ -25,7 +25,11 @@ func (t visible) Record(key []byte) (vnodes.Record, bool, error) {
 	if hidden.Is(key) {
 		return vnodes.Record{}, false, errReserved
 	}
-	return t.txn.Record(key)
+	r, ok, err := t.txn.Record(key)
+	if !ok {
+		t.warnIfStray(key, strayRead)
+	}
+	return r, ok, err
 }
 
 func (t visible) Held(key []byte) (vnodes.Record, bool, error) {
@@ -39,6 +43,7 @@ func (t visible) Write(key []byte, r vnodes.Record) error {
 	if hidden.Is(key) {
 		return errReserved
 	}
+	t.warnIfStray(key, strayWrite)
 	return t.txn.Write(key, r)
 }
 

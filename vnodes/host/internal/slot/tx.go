@@ -71,6 +71,7 @@ var ErrPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallba
 func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
 	*t.handle.Call() = bridge.Call[vnodes.Record]{
 		Host: visible{t}, Service: t.v.Service.Name, Partition: t.v.ID.Partition, Writable: t.command != nil, Bucket: bucket, Key: key,
+		Memo: bridge.Memo{Stateful: t.v.Service.Stateful},
 	}
 	return (*vnodes.Tx)(&t.handle)
 }

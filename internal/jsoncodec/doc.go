@@ -1,0 +1,8 @@
+// Package jsoncodec reads and writes the values of typed services as JSON, for package typed and for the HTTP gateway.
+//
+// encoding/json does the work, and this package mends what it would lose. [Marshal] calls the marshalers that have
+// pointer receivers. A [Shape] notices the fields of a stored value that its Go type lacks, and puts them back into
+// what is stored next.
+//
+// The package starts no goroutine. Its only state is what it has learnt of Go types.
+package jsoncodec

@@ -1,0 +1,50 @@
+package view
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+// serviceWarnings has one line for each warning that the vnodes of any nodes have raised.
+func serviceWarnings(nodes map[ring.NodeID]nodeStatus) (lines []string) {
+	type identity struct{ service, kind, subject string }
+	all := make(map[identity]*host.Warning)
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		for _, w := range nodes[node].Raised {
+			id := identity{w.Service, w.Kind, w.Subject}
+			sum := all[id]
+			if sum == nil {
+				all[id] = &w
+				continue
+			}
+			sum.Count += w.Count
+			if w.Last.After(sum.Last) {
+				sum.Last = w.Last
+			}
+		}
+	}
+	for _, w := range all {
+		lines = append(lines, fmt.Sprintf("%s (%s: %d, last at %s)", w, w.Kind, w.Count, w.Last.UTC().Format(time.RFC3339)))
+	}
+	return lines
+}
+
+// warningMetrics count the warnings of this node's vnodes.
+func (c *Cluster) warningMetrics() (all []admin.Metric) {
+	for _, kind := range c.Vnodes.WarningKinds() {
+		for _, m := range []admin.Metric{
+			gauge("service_warnings", "Different warnings of a service that status shows.", float64(len(kind.Current))),
+			counter("service_warnings_total", "Times that a service's vnodes have raised a warning.", float64(kind.Total)),
+		} {
+			m.Labels = map[string]string{"service": kind.Service, "kind": kind.Kind}
+			all = append(all, m)
+		}
+	}
+	return all
+}

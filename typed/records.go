@@ -1,0 +1,81 @@
+package typed
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/jsoncodec"
+)
+
+// Records are a vnode's records as values of one type. The zero value writes JSON.
+//
+// Use them with tx.Key(). A record lies in the partition of the command that writes it, whatever its key, so what
+// ann's command puts under "bob" is not what bob's commands get; status warns of that. To change another key, use
+// [Command.Send]. For many values under one key, use a [Map].
+//
+// Fields of a stored value that T lacks, such as those of a newer release, stay when the value is read and put again
+// under its key. To drop them, delete the record before the Put. docs/releases.md has the rules.
+type Records[T any] struct{ Codec Codec }
+
+// Get reads the value under key; false if there is none or it was deleted.
+func (s Records[T]) Get(tx *ringcore.Tx, key []byte) (v T, ok bool, err error) {
+	b, ok := tx.Get(key)
+	if !ok {
+		return v, false, tx.Err()
+	}
+	values := storingOf[T](s.Codec)
+	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
+	if err != nil {
+		failure := newUndecodable(v, err)
+		location{key: string(key)}.warn(tx, jsoncodec.UndecodableKind, "", failure.coded.Message+jsoncodec.UndecodableAdvice)
+		return v, false, inRecord(key, failure)
+	}
+	if suspect {
+		values.noteRead(tx, location{key: string(key)}, b)
+	}
+	return v, true, nil
+}
+
+// Put stores v under key, which should be tx.Key().
+func (s Records[T]) Put(tx *ringcore.Tx, key []byte, v T) error {
+	b, err := or(s.Codec).Marshal(v)
+	if err != nil {
+		return err
+	}
+	if values := storingOf[T](s.Codec); values.shape.Suspected() {
+		b = values.keep(tx, location{key: string(key)}, b)
+	}
+	tx.Put(key, b)
+	return tx.Err()
+}
+
+// Parse is a record's value as a T, for coverage queries and merges. What it cannot
+// read is corrupt.
+func (s Records[T]) Parse(value []byte) (v T, err error) {
+	values := storingOf[T](s.Codec)
+	if _, err := values.shape.Unmarshal(values.codec, value, &v); err != nil {
+		return v, newUndecodable(v, err)
+	}
+	return v, nil
+}
+
+// undecodable is the error of a record that is intact, and not of the expected type.
+type undecodable struct{ coded *ringcore.Error }
+
+func newUndecodable(v any, why error) undecodable {
+	return undecodable{ringcore.Errorf(ringcore.CodeCorrupt, "a stored %T: %v", v, why)}
+}
+
+func (e undecodable) Error() string        { return e.coded.Error() }
+func (e undecodable) Unwrap() error        { return e.coded }
+func (e undecodable) Is(target error) bool { return target == jsoncodec.ErrUndecodable }
+
+// inRecord adds the record's key to an error of Parse. It returns others as they are.
+func inRecord(key []byte, err error) error {
+	e, ok := errors.AsType[undecodable](err)
+	if !ok {
+		return err
+	}
+	return undecodable{&ringcore.Error{Code: e.coded.Code, Message: fmt.Sprintf("%s, in the record %.200q", e.coded.Message, key)}}
+}

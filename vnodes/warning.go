@@ -1,0 +1,22 @@
+package vnodes
+
+import "github.com/ringcore/ringcore/vnodes/internal/bridge"
+
+// Warning is something that a service's author or operator should look at, though the call goes on.
+type Warning struct {
+	Kind    string // a constant such as "field_lost", and a label of the metrics; a service may have 16
+	Subject string // tells warnings of one kind apart, such as the name of a field; optional
+	Record  []byte // the key of the record concerned, if that is not the call's key
+	Text    string // what has happened, and what to do
+}
+
+// Warn shows w in the cluster's status, with the service and the call's key, until it has not recurred for a day or the
+// node restarts. Warnings of one kind and subject count as one, which is logged once. A node shows eight subjects
+// of each kind, and only counts further ones.
+//
+// Warn may be used in any call, and is not undone with a command.
+func (t *Tx) Warn(w Warning) {
+	if h := t.call().Host; h != nil {
+		h.Warn(bridge.Warning(w))
+	}
+}
