@@ -9,11 +9,10 @@ import (
 	"iter"
 	"path"
 	"strings"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/smithy-go/logging"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
 )
@@ -25,7 +24,16 @@ const Scheme = "s3://"
 type bucket struct {
 	client   *sdk.Client
 	name     string
-	partSize int // bytes of an upload's first parts; a smaller file is one request
+	partSize int // bytes of an upload's parts; a smaller file is one request
+	refused  *refusedPurge
+
+	lenient       bool        // see store.Lenient
+	unconditional atomic.Bool // it is lenient, and the server does not know If-None-Match
+}
+
+// Lenient implements store.Lenient.
+func (b *bucket) Lenient() store.Store {
+	return &bucket{client: b.client, name: b.name, partSize: b.partSize, refused: b.refused, lenient: true}
 }
 
 // Open returns the folder that s3://bucket/prefix names. It sends nothing to the bucket.
@@ -37,10 +45,11 @@ func Open(ctx context.Context, url string) (store.Folder, error) {
 	if prefix != "" && path.Clean("/"+prefix) != "/"+prefix {
 		return store.Folder{}, errors.New(`its prefix has an empty, "." or ".." part`)
 	}
-	cfg, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}))
+	cfg, err := loadConfig(ctx)
 	if err != nil {
 		return store.Folder{}, fmt.Errorf("read the AWS settings: %w", err)
 	}
+	cfg.Credentials = rereading(cfg.Credentials)
 	return store.Folder{Store: newBucket(cfg, name), Path: prefix}, nil
 }
 
@@ -53,7 +62,7 @@ func newBucket(cfg aws.Config, name string) *bucket {
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 	})
-	return &bucket{client: client, name: name, partSize: 8 << 20}
+	return &bucket{client: client, name: name, partSize: 8 << 20, refused: new(refusedPurge)}
 }
 
 func (b *bucket) URL(name string) string { return strings.TrimSuffix(Scheme+b.name+"/"+name, "/") }
@@ -93,14 +102,4 @@ func (b *bucket) List(ctx context.Context, dir, after string) iter.Seq2[store.Fi
 			in.ContinuationToken, in.MaxKeys = page.NextContinuationToken, nil
 		}
 	}
-}
-
-func (b *bucket) Delete(ctx context.Context, name string) error {
-	_, err := call(ctx, firstPatience, func(t *try) (*sdk.DeleteObjectOutput, error) {
-		return b.client.DeleteObject(t.ctx, &sdk.DeleteObjectInput{Bucket: &b.name, Key: &name})
-	})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }

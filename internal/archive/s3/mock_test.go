@@ -32,6 +32,9 @@ type mock struct {
 	faults   map[string][]fault // by operation; each is used once
 	calls    map[string]int
 	careless string // the operation that ignores If-None-Match
+
+	unconditional bool                // it refuses If-None-Match
+	versions      map[string][]string // by key; nil unless the bucket is versioned
 }
 
 type object struct {
@@ -58,6 +61,8 @@ func operation(r *http.Request) string {
 	switch q := r.URL.Query(); {
 	case q.Has("list-type"):
 		return "list"
+	case q.Has("versions"):
+		return "versions"
 	case q.Has("uploads"):
 		return "begin"
 	case q.Has("uploadId"):
@@ -97,7 +102,12 @@ func (m *mock) serve(w http.ResponseWriter, r *http.Request, op string) {
 	sum := md5.Sum(body)
 	o, exists := m.objects[key]
 	u := m.uploads[key]
+	if m.serveVersions(w, r, op, key) {
+		return
+	}
 	switch {
+	case m.unconditional && r.Header.Get("If-None-Match") != "":
+		writeError(w, 501, "NotImplemented")
 	case (op == "put" || op == "part") && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]):
 		writeError(w, 400, "InvalidDigest")
 	case (op == "part" || op == "complete") && u == nil:

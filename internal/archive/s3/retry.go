@@ -89,6 +89,9 @@ func call[T any](ctx context.Context, patience time.Duration, request func(*try)
 	}
 }
 
+// errNotImplemented is the cause of a refusal by a server that does not know a request, or one of its headers.
+var errNotImplemented = fmt.Errorf("%w: not implemented", store.ErrUnsuitable)
+
 // refusal is an error that another try would get too.
 type refusal struct {
 	text  string
@@ -137,7 +140,9 @@ func answerError(status int, code, message string) error {
 		return &refusal{text, fs.ErrPermission}
 	case status == http.StatusMovedPermanently, code == "AuthorizationHeaderMalformed":
 		return &refusal{text + " (is AWS_REGION the bucket's region?)", store.ErrUnsuitable}
-	case code == "NoSuchBucket", code == "InvalidBucketName", status == http.StatusNotImplemented:
+	case status == http.StatusNotImplemented, code == "NotImplemented":
+		return &refusal{text, errNotImplemented}
+	case code == "NoSuchBucket", code == "InvalidBucketName":
 		return &refusal{text, store.ErrUnsuitable}
 	case status < 300, status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout, status == http.StatusConflict,
 		code == "RequestTimeout", code == "BadDigest", code == "IncompleteBody", code == "ExpiredToken":

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"time"
@@ -48,10 +49,25 @@ func (b *bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	return err
 }
 
-// Write sends each part that is full. Parts double after every 1,000, since an object may have only 10,000.
+// Some servers, such as Cloudflare's R2, take only parts of equal size, and an object may have only 10,000. So parts
+// grow only where the object would otherwise soon be too large.
+const (
+	equalParts  = 8000
+	doubleEvery = 200
+)
+
+// nextPartSize is the size of the part that follows so many.
+func (b *bucket) nextPartSize(sent int) int {
+	if sent < equalParts {
+		return b.partSize
+	}
+	return b.partSize << min((sent-equalParts)/doubleEvery+1, 7)
+}
+
+// Write sends each part that is full.
 func (u *upload) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
-		room := u.partSize<<(len(u.parts)/1000) - len(u.buffer)
+		room := u.nextPartSize(len(u.parts)) - len(u.buffer)
 		if room == 0 {
 			if err := u.sendPart(); err != nil {
 				return len(p) - len(rest), err
@@ -64,10 +80,27 @@ func (u *upload) Write(p []byte) (int, error) {
 }
 
 func (u *upload) put() error {
+	if !u.unconditional.Load() {
+		err := u.putIf(aws.String("*"))
+		switch {
+		case !errors.Is(err, errNotImplemented):
+			return err
+		case !u.lenient:
+			return fmt.Errorf("%w: unlike a plain backup, an archive needs a server that honours If-None-Match", err)
+		}
+		u.unconditional.Store(true)
+	}
+	if err := u.settle(nil); err != nil {
+		return err
+	}
+	return u.putIf(nil)
+}
+
+func (u *upload) putIf(noneMatch *string) error {
 	sum := u.checksum()
 	_, err := call(u.ctx, u.patience(), func(t *try) (*sdk.PutObjectOutput, error) {
 		return u.client.PutObject(t.ctx, &sdk.PutObjectInput{
-			Bucket: &u.name, Key: &u.key, IfNoneMatch: aws.String("*"), Metadata: map[string]string{tokenKey: u.token},
+			Bucket: &u.name, Key: &u.key, IfNoneMatch: noneMatch, Metadata: map[string]string{tokenKey: u.token},
 			Body: body{bytes.NewReader(u.buffer), t}, ContentMD5: sum,
 		})
 	})
@@ -109,15 +142,26 @@ func (u *upload) complete() error {
 	if err := u.settle(nil); err != nil {
 		return err
 	}
-	_, err := call(u.ctx, maxPatience, func(t *try) (*sdk.CompleteMultipartUploadOutput, error) {
-		return u.client.CompleteMultipartUpload(t.ctx, &sdk.CompleteMultipartUploadInput{
-			Bucket: &u.name, Key: &u.key, UploadId: u.id, IfNoneMatch: aws.String("*"), MultipartUpload: &types.CompletedMultipartUpload{Parts: u.parts},
-		})
-	})
+	err := errNotImplemented
+	if !u.unconditional.Load() {
+		err = u.completeIf(aws.String("*"))
+	}
+	if errors.Is(err, errNotImplemented) {
+		err = u.completeIf(nil)
+	}
 	if err != nil { // after a lost reply the upload's id is gone too
 		return u.settle(err)
 	}
 	return nil
+}
+
+func (u *upload) completeIf(noneMatch *string) error {
+	_, err := call(u.ctx, maxPatience, func(t *try) (*sdk.CompleteMultipartUploadOutput, error) {
+		return u.client.CompleteMultipartUpload(t.ctx, &sdk.CompleteMultipartUploadInput{
+			Bucket: &u.name, Key: &u.key, UploadId: u.id, IfNoneMatch: noneMatch, MultipartUpload: &types.CompletedMultipartUpload{Parts: u.parts},
+		})
+	})
+	return err
 }
 
 // settle looks at the object. It returns nil if that is this upload's, fs.ErrExist if it is another's, and

@@ -27,6 +27,9 @@ func NewDraft(ctx context.Context, f Folder) (*Draft, error) {
 		if err == nil && !empty {
 			err = fs.ErrExist
 		}
+		if s, ok := f.Store.(Lenient); ok {
+			f.Store = s.Lenient()
+		}
 		return &Draft{Folder: f}, err
 	}
 	final := d.URL("")

@@ -22,6 +22,18 @@ type Store interface {
 	URL(name string) string
 }
 
+// Versioned is a Store that may keep what is deleted.
+type Versioned interface {
+	// KeptVersions returns why Delete has freed no room lately; nil if it has.
+	KeptVersions() error
+}
+
+// Lenient is a Store whose server may be unable to create a file only if it is absent.
+type Lenient interface {
+	// Lenient returns the store for a folder that has one writer. There such a server will do.
+	Lenient() Store
+}
+
 // File is an entry of a listing.
 type File struct {
 	Name string
