@@ -52,7 +52,7 @@ func TestTLSHintsNameTheCause(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn, err := dialer{network.OS{}, time.Minute, cfg}.dialTLS(t.Context(), "tcp", node.Listener.Addr().String())
+		conn, err := dialer{network.OS{}, time.Minute, newRenewed(cfg, func() (*tls.Config, error) { return cfg, nil })}.dialTLS(t.Context(), "tcp", node.Listener.Addr().String())
 		if err == nil {
 			_, err = conn.Read(make([]byte, 1)) // in TLS 1.3 a refusal of the client follows the handshake
 			_ = conn.Close()

@@ -43,7 +43,7 @@ func (d dialer) dialTLS(ctx context.Context, _, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	host, _, _ := net.SplitHostPort(addr)
-	cfg := d.tls.Clone()
+	cfg := d.tls.get().Clone()
 	if host == "localhost" || net.ParseIP(host).IsLoopback() {
 		cfg = certs.AnyHost(cfg)
 	}

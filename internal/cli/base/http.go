@@ -36,6 +36,8 @@ type APIClient struct {
 	Token     string // sent only over TLS, which has verified the node
 	HTTP      *http.Client
 	tls       bool // there are certificates
+
+	renewedToken *renewed[string] // nil if Token stays as it is
 }
 
 // Request is one call of the API. path is escaped already.
@@ -61,10 +63,13 @@ func (a *App) API() (*APIClient, error) {
 		return nil, err
 	}
 	c := &APIClient{Timeout: a.Timeout, tls: secure != nil, Token: token}
+	if token != "" {
+		c.renewedToken = newRenewed(token, a.UserToken)
+	}
 	for _, e := range endpoints {
 		c.Endpoints = append(c.Endpoints, c.Secured(e))
 	}
-	d := dialer{network.OrOS(a.Env.Network), max(a.Timeout/time.Duration(len(c.Endpoints)), time.Second), secure}
+	d := dialer{network.OrOS(a.Env.Network), max(a.Timeout/time.Duration(len(c.Endpoints)), time.Second), newRenewed(secure, a.ClientTLS)}
 	t := &http.Transport{DialContext: d.dial, DisableKeepAlives: true}
 	if c.tls {
 		t.DialTLSContext = d.dialTLS
@@ -77,7 +82,7 @@ func (a *App) API() (*APIClient, error) {
 type dialer struct {
 	network network.Network
 	timeout time.Duration // includes the TLS handshake
-	tls     *tls.Config
+	tls     *renewed[*tls.Config]
 }
 
 func (d dialer) dial(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -226,7 +231,7 @@ func (c *APIClient) sendTo(ctx context.Context, endpoint string, r Request) (*ht
 	}
 	maps.Copy(req.Header, r.Header)
 	if c.Token != "" && req.URL.Scheme == "https" {
-		req.Header.Set("Authorization", "Bearer "+c.Token)
+		req.Header.Set("Authorization", "Bearer "+c.currentToken())
 	}
 	if len(r.Body) > 0 && r.Method == http.MethodPost && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
