@@ -50,6 +50,8 @@ type StatusView struct {
 	Needed []NeededView `json:"needed,omitempty"` // nodes whose stop would end a majority
 
 	Standby *StandbyView `json:"standby,omitempty"` // unless the cluster is a primary without an archive
+
+	Archiver *ArchiverFailure `json:"archiver,omitempty"` // while an archiver stores nothing, and can say why
 }
 
 // MovingView adds up the transfers under way.
@@ -130,6 +132,7 @@ func (s *StatusView) Assess() {
 	}
 	s.Causes = append(s.Causes, s.resizeCauses()...)
 	s.Causes = append(s.Causes, s.overdueCauses()...)
+	s.Causes = append(s.Causes, s.archiveCauses()...)
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
@@ -205,7 +208,7 @@ func (v *LiveView) Count(p int, a Alive) {
 
 // Cause is one reason why the cluster is not healthy.
 type Cause struct {
-	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, timers or restore: what it is about
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, timers, restore or archive: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
 	Node     string `json:"node,omitempty"` // the affected node, if any
 	About    string `json:"about"`          // human-readable description

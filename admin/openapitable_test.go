@@ -331,6 +331,7 @@ func backupOperations() []operation {
 			replies: []reply{{200, "The head, the records by partition, and the round with its cursor. The last block is the end, or an error.", text(RecordBlocks), nil}},
 		},
 		{route: "POST /v1/rounds/end", body: sends(rounds.Cursor{}), replies: gives(roundsEnded{})},
+		{route: "POST /v1/rounds/failed", body: sends(rounds.Failure{}), replies: gives(failureNoted{})},
 		{route: "GET /v1/base/{service}/{partition}", replies: []reply{{200, "As a round, without a cursor.", text(RecordBlocks), nil}}},
 	}
 }

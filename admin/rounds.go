@@ -17,6 +17,7 @@ type roundsNode interface {
 	RoundsHead() (rounds.Head, error)
 	Round(ctx context.Context, req *rounds.Request, to io.Writer) error
 	EndRounds(ctx context.Context, last rounds.Cursor) error
+	ArchiverFailed(why string) error
 	Base(ctx context.Context, service string, partition, of int, to io.Writer) error
 }
 
@@ -25,6 +26,7 @@ func (a *api) roundRoutes() []route {
 		{"GET", "/v1/rounds", "the services, buckets and ring size that an archive covers", answer(a.getRounds)},
 		{"POST", "/v1/rounds", `{"after":CURSOR}: the records that have changed since that round, which is stored`, a.postRound},
 		{"POST", "/v1/rounds/end", "CURSOR: no round follows that one, so the cluster keeps nothing for it", accept(a.postRoundsEnd)},
+		{"POST", "/v1/rounds/failed", `{"error":TEXT}: an archiver says why it stores nothing; status shows that for some minutes`, accept(a.postRoundsFailed)},
 		{"GET", "/v1/base/{service}/{partition}", "?of=64: all records of a partition of a ring of 64, with tombstones", a.getBase},
 	}
 }
@@ -56,6 +58,20 @@ func (a *api) postRoundsEnd(r *http.Request, last rounds.Cursor) (any, error) {
 		return nil, err
 	}
 	return roundsEnded{Ended: true}, node.EndRounds(r.Context(), last)
+}
+
+// failureNoted is the answer to POST /v1/rounds/failed.
+type failureNoted struct {
+	Noted bool `json:"noted"`
+}
+
+func (a *api) postRoundsFailed(r *http.Request, failure rounds.Failure) (any, error) {
+	node, err := a.rounds()
+	if err != nil {
+		return nil, err
+	}
+	markRoutine(r.Context(), true)
+	return failureNoted{Noted: true}, node.ArchiverFailed(failure.Error)
 }
 
 func (a *api) postRound(w http.ResponseWriter, r *http.Request) {

@@ -53,6 +53,11 @@ type ArchiveLag struct {
 	Lag     float64   `json:"lag_seconds"`
 	Segment uint64    `json:"segment,omitempty"` // the newest that the cluster knows to be stored
 	Failing string    `json:"failing,omitempty"` // why the archiver stores no base, or deletes no expired files
+
+	Unrestorable string  `json:"unrestorable,omitempty"`  // why the newest state cannot be restored
+	Gap          string  `json:"gap,omitempty"`           // which earlier moments cannot be restored
+	Every        float64 `json:"every_seconds,omitempty"` // between the archiver's rounds, if that is long
+	Lapsed       bool    `json:"lapsed,omitempty"`        // nothing was stored for a day, so the archiver will start over
 }
 
 // ImportedSegment is a segment of an archive.
@@ -271,6 +276,8 @@ func (v *StandbyView) Summary() string {
 		return fmt.Sprintf("standby at segment %d, up to date with a primary that was idle %s ago", v.Applied.Number, seconds(v.Time.Sub(v.Applied.Time).Seconds()))
 	case v.Role == IsStandby:
 		return fmt.Sprintf("standby at segment %d, %s behind its primary", v.Applied.Number, seconds(v.Lag))
+	case v.Archive != nil && v.Archive.Unrestorable != "":
+		return fmt.Sprintf("%s; its archive cannot be restored: %s", v.Role, v.Archive.Unrestorable)
 	case v.Archive != nil:
 		return fmt.Sprintf("%s; its archive is %s behind", v.Role, seconds(v.Archive.Lag))
 	}

@@ -200,8 +200,29 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The archiver of {{ $labels.instance }} cannot store a base, or cannot delete expired files"
-          description: ringcore standby status names the cause. Without a first base nothing can be restored.
+          summary: "The archiver of {{ $labels.instance }} cannot store a base, check its files or delete expired ones"
+          description: ringcore cluster status names the cause.
+      - alert: RingcoreArchiveUnrestorable
+        expr: ringcore_archive_unrestorable == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest state in the archive of {{ $labels.instance }} cannot be restored"
+          description: It has no base yet, or has lost a file. ringcore cluster status says which; the archiver stores a new base.
+      - alert: RingcoreArchiveHasGap
+        expr: ringcore_archive_gap == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} lacks some earlier moments"
+          description: ringcore cluster status says which. If files were lost, find what deletes or changes them.
+      - alert: RingcoreArchiveEnded
+        expr: ringcore_archive_expected == 0 and ringcore_archive_expected offset 1h == 1 and on (instance) ringcore_cluster_role{role="primary"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has had an archive or an archiver, and has none now"
+          description: Unless that is meant, start ringcore backup --follow.
       - alert: RingcoreStandbyLags
         expr: ringcore_standby_lag_seconds > 90 # at rest an archive gets a segment every 30 s
         for: 1m

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -17,8 +18,15 @@ type Archive struct {
 	// Position is a time of stamps. The archive lacks no record below it, and tombstones from it on are kept.
 	Position uint64    `json:"position,omitempty"`
 	Stored   time.Time `json:"stored"`            // it has all that was acknowledged before
-	Failing  string    `json:"failing,omitempty"` // why its archiver stores no base, or deletes nothing
+	Failing  string    `json:"failing,omitempty"` // what its archiver has found wrong with it
 }
+
+// lapsedMark begins the ID of what is left of an archive that has stored nothing for ArchivePatience. No archiver can
+// continue that and it keeps no tombstones, also on nodes that do not know the mark, but its lag is still reported.
+const lapsedMark = "lapsed:"
+
+// Lapsed returns the archive's own id, and whether the cluster has stopped keeping changes for it.
+func (a *Archive) Lapsed() (id string, lapsed bool) { return strings.CutPrefix(a.ID, lapsedMark) }
 
 // BeginArchive makes a the cluster's archive, in place of any other.
 func BeginArchive(a Archive) Command { return Command{Op: opBeginArchive, Archive: &a} }
@@ -58,10 +66,14 @@ func (s *State) KeepsFrom() uint64 {
 	return s.Archive.Position
 }
 
-// endAbandonedArchive returns the command that ends an archive which has stood still for too long, if it has.
+// endAbandonedArchive returns the command that lets an archive lapse which has stood still for too long, if it has.
 func (s *State) endAbandonedArchive(now time.Time) []Command {
 	if s.Archive == nil || now.Sub(s.Archive.Stored) < ArchivePatience {
 		return nil
 	}
-	return []Command{EndArchive(s.Archive.ID)}
+	id, lapsed := s.Archive.Lapsed()
+	if lapsed {
+		return nil
+	}
+	return []Command{BeginArchive(Archive{ID: lapsedMark + id, Position: math.MaxUint64, Stored: s.Archive.Stored, Failing: s.Archive.Failing})}
 }

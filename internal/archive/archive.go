@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
@@ -17,7 +18,10 @@ import (
 // Format is the newest layout of archives.
 const Format = 1
 
-const labelName = "archive.json"
+const (
+	labelName = "archive.json"
+	maxLabel  = 1 << 20 // a post-quantum key has 2,000 characters
+)
 
 // The errors of an archive, beside those of its store.
 var (
@@ -53,11 +57,18 @@ type Archive struct {
 type label struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
+
+	Roster *store.Roster `json:"roster,omitempty"` // only in its copies; see keys.go
 }
 
 // Open opens the archive in f. If there is none, the error is both ErrNoArchive and fs.ErrNotExist.
 func Open(ctx context.Context, f store.Folder) (*Archive, error) {
-	b, err := f.ReadFile(ctx, labelName, 64<<10)
+	b, err := f.ReadFile(ctx, labelName, maxLabel)
+	if errors.Is(err, store.ErrKey) && f.Key != nil {
+		if later, failed := readLaterLabel(ctx, f); later != nil || failed != nil {
+			b, err = later, failed
+		}
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w in %s: %s: %w", ErrNoArchive, f, labelName, fs.ErrNotExist)
 	}
@@ -152,12 +163,18 @@ func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, meta
 	if last.Takeover && last.Cluster == cluster {
 		return last, nil
 	}
-	if err := a.checkStore(ctx); err != nil {
+	writing, readers, err := a.forTakeover(ctx, last)
+	if err == nil {
+		err = writing.checkStore(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 	h := a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: meta, Position: position})
 	h.Takeover = true
-	err := a.append(ctx, last, h, noRecords)
+	h.setPace(last, last.every(), time.Time{})
+	h.Readers = readers
+	err = writing.append(ctx, last, h, noRecords)
 	if errors.Is(err, fs.ErrExist) {
 		if h, err = a.Head(ctx, h.Number); err == nil && (!h.Takeover || h.Cluster != cluster) {
 			err = fmt.Errorf("%w: cluster %s has appended segment %d to %s", ErrConflict, h.Cluster, h.Number, a)

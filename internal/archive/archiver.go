@@ -36,8 +36,8 @@ type Source interface {
 	Round(ctx context.Context, archiveID string, last *Head, blocks io.Writer) (Round, error)
 	// Base returns the parts that together hold all records.
 	Base(ctx context.Context) ([]Part, error)
-	// Upkeep tells it why bases or retention fail; nil if they work.
-	Upkeep(failure error)
+	// Upkeep tells it, before each round, how the archive is.
+	Upkeep(Condition)
 }
 
 // Cluster is what a Source says of itself.
@@ -67,7 +67,14 @@ type Archiver struct {
 	Users func(context.Context) (json.RawMessage, error)
 	// Fatal reports whether an error ends Run if no round has succeeded yet. Later ones are retried. It may be nil.
 	Fatal func(error) bool
+	// Failed, if not nil, is told of each failure that is retried. If it returns an error, Run ends with that.
+	Failed func(ctx context.Context, err error, since time.Time) error
+
+	spoolMemory int // store.SpoolMemory if zero
 }
+
+// sessionLength is how many characters of a segment's ID name the run of the archiver.
+const sessionLength = 13
 
 // writer is the state of one Run. It belongs to that goroutine.
 type writer struct {
@@ -85,6 +92,12 @@ type writer struct {
 	users     json.RawMessage // as this session has last stored them
 	state     string          // as last logged
 
+	readers      Readers   // of this session's segments
+	readersAfter *Head     // the segment whose readers those continue
+	quiet        time.Time // of the newest round that was not stored
+	overflows    bool      // see overflowed
+	failing      time.Time // since when all steps have failed; zero if the last has not
+
 	upkeep
 }
 
@@ -94,7 +107,8 @@ func (c Archiver) Run(ctx context.Context) error {
 	c.Every, c.Keep = cmp.Or(c.Every, DefaultEvery), cmp.Or(c.Keep, DefaultKeep)
 	c.BaseEvery = cmp.Or(c.BaseEvery, min(c.Keep, 24*time.Hour))
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	w := &writer{Archiver: c, session: rand.Text()[:13]}
+	c.spoolMemory = cmp.Or(c.spoolMemory, store.SpoolMemory)
+	w := &writer{Archiver: c, session: rand.Text()[:sessionLength]}
 	defer w.stopJob()
 	first := system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}
 	for backoff := first; ; {
@@ -105,6 +119,7 @@ func (c Archiver) Run(ctx context.Context) error {
 			return ctx.Err()
 		case err == nil:
 			backoff = first
+			w.failing = time.Time{}
 		case Final(err) && assumed: // the store may tell more, such as that another writer has gone on
 			pause, w.inSync = 0, false
 		case Final(err) || !w.working && c.Fatal != nil && c.Fatal(err):
@@ -114,12 +129,25 @@ func (c Archiver) Run(ctx context.Context) error {
 			return err
 		default:
 			w.report(slog.LevelWarn, "round failed; retrying", "err", err)
+			if err := w.tellFailure(ctx, err); err != nil {
+				return err
+			}
 			began, pause, w.inSync = time.Now(), backoff.Next(), false
 		}
 		if !system.Sleep(ctx, pause-time.Since(began)) {
 			return ctx.Err()
 		}
 	}
+}
+
+func (w *writer) tellFailure(ctx context.Context, err error) error {
+	if w.failing.IsZero() {
+		w.failing = time.Now()
+	}
+	if w.Failed == nil {
+		return nil
+	}
+	return w.Failed(ctx, err, w.failing)
 }
 
 // report logs the archiver's state when that changes.
@@ -163,12 +191,19 @@ func (w *writer) round(ctx context.Context) error {
 		last = nil
 	}
 	var r Round
-	body := &store.Spool{Memory: store.SpoolMemory} // the head comes first, and is known last
-	defer body.Close()
-	err := body.Create(ctx, "", store.Compressed(func(blocks io.Writer) (err error) {
+	room, name, free, err := w.waitingRoom(ctx)
+	if err != nil {
+		return err
+	}
+	defer free()
+	w.Source.Upkeep(w.condition())
+	err = room.Create(ctx, name, store.Compressed(func(blocks io.Writer) (err error) {
 		r, err = w.Source.Round(ctx, w.archive.ID, last, blocks)
 		return err
 	}))
+	if w.overflowed(err) {
+		return nil
+	}
 	if errors.Is(err, ErrStartOver) && last != nil {
 		w.Logger.Warn("the cluster cannot continue the log; starting over with a new base", "err", err)
 		w.stopJob()
@@ -176,8 +211,9 @@ func (w *writer) round(ctx context.Context) error {
 		return nil
 	}
 	if err == nil {
-		err = w.store(ctx, r, func(to io.Writer) error { return body.CopyTo(to, "") })
+		err = w.store(ctx, r, func(to io.Writer) error { return copyFile(ctx, to, room, name) })
 	}
+	w.overflows = w.overflows && err != nil
 	if err == nil && !w.last.End {
 		w.working = true
 		w.report(slog.LevelInfo, "archiving", "to", w.archive.String())
@@ -193,13 +229,13 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 		return false, err
 	}
 	if w.archive == nil {
-		if err := w.open(ctx, cluster.Standby); cluster.Standby && errors.Is(err, fs.ErrNotExist) {
+		if err := w.open(ctx, cluster); cluster.Standby && errors.Is(err, fs.ErrNotExist) {
 			w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
-	} else if err := w.archive.checkLabel(ctx); err != nil {
+	} else if err := w.checkLabel(ctx); err != nil {
 		return false, err
 	}
 	if cluster.Archive != w.archive.ID {
@@ -210,6 +246,9 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 	}
 	switch {
 	case w.last != nil && w.last.Cluster == cluster.ID || w.last == nil && !cluster.Standby:
+		if err := w.adoptKeys(ctx); err != nil {
+			return false, err
+		}
 		w.inSync, w.revived = true, w.last != nil && w.last.End && !cluster.Standby && !cluster.Demoted
 		return true, nil
 	case cluster.Standby:
@@ -220,12 +259,18 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 }
 
 // open opens the archive. Only a primary begins one.
-func (w *writer) open(ctx context.Context, standby bool) (err error) {
+func (w *writer) open(ctx context.Context, cluster Cluster) (err error) {
 	open := openOrCreate
-	if standby {
+	if cluster.Standby {
 		open = Open
 	}
 	a, err := open(ctx, w.Folder)
+	if errors.Is(err, ErrNoArchive) && cluster.Archive != "" && !cluster.Standby {
+		own := newArchive(cluster.Archive, w.Folder)
+		if last, failed := own.Last(ctx); failed == nil && w.restoreLabel(ctx, own, last) == nil {
+			a, err = Open(ctx, w.Folder)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -234,6 +279,15 @@ func (w *writer) open(ctx context.Context, standby bool) (err error) {
 	}
 	w.archive = a
 	return nil
+}
+
+// checkLabel fails if the folder no longer holds the archive.
+func (w *writer) checkLabel(ctx context.Context) error {
+	err := w.archive.checkLabel(ctx)
+	if errors.Is(err, fs.ErrNotExist) && w.leading && w.restoreLabel(ctx, w.archive, w.last) == nil {
+		return nil
+	}
+	return err
 }
 
 // catchUp reads the newest head. It may be this session's own, whose reply was lost.
@@ -261,6 +315,7 @@ func (w *writer) catchUp(ctx context.Context, cluster Cluster) error {
 	}
 	w.stopJob()
 	w.last, w.leading, w.startOver = h, false, false
+	w.damage = nil // the next audit tells
 	return nil
 }
 
@@ -281,11 +336,14 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 		base := *w.ready
 		base.Ready, base.Time, h.Base = h.Number, h.Fixed, &base
 	case w.leading && !w.wantsSegment && h.repeats(w.last):
+		w.quiet = r.Begun
 		return nil
 	}
 	if r.Records > 0 {
 		h.Changed = h.Number
 	}
+	h.Readers = w.readers
+	h.setPace(w.last, w.Every, w.quiet)
 	if err := w.archive.append(ctx, w.last, h, body); err != nil {
 		return err
 	}
@@ -314,6 +372,7 @@ func (w *writer) addUsers(ctx context.Context, h *Head) error {
 
 // advance notes a segment of this session.
 func (w *writer) advance(h *Head) {
+	w.noteGap(h)
 	w.last, w.leading, w.wantsSegment = h, true, false
 	if h.Users != nil {
 		w.users = h.Users
@@ -322,5 +381,12 @@ func (w *writer) advance(h *Head) {
 	if w.ready != nil && h.Base != nil && h.Base.Name == w.ready.Name {
 		w.Logger.Info("base stored", "name", h.Base.Name, "items", h.Base.Records, "bytes", h.Base.Bytes)
 		w.ready = nil
+		w.audited = true
+	}
+	if w.damage != nil && (h.Base == nil || h.Base.Name != w.damaged) {
+		w.gap = "some moments before " + timeText(h.Fixed) + " are lost: " + w.damage.Error()
+		w.gapAt = time.Now()
+		w.damage = nil
+		w.auditAt = time.Time{} // to learn what is lost
 	}
 }

@@ -39,7 +39,7 @@ func TestRetentionKeepsEveryMoment(t *testing.T) {
 		if segments, parts := len(s.files("log")), len(s.files("base")); segments > 50 || parts > 5*keys {
 			t.Errorf("%d segments and %d parts of bases are left", segments, parts)
 		}
-		spans, err := s.open().Spans(t.Context())
+		spans, err := s.spans()
 		s.must(err)
 		for _, h := range spans {
 			s.wantRestored(h.Base.Time, 0)
@@ -102,7 +102,7 @@ func spansIfAny(s *site) ([]*Head, error) {
 	if s.memory.Get("p/"+labelName) == nil {
 		return nil, nil
 	}
-	return s.open().Spans(s.t.Context())
+	return s.spans()
 }
 
 func TestAtRestOnlyHeartbeatsAreWritten(t *testing.T) {
@@ -217,7 +217,7 @@ func TestStartingOverKeepsWhatWas(t *testing.T) {
 		wantError(t, err, ErrStartOver, "missing")
 		_, err = s.open().Next(t.Context(), before)
 		wantError(t, err, ErrStartOver, "missing")
-		if spans, err := s.open().Spans(t.Context()); len(spans) != 2 || spans[0].Number != before.Number {
+		if spans, err := s.spans(); len(spans) != 2 || spans[0].Number != before.Number {
 			t.Error(spans, err)
 		}
 	})

@@ -27,6 +27,8 @@ type Base struct {
 	Time    time.Time `json:"time"`  // Fixed of that segment
 	Records int64     `json:"records"`
 	Bytes   int64     `json:"bytes"`
+	Size    int64     `json:"size,omitempty"`  // of its files
+	Mends   bool      `json:"mends,omitempty"` // it was stored because the state before could not be restored
 }
 
 // Part writes one part of a base. Of its result only Records and Bytes count. It may be called again after an error.
@@ -37,7 +39,12 @@ const (
 	partTries    = 8
 )
 
-var baseName = regexp.MustCompile(`^\d{12}-[A-Z2-7]{8}$`)
+var (
+	baseName     = regexp.MustCompile(`^\d{12}-[A-Z2-7]{8}$`)
+	partFileName = regexp.MustCompile(`^\d{6,}\.seg$`)
+)
+
+func partName(n int) string { return fmt.Sprintf("%06d.seg", n) }
 
 // basePrefix sorts after the bases begun before segment n, and before all others.
 func basePrefix(n uint64) string { return fmt.Sprintf("%012d", n) }
@@ -54,7 +61,7 @@ func (a *Archive) bases() store.Folder { return a.folder.At("base") }
 
 // partFile is that of part n, counted from 1.
 func (a *Archive) partFile(b *Base, n int) file {
-	return file{folder: a.bases().At(b.Name), name: fmt.Sprintf("%06d.seg", n), zstd: a.zstd, archive: a.ID, base: b.Name, number: uint64(n)}
+	return file{folder: a.bases().At(b.Name), name: partName(n), zstd: a.zstd, archive: a.ID, base: b.Name, number: uint64(n)}
 }
 
 // writeBase stores a base that is begun after segment after.
@@ -71,6 +78,14 @@ func (a *Archive) writeBase(ctx context.Context, after uint64, parts []Part) (*B
 		return nil, err
 	}
 	b.Records, b.Bytes = records.Load(), size.Load()
+	stored, err := a.listBases(ctx, b.Name)
+	if err == nil {
+		err = a.checkParts(b, stored[b.Name])
+	}
+	if err != nil {
+		return nil, err
+	}
+	b.Size = stored[b.Name].size
 	return b, nil
 }
 
@@ -92,13 +107,27 @@ func writePart(ctx context.Context, f file, part Part) (r Round, err error) {
 	}
 }
 
-// EachPart calls do with each part of b, from up to limit goroutines at a time.
+// EachPart calls do with each part of b, from up to limit goroutines at a time. It fails unless the parts are
+// those that b counts.
 func (a *Archive) EachPart(ctx context.Context, b *Base, limit int, do func(*Segment) error) error {
-	return parallel.For(ctx, b.Parts, limit, func(ctx context.Context, i int) error {
+	stored, err := a.listBases(ctx, b.Name)
+	if err == nil {
+		err = a.checkParts(b, stored[b.Name])
+	}
+	if err != nil {
+		return err
+	}
+	var records atomic.Int64
+	err = parallel.For(ctx, b.Parts, limit, func(ctx context.Context, i int) error {
 		s, err := a.partFile(b, i+1).fetch(ctx)
 		if err != nil {
 			return err
 		}
+		records.Add(s.Records)
 		return do(s)
 	})
+	if err == nil && records.Load() != b.Records {
+		return a.baseDamaged(b, "it has %d records, and the log says %d", records.Load(), b.Records)
+	}
+	return err
 }

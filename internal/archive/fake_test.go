@@ -26,6 +26,9 @@ type fakeCluster struct {
 	writes   []write
 	oldest   int           // the position from which it can continue
 	partTime time.Duration // that each part of a base takes
+
+	archive   string    // the id of the one that it says it writes
+	condition Condition // as it was last told
 }
 
 type write struct {
@@ -62,11 +65,11 @@ func (c *fakeCluster) stateAt(t time.Time) map[string]uint64 {
 }
 
 func (c *fakeCluster) Cluster(context.Context) (is Cluster, _ error) {
-	c.locked(func() { is = Cluster{ID: c.id, Standby: c.standby} })
+	c.locked(func() { is = Cluster{ID: c.id, Standby: c.standby, Archive: c.archive} })
 	return is, nil
 }
 
-func (c *fakeCluster) Upkeep(error) {}
+func (c *fakeCluster) Upkeep(now Condition) { c.locked(func() { c.condition = now }) }
 
 func (c *fakeCluster) Round(_ context.Context, _ string, last *Head, blocks io.Writer) (Round, error) {
 	c.mu.Lock()
@@ -92,11 +95,13 @@ func (c *fakeCluster) Base(context.Context) (parts []Part, _ error) {
 	for k := range keys {
 		parts = append(parts, func(ctx context.Context, blocks io.Writer) (Round, error) {
 			system.Sleep(ctx, c.partTime)
+			var r Round
 			out, key := wire.NewBlockWriter(blocks), fmt.Sprint(k)
 			if n, ok := c.stateAt(time.Now())[key]; ok {
 				_ = out.Item(&wire.Item{Key: []byte(key), Stamp: wire.Stamp{Time: n}})
+				r.Records++
 			}
-			return Round{}, out.End()
+			return r, out.End()
 		})
 	}
 	return parts, nil
@@ -158,6 +163,19 @@ func (s *site) last() *Head {
 	h, err := s.open().Last(s.t.Context())
 	s.must(err)
 	return h
+}
+
+// spans returns the last segment of each base that can be restored, and why others cannot.
+func (s *site) spans() (ends []*Head, _ error) {
+	survey, err := s.open().Survey(s.t.Context())
+	s.must(err)
+	for _, span := range survey.Spans {
+		ends = append(ends, span.End)
+	}
+	for _, loss := range survey.Losses {
+		err = errors.Join(err, loss.Err)
+	}
+	return ends, err
 }
 
 func (s *site) files(dir string) (names []string) {

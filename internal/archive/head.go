@@ -33,6 +33,8 @@ type Head struct {
 	ID       string `json:"id"`
 	Previous string `json:"previous,omitempty"` // the ID of the segment before
 	Round
+	Pace
+	Readers
 	Start    bool   `json:"start,omitempty"`    // changes before this segment are missing from the log
 	Takeover bool   `json:"takeover,omitempty"` // it has no records, and gives the archive to Cluster
 	Since    uint64 `json:"since"`              // the newest segment with Start
@@ -60,14 +62,20 @@ func (a *Archive) successor(last *Head, r Round) *Head {
 	return h
 }
 
+const maxEveryMS = 24 * 60 * 60 * 1000
+
 // check says what is wrong with a head that was read. Its fields become paths, loop bounds and messages.
 func (h *Head) check() error {
 	switch b := h.Base; {
 	case h.Since < 1 || h.Since > h.Number:
 		return errors.New("its start is out of range")
+	case h.Steady > h.Number || h.Changed > h.Number || h.KeysSince > h.Number || h.EveryMS < 0 || h.EveryMS > maxEveryMS:
+		return errors.New("a segment that it names, or its pace, is out of range")
+	case h.Keys != "" && !rosterName.MatchString(h.Keys):
+		return errors.New("the name of its keys is invalid")
 	case h.MetaIn > h.Number:
 		return errors.New("its last change is out of range")
-	case b != nil && (!baseName.MatchString(b.Name) || b.After < h.Since || b.Ready <= b.After || b.Ready > h.Number):
+	case b != nil && (baseBegun(b.Name+"/") != b.After || b.Parts < 0 || b.After < h.Since || b.Ready <= b.After || b.Ready > h.Number):
 		return errors.New("its base is invalid")
 	}
 	return wire.CheckText(h.Archive + h.Cluster)

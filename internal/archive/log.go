@@ -177,8 +177,8 @@ func (a *Archive) Each(ctx context.Context, after, to *Head, do func(*Segment) e
 	return nil
 }
 
-// find returns the newest segment that holds nothing written after t; nil if there is none. It passes over damaged
-// segments.
+// find returns the newest segment that holds nothing written after t; nil if there is none. It passes over
+// segments that are damaged, or need another key.
 func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
 	last, err := a.lastFrom(ctx, 0)
 	if err != nil {
@@ -188,6 +188,10 @@ func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
 	for low, high := uint64(1), last+1; low < high; { // the answer is best, or lies in [low, high)
 		middle := low + (high-low)/2
 		switch h, err := a.firstReadable(ctx, middle, high); {
+		case errors.Is(err, store.ErrKey) && a.liesAfterLocked(ctx, t, last, best):
+			low = middle + 1
+		case errors.Is(err, store.ErrKey):
+			high = middle
 		case err != nil:
 			return nil, err
 		case h == nil || h.Fixed.After(t):

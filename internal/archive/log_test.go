@@ -146,7 +146,7 @@ func TestBaseTellsOfLostSegments(t *testing.T) {
 		}
 		_, restoring := s.restore(time.Time{})
 		_, following := s.open().Next(t.Context(), kept)
-		spans, listing := s.open().Spans(t.Context())
+		spans, listing := s.spans()
 		r := s.start()
 		time.Sleep(2 * time.Second)
 		for _, err := range []error{restoring, following, listing, r.stop()} {

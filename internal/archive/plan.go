@@ -15,10 +15,12 @@ type Plan struct {
 	From, To *Head
 }
 
+var endOfTime = time.Unix(1<<40, 0)
+
 // Plan returns the newest state that holds nothing written after at. The zero time stands for the newest of all.
 func (a *Archive) Plan(ctx context.Context, at time.Time) (*Plan, error) {
 	if at.IsZero() {
-		at = time.Unix(1<<40, 0)
+		at = endOfTime
 	}
 	to, err := a.find(ctx, at)
 	if to != nil && at.Sub(to.Fixed) >= time.Millisecond { // times are printed rounded up
@@ -102,30 +104,4 @@ func (a *Archive) Verify(ctx context.Context, p *Plan, progress func(steps, reco
 		return &BrokenError{Last: last, Err: err}
 	}
 	return err
-}
-
-// Spans returns the last segment of each base, the oldest first. Any moment from its Base.Time to its Fixed can be
-// restored. It reads only some heads, and so does not show that the rest is undamaged. If the newest segments are
-// missing, it returns the spans too.
-func (a *Archive) Spans(ctx context.Context) ([]*Head, error) {
-	first, err := a.firstFrom(ctx, 1)
-	if err != nil {
-		return nil, err
-	}
-	last, err := a.lastFrom(ctx, first)
-	if err != nil {
-		return nil, err
-	}
-	var spans []*Head
-	for n := last; n >= max(first, 1); {
-		h, err := a.Head(ctx, n)
-		if err != nil {
-			return nil, err
-		}
-		if n = h.Since - 1; h.Base != nil && h.Base.After >= first {
-			spans, n = append(spans, h), h.Base.Ready-1
-		}
-	}
-	slices.Reverse(spans)
-	return spans, a.checkEnd(ctx, last)
 }

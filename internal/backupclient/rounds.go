@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -54,6 +55,8 @@ func (c *Client) Source() archive.Source { return &source{c: c} }
 type source struct {
 	c       *Client
 	failing *string // see rounds.Request
+	every   time.Duration
+	oldNode bool // the node has just refused to be told every
 
 	// The newest round had no records, and followed the segment with the position emptyAfter. The archiver may have
 	// skipped it; as far as the cluster is concerned it is stored.
@@ -87,10 +90,23 @@ func AsKnown(a *archive.Archive, view *admin.StandbyView) *archive.Archive {
 	return a
 }
 
-func (s *source) Upkeep(failure error) {
-	if s.failing = new(""); failure != nil {
-		*s.failing = failure.Error()
+func (s *source) Upkeep(c archive.Condition) {
+	s.every = c.Every
+	if c.Known {
+		s.failing = new(rounds.Trouble{Unrestorable: c.Unrestorable, Failing: c.Failing, Gap: c.Gap}.String())
 	}
+}
+
+// longEvery is the time between rounds from which on the cluster must know it, to tell whether the archive is late.
+const longEvery = 10 * time.Second
+
+// ArchiverFailed tells the cluster why its archiver stores nothing.
+func (c *Client) ArchiverFailed(ctx context.Context, why error) error {
+	r, err := postJSON("/v1/rounds/failed", rounds.Failure{Error: why.Error()})
+	if err != nil {
+		return err
+	}
+	return c.Send(ctx, r, nil)
 }
 
 func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head, blocks io.Writer) (archive.Round, error) {
@@ -105,11 +121,19 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	if last != nil {
 		req.After.Seq = last.Number
 	}
+	if s.every > longEvery && !s.oldNode {
+		req.Every = s.every.Seconds()
+	}
 	r, err := postJSON("/v1/rounds", req)
 	if err != nil {
 		return archive.Round{}, err
 	}
 	head, round, err := s.c.copyStream(ctx, r, blocks)
+	if req.Every > 0 && head == nil && hasCode(err, wire.BadRequest) {
+		s.oldNode = true
+		defer func() { s.oldNode = false }() // the next round may meet an upgraded one
+		return s.Round(ctx, archiveID, last, blocks)
+	}
 	if err != nil {
 		return archive.Round{}, startOverAt(wire.PositionGone, err)
 	}

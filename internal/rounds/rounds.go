@@ -24,8 +24,10 @@ type Request struct {
 	After Cursor `json:"after"`
 	// Begin begins the archive After.Archive, or begins it anew. It is whole once a base has been read.
 	Begin bool `json:"begin,omitempty"`
-	// Failing says why the archiver stores no base or deletes nothing; empty if it does. nil leaves that as it was.
+	// Failing says what is wrong with the archive; empty if nothing. nil leaves that as it was.
 	Failing *string `json:"failing,omitempty"`
+	// Every is the time between the archiver's rounds, if that is long. The archive is late only after that.
+	Every float64 `json:"every_seconds,omitempty"`
 
 	// The rest is for a backup, whose rounds have only the records that can be part of a transaction or a message.
 	Services   []string `json:"services,omitempty"`

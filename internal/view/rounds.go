@@ -9,9 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -175,6 +173,7 @@ func (v *View) Round(ctx context.Context, req *rounds.Request, to io.Writer) err
 		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time},
 		Cut:      req.Cut, Emit: s.emit,
 	}
+	ask.Every = time.Duration(min(max(req.Every, 0), metadata.ArchivePatience.Seconds()) * float64(time.Second))
 	run := s.backupRound
 	if next.Archive != "" {
 		run = s.archiveRound
@@ -240,7 +239,7 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 		return s.readSince(ctx, service, p, next.Position, emit)
 	}
 	if req.Begin {
-		err = s.c.beginArchive(ctx, next.Archive)
+		err = s.c.beginArchive(ctx, next.Archive, req.Failing)
 	} else {
 		err = s.c.continueArchive(next, req.Failing)
 	}
@@ -262,7 +261,7 @@ func (c *Cluster) Archived() (a metadata.Archive) {
 	return a
 }
 
-func (c *Cluster) beginArchive(ctx context.Context, id string) error {
+func (c *Cluster) beginArchive(ctx context.Context, id string, failing *string) error {
 	if err := wire.CheckText(id); err != nil || len(id) > 64 {
 		return wire.Errorf(wire.BadRequest, "an archive's id is text of at most 64 bytes")
 	}
@@ -272,7 +271,11 @@ func (c *Cluster) beginArchive(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return c.Meta.Propose(ctx, metadata.BeginArchive(metadata.Archive{ID: id, Stored: time.Now().UTC()}))
+	a := metadata.Archive{ID: id, Stored: time.Now().UTC()}
+	if failing != nil {
+		a.Failing = oneLine(*failing, rounds.MaxTrouble)
+	}
+	return c.Meta.Propose(ctx, metadata.BeginArchive(a))
 }
 
 // continueArchive checks that the cluster has kept what the archive lacks after a stored round, and notes its progress.
@@ -288,7 +291,7 @@ func (c *Cluster) continueArchive(stored *rounds.Cursor, failing *string) error 
 	stored.Position = max(stored.Position, a.Position) // the rounds since may have been empty, and not stored
 	now := metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Stored: stored.Time, Failing: a.Failing}
 	if failing != nil {
-		now.Failing = strings.Join(strings.FieldsFunc(fmt.Sprintf("%.400s", *failing), unicode.IsControl), " ")
+		now.Failing = oneLine(*failing, rounds.MaxTrouble)
 	}
 	if age := now.Stored.Sub(a.Stored); age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
 		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
@@ -308,6 +311,10 @@ func (v *View) EndRounds(ctx context.Context, last rounds.Cursor) error {
 	if err == nil && last.Archive != "" {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
+		a := c.Archived()
+		if id, _ := a.Lapsed(); id == last.Archive {
+			last.Archive = a.ID
+		}
 		err = c.Meta.Propose(ctx, metadata.EndArchive(last.Archive))
 	}
 	if err == nil && c.Capability(BackupCapability) >= roundsVersion {

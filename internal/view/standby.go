@@ -14,7 +14,7 @@ import (
 // roleTimeout limits the wait for the members, the archiver or the follower to act on a change of role.
 const roleTimeout = 10 * time.Second
 
-// lagLimit is the lag beyond which status warns. At rest an archive gets a segment only every 30 s.
+// lagLimit is the lag of the archive beyond which a demotion is refused.
 const lagLimit = 2 * time.Minute
 
 // idleLimit is how long after an idle primary's segment the next one is overdue.
@@ -35,9 +35,7 @@ func (c *Cluster) standby() admin.StandbyView {
 	st, now := c.Meta.State(), c.Clocks.Now().UTC()
 	role, at := st.Ring.Policy.Role, st.Standby
 	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now}
-	if a := c.Archived(); a.ID != "" {
-		s.Archive = &admin.ArchiveLag{ID: a.ID, Stored: a.Stored.UTC(), Lag: max(now.Sub(a.Stored).Seconds(), 0), Segment: a.Seq, Failing: a.Failing}
-	}
+	s.Archive = c.archiveLag(now)
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
 		s.Advice = advice(&s)
@@ -72,23 +70,16 @@ func advice(s *admin.StandbyView) string {
 		return "the archive is complete: promote the standby at the other site; to follow that, run here: ringcore standby follow URL"
 	case s.Applied.End:
 		return "the primary is demoted: ringcore standby promote loses nothing"
-	case s.Lag > lagLimit.Seconds():
+	case s.Late():
 		return "the standby is far behind: see that its follower runs, and the archiver at the primary"
-	case s.Archive != nil && s.Archive.Lag > lagLimit.Seconds():
-		return "the archive is far behind, and a disaster would lose all writes since: see that the archiver runs"
-	case s.Archive != nil && s.Archive.Failing != "":
-		return "the archiver cannot " + s.Archive.Failing + "; it keeps trying, and ringcore restore URL --list shows what can be restored"
 	}
-	return ""
+	return archiveAdvice(s.Archive)
 }
 
 // lagMetrics are those of the archive and of the standby.
 func (c *Cluster) lagMetrics() (all []admin.Metric) {
 	s := c.standby()
-	if s.Archive != nil {
-		all = append(all, gauge("archive_lag_seconds", "Age of the newest point in the archive: the writes that a disaster would lose.", s.Archive.Lag),
-			gauge("archive_failing", "1 while the archiver cannot store a base, or cannot delete expired files.", float64(min(len(s.Archive.Failing), 1))))
-	}
+	all = c.archiveMetrics(s.Archive)
 	if s.Role == admin.IsStandby {
 		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported; 0 while the primary is idle.", s.Lag))
 	}

@@ -20,6 +20,7 @@ import (
 // nodeStatus is the reply to OpStatus: a node's report of its own health.
 type nodeStatus struct {
 	host.Condition
+	archiveReport
 	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
 	Warnings []string      `json:"warnings,omitempty"`
 
@@ -42,6 +43,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Parked, s.Overdue = c.ownDeferred()
 	s.PausedAtStart = c.PausedAtStart()
 	s.Raised = c.Vnodes.Warnings()
+	s.archiveReport = c.ownArchive()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
@@ -97,6 +99,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	if standby := c.standby(); standby.Role != admin.IsPrimary || standby.Archive != nil {
 		s.Standby = &standby
 	}
+	addArchive(&s, nodes)
 	if !slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Leader }) {
 		s.DataDir, _ = filepath.Abs(c.Dir) // on an error the advice has a placeholder
 	}

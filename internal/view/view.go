@@ -107,6 +107,8 @@ type observed struct {
 	events  eventStore
 	history history
 	traffic recentTraffic
+
+	archiver archiverFailure
 }
 
 // NewCluster returns a Cluster with the exported fields of c.

@@ -33,10 +33,11 @@ export function clusterHealth(app, s) {
 
 function summary(s) {
   if (s.level === "unavailable") return "Unavailable: some data cannot be read or written.";
+  if (s.level === "degraded" && s.causes.every((c) => c.kind === "archive")) return "Degraded: all data is served, but a disaster would lose more than it should.";
   if (s.level === "degraded") return `Degraded: ${s.failing ? "some requests fail" : "all data is served"}. Do not stop another node.`;
   if (s.failing) return "All nodes are healthy, but some requests fail.";
   const n = s.members.length, writes = (s.standby?.role ?? "primary") === "primary";
-  return `${s.standby?.advice ? "Healthy, but see the advice below" : "All is well"}: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
+  return `${s.standby?.advice ? "Healthy, but see the advice below" : s.archiver || s.standby?.archive?.gap ? "Healthy, but see the warning" : "All is well"}: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
 }
 
 function failure(b) {
@@ -57,7 +58,7 @@ export function causeText(s, c) {
 
 function causeLink(c) {
   if (c.kind === "transfer") return h("a", { href: link("transfers") }, "See the transfers");
-  if (c.kind === "restore") return null;
+  if (c.kind === "restore" || c.kind === "archive") return null;
   if (c.node) return h("a", { href: nodeLink(c.node) }, "Open " + c.node);
   if (c.kind === "partition") return h("a", { href: link("ring", { show: c.severity === "unavailable" ? "trouble" : "short" }) }, "Show them on the ring");
   return h("a", { href: link("members") }, "See the members");
@@ -102,7 +103,7 @@ export function role({ standby: v }) {
   if (!v) return null;
   const behind = (lag) => (lag < 10 ? lag.toFixed(1) + " s" : seconds(lag));
   const text = {
-    primary: () => `The archive is ${behind(v.archive.lag_seconds)} behind: a disaster would lose the writes since.`,
+    primary: () => v.archive.unrestorable ? `The archive cannot be restored: ${v.archive.unrestorable}.` : `The archive is ${behind(v.archive.lag_seconds)} behind: a disaster would lose the writes since.`,
     demoting: () => "The cluster takes no writes, and completes its archive.",
     standby: () => `The cluster takes no writes. It has imported segment ${count(v.applied.number)}` +
       (v.applied.end ? ", the last of a demoted primary." : v.applied.idle && !v.lag_seconds ? ", and is up to date with its idle primary." :

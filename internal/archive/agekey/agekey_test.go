@@ -66,3 +66,30 @@ func TestErrorsQuoteNoSecret(t *testing.T) {
 		}
 	}
 }
+
+// Whoever knows a public key can write a roster.
+func TestOnlyASealedRosterAddsRecipients(t *testing.T) {
+	own, ownPublic := newKey(t)
+	stranger, _ := newKey(t)
+	_, safe := newKey(t)
+	earlier := &Key{identities: own.identities}
+	if err := errors.Join(earlier.add(ownPublic, safe), stranger.AddRecipient(ownPublic)); err != nil {
+		t.Fatal(err)
+	}
+	changed := stranger.Roster("a")
+	changed.Seals = earlier.Roster("a").Seals
+	for name, c := range map[string]struct {
+		roster store.Roster
+		want   int
+	}{
+		"its own":           {earlier.Roster("a"), 2},
+		"another archive's": {earlier.Roster("b"), 1},
+		"a stranger's":      {stranger.Roster("a"), 1},
+		"changed":           {changed, 1},
+	} {
+		next, err := own.Continue("a", &c.roster)
+		if err != nil || len(next.Roster("a").Recipients) != c.want {
+			t.Errorf("%s: %+v, %v", name, next.Roster("a"), err)
+		}
+	}
+}

@@ -79,14 +79,15 @@ and a standby can follow it. Started again, it goes on where it was.
 		if err := f.follow.check(cmd, &f.where); err != nil {
 			return err
 		}
-		folder, err := f.where.open(ctx, args[0])
 		switch {
-		case err != nil:
-			return err
 		case f.follow.end:
-			return a.endArchive(ctx, api, folder, f)
+			return a.endArchive(ctx, api, args[0], f)
 		case f.follow.on:
-			return a.follow(ctx, api, folder, f)
+			return a.follow(ctx, api, args[0], f)
+		}
+		folder, err := f.where.open(ctx, args[0])
+		if err != nil {
+			return err
 		}
 		return a.backup(ctx, api, folder, f)
 	})
@@ -94,7 +95,7 @@ and a standby can follow it. Started again, it goes on where it was.
 	f.follow.add(cmd)
 	cmd.Flags().StringVar(&f.base, "base", "", "make an incremental backup on top of this earlier one")
 	cmd.Flags().BoolVar(&f.users, "users", false, "include the users and the hashes of their tokens")
-	cmd.Flags().StringArrayVar(&f.where.recipients, "recipient", nil, "encrypt to this public age key, too or only; may be repeated")
+	f.where.addWriting(cmd)
 	return cmd
 }
 

@@ -33,7 +33,7 @@ const (
 
 func (f *followFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.on, "follow", false, "keep an archive of all changes, until stopped")
-	cmd.Flags().BoolVar(&f.end, "end", false, "tell the cluster that the archive at URL will not be continued; it can still be restored")
+	cmd.Flags().BoolVar(&f.end, "end", false, "tell the cluster that the archive at URL, or with that id, will not be continued; it can still be restored")
 	base.DurationFlag(cmd, &f.every, "every", archive.DefaultEvery, "with --follow: how often changes are stored")
 	base.DurationFlag(cmd, &f.keep, "keep", archive.DefaultKeep, "with --follow: how far back any moment can be restored, such as 36h or 30d")
 	base.DurationFlag(cmd, &f.baseEvery, "base-every", 0, "with --follow: how often all records are stored anew; 24h by default, or --keep if that is shorter")
@@ -70,20 +70,26 @@ func refuseFlags(cmd *cobra.Command, why string, names ...string) error {
 }
 
 // follow is backup --follow. Being stopped is its normal end.
-func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Folder, f *backupFlags) error {
+func (a *app) follow(ctx context.Context, api *base.APIClient, url string, f *backupFlags) error {
 	defer api.KeepConnections(f.parallel)()
+	client := f.client(api, new(base.Progress))
+	failures := &failureTeller{client: client}
+	folder, err := f.where.open(ctx, url)
+	if err != nil {
+		failures.tell(ctx, err)
+		return err
+	}
 	if err := api.KnowAll(ctx); err != nil {
 		return err
 	}
-	client := f.client(api, new(base.Progress))
 	archiver := archive.Archiver{
 		Folder: folder, Source: client.Source(), Every: f.follow.every, Keep: f.follow.keep, BaseEvery: f.follow.baseEvery,
-		Logger: a.logger(), Fatal: wrongStart,
+		Logger: a.logger(), Fatal: wrongStart, Failed: failures.retried,
 	}
 	if f.users {
 		archiver.Users = client.Users
 	}
-	err := archiver.Run(ctx)
+	err = archiver.Run(ctx)
 	for errors.Is(err, archive.ErrFenced) && awaitFollower(ctx, api, client, archiver.Logger) {
 		err = archiver.Run(ctx)
 	}
@@ -95,8 +101,49 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, folder store.Fold
 	case base.IsProblem(err, wire.NotFound):
 		return base.Failf(base.ExitRefused, "upgrade all nodes, or leave out --follow", "the node is of a version that knows no archives: %w", err)
 	default:
+		failures.tell(ctx, err)
 		return storeFailed(err)
 	}
+}
+
+const (
+	tellEvery = 10 * time.Second
+	// refusedLimit is how long an archiver bears a refusal of its credentials. Their files are read again meanwhile; only
+	// a new process gets new variables.
+	refusedLimit = 2 * time.Minute
+)
+
+// failureTeller tells the cluster why its archiver stores nothing, so that status shows it.
+type failureTeller struct {
+	client  *backupclient.Client
+	told    time.Time
+	refused time.Time // since when the credentials are refused; zero if they are not
+}
+
+func (t *failureTeller) tell(ctx context.Context, err error) {
+	if errors.Is(err, archive.ErrFenced) || errors.Is(err, archive.ErrConflict) { // the archive has another writer
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = t.client.ArchiverFailed(ctx, err) // the cluster may be the cause, or of an older version
+	t.told = time.Now()
+}
+
+// retried implements archive.Archiver.Failed.
+func (t *failureTeller) retried(ctx context.Context, err error, since time.Time) error {
+	switch {
+	case !errors.Is(err, &wire.Error{Code: wire.Unauthenticated}) && !errors.Is(err, &wire.Error{Code: wire.Forbidden}):
+		t.refused = time.Time{}
+	case t.refused.Before(since):
+		t.refused = time.Now()
+	case time.Since(t.refused) > refusedLimit:
+		return err
+	}
+	if time.Since(since) > tellEvery && time.Since(t.told) > tellEvery {
+		t.tell(ctx, err)
+	}
+	return nil
 }
 
 // awaitFollower waits a while for a new cluster to become a standby, as it probably will if it was given another's
@@ -119,16 +166,31 @@ func awaitFollower(ctx context.Context, api *base.APIClient, client *backupclien
 	return ctx.Err() == nil
 }
 
-// endArchive is backup --end.
-func (a *app) endArchive(ctx context.Context, api *base.APIClient, folder store.Folder, f *backupFlags) error {
-	ar, err := archive.Open(ctx, folder)
-	if err == nil {
-		err = f.client(api, new(base.Progress)).EndRounds(ctx, rounds.Cursor{Archive: ar.ID})
-	}
+// endArchive is backup --end. An archive that is lost can be named by its id.
+func (a *app) endArchive(ctx context.Context, api *base.APIClient, urlOrID string, f *backupFlags) error {
+	client := f.client(api, new(base.Progress))
+	view, err := client.Standby(ctx)
 	if err != nil {
-		return storeFailed(err)
+		return err
 	}
-	return a.Done("the cluster no longer keeps changes for "+ar.String(), map[string]string{"ended": ar.ID})
+	id, name := urlOrID, "archive "+urlOrID
+	if view.Archive == nil || view.Archive.ID != id {
+		folder, err := f.where.open(ctx, urlOrID)
+		if err != nil {
+			return err
+		}
+		ar, err := archive.Open(ctx, folder)
+		if err != nil && view.Archive != nil {
+			return base.Failf(base.ExitFailed, "if the cluster's archive is lost, name it by its id: ringcore backup "+view.Archive.ID+" --end", "%w", err)
+		} else if err != nil {
+			return storeFailed(err)
+		}
+		id, name = ar.ID, ar.String()
+	}
+	if err := client.EndRounds(ctx, rounds.Cursor{Archive: id}); err != nil {
+		return err
+	}
+	return a.Done("the cluster no longer keeps changes for "+name, map[string]string{"ended": id})
 }
 
 // wrongStart reports whether an archiver's first error may come of a wrong URL or endpoint.

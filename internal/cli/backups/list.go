@@ -15,21 +15,24 @@ import (
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
-// Restorable is a row of restore --list: a backup, or the moments of an archive that share a base.
+// Restorable is a row of restore --list: a backup, or the moments of an archive that share a base and have no gap.
 type Restorable struct {
 	URL     string    `json:"url"`
 	Kind    string    `json:"kind"` // full, incremental or archive
 	Cluster string    `json:"cluster_id"`
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
-	Records int64     `json:"records"` // of the backup itself, or of the base
+	Records int64     `json:"records"` // of the backup itself; of an archive, those of the base and each change since
 	Bytes   int64     `json:"bytes"`
 	Whole   bool      `json:"whole"` // it has no part of a transaction
+
+	BaseRecords int64 `json:"base_records,omitempty"` // of an archive: those of the base alone
+	AtLeast     bool  `json:"at_least,omitempty"`     // of an older archive: not all changes were counted
 }
 
 // list is restore --list: of the backup or archive in folder, or else of those directly below it.
 func (a *app) list(ctx context.Context, folder store.Folder) error {
-	all, err := restorable(ctx, folder)
+	all, err := a.restorable(ctx, folder)
 	if errors.Is(err, backup.ErrNoBackup) {
 		if below, listErr := a.restorableBelow(ctx, folder); listErr != nil || len(below) > 0 {
 			all, err = below, listErr
@@ -39,7 +42,7 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 		return err
 	}
 	if len(all) == 0 {
-		a.Note("nothing can be restored yet: the archive's first base is not complete")
+		a.Note("nothing can be restored yet: no base of the archive is complete")
 	}
 	var rows base.Rows
 	for _, r := range all {
@@ -48,14 +51,18 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 		if r.Kind == "archive" { // so that --at takes them as printed
 			from, to = nextSecond(from), nextSecond(to)
 		}
-		rows.Add(r.URL, r.Kind, base.LocalTime(from), base.LocalTime(to), r.Records, base.Size(r.Bytes))
+		var records any = r.Records
+		if r.AtLeast {
+			records = fmt.Sprintf("%d+", r.Records)
+		}
+		rows.Add(r.URL, r.Kind, base.LocalTime(from), base.LocalTime(to), records, base.Size(r.Bytes))
 	}
 	return cmp.Or(a.Table(append([]Restorable{}, all...), "URL KIND FROM TO RECORDS BYTES", rows), err)
 }
 
 func nextSecond(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second) }
 
-func restorable(ctx context.Context, folder store.Folder) (all []Restorable, _ error) {
+func (a *app) restorable(ctx context.Context, folder store.Folder) ([]Restorable, error) {
 	ar, err := archive.Open(ctx, folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		chain, err := backup.OpenFolder(ctx, folder)
@@ -71,14 +78,7 @@ func restorable(ctx context.Context, folder store.Folder) (all []Restorable, _ e
 	} else if err != nil {
 		return nil, err
 	}
-	spans, err := ar.Spans(ctx)
-	for _, h := range spans {
-		all = append(all, Restorable{
-			URL: folder.String(), Kind: "archive", Cluster: h.Cluster, From: h.Base.Time, To: h.Fixed, Records: h.Base.Records, Bytes: h.Base.Bytes,
-			Whole: true,
-		})
-	}
-	return all, err
+	return a.restorableMoments(ctx, ar)
 }
 
 // restorableBelow lists the subfolders, and notes those that cannot be restored.
@@ -88,7 +88,7 @@ func (a *app) restorableBelow(ctx context.Context, folder store.Folder) (all []R
 		if err != nil || name == "" {
 			return all, err
 		}
-		found, err := restorable(ctx, folder.At(name))
+		found, err := a.restorable(ctx, folder.At(name))
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		} else if err != nil {
@@ -125,6 +125,9 @@ func (a *app) listAround(ctx context.Context, ar *archive.Archive, at time.Time)
 	plan, err := ar.Plan(ctx, at)
 	if err != nil {
 		return err
+	}
+	if _, err := ar.PlanAt(ctx, at, nil); err != nil {
+		a.Note("note: %v", err)
 	}
 	var all []Moment
 	var rows base.Rows

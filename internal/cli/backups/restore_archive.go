@@ -22,7 +22,7 @@ func (a *app) fromArchive(ctx context.Context, ar *archive.Archive, at time.Time
 	case f.list:
 		err = a.listAround(ctx, ar, at)
 	case f.verify:
-		err = a.verifyArchive(ctx, ar, at)
+		err = a.verifyArchive(ctx, ar, at, &f.where)
 	default:
 		err = a.restoreArchive(ctx, ar, at, f)
 	}
@@ -57,42 +57,6 @@ func doneOfPlan(ar *archive.Archive, plan *archive.Plan) Done {
 	return Done{Dir: ar.String(), ID: ar.ID, Begun: plan.To.Begun, Segment: plan.To.Number, Whole: true}
 }
 
-// verifyArchive is restore --verify: of the state at a moment, or of all that can be restored.
-func (a *app) verifyArchive(ctx context.Context, ar *archive.Archive, at time.Time) (err error) {
-	var ends []*archive.Head
-	if at.IsZero() {
-		if ends, err = ar.Spans(ctx); err != nil {
-			return err
-		}
-	}
-	if len(ends) == 0 {
-		plan, err := ar.Plan(ctx, at)
-		if err != nil {
-			return err
-		}
-		ends = append(ends, plan.To)
-	}
-	var all []Done
-	var rows base.Rows
-	for _, end := range ends {
-		plan, err := ar.PlanOf(ctx, end)
-		if err != nil {
-			return err
-		}
-		done, err := a.verifyPlan(ctx, ar, plan)
-		if err != nil {
-			return err
-		}
-		all = append(all, done)
-		rows.Add(base.LocalTime(nextSecond(plan.Base.Time)), base.LocalTime(nextSecond(end.Fixed)), plan.Steps(), done.Records, base.Size(done.Bytes))
-	}
-	if err := a.Table(all, "FROM TO FILES RECORDS BYTES", rows); err != nil || a.JSON() {
-		return err
-	}
-	_, err = fmt.Fprintln(a.Out, "whole and undamaged")
-	return err
-}
-
 // restoreArchive puts the state at a moment into the cluster.
 func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.Time, f *backupFlags) error {
 	api, err := a.API()
@@ -108,7 +72,7 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err != nil {
 		return err
 	}
-	plan, err := backupclient.AsKnown(ar, &state).Plan(ctx, at)
+	plan, err := a.planAt(ctx, backupclient.AsKnown(ar, &state), at, &f.where)
 	if err != nil {
 		return err
 	}
@@ -121,9 +85,6 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	}
 	if err := f.checkUsers(users); err != nil {
 		return err
-	}
-	if gap := at.Sub(plan.To.Fixed); !at.IsZero() && gap > 2*archive.Heartbeat {
-		a.Note("note: nothing was archived in the %s before that time", gap.Round(time.Second))
 	}
 	if _, err := a.verifyPlan(ctx, ar, plan); err != nil {
 		return err

@@ -50,6 +50,7 @@ The cluster must be new, or be the demoted primary of that archive. Started agai
 		return followFailed(err)
 	})
 	f.where.add(cmd)
+	f.where.addRecipientsOfOldArchives(cmd)
 	return cmd
 }
 
@@ -112,6 +113,9 @@ func (a *app) standbyStatus() *cobra.Command {
 			line("role", "%s", v.Summary())
 			if v.Archive != nil {
 				line("archive", "%s, with all writes before %s", v.Archive.ID, base.LocalTime(v.Archive.Stored))
+				if v.Archive.Gap != "" {
+					line("gap", "%s", v.Archive.Gap)
+				}
 			}
 			if v.Role == admin.IsStandby {
 				line("follows", "%s", v.URL)
@@ -180,6 +184,7 @@ and acts only with --stopped --accept-loss. It cannot stop the old primary's cli
 		return a.Done(said, view)
 	})
 	f.where.add(cmd)
+	f.where.addRecipientsOfOldArchives(cmd)
 	cmd.Flags().BoolVar(&req.Stopped, "stopped", false, "the old primary takes no writes any more")
 	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "lose the old primary's writes that the archive lacks")
 	cmd.Flags().BoolVar(&req.WithoutArchive, "without-archive", false, "promote with what has been imported, if the archive is lost or damaged; this fences nobody")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"regexp"
 	"strings"
 
@@ -26,6 +25,8 @@ AWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION, and AWS_ENDPOINT_URL for another
 type storeFlags struct {
 	keyFile    string
 	recipients []string
+	retired    []string
+	writes     bool // the command writes to these keys
 }
 
 func (f *storeFlags) add(cmd *cobra.Command) {
@@ -48,32 +49,8 @@ func (f *storeFlags) open(ctx context.Context, url string) (folder store.Folder,
 	default:
 		folder = store.Dir(url)
 	}
-	if f.keyFile != "" || len(f.recipients) > 0 {
-		folder.Key, err = f.key()
-	}
+	folder.Key, err = f.key()
 	return folder, err
-}
-
-func (f *storeFlags) key() (store.Key, error) {
-	key := new(agekey.Key)
-	if strings.HasPrefix(f.keyFile, "AGE-SECRET-KEY-") {
-		return nil, base.Usagef("put the key into a file, and pass that file's name", "--key-file is a key")
-	}
-	if f.keyFile != "" {
-		file, err := os.ReadFile(f.keyFile)
-		if err == nil {
-			err = key.AddIdentities(file)
-		}
-		if err != nil {
-			return nil, base.Usagef("age-keygen -o FILE makes a key; keep a copy of it away from this site", "--key-file %s: %w", f.keyFile, err)
-		}
-	}
-	for _, public := range f.recipients {
-		if err := key.AddRecipient(public); err != nil {
-			return nil, base.Usagef("age-keygen -y FILE prints the public key of a secret one", "--recipient: %w", err)
-		}
-	}
-	return key, nil
 }
 
 // restoreLine is the command that restores from where, for a hint.
@@ -98,8 +75,10 @@ func storeFailed(err error) error {
 // storeAdvice returns no hint for an error of something else.
 func storeAdvice(err error) (code int, hint string) {
 	switch {
+	case errors.Is(err, agekey.ErrRecipients):
+		return base.ExitFailed, recipientsHint + "; an archive remembers its recipients"
 	case errors.Is(err, store.ErrKey):
-		return base.ExitFailed, "pass the --key-file that it was written with, and none if it was written without"
+		return base.ExitFailed, "pass the --key-file that it was written with, and none if it was written without; while a key is rotated, the file has the old and the new one"
 	case errors.Is(err, store.ErrSpool):
 		return base.ExitFailed, "set TMPDIR to a directory that has room; a restore of an archive may keep all records there twice"
 	case errors.Is(err, store.ErrFull):

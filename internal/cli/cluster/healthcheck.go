@@ -33,7 +33,7 @@ func (a *app) checkCommand() *cobra.Command {
 		Short: "Report the cluster's health in one line, for monitoring",
 		Long: "Say in one line whether the cluster is well, and why not. Something is critical if data cannot be read or\n" +
 			"written with a majority, or if nobody leads; it is a warning if a node or replicas are missing,\n" +
-			"or if timers are overdue or paused.\n\n" +
+			"if timers are overdue or paused, or if the archive is late or cannot be restored.\n\n" +
 			"The exit code is 0 if all is well, else 3, or 4 if no node can be reached. With --format nagios it is that of\n" +
 			"a monitoring plug-in: 0 ok, 1 warning, 2 critical, 3 unknown.",
 		Example: "  ringcore check\n  ringcore check --format nagios --endpoint http://10.0.0.1:7402,http://10.0.0.2:7402",
@@ -85,6 +85,9 @@ func healthOf(s *admin.StatusView) health {
 		h.State, h.Reasons = "warning", []string{"replicas are still being added"}
 	case s.Healthy && len(s.Paused) > 0: // the status stays healthy, so that a rollback can go on node by node
 		h.State = "warning"
+	case s.Healthy && s.Standby != nil && s.Standby.Archive != nil && s.Standby.Archive.Gap != "":
+		// Nothing mends the past, and who waits for ok must be able to go on.
+		h.Reasons = []string{"the newest state can be restored, but the archive has a gap: " + s.Standby.Archive.Gap}
 	case s.Healthy:
 	case slices.ContainsFunc(s.Causes, func(c admin.Cause) bool { return c.Severity == admin.Unavailable || c.Kind == "leader" }):
 		h.State = "critical"

@@ -41,7 +41,8 @@ func (a *app) clusterStatus() *cobra.Command {
 		Short: "Show the cluster's health; exit code 3 if something is wrong",
 		Long: "Show the cluster's health, members and transfers, what waits for whom, and what to do. The first word is the level:\n\n" +
 			"  healthy      the next node of a rolling restart may be stopped, unless a warning says otherwise; exit code 0\n" +
-			"  degraded     all data is served, but a node is down, catches up or fails a check, or timers are overdue; exit code 3\n" +
+			"  degraded     all data is served, but a node is down, catches up or fails a check, timers are overdue,\n" +
+			"               or the archive is late or cannot be restored; exit code 3\n" +
 			"  unavailable  some partitions have no majority of readable replicas; exit code 3\n\n" + statusColumns,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s admin.StatusView

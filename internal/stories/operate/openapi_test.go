@@ -193,6 +193,7 @@ func apiKeys(n *node.Node) []apiCall {
 		call("GET", "/v1/rounds", "", 200),
 		call("POST", "/v1/rounds", `{"after":{"archive":"a"},"begin":true}`, 200),
 		call("GET", "/v1/base/kv/0?of=8", "", 200),
+		call("POST", "/v1/rounds/failed", `{"error":"there is no room"}`, 200),
 		call("POST", "/v1/rounds/end", `{"archive":"b"}`, 409),
 		call("POST", "/v1/rounds/end", `{"archive":"a"}`, 200),
 		call("POST", "/v1/import?bucket=b", `{"key":"k","value":"v"}`, 200),

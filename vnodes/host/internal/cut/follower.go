@@ -31,6 +31,8 @@ type Follower struct {
 	After    string    `json:"after,omitempty"` // the token of the last round that it has stored
 	Seq      uint64    `json:"seq,omitempty"`   // how many of its rounds have had records
 	Stored   time.Time `json:"stored,omitzero"` // when that round began
+
+	Every time.Duration `json:"every,omitempty"` // between its rounds, if that is long
 }
 
 // Logs is what rounds need of the replicated logs.
