@@ -141,7 +141,7 @@ func parseSums(b []byte) (sums, error) {
 	s := sums{}
 	for line := range strings.Lines(string(b)) {
 		sum, name, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
-		if !ok {
+		if !ok || len(sum) != 2*sha256.Size {
 			return nil, damaged("%s: a line is not as it was written", sumsName)
 		}
 		s[name] = sum
@@ -192,6 +192,9 @@ func open(ctx context.Context, f store.Folder) (*Set, error) {
 	}
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != s.sums[manifestName] {
 		return nil, damaged("%s is not what %s says", manifestName, sumsName)
+	}
+	if err := checkSize(b); err != nil {
+		return nil, damaged("%s: %w", manifestName, err)
 	}
 	if err := json.Unmarshal(b, &s.Manifest); err != nil {
 		return nil, damaged("%s: %w", manifestName, err)
