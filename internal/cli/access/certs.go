@@ -124,7 +124,7 @@ func (a *app) certsToken() *cobra.Command {
 		}
 		return a.Done(token, map[string]string{"token": token})
 	})
-	cmd.Flags().DurationVar(&lifetime, "lifetime", time.Hour, "how long the token is valid")
+	base.DurationFlag(cmd, &lifetime, "lifetime", time.Hour, "how long the token is valid")
 	return cmd
 }
 

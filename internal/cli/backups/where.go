@@ -47,6 +47,9 @@ func (f *storeFlags) open(ctx context.Context, url string) (folder store.Folder,
 		return folder, base.Usagef("pass a directory or s3://bucket/prefix; AWS_ENDPOINT_URL names another server than Amazon's",
 			"a URL that begins with %q is not supported", otherScheme.FindString(url))
 	default:
+		if err := checkDirectory(url); err != nil {
+			return folder, err
+		}
 		folder = store.Dir(url)
 	}
 	folder.Key, err = f.key()

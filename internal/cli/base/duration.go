@@ -10,22 +10,39 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// ParseDuration is time.ParseDuration, but the text may begin with a whole number of days of 24 hours: 7d, 1d12h.
+// longUnits are the units that time.ParseDuration lacks, in the order in which they are written.
+var longUnits = []struct {
+	name   string
+	length time.Duration
+}{{"w", 7 * 24 * time.Hour}, {"d", 24 * time.Hour}}
+
+var errDuration = errors.New("write a duration such as 90s, 12h, 7d, 2w or 1d12h")
+
+// ParseDuration is time.ParseDuration, but the text may begin with whole numbers of weeks, and of days of 24 hours:
+// 2w, 7d, 1d12h.
 func ParseDuration(text string) (time.Duration, error) {
-	const day = 24 * time.Hour
-	days, rest, ok := strings.Cut(text, "d")
-	if !ok {
-		return time.ParseDuration(text)
+	var long time.Duration
+	rest := text
+	for _, unit := range longUnits {
+		count, after, ok := strings.Cut(rest, unit.name)
+		if !ok {
+			continue
+		}
+		n, err := strconv.ParseUint(count, 10, 63)
+		if err != nil || time.Duration(n) > (math.MaxInt64-long)/unit.length {
+			return 0, errDuration
+		}
+		long += time.Duration(n) * unit.length
+		rest = after
 	}
-	n, err := strconv.ParseUint(days, 10, 16)
-	var d time.Duration
-	if err == nil && rest != "" {
-		d, err = time.ParseDuration(rest)
+	if rest == "" && text != "" {
+		return long, nil
 	}
-	if err != nil || d < 0 || d > math.MaxInt64-time.Duration(n)*day {
-		return 0, errors.New("write a duration such as 90s, 12h, 7d or 1d12h")
+	d, err := time.ParseDuration(rest)
+	if err != nil || d < 0 && rest != text || d > math.MaxInt64-long {
+		return 0, errDuration
 	}
-	return time.Duration(n)*day + d, nil
+	return long + d, nil
 }
 
 // DurationFlag adds a flag that takes what ParseDuration does.

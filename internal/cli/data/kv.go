@@ -135,7 +135,7 @@ func (a *app) kvPut(f *kvFlags) *cobra.Command {
 	}
 	f.addWrite(cmd)
 	f.addContext(cmd, "the causal context of the read that this write follows: in a bucket with siblings it replaces what that showed")
-	cmd.Flags().DurationVar(&f.ttl, "ttl", 0, "expire the value after this time, such as 90s or 24h, counted from this machine's clock")
+	base.DurationFlag(cmd, &f.ttl, "ttl", 0, "expire the value after this time, such as 90s, 24h or 7d, counted from this machine's clock")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "only if the key has no value")
 	cmd.Flags().BoolVar(&f.ifUnchanged, "if-unchanged", false, "only if the key has not been written since the read of --context")
 	return cmd
