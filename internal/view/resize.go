@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -122,26 +123,35 @@ func (c *Cluster) plannedResize(ctx context.Context, st *metadata.State, q int, 
 func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.ResizeView {
 	split, reports := st.Ring.Policy.Split, c.askResize(ctx)
 	v := &admin.ResizeView{From: st.Ring.Q(), To: split.To, Phase: split.Phase.String(), Tries: st.Resize.Tries, Setback: st.Resize.Why}
-	if c.Meta.Abandoned(st) {
+	abandoned := c.Meta.Abandoned(st)
+	if abandoned {
 		v.Phase, v.Waits = ring.Copying.String(), []string{"the last try was given up, and the next needs a raft leader"}
 	}
 	var copied, total int64
-	for _, id := range st.Others("") {
+	members, silent := st.Others(""), 0
+	for _, id := range members {
 		r, answered := reports[id]
-		switch copied, total = copied+r.Copied, total+r.Total; {
+		copied += r.Copied
+		total += r.Total
+		switch {
 		case !answered:
+			silent++
 			v.Waits = append(v.Waits, c.name(id)+" does not answer")
 		case r.Waiting != "":
 			v.Waits = append(v.Waits, c.name(id)+": "+c.namer().Replace(r.Waiting))
 		}
 	}
-	if slices.Sort(v.Waits); total > 0 {
-		v.Percent = percent(float64(copied) / float64(total))
+	slices.Sort(v.Waits)
+	var done float64 // of the members that have answered
+	switch {
+	case split.Phase > ring.Copying && !abandoned:
+		done = 1
+	case total > 0:
+		done = float64(copied) / float64(total)
 	}
-	if split.Phase > ring.Copying {
-		v.Percent = 100
-	}
-	v.About = fmt.Sprintf("from %d to %d partitions: %s, %.0f%% copied", v.From, v.To, v.Phase, v.Percent)
+	// A silent member counts as one that has copied nothing: after a restart it begins again.
+	v.Percent = percent(done * float64(len(members)-silent) / float64(len(members)))
+	v.About = fmt.Sprintf("from %d to %d partitions: %s, %.0f%% copied", v.From, v.To, v.Phase, math.Floor(v.Percent))
 	return v
 }
 
