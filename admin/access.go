@@ -88,7 +88,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/backup/users", "POST /v1/restore/users",
 		"POST /v1/restore/begin", "POST /v1/restore/end", "POST /v1/merge/{service}", "POST /v1/standby/demote", "POST /v1/standby/promote",
-		"POST /v1/standby/import/begin", "POST /v1/standby/import/records", "POST /v1/standby/import/end",
+		"POST /v1/standby/import/begin", "POST /v1/standby/import/records", "POST /v1/standby/import/end", "POST /v1/standby/supersede",
 		"GET /v1/rounds", "POST /v1/rounds", "POST /v1/rounds/end", "POST /v1/rounds/failed", "GET /v1/base/{service}/{partition}",
 		"GET /v1/users", "POST /v1/users", "POST /v1/users/{name}/rotate", "DELETE /v1/users/{name}",
 		"GET /v1/nodes/{node}/log", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume",

@@ -35,6 +35,7 @@ type BackupView struct {
 	Buckets    map[string]wire.BucketProps `json:"buckets"`
 	NoHashes   bool                        `json:"no_hashes,omitempty"` // the cluster has had no exact bucket, and restores no hashes
 	Whole      bool                        `json:"whole,omitempty"`     // it has rounds, so a backup can wait for transactions and messages
+	Missing    bool                        `json:"missing,omitempty"`   // it can restore only the keys that do not exist
 	Resized    time.Time                   `json:"resized,omitzero"`    // when the number of partitions last changed
 }
 
@@ -166,8 +167,13 @@ func (a *api) postRestore(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, wire.Errorf(wire.BadRequest, "a partition and ?of= are numbers: the partition that the records were in, and of how many"))
 		return
 	}
+	restore, err := a.restorer(r)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
 	in := wire.NewBlockReader(http.MaxBytesReader(w, r.Body, MaxRestoreBody))
-	done, err := a.node.Restore(r.Context(), r.PathValue("service"), p, of, func() (wire.Item, error) {
+	done, err := restore(r.Context(), r.PathValue("service"), p, of, func() (wire.Item, error) {
 		it, err := in.Item(nil)
 		if err == io.EOF {
 			setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body

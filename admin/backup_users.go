@@ -30,6 +30,8 @@ type UserToRestore BackupUser
 // UsersToRestore is the body of POST /v1/restore/users.
 type UsersToRestore struct {
 	Users []UserToRestore `json:"users"`
+	// Replace also replaces and removes the users that the cluster knows, but never the caller.
+	Replace bool `json:"replace,omitempty"`
 }
 
 // RestoredUsers is the answer to POST /v1/restore/users.
@@ -41,6 +43,7 @@ type RestoredUsers struct {
 type userBackups interface {
 	BackupUsers(ctx context.Context) ([]BackupUser, error)
 	RestoreUsers(ctx context.Context, users []UserToRestore) (kept []string, err error)
+	ReplaceUsers(ctx context.Context, users []UserToRestore, except string) (kept []string, err error)
 }
 
 func (a *api) userBackups() (userBackups, error) {
@@ -68,6 +71,10 @@ func (a *api) postRestoreUsers(r *http.Request, body UsersToRestore) (any, error
 	node, err := a.userBackups()
 	if err != nil {
 		return nil, err
+	}
+	if body.Replace {
+		kept, err := node.ReplaceUsers(r.Context(), body.Users, callerOf(r).session.Name())
+		return RestoredUsers{orEmpty(kept)}, err
 	}
 	kept, err := node.RestoreUsers(r.Context(), body.Users)
 	return RestoredUsers{orEmpty(kept)}, err

@@ -130,6 +130,7 @@ func (s *StatusView) Assess() {
 	if s.Standby != nil && s.Standby.Role == IsRestoring {
 		s.Causes = append(s.Causes, Cause{Kind: "restore", Severity: Unavailable, About: "a restore is unfinished"})
 	}
+	s.Causes = append(s.Causes, s.supersededCauses()...)
 	s.Causes = append(s.Causes, s.resizeCauses()...)
 	s.Causes = append(s.Causes, s.overdueCauses()...)
 	s.Causes = append(s.Causes, s.archiveCauses()...)
@@ -208,7 +209,7 @@ func (v *LiveView) Count(p int, a Alive) {
 
 // Cause is one reason why the cluster is not healthy.
 type Cause struct {
-	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, timers, restore or archive: what it is about
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, timers, restore, role or archive: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
 	Node     string `json:"node,omitempty"` // the affected node, if any
 	About    string `json:"about"`          // human-readable description

@@ -341,6 +341,7 @@ func standbyOperations() []operation {
 		{route: "GET /v1/standby", replies: gives(StandbyView{})},
 		{route: "POST /v1/standby/demote", body: sends(demoteRequest{}), replies: gives(StandbyView{})},
 		{route: "POST /v1/standby/promote", body: sends(PromoteRequest{}), replies: gives(StandbyView{})},
+		{route: "POST /v1/standby/supersede", body: sends(SupersedeRequest{}), needs: []string{"archive", "by"}, replies: gives(StandbyView{})},
 		{route: "POST /v1/standby/import/begin", body: sends(ImportRequest{}), replies: gives(StandbyView{})},
 		{
 			route: "POST /v1/standby/import/records", body: text(RecordBlocks),

@@ -22,6 +22,9 @@ const (
 	IsDemoting  = "demoting"  // it takes no writes, and its archive lacks the last ones
 	IsStandby   = "standby"   // it follows an archive, and serves stale reads
 	IsRestoring = "restoring" // a restore, or a standby's first import, is unfinished: it serves nothing
+	// IsSuperseded is a former primary whose archive a standby has taken over. It takes no writes, and may have some
+	// that the archive lacks.
+	IsSuperseded = "superseded"
 )
 
 // StandbyView is the answer to GET /v1/standby: the cluster's role, and how far its archive or its import has come.
@@ -32,6 +35,8 @@ type StandbyView struct {
 	Advice    string    `json:"advice,omitempty"` // what to do next
 
 	Archive *ArchiveLag `json:"archive,omitempty"` // the archive that this cluster writes
+	// Rehearsal says that this primary comes of a rehearsed promotion. The archive and the real primary go on without it.
+	Rehearsal bool `json:"rehearsal,omitempty"`
 
 	// These are set unless it is a primary.
 	Source    string         `json:"source,omitempty"`      // the id of the archive or backup that it imports
@@ -41,6 +46,9 @@ type StandbyView struct {
 	Applied   AppliedSegment `json:"applied,omitzero"`      // all records up to here are imported
 	Importing uint64         `json:"importing,omitempty"`   // the segment up to which some more may be
 	Lag       float64        `json:"lag_seconds,omitempty"` // of a standby: the age of Applied; 0 while the primary is idle
+	Until     time.Time      `json:"until,omitzero"`        // no imported record was written after
+
+	SupersededBy string `json:"superseded_by,omitempty"` // the id of the cluster that has taken the archive over
 
 	Asked bool `json:"asked,omitempty"` // the follower is to promote the cluster
 	Lossy bool `json:"lossy,omitempty"` // even if the primary was not demoted
@@ -82,6 +90,11 @@ type PromoteRequest struct {
 	// the primary's archiver.
 	WithoutArchive bool `json:"without_archive,omitempty"`
 	Incomplete     bool `json:"incomplete,omitempty"` // with WithoutArchive: even in the middle of an import or a restore
+
+	// Rehearse makes the standby a primary of its own, with what it has imported, and leaves the archive alone. It cannot
+	// follow again. Its timers, messages and tasks are paused, unless RunCalls is set.
+	Rehearse bool `json:"rehearse,omitempty"`
+	RunCalls bool `json:"run_calls,omitempty"`
 }
 
 // demoteRequest is the body of POST /v1/standby/demote.
@@ -143,6 +156,7 @@ func (a *api) standbyRoutes() []route {
 		{"GET", "/v1/standby", "the cluster's role, and the lag of its archive or of its import", answer(a.getStandby)},
 		{"POST", "/v1/standby/demote", "{}: the primary stops taking writes, and completes its archive", changeRole(a, demote)},
 		{"POST", "/v1/standby/promote", `{"stopped":true,"accept_loss":true}: the standby becomes a primary; {} after a demotion`, changeRole(a, Standbys.Promote)},
+		{"POST", "/v1/standby/supersede", "an archiver says that another cluster has taken the archive over: this one stops taking writes", accept(a.postSupersede)},
 		{"POST", "/v1/standby/import/begin", "a follower announces the records of an archive's segments", withWriter(a.postImportBegin)},
 		{"POST", "/v1/standby/import/records", "?archive=ID: merges the records of a round under their own stamps, 16 MiB at most", withWriter(a.postImportRecords)},
 		{"POST", "/v1/standby/import/end", "a follower says that the announced records are stored", changeRole(a, endImport)},
@@ -268,6 +282,10 @@ func (v *StandbyView) Loss() string {
 // Summary describes the role and the lag in one line.
 func (v *StandbyView) Summary() string {
 	switch {
+	case v.Role == IsSuperseded:
+		return "superseded by cluster " + v.SupersededBy
+	case v.Rehearsal:
+		return "primary in a rehearsal"
 	case v.Role == IsRestoring && len(v.Services) > 0:
 		return "restoring " + strings.Join(v.Services, ", ")
 	case v.Role == IsStandby && v.Applied.End:

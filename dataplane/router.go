@@ -148,6 +148,11 @@ func (r *Router) Restore(ctx context.Context, service, bucket string, p ring.Par
 	return r.routing.Restore(ctx, service, bucket, p, records)
 }
 
+// RestoreMissing is Restore for the records whose keys do not exist. It needs wire.RestoreCapability.
+func (r *Router) RestoreMissing(ctx context.Context, service, bucket string, p ring.Partition, records []byte) error {
+	return r.routing.RestoreMissing(ctx, service, bucket, p, records)
+}
+
 // Import merges records of an archive, under their own stamps, into a majority of the replicas of partition p.
 func (r *Router) Import(ctx context.Context, service string, p ring.Partition, records []byte) error {
 	return r.routing.Import(ctx, service, p, records)

@@ -230,6 +230,12 @@ groups:
         annotations:
           summary: "The standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind its primary"
           description: See the logs of ringcore standby follow here, and of ringcore backup --follow at the primary.
+      - alert: RingcoreSuperseded
+        expr: ringcore_cluster_role{role="superseded"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} takes no writes: a standby was promoted in its place"
+          description: Send its clients to the new primary. ringcore standby status says what to do.
       - alert: RingcoreRoleUnfinished
         expr: ringcore_cluster_role{role=~"demoting|restoring"} == 1
         for: 1h

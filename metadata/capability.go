@@ -170,7 +170,7 @@ func (s *State) lacks(m *Member) string {
 	for _, name := range append([]string{MetadataCapability}, slices.Sorted(maps.Keys(s.Used))...) {
 		used := s.InUse(Capability{Name: name, Lasting: true})
 		if can := m.Can(name); can < used {
-			return fmt.Sprintf("%s (version %s) can do %s %d, and the cluster uses %d for good: start it with a version that can",
+			return fmt.Sprintf("%s (version %s) can do %s %d, and the cluster uses %d for good: start it with a version that can, and without a --hold of that",
 				m.Name, cmp.Or(m.Version, "unknown"), name, can, used)
 		}
 	}
@@ -193,8 +193,8 @@ func (s *State) fits(m *Member) string {
 			continue
 		}
 		if can, least := s.common(name, m.ID); can < oldest {
-			return fmt.Sprintf("%s (version %s) needs %s %d, and %s (version %s) can do %d: upgrade that member first, or start this one with a version between",
-				m.Name, cmp.Or(m.Version, "unknown"), name, oldest, least.Name, cmp.Or(least.Version, "unknown"), can)
+			return fmt.Sprintf("%s (version %s) needs %s %d, and %s (version %s) can do %d: %s, or start this one with a version between",
+				m.Name, cmp.Or(m.Version, "unknown"), name, oldest, least.Name, cmp.Or(least.Version, "unknown"), can, least.remedy(name))
 		}
 	}
 	return ""

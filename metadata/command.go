@@ -12,11 +12,14 @@ import (
 // identically: see the rules in docs/versions.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
-	newestCommand  = 6 // of those that this version understands, and of State.Format
+	newestCommand  = 7 // of those that this version understands, and of State.Format
 )
 
 // ElasticVersion is the metadata version that brought resizes, archives and standbys.
 const ElasticVersion = 6
+
+// SupersedeVersion is the metadata version that brought superseded primaries and rehearsed promotions.
+const SupersedeVersion = 7
 
 // The operations of a Command. They lie in raft's log: append only.
 const (
@@ -67,6 +70,8 @@ const (
 	opDemote       = "demote"        // a primary stops taking commands
 	opAskPromotion = "ask-promotion" // the follower is to promote the cluster
 	opPromote      = "promote"       // the cluster becomes a primary
+	opSupersede    = "supersede"     // another cluster has taken the archive over
+	opRehearse     = "rehearse"      // a standby becomes a primary, and leaves the archive to the real one
 
 	opBeginArchive = "begin-archive" // tombstones are kept for an archive
 	opArchived     = "archived"      // ... which has advanced
@@ -116,7 +121,7 @@ type Command struct {
 	Services map[string]int `json:"services,omitempty"` // register
 
 	Partitions []ring.Partition `json:"partitions,omitempty"` // place; Basis is Policy.Placing
-	Standby    *StandbyChange   `json:"standby,omitempty"`    // restore, import, imported, demote, ask-promotion, promote
+	Standby    *StandbyChange   `json:"standby,omitempty"`    // restore, import, imported, demote, ask-promotion, promote, supersede, rehearse
 	Archive    *Archive         `json:"archive,omitempty"`    // begin-archive, archived, end-archive
 	Sum        uint64           `json:"sum,omitempty"`        // resize-done
 }
@@ -209,6 +214,8 @@ func (c *Command) version() int {
 	case opPlacing, opPlace, opConfirm, opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote,
 		opBeginArchive, opArchived, opEndArchive, opResizeDone, opResizeRetry, opResizeCancel:
 		return ElasticVersion
+	case opSupersede, opRehearse:
+		return SupersedeVersion
 	}
 	return newestCommand
 }

@@ -19,7 +19,8 @@ func step(s *State, c *Command) (*State, error) {
 		return born(c)
 	}
 	if can, least := s.common(MetadataCapability, ""); least != nil && c.Version > can {
-		return s, wire.Errorf(wire.NotSupported, "%s needs version %d of metadata, and %s can do %d: upgrade that member first", c.Op, c.Version, least.Name, can)
+		return s, wire.Errorf(wire.NotSupported, "%s needs version %d of metadata, and %s can do %d: %s",
+			c.Op, c.Version, least.Name, can, least.remedy(MetadataCapability))
 	}
 	if c.ReqID != "" && slices.Contains(s.Recent, c.ReqID) {
 		return s, nil
@@ -120,7 +121,7 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 		return s.register(c.Services)
 	case opConverted:
 		return s.converted(c.Node, c.Basis)
-	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote:
+	case opRestore, opImport, opImported, opDemote, opAskPromotion, opPromote, opSupersede, opRehearse:
 		return s.changeStandby(c.Op, c.Standby)
 	case opResizeDone, opResizeRetry, opResizeCancel:
 		return s.resize(c), nil

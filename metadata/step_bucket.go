@@ -81,7 +81,7 @@ func (s *State) setMode(name string, props wire.BucketProps) error {
 		return nil
 	}
 	if can, least := s.common(ExactCapability, ""); can < 1 {
-		return wire.Errorf(wire.NotSupported, "%s does not support exact buckets: upgrade that member, or restart it without --hold", least.Name)
+		return wire.Errorf(wire.NotSupported, "%s does not support exact buckets: %s", least.Name, least.remedy(ExactCapability))
 	}
 	if _, err := s.use(ExactCapability, 1); err != nil {
 		return err

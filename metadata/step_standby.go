@@ -22,6 +22,10 @@ type Standby struct {
 	Fixed   time.Time `json:"fixed,omitzero"`     // none of them was written after
 	AskedBy int64     `json:"asked_by,omitempty"` // until this time, in ms, the follower is asked to promote the cluster
 	Lossy   bool      `json:"lossy,omitempty"`    // even if the primary was not demoted
+
+	// SupersededBy is the cluster that has taken the archive from this one, which stays demoting.
+	SupersededBy string `json:"superseded_by,omitempty"`
+	Rehearsal    bool   `json:"rehearsal,omitempty"` // the promotion was only rehearsed
 }
 
 // Segment is a point of an archive at which no transaction is half done.
@@ -89,6 +93,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 		return false, wire.Errorf(wire.BadRequest, "%s: no argument", op)
 	case s.Ring.Splitting() && (op == opRestore || op == opDemote): // only a primary is resized
 		return false, s.resizing()
+	case op == opSupersede:
+		return s.supersede(c)
 	case op == opRestore:
 		return s.beginRestore(c)
 	case op == opDemote:
@@ -97,6 +103,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 		return false, nil
 	case role == ring.Primary:
 		return false, wire.Errorf(wire.Refused, "this cluster is a primary")
+	case s.Standby.SupersededBy != "" && op != opPromote:
+		return false, errTakenOver(s.Standby.SupersededBy)
 	}
 	s.Standby = new(*s.Standby)
 	switch {
@@ -109,6 +117,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 		return s.beginImport(c)
 	case op == opImported:
 		return s.endImport(c)
+	case op == opRehearse:
+		return s.rehearse()
 	case c.Begun != s.Standby.Begun || c.Applied.Number != s.Standby.Applied.Number:
 		return false, wire.Errorf(wire.Conflict, "the follower has imported more meanwhile")
 	}
@@ -200,8 +210,7 @@ func (s *State) endImport(c *StandbyChange) (bool, error) {
 	case c.From > at.Applied.Number:
 		return false, wire.Errorf(wire.Conflict, "the segments after %d are missing: the import began after %d", at.Applied.Number, c.From)
 	case role == ring.Demoting && !own:
-		return false, wire.Errorf(wire.Refused, "cluster %s has taken the archive over, and this one has writes that never reached it: "+
-			"back this cluster up, and follow with a new one", c.Applied.Writer)
+		return false, errTakenOver(c.Applied.Writer)
 	}
 	at.Applied, at.Begun, at.URL = c.Applied, max(at.Begun, c.Applied.Number), cmp.Or(at.URL, c.URL)
 	switch {
@@ -239,6 +248,7 @@ func (s *State) promote() error {
 		s.editPolicy().Promoted = s.Epoch
 	}
 	s.Standby.AskedBy, s.Standby.Lossy = 0, false
+	s.Standby.SupersededBy = ""
 	return s.setRole(ring.Primary, nil)
 }
 

@@ -87,6 +87,7 @@ var routes = map[string]route{
 	"GET /v1/base/{service}/{partition}":         {params: []Param{{Name: "of", About: "partitions of the ring", Needed: true, Of: 0}}},
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
+		{Name: "missing", About: "store only the keys of kv that do not exist", Of: false},
 	}},
 	"POST /v1/standby/import/begin":   {body: MaxRecords},
 	"POST /v1/standby/import/records": {body: MaxRecords, params: []Param{{Name: "archive", About: "the id of the archive", Needed: true}}},

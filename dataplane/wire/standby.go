@@ -3,7 +3,7 @@ package wire
 // ReadOnly marks the message of a command that a standby has refused.
 const ReadOnly = "this cluster is a standby, and takes no writes"
 
-// importKey is the key of a call with CallRestore whose records keep their stamps. Other such calls have none.
+// importKey is the key of a call with CallRestore whose records keep their stamps.
 const importKey = "import"
 
 // ImportCall returns the call that merges records of an archive, encoded as an effect's are, into a majority of a

@@ -43,6 +43,8 @@ type Client struct {
 	Progress func(partitions, records, bytes int64)
 	// Parallel is the number of partitions that are copied at a time.
 	Parallel int
+	// Keys narrows what RestorePartitions stores of kv.
+	Keys Keys
 }
 
 func (c *Client) report(partitions, records, bytes int64) {
@@ -195,6 +197,13 @@ func (c *Client) restorePartition(ctx context.Context, chain backup.Chain, servi
 		Method: http.MethodPost, Path: partitionPath("/v1/restore", service, part),
 		Query: url.Values{"of": {strconv.Itoa(chain.Newest().Partitions)}}, Header: http.Header{"Content-Type": {admin.RecordBlocks}},
 	}
+	chosen, err := c.chosen(ctx, service, part, chain.Newest().Partitions)
+	if err != nil {
+		return err
+	}
+	if c.Keys.Missing {
+		r.Query.Set("missing", "true")
+	}
 	var buf bytes.Buffer
 	var records, size int64
 	out := wire.NewBlockWriter(&buf)
@@ -222,8 +231,8 @@ func (c *Client) restorePartition(ctx context.Context, chain backup.Chain, servi
 		out, records, size = wire.NewBlockWriter(&buf), 0, 0
 		return nil
 	}
-	err := chain.Records(service, part, send, func(it *wire.Item) error {
-		if !wanted(it) {
+	err = chain.Records(service, part, send, func(it *wire.Item) error {
+		if !wanted(it) || !chosen(it.Key) {
 			return nil
 		}
 		records++

@@ -67,7 +67,7 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	if err != nil {
 		return nil, err
 	}
-	set.ID = fmt.Sprintf("%s-%d", a.ID, p.To.Number) // the same in each try of a restore
+	set.ID = FlattenedID(a, p.To.Number)
 	return backup.Chain{set}, nil
 }
 

@@ -37,7 +37,10 @@ type Follower struct {
 	Logger  *slog.Logger // required
 	// Note, if not nil, takes the warnings of a promotion in place of Logger.
 	Note func(format string, args ...any)
+	// Users has the cluster's users follow those of the archive.
+	Users bool
 
+	usersIn *uint64       // the segment whose users the cluster was last given; nil before the first
 	head    *archive.Head // the last that was read for applied
 	named   bool          // the cluster has been told the archive's URL
 	state   string        // as last logged
@@ -52,6 +55,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	for backoff := first; ; {
 		view, err := f.Client.Standby(ctx)
 		if err == nil && view.Role == admin.IsPrimary && standby {
+			f.followLastUsers(ctx)
 			f.Logger.Info("the cluster has been promoted")
 			return nil
 		}
@@ -127,7 +131,9 @@ func (f *Follower) checkSource(view *admin.StandbyView) error {
 	switch {
 	case view.Role == admin.IsPrimary && view.Archive != nil && view.Archive.ID == f.Archive.ID:
 		return wire.Errorf(wire.Refused, "this cluster is the primary that writes %s: follow with another cluster, or run ringcore standby demote first", f.Archive)
-	case view.Role != admin.IsPrimary && view.Source != f.Archive.ID:
+	case view.Role == admin.IsSuperseded:
+		return wire.Errorf(wire.Refused, "%s", view.Advice)
+	case view.Role != admin.IsPrimary && view.Source != f.Archive.ID && !AwaitsBase(view):
 		return wire.Errorf(wire.Refused, "%s is archive %s, and this cluster has the records of %s: give the URL of that, or use a new cluster", f.Archive, f.Archive.ID, view.Source)
 	}
 	f.Archive = AsKnown(f.Archive, view)
@@ -141,17 +147,31 @@ func (f *Follower) importBase(ctx context.Context, view *admin.StandbyView) (err
 	if begun := max(view.Importing, view.Applied.Number); begun == 0 {
 		plan, err = f.Archive.Plan(ctx, time.Time{})
 	} else if f.head, err = f.Archive.Head(ctx, begun); err == nil {
-		plan, err = f.Archive.PlanOf(ctx, f.head)
+		plan, err = Resume(ctx, f.Archive, view, f.head)
 	}
 	if errors.Is(err, archive.ErrNoBase) {
-		f.report(slog.LevelInfo, "waiting for the archive's first base", "from", f.Archive.String())
-		system.Sleep(ctx, followPoll)
-		return nil
+		return f.awaitBase(ctx, view)
 	} else if err != nil {
 		return err
 	}
 	f.report(slog.LevelInfo, "importing the base", "from", f.Archive.String(), "items", plan.Base.Records, "bytes", plan.Base.Bytes, "segment", plan.To.Number)
 	return f.Client.importPlan(ctx, f.Archive, plan, true)
+}
+
+// noBase stands for the name of a base that is not complete yet.
+const noBase = "awaited"
+
+// awaitBase closes a new cluster, so that nobody takes it for a primary meanwhile, and waits for a moment.
+func (f *Follower) awaitBase(ctx context.Context, view *admin.StandbyView) error {
+	if view.Role == admin.IsPrimary || view.Source != f.Archive.ID {
+		begin := admin.ImportRequest{Archive: f.Archive.ID, URL: f.Archive.String(), Base: noBase}
+		if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
+			return err
+		}
+	}
+	f.report(slog.LevelInfo, "waiting for the archive's first base", "from", f.Archive.String())
+	system.Sleep(ctx, followPoll)
+	return nil
 }
 
 // passOwn moves a demoted cluster past the segments that it has written itself, and returns the last of them. The
@@ -198,6 +218,9 @@ func (f *Follower) applied(ctx context.Context, view *admin.StandbyView) (_ *arc
 // follow waits for the next segment and imports it. It returns early if the cluster wants something else.
 func (f *Follower) follow(ctx context.Context, view *admin.StandbyView) error {
 	after, err := f.applied(ctx, view)
+	if err == nil {
+		err = f.followUsers(ctx, after)
+	}
 	if err != nil {
 		return err
 	}

@@ -82,6 +82,9 @@ func (f *Follower) towardsPromotion(ctx context.Context, view *admin.StandbyView
 	} else if loss != "" {
 		f.warn(loss)
 	}
+	if err := f.followUsers(ctx, last); err != nil {
+		return err
+	}
 	if err := rounds.AwaitClock(ctx, view.Time, last.Fixed); err != nil {
 		return err
 	}
@@ -104,6 +107,49 @@ func (f *Follower) takeOver(ctx context.Context, view *admin.StandbyView, last *
 	}
 	_, err = f.Client.changeStandby(ctx, "/v1/standby/import/end", imported(f.Archive, view.Applied.Number, h))
 	return err
+}
+
+// Rehearse imports what the archive has now, and makes the cluster a primary of its own. It only reads the archive.
+func (f *Follower) Rehearse(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	newest, err := f.Archive.Last(ctx)
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	for {
+		view, err := f.Client.Standby(ctx)
+		if err != nil {
+			return view, err
+		}
+		if view.Role != admin.IsStandby { // the cluster says why not
+			return f.Client.AskPromotion(ctx, req)
+		}
+		reached, err := f.towardsSegment(ctx, &view, newest.Number)
+		if err != nil {
+			return view, err
+		}
+		if reached {
+			return f.Client.AskPromotion(ctx, req)
+		}
+	}
+}
+
+// towardsSegment imports some segments, unless the standby has reached the one numbered n.
+func (f *Follower) towardsSegment(ctx context.Context, view *admin.StandbyView, n uint64) (reached bool, err error) {
+	if err := f.checkSource(view); err != nil {
+		return false, err
+	}
+	last, err := f.applied(ctx, view)
+	if err != nil {
+		return false, err
+	}
+	if last.Number >= n {
+		return true, f.followUsers(ctx, last)
+	}
+	next, err := f.Archive.Next(ctx, last)
+	if err != nil {
+		return false, err
+	}
+	return false, f.importFrom(ctx, last, next, true)
 }
 
 // Demote stops the cluster's writes, and returns when its archive has all of them.

@@ -60,6 +60,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: codec.ProgramCapability, Newest: 2},
 		{Name: view.ObserveCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
+		{Name: wire.RestoreCapability, Newest: 1},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},

@@ -96,6 +96,7 @@ func (n *Node) self() metadata.Member {
 		Version:     n.cfg.version(),
 		Caps:        metadata.Claims(n.caps),
 	}
+	m.SetHolds(n.cfg.Hold)
 	if !n.env.Undeclared {
 		m.SetInventory(n.cfg.inventory())
 	}

@@ -34,7 +34,7 @@ const leafTries = 3
 func (v *View) backupCluster() (*Cluster, error) {
 	c, err := v.node.Serving()
 	if err == nil && c.Capability(BackupCapability) < 1 {
-		err = wire.Errorf(wire.NotSupported, "some member is of a version that knows no backups: ringcore cluster capabilities shows which; upgrade it")
+		err = wire.Errorf(wire.NotSupported, "some member is of a version that knows no backups: ringcore cluster capabilities shows which; upgrade it, or restart it without --hold")
 	}
 	return c, err
 }
@@ -49,7 +49,7 @@ func (v *View) Backup(context.Context) (admin.BackupView, error) {
 	b := admin.BackupView{
 		ClusterID: st.ClusterID, Time: time.Now().UTC(), Version: c.Self.Version, Epoch: uint64(st.Epoch),
 		Partitions: st.Ring.Q(), Replicas: st.Ring.N, Buckets: make(map[string]wire.BucketProps), NoHashes: c.noHashes(),
-		Whole: c.checkRounds(st) == nil,
+		Whole: c.checkRounds(st) == nil, Missing: c.Capability(wire.RestoreCapability) > 0,
 	}
 	for _, r := range st.Ring.Policy.Resizes {
 		b.Resized = time.UnixMilli(r.Time).UTC()
@@ -177,16 +177,34 @@ func (c *Cluster) foldRecords(ctx context.Context, service string, p ring.Partit
 // Restore stores the records of one backed-up partition. The parameter of is the source ring's
 // size.
 func (v *View) Restore(ctx context.Context, service string, partition, of int, next func() (wire.Item, error)) (admin.Restored, error) {
+	return v.restore(ctx, service, partition, of, false, next)
+}
+
+// RestoreMissing is Restore for the keys of kv that do not exist. It counts the others too.
+func (v *View) RestoreMissing(ctx context.Context, service string, partition, of int, next func() (wire.Item, error)) (admin.Restored, error) {
+	return v.restore(ctx, service, partition, of, true, next)
+}
+
+func (v *View) restore(ctx context.Context, service string, partition, of int, missing bool, next func() (wire.Item, error)) (admin.Restored, error) {
 	var done admin.Restored
 	c, err := v.backupCluster()
+	if err == nil {
+		err = c.checkRestore(service, missing)
+	}
 	if err != nil {
 		return done, err
+	}
+	store := c.Router.Restore
+	if missing {
+		store = c.Router.RestoreMissing
 	}
 	if !ring.ValidPartitions(of) || partition < 0 || partition >= of {
 		return done, wire.Errorf(wire.BadRequest, "there is no partition %d in a ring of %d", partition, of)
 	}
 	q := c.Meta.Ring().Q()
-	x := newBatcher(ctx, restoreParallel, func(ctx context.Context, b *batch, body []byte) error { return c.restoreBatch(ctx, b, q, body) })
+	x := newBatcher(ctx, restoreParallel, func(ctx context.Context, b *batch, body []byte) error {
+		return c.restoreBatch(ctx, q, func() error { return store(ctx, b.service, b.bucket, b.partition, body) })
+	})
 	for {
 		it, err := next()
 		if err == io.EOF {
@@ -200,6 +218,20 @@ func (v *View) Restore(ctx context.Context, service string, partition, of int, n
 		}
 		done.Records++
 	}
+}
+
+// checkRestore refuses records with new stamps, if the cluster cannot take them now.
+func (c *Cluster) checkRestore(service string, missing bool) error {
+	switch s := c.standby(); {
+	case s.Role == admin.IsRestoring && s.Base != "":
+		return wire.Errorf(wire.Refused, "%s", s.Advice)
+	case missing && service != codec.Service:
+		return wire.Errorf(wire.BadRequest, "only missing keys of %s can be restored: a record of service %s may depend on others", codec.Service, service)
+	case missing && c.Capability(wire.RestoreCapability) == 0:
+		return wire.Errorf(wire.NotSupported, "some member would replace keys that exist: ringcore cluster capabilities shows which lacks %s; "+
+			"upgrade it, or restart it without --hold", wire.RestoreCapability)
+	}
+	return nil
 }
 
 // restoreRecord gives x, for a ring of q partitions, a record from a partition of a ring whose size is of.
@@ -231,10 +263,11 @@ func (c *Cluster) restoreRecord(x *batcher, q int, service string, from ring.Par
 }
 
 // restoreBatch stores a batch that was made for a ring of q partitions.
-func (c *Cluster) restoreBatch(ctx context.Context, b *batch, q int, body []byte) error {
+func (c *Cluster) restoreBatch(ctx context.Context, q int, store func() error) error {
 	_, err := c.awaitSwitch(ctx)
 	if err == nil && c.Meta.Ring().Q() == q {
-		if err = c.Router.Restore(ctx, b.service, b.bucket, b.partition, body); err == nil {
+		err = store()
+		if err == nil {
 			return nil
 		}
 	}

@@ -84,3 +84,55 @@ func checkBackupUser(u *admin.UserToRestore, grant *auth.Grant) error {
 	}
 	return grant.Check()
 }
+
+// ReplaceUsers makes the named users as they are in users, for a standby. It keeps the one called except, so that a
+// follower does not lock itself out, and a user that was removed here after its token was made.
+func (v *View) ReplaceUsers(ctx context.Context, users []admin.UserToRestore, except string) (kept []string, err error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil, err
+	}
+	var commands []metadata.Command
+	known := c.Meta.State().Users
+	for _, u := range users {
+		grant := auth.Grant{Role: auth.Role(u.Role), Buckets: u.Buckets, Services: u.Services}
+		if err := checkBackupUser(&u, &grant); err != nil {
+			return nil, err
+		}
+		have := known[u.Name]
+		changes := userChanges(have, &u, grant)
+		removedHere := !have.Exists() && have.Removed > max(u.Issued.UnixMilli(), u.Removed.UnixMilli())
+		if len(changes) > 0 && (u.Name == except || removedHere) {
+			kept = append(kept, u.Name)
+			continue
+		}
+		commands = append(commands, changes...)
+	}
+	for _, cmd := range commands {
+		if err := c.Meta.Propose(ctx, cmd); err != nil {
+			return nil, err
+		}
+	}
+	c.awaitEpoch(ctx, c.epoch())
+	return kept, nil
+}
+
+// userChanges returns the commands that make have into want.
+func userChanges(have auth.User, want *admin.UserToRestore, grant auth.Grant) []metadata.Command {
+	removed := max(want.Removed.UnixMilli(), 0)
+	sameGrant := have.Role == grant.Role && slices.Equal(have.Buckets, grant.Buckets) && slices.Equal(have.Services, grant.Services)
+	if sameGrant && removed <= have.Removed {
+		if !have.Exists() || bytes.Equal(have.TokenHash, want.TokenHash) {
+			return nil
+		}
+		return []metadata.Command{metadata.RotateUser(want.Name, want.TokenHash, want.Issued)}
+	}
+	var changes []metadata.Command
+	if have.Exists() || removed > have.Removed {
+		changes = append(changes, metadata.RemoveUser(want.Name, time.UnixMilli(removed)))
+	}
+	if want.Role != "" {
+		changes = append(changes, metadata.AddUser(want.Name, grant, want.TokenHash, want.Issued))
+	}
+	return changes
+}

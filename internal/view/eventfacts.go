@@ -41,6 +41,9 @@ func findChanges(log eventLog, st *metadata.State, up map[ring.NodeID]bool, lead
 		}
 		s.noteChange("gossip-key", fmt.Sprintf("%.4x", sha256.Sum256(st.GossipKey)), info("commit", "", "the gossip key was rotated"))
 		role := cmp.Or(string(st.Ring.Policy.Role), admin.IsPrimary)
+		if st.Standby != nil && st.Standby.SupersededBy != "" {
+			role = admin.IsSuperseded
+		}
 		s.noteChange("role", role, warning("commit", "", "the cluster's role is now %s", role))
 		s.resizes(st)
 		s.services(st)

@@ -105,7 +105,7 @@ func (c *Cluster) checkSupports(head *rounds.Head) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(head.Capabilities)) {
 		if used, can := head.Capabilities[name], st.Common(name); can < used && name != metadata.MetadataCapability {
-			return wire.Errorf(wire.NotSupported, "the primary uses version %d of the capability %s, and this cluster supports %d: upgrade it; "+
+			return wire.Errorf(wire.NotSupported, "the primary uses version %d of the capability %s, and this cluster supports %d: upgrade it, or restart it without --hold; "+
 				"ringcore cluster capabilities shows which members lack it", used, name, can)
 		}
 	}

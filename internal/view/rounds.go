@@ -39,7 +39,7 @@ func (c *Cluster) checkRounds(st *metadata.State) error {
 	switch role := st.Ring.Policy.Role; {
 	case c.Capability(BackupCapability) < roundsVersion || c.Capability(metadata.DeferredCapability) == 1:
 		return wire.Errorf(wire.NotSupported, "some member is of a version that cannot wait for transactions and messages: "+
-			"ringcore cluster capabilities shows which; upgrade it")
+			"ringcore cluster capabilities shows which; upgrade it, or restart it without --hold")
 	case role == ring.Standby || role == ring.Restoring:
 		return wire.Errorf(wire.Refused, "this cluster is a standby, or is being restored: use its primary, or promote it")
 	}

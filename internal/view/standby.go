@@ -38,6 +38,7 @@ func (c *Cluster) standby() admin.StandbyView {
 	s.Archive = c.archiveLag(now)
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
+		s.Rehearsal = at != nil && at.Rehearsal && s.Archive == nil
 		s.Advice = advice(&s)
 		return s
 	}
@@ -45,6 +46,10 @@ func (c *Cluster) standby() admin.StandbyView {
 		s.Lag = max(age.Seconds(), 0)
 	}
 	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.AppliedSegment(at.Applied)
+	s.Until, s.SupersededBy = at.Fixed, at.SupersededBy
+	if at.SupersededBy != "" {
+		s.Role = admin.IsSuperseded
+	}
 	if at.Begun > at.Applied.Number {
 		s.Importing = at.Begun
 	}
@@ -60,6 +65,14 @@ func (c *Cluster) standby() admin.StandbyView {
 func advice(s *admin.StandbyView) string {
 	const giveUp = "; to serve the part that has arrived, run ringcore standby promote --without-archive --incomplete"
 	switch {
+	case s.Role == admin.IsSuperseded:
+		return "cluster " + s.SupersededBy + " has taken the archive over, and this one may have writes that never reached it: " +
+			"send its clients there; back this cluster up if you need those writes, and follow with a new one"
+	case s.Rehearsal:
+		return "the real primary and its archive go on without this cluster, which is no standby any more: discard it when the rehearsal is over"
+	case s.Role == admin.IsRestoring && s.Base != "" && s.Importing == 0 && s.Applied.Number == 0:
+		return "nothing of archive " + s.Source + " has arrived: the follower waits for its first base, so see that the archiver and the follower run; " +
+			"to use this cluster as an empty one instead, run ringcore standby promote --without-archive --incomplete"
 	case s.Role == admin.IsRestoring && s.Base == "":
 		return "the restore of backup " + s.Source + " is unfinished: unless it is running, run the same restore again" + giveUp
 	case s.Role == admin.IsRestoring:
@@ -83,7 +96,7 @@ func (c *Cluster) lagMetrics() (all []admin.Metric) {
 	if s.Role == admin.IsStandby {
 		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported; 0 while the primary is idle.", s.Lag))
 	}
-	role := gauge("cluster_role", "1 for the cluster's role: primary, demoting, standby or restoring.", 1)
+	role := gauge("cluster_role", "1 for the cluster's role: primary, demoting, standby, restoring or superseded.", 1)
 	role.Labels = map[string]string{"role": s.Role}
 	return append(all, role)
 }
@@ -146,6 +159,8 @@ func (v *View) Demote(ctx context.Context) (admin.StandbyView, error) {
 	switch s := c.standby(); s.Role {
 	case admin.IsDemoting:
 		return s, wire.Errorf(wire.Unavailable, "the cluster takes no writes any more, but %s", s.Advice)
+	case admin.IsSuperseded:
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
 	case admin.IsPrimary:
 		return s, wire.Errorf(wire.Conflict, "the cluster was promoted again meanwhile")
 	default:
@@ -161,12 +176,14 @@ func (v *View) Promote(ctx context.Context, req admin.PromoteRequest) (admin.Sta
 	}
 	s, lossy := c.standby(), req.Stopped && req.AcceptLoss
 	switch {
+	case req.Rehearse || req.RunCalls:
+		return v.rehearse(ctx, c, req)
 	case s.Role == admin.IsPrimary:
 		c.awaitMembers(ctx)
-		return s, nil
+		return s, c.checkPromoted(&s)
 	case req.WithoutArchive:
 		return c.promoteAsItIs(ctx, req)
-	case s.Role == admin.IsRestoring:
+	case s.Role == admin.IsRestoring || s.Role == admin.IsSuperseded:
 		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
 	}
 	if !lossy { // the follower may be about to import the last segment

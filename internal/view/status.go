@@ -96,7 +96,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	s.Services = c.incompleteServices()
 	s.Failing = failingBuckets(nodes)
-	if standby := c.standby(); standby.Role != admin.IsPrimary || standby.Archive != nil {
+	if standby := c.standby(); standby.Role != admin.IsPrimary || standby.Archive != nil || standby.Rehearsal {
 		s.Standby = &standby
 	}
 	addArchive(&s, nodes)

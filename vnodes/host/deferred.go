@@ -60,8 +60,11 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 	}
 	to, _ := c.Lane.Target()
 	call := DeferredCall{
-		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key, Name: c.Name,
+		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key,
 		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c, partition: p,
+	}
+	if c.Kind == hidden.Timer { // a task's name means nothing to people
+		call.Name = c.Name
 	}
 	if service, owner, cmd, ok := c.Unsent(); ok {
 		call.To, call.Body = service, cmd

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"time"
+
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -17,6 +19,23 @@ const (
 	RestoreMaps    = hidden.PassMaps
 	RestoreCalls   = hidden.PassCalls
 )
+
+// CallOutlook says what a record of a backup will have the cluster do.
+type CallOutlook = hidden.Outlook
+
+// CallCensus counts such records.
+type CallCensus = hidden.Census
+
+// IsCall reports whether key is that of a timer, a message or a task.
+func IsCall(key []byte) bool { return hidden.IsCall(key) }
+
+// MessageTarget returns the wire.ServiceID of the service that a record's message is for; false for other records.
+func MessageTarget(key []byte) (service uint32, ok bool) { return hidden.TargetOf(key) }
+
+// OutlookOf returns the outlook of any record, in a cluster whose time is now.
+func OutlookOf(key, value []byte, now time.Time) CallOutlook {
+	return hidden.OutlookOf(key, value, now)
+}
 
 // PlacedByKey reports whether a record of partition p, in a ring of q partitions, needs no vnodes.Placer.
 func PlacedByKey(key []byte, p ring.Partition, q int) bool {

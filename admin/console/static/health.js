@@ -103,14 +103,15 @@ export function role({ standby: v }) {
   if (!v) return null;
   const behind = (lag) => (lag < 10 ? lag.toFixed(1) + " s" : seconds(lag));
   const text = {
-    primary: () => v.archive.unrestorable ? `The archive cannot be restored: ${v.archive.unrestorable}.` : `The archive is ${behind(v.archive.lag_seconds)} behind: a disaster would lose the writes since.`,
+    primary: () => !v.archive ? null : v.archive.unrestorable ? `The archive cannot be restored: ${v.archive.unrestorable}.` : `The archive is ${behind(v.archive.lag_seconds)} behind: a disaster would lose the writes since.`,
     demoting: () => "The cluster takes no writes, and completes its archive.",
+    superseded: () => "The cluster takes no writes: a standby was promoted in its place.",
     standby: () => `The cluster takes no writes. It has imported segment ${count(v.applied.number)}` +
       (v.applied.end ? ", the last of a demoted primary." : v.applied.idle && !v.lag_seconds ? ", and is up to date with its idle primary." :
         `, and is ${behind(v.lag_seconds ?? 0)} behind its primary.`),
     restoring: () => `The cluster serves ${v.services ? "nothing of " + v.services.join(", ") : "nothing"} until all records have arrived.`,
   }[v.role];
-  return card(capital(v.role), v.url && h("code", null, v.url), text && h("p", null, text()), v.advice && notice("warn", capital(v.advice) + "."));
+  return card(capital(v.role), v.url && h("code", null, v.url), text?.() && h("p", null, text()), v.advice && notice("warn", capital(v.advice) + "."));
 }
 
 function resizing(r) {

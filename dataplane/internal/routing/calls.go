@@ -135,6 +135,12 @@ func (r *Router) Restore(ctx context.Context, service, bucket string, p ring.Par
 	return err
 }
 
+// RestoreMissing is Restore for the records whose keys do not exist.
+func (r *Router) RestoreMissing(ctx context.Context, service, bucket string, p ring.Partition, records []byte) error {
+	_, err := r.single(ctx, wire.OpCommand, service, wire.RestoreMissingCall(bucket, records), p)
+	return err
+}
+
 // Import has the replicas of partition p merge records of an archive, as wire.ImportCall says. Its errors are as Restore's.
 func (r *Router) Import(ctx context.Context, service string, p ring.Partition, records []byte) error {
 	_, err := r.single(ctx, wire.OpCommand, service, wire.ImportCall(records), p)

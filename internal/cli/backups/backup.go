@@ -32,6 +32,11 @@ type backupFlags struct {
 	users    bool
 	where    storeFlags
 	follow   followFlags
+
+	keys      backupclient.Keys
+	paused    bool
+	dryRun    bool
+	announced bool // the restore has said what it will do
 }
 
 func (f *backupFlags) add(cmd *cobra.Command) {
@@ -48,7 +53,7 @@ func (f *backupFlags) add(cmd *cobra.Command) {
 
 // client copies records through api, and counts them in p.
 func (f *backupFlags) client(api *base.APIClient, p *base.Progress) *backupclient.Client {
-	return &backupclient.Client{Parallel: f.parallel, Retry: base.Retry, Send: (&endpoints{api: api}).send, Progress: countIn(p)}
+	return &backupclient.Client{Parallel: f.parallel, Retry: base.Retry, Send: (&endpoints{api: api}).send, Progress: countIn(p), Keys: f.keys}
 }
 
 func countIn(p *base.Progress) func(steps, records, bytes int64) {

@@ -89,9 +89,9 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, url string, f *ba
 	if f.users {
 		archiver.Users = client.Users
 	}
-	err = archiver.Run(ctx)
+	err = runArchiver(ctx, &archiver, client)
 	for errors.Is(err, archive.ErrFenced) && awaitFollower(ctx, api, client, archiver.Logger) {
-		err = archiver.Run(ctx)
+		err = runArchiver(ctx, &archiver, client)
 	}
 	switch {
 	case ctx.Err() != nil:

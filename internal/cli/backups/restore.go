@@ -35,20 +35,30 @@ func (a *app) restoreCommand() *cobra.Command {
 		Long: `Restore records and bucket properties into the running cluster, which may have other numbers of nodes,
 replicas and partitions. From an archive, the newest state is restored, or that of --at. Everything is
 verified first, and refused if it is damaged or incomplete. The cluster serves no requests until all is
-there. One that already holds records requires --merge.
+there. One that already holds records requires --merge, which sets them back, or --missing, which does not.
+
+The backup's timers, messages and tasks run as soon as they are due, even if they have run since. The command
+says how many there are before it acts; see --dry-run and --paused.
 
 ` + urlHelp,
 		Example: `  ringcore restore /backups/tuesday --verify
   ringcore restore /backups/tuesday
   ringcore restore s3://backups/shop --list
-  ringcore restore s3://backups/shop --at 2026-03-01T14:05:09Z`,
+  ringcore restore s3://backups/shop --at 2026-03-01T14:05:09Z --paused
+  ringcore restore s3://backups/shop --at 14:05:09 --bucket carts --missing`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			var at time.Time
 			if cmd.Flags().Changed("at") {
 				at, err = parseMoment(f.at, time.Now())
 			}
 			if err == nil && f.list {
-				err = refuseFlags(cmd, "does not go with --list", "verify", "merge", "users")
+				err = refuseFlags(cmd, "does not go with --list", "verify", "merge", "users", "bucket", "missing", "paused", "dry-run")
+			}
+			if err == nil && f.verify {
+				err = refuseFlags(cmd, "does not go with --verify", "bucket", "missing", "paused", "dry-run")
+			}
+			if err == nil {
+				err = f.checkKeyFlags()
 			}
 			if err != nil {
 				return err
@@ -61,6 +71,10 @@ there. One that already holds records requires --merge.
 	cmd.Flags().BoolVar(&f.list, "list", false, "only list what can be restored, or with --at the segments around that moment; needs no cluster")
 	cmd.Flags().BoolVar(&f.verify, "verify", false, "only verify the backup and its bases, or the archive; needs no cluster")
 	cmd.Flags().BoolVar(&f.merge, "merge", false, "allow a non-empty cluster: restored records replace existing ones or become their siblings")
+	cmd.Flags().BoolVar(&f.keys.Missing, "missing", false, "only the keys of kv that do not exist now; all else stays as it is")
+	cmd.Flags().StringArrayVar(&f.keys.Buckets, "bucket", nil, "only this bucket of kv; may be repeated")
+	cmd.Flags().BoolVar(&f.paused, "paused", false, "pause the timers, messages and tasks of the restored services, until ringcore service resume")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check everything and say what would be restored and what would run, but change nothing")
 	cmd.Flags().BoolVar(&f.users, "users", false, "also add the users that the cluster does not know; their tokens then work")
 	return cmd
 }
@@ -89,7 +103,7 @@ func (a *app) restoreFrom(ctx context.Context, url string, at time.Time, f *back
 	case f.verify:
 		return a.verifyBackup(ctx, chain)
 	}
-	return a.restore(ctx, chain, f)
+	return a.restore(ctx, chain, nil, f)
 }
 
 // checkUsers refuses --users if the backup has none.
@@ -155,8 +169,8 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 	return err
 }
 
-// restore puts a backup into the cluster.
-func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) error {
+// restore puts a backup into the cluster. ar is the archive that it was made of, if any.
+func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archive, f *backupFlags) error {
 	api, err := a.API()
 	if err != nil {
 		return err
@@ -173,16 +187,32 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	if err := f.checkUsers(chain.Newest().Users); err != nil {
 		return err
 	}
-	if _, err := a.verifySets(ctx, chain); err != nil {
+	if err := f.fitKeys(chain.Newest(), &view); err != nil {
 		return err
 	}
-	if err := checkRecords(ctx, chain, services, &view); err != nil {
-		return err
-	}
-	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole)
 	control, id := f.client(api, new(base.Progress)), chain.Newest().ID
-	if !f.merge {
-		if err := beginRestore(ctx, api, control, &view, id, services); err != nil {
+	state, err := roleOf(ctx, control)
+	if err != nil {
+		return err
+	}
+	if err := f.checkRole(ctx, &state, id, services, ar); err != nil {
+		return err
+	}
+	forecasts, err := a.inspect(ctx, control, chain, services, &view)
+	if err != nil {
+		return err
+	}
+	if err := f.checkBucketsKnown(chain.Newest(), forecasts); err != nil {
+		return err
+	}
+	if err := f.checkRoom(ctx, api, &state, &view, services); err != nil {
+		return err
+	}
+	if err := a.announce(ctx, api, f, chain.Newest().Dir, chain.Newest().Begun, forecasts); err != nil || f.dryRun {
+		return err
+	}
+	if !f.merge && !f.keys.Some() || backupclient.AwaitsBase(&state) {
+		if err := control.BeginRestore(ctx, id, services); err != nil {
 			return err
 		}
 	}
@@ -198,7 +228,11 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 		err = control.EndRestore(ctx, id)
 	}
 	if err != nil {
-		return unfinished("the backup was not restored whole", err, "run it again with --merge when all nodes are up: what is there already is stored once more")
+		again := "run it again with --merge when all nodes are up: what is there already is stored once more"
+		if f.keys.Missing {
+			again = "run it again when all nodes are up"
+		}
+		return unfinished("the backup was not restored whole", err, again)
 	}
 	if f.users {
 		if err := control.RestoreUsers(ctx, chain.Newest().Users, a.Note); err != nil {
@@ -210,18 +244,28 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, f *backupFlags) e
 	return a.Done("restored "+done.String(), done)
 }
 
-// beginRestore closes the services of a cluster that is empty, or has a part of this same backup.
-func beginRestore(ctx context.Context, api *base.APIClient, control *backupclient.Client, view *admin.BackupView, id string, services []string) error {
-	state, err := control.Standby(ctx)
-	if err != nil && !base.IsProblem(err, wire.NotFound) && !base.IsProblem(err, wire.NotSupported) { // an older node has no roles
-		return err
+// inspect reads and checks all of a backup, and returns what its restore will do.
+func (a *app) inspect(ctx context.Context, client *backupclient.Client, chain backup.Chain, services []string, view *admin.BackupView) ([]backupclient.Forecast, error) {
+	if _, err := a.verifySets(ctx, chain); err != nil {
+		return nil, err
 	}
-	if err != nil || state.Role == admin.IsPrimary { // in other roles, the cluster decides
-		if err := checkEmpty(ctx, api, view, services); err != nil {
-			return err
-		}
+	if err := checkRecords(ctx, chain, services, &client.Keys, view); err != nil {
+		return nil, err
 	}
-	return control.BeginRestore(ctx, id, services)
+	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole)
+	return client.ForecastBackup(ctx, chain, services, view)
+}
+
+// checkRoom refuses a primary that holds records where the flags allow none. In other roles it holds only a part of
+// the same restore.
+func (f *backupFlags) checkRoom(ctx context.Context, api *base.APIClient, state *admin.StandbyView, view *admin.BackupView, services []string) error {
+	switch {
+	case f.merge || f.keys.Missing || state.Role != admin.IsPrimary:
+		return nil
+	case f.keys.Some():
+		return checkBucketsEmpty(ctx, f.client(api, new(base.Progress)))
+	}
+	return checkEmpty(ctx, api, view, services)
 }
 
 // restored are the services that are to be restored, if the cluster can take them.
@@ -277,7 +321,8 @@ func refuseRecords(service string, records *wire.BlockReader) error {
 		case err != nil:
 			return err
 		case service != codec.Service || codec.FeedBucket(it.Key) == "":
-			const hint = "restore into a new cluster; or pass --merge: the backup's records then take the place of those under the same keys, and others stay"
+			const hint = "restore into a new cluster; or pass --merge: the backup's records then take the place of those under the same keys, and others stay; " +
+				"or pass --missing, for only the keys of kv that do not exist"
 			return base.Failf(base.ExitRefused, hint, "the cluster holds records of service %s already", service)
 		}
 	}
@@ -288,14 +333,20 @@ func doneOf(s *backup.Set) Done {
 }
 
 // checkRecords refuses a backup that has a record which the cluster would refuse, before any is written.
-func checkRecords(ctx context.Context, chain backup.Chain, services []string, view *admin.BackupView) error {
+func checkRecords(ctx context.Context, chain backup.Chain, services []string, keys *backupclient.Keys, view *admin.BackupView) error {
 	for _, s := range view.Services {
 		check := recordCheck(chain.Newest(), s, view)
 		if check == nil || !slices.Contains(services, s.Name) {
 			continue
 		}
 		for part := range chain.Newest().Partitions {
-			if err := chain.Records(s.Name, part, ctx.Err, func(it *wire.Item) error { return check(part, it) }); err != nil {
+			err := chain.Records(s.Name, part, ctx.Err, func(it *wire.Item) error {
+				if keys.Some() && !keys.InBuckets(it.Key) {
+					return nil
+				}
+				return check(part, it)
+			})
+			if err != nil {
 				return err
 			}
 		}

@@ -76,7 +76,18 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err != nil {
 		return err
 	}
-	if err := f.checkServices(plan.To, &view); err != nil {
+	services, err := f.checkServices(plan.To, &view)
+	if err != nil {
+		return err
+	}
+	inPlace := f.merge || f.services != nil || state.Role == admin.IsRestoring && state.Base == ""
+	if unfinishedImport(&state, ar) {
+		inPlace = false // the cluster was new, so there is nothing to merge with
+		plan, err = f.resumed(ctx, &state, ar, plan)
+	} else {
+		err = f.checkRole(ctx, &state, backupclient.FlattenedID(ar, plan.To.Number), services, ar)
+	}
+	if err != nil {
 		return err
 	}
 	users, err := ar.Users(ctx, plan.To)
@@ -89,22 +100,31 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if _, err := a.verifyPlan(ctx, ar, plan); err != nil {
 		return err
 	}
-	if f.merge || f.services != nil || state.Role == admin.IsRestoring && state.Source != ar.ID {
+	if inPlace {
 		return a.restoreInPlace(ctx, api, ar, plan, users, f)
+	}
+	if err := f.checkRoom(ctx, api, &state, &view, namesOf(view.Services)); err != nil {
+		return err
+	}
+	forecasts, err := backupclient.ForecastArchive(ctx, ar, plan, view.Time)
+	if err != nil {
+		return err
+	}
+	if err := a.announce(ctx, api, f, ar.String(), plan.To.Begun, forecasts); err != nil || f.dryRun {
+		return err
 	}
 	p := a.NewProgress("restore", plan.Steps())
 	client := f.client(api, p)
 	err = client.RestoreArchive(ctx, ar, plan)
 	p.End()
 	if errors.Is(err, backupclient.ErrNotNew) {
-		if err := checkEmpty(ctx, api, &view, namesOf(view.Services)); err != nil { // before the long merge
-			return err
-		}
 		return a.restoreInPlace(ctx, api, ar, plan, users, f)
 	}
 	if err != nil {
-		again := f.where.restoreLine(ar.String()) + " --at " + momentText(plan.To.Fixed)
-		return unfinished("the archive was not restored whole", err, "when the cluster is healthy, run "+again)
+		if errors.Is(err, backupclient.ErrRefused) { // the same command would be refused again
+			return unfinished("the archive was not restored whole", err, "see ringcore standby status")
+		}
+		return unfinished("the archive was not restored whole", err, "when all nodes are up, run "+f.lineAt(ar.String(), plan.To.Fixed))
 	}
 	if f.users {
 		if err := client.RestoreUsers(ctx, users, a.Note); err != nil {
@@ -116,18 +136,17 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	return a.Done("restored the state of "+momentText(plan.To.Fixed)+": "+done.String(), done)
 }
 
-// checkServices refuses a cluster that cannot take the chosen services of a segment.
-func (f *backupFlags) checkServices(h *archive.Head, view *admin.BackupView) error {
+// checkServices returns the chosen services of a segment, unless the cluster cannot take them.
+func (f *backupFlags) checkServices(h *archive.Head, view *admin.BackupView) ([]string, error) {
 	var source rounds.Head
 	if err := json.Unmarshal(h.Meta, &source); err != nil {
-		return fmt.Errorf("%w: the description of segment %d: %w", archive.ErrDamaged, h.Number, err)
+		return nil, fmt.Errorf("%w: the description of segment %d: %w", archive.ErrDamaged, h.Number, err)
 	}
 	var set backup.Set
 	for _, s := range source.Services {
 		set.Services = append(set.Services, backup.Service{Name: s.Name})
 	}
-	_, err := f.restored(&set, view)
-	return err
+	return f.restored(&set, view)
 }
 
 // restoreInPlace restores a plan as a backup, whose records get new stamps. Only so do they win over the newer records
@@ -135,12 +154,12 @@ func (f *backupFlags) checkServices(h *archive.Head, view *admin.BackupView) err
 func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archive.Archive, plan *archive.Plan, users json.RawMessage, f *backupFlags) error {
 	spool := &store.Spool{Memory: store.SpoolMemory}
 	defer spool.Close()
-	a.Note("merging the state of %s", momentText(plan.To.Fixed))
+	a.Note("reading the state of %s", momentText(plan.To.Fixed))
 	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, store.Folder{Store: spool}, f.services...)
 	if err != nil {
 		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records twice in the directory that TMPDIR names")
 	}
 	set := chain.Newest()
 	set.Dir, set.Users, set.Whole = ar.String(), users, true
-	return a.restore(ctx, chain, f)
+	return a.restore(ctx, chain, ar, f)
 }

@@ -22,7 +22,7 @@ import (
 
 func (a *app) standbyCommand() *cobra.Command {
 	return base.Group("standby", "Keep a second cluster up to date from an archive, and switch over to it",
-		a.standbyFollow(), a.standbyStatus(), a.standbyDemote(), a.standbyPromote())
+		a.standbyFollow(), a.standbyStatus(), a.standbyWait(), a.standbyDemote(), a.standbyPromote())
 }
 
 func (a *app) standbyFollow() *cobra.Command {
@@ -51,6 +51,7 @@ The cluster must be new, or be the demoted primary of that archive. Started agai
 	})
 	f.where.add(cmd)
 	f.where.addRecipientsOfOldArchives(cmd)
+	cmd.Flags().BoolVar(&f.users, "users", false, "also add, change and remove users as the primary does; its archiver needs --users too")
 	return cmd
 }
 
@@ -60,6 +61,9 @@ const archivePatience = 5 * time.Second
 // follower opens the archive at url.
 func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*backupclient.Follower, error) {
 	if url != "" && !otherScheme.MatchString(url) { // the cluster remembers it for a promotion, which may run elsewhere
+		if err := checkDirectory(url); err != nil {
+			return nil, err
+		}
 		if whole, err := filepath.Abs(url); err == nil {
 			url = whole
 		}
@@ -78,7 +82,7 @@ func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *
 	if err != nil {
 		return nil, err
 	}
-	return &backupclient.Follower{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger()}, nil
+	return &backupclient.Follower{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger(), Users: f.users}, nil
 }
 
 // followFailed gives a follower's error its exit code and its hint.
@@ -160,12 +164,21 @@ func (a *app) standbyPromote() *cobra.Command {
 URL is where the follower has last found the archive, unless it is given.
 
 After ringcore standby demote at the primary, nothing is lost. Otherwise the command says which writes would be lost,
-and acts only with --stopped --accept-loss. It cannot stop the old primary's clients: see to that first.`,
-		Example: "  ringcore standby promote\n  ringcore standby promote --stopped --accept-loss",
+and acts only with --stopped --accept-loss. It cannot stop the old primary's clients: see to that first.
+
+With --rehearse the archive is only read, and the primary goes on. This cluster becomes a primary of its own, with its
+timers, messages and tasks paused. It cannot follow again, so rehearse with a second standby.`,
+		Example: "  ringcore standby promote\n  ringcore standby promote --stopped --accept-loss\n  ringcore standby promote --rehearse",
 	}
 	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 		if req.Incomplete && !req.WithoutArchive {
 			return base.Usagef("with the archive, the import is finished first", "--incomplete needs --without-archive")
+		}
+		if f.users && req.WithoutArchive {
+			return base.Usagef("leave out one of them", "--users reads the archive, and does not go with --without-archive")
+		}
+		if req.RunCalls && !req.Rehearse {
+			return base.Usagef("a real promotion runs them in any case", "--run-calls needs --rehearse")
 		}
 		before, err := f.client(api, new(base.Progress)).Standby(ctx)
 		if err != nil {
@@ -176,9 +189,14 @@ and acts only with --stopped --accept-loss. It cannot stop the old primary's cli
 			return err
 		}
 		said := "promoted: the cluster takes writes"
-		if before.Role == admin.IsPrimary {
+		switch {
+		case before.Role == admin.IsPrimary:
 			said = "nothing was changed: this cluster is a primary already"
-		} else if view.Archive != nil {
+		case view.Rehearsal && req.RunCalls:
+			said = "rehearsed: the cluster takes writes, and runs its timers, messages and tasks; the archive is unchanged"
+		case view.Rehearsal:
+			said = "rehearsed: the cluster takes writes, and its timers, messages and tasks are paused; the archive is unchanged"
+		case view.Archive != nil:
 			said += "; its archiver goes on with the same archive"
 		}
 		return a.Done(said, view)
@@ -188,14 +206,17 @@ and acts only with --stopped --accept-loss. It cannot stop the old primary's cli
 	cmd.Flags().BoolVar(&req.Stopped, "stopped", false, "the old primary takes no writes any more")
 	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "lose the old primary's writes that the archive lacks")
 	cmd.Flags().BoolVar(&req.WithoutArchive, "without-archive", false, "promote with what has been imported, if the archive is lost or damaged; this fences nobody")
+	cmd.Flags().BoolVar(&req.Rehearse, "rehearse", false, "leave the archive and the primary alone, and pause timers, messages and tasks; this cluster cannot follow again")
+	cmd.Flags().BoolVar(&req.RunCalls, "run-calls", false, "with --rehearse: run timers, messages and tasks, although the primary runs them too")
+	cmd.Flags().BoolVar(&f.users, "users", false, "first add, change and remove users as the archive has them")
 	cmd.Flags().BoolVar(&req.Incomplete, "incomplete", false, "with --without-archive: even in the middle of an import or a restore, which may leave half a transaction")
 	return cmd
 }
 
 func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.StandbyView, args []string, f *backupFlags, req admin.PromoteRequest) (admin.StandbyView, error) {
 	switch {
-	case req.WithoutArchive || view.Role == admin.IsPrimary || view.Role == admin.IsRestoring: // the cluster decides
-		if loss := view.Loss(); loss != "" && view.Role == admin.IsStandby && req.Stopped && req.AcceptLoss {
+	case req.WithoutArchive || view.Role == admin.IsPrimary || view.Role == admin.IsRestoring || view.Role == admin.IsSuperseded: // the cluster decides
+		if loss := view.Loss(); loss != "" && !req.Rehearse && view.Role == admin.IsStandby && req.Stopped && req.AcceptLoss {
 			a.Note("%s", loss)
 		}
 		return f.client(api, new(base.Progress)).AskPromotion(ctx, req)
@@ -207,7 +228,11 @@ func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.Stand
 	follower, err := a.follower(ctx, api, view.URL, f, false)
 	if err == nil {
 		follower.Note = a.Note
-		view, err = follower.Promote(ctx, req)
+		promote := follower.Promote
+		if req.Rehearse {
+			promote = follower.Rehearse
+		}
+		view, err = promote(ctx, req)
 	}
 	if failure, ok := errors.AsType[*base.Failure](followFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {
 		failure.Hint += "; if the archive is beyond repair, pass --without-archive"

@@ -2,9 +2,6 @@ package deferred
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -77,10 +74,7 @@ func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) 
 		o.Err = wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
 		return o
 	}
-	// The ID does not depend on the partition, so it outlasts a restore into another ring.
-	name := wire.AppendBytes(wire.AppendString(wire.AppendString(nil, r.v.Service.Name), c.Bucket), c.Key)
-	sum := sha256.Sum256(binary.BigEndian.AppendUint64(name, c.ID))
-	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: hex.EncodeToString(sum[:16]), Attempt: c.Tries + 1}
+	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.RunID(r.v.Service.Name), Attempt: c.Tries + 1}
 	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
 	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
 	if o.Err == nil && len(o.Then) > hidden.MaxBody {

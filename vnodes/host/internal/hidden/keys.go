@@ -156,7 +156,7 @@ type Call struct {
 
 	Kind  Kind
 	Tries int    // that have failed
-	Name  string // of a timer
+	Name  string // of a timer; of a task or its result, see Origin
 	Error string // of the last try
 	Body  []byte // the command, or the task
 }

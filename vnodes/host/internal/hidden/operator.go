@@ -216,5 +216,5 @@ func (q Calls) storeOutcome(r Runner, o *Outcome) error {
 	if !there {
 		return err
 	}
-	return q.put(&Call{Lane: Queue, Time: Time(q.Tx.Now()), ID: c.ID, Owner: c.Owner, Kind: Result, Body: o.Then})
+	return q.put(&Call{Lane: Queue, Time: Time(q.Tx.Now()), ID: c.ID, Owner: c.Owner, Kind: Result, Name: c.Name, Body: o.Then})
 }

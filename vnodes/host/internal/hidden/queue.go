@@ -74,6 +74,7 @@ func (s *state) count(l Lane, n, size int) {
 type Calls struct {
 	Tx         *vnodes.Tx // sees hidden records
 	Partitions int        // of the ring
+	Origin     *Origin    // of the deferred command that is running; nil if tasks are not named after one
 	// Limited refuses new calls beyond MaxPending. Deferred commands are not limited: two partitions that are both
 	// full could otherwise not take each other's messages.
 	Limited bool
@@ -216,7 +217,7 @@ func (q Calls) Send(from []byte, service uint32, p ring.Partition, to Owner, cmd
 
 // Start adds a task.
 func (q Calls) Start(o Owner, task []byte) error {
-	return q.add(Call{Lane: Tasks, Time: Time(q.Tx.Now()), Owner: o, Kind: Task, Body: task})
+	return q.add(Call{Lane: Tasks, Time: Time(q.Tx.Now()), Owner: o, Kind: Task, Name: q.Origin.nextName(), Body: task})
 }
 
 // Scan is the type of Store.Ascend.

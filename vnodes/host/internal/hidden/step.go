@@ -253,7 +253,7 @@ func (s *Step) runDue(q Calls, r Runner) error {
 		}
 		c, there, err := q.take(calls[i].RecordKey()) // an earlier call may have cancelled it
 		if there {
-			err = q.run(r, &c)
+			err = q.runAsOrigin(r, &c)
 		}
 		if err != nil {
 			return err
@@ -276,7 +276,7 @@ func (q Calls) finishTask(r Runner, o *Outcome) error {
 	case o.Then == nil:
 		return nil
 	}
-	return q.run(r, &Call{ID: c.ID, Owner: c.Owner, Kind: Result, Body: o.Then})
+	return q.runAsOrigin(r, &Call{ID: c.ID, Owner: c.Owner, Kind: Result, Name: c.Name, Body: o.Then})
 }
 
 // run runs a command that is in no lane, and has it tried again if it fails.

@@ -82,7 +82,7 @@ func (t *txn) checkHidden(what string) error {
 	case !t.v.Service.Plain:
 		return wire.Errorf(wire.Refused, "%s need an exact service, and the vnode of %s has Merge, Blind or Exact", what, t.v.Service.Name)
 	case t.Capability(hidden.Capability) == 0:
-		return wire.Errorf(wire.NotSupported, "%s need the capability %s: upgrade all members, and see ringcore cluster capabilities", what, hidden.Capability)
+		return wire.Errorf(wire.NotSupported, "%s need the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", what, hidden.Capability)
 	}
 	return nil
 }
@@ -107,7 +107,12 @@ func (t *txn) Start(task []byte) error {
 	if _, ok := t.v.Service.Proto.(vnodes.Tasker); !ok {
 		return wire.Errorf(wire.Refused, "service %s starts a task, and its vnode is no Tasker", t.v.Service.Name)
 	}
-	return t.withCalls(func(q hidden.Calls) error { return q.Start(t.owner(), task) })
+	return t.withCalls(func(q hidden.Calls) error {
+		if t.parent != nil {
+			q.Origin = t.command.origin
+		}
+		return q.Start(t.owner(), task)
+	})
 }
 
 func (t *txn) Send(name, bucket string, key, cmd []byte) error {
@@ -202,6 +207,10 @@ func (x *running) runForCalls() (err error) {
 	c.Host, c.Reserve = &x.tx, true // only the service's own writes need room
 	q, r := hidden.Calls{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring()}, &nested{x: x}
 	if own, ok := x.r.Caller.(ownCommand); ok {
+		if x.tx.Capability(wire.RestoreCapability) > 0 { // an older leader would run a named task under another ID
+			x.origin = new(hidden.Origin)
+			q.Origin = x.origin
+		}
 		err = own(q, r)
 	} else if err = x.tx.checkHidden("messages"); err == nil { // an older node passes on a client's CallDeliver
 		x.reply, err = q.Serve(r, x.r.Call.Body)

@@ -61,6 +61,9 @@ func (x *running) restoreOne(w *storage.Write) error {
 	if err != nil {
 		return err
 	}
+	if ok && !have.Deleted() && x.r.Call.RestoresMissing() {
+		return nil
+	}
 	base := have.Stamp
 	if base.Compare(w.Record.Stamp) < 0 {
 		base = w.Record.Stamp

@@ -20,8 +20,8 @@ import (
 // Refusals of a program.
 var (
 	ErrCrossSlot  = wire.Errorf(wire.BadRequest, "the keys are in different partitions: give them the same {tag}")
-	ErrOldMembers = wire.Errorf(wire.NotSupported, "not all members have the capability %s: finish the upgrade", codec.ProgramCapability)
-	ErrNotRecent  = wire.Errorf(wire.NotSupported, "not all members have version 2 of the capability %s: finish the upgrade", codec.ProgramCapability)
+	ErrOldMembers = wire.Errorf(wire.NotSupported, "not all members have the capability %s: finish the upgrade, and restart those with a --hold without it", codec.ProgramCapability)
+	ErrNotRecent  = wire.Errorf(wire.NotSupported, "not all members have version 2 of the capability %s: finish the upgrade, and restart those with a --hold without it", codec.ProgramCapability)
 )
 
 // IsCrossSlot reports whether err is ErrCrossSlot, which may have come from another node.

@@ -1,0 +1,92 @@
+package backupclient
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Keys chooses the keys of kv that a restore stores. The zero value stands for all.
+type Keys struct {
+	Buckets []string // all if empty
+	// Missing leaves out the keys that exist. The client reads them from a majority first, because the one replica
+	// that stores a batch of a quorum bucket may lack some. That replica leaves out those written since.
+	Missing    bool
+	Partitions int // of the cluster; needed with Missing
+}
+
+// Some reports whether k leaves out any keys.
+func (k *Keys) Some() bool { return len(k.Buckets) > 0 || k.Missing }
+
+// InBuckets reports whether a record of kv is a key of one of the chosen buckets.
+func (k *Keys) InBuckets(record []byte) bool {
+	bucket, _, _ := codec.SplitRecordKey(record)
+	return len(bucket) > 0 && (len(k.Buckets) == 0 || slices.Contains(k.Buckets, string(bucket)))
+}
+
+// chosen returns the test of the records that are stored of a backup's partition, in a ring whose size is of. With
+// Missing it holds 16 bytes for each key that the cluster has there.
+func (c *Client) chosen(ctx context.Context, service string, partition, of int) (func(record []byte) bool, error) {
+	switch {
+	case service != codec.Service || !c.Keys.Some():
+		return func([]byte) bool { return true }, nil
+	case !c.Keys.Missing:
+		return c.Keys.InBuckets, nil
+	}
+	digest := func(record []byte) [16]byte {
+		sum := sha256.Sum256(record)
+		return [16]byte(sum[:])
+	}
+	exists := make(map[[16]byte]bool)
+	for _, p := range overlapping(ring.Partition(partition), of, c.Keys.Partitions) {
+		if err := c.EachKey(ctx, int(p), func(record []byte) error { exists[digest(record)] = true; return nil }); err != nil {
+			return nil, err
+		}
+	}
+	return func(record []byte) bool { return c.Keys.InBuckets(record) && !exists[digest(record)] }, nil
+}
+
+// overlapping returns the partitions of a ring of q that have the keys of partition p in a ring whose size is of.
+func overlapping(p ring.Partition, of, q int) []ring.Partition {
+	if q < of {
+		return []ring.Partition{p.Parent(of, q)}
+	}
+	return p.Children(of, q)
+}
+
+// EachKey calls fn with the record key of each key that a partition of the cluster has in the chosen buckets. A retry
+// repeats some.
+func (c *Client) EachKey(ctx context.Context, partition int, fn func(record []byte) error) error {
+	r := Request{
+		Method: http.MethodPost, Path: partitionPath("/v1/backup", codec.Service, partition),
+		Query: url.Values{"of": {strconv.Itoa(c.Keys.Partitions)}}, Body: new(storage.Tree).Append(nil),
+	}
+	read := func(body io.Reader) error {
+		for in := wire.NewBlockReader(body); ; {
+			it, err := in.Item(nil)
+			if err == io.EOF {
+				return nil
+			}
+			if err != nil {
+				return fmt.Errorf("read the keys of partition %d: %w", partition, err)
+			}
+			if !c.Keys.InBuckets(it.Key) {
+				continue
+			}
+			if err := fn(it.Key); err != nil {
+				return err
+			}
+		}
+	}
+	return c.Retry(ctx, func() error { return c.Send(ctx, r, read) })
+}
