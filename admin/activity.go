@@ -69,7 +69,7 @@ type DeferredCall struct {
 	Name     string          `json:"name,omitempty"`     // of a timer
 	Method   string          `json:"method,omitempty"`   // of a typed service
 	Args     json.RawMessage `json:"args,omitempty"`     // if they are JSON of at most 4 KiB
-	Time     time.Time       `json:"time"`               // when it is due; of a parked call or a message, since when it is one; in the year 9999 at the latest
+	Time     time.Time       `json:"time"`               // when it is due; of a message or a call that has failed for good, since when it is one; in the year 9999 at the latest
 	Tries    int             `json:"tries"`              // that have failed
 	Error    string          `json:"error,omitempty"`    // of the last one
 }

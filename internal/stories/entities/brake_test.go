@@ -227,6 +227,18 @@ func TestParkedTaskIsCancelledAndItsResultIgnored(t *testing.T) {
 	})
 }
 
+func TestRetriedTimerIsNotEarly(t *testing.T) {
+	d := new(diary)
+	testcluster.Simulate(t, 1, config(1, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		due := time.Now().Add(5 * time.Second)
+		d.run(t, c, "k", func(tx *ringcore.Tx) error { return note.At(tx, "", due, "rung") })
+		takeBack(t, c, "park", service, "rung")
+		retryAll(t, c)
+		time.Sleep(6 * time.Second)
+		want(t, "early", wantNotes(t, c, "k", "rung")[0].At.Before(due), false)
+	})
+}
+
 func TestMessageUnderWayIsNotParked(t *testing.T) {
 	d := &diary{check: func(*ringcore.Tx, string) error { time.Sleep(2 * time.Second); return nil }}
 	testcluster.Simulate(t, 1, withSender(config(1, d.vnode)), func(t *testing.T, c *testcluster.Cluster) {

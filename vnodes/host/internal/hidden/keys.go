@@ -144,7 +144,7 @@ func (k Kind) String() string {
 // Call is a deferred call.
 type Call struct {
 	Lane Lane
-	Time uint64 // when it is due; of a parked call, since when it is; of a message in an outbox, its ID
+	Time uint64 // when it is due; of a parked call, since when it is, unless it keepsItsTime; of a message in an outbox, its ID
 	ID   uint64 // unique in its partition, and rising
 	Owner
 	// From is the first two bytes of the position on the ring from which a message in an outbox was sent. It is empty

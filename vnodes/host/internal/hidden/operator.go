@@ -143,9 +143,15 @@ func (q Calls) park(here Owner, key []byte) error {
 	} else {
 		c.Error = byOperator + "; before that: " + c.Error
 	}
-	c.Lane, c.Time = parked, Time(q.Tx.Now())
+	c.Lane = parked
+	if !c.keepsItsTime() {
+		c.Time = Time(q.Tx.Now())
+	}
 	return q.put(&c)
 }
+
+// keepsItsTime reports whether the parked call c is a timer that has never run. Its retry must not be early.
+func (c *Call) keepsItsTime() bool { return c.Kind == Timer && c.Error == byOperator }
 
 func (q Calls) unpark(key []byte) error {
 	c, err := q.withdraw(key)
@@ -159,10 +165,13 @@ func (q Calls) unpark(key []byte) error {
 	if c.Kind == Timer && q.replaced(&c) { // under an older version, which leaves the parked one
 		return wire.Errorf(wire.Conflict, "the timer %q has been set again since it was parked: drop the parked one", c.Name)
 	}
+	if now := Time(q.Tx.Now()); c.Time < now || !c.keepsItsTime() {
+		c.Time = now
+	}
 	if strings.HasPrefix(c.Error, byOperator) {
 		c.Error = ""
 	}
-	c.Lane, c.Time = c.home(), Time(q.Tx.Now())
+	c.Lane = c.home()
 	c.Tries = 0
 	return q.put(&c)
 }
