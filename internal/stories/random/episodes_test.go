@@ -43,6 +43,7 @@ var episodes = []episode{
 	{"backup", 2, nil, (*run).backUp},
 	{"held capability", 1, nil, (*run).holdCapability},
 	{"rollback", 1, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
+	{"brake", 3, nil, (*run).brake},
 	{"extra service", 1, nil, (*run).extraService},
 }
 

@@ -28,6 +28,8 @@ type station struct {
 	Kicks     int
 	Sent, Got map[string]int // by the other key: the number of the last message
 	Open      []string       // timers and tasks
+	Cards     []letter       // messages that may come in any order
+	Deferred  int            // commands that have run
 	Wrong     []string
 }
 
@@ -50,6 +52,7 @@ type (
 var (
 	kick     = typed.Command[kickOff, none]{Service: relayName, Name: "kick"}
 	receive  = typed.Command[letter, none]{Service: relayName, Name: "receive", Internal: true}
+	postcard = typed.Command[letter, none]{Service: relayName, Name: "postcard", Internal: true}
 	ringing  = typed.Command[alarm, none]{Service: relayName, Name: "ring", Internal: true}
 	finished = typed.Command[string, none]{Service: relayName, Name: "finished", Internal: true}
 	errand   = typed.Task[string, string]{Service: relayName, Name: "errand", Then: finished}
@@ -62,6 +65,7 @@ func services() []ringcore.Service {
 	return append(workload.Services(), ringcore.Service{Name: relayName, New: func(ringcore.Partition) ringcore.Vnode {
 		return typed.Methods{
 			kick.By(atStation(onKick)), receive.By(atStation(onReceive)), ringing.By(atStation(onRing)), errand.By(onErrand),
+			postcard.By(atStation(onPostcard)),
 			finished.By(atStation(func(_ *ringcore.Tx, s *station, name string) error { s.close(name); return nil })),
 			look.By(func(tx *ringcore.Tx, _ none) (station, error) { s, _, err := stations.Get(tx, tx.Key()); return s, err }),
 		}
@@ -74,18 +78,22 @@ func atStation[A any](change func(*ringcore.Tx, *station, A) error) func(*ringco
 		if !ok {
 			s = station{Sent: map[string]int{}, Got: map[string]int{}}
 		}
+		if tx.Deferred() {
+			s.Deferred++
+		}
 		return none{}, errors.Join(err, change(tx, &s, args), stations.Put(tx, tx.Key(), s))
 	}
 }
 
-// onKick sends a message, and sets a timer that sends another and starts a task. It also sets one and cancels it.
+// onKick sends two messages, and sets a timer that sends another and starts a task. It also sets one and cancels it.
 func onKick(tx *ringcore.Tx, s *station, k kickOff) error {
 	s.Kicks++
 	a := alarm{fmt.Sprint("timer ", s.Kicks), k.To, tx.Now().Add(k.After)}
 	s.Open = append(s.Open, a.Name)
 	err := ringing.At(tx, "cancelled", a.Due, alarm{Name: "cancelled"})
 	tx.Cancel("cancelled")
-	return errors.Join(err, s.send(tx, k.To), ringing.At(tx, a.Name, a.Due, a))
+	card := letter{string(tx.Key()), s.Kicks}
+	return errors.Join(err, s.send(tx, k.To), postcard.Send(tx, k.To, card), ringing.At(tx, a.Name, a.Due, a))
 }
 
 func (s *station) send(tx *ringcore.Tx, to string) error {
@@ -105,6 +113,14 @@ func onReceive(_ *ringcore.Tx, s *station, l letter) error {
 		s.Wrong = append(s.Wrong, fmt.Sprintf("message %d from %s came after %d", l.No, l.From, s.Got[l.From]))
 	}
 	s.Got[l.From] = l.No
+	return nil
+}
+
+func onPostcard(_ *ringcore.Tx, s *station, card letter) error {
+	if slices.Contains(s.Cards, card) {
+		s.Wrong = append(s.Wrong, fmt.Sprintf("postcard %d from %s came twice", card.No, card.From))
+	}
+	s.Cards = append(s.Cards, card)
 	return nil
 }
 
@@ -168,7 +184,9 @@ func (r *run) wantRelayed() {
 		r.c.Must(err)
 		all[fmt.Sprint(i)], kicks = s, kicks+s.Kicks
 	}
+	cards := 0
 	for key, s := range all {
+		cards += len(s.Cards)
 		if len(s.Open)+len(s.Wrong) > 0 {
 			r.t.Errorf("station %s: still open %q, wrong %q", key, s.Open, s.Wrong)
 		}
@@ -177,6 +195,9 @@ func (r *run) wantRelayed() {
 				r.t.Errorf("station %s has sent %d messages to %s, which got %d", key, s.Sent[other], other, o.Got[key])
 			}
 		}
+	}
+	if cards != kicks {
+		r.t.Errorf("%d postcards have come, of %d", cards, kicks)
 	}
 	if kicks < r.relay.acked || kicks > r.relay.tried {
 		r.t.Errorf("%d kicks have run, of %d with %d acknowledged", kicks, r.relay.tried, r.relay.acked)
