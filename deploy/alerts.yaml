@@ -104,13 +104,20 @@ groups:
         annotations:
           summary: "Timers of service {{ $labels.service }} are {{ $value }} s late"
           description: A partition has no leader, or more timers are due than it can run. See ringcore cluster status and ringcore service pending.
+      - alert: RingcoreCallsPaused
+        expr: max by (job, service) (ringcore_calls_paused) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The timers, tasks and incoming messages of service {{ $labels.service }} are paused"
+          description: They pile up until ringcore service resume. ringcore cluster status says since when, or on which nodes.
       - alert: RingcoreMessagesWait
         expr: max by (job, service) (ringcore_messages_oldest_seconds) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "A message of service {{ $labels.service }} has waited for {{ $value }} s"
-          description: Its target is unavailable or overloaded, or lacks the method. ringcore service pending names the target.
+          description: Its target is unavailable, overloaded or paused, or lacks the method. ringcore service pending names the target.
       - alert: RingcoreCallsParked
         expr: sum by (job, service) (ringcore_calls_parked) > 0
         labels: {severity: warning}

@@ -11,6 +11,7 @@ export function level(app) {
   if (app.connected === false) return { kind: "none", text: "Not connected" };
   if (!s || app.source.docs.status.error) return { kind: "none", text: "Unknown" };
   if (s.healthy && s.failing) return { kind: "warn", text: "Requests fail" };
+  if (s.healthy && s.paused) return { kind: "warn", text: "Calls paused" };
   return { kind: { healthy: "ok", degraded: "warn" }[s.level] ?? "bad", text: capital(s.level) };
 }
 
@@ -36,6 +37,7 @@ function summary(s) {
   if (s.level === "degraded" && s.causes.every((c) => c.kind === "archive")) return "Degraded: all data is served, but a disaster would lose more than it should.";
   if (s.level === "degraded") return `Degraded: ${s.failing ? "some requests fail" : "all data is served"}. Do not stop another node.`;
   if (s.failing) return "All nodes are healthy, but some requests fail.";
+  if (s.paused) return "All nodes are healthy, but some timers, messages and tasks are paused.";
   const n = s.members.length, writes = (s.standby?.role ?? "primary") === "primary";
   return `${s.standby?.advice ? "Healthy, but see the advice below" : s.archiver || s.standby?.archive?.gap ? "Healthy, but see the warning" : "All is well"}: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
 }
@@ -59,6 +61,7 @@ export function causeText(s, c) {
 function causeLink(c) {
   if (c.kind === "transfer") return h("a", { href: link("transfers") }, "See the transfers");
   if (c.kind === "restore" || c.kind === "archive") return null;
+  if (c.kind === "timers") return h("a", { href: link("services") }, "See the services");
   if (c.node) return h("a", { href: nodeLink(c.node) }, "Open " + c.node);
   if (c.kind === "partition") return h("a", { href: link("ring", { show: c.severity === "unavailable" ? "trouble" : "short" }) }, "Show them on the ring");
   return h("a", { href: link("members") }, "See the members");

@@ -3,7 +3,7 @@
 import { post, query } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
-import { count, dateTime, plural } from "../format.js";
+import { count, dateTime, listed, plural } from "../format.js";
 import { keyLabel } from "../kv.js";
 import { button, card, empty, link, loaded, notice, table } from "../parts.js";
 
@@ -43,9 +43,27 @@ export function parked(app, service) {
     loaded(app, "parked", "The parked calls", (view) => callTable("Parked calls", service, view, { actions: admin && ((c) => buttons("", "call " + c.id, { ids: [c.id] })) || undefined })));
 }
 
+/** paused says where a service's calls are paused. */
+export function paused(pause) {
+  const where = pause.since ? "since " + dateTime(pause.since) : `on ${listed(pause.started_paused)}, by start --pause`;
+  const old = pause.too_old ? ` They still run on ${listed(pause.too_old)}, whose version is too old to obey.` : "";
+  return notice("warn", `Timers, tasks and incoming messages are paused ${where}.${old}`);
+}
+
 /** pending lists only on request, since that reads them all. */
 export function pending(app, service) {
   const shown = app.params.has("pending");
-  return card("Pending calls", button(shown ? "Reload" : "List them", () => (shown ? app.source.refresh("pending") : app.go({ pending: 1 })), "small"),
-    shown && loaded(app, "pending", "The pending calls", (view) => callTable("Pending calls", service, view)));
+  const admin = mayUse(app, "admin", service);
+  const isPaused = app.source.data("activity")?.pause;
+  const pause = () => app.confirm({
+    title: "Pause " + service, body: h("p", null, "Its timers, tasks and incoming messages wait until you resume it. Callers are served."),
+    actions: [{ text: "Pause", kind: "danger", run: () => app.act(() => "Paused.", () => post(`/v1/pending/${service}/pause`, {})) }],
+  });
+  const resume = () => app.act(() => "Resumed.", () => post(`/v1/pending/${service}/resume`, {}));
+  const park = (c) => button("Park", () => app.act(() => "The call is parked.", () => post(`/v1/pending/${service}/park`, { ids: [c.id] })), "small");
+  return card("Pending calls",
+    h("span", { class: "toolbar" },
+      button(shown ? "Reload" : "List them", () => (shown ? app.source.refresh("pending") : app.go({ pending: 1 })), "small"),
+      admin && (isPaused ? button("Resume", resume, "small") : button("Pause…", pause, "small danger"))),
+    shown && loaded(app, "pending", "The pending calls", (view) => callTable("Pending calls", service, view, { actions: admin ? park : undefined })));
 }

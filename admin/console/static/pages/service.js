@@ -7,7 +7,7 @@ import { count, listed, micros, rate, seconds } from "../format.js";
 import { segment } from "../kv.js";
 import { badge, card, empty, failed, field, link, loaded, notice, table } from "../parts.js";
 import { show, utf8 } from "../value.js";
-import { callsSource, callTable, parked, pending } from "./deferred.js";
+import { callsSource, callTable, parked, paused, pending } from "./deferred.js";
 
 const maxShown = 32_000; // bytes of a reply
 
@@ -54,7 +54,8 @@ export default {
 
   view: (app) => loaded(app, "api", "The service", (api) => [
     loaded(app, "activity", "Its activity", (a) => [
-      a.silent.length > 0 && notice("warn", `No figures from ${listed(a.silent)}.`), figures(a), a.parked > 0 && parked(app, api.name), methods(app, api, a),
+      a.silent.length > 0 && notice("warn", `No figures from ${listed(a.silent)}.`), a.pause && paused(a.pause),
+      figures(a), a.parked > 0 && parked(app, api.name), methods(app, api, a),
     ]),
     h("div", { key: "forms", class: "halves" }, lookUp(app, api), caller(app, api)),
     pending(app, api.name),
@@ -65,7 +66,7 @@ function figures(a) {
   const figure = (title, n, note) => h("div", { class: "card figure" }, h("h2", null, title), h("p", { class: "figure-value" }, count(n)), h("p", { class: "muted" }, note));
   const late = (ms, words, otherwise) => (ms >= 1000 ? badge("warn", `${words} ${seconds(ms / 1000)}`) : otherwise);
   return h("section", { key: "figures", class: "figures figures-service", "aria-label": "Key figures" },
-    figure("Timers", a.timers, late(a.overdue_ms, "overdue by", "none overdue")),
+    figure("Timers", a.timers, a.pause ? badge("warn", "paused") : late(a.overdue_ms, "overdue by", "none overdue")),
     figure("Messages", a.messages, late(a.backlog_ms, "the oldest waits", "on their way")),
     figure("Tasks", a.tasks, "running or waiting"),
     figure("Parked", a.parked, a.parked > 0 ? badge("bad", "need you") : "calls that failed for good"));
