@@ -81,6 +81,31 @@ func TestCallAndSteerAService(t *testing.T) {
 	}, tally())
 }
 
+func TestPauseParkAndDrop(t *testing.T) {
+	simulate(t, 1, node.Config{Partitions: 8, WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		c.Must(testcluster.Mentions(rc.ok("service", "pause", "tally"), "paused since"))
+		for _, key := range []string{"a", "b", "c"} {
+			rc.ok("call", "tally", "later", key, `"no stock"`)
+		}
+		time.Sleep(2 * time.Second)
+		c.Must(testcluster.Mentions(rc.ok("cluster", "status"), "healthy", "ringcore service resume tally"))
+		if out, _, code := rc.run("check"); code != base.ExitUnhealthy || !strings.Contains(out, "warning: the deferred calls of service tally are paused") {
+			t.Errorf("check: exit %d: %s", code, out)
+		}
+		var pending admin.DeferredView
+		rc.json(&pending, "service", "pending", "tally")
+		a, b := pending.Calls[0].ID, pending.Calls[1].ID
+		rc.exits(base.ExitUsage, "by --all", "service", "park", "tally", a, "--key", "a")
+		rc.exits(base.ExitFailed, "nothing was changed", "service", "drop", "tally", a, "0-unknown")
+		c.Must(testcluster.Mentions(rc.ok("service", "park", "tally", a), "parked: 1"))
+		c.Must(testcluster.Mentions(rc.ok("service", "drop", "tally", a, b), "dropped: 2"))
+		c.Must(testcluster.Mentions(rc.ok("service", "park", "tally", "--all", "--method", "fail"), "parked: 1"))
+		c.Must(testcluster.Mentions(rc.ok("service", "parked", "tally", "c"), "parked by an operator"))
+		c.Must(testcluster.Mentions(rc.ok("service", "resume", "tally"), "resumed"))
+		rc.ok("check")
+	}, tally())
+}
+
 // Scripts cut the ids out of this table, and errors.Join puts line breaks into errors.
 func TestParkedCallTakesOneLine(t *testing.T) {
 	simulate(t, 1, node.Config{Partitions: 8, WithoutKV: true}, func(t *testing.T, _ *testcluster.Cluster, rc operator) {

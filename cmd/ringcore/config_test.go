@@ -58,6 +58,15 @@ func TestNoLeasesSetting(t *testing.T) {
 	}
 }
 
+func TestPauseSetting(t *testing.T) {
+	dir := t.TempDir()
+	flag, _ := startWith(t, nil, "--data-dir", dir, "--pause", "all")
+	env, _ := startWith(t, map[string]string{"RINGCORE_PAUSE": "all"}, "--data-dir", dir)
+	if len(flag.Pause) != 1 || len(env.Pause) != 1 {
+		t.Errorf("flag %q, environment %q", flag.Pause, env.Pause)
+	}
+}
+
 // The stories set these fields themselves.
 func TestFlagsReachTheNode(t *testing.T) {
 	cfg, got := startWith(t, map[string]string{"RINGCORE_HOLD": "likes=1,metadata=2"},
