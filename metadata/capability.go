@@ -216,6 +216,9 @@ func (s *State) adoptions(cs []Capability) []Command {
 // runs nothing else does not adopt it, and still admits older nodes.
 const DeferredCapability = "deferred"
 
+// DeliveryCapability stands for deliveries of messages that can be fenced, and that name the key which sends.
+const DeliveryCapability = "delivery"
+
 // Adopts reports whether the leader is about to put a newer version of a lasting capability in use.
 func (s *State) Adopts(name string) bool {
 	switch {

@@ -161,38 +161,42 @@ func (c *Client) RestoreBuckets(ctx context.Context, buckets map[string]wire.Buc
 // RestorePartitions stores all records that chain has of the services. They replace those of the same keys.
 func (c *Client) RestorePartitions(ctx context.Context, chain backup.Chain, services []string) error {
 	var mu sync.Mutex
-	var last []func(context.Context) error // guarded by mu
+	var calls [host.RestoreLastStage + 1][]rounds.Part // the partitions that have some, by stage; guarded by mu
 	err := c.eachPartition(ctx, services, chain.Newest().Partitions, func(ctx context.Context, service string, p int) error {
 		var sieve host.RestoreSieve
-		needed := make(map[host.RestorePass]bool)
-		run := func(ctx context.Context, pass host.RestorePass) error {
+		var hasMaps bool
+		var hasCalls [len(calls)]bool
+		run := func(pass host.RestorePass) error {
 			return c.restorePartition(ctx, chain, service, p, func(it *wire.Item) bool {
 				of := sieve.Pass(it.Key, it.Value)
-				if of != pass {
-					needed[of] = true
+				hasMaps = hasMaps || of == host.RestoreMaps
+				if of == host.RestoreCalls {
+					hasCalls[host.RestoreStageOf(it.Key, it.Value)] = true
 				}
 				return of == pass
 			})
 		}
-		err := run(ctx, host.RestoreRecords)
-		if err == nil && needed[host.RestoreMaps] {
-			err = run(ctx, host.RestoreMaps)
+		err := run(host.RestoreRecords)
+		if err == nil && hasMaps {
+			err = run(host.RestoreMaps)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if needed[host.RestoreCalls] {
-			last = append(last, func(ctx context.Context) error { return run(ctx, host.RestoreCalls) })
+		for stage := range calls {
+			if hasCalls[stage] {
+				calls[stage] = append(calls[stage], rounds.Part{Service: service, Partition: p})
+			}
 		}
 		return err
 	})
-	if err != nil {
-		return err
+	for stage := 0; stage < len(calls) && err == nil; stage++ {
+		err = c.restoreCalls(ctx, chain, host.RestoreStage(stage), calls[stage])
 	}
-	return parallel.For(ctx, len(last), c.Parallel, func(ctx context.Context, i int) error { return last[i](ctx) })
+	return err
 }
 
 // restorePartition stores the wanted records of one partition, a few megabytes at a time.
-func (c *Client) restorePartition(ctx context.Context, chain backup.Chain, service string, part int, wanted func(*wire.Item) bool) error {
+func (c *Client) restorePartition(ctx context.Context, chain recordSource, service string, part int, wanted func(*wire.Item) bool) error {
 	r := Request{
 		Method: http.MethodPost, Path: partitionPath("/v1/restore", service, part),
 		Query: url.Values{"of": {strconv.Itoa(chain.Newest().Partitions)}}, Header: http.Header{"Content-Type": {admin.RecordBlocks}},

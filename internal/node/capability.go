@@ -55,6 +55,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		metadata.Metadata(),
 		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
 		{Name: metadata.DeferredCapability, Newest: 2, Lasting: true},
+		{Name: metadata.DeliveryCapability, Newest: 1},
 		{Name: view.BackupCapability, Newest: 2},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: codec.ProgramCapability, Newest: 2},

@@ -259,6 +259,7 @@ func (c *Cluster) restoreRecord(x *batcher, q int, service string, from ring.Par
 	if b.count == 0 {
 		b.bucket = string(bucket)
 	}
+	b.ordered = b.ordered || host.RestoreStageOf(it.Key, it.Value) < host.RestoreLastStage
 	return x.add(b, it.Key, &vnodes.Record{Stamp: it.Stamp, Value: it.Value})
 }
 

@@ -25,6 +25,7 @@ type batcher struct {
 	group   *errgroup.Group
 	ctx     context.Context
 	batches map[batchTarget]*batch
+	stored  map[batchTarget]chan struct{} // closed when the last batch with messages has been stored
 }
 
 type batchTarget struct {
@@ -38,12 +39,13 @@ type batch struct {
 	encoded []byte // room for their count, then the records as storage.AppendWrites has them
 	count   int
 	bucket  string                   // of a restore: that of one of the records; all have the same mode
+	ordered bool                     // of a restore: it has messages, and must not pass an earlier batch with some
 	last    map[string]vnodes.Record // of an import: records that follow the others
 }
 
 // newBatcher returns a batcher with up to parallel commands in flight. finish must follow.
 func newBatcher(ctx context.Context, parallel int, send func(ctx context.Context, b *batch, body []byte) error) *batcher {
-	x := &batcher{send: send, batches: make(map[batchTarget]*batch)}
+	x := &batcher{send: send, batches: make(map[batchTarget]*batch), stored: make(map[batchTarget]chan struct{})}
 	x.group, x.ctx = errgroup.WithContext(ctx)
 	x.group.SetLimit(parallel)
 	return x
@@ -75,10 +77,25 @@ func (x *batcher) flush(b *batch) {
 	count := binary.AppendUvarint(nil, uint64(b.count+len(b.last)))
 	body := b.encoded[binary.MaxVarintLen32-len(count):]
 	copy(body, count)
+	before, stored := x.stored[b.batchTarget], make(chan struct{})
+	if b.ordered {
+		x.stored[b.batchTarget] = stored
+	}
 	x.group.Go(func() error {
+		if before != nil {
+			select {
+			case <-before:
+			case <-x.ctx.Done():
+				return x.ctx.Err()
+			}
+		}
 		ctx, cancel := context.WithTimeout(x.ctx, batchTimeout)
 		defer cancel()
-		return x.send(ctx, b, body)
+		err := x.send(ctx, b, body)
+		if err == nil {
+			close(stored)
+		}
+		return err
 	})
 }
 

@@ -56,6 +56,10 @@ job-month() { ## a recurring job for a month of virtual time: records, files, he
 	tests TestMonth ./vnodes/host/internal/deferred
 }
 
+job-backlog() { ## simulated messages for one key delay neither its callers, nor an archive, a backup or a resize; COUNT=800000 messages
+	tests TestSoakHotReceiver ./internal/stories/cuts
+}
+
 job-zones() { ## simulated nodes with 1,024 partitions form, rest, lose a zone and recover; COUNT=100 nodes
 	tests TestLosingAZone ./internal/stories/scale
 }

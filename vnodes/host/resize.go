@@ -36,6 +36,7 @@ type Resize struct {
 const (
 	shortPass   = 50 * time.Millisecond // tails that take this long to pass on are left to the seal
 	inheritings = 1024                  // at once; they share a sync
+	lullTime    = time.Minute           // from when this node is ready for a try, while the others may not be
 	sampleSize  = 100                   // records of each slot that CheckSplit reads
 )
 
@@ -134,6 +135,9 @@ func (z *Resize) CatchUp(ctx context.Context) error {
 	if err := cmp.Or(z.Follow(), z.m.checkWhole(ctx)); err != nil {
 		return err
 	}
+	if err := z.checkLull(); err != nil {
+		return err
+	}
 	var slots errgroup.Group
 	slots.SetLimit(convertAtOnce)
 	for v := range z.split.Families() {
@@ -153,6 +157,18 @@ func (z *Resize) CatchUp(ctx context.Context) error {
 		}
 		before = took
 	}
+}
+
+// checkLull has slow timers and messages rest until the switch, and fails while one is still running: a try would pause
+// the cluster in vain.
+func (z *Resize) checkLull() error {
+	z.m.slots.AskForLull(z, lullTime)
+	for _, v := range z.m.slots.All() {
+		if v.InSlowTurn() {
+			return fmt.Errorf("a slow timer or message is running in partition %d of service %s", v.ID.Partition, v.Service.Name)
+		}
+	}
+	return nil
 }
 
 // Follow passes what has changed on to the children.
@@ -296,6 +312,7 @@ func (m *Manager) Delete() error {
 
 // Discard deletes the children.
 func (z *Resize) Discard() error {
+	z.m.slots.EndLull(z)
 	z.Resume()
 	return errors.Join(z.split.Close(true), z.next.Close(), z.m.RemoveOtherSizes())
 }

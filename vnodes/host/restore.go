@@ -37,6 +37,16 @@ func OutlookOf(key, value []byte, now time.Time) CallOutlook {
 	return hidden.OutlookOf(key, value, now)
 }
 
+// RestoreStage is a part of the pass RestoreCalls. Each ends in all partitions before the next begins.
+type RestoreStage = hidden.Stage
+
+// RestoreLastStage has timers and tasks. The stages from 0 up to it have messages, which must be restored in the order of
+// their keys.
+const RestoreLastStage = hidden.StageOthers
+
+// RestoreStageOf returns the stage of a record of RestoreCalls, and RestoreLastStage for any other.
+func RestoreStageOf(key, value []byte) RestoreStage { return hidden.StageOf(key, value) }
+
 // PlacedByKey reports whether a record of partition p, in a ring of q partitions, needs no vnodes.Placer.
 func PlacedByKey(key []byte, p ring.Partition, q int) bool {
 	return hidden.Is(key) || addressedTo("", key, p, q)

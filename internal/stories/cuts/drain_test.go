@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -111,7 +112,9 @@ func TestDrainWithRefusedMessage(t *testing.T) {
 		}
 		return wire.Errorf(wire.NotSupported, "not yet")
 	}
-	testcluster.Simulate(t, 1, bankConfig(1, refuse), func(t *testing.T, c *testcluster.Cluster) {
+	cfg := bankConfig(1, refuse)
+	cfg.Hold = map[string]int{metadata.DeliveryCapability: 0} // so that it stays with its sender
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		_, err := pay.Do(t.Context(), c.Node(0), testcluster.Key(0), payment{To: testcluster.Key(1), Amount: 1})
 		c.Must(err)
 		time.Sleep(time.Second)

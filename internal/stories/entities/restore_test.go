@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/sim"
 	"github.com/ringcore/ringcore/internal/testcluster"
 	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -131,8 +132,8 @@ func TestRestoreOverDeletedRange(t *testing.T) {
 // same instant, so those of partitions that are joined have the same IDs.
 func TestRestoreOfPendingMessages(t *testing.T) {
 	const senders = 12
-	for _, q := range []int{8, 16, 64} {
-		t.Run(fmt.Sprint(q, " partitions"), func(t *testing.T) {
+	for _, to := range []struct{ q, delivery int }{{8, 0}, {16, 0}, {64, 0}, {8, 1}} { // without it, they wait with their senders
+		t.Run(fmt.Sprint(to.q, " partitions, delivery=", to.delivery), func(t *testing.T) {
 			var open atomic.Bool
 			d := &diary{check: func(*ringcore.Tx, string) error {
 				if !open.Load() {
@@ -142,6 +143,7 @@ func TestRestoreOfPendingMessages(t *testing.T) {
 			}}
 			cfg := config(1, d.vnode)
 			cfg.Partitions = 16
+			cfg.Hold = map[string]int{metadata.DeliveryCapability: to.delivery}
 			testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
 				send := func(texts ...string) {
 					testcluster.ForEach(t, senders, func(i int) error {
@@ -157,11 +159,12 @@ func TestRestoreOfPendingMessages(t *testing.T) {
 				send("a", "b")
 				c.Must(c.TryBackup(c.Node(0), dir, ""))
 				c.Forget(c.Node(0))
-				c.Join(testcluster.Alone, partitions(q))
+				c.Join(testcluster.Alone, partitions(to.q))
 				c.Settle()
 				c.Must(c.TryRestore(c.Node(0), dir))
 				send("c")
-				want(t, "pending", counted(c).Messages, 3*senders)
+				pending := counted(c)
+				want(t, "pending", pending.Messages+pending.Timers*int64(to.delivery), 3*senders)
 				open.Store(true)
 				time.Sleep(5 * time.Second)
 				got := make(map[string]string)

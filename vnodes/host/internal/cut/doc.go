@@ -10,6 +10,9 @@
 //	mark   each slot sets its tail aside, and says whether it has stayed drained since the poll
 //	send   the hold ends, and the coordinator merges those tails (merge.go)
 //
+// A backlog of messages does not delay the drain, because a busy target answers the deliveries that wait for it during
+// a hold without running them. A round that finds a slow call running waits for its end, in a lull, and holds again.
+//
 // The round is a cut if a quorum of each partition has stayed drained (quorum.go). Nothing depends on the hold or on
 // who leads. A tail is kept until a later round says that this one was stored, and nothing here survives a restart:
 // the follower then reads the partition's records, unless the other replicas' tails are enough.

@@ -10,6 +10,9 @@ import (
 // holdTime is the longest that a node holds spanning operations for rounds.
 const holdTime = 400 * time.Millisecond
 
+// lullTime is how long a lull outlasts the last step of a round, for the follower's next one.
+const lullTime = 2 * time.Second
+
 // hold is the hold that a node's sessions share. It ends by itself, and the node then takes no other for as long as
 // it has lasted. So no coordinator, dead or alive, keeps operations waiting for more than half of the time.
 type hold struct {

@@ -44,6 +44,8 @@ type report struct {
 	Floors []uint64   `json:"floors,omitempty"` // of a backup's mark; see tail.floor
 	// LostHints are the slots for which the node may have acknowledged writes that are in none of its tails.
 	LostHints []int `json:"lost_hints,omitempty"`
+	// Slow says that a timer or a message has been running for long. A drain may have to wait for its end.
+	Slow bool `json:"slow,omitempty"`
 }
 
 // status is what a node says of a slot. It is 0 for one that cannot be read there.

@@ -17,6 +17,7 @@ import (
 const (
 	cutTries    = 3
 	trustTime   = 200 * time.Millisecond // for a replica with a trusted tail to become readable, before records are read
+	slowTime    = time.Minute            // for which a round waits for timers and messages that are running
 	flushEvery  = time.Second
 	settleEvery = 5 * time.Minute // the step by which the position rises where no GC watermark does
 )
@@ -149,6 +150,7 @@ func (r *round) position(o *opening) uint64 {
 // fix marks the tails, and returns the status of those that make up the round.
 func (r *round) fix() (want status, err error) {
 	const usable = readable | trusted | current
+	patience := time.Now().Add(slowTime)
 	for try := 1; ; try++ {
 		if err := r.awaitUsable(); err != nil {
 			return 0, err
@@ -163,10 +165,16 @@ func (r *round) fix() (want status, err error) {
 		if err != nil || len(lacking) == 0 {
 			return want, err
 		}
-		if try == cutTries {
+		if r.slow() && time.Now().Before(patience) {
+			try--
+		} else if try == cutTries {
 			return 0, r.noCut(lacking[0], usable)
 		}
 		if err := r.step(ask{Step: stepPoll}); err != nil { // ends the hold
+			return 0, err
+		}
+		// The lull keeps the next slow call from beginning.
+		if err := r.poll(false, time.Until(patience), func() (bool, error) { return !r.slow(), nil }); err != nil {
 			return 0, err
 		}
 		if !system.Sleep(r.ctx, holdTime) {
@@ -176,6 +184,16 @@ func (r *round) fix() (want status, err error) {
 			return 0, err
 		}
 	}
+}
+
+// slow reports whether a member is running a slow timer or message.
+func (r *round) slow() bool {
+	for _, s := range r.reports {
+		if s.Slow {
+			return true
+		}
+	}
+	return false
 }
 
 // begin makes the round include all that has been acknowledged by now.

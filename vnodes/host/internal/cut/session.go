@@ -21,6 +21,7 @@ type session struct {
 	q       int
 	views   []slotView
 	sent    bool // it has answered a send
+	held    bool // it has been asked to hold
 	flushed bool // it has dropped writes that are stored only if this round is
 }
 
@@ -106,6 +107,10 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	if a.Step == stepPoll {
 		s.hold.want(s, a.Hold)
 	}
+	s.held = s.held || a.Hold
+	if s.held {
+		s.slots.AskForLull(s.f, lullTime)
+	}
 	s.hints.CheckPause()
 	vnodes := s.readable()
 	s.f.mu.Lock()
@@ -129,6 +134,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 		}
 		if v != nil {
 			r.Slots[i] = s.look(i, v, a)
+			r.Slow = r.Slow || v.InSlowTurn()
 		}
 		if t := s.views[i].tail; a.Step == stepMark && !s.f.archive && r.Slots[i]&trusted != 0 && t.floor > 0 {
 			if r.Floors == nil {
@@ -221,27 +227,11 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 		return nil, err
 	}
 	// A write that fails, or that a crash takes back, must not have left the cluster.
-	synced := make(chan error, len(written))
-	for _, t := range written {
-		done := func(err error) {
-			if err == nil && t.breaks != t.v.Breaks() {
-				err = wire.Errorf(wire.Unavailable, "a write to partition %d has failed", t.v.ID.Partition)
-			}
-			synced <- err
-		}
-		if !t.v.Post(func(v *slot.Vnode) { v.Store.Append(nil, done) }) {
-			return nil, wire.Errorf(wire.Unavailable, "partition %d has stopped here", t.v.ID.Partition)
-		}
+	if err := awaitDurable(ctx, written); err != nil {
+		return nil, err
 	}
-	for range written {
-		select {
-		case err := <-synced:
-			if err != nil {
-				return nil, slot.Unwritten(err)
-			}
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+	if a.Step == stepSend && s.f.archive { // a backup needs a second cut
+		s.slots.EndLull(s.f)
 	}
 	return pieces, nil
 }

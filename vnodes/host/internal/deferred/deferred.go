@@ -57,6 +57,10 @@ func (d *Part) Search(v *slot.Vnode) {
 // Notice is told of each call that is written at v: its lane, and its time there. own says that a command has
 // written it here, so that this replica leads.
 func (d *Part) Notice(v *slot.Vnode, l hidden.Lane, t uint64, own bool) {
+	if l == hidden.Anywhere {
+		d.Search(v)
+		return
+	}
 	d.tell(v, func(n *news) {
 		if n.lanes == nil {
 			n.lanes = make(map[hidden.Lane]uint64)

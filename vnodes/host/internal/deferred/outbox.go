@@ -11,24 +11,44 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// deliveriesAtOnce is how many batches a partition has under way, not counting those to targets that have failed.
-// Meanwhile the other outboxes fill up, which makes for fewer and larger batches.
-const deliveriesAtOnce = 8
+const (
+	// deliveriesAtOnce is how many batches a partition has under way, not counting those to targets that have failed or
+	// are busy. Meanwhile the other outboxes fill up, which makes for fewer and larger batches.
+	deliveriesAtOnce = 8
+	// fewestCalls is the shortest batch for a busy target.
+	fewestCalls = 8
 
-// outbox is the state of the deliveries to one partition. One batch is under way at a time, which keeps the order.
+	// The pauses after tries in which nothing has run double from the first to the longest.
+	firstPause   = 50 * time.Millisecond
+	longestPause = 2 * time.Second
+	busyPause    = 400 * time.Millisecond // the longest for a target that is only busy
+	holdPause    = 200 * time.Millisecond // the longest for an outbox that keeps a hold waiting
+
+	// shownFailures is after how many failures in a row a message shows their cause.
+	shownFailures = 3
+	// restCheck is how often a runner whose vnode rests looks whether the lull has ended.
+	restCheck = 20 * time.Millisecond
+)
+
+// outbox is the state of the deliveries to one partition. One batch is under way at a time.
 type outbox struct {
+	hidden.Pace
 	busy     bool
-	failures int       // in a row
-	pause    time.Time // no delivery before this
-	deleted  uint64    // the messages up to this ID are delivered and deleted
+	failures int           // tries in a row in which nothing has run
+	tried    time.Time     // when the last of those ended
+	pause    time.Duration // from then until the next
+	deleted  uint64        // the messages up to this ID are delivered and deleted
 }
+
+// prompt reports whether the target has run all of the last batch.
+func (o *outbox) prompt() bool { return o.failures == 0 && o.Calls == 0 }
 
 // delivery is the end of a batch.
 type delivery struct {
 	hidden.Answer
-	done []hidden.Call // those that have run
-	left bool          // it is certain that the others have not
-	err  error
+	batch hidden.Batch
+	done  []hidden.Call // those that have run
+	err   error
 }
 
 func (r *runner) outbox(l hidden.Lane) *outbox {
@@ -38,60 +58,116 @@ func (r *runner) outbox(l hidden.Lane) *outbox {
 	return r.outboxes[l]
 }
 
+// holding reports whether new batches wait, and how long it takes at most until that must be asked again.
+func (r *runner) holding() (held bool, wait time.Duration) {
+	if left := r.part.slots.MessagesHeld(); left > 0 {
+		return true, left
+	}
+	return r.holdEnds != nil, longestSleep
+}
+
 // sendable returns the outboxes that may send a batch now, and the time until one may.
 func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
-	free, now := deliveriesAtOnce, time.Now()
+	free := deliveriesAtOnce
 	for _, o := range r.outboxes {
-		if o.busy && o.failures == 0 {
+		if o.busy && o.prompt() {
 			free--
 		}
 	}
-	wait = longestSleep
+	held, wait := r.holding()
 	for l := range r.lanes {
 		if _, out := l.Target(); !out {
 			continue
 		}
-		switch o := r.outbox(l); {
-		case o.busy, r.waitsForTarget(l):
-		case r.holdEnds != nil && r.stepped && !slices.Contains(r.sending, l):
-		case o.pause.After(now):
-			wait = min(wait, o.pause.Sub(now))
-		case o.failures > 0:
-			lanes, wait = append(lanes, l), 0
-		case free > 0:
-			lanes, wait, free = append(lanes, l), 0, free-1
+		o := r.outbox(l)
+		var left time.Duration
+		if o.failures > 0 && held {
+			left = min(o.pause, holdPause) - time.Since(o.tried)
+		} else if o.failures > 0 {
+			left = o.pause - time.Since(o.tried)
 		}
+		switch {
+		case o.busy, r.waitsForTarget(l):
+		case held && r.stepped && !slices.Contains(r.sending, l):
+		case left > 0 && slices.Contains(r.sending, l): // nothing tells of the beginning of a hold
+			wait = min(wait, left, holdPause)
+		case left > 0:
+			wait = min(wait, left)
+		case !o.prompt():
+			lanes = append(lanes, l)
+		case free > 0:
+			lanes = append(lanes, l)
+			free--
+		}
+	}
+	if len(lanes) > 0 {
+		wait = 0
 	}
 	return lanes, wait
 }
 
-var errNoService = errors.New("this node does not run the service that they are for")
+// planSending tells a step what to do about messages.
+func (r *runner) planSending(s *hidden.Step) {
+	s.Send, _ = r.sendable()
+	slices.Sort(s.Send) // scans that move forward cost less
+	s.Answers = r.answers
+	s.Holding, _ = r.holding()
+	s.Paces = make(map[hidden.Lane]hidden.Pace)
+	for _, l := range s.Send {
+		if pace := r.outbox(l).Pace; pace != (hidden.Pace{}) {
+			s.Paces[l] = pace
+		}
+	}
+}
+
+// untilRested is the time until a step can do anything. One of a vnode that rests only sends and deletes messages.
+func (r *runner) untilRested() time.Duration {
+	if r.v.Rest() == 0 || r.search || r.recount || len(r.delivered)+len(r.answers) > 0 {
+		return 0
+	}
+	_, ready := r.sendable()
+	return min(ready, restCheck)
+}
+
+var (
+	errNoService = errors.New("this node does not run the service that they are for")
+	errNotTaken  = errors.New("its target has not taken it, and is too old to say why: most likely it lacks the method")
+)
 
 // deliver sends a batch in the background.
 func (r *runner) deliver(b hidden.Batch) {
-	batch, l := b.Calls, b.Calls[0].Lane
+	l := b.Calls[0].Lane
 	r.outbox(l).busy = r.Tasks.Go(func() {
-		end := delivery{Answer: hidden.Answer{Lane: l, Picked: b.Picked}, err: errNoService}
+		end := delivery{Answer: hidden.Answer{Lane: l}, batch: b, err: errNoService}
 		if id, _ := l.Target(); r.Services[id] != nil {
-			reply, err := r.send(id, batch)
-			ended := !mayRun(err)
-			if end.err = err; err != nil && ended && b.Doubted {
-				reply, err = r.send(id, hidden.Inquiry(batch))
-			}
-			end.done, end.Listed = hidden.Delivered(batch, reply), err == nil
-			end.left = ended && len(end.done) < len(batch)
+			r.exchange(id, &end)
 		} else if r.removed(id) {
-			r.Log.Warn("messages for a removed service are deleted", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "messages", len(batch))
-			end.done = batch
+			r.Log.Warn("messages for a removed service are deleted", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "messages", len(b.Calls))
+			end.done = b.Calls
 		}
 		r.post(func(n *news) { n.deliveries = append(n.deliveries, end) })
 	})
 }
 
-func (r *runner) send(service uint32, batch []hidden.Call) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(r.Ctx, hidden.DeliveryTimeout)
-	defer cancel()
-	return r.Config.Command(ctx, r.Services[service].Name, hidden.Delivery(r.v.ID.Service, r.v.ID.Partition, batch))
+// exchange delivers d's batch to a service, and fills in how that has ended.
+func (r *runner) exchange(service uint32, d *delivery) {
+	send := func(call wire.Call) (*hidden.Receipt, error) {
+		ctx, cancel := context.WithTimeout(r.Ctx, hidden.DeliveryTimeout)
+		defer cancel()
+		reply, err := r.Config.Command(ctx, r.Services[service].Name, call)
+		if err != nil {
+			return nil, err
+		}
+		return hidden.ParseReceipt(reply)
+	}
+	from := hidden.NewSource(r.v.ID.Service, r.v.ID.Partition)
+	receipt, err := send(d.batch.Delivery(from))
+	ended := !mayRun(err)
+	if err != nil && ended && d.batch.Doubted {
+		receipt, _ = send(d.batch.Inquiry(from)) // the first error is the cause
+	}
+	d.done, d.Answer = d.batch.Answered(ended, receipt)
+	d.err = err
 }
 
 // mayRun reports whether a batch whose delivery has returned err may have run without a reply, or may run yet.
@@ -110,16 +186,55 @@ func (r *runner) removed(service uint32) bool {
 	return false
 }
 
+// endDelivery keeps what the next step must know of d, and sets the outbox's pace.
 func (r *runner) endDelivery(d *delivery) {
-	if d.left {
+	o := r.outbox(d.Lane)
+	o.busy = false
+	if d.Receipt != nil {
+		o.Fence = d.Receipt.Fence
+	}
+	switch {
+	case len(d.done) == len(d.batch.Calls):
+		o.failures = 0
+		if len(d.done) != o.Calls {
+			o.Calls = 0
+		}
+		o.Calls *= 2
+	case len(d.done) > 0:
+		o.failures = 0
+		o.Calls = max(2*len(d.done), fewestCalls)
+	case d.err == nil && d.batch.Moot(d.Receipt):
+		o.failures = 0
+	default:
+		r.noteFailure(o, d)
+	}
+	r.delivered = append(r.delivered, d.done...)
+	if d.Ended || d.Stuck != nil {
 		r.answers = append(r.answers, d.Answer)
 	}
-	o := r.outbox(d.Lane)
-	if o.busy = false; len(d.done) > 0 {
-		o.failures, r.delivered = 0, append(r.delivered, d.done...)
-		return
+}
+
+// noteFailure pauses an outbox after a try in which nothing has run, and has its first message show why.
+func (r *runner) noteFailure(o *outbox, d *delivery) {
+	cause, longest := "", longestPause
+	switch {
+	case d.err != nil:
+		cause = d.err.Error()
+	case d.Receipt.Cause != "":
+		cause = d.Receipt.Cause
+	case d.Receipt.Bare:
+		cause = errNotTaken.Error()
+	default:
+		longest = busyPause
+		o.Calls = fewestCalls
 	}
-	r.Log.Debug("messages not delivered yet", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", d.err)
-	o.pause = time.Now().Add(system.Jitter(system.Backoff{First: 50 * time.Millisecond, Limit: 2 * time.Second}.Delay(o.failures)))
+	r.Log.Debug("messages not delivered yet", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", cause)
+	o.tried = time.Now()
+	o.pause = system.Jitter(system.Backoff{First: firstPause, Limit: longest}.Delay(o.failures))
 	o.failures++
+	if first := d.batch.Calls[0]; cause != "" && !first.Shows(cause) && o.failures%shownFailures == 0 {
+		first.Tries = o.failures
+		first.Error = cause
+		d.Stuck = &first
+	}
 }

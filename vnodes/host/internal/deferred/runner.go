@@ -82,7 +82,7 @@ func (r *runner) run() {
 	for r.takeNews() {
 		r.holdEnds = r.part.slots.HoldEnds()
 		r.paused = r.v.Paused()
-		wait := max(r.untilDue(), time.Until(r.pause))
+		wait := max(r.untilDue(), time.Until(r.pause), r.untilRested())
 		if wait <= 0 {
 			r.try()
 			continue
@@ -229,7 +229,7 @@ func (r *runner) look() error {
 	for _, l := range slices.SortedFunc(maps.Keys(r.lanes), func(a, b hidden.Lane) int { return cmp.Compare(r.lanes[a], r.lanes[b]) }) {
 		from := r.lanes[l]
 		_, out := l.Target()
-		if out && (stuck || from > young) {
+		if out && (stuck || from > young && from <= hidden.Time(r.Now())) { // IDs stay ahead of a clock that was
 			continue
 		}
 		first, err := r.v.FirstCall(l, from)
@@ -255,10 +255,8 @@ func (r *runner) step() error {
 		}
 	}
 	s := &hidden.Step{Lanes: maps.Clone(r.lanes), QueueID: r.queueID, Delivered: r.delivered, Room: tasksAtOnce, Recount: r.recount}
-	s.Send, _ = r.sendable()
-	slices.Sort(s.Send) // scans that move forward cost less
+	r.planSending(s)
 	r.stepped = false
-	s.Answers, s.Holding = r.answers, r.holdEnds != nil
 	s.Runs, s.Removed = func(service uint32) bool { return r.Services[service] != nil }, r.removed
 	if r.tasks != nil {
 		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)

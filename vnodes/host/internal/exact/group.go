@@ -35,6 +35,7 @@ type group struct {
 	busy    atomic.Bool   // it is in groups.busy
 	queued  atomic.Bool   // work is in the worker's inbox
 	leaving atomic.Bool   // the slot is about to move
+	inCalls atomic.Bool   // the worker runs deferred calls; see keepLead
 	logged  atomic.Int32  // about how many writes the log has and the records lack; 0 if none
 
 	mu        sync.Mutex // held for arithmetic only; core changes in advance

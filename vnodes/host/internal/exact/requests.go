@@ -170,6 +170,10 @@ func (g *group) checkRepeat(r *wire.Request) admission {
 // command runs a command on top of all entries, and proposes its writes. Worker only.
 func (g *group) command(w waiter, term uint64, view *slot.View) {
 	r := w.r
+	if slot.RunsCalls(r) {
+		g.keepLead()
+		defer g.inCalls.Store(false)
+	}
 	c := g.v.RunLogged(r, view)
 	defer c.Release()
 	if c.NoRoom {
@@ -191,6 +195,15 @@ func (g *group) command(w waiter, term uint64, view *slot.View) {
 		return
 	}
 	g.finish(w, term, max(c.Latest, c.Expired), data)
+}
+
+// keepLead has the group ticked while deferred calls run, so that its followers hear from it if they take long. Any
+// request could otherwise have another leader elected, which would begin the same calls again. Worker only.
+func (g *group) keepLead() {
+	g.inCalls.Store(true)
+	if !g.busy.Swap(true) {
+		g.set.tickSoon(g)
+	}
 }
 
 // BeginRead implements slot.Log. A lease at the query's arrival will do: no other leader has acknowledged a write

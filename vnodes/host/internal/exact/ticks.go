@@ -22,7 +22,7 @@ const (
 
 // needsTick reports whether the group has work to do. mu is held.
 func (g *group) needsTick() bool {
-	if g.holds || len(g.waiters) > 0 {
+	if g.holds || len(g.waiters) > 0 || g.inCalls.Load() {
 		return true
 	}
 	if g.core.Self() == consensus.None {

@@ -143,6 +143,10 @@ func (g *group) tickLeader(now time.Duration) {
 	if g.v.Followed() && (up < c.Voters() || g.hasOneWayLink()) { // a successor could not tell this leader of its writes
 		g.core.Confirm(now - leaderSilence)
 	}
+	slow := g.v.InSlowTurn()
+	if slow { // see keepLead
+		g.core.Confirm(now - consensus.LeaseTime/4)
+	}
 	g.core.SetSpare(consensus.None)
 	switch {
 	case g.core.HandingOver():
@@ -152,6 +156,7 @@ func (g *group) tickLeader(now time.Duration) {
 	case !g.core.Ready():
 	case before == 0 && g.core.Fitness == consensus.Fit:
 		g.core.SetSpare(g.pickSpare(now))
+	case slow && g.core.Fitness == consensus.Fit:
 	case g.handOverAt > 0 && now < g.handOverAt+successorWait+g.slack():
 	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
 	default:

@@ -10,7 +10,9 @@
 //
 //	queue.go     a service's command adds calls, and cancels timers by their names (names.go)
 //	step.go      a command of the partition's leader runs what is due, and picks messages and tasks
+//	batch.go     that step numbers messages, and deletes those that have run; it says why each runs once
 //	deliver.go   the target's command runs a batch of messages
+//	pair.go      messages whose method is missing wait at their target
 //	operator.go  an operator's command parks, retries or drops a call
 //	list.go      a coverage query lists calls
 //

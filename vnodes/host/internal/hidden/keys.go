@@ -33,7 +33,9 @@ const (
 	tagState  = 's' //                                                                    see state
 	tagTask   = 't' // due u64 | id u64 | owner                                           a task
 
-	tagSending = 'u' // see SendingKey
+	tagSending  = 'u' // see SendingKey
+	tagFence    = 'f' // service u32 | partition u16; see Receipt.Fence
+	tagRestored = 'e' // see RestoredKey
 )
 
 // Lane is the common beginning of the keys of calls that wait in line.
@@ -148,7 +150,7 @@ type Call struct {
 	ID   uint64 // unique in its partition, and rising
 	Owner
 	// From is the first two bytes of the position on the ring from which a message in an outbox was sent. It is empty
-	// in one that was stored under version 1 of the Capability.
+	// in one that was stored under version 1 of the Capability. Six more bytes may follow: see Sign.
 	From []byte
 	// Number is what the target knows a message by, once it is in a batch. It is the ID, unless that is no higher than
 	// the number before: Place can bring the messages of several partitions together.

@@ -289,4 +289,5 @@ func TestStepSkipsCancelledCalls(t *testing.T) {
 // idleRunner is a Runner for steps that have nothing to run.
 type idleRunner struct{ Runner }
 
-func (idleRunner) Full() bool { return false }
+func (idleRunner) Full() bool                { return false }
+func (idleRunner) Yields(time.Duration) bool { return false }

@@ -160,6 +160,9 @@ func (q Calls) unpark(key []byte) error {
 	}
 	if target, to, cmd, ok := c.Unsent(); ok {
 		from := Sender(c.Owner, q.Tx.Partition(), q.Ring)
+		if q.Tx.Capability(DeliveryCapability) > 0 {
+			from = Sign(from, 0, c.Owner)
+		}
 		return q.Send(from, target, q.Ring.Locate(to.Bucket, to.Key), to, cmd)
 	}
 	if c.Kind == Timer && q.replaced(&c) { // under an older version, which leaves the parked one

@@ -24,6 +24,28 @@ const (
 	PassNever
 )
 
+// Stage divides PassCalls, so that a restored call does not pass an earlier message of the same keys. Each stage ends in
+// all partitions before the next begins, and the messages of a stage are restored in the order of their keys.
+type Stage uint8
+
+// The stages, in their order.
+const (
+	StageTaken  Stage = iota // messages that wait at their target
+	StageUnsent              // those in outboxes
+	StageOthers              // timers and tasks, which may send more
+)
+
+// StageOf returns the stage of a record of PassCalls, and StageOthers for any other.
+func StageOf(key, value []byte) Stage {
+	if InOutbox(key) {
+		return StageUnsent
+	}
+	if c, err := ParseCall(key, value); err == nil && c.waits() {
+		return StageTaken
+	}
+	return StageOthers
+}
+
 // Sieve says in which pass the records of one partition of a backup are restored. The zero value is ready.
 type Sieve struct {
 	cuts map[string]*header // by the prefix of their map
@@ -83,13 +105,10 @@ func (q Calls) Restore(records Records, key, value []byte) error {
 		return err
 	}
 	if _, out := c.Lane.Target(); out {
-		if _, waits := q.Tx.Get(key); waits {
-			return nil
-		}
-		// An outbox that is in use may have passed this ID, or be about to: the message joins its end.
-		if q.head(c.Lane).id != 0 || q.sending().of(c.Lane) != nil {
-			c.ID, c.Time = 0, 0
-		}
+		return q.restoreMessage(&c)
+	}
+	if c.waits() {
+		return q.restoreWaiting(&c)
 	}
 	if _, _, err = q.take(key); err == nil && c.Kind == Timer && c.Lane == Queue {
 		err = q.Cancel(c.Owner, c.Name)
@@ -99,6 +118,50 @@ func (q Calls) Restore(records Records, key, value []byte) error {
 	}
 	q.change(func(s *state) { s.lastID = max(s.lastID, int64(c.ID)) })
 	return q.put(&c)
+}
+
+// RestoredKey is deleted by a command that restores messages into an outbox that is in use. Runners then search for
+// them, since their IDs may be those of messages that are long delivered.
+const RestoredKey = Prefix + string(tagRestored)
+
+// Anywhere stands for the lanes in which a runner is to search.
+const Anywhere = Lane(RestoredKey)
+
+// InOutbox reports whether key is that of a message which is not delivered yet.
+func InOutbox(key []byte) bool { return Lane(outboxes).has(key) && laneSize(key) > 0 }
+
+var errDelivering = wire.Errorf(wire.Busy, "messages cannot be restored while later ones are being delivered: "+
+	"see ringcore cluster status for partitions that are unavailable")
+
+// restoreMessage puts a message back into its outbox. It keeps its ID, and so its place among the others: those that
+// still wait there, those sent since, and those that are restored before or after it.
+func (q Calls) restoreMessage(c *Call) error {
+	// No number is below its message's ID. One that may be in a batch, or before one, would change that batch's numbers.
+	if e := q.sending().of(c.Lane); e != nil && c.ID <= e.last {
+		return errDelivering
+	}
+	if _, waits := q.Tx.Get(c.RecordKey()); waits {
+		return nil
+	}
+	if _, used := q.head(c.Lane); used {
+		q.rewind(c.Lane, c.ID)
+		q.Tx.Delete([]byte(RestoredKey))
+	}
+	q.change(func(s *state) { s.lastID = max(s.lastID, int64(c.ID)) })
+	return q.put(c)
+}
+
+// restoreWaiting puts a message back among those of its pair, whose hour begins anew if none waits.
+func (q Calls) restoreWaiting(c *Call) error {
+	p, waiting := q.pairOf(c)
+	if waiting {
+		c.Time = p.due
+		if _, there := q.Tx.Get(c.RecordKey()); there {
+			return nil
+		}
+	}
+	q.change(func(s *state) { s.lastID = max(s.lastID, int64(c.ID)) })
+	return q.wait(p, c)
 }
 
 func (m *Map) restore(at string, value []byte) error {

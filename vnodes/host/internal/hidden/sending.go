@@ -27,15 +27,10 @@ const sentSize = 6 + 3*8
 const (
 	// DeliveryTimeout is the deadline of a try.
 	DeliveryTimeout = 5 * time.Second
-	doubtTime       = 3 * DeliveryTimeout // after this, a batch without an answer has run or never will
+	// After doubtTime, a batch without an answer has run or never will. That is relied on only for cuts, and only if the
+	// target cannot set a fence.
+	doubtTime = 3 * DeliveryTimeout
 )
-
-// Answer says that a try has ended, and that no message has run in it but those in Step.Delivered.
-type Answer struct {
-	Lane   Lane
-	Picked uint64 // as in Batch
-	Listed bool   // the target has replied which messages have run, also in earlier tries
-}
 
 // sending is the record under SendingKey, during a step.
 type sending struct {
@@ -79,23 +74,34 @@ func (s *sending) remove(done func(sent) bool) {
 	s.changed = s.changed || len(s.all) < n
 }
 
-// add notes a try, and returns its time. Times rise, also if the clock does not.
-func (s *sending) add(l Lane, last, now uint64) (picked uint64) {
-	if s.changed = true; s.of(l) == nil {
+// close removes the entry of an outbox.
+func (s *sending) close(l Lane) { s.remove(func(e sent) bool { return e.lane == l }) }
+
+// add notes a try whose highest number is last, and returns the outbox's entry.
+func (s *sending) add(l Lane, last, now uint64) *sent {
+	s.changed = true
+	if s.of(l) == nil {
 		s.all = append(s.all, sent{lane: l})
 	}
 	e := s.of(l)
-	e.last, e.picked, e.doubted = max(e.last, last), max(now, e.picked+1), e.picked
-	return e.picked
+	e.last = max(e.last, last) // an earlier try may have been longer
+	e.doubted = e.picked       // an entry outlasts a try only if that may have run unnoticed
+	// The time is above that of every try without an answer, whatever the clock does, so a fence there stops them all.
+	e.picked = max(now, e.picked+1)
+	return e
 }
 
-// answered removes an outbox whose target does not take its messages, unless an earlier try may have run them.
-func (s *sending) answered(a Answer) {
+// answered removes an outbox after a try that has ended, unless an earlier one may have run more or may yet. What the
+// receipt lists has been deleted.
+func (s *sending) answered(a *Answer) {
 	switch e := s.of(a.Lane); {
 	case e == nil || e.picked != a.Picked: // another leader has tried since
-	case e.doubted == 0, a.Listed && a.Picked > e.doubted+uint64(doubtTime.Microseconds()):
-		s.remove(func(e sent) bool { return e.lane == a.Lane })
+	case e.doubted == 0:
+		s.close(a.Lane)
+	case a.Receipt != nil && (a.Receipt.Fence >= a.Picked || a.Picked > e.doubted+uint64(doubtTime.Microseconds())):
+		s.close(a.Lane)
 	default:
-		e.picked, s.changed = e.doubted, true
+		e.picked = e.doubted
+		s.changed = true
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"math"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -20,14 +18,14 @@ type Runner interface {
 	Run(o Owner, cmd []byte) (failed, fatal error)
 	// Full reports whether the remaining calls must be left to the next command.
 	Full() bool
+	// Yields reports whether a series of calls that has lasted for spent must let others have their turn.
+	Yields(spent time.Duration) bool
 }
 
 const (
-	maxTries   = 10 // with pauses that double from a second, in under ten minutes
-	maxError   = 1 << 10
-	stepCalls  = 128 // that run in one step; callers get their turn in between
-	batchCalls = 256
-	batchBytes = 64 << 10
+	maxTries  = 10 // with pauses that double from a second, in under ten minutes
+	maxError  = 1 << 10
+	stepCalls = 128 // that run in one step; callers get their turn in between
 )
 
 // turnTime is how long calls are begun in one turn, so that slow ones are committed well before the deadline.
@@ -39,9 +37,10 @@ func turn(r Runner) (over func() bool) {
 	return func() bool {
 		if began.IsZero() {
 			began = time.Now()
-			return r.Full()
+			return r.Full() || r.Yields(0)
 		}
-		return r.Full() || time.Since(began) > turnTime
+		spent := time.Since(began)
+		return r.Full() || spent > turnTime || r.Yields(spent)
 	}
 }
 
@@ -59,7 +58,8 @@ type Step struct {
 	Running   map[uint64]bool // the Identity of the tasks that run, or whose outcome waits
 	Room      int             // for more tasks, once all Outcomes are taken
 	Recount   bool            // see Calls.Recount
-	Answers   []Answer        // to tries that have left messages in their outbox
+	Answers   []Answer        // to tries
+	Paces     map[Lane]Pace   // of some outboxes in Send
 	Holding   bool            // a batch has only messages that may have run: see SendingKey
 	// Runs reports whether this node runs a service, and Removed whether the cluster has removed it.
 	Runs, Removed func(service uint32) bool
@@ -69,14 +69,6 @@ type Step struct {
 	Start   []Call  // tasks to run
 	// NextTask is when the first task is due that neither runs nor is to be started; 0 if there is none.
 	NextTask uint64
-}
-
-// Batch is the oldest messages of one outbox.
-type Batch struct {
-	Calls  []Call
-	Picked uint64 // identifies this try
-	// Doubted says that an earlier try has had no answer. Only the target's list of what has run ends that doubt.
-	Doubted bool
 }
 
 // Outcome is how a run of a task has ended.
@@ -89,21 +81,13 @@ type Outcome struct {
 // Do runs the step.
 func (s *Step) Do(q Calls, r Runner) error {
 	if s.Recount {
-		if err := q.Recount(); err != nil {
+		if err := cmp.Or(q.Recount(), q.rewindAll()); err != nil {
 			return err
 		}
 	}
 	gone := make(map[uint64]bool) // scans do not see this command's deletions
-	for i := range s.Delivered {
-		c := &s.Delivered[i]
-		if _, _, err := q.take(c.RecordKey()); err != nil {
-			return err
-		}
-		if i+1 == len(s.Delivered) || s.Delivered[i+1].Lane != c.Lane {
-			if c.Number > q.head(c.Lane).number { // else an earlier step has done this
-				q.setHead(c.Lane, head{c.ID, c.Number})
-			}
-		}
+	if err := q.deleteDelivered(s.Delivered); err != nil {
+		return err
 	}
 	for over, size := turn(r), 0; len(s.Outcomes) > 0 && size < MaxBody && !over(); s.Outcomes = s.Outcomes[1:] {
 		if err := q.finishTask(r, &s.Outcomes[0]); err != nil {
@@ -116,47 +100,6 @@ func (s *Step) Do(q Calls, r Runner) error {
 	}
 	s.Room -= len(s.Outcomes) // these keep their places
 	return errors.Join(s.pickBatches(q), s.pickTasks(q, gone), s.runDue(q, r))
-}
-
-// pickBatches takes a batch from each outbox in Send, and brings the record under SendingKey up to date.
-func (s *Step) pickBatches(q Calls) error {
-	open := q.sending()
-	open.remove(func(e sent) bool {
-		target, _ := e.lane.Target()
-		return q.head(e.lane).number >= e.last || !s.Runs(target) && s.Removed(target)
-	})
-	for _, a := range s.Answers {
-		open.answered(a)
-	}
-	for _, l := range s.Send {
-		limit := uint64(math.MaxUint64)
-		if e := open.of(l); s.Holding && e == nil {
-			continue
-		} else if s.Holding {
-			limit = e.last
-		}
-		calls, err := s.pickBatch(q, l, limit)
-		if err != nil {
-			return err
-		}
-		if len(calls) == 0 {
-			open.remove(func(e sent) bool { return e.lane == l })
-			continue
-		}
-		b := Batch{Calls: calls}
-		if target, _ := l.Target(); s.Runs(target) && q.Tx.Capability(Capability) > 1 { // an older leader would leave the entry
-			b.Picked = open.add(l, calls[len(calls)-1].Number, Time(q.Tx.Now()))
-			b.Doubted = open.of(l).doubted != 0
-		}
-		s.Batches = append(s.Batches, b)
-	}
-	for _, e := range open.all {
-		s.Sending = append(s.Sending, e.lane)
-	}
-	if open.changed {
-		open.store(q)
-	}
-	return nil
 }
 
 // advance calls fn with the calls of a lane that are not gone, and moves the lane on to the first of them.
@@ -175,30 +118,6 @@ func (s *Step) advance(scan Scan, l Lane, gone func(*Call) bool, fn func(Call) b
 		}
 		return fn(c)
 	})
-}
-
-// pickBatch begins at the outbox's head, whatever Lanes says. A new leader may not have noticed its oldest message
-// yet, and the target would take that for a repeat after a newer one. No message has a number above limit.
-func (s *Step) pickBatch(q Calls, l Lane, limit uint64) (batch []Call, err error) {
-	h := q.head(l)
-	s.Lanes[l] = h.id
-	size, number := 0, h.number
-	gone := func(c *Call) bool { // a scan still shows what this command has deleted
-		if c.ID > h.id {
-			return false
-		}
-		_, there := q.Tx.Get(c.RecordKey())
-		return !there
-	}
-	err = s.advance(q.scan, l, gone, func(c Call) bool {
-		if number = max(number+1, c.ID); number > limit {
-			return false
-		}
-		c.Number = number
-		batch, size = append(batch, c), size+len(c.Key)+len(c.Body)
-		return len(batch) < batchCalls && size < batchBytes
-	})
-	return batch, err
 }
 
 func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
@@ -281,6 +200,9 @@ func (q Calls) finishTask(r Runner, o *Outcome) error {
 
 // run runs a command that is in no lane, and has it tried again if it fails.
 func (q Calls) run(r Runner, c *Call) error {
+	if len(c.From) > 0 {
+		return q.runOfPair(r, c)
+	}
 	failed, fatal := r.Run(c.Owner, c.Body)
 	if errors.Is(fatal, &wire.Error{Code: wire.DiskFull}) { // the calls behind it may make room
 		c.Lane, c.Time = Queue, Time(q.Tx.Now().Add(lackingPause))
@@ -300,8 +222,7 @@ func (c *Call) Final(err error, now time.Time) bool {
 // lacking reports whether err says that this version of the program lacks a method or service. That ends with an
 // upgrade, and is no failure of a call whose id, which is a time, is less than lackingTime ago.
 func lacking(err error, id uint64, now time.Time) bool {
-	return errors.Is(err, &wire.Error{Code: wire.NotSupported}) && !errors.Is(err, bridge.ErrPermanent) &&
-		id > Time(now.Add(-lackingTime))
+	return lacks(err) && id > Time(now.Add(-lackingTime))
 }
 
 const (
@@ -315,7 +236,7 @@ func (q Calls) retry(c *Call, why error) error {
 	if c.Tries == 0 && c.Error == "" && c.Kind != Task && c.Kind != Chore {
 		c.ID = 0 // a new one dates its first failure: a timer may have been set long ago
 	}
-	c.Error = strings.ToValidUTF8(text[:min(len(text), maxError)], "")
+	c.Error = shorten(text)
 	switch c.Lane = c.home(); {
 	case lacking(why, cmp.Or(c.ID, Time(now)), now), c.Kind == Chore:
 		c.Time = Time(now.Add(lackingPause))

@@ -118,7 +118,7 @@ func (x *running) run() (err error) {
 		}
 	}()
 	if forCalls(x.r) {
-		return x.runForCalls()
+		return x.runInTurn()
 	}
 	if x.r.Call.Flags&wire.CallBatch != 0 {
 		return x.runBatch(*x.v.user.Load())

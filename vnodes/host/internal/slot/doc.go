@@ -16,6 +16,7 @@
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
+//	pace.go       deferred calls take short turns; slow ones rest when a cut asks for it (lull.go)
 //	tx.go         the user's code reads and writes through a txn
 //
 // A followed query waits in await.go for a write to what it has read (readset.go), and runs again in rerun.go.

@@ -102,6 +102,9 @@ type spanHold struct {
 	mu      sync.Mutex // held to change ends and what follows
 	holders int
 	waiting map[*Vnode]struct{} // those that hold a request
+
+	lull      lull
+	restoring restoring
 }
 
 // HoldSpanning makes new transactions and new batches of messages wait, until every hold has been released. Those

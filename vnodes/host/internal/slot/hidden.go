@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -133,6 +134,9 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	if t.Capability(hidden.Capability) >= 2 {
 		from = hidden.Sender(t.owner(), t.v.ID.Partition, r)
 	}
+	if from != nil && t.Capability(hidden.DeliveryCapability) > 0 {
+		from = hidden.Sign(from, t.v.ID.Service, t.owner())
+	}
 	return t.withCalls(func(q hidden.Calls) error { return q.Send(from, to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd) })
 }
 
@@ -146,6 +150,9 @@ func (v *Vnode) notice(writes []storage.Write, own bool) {
 		if l, t, ok := hidden.Waiting(writes[i].Key); ok && !writes[i].Record.Deleted() {
 			v.table.Deferred(v, l, t, own)
 		}
+	}
+	if !own && slices.ContainsFunc(writes, func(w storage.Write) bool { return string(w.Key) == hidden.RestoredKey }) {
+		v.table.Deferred(v, hidden.Anywhere, 0, false)
 	}
 }
 

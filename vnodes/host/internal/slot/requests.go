@@ -42,6 +42,8 @@ func (v *Vnode) serve(r *wire.Request, g *Gate) {
 		v.awaitConversion(r)
 	case v.waitsForDrain(r):
 		v.Hold(r)
+	case v.waitsForTurn(r):
+		v.lineUp(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
 		v.JoinLog().Handle(r)
 	case r.Exact:

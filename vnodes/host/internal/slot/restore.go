@@ -2,6 +2,7 @@ package slot
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -25,6 +26,8 @@ func (x *running) restore() (err error) {
 	if err != nil {
 		return wire.Errorf(wire.BadRequest, "records to restore: %v", err)
 	}
+	hasMessages := slices.ContainsFunc(writes, func(w storage.Write) bool { return hidden.InOutbox(w.Key) })
+	x.v.table.spanHold.restoring.note(x.v.ID.Service, hasMessages)
 	latest := clock.Time(x.v.env.Now()) + clock.Span(clock.MaxAhead)
 	for i := range writes {
 		switch t := writes[i].Record.Stamp.Time; {

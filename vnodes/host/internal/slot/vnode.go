@@ -52,6 +52,7 @@ type Vnode struct {
 	breaks      atomic.Uint32 // see Breaks
 	expirations expirations
 	followed    followed
+	pace        pace
 
 	done chan struct{} // closed when the worker has ended
 

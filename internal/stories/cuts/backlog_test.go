@@ -1,0 +1,137 @@
+package cuts
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testenv"
+)
+
+// archive begins an archive without a base, and returns a function that takes its next round.
+func archive(t *testing.T, c *testcluster.Cluster) (next func() error) {
+	m := &mirror{t: t, c: c, records: make(map[recordID]wire.Item)}
+	n := c.Node(0)
+	stream, err := ask(n, &rounds.Request{After: rounds.Cursor{Archive: "mirror"}, Begin: true})
+	c.Must(err)
+	m.cursor = m.store(stream).Cursor
+	return func() error {
+		_, err := m.tryRound(n)
+		clear(m.records)
+		return err
+	}
+}
+
+func backUp(t *testing.T, c *testcluster.Cluster, base string) (dir string) {
+	t.Helper()
+	dir = filepath.Join(testenv.MemoryDir(t), "backup")
+	if err := c.TryBackup(c.Node(0), dir, base); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func TestHotReceiver(t *testing.T) { hotReceiver(t, 16, 30, 40, 700*time.Millisecond) }
+
+func TestSoakHotReceiver(t *testing.T) {
+	testenv.Soak(t, "backlog")
+	const keys = 200
+	hotReceiver(t, 64, keys, testenv.Count(t, 800_000)/keys, 20*time.Second)
+}
+
+// hotReceiver has keys send letters of 2 ms each to one key. That must delay neither its callers nor the archive, both
+// of which are watched for some time, nor a backup or a resize.
+func hotReceiver(t *testing.T, partitions, keys, letters int, watched time.Duration) {
+	p := new(post)
+	testcluster.Simulate(t, 3, p.config(partitions, 3), func(t *testing.T, c *testcluster.Cluster) {
+		c.Limit(time.Hour)
+		n, next := c.Node(0), archive(t, c)
+		p.delay.Store(int64(2 * time.Millisecond))
+		stopCaller := repeat(10*time.Millisecond, func() {
+			if _, err := touch.Do(t.Context(), n, "hot", none{}); err != nil {
+				t.Error(err)
+			}
+		})
+		stopArchiver := repeat(500*time.Millisecond, func() {
+			if err := next(); err != nil {
+				t.Error(err)
+			}
+		})
+		for left := letters; left > 0; left -= 500 {
+			flood(t, n, keys, mailing{To: "hot", Count: min(left, 500)})
+		}
+		time.Sleep(watched)
+		calls, cuts := stopCaller(), stopArchiver()
+		p99, longest := calls[len(calls)*99/100], cuts[len(cuts)-1]
+		t.Logf("p99 of callers %v, longest round %v, %d messages wait", p99, longest, int64(keys*letters)-p.runs.Load())
+		if p99 > 50*time.Millisecond || longest > time.Second {
+			t.Fatalf("the callers' p99 is %v, and the longest round took %v", p99, longest)
+		}
+		backUp(t, c, "")
+		c.BeginResize(2 * partitions)
+		c.AwaitResize(2 * partitions)
+		if p.runs.Load() >= int64(keys*letters) {
+			t.Error("the resize has waited for the backlog")
+		}
+		p.delay.Store(0)
+		for i := range keys {
+			wantTaken(t, n, "hot", testcluster.Key(i), letters)
+		}
+	})
+}
+
+// The batches that were under way when the receiver's leader died have no answer. A cut need not wait for them to run.
+func TestCutAfterFailoverOfAHotReceiver(t *testing.T) {
+	const keys, letters = 8, 60
+	p := new(post)
+	testcluster.Simulate(t, 3, p.config(8, 3), func(t *testing.T, c *testcluster.Cluster) {
+		p.delay.Store(int64(50 * time.Millisecond))
+		flood(t, c.Node(0), keys, mailing{To: "hot", Count: letters})
+		time.Sleep(50 * time.Millisecond)
+		c.Kill(c.LeaderOf(boxes, "", "hot"))
+		time.Sleep(3 * time.Second)
+		backUp(t, c, "")
+		if p.runs.Load() > keys*letters/3 {
+			t.Errorf("the backup has waited for %d messages", p.runs.Load())
+		}
+		p.delay.Store(0)
+		for i := range keys {
+			wantTaken(t, c.Node(0), "hot", testcluster.Key(i), letters)
+		}
+	})
+}
+
+// A cut and a resize wait for the slow message that is running, and not for those behind it. None runs twice.
+func TestSlowMessages(t *testing.T) {
+	const letters, each = 6, 17 * time.Second
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint("replicas=", replicas), func(t *testing.T) {
+			p := new(post)
+			testcluster.Simulate(t, replicas, p.config(8, replicas), func(t *testing.T, c *testcluster.Cluster) {
+				within := func(what string, do func()) {
+					time.Sleep(3 * time.Second) // the next letter has begun
+					began := time.Now()
+					do()
+					if took := time.Since(began); took > each+5*time.Second {
+						t.Errorf("%s took %v", what, took)
+					}
+				}
+				c.AwaitHealthy()
+				time.Sleep(2 * time.Second) // a leader that handed over would have rested, and its successor does not
+				p.delay.Store(int64(each))
+				send(t, c.Node(0), "from", mailing{To: "slow", Count: letters})
+				within("the resize", func() { c.BeginResize(16); c.AwaitResize(16) })
+				within("the backup", func() { backUp(t, c, "") })
+				p.delay.Store(0)
+				wantTaken(t, c.Node(0), "slow", "from", letters)
+				if p.runs.Load() != letters {
+					t.Errorf("%d messages have run %d times", letters, p.runs.Load())
+				}
+			})
+		})
+	}
+}

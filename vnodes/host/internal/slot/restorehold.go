@@ -1,0 +1,63 @@
+package slot
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A restore into a running cluster brings the records first, and the messages after them. Until it has ended, a message
+// that runs would pass an earlier one that is about to come back. So the deferred calls of a service that is being
+// restored rest, and from the first restored message on the node begins no batch. That also ends the batches under way,
+// so that a restored message can take its place before theirs.
+//
+// A node knows of a restore only by its commands, and takes it to have ended restoreHold after the last one.
+const restoreHold = time.Second
+
+// restoring is the state of the restore that a node takes part in.
+type restoring struct {
+	until atomic.Pointer[time.Time]
+
+	mu       sync.Mutex // held to change until, and for the rest
+	services map[uint32]bool
+	messages bool // it has brought some
+}
+
+// note precedes a command that restores records of a service.
+func (s *restoring) note(service uint32, messages bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if timeUntil(&s.until) == 0 {
+		s.services = make(map[uint32]bool)
+		s.messages = false
+	}
+	s.services[service] = true
+	s.messages = s.messages || messages
+	s.until.Store(new(time.Now().Add(restoreHold)))
+}
+
+// left returns how much longer the restore is taken to last; 0 unless it matters. matters is called with mu held.
+func (s *restoring) left(matters func() bool) time.Duration {
+	left := timeUntil(&s.until)
+	if left == 0 {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !matters() {
+		return 0
+	}
+	return left
+}
+
+// MessagesHeld returns for how much longer a restore makes new batches of messages wait.
+func (t *Table) MessagesHeld() time.Duration {
+	s := &t.spanHold.restoring
+	return s.left(func() bool { return s.messages })
+}
+
+// restoreRest returns for how much longer a restore makes the vnode's deferred calls wait.
+func (v *Vnode) restoreRest() time.Duration {
+	s := &v.table.spanHold.restoring
+	return s.left(func() bool { return s.services[v.ID.Service] })
+}
