@@ -41,6 +41,8 @@ var episodes = []episode{
 	{"marked down", 1, nil, (*run).markDown},
 	{"repair", 1, nil, (*run).repair},
 	{"backup", 2, nil, (*run).backUp},
+	{"hot receiver", 2, nil, (*run).hotReceiver},
+	{"restore merge", 1, nil, (*run).mergeRestore},
 	{"held capability", 1, nil, (*run).holdCapability},
 	{"rollback", 1, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
 	{"brake", 3, nil, (*run).brake},
