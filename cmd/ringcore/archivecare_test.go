@@ -181,6 +181,34 @@ func TestRecipientOutlastsASwitchOver(t *testing.T) {
 	})
 }
 
+func TestKeyThatLeavesTheFileReadsNoMore(t *testing.T) {
+	simulate(t, 1, oneSmallNode, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		oldSecret, _ := classicKey(c)
+		newSecret, _ := classicKey(c)
+		dir := filepath.Join(t.TempDir(), "archive")
+		for _, secrets := range [][]string{{oldSecret, newSecret}, {newSecret}} {
+			stop := rc.archiving(dir, "--key-file", keyFile(t, secrets...))
+			time.Sleep(3 * time.Second)
+			stop()
+		}
+		rc.exits(base.ExitFailed, "another key", "restore", dir, "--key-file", keyFile(t, oldSecret))
+	})
+}
+
+func TestBackupsSayWhatCannotBeRestored(t *testing.T) {
+	simulate(t, 1, oneSmallNode, func(t *testing.T, c *testcluster.Cluster, rc operator) {
+		secret, _ := classicKey(c)
+		_, added := classicKey(c)
+		key, full, next := keyFile(t, secret), filepath.Join(t.TempDir(), "full"), filepath.Join(t.TempDir(), "next")
+		rc.ok("kv", "put", "k", "v")
+		rc.ok("backup", full, "--key-file", key)
+		rc.exits(base.ExitOK, added+" cannot restore this backup", "backup", next, "--base", full, "--key-file", key, "--recipient", added)
+		rc.ok("restore", next, "--list", "--key-file", key)
+		c.Must(os.RemoveAll(filepath.Join(full, "kv")))
+		rc.exits(base.ExitFailed, "does not exist", "restore", next, "--list", "--key-file", key)
+	})
+}
+
 func TestKeyIsRotated(t *testing.T) {
 	simulate(t, 1, oneSmallNode, func(t *testing.T, c *testcluster.Cluster, rc operator) {
 		oldSecret, oldPublic := classicKey(c)

@@ -46,6 +46,8 @@ type Manifest struct {
 	Services []Service                   `json:"services"`
 	Buckets  map[string]wire.BucketProps `json:"buckets"`
 	Users    json.RawMessage             `json:"users,omitempty"` // with the hashes of their tokens; only on request
+
+	Recipients []string `json:"recipients,omitempty"` // the public keys that it is encrypted to; older commands do not say
 }
 
 // Base names the backup that an incremental one builds on.

@@ -26,7 +26,7 @@ var ErrRecipients = fmt.Errorf("%w: the keys do not go together", store.ErrKey)
 type Key struct {
 	identities []identity
 	recipients map[string]age.Recipient // by their text; those of the identities too, unless they are retired
-	named      []string                 // by AddRecipient
+	named      []string                 // by AddRecipient, here or in an earlier writer
 	retired    []string
 }
 
@@ -138,6 +138,7 @@ func (k *Key) Decrypt(r io.Reader) (io.Reader, error) {
 // Roster implements store.Keyring.
 func (k *Key) Roster(archive string) store.Roster {
 	r := store.Roster{Recipients: slices.Sorted(maps.Keys(k.recipients)), Retired: slices.Sorted(slices.Values(k.retired))}
+	r.Named = slices.Compact(slices.Sorted(slices.Values(k.named)))
 	r.Seals = k.seals(archive, &r)
 	return r
 }
@@ -147,7 +148,7 @@ func (k *Key) seals(archive string, r *store.Roster) (all []string) {
 	for _, id := range k.identities {
 		if !slices.Contains(k.retired, id.public) {
 			mac := hmac.New(sha256.New, []byte(id.secret))
-			fmt.Fprintf(mac, "ringcore roster %q %q %q", archive, r.Recipients, r.Retired)
+			fmt.Fprintf(mac, "ringcore roster %q %q %q %q", archive, r.Recipients, r.Named, r.Retired)
 			all = append(all, hex.EncodeToString(mac.Sum(nil)))
 		}
 	}
@@ -163,7 +164,7 @@ func (k *Key) Continue(archive string, before *store.Roster) (store.Keyring, err
 	next := *k
 	next.recipients = maps.Clone(k.recipients)
 	next.retired = slices.Clone(k.retired)
-	if err := next.add(before.Recipients...); err != nil {
+	if err := next.add(before.Named...); err != nil {
 		return nil, err
 	}
 	for _, public := range slices.Concat(k.retired, before.Retired) {
@@ -171,6 +172,7 @@ func (k *Key) Continue(archive string, before *store.Roster) (store.Keyring, err
 			next.retire(public)
 		}
 	}
+	next.named = slices.DeleteFunc(slices.Concat(k.named, before.Named), func(public string) bool { return next.recipients[public] == nil })
 	return &next, next.CheckRecipients()
 }
 

@@ -73,7 +73,7 @@ func TestOnlyASealedRosterAddsRecipients(t *testing.T) {
 	stranger, _ := newKey(t)
 	_, safe := newKey(t)
 	earlier := &Key{identities: own.identities}
-	if err := errors.Join(earlier.add(ownPublic, safe), stranger.AddRecipient(ownPublic)); err != nil {
+	if err := errors.Join(earlier.add(ownPublic), earlier.AddRecipient(safe), stranger.AddRecipient(ownPublic)); err != nil {
 		t.Fatal(err)
 	}
 	changed := stranger.Roster("a")

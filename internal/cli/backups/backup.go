@@ -152,6 +152,8 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	if err != nil {
 		return err
 	}
+	m.Recipients = recipientsOf(folder)
+	a.noteRecipients(m.Recipients, base)
 	w, err := backup.CreateFolder(ctx, folder, m, base)
 	if err != nil {
 		return storeFailed(fmt.Errorf("begin the backup: %w", err))

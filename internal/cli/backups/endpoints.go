@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,17 +21,55 @@ const (
 	probeTime  = 2 * time.Second
 )
 
+// learnEvery is how often a command that follows the cluster asks for its members: it may outlast them all.
+const learnEvery = time.Minute
+
 // endpoints sends idempotent requests to one node for as long as that works, and then to the next.
 type endpoints struct {
 	api      *base.APIClient
 	failures atomic.Uint32 // chooses the endpoint
+
+	learned atomic.Pointer[learned] // nil before the first answer
+}
+
+// learned is the endpoints of api, and those of the members at some time.
+type learned struct {
+	all []string
+	at  time.Time
+}
+
+func (e *endpoints) all() []string {
+	if l := e.learned.Load(); l != nil {
+		return l.all
+	}
+	return e.api.Endpoints
+}
+
+// learn asks node, which has just answered, for the members, if that is due.
+func (e *endpoints) learn(ctx context.Context, node base.APIClient) {
+	last := e.learned.Load()
+	if !e.api.KnowsAll || last != nil && time.Since(last.at) < learnEvery {
+		return
+	}
+	if !e.learned.CompareAndSwap(last, &learned{all: e.all(), at: time.Now()}) || last == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	if node.KnowAll(ctx) != nil {
+		return
+	}
+	added := slices.DeleteFunc(node.Endpoints, func(s string) bool { return slices.Contains(e.api.Endpoints, s) })
+	slices.Sort(added)
+	e.learned.Store(&learned{all: slices.Concat(e.api.Endpoints, added), at: time.Now()})
 }
 
 // send implements backupclient.Client.Send.
 func (e *endpoints) send(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
-	for left := len(e.api.Endpoints); ; left-- {
+	all := e.all()
+	for left := len(all); ; left-- {
 		turn, node, answered := e.failures.Load(), *e.api, false
-		node.Endpoints = e.api.Endpoints[turn%uint32(len(e.api.Endpoints)):][:1]
+		node.Endpoints = []string{all[turn%uint32(len(all))]}
 		err := e.watched(ctx, &node, func(ctx context.Context) error {
 			if read == nil {
 				_, _, err := node.Do(ctx, base.Request(r))
@@ -41,6 +80,9 @@ func (e *endpoints) send(ctx context.Context, r backupclient.Request, read func(
 				return read(body)
 			})
 		})
+		if err == nil {
+			e.learn(ctx, node)
+		}
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -53,7 +95,7 @@ func (e *endpoints) send(ctx context.Context, r backupclient.Request, read func(
 
 // watched runs request, and ends it if node hangs while another could take its place.
 func (e *endpoints) watched(ctx context.Context, node *base.APIClient, request func(context.Context) error) error {
-	if len(e.api.Endpoints) == 1 {
+	if len(e.all()) == 1 {
 		return request(ctx)
 	}
 	ctx, cancel := context.WithCancel(ctx)

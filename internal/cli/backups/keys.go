@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/archive/agekey"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
 const (
@@ -76,4 +78,30 @@ func (f *storeFlags) readKeyFile(key *agekey.Key) error {
 		hint = "check the path, and that this user may read the file"
 	}
 	return base.Usagef(hint, "--key-file %s: %w", f.keyFile, err)
+}
+
+// recipientsOf returns the public keys that the files of folder are encrypted to.
+func recipientsOf(folder store.Folder) []string {
+	if ring, ok := folder.Key.(store.Keyring); ok {
+		return ring.Roster("").Recipients
+	}
+	return nil
+}
+
+// noteRecipients warns of keys that cannot restore an incremental backup, although they read it or its base.
+func (a *app) noteRecipients(now []string, chain backup.Chain) {
+	if chain == nil {
+		return
+	}
+	for _, key := range now {
+		lacksKey := func(s *backup.Set) bool { return s.Recipients != nil && !slices.Contains(s.Recipients, key) }
+		if i := slices.IndexFunc(chain, lacksKey); i >= 0 {
+			a.Note("warning: the key %.70s cannot restore this backup, since it does not read %s: make a full backup for it", key, chain[i].Dir)
+		}
+	}
+	for _, key := range chain.Newest().Recipients {
+		if !slices.Contains(now, key) {
+			a.Note("warning: the key %.70s reads the base, and will not read this backup: pass it as --recipient if it should", key)
+		}
+	}
 }

@@ -66,6 +66,9 @@ func (a *app) restorable(ctx context.Context, folder store.Folder) ([]Restorable
 	ar, err := archive.Open(ctx, folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		chain, err := backup.OpenFolder(ctx, folder)
+		if err == nil {
+			err = chain.CheckPresent()
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -38,6 +38,12 @@ func (a *app) noteLosses(ar *archive.Archive, s *archive.Survey) {
 	}
 }
 
+func (a *app) noteGaps(stretches []archive.Stretch) {
+	for i := 1; i < len(stretches); i++ {
+		a.Note("note: a gap: nothing was archived from %s to %s", base.LocalTime(stretches[i-1].Last.Fixed), base.LocalTime(stretches[i].First.Fixed))
+	}
+}
+
 // lostNewest explains err, by which the newest state of an archive cannot be restored. It may be nil.
 func lostNewest(err error) error {
 	if err == nil {
@@ -69,10 +75,8 @@ func (a *app) restorableMoments(ctx context.Context, ar *archive.Archive) (all [
 		if span.Replaced {
 			a.Note("warning: a file of the moments up to %s was found damaged; --verify says which", base.LocalTime(span.End.Fixed))
 		}
-		for i, s := range stretches {
-			if i > 0 {
-				a.Note("note: a gap: nothing was archived from %s to %s", base.LocalTime(stretches[i-1].Last.Fixed), base.LocalTime(s.First.Fixed))
-			}
+		a.noteGaps(stretches)
+		for _, s := range stretches {
 			all = append(all, Restorable{
 				URL: ar.String(), Kind: "archive", Cluster: s.Last.Cluster, From: s.First.Fixed, To: s.Last.Fixed,
 				Records: s.Records, Bytes: s.Bytes, BaseRecords: span.End.Base.Records, AtLeast: s.AtLeast, Whole: true,
@@ -131,6 +135,11 @@ func (a *app) verifyArchive(ctx context.Context, ar *archive.Archive, at time.Ti
 		if err != nil {
 			return err
 		}
+		stretches, err := ar.Stretches(ctx, span.End)
+		if err != nil {
+			return err
+		}
+		a.noteGaps(stretches)
 		all = append(all, done)
 		rows.Add(base.LocalTime(nextSecond(plan.Base.Time)), base.LocalTime(nextSecond(span.End.Fixed)), plan.Steps(), done.Records, base.Size(done.Bytes))
 	}

@@ -35,6 +35,7 @@ type APIClient struct {
 	Timeout   time.Duration
 	Token     string // sent only over TLS, which has verified the node
 	HTTP      *http.Client
+	KnowsAll  bool // KnowAll has been called
 	tls       bool // there are certificates
 
 	renewedToken *renewed[string] // nil if Token stays as it is
@@ -310,6 +311,7 @@ func (c *APIClient) KnowAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.KnowsAll = true
 	for _, m := range members {
 		if e := c.Secured("http://" + m.HTTP); m.Up && m.HTTP != "" && !slices.Contains(c.Endpoints, e) {
 			c.Endpoints = append(c.Endpoints, e)
