@@ -126,9 +126,13 @@ type Error struct {
 	Epoch   uint64 // with Moved, Stale, Behind: the ring epoch of the node that answered
 }
 
-// Errorf makes an Error.
+// Errorf makes an Error. It is no [DeclaredError], whatever its text.
 func Errorf(c Code, format string, args ...any) *Error {
-	return &Error{Code: c, Message: fmt.Sprintf(format, args...)}
+	e := &Error{Code: c, Message: fmt.Sprintf(format, args...)}
+	if _, _, ok := e.Declared(); ok {
+		e.Message = plainText + e.Message
+	}
+	return e
 }
 
 func (e *Error) Error() string {
@@ -138,8 +142,11 @@ func (e *Error) Error() string {
 	return e.Code.String() + ": " + e.Message
 }
 
-// Is makes errors.Is compare by code, also by that of a [DeclaredError].
+// Is makes errors.Is compare by code, also by that of a [DeclaredError]. It also knows ErrKeyReused.
 func (e *Error) Is(target error) bool {
+	if target == ErrKeyReused {
+		return e.keyReused()
+	}
 	if want, ok := target.(*DeclaredError); ok {
 		have, _, ok := e.Declared()
 		return ok && have.Code == want.Code

@@ -33,6 +33,34 @@ func EncodeDeclared(err error) *Error {
 	return &Error{Code: ServiceError, Message: fmt.Sprintf("%s (%d): %v", d.Code, d.Status, err)}
 }
 
+// plainText is put before a message that would be taken for a DeclaredError or a KeyReusedError, and is none. A service's
+// messages may begin with the text of its callers.
+const plainText = "error: "
+
+// EncodeService returns the error that err, which a service's code has returned, travels as. Without a code of its own,
+// it must not be taken for a failure of the node that wraps the same cause, such as a deadline or a full disk.
+func EncodeService(err error) error {
+	if e := EncodeDeclared(err); e != nil {
+		return e
+	}
+	e, coded := errors.AsType[*Error](err)
+	switch {
+	case !coded:
+		return Errorf(ServiceError, "%s", err.Error())
+	case e.Code == OK:
+		return Errorf(ServiceError, "%s", e.Message)
+	case e.Message == "" && err != error(e): // a wrapped sentinel
+		epoch := e.Epoch
+		e = Errorf(e.Code, "%s", strings.TrimSuffix(err.Error(), ": "+e.Code.String()))
+		e.Epoch = epoch
+		err = e
+	}
+	if _, genuine := errors.AsType[*KeyReusedError](err); e.keyReused() && !genuine {
+		return Errorf(e.Code, "%s", plainText+e.Message)
+	}
+	return err
+}
+
 // Declared returns the DeclaredError that e carries, if any, and the text of the error that wrapped it.
 func (e *Error) Declared() (d DeclaredError, text string, ok bool) {
 	if e.Code != ServiceError {

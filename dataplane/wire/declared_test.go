@@ -28,3 +28,23 @@ func TestDeclaredErrorTravels(t *testing.T) {
 		}
 	}
 }
+
+// A service's messages may begin with the text of its callers.
+func TestTextIsNotTakenForAKindOfError(t *testing.T) {
+	const declared, reused = "lot_closed (409): x", `the idempotency key "k" is not in the catalogue`
+	for _, err := range []error{
+		errors.New(declared),
+		Errorf(ServiceError, declared),
+		Errorf(OK, declared),
+		fmt.Errorf("%s: %w", declared, &Error{Code: ServiceError}),
+		Errorf(BadRequest, reused),
+		fmt.Errorf("%s: %w", reused, &Error{Code: BadRequest}),
+	} {
+		if got := EncodeService(err); errors.Is(got, &DeclaredError{Code: "lot_closed"}) || errors.Is(got, ErrKeyReused) {
+			t.Errorf("%v is taken at its word", got)
+		}
+	}
+	if got := EncodeService(&KeyReusedError{Key: "k"}); !errors.Is(got, ErrKeyReused) || !errors.Is(got, &Error{Code: BadRequest}) {
+		t.Errorf("%v is not recognized", got)
+	}
+}

@@ -217,7 +217,11 @@ func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
 	if c.callerUnreachable() {
 		h.Flags |= wire.FlagUnreached
 	}
-	if len(body) > wire.MaxBody {
+	switch {
+	case len(body) <= wire.MaxBody:
+	case r.Op == wire.OpCommand && code == wire.OK: // TooLarge would promise that it has not run
+		h.Code, body = wire.Maybe, []byte("the command has run, and its reply is longer than a frame may be")
+	default:
 		h.Code, body = wire.TooLarge, []byte("the answer is longer than a frame may be")
 	}
 	if c.out.Force(&h, body) == outbox.ErrFull {

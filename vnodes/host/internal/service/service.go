@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -255,25 +254,12 @@ func (s *Service) Ends(cmd []byte) (ends bool) {
 	return s.Spanner != nil && s.Spanner.Ends(cmd)
 }
 
-// UserError gives a code to an error that the user's code has returned. Without one of its own, it must
-// not be taken for a failure of the node that wraps the same cause, such as a deadline or a full disk.
+// UserError gives a code to an error that the user's code has returned; see wire.EncodeService.
 func UserError(err error) error {
 	if err == nil {
 		return nil
 	}
-	if e := wire.EncodeDeclared(err); e != nil {
-		return e
-	}
-	e, coded := errors.AsType[*wire.Error](err)
-	switch {
-	case !coded:
-		return &wire.Error{Code: wire.ServiceError, Message: err.Error()}
-	case e.Code == wire.OK:
-		return &wire.Error{Code: wire.ServiceError, Message: e.Message}
-	case e.Message == "" && err != error(e): // a wrapped sentinel
-		return &wire.Error{Code: e.Code, Message: strings.TrimSuffix(err.Error(), ": "+e.Code.String()), Epoch: e.Epoch}
-	}
-	return err
+	return wire.EncodeService(err)
 }
 
 // ErrPanicked is wrapped by the error that a panic of the user's code becomes.
