@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/idempotency"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -32,14 +31,6 @@ func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) 
 	}
 	tx.At(name, when, body)
 	return tx.Err()
-}
-
-// withOnce adds the idempotency key, if c has one, to the result of encode.
-func (c Command[A, R]) withOnce(body []byte, err error) ([]byte, error) {
-	if err != nil {
-		return nil, err
-	}
-	return idempotency.Wrap(c.once, body)
 }
 
 // own is encode for a method that must belong to the service of tx.
@@ -94,7 +85,7 @@ type Task[A, R any] struct {
 // give run.ID to the other system as an idempotency key. An error has it tried again, ten times in about ten
 // minutes, unless it is [Permanent]. It must return when ctx ends, which is when the node no longer leads.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
-	m := Method{kind: task, name: t.Name}
+	m := Method{kind: task, name: t.Name, takes: parameterOf[A](t.Codec)}
 	m.task = func(ctx context.Context, run Run, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
 		if err != nil {

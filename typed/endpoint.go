@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/idempotency"
+	"github.com/ringcore/ringcore/internal/jsoncall"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -42,6 +43,7 @@ func newEndpoint[A, R any](kind vnodes.EndpointKind, name string, c Codec, o Opt
 		Name: name, Kind: kind, Args: reflect.TypeFor[A](), Reply: reflect.TypeFor[R](),
 		Call: o.call("", wire.AppendBytes(nil, []byte(name))),
 	}
+	e.JSONBody = append([]byte(jsoncall.Marker), e.Call.Body...)
 	if _, plain := or(c).(JSON); !plain {
 		e.Encode, e.Decode = c.Marshal, c.Unmarshal
 	}

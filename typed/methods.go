@@ -16,6 +16,7 @@ import (
 // Method is a command, query, coverage query or aggregate with the function that does it. By makes one.
 type Method struct {
 	kind, name string
+	takes      parameter
 	blind      bool
 	internal   bool
 	keepReply  time.Duration
@@ -48,30 +49,43 @@ type Methods []Method
 // Command does the command that cmd names.
 func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	id, cmd, once := idempotency.Cut(cmd)
-	f, args, err := m.find(command, cmd)
+	f, err := m.lookUp(command, cmd)
 	if err != nil {
 		return nil, err
 	}
 	if f.internal && !tx.Deferred() {
 		return nil, ringcore.Errorf(wire.Refused, "the command %q is internal: only timers, messages and tasks run it", f.name)
 	}
-	if once {
-		return f.runOnce(tx, id, cmd, args)
+	if err := f.admitInTurn(tx); err != nil {
+		return nil, err
 	}
-	return f.run(tx, args)
+	defer f.release()
+	if once {
+		return f.runOnce(tx, id)
+	}
+	return f.call(tx)
 }
 
 // Query does the query that q names.
 func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
-	f, args, err := m.find(query, q)
+	f, err := m.lookUp(query, q)
 	if err != nil {
 		return nil, err
 	}
-	return f.run(tx, args)
+	if err := f.admitInTurn(tx); err != nil {
+		return nil, err
+	}
+	defer f.release()
+	return f.call(tx)
 }
 
 // Cover does the coverage query or aggregate that req names.
 func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
+	admitted, err := m.admitCover(tx, req)
+	if err != nil {
+		return err
+	}
+	defer admitted.release()
 	if body, ok := bytes.CutPrefix(req, []byte(byRange)); ok {
 		return m.aggregateRanges(tx, body, emit)
 	}
@@ -100,16 +114,12 @@ func (m Methods) CheckMethods() error {
 
 // find is the method that a body names, and its encoded arguments.
 func (m Methods) find(kind string, body []byte) (*Method, []byte, error) {
-	name, args, ok := wire.CutBytes(body)
-	if !ok {
-		return nil, nil, ringcore.Errorf(ringcore.CodeBadRequest, "a %s without a name", kind)
+	r, err := m.lookUp(kind, body)
+	if err != nil {
+		return nil, nil, err
 	}
-	for i := range m {
-		if m[i].kind == kind && m[i].name == string(name) {
-			return &m[i], args, nil
-		}
-	}
-	return nil, nil, ringcore.Errorf(wire.NotSupported, "there is no %s %q here: the caller may be of another version", kind, name)
+	args, err := r.encoded()
+	return r.Method, args, err
 }
 
 // BlindMethods are Methods of which some are blind: they do not read what they replace.
@@ -118,7 +128,7 @@ type BlindMethods struct{ Methods }
 
 // Blind reports whether cmd names a blind command.
 func (m BlindMethods) Blind(cmd []byte) bool {
-	f, _, err := m.find(command, cmd)
+	f, err := m.lookUp(command, cmd)
 	return err == nil && f.blind
 }
 

@@ -3,50 +3,168 @@ package typed
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/idempotency"
+	"github.com/ringcore/ringcore/internal/jsoncall"
 )
 
-// Once returns the command with an idempotency key, such as an order number or a UUID, of up to 255 bytes:
+// ErrKeyReused matches the error of a command whose idempotency key belongs to an earlier request with another command
+// or other arguments. That request has run, and this one has not. The error also matches ringcore.ErrBadRequest.
+var ErrKeyReused = wire.ErrKeyReused
+
+// Once returns the command with an idempotency key, such as an order number or a UUID, of 1 to 255 bytes:
 //
 //	receipt, err := pay.Once(order).Do(ctx, node, "ann", Pay{Cents: 500})
 //
 // The command's reply is stored with its writes, for KeepReply. A repeat with the same key and idempotency key gets
-// that reply and does nothing, so a call that has failed in any way, with ErrMaybe too, may be repeated. A repeat
-// with another command or other arguments is refused. A command that returns an error has stored nothing, and runs
-// again. The service must be exact.
+// that reply and does nothing, so a call that has failed in any way, with ErrMaybe too, may be repeated. It may come
+// from a release whose arguments have more fields, if those are zero. A repeat with another command or other arguments
+// fails with [ErrKeyReused]. A command that returns an error has stored nothing, and runs again. The service must be
+// exact.
 func (c Command[A, R]) Once(idempotencyKey string) Command[A, R] {
 	c.once = idempotencyKey
+	c.hasOnce = true
 	return c
 }
 
-// repliesMap names the map of a key's stored replies, by idempotency key. A value is the first bytes of the SHA-256 of
-// the command, and then the reply.
+// withOnce adds the idempotency key, if c has one, to the result of encode.
+func (c Command[A, R]) withOnce(body []byte, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	if c.hasOnce && c.once == "" {
+		return nil, ringcore.Errorf(ringcore.CodeBadRequest,
+			"the idempotency key is empty, and would not keep %s from running twice: pass one to Once, such as a UUID", c.Name)
+	}
+	return idempotency.Wrap(c.once, body)
+}
+
+// A key has two maps by idempotency key, whose entries expire together:
+//
+//	replies:  hash of the name and the arguments in the method's codec | rest: the reply
+//	requests: hash of the name and the arguments as they were sent | their fingerprint, if they have one
+//
+// Release 773a523 knows only the first. Arguments that are a single number or string need no second entry.
 const (
 	repliesMap  = "\x00replies"
-	requestHash = 16
+	requestsMap = "\x00requests"
+	hashSize    = len(idempotency.Hash{})
 )
 
-// runOnce runs the command cmd, which f does with args, unless its reply is stored under id.
-func (f *Method) runOnce(tx *ringcore.Tx, id, cmd, args []byte) ([]byte, error) {
-	sum, kept := sha256.Sum256(cmd), tx.Map(repliesMap)
-	if value, ok := kept.Get(id); ok {
-		if reply, same := bytes.CutPrefix(value, sum[:requestHash]); same {
-			return reply, nil
-		}
-		return nil, ringcore.Errorf(ringcore.CodeBadRequest,
-			"the idempotency key %q belongs to an earlier request, which has run, with another command or other arguments; "+
-				"this one has not run. If it is a repeat, do not send it under a new key: it would run twice", id)
+// searchBytes bounds the text that is hashed in search of the encoding that an earlier release gave to some arguments.
+const searchBytes = 2 << 20
+
+// runOnce runs the command, unless its reply is stored under id.
+func (r *request) runOnce(tx *ringcore.Tx, id []byte) ([]byte, error) {
+	stored, ok := tx.Map(repliesMap).Get(id)
+	if ok {
+		return r.repeat(tx, id, stored)
 	}
 	if err := tx.Err(); err != nil {
 		return nil, err
 	}
-	reply, err := f.run(tx, args)
+	args, marks, err := r.prepare()
 	if err != nil {
 		return nil, err
 	}
-	kept.PutUntil(id, append(sum[:requestHash:requestHash], reply...), tx.Now().Add(cmp.Or(f.keepReply, 24*time.Hour)))
+	sum := r.hash(args)
+	reply, err := r.run(tx, args)
+	if err != nil {
+		return nil, err
+	}
+	until := tx.Now().Add(cmp.Or(r.keepReply, 24*time.Hour))
+	tx.Map(repliesMap).PutUntil(id, slices.Concat(sum[:], reply), until)
+	if !document.Scalar(r.takes.of) {
+		tx.Map(requestsMap).PutUntil(id, marks, until)
+	}
 	return reply, tx.Err()
+}
+
+// prepare returns the arguments in the method's codec, and the request's entry in requestsMap.
+func (r *request) prepare() (args, marks []byte, err error) {
+	var value reflect.Value
+	if r.byHTTP {
+		value, args, err = r.transcode()
+	} else {
+		args = r.args
+		value, err = r.takes.decode(r.takes.codec, args)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	sent := r.hash(r.args)
+	marks = sent[:]
+	if fingerprint, ok := idempotency.Fingerprint(r.name, value); ok {
+		marks = append(marks, fingerprint[:]...)
+	}
+	return args, marks, nil
+}
+
+func (r *request) hash(args []byte) idempotency.Hash {
+	return idempotency.Sum(wire.AppendBytes(nil, []byte(r.name)), args)
+}
+
+// repeat answers a request whose idempotency key has the entry stored in repliesMap.
+func (r *request) repeat(tx *ringcore.Tx, id, stored []byte) ([]byte, error) {
+	marks, _ := tx.Map(requestsMap).Get(id)
+	if len(stored) >= hashSize && r.repeats(idempotency.Hash(stored), marks) {
+		return stored[hashSize:], nil
+	}
+	return nil, &wire.KeyReusedError{Key: string(id)}
+}
+
+// repeats reports whether r is the request that has left sum in repliesMap and marks in requestsMap. The same bytes are,
+// even if this release cannot read them.
+func (r *request) repeats(sum idempotency.Hash, marks []byte) bool {
+	sent := r.hash(r.args)
+	if sent == sum || bytes.HasPrefix(marks, sent[:]) {
+		return true
+	}
+	if r.unknown != "" {
+		return false // decoding would lose the difference
+	}
+	codec, text := r.takes.codec, r.args
+	if r.byHTTP {
+		codec = JSON{}
+	}
+	value, err := r.takes.decode(codec, text)
+	if r.byHTTP && jsoncall.Nothing(r.takes.of, text) {
+		value, err = jsoncall.Decode(r.takes.of, text)
+	}
+	if err != nil {
+		return false
+	}
+	if len(marks) == 2*hashSize {
+		fingerprint, ok := idempotency.Fingerprint(r.name, value)
+		return ok && bytes.HasSuffix(marks, fingerprint[:])
+	}
+	return r.wasEncodedAs(value, sum)
+}
+
+// wasEncodedAs reports whether sum is that of the arguments as this release encodes them, or one with fewer fields.
+func (r *request) wasEncodedAs(value reflect.Value, sum idempotency.Hash) bool {
+	args, err := r.takes.codec.Marshal(value.Interface())
+	if err != nil || r.hash(args) == sum {
+		return err == nil
+	}
+	if !r.takes.isJSON {
+		return false
+	}
+	left := searchBytes
+	for earlier := range r.takes.shape.Earlier(args) {
+		if r.hash(earlier) == sum {
+			return true
+		}
+		left -= len(args)
+		if left < 0 {
+			break
+		}
+	}
+	return false
 }

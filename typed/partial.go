@@ -148,10 +148,9 @@ func (m Methods) mergeRecords(merger ringcore.Merger, body []byte, a, b ringcore
 // partial encodes a result, or err if that is not nil.
 func partial(result []byte, err error) []byte {
 	code := wire.OK
-	if e := wire.EncodeDeclared(err); e != nil || errors.As(err, &e) {
+	if err != nil {
+		e, _ := errors.AsType[*wire.Error](wire.EncodeService(err)) // it has one
 		code, result = e.Code, []byte(e.Message)
-	} else if err != nil {
-		code, result = wire.ServiceError, []byte(err.Error())
 	}
 	return wire.AppendBytes([]byte{byte(code)}, result)
 }

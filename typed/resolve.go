@@ -28,7 +28,7 @@ func (m Methods) ResolveQuery(q []byte, replies [][]byte) ([]byte, error) {
 	if agree(replies) {
 		return replies[0], nil
 	}
-	f, _, err := m.find(query, q)
+	f, err := m.lookUp(query, q)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/idempotency"
 )
 
 // Caller runs calls: a *ringcore.Node does, and a client behind Client.
@@ -53,21 +52,19 @@ type Command[A, R any] struct {
 	// KeepReply is how long the reply to a call with an idempotency key is kept; 24 hours if zero. See Once.
 	KeepReply time.Duration
 
-	once string // the idempotency key
+	once    string // the idempotency key
+	hasOnce bool   // Once was called
 }
 
 // By says which function does the command. It runs alone in its vnode, and its writes are
 // durable before the reply leaves; an error undoes them.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: command, name: c.Name, blind: c.Blind, internal: c.Internal, keepReply: c.KeepReply, endpoint: c.endpoint, run: by(c.Codec, fn)}
+	return Method{kind: command, name: c.Name, takes: parameterOf[A](c.Codec), blind: c.Blind, internal: c.Internal, keepReply: c.KeepReply, endpoint: c.endpoint, run: by(c.Codec, fn)}
 }
 
 // Call is the command as bytes: what Do sends, and a test hands to vnodetest.
 func (c Command[A, R]) Call(key string, args A) (ringcore.Call, error) {
-	body, err := encode(c.Codec, c.Name, args)
-	if err == nil {
-		body, err = idempotency.Wrap(c.once, body)
-	}
+	body, err := c.withOnce(encode(c.Codec, c.Name, args))
 	if err != nil {
 		return ringcore.Call{}, err
 	}
@@ -98,7 +95,7 @@ type Query[A, R any] struct {
 
 // By says which function does the query. Several may run at a time.
 func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: query, name: q.Name, endpoint: q.endpoint, run: by(q.Codec, fn)}
+	return Method{kind: query, name: q.Name, takes: parameterOf[A](q.Codec), endpoint: q.endpoint, run: by(q.Codec, fn)}
 }
 
 // Call is the query as bytes.

@@ -39,6 +39,10 @@ type Endpoint struct {
 	// Call is what every call of the method starts from: its bucket, quorums and flags, and in Body the bytes
 	// that select the method. The encoded arguments follow them.
 	Call wire.Call
+	// JSONBody, if set, ends with Call.Body and takes its place before the caller's own JSON, which may be empty. The
+	// vnode must read that strictly. Package typed sets it, so that a vnode of another release refuses the arguments
+	// that it does not know. It is not used while a member lacks the capability json-calls.
+	JSONBody []byte
 
 	// Encode encodes a value of type Args; as JSON if nil.
 	Encode func(args any) ([]byte, error)

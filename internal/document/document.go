@@ -1,5 +1,7 @@
 // Package document reads text and JSON as people, editors and other programs save them. Unambiguous
 // input is accepted; otherwise the error gives the cause and the position.
+//
+// A [Shape] knows how encoding/json reads a Go type. It checks and weighs JSON without decoding it.
 package document
 
 import (
@@ -83,7 +85,7 @@ func position(b []byte, at int) string {
 // since a newer version may have written them.
 func JSON(b []byte, v any) error { return read(b, v, false) }
 
-// Strict is like JSON, but rejects unknown fields.
+// Strict is like JSON, but rejects what [Shape.Check] does, except null.
 func Strict(b []byte, v any) error { return read(b, v, true) }
 
 func read(b []byte, v any, strict bool) error {
@@ -92,6 +94,29 @@ func read(b []byte, v any, strict bool) error {
 		return err
 	}
 	at, err := decode(b, v, strict)
+	return locate(b, err, at)
+}
+
+// Valid returns the single JSON document in b, without a byte order mark, or what is wrong with its syntax.
+func Valid(b []byte) ([]byte, error) {
+	b, err := Text(b)
+	if err == nil && !json.Valid(b) {
+		err = JSON(b, new(json.RawMessage))
+	}
+	return b, err
+}
+
+// Exact decodes b, which [Valid] has returned, into v, a pointer to a value of s. It rejects what Check does.
+func (s *Shape) Exact(b []byte, v any) error {
+	if err := json.Unmarshal(b, v); err != nil {
+		at, cause := explain(b, err)
+		return locate(b, cause, at)
+	}
+	return s.Check(b)
+}
+
+// locate adds the position at, unless it is -1, to an error in a text of several lines.
+func locate(b []byte, err error, at int) error {
 	if err != nil && at >= 0 && bytes.IndexByte(b, '\n') >= 0 {
 		return fmt.Errorf("%s: %w", position(b, at), err)
 	}
@@ -102,9 +127,6 @@ func read(b []byte, v any, strict bool) error {
 // unknown.
 func decode(b []byte, v any, strict bool) (at int, err error) {
 	d := json.NewDecoder(bytes.NewReader(b))
-	if strict {
-		d.DisallowUnknownFields()
-	}
 	if err := d.Decode(v); err != nil {
 		return explain(b, err)
 	}
@@ -116,7 +138,13 @@ func decode(b []byte, v any, strict bool) (at int, err error) {
 		}
 		return at, errors.New("something follows the end of the JSON")
 	}
-	return check(b, strict)
+	var shape *Shape
+	if strict {
+		shape = ShapeOf(reflect.TypeOf(v))
+	}
+	c := checker{cursor: cursor{b: b}, nullIsZero: true}
+	err = c.value(shape, "")
+	return c.failedAt, err
 }
 
 // explain rewords an encoding/json error for the document's author.
@@ -135,17 +163,10 @@ func explain(b []byte, err error) (at int, cause error) {
 		return at, fmt.Errorf("it is no JSON: %w", err)
 	}
 	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		what := "the document"
-		if kind.Field != "" {
-			what = strconv.Quote(kind.Field)
-		}
-		return int(kind.Offset), fmt.Errorf("%s is %s, and must be %s", what, article(kind.Value), kindName(kind.Type)+rangeOf(kind))
+		return int(kind.Offset), fmt.Errorf("%s is %s, and must be %s", subject(kind.Field), article(kind.Value), kindName(kind.Type)+rangeOf(kind))
 	}
 	if _, ok := errors.AsType[*time.ParseError](err); ok || strings.HasPrefix(err.Error(), "Time.UnmarshalJSON") {
 		return -1, errors.New(`a time is written "2027-01-02T03:04:05Z"`)
-	}
-	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		return -1, fmt.Errorf("there is no field %s", name)
 	}
 	return -1, err
 }
@@ -219,45 +240,6 @@ func rangeOf(e *json.UnmarshalTypeError) string {
 		return fmt.Sprintf(" from 0 to %d", uint64(math.MaxUint64)>>(64-e.Type.Bits()))
 	}
 	return ""
-}
-
-// check rejects valid JSON that encoding/json would silently alter: duplicate fields, and unpaired
-// surrogates, which become U+FFFD. With fold, names are compared ignoring case, as struct fields
-// are, except in an object that is a field's value: that may be a map.
-func check(b []byte, fold bool) (at int, err error) {
-	var objects []map[string]bool // stack of the field names seen in each open object; nil for an array
-	for i := 0; i < len(b); i++ {
-		switch b[i] {
-		case '{':
-			objects = append(objects, map[string]bool{})
-		case '[':
-			objects = append(objects, nil)
-		case '}', ']':
-			objects = objects[:len(objects)-1]
-		case '"':
-			end, half := scanString(b, i)
-			if half != "" {
-				return i, fmt.Errorf("%s is half a character, and no text has that", half)
-			}
-			if next := bytes.TrimLeft(b[end+1:], " \t\r\n"); len(next) > 0 && next[0] == ':' {
-				var name string
-				if err := json.Unmarshal(b[i:end+1], &name); err != nil {
-					return i, err
-				}
-				id := name
-				if depth := len(objects); fold && (depth == 1 || objects[depth-2] == nil) {
-					id = strings.ToLower(name)
-				}
-				open := objects[len(objects)-1]
-				if open[id] {
-					return i, fmt.Errorf("the field %q is there twice", name)
-				}
-				open[id] = true
-			}
-			i = end
-		}
-	}
-	return -1, nil
 }
 
 // scanString returns the end of the string that starts at i, and its first unpaired surrogate

@@ -30,6 +30,8 @@ type Source struct {
 	Query   func(ctx context.Context, call wire.Call) ([]byte, error)
 	Await   Await         // nil to poll
 	Timeout time.Duration // of a query; 5 s if zero
+	// ReadOnly promises that the reader changes no reply. It then shares them with other followers.
+	ReadOnly bool
 
 	Closed    <-chan struct{} // closed when the source has stopped for good; may be nil
 	ErrClosed error           // ends the sequence then
@@ -97,6 +99,9 @@ func (f *follower) await(ctx context.Context) (reply []byte, err error) {
 		close(done)
 	})
 	<-done
+	if f.ReadOnly {
+		return reply, err
+	}
 	return bytes.Clone(reply), err // followers on the leader's node share it
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/document"
 	"github.com/ringcore/ringcore/internal/jsoncodec"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
@@ -24,15 +23,25 @@ import (
 // status can tell whether it is complete.
 const maxItems = 32 << 20
 
+// callCopies is how often a call's body is copied on its way through this node.
+const callCopies = 2
+
 // Call implements admin.Gateway.
 func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error) {
 	e := g.services[c.Service].endpoint(c.Method.Kind, c.Method.Name)
 	if e.Kind == vnodes.AggregateEndpoint {
 		return g.aggregate(ctx, c, e)
 	}
-	call, err := encode(e, c)
+	call, err := g.encode(ctx, e, c)
 	if err != nil {
 		return nil, err
+	}
+	if copies := callCopies * len(call.Body); copies > memory.Allowance {
+		account := memory.NewAccount(g.budget)
+		if err := account.Grow(copies); err != nil {
+			return nil, err
+		}
+		defer account.Release()
 	}
 	var reply []byte
 	unreadable := wire.Internal
@@ -55,19 +64,39 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 func (g *Gateway) Follow(ctx context.Context, c *admin.MethodCall) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		e := g.services[c.Service].endpoint(c.Method.Kind, c.Method.Name)
-		call, err := encode(e, c)
+		call, err := g.encode(ctx, e, c)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		for reply, err := range g.node.Follow(ctx, c.Service, call) {
+		for reply, err := range g.node.FollowReadOnly(ctx, c.Service, call) {
 			if err == nil {
-				reply, err = decode(e, reply, wire.Internal)
+				reply, err = decodeFollowed(e, reply)
 			}
 			if !yield(reply, err) {
 				return
 			}
 		}
+	}
+}
+
+// decodeFollowed is decode for a reply that thousands of followers may get at once. If it is long and JSON already, the
+// reader checks it, once for all.
+func decodeFollowed(e *vnodes.Endpoint, reply []byte) ([]byte, error) {
+	if e.Decode == nil && len(reply) > wire.LongBody {
+		return reply, nil
+	}
+	if e.Decode == nil {
+		return decode(e, reply, wire.Internal)
+	}
+	for {
+		turn, err := memory.TakeTurn()
+		if err != nil {
+			continue // an error would hide this reply for good; turns come, if only by lapsing
+		}
+		text, err := decode(e, bytes.Clone(reply), wire.Internal)
+		turn.End()
+		return text, err
 	}
 }
 
@@ -79,43 +108,6 @@ func contain(err *error, code wire.Code, what string) {
 	}
 }
 
-// arguments reads JSON strictly into the endpoint's type. Nothing is its zero value.
-func arguments(e *vnodes.Endpoint, text []byte) (any, error) {
-	args := reflect.New(e.Args)
-	if len(bytes.TrimSpace(text)) > 0 {
-		if err := document.Strict(text, args.Interface()); err != nil {
-			return nil, wire.Errorf(wire.BadRequest, "the arguments of %s: %v; valid ones look like %.500s", e.Name, err, newSchemas().of(e.Args, true).example())
-		}
-	}
-	return args.Elem().Interface(), nil
-}
-
-// encode makes the call that a Go caller would make with the same arguments.
-func encode(e *vnodes.Endpoint, c *admin.MethodCall) (_ wire.Call, err error) {
-	defer contain(&err, wire.Internal, "the encoding of the arguments")
-	call, marshal := e.Call, e.Encode
-	args, err := arguments(e, c.Args)
-	if err != nil {
-		return call, err
-	}
-	if marshal == nil {
-		marshal = jsoncodec.Marshal
-	}
-	b, err := marshal(args)
-	if err != nil {
-		return call, wire.Errorf(wire.BadRequest, "encode the arguments of %s: %v", e.Name, err)
-	}
-	call.Key, call.Body = []byte(c.Key), slices.Concat(call.Body, b)
-	switch {
-	case c.Once == "":
-	case e.Once == nil:
-		err = wire.Errorf(wire.BadRequest, "the command %s does not support idempotency keys: leave out Idempotency-Key", e.Name)
-	default:
-		call.Body, err = e.Once(c.Once, call.Body)
-	}
-	return call, err
-}
-
 // decode turns a reply into JSON; unreadable is the code of its failure.
 func decode(e *vnodes.Endpoint, reply []byte, unreadable wire.Code) (text []byte, err error) {
 	defer contain(&err, unreadable, "the method ran, and the decoding of its reply")
@@ -123,7 +115,7 @@ func decode(e *vnodes.Endpoint, reply []byte, unreadable wire.Code) (text []byte
 	case e.Decode != nil:
 		v := reflect.New(e.Reply).Interface()
 		if err = e.Decode(reply, v); err == nil {
-			text, err = json.Marshal(v)
+			text, err = jsoncodec.Marshal(v)
 		}
 	case len(reply) == 0:
 		text = []byte("null")
@@ -139,15 +131,24 @@ func decode(e *vnodes.Endpoint, reply []byte, unreadable wire.Code) (text []byte
 }
 
 func (g *Gateway) aggregate(ctx context.Context, c *admin.MethodCall, e *vnodes.Endpoint) ([]byte, error) {
-	args, err := arguments(e, c.Args)
+	text, err := validJSON(e, c.Args)
 	if err != nil {
 		return nil, err
 	}
-	result, err := e.Aggregate(ctx, g.cover(c.Service), args)
+	args, reserved, err := arguments(ctx, e, text)
 	if err != nil {
 		return nil, err
 	}
-	text, err := jsoncodec.Marshal(result)
+	defer reserved.Release()
+	cover := g.cover(c.Service)
+	if g.passesJSON(e) {
+		cover = withJSON(cover, e, text)
+	}
+	result, err := e.Aggregate(ctx, cover, args)
+	if err != nil {
+		return nil, err
+	}
+	text, err = jsoncodec.Marshal(result)
 	if err != nil {
 		return nil, wire.Errorf(wire.Internal, "the result of %s cannot be written as JSON: %v", e.Name, err)
 	}

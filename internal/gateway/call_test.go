@@ -18,7 +18,7 @@ type echoNode struct{ Node }
 
 func (echoNode) Command(context.Context, string, wire.Call) ([]byte, error) { return nil, nil }
 
-func (echoNode) Follow(context.Context, string, wire.Call) iter.Seq2[[]byte, error] {
+func (echoNode) FollowReadOnly(context.Context, string, wire.Call) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) { yield(nil, nil) }
 }
 

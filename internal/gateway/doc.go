@@ -2,7 +2,8 @@
 // admin.Gateway, which puts both on HTTP.
 //
 // A [Gateway] knows the endpoints that vnodes list as a vnodes.Describer. It checks arguments against their Go
-// types, encodes them as the vnode expects, and turns replies into JSON. A schema is the JSON Schema of a Go type.
+// types, passes them on as they are or encodes them as the vnode expects, and turns replies into JSON.
+// A schema is the JSON Schema of a Go type.
 //
 // The package starts no goroutine, checks no rights, and a Gateway never changes.
 package gateway

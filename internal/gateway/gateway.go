@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/jsoncall"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -22,8 +24,9 @@ import (
 type Node interface {
 	Command(ctx context.Context, service string, call wire.Call) ([]byte, error)
 	Query(ctx context.Context, service string, call wire.Call) ([]byte, error)
-	Follow(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error]
+	FollowReadOnly(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error]
 	Cover(ctx context.Context, service string, body []byte, o dataplane.CoverOptions, emit func(dataplane.CoverItem) error) (dataplane.CoverResult, error)
+	Capability(name string) int
 }
 
 // Gateway serves the methods of a node's services.
@@ -40,7 +43,8 @@ type service struct {
 	endpoints []vnodes.Endpoint // in the order of api.Methods
 }
 
-// New asks a vnode of each service for its endpoints. The replies of coverage queries are charged to budget.
+// New asks a vnode of each service for its endpoints. The copies of arguments and the replies of coverage queries are
+// charged to budget.
 func New(n Node, services []vnodes.Service, budget *memory.Budget) (*Gateway, error) {
 	g := &Gateway{node: n, budget: budget, services: make(map[string]*service)}
 	for _, s := range services {
@@ -71,6 +75,9 @@ func (s *service) add(e vnodes.Endpoint) error {
 		return nil // the first hides it, as in typed.Methods
 	}
 	e.Args, e.Reply = cmp.Or(e.Args, rawType), cmp.Or(e.Reply, rawType)
+	if !bytes.Equal(e.JSONBody, append([]byte(jsoncall.Marker), e.Call.Body...)) && bytes.HasPrefix(e.JSONBody, []byte(jsoncall.Marker)) {
+		e.JSONBody = nil // a vnode has changed the Call of a typed method, and expects its own
+	}
 	s.endpoints = append(s.endpoints, e)
 	s.api.Methods = append(s.api.Methods, admin.MethodView{
 		Name: e.Name, Kind: string(e.Kind), Internal: e.Internal,

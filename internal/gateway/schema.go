@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"encoding"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/document"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -27,8 +29,10 @@ type schema struct {
 	name          string  // of a component
 	ref           *schema // the component that this one stands for
 	nullable      bool
-	quotes        *schema // of a string that holds a number or a boolean
+	quotes        *schema // of a string that holds the JSON of a number, a boolean or a string
 	elem          *schema // of an array, or of an object that is a map
+	length        *int    // of an array that must have one
+	sample        []byte  // a valid value of a type that reads its own JSON; nil if none is known
 	fields        []property
 	closed        bool // other fields are refused
 }
@@ -99,8 +103,10 @@ func scalar(t reflect.Type, input bool) *schema {
 	case t == reflect.TypeFor[json.Number]():
 		return &schema{kind: "number"}
 	case reflect.PointerTo(t).Implements(custom):
-		return &schema{}
-	case reflect.PointerTo(t).Implements(text), t.Kind() == reflect.String:
+		return &schema{sample: sampleOf(t)}
+	case reflect.PointerTo(t).Implements(text):
+		return &schema{kind: "string", sample: sampleOf(t)}
+	case t.Kind() == reflect.String:
 		return &schema{kind: "string"}
 	case t.Kind() == reflect.Bool:
 		return &schema{kind: "boolean"}
@@ -116,24 +122,37 @@ func scalar(t reflect.Type, input bool) *schema {
 	return &schema{}
 }
 
+// sampleOf returns JSON that a type with its own reader takes: its zero value if it can, else one of a few others.
+func sampleOf(t reflect.Type) []byte {
+	defer func() { _ = recover() }() // there is none, then
+	for _, text := range []string{string(document.Zero(t)), `""`, `0`, `{}`, `[]`, `false`, `null`} {
+		if json.Valid([]byte(text)) && document.ShapeOf(t).Exact([]byte(text), reflect.New(t).Interface()) == nil {
+			return []byte(text)
+		}
+	}
+	return nil
+}
+
 func (s *schemas) composite(t reflect.Type, input bool) *schema {
 	switch t.Kind() {
 	case reflect.Pointer:
 		x := s.of(t.Elem(), input)
 		x.nullable = true
 		return x
-	case reflect.Slice, reflect.Array:
-		return &schema{kind: "array", elem: s.of(t.Elem(), input), nullable: t.Kind() == reflect.Slice}
+	case reflect.Slice:
+		return &schema{kind: "array", elem: s.of(t.Elem(), input), nullable: true}
+	case reflect.Array:
+		return &schema{kind: "array", elem: s.of(t.Elem(), input), length: new(t.Len())}
 	case reflect.Map:
 		return &schema{kind: "object", elem: s.of(t.Elem(), input), nullable: true}
 	}
 	x := &schema{kind: "object", closed: input}
-	for _, f := range jsonFields(t) {
-		p := property{f.name, !input && !f.optional, s.of(f.of, input)}
-		if f.quoted && slices.Contains([]string{"integer", "number", "boolean"}, p.kind) {
-			p.schema = &schema{kind: "string", about: p.kind + " in quotes", nullable: p.nullable, quotes: p.schema}
+	for _, f := range document.Fields(t) {
+		p := property{f.Name, !input && !f.Omitted && !f.Indirect, s.of(f.Type, input)}
+		if f.Quoted {
+			p.schema = &schema{kind: "string", about: cmp.Or(p.kind, "JSON") + " in quotes", nullable: p.nullable, quotes: p.schema}
 		}
-		p.nullable = p.nullable && (input || !f.omitted)
+		p.nullable = p.nullable && (input || !f.Omitted)
 		x.fields = append(x.fields, p)
 	}
 	return x
@@ -165,6 +184,14 @@ func (s *schemas) freeName(t reflect.Type, input bool) string {
 	return name
 }
 
+// quotedPatterns match the JSON of each kind.
+var quotedPatterns = map[string]string{
+	"integer": `^-?[0-9]+$`,
+	"number":  `^-?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]+)?$`,
+	"boolean": `^(true|false)$`,
+	"string":  `^".*"$`,
+}
+
 // document is x in JSON Schema.
 func (x *schema) document() object {
 	doc := object{}
@@ -176,6 +203,9 @@ func (x *schema) document() object {
 		}
 		return doc
 	case x.kind == "":
+		if x.sample != nil && string(x.sample) != "null" {
+			doc["examples"] = []json.RawMessage{x.sample}
+		}
 		return doc
 	case x.nullable:
 		doc["type"] = []string{x.kind, "null"}
@@ -199,6 +229,14 @@ func (x *schema) document() object {
 	set(len(properties) > 0, "properties", properties)
 	set(len(required) > 0, "required", required)
 	set(x.closed, "additionalProperties", false)
+	set(x.length != nil, "minItems", x.length)
+	set(x.length != nil, "maxItems", x.length)
+	if x.quotes != nil {
+		set(quotedPatterns[x.quotes.kind] != "", "pattern", quotedPatterns[x.quotes.kind])
+	}
+	if x.quotes != nil || x.sample != nil && string(x.sample) != `""` { // generators would write "string"
+		doc["examples"] = []json.RawMessage{x.example()}
+	}
 	if x.elem != nil {
 		set(x.kind == "array", "items", x.elem.document())
 		set(x.kind == "object", "additionalProperties", x.elem.document())
@@ -214,10 +252,17 @@ func (x *schema) appendExample(b []byte, within []*schema) []byte {
 	switch {
 	case x.ref != nil && len(within) < deepest && !slices.Contains(within, x.ref):
 		return x.ref.appendExample(b, append(within, x.ref))
+	case x.ref != nil:
+		return append(b, x.least()...)
+	case x.sample != nil:
+		return append(b, x.sample...)
 	case x.format == "date-time":
 		return append(b, `"2027-01-02T03:04:05Z"`...)
 	case x.quotes != nil:
-		return append(x.quotes.appendExample(append(b, '"'), within), '"')
+		quoted, _ := json.Marshal(string(x.quotes.example())) // a string always can be
+		return append(b, quoted...)
+	case x.length != nil:
+		return appendItems(b, x.elem.appendExample(nil, within), *x.length)
 	case x.kind == "array":
 		return append(x.elem.appendExample(append(b, '['), within), ']')
 	case x.kind == "object" && x.elem == nil:
@@ -233,4 +278,26 @@ func (x *schema) appendExample(b []byte, within []*schema) []byte {
 	}
 	zeros := map[string]string{"": "null", "string": `""`, "integer": "0", "number": "0.0", "boolean": "false", "object": "{}"}
 	return append(b, zeros[x.kind]...)
+}
+
+// least is the shortest value of x, with which an example ends where it would go on for ever.
+func (x *schema) least() []byte {
+	switch {
+	case x.nullable:
+		return []byte("null")
+	case x.ref != nil:
+		return x.ref.least()
+	case x.length != nil:
+		return appendItems(nil, x.elem.least(), *x.length)
+	case x.kind == "object":
+		return []byte("{}")
+	}
+	return x.example()
+}
+
+// appendItems appends a list that has item n times.
+func appendItems(b, item []byte, n int) []byte {
+	b = append(b, '[')
+	b = append(b, bytes.Join(slices.Repeat([][]byte{item}, n), []byte(","))...)
+	return append(b, ']')
 }

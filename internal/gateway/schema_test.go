@@ -2,7 +2,9 @@ package gateway
 
 import (
 	"encoding/json"
+	"log/slog"
 	"maps"
+	"math/big"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -38,6 +40,15 @@ type (
 		Children []*node         `json:"children,omitempty"`
 		Tree     tree            `json:"tree"`
 	}
+	awkward struct {
+		Text   string      `json:",string"`
+		Flag   *bool       `json:",string"`
+		Number json.Number `json:",string"`
+		Sum    big.Int
+		Level  slog.Level
+		Pair   [2]int
+		Parts  []awkward
+	}
 	Extras      struct{ Note uint8 }
 	tree        map[string]tree
 	page[T any] struct{ Items []T }
@@ -50,8 +61,8 @@ func TestFieldsAreThoseOfEncodingJSON(t *testing.T) {
 		t.Fatal(string(b), err)
 	}
 	var names []string
-	for _, f := range jsonFields(reflect.TypeFor[node]()) {
-		names = append(names, f.name)
+	for _, f := range document.Fields(reflect.TypeFor[node]()) {
+		names = append(names, f.Name)
 	}
 	if want := slices.Sorted(maps.Keys(written)); !slices.Equal(slices.Sorted(slices.Values(names)), want) {
 		t.Errorf("fields %v, want %v", names, want)
@@ -91,6 +102,10 @@ func TestSchemasOfTypes(t *testing.T) {
 func TestExamplesAreValidArguments(t *testing.T) {
 	example := newSchemas().of(reflect.TypeFor[node](), true).example()
 	if err := document.Strict(example, new(node)); err != nil {
+		t.Errorf("%s: %v", example, err)
+	}
+	example = newSchemas().of(reflect.TypeFor[awkward](), true).example()
+	if err := document.ShapeOf(reflect.TypeFor[awkward]()).Exact(example, new(awkward)); err != nil {
 		t.Errorf("%s: %v", example, err)
 	}
 }

@@ -3,7 +3,7 @@
 //	"\x02\x00i" | uvarint len, key | rest: the body without a key
 //
 // The first bytes read as a method name that no author can have, so a node of an older release answers
-// not_supported and runs nothing. The package does no I/O.
+// not_supported and runs nothing. A [Fingerprint] tells a repeat from another request. The package does no I/O.
 package idempotency
 
 import (

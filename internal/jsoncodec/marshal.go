@@ -13,6 +13,14 @@ import (
 //
 // A type that has such a marshaler without a counterpart is written as json.Marshal does, which can be read back.
 func Marshal(v any) ([]byte, error) {
+	text, err := marshal(v)
+	if len(text) > longestEscaped {
+		text = unescapeHTML(text)
+	}
+	return text, err
+}
+
+func marshal(v any) ([]byte, error) {
 	if v == nil {
 		return json.Marshal(v)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/jsoncall"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -64,6 +65,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: wire.RestoreCapability, Newest: 1},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
+		{Name: jsoncall.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 	}, c.Capabilities...)
 	held := maps.Clone(c.Hold)

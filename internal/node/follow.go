@@ -16,11 +16,22 @@ var (
 
 // Follow implements ringcore.Node.Follow.
 func (n *Node) Follow(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error] {
-	return follow.Replies(ctx, follow.Source{
+	return follow.Replies(ctx, n.source(service), call)
+}
+
+// FollowReadOnly is Follow for a reader that changes no reply, and so needs no copies.
+func (n *Node) FollowReadOnly(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error] {
+	source := n.source(service)
+	source.ReadOnly = true
+	return follow.Replies(ctx, source, call)
+}
+
+func (n *Node) source(service string) follow.Source {
+	return follow.Source{
 		Query:  func(ctx context.Context, call wire.Call) ([]byte, error) { return n.Query(ctx, service, call) },
 		Await:  func(ctx context.Context, call wire.Call, done func([]byte, error)) { n.Await(ctx, service, call, done) },
 		Closed: n.ctx.Done(), ErrClosed: errStopped,
-	}, call)
+	}
 }
 
 // Await is a follow.Await for any service.

@@ -45,6 +45,11 @@ func (k *KV) httpImport(w http.ResponseWriter, r *http.Request, o Options) error
 	if err != nil {
 		return err
 	}
+	reserved, err := reserveFor(r.Context(), body)
+	if err != nil {
+		return err
+	}
+	defer reserved.Release()
 	bucket := r.PathValue("bucket")
 	siblings := k.call.Siblings(bucket)
 	lines, done, err := k.parseImport(bucket, body, siblings)

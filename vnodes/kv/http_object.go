@@ -28,8 +28,13 @@ func (k *KV) typedValue(r *http.Request, body []byte) (value []byte, hash bool, 
 	case "", codec.TypeString:
 		return body, false, nil
 	case codec.TypeHash:
+		reserved, err := reserveFor(r.Context(), body)
+		if err != nil {
+			return nil, false, err
+		}
+		defer reserved.Release()
 		var h codec.Hash
-		err := document.JSON(body, &h)
+		err = document.JSON(body, &h)
 		if err = cmp.Or(err, h.Check()); err != nil {
 			return nil, false, wire.Errorf(wire.BadRequest, "the body is not a hash: %v", err)
 		}
@@ -180,6 +185,7 @@ func writeObject(w http.ResponseWriter, obj *Object) error {
 	if obj.Fields != nil {
 		h.Set("Content-Type", "application/json")
 		h.Set(TypeHeader, codec.TypeHash)
+		obj.Fields = nil // a reader that stalls must not keep them
 	}
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Length", strconv.Itoa(len(obj.Value)))

@@ -52,7 +52,11 @@ func New(c Cluster, n func() int, siblings func(bucket string) bool) *KV {
 
 // Get reads a key: ErrNotFound if it has no value.
 func (k *KV) Get(ctx context.Context, bucket string, key []byte, o Options) (Object, error) {
-	return object(kvcall.ParseObject(k.call.Query(ctx, bucket, key, codec.QueryGet, o.request())))
+	reply, err := k.call.Query(ctx, bucket, key, codec.QueryGet, o.request())
+	if err == nil && len(reply) > wire.LongBody {
+		return longObject(ctx, reply)
+	}
+	return object(kvcall.ParseObject(reply, err))
 }
 
 // GetAll reads several keys, at a lower cost than separate Gets. It calls each with the results, in order.

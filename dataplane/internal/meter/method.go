@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/idempotency"
+	"github.com/ringcore/ringcore/internal/jsoncall"
 )
 
 // maxDeclared is how many declared errors of a method are counted apart. The rest count as service_error.
@@ -57,6 +58,7 @@ func (k *kindMeter) method(body []byte) *methodMeter {
 		return nil
 	}
 	_, body, _ = idempotency.Cut(body)
+	body, _ = jsoncall.Cut(body)
 	for _, m := range *meters {
 		if bytes.HasPrefix(body, m.Prefix) {
 			return m

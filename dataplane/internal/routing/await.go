@@ -6,13 +6,14 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // A wire.OpAwait is no operation: it lasts for minutes, so it is not counted in the load or the meter, and is neither
 // hedged nor retried. It goes to the partition's leader, or to its only replica.
 
-// Waits cost a node at most maxWaitBytes, which is enough for 100,000 short ones.
+// Waits cost a node at most maxWaitBytes, which is enough for 100,000 short ones, or an eighth of its memory.
 const (
 	maxWaitBytes = 256 << 20
 	waitOverhead = 2 << 10 // bytes beside two copies of the call
@@ -53,7 +54,7 @@ func (r *Router) Await(ctx context.Context, service uint32, call wire.Call, from
 		to.Reply(code, r.Epoch(), body)
 	}
 	switch info, ok := r.Local.Service(service); {
-	case r.waits.bytes.Add(size) > maxWaitBytes:
+	case r.waits.bytes.Add(size) > min(maxWaitBytes, memory.Allowed()/8):
 		w.finish(wire.Overload, message("too many followers wait at this node"))
 	case callSize(&call) > wire.LongBody: // it would hold its share of the budget for long messages
 		w.finish(wire.NotSupported, message("a query of over %d bytes cannot wait", wire.LongBody))

@@ -169,10 +169,15 @@ func (h *Hash) UnmarshalJSON(b []byte) error {
 	default:
 		return errHashJSON
 	}
+	size := 0
 	for *h = nil; d.More(); {
 		f, err := next(d)
 		if err != nil {
 			return err
+		}
+		size += f.Size()
+		if size > MaxHash {
+			return ErrLargeHash // before the rest takes memory
 		}
 		*h = append(*h, f)
 	}

@@ -1,0 +1,164 @@
+package typed
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/jsoncall"
+	"github.com/ringcore/ringcore/internal/memory"
+)
+
+// memoryPatience is how long a request waits for the memory to decode its arguments. Its partition may be waiting too.
+const memoryPatience = time.Second
+
+// parameter is the type of a method's arguments, and how Go callers encode them.
+type parameter struct {
+	of     reflect.Type
+	shape  *document.Shape
+	codec  Codec
+	isJSON bool
+}
+
+func parameterOf[A any](c Codec) parameter {
+	t := reflect.TypeFor[A]()
+	_, isJSON := or(c).(JSON)
+	return parameter{of: t, shape: document.ShapeOf(t), codec: or(c), isJSON: isJSON}
+}
+
+func (p *parameter) decode(c Codec, args []byte) (reflect.Value, error) {
+	value := reflect.New(p.of)
+	if err := c.Unmarshal(args, value.Interface()); err != nil {
+		return value.Elem(), ringcore.Errorf(ringcore.CodeBadRequest, "decode a %v: %v", p.of, err)
+	}
+	return value.Elem(), nil
+}
+
+// request is a call of a method, as it has arrived.
+type request struct {
+	*Method
+	args   []byte
+	byHTTP bool // args is the caller's JSON, and is read strictly; see package jsoncall
+
+	// Set by admit.
+	unknown  string // the path of an argument that the method lacks
+	reserved memory.Reserved
+	turn     memory.Turn
+}
+
+// lookUp finds the method that a body names.
+func (m Methods) lookUp(kind string, body []byte) (request, error) {
+	body, byHTTP := jsoncall.Cut(body)
+	name, args, ok := wire.CutBytes(body)
+	if !ok {
+		return request{}, ringcore.Errorf(ringcore.CodeBadRequest, "a %s without a name", kind)
+	}
+	for i := range m {
+		if m[i].kind == kind && m[i].name == string(name) {
+			return request{Method: &m[i], args: args, byHTTP: byHTTP}, nil
+		}
+	}
+	return request{}, ringcore.Errorf(wire.NotSupported, "there is no %s %q here: the caller may be of another version", kind, name)
+}
+
+// admit reserves the memory that the decoded arguments will take, and warns of those that will be ignored. release must
+// follow, unless it fails.
+func (r *request) admit(tx *ringcore.Tx) (err error) {
+	weight := 3 * len(r.args) // a guess, for a codec that cannot be looked into
+	if r.byHTTP || r.takes.isJSON {
+		survey := r.takes.shape.Survey(r.args)
+		weight, r.unknown = survey.Weight, survey.Unknown
+	}
+	if r.unknown != "" && !r.byHTTP {
+		tx.Warn(r.ignoring())
+	}
+	r.reserved, err = memory.Reserve(context.Background(), weight, memoryPatience)
+	return err
+}
+
+// ignoring is the warning of a Go caller's argument that the method lacks.
+func (r *request) ignoring() ringcore.Warning {
+	return ringcore.Warning{
+		Kind:    "argument_ignored",
+		Subject: r.name + "." + r.unknown,
+		Text: fmt.Sprintf("the %s %q ran without the argument %q, which this node's release does not have: "+
+			"upgrade all nodes before callers set a new field, and have them stop setting one that was removed", r.kind, r.name, r.unknown),
+	}
+}
+
+// admitInTurn is admit for a command or a query, which also waits until few enough others run.
+func (r *request) admitInTurn(tx *ringcore.Tx) error {
+	err := r.admit(tx)
+	if err != nil {
+		return err
+	}
+	r.turn, err = memory.TakeTurn()
+	if err != nil {
+		r.release()
+	}
+	return err
+}
+
+func (r *request) release() {
+	r.turn.End()
+	r.reserved.Release()
+}
+
+// admitCover is admit for a coverage query or an aggregate. One that is not known is admitted, and fails later.
+func (m Methods) admitCover(tx *ringcore.Tx, req []byte) (request, error) {
+	kind := cover
+	if bytes.HasPrefix(req, []byte(byRange)) || bytes.HasPrefix(req, []byte(byRecord)) {
+		kind, req = aggregate, req[len(byRange):]
+	}
+	r, err := m.lookUp(kind, req)
+	if err != nil {
+		return request{}, nil
+	}
+	err = r.admit(tx)
+	return r, err
+}
+
+// call runs a command or a query.
+func (r *request) call(tx *ringcore.Tx) ([]byte, error) {
+	args, err := r.encoded()
+	if err != nil {
+		return nil, err
+	}
+	return r.run(tx, args)
+}
+
+// encoded returns the arguments as the method's codec reads them.
+func (r *request) encoded() ([]byte, error) {
+	if !r.byHTTP {
+		return r.args, nil
+	}
+	if !r.takes.isJSON || jsoncall.Nothing(r.takes.of, r.args) {
+		_, args, err := r.transcode()
+		return args, err
+	}
+	if _, err := document.Valid(r.args); err != nil {
+		return nil, jsoncall.Refusal(r.name, err)
+	}
+	if err := r.takes.shape.Check(r.args); err != nil {
+		return nil, jsoncall.Refusal(r.name, err)
+	}
+	return r.args, nil
+}
+
+// transcode decodes the JSON of an HTTP caller, and encodes it as a Go caller would.
+func (r *request) transcode() (reflect.Value, []byte, error) {
+	value, err := jsoncall.Decode(r.takes.of, r.args)
+	if err != nil {
+		return value, nil, jsoncall.Refusal(r.name, err)
+	}
+	args, err := r.takes.codec.Marshal(value.Interface())
+	if err != nil {
+		return value, nil, ringcore.Errorf(ringcore.CodeBadRequest, "encode the arguments of %s: %v", r.name, err)
+	}
+	return value, args, nil
+}
