@@ -77,6 +77,9 @@ func (l *conns) limitRequests(h http.Handler) http.Handler {
 		c.counted = &l.running
 		defer c.yield()
 		if limit := l.requestLimit(r); l.running.Add(1) > int64(limit) {
+			if pages, ok := h.(*crossOrigin); ok {
+				pages.share(w, r)
+			}
 			w.Header().Set("Connection", "close")
 			problem.Write(w, r, wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit))
 			return
@@ -184,6 +187,11 @@ type limitedConn struct {
 	counted *atomic.Int64 // the counter that includes the current request, or nil; owned by its handler
 
 	partitions int // that its caller counts; 0 if that is not known. Owned by the current handler
+
+	// With HTTP/2; see http2.go.
+	parent    *limitedConn                // the connection, if this stands for one of its requests
+	uncounted atomic.Bool                 // an event stream has released its slot
+	regained  atomic.Pointer[socket.Slot] // replaces slot after that
 }
 
 // NetConn returns the connection that c wraps.
@@ -191,6 +199,6 @@ func (c *limitedConn) NetConn() net.Conn { return c.Conn }
 
 func (c *limitedConn) Close() error {
 	err := c.Conn.Close()
-	c.slot.Release()
+	c.currentSlot().Release()
 	return err
 }

@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/system"
 )
 
@@ -23,7 +22,7 @@ func wantsEvents(r *http.Request) bool {
 
 // followed is one result of a followed query.
 type followed struct {
-	reply []byte
+	reply *parcel // nil with an error
 	err   error
 }
 
@@ -34,6 +33,12 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 		problem.Write(w, r, wire.Errorf(wire.BadRequest, "only queries can be followed, and %s is none: send Accept: application/json", c.Method.Name))
 		return
 	}
+	release, err := a.streams.keep(r, len(c.Args))
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
+	defer release()
 	s, ok := a.streams.open(w, r, a.streams.watchLimit())
 	if !ok {
 		return
@@ -59,12 +64,16 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	switch {
 	case s.ctx.Err() != nil:
 		problem.Write(w, r, wire.Errorf(wire.ShuttingDown, "the stream ended before its first event"))
-	case first.err != nil && !answersQuery(first.err):
+	case first.err != nil && !answersQuery(first.err) && !problem.From(first.err).AsEvent(r):
 		problem.Write(w, r, first.err)
 	default:
 		_ = relay(s, []followed{first}, results, func(f followed) error { // an error says that the client has gone
-			defer system.Wake(sent)
-			return f.send(s)
+			err := f.send(s)
+			system.Wake(sent)
+			if err != nil {
+				return err
+			}
+			return s.rc.Flush()
 		})
 	}
 }
@@ -72,28 +81,49 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 // follow calls send with the results of a query until ctx ends. A large reply needs room among those of the other
 // streams. If there is none it is dropped, and the query runs again when there is: so waiting streams hold no replies.
 func (a *api) follow(ctx context.Context, c *MethodCall, send func(followed)) {
-	room := a.streams.sending
-	for held := int64(0); room.Acquire(ctx, held) == nil; {
-		var lacking int64
-		for reply, err := range a.Gateway.Follow(ctx, c) {
-			if size := int64(min(len(reply), allChanges)); size > max(held, smallChange) {
-				if !room.TryAcquire(size - held) {
-					lacking = size
-					break
-				}
-				held = size
-			}
-			send(followed{reply, err})
-			room.Release(held)
-			if held = 0; ctx.Err() != nil {
-				break
-			}
+	ctx = memory.WithAccount(ctx, nil) // the request's account would keep every reply
+	var held share
+	for {
+		lacking := a.followWithin(ctx, c, held, send)
+		if lacking == 0 {
+			return
 		}
-		room.Release(held)
-		if held = lacking; held == 0 {
+		var err error
+		held, err = a.streams.roomFor(lacking).await(ctx, lacking)
+		if err != nil {
 			return
 		}
 	}
+}
+
+// followWithin is follow until a reply finds no room. It returns that reply's size, or 0 at the end. held is for the first.
+func (a *api) followWithin(ctx context.Context, c *MethodCall, held share, send func(followed)) (lacking int) {
+	defer func() { held.release() }()
+	for reply, err := range a.Gateway.Follow(ctx, c) {
+		size := len(reply)
+		p := a.streams.roomFor(size).pack(reply, compact, size, held)
+		held = share{}
+		if p == nil {
+			return size
+		}
+		send(result(c, p, err))
+		p.leave()
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return 0
+}
+
+// result is the reply in p, or else the error of the query or of that reply.
+func result(c *MethodCall, p *parcel, err error) followed {
+	if err != nil {
+		return followed{err: err}
+	}
+	if _, err := p.line(); err != nil {
+		return followed{err: wire.Errorf(wire.Internal, "%s ran, and its reply cannot be written as JSON: %v", c.Method.Name, err)}
+	}
+	return followed{reply: p}
 }
 
 // answersQuery reports whether err is what a query says of its key now, as opposed to a failure of the request.
@@ -109,14 +139,5 @@ func (f followed) send(s stream) error {
 	case f.err != nil:
 		return s.event("event: problem", problem.From(f.err))
 	}
-	line := bytes.NewBuffer(make([]byte, 0, len("data: \n\n")+len(f.reply)))
-	line.WriteString("data: ")
-	if err := json.Compact(line, f.reply); err != nil {
-		return err
-	}
-	line.WriteString("\n\n")
-	if err := s.write(line.Bytes()); err != nil {
-		return err
-	}
-	return s.rc.Flush()
+	return s.deliver("data: ", f.reply, "\n\n")
 }

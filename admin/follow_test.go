@@ -34,18 +34,20 @@ func TestFollowWaitsForRoom(t *testing.T) {
 		bubble.Run(t, func(t *testing.T) {
 			reply := `"` + strings.Repeat("x", size) + `"`
 			a := &api{streams: newStreamSet()}
+			a.streams.huge = newRoom(allChanges)
 			var runs atomic.Int32
 			a.Gateway = oneReply{reply: reply + "\n", runs: &runs}
-			a.streams.sending.TryAcquire(allChanges)
+			room := a.streams.roomFor(max(len(reply), smallChange+1))
+			room.free.TryAcquire(int64(room.size))
 			w := httptest.NewRecorder()
 			go a.serveFollow(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil), &MethodCall{Method: &MethodView{Kind: kindQuery}})
 			synctest.Wait()
 			if sent := strings.Contains(w.Body.String(), "data:"); sent != (size < smallChange) {
 				t.Errorf("%d bytes without room: sent is %v", size, sent)
 			}
-			a.streams.sending.Release(allChanges)
+			room.free.Release(int64(room.size))
 			synctest.Wait()
-			if !strings.HasSuffix(w.Body.String(), "\n\ndata: "+reply+"\n\n") || !a.streams.sending.TryAcquire(allChanges) {
+			if !strings.HasSuffix(w.Body.String(), "\n\ndata: "+reply+"\n\n") || !room.free.TryAcquire(int64(room.size)) {
 				t.Errorf("%d bytes with room: not sent, or the room is not given back", size)
 			}
 			if kept := runs.Load() == 1; kept != (size < smallChange) {

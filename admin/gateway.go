@@ -22,7 +22,7 @@ type Gateway interface {
 	// Call runs a method and returns its reply as JSON.
 	Call(ctx context.Context, c *MethodCall) ([]byte, error)
 	// Follow yields the present reply of a query as JSON, and then each new one, until ctx ends. It may go on
-	// after an error.
+	// after an error. The caller must not change a reply, and must check a long one.
 	Follow(ctx context.Context, c *MethodCall) iter.Seq2[[]byte, error]
 }
 

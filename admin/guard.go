@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -45,7 +46,7 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			r.Body = own
 			defer own.linger(rec)
 		}
-		if pattern == kvMount {
+		if pattern == kvMount || pattern == callMount {
 			rec.fetched = memory.NewAccount(a.Budget)
 			defer rec.fetched.Release()
 			r = r.WithContext(memory.WithAccount(r.Context(), rec.fetched))
@@ -143,7 +144,7 @@ type recorder struct {
 	status  int
 	begun   bool // the header is out
 	budget  *memory.Budget
-	fetched *memory.Account // holds the value that a key/value request has read; else nil
+	fetched *memory.Account // holds the value or the reply that a request has read; else nil
 	rc      *http.ResponseController
 	each    time.Duration
 	until   time.Time // the deadline for writing
@@ -161,7 +162,23 @@ func (r *recorder) extendDeadline() {
 	}
 }
 
+// rest ends the deadline of HTTP/2, which would reset the stream even while nothing is being written.
+func (r *recorder) rest() {
+	if r.request.ProtoMajor == 2 {
+		r.until = time.Time{}
+		_ = r.rc.SetWriteDeadline(r.until)
+	}
+}
+
+// FlushError implements Flush of http.ResponseController.
+func (r *recorder) FlushError() error {
+	r.extendDeadline()
+	defer r.rest()
+	return r.rc.Flush()
+}
+
 func (r *recorder) WriteHeader(status int) {
+	defer r.rest()
 	r.status, r.begun = status, true
 	if status >= http.StatusBadRequest {
 		_ = r.rc.EnableFullDuplex() // the answer comes before the rest of the body: see linger
@@ -180,6 +197,7 @@ func (r *recorder) Write(b []byte) (n int, err error) {
 		defer r.budget.Give(len(b))
 	}
 	r.begun = true
+	defer r.rest()
 	for {
 		piece := b[n:min(len(b), n+writePiece)]
 		r.extendDeadline()
@@ -194,7 +212,7 @@ func (r *recorder) refuse(size int) error {
 	if r.begun {
 		panic(http.ErrAbortHandler)
 	}
-	clear(r.Header())
+	maps.DeleteFunc(r.Header(), func(name string, _ []string) bool { return !strings.HasPrefix(name, "Access-Control-") })
 	err := memory.NewAccount(r.budget).Refuse(size)
 	if r.request.Method != http.MethodGet && r.request.Method != http.MethodHead {
 		err = &wire.Error{Code: wire.Maybe, Message: memory.Refusal().Message} // the others would promise that nothing has changed

@@ -241,7 +241,7 @@ func serviceOperations() []operation {
 		{route: "GET /v1/services/{service}/openapi.json", replies: []reply{{200, "OpenAPI 3.1.", text("application/json"), nil}}},
 		{
 			route: "POST /v1/services/{service}/{method}/{key}", body: text("application/json"), replies: anyJSON,
-			params: []param{header("Idempotency-Key", "up to 255 bytes: a repeat of the command gets its first reply, and does not run again")},
+			params: []param{header("Idempotency-Key", "up to 255 bytes: a repeat of the command gets its first reply, and does not run again; another request gets 400 with the reason idempotency_key_reused")},
 		},
 		{
 			route: "GET /v1/services/{service}/{method}/{key}", replies: anyJSON,

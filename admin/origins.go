@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 )
@@ -11,23 +12,42 @@ func AllowOrigins(h http.Handler, origins []string) http.Handler {
 	if len(origins) == 0 {
 		return h
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		origin, answer := r.Header.Get("Origin"), w.Header()
-		if !slices.Contains(origins, origin) || !isCall(r) {
-			h.ServeHTTP(w, r)
-			return
-		}
-		answer.Set("Access-Control-Allow-Origin", origin) // no cache stores a call's answer, so it needs no Vary
-		answer.Set("Access-Control-Expose-Headers", "Retry-After")
-		if r.Method == http.MethodOptions {
-			answer.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, Idempotency-Key, Traceparent")
-			answer.Set("Access-Control-Max-Age", "600")
-			w.WriteHeader(http.StatusNoContent)
-			return
-		}
-		r = r.Clone(r.Context())
-		r.Header.Del("Cookie")
-		r.Header.Set("Sec-Fetch-Site", "same-origin") // passes the check of origins
-		h.ServeHTTP(w, r)
-	})
+	return &crossOrigin{next: h, origins: origins}
+}
+
+type crossOrigin struct {
+	next    http.Handler
+	origins []string
+}
+
+func (c *crossOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !c.share(w, r) {
+		c.next.ServeHTTP(w, r)
+		return
+	}
+	if r.Method == http.MethodOptions {
+		// Tracers and gateways have headers of their own, and the page is trusted with the calls anyway.
+		w.Header().Set("Access-Control-Allow-Headers", cmp.Or(r.Header.Get("Access-Control-Request-Headers"),
+			"Authorization, Baggage, Content-Type, Idempotency-Key, Last-Event-ID, Traceparent, Tracestate"))
+		w.Header().Set("Access-Control-Max-Age", "600")
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	r = r.Clone(r.Context())
+	r.Header.Del("Cookie")
+	r.Header.Set("Sec-Fetch-Site", "same-origin") // passes the check of origins
+	c.next.ServeHTTP(w, r)
+}
+
+// share lets the page that has sent r read the answer, and reports whether it may.
+func (c *crossOrigin) share(w http.ResponseWriter, r *http.Request) bool {
+	origin := r.Header.Get("Origin")
+	if !slices.Contains(c.origins, origin) || !isCall(r) {
+		return false
+	}
+	answer := w.Header()
+	answer.Set("Access-Control-Allow-Origin", origin)      // no cache stores a call's answer, so it needs no Vary
+	answer.Set("Access-Control-Allow-Credentials", "true") // a client certificate, or the cookie of a proxy
+	answer.Set("Access-Control-Expose-Headers", "Retry-After")
+	return true
 }

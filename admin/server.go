@@ -62,9 +62,11 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	trackDispatch(s.http)
+	allowHTTP2(s.http, ln)
 	s.http.ConnState = func(c net.Conn, state http.ConnState) {
 		if state == http.StateIdle { // the answer is out; see trackDispatch
 			c.(*limitedConn).dispatched.Store(false)
+			s.conns.countAgain(c.(*limitedConn))
 		}
 		s.conns.trackState(c, state)
 	}
@@ -121,6 +123,12 @@ func trackDispatch(srv *http.Server) {
 		c := r.Context().Value(connKey{}).(*limitedConn)
 		c.dispatched.Store(true)
 		r.TLS = socket.TLSState(c) // http.Server knows only a bare *tls.Conn
+		if r.ProtoMajor == 2 {
+			r = r.WithContext(context.WithValue(r.Context(), connKey{}, c.forRequest()))
+			if r.ContentLength == 0 {
+				r.Body = http.NoBody // as with HTTP/1.1
+			}
+		}
 		next.ServeHTTP(w, r)
 	})
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
@@ -155,7 +163,7 @@ func errFields() error {
 // error.
 func refusalOf(b []byte) []byte {
 	head, text, _ := bytes.Cut(b, []byte("\r\n\r\n"))
-	if len(head) < len("HTTP/1.1 400") {
+	if len(head) < len("HTTP/1.1 400") || !bytes.HasPrefix(head, []byte("HTTP/1.")) {
 		return nil
 	}
 	status, err := strconv.Atoi(string(head[9:12]))
@@ -169,7 +177,7 @@ func refusalOf(b []byte) []byte {
 	case http.StatusExpectationFailed:
 		refused = &problem.Refusal{Code: problem.ExpectationFailed, Detail: "of what the header Expect can ask, only 100-continue is known"}
 	case http.StatusHTTPVersionNotSupported:
-		refused = &problem.Refusal{Code: problem.HTTPVersion, Detail: "this is a server of HTTP/1.1"}
+		refused = &problem.Refusal{Code: problem.HTTPVersion, Detail: "this is a server of HTTP/1.1, and with TLS also of HTTP/2"}
 	case http.StatusNotImplemented:
 		refused = wire.Errorf(wire.NotSupported, "%s", text)
 	default:

@@ -14,30 +14,57 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
 
 const (
 	streamBeat = 15 * time.Second // interval of the heartbeat comments that detect dead connections
 
-	smallChange = 4 << 10 // bytes that a stream may hold without asking
-	allChanges  = 8 << 20 // bytes of the larger changes that all streams are sending; encoded they take more
+	// A stream keeps its request for as long as it lasts, in several copies. The first bytes are free.
+	requestCopies = 4
+	freeRequest   = 4 << 10
 )
 
 // streamSet limits the event streams of a node. Their connections do not count as HTTP connections.
 type streamSet struct {
 	limit   int
 	running atomic.Int64
-	sending *semaphore.Weighted // of allChanges
+
+	medium, large, huge *room
+	requests            *memory.Budget // of as many bytes as the room huge
+	requestLimit        int
 }
 
 func newStreamSet() *streamSet {
-	return &streamSet{limit: socket.ProcessLimits().Streams, sending: semaphore.NewWeighted(allChanges)}
+	size := int(min(max(memory.Allowed()/16, 16<<20), 128<<20))
+	return &streamSet{
+		limit:        socket.ProcessLimits().Streams,
+		medium:       newRoom(allChanges),
+		large:        newRoom(allChanges),
+		huge:         newRoom(size),
+		requests:     memory.NewBudget(int64(size)),
+		requestLimit: size,
+	}
+}
+
+// keep charges the request of a stream, whose arguments have args bytes. The caller must release it.
+func (all *streamSet) keep(r *http.Request, args int) (release func(), err error) {
+	size := len(r.RequestURI) + args
+	for name, values := range r.Header {
+		for _, value := range values {
+			size += len(name) + len(value)
+		}
+	}
+	cost := min(requestCopies*max(size-freeRequest, 0), all.requestLimit)
+	if !all.requests.Take(cost) {
+		return nil, wire.Errorf(wire.Overload, "the requests of this node's event streams take all of their %d MiB: "+
+			"send shorter arguments, or ask another node", all.requestLimit>>20)
+	}
+	return func() { all.requests.Give(cost) }, nil
 }
 
 // watchLimit is the limit for watchers of keys, which leaves room for operators.
@@ -45,10 +72,12 @@ func (all *streamSet) watchLimit() int { return all.limit - all.limit/8 }
 
 // stream writes one event stream.
 type stream struct {
-	w     http.ResponseWriter
-	rc    *http.ResponseController
-	ctx   context.Context // done when the follower has gone or the server closes
-	close func()
+	w      http.ResponseWriter
+	rc     *http.ResponseController
+	ctx    context.Context // done when the follower has gone or the server closes
+	cancel context.CancelFunc
+	close  func()
+	conn   *limitedConn // nil unless it has come through a Server
 }
 
 // open starts an event stream, which the caller must close if ok. It refuses r if limit streams are
@@ -58,22 +87,24 @@ func (all *streamSet) open(w http.ResponseWriter, r *http.Request, limit int) (s
 	if r.Method == http.MethodHead {
 		return stream{}, false
 	}
-	w.Header().Set("Connection", "close")
+	if r.ProtoMajor == 1 { // with HTTP/2, the page's next request would need another connection
+		w.Header().Set("Connection", "close")
+	}
 	if all.running.Add(1) > int64(limit) {
 		all.running.Add(-1)
 		problem.Write(w, r, wire.Errorf(wire.Overload, "this node serves its limit of %d event streams: "+
 			"ask another node, or raise this one's limits of open files and memory", limit))
 		return stream{}, false
 	}
-	if c, ok := r.Context().Value(connKey{}).(*limitedConn); ok {
-		c.yield()
-		c.slot.Release()
+	conn, _ := r.Context().Value(connKey{}).(*limitedConn)
+	if conn != nil {
+		conn.leaveLimit()
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	unbuffered(w)
 	ctx, cancel := context.WithCancel(r.Context())
 	stop := context.AfterFunc(closing(r), cancel)
-	return stream{w: w, rc: http.NewResponseController(w), ctx: ctx, close: func() {
+	return stream{w: w, rc: http.NewResponseController(w), ctx: ctx, cancel: cancel, conn: conn, close: func() {
 		stop()
 		cancel()
 		all.running.Add(-1)
@@ -137,18 +168,20 @@ func unbuffered(w http.ResponseWriter) { w.Header().Set("X-Accel-Buffering", "no
 
 // send writes text at once.
 func (s stream) send(text string) error {
-	if err := s.write([]byte(text)); err != nil {
+	if err := s.write([]byte(text), func() {}); err != nil {
 		return err
 	}
 	return s.rc.Flush()
 }
 
-// write writes b in pieces that need none of the memory for replies, whose lack would end the stream.
-func (s stream) write(b []byte) error {
+// write writes b in pieces that need none of the memory for replies, whose lack would end the stream. It calls
+// progress after each.
+func (s stream) write(b []byte, progress func()) error {
 	for piece := range slices.Chunk(b, wire.LongBody) {
 		if _, err := s.w.Write(piece); err != nil {
 			return err
 		}
+		progress()
 	}
 	return nil
 }
@@ -269,6 +302,12 @@ func (a *api) getWatch(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, wire.Errorf(wire.NotSupported, "this node has no key/value service"))
 		return
 	}
+	release, err := a.streams.keep(r, 0)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
+	defer release()
 	s, ok := a.streams.open(w, r, a.streams.watchLimit())
 	if ok {
 		defer s.close()
@@ -313,22 +352,30 @@ func (all *streamSet) change(ctx context.Context, s stream, watcher *feed.Watche
 	if err != nil {
 		return err
 	}
-	if size > smallChange {
-		if err := all.sending.Acquire(ctx, int64(size)); err != nil {
-			return err
-		}
-		defer all.sending.Release(int64(size))
-	}
-	c, err := watcher.Next(ctx)
+	room := all.roomFor(size)
+	held, err := room.await(ctx, size)
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(keyChange(&c))
-	if err == nil {
-		err = s.write(fmt.Appendf(nil, "event: change\ndata: %s\nid: %s\n\n", data, watcher.Position()))
+	data, err := nextChange(ctx, watcher)
+	if err != nil {
+		held.release()
+		return err
 	}
+	p := room.pack(data, asItIs, size, held) // it has the room
+	err = s.deliver("event: change\ndata: ", p, fmt.Sprintf("\nid: %s\n\n", watcher.Position()))
+	p.leave()
 	if err == nil && !watcher.Buffered() {
 		err = s.rc.Flush()
 	}
 	return err
+}
+
+// nextChange returns the next change as JSON.
+func nextChange(ctx context.Context, watcher *feed.Watcher) ([]byte, error) {
+	c, err := watcher.Next(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(keyChange(&c))
 }

@@ -37,3 +37,17 @@ func TestStreamLimit(t *testing.T) {
 		t.Errorf("after the others have gone: %d", w.Code)
 	}
 }
+
+func TestLongRequestsOfStreamsAreBounded(t *testing.T) {
+	all, r := newStreamSet(), httptest.NewRequest(http.MethodGet, "/", nil)
+	release, err := all.keep(r, all.requestLimit)
+	_, short := all.keep(r, 100)
+	_, long := all.keep(r, 2*freeRequest)
+	if err != nil || short != nil || long == nil {
+		t.Fatalf("the longest request: %v; then a short one: %v; a long one: %v", err, short, long)
+	}
+	release()
+	if _, err := all.keep(r, 2*freeRequest); err != nil {
+		t.Error(err)
+	}
+}

@@ -74,6 +74,9 @@ const (
 	InternalMethod    = "internal_method"
 )
 
+// KeyReused is the member "reason" of the bad_request for an idempotency key that belongs to another request.
+const KeyReused = "idempotency_key_reused"
+
 func (r *Refusal) Error() string { return r.Detail }
 
 // NotAllowed returns the 405 error for r. allow lists the methods of its path.
@@ -108,6 +111,11 @@ func From(err error) Problem {
 	if x, ok := errors.AsType[*Extended](err); ok {
 		p.Extra = x.Extra
 	}
+	if errors.Is(err, wire.ErrKeyReused) {
+		p.Extra = map[string]any{"reason": KeyReused}
+		p.Detail = strings.TrimSuffix(p.Detail, ": nothing was done; give each request a key of its own") // the advice of release 773a523
+		p.Hint = "The first request with this Idempotency-Key has run. Use a new one only for a request that should run as well."
+	}
 	return p
 }
 
@@ -140,7 +148,7 @@ func classify(err error) (wire.Code, string) {
 
 // mayHaveRun is the advice after an error that leaves a write's outcome open. A read does not settle it.
 const mayHaveRun = "A write may have taken effect, or may still do so. Repeat it only if running it twice does no harm, " +
-	"or with the Idempotency-Key that it had. A read can be repeated."
+	"or if it is a service's command and has the same Idempotency-Key as before. A read can be repeated."
 
 // hint is what the caller of a failed request should do.
 func hint(c wire.Code) string {
@@ -189,13 +197,17 @@ func (p Problem) MarshalJSON() ([]byte, error) {
 	return json.Marshal(m)
 }
 
-// Write answers r with the problem of err. The answer must not have begun.
+// Write answers r with the problem of err, as an event if [Problem.AsEvent] says so. The answer must not have begun.
 func Write(w http.ResponseWriter, r *http.Request, err error) {
 	p := From(err)
 	body, jsonErr := json.Marshal(p)
 	if jsonErr != nil { // an Extra that JSON cannot express
 		p.Extra = nil
 		body, _ = json.Marshal(p)
+	}
+	if p.AsEvent(r) {
+		writeEvent(w, r, body)
+		return
 	}
 	h := w.Header()
 	h.Set("Content-Type", ContentType)

@@ -57,6 +57,7 @@ func TestCallAndSteerAService(t *testing.T) {
 		rc.ok("call", "tally", "get", `{"n":1}`, "{}")
 		rc.exits(base.ExitUsage, "takes none", "call", "tally", "keys", "k", "{}")
 		rc.exits(base.ExitUsage, "it has add, get, keys, later", "call", "tally", "ad", "k")
+		rc.exits(base.ExitUsage, "--idempotency-key is empty", "call", "tally", "add", "k", "1", "--idempotency-key", "")
 		rc.exits(base.ExitUsage, "only queries", "call", "tally", "add", "k", "--follow")
 		rc.exits(base.ExitRefused, "is internal", "call", "tally", "fail", "k")
 		rc.exits(base.ExitFailed, "it has tally", "call", "taly", "get", "k")
@@ -103,6 +104,18 @@ func TestPauseParkAndDrop(t *testing.T) {
 		c.Must(testcluster.Mentions(rc.ok("service", "parked", "tally", "c"), "parked by an operator"))
 		c.Must(testcluster.Mentions(rc.ok("service", "resume", "tally"), "resumed"))
 		rc.ok("check")
+	}, tally())
+}
+
+func TestCallDoesNotAdviseRunningTwice(t *testing.T) {
+	simulate(t, 2, node.Config{Partitions: 8, WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster, _ operator) {
+		leader := c.LeaderOf("tally", "", "k")
+		rc := operator{t: t, c: c, endpoint: leader.Info().HTTPAddr}
+		rc.ok("call", "tally", "add", "k", "1")
+		c.Pause(c.Others(leader)[0])
+		_, notes, _ := rc.run("call", "tally", "add", "k", "1")
+		c.Must(testcluster.Mentions(notes, "a repeat could run it twice", "--idempotency-key"))
+		c.Resume(c.Others(leader)[0])
 	}, tally())
 }
 

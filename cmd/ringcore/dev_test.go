@@ -192,6 +192,21 @@ func TestDev(t *testing.T) {
 	d.errs.wait(t, "curl http://127.0.0.1:1/v1/kv/default/hello")
 }
 
+func TestDevLetsPagesCall(t *testing.T) {
+	d := newDevRun()
+	d.app.Getenv = func(name string) string {
+		return map[string]string{"RINGCORE_HTTP_ORIGINS": "http://localhost:5173"}[name]
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	d.start(ctx, "--data-dir", t.TempDir(), "--nodes", "1")
+	d.out.wait(t, "ready cluster nodes=1\n")
+	cancel()
+	<-d.code
+	if got := d.configs["n1"].HTTPOrigins; len(got) != 1 || got[0] != "http://localhost:5173" {
+		t.Errorf("the origins are %q", got)
+	}
+}
+
 func TestDevStartsAndStopsWithoutWarnings(t *testing.T) {
 	d := newDevRun()
 	d.logs = true

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 			testenv.TuneForSimulations()
 		}
 	}
-	testscript.Main(m, map[string]func(){"ringcore": main})
+	testscript.Main(m, map[string]func(){"ringcore": main, "shelf": shelfMain})
 }
 
 // startSignalHandling has the runtime start its goroutine for signals. If a test in virtual time were the first to

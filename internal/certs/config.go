@@ -29,6 +29,7 @@ type loaded struct {
 	name           string
 	chain, trusted []*x509.Certificate // chain goes from the node to its authority
 	server, dial   *tls.Config
+	http           *tls.Config // server, with the protocols of HTTP
 }
 
 // Load reads the certificates of a node from dir. They must be valid now, and for hosts.
@@ -66,6 +67,9 @@ func (n *Node) Leaf() *x509.Certificate { return n.current.Load().chain[0] }
 // optional, and verified if it is there.
 func (n *Node) Server() *tls.Config { return n.current.Load().server }
 
+// HTTPServer is Server for the HTTP port, where callers may choose HTTP/2.
+func (n *Node) HTTPServer() *tls.Config { return n.current.Load().http }
+
 // Dial is the configuration for the next connection to a node. It accepts any node of the
 // authority: the caller checks the certificate against the ring.
 func (n *Node) Dial() *tls.Config { return n.current.Load().dial }
@@ -95,6 +99,8 @@ func (n *Node) read() (*loaded, error) {
 	l.dial.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	l.server.Certificates = []tls.Certificate{pair}
 	l.server.ClientAuth, l.server.ClientCAs = tls.VerifyClientCertIfGiven, roots
+	l.http = l.server.Clone()
+	l.http.NextProtos = []string{"h2", "http/1.1", "http/1.0"}
 	return l, nil
 }
 

@@ -73,7 +73,7 @@ func (l *listeners) serve(n *Node) {
 			Hosts:      n.cfg.HTTPHosts,
 			Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
 		})
-		l.http = admin.Serve(n.tls.listener(l.httpLn, admin.PlainRefusal()), admin.AllowOrigins(h, n.cfg.HTTPOrigins), n.log)
+		l.http = admin.Serve(n.tls.httpListener(l.httpLn, admin.PlainRefusal()), admin.AllowOrigins(h, n.cfg.HTTPOrigins), n.log)
 	}
 	if l.respLn != nil {
 		done := make(chan struct{})

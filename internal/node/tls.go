@@ -116,6 +116,14 @@ func (t *nodeTLS) listener(ln net.Listener, refusal []byte) net.Listener {
 	return &socket.TLSListener{Listener: ln, Config: t.files.Server, AllowPlain: t.allowPlain, Refusal: refusal, Done: t.count}
 }
 
+// httpListener is listener for the HTTP port.
+func (t *nodeTLS) httpListener(ln net.Listener, refusal []byte) net.Listener {
+	if t == nil {
+		return ln
+	}
+	return &socket.TLSListener{Listener: ln, Config: t.files.HTTPServer, AllowPlain: t.allowPlain, Refusal: refusal, Done: t.count}
+}
+
 func (t *nodeTLS) count(peer net.Addr, state *tls.ConnectionState, err error) {
 	switch {
 	case err != nil:

@@ -88,8 +88,8 @@ job-slow() { ## a real process gets a slow link, then a slow disk, and must be n
 	tests TestSoakSlow ./cmd/ringcore
 }
 
-job-memory() { ## peak memory of a real node with GOMEMLIMIT=512MiB while hundreds of clients stall; needs Linux
-	tests TestSoakMemory ./cmd/ringcore
+job-memory() { ## peak memory of a real node with GOMEMLIMIT=512MiB while hundreds of clients stall, call and follow; needs Linux
+	tests 'TestSoakMemory(OfCalls)?' ./cmd/ringcore
 }
 
 job-nodes() { ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle cost needs root

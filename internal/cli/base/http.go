@@ -288,10 +288,13 @@ func broken(ctx context.Context, timeout time.Duration, r Request, where string,
 		f.Hint = "allow more time with --timeout"
 	default:
 		f.Err = fmt.Errorf("%s broke the connection off before it had answered: %w", where, err)
-		f.Hint = "is that a node's HTTP address? it is http= in its ready line, the port of its --addr + 2; if it is, try again"
+		f.Hint = "is that a node's HTTP address? it is http= in its ready line, the port of its --addr + 2"
+		if r.Method == http.MethodGet {
+			f.Hint += "; if it is, try again"
+		}
 	}
 	if r.Method != http.MethodGet {
-		f.Hint = "it may still happen: look before you repeat it; " + f.Hint
+		f.Hint = "it may still happen, also later: repeat it only if doing it twice does no harm; " + f.Hint
 	} else if ctx.Err() == nil {
 		f.Code = ExitUnreachable
 	}

@@ -4,15 +4,20 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/cli/base"
 )
 
@@ -22,6 +27,8 @@ type methodCall struct {
 	follow bool
 	once   string
 	limit  uint
+
+	hasOnce func() bool // reports whether --idempotency-key was given
 }
 
 func (a *app) callCommand() *cobra.Command {
@@ -39,6 +46,7 @@ lists the methods.`,
 			return c.run(ctx, api, args[0], args[1], args[2:])
 		}),
 	}
+	c.hasOnce = func() bool { return cmd.Flags().Changed("idempotency-key") }
 	cmd.Flags().BoolVarP(&c.follow, "follow", "f", false, "print a query's reply and then each new one, a line each, until interrupted")
 	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies")
 	cmd.Flags().StringVar(&c.once, "idempotency-key", "", "a repeat of the command with this value gets the first reply, and does not run again")
@@ -46,6 +54,9 @@ lists the methods.`,
 }
 
 func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, method string, rest []string) error {
+	if c.hasOnce() && c.once == "" {
+		return base.Usagef("pass one, such as a UUID, or leave the flag out", "--idempotency-key is empty, and would not keep the command from running twice")
+	}
 	var described admin.ServiceAPI
 	if err := api.Get(ctx, "/v1/services/"+base.Segment(service), nil, &described); err != nil {
 		return err
@@ -80,7 +91,7 @@ func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, meth
 	if c.follow {
 		return c.followQuery(ctx, api, r)
 	}
-	return c.send(ctx, api, r)
+	return c.send(ctx, api, m, r)
 }
 
 // looksLikeArguments reports whether word is a JSON object or list. Taken for the key, it would have the method run
@@ -106,21 +117,45 @@ func (c *methodCall) find(s *admin.ServiceAPI, name string) (*admin.MethodView, 
 	return m, nil
 }
 
-func (c *methodCall) send(ctx context.Context, api *base.APIClient, r base.Request) error {
+func (c *methodCall) send(ctx context.Context, api *base.APIClient, m *admin.MethodView, r base.Request) error {
 	r.Query = url.Values{"timeout": {api.Share()}}
 	if c.once != "" {
 		r.Header.Set("Idempotency-Key", c.once)
 	}
 	_, reply, err := api.Do(ctx, r)
+	if err != nil && m.Kind == "command" {
+		return c.advise(err)
+	}
 	if err != nil {
 		return err
 	}
 	return c.PrintJSON(json.RawMessage(reply))
 }
 
+// advise says how to go on after a command whose outcome is open. A read does not settle that: it may still run.
+func (c *methodCall) advise(err error) error {
+	f, ok := errors.AsType[*base.Failure](err)
+	if !ok {
+		return err
+	}
+	open := f.Code == base.ExitTimeout
+	if p, ok := errors.AsType[*base.ProblemError](err); ok {
+		open = slices.Contains([]wire.Code{wire.Maybe, wire.Deadline, wire.QuorumNotMet}, wire.CodeNamed(p.Code))
+		open = open && !strings.Contains(p.Error(), wire.CannotBeMet)
+	}
+	switch {
+	case !open:
+	case c.once != "":
+		f.Hint = "the command may have run, or may still run: repeat it with the same --idempotency-key until it is answered"
+	default:
+		f.Hint = "the command may have run, or may still run, and a repeat could run it twice; give commands an --idempotency-key to make them safe to repeat"
+	}
+	return err
+}
+
 // followQuery prints a query's replies. After a reconnect it leaves out the reply that it has printed last.
 func (c *methodCall) followQuery(ctx context.Context, api *base.APIClient, r base.Request) error {
-	r.Header.Set("Accept", "text/event-stream")
+	r.Header.Set("Accept", "text/event-stream, "+problem.ContentType) // a failure at the start has its status
 	var last string
 	var printed uint
 	s := eventStream{app: c.app, request: func() base.Request { return r }}

@@ -35,7 +35,7 @@ type devOptions struct {
 }
 
 // DevNames are the flags of dev that the file and the environment can set.
-var DevNames = []string{"nodes", "data-dir", "base-port", "secure", "certs-dir", "partitions", "replicas", "buckets", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
+var DevNames = []string{"nodes", "data-dir", "base-port", "secure", "certs-dir", "http-hosts", "http-origins", "partitions", "replicas", "buckets", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
 
 func (a *app) devCommand() *cobra.Command {
 	o := devOptions{node: a.Program.Config}
@@ -96,6 +96,7 @@ func (a *app) devCommand() *cobra.Command {
 	f.IntVar(&o.basePort, "base-port", 7400, "port of n1; n2 has this + 10, and so on")
 	f.BoolVar(&o.secure, "secure", false, "use TLS and authentication, and make the certificates that are missing")
 	f.StringVar(&o.node.CertsDir, "certs-dir", "", "folder of the certificates; implies --secure (certs in the data directory)")
+	addBrowserFlags(cmd, &o.node)
 	addBirthFlags(cmd, &o.node)
 	trace.Flags(cmd)
 	addLogFlags(cmd, &level, &format, "warn")

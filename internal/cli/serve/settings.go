@@ -49,8 +49,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringVar(&cfg.Addr, "addr", cmp.Or(cfg.Addr, "127.0.0.1:7400"), "address for nodes and clients")
 	f.StringVar(&cfg.GossipAddr, "gossip-addr", cfg.GossipAddr, "address for gossip (port of --addr + 1)")
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "address for HTTP (port of --addr + 2)")
-	f.StringSliceVar(&cfg.HTTPHosts, "http-hosts", cfg.HTTPHosts, "host names under which HTTP without TLS is served, such as a proxy's")
-	f.StringSliceVar(&cfg.HTTPOrigins, "http-origins", cfg.HTTPOrigins, "origins whose pages may call the methods of services, such as https://app.example")
+	addBrowserFlags(cmd, cfg)
 	f.StringVar(&cfg.RESPAddr, "resp-addr", cfg.RESPAddr, "address for the Redis protocol, or off (port of --addr + 3)")
 	f.StringSliceVar(&cfg.Join, "join", cfg.Join, "addresses of members of the cluster to join")
 	f.StringVar(&cfg.Advertise, "advertise", cfg.Advertise, "host that others dial, if it is not that of --addr")
@@ -136,6 +135,13 @@ func parseHold(hold []string, program map[string]int) (map[string]int, error) {
 		held[name] = version
 	}
 	return held, nil
+}
+
+// addBrowserFlags say which names and pages reach HTTP. start and dev share them.
+func addBrowserFlags(cmd *cobra.Command, cfg *ringcore.Config) {
+	f := cmd.Flags()
+	f.StringSliceVar(&cfg.HTTPHosts, "http-hosts", cfg.HTTPHosts, "host names under which HTTP without TLS is served, such as a proxy's")
+	f.StringSliceVar(&cfg.HTTPOrigins, "http-origins", cfg.HTTPOrigins, "origins whose pages may call the methods of services, such as https://app.example")
 }
 
 // addBirthFlags are those that start and dev share.

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/node"
@@ -26,6 +27,11 @@ func TestPagesOfListedOriginsCallServices(t *testing.T) {
 			if allowed := res.Header.Get("Access-Control-Allow-Origin"); res.StatusCode != x.status || allowed != x.allowed {
 				t.Errorf("%+v: %d for %q: %s", x, res.StatusCode, allowed, body)
 			}
+		}
+		const asked = "authorization,baggage,sentry-trace,tracestate"
+		res, _ := c.Request(c.Node(0), "OPTIONS", call, "", "Origin", app, "Access-Control-Request-Headers", asked)
+		if h := res.Header; h.Get("Access-Control-Allow-Credentials") != "true" || !strings.Contains(h.Get("Access-Control-Allow-Headers"), asked) {
+			t.Errorf("the answer to a preflight: %v", h)
 		}
 	}, withBank)
 }

@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testenv/bubble"
+)
+
+// keyedReplies is a gateway whose followed queries end after the reply of their key.
+type keyedReplies struct {
+	Gateway
+	replies map[string][]byte
+}
+
+func (g keyedReplies) Follow(_ context.Context, c *MethodCall) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) { yield(g.replies[c.Key], nil) }
+}
+
+// stalledReader takes no long write, until its deadline has passed or the test is over.
+type stalledReader struct {
+	*httptest.ResponseRecorder
+	ctx context.Context
+	cut context.CancelFunc
+}
+
+func (w stalledReader) Write(b []byte) (int, error) {
+	if len(b) < 100 {
+		return len(b), nil
+	}
+	<-w.ctx.Done()
+	return 0, os.ErrDeadlineExceeded
+}
+
+func (w stalledReader) SetWriteDeadline(at time.Time) error {
+	if !at.After(time.Now()) {
+		w.cut()
+	}
+	return nil
+}
+
+func TestStalledFollowersHoldNobodyUp(t *testing.T) {
+	const size = 1 << 20
+	replies := map[string][]byte{"short": []byte(`"` + strings.Repeat("x", 2*smallChange) + `"`)}
+	for _, key := range "abcdefghi" {
+		replies[string(key)] = []byte(`"` + strings.Repeat(string(key), size-2) + `"`)
+	}
+	for _, c := range []struct {
+		stalled string // a key for each follower
+		key     string
+		within  time.Duration
+	}{
+		{strings.Repeat("a", 50), "b", 0},
+		{"abcdefgh", "short", 0},
+		{"abcdefgh", "i", 2 * time.Second},
+	} {
+		bubble.Run(t, func(t *testing.T) {
+			a := &api{streams: newStreamSet(), Options: Options{Gateway: keyedReplies{replies: replies}}}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			follow := func(w http.ResponseWriter, key string) {
+				a.serveFollow(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), &MethodCall{Method: &MethodView{Kind: kindQuery}, Key: key})
+			}
+			var stalled sync.WaitGroup
+			defer stalled.Wait()
+			defer cancel()
+			for _, key := range c.stalled {
+				reading, cut := context.WithCancel(ctx)
+				stalled.Go(func() { follow(stalledReader{httptest.NewRecorder(), reading, cut}, string(key)) })
+			}
+			time.Sleep(time.Millisecond)
+			w, began := httptest.NewRecorder(), time.Now()
+			follow(w, c.key)
+			if took := time.Since(began); took > c.within || !strings.HasSuffix(w.Body.String(), string(replies[c.key])+"\n\n") {
+				t.Errorf("beside the stalled followers of %.10s, that of %s got %d bytes in %v", c.stalled, c.key, w.Body.Len(), took)
+			}
+		})
+	}
+}
