@@ -80,6 +80,15 @@ type Config struct {
 	// as a voter; 30 s if 0, forever if negative. It remains a member and keeps its data.
 	VoterPatience time.Duration
 
+	// HandlerLimit is how long a command, a query or a hook may run; 2 minutes if 0, for ever if negative. Then it is
+	// abandoned: it can write nothing more, its caller gets an error or the call is parked, and its partition serves again.
+	HandlerLimit time.Duration
+	// TaskLimit is the same for a task; 30 minutes if 0.
+	TaskLimit time.Duration
+	// KeepCrashOutput is for a program that calls debug.SetCrashOutput itself. Without it, a node with Services has crashes
+	// reported in its data directory too, from which its next start learns which handler has ended the process.
+	KeepCrashOutput bool
+
 	// Capabilities declares the versioned features of the program's services, for rolling upgrades.
 	// Node.Capability and Tx.Capability report the version that all members support. Names must
 	// differ from the built-in ones, and by convention begin with the service's name.

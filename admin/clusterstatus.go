@@ -46,6 +46,8 @@ type StatusView struct {
 	Paused  []PauseView   `json:"paused,omitempty"`  // the services whose deferred calls are paused; they do not affect the level
 	Overdue []OverdueView `json:"overdue,omitempty"` // the others whose timers are late by 30 s or more
 
+	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, or have ended a process
+
 	Cuts   []CutView    `json:"cuts,omitempty"`   // links that work in one direction only
 	Needed []NeededView `json:"needed,omitempty"` // nodes whose stop would end a majority
 
@@ -112,6 +114,7 @@ func (a *api) getStatus(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.hideHandlerKeys(r)
 	s.Assess()
 	s.Failing = readable(r, s.Failing)
 	return s, nil
@@ -134,6 +137,7 @@ func (s *StatusView) Assess() {
 	s.Causes = append(s.Causes, s.resizeCauses()...)
 	s.Causes = append(s.Causes, s.overdueCauses()...)
 	s.Causes = append(s.Causes, s.archiveCauses()...)
+	s.Causes = append(s.Causes, s.handlerCauses()...)
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
@@ -209,7 +213,7 @@ func (v *LiveView) Count(p int, a Alive) {
 
 // Cause is one reason why the cluster is not healthy.
 type Cause struct {
-	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, timers, restore, role or archive: what it is about
+	Kind     string `json:"kind"`           // member, link, leader, partition, vnode, service, transfer, check, slow, handler, timers, restore, role or archive: what it is about
 	Severity string `json:"severity"`       // degraded: all requests are served; unavailable: some cannot be
 	Node     string `json:"node,omitempty"` // the affected node, if any
 	About    string `json:"about"`          // human-readable description

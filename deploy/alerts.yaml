@@ -23,6 +23,18 @@ groups:
         annotations:
           summary: "The {{ $labels.cause }} of {{ $labels.instance }} is much slower than those of its peers"
           description: Other nodes lead in its place, if not too many are slow. ringcore cluster status has the figures, and says where to look.
+      - alert: RingcoreHandlerHangs
+        expr: ringcore_handler_trouble_seconds{state="hanging"}
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} for key {{ $labels.key }} hangs on {{ $labels.instance }}"
+          description: Unless it is a query or a task, its partition waits until --handler-limit. ringcore cluster status names the key, also in a cluster with users.
+      - alert: RingcoreHandlerFailed
+        expr: ringcore_handler_trouble_seconds{state=~"abandoned|crashed"} or ringcore_handler_trouble_seconds{state="long"} > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} for key {{ $labels.key }} is {{ $labels.state }} on {{ $labels.instance }}"
+          description: It runs for long, was abandoned, or has ended the process. ringcore cluster status says what to do, and docs/containment.md why.
       - alert: RingcoreNoLeader
         expr: sum by (job) (ringcore_raft_leader) < 1
         for: 1m

@@ -110,6 +110,9 @@ func (s *Store) profile() Member {
 	if found := s.slowness.Load(); found != nil {
 		profile.Caps = append(profile.Caps, found.claims()...)
 	}
+	for _, death := range s.cfg.Deaths {
+		profile.Caps = append(profile.Caps, deathPrefix+death)
+	}
 	if v := s.inventory.Load(); v != nil {
 		profile.SetInventory(*v)
 	} else if v, declared := known.Inventory(); declared { // kept until the vnodes are open

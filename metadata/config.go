@@ -20,6 +20,7 @@ type Config struct {
 	Self      Member // this node: id, name, addresses, incarnation
 
 	Capabilities []Capability // of this node, besides Metadata; Self.Caps has their Claims
+	Deaths       []string     // what the other members read with Member.Deaths
 
 	// Listener brings raft's connections from other members; the Store closes it.
 	Listener net.Listener

@@ -30,9 +30,11 @@ type Inventory struct {
 
 func isInventory(claim string) bool { return strings.HasPrefix(claim, inventoryPrefix) }
 
-// Capabilities returns m's Caps without its Inventory, its Slowness and the pauses that it repeats.
+// Capabilities returns m's Caps without its Inventory, Slowness and Deaths, and the pauses that it repeats.
 func (m *Member) Capabilities() []string {
-	return slices.DeleteFunc(slices.Clone(m.Caps), func(claim string) bool { return isInventory(claim) || isSlowness(claim) || isPauseOrder(claim) })
+	return slices.DeleteFunc(slices.Clone(m.Caps), func(claim string) bool {
+		return isInventory(claim) || isSlowness(claim) || isDeath(claim) || isPauseOrder(claim)
+	})
 }
 
 // SetInventory replaces m's Inventory.

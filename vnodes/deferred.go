@@ -55,7 +55,8 @@ func (t *Tx) Service() string { return t.call().Service }
 type Tasker interface {
 	// RunTask runs a task that Tx.Start has started. It may run again, also on another node at the same time. Of the
 	// commands that its runs return, the vnode gets exactly one, for the task's key; nil is none. An error has the task
-	// tried again. ctx ends when this node no longer leads the partition, or stops; the node waits for RunTask then.
+	// tried again. ctx ends when this node no longer leads the partition, or stops; RunTask then has ten seconds to return.
+	// One that runs for longer than the node's task limit is parked.
 	RunTask(ctx context.Context, run Run, task []byte) (then []byte, err error)
 	// TaskFailed returns the command that the vnode gets instead when the task has failed for good. With nil, the
 	// task is parked.

@@ -27,6 +27,9 @@ type Service struct {
 // closed and replaced before the next command, and before the next read for which [Tx.Exact] is true.
 // That follows a restore, a repair, a change of leader, a panic, a command whose writes were undone,
 // and, in a service without a leader, each write that another replica has run; see [Invalidator].
+//
+// A method that runs for longer than the node's handler limit is abandoned: its goroutine ends at its next use of the
+// Tx, nothing is written, and a new vnode serves meanwhile.
 type Vnode interface {
 	// Command handles a command addressed to tx.Key(). A vnode runs one command at a time. Its writes
 	// through tx are atomic, and durable before the reply is sent. An error undoes them; a
@@ -134,7 +137,8 @@ type Exacter interface {
 // PromptCommander identifies commands that compute little and block on nothing but their Tx. They
 // may run directly on the goroutine that reads the connection, which saves a goroutine switch but
 // delays that connection's next request. The service's Merge and Superseded must be as quick. A
-// vnode's commands still run one at a time.
+// vnode's commands still run one at a time. None of these is abandoned if it hangs, nor are the queries of a vnode
+// that is a [PureQuerier] too.
 type PromptCommander interface {
 	Prompt(cmd []byte) bool
 }
@@ -157,8 +161,8 @@ type Invalidator interface {
 	Invalidate(key []byte)
 }
 
-// The hooks, each optional. They run on the vnode's goroutine, or before it
-// starts and after it has ended. They run on every replica, and do not tell which one leads.
+// The hooks, each optional. They run between the vnode's commands, or before the first and
+// after the last. They run on every replica, and do not tell which one leads.
 type (
 	// Opener is notified before the vnode's first request. An error makes the replica unavailable. Each
 	// Opened, also one that failed, is followed by one Close, and ctx ends just before that.

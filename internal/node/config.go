@@ -24,43 +24,46 @@ import (
 // Config is ringcore.Config, which documents the fields. The root converts one into the
 // other, so the compiler keeps them equal.
 type Config struct {
-	Dir           string
-	Name          string
-	Addr          string
-	GossipAddr    string
-	HTTPAddr      string
-	RESPAddr      string
-	Advertise     string
-	Insecure      bool
-	HTTPHosts     []string
-	HTTPOrigins   []string
-	CertsDir      string
-	JoinToken     string
-	Join          []string
-	Zone          string
-	Weight        int
-	Partitions    int
-	Replicas      int
-	Storage       string
-	Buckets       string
-	DiskLow       string
-	DiskCritical  string
-	AcceptLoss    bool
-	HintBytes     int64
-	NoLeases      bool
-	CompareEvery  time.Duration
-	VoterPatience time.Duration
-	Capabilities  []metadata.Capability
-	Hold          map[string]int
-	Pause         []string
-	Version       string
-	Services      []vnodes.Service
-	WithoutKV     bool
-	Logger        *slog.Logger
-	Tracer        wire.Tracer
-	Now           func() time.Time
-	Failpoint     func(wire.Failpoint) error
-	OneMachine    bool
+	Dir             string
+	Name            string
+	Addr            string
+	GossipAddr      string
+	HTTPAddr        string
+	RESPAddr        string
+	Advertise       string
+	Insecure        bool
+	HTTPHosts       []string
+	HTTPOrigins     []string
+	CertsDir        string
+	JoinToken       string
+	Join            []string
+	Zone            string
+	Weight          int
+	Partitions      int
+	Replicas        int
+	Storage         string
+	Buckets         string
+	DiskLow         string
+	DiskCritical    string
+	AcceptLoss      bool
+	HintBytes       int64
+	NoLeases        bool
+	CompareEvery    time.Duration
+	VoterPatience   time.Duration
+	HandlerLimit    time.Duration
+	TaskLimit       time.Duration
+	KeepCrashOutput bool
+	Capabilities    []metadata.Capability
+	Hold            map[string]int
+	Pause           []string
+	Version         string
+	Services        []vnodes.Service
+	WithoutKV       bool
+	Logger          *slog.Logger
+	Tracer          wire.Tracer
+	Now             func() time.Time
+	Failpoint       func(wire.Failpoint) error
+	OneMachine      bool
 }
 
 const off = "off"
@@ -124,6 +127,8 @@ func (c *Config) check() error {
 		return fmt.Errorf("%d replicas: must be 1 to %d", c.Replicas, ring.MaxReplicas)
 	case c.HintBytes < 0:
 		return fmt.Errorf("%d bytes of hints a second: must be more than 0, or 0 for 64 MiB", c.HintBytes)
+	case c.HandlerLimit > 0 && c.HandlerLimit < time.Second, c.TaskLimit > 0 && c.TaskLimit < time.Second:
+		return errors.New("--handler-limit and --task-limit must be at least 1s, or negative for no limit")
 	case c.Weight < 1:
 		return fmt.Errorf("weight %d: must be at least 1", c.Weight)
 	case c.Storage != "" && c.Storage != "disk" && c.Storage != "memory":

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/gateway"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/internal/view"
@@ -29,6 +30,7 @@ type Node struct {
 	handle      Handle
 	log         *slog.Logger
 	dir         *dataDir
+	handlers    *contain.Pool // runs the services' code
 
 	caps      []metadata.Capability // what this node can do
 	tls       *nodeTLS              // nil without certificates

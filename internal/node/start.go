@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/gateway"
 	"github.com/ringcore/ringcore/internal/network"
@@ -50,6 +51,7 @@ func OpenIn(ctx context.Context, cfg Config, env Env) (*Node, error) {
 	n.handle.node = n
 	n.startPauses.Store(new(cfg.pausedServices()))
 	n.log = n.logger(tail.Handler(cfg.Logger.Handler()))
+	n.handlers = contain.New(contain.Config{Logger: n.log, HandlerLimit: cfg.HandlerLimit, TaskLimit: cfg.TaskLimit})
 	n.guard = n.newGuard()
 	n.view = view.New(viewNode{n}, cfg.Name, &n.hub, tail)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -65,6 +67,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.loadIdentity(); err != nil {
 		return err
 	}
+	n.rememberDeaths()
 	n.setLimits()
 	var err error
 	if n.gateway, err = gateway.New(n, n.cfg.Services, n.budget); err != nil {

@@ -40,6 +40,7 @@ func (n *Node) stop() {
 // Close stops the node and waits for all that it runs. Its data stays.
 func (n *Node) Close() error {
 	if !n.closing.Swap(true) {
+		n.handlers.Hurry()
 		n.lifecycle.Lock()
 		n.closed = true
 		n.tasks.Stop()
@@ -57,7 +58,7 @@ func (n *Node) Close() error {
 		if c := n.core.Load(); c != nil {
 			errs = append(errs, c.close())
 		}
-		n.closeErr = errors.Join(append(errs, n.dir.close())...)
+		n.closeErr = errors.Join(append(errs, n.handlers.Close(), n.dir.close())...)
 		close(n.done)
 	}
 	<-n.done

@@ -73,6 +73,7 @@ func (c *core) open(first *metadata.State) error {
 	}
 	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
 	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
+	c.followDeaths()
 	m, err := c.openHost(fresh)
 	if err != nil {
 		return err
@@ -171,6 +172,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		VoterPatience: c.n.cfg.VoterPatience,
 		Logger:        c.n.log,
 		Capabilities:  c.caps.own,
+		Deaths:        c.n.handlers.Deaths(),
 		Publishing:    c.useGossipKeys,
 		Failpoint:     c.n.cfg.Failpoint,
 		BeforeWrite:   c.n.env.BeforeRaftWrite,
@@ -246,6 +248,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Sender:        c.peers,
 		Command:       c.n.Command,
 		Paused:        c.brake.paused,
+		Handlers:      c.n.handlers,
 		Draining:      c.meta.Draining,
 		KeepsFrom:     func() uint64 { return c.meta.State().KeepsFrom() },
 		Avoided:       c.isAvoided,
@@ -312,6 +315,7 @@ func (c *core) openView() {
 		Peers:      c.peers,
 		Live:       c.live,
 		Gossip:     c.gossip,
+		Handlers:   c.n.handlers,
 		Dir:        c.n.dir.path,
 		Spawn:      func(fn func(context.Context)) { c.tasks.Go(func() { fn(c.ctx) }) },
 		Clocks:     c.clocks,

@@ -86,6 +86,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.methodMetrics()...)
 	metrics = append(metrics, c.warningMetrics()...)
 	metrics = append(metrics, c.deferredMetrics()...)
+	metrics = append(metrics, c.handlerMetrics()...)
 	metrics = append(metrics, c.lagMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)
 	metrics = append(metrics, c.exactMetrics()...)

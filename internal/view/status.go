@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -32,6 +33,7 @@ type nodeStatus struct {
 
 	Overdue       map[string]time.Duration `json:"overdue,omitempty"` // timers, by service
 	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
+	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
 
 	OnlyFrom []ring.NodeID `json:"only_from,omitempty"` // as dataplane.Liveness.OneWay
 	OnlyTo   []ring.NodeID `json:"only_to,omitempty"`
@@ -44,6 +46,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.PausedAtStart = c.PausedAtStart()
 	s.Raised = c.Vnodes.Warnings()
 	s.archiveReport = c.ownArchive()
+	s.Handlers = c.Handlers.Troubles()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
@@ -86,6 +89,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
 	c.addDeferred(&s, nodes)
 	c.addNodes(&s, nodes)
+	c.addHandlers(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
 	s.Cuts, s.Needed = c.cuts(nodes), c.needed(st, nodes)
 	if st.Settled() && len(st.Ring.Assignments[0].Replicas) == 2 {

@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/slowness"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -67,16 +68,17 @@ func (v *View) Events(ctx context.Context) <-chan admin.Event { return v.hub.Sub
 
 // Cluster is the open parts of a node in one cluster. Its exported fields do not change; see Newest.
 type Cluster struct {
-	Self   metadata.Member
-	Meta   *metadata.Store
-	Vnodes *host.Manager
-	Router *dataplane.Router
-	Peers  *dataplane.Peers
-	Live   *dataplane.Liveness
-	Gossip *dataplane.Gossip
-	Clocks *dataplane.Clocks
-	Log    *slog.Logger
-	Dir    string // the data directory
+	Self     metadata.Member
+	Meta     *metadata.Store
+	Vnodes   *host.Manager
+	Router   *dataplane.Router
+	Peers    *dataplane.Peers
+	Live     *dataplane.Liveness
+	Gossip   *dataplane.Gossip
+	Clocks   *dataplane.Clocks
+	Handlers *contain.Pool
+	Log      *slog.Logger
+	Dir      string // the data directory
 
 	Offered    []metadata.Capability // the capabilities that this node supports
 	Capability func(name string) int // the version that the cluster uses

@@ -52,6 +52,10 @@ job-feed() { ## watchers follow a join, a power cut and a leave, and may miss no
 	RINGCORE_TEST_COUNT=${COUNT:-100000} tests TestWatchThroughFaults ./cmd/ringcore
 }
 
+job-kills() { ## kill -9 real nodes whose timers, messages and tasks run: none may be parked for it; COUNT=200 kills
+	tests TestKillsParkNothing ./internal/stories/entities
+}
+
 job-month() { ## a recurring job for a month of virtual time: records, files, heap and goroutines must not grow; six minutes
 	tests TestMonth ./vnodes/host/internal/deferred
 }

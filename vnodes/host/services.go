@@ -20,6 +20,12 @@ func (m *Manager) Service(id uint32) (wire.ServiceInfo, bool) {
 	return svc.InfoOn(m.env.Rings.Ring()), true
 }
 
+// QueriesMayHang reports whether ReadNow runs a service's queries only for a request that is FromConnection.
+func (m *Manager) QueriesMayHang(service uint32) bool {
+	svc := m.env.Services[service]
+	return svc != nil && !svc.Quick
+}
+
 // Services describes all that are registered here.
 func (m *Manager) Services() []wire.ServiceInfo {
 	var all []wire.ServiceInfo

@@ -162,7 +162,7 @@ func (r *runner) untilDue() time.Duration {
 	}
 	if t, ok := r.lanes[hidden.Tasks]; ok && r.tasks != nil && len(r.tasks.running) > 0 {
 		wait = min(wait, time.Until(r.tasks.checked.Add(recheck)))
-		if next := r.tasks.next; next != 0 && len(r.tasks.running) < tasksAtOnce && !r.paused {
+		if next := r.tasks.next; next != 0 && r.taskRoom() > 0 && !r.paused {
 			wait = min(wait, until(next))
 		}
 	} else if ok && !r.paused {
@@ -259,7 +259,7 @@ func (r *runner) step() error {
 	r.stepped = false
 	s.Runs, s.Removed = func(service uint32) bool { return r.Services[service] != nil }, r.removed
 	if r.tasks != nil {
-		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), tasksAtOnce-len(r.tasks.running)
+		s.Outcomes, s.Running, s.Room = r.tasks.outcomes, maps.Clone(r.tasks.running), r.taskRoom()
 		s.Room += len(s.Outcomes)
 	}
 	if err := r.runStep(s); err != nil {

@@ -5,12 +5,18 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
 // tasksAtOnce is how many tasks of a partition run at a time.
-const tasksAtOnce = 16
+const tasksAtOnce = contain.TasksAtOnce
+
+// A task that has run for as long as a command may gives up its place, so that tasks that hang do not keep others from
+// running. mostTasks bounds all that run in a partition.
+const mostTasks = 16 * tasksAtOnce
 
 // maxFailed is the longest command that takes a task's failure; with a longer one the task is parked. It has room for
 // the longest arguments in base64, and the error.
@@ -20,12 +26,27 @@ const maxFailed = hidden.MaxBody * 3 / 2
 type tasks struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
-	running  map[uint64]bool // by Identity, until a step has taken the outcome
+	running  map[uint64]bool      // by Identity, until a step has taken the outcome
+	began    map[uint64]time.Time // of the same
 	outcomes []hidden.Outcome
 	next     uint64    // when the next task is due; 0 if none waits
 	checked  time.Time // the last step
 
 	cancels map[string]context.CancelFunc // by the key of the task's record: see contextOf
+}
+
+// taskRoom is how many more tasks may be started.
+func (r *runner) taskRoom() int {
+	if r.tasks == nil {
+		return tasksAtOnce
+	}
+	room, limit := tasksAtOnce, r.Handlers.HandlerLimit()
+	for _, began := range r.tasks.began {
+		if limit < 0 || time.Since(began) < limit {
+			room--
+		}
+	}
+	return min(room, mostTasks-len(r.tasks.began))
 }
 
 // outcome is the end of one of some tasks.
@@ -40,19 +61,21 @@ func (r *runner) startTasks(s *hidden.Step) {
 		if len(s.Start) == 0 {
 			return
 		}
-		r.tasks = &tasks{running: make(map[uint64]bool)}
+		r.tasks = &tasks{running: make(map[uint64]bool), began: make(map[uint64]time.Time)}
 		r.tasks.ctx, r.tasks.cancel = context.WithCancel(r.Ctx)
 	}
 	ts := r.tasks
 	for _, taken := range ts.outcomes[:len(ts.outcomes)-len(s.Outcomes)] {
 		delete(ts.running, taken.Task.Identity())
+		delete(ts.began, taken.Task.Identity())
 	}
 	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.NextTask, time.Now()
 	for _, c := range s.Start {
 		ts.running[c.Identity()] = true
+		ts.began[c.Identity()] = time.Now()
 		ctx := ts.contextOf(&c)
 		r.Tasks.Go(func() {
-			o := r.runTask(ctx, c)
+			o := r.containTask(ctx, c)
 			r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
 		})
 	}
@@ -64,6 +87,27 @@ func (r *runner) stopTasks() {
 		r.tasks.cancel()
 		r.tasks = nil
 	}
+}
+
+// containTask is runTask for a task that may hang, or have ended processes. Such a one is parked even if it has an Else,
+// since nobody knows what it has done, or will do yet.
+func (r *runner) containTask(ctx context.Context, c hidden.Call) hidden.Outcome {
+	call := contain.Call{
+		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
+		Bucket: c.Bucket, Key: c.Key, Body: c.Body, ID: c.ID, Due: c.Time,
+	}
+	run := contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
+		o := r.runTask(ctx, c)
+		return o.Then, o.Err
+	})
+	result := r.Handlers.Run(&call, run)
+	for result.Failure != nil && result.Failure.Reason == contain.Postponed && system.Sleep(ctx, recheck) {
+		result = r.Handlers.Run(&call, run)
+	}
+	if result.Failure != nil && result.Failure.Final() {
+		result.Err = vnodes.Permanent(result.Err)
+	}
+	return hidden.Outcome{Task: c, Then: result.Reply, Err: result.Err}
 }
 
 // runTask runs a task once.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -41,6 +42,8 @@ type Config struct {
 	Now          func() time.Time       // time.Now if nil: the wall clock
 	Cork         storage.Cork           // batches the writing of replies; optional
 	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
+
+	Handlers *contain.Pool // runs the services' code; the Manager has one of its own if nil
 
 	DiskLow      storage.Mark // free space below which partitions do not move here
 	DiskCritical storage.Mark // free room below which writes are refused

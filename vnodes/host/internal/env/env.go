@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -46,6 +47,7 @@ type Env struct {
 	Pacer   *Pacer
 
 	Warnings *Warnings
+	Handlers *contain.Pool
 
 	Ctx    context.Context // ends at Stop
 	cancel context.CancelFunc
@@ -78,6 +80,10 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	if err := e.Journal.PinEpoch(heldIn(dirsAbove(base, r.Q())...)); err != nil { // r may be from before a resize
 		return nil, errors.Join(err, e.Close())
 	}
+	e.Handlers = cfg.Handlers
+	if e.Handlers == nil {
+		e.Handlers = contain.New(contain.Config{Logger: e.Log})
+	}
 	e.Ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil
 }
@@ -90,7 +96,13 @@ func (e *Env) Stop() {
 }
 
 // Close closes the clock and the files, after Stop.
-func (e *Env) Close() error { return errors.Join(e.Clock.Close(), e.closeFiles()) }
+func (e *Env) Close() error {
+	var err error
+	if e.Handlers != e.Config.Handlers && e.Handlers != nil {
+		err = e.Handlers.Close()
+	}
+	return errors.Join(err, e.Clock.Close(), e.closeFiles())
+}
 
 func (e *Env) register(services []vnodes.Service) error {
 	r := e.Rings.Ring()

@@ -207,7 +207,7 @@ func (q Calls) receive(r Runner, c *Call) (refusal, err error) {
 			return nil, q.wait(p, c)
 		}
 	}
-	failed, fatal := r.Run(c.Owner, c.Body)
+	failed, fatal := r.Run(c)
 	switch {
 	case fatal != nil, failed == nil:
 		return fatal, nil

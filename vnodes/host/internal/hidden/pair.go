@@ -192,7 +192,7 @@ func (q Calls) tryWaiting(r Runner, c *Call) (stays bool, err error) {
 	if !q.Has(string(key)) { // it has run earlier in this step
 		return false, q.Tx.Err()
 	}
-	failed, fatal := r.Run(c.Owner, c.Body)
+	failed, fatal := r.Run(c)
 	switch {
 	case errors.Is(fatal, &wire.Error{Code: wire.DiskFull}):
 		return true, nil

@@ -15,7 +15,7 @@ import (
 type Runner interface {
 	// Run runs a command of the service, and keeps its writes unless it fails. An error that is not the command's
 	// fault, such as a full disk, is fatal: it does not count as a try.
-	Run(o Owner, cmd []byte) (failed, fatal error)
+	Run(c *Call) (failed, fatal error)
 	// Full reports whether the remaining calls must be left to the next command.
 	Full() bool
 	// Yields reports whether a series of calls that has lasted for spent must let others have their turn.
@@ -203,7 +203,7 @@ func (q Calls) run(r Runner, c *Call) error {
 	if len(c.From) > 0 {
 		return q.runOfPair(r, c)
 	}
-	failed, fatal := r.Run(c.Owner, c.Body)
+	failed, fatal := r.Run(c)
 	if errors.Is(fatal, &wire.Error{Code: wire.DiskFull}) { // the calls behind it may make room
 		c.Lane, c.Time = Queue, Time(q.Tx.Now().Add(lackingPause))
 		return q.put(c)

@@ -8,9 +8,9 @@ import (
 
 type countingRunner struct{ runs int }
 
-func (r *countingRunner) Run(Owner, []byte) (failed, fatal error) { r.runs++; return nil, nil }
-func (r *countingRunner) Full() bool                              { return false }
-func (r *countingRunner) Yields(time.Duration) bool               { return false }
+func (r *countingRunner) Run(*Call) (failed, fatal error) { r.runs++; return nil, nil }
+func (r *countingRunner) Full() bool                      { return false }
+func (r *countingRunner) Yields(time.Duration) bool       { return false }
 
 func TestTimersOfOneInstantAreReadOnce(t *testing.T) {
 	const timers = 50 * stepCalls

@@ -30,6 +30,7 @@ type Service struct {
 	blind   vnodes.BlindCommander  // nil: every command reads
 	Prompt  vnodes.PromptCommander // nil: no command is
 	Pure    bool                   // it is a vnodes.PureQuerier
+	Quick   bool                   // it is Prompt and Pure, as kv is: its queries are trusted not to hang
 	Hooks   bool                   // it is a vnodes.Opener, Closer or Leader
 	items   vnodes.CoverMerger     // nil: of coverage items the newest wins
 	Solver  vnodes.Resolver        // nil: a query is answered by one replica
@@ -39,8 +40,9 @@ type Service struct {
 	Plain   bool                   // all its requests are exact
 	Info    wire.ServiceInfo
 
-	Places   bool // it is a vnodes.Placer or Splitter
-	Stateful bool // see vnodes.Memo
+	Places      bool // it is a vnodes.Placer or Splitter
+	Stateful    bool // see vnodes.Memo
+	Invalidates bool // it is a vnodes.Invalidator
 
 	Index      int // among the services of the node, from 0
 	Partitions int
@@ -76,6 +78,8 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 	}
 	svc.Stateful = svc.Proto != nil && svc.blind == nil && hasFields(reflect.TypeOf(svc.Proto))
 	svc.Prompt, _ = svc.Proto.(vnodes.PromptCommander)
+	svc.Quick = svc.Prompt != nil && svc.Pure
+	_, svc.Invalidates = svc.Proto.(vnodes.Invalidator)
 	svc.items, _ = svc.Proto.(vnodes.CoverMerger)
 	svc.Solver, _ = svc.Proto.(vnodes.Resolver)
 	svc.Spanner, _ = svc.Proto.(vnodes.Spanner)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -91,6 +92,7 @@ func (x *running) execute() (err error) {
 		err = x.run()
 	}
 	switch {
+	case x.tx.abandoned():
 	case errors.Is(err, service.ErrPanicked):
 		_ = v.renew() // its fields may be half changed; the gate tells later requests of a failure
 		return err
@@ -106,7 +108,7 @@ func (x *running) execute() (err error) {
 	case len(x.tx.writes) == 0:
 		return err
 	}
-	v.stale.Store(true) // its fields may reflect writes that are undone, or a read that failed
+	v.stale.Store(true) // its fields may reflect writes that are undone or a read that failed, or still be in use
 	return err
 }
 
@@ -121,10 +123,20 @@ func (x *running) run() (err error) {
 		return x.runInTurn()
 	}
 	if x.r.Call.Flags&wire.CallBatch != 0 {
-		return x.runBatch(*x.v.user.Load())
+		return x.runBatch()
 	}
-	x.reply, err = (*x.v.user.Load()).Command(x.tx.user(x.r.Call.Bucket, x.r.Call.Key), x.r.Call.Body)
-	return service.UserError(err)
+	x.reply, err = x.call(x.r.Call.Key, x.r.Call.Body)
+	return err
+}
+
+// call runs a caller's command. A prompt one has promised not to hang, and only such run on a borrowed goroutine.
+func (x *running) call(key, cmd []byte) ([]byte, error) {
+	v := x.v
+	x.tx.user(x.r.Call.Bucket, key)
+	if v.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
+		return x.tx.trust(cmd, v.User(), callCommand)
+	}
+	return x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd}, v.User(), callCommand)
 }
 
 // durable answers the command.
@@ -156,7 +168,7 @@ const maxBatchWrites = 256 << 10
 
 // runBatch runs the commands of a call with wire.CallBatch as one. If any fails, nothing is written
 // and the sender runs them separately.
-func (x *running) runBatch(user vnodes.Vnode) error {
+func (x *running) runBatch() error {
 	x.reply = make([]byte, 0, 32)
 	for rest := x.r.Call.Body; len(rest) > 0; {
 		var c wire.BatchedCall
@@ -164,7 +176,10 @@ func (x *running) runBatch(user vnodes.Vnode) error {
 		if rest, ok = c.Cut(rest); !ok || c.Partition != x.r.Partition {
 			return wire.Errorf(wire.Refused, "the batch is malformed")
 		}
-		reply, err := user.Command(x.tx.user(x.r.Call.Bucket, c.Key), c.Body)
+		reply, err := x.call(c.Key, c.Body)
+		if x.tx.abandoned() || errors.Is(err, service.ErrPanicked) {
+			return err
+		}
 		if err != nil || x.tx.err() != nil || storage.MaxEncodedSize(x.tx.writes) > maxBatchWrites {
 			x.tx.handle.Call().Err = nil // else it would be the result of every command
 			return wire.Errorf(wire.Refused, "a command of the batch has failed or writes too much")

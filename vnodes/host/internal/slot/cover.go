@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -68,17 +69,13 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 	} else if hidden.IsListing(c.Body) {
 		err = hidden.List(tx.Ascend, c.Body, c.After, emit)
 	} else {
-		coverer, _ := v.Service.Proto.(vnodes.Coverer)
+		coverer := v.Service.Proto
 		if c.For == "" {
 			if coverer, err = v.coverer(ctx, tx.Exact()); err != nil {
 				return env.AsError(err)
 			}
 		}
-		scan := &scanning{visible: visible{tx}}
-		_, err = v.call(func() ([]byte, error) { return nil, runCover(ctx, coverer, scan, c, emit) })
-		if errors.Is(err, service.ErrPanicked) {
-			err = fmt.Errorf("%w%s", err, scan.where())
-		}
+		err = v.runCover(ctx, coverer, tx, c, emit)
 	}
 	switch {
 	case tx.err() != nil && !errors.Is(tx.err(), storage.ErrClosed):
@@ -92,13 +89,31 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 }
 
 // runCover calls the user's Cover.
-func runCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wire.CoverCall, emit func(*wire.Item) error) error {
+func (v *Vnode) runCover(ctx context.Context, coverer vnodes.Vnode, tx *txn, c *wire.CoverCall, emit func(*wire.Item) error) (err error) {
+	tx.user("", nil)
+	scan := &scanning{visible: visible{tx}}
+	tx.handle.Call().After = c.After
+	tx.handle.Call().Host = scan
+	cover := func(user vnodes.Vnode, _ *vnodes.Tx, _ []byte) ([]byte, error) {
+		return nil, callCover(ctx, user.(vnodes.Coverer), scan, c, emit)
+	}
+	if v.Service.Quick {
+		_, err = tx.trust(c.Body, coverer, cover)
+	} else {
+		_, err = tx.contain(contain.Call{Ctx: ctx, Kind: contain.Cover, Body: c.Body}, coverer, cover)
+	}
+	if errors.Is(err, service.ErrPanicked) {
+		return fmt.Errorf("%w%s", err, scan.where())
+	}
+	return err
+}
+
+func callCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wire.CoverCall, emit func(*wire.Item) error) error {
 	var item vnodes.Item // one allocation for all
 	var stopped error
-	user := tx.user("", nil)
-	tx.handle.Call().After = c.After
-	tx.handle.Call().Host = tx
-	err := coverer.Cover(user, c.Body, func(it vnodes.Item) error {
+	runner := tx.handler.host.runner
+	err := coverer.Cover((*vnodes.Tx)(&tx.handle), tx.handler.body, func(it vnodes.Item) error {
+		defer runner.Leave(runner.Enter())
 		if len(c.After) > 0 && bytes.Compare(it.Key, c.After) <= 0 {
 			return nil
 		}
@@ -108,6 +123,7 @@ func runCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wire
 		}
 		return stopped
 	})
+	defer runner.Leave(runner.Enter())
 	if stopped != nil {
 		return err
 	}
@@ -115,7 +131,7 @@ func runCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wire
 }
 
 // coverer returns the user's vnode for a coverage call, brought up to date if the call is exact.
-func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Coverer, error) {
+func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Vnode, error) {
 	if exact && v.outdated() || !v.begun.Load() {
 		refreshed := make(chan error, 1)
 		if err := v.Await(ctx, func(v *Vnode) {
@@ -131,5 +147,5 @@ func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Coverer, error)
 			return nil, err
 		}
 	}
-	return (*v.user.Load()).(vnodes.Coverer), nil
+	return v.User(), nil
 }

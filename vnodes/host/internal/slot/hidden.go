@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -237,20 +238,18 @@ type nested struct {
 
 func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites || n.x.v.Paused() }
 
-func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
+func (n *nested) Run(c *hidden.Call) (failed, fatal error) {
 	v, parent := n.x.v, &n.x.tx
 	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room}
-	tx := t.user(o.Bucket, o.Key)
+	t.user(c.Bucket, c.Key)
 	t.handle.Call().Deferred = true
 	v.inOwn.Store(true)
 	defer v.inOwn.Store(false)
-	_, failed = v.call(func() ([]byte, error) {
-		if hidden.Is(cmd) {
-			return nil, t.runChore(cmd)
-		}
-		return (*v.user.Load()).Command(tx, cmd)
-	})
+	failed = t.runDeferred(c)
 	parent.room = t.room
+	if f := t.handler.failure; f != nil {
+		return n.contained(f)
+	}
 	if err := t.err(); err != nil {
 		// The command may have put any error there with Tx.Fail, so the store must confirm that it is at fault.
 		if e := env.AsError(err); e.Code == wire.DiskFull && t.room == roomRefused {
@@ -268,7 +267,7 @@ func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 			n.spoiled = true // its fields may reflect writes that are undone
 			v.MarkStale()
 		}
-		n.written += len(cmd) // it is stored for another try
+		n.written += len(c.Body) // it is stored for another try
 		return failed, fatal
 	}
 	n.written += size
@@ -276,6 +275,31 @@ func (n *nested) Run(o hidden.Owner, cmd []byte) (failed, fatal error) {
 		parent.keep(w, t.replaced[i])
 	}
 	return nil, nil
+}
+
+var deferredKinds = [...]contain.Kind{hidden.Timer: contain.Timer, hidden.Message: contain.Message, hidden.Result: contain.TaskResult, hidden.Chore: contain.Timer}
+
+// runDeferred runs c as t's command.
+func (t *txn) runDeferred(c *hidden.Call) (err error) {
+	if hidden.Is(c.Body) {
+		_, err = t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
+		return err
+	}
+	call := contain.Call{Kind: deferredKinds[c.Kind], Body: c.Body, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
+	_, err = t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
+	return err
+}
+
+// contained is the result of Run for a command that was not begun, or has not returned. It is parked if it is at fault.
+func (n *nested) contained(f *contain.Failure) (failed, fatal error) {
+	if f.MayRun() {
+		n.spoiled = true
+		n.x.v.MarkStale()
+	}
+	if f.Final() {
+		return vnodes.Permanent(f), nil
+	}
+	return f, f
 }
 
 // User returns the value of the user's type that serves the vnode now.

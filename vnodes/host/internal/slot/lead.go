@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -41,11 +42,14 @@ func (v *Vnode) lead() error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	v.term, v.served = term{cancel, v.sole()}, true
-	v.queries.Lock()
-	defer v.queries.Unlock()
+	v.queries.lock()
+	defer v.queries.unlock()
 	v.inOwn.Store(true)
 	defer v.inOwn.Store(false)
-	_, err := v.call(func() ([]byte, error) { return nil, (*v.user.Load()).(vnodes.Leader).Lead(ctx, tx.user("", nil)) })
+	tx.user("", nil)
+	_, err := tx.contain(contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
+		return nil, user.(vnodes.Leader).Lead(ctx, tx)
+	})
 	if err = cmp.Or(tx.err(), err); err != nil {
 		v.term.end()
 		v.MarkStale()

@@ -112,6 +112,9 @@ func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 // Release recycles c.
 func (c *Result) Release() {
 	tx := &c.run.tx
+	if tx.abandoned() {
+		return
+	}
 	clear(tx.writes)
 	*c = Result{run: running{tx: txn{writes: tx.writes[:0], replaced: tx.replaced[:0]}}}
 	results.Put(c)
@@ -128,6 +131,9 @@ func (v *Vnode) newQuery() *txn {
 }
 
 func (t *txn) endQuery() {
+	if t.abandoned() {
+		return
+	}
 	*t.log = View{}
 	*t = txn{log: t.log}
 	queries.Put(t)

@@ -171,7 +171,29 @@ func (v *Vnode) latest(key []byte, alone bool) (vnodes.Record, bool, error) {
 
 // mergeRecord is the service's merge of two versions, unless incoming is a fresh
 // write and superseded.
-func (v *Vnode) mergeRecord(key []byte, have, incoming vnodes.Record, fresh bool) (merged vnodes.Record, superseded bool, err error) {
+func (v *Vnode) mergeRecord(key []byte, have, incoming vnodes.Record, fresh bool) (vnodes.Record, bool, error) {
+	if v.Service.Merger == nil || v.Service.Prompt != nil { // a prompt service has promised that it is quick
+		return v.callMerge(key, have, incoming, fresh)
+	}
+	return v.containMerge(key, have, incoming, fresh)
+}
+
+// containMerge is callMerge for a Merge that may hang.
+func (v *Vnode) containMerge(key []byte, have, incoming vnodes.Record, fresh bool) (vnodes.Record, bool, error) {
+	var merged vnodes.Record
+	var superseded bool
+	result := v.callHook(v.env.Ctx, "Merge", key, func() (err error) {
+		merged, superseded, err = v.callMerge(key, have, incoming, fresh)
+		return err
+	})
+	if result.Failure != nil {
+		v.scratch = nil // have may lie there
+		return vnodes.Record{}, false, result.Err
+	}
+	return merged, superseded, result.Err
+}
+
+func (v *Vnode) callMerge(key []byte, have, incoming vnodes.Record, fresh bool) (merged vnodes.Record, superseded bool, err error) {
 	defer func() {
 		if why := recover(); why != nil {
 			merged, superseded, err = vnodes.Record{}, false, v.env.Panicked(v.Service, v.ID.Partition, why)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -167,7 +168,9 @@ func (t *Table) Drop(svc *service.Service, p ring.Partition) error {
 		return nil
 	}
 	if d, ok := (*v.user.Load()).(vnodes.Dropper); ok {
-		v.hook("Dropped", func() error { d.Dropped(); return nil })
+		var own sync.WaitGroup // the caller's goroutine may be the program's; see contain.Pool.Run
+		own.Go(func() { v.hook(t.Ctx, "Dropped", func() error { d.Dropped(); return nil }) })
+		own.Wait()
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (v *Vnode) runNow(r *wire.Request) bool {
 
 // TryTurn runs fn in the worker's place, if the worker is idle.
 func (v *Vnode) TryTurn(fn func()) bool {
-	if !v.turn.TryLock() {
+	if v.Service.Invalidates && !v.Service.Quick || !v.turn.TryLock() { // only the worker can abandon an Invalidate
 		return false
 	}
 	defer v.turn.Unlock()

@@ -1,9 +1,11 @@
 package slot
 
 import (
+	"context"
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -15,10 +17,10 @@ import (
 // query answers a readable read beside the worker; false if the worker must decide after all.
 func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	if v.Service.Hooks {
-		if !v.queries.TryRLock() {
+		if !v.queries.enter() {
 			return 0, nil, false
 		}
-		defer v.queries.RUnlock()
+		defer v.queries.leave()
 	}
 	if r.Exact {
 		code, reply, ok = v.QueryLeased(r, v.Service.Pure)
@@ -58,36 +60,61 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 		return nil, wire.Errorf(wire.ShuttingDown, "the node is stopping: its commit log has failed")
 	}
 	c := &r.Call
-	q, ok := (*v.user.Load()).(vnodes.Querier)
-	if !ok {
+	user := v.User()
+	if _, ok := user.(vnodes.Querier); !ok {
 		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.Service.Name)
 	}
+	tx.user(c.Bucket, c.Key)
 	if r.Flags&wire.FlagRecords != 0 {
-		return v.read(tx, q, c)
+		return v.read(tx, user, c.Body)
 	}
-	user := tx.user(c.Bucket, c.Key)
 	if x, ok := r.Replier.(*rerun); ok {
-		tx.handle.Call().Host = tracked{visible{tx}, &x.reads}
+		return v.runTracked(tx, user, c.Body, x)
 	}
-	reply, err := v.call(func() ([]byte, error) {
-		reply, err := q.Query(user, c.Body)
-		return reply, service.UserError(err)
-	})
+	return v.runQuery(tx, user, c.Body)
+}
+
+// runQuery calls the user's Query.
+func (v *Vnode) runQuery(tx *txn, user vnodes.Vnode, q []byte) (reply []byte, err error) {
+	if v.Service.Quick {
+		reply, err = tx.trust(q, user, callQuery)
+	} else {
+		reply, err = tx.contain(contain.Call{Ctx: v.queryContext(), Kind: contain.Query, Body: q}, user, callQuery)
+	}
 	if tx.err() != nil {
 		return nil, tx.err()
 	}
 	return reply, err
 }
 
+// queryContext ends when the worker begins to wait for the queries that run.
+func (v *Vnode) queryContext() context.Context {
+	if v.Service.Hooks {
+		return v.life
+	}
+	return v.env.Ctx
+}
+
+// runTracked is runQuery, and tells x what the query has read.
+func (v *Vnode) runTracked(tx *txn, user vnodes.Vnode, q []byte, x *rerun) ([]byte, error) {
+	reads := new(readSet)
+	tx.handle.Call().Host = tracked{visible{tx}, reads}
+	reply, err := v.runQuery(tx, user, q)
+	if !tx.abandoned() {
+		x.reads = *reads
+	}
+	return reply, err
+}
+
 // read runs a query and returns the records that it read, for read repair. The query's own
-// result is ignored unless it panics.
-func (v *Vnode) read(tx *txn, q vnodes.Querier, c *wire.Call) ([]byte, error) {
+// result is ignored unless it panics or hangs.
+func (v *Vnode) read(tx *txn, user vnodes.Vnode, q []byte) ([]byte, error) {
 	tx.seen = new([]storage.Write)
-	_, err := v.call(func() ([]byte, error) { return q.Query(tx.user(c.Bucket, c.Key), c.Body) })
+	_, err := v.runQuery(tx, user, q)
 	switch {
 	case tx.err() != nil:
 		return nil, tx.err()
-	case errors.Is(err, service.ErrPanicked):
+	case errors.Is(err, service.ErrPanicked), tx.handler.failure != nil:
 		return nil, err
 	}
 	return storage.AppendWrites(nil, *tx.seen), nil

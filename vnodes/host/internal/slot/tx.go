@@ -35,6 +35,7 @@ type txn struct {
 	noWait    bool             // in a query: a read that needs the disk fails it
 	room      room             // in a command
 	usedActor bool
+	handler   handler
 
 	freedCalls int // see hidden.Calls.Freed
 }
@@ -77,7 +78,12 @@ func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
 }
 
 // err is the first failure of the user's Tx.
-func (t *txn) err() error { return t.handle.Call().Err }
+func (t *txn) err() error {
+	if t.abandoned() {
+		return t.handler.failure
+	}
+	return t.handle.Call().Err
+}
 
 // needsDisk reports whether a query was interrupted because of noWait.
 func (t *txn) needsDisk() bool { return errors.Is(t.err(), storage.ErrWouldBlock) }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -26,12 +26,14 @@ type instance struct {
 	scansMaps atomic.Bool                  // a query of the only replica has scanned a map
 	unsynced  atomic.Int32                 // not 0 while writes from before user was made are not durable
 
-	// queries is held for writing from Close until the next Opened has returned and during Lead, and for
-	// reading by the queries beside the worker. Those of a service without these hooks skip it.
-	queries sync.RWMutex
+	// queries is locked from Close until the next Opened has returned, and during Lead. The queries beside the worker
+	// enter it, unless their service has none of these hooks.
+	queries queryLock
+
+	life context.Context // that of Opened: it ends before Close; set while no query has entered
 
 	served bool               // user has served requests; worker only
-	cancel context.CancelFunc // ends the context of Opened; worker only
+	cancel context.CancelFunc // ends life; worker only
 	term   term               // worker only
 }
 
@@ -41,20 +43,29 @@ func (v *Vnode) Changed(writes []storage.Write) {
 		return
 	}
 	inv, ok := (*v.user.Load()).(vnodes.Invalidator)
-	if ok {
-		_, err := v.call(func() ([]byte, error) {
-			for i := range writes {
-				if !hidden.Is(writes[i].Key) {
-					inv.Invalidate(writes[i].Key)
-				}
-			}
-			return nil, nil
-		})
-		ok = err == nil
-	}
-	if !ok {
+	if !ok || v.invalidate(inv, writes) != nil {
 		v.stale.Store(true)
 	}
+}
+
+// invalidate tells inv of the keys of writes. Worker only.
+func (v *Vnode) invalidate(inv vnodes.Invalidator, writes []storage.Write) (err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			err = v.env.Panicked(v.Service, v.ID.Partition, why)
+		}
+	}()
+	for i := 0; i < len(writes) && err == nil; i++ {
+		switch key := writes[i].Key; {
+		case hidden.Is(key):
+		case v.Service.Quick:
+			inv.Invalidate(key)
+		case v.Stale(): // it is about to be replaced, perhaps because it hangs
+		default:
+			err = v.callHook(v.env.Ctx, "Invalidate", key, func() error { inv.Invalidate(key); return nil }).Err
+		}
+	}
+	return err
 }
 
 // MarkStale has the user's vnode replaced before the next request that depends on its fields.
@@ -126,7 +137,7 @@ func (v *Vnode) renew() error {
 	}
 	v.closeUser()
 	err := v.openUser()
-	v.queries.Unlock()
+	v.queries.unlock()
 	v.Store.Append(nil, func(error) { v.unsynced.Add(-1) }) // last: until here, a query could meet the old one
 	return err
 }
@@ -134,21 +145,13 @@ func (v *Vnode) renew() error {
 // openUser makes and opens the user's vnode. If that fails, the slot is lost. Worker only.
 func (v *Vnode) openUser() error {
 	v.served = false
-	user := vnodes.Vnode(unmade{})
-	_, err := v.call(func() ([]byte, error) {
-		made := v.Service.New(v.ID.Partition)
-		if made == nil {
-			return nil, errors.New("the service's New made no vnode")
-		}
-		user = made
-		o, ok := user.(vnodes.Opener)
-		if !ok {
-			return nil, nil
-		}
-		var ctx context.Context
-		ctx, v.cancel = context.WithCancel(v.env.Ctx)
-		return nil, o.Opened(ctx)
-	})
+	life, cancel := context.WithCancel(v.env.Ctx)
+	v.life = life
+	v.cancel = cancel
+	user, err := v.newUser()
+	if o, ok := user.(vnodes.Opener); ok {
+		err = v.callHook(life, "Opened", nil, func() error { return o.Opened(life) }).Err
+	}
 	v.user.Store(&user)
 	_, leads := user.(vnodes.Leader)
 	v.unled.Store(leads)
@@ -165,16 +168,31 @@ func (v *Vnode) openUser() error {
 	return wire.Errorf(wire.Unavailable, "%s", reason)
 }
 
+// newUser calls the service's New. Worker only.
+func (v *Vnode) newUser() (vnodes.Vnode, error) {
+	var made vnodes.Vnode
+	err := v.callHook(v.env.Ctx, "New", nil, func() error {
+		made = v.Service.New(v.ID.Partition)
+		if made == nil {
+			return errors.New("the service's New made no vnode")
+		}
+		return nil
+	}).Err
+	if err != nil {
+		return unmade{}, err
+	}
+	return made, nil
+}
+
 // closeUser ends the context of the user's vnode, waits for its queries and closes it. It leaves queries
 // locked. Worker only.
 func (v *Vnode) closeUser() {
-	if v.begun.Store(false); v.cancel != nil {
-		v.cancel()
-	}
+	v.begun.Store(false)
+	v.cancel()
 	v.term.end()
-	v.queries.Lock()
+	v.queries.lock()
 	if c, ok := (*v.user.Load()).(vnodes.Closer); ok {
-		v.hook("Close", c.Close)
+		v.hook(v.life, "Close", c.Close) // it may wait for a handler that was abandoned, so it gets little time
 	}
 }
 
@@ -195,20 +213,29 @@ func (v *Vnode) call(fn func() ([]byte, error)) (reply []byte, err error) {
 }
 
 // hook calls one of the user's hooks that have nothing to decide.
-func (v *Vnode) hook(name string, fn func() error) {
-	if _, err := v.call(func() ([]byte, error) { return nil, fn() }); err != nil {
+func (v *Vnode) hook(ctx context.Context, name string, fn func() error) {
+	if err := v.runHook(ctx, name, fn).Err; err != nil {
 		v.env.Log.Warn("vnode's hook failed", "kind", name, "service", v.Service.Name, "partition", v.ID.Partition, "err", err)
 	}
+}
+
+// runHook calls a hook of the user's vnode, which is replaced if that hangs.
+func (v *Vnode) runHook(ctx context.Context, name string, fn func() error) contain.Result {
+	result := v.callHook(ctx, name, nil, fn)
+	if result.Failure != nil && ctx.Err() == nil {
+		v.MarkStale()
+	}
+	return result
 }
 
 // TellHandoff tells the user's vnode how a handoff has ended. Worker only.
 func (v *Vnode) TellHandoff(to ring.NodeID, committed bool) {
 	user := *v.user.Load()
 	if f, ok := user.(vnodes.HandoffFinisher); ok && committed {
-		v.hook("HandoffFinished", func() error { f.HandoffFinished(to); return nil })
+		v.hook(v.env.Ctx, "HandoffFinished", func() error { f.HandoffFinished(to); return nil })
 	}
 	if c, ok := user.(vnodes.HandoffCanceller); ok && !committed {
-		v.hook("HandoffCancelled", func() error { c.HandoffCancelled(to); return nil })
+		v.hook(v.env.Ctx, "HandoffCancelled", func() error { c.HandoffCancelled(to); return nil })
 	}
 }
 
@@ -220,7 +247,10 @@ func (v *Vnode) HandoffStarting(to ring.NodeID) error {
 	var err error
 	ran := v.Do(func(v *Vnode) {
 		if starter, ok := (*v.user.Load()).(vnodes.HandoffStarter); ok {
-			_, err = v.call(func() ([]byte, error) { return nil, starter.HandoffStarting(to) })
+			result := v.runHook(v.env.Ctx, "HandoffStarting", func() error { return starter.HandoffStarting(to) })
+			if result.Failure == nil { // one that hangs has not refused
+				err = result.Err
+			}
 		}
 	})
 	if !ran {

@@ -150,20 +150,30 @@ func (v *Vnode) Dispatch(r *wire.Request) {
 
 // dispatch is Dispatch without the meter.
 func (v *Vnode) dispatch(r *wire.Request) {
-	if r.Op == wire.OpRead && v.readable(r) {
-		if code, reply, ok := v.query(r); ok {
-			r.Reply(code, v.env.Epoch(), reply)
-			return
+	switch {
+	case r.Op != wire.OpRead || !v.readable(r):
+		if !v.runNow(r) {
+			v.enqueue(r)
 		}
-	}
-	if !v.runNow(r) {
+	case v.Service.Quick:
+		v.readBeside(r)
+	case !v.env.Tasks.Go(func() { v.readBeside(r) }): // the caller must not wait for a query that hangs
 		v.enqueue(r)
 	}
 }
 
+// readBeside answers a readable read beside the worker, or hands it to the worker after all.
+func (v *Vnode) readBeside(r *wire.Request) {
+	if code, reply, ok := v.query(r); ok {
+		r.Reply(code, v.env.Epoch(), reply)
+		return
+	}
+	v.enqueue(r)
+}
+
 // ReadNow answers r, an OpRead, if it need not wait; else it reports false, and nothing has happened.
 func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
-	if !v.readable(r) {
+	if !v.Service.Quick && !r.FromConnection || !v.readable(r) {
 		return 0, nil, false
 	}
 	v.env.Pacer.Note()

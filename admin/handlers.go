@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+)
+
+// HandlerView is a call of a service's code that hangs, was abandoned, or has ended a node's process.
+type HandlerView struct {
+	Node      string `json:"node"`
+	Service   string `json:"service"`
+	Partition int    `json:"partition"`
+	Bucket    string `json:"bucket,omitempty"`
+	Key       string `json:"key,omitempty"`    // its beginning; empty for a user who may not read it
+	Kind      string `json:"kind"`             // command, query, coverage query, hook, timer, message, result or task
+	Method    string `json:"method,omitempty"` // of a typed service; the name of a hook
+	State     string `json:"state"`            // hanging, long (a task), abandoned (and still running) or crashed
+	AgeS      int64  `json:"age_s"`            // for how long it has run; if it has crashed, how long ago
+}
+
+// About says what is the matter, and what to do.
+func (h *HandlerView) About() string {
+	call := "the " + h.Kind
+	if h.Method != "" {
+		call += fmt.Sprintf(" %q", h.Method)
+	}
+	call += " of service " + h.Service
+	if h.Key != "" {
+		call += fmt.Sprintf(" for key %q", h.Key)
+	}
+	call += fmt.Sprintf(" in partition %d", h.Partition)
+	switch h.State {
+	case "long":
+		return fmt.Sprintf("%s has been running on %s for %d s: it is parked at --task-limit, or by ringcore service park", call, h.Node, h.AgeS)
+	case "abandoned":
+		return fmt.Sprintf("%s was abandoned, and still runs on %s: restart that node to end it", call, h.Node)
+	case "crashed":
+		return fmt.Sprintf("%s has ended the process of %s: see that node's log, and ringcore service parked %s", call, h.Node, h.Service)
+	}
+	return fmt.Sprintf("%s hangs on %s, for %d s now", call, h.Node, h.AgeS)
+}
+
+// handlerCauses are the handlers that hang.
+func (s *StatusView) handlerCauses() (causes []Cause) {
+	for i := range s.Handlers {
+		if h := &s.Handlers[i]; h.State == "hanging" {
+			causes = append(causes, Cause{"handler", Degraded, h.Node, h.About()})
+		}
+	}
+	return causes
+}
+
+// hideHandlerKeys removes the keys that r's caller may not read. Assess must follow.
+func (s *StatusView) hideHandlerKeys(r *http.Request) {
+	session := callerOf(r).session
+	for i := range s.Handlers {
+		h := &s.Handlers[i]
+		if session.May(needToRead(h.Service, h.Bucket)) {
+			continue
+		}
+		warning := slices.Index(s.Warnings, h.About())
+		h.Bucket, h.Key = "", ""
+		if warning >= 0 {
+			s.Warnings[warning] = h.About()
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package slot
+
+import (
+	"context"
+	"sync"
+
+	"github.com/ringcore/ringcore/internal/contain"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
+
+// The user's code runs in the node's contain.Pool, which abandons it if it hangs. From then on it may still use its Tx's
+// handle, so the txn is neither read there nor recycled. A watchedHost keeps it from the rest.
+
+// handlerFunc calls a method of the user's vnode.
+type handlerFunc func(user vnodes.Vnode, tx *vnodes.Tx, body []byte) ([]byte, error)
+
+func callCommand(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) {
+	reply, err := user.Command(tx, cmd)
+	return reply, service.UserError(err)
+}
+
+func callQuery(user vnodes.Vnode, tx *vnodes.Tx, q []byte) ([]byte, error) {
+	reply, err := user.(vnodes.Querier).Query(tx, q)
+	return reply, service.UserError(err)
+}
+
+// handling is a txn as a contain.Handler. What that needs lies in the txn, so that a call allocates nothing.
+type handling txn
+
+// handler is the call of the user's code that a txn belongs to.
+type handler struct {
+	fn      handlerFunc
+	user    vnodes.Vnode
+	body    []byte
+	host    watchedHost
+	failure *contain.Failure // nil unless it was not begun, or has not returned
+}
+
+// Handle implements contain.Handler.
+func (t *handling) Handle(r *contain.Runner) (reply []byte, err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			reply, err = nil, t.v.env.Panicked(t.v.Service, t.v.ID.Partition, why)
+		}
+	}()
+	h := &t.handler
+	if r != nil {
+		c := t.handle.Call()
+		h.host = watchedHost{host: c.Host, runner: r}
+		c.Host = &h.host
+	}
+	return h.fn(h.user, (*vnodes.Tx)(&t.handle), h.body)
+}
+
+// contain calls fn with the Tx that t.user has set up. It fills in where call runs, and its context unless that is set.
+func (t *txn) contain(call contain.Call, user vnodes.Vnode, fn handlerFunc) ([]byte, error) {
+	t.handler = handler{fn: fn, user: user, body: call.Body}
+	call.Bucket = t.handle.Call().Bucket
+	call.Key = t.handle.Call().Key
+	result := t.v.runHandler(&call, (*handling)(t))
+	t.handler.failure = result.Failure
+	if result.Failure == nil {
+		t.handler.host.runner = nil // it goes on to other calls
+	}
+	return result.Reply, result.Err
+}
+
+// trust is contain for code that has declared itself quick. It runs on the calling goroutine, which may be anybody's.
+func (t *txn) trust(body []byte, user vnodes.Vnode, fn handlerFunc) ([]byte, error) {
+	t.handler.fn = fn
+	t.handler.user = user
+	t.handler.body = body
+	return (*handling)(t).Handle(nil)
+}
+
+// abandoned reports whether the user's code may still be using t's handle.
+func (t *txn) abandoned() bool { return t.handler.failure != nil && t.handler.failure.MayRun() }
+
+func (v *Vnode) runHandler(call *contain.Call, h contain.Handler) contain.Result {
+	call.Service = v.Service.Name
+	call.Partition = uint16(v.ID.Partition)
+	if call.Ctx == nil {
+		call.Ctx = v.env.Ctx
+	}
+	return v.env.Handlers.Run(call, h)
+}
+
+// callHook runs user's code that has no Tx. key is that of the record that it is about, if any. If the result has a
+// Failure, fn may still be running.
+func (v *Vnode) callHook(ctx context.Context, name string, key []byte, fn func() error) contain.Result {
+	call := contain.Call{Ctx: ctx, Kind: contain.Hook, Key: key, Body: []byte(name)}
+	return v.runHandler(&call, contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
+		return v.call(func() ([]byte, error) { return nil, fn() })
+	}))
+}
+
+// queryLock keeps the queries beside the worker from a user's vnode that is being closed, opened, or told that it leads.
+// Unlike a sync.RWMutex it may be waited for while a query hangs; see system.LongLock.
+type queryLock struct {
+	mu      sync.Mutex
+	queries int
+	locked  bool
+	drained chan struct{} // closed by the last query, if the worker waits for that
+}
+
+// enter admits a query, unless the lock is taken.
+func (l *queryLock) enter() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.locked {
+		l.queries++
+	}
+	return !l.locked
+}
+
+func (l *queryLock) leave() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queries--
+	if l.queries == 0 && l.drained != nil {
+		close(l.drained)
+		l.drained = nil
+	}
+}
+
+// lock refuses further queries, and waits for those that run. Worker only.
+func (l *queryLock) lock() {
+	l.mu.Lock()
+	l.locked = true
+	if l.queries == 0 {
+		l.mu.Unlock()
+		return
+	}
+	drained := make(chan struct{})
+	l.drained = drained
+	l.mu.Unlock()
+	<-drained
+}
+
+func (l *queryLock) unlock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.locked = false
+}
