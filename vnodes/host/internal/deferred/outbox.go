@@ -131,7 +131,7 @@ func (r *runner) untilRested() time.Duration {
 
 var (
 	errNoService = errors.New("this node does not run the service that they are for")
-	errNotTaken  = errors.New("its target has not taken it, and is too old to say why: most likely it lacks the method")
+	errNotTaken  = errors.New("its target has not taken it: that lacks the method or is busy, and cannot say which while a member lacks the capability delivery")
 )
 
 // deliver sends a batch in the background.

@@ -66,12 +66,11 @@ func (p *pace) noteTurn(took time.Duration) {
 	}
 }
 
-// Rest returns for how much longer the vnode begins no deferred call, unless the lull ends before. A restore has it
-// rest too.
+// Rest returns for how much longer the vnode begins no deferred call, unless the lull ends before.
 func (v *Vnode) Rest() time.Duration {
 	left := timeUntil(&v.pace.restUntil)
 	if left == 0 || !v.table.spanHold.lull.lasts() {
-		return v.restoreRest()
+		return 0
 	}
 	return left
 }

@@ -85,8 +85,7 @@ func (x *running) runInTurn() error {
 	v, p := x.v, &x.v.pace
 	from, delivers := sourceOf(x.r)
 	began := time.Now()
-	backlog := began.Sub(p.yielded) < backlogTime
-	p.skipping = v.Rest() > 0 || delivers && (p.overdue || backlog && v.table.HoldEnds() != nil)
+	p.skipping = v.Rest() > 0 || delivers && v.skipsDelivery()
 	p.began.Store(&began)
 	defer p.began.Store(nil)
 	err := x.runForCalls()
@@ -99,6 +98,12 @@ func (x *running) runInTurn() error {
 		v.charge(from, took)
 	}
 	return err
+}
+
+// skipsDelivery reports whether the delivery that is about to run only gets its receipt. Worker only.
+func (v *Vnode) skipsDelivery() bool {
+	backlog := time.Since(v.pace.yielded) < backlogTime
+	return v.pace.overdue || backlog && v.table.HoldEnds() != nil || v.beingRestored()
 }
 
 // Yields implements hidden.Runner.

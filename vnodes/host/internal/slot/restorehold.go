@@ -7,9 +7,9 @@ import (
 )
 
 // A restore into a running cluster brings the records first, and the messages after them. Until it has ended, a message
-// that runs would pass an earlier one that is about to come back. So the deferred calls of a service that is being
-// restored rest, and from the first restored message on the node begins no batch. That also ends the batches under way,
-// so that a restored message can take its place before theirs.
+// that runs would pass an earlier one that is about to come back. So a service that is being restored takes
+// no messages, and from the first restored one on the node begins no batch. That also ends the batches under way, so that
+// a restored message can take its place before theirs.
 //
 // A node knows of a restore only by its commands, and takes it to have ended restoreHold after the last one.
 const restoreHold = time.Second
@@ -56,8 +56,8 @@ func (t *Table) MessagesHeld() time.Duration {
 	return s.left(func() bool { return s.messages })
 }
 
-// restoreRest returns for how much longer a restore makes the vnode's deferred calls wait.
-func (v *Vnode) restoreRest() time.Duration {
+// beingRestored reports whether a restore keeps the vnode from taking messages.
+func (v *Vnode) beingRestored() bool {
 	s := &v.table.spanHold.restoring
-	return s.left(func() bool { return s.services[v.ID.Service] })
+	return s.left(func() bool { return s.services[v.ID.Service] }) > 0
 }
