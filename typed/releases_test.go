@@ -188,6 +188,12 @@ func TestStatusNamesFieldsThatCannotBeKept(t *testing.T) {
 			count(&g)
 			return errors.Join(err, seated.Put(tx, "e", g), waiting.Delete(tx, "e"))
 		},
+		"carl": func(tx *ringcore.Tx) error {
+			tx.Put(tx.Key(), must(gobs{}.Marshal(struct{ Visits, Points int }{1, 500})))
+			inGob := typed.Records[guest]{Codec: gobs{}}
+			g, _, err := inGob.Get(tx, tx.Key())
+			return errors.Join(err, inGob.Put(tx, tx.Key(), g))
+		},
 	}
 	ringcoretest.Simulate(t, 1, hotel(hotelMethods(all)), func(t *testing.T, c *ringcoretest.Cluster) {
 		must(plant.Do(t.Context(), c.Node(0), "ann", `{"Stays":[{"Nights":1,"Room":7}]}`))
@@ -197,7 +203,8 @@ func TestStatusNamesFieldsThatCannotBeKept(t *testing.T) {
 		}
 		wantWarning(t, c, "service hotel", `"ann"`, "Stays[].Room", "lost")
 		wantWarning(t, c, "service hotel", `"bob"`, "Credit", "another key")
-		if want := `ringcore_service_warnings_total{kind="field_lost",service="hotel"} 2`; !hasAll(string(page(c, "/metrics")), want) {
+		wantWarning(t, c, "service hotel", `"carl"`, "Points", "lost")
+		if want := `ringcore_service_warnings_total{kind="field_lost",service="hotel"} 3`; !hasAll(string(page(c, "/metrics")), want) {
 			t.Errorf("the metrics lack %s", want)
 		}
 	})

@@ -109,6 +109,8 @@ func mayHaveRead(tx *ringcore.Tx, at location) bool {
 	return t.overflow
 }
 
+const upgradeAdvice = ". Unless the field is obsolete, run a release that has it on all nodes"
+
 // keep returns the encoded value next with the unknown fields of the value that it replaces.
 func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
 	var stored []byte
@@ -124,12 +126,12 @@ func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
 	}
 	whole, report := s.shape.Keep(s.codec, next, stored)
 	for _, field := range report.Lost {
-		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and has changed "+
-			"or replaced the item of a list that had it. Unless the field is obsolete, run a release that has it on all nodes")
+		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and cannot "+
+			"keep it in an item of a list that it changes or replaces, nor in a gob"+upgradeAdvice)
 	}
 	for _, field := range report.AtRisk {
 		at.warn(tx, "field_at_risk", field, "this program does not know the stored field "+field+", and drops it from each item "+
-			"of the list that it changes. Unless the field is obsolete, run a release that has it on all nodes")
+			"of the list that it changes"+upgradeAdvice)
 	}
 	return whole
 }
@@ -144,7 +146,7 @@ func warnOfCopies(tx *ringcore.Tx) {
 	for _, source := range t.read {
 		for _, field := range source.leftBehind(tx, t.added) {
 			source.at.warn(tx, "field_not_copied", field, "the value seems to have been copied or moved to another key, without its "+
-				"field "+field+", which this program does not know. Unless the field is obsolete, run a release that has it on all nodes")
+				"field "+field+", which this program does not know"+upgradeAdvice)
 		}
 	}
 }

@@ -3,6 +3,8 @@ package jsoncodec
 import (
 	"bytes"
 	"slices"
+
+	"github.com/ringcore/ringcore/internal/gobtypes"
 )
 
 // Report names the fields of a stored value that its type lacks, as in Owner.Name, Prices.*.Tax or Lines[].Color.
@@ -24,6 +26,10 @@ func addName(names []string, name string) []string {
 
 // Keep returns the encoded value next, with the fields that the type lacks of the value stored, which it replaces.
 func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
+	if c != nil && gobtypes.Is(stored) {
+		dropped := gobtypes.Dropped(stored, next)
+		return next, Report{Lost: dropped[:min(len(dropped), maxNamed)]}
+	}
 	if sameOutline(next, stored) {
 		return next, Report{}
 	}
@@ -36,7 +42,7 @@ func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
 func (s *Shape) Unknown(c Codec, stored []byte) (known []byte, names []string) {
 	known = s.known(c, stored)
 	_, report := s.Keep(c, known, stored)
-	return known, report.Kept
+	return known, append(report.Kept, report.Lost...)
 }
 
 // KeepOfBoth is Keep for a value that the program has merged from two. It cannot know the rule of a field that it

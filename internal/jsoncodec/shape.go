@@ -7,9 +7,12 @@ import (
 	"reflect"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ringcore/ringcore/internal/gobtypes"
 )
 
-// Codec is typed.Codec. In this package nil stands for its own JSON. Another codec's fields are kept if it writes JSON.
+// Codec is typed.Codec. In this package nil stands for its own JSON. Another codec's fields are kept if it writes JSON,
+// and reported as lost if it writes gobs.
 type Codec interface {
 	Marshal(v any) ([]byte, error)
 	Unmarshal(data []byte, v any) error
@@ -72,7 +75,7 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 	switch {
 	case c != nil || s.opaque:
 		err = unmarshal(c, data, v)
-		suspect = beginsCompound(data)
+		suspect = beginsCompound(data) || c != nil && gobtypes.Is(data)
 	case !s.structs:
 		err = json.Unmarshal(data, v)
 	case !s.unmarshalStrictly(data, v):
