@@ -46,6 +46,7 @@ var episodes = []episode{
 	{"held capability", 1, nil, (*run).holdCapability},
 	{"rollback", 1, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
 	{"brake", 3, nil, (*run).brake},
+	{"added field", 2, nil, (*run).addField},
 	{"extra service", 1, nil, (*run).extraService},
 }
 

@@ -55,6 +55,8 @@ type run struct {
 	kinds []workload.Kind
 	relay relay
 
+	credits credits
+
 	members  []*node.Node   // those that must run when there is no fault
 	leaving  []*node.Node   // those that must run until they have left
 	replicas int            // of the cluster
@@ -93,6 +95,7 @@ func runSeed(t *testing.T, seed uint64) {
 			r.converge()
 		}
 		r.load.Check()
+		r.wantCreditsKept()
 		r.wantRelayed()
 		r.wantNothingPending()
 		r.wantRestored()
