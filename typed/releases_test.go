@@ -133,16 +133,21 @@ func TestOlderReleaseKeepsNewerFields(t *testing.T) {
 		},
 	}
 	ringcoretest.Simulate(t, 1, hotel(hotelMethods(all)), func(t *testing.T, c *ringcoretest.Cluster) {
-		for key, want := range map[string]string{"get": kept, "twice": kept, "scan": kept, "unread": fresh, "deleted": fresh} {
+		check := func(key, want string) {
 			must(plant.Do(t.Context(), c.Node(0), key, stored))
 			must(act.Do(t.Context(), c.Node(0), key, struct{}{}))
 			if got := must(inspect.Do(t.Context(), c.Node(0), key, struct{}{})); got != [2]string{want, want} {
 				t.Errorf("%s: record and entry are %s, want %s", key, got, want)
 			}
 		}
+		for key, want := range map[string]string{"get": kept, "twice": kept, "scan": kept, "deleted": fresh} {
+			check(key, want)
+		}
 		if got := warnings(t, c); len(got) > 0 {
 			t.Errorf("nothing was lost, and status warns: %q", got)
 		}
+		check("unread", fresh)
+		wantWarning(t, c, `"unread"`, "Credit", "field_replaced")
 	})
 }
 

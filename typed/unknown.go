@@ -37,7 +37,10 @@ func (l location) load(tx *ringcore.Tx) ([]byte, bool) {
 	if l.inMap {
 		return tx.Map(l.mapName).Get([]byte(l.key))
 	}
+	memo := tx.Memo()
+	read := memo.Read
 	r, ok := tx.Held([]byte(l.key))
+	memo.Read = read // the program has not seen it
 	return r.Value, ok && !r.Deleted()
 }
 
@@ -117,6 +120,8 @@ func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
 	replaces := mayHaveRead(tx, at)
 	if replaces {
 		stored, replaces = at.load(tx)
+	} else {
+		s.warnOfReplaced(tx, at, next)
 	}
 	if !replaces {
 		if t := trailOf(tx); t != nil && len(t.added) < remembered {
@@ -134,6 +139,23 @@ func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
 			"of the list that it changes"+upgradeAdvice)
 	}
 	return whole
+}
+
+// warnOfReplaced warns if the value at a location, which the command replaces unread, has unknown fields. The new one
+// may stem from it all the same, by way of a caller, a task or a variable.
+func (s storing) warnOfReplaced(tx *ringcore.Tx, at location, next []byte) {
+	if !tx.Exact() { // a replica's copy says little about what is replaced
+		return
+	}
+	stored, ok := at.load(tx)
+	if !ok {
+		return
+	}
+	_, report := s.shape.Keep(s.codec, next, stored)
+	for _, field := range append(report.Kept, report.Lost...) {
+		at.warn(tx, "field_replaced", field, "a Put has replaced a value with the field "+field+", which this program does not know. "+
+			"To keep such fields, Get the value first; to drop them without this warning, delete it first")
+	}
 }
 
 // warnOfCopies is called at the end of a method. It warns if that seems to have copied or moved a value with unknown
