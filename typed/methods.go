@@ -43,7 +43,8 @@ const (
 	task      = "task"
 )
 
-// Methods are the vnode of an exact service. Embed them in a type that does more.
+// Methods are the vnode of an exact service. Embed them in a type that does more. A node does not start if two of
+// one kind have the same name.
 type Methods []Method
 
 // Command does the command that cmd names.

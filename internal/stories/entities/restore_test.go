@@ -32,14 +32,7 @@ var (
 // armed is a series whose timer and task each add a point after the last. Tasks wait for release.
 func armed(release <-chan struct{}) func() ringcore.Vnode {
 	return func() ringcore.Vnode {
-		return append(seriesMethods(),
-			arm.By(func(tx *ringcore.Tx, in time.Duration) (none, error) {
-				return none{}, errors.Join(mark.At(tx, "t", tx.Now().Add(in), 0), chore.Start(tx, 0))
-			}),
-			mark.By(func(tx *ringcore.Tx, _ int) (none, error) {
-				e, _ := onLook(tx, none{})
-				return none{}, points.Put(tx, at(e.Last+1), e.Last+1)
-			}),
+		return append(armedCommands(),
 			chore.By(func(ctx context.Context, run typed.Run, _ int) (int, error) {
 				select {
 				case <-release:
@@ -48,9 +41,22 @@ func armed(release <-chan struct{}) func() ringcore.Vnode {
 				}
 				return 0, ctx.Err()
 			}),
-			drop.By(func(tx *ringcore.Tx, _ none) (none, error) { tx.Cancel("t"); return none{}, nil }),
 		)
 	}
+}
+
+// armedCommands are the methods of armed without its task.
+func armedCommands() typed.Methods {
+	return append(seriesMethods(),
+		arm.By(func(tx *ringcore.Tx, in time.Duration) (none, error) {
+			return none{}, errors.Join(mark.At(tx, "t", tx.Now().Add(in), 0), chore.Start(tx, 0))
+		}),
+		mark.By(func(tx *ringcore.Tx, _ int) (none, error) {
+			e, _ := onLook(tx, none{})
+			return none{}, points.Put(tx, at(e.Last+1), e.Last+1)
+		}),
+		drop.By(func(tx *ringcore.Tx, _ none) (none, error) { tx.Cancel("t"); return none{}, nil }),
+	)
 }
 
 func partitions(q int) testcluster.Option { return func(s *testcluster.Spec) { s.Partitions = q } }
@@ -202,7 +208,7 @@ func TestVnodetest(t *testing.T) {
 				}
 				return none{}, nil
 			}),
-		}, armed(nil)().(typed.Methods)...)
+		}, armedCommands()...)
 		return s
 	}
 	body, err := listing.Body(none{})
