@@ -45,6 +45,7 @@ var episodes = []episode{
 	{"restore merge", 1, nil, (*run).mergeRestore},
 	{"held capability", 1, nil, (*run).holdCapability},
 	{"rollback", 1, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
+	{"stalled handler", 2, nil, (*run).stallHandler},
 	{"brake", 3, nil, (*run).brake},
 	{"added field", 2, nil, (*run).addField},
 	{"extra service", 1, nil, (*run).extraService},

@@ -74,6 +74,7 @@ func runSeed(t *testing.T, seed uint64) {
 		Buckets:      testcluster.Pick(random, []string{"exact", "quorum"}),
 		NoLeases:     random.IntN(4) == 0,
 		CompareEvery: testcluster.Pick(random, []time.Duration{0, time.Minute}),
+		HandlerLimit: handlerLimit,
 		Services:     services(),
 	}
 	nodes := max(cfg.Replicas, testcluster.Pick(random, []int{3, 3, 3, 4, 5}))

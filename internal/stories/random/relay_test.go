@@ -30,6 +30,8 @@ type station struct {
 	Open      []string       // timers and tasks
 	Cards     []letter       // messages that may come in any order
 	Deferred  int            // commands that have run
+	Planned   []string       // stalls
+	Stalled   []string       // those that have run
 	Wrong     []string
 }
 
@@ -65,7 +67,7 @@ func services() []ringcore.Service {
 	return append(workload.Services(), postService(), oldHotel(), ringcore.Service{Name: relayName, New: func(ringcore.Partition) ringcore.Vnode {
 		return typed.Methods{
 			kick.By(atStation(onKick)), receive.By(atStation(onReceive)), ringing.By(atStation(onRing)), errand.By(onErrand),
-			postcard.By(atStation(onPostcard)),
+			postcard.By(atStation(onPostcard)), planStall.By(atStation(onPlanStall)), stalling.By(atStation(onStall)),
 			finished.By(atStation(func(_ *ringcore.Tx, s *station, name string) error { s.close(name); return nil })),
 			look.By(func(tx *ringcore.Tx, _ none) (station, error) { s, _, err := stations.Get(tx, tx.Key()); return s, err }),
 		}
