@@ -12,8 +12,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-const QuietChunks = quietChunks
-
 // Elect has v's replica campaign as after a hand-over, when no request waits for it, and returns once it is ready.
 func Elect(ctx context.Context, v *slot.Vnode) error {
 	g := groupOf(v)
@@ -23,7 +21,7 @@ func Elect(ctx context.Context, v *slot.Vnode) error {
 
 // SendRecords sends the records of a snapshot.
 func SendRecords(e *env.Env, v *slot.Vnode, in *transfer.Inbound, after uint64) error {
-	return (&group{Env: e, set: newGroups(e), v: v}).sendRecords(in, after, nil)
+	return (&group{Env: e, set: newGroups(e), v: v, core: consensus.New(e.Node, consensus.State{}, 0)}).sendRecords(in, after, nil)
 }
 
 // newTestGroup returns the group of a serving slot that nodes a, b and c replicate, without a vnode behind it.

@@ -1,12 +1,15 @@
 package exact_test
 
 import (
+	"context"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/sim"
+	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -120,7 +123,7 @@ func (*chunkCounter) Flush() error { return nil }
 
 func (*chunkCounter) SetDeadline(time.Time) error { return nil }
 
-// A snapshot keeps its stream alive while it skips records that the follower has.
+// A snapshot takes turns with other bulk work, and keeps its stream alive while it skips records that the follower has.
 func TestSnapshotIsNotSilent(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 1, 1, func(n *hosttest.Node) { n.Tune = func(c *env.Config) { c.ChunkBytes = 1 } })
@@ -131,9 +134,23 @@ func TestSnapshotIsNotSilent(t *testing.T) {
 		after := v.Store.MaxTime()
 		n.MustPut("a", "new")
 		var st chunkCounter
+		const turn = 100 * time.Millisecond
+		ctx, stop := context.WithCancel(t.Context())
+		var other sync.WaitGroup
+		other.Go(func() {
+			for _, ok := m.Env.Pacer.Begin(ctx); ok; _, ok = m.Env.Pacer.Begin(ctx) {
+				system.Sleep(ctx, turn)
+				m.Env.Pacer.End(ctx, 0)
+			}
+		})
+		defer other.Wait()
+		defer stop()
+		time.Sleep(turn / 2)
+		began := time.Now()
 		err := exact.SendRecords(m.Env, v, transfer.NewInbound(m.Env, &st, wire.Frame{}), after)
-		if err != nil || st.records != 1 || st.chunks < 200*10/exact.QuietChunks/2 {
-			t.Errorf("%d records in %d chunks, %v", st.records, st.chunks, err)
+		took := time.Since(began)
+		if err != nil || st.records != 1 || took < 100*turn || st.chunks < int(took/(3*time.Second)) {
+			t.Errorf("%d records in %d chunks and %v: %v", st.records, st.chunks, took, err)
 		}
 	})
 }

@@ -125,8 +125,14 @@ func (g *group) missedBy(o *logOffer) *missedKeys {
 	return &missedKeys{o.Keys, dropped, g.core.After(base.Index)[:g.core.Applied().Index-base.Index]}
 }
 
-// ascend is a scan of the records under the keys.
-func (m *missedKeys) ascend(st storage.Store, fn func(key []byte, r vnodes.Record) bool) error {
+// missedRecords are the records of a store under some keys.
+type missedRecords struct {
+	*missedKeys
+	store storage.Store
+}
+
+// Ascend is a scan of all of them.
+func (m missedRecords) Ascend(_ []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	keys := slices.Clone(m.dropped)
 	add := func(key []byte) { keys = append(keys, string(key)) }
 	for _, key := range m.offered {
@@ -135,7 +141,7 @@ func (m *missedKeys) ascend(st storage.Store, fn func(key []byte, r vnodes.Recor
 	eachKey(m.kept, add)
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		if r, ok, err := st.Get([]byte(key)); err != nil || ok && !fn([]byte(key), r) {
+		if r, ok, err := m.store.Get([]byte(key)); err != nil || ok && !fn([]byte(key), r) {
 			return err
 		}
 	}

@@ -137,33 +137,24 @@ func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error 
 	return g.sendRecords(in, ask.After, keys)
 }
 
-// quietChunks is how many chunks' worth of old records a snapshot skips before it sends an empty chunk.
-// Without those, its stream would time out in a large partition that has few new ones.
-const quietChunks = 32
-
 // sendRecords sends the records that are stamped after a time: those under keys, or all if keys is nil.
 func (g *group) sendRecords(in *transfer.Inbound, after uint64, keys *missedKeys) error {
-	out := transfer.Chunker{Limit: g.Config.ChunkBytes, Flush: func(o *transfer.Chunker) error { return in.Chunk(0, 0, o.Body()) }}
 	if g.v.Store.MaxTime() > after {
-		var broken error
-		skipped := 0
-		send := func(key []byte, r vnodes.Record) bool {
-			if r.Stamp.Time > after {
-				return out.Add(key, r)
-			}
-			if skipped += len(key) + len(r.Value); skipped >= quietChunks*g.Config.ChunkBytes {
-				skipped, broken = 0, in.Chunk(0, 0, storage.AppendWrites(nil, nil))
-			}
-			return broken == nil
-		}
-		var err error
+		var records transfer.Records = g.v.Store
 		if keys != nil {
-			err = keys.ascend(g.v.Store, send)
+			records = missedRecords{keys, g.v.Store}
 		} else {
 			g.set.counts.scans.Add(1)
-			err = g.v.Store.Ascend(nil, send)
 		}
-		if err = cmp.Or(broken, err, out.End()); err != nil {
+		newer := func(_ []byte, r *vnodes.Record) bool { return r.Stamp.Time > after }
+		err := transfer.Scan(g.Ctx, g.Env, records, nil, newer, func(o *transfer.Chunker) error {
+			g.keepFor(keepTime) // the follower continues with the entries since the barrier
+			if g.canSpareOne() && !g.Pacer.Out.Pass(g.Ctx, o.Bytes) {
+				return g.Ctx.Err()
+			}
+			return in.Chunk(0, transfer.BusyFlag(g.Env), o.Body())
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -171,6 +162,15 @@ func (g *group) sendRecords(in *transfer.Inbound, after uint64, keys *missedKeys
 		return err
 	}
 	return in.Chunk(0, wire.FlagLast, nil)
+}
+
+// canSpareOne reports whether a majority is up without the replica that catches up. Otherwise requests wait for that,
+// and the operator's limits on transfers do not apply.
+func (g *group) canSpareOne() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	up, _ := g.reachable()
+	return up > ring.Majority(g.core.Config().Voters())
 }
 
 // askBarrier asks node for a barrier, and merges the records that come with it.
@@ -182,7 +182,12 @@ func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, as
 	}
 	defer p.Close()
 	if _, err = p.AskJSON(ask, &b, barrierTimeout); err == nil && ask.Records {
-		_, err = p.Receive(func(_ *wire.Frame, writes []storage.Write) error { return g.v.MergeFrom(slot.FromReplica, writes) })
+		_, err = p.Receive(func(chunk *wire.Frame, writes []storage.Write) error {
+			if g.canSpareOne() && !g.Pacer.In.Pass(ctx, len(chunk.Body)) {
+				return ctx.Err()
+			}
+			return g.v.MergeFrom(slot.FromReplica, writes)
+		})
 	}
 	return b, err
 }

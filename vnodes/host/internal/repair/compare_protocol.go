@@ -111,12 +111,12 @@ func parseHeads(b []byte) (p headPage, err error) {
 	return p, nil
 }
 
-// pageOfHeads is the encoded headPage of the store's records in leaves behind from.
-func pageOfHeads(st storage.Store, leaves *storage.Leaves, from []byte) ([]byte, error) {
+// pageOfHeads is the encoded headPage of the records in leaves behind from.
+func pageOfHeads(scan scanFunc, leaves *storage.Leaves, from []byte) ([]byte, error) {
 	var heads, next []byte
 	count, scanned, size := 0, 0, 0
 	full := false
-	err := st.Ascend(keyAfter(from), func(key []byte, r vnodes.Record) bool {
+	err := scan(keyAfter(from), func(key []byte, r vnodes.Record) bool {
 		if full {
 			return false // there is more behind next
 		}

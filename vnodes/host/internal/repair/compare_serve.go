@@ -108,18 +108,18 @@ func (cp *comparer) answerCompare(side *comparedSlot, f *wire.Frame) ([]byte, er
 	case f.Kind != wire.KindRequest || len(f.Body) == 0:
 		return nil, wire.Errorf(wire.BadRequest, "unexpected frame of kind %d", f.Kind)
 	}
-	return cp.listCompared(v, f.Body[0], f.Body[1:])
+	return cp.listCompared(v, side.pull, f.Body[0], f.Body[1:])
 }
 
-// listCompared answers what the driver asks of single records.
-func (cp *comparer) listCompared(v *slot.Vnode, question byte, body []byte) ([]byte, error) {
+// listCompared answers what the driver asks of single records. urgent says that requests wait for that.
+func (cp *comparer) listCompared(v *slot.Vnode, urgent bool, question byte, body []byte) ([]byte, error) {
 	switch question {
 	case askHeads:
 		var leaves storage.Leaves
 		if len(body) < len(leaves) {
 			return nil, wire.Errorf(wire.BadRequest, "%v", wire.ErrBody)
 		}
-		return pageOfHeads(v.Store, (*storage.Leaves)(body), body[len(leaves):])
+		return pageOfHeads(cp.scan(v, urgent), (*storage.Leaves)(body), body[len(leaves):])
 	case askRecords:
 		keys, err := parseKeys(body)
 		if err != nil || len(keys) > fetchAtOnce {
@@ -128,6 +128,9 @@ func (cp *comparer) listCompared(v *slot.Vnode, question byte, body []byte) ([]b
 		b, err := recordsOf(v.Store, keys, cp.Config.ChunkBytes)
 		if err == nil {
 			cp.counts.sent.Add(int64(len(keys)))
+		}
+		if !urgent {
+			cp.Pacer.Out.Pass(cp.Ctx, len(b))
 		}
 		return b, err
 	}

@@ -187,7 +187,7 @@ func narrow(ctx context.Context, e *env.Env, scanTime func() time.Duration, comp
 func (c *exchange) comparePage(from []byte, page *headPage) error {
 	heads := page.heads
 	var failed error
-	err := c.side.v.Store.Ascend(keyAfter(from), func(key []byte, r vnodes.Record) bool {
+	err := c.comparer.scan(c.side.v, c.pulls != nil)(keyAfter(from), func(key []byte, r vnodes.Record) bool {
 		if len(page.next) > 0 && bytes.Compare(key, page.next) > 0 {
 			return false
 		}
@@ -290,7 +290,21 @@ func (c *exchange) send(o *transfer.Chunker) error {
 	c.tally.Sent += int64(o.Records)
 	c.d.Count(o.Records, o.Bytes)
 	c.comparer.rate.Pass(c.comparer.Ctx, o.Bytes)
+	if c.pulls == nil {
+		c.comparer.Pacer.Out.Pass(c.comparer.Ctx, o.Bytes)
+	}
 	return nil
+}
+
+// scanFunc is the type of Store.Ascend.
+type scanFunc = func(from []byte, fn env.Visit) error
+
+// scan returns the Ascend of v's store, as bulk work unless requests wait for it.
+func (cp *comparer) scan(v *slot.Vnode, urgent bool) scanFunc {
+	if urgent {
+		return v.Store.Ascend
+	}
+	return func(from []byte, fn env.Visit) error { return v.Store.Ascend(from, cp.Pacer.Paced(cp.Ctx, fn)) }
 }
 
 func (c *exchange) wants(key []byte) error {

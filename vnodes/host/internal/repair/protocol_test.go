@@ -22,7 +22,7 @@ func TestPageOfLongValuesEnds(t *testing.T) {
 	if err := st.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	b, err := pageOfHeads(st, new(storage.Leaves), nil)
+	b, err := pageOfHeads(st.Ascend, new(storage.Leaves), nil)
 	if page, bad := parseHeads(b); err != nil || bad != nil || string(page.next) != "3" {
 		t.Errorf("the page ends at %q; %v, %v", page.next, err, bad)
 	}

@@ -73,7 +73,7 @@ func (v *Vnode) foldSnapshot(ctx context.Context, c *wire.CoverCall, snap *snaps
 		return err
 	}
 	var failed error
-	err := v.Store.Ascend(snap.prefix, func(key []byte, r vnodes.Record) bool {
+	err := v.Store.Ascend(snap.prefix, v.env.Pacer.Paced(ctx, func(key []byte, r vnodes.Record) bool {
 		if failed = ctx.Err(); failed != nil || !bytes.HasPrefix(key, snap.prefix) {
 			return false
 		}
@@ -84,7 +84,7 @@ func (v *Vnode) foldSnapshot(ctx context.Context, c *wire.CoverCall, snap *snaps
 			failed = emit(&wire.Item{Key: key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value})
 		}
 		return failed == nil
-	})
+	}))
 	if failed != nil {
 		return failed
 	}

@@ -58,7 +58,7 @@ func (v *Vnode) foldSince(ctx context.Context, since uint64, emit func(*wire.Ite
 	}
 	var it wire.Item
 	skipped, emitted := 0, time.Now()
-	err := v.Store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
+	err := v.Store.Ascend(nil, v.env.Pacer.Paced(ctx, func(key []byte, r vnodes.Record) bool {
 		if r.Stamp.Time < since {
 			if skipped++; skipped%foldSkips != 0 || time.Since(emitted) < foldSilence {
 				return true
@@ -70,7 +70,7 @@ func (v *Vnode) foldSince(ctx context.Context, since uint64, emit func(*wire.Ite
 			failed = emit(&it)
 		}
 		return failed == nil
-	})
+	}))
 	if failed != nil {
 		return failed
 	}

@@ -19,9 +19,14 @@ const (
 	keepAlive   = 2 * time.Second // after this long a scan that selects few records sends what it has
 )
 
+// Records is what a Scan reads: a store, or a part of one.
+type Records interface {
+	Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error
+}
+
 // Scan sends a slot: it calls send with chunks of st's durable records, in key order from a key on. It reads them as
 // bulk work. keep selects the records, unless it is nil; a chunk may be empty then.
-func Scan(ctx context.Context, e *env.Env, st storage.Store, from []byte, keep func(key []byte, r *vnodes.Record) bool, send func(*Chunker) error) error {
+func Scan(ctx context.Context, e *env.Env, st Records, from []byte, keep func(key []byte, r *vnodes.Record) bool, send func(*Chunker) error) error {
 	var began time.Time
 	inTurn, skipped, sent := false, 0, time.Now()
 	rest := func() {

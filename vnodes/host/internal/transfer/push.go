@@ -71,14 +71,16 @@ func Push(ctx context.Context, slots *slot.Table, j *Job, v *slot.Vnode, mode Mo
 	return err
 }
 
-// sendAll calls send with each chunk of v's records, at the rate of hints.
+// sendAll calls send with each chunk of v's records, at the rate of hints. A slot that goes to another node is a
+// transfer, and keeps to that limit too.
 func sendAll(ctx context.Context, e *env.Env, j *Job, v *slot.Vnode, send func(body []byte) error) error {
 	if err := v.Store.Sync(); err != nil {
 		return err
 	}
 	j.Total.Store(j.Records.Load() + v.Store.Digest().Records)
-	out := Chunker{Limit: e.Config.ChunkBytes, Flush: func(o *Chunker) error {
-		if !e.Pacer.Hints.Pass(ctx, o.Bytes) {
+	isTransfer := v.ID.Fallback == "" && j.Session.To != e.Node
+	return Scan(ctx, e, v.Store, nil, nil, func(o *Chunker) error {
+		if !e.Pacer.Hints.Pass(ctx, o.Bytes) || isTransfer && !e.Pacer.Out.Pass(ctx, o.Bytes) {
 			return ctx.Err()
 		}
 		if err := send(o.Body()); err != nil {
@@ -86,9 +88,5 @@ func sendAll(ctx context.Context, e *env.Env, j *Job, v *slot.Vnode, send func(b
 		}
 		j.Count(o.Records, o.Bytes)
 		return nil
-	}}
-	if err := v.Store.Ascend(nil, out.Add); err != nil {
-		return err
-	}
-	return out.End()
+	})
 }
