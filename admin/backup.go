@@ -33,10 +33,11 @@ type BackupView struct {
 	Replicas   int                         `json:"replicas"`
 	Services   []BackupService             `json:"services"` // by name
 	Buckets    map[string]wire.BucketProps `json:"buckets"`
-	NoHashes   bool                        `json:"no_hashes,omitempty"` // the cluster has had no exact bucket, and restores no hashes
-	Whole      bool                        `json:"whole,omitempty"`     // it has rounds, so a backup can wait for transactions and messages
-	Missing    bool                        `json:"missing,omitempty"`   // it can restore only the keys that do not exist
-	Resized    time.Time                   `json:"resized,omitzero"`    // when the number of partitions last changed
+	NoHashes   bool                        `json:"no_hashes,omitempty"`  // the cluster has had no exact bucket, and restores no hashes
+	Whole      bool                        `json:"whole,omitempty"`      // it has rounds, so a backup can wait for transactions and messages
+	Missing    bool                        `json:"missing,omitempty"`    // it can restore only the keys that do not exist
+	Resized    time.Time                   `json:"resized,omitzero"`     // when the number of partitions last changed
+	AnyStamps  bool                        `json:"any_stamps,omitempty"` // it restores records that are stamped ahead of its time
 }
 
 // BackupService is a service whose records can be backed up.

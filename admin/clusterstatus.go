@@ -48,6 +48,8 @@ type StatusView struct {
 
 	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, or have ended a process
 
+	Clock *ClockView `json:"clock,omitempty"` // older nodes leave it out
+
 	Cuts   []CutView    `json:"cuts,omitempty"`   // links that work in one direction only
 	Needed []NeededView `json:"needed,omitempty"` // nodes whose stop would end a majority
 

@@ -34,6 +34,9 @@ type StandbyView struct {
 	Time      time.Time `json:"time"`             // the cluster's
 	Advice    string    `json:"advice,omitempty"` // what to do next
 
+	// StampTime is the time by which writes are ordered. It is zero while a member lacks the capability cluster-time.
+	StampTime time.Time `json:"stamp_time,omitzero"`
+
 	Archive *ArchiveLag `json:"archive,omitempty"` // the archive that this cluster writes
 	// Rehearsal says that this primary comes of a rehearsed promotion. The archive and the real primary go on without it.
 	Rehearsal bool `json:"rehearsal,omitempty"`

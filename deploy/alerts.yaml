@@ -194,6 +194,18 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value }} s"
           description: Let the nodes keep time by NTP. From half a second on it coordinates no writes.
+      - alert: RingcoreClusterTime
+        expr: abs(ringcore_cluster_time_offset_seconds) > 5 or abs(ringcore_cluster_time_seconds - timestamp(ringcore_cluster_time_seconds)) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster's time at {{ $labels.instance }} is {{ $value }} s from its members' clocks, or from this server's"
+          description: Timers fire and values expire by it. Let all nodes keep time by NTP; ringcore cluster status says more.
+      - alert: RingcoreClusterTimeStepped
+        expr: abs(ringcore_cluster_time_step_seconds) > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster's time at {{ $labels.instance }} has stepped by {{ $value }} s"
+          description: Most members' clocks were set. Check that the new time is right.
       - alert: RingcoreCertificateExpires
         expr: ringcore_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 # lower it for short-lived certificates
         labels: {severity: warning}

@@ -41,6 +41,9 @@ type Config struct {
 	Timing        Timing       // LAN if zero
 	Logger        *slog.Logger // slog.Default() if nil
 
+	// Now returns the cluster's time, and whether it has lasted long enough to end something by it; time.Now if nil.
+	Now func() (now time.Time, sure bool)
+
 	// Publishing, if not nil, is called with each new State just before it becomes visible, one at a time. It
 	// must neither block nor call the Store.
 	Publishing func(*State)

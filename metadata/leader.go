@@ -43,7 +43,9 @@ func (s *Store) lead() {
 				placing: placing,
 			}))
 			s.proposeAll(s.State().adoptions(s.cfg.Capabilities))
-			s.proposeAll(s.State().endAbandonedArchive(time.Now()))
+			if now, sure := s.now(); sure {
+				s.proposeAll(s.State().endAbandonedArchive(now))
+			}
 		}
 		select {
 		case <-changed:
@@ -275,4 +277,12 @@ func (s *Store) allCaughtUp(nodes []ring.NodeID, index uint64) bool {
 		}
 	}
 	return true
+}
+
+// now is Config.Now.
+func (s *Store) now() (now time.Time, sure bool) {
+	if s.cfg.Now == nil {
+		return time.Now(), true
+	}
+	return s.cfg.Now()
 }

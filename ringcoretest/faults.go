@@ -61,8 +61,9 @@ func (c *Cluster) Isolate(side ...*ringcore.Node) {
 }
 
 // SkewClock sets a node's wall clock ahead of the true time, or behind it if by is negative, until Heal. Tx.Now follows
-// the median of the members' clocks, by a second in eight, so one wrong clock of three does not move it. Neither time.Now
-// nor a Config.Now of your own is affected.
+// the median of the members' clocks, so one wrong clock of three does not move it. If most are set alike it steps, within
+// a fraction of a second; if they are over 15 hours ahead, after a minute. Neither time.Now nor a Config.Now of your own
+// is affected.
 func (c *Cluster) SkewClock(n *ringcore.Node, by time.Duration) {
 	c.t.Helper()
 	c.machines("SkewClock").Machine(inner(n)).SetClock(by)

@@ -168,8 +168,9 @@ func (t *Tx) Exact() bool {
 	return h != nil && h.Exact()
 }
 
-// Now is the cluster's time. In the commands of a partition with a leader it never goes back
-// behind an earlier write, even if the next leader's clock is slow.
+// Now is the cluster's time, which follows the clocks of most members. In the commands of a partition with a leader
+// it does not go back behind an earlier write, even if the next leader's clock is slow. Only setting most clocks
+// back, by over 2 s, takes it back with them.
 func (t *Tx) Now() time.Time {
 	if h := t.call().Host; h != nil {
 		return h.Now()
@@ -178,7 +179,7 @@ func (t *Tx) Now() time.Time {
 }
 
 // Passed reports whether the time at has come. Use it for expiry: once a leader has replied on
-// the strength of a true result, the result is true on all later leaders too.
+// the strength of a true result, the result is true on all later leaders too, unless the clocks are set back.
 func (t *Tx) Passed(at time.Time) bool {
 	if h := t.call().Host; h != nil {
 		return h.Passed(at)

@@ -354,7 +354,7 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 // repeats reports whether h says nothing that last does not, and is not due as a heartbeat. The first empty round
 // says that the cluster is idle.
 func (h *Head) repeats(last *Head) bool {
-	return h.Records+last.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed) < Heartbeat
+	return h.Records+last.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed).Abs() < Heartbeat
 }
 
 // addUsers gives h the users if they have changed, and with each base, so that they expire no earlier than that.

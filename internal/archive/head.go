@@ -24,6 +24,8 @@ type Round struct {
 	Position json.RawMessage `json:"position,omitempty"` // what the cluster needs to continue from here
 	Records  int64           `json:"records,omitempty"`
 	Bytes    int64           `json:"bytes,omitempty"` // of keys and values
+
+	Stamped time.Time `json:"-"` // the time of stamps at Fixed, if that is later; see storedHead
 }
 
 // Head begins a segment.
@@ -44,6 +46,9 @@ type Head struct {
 
 	Users   json.RawMessage `json:"users,omitempty"`    // only if they have changed, or the segment is the first with its base
 	UsersIn uint64          `json:"users_in,omitempty"` // the segment that has the present users; 0 if they are not archived
+
+	Era     uint64 `json:"era,omitempty"` // the newest segment whose time has gone back
+	Clamped bool   `json:"-"`             // an archiver of the first releases has stored a later time instead, so Fixed is an estimate
 }
 
 // successor returns the head that follows last. If that is nil, it is the first.
@@ -55,9 +60,7 @@ func (a *Archive) successor(last *Head, r Round) *Head {
 		if h.MetaIn = last.MetaIn; !bytes.Equal(h.Meta, last.Meta) {
 			h.MetaIn = h.Number
 		}
-		if h.Fixed.Before(last.Fixed) { // another node's clock; the search by time needs order
-			h.Fixed = last.Fixed
-		}
+		h.placeAfter(last)
 	}
 	return h
 }
@@ -69,7 +72,7 @@ func (h *Head) check() error {
 	switch b := h.Base; {
 	case h.Since < 1 || h.Since > h.Number:
 		return errors.New("its start is out of range")
-	case h.Steady > h.Number || h.Changed > h.Number || h.KeysSince > h.Number || h.EveryMS < 0 || h.EveryMS > maxEveryMS:
+	case h.Steady > h.Number || h.Era > h.Number || h.Changed > h.Number || h.KeysSince > h.Number || h.EveryMS < 0 || h.EveryMS > maxEveryMS:
 		return errors.New("a segment that it names, or its pace, is out of range")
 	case h.Keys != "" && !rosterName.MatchString(h.Keys):
 		return errors.New("the name of its keys is invalid")

@@ -177,15 +177,11 @@ func (a *Archive) Each(ctx context.Context, after, to *Head, do func(*Segment) e
 	return nil
 }
 
-// find returns the newest segment that holds nothing written after t; nil if there is none. It passes over
-// segments that are damaged, or need another key.
-func (a *Archive) find(ctx context.Context, t time.Time) (*Head, error) {
-	last, err := a.lastFrom(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
+// findAmong is find in the segments from first to last, which are of one era. It passes over those that are damaged,
+// or need another key.
+func (a *Archive) findAmong(ctx context.Context, t time.Time, first, last uint64) (*Head, error) {
 	var best *Head
-	for low, high := uint64(1), last+1; low < high; { // the answer is best, or lies in [low, high)
+	for low, high := first, last+1; low < high; { // the answer is best, or lies in [low, high)
 		middle := low + (high-low)/2
 		switch h, err := a.firstReadable(ctx, middle, high); {
 		case errors.Is(err, store.ErrKey) && a.liesAfterLocked(ctx, t, last, best):

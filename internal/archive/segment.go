@@ -50,7 +50,7 @@ func (f file) damaged(cause error) error {
 
 // create stores h, and the compressed blocks that body writes. It fails with fs.ErrExist if the name is taken.
 func (f file) create(ctx context.Context, h *Head, body func(io.Writer) error) error {
-	head, err := json.Marshal(h)
+	head, err := json.Marshal(h.stored())
 	if err != nil {
 		return err
 	}
@@ -87,10 +87,11 @@ func (f file) readHead(r io.Reader) (*Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := new(Head)
-	if kind != blockHead || json.Unmarshal(body, h) != nil {
+	stored := new(storedHead)
+	if kind != blockHead || json.Unmarshal(body, stored) != nil {
 		return nil, errors.New("it has no head")
 	}
+	h := stored.head()
 	switch err := h.check(); {
 	case err != nil:
 		return nil, err

@@ -79,8 +79,10 @@ func (w *writer) tend(ctx context.Context) {
 
 // prune runs in a job.
 func (w *writer) prune(ctx context.Context, last *Head, oldest time.Time) error {
-	if err := w.archive.prune(ctx, oldest); err != nil {
-		return err
+	if !w.archive.justLeapt(ctx, oldest, last) {
+		if err := w.archive.prune(ctx, oldest); err != nil {
+			return err
+		}
 	}
 	return deleteRange(ctx, w.archive.pending(), "", basePrefix(last.Number+1))
 }
@@ -114,7 +116,7 @@ func (w *writer) baseDue() bool {
 		return true
 	}
 	age := w.last.Fixed.Sub(b.Time)
-	return age >= w.BaseEvery && w.last.Changed > b.After || age >= max(w.BaseEvery, idleBaseEvery)
+	return age < 0 || age >= w.BaseEvery && w.last.Changed > b.After || age >= max(w.BaseEvery, idleBaseEvery)
 }
 
 // oldestKept is the first moment that must stay restorable. A wrong clock, here or in the cluster, only makes it

@@ -273,7 +273,7 @@ func (f *Follower) importFrom(ctx context.Context, after *archive.Head, first *a
 
 func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch []*archive.Segment) error {
 	to := batch[len(batch)-1].Head
-	begin := admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Fixed: to.Fixed, Meta: to.Meta, Removed: removedServices(after.Meta, to.Meta)}
+	begin := admin.ImportRequest{Archive: f.Archive.ID, To: to.Number, Fixed: to.StampTime(), Meta: to.Meta, Removed: removedServices(after.Meta, to.Meta)}
 	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}

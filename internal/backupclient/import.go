@@ -78,8 +78,9 @@ func (c *Client) markRestore(ctx context.Context, path string, req admin.Restore
 // may be called again with the same plan. See ErrNotNew.
 func (c *Client) RestoreArchive(ctx context.Context, a *archive.Archive, p *archive.Plan) error {
 	view, err := c.Standby(ctx)
-	if err == nil {
-		err = rounds.AwaitClock(ctx, view.Time, p.To.Fixed)
+	overtakes := rounds.Overtakes(view.Time, view.StampTime, p.To.StampTime())
+	if err == nil && !overtakes {
+		err = rounds.AwaitClock(ctx, view.Time, view.StampTime, p.To.StampTime())
 	}
 	if err == nil {
 		err = c.importPlan(ctx, a, p, false)
@@ -97,6 +98,9 @@ func (c *Client) importPlan(ctx context.Context, a *archive.Archive, p *archive.
 		return err
 	}
 	begin := admin.ImportRequest{Archive: a.ID, URL: a.String(), Base: p.Base.Name, To: p.To.Number, Fixed: p.To.Fixed, Meta: p.To.Meta}
+	if serve { // its writes may reach the old primary, so they must follow all stamps of that, not only the imported ones
+		begin.Fixed = p.To.StampTime()
+	}
 	if _, err := c.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}

@@ -85,10 +85,11 @@ func (f *Follower) towardsPromotion(ctx context.Context, view *admin.StandbyView
 	if err := f.followUsers(ctx, last); err != nil {
 		return err
 	}
-	if err := rounds.AwaitClock(ctx, view.Time, last.Fixed); err != nil {
+	if err := rounds.AwaitClock(ctx, view.Time, view.StampTime, last.StampTime()); err != nil {
 		return err
 	}
-	return f.takeOver(ctx, view, last, wire.StampTime(view.Time.Add(-clockMargin)))
+	passed := max(wire.StampTime(view.Time.Add(-clockMargin)), wire.StampTime(last.StampTime().Add(-clockMargin)))
+	return f.takeOver(ctx, view, last, passed)
 }
 
 // takeOver gives the archive to the cluster, whose archiver goes on with the records stamped after position.

@@ -144,7 +144,7 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	position, err := json.Marshal(round.Cursor)
 	return archive.Round{
 		Cluster: head.ClusterID, Begun: round.Begun, Fixed: round.Fixed, End: head.Demoted, Meta: meta, Position: position,
-		Records: round.Records, Bytes: round.Bytes,
+		Records: round.Records, Bytes: round.Bytes, Stamped: round.Stamped,
 	}, errors.Join(errMeta, err)
 }
 

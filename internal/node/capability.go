@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/clustertime"
 	"github.com/ringcore/ringcore/internal/jsoncall"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -57,6 +58,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
 		{Name: metadata.DeferredCapability, Newest: 2, Lasting: true},
 		{Name: metadata.DeliveryCapability, Newest: 1},
+		{Name: clustertime.Capability, Newest: 1},
 		{Name: view.BackupCapability, Newest: 2},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: codec.ProgramCapability, Newest: 2},

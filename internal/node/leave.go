@@ -23,6 +23,9 @@ func (c *core) watchState() {
 		if seen == nil || st.Epoch != seen.Epoch {
 			c.gossip.AnnounceEpoch(uint64(st.Epoch))
 			publish(&c.n.hub, seen, st)
+			if st.Standby != nil { // after a promotion, this node's stamps must follow the imported ones
+				c.clocks.Timeline().Import(st.Standby.Fixed)
+			}
 			seen = st
 		}
 		me, ok := st.Member(c.self.ID)

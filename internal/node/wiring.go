@@ -7,10 +7,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/clustertime"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -115,6 +117,7 @@ func newestState(dir string, first *metadata.State) (*metadata.State, error) {
 func (c *core) openTransport(who dataplane.Identity) {
 	c.live = dataplane.NewLiveness(c.self.ID)
 	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
+	c.clocks.Timeline().EnableIf(func() bool { return c.capability(clustertime.Capability) > 0 })
 	c.cork = &socket.Cork{Off: c.n.env.Off.Has(fastpath.Cork)}
 	c.peers = dataplane.NewPeers(dataplane.PeersConfig{
 		Identity: who,
@@ -173,6 +176,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Logger:        c.n.log,
 		Capabilities:  c.caps.own,
 		Deaths:        c.n.handlers.Deaths(),
+		Now:           func() (time.Time, bool) { return c.clocks.Now(), !c.clocks.Timeline().Doubted(time.Hour) },
 		Publishing:    c.useGossipKeys,
 		Failpoint:     c.n.cfg.Failpoint,
 		BeforeWrite:   c.n.env.BeforeRaftWrite,
@@ -261,6 +265,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		HintBytes:     c.n.cfg.HintBytes,
 		NoLeases:      c.n.cfg.NoLeases,
 		Now:           c.clocks.Now,
+		Timeline:      c.clocks.Timeline(),
 		DiskLow:       low,
 		DiskCritical:  critical,
 		GCWatermarks:  watermarks{c},

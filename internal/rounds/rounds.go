@@ -70,6 +70,8 @@ type Round struct {
 	Records int64     `json:"records"`
 	Bytes   int64     `json:"bytes"`            // of keys and values
 	Newest  uint64    `json:"newest,omitempty"` // the time of the latest stamp
+	// Stamped is the time of stamps at Fixed, if they had a lead.
+	Stamped time.Time `json:"stamped,omitzero"`
 	// Lost are the partitions whose changes are not known, in a round of a backup. It must read them, and then ask
 	// for another round.
 	Lost []Part `json:"lost,omitempty"`

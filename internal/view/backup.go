@@ -50,6 +50,7 @@ func (v *View) Backup(context.Context) (admin.BackupView, error) {
 		ClusterID: st.ClusterID, Time: time.Now().UTC(), Version: c.Self.Version, Epoch: uint64(st.Epoch),
 		Partitions: st.Ring.Q(), Replicas: st.Ring.N, Buckets: make(map[string]wire.BucketProps), NoHashes: c.noHashes(),
 		Whole: c.checkRounds(st) == nil, Missing: c.Capability(wire.RestoreCapability) > 0,
+		AnyStamps: c.Clocks.Timeline().Enabled(),
 	}
 	for _, r := range st.Ring.Policy.Resizes {
 		b.Resized = time.UnixMilli(r.Time).UTC()

@@ -50,7 +50,9 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 		case x.Err != nil:
 			cv.Error = x.Err.Error()
 		case x.Record != nil:
-			describe(&cv, x.Record, uint64(max(c.Clocks.Now().UnixMilli(), 0)))
+			now := c.Clocks.Timeline().Read()
+			describe(&cv, x.Record, uint64(max(now.Time.UnixMilli(), 0)))
+			cv.Written = new(now.Written(*cv.Written).Truncate(time.Millisecond).UTC())
 		}
 		views = append(views, cv)
 	}

@@ -91,6 +91,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.storageMetrics()...)
 	metrics = append(metrics, c.exactMetrics()...)
 	metrics = append(metrics, c.paceMetrics()...)
+	metrics = append(metrics, c.clockMetrics()...)
 	metrics = append(metrics, c.tlsMetrics()...)
 	metrics = append(metrics, loadMetrics(new(c.Vnodes.Load()))...)
 	metrics = append(metrics, repairMetrics(c.Router.Repairs())...)

@@ -186,7 +186,7 @@ func (v *View) Round(ctx context.Context, req *rounds.Request, to io.Writer) err
 		next.Seq++
 	}
 	next.Token, next.Time, next.Epoch = done.Token, done.Begun.UTC(), s.c.epoch()
-	r := rounds.Round{Cursor: next, Begun: next.Time, Fixed: done.Fixed.UTC()}
+	r := rounds.Round{Cursor: next, Begun: next.Time, Fixed: done.Fixed.UTC(), Stamped: done.Stamped.UTC()}
 	for _, p := range done.Lost {
 		r.Lost = append(r.Lost, rounds.Part(p))
 	}
@@ -255,8 +255,9 @@ func (c *Cluster) Archived() (a metadata.Archive) {
 	if committed := c.Meta.State().Archive; committed != nil {
 		a = *committed
 	}
-	if f := c.Vnodes.Archived(); f.Archive == a.ID && f.Stored.After(a.Stored) {
-		a.Seq, a.Stored = f.Seq, f.Stored
+	a.Stored = c.notAhead(a.Stored)
+	if f := c.Vnodes.Archived(); f.Archive == a.ID && c.notAhead(f.Stored).After(a.Stored) {
+		a.Seq, a.Stored = f.Seq, c.notAhead(f.Stored)
 	}
 	return a
 }
@@ -265,13 +266,13 @@ func (c *Cluster) beginArchive(ctx context.Context, id string, failing *string) 
 	if err := wire.CheckText(id); err != nil || len(id) > 64 {
 		return wire.Errorf(wire.BadRequest, "an archive's id is text of at most 64 bytes")
 	}
-	if other := c.Archived(); other.ID != "" && other.ID != id && time.Since(other.Stored) < archiveSilence {
+	if other := c.Archived(); other.ID != "" && other.ID != id && c.Clocks.Now().Sub(other.Stored) < archiveSilence {
 		return wire.Errorf(wire.Conflict, "a cluster has one archive, and %s was written %s ago: stop its archiver, and wait %s",
-			other.ID, time.Since(other.Stored).Round(time.Second), archiveSilence)
+			other.ID, c.Clocks.Now().Sub(other.Stored).Round(time.Second), archiveSilence)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	a := metadata.Archive{ID: id, Stored: time.Now().UTC()}
+	a := metadata.Archive{ID: id, Stored: c.Clocks.Now().UTC()}
 	if failing != nil {
 		a.Failing = oneLine(*failing, rounds.MaxTrouble)
 	}
@@ -293,11 +294,15 @@ func (c *Cluster) continueArchive(stored *rounds.Cursor, failing *string) error 
 	if failing != nil {
 		now.Failing = oneLine(*failing, rounds.MaxTrouble)
 	}
-	if age := now.Stored.Sub(a.Stored); age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
+	commit, setBack := metadata.Archived(now), c.isAhead(a.Stored) && !c.isAhead(now.Stored)
+	if setBack {
+		commit = metadata.BeginArchive(now) // the other command takes no earlier time
+	}
+	if age := now.Stored.Sub(a.Stored); setBack || age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
 		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			if err := c.Meta.Propose(ctx, metadata.Archived(now)); err != nil {
+			if err := c.Meta.Propose(ctx, commit); err != nil {
 				c.Log.Debug("progress of the archive not committed", "err", err)
 			}
 		})

@@ -34,7 +34,7 @@ func (v *View) Standby(context.Context) (admin.StandbyView, error) {
 func (c *Cluster) standby() admin.StandbyView {
 	st, now := c.Meta.State(), c.Clocks.Now().UTC()
 	role, at := st.Ring.Policy.Role, st.Standby
-	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now}
+	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now, StampTime: c.stampTime()}
 	s.Archive = c.archiveLag(now)
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
@@ -223,7 +223,7 @@ func (c *Cluster) promoteAsItIs(ctx context.Context, req admin.PromoteRequest) (
 		return s, wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
 			"make sure that none takes writes, and pass --stopped --accept-loss")
 	}
-	if err := rounds.AwaitClock(ctx, s.Time, at.Fixed); err != nil {
+	if err := rounds.AwaitClock(ctx, s.Time, s.StampTime, at.Fixed); err != nil {
 		return s, err
 	}
 	return c.changeStandby(ctx, metadata.Promote(at))

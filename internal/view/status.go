@@ -35,6 +35,8 @@ type nodeStatus struct {
 	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
 	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
 
+	Clock *clockReport `json:"clock,omitempty"`
+
 	OnlyFrom []ring.NodeID `json:"only_from,omitempty"` // as dataplane.Liveness.OneWay
 	OnlyTo   []ring.NodeID `json:"only_to,omitempty"`
 }
@@ -48,6 +50,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
+	s.Clock = c.ownClock()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
@@ -90,6 +93,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	c.addDeferred(&s, nodes)
 	c.addNodes(&s, nodes)
 	c.addHandlers(&s, nodes)
+	c.addClock(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
 	s.Cuts, s.Needed = c.cuts(nodes), c.needed(st, nodes)
 	if st.Settled() && len(st.Ring.Assignments[0].Replicas) == 2 {

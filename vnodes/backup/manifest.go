@@ -39,7 +39,7 @@ type Manifest struct {
 	Partitions int       `json:"partitions"`
 	Replicas   int       `json:"replicas"`
 	Base       *Base     `json:"base,omitempty"` // what it builds on, if it is incremental
-	Newest     time.Time `json:"newest"`         // of the records' stamps: no clock may be behind that when they are restored
+	Newest     time.Time `json:"newest"`         // of the records' stamps, which those of later writes must follow
 	// Whole says that it has no part of a transaction, and each message once. Older nodes and commands cannot promise that.
 	Whole bool `json:"whole,omitempty"`
 

@@ -86,6 +86,7 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 		watermark, _ := e.Config.GCWatermarks.Watermark(p)
 		highest = max(highest, watermark)
 	}
+	e.Accept(highest)
 	e.Clock.ObserveTrusted(highest)                      // no write may be stamped below a GC watermark
 	if old.Epoch == 0 && len(e.Transfers.Others()) > 0 { // this node may have missed something
 		if !e.Successor {

@@ -116,13 +116,23 @@ func (f *feedWriter) mayHideExpiry(old *codec.Result) bool {
 	return old.Stamp != vnodes.Stamp{} && f.Due < unixMS(f.tx.Now().Add(-time.Minute))
 }
 
+// startMS returns when the feed began. Its ID is a time of stamps, which may have a lead.
+func (f *feedWriter) startMS() uint64 {
+	start := f.ID >> 16
+	stamps, now := f.tx.NewStamp(vnodes.Stamp{}).Time>>16, unixMS(f.tx.Now())
+	if stamps <= now+uint64(maxContextAhead.Milliseconds()) {
+		return start
+	}
+	return start - min(start, stamps-now)
+}
+
 // scan sets timers for the next values that are older than the feed.
 func (f *feedWriter) scan() {
 	if len(f.Scan) == 0 {
 		return
 	}
 	var work feedWork
-	prefix, from, startMS := codec.RecordKey(f.tx.Bucket(), nil), f.Scan, f.ID>>16
+	prefix, from, startMS := codec.RecordKey(f.tx.Bucket(), nil), f.Scan, f.startMS()
 	f.Scan = nil
 	f.tx.Ascend(from, func(key []byte, r vnodes.Record) bool {
 		switch s := stored(&r); {

@@ -12,7 +12,15 @@ export function level(app) {
   if (!s || app.source.docs.status.error) return { kind: "none", text: "Unknown" };
   if (s.healthy && s.failing) return { kind: "warn", text: "Requests fail" };
   if (s.healthy && s.paused) return { kind: "warn", text: "Calls paused" };
+  if (s.healthy && (s.clock?.doubts || otherTime(app, s))) return { kind: "warn", text: "Check the clocks" };
   return { kind: { healthy: "ok", degraded: "warn" }[s.level] ?? "bad", text: capital(s.level) };
+}
+
+/** otherTime is a warning if the cluster's time is not the browser's. Nodes whose clocks are all wrong cannot know that. */
+function otherTime(app, s) {
+  const at = app.source.docs.status.at;
+  if (!s.clock || !(Math.abs(Date.parse(s.clock.time) - at) > 60_000)) return null;
+  return `The cluster's time is ${new Date(s.clock.time).toISOString()}, and this computer's is ${new Date(at).toISOString()}: set the clocks that are wrong.`;
 }
 
 /** hero is the box at the top of a page that says how things are. */
@@ -24,7 +32,9 @@ export function hero(kind, sentence, ...more) {
 export function clusterHealth(app, s) {
   const { kind } = level(app);
   if (kind === "none") return hero(kind, `The current health is unknown. When ${app.self || "this node"} last answered, the cluster was ${s.level}.`);
-  return hero(kind, summary(s), reasons([
+  const time = otherTime(app, s);
+  return hero(kind, s.healthy && !s.failing && (s.clock?.doubts || time) ? "All nodes are healthy, but their time may be wrong." : summary(s), reasons([
+    ...(time ? [time] : []),
     ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
     ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
     ...(s.warnings ?? []),

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/clustertime"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -21,13 +22,16 @@ const (
 	clockWait   = time.Second            // how long a node that starts waits for the others' time
 	clockLatest = 1 << 58                // largest valid time, in microseconds
 
-	clockReportSize = 16 // size of the clock report in a ping reply
+	clockReportSize = 16 // size of the clock report in a ping reply,
+	clockReportFull = 32 // and with the stamps' time
 )
 
 // Clocks keeps the cluster time. It follows the median of the members' wall clocks, so one wrong clock
 // affects no node, not even its own. Every ping reply carries:
 //
-//	wall u64 | agreed u64, 0 while unsure: microseconds since 1970
+//	wall u64 | agreed u64, 0 while unsure | meet u64 | held u64
+//
+// All are microseconds since 1970. The last two are those of package clustertime; older versions lack them.
 //
 // Cluster time runs on the monotonic clock and is adjusted twenty times a second:
 //
@@ -35,15 +39,15 @@ const (
 //	   └──more than half of all members were heard→ sure: takes the median of the wall clocks
 //
 // From then on it slews towards the median by an eighth of elapsed time, which keeps all nodes within each
-// other's bounds. A node jumps only if it is far from most others, as after a suspend. It stays sure,
-// because it remembers the clocks of unreachable members.
+// other's bounds. It steps if most members' clocks were set to one time, and a node jumps if it is far from
+// most others, as after a suspend. It stays sure, because it remembers the clocks of unreachable members.
 //
 // Of two middle clocks the earlier counts: stamps from the future would hide later writes, while stamps
 // from the past are harmless. A lone node follows its own clock.
 type Clocks struct {
 	wall func() time.Time
 	born time.Time
-	base atomic.Int64  // cluster time at born, in microseconds since 1970
+	line *clustertime.Timeline
 	off  atomic.Int64  // how far this node's wall clock is from the members' median, in microseconds
 	ok   chan struct{} // closed when sure
 
@@ -51,6 +55,10 @@ type Clocks struct {
 	heard    map[ring.NodeID]clockSample
 	sure     bool
 	adjusted time.Duration // when adjust was last called, since born
+	lastOwn  int64         // the result of own then
+	farUntil time.Duration // when a far step is due, since born; 0 if none waits
+	news     bool          // see takeNews
+	state    ClockState
 }
 
 // clockSample is a measurement of a peer's clock. Times are in microseconds.
@@ -61,6 +69,13 @@ type clockSample struct {
 
 	agreed   int64         // the peer's cluster time minus ours, moved towards 0 by the error bound
 	agreedAt time.Duration // when agreed was measured; 0 if the peer is not sure
+
+	meet, held int64 // as reported
+}
+
+// fresh reports whether the peer's cluster time is known.
+func (s *clockSample) fresh(passed time.Duration) bool {
+	return s.agreedAt > 0 && passed-s.agreedAt < clockFresh
 }
 
 // NewClocks returns Clocks that start at the local time. wall is the machine's clock, time.Now if nil.
@@ -69,14 +84,19 @@ func NewClocks(wall func() time.Time) *Clocks {
 		wall = time.Now
 	}
 	c := &Clocks{wall: wall, born: time.Now(), ok: make(chan struct{}), heard: make(map[ring.NodeID]clockSample)}
-	c.base.Store(c.own(0))
+	c.lastOwn = c.own(0)
+	c.line = clustertime.New(time.UnixMicro(c.lastOwn))
 	return c
 }
 
 // Now returns the cluster time.
-func (c *Clocks) Now() time.Time {
-	return time.UnixMicro(c.base.Load() + time.Since(c.born).Microseconds())
-}
+func (c *Clocks) Now() time.Time { return c.line.Read().Time }
+
+// Timeline returns the cluster time together with that of stamps.
+func (c *Clocks) Timeline() *clustertime.Timeline { return c.line }
+
+// base returns the cluster time minus the time since born.
+func (c *Clocks) base() int64 { return c.Now().UnixMicro() - time.Since(c.born).Microseconds() }
 
 // Offset is how far this node's wall clock is ahead of the members' median.
 func (c *Clocks) Offset() time.Duration { return time.Duration(c.off.Load()) * time.Microsecond }
@@ -92,12 +112,16 @@ func (c *Clocks) own(passed time.Duration) int64 { return c.wall().UnixMicro() -
 
 // report encodes the clock report for a ping reply.
 func (c *Clocks) report() []byte {
-	agreed := uint64(0)
-	if c.isSure() {
-		agreed = uint64(max(c.Now().UnixMicro(), 1))
+	sure := c.isSure()
+	r, agreed := c.line.Read(), int64(0)
+	if sure {
+		agreed = max(r.Time.UnixMicro(), 1)
 	}
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, clockReportSize), uint64(max(c.wall().UnixMicro(), 0)))
-	return binary.BigEndian.AppendUint64(b, agreed)
+	b := make([]byte, 0, clockReportFull)
+	for _, t := range []int64{c.wall().UnixMicro(), agreed, r.Meet, heldMicros(c.line.Held())} {
+		b = binary.BigEndian.AppendUint64(b, uint64(max(t, 0)))
+	}
+	return b
 }
 
 // record stores node's clock report, from a ping sent at sent. Older versions send none.
@@ -113,14 +137,23 @@ func (c *Clocks) record(node ring.NodeID, told []byte, sent time.Time) {
 	half := (took / 2).Microseconds()
 	middle := asked.Microseconds() + half
 	seen := clockSample{wall: wall - middle, within: half, at: asked + took}
+	if len(told) >= clockReportFull {
+		meet, held := binary.BigEndian.Uint64(told[16:]), binary.BigEndian.Uint64(told[24:])
+		if meet > clockLatest || held > clockLatest {
+			return
+		}
+		seen.meet, seen.held = int64(meet), int64(held)
+	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old, ok := c.heard[node]; ok && old.better(&seen) {
+	old, known := c.heard[node]
+	if known && old.better(&seen) {
 		seen.wall, seen.within, seen.at = old.wall, old.within, old.at
 	}
+	c.news = c.news || known && distance(old.wall, seen.wall) > clockStep.Microseconds()
 	if agreed > 0 {
-		apart := agreed - middle - c.base.Load() // accurate to half the round trip
+		apart := agreed - middle - c.base() // accurate to half the round trip
 		seen.agreed = max(apart-half, 0) + min(apart+half, 0)
 		seen.agreedAt = asked + took
 	}
@@ -143,10 +176,12 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	c.adjusted = passed
 	maps.DeleteFunc(c.heard, func(node ring.NodeID, _ clockSample) bool { return !slices.Contains(members, node) })
 	own := c.own(passed)
+	c.news = c.news || distance(own, c.lastOwn) > clockStep.Microseconds()
+	c.lastOwn = own
 	walls, group := []int64{own}, make([]int64, 0, len(c.heard)+1)
 	for _, s := range c.heard {
 		walls = append(walls, s.wall)
-		if s.agreedAt > 0 && passed-s.agreedAt < clockFresh {
+		if s.fresh(passed) {
 			group = append(group, s.agreed)
 		}
 	}
@@ -154,30 +189,56 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	median := walls[(len(walls)-1)/2]
 	c.off.Store(own - median)
 
-	base := c.base.Load()
+	slices.Sort(group)
+	apart := median - c.base()
+	c.state = ClockState{Agreed: c.mostAgree(own, median, len(members)+1)}
 	switch {
 	case !c.sure && len(group) > 0:
-		slices.Sort(group)
-		c.jump(group[len(group)/2])
+		by := group[len(group)/2]
+		c.line.Start(by, c.meetAt(by, passed))
 		c.becomeSure()
 	case !c.sure && 2*len(walls) > len(members)+1:
-		c.jump(median - base)
+		c.line.Start(apart, 0)
 		c.becomeSure()
 	default:
-		group = append(group, 0) // this node's
-		slices.Sort(group)
-		if d := group[len(group)/2]; distance(d, 0) > clockSlack.Microseconds() {
-			c.jump(d)
-			return
-		}
-		most := since.Microseconds() / clockSlew
-		c.base.Store(base + min(max(median-base, -most), most))
+		c.follow(apart, group, passed, since)
+	}
+	if c.state.StepsIn == 0 {
+		c.farUntil = 0
+	}
+	c.state.Apart = time.UnixMicro(median).Sub(time.UnixMicro(c.base()))
+	if c.sure {
+		c.keepStampsAhead(len(members)+1, passed)
 	}
 }
 
-// jump steps the cluster time, and discards the peers' offsets from the old one. mu is held.
-func (c *Clocks) jump(by int64) {
-	c.base.Add(by)
+// follow moves the cluster time towards the median of the wall clocks, which is apart from it, or to the time of most
+// members. group has those of the peers, relative to this node's. mu is held.
+func (c *Clocks) follow(apart int64, group []int64, passed, since time.Duration) {
+	steps := c.state.Agreed && c.line.Enabled()
+	stepped := func(from int64) bool { return distance(apart, from) > clockStep.Microseconds() }
+	if steps && stepped(0) && c.mayStep(apart, passed) {
+		c.line.Step(apart)
+		c.forgetAgreed()
+		return
+	}
+	group = append(group, 0) // this node's
+	slices.Sort(group)
+	others := group[len(group)/2]
+	early := steps && !stepped(0) && stepped(others) // the others have yet to take the step
+	if distance(others, 0) > clockSlack.Microseconds() && !early {
+		c.line.Rejoin(others, c.meetAt(others, passed))
+		c.forgetAgreed()
+		return
+	}
+	if c.state.StepsIn == 0 { // else the clocks may be about to return
+		most := since.Microseconds() / clockSlew
+		c.line.Slew(time.Duration(min(max(apart, -most), most)) * time.Microsecond)
+	}
+}
+
+// forgetAgreed discards the peers' offsets from a cluster time that has stepped. mu is held.
+func (c *Clocks) forgetAgreed() {
 	for node, s := range c.heard {
 		s.agreedAt = 0
 		c.heard[node] = s
@@ -185,6 +246,7 @@ func (c *Clocks) jump(by int64) {
 }
 
 func (c *Clocks) becomeSure() {
+	c.forgetAgreed()
 	c.sure = true
 	close(c.ok)
 }

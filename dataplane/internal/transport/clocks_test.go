@@ -184,7 +184,7 @@ func TestTwoNodesFollowTheEarlierClock(t *testing.T) {
 	})
 }
 
-// All clocks are set at once, ahead or back: the time follows slowly, and never stands.
+// All clocks are set at once, ahead or back, and some member cannot step: the time follows slowly, and never stands.
 func TestTheTimeRunsOnWhateverIsSet(t *testing.T) {
 	for _, by := range []time.Duration{10 * time.Second, -10 * time.Second} {
 		bubble.Run(t, func(t *testing.T) {
@@ -222,6 +222,7 @@ func TestANodeThatHasSlept(t *testing.T) {
 				if n != "a" {
 					c.born = c.born.Add(-time.Hour)
 					c.adjusted += time.Hour
+					c.line.Slew(time.Hour)
 				}
 			}
 			w.run(time.Second)

@@ -41,11 +41,11 @@ func (p *Peers) monitor() {
 			p.probe()
 		}
 		if now := p.now(); p.cfg.Clocks != nil {
-			if now >= nextClock {
-				nextClock = now + clockEvery
-				p.sampleClocks()
-			}
 			wrong = p.adjustClocks(wrong)
+			if set := p.cfg.Clocks.takeNews(); set || now >= nextClock {
+				nextClock = now + clockEvery
+				p.sampleClocks(set)
+			}
 		}
 	}
 }
@@ -57,10 +57,10 @@ func (p *Peers) AwaitTime(ctx context.Context) {
 	p.cfg.Clocks.await(ctx, func() bool { return slices.ContainsFunc(p.cfg.Members(), p.liveness.MaybeUp) })
 }
 
-// sampleClocks asks members what time it is: all of them until this node is sure of it, then some.
-func (p *Peers) sampleClocks() {
+// sampleClocks asks members what time it is: all of them until this node is sure of it or if a clock was set, else some.
+func (p *Peers) sampleClocks(set bool) {
 	up := slices.DeleteFunc(slices.Clone(p.cfg.Members()), func(node ring.NodeID) bool { return !p.liveness.Up(node) }) // others are probed
-	if p.cfg.Clocks.isSure() && len(up) > clocksAsked {
+	if !set && p.cfg.Clocks.isSure() && len(up) > clocksAsked {
 		rand.Shuffle(len(up), func(i, j int) { up[i], up[j] = up[j], up[i] })
 		up = up[:clocksAsked]
 	}
@@ -76,7 +76,15 @@ func (p *Peers) adjustClocks(wrong bool) bool {
 	if members == nil {
 		return wrong
 	}
+	line := p.cfg.Clocks.Timeline()
+	before, waited := line.LastStep(), p.cfg.Clocks.State().StepsIn > 0
 	p.cfg.Clocks.adjust(members)
+	if step := line.LastStep(); step.At.After(before.At) {
+		p.cfg.Logger.Warn("cluster time has stepped with the wall clocks", "elapsed", step.By)
+	}
+	if state := p.cfg.Clocks.State(); state.StepsIn > 0 && !waited {
+		p.cfg.Logger.Warn("wall clocks are far ahead of the cluster time, which follows them in a minute: set them if they are wrong", "elapsed", state.Apart)
+	}
 	off := p.cfg.Clocks.Offset()
 	now := off.Abs() > clockSlack
 	switch {

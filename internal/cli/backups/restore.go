@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backupclient"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -290,8 +291,8 @@ func (f *backupFlags) restored(s *backup.Set, view *admin.BackupView) ([]string,
 			return nil, base.Usagef("", "the backup holds no service %q", name)
 		}
 	}
-	if ahead := s.Newest.Sub(view.Time); ahead > 0 {
-		return nil, base.Failf(base.ExitRefused, "set the clocks of the nodes",
+	if ahead := s.Newest.Sub(view.Time); ahead > 0 && !view.AnyStamps {
+		return nil, base.Failf(base.ExitRefused, rounds.UpgradeForStamps,
 			"the backup holds records written %s ahead of the cluster's clock: new writes would lie behind them", ahead.Round(time.Millisecond))
 	}
 	return names, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +44,8 @@ func (a *app) checkCommand() *cobra.Command {
 			}
 			var s admin.StatusView
 			err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s)
-			h := healthOf(&s)
+			compareClock(&s, time.Now())
+			h := withClockDoubts(healthOf(&s), &s)
 			if err != nil && format == "nagios" {
 				h, err = health{State: "unknown", Reasons: []string{err.Error()}}, nil
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -49,6 +50,7 @@ func (a *app) clusterStatus() *cobra.Command {
 			if err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s); err != nil {
 				return err
 			}
+			compareClock(&s, time.Now())
 			err := a.Print(s, func() error { return a.printStatus(&s) })
 			if err == nil && !s.Healthy {
 				err = &base.Failure{Code: base.ExitUnhealthy, Err: errors.New(strings.Join(s.Reasons, "; ")), Quiet: true}

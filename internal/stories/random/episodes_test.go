@@ -25,6 +25,7 @@ var episodes = []episode{
 	{"one fault", 10, nil, (*run).oneFault},
 	{"many faults", 8, nil, (*run).manyFaults},
 	{"long absence", 1, nil, (*run).longAbsence},
+	{"wrong clocks", 2, nil, (*run).wrongClocks},
 	{"damage", 2, survivesALoss, (*run).damage},
 	{"wipe", 1, survivesALoss, (*run).wipe},
 	{"force-remove", 2, func(r *run) bool { return survivesALoss(r) && len(r.members) > 3 }, (*run).forceRemove},

@@ -247,5 +247,10 @@ func (c *Clock) Close() error {
 // Time is t as a time of the clock; times before 1970 are 1970.
 func Time(t time.Time) uint64 { return wire.StampTime(t) }
 
+// Instant undoes Time. It rounds up.
+func Instant(t uint64) time.Time {
+	return time.UnixMilli(int64(t >> 16)).Add(time.Duration(t&0xffff+1) * time.Millisecond >> 16)
+}
+
 // Span is d as a difference of clock times, in whole milliseconds.
 func Span(d time.Duration) uint64 { return wire.StampSpan(d) }

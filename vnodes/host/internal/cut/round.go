@@ -40,6 +40,8 @@ type Result struct {
 	Token string
 	Begun time.Time // it has all that was acknowledged before
 	Fixed time.Time // and nothing that was written after
+	// Stamped is the time of stamps at Fixed, if that is later.
+	Stamped time.Time
 	// Position is a time of stamps. Once the round is stored, the follower lacks no record below it.
 	Position uint64
 	Lost     []Partition
@@ -134,7 +136,7 @@ func (r *round) invite() (dismiss func()) {
 // position returns a time below which every write is on all its replicas: the lowest GC watermark. A partition with
 // one replica has none. There it is a time that all members promise to have passed, which it notes in o.
 func (r *round) position(o *opening) uint64 {
-	settled := clock.Time(r.Begun.Add(-clock.MaxAhead - r.Config.WatermarkLag).Truncate(settleEvery))
+	settled := clock.Time(r.StampsAgo(clock.MaxAhead + r.Config.WatermarkLag).Truncate(settleEvery))
 	lowest := settled
 	for p := range ring.Partition(r.ring.Q()) {
 		if len(r.ring.Assignments[p].Replicas) > 1 {
@@ -328,6 +330,13 @@ func (r *round) mark(want status) (lacking []int, err error) {
 	if err := r.step(ask{Step: stepMark}); err != nil {
 		return nil, err
 	}
-	r.Fixed = r.Now()
+	now := r.ReadTime()
+	r.Fixed = now.Time
+	if now.Lead() > 0 {
+		r.Stamped = now.Stamps()
+	}
+	if r.Begun.After(r.Fixed) { // the time has stepped back meanwhile
+		r.Begun = r.Fixed
+	}
 	return r.lacking(want), nil
 }

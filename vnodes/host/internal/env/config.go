@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/clustertime"
 	"github.com/ringcore/ringcore/internal/contain"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -39,7 +40,8 @@ type Config struct {
 	OneWay       func(ring.NodeID) bool // whether only one direction of the link with the node works; never if nil
 	UpChanged    func() <-chan struct{} // closed when Up next changes; optional
 	Logger       *slog.Logger           // slog.Default() if nil
-	Now          func() time.Time       // time.Now if nil: the wall clock
+	Now          func() time.Time       // time.Now if nil: the cluster's time
+	Timeline     *clustertime.Timeline  // has Now, and the time of stamps; if nil, that is Now too
 	Cork         storage.Cork           // batches the writing of replies; optional
 	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
 

@@ -64,7 +64,8 @@ func (e *Env) openFiles() (err error) {
 		}
 	}
 	e.filesAtStart = e.Journal.Files()
-	if e.Clock, err = clock.New(e.Node, e.Now, e.Journal); err != nil {
+	e.hold(max(e.Journal.Ceiling(), e.Journal.Passed()))
+	if e.Clock, err = clock.New(e.Node, e.StampTime, e.Journal); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
 	e.Stamps = clock.NewStamper(e.Clock)
@@ -82,6 +83,7 @@ func (e *Env) openFiles() (err error) {
 		return errors.Join(err, e.Journal.Close())
 	}
 	e.Storage = e.Disk
+	e.hold(e.Disk.MaxTimeAtOpen())
 	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
 	if missing != nil && !e.Config.Fresh {
 		if err := e.markFilesMissing(); err != nil {

@@ -88,6 +88,7 @@ func (g *group) apply() {
 	g.applying = commit.Index
 	g.mu.Unlock()
 
+	g.Accept(commit.Time)
 	g.Clock.ObserveTrusted(commit.Time)
 	buf := writeBuffers.Get().(*[]storage.Write)
 	*buf = batch.AppendWrites(*buf)

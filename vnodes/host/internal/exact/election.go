@@ -26,7 +26,7 @@ func (g *group) fitness(now time.Duration) consensus.Fitness {
 		g.saveAfter+g.applyAfter > 0 && now < max(g.saveAfter, g.applyAfter)+slowSave:
 		return consensus.Unfit
 	case g.Config.Draining(), g.Config.Avoided(g.Node) && g.hasPreferredVoter(),
-		!g.core.Leads() && g.hasOneWayLink(), now < warmUp && !g.calls.covers(g.Now().Add(-callsSkew)):
+		!g.core.Leads() && g.hasOneWayLink(), now < warmUp && !g.calls.covers(g.StampsAgo(callsSkew)):
 		return consensus.Reluctant
 	}
 	return consensus.Fit

@@ -159,7 +159,7 @@ func (g *group) checkRepeat(r *wire.Request) admission {
 		g.set.counts.repeated.Add(1)
 		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
 		return admission{do: repeatIt}
-	case r.Call.Age == 0 || g.calls.covers(g.Now().Add(-time.Since(r.FirstSent))):
+	case r.Call.Age == 0 || g.calls.covers(g.StampsAgo(time.Since(r.FirstSent))):
 		return admission{}
 	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+successorAge) && g.core.Config().Voters() > 1:
 		return admission{do: holdIt} // a replica that remembers may be about to take over; later commands wait too

@@ -81,10 +81,10 @@ func (g *group) tickCore(now time.Duration) {
 	default:
 		g.tickFollower(now)
 	}
-	oldest := clock.Time(g.Now().Add(-min(keepTime, g.Config.WatermarkLag/2)))
+	oldest := clock.Time(g.StampsAgo(min(keepTime, g.Config.WatermarkLag/2)))
 	g.compact(g.keepLimit(now), oldest)
 	g.account(g.core.LogSize())
-	g.calls.forget(clock.Time(g.Now().Add(-keepTime)))
+	g.calls.forget(clock.Time(g.StampsAgo(keepTime)))
 	if g.untidy && g.view.applied == g.core.Last().Index && now > g.savedAt+tidyAfter {
 		g.core.NotSaved()
 	}

@@ -100,7 +100,7 @@ func (cp *comparer) drive(ctx context.Context, c *exchange, svc *service.Service
 // settledBefore is the stamp time below which no acknowledged write is still in flight. It
 // uses the latest observed time if the wall clock lags.
 func (cp *comparer) settledBefore() uint64 {
-	now := max(clock.Time(cp.Now()), cp.Clock.Latest())
+	now := max(clock.Time(cp.StampTime()), cp.Clock.Latest())
 	return now - min(now, clock.Span(cp.Config.SettleTime))
 }
 

@@ -53,12 +53,11 @@ type keepsAnswer struct {
 
 // beginRound does step 1.
 func (gc *tombstoneGC) beginRound(ctx context.Context) *watermarkRound {
-	now, behind := clock.Time(gc.Now()), clock.Span(clock.MaxAhead+gc.Config.WatermarkLag)
 	f := &watermarkRound{gc: gc, kept: make(map[ring.Partition]bool), asked: append(gc.Transfers.Others(), gc.Node)}
-	if now <= behind {
+	f.time = clock.Time(gc.StampsAgo(clock.MaxAhead + gc.Config.WatermarkLag))
+	if f.time == 0 {
 		return f
 	}
-	f.time = now - behind
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, node := range f.asked {
@@ -106,7 +105,7 @@ func (gc *tombstoneGC) keeps(t uint64) ([]ring.Partition, error) {
 	if err := errors.Join(gc.CheckNoneIdle(), gc.Config.Registry.CheckMembers()); err != nil {
 		return nil, err // the replicas of that service cannot be compared
 	}
-	if now := clock.Time(gc.Now()); t > now {
+	if now := clock.Time(gc.StampTime()); t > now {
 		return nil, fmt.Errorf("%w: a GC watermark by %d ms", clock.ErrAhead, (t-now)>>16)
 	}
 	if err := gc.Clock.Pass(t); err != nil {

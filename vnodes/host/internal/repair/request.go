@@ -130,7 +130,7 @@ func (ae *antiEntropy) Report() RepairReport {
 	for p, at := range ae.comparer.lastCompared() {
 		place := ComparedPlace{Partition: p, Node: ae.Node, At: at}
 		if watermark, _ := ae.Config.GCWatermarks.Watermark(p); watermark > 0 {
-			place.Floor = time.UnixMilli(int64(watermark >> 16))
+			place.Floor = ae.ReadTime().Written(time.UnixMilli(int64(watermark >> 16)))
 		}
 		report.Compared = append(report.Compared, place)
 	}

@@ -18,7 +18,8 @@ import (
 // nodes sweep at the same times and up to the same time, so replicas rarely differ.
 //
 // Because clocks differ, a record is swept only after it has been expired for SweepEvery,
-// and never by a node that reaches no other member: its clock may be far ahead.
+// and never by a node that reaches no other member: its clock may be far ahead. Nor is it swept just after the
+// clocks were set, since they may be set back.
 //
 // A vnode notes when the records expire that it writes. Those that it opens with are unknown, so it surveys
 // them once. That is a sweep which is slow, since it mostly finds nothing, and which makes way for the others.
@@ -71,6 +72,9 @@ func (t *Table) sweepExpired() {
 	}
 	for system.Sleep(t.Ctx, untilNext()) {
 		if !t.Transfers.Alone() && !slices.ContainsFunc(t.Transfers.Others(), t.Config.Up) {
+			continue
+		}
+		if t.TimeDoubted(every) {
 			continue
 		}
 		t.openOneIdle()

@@ -98,7 +98,7 @@ func (t *txn) withCalls(fn func(hidden.Calls) error) error {
 }
 
 func (t *txn) At(name string, when time.Time, cmd []byte) error {
-	return t.withCalls(func(q hidden.Calls) error { return q.At(t.owner(), name, when, cmd) })
+	return t.withCalls(func(q hidden.Calls) error { return q.At(t.owner(), name, t.v.env.Translate(when), cmd) })
 }
 
 func (t *txn) Cancel(name string) error {

@@ -100,7 +100,7 @@ func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 	x := &c.run
 	x.v, x.r, c.view = v, r, *view
 	x.tx.v, x.tx.command, x.tx.log = v, x, &c.view
-	c.view.time = max(view.Mark.Time, clock.Time(v.env.Now()), v.tooOld(newWrite))
+	c.view.time = max(view.Mark.Time, clock.Time(v.env.StampTime()), v.tooOld(newWrite))
 	err := x.execute()
 	if c.Code, c.Reply = v.result(x.reply, err); err == nil {
 		c.Writes = x.tx.writes

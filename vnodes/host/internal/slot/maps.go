@@ -2,8 +2,10 @@ package slot
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -16,7 +18,17 @@ func (t *txn) Map(bucket string, key []byte, name string) (bridge.Map, error) {
 	if len(key) == 0 {
 		return nil, wire.Errorf(wire.BadRequest, "the map %q belongs to a key, and this call has none: in Lead and coverage calls, name one with Of", name)
 	}
-	return t.newMap(hidden.Owner{Bucket: bucket, Key: key}, name), nil
+	return userMap{t.newMap(hidden.Owner{Bucket: bucket, Key: key}, name), t.v.env}, nil
+}
+
+// userMap is a map that takes times as its service names them.
+type userMap struct {
+	*hidden.Map
+	env *env.Env
+}
+
+func (m userMap) Put(key, value []byte, expires time.Time) error {
+	return m.Map.Put(key, value, m.env.Translate(expires))
 }
 
 func (t *txn) newMap(o hidden.Owner, name string) *hidden.Map {

@@ -117,7 +117,7 @@ func (t tracked) Now() time.Time {
 func (t tracked) Passed(at time.Time) bool {
 	passed := t.visible.Passed(at)
 	if !passed {
-		t.reads.holdsUntil(at)
+		t.reads.holdsUntil(t.v.env.Translate(at))
 	}
 	return passed
 }

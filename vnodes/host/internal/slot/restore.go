@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/clustertime"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -28,13 +29,14 @@ func (x *running) restore() (err error) {
 	}
 	hasMessages := slices.ContainsFunc(writes, func(w storage.Write) bool { return hidden.InOutbox(w.Key) })
 	x.v.table.spanHold.restoring.note(x.v.ID.Service, hasMessages)
-	latest := clock.Time(x.v.env.Now()) + clock.Span(clock.MaxAhead)
+	latest := clock.Time(x.v.env.StampTime()) + clock.Span(clock.MaxAhead)
 	for i := range writes {
 		switch t := writes[i].Record.Stamp.Time; {
 		case writes[i].Record.Deleted() || i > 0 && bytes.Compare(writes[i-1].Key, writes[i].Key) >= 0:
 			return wire.Errorf(wire.BadRequest, "records to restore come in the order of their keys, and none is deleted")
-		case t > latest:
-			return wire.Errorf(wire.ClockAhead, "the backup was made at a time %d ms ahead of this node's clock: set the clocks of the nodes", (t-latest)>>16)
+		case t > latest && !x.v.env.Accept(t):
+			return wire.Errorf(wire.ClockAhead, "a record is stamped %d ms ahead of this node's clock, which needs the capability %s: "+
+				"upgrade the members that ringcore cluster capabilities shows without it", (t-latest)>>16, clustertime.Capability)
 		}
 		if err := x.restoreOne(&writes[i]); err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// A clock that was wrong leaves records stamped in the future. No clock follows them. A
+// One clock that was wrong leaves records stamped in the future. No clock follows them. A
 // write that replaces one is stamped just above it and flagged, so that replicas accept it
 // while they still refuse a coordinator whose own clock is ahead.
 
@@ -17,7 +17,8 @@ func (v *Vnode) lowest(have vnodes.Stamp, above uint64) vnodes.Stamp {
 	return have
 }
 
-// ahead reports whether one of the writes is stamped later than this node's time.
+// ahead reports whether one of the writes is stamped later than the cluster's time. While stamps have a lead
+// all are, since a replica may not know of it yet.
 func (v *Vnode) ahead(writes []storage.Write) bool {
 	now := clock.Time(v.env.Now())
 	for i := range writes {

@@ -83,6 +83,7 @@ func (v *Vnode) importRecords(r *wire.Request) {
 		return
 	}
 	for i := range changed { // a lone node collects only the tombstones that its clock has passed
+		v.env.AcceptImported(changed[i].Record.Stamp.Time)
 		_ = v.env.Clock.Observe(changed[i].Record.Stamp.Time) // one that is far ahead is stored all the same
 	}
 	if len(writes) > 0 && r.Spreader != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/clustertime"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -225,23 +226,35 @@ func (t *txn) Exact() bool {
 	return t.current || t.v.sole()
 }
 
-func (t *txn) Now() time.Time {
-	now := t.v.env.Now()
-	if t.log != nil && t.log.Mark.Time > clock.Time(now) {
-		now = time.UnixMilli(int64(t.log.Mark.Time >> 16)).Add(time.Duration(t.log.Mark.Time&0xffff+1) * time.Millisecond >> 16)
-	} else if t.log != nil {
-		t.log.time = max(t.log.time, clock.Time(now))
+func (t *txn) Now() time.Time { return t.readTime().Time }
+
+// readTime returns the time of the call, which is not before that of the log's last entry.
+func (t *txn) readTime() clustertime.Reading {
+	now := t.v.env.ReadTime()
+	if t.log == nil {
+		return now
+	}
+	if t.log.Mark.Time > clock.Time(now.Stamps()) {
+		t.v.env.Accept(t.log.Mark.Time) // far ahead, it is from a wrong clock, and gives the stamps a lead
+		now = t.v.env.ReadTime()
+	}
+	stamps := clock.Time(now.Stamps())
+	if t.log.Mark.Time > stamps {
+		now.Time = now.TimeOf(clock.Instant(t.log.Mark.Time))
+	} else {
+		t.log.time = max(t.log.time, stamps)
 	}
 	return now
 }
 
 func (t *txn) Passed(at time.Time) bool {
-	now := t.Now()
-	if now.Before(at) {
+	at = t.v.env.Translate(at)
+	now := t.readTime()
+	if now.Time.Before(at) {
 		return false
 	}
-	if t.log != nil && clock.Time(at) > t.log.Mark.Time {
-		t.log.Expired = clock.Time(now)
+	if t.log != nil && clock.Time(now.StampsAt(at)) > t.log.Mark.Time {
+		t.log.Expired = clock.Time(now.Stamps())
 	}
 	return true
 }

@@ -1,0 +1,63 @@
+package env
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/internal/clustertime"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+)
+
+// Env.Now is the cluster's time, which may be set back. Whatever is compared with a stamp goes by the methods below
+// instead: see package clustertime.
+
+// ReadTime returns the cluster's time and that of stamps.
+func (e *Env) ReadTime() clustertime.Reading {
+	if e.Config.Timeline == nil {
+		return clustertime.Reading{Time: e.Now()}
+	}
+	return e.Config.Timeline.Read()
+}
+
+// StampTime returns the present time of stamps.
+func (e *Env) StampTime() time.Time { return e.ReadTime().Stamps() }
+
+// StampsAgo returns the time that stamps had d ago, or an earlier one.
+func (e *Env) StampsAgo(d time.Duration) time.Time {
+	if e.Config.Timeline == nil {
+		return e.Now().Add(-d)
+	}
+	return e.Config.Timeline.StampsAgo(d)
+}
+
+// Accept makes later stamps follow the time t of one that the cluster has accepted, however far ahead that is. It
+// reports false if they cannot.
+func (e *Env) Accept(t uint64) bool {
+	return e.Config.Timeline != nil && e.Config.Timeline.Accept(clock.Instant(t))
+}
+
+// AcceptImported is Accept for a stamp of another cluster.
+func (e *Env) AcceptImported(t uint64) {
+	if e.Config.Timeline != nil {
+		e.Config.Timeline.Import(clock.Instant(t))
+	}
+}
+
+// hold notes the time of a stamp that was on the disk at the start.
+func (e *Env) hold(t uint64) {
+	if e.Config.Timeline != nil && t > 0 {
+		e.Config.Timeline.Hold(clock.Instant(t))
+	}
+}
+
+// Translate returns the cluster's time for one that a service has named.
+func (e *Env) Translate(t time.Time) time.Time {
+	if e.Config.Timeline == nil {
+		return t
+	}
+	return e.Config.Timeline.Translate(t)
+}
+
+// TimeDoubted reports whether the cluster's time has stepped within d, and may well step back.
+func (e *Env) TimeDoubted(d time.Duration) bool {
+	return e.Config.Timeline != nil && e.Config.Timeline.Doubted(d)
+}
