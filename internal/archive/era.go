@@ -46,6 +46,21 @@ func (h *Head) placeAfter(last *Head) {
 	}
 }
 
+// BeginsEra reports whether the time has gone back at h.
+func (h *Head) BeginsEra() bool { return h.Era == h.Number }
+
+// planBeforeEra is the result of PlanAt for a time after p's last segment, if next begins an era. The rounds in between
+// have no time.
+func planBeforeEra(p *Plan, next *Head, at time.Time, grace time.Duration) (*Plan, error) {
+	if next.Records == 0 {
+		grace += Heartbeat
+	}
+	if at.Sub(next.unchangedUntil(p.To)) > grace {
+		return nil, &GapError{At: at, Before: p.To, After: next}
+	}
+	return p, nil
+}
+
 // storedHead is the JSON of a Head. Its Fixed is the head's StampTime, which never goes back: the first releases rely
 // on that, and wait for it before they write over the records.
 type storedHead struct {

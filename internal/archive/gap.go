@@ -31,10 +31,10 @@ func (h *Head) setPace(last *Head, every time.Duration, quiet time.Time) {
 	if last == nil {
 		return
 	}
-	if quiet.After(last.Fixed) && h.Records > 0 {
+	if quiet.After(last.Fixed) && h.Records > 0 && (!quiet.After(h.Fixed) || h.BeginsEra()) {
 		h.Quiet = quiet
 	}
-	if last.Steady > 0 && !h.followsGap(last) {
+	if last.Steady > 0 && !h.followsGap(last) && !h.BeginsEra() {
 		h.Steady = last.Steady
 		h.SumRecords += last.SumRecords
 		h.SumBytes += last.SumBytes
@@ -85,6 +85,9 @@ func (e *GapError) Error() string {
 
 func describeGap(before, after *Head) string {
 	from := after.unchangedUntil(before)
+	if after.Fixed.Before(from) {
+		return fmt.Sprintf("the cluster's clocks were set back from %s to %s", timeText(from), timeText(after.Fixed))
+	}
 	return fmt.Sprintf("nothing was archived for %s, from %s to %s", after.Fixed.Sub(from).Round(time.Second), timeText(from), timeText(after.Fixed))
 }
 
@@ -112,6 +115,8 @@ func (a *Archive) PlanAt(ctx context.Context, at time.Time, waiting func(time.Du
 			return p, nil
 		case next == nil:
 			return nil, &GapError{At: at, Before: p.To}
+		case next.BeginsEra():
+			return planBeforeEra(p, next, at, grace)
 		case !next.Fixed.After(at) && p.To.Number <= passed:
 			return nil, damaged("the times of the segments after %d are out of order", p.To.Number)
 		case !next.Fixed.After(at): // it has come since the plan was made

@@ -31,7 +31,7 @@ func (a *Archive) Stretches(ctx context.Context, end *Head) ([]Stretch, error) {
 	s := Stretch{First: ready, Records: b.Records, Bytes: b.Bytes}
 	budget := maxCounted
 	for _, r := range runs {
-		if r.first.Number > b.Ready && r.first.followsGap(s.Last) {
+		if r.first.Number > b.Ready && (r.first.followsGap(s.Last) || r.first.BeginsEra()) {
 			all = append(all, s)
 			s.First = r.first
 		}

@@ -98,7 +98,7 @@ func (v *View) pauseAll(ctx context.Context, c *Cluster) (paused []string, _ err
 func (c *Cluster) leaveArchive(ctx context.Context, source string) (s admin.StandbyView, _ error) {
 	whole := func(st *metadata.State) bool { return st.Ring.Policy.Role != ring.Standby || st.Standby.Whole() }
 	for deadline := time.Now().Add(roleTimeout); time.Now().Before(deadline) && c.awaitState(ctx, time.Until(deadline), whole); {
-		if err := rounds.AwaitClock(ctx, c.Clocks.Now(), c.Meta.State().Standby.Fixed); err != nil {
+		if err := rounds.AwaitClock(ctx, c.Clocks.Now(), c.stampTime(), c.Meta.State().Standby.Fixed); err != nil {
 			return s, err
 		}
 		done, err := c.changeStandby(ctx, metadata.Rehearse(source))

@@ -40,7 +40,12 @@ func (a *app) noteLosses(ar *archive.Archive, s *archive.Survey) {
 
 func (a *app) noteGaps(stretches []archive.Stretch) {
 	for i := 1; i < len(stretches); i++ {
-		a.Note("note: a gap: nothing was archived from %s to %s", base.LocalTime(stretches[i-1].Last.Fixed), base.LocalTime(stretches[i].First.Fixed))
+		from, to := stretches[i-1].Last.Fixed, stretches[i].First.Fixed
+		what := "a gap: nothing was archived"
+		if to.Before(from) {
+			what = "the cluster's clocks were set back"
+		}
+		a.Note("note: %s from %s to %s", what, base.LocalTime(from), base.LocalTime(to))
 	}
 }
 

@@ -1,9 +1,11 @@
 package sites
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -221,7 +223,7 @@ func TestWayBackFromAYearAhead(t *testing.T) {
 				a.setUpModes()
 				a.overwrite("before")
 				pair(a, b)
-				before := time.Now()
+				before := a.awaitArchived().To.Fixed
 				a.bootWith(year)
 				a.overwrite("ahead")
 				time.Sleep(3 * time.Second)
@@ -237,7 +239,7 @@ func TestWayBackFromAYearAhead(t *testing.T) {
 				time.Sleep(2 * time.Second)
 
 				for at, want := range map[time.Time][]string{before: {"before"}, back: {"before", "ahead", "back"}} {
-					plan, err := a.archive().Plan(t.Context(), at)
+					plan, err := a.archive().PlanAt(t.Context(), at, nil)
 					a.Must(err)
 					c := a.another(1, withAlarms)
 					c.Must(c.run(restore(plan)))
@@ -264,6 +266,35 @@ func TestWayBackFromAYearAhead(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTaskFromNextYearRunsNow(t *testing.T) {
+	var mayEnd, ended atomic.Bool
+	task := typed.Task[none, none]{Service: "tasks", Name: "task"}
+	start := typed.Command[none, none]{Service: "tasks", Name: "start"}
+	methods := typed.Methods{
+		start.By(func(tx *ringcore.Tx, _ none) (none, error) { return none{}, task.Start(tx, none{}) }),
+		task.By(func(context.Context, typed.Run, none) (none, error) {
+			if !mayEnd.Load() {
+				return none{}, errors.New("the other system's certificate has expired")
+			}
+			ended.Store(true)
+			return none{}, nil
+		}),
+	}
+	cfg := node.Config{Partitions: 8, Services: []ringcore.Service{{Name: "tasks", New: func(ringcore.Partition) ringcore.Vnode { return methods }}}}
+	simulate(t, 1, cfg, func(t *testing.T, a *site) {
+		a.bootWith(year)
+		_, err := start.Do(t.Context(), a.Node(0), "k", none{})
+		a.Must(err)
+		time.Sleep(100 * time.Millisecond)
+		mayEnd.Store(true)
+		a.setClocks(0)
+		time.Sleep(2 * time.Second)
+		if !ended.Load() {
+			t.Error("the task is not tried again")
+		}
+	})
 }
 
 // The archive's lag shows although its last round is dated in the future.

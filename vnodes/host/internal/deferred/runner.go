@@ -163,10 +163,10 @@ func (r *runner) untilDue() time.Duration {
 	if t, ok := r.lanes[hidden.Tasks]; ok && r.tasks != nil && len(r.tasks.running) > 0 {
 		wait = min(wait, time.Until(r.tasks.checked.Add(recheck)))
 		if next := r.tasks.next; next != 0 && r.taskRoom() > 0 && !r.paused {
-			wait = min(wait, until(next))
+			wait = min(wait, until(hidden.TaskDue(next, hidden.Time(now))))
 		}
 	} else if ok && !r.paused {
-		wait = min(wait, until(t))
+		wait = min(wait, until(hidden.TaskDue(t, hidden.Time(now))))
 	}
 	_, ready := r.sendable()
 	return min(wait, ready)

@@ -125,7 +125,7 @@ func (s *Step) pickTasks(q Calls, gone map[uint64]bool) error {
 	return s.advance(q.scan, Tasks, func(c *Call) bool { return gone[c.Identity()] }, func(c Call) bool {
 		switch {
 		case s.Running[c.Identity()]:
-		case c.Time <= now && len(s.Start) < s.Room:
+		case TaskDue(c.Time, now) <= now && len(s.Start) < s.Room:
 			s.Start = append(s.Start, c)
 		default:
 			s.NextTask = c.Time
