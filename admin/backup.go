@@ -46,6 +46,7 @@ type BackupService struct {
 	Replicas    int    `json:"replicas"`
 	PlacedByKey bool   `json:"placed_by_key,omitempty"` // it is no Placer: in a ring of another size, a record goes where its own key belongs
 	Unavailable string `json:"unavailable,omitempty"`   // why it cannot be backed up or restored through this node now
+	Paused      bool   `json:"paused,omitempty"`        // an operator has paused its deferred calls in the whole cluster
 }
 
 // Restored is the answer to POST /v1/restore/{service}/{partition}.

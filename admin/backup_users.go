@@ -43,6 +43,10 @@ type RestoredUsers struct {
 type userBackups interface {
 	BackupUsers(ctx context.Context) ([]BackupUser, error)
 	RestoreUsers(ctx context.Context, users []UserToRestore) (kept []string, err error)
+}
+
+// userReplacer is a Node whose users can follow those of another cluster.
+type userReplacer interface {
 	ReplaceUsers(ctx context.Context, users []UserToRestore, except string) (kept []string, err error)
 }
 
@@ -73,7 +77,11 @@ func (a *api) postRestoreUsers(r *http.Request, body UsersToRestore) (any, error
 		return nil, err
 	}
 	if body.Replace {
-		kept, err := node.ReplaceUsers(r.Context(), body.Users, callerOf(r).session.Name())
+		replacer, ok := node.(userReplacer)
+		if !ok {
+			return nil, wire.Errorf(wire.NotSupported, "this node cannot replace users")
+		}
+		kept, err := replacer.ReplaceUsers(r.Context(), body.Users, callerOf(r).session.Name())
 		return RestoredUsers{orEmpty(kept)}, err
 	}
 	kept, err := node.RestoreUsers(r.Context(), body.Users)

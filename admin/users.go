@@ -61,7 +61,7 @@ func (a *api) userRoutes() []route {
 		{"POST", "/v1/users/{name}/rotate", "replaces the user's token", answer(a.postRotate)},
 		{"DELETE", "/v1/users/{name}", "revokes the user's token and client certificates", answer(a.deleteUser)},
 		{"GET", "/v1/backup/users", "all users with the hashes of their tokens, and the names that were removed", answer(a.getBackupUsers)},
-		{"POST", "/v1/restore/users", "adds those users of a backup whose names the cluster does not know", accept(a.postRestoreUsers)},
+		{"POST", "/v1/restore/users", "adds those users of a backup whose names the cluster does not know; with replace, changes the others too", accept(a.postRestoreUsers)},
 		{"GET", "/v1/session", "the caller's name and role", answer(a.getSession)},
 		{"POST", "/v1/session", "logs a browser in: sets a cookie for the bearer token", a.postSession},
 		{"DELETE", "/v1/session", "logs a browser out", a.deleteSession},

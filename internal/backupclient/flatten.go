@@ -33,7 +33,8 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	s := &sorter{Spool: store.Spool{Memory: store.SpoolMemory}, partitions: m.Partitions}
 	for _, svc := range head.Services {
 		if len(services) == 0 || slices.Contains(services, svc.Name) {
-			m.Services, s.services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas}), append(s.services, svc.Name)
+			m.Services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas, Paused: svc.Paused})
+			s.services = append(s.services, svc.Name)
 		}
 	}
 	defer s.Close()

@@ -277,6 +277,11 @@ func (f *Follower) importBatch(ctx context.Context, after *archive.Head, batch [
 	if _, err := f.Client.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}
+	if !bytes.Equal(after.Meta, to.Meta) {
+		if err := f.Client.followPauses(ctx, after.Meta, to.Meta); err != nil {
+			return err
+		}
+	}
 	err := f.Client.importing(ctx, f.Archive, f.Client.Parallel, nil, func(add func(*archive.Segment) error) (err error) {
 		for i := 0; i < len(batch) && err == nil; i++ {
 			err = add(batch[i])

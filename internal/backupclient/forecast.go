@@ -25,6 +25,8 @@ import (
 type Forecast struct {
 	Service string `json:"service"`
 	host.CallCensus
+	// WasPaused says that its calls were paused then. They are again, unless the restore is into a cluster in use.
+	WasPaused bool `json:"was_paused,omitempty"`
 	// Targets are the services that are not restored, and get some of the messages.
 	Targets []string `json:"targets,omitempty"`
 	// Keys are those that will be stored, by bucket. They are counted only for kv, and if some are left out.
@@ -42,6 +44,7 @@ func (c *Client) ForecastBackup(ctx context.Context, chain backup.Chain, service
 	all := make([]Forecast, len(services))
 	for i, service := range services {
 		all[i].Service = service
+		all[i].WasPaused = slices.ContainsFunc(chain.Newest().Services, func(s backup.Service) bool { return s.Name == service && s.Paused })
 		if service == codec.Service && !c.Keys.Some() { // it has no calls
 			continue
 		}
@@ -117,7 +120,7 @@ func ForecastArchive(ctx context.Context, a *archive.Archive, p *archive.Plan, n
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, Forecast{Service: s.Name, CallCensus: census})
+		all = append(all, Forecast{Service: s.Name, CallCensus: census, WasPaused: s.Paused})
 	}
 	return all, nil
 }

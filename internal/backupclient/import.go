@@ -104,6 +104,9 @@ func (c *Client) importPlan(ctx context.Context, a *archive.Archive, p *archive.
 	if _, err := c.changeStandby(ctx, "/v1/standby/import/begin", begin); err != nil {
 		return err
 	}
+	if err := c.followPauses(ctx, nil, p.To.Meta); err != nil {
+		return err
+	}
 	err = a.EachPart(ctx, p.Base, c.Parallel, func(part *archive.Segment) error {
 		return c.importing(ctx, a, 2, past.inBase, func(add func(*archive.Segment) error) error { return add(part) })
 	})

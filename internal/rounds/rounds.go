@@ -54,6 +54,7 @@ type Service struct {
 	Replicas int    `json:"replicas"`
 	// Generation changes when the cluster removes the service, whose name may return. It is 0 if that is not known.
 	Generation uint64 `json:"generation,omitempty"`
+	Paused     bool   `json:"paused,omitempty"` // an operator has paused its deferred calls in the whole cluster
 }
 
 // Part names a partition of a service.

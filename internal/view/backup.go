@@ -56,11 +56,13 @@ func (v *View) Backup(context.Context) (admin.BackupView, error) {
 		b.Resized = time.UnixMilli(r.Time).UTC()
 	}
 	maps.Copy(b.Buckets, st.Buckets)
+	pauses := st.Paused()
 	for _, svc := range st.Services() {
 		s := admin.BackupService{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), PlacedByKey: !c.Vnodes.HasPlacer(svc.Name)}
 		if slices.Contains(svc.Missing, c.Self.ID) || c.failing(st, svc) > 0 {
 			s.Unavailable = st.NotRunning(svc)
 		}
+		_, s.Paused = pauses[svc.Name]
 		b.Services = append(b.Services, s)
 	}
 	return b, nil

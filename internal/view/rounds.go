@@ -69,8 +69,11 @@ func roundsHead(st *metadata.State) *rounds.Head {
 	}
 	maps.Copy(h.Buckets, st.Buckets)
 	maps.Copy(h.Capabilities, st.Used)
+	pauses := st.Paused()
 	for _, svc := range st.Services() {
-		h.Services = append(h.Services, rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), Generation: uint64(st.Removed[svc.Name]) + 1})
+		s := rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), Generation: uint64(st.Removed[svc.Name]) + 1}
+		_, s.Paused = pauses[svc.Name]
+		h.Services = append(h.Services, s)
 	}
 	return h
 }

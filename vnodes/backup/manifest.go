@@ -64,6 +64,7 @@ type Service struct {
 	Parts    []Part `json:"parts"` // by partition; without those that have not changed since the base, and if Full the empty ones
 	// Changes are by partition too: what was written while the parts were read, with tombstones.
 	Changes []Part `json:"changes,omitempty"`
+	Paused  bool   `json:"paused,omitempty"` // its timers, messages and tasks were
 }
 
 // Part is what a backup holds of a partition of a service.

@@ -270,7 +270,7 @@ func (f *backupFlags) backedUp(view *admin.BackupView, members []admin.MemberVie
 		if err := checkAvailable(s); err != nil {
 			return nil, err
 		}
-		chosen = append(chosen, backup.Service{Name: s.Name, Replicas: s.Replicas})
+		chosen = append(chosen, backup.Service{Name: s.Name, Replicas: s.Replicas, Paused: s.Paused})
 	}
 	return chosen, nil
 }

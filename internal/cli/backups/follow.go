@@ -121,7 +121,7 @@ type failureTeller struct {
 }
 
 func (t *failureTeller) tell(ctx context.Context, err error) {
-	if errors.Is(err, archive.ErrFenced) || errors.Is(err, archive.ErrConflict) { // the archive has another writer
+	if errors.Is(err, archive.ErrFenced) || errors.Is(err, archive.ErrConflict) || errors.Is(err, errSuperseded) { // the archive has another writer
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

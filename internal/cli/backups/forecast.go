@@ -37,10 +37,18 @@ func (a *app) announce(ctx context.Context, api *base.APIClient, f *backupFlags,
 	}
 	f.announced = true
 	a.Note("%s", a.Addressed(intent.text(f.keys.Missing)))
-	if !f.paused {
-		return nil
+	if f.paused {
+		return a.pause(ctx, api, intent.withCalls())
 	}
-	return a.pause(ctx, api, intent.withCalls())
+	for _, s := range services {
+		if !s.WasPaused || f.merge {
+			continue
+		}
+		if err := f.client(api, new(base.Progress)).InheritPause(ctx, s.Service, true); err != nil {
+			return unfinished("nothing was restored: pause service "+s.Service, err, "try again when ringcore cluster status is healthy")
+		}
+	}
+	return nil
 }
 
 // withCalls returns the services in which the restored calls, and those that follow from the records, may run.
@@ -62,7 +70,12 @@ func (in *Intent) text(missing bool) string {
 		s := &in.Services[i]
 		names = append(names, s.Service)
 		details = append(details, forecastLines(s)...)
-		pending += s.Pending()
+		if s.WasPaused && !in.Merge {
+			details = append(details, "  "+s.Service+" was paused then, and will be here")
+			pending += s.Messages // they are still sent
+		} else {
+			pending += s.Pending()
+		}
 	}
 	what := "restores these services to"
 	switch {
@@ -76,7 +89,7 @@ func (in *Intent) text(missing bool) string {
 	case in.Paused && len(in.withCalls()) > 0:
 		lines = append(lines, "no timer, message or task will run in "+strings.Join(in.withCalls(), ", ")+" until you resume the service")
 	case pending > 0:
-		lines = append(lines, "these calls will run, also those that have run since, and tasks act on other systems; --paused holds them back")
+		lines = append(lines, "unless paused, these calls run, also those that have run since, and tasks act on other systems; --paused holds all back")
 	}
 	return strings.Join(lines, "\n")
 }

@@ -209,7 +209,11 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := f.checkRoom(ctx, api, &state, &view, services); err != nil {
 		return err
 	}
-	if err := a.announce(ctx, api, f, chain.Newest().Dir, chain.Newest().Begun, forecasts); err != nil || f.dryRun {
+	moment := chain.Newest().Begun
+	if ar != nil {
+		moment = chain.Newest().Ended // as --at takes it
+	}
+	if err := a.announce(ctx, api, f, chain.Newest().Dir, moment, forecasts); err != nil || f.dryRun {
 		return err
 	}
 	if !f.merge && !f.keys.Some() || backupclient.AwaitsBase(&state) {

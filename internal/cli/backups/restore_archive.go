@@ -110,7 +110,7 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err != nil {
 		return err
 	}
-	if err := a.announce(ctx, api, f, ar.String(), plan.To.Begun, forecasts); err != nil || f.dryRun {
+	if err := a.announce(ctx, api, f, ar.String(), plan.To.Fixed, forecasts); err != nil || f.dryRun {
 		return err
 	}
 	p := a.NewProgress("restore", plan.Steps())
@@ -161,5 +161,6 @@ func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archi
 	}
 	set := chain.Newest()
 	set.Dir, set.Users, set.Whole = ar.String(), users, true
+	set.Ended = plan.To.Fixed
 	return a.restore(ctx, chain, ar, f)
 }

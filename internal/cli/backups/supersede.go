@@ -13,6 +13,10 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 )
 
+// errSuperseded ends the archiver of an old primary. It is no archive.ErrFenced, after which an archiver may wait for
+// its cluster to become a standby.
+var errSuperseded = errors.New("this cluster takes no writes any more")
+
 // runArchiver runs an archiver. If a standby has taken the archive over, it ends only once the cluster has been told,
 // since nobody else would tell it.
 func runArchiver(ctx context.Context, archiver *archive.Archiver, client *backupclient.Client) error {
@@ -25,7 +29,7 @@ func runArchiver(ctx context.Context, archiver *archive.Archiver, client *backup
 		view, err := supersede(ctx, client, archiver.Folder)
 		switch {
 		case err == nil && view.Role == admin.IsSuperseded:
-			return base.Failf(base.ExitFailed, view.Advice, "this cluster takes no writes any more: %v", ended)
+			return base.Failf(base.ExitFailed, view.Advice, "%w: %s", errSuperseded, ended.Error())
 		case err == nil || backupclient.Misconfigured(err) || archive.Final(err):
 			return ended
 		case tries == 1:

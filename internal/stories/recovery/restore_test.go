@@ -93,14 +93,12 @@ func TestRestoreSaysWhatWillRun(t *testing.T) {
 func TestRestoreLeavesCallsPaused(t *testing.T) {
 	simulate(t, true, func(t *testing.T, a *site) {
 		a.start("backup URL --follow")
-		a.ok("service pause lots")
 		a.ok("service pause wallets")
-		a.openLot("lamp", 0)
+		a.openLot("lamp", 4*time.Second)
 		_, err := refund.Do(t.Context(), a.Node(0), "lamp", none{})
 		a.Must(err)
 		at := archived()
 		a.ok("backup URL.full")
-		a.ok("service resume lots")
 		a.ok("service resume wallets")
 		time.Sleep(2 * time.Second)
 		a.bank.want(t, 4, 4)

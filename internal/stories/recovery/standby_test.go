@@ -7,9 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/cli/base"
+	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/view"
 )
 
 // The manual's drill, without a pause between its lines.
@@ -201,5 +204,64 @@ func TestDemotedPrimaryIsNotSuperseded(t *testing.T) {
 		a.start("backup URL --follow")
 		time.Sleep(time.Second)
 		a.ok("standby status", "standby at segment")
+	})
+}
+
+// A call that the operator has stopped does not run at the other site, or in a restored cluster.
+func TestPauseGoesWithTheCalls(t *testing.T) {
+	simulate(t, true, func(t *testing.T, a *site) {
+		b := a.another()
+		a.ok("service pause wallets")
+		a.start("backup URL --follow")
+		b.start("standby follow URL")
+		b.ok("standby wait")
+		b.ok("cluster status", "service wallets are paused")
+		a.ok("service resume wallets")
+		a.ok("service pause lots")
+		a.openLot("lamp", 0)
+		a.ok("backup URL.full")
+		a.ok("standby demote")
+		b.ok("standby promote")
+		a.another().ok("restore URL.full", "lots was paused then")
+		a.another().ok("restore URL", "lots was paused then")
+		time.Sleep(2 * time.Second)
+		a.bank.want(t, 0, 0)
+		_, err := refund.Do(t.Context(), b.Node(0), "lamp", none{})
+		b.Must(err)
+		time.Sleep(time.Second)
+		a.bank.want(t, 1, 1)
+	})
+}
+
+// A cluster that can still be rolled back stops its writes in the way that older versions know.
+func TestOldPrimaryStopsUnderAHold(t *testing.T) {
+	simulate(t, false, func(t *testing.T, a *site) {
+		b := a.another()
+		a.Restart(a.Node(0), func(s *testcluster.Spec) { s.Hold = map[string]int{"metadata": 6} })
+		stop := a.start("backup URL --follow")
+		b.start("standby follow URL")
+		b.ok("standby wait")
+		stop()
+		b.ok("standby promote --stopped --accept-loss")
+		a.exits(base.ExitFailed, "backup URL --follow", "belongs to another cluster")
+		a.exits(base.ExitRefused, "kv put k 2")
+	})
+}
+
+func TestFollowerKeepsItsOwnUser(t *testing.T) {
+	simulate(t, false, func(t *testing.T, b *site) {
+		b.ok("user add follower --role admin")
+		b.ok("user add revoked --role read")
+		node := b.Node(0).Admin().(*view.View)
+		users, err := node.BackupUsers(t.Context())
+		b.Must(err)
+		time.Sleep(time.Second)
+		b.ok("user remove revoked")
+		atPrimary := []admin.UserToRestore{{Name: "follower", Removed: time.Now()}, admin.UserToRestore(users[1])}
+		kept, err := node.ReplaceUsers(t.Context(), atPrimary, "follower")
+		b.Must(err)
+		if listed := b.ok("user list", "follower"); len(kept) != 2 || strings.Contains(listed, "revoked") {
+			t.Errorf("%q were kept, and the users are:\n%s", kept, listed)
+		}
 	})
 }
