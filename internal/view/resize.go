@@ -128,11 +128,15 @@ func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.Res
 		v.Phase, v.Waits = ring.Copying.String(), []string{"the last try was given up, and the next needs a raft leader"}
 	}
 	var copied, total int64
-	members, silent := st.Others(""), 0
+	var silent, finished int
+	members := st.Others("")
 	for _, id := range members {
 		r, answered := reports[id]
 		copied += r.Copied
 		total += r.Total
+		if answered && slices.Contains(st.Resize.Done, id) {
+			finished++
+		}
 		switch {
 		case !answered:
 			silent++
@@ -148,6 +152,8 @@ func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.Res
 		done = 1
 	case total > 0:
 		done = float64(copied) / float64(total)
+	case finished > 0: // they have counted no records
+		done = float64(finished) / float64(len(members)-silent)
 	}
 	// A silent member counts as one that has copied nothing: after a restart it begins again.
 	v.Percent = percent(done * float64(len(members)-silent) / float64(len(members)))

@@ -20,11 +20,15 @@ func TestResizeThatWaitsForADeadNodeIsNotDone(t *testing.T) {
 	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster) {
 		c.Fill(16, "v")
 		c.BeginResize(16)
-		c.Kill(c.Node(2))
+		dead := c.Node(2)
+		c.Kill(dead)
 		time.Sleep(5 * time.Second)
 		s := c.AwaitStatus(c.Node(0), "the resize waits", func(s *admin.StatusView) bool { return s.Transfers.Resize != nil })
 		if r := s.Transfers.Resize; r.Percent < 60 || r.Percent > 70 {
 			t.Errorf("two of three members have copied: %+v", r)
 		}
+		c.Restart(dead)
+		c.AwaitResize(16)
+		c.WantFilled(16, "v")
 	})
 }

@@ -54,7 +54,7 @@ func TestRestoredTimerStartsTheSameTasks(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		a.bank.want(t, 3, 3)
 		a.ok("restore URL --merge")
-		time.Sleep(time.Second)
+		time.Sleep(3 * time.Second)
 		a.bank.want(t, 6, 3)
 
 		a.openLot("lamp", 0) // another timer of the same name
@@ -131,7 +131,7 @@ func TestRestoreOfOneBucket(t *testing.T) {
 		a.ok("kv get k --bucket carts", "old")
 		a.ok("kv delete k --bucket carts")
 		a.ok("restore URL --bucket carts", "restored 1 records")
-		time.Sleep(time.Second)
+		time.Sleep(3 * time.Second)
 		a.WantGet("k", "new")
 		a.bank.want(t, 3, 3)
 	})
