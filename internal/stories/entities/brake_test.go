@@ -113,6 +113,7 @@ func TestPausedCallsWaitThroughEverything(t *testing.T) {
 		c.Join()
 		c.Leave(c.Named(first)) // it has given the order
 		c.AwaitHealthy()
+		time.Sleep(5 * time.Second) // a node that has just started leads only later, and a task would then run twice
 		wantWarning(t, c, "service svc are paused since", "ringcore service resume svc")
 		want(t, "runs during the pause", runs.Load(), 1)
 
