@@ -12,9 +12,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // conns is a listener that limits open connections. At the limit, a new connection replaces the
@@ -23,6 +26,7 @@ type conns struct {
 	net.Listener
 	limit       int
 	limiter     *socket.Limiter
+	heads       *semaphore.Weighted     // see heads.go
 	running     atomic.Int64            // requests in their handlers
 	stopped     <-chan struct{}         // closed to stop accepting
 	closing     <-chan struct{}         // closed after stopped, to end open connections
@@ -39,7 +43,7 @@ const maxUnread = 256 << 10
 
 func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
 	last, noMore := iter.Pull(socket.Last(ln))
-	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), stopped: stopped, closing: closing, nextBacklog: last, stopBacklog: noMore, open: map[net.Conn]int{}}
+	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), heads: newHeadMemory(), stopped: stopped, closing: closing, nextBacklog: last, stopBacklog: noMore, open: map[net.Conn]int{}}
 }
 
 // Accept waits for a connection and a free slot. At shutdown it returns the connections in the
@@ -63,7 +67,7 @@ func (l *conns) Accept() (net.Conn, error) {
 		slot = l.limiter.Wait(l.stopped, socket.HandshakeGrace, evict)
 		l.crowded.Store(false)
 	}
-	return &limitedConn{Conn: c, slot: slot}, nil
+	return &limitedConn{Conn: c, slot: slot, head: head{memory: l.heads}}, nil
 }
 
 // limitRequests protects a connection from eviction while h serves it. It refuses requests
@@ -76,12 +80,18 @@ func (l *conns) limitRequests(h http.Handler) http.Handler {
 		}
 		c.counted = &l.running
 		defer c.yield()
+		var refusal error
 		if limit := l.requestLimit(r); l.running.Add(1) > int64(limit) {
+			refusal = wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit)
+		} else if !c.head.admit(r) {
+			refusal = memory.Refusal()
+		}
+		if refusal != nil {
 			if pages, ok := h.(*crossOrigin); ok {
 				pages.share(w, r)
 			}
 			w.Header().Set("Connection", "close")
-			problem.Write(w, r, wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit))
+			problem.Write(w, r, refusal)
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -90,6 +100,7 @@ func (l *conns) limitRequests(h http.Handler) http.Handler {
 
 // yield stops counting the request under way and lets c be evicted. It may be called again.
 func (c *limitedConn) yield() {
+	c.head.release()
 	if c.counted != nil {
 		c.counted.Add(-1)
 		c.counted = nil
@@ -182,6 +193,7 @@ func (l *conns) closeIdle() int {
 type limitedConn struct {
 	net.Conn
 	slot       *socket.Slot
+	head       head
 	dispatched atomic.Bool // the current request has reached a handler; see trackDispatch
 
 	counted *atomic.Int64 // the counter that includes the current request, or nil; owned by its handler
@@ -189,9 +201,10 @@ type limitedConn struct {
 	partitions int // that its caller counts; 0 if that is not known. Owned by the current handler
 
 	// With HTTP/2; see http2.go.
-	parent    *limitedConn                // the connection, if this stands for one of its requests
-	uncounted atomic.Bool                 // an event stream has released its slot
-	regained  atomic.Pointer[socket.Slot] // replaces slot after that
+	multiplexed atomic.Bool                 // it has carried a request of HTTP/2
+	parent      *limitedConn                // the connection, if this stands for one of its requests
+	uncounted   atomic.Bool                 // an event stream has released its slot
+	regained    atomic.Pointer[socket.Slot] // replaces slot after that
 }
 
 // NetConn returns the connection that c wraps.
@@ -200,5 +213,6 @@ func (c *limitedConn) NetConn() net.Conn { return c.Conn }
 func (c *limitedConn) Close() error {
 	err := c.Conn.Close()
 	c.currentSlot().Release()
+	c.head.release()
 	return err
 }

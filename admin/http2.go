@@ -30,7 +30,9 @@ func allowHTTP2(srv *http.Server, ln net.Listener) {
 
 // forRequest returns the limitedConn of one request on c, which speaks HTTP/2.
 func (c *limitedConn) forRequest() *limitedConn {
-	return &limitedConn{Conn: c.Conn, slot: c.currentSlot(), parent: c}
+	c.multiplexed.Store(true)
+	c.head.release()
+	return &limitedConn{Conn: c.Conn, slot: c.currentSlot(), head: head{memory: c.head.memory}, parent: c}
 }
 
 func (c *limitedConn) currentSlot() *socket.Slot {

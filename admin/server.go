@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // Limits of the server.
@@ -66,6 +67,7 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 	s.http.ConnState = func(c net.Conn, state http.ConnState) {
 		if state == http.StateIdle { // the answer is out; see trackDispatch
 			c.(*limitedConn).dispatched.Store(false)
+			c.(*limitedConn).head.next()
 			s.conns.countAgain(c.(*limitedConn))
 		}
 		s.conns.trackState(c, state)
@@ -139,6 +141,9 @@ func trackDispatch(srv *http.Server) {
 func (c *limitedConn) Write(b []byte) (int, error) {
 	if !c.dispatched.Load() {
 		if refusal := refusalOf(b); refusal != nil {
+			if c.head.waited.Load() {
+				refusal = rawProblem(memory.Refusal())
+			}
 			_, err := c.Conn.Write(refusal)
 			return len(b), err
 		}

@@ -53,12 +53,7 @@ func newStreamSet() *streamSet {
 
 // keep charges the request of a stream, whose arguments have args bytes. The caller must release it.
 func (all *streamSet) keep(r *http.Request, args int) (release func(), err error) {
-	size := len(r.RequestURI) + args
-	for name, values := range r.Header {
-		for _, value := range values {
-			size += len(name) + len(value)
-		}
-	}
+	size := headSize(r) + args
 	cost := min(requestCopies*max(size-freeRequest, 0), all.requestLimit)
 	if !all.requests.Take(cost) {
 		return nil, wire.Errorf(wire.Overload, "the requests of this node's event streams take all of their %d MiB: "+

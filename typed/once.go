@@ -106,8 +106,8 @@ func (r *request) prepare() (args, marks []byte, err error) {
 	return args, marks, nil
 }
 
-func (r *request) hash(args []byte) idempotency.Hash {
-	return idempotency.Sum(wire.AppendBytes(nil, []byte(r.name)), args)
+func (f *Method) hash(args []byte) idempotency.Hash {
+	return idempotency.Sum(wire.AppendBytes(nil, []byte(f.name)), args)
 }
 
 // repeat answers a request whose idempotency key has the entry stored in repliesMap.
@@ -129,14 +129,7 @@ func (r *request) repeats(sum idempotency.Hash, marks []byte) bool {
 	if r.unknown != "" {
 		return false // decoding would lose the difference
 	}
-	codec, text := r.takes.codec, r.args
-	if r.byHTTP {
-		codec = JSON{}
-	}
-	value, err := r.takes.decode(codec, text)
-	if r.byHTTP && jsoncall.Nothing(r.takes.of, text) {
-		value, err = jsoncall.Decode(r.takes.of, text)
-	}
+	value, err := r.decodeLeniently()
 	if err != nil {
 		return false
 	}
@@ -147,18 +140,29 @@ func (r *request) repeats(sum idempotency.Hash, marks []byte) bool {
 	return r.wasEncodedAs(value, sum)
 }
 
+// decodeLeniently decodes the arguments without the checks of an HTTP call, which the first request may not have had.
+func (r *request) decodeLeniently() (reflect.Value, error) {
+	switch {
+	case !r.byHTTP:
+		return r.takes.decode(r.takes.codec, r.args)
+	case jsoncall.Nothing(r.takes.of, r.args):
+		return jsoncall.Decode(r.takes.of, r.args)
+	}
+	return r.takes.decode(JSON{}, r.args)
+}
+
 // wasEncodedAs reports whether sum is that of the arguments as this release encodes them, or one with fewer fields.
-func (r *request) wasEncodedAs(value reflect.Value, sum idempotency.Hash) bool {
-	args, err := r.takes.codec.Marshal(value.Interface())
-	if err != nil || r.hash(args) == sum {
+func (f *Method) wasEncodedAs(value reflect.Value, sum idempotency.Hash) bool {
+	args, err := f.takes.codec.Marshal(value.Interface())
+	if err != nil || f.hash(args) == sum {
 		return err == nil
 	}
-	if !r.takes.isJSON {
+	if !f.takes.isJSON {
 		return false
 	}
 	left := searchBytes
-	for earlier := range r.takes.shape.Earlier(args) {
-		if r.hash(earlier) == sum {
+	for earlier := range f.takes.shape.Earlier(args) {
+		if f.hash(earlier) == sum {
 			return true
 		}
 		left -= len(args)

@@ -68,7 +68,7 @@ func doorLoads() map[string][]doorLoad {
 		},
 		"followers' arguments": {
 			{clients: 20, method: "GET", path: shelf + "count/{}", body: items(600 << 10), headers: follow},
-			{clients: 600, method: "GET", path: shelf + "count/{}?args=" + url.QueryEscape(text("x", 190<<10)), headers: follow},
+			{clients: 1000, method: "GET", path: shelf + "count/{}?args=" + url.QueryEscape(text("x", 190<<10)), headers: follow},
 		},
 		"kv": {
 			{clients: 8, method: "PUT", path: "/v1/kv/b/{}", body: listOf("{", `"%d":""`, "}", 2<<20), headers: []string{"X-Ringcore-Type", "hash"}},
@@ -82,23 +82,29 @@ func doorLoads() map[string][]doorLoad {
 // the leader.
 func TestSoakMemoryOfCalls(t *testing.T) {
 	testenv.Soak(t, "memory")
+	const relayed = "all, relayed" // the first node leads most partitions
 	loads := doorLoads()
 	loads["all"] = slices.Concat(slices.Collect(maps.Values(loads))...)
+	loads[relayed] = loads["all"]
 	for _, name := range slices.Sorted(maps.Keys(loads)) {
 		t.Run(name, func(t *testing.T) {
 			const limits = `export GOMEMLIMIT=512MiB && shift && set -- shelf "$@"`
-			door := startLimited(t, limits)
-			other := startLimited(t, limits, "--name", "other", "--join", door.addr)
-			other.name = "other"
-			settle(t, door, other)
+			first := startLimited(t, limits)
+			second := startLimited(t, limits, "--name", "second", "--join", first.addr)
+			second.name = "second"
+			settle(t, first, second)
 			for key := range 8 {
-				door.ok("call", "shelf", "fill", fmt.Sprint(key), "7000000")
+				first.ok("call", "shelf", "fill", fmt.Sprint(key), "7000000")
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), testenv.Length(t, 20*time.Second))
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.Length(t, 30*time.Second))
 			defer cancel()
-			statuses := runLoads(ctx, "http://"+door.http, loads[name])
-			until(t, "the node serves again", func() error { return setKeys(t, door, 1, "v") })
-			peaks := []int{peakResidentMiB(t, door), peakResidentMiB(t, other)}
+			asked := first
+			if name == relayed {
+				asked = second
+			}
+			statuses := runLoads(ctx, "http://"+asked.http, loads[name])
+			until(t, "the node serves again", func() error { return setKeys(t, first, 1, "v") })
+			peaks := []int{peakResidentMiB(t, first), peakResidentMiB(t, second)}
 			t.Logf("peak resident memory: %v MiB; statuses: %v", peaks, statuses)
 			if slices.Max(peaks) > 640 || statuses[http.StatusOK] == 0 {
 				t.Error("that is more than 640 MiB, or nothing was served")
