@@ -129,7 +129,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A message of service {{ $labels.service }} has waited for {{ $value }} s"
-          description: Its target is unavailable, overloaded or paused, or lacks the method. ringcore service pending names the target.
+          description: Its target is unavailable, overloaded or paused. ringcore service pending names the target and the cause.
       - alert: RingcoreCallsParked
         expr: sum by (job, service) (ringcore_calls_parked) > 0
         labels: {severity: warning}

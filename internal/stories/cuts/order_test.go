@@ -69,6 +69,7 @@ func TestLackingMethodHoldsUpOnlyItsPair(t *testing.T) {
 		if len(calls) != 1+behind || calls[0].Tries == 0 || !strings.Contains(calls[0].Error, "no such method") || calls[1].Error == "" {
 			t.Fatalf("%d calls are pending, first %+v", len(calls), calls[:min(len(calls), 2)])
 		}
+		c.AwaitStatus(n, "it warns", func(s *admin.StatusView) bool { return testcluster.Mentions(s, "method_missing") == nil })
 
 		c.Resize(16)
 		send(t, n, "from", mailing{To: "box", Count: 1})

@@ -211,7 +211,7 @@ func (q Calls) receive(r Runner, c *Call) (refusal, err error) {
 	switch {
 	case fatal != nil, failed == nil:
 		return fatal, nil
-	case lacks(failed) && p != nil && q.hasRoom(p):
+	case Lacks(failed) && p != nil && q.hasRoom(p):
 		c.Tries = 1
 		c.Error = shorten(failed.Error())
 		return nil, q.wait(p, c)

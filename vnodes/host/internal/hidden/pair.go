@@ -198,9 +198,9 @@ func (q Calls) tryWaiting(r Runner, c *Call) (stays bool, err error) {
 		return true, nil
 	case fatal != nil:
 		return false, fatal
-	case lacks(failed) && c.Shows(failed.Error()):
+	case Lacks(failed) && c.Shows(failed.Error()):
 		return true, nil
-	case lacks(failed):
+	case Lacks(failed):
 		return true, q.showError(key, 1, failed.Error())
 	}
 	if _, _, err := q.take(key); err != nil || failed == nil {
@@ -209,8 +209,8 @@ func (q Calls) tryWaiting(r Runner, c *Call) (stays bool, err error) {
 	return false, q.retry(c.unpaired(), failed)
 }
 
-// lacks reports whether err says that this version of the program lacks a method or service.
-func lacks(err error) bool {
+// Lacks reports whether err says that this version of the program lacks a method or service.
+func Lacks(err error) bool {
 	return errors.Is(err, &wire.Error{Code: wire.NotSupported}) && !errors.Is(err, bridge.ErrPermanent)
 }
 

@@ -222,7 +222,7 @@ func (c *Call) Final(err error, now time.Time) bool {
 // lacking reports whether err says that this version of the program lacks a method or service. That ends with an
 // upgrade, and is no failure of a call whose id, which is a time, is less than lackingTime ago.
 func lacking(err error, id uint64, now time.Time) bool {
-	return lacks(err) && id > Time(now.Add(-lackingTime))
+	return Lacks(err) && id > Time(now.Add(-lackingTime))
 }
 
 const (

@@ -267,6 +267,7 @@ func (n *nested) Run(c *hidden.Call) (failed, fatal error) {
 			n.spoiled = true // its fields may reflect writes that are undone
 			v.MarkStale()
 		}
+		t.warnIfLacking(c, failed)
 		n.written += len(c.Body) // it is stored for another try
 		return failed, fatal
 	}

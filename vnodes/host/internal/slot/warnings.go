@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -39,6 +40,17 @@ func (t *txn) warnIfStray(key []byte, use string) {
 		return
 	}
 	t.Warn(bridge.Warning{Kind: "stray_record", Subject: use, Record: key, Text: use + strayAdvice})
+}
+
+// warnIfLacking warns if a deferred call has failed for want of its method. It waits for an upgrade then, and counts
+// neither as overdue nor as undelivered.
+func (t *txn) warnIfLacking(c *hidden.Call, failed error) {
+	if !hidden.Lacks(failed) {
+		return
+	}
+	why := env.AsError(failed).Message
+	text := fmt.Sprintf("a %v had to wait for its method: %s. ringcore service pending %s lists those that still do", c.Kind, why, t.v.Service.Name)
+	t.Warn(bridge.Warning{Kind: "method_missing", Subject: why, Text: text})
 }
 
 // scanning is the txn of a coverage call. It knows at which record the user's code has stopped or panicked.
