@@ -31,7 +31,7 @@ func (a *Archive) Stretches(ctx context.Context, end *Head) ([]Stretch, error) {
 	s := Stretch{First: ready, Records: b.Records, Bytes: b.Bytes}
 	budget := maxCounted
 	for _, r := range runs {
-		if r.first.Number > b.Ready && (r.first.followsGap(s.Last) || r.first.BeginsEra()) {
+		if r.first.Number > b.Ready && (r.first.followsGap(s.Last) || s.Last.Fixed.Sub(r.first.Fixed) > eraStep) {
 			all = append(all, s)
 			s.First = r.first
 		}
@@ -78,7 +78,7 @@ func (a *Archive) runStart(ctx context.Context, low uint64, last *Head) (*Head, 
 		switch {
 		case err != nil:
 			return nil, err
-		case h.session() == last.session():
+		case h.session() == last.session() && h.Clamped == last.Clamped:
 			first = h
 		default:
 			low = h.Number + 1

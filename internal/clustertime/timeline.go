@@ -188,6 +188,14 @@ func (l *Timeline) Resume() bool {
 	return true
 }
 
+// Needed returns how far the cluster's records are stamped ahead of its time, also if the stamps could not follow them.
+func (l *Timeline) Needed() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.Read()
+	return max(r.Lead(), l.accepted.Sub(r.Time))
+}
+
 // Import is Accept for a stamp of another cluster. A small difference between two sites' clocks gives no lead.
 func (l *Timeline) Import(stamp time.Time) {
 	if r := l.Read(); r.Lead() > 0 || stamp.Sub(r.Time) > ImportPatience {

@@ -67,8 +67,8 @@ func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 	case step.Step != 0:
 		s.Warnings = append(s.Warnings, stepWarning(&step, now.Time))
 	}
-	if now.Lead() > clocksApart && !c.Clocks.Timeline().Enabled() {
-		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead, which older members take for the time: %s", spanText(now.Lead()), upgradeForTime))
+	if ahead := c.Clocks.Timeline().Needed(); ahead > clocksApart && !c.Clocks.Timeline().Enabled() {
+		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead, and their partitions' timers and expiries go by that: %s", spanText(ahead), upgradeForTime))
 	}
 	s.Clock.Doubts = slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
 	s.Warnings = append(s.Warnings, s.Clock.Doubts...)
