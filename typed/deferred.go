@@ -123,6 +123,11 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
+	if f.takes.isJSON {
+		if unknown := f.takes.shape.Survey(args).Unknown; unknown != "" {
+			vnodes.WarnInTask(ctx, f.ignoring(unknown))
+		}
+	}
 	return f.task(ctx, run, args)
 }
 

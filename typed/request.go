@@ -75,19 +75,19 @@ func (r *request) admit(tx *ringcore.Tx) (err error) {
 		weight, r.unknown = survey.Weight, survey.Unknown
 	}
 	if r.unknown != "" && !r.byHTTP {
-		tx.Warn(r.ignoring())
+		tx.Warn(r.ignoring(r.unknown))
 	}
 	r.reserved, err = memory.Reserve(context.Background(), weight, memoryPatience)
 	return err
 }
 
 // ignoring is the warning of a Go caller's argument that the method lacks.
-func (r *request) ignoring() ringcore.Warning {
+func (f *Method) ignoring(argument string) ringcore.Warning {
 	return ringcore.Warning{
 		Kind:    "argument_ignored",
-		Subject: r.name + "." + r.unknown,
+		Subject: f.name + "." + argument,
 		Text: fmt.Sprintf("the %s %q ran without the argument %q, which this node's release does not have: "+
-			"upgrade all nodes before callers set a new field, and have them stop setting one that was removed", r.kind, r.name, r.unknown),
+			"upgrade all nodes before callers set a new field, and have them stop setting one that was removed", f.kind, f.name, argument),
 	}
 }
 

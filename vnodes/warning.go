@@ -1,6 +1,10 @@
 package vnodes
 
-import "github.com/ringcore/ringcore/vnodes/internal/bridge"
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
 
 // Warning is something that a service's author or operator should look at, though the call goes on.
 type Warning struct {
@@ -20,3 +24,6 @@ func (t *Tx) Warn(w Warning) {
 		h.Warn(bridge.Warning(w))
 	}
 }
+
+// WarnInTask is [Tx.Warn] for a task, which has no Tx. ctx is that of the task; with another it does nothing.
+func WarnInTask(ctx context.Context, w Warning) { bridge.Warn(ctx, bridge.Warning(w)) }

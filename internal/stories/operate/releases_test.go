@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -38,6 +39,9 @@ func payWith[P any](name string, codec typed.Codec) typed.Command[P, amount] {
 // swapReply replaces the stored reply of the idempotency key "old", and returns the one before.
 var swapReply = typed.Command[[]byte, []byte]{Service: "shop", Name: "swap"}
 
+// shipGift starts a task as the second release does.
+var shipGift = typed.Command[nothing, nothing]{Service: "shop", Name: "gift"}
+
 // shop is the release whose arguments are a P.
 func shop[P interface{ amount() int }]() testcluster.Option {
 	pay := func(tx *ringcore.Tx, p P) (amount, error) { return onDeposit(tx, amount{p.amount()}) }
@@ -48,6 +52,10 @@ func shop[P interface{ amount() int }]() testcluster.Option {
 		typed.Query[P, int]{Service: "shop", Name: "quote"}.By(func(_ *ringcore.Tx, p P) (int, error) { return p.amount(), nil }),
 		typed.Cover[P, int]{Service: "shop", Name: "list"}.By(each),
 		typed.Aggregate[P, int]{Service: "shop", Name: "sum", Reduce: typed.Sum[int]}.By(each),
+		typed.Task[P, int]{Service: "shop", Name: "ship"}.By(func(context.Context, typed.Run, P) (int, error) { return 0, nil }),
+		shipGift.By(func(tx *ringcore.Tx, _ nothing) (nothing, error) {
+			return nothing{}, typed.Task[payment2, int]{Service: "shop", Name: "ship"}.Start(tx, payment2{Note: "gift"})
+		}),
 		swapReply.By(func(tx *ringcore.Tx, value []byte) ([]byte, error) {
 			replies := tx.Map("\x00replies")
 			before, _ := replies.Get([]byte("old"))
@@ -157,5 +165,10 @@ func TestNewArgumentAtOldLeader(t *testing.T) {
 		}
 		wantAnswer(t, c, "GET /v1/cluster/status", "", 200, `the command \"pay\" ran without the argument \"note\"`)
 		wantAnswer(t, c, "GET /v1/cluster/status", "", 200, "argument_ignored: 1,")
+
+		_, err := shipGift.Do(t.Context(), door, key, nothing{})
+		c.Must(err)
+		time.Sleep(time.Second)
+		wantAnswer(t, c, "GET /v1/cluster/status", "", 200, `the task \"ship\" ran without the argument \"note\"`)
 	}, shop[payment1]())
 }

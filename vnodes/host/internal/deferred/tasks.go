@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/system"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // tasksAtOnce is how many tasks of a partition run at a time.
@@ -119,6 +120,7 @@ func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) 
 		return o
 	}
 	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.RunID(r.v.Service.Name), Attempt: c.Tries + 1}
+	ctx = bridge.WithWarn(ctx, func(w bridge.Warning) { r.Warnings.Raise(r.v.Service.Name, c.Key, vnodes.Warning(w)) })
 	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
 	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
 	if o.Err == nil && len(o.Then) > hidden.MaxBody {
