@@ -19,19 +19,20 @@ import (
 type body struct {
 	io.ReadCloser
 	account *memory.Account
+	weight  int  // bytes that are charged for each
 	begun   bool // some of it was read
 	ended   bool // it has been read to its end
 	waits   bool // the client waits for 100 Continue
 }
 
 func newBody(b *memory.Budget, r *http.Request) *body {
-	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), waits: r.Header.Get("Expect") != ""}
+	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), weight: 1, waits: r.Header.Get("Expect") != ""}
 }
 
 // admit refuses a body that cannot fit now.
 func (b *body) admit(length int64) error {
 	length = max(length, 0) // -1 if unknown
-	if err := b.account.Grow(int(length)); err != nil {
+	if err := b.account.Grow(b.weight * int(length)); err != nil {
 		return err
 	}
 	b.release()
@@ -42,7 +43,7 @@ func (b *body) admit(length int64) error {
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.begun, b.ended = true, b.ended || err == io.EOF
-	if refused := b.account.Grow(n); refused != nil {
+	if refused := b.account.Grow(b.weight * n); refused != nil {
 		b.release() // it is refused as a whole
 		return n, refused
 	}

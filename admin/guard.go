@@ -21,6 +21,10 @@ const (
 	lingerTime   = 10 * time.Second // for the rest of a body that is refused
 	writeTimeout = time.Minute      // for the client to read one writePiece; at least half of it is granted
 	writePiece   = 128 << 10
+
+	// callCopies is how many copies of a call's arguments a node holds. They are charged as the body arrives: bodies
+	// that had filled the budget would leave none of the calls room to go on.
+	callCopies = 3
 )
 
 // guard wraps mux. It records metrics, checks access, rejects cross-origin writes and oversized
@@ -39,6 +43,9 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			setReadDeadline(w, began.Add(bodyDeadline))
 			own := newBody(a.Budget, r)
 			defer own.release()
+			if pattern == callMount && !wantsEvents(r) {
+				own.weight = callCopies
+			}
 			if err == nil && pattern != "" {
 				err = own.admit(r.ContentLength)
 			}

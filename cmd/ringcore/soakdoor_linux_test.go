@@ -106,7 +106,7 @@ func TestSoakMemoryOfCalls(t *testing.T) {
 			until(t, "the node serves again", func() error { return setKeys(t, first, 1, "v") })
 			peaks := []int{peakResidentMiB(t, first), peakResidentMiB(t, second)}
 			t.Logf("peak resident memory: %v MiB; statuses: %v", peaks, statuses)
-			if slices.Max(peaks) > 640 || statuses[http.StatusOK] == 0 {
+			if slices.Max(peaks) > 640 || statuses[http.StatusOK]+statuses[http.StatusNoContent] == 0 {
 				t.Error("that is more than 640 MiB, or nothing was served")
 			}
 		})

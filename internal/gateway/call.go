@@ -23,9 +23,6 @@ import (
 // status can tell whether it is complete.
 const maxItems = 32 << 20
 
-// callCopies is how often a call's body is copied on its way through this node.
-const callCopies = 2
-
 // Call implements admin.Gateway.
 func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error) {
 	e := g.services[c.Service].endpoint(c.Method.Kind, c.Method.Name)
@@ -35,13 +32,6 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 	call, err := g.encode(ctx, e, c)
 	if err != nil {
 		return nil, err
-	}
-	if copies := callCopies * len(call.Body); copies > memory.Allowance {
-		account := memory.NewAccount(g.budget)
-		if err := account.Grow(copies); err != nil {
-			return nil, err
-		}
-		defer account.Release()
 	}
 	var reply []byte
 	unreadable := wire.Internal

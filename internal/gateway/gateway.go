@@ -43,8 +43,7 @@ type service struct {
 	endpoints []vnodes.Endpoint // in the order of api.Methods
 }
 
-// New asks a vnode of each service for its endpoints. The copies of arguments and the replies of coverage queries are
-// charged to budget.
+// New asks a vnode of each service for its endpoints. The replies of coverage queries are charged to budget.
 func New(n Node, services []vnodes.Service, budget *memory.Budget) (*Gateway, error) {
 	g := &Gateway{node: n, budget: budget, services: make(map[string]*service)}
 	for _, s := range services {
