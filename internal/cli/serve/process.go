@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"log/slog"
+	"math"
 	"os"
 	"os/signal"
 	"runtime"
@@ -107,7 +108,7 @@ type collection struct{ _ [64]byte }
 // otherwise. The heap is the process's: one node has it to itself.
 func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
 	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
-		return func() {}
+		return leaveRoomForTables()
 	}
 	h := &roomyHeap{was: debug.SetGCPercent(100), percent: 100}
 	memory.Dedicate()
@@ -120,6 +121,18 @@ func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
 	}
 	h.collected()
 	return h.end
+}
+
+// leaveRoomForTables takes the memtables out of the limit that GOMEMLIMIT has set, if any. They lie outside the heap,
+// and a busy heap grows up to its limit.
+func leaveRoomForTables() (end func()) {
+	limit := debug.SetMemoryLimit(-1)
+	if limit == math.MaxInt64 {
+		return func() {}
+	}
+	tables := memory.Share(memory.Allowed()).Tables // Allowed reads the limit once: before it is lowered
+	debug.SetMemoryLimit(max(limit-tables, limit/2))
+	return func() { debug.SetMemoryLimit(limit) }
 }
 
 func (h *roomyHeap) collected() {
