@@ -2,11 +2,11 @@ package host
 
 import "github.com/ringcore/ringcore/vnodes/host/internal/env"
 
-// What vnodes have warned of; see vnodes.Tx.Warn.
-type (
-	Warning     = env.Warning
-	WarningKind = env.WarningKind
-)
+// Warning is something that a vnode has warned of; see vnodes.Tx.Warn.
+type Warning = env.Warning
+
+// WarningKind sums up the warnings of one service and kind.
+type WarningKind = env.WarningKind
 
 // WarningMessage is the message with which a new warning is logged. The attribute "text" has its words.
 const WarningMessage = env.WarningMessage

@@ -42,7 +42,7 @@ func recurse(depth int) int { return recurse(depth+1) + 1 } //nolint:staticcheck
 func behaviour(how string) {
 	switch how {
 	case "overflow":
-		recurse(0)
+		fmt.Println(recurse(0))
 	case "exit":
 		os.Exit(1)
 	case "panic beside":
