@@ -205,10 +205,16 @@ func (r *recorder) Write(b []byte) (n int, err error) {
 	}
 	r.begun = true
 	defer r.rest()
+	var watch *stallWatch
+	if len(b) > wire.LongBody && r.fetched != nil {
+		watch = r.watchReply()
+		defer watch.stop()
+	}
 	for {
 		piece := b[n:min(len(b), n+writePiece)]
 		r.extendDeadline()
 		m, err := r.ResponseWriter.Write(piece)
+		watch.progress()
 		if n += m; err != nil || n == len(b) {
 			return n, err
 		}

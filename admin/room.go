@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-
-	"github.com/ringcore/ringcore/dataplane/socket"
 )
 
 // The data of a long event takes room while it is sent. Three rules keep readers that stall from holding others up:
@@ -27,7 +25,6 @@ const (
 
 	stallLimit = time.Second      // for a reader to take the next piece
 	slowLimit  = 10 * time.Second // and to take all
-	stallCheck = stallLimit / 4
 )
 
 // room bounds the bytes that streams are sending.
@@ -160,7 +157,13 @@ func (s stream) deliver(head string, p *parcel, tail string) error {
 	}
 	progress := func() {}
 	if p.share.room != nil {
-		w := watchStall(s, p.share.room)
+		w := watchStall(s.rc, s.conn, func(stalled, lasted time.Duration) bool {
+			if p.share.room.waiting.Load() == 0 || stalled < stallLimit && lasted < slowLimit {
+				return false
+			}
+			s.cancel()
+			return true
+		})
 		defer w.stop()
 		progress = w.progress
 	}
@@ -170,55 +173,4 @@ func (s stream) deliver(head string, p *parcel, tail string) error {
 		}
 	}
 	return nil
-}
-
-// stallWatch disconnects a stream's reader if that stalls while others wait for its room.
-type stallWatch struct {
-	stream stream
-	room   *room
-	began  time.Time
-
-	mu    sync.Mutex  // held over a check, so that none follows stop
-	timer *time.Timer // nil once stopped
-	moved time.Time   // when the reader last took a piece
-	cut   bool
-}
-
-func watchStall(s stream, r *room) *stallWatch {
-	w := &stallWatch{stream: s, room: r, began: time.Now(), moved: time.Now()}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(stallCheck, w.check)
-	return w
-}
-
-func (w *stallWatch) progress() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.moved = time.Now()
-}
-
-func (w *stallWatch) check() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.timer == nil {
-		return
-	}
-	w.timer.Reset(stallCheck)
-	switch {
-	case w.cut && w.stream.conn != nil:
-		socket.Abort(w.stream.conn) // HTTP/2 cannot end one stream of a connection that takes nothing
-	case w.room.waiting.Load() == 0:
-	case time.Since(w.moved) >= stallLimit || time.Since(w.began) >= slowLimit:
-		w.cut = true
-		w.stream.cancel()
-		_ = w.stream.rc.SetWriteDeadline(time.Now().Add(-time.Second)) // fails only for writers without a connection
-	}
-}
-
-func (w *stallWatch) stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.timer.Stop()
-	w.timer = nil
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/testenv/bubble"
 )
 
@@ -82,4 +83,23 @@ func TestStalledFollowersHoldNobodyUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStalledReaderOfAReplyGivesWay(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		budget := memory.NewBudget(1 << 20)
+		reading, cut := context.WithCancel(t.Context())
+		defer cut()
+		rec := newRecorder(stalledReader{httptest.NewRecorder(), reading, cut}, httptest.NewRequest(http.MethodGet, "/", nil), writeTimeout, budget)
+		rec.fetched = memory.NewAccount(budget)
+		go rec.Write(make([]byte, 1<<20))
+		time.Sleep(2 * replyStallLimit)
+		if reading.Err() != nil || budget.Take(1) {
+			t.Fatal("it was cut off although nobody needed its memory, or it holds none")
+		}
+		time.Sleep(time.Second)
+		if !budget.Take(1) {
+			t.Error("it keeps its memory")
+		}
+	})
 }

@@ -113,6 +113,8 @@ func limitIn(root fs.FS) int64 {
 type Budget struct {
 	limit int64
 	taken *atomic.Int64 // shared with ForMembers
+
+	refusals atomic.Int64
 }
 
 // NewBudget returns a Budget of limit bytes.
@@ -131,6 +133,7 @@ func (b *Budget) Take(n int) bool {
 	for b != nil && n != 0 {
 		taken := b.taken.Load()
 		if taken+int64(n) > b.limit {
+			b.refusals.Add(1)
 			return false
 		}
 		if b.taken.CompareAndSwap(taken, taken+int64(n)) {
@@ -153,6 +156,14 @@ func (b *Budget) Taken() int64 {
 		return 0
 	}
 	return b.taken.Load()
+}
+
+// Refusals counts how often Take has found no room.
+func (b *Budget) Refusals() int64 {
+	if b == nil {
+		return 0
+	}
+	return b.refusals.Load()
 }
 
 const refusal = "the node's memory for requests and replies is in use: try again, with fewer or smaller ones at a time"
