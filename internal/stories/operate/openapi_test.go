@@ -114,6 +114,7 @@ func apiStandby(n *node.Node) (calls []apiCall) {
 		{"/v1/standby/import/begin", `{"archive":"a","base":"b","to":1}`},
 		{"/v1/standby/import/records?archive=a", round.String()},
 		{"/v1/standby/import/end", `{"archive":"a","from":0,"to":{"number":1,"writer":"w"},"serve":true}`},
+		{"/v1/standby/supersede", `{"archive":"a","segment":2,"by":"another"}`},
 		{"/v1/standby/demote", "{}"},
 		{"/v1/standby/promote", `{"without_archive":true,"stopped":true,"accept_loss":true}`},
 		{"/v1/restore/begin", `{"backup":"b"}`},
@@ -130,6 +131,8 @@ func apiServices(n *node.Node) (calls []apiCall) {
 		"POST /v1/services/bank/plan/k {}", "GET /v1/services/bank/times/k ", "POST /v1/services/bank/total ",
 		"GET /v1/services/bank ", "GET /v1/services/bank/openapi.json ", "GET /v1/activity/bank ", "GET /v1/pending/bank ", "GET /v1/parked/bank ",
 		`POST /v1/parked/bank/retry {"all":true}`, `POST /v1/parked/bank/drop {"all":true}`,
+		"POST /v1/pending/bank/pause ", `POST /v1/pending/bank/park {"all":true}`, `POST /v1/pending/bank/drop {"all":true}`,
+		"POST /v1/pending/bank/resume ",
 	} {
 		words := strings.Split(line, " ")
 		calls = append(calls, apiCall{node: n, method: words[0], path: words[1], body: words[2], want: 200})

@@ -75,7 +75,10 @@ func TestServiceThatCannotBeSplit(t *testing.T) {
 			return testcluster.Mentions(s.Warnings, "cancelled", `service sums cannot be split: its record "total"`) == nil
 		})
 		c.BeginResize(8)
-		c.AwaitStatus(n, "the warning is dismissed", func(s *admin.StatusView) bool { return len(s.Warnings) == 0 })
+		c.AwaitStatus(n, "the warning is dismissed", func(s *admin.StatusView) bool {
+			// The record that belongs to no key has a warning of its own, which stays.
+			return len(s.Warnings) == 1 && testcluster.Mentions(s.Warnings, "cancelled") != nil
+		})
 		awaitOnly(t, c, "vnodes")
 	})
 }
