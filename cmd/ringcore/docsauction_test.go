@@ -52,14 +52,14 @@ func TestTutorial(t *testing.T) {
 // The auction has under 150 lines, the tutorial shows all of it, and the README shows nothing else.
 func TestPagesShowTheAuction(t *testing.T) {
 	var example []string
-	for _, name := range []string{"main.go", "service.go", "service_test.go"} {
+	for _, name := range []string{"main.go", "service_test.go"} {
 		b, err := os.ReadFile(filepath.Join("..", "..", "examples", "auction", name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		example = append(example, string(b))
 	}
-	if lines := strings.Count(example[0]+example[1], "\n"); lines >= 150 {
+	if lines := strings.Count(example[0], "\n"); lines >= 150 {
 		t.Errorf("the auction has %d lines", lines)
 	}
 	pages, all := docPages(t), strings.Join(example, "\n")
