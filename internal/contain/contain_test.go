@@ -65,6 +65,8 @@ func TestWhatIsAbandoned(t *testing.T) {
 					t.Errorf("the next call: %+v", result)
 				}
 				time.Sleep(5 * time.Second)
+				p.mu.Lock()
+				defer p.mu.Unlock()
 				if len(p.runners) > 0 || p.watched {
 					t.Errorf("at rest there are %d runners, and a watchdog: %t", len(p.runners), p.watched)
 				}
