@@ -42,12 +42,12 @@ linters:
             - pkg: github.com/tidwall
               desc: btree and redcon are imported in vnodes only
         metrics:
-          files: ["$all", "!**/admin/*.go", "!**/cmd/**/*.go", "!**/internal/cli/**/*.go"]
+          files: ["$all", "!**/admin/*.go", "!**/cli/**/*.go"]
           deny:
             - pkg: github.com/prometheus
               desc: Prometheus is imported in admin and the command line only
         commands:
-          files: ["$all", "!**/cmd/**/*.go", "!**/internal/cli/**/*.go"]
+          files: ["$all", "!**/cli/**/*.go"]
           deny:
             - pkg: github.com/spf13
               desc: cobra is imported in the command line only
@@ -104,7 +104,7 @@ linters:
         linters: [revive]
         text: exported
       # vnodetest and ringcoretest are imported by tests.
-      - path: (vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/(testenv|sim|testcluster|workload)|ringcoretest)/
+      - path: (vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/testkit|ringcoretest)/
         linters: [depguard]
         text: testing
 

@@ -29,7 +29,7 @@ test test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
 testflags = -count=1 -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS)
-slowest = ./cmd/ringcore ./internal/stories/... ./vnodes/storage ./vnodes/kv ./vnodes/vnodetest ./vnodes/host/...
+slowest = ./cli/e2e ./cli/internal/stories ./internal/stories/... ./vnodes/storage ./vnodes/kv ./vnodes/vnodetest ./vnodes/host/...
 
 # The compiler and the linker are faster with more heap. The tests keep the default.
 test: ## run the tests, with fixed seeds; needs only Go
@@ -43,7 +43,7 @@ test-slow: ## run the tests of real processes, the tutorials, long stories, and 
 	RINGCORE_TEST_JOB=slow CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
 
 # Packages that are sequential, or only use what others test under the race detector.
-sequential = examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(certs|document|view)
+sequential = examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(security/certs|platform/document|node/view)
 concurrent = $(shell $(GO) list ./... | grep -vE '/ringcore/($(sequential))$$')
 
 # Without debug information, compiling takes a quarter less time.
@@ -97,7 +97,7 @@ vuln: ## look for known vulnerabilities; needs to reach vuln.go.dev, or VULNDB=<
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db $(VULNDB)) ./...
 
 docs: ## regenerate docs/cli.md, docs/http.md, the wire tables and admin/openapi.json; write manual pages to dist/man
-	$(GO) run ./cmd/ringcore docs markdown docs
+	$(GO) run ./cmd/ringcore docs markdown docs/reference
 	$(GO) run ./cmd/ringcore docs man dist/man
 	RINGCORE_TEST_UPDATE=1 $(GO) test -count=1 -run '^(TestWirePage|TestOpenAPIIsCurrent)$$' ./dataplane/wire/ ./admin/ >/dev/stderr
 

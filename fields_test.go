@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
 // census is a vnode that caches the number of its records in a field. A command stores its body, if

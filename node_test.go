@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 )
 

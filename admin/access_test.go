@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/auth"
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 func TestEveryRouteHasAnAccessRule(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 // wantsEvents reports whether r asks for an event stream, and would not take JSON as well.

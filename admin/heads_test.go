@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 func TestLongHeadsWaitForMemory(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/kvline"
-	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/kv/kvline"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // keyedReplies is a gateway whose followed queries end after the reply of their key.

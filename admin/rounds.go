@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/rounds"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
 )
 
 // roundsNode is a Node that hands its changes to archives and backups. The streams are those of package rounds.

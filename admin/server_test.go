@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // start runs a real server and returns its address.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // The roles of a cluster, as in StandbyView.

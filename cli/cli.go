@@ -19,9 +19,9 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/cli/base"
-	"github.com/ringcore/ringcore/internal/cli/commands"
-	"github.com/ringcore/ringcore/internal/cli/serve"
+	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/cli/internal/commands"
+	"github.com/ringcore/ringcore/cli/internal/serve"
 )
 
 // Main runs the command that os.Args names, and exits. See [Program.Config] for cfg.

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/ringcore/ringcore/internal/kvcall"
+	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 

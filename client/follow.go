@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/follow"
+	"github.com/ringcore/ringcore/internal/services/follow"
 )
 
 // Follow yields the reply of a query, and then each new one, as ringcore.Node.Follow does. It ends with ErrClosed

@@ -3,7 +3,7 @@ package client
 import (
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // A command that must not run twice goes to another node after a go-away: it has not run.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // Long requests, and queries whose answers have been long lately, go over a connection of

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/fastpath"
-	"github.com/ringcore/ringcore/internal/outbox"
+	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/outbox"
 )
 
 // Bounds of one connection.

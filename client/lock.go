@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 // abandonWait is how long a failed TryLock waits for the release of its lock.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/kvcall"
+	"github.com/ringcore/ringcore/internal/kv/kvcall"
 )
 
 // Call is a command or query for a custom service.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 type slowFSM struct{ raft.MockFSM }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringcore/ringcore/internal/sim"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 )
 
 func noRoom(err error) error { return &os.PathError{Op: "write", Path: "log.bolt", Err: err} }

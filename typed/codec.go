@@ -3,7 +3,7 @@ package typed
 import (
 	"encoding/json"
 
-	"github.com/ringcore/ringcore/internal/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // Codec turns values into bytes and back. Unmarshal must copy what it keeps of data.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/idempotency"
-	"github.com/ringcore/ringcore/internal/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/vnodes"
 )
 

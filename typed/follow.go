@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/follow"
+	"github.com/ringcore/ringcore/internal/services/follow"
 )
 
 // Follower is a Caller that can wait for the next reply of a query. A node is one, and so is a client behind Client.

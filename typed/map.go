@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // Map declares an ordered collection that belongs to the key of the command or query: each key has its own.

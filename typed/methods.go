@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/idempotency"
+	"github.com/ringcore/ringcore/internal/services/idempotency"
 	"github.com/ringcore/ringcore/vnodes"
 )
 

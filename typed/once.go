@@ -9,9 +9,9 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/document"
-	"github.com/ringcore/ringcore/internal/idempotency"
-	"github.com/ringcore/ringcore/internal/jsoncall"
+	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/internal/services/jsoncall"
 )
 
 // ErrKeyReused matches the error of a command whose idempotency key belongs to an earlier request with another command

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // Records are a vnode's records as values of one type. The zero value writes JSON.

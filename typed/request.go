@@ -9,9 +9,9 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/document"
-	"github.com/ringcore/ringcore/internal/jsoncall"
-	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/services/jsoncall"
 )
 
 // memoryPatience is how long a request waits for the memory to decode its arguments. Its partition may be waiting too.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // storing reads and writes the stored values of one type, and keeps the fields that the type lacks.

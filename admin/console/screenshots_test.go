@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // TestScreenshots saves pictures of every page for review: of a small and a large cluster, during a

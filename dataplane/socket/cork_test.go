@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // Who keeps to the cork is woken when it is released, or soon, if that takes long; nobody

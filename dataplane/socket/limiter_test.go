@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 func TestLimiterEvictsIdleConnectionsOnly(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/follow"
+	"github.com/ringcore/ringcore/internal/services/follow"
 )
 
 var (

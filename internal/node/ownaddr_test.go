@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
 // A node starts and serves while the name that others are to call it by is not known yet.

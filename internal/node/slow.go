@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/slowness"
-	"github.com/ringcore/ringcore/internal/system"
-	"github.com/ringcore/ringcore/internal/view"
+	"github.com/ringcore/ringcore/internal/node/slowness"
+	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )

@@ -8,11 +8,11 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/internal/contain"
-	"github.com/ringcore/ringcore/internal/fastpath"
-	"github.com/ringcore/ringcore/internal/gateway"
-	"github.com/ringcore/ringcore/internal/network"
-	"github.com/ringcore/ringcore/internal/view"
+	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/gateway"
 )
 
 // Open starts a node in cfg.Dir: it resumes the cluster that it belongs to, or

@@ -20,15 +20,15 @@ job-fastpaths() { ## each fast path on against off, in paired turns; FASTPATHS='
 
 job-services() { ## the goals of timers, messages, following and HTTP; ONLY=counter,http,messages,timers,rest,wake,watched
 	build-lots
-	tests TestServicesBench ./cmd/ringcore
+	tests TestServicesBench ./cli/e2e
 }
 
 job-exact() { ## exact against quorum buckets; the goal is 1.2 times the CPU for puts, 1.1 for gets; LENGTH=1s
-	tests TestExactBench ./cmd/ringcore
+	tests TestExactBench ./cli/e2e
 }
 
 job-tls() { ## CPU per put and get with and without TLS; the goal is 1.3 times; LENGTH=1s
-	tests TestTLSBench ./cmd/ringcore
+	tests TestTLSBench ./cli/e2e
 }
 
 job-storage() { ## the storage engine against a raw loop of writes and syncs; LENGTH=5s COUNT=2000000 keys
@@ -36,31 +36,31 @@ job-storage() { ## the storage engine against a raw loop of writes and syncs; LE
 }
 
 job-start() { ## startup time after kill -9, with much data, a full log and 1,024 partitions; COUNT=1200 megabytes
-	tests TestStartBench ./cmd/ringcore
+	tests TestStartBench ./cli/e2e
 }
 
 job-big() { ## memory and latency with many records, and compaction after deletes; COUNT=10000000 records, LENGTH=10m for it
-	tests TestBigBench ./cmd/ringcore
+	tests TestBigBench ./cli/e2e
 }
 
 job-list() { ## time and memory to list keys; COUNT=1000000
-	tests TestListBench ./cmd/ringcore
+	tests TestListBench ./cli/e2e
 }
 
 job-backup() { ## full and incremental backup, with and without load, and restore; COUNT=300000 records
-	tests TestBackupBench ./cmd/ringcore
+	tests TestBackupBench ./cli/e2e
 }
 
 job-archive() { ## puts/s with and without an archive, its lag at half load, its writes at rest; LENGTH=4s ROUNDS=7
-	tests TestArchiveBench ./cmd/ringcore
+	tests TestArchiveBench ./cli/e2e
 }
 
 job-overload() { ## p99 of other callers while a vnode or node hangs; LENGTH=10s
-	tests 'Test(Overload|StoppedNode)Bench' ./internal/stories/data ./cmd/ringcore
+	tests 'Test(Overload|StoppedNode)Bench' ./internal/stories/data ./cli/e2e
 }
 
 job-allocations() { ## fail if allocations exceed testdata/bench/baseline.json by 15 %
-	tests TestGuardAllocations ./cmd/ringcore
+	tests TestGuardAllocations ./cli/e2e
 }
 
 job-cpu() { ## CPU per operation against the commit of that baseline
@@ -68,11 +68,11 @@ job-cpu() { ## CPU per operation against the commit of that baseline
 	commit=$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json)
 	checkout "$commit"
 	build-older "$commit" ringcore
-	tests TestGuardCPU ./cmd/ringcore
+	tests TestGuardCPU ./cli/e2e
 }
 
 job-baseline() { ## write that baseline
-	tests TestGuardUpdate ./cmd/ringcore
+	tests TestGuardUpdate ./cli/e2e
 }
 
 job-claim() { ## balance, moves and time of placement for 16 to 1,024 partitions and 1 to 100 nodes; rewrites its table

@@ -10,7 +10,7 @@ releases=(a404b12 30fa2c8 773a523)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# The settings that tests read; see internal/testenv. Programs that a test needs are built into its directory.
+# The settings that tests read; see internal/testkit/testenv. Programs that a test needs are built into its directory.
 export RINGCORE_TEST_ROUNDS=${ROUNDS:-} RINGCORE_TEST_COUNT=${COUNT:-} RINGCORE_TEST_LENGTH=${LENGTH:-}
 export RINGCORE_TEST_ONLY=${ONLY:-} RINGCORE_TEST_SOFT=${SOFT:-} RINGCORE_TEST_PROGRAMS=$work/programs
 mkdir "$RINGCORE_TEST_PROGRAMS"

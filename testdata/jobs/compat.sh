@@ -41,7 +41,7 @@ job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
 		checkout "$release" || continue
 		build-older "$release" ringcore
 	done
-	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom -parallel ${#releases[@]} ./cmd/ringcore
+	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom -parallel ${#releases[@]} ./cli/e2e
 }
 
 check() {

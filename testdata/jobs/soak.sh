@@ -49,7 +49,7 @@ job-anti-entropy() { ## wiped and diverged replicas converge; COUNT=100000 recor
 }
 
 job-feed() { ## watchers follow a join, a power cut and a leave, and may miss nothing; COUNT=100000 changes
-	RINGCORE_TEST_COUNT=${COUNT:-100000} tests TestWatchThroughFaults ./cmd/ringcore
+	RINGCORE_TEST_COUNT=${COUNT:-100000} tests TestWatchThroughFaults ./cli/e2e
 }
 
 job-kills() { ## kill -9 real nodes whose timers, messages and tasks run: none may be parked for it; COUNT=200 kills
@@ -81,28 +81,28 @@ job-scripts() { ## generated Lua scripts give the same values as in redis-server
 job-crash() { ## the storage engine's random tests at full length, then kill -9 of real nodes; ROUNDS=300 kills
 	export RINGCORE_TEST_ROUNDS=${ROUNDS:-300}
 	tests 'Test.*' ./vnodes/storage ./vnodes/storage/internal/bolt
-	tests TestSoakNode ./cmd/ringcore
+	tests TestSoakNode ./cli/e2e
 }
 
-job-faults() { ## real processes meet each fault of cmd/ringcore/nemesis_linux_test.go under load; needs root; ROUNDS=10 ONLY=kill,cut,…
-	tests TestSoakFaults ./cmd/ringcore
+job-faults() { ## real processes meet each fault of cli/e2e/nemesis_linux_test.go under load; needs root; ROUNDS=10 ONLY=kill,cut,…
+	tests TestSoakFaults ./cli/e2e
 }
 
 job-slow() { ## a real process gets a slow link, then a slow disk, and must be named and avoided; needs root and cgroups
-	tests TestSoakSlow ./cmd/ringcore
+	tests TestSoakSlow ./cli/e2e
 }
 
 job-memory() { ## peak memory of a real node with GOMEMLIMIT=512MiB while hundreds of clients stall, call and follow; needs Linux
-	tests 'TestSoakMemory(OfCalls)?' ./cmd/ringcore
+	tests 'TestSoakMemory(OfCalls)?' ./cli/e2e
 }
 
 job-nodes() { ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle cost needs root
-	tests 'Test(ManyNodes|IdleNodes)' ./metadata ./cmd/ringcore
+	tests 'Test(ManyNodes|IdleNodes)' ./metadata ./cli/e2e
 }
 
 job-lots() { ## real processes: timers close lots and messages credit wallets, each once, through kill -9, a join and a leave; COUNT=100000
 	build-lots
-	tests TestSoakLots ./cmd/ringcore
+	tests TestSoakLots ./cli/e2e
 }
 
 job-resize() { ## real processes resize under load and kill -9, with the Go clients of the releases; ROUNDS=3
@@ -116,7 +116,7 @@ job-resize() { ## real processes resize under load and kill -9, with the Go clie
 			build-older "$release" transactor
 		fi
 	done
-	tests TestSoakResize ./cmd/ringcore
+	tests TestSoakResize ./cli/e2e
 }
 
 job-s3() { ## switch-over and loss of a site under load, through SeaweedFS's S3; needs Linux and micromamba; ONLY=backups|sites ROUNDS=1
@@ -131,8 +131,8 @@ job-s3() { ## switch-over and loss of a site under load, through SeaweedFS's S3;
 	# The test starts the server, in a network namespace that has only loopback.
 	command -v ip >/dev/null || { echo "install iproute2: its ip sets the namespace up" >&2 && exit 1; }
 	[ "$(id -u)" = 0 ] || namespace+=(--map-root-user)
-	"$GO" test -vet=off -c -o "$work/test" ./cmd/ringcore
-	cd cmd/ringcore
+	"$GO" test -vet=off -c -o "$work/test" ./cli/e2e
+	cd cli/e2e
 	"${namespace[@]}" sh -c 'ip link set lo up && exec "$@"' sh \
 		"$work/test" -test.v -test.timeout 20m -test.count "${ROUNDS:-1}" -test.run "^TestSoakSite\$/${ONLY:-}"
 }

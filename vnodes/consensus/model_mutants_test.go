@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // mutant is a deliberate breach of one rule. The modelled host makes it, by misusing its replica or

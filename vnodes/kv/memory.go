@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/kvcall"
-	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/kv/kvcall"
+	"github.com/ringcore/ringcore/internal/platform/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 

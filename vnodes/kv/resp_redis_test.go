@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // realRedis starts a Redis of its own on a socket in a temporary folder, without a port.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // 64 goroutines that change it at the same time share commits, and none is lost.

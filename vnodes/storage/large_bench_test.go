@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/system"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 )
 

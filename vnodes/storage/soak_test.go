@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // The soak kills a process that writes to a Disk, at a random moment, again and

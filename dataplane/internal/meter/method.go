@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/idempotency"
-	"github.com/ringcore/ringcore/internal/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/internal/services/jsoncall"
 )
 
 // maxDeclared is how many declared errors of a method are counted apart. The rest count as service_error.

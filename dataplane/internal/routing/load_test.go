@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // Past its bounds a node refuses operations at once, and counts each in and out once,

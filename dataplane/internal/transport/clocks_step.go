@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
 )
 
 const (

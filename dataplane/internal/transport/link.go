@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/fastpath"
-	"github.com/ringcore/ringcore/internal/outbox"
+	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/outbox"
 )
 
 // call is one request that this node has sent, or will send when it is connected.

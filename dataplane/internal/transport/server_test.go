@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/outbox"
+	"github.com/ringcore/ringcore/internal/platform/outbox"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // A follower that has missed 2.4 MB gets them at the rate of transfers, unless requests wait for it.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // overwrite writes ten keys again and again, through each node in turn, and reads them through the next.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
-	"github.com/ringcore/ringcore/internal/system"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 )
 

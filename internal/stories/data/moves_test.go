@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testenv"
-	"github.com/ringcore/ringcore/internal/workload"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/workload"
 )
 
 // Through three joins and a leave, callers see no error, nothing missing and nothing old.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
 // In a quorum bucket MSET runs key by key. If a full disk refuses some of the keys, the reply must not say

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
 // Each replica in turn loses its records and is filled again. No command follows, so the timer is known only from

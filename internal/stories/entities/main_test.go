@@ -3,7 +3,7 @@ package entities
 import (
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunSimulations(m) }

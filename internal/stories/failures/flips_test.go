@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 

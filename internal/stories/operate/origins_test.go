@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
 func TestPagesOfListedOriginsCallServices(t *testing.T) {

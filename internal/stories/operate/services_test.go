@@ -19,7 +19,7 @@ import (
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
 // BenchmarkServiceOverHTTP compares a typed counter on three nodes with a handler that does nothing.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testcluster"
-	"github.com/ringcore/ringcore/internal/workload"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/workload"
 )
 
 // wrongClocks sets the clocks of all nodes to one wrong time, and back. Timers must be punctual in both times. The

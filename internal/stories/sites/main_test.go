@@ -3,7 +3,7 @@ package sites
 import (
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunSimulations(m) }

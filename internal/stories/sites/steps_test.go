@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/archive"
-	"github.com/ringcore/ringcore/internal/archive/store"
-	"github.com/ringcore/ringcore/internal/backupclient"
-	"github.com/ringcore/ringcore/internal/system"
-	"github.com/ringcore/ringcore/internal/testcluster"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // TestKilledAtEachStep runs one story again and again, and kills one of its commands at its first step, its second, and

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/archive"
-	"github.com/ringcore/ringcore/internal/archive/store"
-	"github.com/ringcore/ringcore/internal/backupclient"
-	"github.com/ringcore/ringcore/internal/testcluster"
-	"github.com/ringcore/ringcore/internal/testenv"
+	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 var withoutArchive = admin.PromoteRequest{Stopped: true, AcceptLoss: true, WithoutArchive: true}

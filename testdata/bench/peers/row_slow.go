@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client/load"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 // slow lets one of five nodes run for a quarter of the time, under an open load.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/document"
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // Whatever a decoder accepts survives being encoded again.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // Bulk work rests as long as it has worked, if requests have come, and until

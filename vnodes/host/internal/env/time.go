@@ -3,7 +3,7 @@ package env
 import (
 	"time"
 
-	"github.com/ringcore/ringcore/internal/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/ringcore/ringcore/internal/contain"
+	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )

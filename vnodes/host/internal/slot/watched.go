@@ -3,7 +3,7 @@ package slot
 import (
 	"time"
 
-	"github.com/ringcore/ringcore/internal/contain"
+	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )

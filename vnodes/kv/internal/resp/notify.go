@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )

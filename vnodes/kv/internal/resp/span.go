@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ringcore/ringcore/internal/kvcall"
+	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"

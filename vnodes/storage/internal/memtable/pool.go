@@ -5,7 +5,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/ringcore/ringcore/internal/system"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )

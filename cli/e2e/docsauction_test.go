@@ -1,0 +1,80 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+)
+
+// TestTutorial runs docs/tutorial.md: it builds and tests what ringcore new makes, and then the page's listings.
+func TestTutorial(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
+	t.Parallel()
+	root, err := filepath.Abs(filepath.Join("..", ".."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, ports := newDocModule(t), docPorts(freePorts(t, 100))
+	m.write("go.work", fmt.Sprintf("go 1.26.0\n\nuse ./auction\nuse %q\n", root))
+	sh := newShell(t, m.dir, "RINGCORE_ENDPOINT="+ports.apply("http://127.0.0.1:7402"))
+	m.dir = filepath.Join(m.dir, "auction")
+	adapt := strings.NewReplacer(
+		"ringcore new auction", fmt.Sprintf("ringcore new auction --source %q", root), // this ringcore is not in the checkout
+		"./auction dev", fmt.Sprint("./auction dev --base-port ", ports),
+		`"seconds":60`, `"seconds":10`,
+	)
+	for _, block := range docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "tutorial.md")], -1) {
+		if block[1] == "go" {
+			m.add(block[2])
+			continue
+		}
+		runBlock(t, adapt.Replace(ports.apply(block[2])), m, sh, nil)
+		for _, st := range docSteps(block[0]) {
+			// runBlock takes any number for any other.
+			if strings.HasSuffix(st.cmd, "wallet get sam") || strings.HasSuffix(st.cmd, "revenue") {
+				until(t, st.cmd, func() error {
+					if got := sh.run(st.cmd); !slices.Equal(got, st.want) {
+						return fmt.Errorf("it prints %q, not %q", got, st.want)
+					}
+					return nil
+				})
+			}
+		}
+	}
+}
+
+// The auction has under 150 lines, the tutorial shows all of it, and the README shows nothing else.
+func TestPagesShowTheAuction(t *testing.T) {
+	var example []string
+	for _, name := range []string{"main.go", "service_test.go"} {
+		b, err := os.ReadFile(filepath.Join("..", "..", "examples", "auction", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		example = append(example, string(b))
+	}
+	if lines := strings.Count(example[0], "\n"); lines >= 150 {
+		t.Errorf("the auction has %d lines", lines)
+	}
+	pages, all := docPages(t), strings.Join(example, "\n")
+	contains := func(name, text, parts string) {
+		for part := range strings.SplitSeq(strings.TrimSpace(parts), "\n\n") {
+			if !strings.Contains(text, part) {
+				t.Errorf("%s lacks:\n%s", name, part)
+			}
+		}
+	}
+	contains("docs/tutorial.md", pages[filepath.Join("docs", "tutorial.md")], all[strings.Index(all, "package main"):])
+	_, listing, _ := strings.Cut(pages["README.md"], "```go\n")
+	listing, _, _ = strings.Cut(listing, "```")
+	if !strings.Contains(listing, "func main()") {
+		t.Error("the README's first listing has no main")
+	}
+	contains("examples/auction", all, listing)
+}

@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// answering starts a server that has one JSON answer for each path.
+func answering(t *testing.T, answers map[string]string) string {
+	t.Helper()
+	return handle(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, answers[r.URL.Path])
+	})
+}
+
+// TestDrainOfAnOlderNodeNamesTheMajority: an older node never warns, but the node at --endpoint can.
+func TestDrainOfAnOlderNodeNamesTheMajority(t *testing.T) {
+	older := answering(t, map[string]string{"/v1/node/drain": `{"draining":true,"node":"n1"}`})
+	for needed, want := range map[string]string{"n1": "stopping n1 would end the majority", "n2": "may be stopped"} {
+		newer := answering(t, map[string]string{
+			"/v1/members":        fmt.Sprintf(`[{"name":"n1","http":%q}]`, strings.TrimPrefix(older, "http://")),
+			"/v1/cluster/status": fmt.Sprintf(`{"needed":[{"node":%q,"voter":true}]}`, needed),
+		})
+		if got := runCLI(t.Context(), nil, "node", "drain", "n1", "--endpoint", newer); got.code != 0 || !strings.Contains(got.stdout, want) {
+			t.Errorf("%s is needed: %+v, want %q", needed, got, want)
+		}
+	}
+}
+
+// TestWhatAnOlderNodeOmitsIsUnknown: an answer that is missing is not printed as "none".
+func TestWhatAnOlderNodeOmitsIsUnknown(t *testing.T) {
+	url := answering(t, map[string]string{
+		"/v1/services": `[{"name":"kv","replicas":3}]`,
+		"/v1/explain":  `{"exact":true,"copies":[{"node":"n1","error":"its version explains only kv: upgrade it"}]}`,
+	})
+	for command, want := range map[string]string{"service list": "unknown", "explain k": "leader     unknown"} {
+		got := runCLI(t.Context(), nil, append(strings.Fields(command), "--endpoint", url)...)
+		if !strings.Contains(got.stdout, want) {
+			t.Errorf("%s: %+v, want %q", command, got, want)
+		}
+	}
+}

@@ -1,0 +1,282 @@
+package e2e
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/testdata/bench/lots"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// serviceRows are the rows of make bench NAME=services. Each has its goal in its call of bar.
+var serviceRows = map[string]func(*lotsCluster){
+	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers,
+	"rest": benchRest, "wake": benchWake, "watched": benchWatched,
+}
+
+const (
+	serviceCallers = 256
+	servicePairs   = 5
+	serviceTurn    = 500 * time.Millisecond
+)
+
+// TestServicesBench is make bench NAME=services. Each row has a new cluster.
+func TestServicesBench(t *testing.T) {
+	testenv.Bench(t, "services")
+	known := slices.Sorted(maps.Keys(serviceRows))
+	rows := testenv.Only()
+	if rows == nil {
+		rows = known
+	}
+	if i := slices.IndexFunc(rows, func(row string) bool { return serviceRows[row] == nil }); i >= 0 {
+		t.Fatalf("there is no row %q: choose from %s", rows[i], strings.Join(known, ","))
+	}
+	for _, row := range rows {
+		t.Run(row, func(t *testing.T) { serviceRows[row](startLots(t)) })
+	}
+}
+
+// A turn is a load of about half a second. It returns how many operations it has done.
+type turn func() int
+
+// compare has two loads take turns, after one each to warm up. It returns the median ratio of a's rate to b's,
+// and a text with the median rates.
+func (c *lotsCluster) compare(a, b turn) (ratio float64, rates string) {
+	rate := func(load turn) float64 {
+		began := time.Now()
+		return float64(load()) / time.Since(began).Seconds()
+	}
+	a()
+	b()
+	var as, bs, ratios []float64
+	for i := range servicePairs {
+		as, bs = append(as, rate(a)), append(bs, rate(b))
+		ratios = append(ratios, as[i]/bs[i])
+	}
+	return median(ratios), fmt.Sprintf("%.2f (%.0f/s to %.0f/s; pairs %.2f to %.2f)", median(ratios), median(as), median(bs), slices.Min(ratios), slices.Max(ratios))
+}
+
+// callers is a turn in which each of n callers makes one call after the other. The calls are numbered.
+func (c *lotsCluster) callers(n int, call func(caller, i int) error) turn {
+	return func() int {
+		var calls atomic.Int64
+		var running sync.WaitGroup
+		errs, end := make([]error, n), time.Now().Add(serviceTurn)
+		for caller := range n {
+			running.Go(func() {
+				for errs[caller] == nil && time.Now().Before(end) {
+					errs[caller] = call(caller, int(calls.Add(1)))
+				}
+			})
+		}
+		running.Wait()
+		c.must(cmp.Or(errs...))
+		return int(calls.Load())
+	}
+}
+
+func (c *lotsCluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *lotsCluster) credits() turn {
+	return c.callers(serviceCallers, func(_, i int) error {
+		_, err := lots.Credit.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), 1)
+		return err
+	})
+}
+
+func (c *lotsCluster) puts(bucket string) turn {
+	value := benchRecord(0, 0, 100)
+	return c.callers(serviceCallers, func(_, i int) error {
+		return c.clients[0].Put(c.t.Context(), bucket, benchKey(i%lots.Wallets), value, client.WriteOptions{})
+	})
+}
+
+func benchCounter(c *lotsCluster) {
+	ratio, rates := c.compare(c.credits(), c.puts(benchBucket))
+	bar(c.t, ratio >= 0.9, "a typed counter by the Go client, to kv's puts: %s; goal 0.9", rates)
+}
+
+func benchHTTP(c *lotsCluster) {
+	ratio, rates := c.compare(c.posts(c.nodes[0].http, c.nodes[1].http, c.nodes[2].http), c.posts(c.bare...))
+	bar(c.t, ratio >= 0.5, "a typed counter by HTTP, to a handler that does nothing: %s; goal 0.5", rates)
+}
+
+// posts credits wallets, with a connection for each caller. An http.Client would cost as much as the bare server,
+// on the same cores, and so flatter the ratio.
+func (c *lotsCluster) posts(addrs ...string) turn {
+	conns := make([]*bufio.ReadWriter, serviceCallers)
+	for i := range conns {
+		conn, err := net.Dial("tcp", addrs[i%len(addrs)])
+		c.must(err)
+		c.t.Cleanup(func() { _ = conn.Close() })
+		conns[i] = bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
+	}
+	return c.callers(len(conns), func(caller, i int) error {
+		conn := conns[caller]
+		fmt.Fprintf(conn, "POST /v1/services/wallets/credit/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1", i%lots.Wallets)
+		if err := conn.Flush(); err != nil {
+			return err
+		}
+		res, err := http.ReadResponse(conn.Reader, nil)
+		if err != nil {
+			return err
+		}
+		if res.StatusCode != http.StatusOK {
+			text, _ := io.ReadAll(res.Body) // the status is enough
+			err = fmt.Errorf("%s: %s", res.Status, text)
+		}
+		return errors.Join(err, res.Body.Close()) // which reads the rest
+	})
+}
+
+// benchMessages credits wallets by messages and directly. A turn of messages includes the commands that send them,
+// and ends when the wallets have all the money.
+func benchMessages(c *lotsCluster) {
+	on, total, credits := typed.Client(c.clients[0]), 0, c.credits()
+	direct := func() int {
+		n := credits()
+		total += n
+		return n
+	}
+	messages := func(callers, each int) turn {
+		send := c.callers(callers, func(_, i int) error {
+			_, err := lots.Pay.Do(c.t.Context(), on, strconv.Itoa(i), lots.Payout{First: i * each, Count: each})
+			return err
+		})
+		return func() int {
+			n := each * send()
+			total += n
+			until(c.t, "all messages have run once", func() error {
+				got, err := lots.Total.Do(c.t.Context(), on, lots.None{})
+				if err == nil && got != total {
+					err = fmt.Errorf("the wallets have %d of %d", got, total)
+				}
+				return err
+			})
+			return n
+		}
+	}
+	ratio, rates := c.compare(messages(64, 100), direct)
+	bar(c.t, ratio >= 1, "messages, 100 from each command, to direct commands: %s; goal 1", rates)
+	_, rates = c.compare(messages(serviceCallers, 1), direct)
+	say("messages, one from each command, to direct commands: %s", rates)
+}
+
+func benchTimers(c *lotsCluster) {
+	p99, text := c.lateness("")
+	bar(c.t, p99 < 100*time.Millisecond, "lateness of 20,000 timers due within 3 s: %s; goal p99 under 100 ms", text)
+	_, text = c.lateness("seller")
+	say("lateness if each timer sends a message: %s", text)
+}
+
+// lateness measures how long after their time the commands of 20,000 timers begin.
+func (c *lotsCluster) lateness(seller string) (p99 time.Duration, text string) {
+	const count, within = 20_000, 3 * time.Second
+	first := time.Now().Add(4 * time.Second)
+	c.all(count, func(ctx context.Context, on typed.Caller, i int) error {
+		lot := lots.Lot{Price: 1, Ends: first.Add(within * time.Duration(i) / count)}
+		if seller != "" {
+			lot.Seller = fmt.Sprint(seller, i)
+		}
+		_, err := lots.Open.Do(ctx, on, fmt.Sprint(seller, i), lot)
+		return err
+	})
+	if over := time.Since(first); over > 0 {
+		c.t.Fatalf("the last timer was set %v after the first was due: the machine is too busy", over)
+	}
+	time.Sleep(time.Until(first) + within + time.Second/2)
+	c.awaitDone()
+	late := make([]time.Duration, count)
+	c.all(count, func(ctx context.Context, on typed.Caller, i int) error {
+		lot, err := lots.Get.Do(ctx, on, fmt.Sprint(seller, i), lots.None{})
+		if late[i] = lot.Late.Round(100 * time.Microsecond); err == nil && (lot.Closings != 1 || lot.Late < 0) {
+			err = fmt.Errorf("lot %d is %+v", i, lot)
+		}
+		return err
+	})
+	slices.Sort(late)
+	p99 = late[count*99/100]
+	return p99, fmt.Sprintf("median %v, p99 %v, most %v", late[count/2], p99, late[count-1])
+}
+
+// watch calls seen with each change of a bucket, until the test ends.
+func (c *lotsCluster) watch(bucket string, seen func()) {
+	w, err := c.clients[1].Watch(c.t.Context(), bucket, nil, "")
+	c.must(err)
+	var watching sync.WaitGroup
+	c.t.Cleanup(watching.Wait)
+	watching.Go(func() {
+		_, err := w.Next(c.t.Context())
+		for ; err == nil; _, err = w.Next(c.t.Context()) {
+			seen()
+		}
+		if c.t.Context().Err() == nil {
+			c.t.Errorf("watch %s: %v", bucket, err)
+		}
+	})
+}
+
+// benchWake makes one put in each of nine buckets that have been watched in silence.
+func benchWake(c *lotsCluster) {
+	const buckets = 9
+	events := make(chan time.Time, buckets)
+	for i := range buckets {
+		c.watch(fmt.Sprint("silent", i), func() { events <- time.Now() })
+	}
+	time.Sleep(15 * time.Second)
+	var ratios, toEvent, toReply []float64
+	for i := range buckets {
+		began := time.Now()
+		c.must(c.clients[0].Put(c.t.Context(), fmt.Sprint("silent", i), benchKey(i), []byte("1"), client.WriteOptions{}))
+		toReply = append(toReply, time.Since(began).Seconds()*1000)
+		select {
+		case at := <-events:
+			toEvent = append(toEvent, at.Sub(began).Seconds()*1000)
+		case <-time.After(time.Minute):
+			c.t.Fatal("no event a minute after a put")
+		}
+		ratios = append(ratios, toEvent[i]/toReply[i])
+		time.Sleep(200 * time.Millisecond)
+	}
+	bar(c.t, median(ratios) <= 2, "put to event after 15 s of silence, to the put's latency: %.2f (%.1f ms to %.1f ms; slowest event %.1f ms); goal 2",
+		median(ratios), median(toEvent), median(toReply), slices.Max(toEvent))
+}
+
+// benchWatched ends a turn of the watched bucket when the watcher has seen all its puts.
+func benchWatched(c *lotsCluster) {
+	var seen atomic.Int64
+	c.watch("watched", func() { seen.Add(1) })
+	puts, total := c.puts("watched"), 0
+	ratio, rates := c.compare(func() int {
+		n := puts()
+		total += n
+		for limit := time.Now().Add(time.Minute); seen.Load() != int64(total); time.Sleep(time.Millisecond) {
+			if time.Now().After(limit) {
+				c.t.Fatalf("the watcher has seen %d of %d puts", seen.Load(), total)
+			}
+		}
+		return n
+	}, c.puts(benchBucket))
+	bar(c.t, ratio >= 0.8, "puts of a watched bucket, to others: %s; goal 0.8", rates)
+}

@@ -1,0 +1,250 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/platform/system"
+)
+
+func (a *app) standbyCommand() *cobra.Command {
+	return base.Group("standby", "Keep a second cluster up to date from an archive, and switch over to it",
+		a.standbyFollow(), a.standbyStatus(), a.standbyWait(), a.standbyDemote(), a.standbyPromote())
+}
+
+func (a *app) standbyFollow() *cobra.Command {
+	f := &backupFlags{parallel: 4}
+	cmd := &cobra.Command{
+		Use:   "follow URL",
+		Short: "Import an archive into this cluster as it grows, until stopped or promoted",
+		Long: `Make this cluster a standby of the one that runs ringcore backup URL --follow. A standby may have any number of
+nodes and partitions. It answers reads, which may be stale, refuses writes, and runs no timers, messages or tasks.
+
+The cluster must be new, or be the demoted primary of that archive. Started again, the command goes on where it was.
+
+` + urlHelp,
+		Example: "  ringcore standby follow s3://backups/shop --key-file backup.key",
+	}
+	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+		defer api.KeepConnections(f.parallel)()
+		follower, err := a.follower(ctx, api, args[0], f, true)
+		if err == nil {
+			err = follower.Run(ctx)
+		}
+		if ctx.Err() != nil { // being stopped is its normal end
+			return nil
+		}
+		return followFailed(err)
+	})
+	f.where.add(cmd)
+	f.where.addRecipientsOfOldArchives(cmd)
+	cmd.Flags().BoolVar(&f.users, "users", false, "also add, change and remove users as the primary does; its archiver needs --users too")
+	return cmd
+}
+
+// archivePatience is how long a follower waits for an archiver that was started with it.
+const archivePatience = 5 * time.Second
+
+// follower opens the archive at url.
+func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*backupclient.Follower, error) {
+	if url != "" && !otherScheme.MatchString(url) { // the cluster remembers it for a promotion, which may run elsewhere
+		if err := checkDirectory(url); err != nil {
+			return nil, err
+		}
+		if whole, err := filepath.Abs(url); err == nil {
+			url = whole
+		}
+	}
+	folder, err := f.where.open(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	if err := api.KnowAll(ctx); err != nil {
+		return nil, err
+	}
+	opened, err := archive.Open(ctx, folder)
+	for began := time.Now(); patient && errors.Is(err, fs.ErrNotExist) && time.Since(began) < archivePatience && system.Sleep(ctx, 250*time.Millisecond); {
+		opened, err = archive.Open(ctx, folder)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &backupclient.Follower{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger(), Users: f.users}, nil
+}
+
+// followFailed gives a follower's error its exit code and its hint.
+func followFailed(err error) error {
+	switch _, done := errors.AsType[*base.Failure](err); {
+	case errors.Is(err, backupclient.ErrNotNew): // the hint of its code is for a conditional write
+		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "start a cluster with empty data directories, and follow with that"}
+	case err == nil || done:
+		return err
+	case errors.Is(err, backupclient.ErrLoss):
+		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "demote the primary first; if that is gone, make sure that it stays stopped and pass --stopped --accept-loss"}
+	case errors.Is(err, backupclient.ErrRefused):
+		return &base.Failure{Code: base.ExitRefused, Err: err}
+	case errors.Is(err, archive.ErrExpired):
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby is further behind than the archiver's --keep, and cannot catch up: follow with a new cluster"}
+	case errors.Is(err, archive.ErrDamaged):
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "put the files back from a copy; or archive the primary to a new URL, and follow that with a new cluster"}
+	case errors.Is(err, archive.ErrStartOver):
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby cannot catch up: follow with a new cluster"}
+	}
+	return storeFailed(err)
+}
+
+func (a *app) standbyStatus() *cobra.Command {
+	return base.ShowCommand(a.App, "status", "Show the cluster's role, and the lag of its archive or of its import",
+		"Show whether the cluster is a primary or a standby, how far its archive or its import is behind, and what to do next.",
+		"/v1/standby", func(v admin.StandbyView) error {
+			var text strings.Builder
+			line := func(label, format string, args ...any) {
+				fmt.Fprintf(&text, "%-10s %s\n", label, fmt.Sprintf(format, args...))
+			}
+			line("role", "%s", v.Summary())
+			if v.Archive != nil {
+				line("archive", "%s, with all writes before %s", v.Archive.ID, base.LocalTime(v.Archive.Stored))
+				if v.Archive.Gap != "" {
+					line("gap", "%s", v.Archive.Gap)
+				}
+			}
+			if v.Role == admin.IsStandby {
+				line("follows", "%s", v.URL)
+				line("has", "all writes before %s", base.LocalTime(v.Applied.Time))
+			}
+			if v.Advice != "" {
+				line("next", "%s", a.Addressed(strings.ReplaceAll(v.Advice, "; ", "\n           ")))
+			}
+			_, err := fmt.Fprint(a.Out, text.String())
+			return err
+		})
+}
+
+func (a *app) standbyDemote() *cobra.Command {
+	return &cobra.Command{
+		Use:   "demote",
+		Short: "Stop this primary's writes and complete its archive, for a switch-over",
+		Long: `Make this primary a standby. It refuses writes at once, finishes its transactions, and the command returns when
+ringcore backup --follow has stored the last write. Then ringcore standby promote at the other site loses nothing.
+Given here, that command undoes the demotion.`,
+		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
+			view, err := new(backupFlags).client(api, new(base.Progress)).Demote(ctx)
+			if err != nil {
+				return err
+			}
+			said := fmt.Sprintf("demoted: the archive is complete with segment %d; now run ringcore standby promote at the other site", view.Applied.Number)
+			if view.Applied.Writer != view.ClusterID {
+				said = "this cluster is a standby already"
+			}
+			return a.Print(view, func() error { _, err := fmt.Fprintln(a.Out, a.Named(said)); return err })
+		}),
+	}
+}
+
+func (a *app) standbyPromote() *cobra.Command {
+	f := &backupFlags{parallel: 4}
+	var req admin.PromoteRequest
+	cmd := &cobra.Command{
+		Use:   "promote [URL]",
+		Short: "Make this standby the primary",
+		Long: `Import the rest of the archive, take it over so that no other cluster can write it, and take writes.
+URL is where the follower has last found the archive, unless it is given.
+
+After ringcore standby demote at the primary, nothing is lost. Otherwise the command says which writes would be lost,
+and acts only with --stopped --accept-loss. It cannot stop the old primary's clients: see to that first.
+
+With --rehearse the archive is only read, and the primary goes on. This cluster becomes a primary of its own, with its
+timers, messages and tasks paused. It cannot follow again, so rehearse with a second standby.`,
+		Example: "  ringcore standby promote\n  ringcore standby promote --stopped --accept-loss\n  ringcore standby promote --rehearse",
+	}
+	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+		if req.Incomplete && !req.WithoutArchive {
+			return base.Usagef("with the archive, the import is finished first", "--incomplete needs --without-archive")
+		}
+		if f.users && req.WithoutArchive {
+			return base.Usagef("leave out one of them", "--users reads the archive, and does not go with --without-archive")
+		}
+		if req.RunCalls && !req.Rehearse {
+			return base.Usagef("a real promotion runs them in any case", "--run-calls needs --rehearse")
+		}
+		before, err := f.client(api, new(base.Progress)).Standby(ctx)
+		if err != nil {
+			return err
+		}
+		view, err := a.promote(ctx, api, before, args, f, req)
+		if err != nil {
+			return err
+		}
+		said := "promoted: the cluster takes writes"
+		switch {
+		case before.Role == admin.IsPrimary:
+			said = "nothing was changed: this cluster is a primary already"
+		case view.Rehearsal && req.RunCalls:
+			said = "rehearsed: the cluster takes writes, and runs its timers, messages and tasks; the archive is unchanged"
+		case view.Rehearsal:
+			said = "rehearsed: the cluster takes writes, and its timers, messages and tasks are paused; the archive is unchanged"
+		case view.Archive != nil:
+			said += "; its archiver goes on with the same archive"
+		}
+		return a.Done(said, view)
+	})
+	f.where.add(cmd)
+	f.where.addRecipientsOfOldArchives(cmd)
+	cmd.Flags().BoolVar(&req.Stopped, "stopped", false, "the old primary takes no writes any more")
+	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "lose the old primary's writes that the archive lacks")
+	cmd.Flags().BoolVar(&req.WithoutArchive, "without-archive", false, "promote with what has been imported, if the archive is lost or damaged; this fences nobody")
+	cmd.Flags().BoolVar(&req.Rehearse, "rehearse", false, "leave the archive and the primary alone, and pause timers, messages and tasks; this cluster cannot follow again")
+	cmd.Flags().BoolVar(&req.RunCalls, "run-calls", false, "with --rehearse: run timers, messages and tasks, although the primary runs them too")
+	cmd.Flags().BoolVar(&f.users, "users", false, "first add, change and remove users as the archive has them")
+	cmd.Flags().BoolVar(&req.Incomplete, "incomplete", false, "with --without-archive: even in the middle of an import or a restore, which may leave half a transaction")
+	return cmd
+}
+
+func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.StandbyView, args []string, f *backupFlags, req admin.PromoteRequest) (admin.StandbyView, error) {
+	switch {
+	case req.WithoutArchive || view.Role == admin.IsPrimary || view.Role == admin.IsRestoring || view.Role == admin.IsSuperseded: // the cluster decides
+		if loss := view.Loss(); loss != "" && !req.Rehearse && view.Role == admin.IsStandby && req.Stopped && req.AcceptLoss {
+			a.Note("%s", loss)
+		}
+		return f.client(api, new(base.Progress)).AskPromotion(ctx, req)
+	case len(args) > 0:
+		view.URL = args[0]
+	case view.URL == "":
+		return view, base.Usagef("pass it: ringcore standby promote URL", "the cluster does not know the URL of its archive")
+	}
+	follower, err := a.follower(ctx, api, view.URL, f, false)
+	if err == nil {
+		follower.Note = a.Note
+		promote := follower.Promote
+		if req.Rehearse {
+			promote = follower.Rehearse
+		}
+		view, err = promote(ctx, req)
+	}
+	if failure, ok := errors.AsType[*base.Failure](followFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {
+		failure.Hint += "; if the archive is beyond repair, pass --without-archive"
+		return view, failure
+	}
+	return view, followFailed(err)
+}
+
+// logger returns the log of a command that runs until it is stopped.
+func (a *app) logger() *slog.Logger {
+	if a.JSON() {
+		return slog.New(slog.NewJSONHandler(a.Err, nil))
+	}
+	return slog.New(slog.NewTextHandler(a.Err, nil))
+}

@@ -1,0 +1,189 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/cli/internal/base"
+)
+
+func (a *app) nodeCommand() *cobra.Command {
+	return base.Group("node", "Inspect a node, or prepare it for a stop",
+		a.nodeLog(), a.Watchable(a.nodeHistory()), a.Watchable(a.nodeVnodes()),
+		a.nodeChange("drain", "Move leadership and coordination off a node; its data stays", "is draining: it is not ready, and may be stopped"),
+		a.nodeChange("resume", "End a drain", "takes part again"),
+	)
+}
+
+// nodeChange asks NODE itself, or the node at --endpoint if none is named.
+func (a *app) nodeChange(verb, short, said string) *cobra.Command {
+	return &cobra.Command{
+		Use:   verb + " [NODE]",
+		Short: short,
+		Long:  short + ".\n\nWithout NODE it is the node at --endpoint, the first one if there are several.",
+		RunE: a.Connected(func(ctx context.Context, asked *base.APIClient, args []string) error {
+			var req admin.DrainRequest
+			if len(args) == 1 {
+				name, endpoint, err := httpOf(ctx, asked, args[0])
+				if err != nil {
+					return err
+				}
+				req.Node, a.Endpoint = name, endpoint
+			}
+			api, err := a.API()
+			if err != nil {
+				return err
+			}
+			api.Endpoints = api.Endpoints[:1] // the next one is another node
+			var answer struct{ Node, Warning string }
+			if err := api.Post(ctx, "/v1/node/"+verb, req, &answer); err != nil {
+				return err
+			}
+			name := cmp.Or(answer.Node, req.Node) // older versions do not send theirs
+			who := cmp.Or(name, "the node at "+api.Endpoints[0])
+			result := map[string]any{"draining": verb == "drain", "node": name}
+			if verb == "drain" && answer.Warning == "" && req.Node != "" { // older versions never warn
+				answer.Warning = stopWarning(ctx, asked, req.Node)
+			}
+			if answer.Warning != "" {
+				result["warning"] = answer.Warning
+				return a.Done(who+" is draining, but "+answer.Warning, result)
+			}
+			return a.Done(who+" "+said, result)
+		}),
+	}
+}
+
+// stopWarning names the majorities that need the node, if api's status knows of any.
+func stopWarning(ctx context.Context, api *base.APIClient, node string) string {
+	var s admin.StatusView
+	if err := api.Get(ctx, "/v1/cluster/status", nil, &s); err != nil {
+		return "it is not known whether a stop would end a majority: " + err.Error()
+	}
+	for i := range s.Needed {
+		if s.Needed[i].Node == node {
+			return s.Needed[i].Warning()
+		}
+	}
+	return ""
+}
+
+// httpOf is where the member of that name or id answers HTTP.
+func httpOf(ctx context.Context, api *base.APIClient, node string) (name, endpoint string, err error) {
+	members, err := api.Members(ctx)
+	if err != nil {
+		return "", "", err
+	}
+	for _, m := range members {
+		switch {
+		case m.Name != node && m.ID != node:
+		case m.HTTP == "":
+			return "", "", base.Failf(base.ExitRefused, "", "%s has no HTTP address: it cannot be asked", m.Name)
+		default:
+			return m.Name, api.Secured("http://" + m.HTTP), nil
+		}
+	}
+	return "", "", base.Failf(base.ExitFailed, "ringcore cluster members shows who there is", "no member is called %s", node)
+}
+
+// logEntriesKept is how much of its log a node keeps for the API.
+const logEntriesKept = "1000"
+
+func (a *app) nodeLog() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "log NODE",
+		Aliases: []string{"logs"},
+		Short:   "Print the end of a node's log",
+	}
+	watch := base.AddWatchFlags(cmd, base.FollowUsage)
+	limit := cmd.Flags().Int("limit", 100, "how many of the latest entries to show")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		path := "/v1/nodes/" + base.Segment(args[0]) + "/log?limit="
+		if watch.On {
+			return base.FollowLog(cmd.Context(), a.App, watch, *limit, func() ([]admin.LogEntry, error) {
+				var v admin.NodeLogView
+				err := a.Get(cmd.Context(), path+logEntriesKept, nil, &v)
+				return v.Entries, err
+			}, logEntryID, a.printLogEntry)
+		}
+		return base.Show(cmd.Context(), a.App, path+strconv.Itoa(*limit), func(v admin.NodeLogView) error {
+			for _, e := range v.Entries {
+				if err := a.printLogEntry(e); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+// logEntryID includes the time, because sequence numbers start again when a node does.
+func logEntryID(e admin.LogEntry) string { return fmt.Sprint(e.Seq, e.Time.UnixNano()) }
+
+func (a *app) printLogEntry(e admin.LogEntry) error {
+	line := " " + e.Message
+	for _, attr := range e.Attrs {
+		if strings.ContainsAny(attr.Value, ` "=`) {
+			attr.Value = strconv.Quote(attr.Value)
+		}
+		line += " " + attr.Key + "=" + attr.Value
+	}
+	fmt.Fprint(a.Out, base.LocalTime(e.Time), " ")
+	return base.PrintStyled(a.Out, base.StateStyle(e.Level), e.Level, base.Printable(line, ""))
+}
+
+func (a *app) nodeHistory() *cobra.Command {
+	cmd := base.Command("history NODE", "Show up to an hour of a node's load, latency and resources, newest first", func(cmd *cobra.Command, args []string) error {
+		query := base.QueryOf(cmd, "since")
+		query.Set("node", args[0])
+		return base.Show(cmd.Context(), a.App, "/v1/history?"+query.Encode(), a.printHistory)
+	})
+	cmd.Flags().String("since", "5m", base.SinceUsage)
+	return cmd
+}
+
+func (a *app) printHistory(v admin.HistoryView) error {
+	a.NoteSilent(v.Silent)
+	var rows base.Rows
+	for _, node := range v.Nodes {
+		for _, s := range slices.Backward(node.Samples) {
+			rows.Add(s.At.Local().Format(time.TimeOnly), base.RateText(s.ReadsPerS), base.RateText(s.WritesPerS), base.RateText(s.ErrorsPerS),
+				latencyText(s.P50US), latencyText(s.P99US), s.Queue, fmt.Sprintf("%.0f%%", 100*s.CPU), base.Size(s.Memory), base.Size(s.DiskFree))
+		}
+	}
+	return base.PrintTable(a.Out, "TIME READS/S WRITES/S ERRORS/S P50 P99 QUEUE CPU MEMORY DISK-FREE", rows, "P50", "DISK-FREE")
+}
+
+func latencyText(microseconds int64) string {
+	if microseconds == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.2fms", float64(microseconds)/1000)
+}
+
+func (a *app) nodeVnodes() *cobra.Command {
+	return base.Command("vnodes NODE", "List a node's vnodes, with their states, queues and sizes", func(cmd *cobra.Command, args []string) error {
+		return base.Show(cmd.Context(), a.App, "/v1/vnodes?node="+url.QueryEscape(args[0]), a.printVnodes)
+	})
+}
+
+func (a *app) printVnodes(view admin.VnodesView) error {
+	a.NoteSilent(view.Silent)
+	var rows base.Rows
+	for _, v := range view.Vnodes {
+		records, bytes := sizeCells(v.Records, v.Bytes, "-")
+		rows.Add(v.Service, v.Partition, base.SlotText(v.Slot, v.For), vnodeState(v.State, v.Consensus), v.Queue, latencyText(v.LatencyUS), records,
+			bytes, base.Dash(v.Reason))
+	}
+	return base.PrintTable(a.Out, "SERVICE PARTITION SLOT STATE QUEUE LATENCY RECORDS SIZE REASON", rows, "SLOT", "SIZE", "LATENCY")
+}

@@ -1,0 +1,181 @@
+package store
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+)
+
+// partialMark is part of the names of files and directories that are being written, or were when their process died.
+const partialMark = ".partial-"
+
+// Dir returns the folder that is the directory dir. The first file creates it, for its owner only.
+func Dir(dir string) Folder { return Folder{Store: disk{root: dir}} }
+
+// disk is the Store of a directory.
+type disk struct {
+	root    string
+	private bool // no other process writes here, so the file system needs no hard links
+}
+
+func (d disk) URL(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
+
+func (d disk) Create(_ context.Context, name string, write func(io.Writer) error) error {
+	name = d.URL(name)
+	if _, err := os.Lstat(name); err == nil {
+		return fs.ErrExist
+	}
+	var tmp *os.File // opened by the first write, so that a writer who gives up before it costs nothing
+	open := func() (err error) {
+		if tmp == nil {
+			if err = d.makeDir(filepath.Dir(name)); err == nil {
+				tmp, err = os.OpenFile(name+partialMark+rand.Text(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+			}
+		}
+		return err
+	}
+	err := write(writerFunc(func(b []byte) (n int, err error) {
+		if err = open(); err == nil {
+			n, err = tmp.Write(b)
+		}
+		return n, diskError(err)
+	}))
+	if err == nil {
+		if err = open(); err == nil {
+			err = tmp.Sync()
+		}
+		err = diskError(err)
+	}
+	if tmp == nil {
+		return err
+	}
+	if closeErr := tmp.Close(); err == nil {
+		err = diskError(closeErr)
+	}
+	if err == nil {
+		err = d.install(tmp.Name(), name)
+	}
+	_ = os.Remove(tmp.Name()) // a leftover is listed, and deleted with its neighbours
+	if err != nil {
+		return err
+	}
+	return diskError(system.SyncDir(filepath.Dir(name)))
+}
+
+// install gives a complete file its name. A link, unlike a rename, fails if the name exists.
+func (d disk) install(tmp, name string) error {
+	if d.private {
+		return diskError(os.Rename(tmp, name))
+	}
+	err := os.Link(tmp, name)
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EPERM) {
+		return fmt.Errorf("%w: its file system has no hard links", ErrUnsuitable)
+	}
+	return diskError(err)
+}
+
+// makeDir creates dir and its parents, durably.
+func (d disk) makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
+		return err
+	}
+	if err := d.makeDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	mode := fs.FileMode(0o777)
+	if dir == d.URL("") {
+		mode = 0o700
+	}
+	if err := os.Mkdir(dir, mode); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return system.SyncDir(filepath.Dir(dir))
+}
+
+// diskError gives err the cause that this package has for it, and drops the path, which Error adds.
+func diskError(err error) error {
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
+		err = p.Err
+	}
+	switch {
+	case system.IsDiskFull(err):
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	case errors.Is(err, syscall.EROFS):
+		return fmt.Errorf("%w: %w", fs.ErrPermission, err)
+	case errors.Is(err, syscall.ENOTDIR) && !errors.Is(err, fs.ErrNotExist): // on Windows a missing directory is both
+		return fmt.Errorf("%w: %w", ErrUnsuitable, err)
+	}
+	return err
+}
+
+func (d disk) Open(_ context.Context, name string) (io.ReadCloser, error) {
+	if info, err := os.Stat(d.URL(name)); err == nil && !info.Mode().IsRegular() { // a pipe or device might never end
+		return nil, fmt.Errorf("%w: it is not a regular file", ErrCorrupt)
+	}
+	f, err := os.Open(d.URL(name))
+	if err != nil {
+		return nil, diskError(err)
+	}
+	return f, nil
+}
+
+func (d disk) List(_ context.Context, dir, after string) iter.Seq2[File, error] {
+	return func(yield func(File, error) bool) { d.walk(dir, after, yield) }
+}
+
+// walk lists dir, and reports whether to go on. It skips what is deleted meanwhile.
+func (d disk) walk(dir, after string, yield func(File, error) bool) bool {
+	entries, err := os.ReadDir(d.URL(dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		yield(File{}, diskError(err))
+		return false
+	}
+	sortKey := func(e fs.DirEntry) string {
+		if e.IsDir() {
+			return e.Name() + "/"
+		}
+		return e.Name()
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	for _, e := range entries {
+		name := path.Join(dir, e.Name())
+		if e.IsDir() {
+			if (name+"/" > after || strings.HasPrefix(after, name+"/")) && !d.walk(name, after, yield) {
+				return false
+			}
+		} else if name > after {
+			switch info, err := e.Info(); {
+			case errors.Is(err, fs.ErrNotExist):
+			case err != nil:
+				yield(File{}, diskError(err))
+				return false
+			case !yield(File{Name: name, Size: info.Size()}, nil):
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Delete also removes the directories that become empty.
+func (d disk) Delete(_ context.Context, name string) error {
+	if err := os.Remove(d.URL(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return diskError(err)
+	}
+	for dir := path.Dir(name); dir != "." && os.Remove(d.URL(dir)) == nil; {
+		dir = path.Dir(dir)
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+package backupclient
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/backup/archive"
+)
+
+// Supersede is for an archiver that was fenced. If the cluster has written the archive before, it tells it that
+// another has taken its place, after which it takes no writes. The view says whether it is superseded.
+func (c *Client) Supersede(ctx context.Context, a *archive.Archive) (admin.StandbyView, error) {
+	view, err := c.Standby(ctx)
+	if err != nil {
+		return view, err
+	}
+	last, err := a.Last(ctx)
+	if err != nil || last.Cluster == view.ClusterID {
+		return view, err
+	}
+	if view.Role == admin.IsDemoting { // if the archive has its End, nothing is lost, and it becomes a standby
+		_, err := (&Follower{Client: c, Archive: a}).passOwn(ctx, &view)
+		if !errors.Is(err, ErrRefused) {
+			return view, err
+		}
+	}
+	if view.Archive == nil || view.Archive.ID != a.ID { // it forgets an archive that was ended
+		wrote, err := hasWritten(ctx, a, last, view.ClusterID)
+		if err != nil || !wrote {
+			return view, err
+		}
+	}
+	return c.changeStandby(ctx, "/v1/standby/supersede", admin.SupersedeRequest{Archive: a.ID, Segment: last.Number, By: last.Cluster})
+}
+
+// hasWritten reports whether a segment of cluster is among those that are kept up to h. A change of the writer is one
+// of the description too.
+func hasWritten(ctx context.Context, a *archive.Archive, h *archive.Head, cluster string) (bool, error) {
+	for h.Cluster != cluster {
+		if h.MetaIn <= 1 {
+			return false, nil
+		}
+		var err error
+		h, err = a.Head(ctx, h.MetaIn-1)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrExpired) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}

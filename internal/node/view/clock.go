@@ -1,0 +1,169 @@
+package view
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+const (
+	// stepShown is for how long status tells of a step of the cluster's time.
+	stepShown = 10 * time.Minute
+	// clocksApart is the difference between two clocks from which status warns. A smaller one is slewed away in a minute.
+	clocksApart = 5 * time.Second
+)
+
+// clockReport is what a node knows of the clocks. Older versions send none.
+type clockReport struct {
+	Own     time.Duration `json:"own,omitempty"`      // its wall clock is this far ahead of the members' median
+	Step    time.Duration `json:"step,omitempty"`     // of the cluster's time, within stepShown
+	StepAgo time.Duration `json:"step_ago,omitempty"` // since then
+	Gap     time.Duration `json:"gap,omitempty"`      // as in clustertime.Timeline, within stepShown of its start
+}
+
+func (c *Cluster) ownClock() *clockReport {
+	line, r := c.Clocks.Timeline(), &clockReport{Own: c.Clocks.Offset()}
+	if line.Doubted(stepShown) {
+		r.Step = line.LastStep().By
+		r.StepAgo = line.Steady()
+		r.Gap = line.Gap()
+	}
+	return r
+}
+
+// addClock adds the cluster's time to s, and warns of what is wrong with it.
+func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
+	now := c.Clocks.Timeline().Read()
+	s.Clock = &admin.ClockView{Time: now.Time.UTC(), Lead: now.Lead().Seconds()}
+	var step clockReport
+	gaps := 0
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		r := nodes[id].Clock
+		if r == nil {
+			continue
+		}
+		if r.Own.Abs() > clocksApart {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("the clock of %s is %s the other members': let it keep time by NTP", c.name(id), aheadOf(r.Own)))
+		}
+		if r.Step != 0 && (step.Step == 0 || r.StepAgo < step.StepAgo) {
+			step = *r
+		}
+		if r.Gap > 0 {
+			gaps++
+		}
+	}
+	doubts := []string{c.apartWarning(), c.importWarning(now.Time)}
+	switch {
+	case gaps == len(nodes):
+		doubts = append(doubts, fmt.Sprintf("the nodes have started at %s, %s after their last write. If that date is wrong, set their clocks now: "+
+			"timers fire and values expire by it", timeText(now.Time), spanText(nodes[c.Self.ID].Clock.Gap)))
+	case step.Step > clustertime.FarStep:
+		doubts = append(doubts, stepWarning(&step, now.Time))
+	case step.Step != 0:
+		s.Warnings = append(s.Warnings, stepWarning(&step, now.Time))
+	}
+	if ahead := c.Clocks.Timeline().Needed(); ahead > clocksApart && !c.Clocks.Timeline().Enabled() {
+		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead, and their partitions' timers and expiries go by that: %s", spanText(ahead), upgradeForTime))
+	}
+	s.Clock.Doubts = slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
+	s.Warnings = append(s.Warnings, s.Clock.Doubts...)
+}
+
+const upgradeForTime = "upgrade the members that ringcore cluster capabilities shows without " + clustertime.Capability + ", or end its --hold"
+
+// apartWarning says why the cluster's time is not that of the wall clocks; "" if it is.
+func (c *Cluster) apartWarning() string {
+	state := c.Clocks.State()
+	apart := "the members' clocks are " + aheadOf(state.Apart) + " the cluster's time, by which timers fire and values expire"
+	switch {
+	case state.Apart.Abs() <= clocksApart:
+		return ""
+	case state.StepsIn > 0:
+		return fmt.Sprintf("%s. It follows them in %s: if they are wrong, set them now", apart, spanText(state.StepsIn))
+	case !state.Agreed:
+		return apart + ". It follows them once most agree: let all nodes keep time by NTP"
+	}
+	return apart + ". It follows them by only a second in eight: " + upgradeForTime
+}
+
+// importWarning tells of a standby whose primary has another time; "" if there is none.
+func (c *Cluster) importWarning(now time.Time) string {
+	st := c.Meta.State()
+	if st.Ring.Policy.Role != ring.Standby {
+		return ""
+	}
+	ahead := st.Standby.Applied.Time.Sub(now)
+	if ahead <= clustertime.ImportPatience {
+		return ""
+	}
+	return "the archive's newest segment is dated " + aheadOf(ahead) + " this cluster's time, so the standby's lag is unknown: compare the clocks of both sites"
+}
+
+func stepWarning(r *clockReport, now time.Time) string {
+	if r.Step > 0 {
+		return fmt.Sprintf("%s ago the members' clocks took the cluster's time forward by %s, and it is now %s. If that is wrong, set them back: "+
+			"timers fire and values expire by it", spanText(r.StepAgo), spanText(r.Step), timeText(now))
+	}
+	return fmt.Sprintf("%s ago the members' clocks took the cluster's time back by %s, and it is now %s. Writes keep their order; "+
+		"timers and expiries from before keep their dates", spanText(r.StepAgo), spanText(r.Step), timeText(now))
+}
+
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// spanText formats the size of d.
+func spanText(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d.Abs() >= 2*day {
+		return fmt.Sprintf("%d days", d.Abs().Round(day)/day)
+	}
+	return d.Abs().Round(time.Second).String()
+}
+
+func aheadOf(d time.Duration) string {
+	if d < 0 {
+		return spanText(d) + " behind"
+	}
+	return spanText(d) + " ahead of"
+}
+
+func (c *Cluster) clockMetrics() []admin.Metric {
+	now, own := c.Clocks.Timeline().Read(), c.ownClock()
+	step := own.Step
+	if step == 0 {
+		step = own.Gap
+	}
+	return []admin.Metric{
+		gauge("cluster_time_seconds", "The cluster's time, by which timers fire and values expire, in seconds since 1970.", float64(now.Time.UnixMilli())/1000),
+		gauge("cluster_time_offset_seconds", "How far the cluster's time is ahead of the median of the members' wall clocks.", (-c.Clocks.State().Apart).Seconds()),
+		gauge("cluster_time_step_seconds", "By how much the cluster's time has stepped, if it has in the last ten minutes.", step.Seconds()),
+		gauge("stamp_lead_seconds", "How far the stamps that order writes are ahead of the cluster's time.", now.Lead().Seconds()),
+	}
+}
+
+// isAhead reports whether t is a time that the cluster has not reached: it is from before the clocks were set back.
+func (c *Cluster) isAhead(t time.Time) bool { return t.Sub(c.Clocks.Now()) > clocksApart }
+
+// notAhead returns t or, if that is ahead, the latest moment that it can stand for.
+func (c *Cluster) notAhead(t time.Time) time.Time {
+	if !c.isAhead(t) {
+		return t
+	}
+	return c.Clocks.Now().Add(-c.Clocks.Timeline().Steady())
+}
+
+// stampTime returns the time of stamps, once they follow what has been imported. It is zero if they can have no lead.
+func (c *Cluster) stampTime() time.Time {
+	line := c.Clocks.Timeline()
+	if !line.Enabled() {
+		return time.Time{}
+	}
+	if at := c.Meta.State().Standby; at != nil {
+		line.Import(at.Fixed)
+	}
+	return line.Read().Stamps().UTC()
+}

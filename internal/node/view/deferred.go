@@ -1,0 +1,187 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+// maxArgsShown limits the arguments in a listing of deferred calls, in bytes.
+const maxArgsShown = 4 << 10
+
+// deferredMetrics count the deferred calls in this node's share of the partitions.
+func (c *Cluster) deferredMetrics() (all []admin.Metric) {
+	inCluster := c.Meta.State().Paused()
+	for _, d := range c.Vnodes.Deferred() {
+		paused := 0.0
+		if _, is := inCluster[d.Service]; is || slices.Contains(c.PausedAtStart(), d.Service) {
+			paused = 1
+		}
+		for _, m := range []admin.Metric{
+			gauge("timers_pending", "Timers that have yet to run, and failed calls that wait for their next try.", float64(d.Timers)),
+			gauge("timers_overdue_seconds", "For how long the most overdue timer has been due.", d.Overdue.Seconds()),
+			gauge("messages_pending", "Messages that the service has sent and that are not delivered yet.", float64(d.Messages)),
+			gauge("messages_oldest_seconds", "For how long the oldest undelivered message has waited.", d.Backlog.Seconds()),
+			gauge("tasks_pending", "Tasks that run, or wait for their turn or their next try.", float64(d.Tasks)),
+			gauge("calls_parked", "Timers, messages and tasks that have failed for good and wait for an operator.", float64(d.Parked)),
+			gauge("calls_paused", "1 while an operator has paused the service's timers, tasks and incoming messages on this node.", paused),
+			gauge("deferred_bytes", "Size of pending and parked calls.", float64(d.Bytes)),
+		} {
+			m.Labels = map[string]string{"service": d.Service}
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// overdueTime is how late a timer may be in a healthy cluster.
+const overdueTime = 30 * time.Second
+
+// ownDeferred counts the parked calls in this node's share of the partitions, and says how overdue its timers are, by
+// service.
+func (c *Cluster) ownDeferred() (parked map[string]int64, overdue map[string]time.Duration) {
+	parked, overdue = make(map[string]int64), make(map[string]time.Duration)
+	for _, d := range c.Vnodes.Deferred() {
+		if d.Parked > 0 {
+			parked[d.Service] = d.Parked
+		}
+		if d.Overdue >= overdueTime {
+			overdue[d.Service] = d.Overdue
+		}
+	}
+	return parked, overdue
+}
+
+// parkedWarnings name the services that have parked calls.
+func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []string) {
+	sums := make(map[string]int64)
+	for id := range nodes {
+		for service, n := range nodes[id].Parked {
+			sums[service] += n
+		}
+	}
+	for service, n := range sums {
+		warnings = append(warnings, fmt.Sprintf("service %s has parked calls (%d): see ringcore service parked %[1]s", service, n))
+	}
+	return warnings
+}
+
+// eachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
+func (c *Cluster) eachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
+	if _, known := c.Known().Service(service); !known {
+		return false, noService(service)
+	}
+	if _, here := c.Vnodes.Service(wire.ServiceID(service)); !here {
+		return false, wire.Errorf(wire.Unavailable, "this node does not run service %s: ask one that does; ringcore service list names them", service)
+	}
+	exact := slices.ContainsFunc(c.Vnodes.Deferred(), func(d host.DeferredStatus) bool { return d.Service == service })
+	if !exact || c.Capability(metadata.DeferredCapability) < 1 {
+		return true, nil // it cannot have any
+	}
+	partitions := c.Vnodes.Ring().Q()
+	result, err := c.Router.Cover(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
+		call, err := host.ParseDeferred(it.Partition, &it.Item)
+		if err == nil {
+			fn(&call)
+		}
+		return err
+	})
+	return result.Complete && c.Meta.Ring().Q() == partitions, err // a resize gives messages other keys
+}
+
+// DeferredCalls lists the earliest of a service's pending or parked calls.
+func (v *View) DeferredCalls(ctx context.Context, service string, q admin.DeferredQuery) (view admin.DeferredView, err error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return view, err
+	}
+	trim := func() {
+		slices.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
+	}
+	view.Complete, err = c.eachDeferred(ctx, service, q, func(call *host.DeferredCall) {
+		view.Total++
+		if view.Calls = append(view.Calls, c.deferredCall(service, call)); len(view.Calls) >= 2*q.Limit {
+			trim()
+		}
+	})
+	trim()
+	return view, err
+}
+
+// lastTime is in the year 9999 in any time zone: JSON has no later times.
+var lastTime = time.Date(9999, 12, 30, 0, 0, 0, 0, time.UTC)
+
+func (c *Cluster) deferredCall(service string, call *host.DeferredCall) admin.DeferredCall {
+	shown := admin.DeferredCall{
+		ID: call.ID, Kind: call.Kind, Service: service, Key: string(call.Key), Name: call.Name, Time: call.Time.UTC(), Tries: call.Tries, Error: call.Error,
+	}
+	if shown.Time.After(lastTime) {
+		shown.Time = lastTime
+	}
+	if !utf8.Valid(call.Key) {
+		shown.Key, shown.Encoding = base64.StdEncoding.EncodeToString(call.Key), "base64"
+	}
+	if call.To != 0 {
+		target, _ := c.Vnodes.Service(call.To)
+		shown.Service = cmp.Or(target.Name, "(unknown)")
+	}
+	_, body, _ := idempotency.Cut(call.Body)
+	if name, args, ok := wire.CutBytes(body); ok && utf8.Valid(name) { // as package typed encodes a call
+		if shown.Method = string(name); len(args) <= maxArgsShown && json.Valid(args) {
+			shown.Args = args
+		}
+	}
+	return shown
+}
+
+// Unpark has parked calls tried again from the start, or drops them.
+func (v *View) Unpark(ctx context.Context, service string, req admin.UnparkRequest, drop bool) (done admin.Unparked, err error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return done, err
+	}
+	missing := make(map[string]bool)
+	for _, id := range req.IDs {
+		missing[id] = true
+	}
+	var commands []wire.Call
+	complete, err := c.eachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
+		if req.All || missing[call.ID] {
+			delete(missing, call.ID)
+			commands = append(commands, call.Unpark(drop))
+		}
+	})
+	switch {
+	case err != nil:
+		return done, err
+	case !complete && (req.All || len(missing) > 0):
+		return done, wire.Errorf(wire.Unavailable, "some partitions of service %s could not be read, so nothing was changed", service)
+	case len(missing) > 0:
+		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
+			service, slices.Sorted(maps.Keys(missing))[0])
+	}
+	c.Router.Commands(ctx, service, commands, func(_ int, _ []byte, failed error) {
+		if err = cmp.Or(err, failed); failed == nil {
+			done.Calls++
+		}
+	})
+	if err != nil {
+		return done, fmt.Errorf("%w; %d of %d calls are done", err, done.Calls, len(commands))
+	}
+	return done, nil
+}

@@ -1,0 +1,60 @@
+package view
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// handlersShown is how many handlers of a node status names.
+const handlersShown = 8
+
+// addHandlers adds the handlers that hang, are abandoned or have ended a process. Those that hang are causes; see
+// admin.StatusView.Assess.
+func (c *Cluster) addHandlers(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		shown := make(map[string]int) // by state, so that many of one hide no other
+		for _, t := range nodes[id].Handlers {
+			shown[t.State]++
+			if shown[t.State] > handlersShown {
+				continue
+			}
+			h := admin.HandlerView{
+				Node: c.name(id), Service: t.Service, Partition: t.Partition, Bucket: t.Bucket, Key: t.Key,
+				Kind: t.Kind, Method: t.Method, State: t.State, AgeS: int64(t.Age.Seconds()),
+			}
+			s.Handlers = append(s.Handlers, h)
+			if t.State != contain.Hanging {
+				s.Warnings = append(s.Warnings, h.About())
+			}
+		}
+	}
+}
+
+// handlerMetrics has a series for each handler in trouble. Any user may read metrics, so a node with users names no keys.
+func (c *Cluster) handlerMetrics() (all []admin.Metric) {
+	listed := make(map[contain.Trouble]bool)
+	for _, t := range c.Handlers.Troubles() { // the oldest of a state first
+		if c.Guard != nil {
+			t.Key = ""
+		}
+		series := contain.Trouble{Name: contain.Name{Service: t.Service, Key: t.Key, Kind: t.Kind, Method: t.Method}, State: t.State}
+		if listed[series] {
+			continue
+		}
+		listed[series] = true
+		m := gauge("handler_trouble_seconds", "For how long a handler has been hanging, a task running, or an abandoned one going on; how long ago one has crashed the process.", t.Age.Seconds())
+		m.Labels = map[string]string{"service": t.Service, "key": t.Key, "kind": t.Kind, "method": t.Method, "state": t.State}
+		all = append(all, m)
+	}
+	abandoned := c.Handlers.AbandonedCounts()
+	for _, svc := range c.Vnodes.Services() {
+		m := counter("handlers_abandoned_total", "Handlers that have not returned in time.", float64(abandoned[svc.Name]))
+		m.Labels = map[string]string{"service": svc.Name}
+		all = append(all, m)
+	}
+	return all
+}

@@ -1,0 +1,332 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
+)
+
+// roundsVersion is the version of BackupCapability that brought rounds.
+const roundsVersion = 2
+
+const (
+	// An archive's progress is committed when its position has risen, but no more often than commitRisen, and
+	// otherwise every commitAnyway.
+	commitRisen  = time.Minute
+	commitAnyway = 10 * time.Minute
+	// archiveSilence is how long an archive must have stored nothing before another one may take its place.
+	archiveSilence = 2 * time.Minute
+	keepAliveEvery = 5 * time.Second
+)
+
+// checkRounds says why the cluster has no rounds, if it has none.
+func (c *Cluster) checkRounds(st *metadata.State) error {
+	switch role := st.Ring.Policy.Role; {
+	case c.Capability(BackupCapability) < roundsVersion || c.Capability(metadata.DeferredCapability) == 1:
+		return wire.Errorf(wire.NotSupported, "some member is of a version that cannot wait for transactions and messages: "+
+			"ringcore cluster capabilities shows which; upgrade it, or restart it without --hold")
+	case role == ring.Standby || role == ring.Restoring:
+		return wire.Errorf(wire.Refused, "this cluster is a standby, or is being restored: use its primary, or promote it")
+	}
+	return nil
+}
+
+// RoundsHead describes the cluster as a round would.
+func (v *View) RoundsHead() (rounds.Head, error) {
+	c, err := v.backupCluster()
+	if err != nil {
+		return rounds.Head{}, err
+	}
+	st := c.Known()
+	h := roundsHead(st)
+	if !h.Standby {
+		err = c.checkRounds(st)
+	}
+	return *h, err
+}
+
+func roundsHead(st *metadata.State) *rounds.Head {
+	policy := &st.Ring.Policy
+	h := &rounds.Head{
+		ClusterID: st.ClusterID, Partitions: st.Ring.Q(), Replicas: st.Ring.N, Services: []rounds.Service{},
+		Buckets: map[string]wire.BucketProps{}, Exact: policy.Default.Exact, Capabilities: map[string]int{},
+		Demoted: policy.Role == ring.Demoting, Standby: policy.Role == ring.Standby || policy.Role == ring.Restoring,
+	}
+	maps.Copy(h.Buckets, st.Buckets)
+	maps.Copy(h.Capabilities, st.Used)
+	pauses := st.Paused()
+	for _, svc := range st.Services() {
+		s := rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), Generation: uint64(st.Removed[svc.Name]) + 1}
+		_, s.Paused = pauses[svc.Name]
+		h.Services = append(h.Services, s)
+	}
+	return h
+}
+
+// roundStream is a stream that is being written for a cluster.
+type roundStream struct {
+	*rounds.Writer
+	c     *Cluster
+	st    *metadata.State // when it began
+	head  *rounds.Head
+	alive time.Time
+}
+
+// beginStream writes the head of a stream, from a State of at least that epoch.
+func (v *View) beginStream(ctx context.Context, epoch ring.Epoch, to io.Writer) (*roundStream, error) {
+	c, err := v.backupCluster()
+	if err != nil {
+		return nil, err
+	}
+	if c.Meta.State().Epoch < epoch {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		if err := c.Meta.Fetch(ctx, epoch, ""); err != nil {
+			return nil, wire.Errorf(wire.Behind, "the last round is of epoch %d, which this node cannot fetch: %v", epoch, err)
+		}
+	}
+	s := &roundStream{c: c, st: c.Known(), alive: time.Now()}
+	if err := c.checkRounds(s.st); err != nil {
+		return nil, err
+	}
+	s.head = roundsHead(s.st)
+	s.Writer, err = rounds.NewWriter(to, s.head)
+	return s, err
+}
+
+// emit writes a record, unless it is one that no other cluster could use.
+func (s *roundStream) emit(service string, p ring.Partition, it *wire.Item) error {
+	if service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
+		return nil
+	}
+	return s.Item(service, int(p), it)
+}
+
+// readSince passes on the records of a partition from a time of stamps on, and keeps the stream alive meanwhile.
+func (s *roundStream) readSince(ctx context.Context, service string, p ring.Partition, since uint64, emit func(*wire.Item) error) error {
+	keepAlive := func() error {
+		if time.Since(s.alive) < keepAliveEvery {
+			return nil
+		}
+		s.alive = time.Now()
+		return s.KeepAlive()
+	}
+	err := s.c.Router.FoldAll(ctx, service, p, host.FoldSince(since), func(it *wire.Item) error { return cmp.Or(emit(it), keepAlive()) })
+	if err != nil {
+		return err
+	}
+	return cmp.Or(s.checkSize(s.head.Partitions), keepAlive())
+}
+
+// checkSize fails unless the ring has that many partitions.
+func (s *roundStream) checkSize(partitions int) error {
+	if q := s.c.Meta.Ring().Q(); q != partitions {
+		return wire.Errorf(wire.Conflict, "the ring has been resized from %d to %d partitions: begin again", partitions, q)
+	}
+	return nil
+}
+
+// Base writes all records of a partition, in a ring whose size is of.
+func (v *View) Base(ctx context.Context, service string, partition, of int, to io.Writer) error {
+	s, err := v.beginStream(ctx, 0, to)
+	if err != nil {
+		return err
+	}
+	if err := s.checkSize(of); err != nil {
+		return err
+	}
+	if partition < 0 || partition >= of {
+		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
+	}
+	r, p := rounds.Round{Begun: time.Now().UTC()}, ring.Partition(partition)
+	if err := s.readSince(ctx, service, p, 0, func(it *wire.Item) error { return s.emit(service, p, it) }); err != nil {
+		return err
+	}
+	r.Fixed = time.Now().UTC()
+	return s.End(&r)
+}
+
+// Round writes the round that req asks for.
+func (v *View) Round(ctx context.Context, req *rounds.Request, to io.Writer) error {
+	s, err := v.beginStream(ctx, ring.Epoch(req.After.Epoch), to)
+	if err != nil {
+		return err
+	}
+	next := req.After
+	if req.Begin {
+		next = rounds.Cursor{Archive: next.Archive}
+	}
+	next.Series = cmp.Or(next.Series, rand.Text())
+	ask := &host.RoundRequest{
+		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time},
+		Cut:      req.Cut, Emit: s.emit,
+	}
+	ask.Every = time.Duration(min(max(req.Every, 0), metadata.ArchivePatience.Seconds()) * float64(time.Second))
+	run := s.backupRound
+	if next.Archive != "" {
+		run = s.archiveRound
+	}
+	done, err := run(ctx, req, ask, &next)
+	if err != nil {
+		return err
+	}
+	if s.Records() > 0 {
+		next.Seq++
+	}
+	next.Token, next.Time, next.Epoch = done.Token, done.Begun.UTC(), s.c.epoch()
+	r := rounds.Round{Cursor: next, Begun: next.Time, Fixed: done.Fixed.UTC(), Stamped: done.Stamped.UTC()}
+	for _, p := range done.Lost {
+		r.Lost = append(r.Lost, rounds.Part(p))
+	}
+	return s.End(&r)
+}
+
+// backupRound runs a round over the services whose records can be torn.
+func (s *roundStream) backupRound(ctx context.Context, req *rounds.Request, ask *host.RoundRequest, next *rounds.Cursor) (done host.RoundResult, err error) {
+	for _, svc := range s.head.Services {
+		if slices.Contains(req.Services, svc.Name) && s.c.Vnodes.CanSpan(svc.Name) {
+			ask.Services = append(ask.Services, svc.Name)
+		}
+	}
+	next.Modes = cmp.Or(next.Modes, modesOf(s.st.Ring))
+	if err = s.checkSize(req.Partitions); err == nil {
+		done, err = s.c.Vnodes.Round(ctx, ask)
+	}
+	if modesOf(s.c.Meta.Ring()) != next.Modes {
+		err = wire.Errorf(wire.Conflict, "the mode of a bucket or the number of replicas has changed during the backup: begin again")
+	}
+	return done, cmp.Or(s.checkSize(req.Partitions), err)
+}
+
+// modesOf returns a hash of which buckets are exact, and which services have one replica.
+func modesOf(r *ring.Ring) uint64 {
+	text := fmt.Sprint(r.Policy.Default.Exact, r.N == 1)
+	for _, name := range slices.Sorted(maps.Keys(r.Policy.Services)) {
+		if n := r.Policy.Services[name].N; n > 0 && (n == 1) != (r.N == 1) {
+			text += " " + name
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Policy.Buckets)) {
+		if r.Exact(name) != r.Policy.Default.Exact {
+			text += strconv.Quote(name)
+		}
+	}
+	return xxhash.Sum64String(text)
+}
+
+// archiveRound runs a cut over all services. Where tails are lost, it reads the records above the archive's position.
+func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask *host.RoundRequest, next *rounds.Cursor) (done host.RoundResult, err error) {
+	for _, svc := range s.head.Services {
+		ask.Services = append(ask.Services, svc.Name)
+	}
+	ask.Cut = true
+	ask.Reread = func(service string, p ring.Partition, emit func(*wire.Item) error) error {
+		if req.Begin {
+			return nil // a base follows
+		}
+		return s.readSince(ctx, service, p, next.Position, emit)
+	}
+	if req.Begin {
+		err = s.c.beginArchive(ctx, next.Archive, req.Failing)
+	} else {
+		err = s.c.continueArchive(next, req.Failing)
+	}
+	if err == nil {
+		done, err = s.c.Vnodes.Round(ctx, ask)
+	}
+	next.Position = max(next.Position, done.Position)
+	return done, cmp.Or(err, s.checkSize(s.head.Partitions))
+}
+
+// Archived returns how far the cluster's archive has come. Its ID is empty if there is none.
+func (c *Cluster) Archived() (a metadata.Archive) {
+	if committed := c.Meta.State().Archive; committed != nil {
+		a = *committed
+	}
+	a.Stored = c.notAhead(a.Stored)
+	if f := c.Vnodes.Archived(); f.Archive == a.ID && c.notAhead(f.Stored).After(a.Stored) {
+		a.Seq, a.Stored = f.Seq, c.notAhead(f.Stored)
+	}
+	return a
+}
+
+func (c *Cluster) beginArchive(ctx context.Context, id string, failing *string) error {
+	if err := wire.CheckText(id); err != nil || len(id) > 64 {
+		return wire.Errorf(wire.BadRequest, "an archive's id is text of at most 64 bytes")
+	}
+	if other := c.Archived(); other.ID != "" && other.ID != id && c.Clocks.Now().Sub(other.Stored) < archiveSilence {
+		return wire.Errorf(wire.Conflict, "a cluster has one archive, and %s was written %s ago: stop its archiver, and wait %s",
+			other.ID, c.Clocks.Now().Sub(other.Stored).Round(time.Second), archiveSilence)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	a := metadata.Archive{ID: id, Stored: c.Clocks.Now().UTC()}
+	if failing != nil {
+		a.Failing = oneLine(*failing, rounds.MaxTrouble)
+	}
+	return c.Meta.Propose(ctx, metadata.BeginArchive(a))
+}
+
+// continueArchive checks that the cluster has kept what the archive lacks after a stored round, and notes its progress.
+func (c *Cluster) continueArchive(stored *rounds.Cursor, failing *string) error {
+	a := c.Meta.State().Archive
+	switch {
+	case a == nil || a.ID != stored.Archive:
+		return wire.Errorf(wire.PositionGone, "the cluster no longer keeps deletions for archive %s: it was ended or replaced, or has stored nothing for %s",
+			stored.Archive, metadata.ArchivePatience)
+	case stored.Seq < a.Seq:
+		return wire.Errorf(wire.PositionGone, "archive %s lacks rounds that it has had: it was set back to an older copy", a.ID)
+	}
+	stored.Position = max(stored.Position, a.Position) // the rounds since may have been empty, and not stored
+	now := metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Stored: stored.Time, Failing: a.Failing}
+	if failing != nil {
+		now.Failing = oneLine(*failing, rounds.MaxTrouble)
+	}
+	commit, setBack := metadata.Archived(now), c.isAhead(a.Stored) && !c.isAhead(now.Stored)
+	if setBack {
+		commit = metadata.BeginArchive(now) // the other command takes no earlier time
+	}
+	if age := now.Stored.Sub(a.Stored); setBack || age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
+		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			if err := c.Meta.Propose(ctx, commit); err != nil {
+				c.Log.Debug("progress of the archive not committed", "err", err)
+			}
+		})
+	}
+	return nil
+}
+
+// EndRounds makes the cluster forget the backup or archive whose round last was.
+func (v *View) EndRounds(ctx context.Context, last rounds.Cursor) error {
+	c, err := v.backupCluster()
+	if err == nil && last.Archive != "" {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		a := c.Archived()
+		if id, _ := a.Lapsed(); id == last.Archive {
+			last.Archive = a.ID
+		}
+		err = c.Meta.Propose(ctx, metadata.EndArchive(last.Archive))
+	}
+	if err == nil && c.Capability(BackupCapability) >= roundsVersion {
+		c.Vnodes.EndRounds(ctx, last.Series)
+	}
+	return err
+}

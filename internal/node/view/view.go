@@ -1,0 +1,251 @@
+// Package view implements admin.Node: what the HTTP API, the console and the command line
+// show of a cluster, and the changes they ask for.
+//
+// A [View] reads the parts of a running node through a [Cluster], and asks the other members
+// for their share of an answer (askOthers). It keeps the event log (events.go), this node's history
+// and traffic, and the estimate in progress.go.
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/slowness"
+	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+	"github.com/ringcore/ringcore/vnodes/kv"
+)
+
+// Node is what a View needs of the node's life cycle.
+type Node interface {
+	// Cluster returns the node's cluster, or an error while it belongs to none.
+	Cluster() (*Cluster, error)
+	// Serving is Cluster, but also fails while the node refuses commands.
+	Serving() (*Cluster, error)
+	KV() *kv.KV // nil without the key/value service
+	Join(ctx context.Context, seed string, discard bool) error
+	StageJoin(ctx context.Context, seed string, discard bool) error
+}
+
+// View is a node as its operators see it.
+type View struct {
+	node Node
+	name string
+	hub  *admin.Hub
+	tail *admin.LogTail
+}
+
+var _ admin.Node = (*View)(nil)
+
+// New returns the view of the node with that name, whose events go to hub and log to tail.
+func New(node Node, name string, hub *admin.Hub, tail *admin.LogTail) *View {
+	return &View{node: node, name: name, hub: hub, tail: tail}
+}
+
+// Name is the node's name.
+func (v *View) Name() string { return v.name }
+
+// Logs follows this node's log.
+func (v *View) Logs(ctx context.Context, since uint64) ([]admin.LogEntry, <-chan admin.LogEntry) {
+	return v.tail.Follow(ctx, since)
+}
+
+// Events subscribes to what happens from now on.
+func (v *View) Events(ctx context.Context) <-chan admin.Event { return v.hub.Subscribe(ctx) }
+
+// Cluster is the open parts of a node in one cluster. Its exported fields do not change; see Newest.
+type Cluster struct {
+	Self     metadata.Member
+	Meta     *metadata.Store
+	Vnodes   *host.Manager
+	Router   *dataplane.Router
+	Peers    *dataplane.Peers
+	Live     *dataplane.Liveness
+	Gossip   *dataplane.Gossip
+	Clocks   *dataplane.Clocks
+	Handlers *contain.Pool
+	Log      *slog.Logger
+	Dir      string // the data directory
+
+	Offered    []metadata.Capability // the capabilities that this node supports
+	Capability func(name string) int // the version that the cluster uses
+
+	// Known returns the State with the inventories of services that are not committed: this node's newest,
+	// and those of members of older versions.
+	Known func() *metadata.State
+
+	// Unpaused returns when no resize pauses the router: after a switch, when the new vnodes serve.
+	Unpaused func(context.Context) error
+
+	PausedAtStart func() []string      // the services whose deferred calls this node has paused since its start
+	EndStartPause func(service string) // resumes one of them
+
+	Pace   func() slowness.Pace        // of this node, lately
+	Resize func() ResizeProgress       // this node's part of it
+	TLS    func() TLS                  // nil without certificates
+	Guard  *auth.Guard                 // nil without certificates
+	Spawn  func(func(context.Context)) // runs a goroutine that the node cancels and waits for
+
+	*observed
+}
+
+// observed is what the Clusters before and after a resize share.
+type observed struct {
+	newest  atomic.Pointer[Cluster]
+	change  changeTracker
+	events  eventStore
+	history history
+	traffic recentTraffic
+
+	archiver archiverFailure
+}
+
+// NewCluster returns a Cluster with the exported fields of c.
+func NewCluster(c Cluster) *Cluster {
+	c.observed = new(observed)
+	c.newest.Store(&c)
+	return &c
+}
+
+// Succeed makes a Cluster with the vnodes of a resized ring the newest.
+func (c *Cluster) Succeed(vnodes *host.Manager) {
+	next := *c
+	next.Vnodes = vnodes
+	c.newest.Store(&next)
+}
+
+// Newest returns c, or its successor after a resize. Whoever keeps a Cluster for long asks for it.
+func (c *Cluster) Newest() *Cluster { return c.newest.Load() }
+
+func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }
+func (c *Cluster) others() []ring.NodeID      { return c.Meta.State().Others(c.Self.ID) }
+func (c *Cluster) epoch() uint64              { return uint64(c.Meta.Ring().Epoch) }
+
+// maxNamesListed is how many members an error lists at most.
+const maxNamesListed = 10
+
+// member is the member of that name or id.
+func (c *Cluster) member(name string) (metadata.Member, error) {
+	st := c.Meta.State()
+	m, ok := st.MemberByName(name)
+	if !ok {
+		m, ok = st.Member(ring.NodeID(name))
+	}
+	if !ok {
+		return m, c.noMember(wire.Refused, name)
+	}
+	return m, nil
+}
+
+// noMember returns the error for an unknown member name, listing the known ones.
+func (c *Cluster) noMember(code wire.Code, name string) error {
+	var names []string
+	for _, m := range c.Meta.State().Members {
+		if !m.Gone() {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	if more := len(names) - maxNamesListed; more > 0 {
+		names = append(names[:maxNamesListed], fmt.Sprintf("and %d more", more))
+	}
+	return wire.Errorf(code, "no member is called %s: there are %s", name, strings.Join(names, ", "))
+}
+
+// namer puts the names of members in place of their ids.
+func (c *Cluster) namer() *strings.Replacer {
+	var pairs []string
+	for _, m := range c.Meta.State().Members {
+		pairs = append(pairs, string(m.ID), m.Name)
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// askOthers sends op to all other live members, and returns the replies that arrive within a
+// second.
+func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
+	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
+	return askEach(ctx, time.Second, live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
+		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
+		if err == nil {
+			err = json.Unmarshal(f.Body, &answer)
+		}
+		return answer, err
+	})
+}
+
+// askEach calls ask for all of whom at once, and returns the answers of the calls that succeed.
+func askEach[K comparable, T any](ctx context.Context, timeout time.Duration, whom []K, ask func(context.Context, K) (T, error)) map[K]T {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	answers := make(map[K]T)
+	for _, who := range whom {
+		asked.Go(func() {
+			if answer, err := ask(ctx, who); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[who] = answer
+			}
+		})
+	}
+	asked.Wait()
+	return answers
+}
+
+// unanswered names the live members that answers lacks, sorted.
+func unanswered[T any](c *Cluster, answers map[ring.NodeID]T) (names []string) {
+	for _, id := range c.others() {
+		if _, said := answers[id]; !said && c.Live.Up(id) {
+			names = append(names, c.name(id))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Answer is the other end of askOthers: it returns this node's share of a view, to be sent
+// as JSON. It may read files.
+func (v *View) Answer(ctx context.Context, op wire.Op, body []byte) (any, error) {
+	c, err := v.node.Cluster()
+	if err != nil {
+		return nil, err
+	}
+	switch op {
+	case wire.OpProgress:
+		return c.Vnodes.Progress(), nil
+	case wire.OpStatus:
+		return v.ownStatus(c), nil
+	case wire.OpSizes:
+		return c.Vnodes.Sizes(), nil
+	case wire.OpLoad:
+		return c.ownLoad(string(body) == askVnodes), nil
+	case wire.OpRepairs:
+		return c.Vnodes.Repairs(), nil
+	case wire.OpRepair:
+		return nil, c.serveRepair(ctx, body)
+	case wire.OpObserve:
+		return v.answerQuestion(ctx, c, body)
+	case wire.OpCopies:
+		var ask copiesRequest
+		if err := json.Unmarshal(body, &ask); err != nil {
+			return nil, wire.Errorf(wire.BadRequest, "%v", err)
+		}
+		return c.ownCopies(&ask), nil
+	}
+	return nil, wire.Errorf(wire.NotSupported, "operation %d asks for no view", op)
+}

@@ -1,0 +1,133 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+const (
+	// withdrawnAtOnce bounds the calls that one request selects with All.
+	withdrawnAtOnce = 10_000
+	// underWayTime is how long a request waits for messages that may have run. It outlasts a sender's doubt about a
+	// batch without an answer.
+	underWayTime = 20 * time.Second
+)
+
+// withdrawal is the commands that park or drop some calls.
+type withdrawal struct {
+	commands []wire.Call
+	result   admin.Withdrawn
+}
+
+// Withdraw parks pending calls, or drops them.
+func (v *View) Withdraw(ctx context.Context, service string, req admin.WithdrawRequest, drop bool) (admin.Withdrawn, error) {
+	c, err := v.node.Serving()
+	if err != nil {
+		return admin.Withdrawn{}, err
+	}
+	var w withdrawal
+	if req.All {
+		err = w.selectAll(ctx, c, service, &req, drop)
+	} else {
+		err = w.selectIDs(ctx, c, service, req.IDs, drop)
+	}
+	if err != nil {
+		return admin.Withdrawn{}, err
+	}
+	total := w.result.Calls + len(w.commands)
+	if err := w.run(ctx, c, service, req.All); err != nil {
+		return w.result, fmt.Errorf("%w; %d of %d calls are done", err, w.result.Calls, total)
+	}
+	return w.result, nil
+}
+
+func errUnread(service string) error {
+	return wire.Errorf(wire.Unavailable, "some partitions of service %s could not be read, so nothing was changed", service)
+}
+
+func (w *withdrawal) selectAll(ctx context.Context, c *Cluster, service string, req *admin.WithdrawRequest, drop bool) error {
+	complete, err := c.eachDeferred(ctx, service, admin.DeferredQuery{Key: req.Key}, func(call *host.DeferredCall) {
+		switch {
+		case req.Method != "" && c.deferredCall(service, call).Method != req.Method:
+		case len(w.commands) == withdrawnAtOnce:
+			w.result.Left++
+		default:
+			w.commands = append(w.commands, call.Withdraw(drop, c.Meta.Ring()))
+		}
+	})
+	if err == nil && !complete {
+		return errUnread(service)
+	}
+	return err
+}
+
+// selectIDs looks among the parked calls too: a call may have failed for good since the operator has listed it.
+func (w *withdrawal) selectIDs(ctx context.Context, c *Cluster, service string, ids []string, drop bool) error {
+	missing := make(map[string]bool)
+	for _, id := range ids {
+		missing[id] = true
+	}
+	allRead := true
+	for _, parked := range []bool{false, true} {
+		complete, err := c.eachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
+			switch {
+			case !missing[call.ID]:
+			case !parked:
+				w.commands = append(w.commands, call.Withdraw(drop, c.Meta.Ring()))
+			case drop:
+				w.commands = append(w.commands, call.Unpark(drop))
+			default:
+				w.result.Calls++
+			}
+			delete(missing, call.ID)
+		})
+		if err != nil || len(missing) == 0 {
+			return err
+		}
+		allRead = allRead && complete
+	}
+	if !allRead {
+		return errUnread(service)
+	}
+	return wire.Errorf(wire.NotFound, "service %s has no pending or parked call %.40q, so nothing was changed: it may have run, "+
+		"or have got another id at its first failure; ringcore service pending %[1]s lists them", service, slices.Sorted(maps.Keys(missing))[0])
+}
+
+// run sends the commands, and again those for messages that are under way. With all, a call may have run meanwhile.
+func (w *withdrawal) run(ctx context.Context, c *Cluster, service string, all bool) (failed error) {
+	giveUp := time.Now().Add(underWayTime)
+	wait := system.Backoff{First: 20 * time.Millisecond, Limit: time.Second}
+	for {
+		var again []wire.Call
+		c.Router.Commands(ctx, service, w.commands, func(i int, _ []byte, err error) {
+			switch {
+			case err == nil:
+				w.result.Calls++
+			case errors.Is(err, &wire.Error{Code: wire.Conflict}) && strings.Contains(err.Error(), host.ErrUnderWay.Message):
+				again = append(again, w.commands[i])
+			case errors.Is(err, &wire.Error{Code: wire.NotSupported}):
+				failed = cmp.Or(failed, fmt.Errorf("%w: a member of an older version may lead its partition", err))
+			case !all || !errors.Is(err, &wire.Error{Code: wire.NotFound}):
+				failed = cmp.Or(failed, err)
+			}
+		})
+		if len(again) == 0 {
+			return failed
+		}
+		if time.Now().After(giveUp) || !wait.Sleep(ctx) {
+			return cmp.Or(failed, fmt.Errorf("%w: pause the service that it is for, and try again when its partition there answers", host.ErrUnderWay))
+		}
+		w.commands = again
+	}
+}

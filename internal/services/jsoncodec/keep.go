@@ -1,0 +1,68 @@
+package jsoncodec
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ringcore/ringcore/internal/services/gobtypes"
+)
+
+// Report names the fields of a stored value that its type lacks, as in Owner.Name, Prices.*.Tax or Lines[].Color.
+// Each list has at most maxNamed.
+type Report struct {
+	Kept   []string
+	AtRisk []string // those of Kept that are in items of lists
+	Lost   []string
+}
+
+const maxNamed = 8
+
+func addName(names []string, name string) []string {
+	if len(names) == maxNamed || slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
+}
+
+// Keep returns the encoded value next, with the fields that the type lacks of the value stored, which it replaces.
+func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
+	if c != nil && gobtypes.Is(stored) {
+		dropped := gobtypes.Dropped(stored, next)
+		return next, Report{Lost: dropped[:min(len(dropped), maxNamed)]}
+	}
+	if sameOutline(next, stored) {
+		return next, Report{}
+	}
+	g := s.newGrafter(c, next)
+	g.take(stored, s.known(c, stored))
+	return g.finish()
+}
+
+// Unknown returns a stored value without the fields that the type lacks, and their names.
+func (s *Shape) Unknown(c Codec, stored []byte) (known []byte, names []string) {
+	known = s.known(c, stored)
+	_, report := s.Keep(c, known, stored)
+	return known, append(report.Kept, report.Lost...)
+}
+
+// KeepOfBoth is Keep for a value that the program has merged from two. It cannot know the rule of a field that it
+// lacks. Where both have one, it goes with the version that has won the merge, or else with preferred.
+func (s *Shape) KeepOfBoth(c Codec, merged, preferred, other []byte) []byte {
+	if sameOutline(merged, preferred) && sameOutline(merged, other) {
+		return merged
+	}
+	knownPreferred, knownOther := s.known(c, preferred), s.known(c, other)
+	if bytes.Equal(knownOther, merged) && !bytes.Equal(knownPreferred, merged) {
+		preferred, other = other, preferred
+		knownPreferred, knownOther = knownOther, knownPreferred
+	}
+	g := s.newGrafter(c, merged)
+	g.take(preferred, knownPreferred)
+	fromPreferred := len(g.grafts)
+	g.take(other, knownOther)
+	if fromPreferred > 0 && fromPreferred == len(g.grafts) && bytes.Equal(knownPreferred, merged) {
+		return preferred // in the order of the release that wrote it, since replicas compare bytes
+	}
+	whole, _ := g.finish()
+	return whole
+}

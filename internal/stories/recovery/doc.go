@@ -1,3 +1,0 @@
-// Package recovery holds stories about an operator who restores, promotes and rehearses with the command line, as
-// docs/disaster-recovery.md shows it.
-package recovery

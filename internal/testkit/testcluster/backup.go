@@ -1,0 +1,110 @@
+package testcluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/vnodes/backup"
+)
+
+// TryBackup backs up all services through n's HTTP API into the new directory dir, as ringcore backup does.
+// With a base, the directory of an earlier backup, it is incremental.
+func (c *Cluster) TryBackup(n *node.Node, dir, base string) error {
+	c.Logf("back up through %s", n.Name())
+	ctx, cancel := c.patient()
+	defer cancel()
+	view, err := n.Admin().Backup(ctx)
+	if err != nil {
+		return err
+	}
+	m := backupclient.NewManifest(&view)
+	for _, s := range view.Services {
+		if s.Unavailable != "" {
+			return errors.New(s.Unavailable)
+		}
+		m.Services = append(m.Services, backup.Service{Name: s.Name, Replicas: s.Replicas})
+	}
+	var chain backup.Chain
+	if base != "" {
+		if chain, err = backup.OpenChain(base); err != nil {
+			return err
+		}
+	}
+	w, err := backup.Create(dir, m, chain)
+	if err != nil {
+		return err
+	}
+	if err = c.backupClient(n).ReadPartitions(ctx, w, &m); err == nil {
+		_, err = w.Finish()
+	}
+	if err != nil {
+		return errors.Join(err, w.Abort())
+	}
+	return nil
+}
+
+// TryRestore restores the backup in dir through n, as ringcore restore --merge does.
+func (c *Cluster) TryRestore(n *node.Node, dir string) error {
+	c.Logf("restore through %s", n.Name())
+	ctx, cancel := c.patient()
+	defer cancel()
+	chain, err := backup.OpenChain(dir)
+	if err != nil {
+		return err
+	}
+	view, err := n.Admin().Backup(ctx)
+	if err != nil {
+		return err
+	}
+	var services []string
+	for _, s := range chain.Newest().Services {
+		services = append(services, s.Name)
+	}
+	client := c.backupClient(n)
+	if err := client.RestoreBuckets(ctx, chain.Newest().Buckets, &view, c.Logf); err != nil {
+		return err
+	}
+	return client.RestorePartitions(ctx, chain, services)
+}
+
+func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {
+	web, endpoint := c.HTTP(), c.endpoint(n)
+	send := func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
+		req, err := http.NewRequestWithContext(ctx, r.Method, endpoint+r.Path+"?"+r.Query.Encode(), bytes.NewReader(r.Body))
+		if err != nil {
+			return err
+		}
+		if r.Header != nil {
+			req.Header = r.Header
+		}
+		res, err := web.Do(req)
+		if err != nil {
+			return err
+		}
+		defer res.Body.Close()
+		if res.StatusCode >= http.StatusBadRequest {
+			problem, _ := io.ReadAll(res.Body) // the status says enough
+			return fmt.Errorf("%s: %s", res.Status, problem)
+		}
+		if read == nil {
+			return nil
+		}
+		return read(res.Body)
+	}
+	retry := func(ctx context.Context, try func() error) error {
+		err := try()
+		for tries := 1; err != nil && ctx.Err() == nil && tries < 5; tries++ {
+			time.Sleep(300 * time.Millisecond)
+			err = try()
+		}
+		return err
+	}
+	return &backupclient.Client{Send: send, Retry: retry, Parallel: 4}
+}

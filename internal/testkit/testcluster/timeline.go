@@ -1,0 +1,104 @@
+package testcluster
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+)
+
+const (
+	keptLines    = 100_000 // of the nodes' logs; the oldest half goes when there are more
+	printedLines = 60      // of the test's own, at a failure
+)
+
+// timeline is what the test did and the nodes logged, in one order.
+type timeline struct {
+	began time.Time
+	live  bool // lines also go to stderr
+	level slog.Level
+
+	mu      sync.Mutex
+	events  []string // the test's own
+	lines   []string // those and the nodes'
+	stopped bool
+
+	warnings []string // of services, each once
+}
+
+func newTimeline() *timeline {
+	l := &timeline{began: time.Now()}
+	l.live = l.level.UnmarshalText([]byte(os.Getenv("RINGCORE_TEST_LOG"))) == nil
+	return l
+}
+
+func (l *timeline) event(text string) { l.add("== "+text, true) }
+
+func (l *timeline) add(text string, own bool) {
+	line := fmt.Sprintf("%10.4f %s", time.Since(l.began).Seconds(), text)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stopped {
+		return
+	}
+	if l.live {
+		fmt.Fprintln(os.Stderr, line)
+	}
+	if own {
+		l.events = append(l.events, line)
+	}
+	if l.lines = append(l.lines, line); len(l.lines) > keptLines {
+		l.lines = slices.Delete(l.lines, 0, keptLines/2)
+	}
+}
+
+func (l *timeline) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+}
+
+// logger returns a logger that writes to the timeline until mute, and to also if that is not nil.
+func (l *timeline) logger(also *slog.Logger) (_ *slog.Logger, mute func()) {
+	w := &nodeLog{timeline: l}
+	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: l.level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}})
+	h = slog.NewMultiHandler(h, warningCatcher{l})
+	if also != nil {
+		h = slog.NewMultiHandler(h, also.Handler())
+	}
+	return slog.New(h), func() { w.muted.Store(true) }
+}
+
+// nodeLog takes the lines of one run of a node.
+type nodeLog struct {
+	timeline *timeline
+	muted    atomic.Bool
+}
+
+func (w *nodeLog) Write(line []byte) (int, error) {
+	if !w.muted.Load() {
+		w.timeline.add(strings.TrimSuffix(string(line), "\n"), false)
+	}
+	return len(line), nil
+}
+
+// report returns the last of the test's own lines, and keeps all in a file.
+func (l *timeline) report(seed uint64) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	last := l.events[max(0, len(l.events)-printedLines):]
+	file := bubble.Keep("timeline", strings.Join(l.lines, "\n")+"\n")
+	return fmt.Sprintf("seed %d (RINGCORE_SIM_SEED); the timeline ends, in seconds:\n%s\nall of it, with the nodes' logs: %s",
+		seed, strings.Join(last, "\n"), file)
+}

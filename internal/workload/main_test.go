@@ -1,9 +1,0 @@
-package workload
-
-import (
-	"testing"
-
-	"github.com/ringcore/ringcore/internal/testenv"
-)
-
-func TestMain(m *testing.M) { testenv.RunSimulations(m) }
