@@ -38,7 +38,7 @@
 // # Errors
 //
 // A failed call returns an *[Error] with a [Code]. Use errors.Is with [ErrUnavailable], [ErrMaybe]
-// and the other sentinels to decide what to do. docs/errors.md lists all codes.
+// and the other sentinels to decide what to do. docs/reference/errors.md lists all codes.
 //
 // # What is public
 //

@@ -20,7 +20,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// TestOpenAPIIsCurrent: openapi.json and docs/http.md say what the routing table and the types say.
+// TestOpenAPIIsCurrent: openapi.json and docs/reference/http.md say what the routing table and the types say.
 func TestOpenAPIIsCurrent(t *testing.T) {
 	r := newReference(t)
 	spec := &bytes.Buffer{}
@@ -30,7 +30,7 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 	if err := e.Encode(r.document()); err != nil {
 		t.Fatal(err)
 	}
-	for file, want := range map[string]string{"openapi.json": spec.String(), filepath.Join("..", "docs", "http.md"): r.page()} {
+	for file, want := range map[string]string{"openapi.json": spec.String(), filepath.Join("..", "docs", "reference", "http.md"): r.page()} {
 		if testenv.Update() {
 			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 				t.Fatal(err)
@@ -46,9 +46,9 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 	}
 }
 
-// TestHTTPCodes: docs/errors.md has the codes that are HTTP's only.
+// TestHTTPCodes: docs/reference/errors.md has the codes that are HTTP's only.
 func TestHTTPCodes(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "docs", "errors.md"))
+	page, err := os.ReadFile(filepath.Join("..", "docs", "reference", "errors.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

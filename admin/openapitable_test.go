@@ -10,11 +10,11 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// The table from which admin/openapi.json and docs/http.md are made: for each route with an
+// The table from which admin/openapi.json and docs/reference/http.md are made: for each route with an
 // `about`, what goes in and what comes out. The shapes are the Go types themselves, the words
 // their comments. A route that is not here, or no longer there, fails TestOpenAPIIsCurrent.
 
-// chapter is a section of docs/http.md, and a tag in openapi.json.
+// chapter is a section of docs/reference/http.md, and a tag in openapi.json.
 type chapter struct {
 	name, about string
 	operations  []operation
@@ -183,7 +183,7 @@ func chapters() []chapter {
 	return []chapter{
 		{"Keys and buckets", "The key/value store. A bucket and a key are one segment of the path each and may hold any bytes, percent-encoded, slashes too (`%2F`); " +
 			"keys have up to 64 KiB, values up to 8 MiB. Defaults come from the bucket's properties.", kvOperations()},
-		{"Services", "The methods of your own services; [services-http.md](services-http.md) is the guide. A key is the rest of the path: any bytes, percent-encoded. " +
+		{"Services", "The methods of your own services; [services-http.md](../services/services-http.md) is the guide. A key is the rest of the path: any bytes, percent-encoded. " +
 			"Arguments have up to 8 MiB.", serviceOperations()},
 		{"Cluster", "Members, ownership and topology changes. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "Handoff progress and limits, and repair on demand.", transferOperations()},

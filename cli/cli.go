@@ -4,7 +4,7 @@
 //
 // The binary then runs nodes (start, dev), takes their settings from flags, the environment and a file, and
 // manages its cluster: members, certificates, users, backups. Its help and advice use its own name.
-// docs/cli.md lists the commands and settings; the environment variables begin with RINGCORE_ in every program.
+// docs/reference/cli.md lists the commands and settings; the environment variables begin with RINGCORE_ in every program.
 //
 // A program that has its own command line calls [ringcore.Open] instead, and does not compile this package.
 package cli

@@ -6,7 +6,7 @@ import "github.com/ringcore/ringcore/dataplane/wire"
 // below match the errors that the cluster returns.
 type Error = wire.Error
 
-// Code is the result of a request; see docs/errors.md.
+// Code is the result of a request; see docs/reference/errors.md.
 type Code = wire.Code
 
 // Codes that a vnode may return, as in package ringcore.

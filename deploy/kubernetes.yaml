@@ -6,7 +6,7 @@
 #   kubectl create secret generic ringcore-tls --from-file=node
 #   kubectl apply -f deploy/kubernetes.yaml
 #   kubectl port-forward ringcore-0 7402 & ringcore --certs-dir certs cluster status
-# In another namespace, write its name in place of "default". A cert-manager secret works too; docs/security.md says what the
+# In another namespace, write its name in place of "default". A cert-manager secret works too; docs/operate/security.md says what the
 # certificate must be. Nodes use a renewed secret without a restart.
 #
 # Pod 0 makes the cluster if the others know of none, and they join it. To grow, raise replicas. To shrink, let the

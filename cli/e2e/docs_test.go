@@ -204,10 +204,10 @@ func hasFlag(cmd *cobra.Command, f string) bool {
 	return len(name) == 1 && (cmd.Flags().ShorthandLookup(name) != nil || cmd.InheritedFlags().ShorthandLookup(name) != nil)
 }
 
-// docs/errors.md has each code once, with its number, name and status, and each error
+// docs/reference/errors.md has each code once, with its number, name and status, and each error
 // variable that Go callers have.
 func TestDocErrors(t *testing.T) {
-	text := docPages(t)[filepath.Join("docs", "errors.md")]
+	text := docPages(t)[filepath.Join("docs", "reference", "errors.md")]
 	rows := regexp.MustCompile("(?m)^\\| (\\d+) \\| `([a-z_]+)` \\| (\\d+) \\| ([^|]*)\\|").FindAllStringSubmatch(text, -1)
 	seen := make(map[string]bool)
 	for _, r := range rows {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// TestTutorial runs docs/tutorial.md: it builds and tests what ringcore new makes, and then the page's listings.
+// TestTutorial runs docs/learn/tutorial.md: it builds and tests what ringcore new makes, and then the page's listings.
 func TestTutorial(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
@@ -29,7 +29,7 @@ func TestTutorial(t *testing.T) {
 		"./auction dev", fmt.Sprint("./auction dev --base-port ", ports),
 		`"seconds":60`, `"seconds":10`,
 	)
-	for _, block := range docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "tutorial.md")], -1) {
+	for _, block := range docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "learn", "tutorial.md")], -1) {
 		if block[1] == "go" {
 			m.add(block[2])
 			continue
@@ -70,7 +70,7 @@ func TestPagesShowTheAuction(t *testing.T) {
 			}
 		}
 	}
-	contains("docs/tutorial.md", pages[filepath.Join("docs", "tutorial.md")], all[strings.Index(all, "package main"):])
+	contains("docs/learn/tutorial.md", pages[filepath.Join("docs", "learn", "tutorial.md")], all[strings.Index(all, "package main"):])
 	_, listing, _ := strings.Cut(pages["README.md"], "```go\n")
 	listing, _, _ = strings.Cut(listing, "```")
 	if !strings.Contains(listing, "func main()") {

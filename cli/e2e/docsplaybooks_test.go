@@ -9,7 +9,7 @@ import (
 
 // Each procedure and playbook names a test that performs it, and each playbook has all its parts.
 func TestDocPlaybooks(t *testing.T) {
-	page := docPages(t)[filepath.Join("docs", "operations.md")]
+	page := docPages(t)[filepath.Join("docs", "operate", "operations.md")]
 	tested := regexp.MustCompile("\\*Tested by\\*\\s`(Test|make )")
 	for _, want := range []struct {
 		section string

@@ -229,7 +229,7 @@ func asWritten(line string) string { return line }
 
 func TestQuickstart(t *testing.T) {
 	testenv.Slow(t)
-	s := runPage(t, "docs/quickstart.md", asWritten)
+	s := runPage(t, "docs/learn/quickstart.md", asWritten)
 	until(t, "its last command has stopped all nodes", func() error {
 		if jobs := s.run("jobs -r"); len(jobs) > 0 {
 			return fmt.Errorf("still running: %q", jobs)

@@ -166,12 +166,12 @@ func (s *session) answer() string {
 	return strings.TrimRight(strings.TrimSuffix(said, s.prompt), "\n")
 }
 
-// TestOwnVnodePage builds the listings of docs/own-vnode.md and runs its console blocks.
+// TestOwnVnodePage builds the listings of docs/learn/own-vnode.md and runs its console blocks.
 func TestOwnVnodePage(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "own-vnode.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "learn", "own-vnode.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,13 +191,13 @@ func TestOwnVnodePage(t *testing.T) {
 	}
 }
 
-// The last program of docs/programs.md has a service in under 60 lines, and counts on when it is started again.
+// The last program of docs/services/programs.md has a service in under 60 lines, and counts on when it is started again.
 // Only its address differs here.
 func TestEmbeddedProgram(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	blocks := docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "programs.md")], -1)
+	blocks := docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "services", "programs.md")], -1)
 	listing := blocks[len(blocks)-1][2]
 	if strings.Count(listing, "\n") > 60 {
 		t.Fatal("the program is long")

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// mistake is a row of the table "When it does not work" in docs/errors.md.
+// mistake is a row of the table "When it does not work" in docs/reference/errors.md.
 type mistake struct {
 	exit  string
 	words []string
@@ -26,7 +26,7 @@ var (
 
 func mistakesOf(t *testing.T) map[string]mistake {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "errors.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "errors.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func mistakesOf(t *testing.T) map[string]mistake {
 }
 
 // TestFirstDay makes the mistakes that newcomers make, with the real binary: each is answered with
-// what, why and what to do, as docs/errors.md has it.
+// what, why and what to do, as docs/reference/errors.md has it.
 func TestFirstDay(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
@@ -90,7 +90,7 @@ func TestFirstDay(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			row, ok := rows[x.name]
 			if !ok || len(row.words) == 0 {
-				t.Fatal("docs/errors.md does not have it")
+				t.Fatal("docs/reference/errors.md does not have it")
 			}
 			switch x.name {
 			case "commit nothing":
@@ -109,7 +109,7 @@ func TestFirstDay(t *testing.T) {
 		})
 	}
 	if len(rows) != len(made) {
-		t.Errorf("docs/errors.md has %d mistakes, and %d are tried", len(rows), len(made))
+		t.Errorf("docs/reference/errors.md has %d mistakes, and %d are tried", len(rows), len(made))
 	}
 }
 

@@ -27,14 +27,14 @@ func TestOwnBinary(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	m := newDocModule(t)
-	m.add(regexp.MustCompile("(?ms)^```go\n(.*?)^```$").FindStringSubmatch(docPages(t)[filepath.Join("docs", "programs.md")])[1])
+	m.add(regexp.MustCompile("(?ms)^```go\n(.*?)^```$").FindStringSubmatch(docPages(t)[filepath.Join("docs", "services", "programs.md")])[1])
 	m.run("build", "-o", "shop", ".")
 	if err := os.Symlink("/bin/false", filepath.Join(m.dir, "ringcore")); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"programs", "quickstart", "security"} {
+	for _, page := range []string{"programs", "learn/quickstart", "operate/security"} {
 		t.Run(page, func(t *testing.T) {
-			if _, err := exec.LookPath("redis-cli"); err != nil && page == "security" {
+			if _, err := exec.LookPath("redis-cli"); err != nil && page == "operate/security" {
 				t.Skip(err)
 			}
 			runPage(t, "docs/"+page+".md", asShop, "PATH="+m.dir+":"+os.Getenv("PATH"))

@@ -14,13 +14,13 @@ import (
 
 // TestReferenceIsCurrent: docs/ has every command, flag and setting that there is, and no other.
 func TestReferenceIsCurrent(t *testing.T) {
-	have, err := os.ReadFile(filepath.Join("..", "..", "docs", "cli.md"))
+	have, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "cli.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := string(commands.ReferencePage(commands.Root(&base.App{})))
 	if diff := cmp.Diff(strings.Split(string(have), "\n"), strings.Split(want, "\n")); diff != "" {
-		t.Errorf("docs/cli.md is out of date (run make docs):\n%s", diff)
+		t.Errorf("docs/reference/cli.md is out of date (run make docs):\n%s", diff)
 	}
 	// Commands that have subcommands have flags of their own too.
 	for _, flag := range []string{"`--callers", "`--watch"} {

@@ -28,7 +28,7 @@ func TestSecurityPage(t *testing.T) {
 	if _, err := exec.LookPath("redis-cli"); err != nil {
 		t.Skip(err)
 	}
-	runPage(t, "docs/security.md", asWritten)
+	runPage(t, "docs/operate/security.md", asWritten)
 }
 
 // certsRun runs a verb of ringcore certs with the authority in dir.
@@ -69,7 +69,7 @@ func awaitHealthy(t *testing.T, certsDir string, nodes []*process) {
 	}
 }
 
-// The procedures of docs/security.md, one after the other on one cluster under load.
+// The procedures of docs/operate/security.md, one after the other on one cluster under load.
 func TestSecuringARunningCluster(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster, plain operator) {

@@ -132,7 +132,7 @@ func (s *source) table(kind, prefix string, value func(named) string) string {
 	return text + "\n"
 }
 
-// docs/formats.md has all operations, kinds, flags and formats, as the source has them.
+// docs/maintainers/formats.md has all operations, kinds, flags and formats, as the source has them.
 func TestWirePage(t *testing.T) {
 	s := readSource(t)
 	number := func(c named) string { return fmt.Sprint(c.value) }
@@ -145,7 +145,7 @@ func TestWirePage(t *testing.T) {
 		"callflags": s.table("CallFlags", "Call", bit),
 		"ops":       s.table("Op", "Op", number),
 	}
-	file := filepath.Join("..", "..", "docs", "formats.md")
+	file := filepath.Join("..", "..", "docs", "maintainers", "formats.md")
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -165,11 +165,11 @@ func TestWirePage(t *testing.T) {
 		}
 	}
 	if diff := gocmp.Diff(strings.Split(want, "\n"), strings.Split(string(b), "\n")); diff != "" && !write {
-		t.Errorf("docs/formats.md is not what the source says (-want +have); run make docs:\n%s", diff)
+		t.Errorf("docs/maintainers/formats.md is not what the source says (-want +have); run make docs:\n%s", diff)
 	}
 	for _, fact := range []string{fmt.Sprintf("%d bytes of header", HeaderSize), fmt.Sprintf("at most %d MiB", MaxBody>>20), fmt.Sprintf(`"versions":[%d,%d]`, Version, Version)} {
 		if !strings.Contains(want, fact) {
-			t.Errorf("docs/formats.md does not say %q", fact)
+			t.Errorf("docs/maintainers/formats.md does not say %q", fact)
 		}
 	}
 }

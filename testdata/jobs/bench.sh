@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make bench: the figures of docs/performance.md. Lines that begin with "#>" end the list of jobs.
+# make bench: the figures of docs/operate/performance.md. Lines that begin with "#>" end the list of jobs.
 #>
 #> A missed goal fails the job, unless SOFT=1. DIR=… puts the files on the disk to measure.
 # shellcheck source=testdata/jobs/common.sh

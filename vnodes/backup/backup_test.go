@@ -276,9 +276,9 @@ func TestPartIsWholeOrNot(t *testing.T) {
 	}
 }
 
-// TestFolderIsDescribed: docs/formats.md has the files of a backup, and no other.
+// TestFolderIsDescribed: docs/maintainers/formats.md has the files of a backup, and no other.
 func TestFolderIsDescribed(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "maintainers", "formats.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

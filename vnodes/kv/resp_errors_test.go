@@ -21,10 +21,10 @@ func (f *fakeCluster) refuses(refuse func(wire.Op, *wire.Call) error) {
 	f.refuse = refuse
 }
 
-// The first word of an error is what docs/errors.md says of its code, and TRYAGAIN, after which
+// The first word of an error is what docs/reference/errors.md says of its code, and TRYAGAIN, after which
 // clients repeat a command by themselves, stands only where no command ran.
 func TestRESPErrorsSayWhatRan(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "errors.md"))
+	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "errors.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

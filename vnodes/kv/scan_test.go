@@ -148,7 +148,7 @@ func TestScanRefusesWhatItCannotAnswer(t *testing.T) {
 }
 
 func TestScanPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/resp.md")
+	page, err := os.ReadFile("../../docs/kv/resp.md")
 	if want := fmt.Sprintf("up to %d keys however", scanMinKeys); !strings.Contains(strings.Join(strings.Fields(string(page)), " "), want) {
 		t.Errorf("resp.md does not say %q: %v", want, err)
 	}

@@ -68,7 +68,7 @@ a key in the TOML file of '--config' ('data_dir'), in that order of precedence. 
 |---|---|---|---|
 `
 
-// cliWriter writes docs/cli.md. A flag that several commands share is described only once.
+// cliWriter writes docs/reference/cli.md. A flag that several commands share is described only once.
 type cliWriter struct {
 	bytes.Buffer
 	described map[string]bool // by flagLine

@@ -104,7 +104,7 @@ func archived() string {
 // documented returns the command lines that a section of the manual shows.
 func documented(t *testing.T, heading string) (lines []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "disaster-recovery.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operate", "disaster-recovery.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

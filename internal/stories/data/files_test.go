@@ -18,7 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// filePage is the table of files in docs/formats.md.
+// filePage is the table of files in docs/maintainers/formats.md.
 type filePage struct {
 	paths []string // as the page has them
 	seen  map[string]bool
@@ -26,7 +26,7 @@ type filePage struct {
 
 func readFilePage(t *testing.T) *filePage {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "formats.md"))
+	b, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "maintainers", "formats.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func (p *filePage) walk(t *testing.T, dir string) {
 			}
 		}
 		if !known {
-			t.Errorf("docs/formats.md does not have %s", file)
+			t.Errorf("docs/maintainers/formats.md does not have %s", file)
 		}
 		return err
 	})
@@ -80,7 +80,7 @@ func (p *filePage) walk(t *testing.T, dir string) {
 	}
 }
 
-// Nodes that serve, stand in for one that is down and hand partitions over have no file that docs/formats.md
+// Nodes that serve, stand in for one that is down and hand partitions over have no file that docs/maintainers/formats.md
 // does not describe.
 func TestFilesAreDescribed(t *testing.T) {
 	testenv.SlowUnderRace(t)
@@ -126,7 +126,7 @@ func TestFilesAreDescribed(t *testing.T) {
 		rare := regexp.MustCompile(`/snapshots/|\.aside$|\.tmp$|raft-<n>`)
 		for _, path := range page.paths {
 			if !rare.MatchString(path) && !page.seen[path] {
-				t.Errorf("docs/formats.md has %s, which was not seen", path)
+				t.Errorf("docs/maintainers/formats.md has %s, which was not seen", path)
 			}
 		}
 	})

@@ -27,14 +27,14 @@ func scrape(t *testing.T) map[string]string {
 	return help
 }
 
-// TestMetricsAreDocumented: docs/metrics.md has every metric with its help, and no other; the
+// TestMetricsAreDocumented: docs/reference/metrics.md has every metric with its help, and no other; the
 // alert rules and the dashboard ask for nothing that there is not.
 func TestMetricsAreDocumented(t *testing.T) {
 	help := scrape(t)
 	if len(help) < 40 {
 		t.Fatalf("only %d metrics: %v", len(help), help)
 	}
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "metrics.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,15 +44,15 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 	for name, text := range help {
 		if told[name] == "" {
-			t.Errorf("docs/metrics.md lacks %s: %s", name, text)
+			t.Errorf("docs/reference/metrics.md lacks %s: %s", name, text)
 		} else if !strings.HasPrefix(told[name], text) {
-			t.Errorf("docs/metrics.md says of %s: %s; it says of itself: %s", name, told[name], text)
+			t.Errorf("docs/reference/metrics.md says of %s: %s; it says of itself: %s", name, told[name], text)
 		}
 	}
 	sometimes := regexp.MustCompile(`Only while`)
 	for name, text := range told {
 		if help[name] == "" && !sometimes.MatchString(text) {
-			t.Errorf("docs/metrics.md has %s, which there is not", name)
+			t.Errorf("docs/reference/metrics.md has %s, which there is not", name)
 		}
 	}
 	for _, file := range []string{"alerts.yaml", "grafana.json"} {

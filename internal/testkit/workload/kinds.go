@@ -24,7 +24,7 @@ const (
 	Counters              Kind = "counters"               // an increment runs at most once (2, 9)
 	Lists                 Kind = "lists"                  // transactions that append and read are strictly serializable (23)
 	Locks                 Kind = "locks"                  // one holder at a time, with rising fencing numbers (24)
-	Watcher               Kind = "watcher"                // the feed has each change once and in order (docs/watch.md)
+	Watcher               Kind = "watcher"                // the feed has each change once and in order (docs/kv/watch.md)
 	QuorumRegisters       Kind = "quorum-registers"       // reads are regular (8, 18, 25)
 	Siblings              Kind = "siblings"               // concurrent values are kept (14)
 	Sessions              Kind = "sessions"               // read-your-writes and monotonic reads with R = 1 (26)

@@ -15,9 +15,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/internal/script"
 )
 
-// docs/resp.md has each command once, as many arguments as it takes, and the limits that there are.
+// docs/kv/resp.md has each command once, as many arguments as it takes, and the limits that there are.
 func TestRESPPage(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "resp.md"))
+	b, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "kv", "resp.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
