@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
@@ -33,7 +34,7 @@ type backupFlags struct {
 	where    storeFlags
 	follow   followFlags
 
-	keys      backupclient.Keys
+	keys      restore.Keys
 	paused    bool
 	dryRun    bool
 	announced bool // the restore has said what it will do
@@ -53,7 +54,14 @@ func (f *backupFlags) add(cmd *cobra.Command) {
 
 // client copies records through api, and counts them in p.
 func (f *backupFlags) client(api *base.APIClient, p *base.Progress) *backupclient.Client {
-	return &backupclient.Client{Parallel: f.parallel, Retry: base.Retry, Send: (&endpoints{api: api}).send, Progress: countIn(p), Keys: f.keys}
+	return &backupclient.Client{Parallel: f.parallel, Retry: base.Retry, Send: (&endpoints{api: api}).send, Progress: countIn(p)}
+}
+
+// restorer returns a Restorer of the keys that the flags choose.
+func (f *backupFlags) restorer(client *backupclient.Client) *restore.Restorer {
+	r := restore.Into(client)
+	r.Keys = f.keys
+	return r
 }
 
 func countIn(p *base.Progress) func(steps, records, bytes int64) {

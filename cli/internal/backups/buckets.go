@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -45,13 +45,13 @@ func (f *backupFlags) fitKeys(set *backup.Set, view *admin.BackupView) error {
 }
 
 // checkBucketsEmpty refuses a cluster that has a key in one of the chosen buckets.
-func checkBucketsEmpty(ctx context.Context, client *backupclient.Client) error {
+func checkBucketsEmpty(ctx context.Context, restorer *restore.Restorer) error {
 	refuse := func(record []byte) error {
 		bucket, _, _ := codec.SplitRecordKey(record)
 		return base.Failf(base.ExitRefused, "pass --missing to leave its keys as they are, or --merge to set them back", "bucket %q holds keys already", bucket)
 	}
-	for p := range client.Keys.Partitions {
-		if err := client.EachKey(ctx, p, refuse); err != nil {
+	for p := range restorer.Keys.Partitions {
+		if err := restorer.EachKey(ctx, p, refuse); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func checkBucketsEmpty(ctx context.Context, client *backupclient.Client) error {
 }
 
 // checkBucketsKnown refuses a bucket of which the backup has nothing: its name is probably mistyped.
-func (f *backupFlags) checkBucketsKnown(set *backup.Set, forecasts []backupclient.Forecast) error {
+func (f *backupFlags) checkBucketsKnown(set *backup.Set, forecasts []restore.Forecast) error {
 	for _, name := range f.keys.Buckets {
 		_, hasKeys := forecasts[0].Keys[name]
 		_, hasProperties := set.Buckets[name]

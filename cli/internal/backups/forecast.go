@@ -12,22 +12,22 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // Intent is what a restore says before it acts, and all that it prints with --dry-run.
 type Intent struct {
-	Dir      string                  `json:"dir"`
-	Time     time.Time               `json:"time"`   // of the state that is restored
-	Merge    bool                    `json:"merge"`  // records that exist are set back to it
-	Paused   bool                    `json:"paused"` // timers, messages and tasks wait for service resume
-	Services []backupclient.Forecast `json:"services"`
+	Dir      string             `json:"dir"`
+	Time     time.Time          `json:"time"`   // of the state that is restored
+	Merge    bool               `json:"merge"`  // records that exist are set back to it
+	Paused   bool               `json:"paused"` // timers, messages and tasks wait for service resume
+	Services []restore.Forecast `json:"services"`
 }
 
 // announce says what a restore will do, and pauses what it is to pause. With --dry-run the restore ends after that.
-func (a *app) announce(ctx context.Context, api *base.APIClient, f *backupFlags, dir string, at time.Time, services []backupclient.Forecast) error {
+func (a *app) announce(ctx context.Context, api *base.APIClient, f *backupFlags, dir string, at time.Time, services []restore.Forecast) error {
 	intent := Intent{Dir: dir, Time: at, Merge: f.merge, Paused: f.paused, Services: services}
 	if f.dryRun {
 		return a.Done(intent.text(f.keys.Missing)+"\nnothing was restored: this is a dry run", intent)
@@ -94,7 +94,7 @@ func (in *Intent) text(missing bool) string {
 	return strings.Join(lines, "\n")
 }
 
-func forecastLines(s *backupclient.Forecast) (lines []string) {
+func forecastLines(s *restore.Forecast) (lines []string) {
 	if s.Service == codec.Service {
 		for _, bucket := range slices.Sorted(maps.Keys(s.Keys)) {
 			lines = append(lines, fmt.Sprintf("  bucket %q: %s", bucket, counted(s.Keys[bucket], "key")))

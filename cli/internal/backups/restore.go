@@ -19,7 +19,7 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/archive"
-	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -199,7 +199,7 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := f.checkRole(ctx, &state, id, services, ar); err != nil {
 		return err
 	}
-	forecasts, err := a.inspect(ctx, control, chain, services, &view)
+	forecasts, err := a.inspect(ctx, f.restorer(control), chain, services, &view)
 	if err != nil {
 		return err
 	}
@@ -216,18 +216,18 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := a.announce(ctx, api, f, chain.Newest().Dir, moment, forecasts); err != nil || f.dryRun {
 		return err
 	}
-	if !f.merge && !f.keys.Some() || backupclient.AwaitsBase(&state) {
+	if !f.merge && !f.keys.Some() || restore.AwaitsBase(&state) {
 		if err := control.BeginRestore(ctx, id, services); err != nil {
 			return err
 		}
 	}
 	if slices.Contains(services, codec.Service) { // buckets are of the key/value service
-		if err := control.RestoreBuckets(ctx, chain.Newest().Buckets, &view, a.Note); err != nil {
+		if err := f.restorer(control).Buckets(ctx, chain.Newest().Buckets, &view, a.Note); err != nil {
 			return err
 		}
 	}
 	p := a.NewProgress("restore", len(services)*chain.Newest().Partitions)
-	err = f.client(api, p).RestorePartitions(ctx, chain, services)
+	err = f.restorer(f.client(api, p)).Partitions(ctx, chain, services)
 	p.End()
 	if err == nil {
 		err = control.EndRestore(ctx, id)
@@ -250,15 +250,15 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 }
 
 // inspect reads and checks all of a backup, and returns what its restore will do.
-func (a *app) inspect(ctx context.Context, client *backupclient.Client, chain backup.Chain, services []string, view *admin.BackupView) ([]backupclient.Forecast, error) {
+func (a *app) inspect(ctx context.Context, restorer *restore.Restorer, chain backup.Chain, services []string, view *admin.BackupView) ([]restore.Forecast, error) {
 	if _, err := a.verifySets(ctx, chain); err != nil {
 		return nil, err
 	}
-	if err := checkRecords(ctx, chain, services, &client.Keys, view); err != nil {
+	if err := checkRecords(ctx, chain, services, &restorer.Keys, view); err != nil {
 		return nil, err
 	}
 	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole)
-	return client.ForecastBackup(ctx, chain, services, view)
+	return restorer.ForecastBackup(ctx, chain, services, view)
 }
 
 // checkRoom refuses a primary that holds records where the flags allow none. In other roles it holds only a part of
@@ -268,7 +268,7 @@ func (f *backupFlags) checkRoom(ctx context.Context, api *base.APIClient, state 
 	case f.merge || f.keys.Missing || state.Role != admin.IsPrimary:
 		return nil
 	case f.keys.Some():
-		return checkBucketsEmpty(ctx, f.client(api, new(base.Progress)))
+		return checkBucketsEmpty(ctx, f.restorer(f.client(api, new(base.Progress))))
 	}
 	return checkEmpty(ctx, api, view, services)
 }
@@ -338,7 +338,7 @@ func doneOf(s *backup.Set) Done {
 }
 
 // checkRecords refuses a backup that has a record which the cluster would refuse, before any is written.
-func checkRecords(ctx context.Context, chain backup.Chain, services []string, keys *backupclient.Keys, view *admin.BackupView) error {
+func checkRecords(ctx context.Context, chain backup.Chain, services []string, keys *restore.Keys, view *admin.BackupView) error {
 	for _, s := range view.Services {
 		check := recordCheck(chain.Newest(), s, view)
 		if check == nil || !slices.Contains(services, s.Name) {

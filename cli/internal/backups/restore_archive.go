@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
@@ -85,7 +86,7 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 		inPlace = false // the cluster was new, so there is nothing to merge with
 		plan, err = f.resumed(ctx, &state, ar, plan)
 	} else {
-		err = f.checkRole(ctx, &state, backupclient.FlattenedID(ar, plan.To.Number), services, ar)
+		err = f.checkRole(ctx, &state, restore.FlattenedID(ar, plan.To.Number), services, ar)
 	}
 	if err != nil {
 		return err
@@ -106,7 +107,7 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err := f.checkRoom(ctx, api, &state, &view, namesOf(view.Services)); err != nil {
 		return err
 	}
-	forecasts, err := backupclient.ForecastArchive(ctx, ar, plan, view.Time)
+	forecasts, err := restore.ForecastArchive(ctx, ar, plan, view.Time)
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	}
 	p := a.NewProgress("restore", plan.Steps())
 	client := f.client(api, p)
-	err = client.RestoreArchive(ctx, ar, plan)
+	err = f.restorer(client).Archive(ctx, ar, plan)
 	p.End()
 	if errors.Is(err, backupclient.ErrNotNew) {
 		return a.restoreInPlace(ctx, api, ar, plan, users, f)
@@ -155,7 +156,7 @@ func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archi
 	spool := &store.Spool{Memory: store.SpoolMemory}
 	defer spool.Close()
 	a.Note("reading the state of %s", momentText(plan.To.Fixed))
-	chain, err := f.client(api, new(base.Progress)).Flatten(ctx, ar, plan, store.Folder{Store: spool}, f.services...)
+	chain, err := f.restorer(f.client(api, new(base.Progress))).Flatten(ctx, ar, plan, store.Folder{Store: spool}, f.services...)
 	if err != nil {
 		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records twice in the directory that TMPDIR names")
 	}

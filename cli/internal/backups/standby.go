@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -59,7 +60,7 @@ The cluster must be new, or be the demoted primary of that archive. Started agai
 const archivePatience = 5 * time.Second
 
 // follower opens the archive at url.
-func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*backupclient.Follower, error) {
+func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*standby.Importer, error) {
 	if url != "" && !otherScheme.MatchString(url) { // the cluster remembers it for a promotion, which may run elsewhere
 		if err := checkDirectory(url); err != nil {
 			return nil, err
@@ -82,7 +83,7 @@ func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *
 	if err != nil {
 		return nil, err
 	}
-	return &backupclient.Follower{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger(), Users: f.users}, nil
+	return &standby.Importer{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger(), Users: f.users}, nil
 }
 
 // followFailed gives a follower's error its exit code and its hint.
@@ -92,7 +93,7 @@ func followFailed(err error) error {
 		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "start a cluster with empty data directories, and follow with that"}
 	case err == nil || done:
 		return err
-	case errors.Is(err, backupclient.ErrLoss):
+	case errors.Is(err, standby.ErrLoss):
 		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "demote the primary first; if that is gone, make sure that it stays stopped and pass --stopped --accept-loss"}
 	case errors.Is(err, backupclient.ErrRefused):
 		return &base.Failure{Code: base.ExitRefused, Err: err}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -45,5 +46,5 @@ func supersede(ctx context.Context, client *backupclient.Client, folder store.Fo
 	if err != nil {
 		return admin.StandbyView{}, err
 	}
-	return client.Supersede(ctx, ar)
+	return standby.Supersede(ctx, client, ar)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 )
 
 // A cluster with an unfinished restore takes only what finishes that. All else is refused here, before a record is
@@ -27,14 +28,14 @@ func roleOf(ctx context.Context, client *backupclient.Client) (admin.StandbyView
 
 // unfinishedImport reports whether some records of the archive have arrived under their own stamps, and not all.
 func unfinishedImport(state *admin.StandbyView, ar *archive.Archive) bool {
-	return state.Role == admin.IsRestoring && state.Source == ar.ID && backupclient.Reached(state) > 0
+	return state.Role == admin.IsRestoring && state.Source == ar.ID && restore.Reached(state) > 0
 }
 
 // checkRole refuses the restore of services of the backup id, unless the cluster can take that. ar is the archive
 // that the backup comes from, if any.
 func (f *backupFlags) checkRole(ctx context.Context, state *admin.StandbyView, id string, services []string, ar *archive.Archive) error {
 	switch {
-	case state.Role == admin.IsPrimary || backupclient.AwaitsBase(state):
+	case state.Role == admin.IsPrimary || restore.AwaitsBase(state):
 		return nil
 	case state.Role != admin.IsRestoring:
 		return base.Failf(base.ExitRefused, "restore into the primary, or into a new cluster; ringcore standby status says more",
@@ -77,7 +78,7 @@ func (f *backupFlags) finishingLine(ctx context.Context, state *admin.StandbyVie
 		services = " --service " + strings.Join(state.Services, ",")
 	}
 	if ar != nil {
-		if n, ok := backupclient.FlattenedSegment(ar, state.Source); ok {
+		if n, ok := restore.FlattenedSegment(ar, state.Source); ok {
 			if h, err := ar.Head(ctx, n); err == nil { // else the last line is all that is known
 				return f.lineAt(ar.String(), h.Fixed) + services
 			}
@@ -100,8 +101,8 @@ func (f *backupFlags) lineAt(url string, at time.Time) string {
 
 // resumed returns the plan that takes an unfinished import on to the end of plan.
 func (f *backupFlags) resumed(ctx context.Context, state *admin.StandbyView, ar *archive.Archive, plan *archive.Plan) (*archive.Plan, error) {
-	if plan.To.Number < backupclient.Reached(state) || f.services != nil {
+	if plan.To.Number < restore.Reached(state) || f.services != nil {
 		return nil, f.refuseUnfinished(ctx, state, ar)
 	}
-	return backupclient.Resume(ctx, ar, state, plan.To)
+	return restore.Resume(ctx, ar, state, plan.To)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
@@ -146,7 +147,8 @@ func TestRestoreOfMissingKeysLosesNoRace(t *testing.T) {
 		chain, err := backup.OpenChain(a.archive)
 		a.Must(err)
 		client := a.BackupClient()
-		client.Keys = backupclient.Keys{Missing: true, Partitions: 8}
+		restorer := restore.Into(client)
+		restorer.Keys = restore.Keys{Missing: true, Partitions: 8}
 		send := client.Send
 		client.Send = func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
 			if strings.HasPrefix(r.Path, "/v1/restore/") {
@@ -154,7 +156,7 @@ func TestRestoreOfMissingKeysLosesNoRace(t *testing.T) {
 			}
 			return send(ctx, r, read)
 		}
-		a.Must(client.RestorePartitions(t.Context(), chain, []string{"kv"}))
+		a.Must(restorer.Partitions(t.Context(), chain, []string{"kv"}))
 		a.WantGet("k", "new")
 	})
 }
@@ -174,7 +176,7 @@ func (s *site) interrupt() {
 		}
 		return send(ctx, r, read)
 	}
-	s.WantError(client.RestoreArchive(s.t.Context(), ar, plan), "unreachable")
+	s.WantError(restore.Into(client).Archive(s.t.Context(), ar, plan), "unreachable")
 }
 
 var advisedRestore = regexp.MustCompile(`hint: .*?ringcore (restore [^;\n]*)`)

@@ -10,7 +10,7 @@ import (
 func TestInterruptBetweenPartitionsIsAnError(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	err := (&Client{Parallel: 1}).eachPartition(ctx, []string{"kv"}, 8, func(context.Context, string, int) error {
+	err := (&Client{Parallel: 1}).EachPartition(ctx, []string{"kv"}, 8, func(context.Context, string, int) error {
 		interrupt()
 		return nil
 	})

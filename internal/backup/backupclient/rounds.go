@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
@@ -129,7 +127,7 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 		return archive.Round{}, err
 	}
 	head, round, err := s.c.copyStream(ctx, r, blocks)
-	if req.Every > 0 && head == nil && hasCode(err, wire.BadRequest) {
+	if req.Every > 0 && head == nil && HasCode(err, wire.BadRequest) {
 		s.oldNode = true
 		defer func() { s.oldNode = false }() // the next round may meet an upgraded one
 		return s.Round(ctx, archiveID, last, blocks)
@@ -152,7 +150,7 @@ func (s *source) Base(ctx context.Context) (parts []archive.Part, err error) {
 	h, err := s.c.RoundsHead(ctx)
 	for _, svc := range h.Services {
 		for p := range h.Partitions {
-			r := Request{Method: http.MethodGet, Path: partitionPath("/v1/base", svc.Name, p), Query: url.Values{"of": {strconv.Itoa(h.Partitions)}}}
+			r := Request{Method: http.MethodGet, Path: partitionPath("/v1/base", svc.Name, p), Query: ringSize(h.Partitions)}
 			parts = append(parts, func(ctx context.Context, blocks io.Writer) (archive.Round, error) {
 				_, round, err := s.c.copyStream(ctx, r, blocks)
 				return archive.Round{Records: round.Records, Bytes: round.Bytes}, startOverAt(wire.Conflict, err)
@@ -164,7 +162,7 @@ func (s *source) Base(ctx context.Context) (parts []archive.Part, err error) {
 
 // Reached implements archive.RoleChanger. A cluster that is a primary, or has its records from elsewhere, refuses that.
 func (s *source) Reached(ctx context.Context, a *archive.Archive, h *archive.Head) error {
-	if _, err := s.c.changeStandby(ctx, "/v1/standby/import/end", imported(a, 0, h)); !errors.Is(err, ErrRefused) {
+	if _, err := s.c.EndImport(ctx, Imported(a, 0, h)); !errors.Is(err, ErrRefused) {
 		return err
 	}
 	return nil
@@ -172,7 +170,7 @@ func (s *source) Reached(ctx context.Context, a *archive.Archive, h *archive.Hea
 
 // startOverAt makes an error of that code an archive.ErrStartOver.
 func startOverAt(code wire.Code, err error) error {
-	if hasCode(err, code) {
+	if HasCode(err, code) {
 		return fmt.Errorf("%w: %w", archive.ErrStartOver, err)
 	}
 	return err

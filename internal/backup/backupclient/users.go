@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/backup/archive"
 )
 
 // usersPerRequest keeps a request below the limit of a JSON body, however long the users' grants are.
@@ -28,6 +27,11 @@ func (c *Client) Users(ctx context.Context) (json.RawMessage, error) {
 // RestoreUsers adds the users that the cluster does not know. It calls note for those that it knows otherwise.
 func (c *Client) RestoreUsers(ctx context.Context, users json.RawMessage, note func(format string, args ...any)) error {
 	return c.sendUsers(ctx, users, false, note)
+}
+
+// ReplaceUsers also changes and removes users, so that they are as in users. It calls note for those that stay.
+func (c *Client) ReplaceUsers(ctx context.Context, users json.RawMessage, note func(format string, args ...any)) error {
+	return c.sendUsers(ctx, users, true, note)
 }
 
 func (c *Client) sendUsers(ctx context.Context, users json.RawMessage, replace bool, note func(format string, args ...any)) error {
@@ -53,38 +57,4 @@ func (c *Client) sendUsers(ctx context.Context, users json.RawMessage, replace b
 		}
 	}
 	return nil
-}
-
-// followUsers gives the cluster the users as of a segment, if the follower is to do that and they have changed.
-func (f *Follower) followUsers(ctx context.Context, h *archive.Head) error {
-	if !f.Users || f.usersIn != nil && *f.usersIn == h.UsersIn {
-		return nil
-	}
-	users, err := f.Archive.Users(ctx, h)
-	if err != nil {
-		return err
-	}
-	if users == nil {
-		f.warn("the archive has no users: run the primary's archiver with --users")
-	} else {
-		err = f.Client.sendUsers(ctx, users, true, func(format string, args ...any) { f.warn(fmt.Sprintf(format, args...)) })
-	}
-	if err == nil {
-		f.usersIn = new(h.UsersIn)
-	}
-	return err
-}
-
-// followLastUsers is followUsers after a promotion by another command, which may have imported further segments.
-func (f *Follower) followLastUsers(ctx context.Context) {
-	if !f.Users {
-		return
-	}
-	last, err := f.Archive.Last(ctx)
-	if err == nil && last.UsersIn != 0 {
-		err = f.followUsers(ctx, last)
-	}
-	if err != nil {
-		f.warn("the last changes of users may be missing: " + err.Error())
-	}
 }

@@ -57,7 +57,7 @@ func (c *Client) readWhole(ctx context.Context, w *backup.Writer, m *backup.Mani
 			return errors.New("the nodes keep losing track of what is written: they restart, or more is written than this command can take")
 		}
 		all = slices.Collect(maps.Keys(x.lost))
-		c.report(-int64(len(all)), 0, 0)
+		c.Report(-int64(len(all)), 0, 0)
 	}
 }
 
@@ -73,7 +73,7 @@ func (x *collector) during(ctx context.Context, read func(context.Context) error
 		for pause := roundEvery; system.Sleep(reading, pause); {
 			r, err := x.round(running, false)
 			switch pause = roundEvery; {
-			case hasCode(err, wire.Conflict): // after other errors, a later round has the changes
+			case HasCode(err, wire.Conflict): // after other errors, a later round has the changes
 				return err
 			case r.Bytes > largeRound:
 				pause = time.Millisecond

@@ -1,6 +1,7 @@
 package rounds
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -76,4 +77,12 @@ type Round struct {
 	// Lost are the partitions whose changes are not known, in a round of a backup. It must read them, and then ask
 	// for another round.
 	Lost []Part `json:"lost,omitempty"`
+}
+
+// Service returns the service of that name.
+func (h *Head) Service(name string) (Service, bool) {
+	if i := slices.IndexFunc(h.Services, func(s Service) bool { return s.Name == name }); i >= 0 {
+		return h.Services[i], true
+	}
+	return Service{}, false
 }

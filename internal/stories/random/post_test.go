@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -146,6 +147,6 @@ func (r *run) mergeRestore() {
 	chain, err := backups.OpenChain(later)
 	r.c.Must(err)
 	r.c.Logf("restore service %s", postName)
-	r.c.Must(r.c.BackupClient().RestorePartitions(r.t.Context(), chain, []string{postName}))
+	r.c.Must(restore.Into(r.c.BackupClient()).Partitions(r.t.Context(), chain, []string{postName}))
 	r.wantNoBacklog(box)
 }

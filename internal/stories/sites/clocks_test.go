@@ -245,7 +245,7 @@ func TestWayBackFromAYearAhead(t *testing.T) {
 					plan, err := a.archive().PlanAt(t.Context(), at, nil)
 					a.Must(err)
 					c := a.another(1, withAlarms)
-					c.Must(c.run(restore(plan)))
+					c.Must(c.run(restorePlan(plan)))
 					c.wantWritten(want...)
 					c.overwrite("restored")
 					c.destroy()

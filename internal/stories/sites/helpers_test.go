@@ -13,6 +13,8 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
+	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
@@ -110,31 +112,31 @@ func backUp(ctx context.Context, s *site, client *backupclient.Client, folder st
 	return archive.Archiver{Folder: folder, Source: client.Source(), Logger: s.Logger("archiver")}.Run(ctx)
 }
 
-// asFollower returns the command that opens the archive, and does something with a follower of it.
-func asFollower(do func(context.Context, *backupclient.Follower) error) command {
+// asImporter returns the command that opens the archive, and does something with a follower of it.
+func asImporter(do func(context.Context, *standby.Importer) error) command {
 	return func(ctx context.Context, s *site, client *backupclient.Client, folder store.Folder) error {
 		a, err := archive.Open(ctx, folder)
 		if err != nil {
 			return err
 		}
-		return do(ctx, &backupclient.Follower{Client: client, Archive: a, Logger: s.Logger("follower")})
+		return do(ctx, &standby.Importer{Client: client, Archive: a, Logger: s.Logger("follower")})
 	}
 }
 
-var follow = asFollower(func(ctx context.Context, f *backupclient.Follower) error { return f.Run(ctx) })
+var follow = asImporter(func(ctx context.Context, f *standby.Importer) error { return f.Run(ctx) })
 
 func promote(req admin.PromoteRequest) command {
-	return asFollower(func(ctx context.Context, f *backupclient.Follower) error {
+	return asImporter(func(ctx context.Context, f *standby.Importer) error {
 		_, err := f.Promote(ctx, req)
 		return err
 	})
 }
 
-// restore does nothing if an earlier run was killed only after the restore had ended.
-func restore(plan *archive.Plan) command {
+// restorePlan does nothing if an earlier run was killed only after the restore had ended.
+func restorePlan(plan *archive.Plan) command {
 	runs := 0
-	return asFollower(func(ctx context.Context, f *backupclient.Follower) error {
-		err := f.Client.RestoreArchive(ctx, f.Archive, plan)
+	return asImporter(func(ctx context.Context, f *standby.Importer) error {
+		err := restore.Into(f.Client).Archive(ctx, f.Archive, plan)
 		if runs++; runs > 1 && errors.Is(err, backupclient.ErrNotNew) {
 			return nil
 		}

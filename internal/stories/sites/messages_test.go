@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -71,9 +72,9 @@ func TestMessagesOfAMomentKeepTheirOrder(t *testing.T) {
 		wantAll()
 
 		client := a.BackupClient()
-		chain, err := client.Flatten(t.Context(), a.archive(), plan, store.Folder{Store: &store.Spool{Memory: store.SpoolMemory}})
+		chain, err := restore.Into(client).Flatten(t.Context(), a.archive(), plan, store.Folder{Store: &store.Spool{Memory: store.SpoolMemory}})
 		a.Must(err)
-		a.Must(client.RestorePartitions(t.Context(), chain, []string{post.Name}))
+		a.Must(restore.Into(client).Partitions(t.Context(), chain, []string{post.Name}))
 		wantAll()
 	})
 }

@@ -92,7 +92,7 @@ func TestRandomSites(t *testing.T) {
 			plan, err := a.archive().Plan(t.Context(), last.Base.Time.Add(time.Duration(r.Float64()*float64(last.Fixed.Sub(last.Base.Time)))))
 			a.Must(err)
 			c := a.another(1, withShops(8<<r.IntN(3)))
-			c.Must(c.start(restore(plan), lives()).wait())
+			c.Must(c.start(restorePlan(plan), lives()).wait())
 			l.check(c, plan.To.Begun)
 			c.destroy()
 		}

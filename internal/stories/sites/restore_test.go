@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -43,7 +44,7 @@ func TestUnfinishedRestoreServesNothing(t *testing.T) {
 		plan := a.awaitArchived()
 
 		b := a.another(1, withShops(16))
-		b.WantError(b.run(failingAt("/v1/standby/import/end", restore(plan))), "unreachable")
+		b.WantError(b.run(failingAt("/v1/standby/import/end", restorePlan(plan))), "unreachable")
 		b.Restart(b.Node(0))
 		time.Sleep(2 * time.Minute)
 		b.wantHTTP("GET", "/v1/kv/default/k", "", http.StatusConflict, "a restore is unfinished")
@@ -52,10 +53,10 @@ func TestUnfinishedRestoreServesNothing(t *testing.T) {
 		b.wantHTTP("PUT", "/v1/kv/default/k", "2", http.StatusConflict, "a restore is unfinished")
 		b.AwaitLevel(b.Node(0), admin.Unavailable, "a restore is unfinished")
 		b.WantError(b.run(promote(afterDisaster)), "unfinished", "restore again")
-		b.WantError(b.run(restore(earlier)), "use a new cluster")
+		b.WantError(b.run(restorePlan(earlier)), "use a new cluster")
 
 		before := time.Now()
-		b.Must(b.start(restore(plan), eachStep()).wait())
+		b.Must(b.start(restorePlan(plan), eachStep()).wait())
 		b.WantGet("k", "1")
 		time.Sleep(time.Second)
 		if got := b.shop(0); got.Fired != 1 || got.Receipts != 1 || got.FiredAt.Before(before) {
@@ -110,13 +111,13 @@ func TestFlushIsUndoneInPlace(t *testing.T) {
 			a.Must(err)
 		}
 
-		if err := a.run(restore(plan)); !errors.Is(err, backupclient.ErrNotNew) {
+		if err := a.run(restorePlan(plan)); !errors.Is(err, backupclient.ErrNotNew) {
 			t.Fatalf("an import over tombstones: %v", err)
 		}
 		client := a.BackupClient()
-		chain, err := client.Flatten(t.Context(), a.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
+		chain, err := restore.Into(client).Flatten(t.Context(), a.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
 		a.Must(err)
-		a.Must(client.RestorePartitions(t.Context(), chain, []string{"kv", "sets"}))
+		a.Must(restore.Into(client).Partitions(t.Context(), chain, []string{"kv", "sets"}))
 		b.awaitImported(a)
 		for _, s := range []*site{a, b} {
 			s.WantFilled(keys/2, "later")
@@ -145,9 +146,9 @@ func TestRestoreInPlaceAfterSwitchOverToFewerPartitions(t *testing.T) {
 		b.Must(err)
 
 		client := b.BackupClient()
-		chain, err := client.Flatten(t.Context(), b.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
+		chain, err := restore.Into(client).Flatten(t.Context(), b.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
 		b.Must(err)
-		b.Must(client.RestorePartitions(t.Context(), chain, []string{"kv"}))
+		b.Must(restore.Into(client).Partitions(t.Context(), chain, []string{"kv"}))
 		b.WantFilled(keys/2, "later")
 		b.WantGet(testcluster.Key(keys-2), "")
 		b.WantGet(testcluster.Key(keys-1), fmt.Sprint("in the base", keys-1))
@@ -167,20 +168,20 @@ func TestRestoreLeavesOutRemovedService(t *testing.T) {
 		a.Restart(a.Node(0), testcluster.Services())
 		a.Settle()
 		a.wantHTTP("POST", "/v1/cluster/remove-service", `{"service":"sets","commit":true,"accept_loss":true}`, http.StatusOK)
-		a.Must(a.another(1, small, testcluster.Services()).run(restore(a.awaitArchived())))
+		a.Must(a.another(1, small, testcluster.Services()).run(restorePlan(a.awaitArchived())))
 
 		a.Restart(a.Node(0), sets)
 		a.Settle()
 		a.add("c")
 		plan := a.awaitArchived()
 		b := a.another(1, small, sets)
-		b.Must(b.run(restore(plan)))
+		b.Must(b.run(restorePlan(plan)))
 		b.wantSet("c")
 
 		client := b.BackupClient()
-		chain, err := client.Flatten(t.Context(), b.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
+		chain, err := restore.Into(client).Flatten(t.Context(), b.archive(), plan, store.Folder{Store: &store.Spool{Memory: 1000}})
 		b.Must(err)
-		b.Must(client.RestorePartitions(t.Context(), chain, []string{"sets"}))
+		b.Must(restore.Into(client).Partitions(t.Context(), chain, []string{"sets"}))
 		b.wantSet("c")
 	}, sets)
 }

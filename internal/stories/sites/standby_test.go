@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -140,7 +141,7 @@ func TestOnePromotionWins(t *testing.T) {
 		c.awaitImported(a)
 		switchOver(a, b)
 		for _, late := range []*site{a, c} {
-			if err := late.run(promote(admin.PromoteRequest{})); !errors.Is(err, backupclient.ErrLoss) {
+			if err := late.run(promote(admin.PromoteRequest{})); !errors.Is(err, standby.ErrLoss) {
 				t.Fatalf("a second promotion: %v", err)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -141,7 +142,7 @@ func (s *site) finishBase() {
 // checkRestore restores the newest state of an archive, if it has one.
 func (k *kill) checkRestore(from *site, l *load) {
 	var plan *archive.Plan
-	err := from.run(asFollower(func(ctx context.Context, f *backupclient.Follower) (err error) {
+	err := from.run(asImporter(func(ctx context.Context, f *standby.Importer) (err error) {
 		plan, err = f.Archive.Plan(ctx, time.Time{})
 		return err
 	}))
@@ -150,7 +151,7 @@ func (k *kill) checkRestore(from *site, l *load) {
 	}
 	from.Must(err)
 	c := from.another(1, withShops(8))
-	c.Must(c.run(k.mortal("restore", restore(plan))))
+	c.Must(c.run(k.mortal("restore", restorePlan(plan))))
 	l.check(c, plan.To.Begun)
 }
 

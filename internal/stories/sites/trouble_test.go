@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
@@ -36,7 +37,7 @@ func TestServiceReturnsBetweenTwoSegments(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		wantRestored := func(from *site, want string) {
 			c := a.another(1, small, sets)
-			c.Must(c.run(restore(from.awaitArchived())))
+			c.Must(c.run(restorePlan(from.awaitArchived())))
 			c.wantSet(want)
 			c.destroy()
 		}
@@ -167,10 +168,10 @@ func TestClockBehindTheArchive(t *testing.T) {
 		follower.stop()
 		promoteB := func() error { _, err := b.BackupClient().AskPromotion(t.Context(), withoutArchive); return err }
 		b.WantError(promoteB(), "ahead of this cluster's clock")
-		c.WantError(c.run(restore(plan)), "ahead of this cluster's clock")
+		c.WantError(c.run(restorePlan(plan)), "ahead of this cluster's clock")
 
 		time.Sleep(time.Until(plan.To.Fixed) - 2*time.Second)
-		for s, open := range map[*site]func() error{b: promoteB, c: func() error { return c.run(restore(plan)) }} {
+		for s, open := range map[*site]func() error{b: promoteB, c: func() error { return c.run(restorePlan(plan)) }} {
 			if s.Must(open()); time.Now().Before(plan.To.Fixed) {
 				t.Errorf("it takes writes %s early", time.Until(plan.To.Fixed))
 			}
@@ -190,7 +191,7 @@ func TestDemotionIsUndoneWithoutTheArchive(t *testing.T) {
 		a.Must(err)
 		a.Put("k", "v")
 		c := a.another(1, small)
-		c.Must(c.run(restore(a.awaitArchived())))
+		c.Must(c.run(restorePlan(a.awaitArchived())))
 		c.WantGet("k", "v")
 		b.WantError(follower.wait(), "starts over")
 		b.WantError(b.run(promotion), "starts over")
@@ -246,7 +247,7 @@ func TestFollowerLogsAnOutageOnce(t *testing.T) {
 		archiver.stop()
 		follower.stop()
 		var log strings.Builder
-		follower = b.start(asFollower(func(ctx context.Context, f *backupclient.Follower) error {
+		follower = b.start(asImporter(func(ctx context.Context, f *standby.Importer) error {
 			f.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			return f.Run(ctx)
 		}), nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
@@ -68,10 +69,10 @@ func (c *Cluster) TryRestore(n *node.Node, dir string) error {
 		services = append(services, s.Name)
 	}
 	client := c.backupClient(n)
-	if err := client.RestoreBuckets(ctx, chain.Newest().Buckets, &view, c.Logf); err != nil {
+	if err := restore.Into(client).Buckets(ctx, chain.Newest().Buckets, &view, c.Logf); err != nil {
 		return err
 	}
-	return client.RestorePartitions(ctx, chain, services)
+	return restore.Into(client).Partitions(ctx, chain, services)
 }
 
 func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {

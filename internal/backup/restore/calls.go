@@ -1,4 +1,4 @@
-package backupclient
+package restore
 
 import (
 	"bytes"
@@ -22,7 +22,7 @@ type recordSource interface {
 }
 
 // restoreCalls stores the deferred calls of one stage.
-func (c *Client) restoreCalls(ctx context.Context, chain backup.Chain, stage host.RestoreStage, parts []rounds.Part) error {
+func (r *Restorer) restoreCalls(ctx context.Context, chain backup.Chain, stage host.RestoreStage, parts []rounds.Part) error {
 	wanted := func(it *wire.Item) bool {
 		return host.IsHidden(it.Key) && new(host.RestoreSieve).Pass(it.Key, it.Value) == host.RestoreCalls && host.RestoreStageOf(it.Key, it.Value) == stage
 	}
@@ -30,8 +30,8 @@ func (c *Client) restoreCalls(ctx context.Context, chain backup.Chain, stage hos
 	if stage < host.RestoreLastStage { // a message may run at once, and a chain has its newer ones first
 		source = sorted{chain, wanted, sortBytes}
 	}
-	return parallel.For(ctx, len(parts), c.Parallel, func(ctx context.Context, i int) error {
-		return c.restorePartition(ctx, source, parts[i].Service, parts[i].Partition, wanted)
+	return parallel.For(ctx, len(parts), r.client.Parallel, func(ctx context.Context, i int) error {
+		return r.restorePartition(ctx, source, parts[i].Service, parts[i].Partition, wanted)
 	})
 }
 

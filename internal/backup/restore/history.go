@@ -1,4 +1,4 @@
-package backupclient
+package restore
 
 import (
 	"bytes"
@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
@@ -39,48 +38,25 @@ func readHistory(ctx context.Context, a *archive.Archive, p *archive.Plan) (*his
 		}
 		y.partitions = min(cmp.Or(y.partitions, y.last.Partitions), y.last.Partitions)
 		before := heads[max(i-1, 0)]
-		for _, name := range removedServices(before.Meta, h.Meta) {
+		for _, name := range RemovedServices(before.Meta, h.Meta) {
 			y.inBase[name], y.inLog[name] = math.MaxUint64, before.Number
 		}
 	}
 	return y, nil
 }
 
-// removedServices compares the descriptions of two segments, the second of which may have a removed service's name again.
-func removedServices(before, after json.RawMessage) (names []string) {
+// RemovedServices compares the descriptions of two segments, the second of which may have a removed service's name again.
+func RemovedServices(before, after json.RawMessage) (names []string) {
 	var old, now rounds.Head
 	if bytes.Equal(before, after) || json.Unmarshal(before, &old) != nil || json.Unmarshal(after, &now) != nil {
 		return nil // the cluster refuses a description that does not parse
 	}
 	for _, s := range old.Services {
-		kept, ok := serviceOf(&now, s.Name)
+		kept, ok := now.Service(s.Name)
 		comparable := old.ClusterID == now.ClusterID && s.Generation > 0 && kept.Generation > 0
 		if !ok || comparable && kept.Generation != s.Generation {
 			names = append(names, s.Name)
 		}
 	}
 	return names
-}
-
-func serviceOf(h *rounds.Head, name string) (rounds.Service, bool) {
-	if i := slices.IndexFunc(h.Services, func(s rounds.Service) bool { return s.Name == name }); i >= 0 {
-		return h.Services[i], true
-	}
-	return rounds.Service{}, false
-}
-
-// takenOver returns the description of a takeover after last. Each cluster counts generations by itself, so it has
-// those of the new primary, with which its first round is compared.
-func (c *Client) takenOver(ctx context.Context, last *archive.Head) (json.RawMessage, error) {
-	own, err := c.RoundsHead(ctx)
-	var h rounds.Head
-	if err != nil || json.Unmarshal(last.Meta, &h) != nil || h.ClusterID == own.ClusterID {
-		return last.Meta, err
-	}
-	h.ClusterID = own.ClusterID
-	for i := range h.Services {
-		s, _ := serviceOf(&own, h.Services[i].Name)
-		h.Services[i].Generation = s.Generation
-	}
-	return json.Marshal(h)
 }

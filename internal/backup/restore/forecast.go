@@ -1,4 +1,4 @@
-package backupclient
+package restore
 
 import (
 	"context"
@@ -34,7 +34,7 @@ type Forecast struct {
 }
 
 // ForecastBackup reads a backup, and returns a Forecast for each of the services.
-func (c *Client) ForecastBackup(ctx context.Context, chain backup.Chain, services []string, view *admin.BackupView) ([]Forecast, error) {
+func (r *Restorer) ForecastBackup(ctx context.Context, chain backup.Chain, services []string, view *admin.BackupView) ([]Forecast, error) {
 	others := make(map[uint32]string)
 	for _, s := range view.Services {
 		if !slices.Contains(services, s.Name) {
@@ -45,10 +45,10 @@ func (c *Client) ForecastBackup(ctx context.Context, chain backup.Chain, service
 	for i, service := range services {
 		all[i].Service = service
 		all[i].WasPaused = slices.ContainsFunc(chain.Newest().Services, func(s backup.Service) bool { return s.Name == service && s.Paused })
-		if service == codec.Service && !c.Keys.Some() { // it has no calls
+		if service == codec.Service && !r.Keys.Some() { // it has no calls
 			continue
 		}
-		if err := c.forecastService(ctx, chain, &all[i], others, view.Time); err != nil {
+		if err := r.forecastService(ctx, chain, &all[i], others, view.Time); err != nil {
 			return nil, err
 		}
 		slices.Sort(all[i].Targets)
@@ -56,12 +56,12 @@ func (c *Client) ForecastBackup(ctx context.Context, chain backup.Chain, service
 	return all, nil
 }
 
-func (c *Client) forecastService(ctx context.Context, chain backup.Chain, f *Forecast, others map[uint32]string, now time.Time) error {
+func (r *Restorer) forecastService(ctx context.Context, chain backup.Chain, f *Forecast, others map[uint32]string, now time.Time) error {
 	var mu sync.Mutex // guards f
 	f.Keys = make(map[string]int64)
 	of := chain.Newest().Partitions
-	return c.eachPartition(ctx, []string{f.Service}, of, func(ctx context.Context, service string, p int) error {
-		chosen, err := c.chosen(ctx, service, p, of)
+	return r.client.EachPartition(ctx, []string{f.Service}, of, func(ctx context.Context, service string, p int) error {
+		chosen, err := r.chosen(ctx, service, p, of)
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (c *Client) forecastService(ctx context.Context, chain backup.Chain, f *For
 			if service != codec.Service {
 				f.Add(host.OutlookOf(it.Key, it.Value, now))
 				f.noteTarget(it.Key, others)
-			} else if c.Keys.InBuckets(it.Key) {
+			} else if r.Keys.InBuckets(it.Key) {
 				f.countKey(it.Key, chosen(it.Key))
 			}
 			return nil

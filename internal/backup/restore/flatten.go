@@ -1,17 +1,16 @@
-package backupclient
+package restore
 
 import (
 	"bytes"
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 
-	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -23,7 +22,7 @@ import (
 // tombstones, since a restore gives each record a new stamp. The cluster merges the versions of a key, and stays
 // unchanged. One partition's changes since the base must fit into memory; after a switch-over to fewer
 // partitions, all its records. If services are named, it leaves the others out, and the cluster need not have those.
-func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, to store.Folder, services ...string) (backup.Chain, error) {
+func (r *Restorer) Flatten(ctx context.Context, a *archive.Archive, p *archive.Plan, to store.Folder, services ...string) (backup.Chain, error) {
 	past, err := readHistory(ctx, a, p)
 	if err != nil {
 		return nil, err
@@ -49,12 +48,12 @@ func (c *Client) Flatten(ctx context.Context, a *archive.Archive, p *archive.Pla
 	if err != nil {
 		return nil, err
 	}
-	err = c.eachPartition(ctx, s.services, m.Partitions, func(ctx context.Context, service string, p int) error {
+	err = r.client.EachPartition(ctx, s.services, m.Partitions, func(ctx context.Context, service string, p int) error {
 		blocks, out := io.Pipe()
 		merged := make(chan struct{})
 		go func() {
 			defer close(merged)
-			out.CloseWithError(c.mergePartition(ctx, s, rounds.Part{Service: service, Partition: p}, out))
+			out.CloseWithError(r.mergePartition(ctx, s, rounds.Part{Service: service, Partition: p}, out))
 		}()
 		err := w.Part(service, p, blocks, func(int) {})
 		blocks.CloseWithError(err)
@@ -113,14 +112,14 @@ func (s *sorter) add(ctx context.Context, segment *archive.Segment, base bool, s
 }
 
 // mergePartition writes the live records of a partition to w, as the cluster would for a backup.
-func (c *Client) mergePartition(ctx context.Context, s *sorter, part rounds.Part, w io.Writer) error {
+func (r *Restorer) mergePartition(ctx context.Context, s *sorter, part rounds.Part, w io.Writer) error {
 	var changes []wire.Item
 	err := s.Items(sortedFile(part, false), func(it wire.Item) error { changes = append(changes, it); return nil })
 	if err != nil {
 		return err
 	}
 	slices.SortFunc(changes, func(a, b wire.Item) int { return bytes.Compare(a.Key, b.Key) })
-	m := &versionMerger{c: c, service: part.Service, out: wire.NewBlockWriter(w)}
+	m := &versionMerger{client: r.client, service: part.Service, out: wire.NewBlockWriter(w)}
 	leaves := storage.AllLeaves()
 	if err := m.out.Block(wire.BlockLeaves, leaves[:]); err != nil {
 		return err
@@ -151,7 +150,7 @@ func (c *Client) mergePartition(ctx context.Context, s *sorter, part rounds.Part
 
 // versionMerger takes items in key order, and writes one for each key that is not deleted.
 type versionMerger struct {
-	c       *Client
+	client  *backupclient.Client
 	service string
 	out     *wire.BlockWriter
 
@@ -195,10 +194,10 @@ func (m *versionMerger) merge(ctx context.Context) error {
 	for i := range m.items {
 		_ = out.Item(&m.items[i]) // a buffer does not fail
 	}
-	_ = out.End() // likewise
-	r := Request{Method: http.MethodPost, Path: "/v1/merge/" + segment(m.service), Header: http.Header{"Content-Type": {admin.RecordBlocks}}, Body: body.Bytes()}
-	return m.c.Retry(ctx, func() error {
-		return m.c.Send(ctx, r, func(blocks io.Reader) error {
+	_ = out.End() // a buffer does not fail
+	req := backupclient.MergeRequest(m.service, body.Bytes())
+	return m.client.Retry(ctx, func() error {
+		return m.client.Send(ctx, req, func(blocks io.Reader) error {
 			m.items = nil
 			for in := wire.NewBlockReader(blocks); ; {
 				it, err := in.Item(nil)

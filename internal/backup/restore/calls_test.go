@@ -1,4 +1,4 @@
-package backupclient
+package restore
 
 import (
 	"fmt"

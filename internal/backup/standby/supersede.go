@@ -1,4 +1,4 @@
-package backupclient
+package standby
 
 import (
 	"context"
@@ -7,11 +7,12 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
 )
 
 // Supersede is for an archiver that was fenced. If the cluster has written the archive before, it tells it that
 // another has taken its place, after which it takes no writes. The view says whether it is superseded.
-func (c *Client) Supersede(ctx context.Context, a *archive.Archive) (admin.StandbyView, error) {
+func Supersede(ctx context.Context, c *backupclient.Client, a *archive.Archive) (admin.StandbyView, error) {
 	view, err := c.Standby(ctx)
 	if err != nil {
 		return view, err
@@ -21,8 +22,8 @@ func (c *Client) Supersede(ctx context.Context, a *archive.Archive) (admin.Stand
 		return view, err
 	}
 	if view.Role == admin.IsDemoting { // if the archive has its End, nothing is lost, and it becomes a standby
-		_, err := (&Follower{Client: c, Archive: a}).passOwn(ctx, &view)
-		if !errors.Is(err, ErrRefused) {
+		_, err := (&Importer{Client: c, Archive: a}).passOwn(ctx, &view)
+		if !errors.Is(err, backupclient.ErrRefused) {
 			return view, err
 		}
 	}
@@ -32,7 +33,7 @@ func (c *Client) Supersede(ctx context.Context, a *archive.Archive) (admin.Stand
 			return view, err
 		}
 	}
-	return c.changeStandby(ctx, "/v1/standby/supersede", admin.SupersedeRequest{Archive: a.ID, Segment: last.Number, By: last.Cluster})
+	return c.Supersede(ctx, admin.SupersedeRequest{Archive: a.ID, Segment: last.Number, By: last.Cluster})
 }
 
 // hasWritten reports whether a segment of cluster is among those that are kept up to h. A change of the writer is one

@@ -1,16 +1,14 @@
-package backupclient
+package restore
 
 import (
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -36,24 +34,24 @@ func (k *Keys) InBuckets(record []byte) bool {
 
 // chosen returns the test of the records that are stored of a backup's partition, in a ring whose size is of. With
 // Missing it holds 16 bytes for each key that the cluster has there.
-func (c *Client) chosen(ctx context.Context, service string, partition, of int) (func(record []byte) bool, error) {
+func (r *Restorer) chosen(ctx context.Context, service string, partition, of int) (func(record []byte) bool, error) {
 	switch {
-	case service != codec.Service || !c.Keys.Some():
+	case service != codec.Service || !r.Keys.Some():
 		return func([]byte) bool { return true }, nil
-	case !c.Keys.Missing:
-		return c.Keys.InBuckets, nil
+	case !r.Keys.Missing:
+		return r.Keys.InBuckets, nil
 	}
 	digest := func(record []byte) [16]byte {
 		sum := sha256.Sum256(record)
 		return [16]byte(sum[:])
 	}
 	exists := make(map[[16]byte]bool)
-	for _, p := range overlapping(ring.Partition(partition), of, c.Keys.Partitions) {
-		if err := c.EachKey(ctx, int(p), func(record []byte) error { exists[digest(record)] = true; return nil }); err != nil {
+	for _, p := range overlapping(ring.Partition(partition), of, r.Keys.Partitions) {
+		if err := r.EachKey(ctx, int(p), func(record []byte) error { exists[digest(record)] = true; return nil }); err != nil {
 			return nil, err
 		}
 	}
-	return func(record []byte) bool { return c.Keys.InBuckets(record) && !exists[digest(record)] }, nil
+	return func(record []byte) bool { return r.Keys.InBuckets(record) && !exists[digest(record)] }, nil
 }
 
 // overlapping returns the partitions of a ring of q that have the keys of partition p in a ring whose size is of.
@@ -66,11 +64,8 @@ func overlapping(p ring.Partition, of, q int) []ring.Partition {
 
 // EachKey calls fn with the record key of each key that a partition of the cluster has in the chosen buckets. A retry
 // repeats some.
-func (c *Client) EachKey(ctx context.Context, partition int, fn func(record []byte) error) error {
-	r := Request{
-		Method: http.MethodPost, Path: partitionPath("/v1/backup", codec.Service, partition),
-		Query: url.Values{"of": {strconv.Itoa(c.Keys.Partitions)}}, Body: new(storage.Tree).Append(nil),
-	}
+func (r *Restorer) EachKey(ctx context.Context, partition int, fn func(record []byte) error) error {
+	req := backupclient.FoldRequest(codec.Service, partition, r.Keys.Partitions, new(storage.Tree).Append(nil))
 	read := func(body io.Reader) error {
 		for in := wire.NewBlockReader(body); ; {
 			it, err := in.Item(nil)
@@ -80,7 +75,7 @@ func (c *Client) EachKey(ctx context.Context, partition int, fn func(record []by
 			if err != nil {
 				return fmt.Errorf("read the keys of partition %d: %w", partition, err)
 			}
-			if !c.Keys.InBuckets(it.Key) {
+			if !r.Keys.InBuckets(it.Key) {
 				continue
 			}
 			if err := fn(it.Key); err != nil {
@@ -88,5 +83,5 @@ func (c *Client) EachKey(ctx context.Context, partition int, fn func(record []by
 			}
 		}
 	}
-	return c.Retry(ctx, func() error { return c.Send(ctx, r, read) })
+	return r.client.Retry(ctx, func() error { return r.client.Send(ctx, req, read) })
 }

@@ -1,0 +1,53 @@
+package backupclient
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/vnodes/backup"
+)
+
+// NewManifest begins the manifest of a backup of the cluster. The caller adds the services.
+func NewManifest(view *admin.BackupView) backup.Manifest {
+	return backup.Manifest{
+		ClusterID: view.ClusterID, Begun: view.Time, Version: view.Version, Epoch: view.Epoch,
+		Partitions: view.Partitions, Replicas: view.Replicas, Buckets: view.Buckets, Whole: view.Whole,
+	}
+}
+
+// ReadPartitions copies all partitions of m's services into w, and if m is to be whole, what changes meanwhile.
+func (c *Client) ReadPartitions(ctx context.Context, w *backup.Writer, m *backup.Manifest) error {
+	var services []string
+	for _, s := range m.Services {
+		services = append(services, s.Name)
+	}
+	if m.Whole {
+		return c.readWhole(ctx, w, m, allParts(services, m.Partitions))
+	}
+	return c.readParts(ctx, w, m, allParts(services, m.Partitions))
+}
+
+func (c *Client) readParts(ctx context.Context, w *backup.Writer, m *backup.Manifest, parts []rounds.Part) error {
+	return c.eachPart(ctx, parts, func(ctx context.Context, service string, p int) error {
+		return c.Retry(ctx, func() error { return c.readPartition(ctx, w, service, p, m.Partitions) })
+	})
+}
+
+func (c *Client) readPartition(ctx context.Context, w *backup.Writer, service string, p, of int) error {
+	r := FoldRequest(service, p, of, w.Known(service, p))
+	var records, bytes int64
+	err := c.Send(ctx, r, func(body io.Reader) error {
+		return w.Part(service, p, body, func(n int) {
+			records, bytes = records+1, bytes+int64(n)
+			c.Report(0, 1, int64(n))
+		})
+	})
+	if err != nil {
+		c.Report(0, -records, -bytes)
+		return fmt.Errorf("read partition %d of service %s: %w", p, service, err)
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package standby
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
+)
+
+// ErrLoss reports a promotion that would lose writes, and was not allowed to.
+var ErrLoss = errors.New("not promoted")
+
+// Promote imports the rest of the archive, takes the archive over, which fences the primary's archiver, and makes the
+// cluster a primary. It logs what is lost before it acts. After an error it may be called again.
+func (im *Importer) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	for {
+		view, err := im.Client.Standby(ctx)
+		switch {
+		case err != nil:
+			return view, err
+		case view.Role == admin.IsPrimary || view.Role == admin.IsRestoring: // the cluster waits for its members, or refuses
+			return im.Client.AskPromotion(ctx, admin.PromoteRequest{})
+		}
+		if err = im.checkSource(&view); err == nil {
+			err = im.towardsPromotion(ctx, &view, req.Stopped && req.AcceptLoss)
+		}
+		if errors.Is(err, archive.ErrConflict) {
+			im.warn("another cluster still writes the archive: " + err.Error())
+		} else if err != nil && !im.promoted(ctx) { // an importer may have seen the takeover first
+			return view, err
+		}
+	}
+}
+
+func (im *Importer) warn(text string) {
+	if im.Note != nil {
+		im.Note("%s", text)
+	} else {
+		im.Logger.Warn(text)
+	}
+}
+
+// towardsPromotion imports some segments or, if none is left, appends the takeover. Importing that promotes the cluster.
+func (im *Importer) towardsPromotion(ctx context.Context, view *admin.StandbyView, lossy bool) error {
+	if view.Role != admin.IsStandby {
+		last, err := im.passOwn(ctx, view)
+		if err != nil || last.End || last.Takeover && last.Number > view.Applied.Number {
+			return err
+		}
+		return im.takeOver(ctx, view, last, backupclient.PositionOf(last)) // the writes after last are still to be archived
+	}
+	last, err := im.applied(ctx, view)
+	if err != nil {
+		return err
+	}
+	next, err := im.Archive.Next(ctx, last)
+	if errors.Is(err, archive.ErrNotYet) {
+		return im.finishPromotion(ctx, view, last, lossy)
+	}
+	if err != nil {
+		return err
+	}
+	if !lossy { // asked before the import, since a primary that goes on may never be caught up with
+		if err := im.checkLossless(ctx, view); err != nil {
+			return err
+		}
+	}
+	return im.importFrom(ctx, last, next, true)
+}
+
+// checkLossless sets view as it will be when all of the archive is imported, and fails if a promotion would lose writes then.
+func (im *Importer) checkLossless(ctx context.Context, view *admin.StandbyView) error {
+	newest, err := im.Archive.Last(ctx)
+	if err != nil {
+		return err
+	}
+	view.Applied = admin.AppliedSegment(backupclient.Imported(im.Archive, 0, newest).To)
+	if loss := view.Loss(); loss != "" {
+		return fmt.Errorf("%w: %s", ErrLoss, loss)
+	}
+	return nil
+}
+
+// finishPromotion promotes a standby that has imported the archive's last segment.
+func (im *Importer) finishPromotion(ctx context.Context, view *admin.StandbyView, last *archive.Head, lossy bool) error {
+	if loss := view.Loss(); loss != "" {
+		if !lossy {
+			return fmt.Errorf("%w: %s", ErrLoss, loss)
+		}
+		im.warn(loss)
+	}
+	if err := im.importUsers(ctx, last); err != nil {
+		return err
+	}
+	if err := rounds.AwaitClock(ctx, view.Time, view.StampTime, last.StampTime()); err != nil {
+		return err
+	}
+	passed := max(wire.StampTime(view.Time.Add(-clockMargin)), wire.StampTime(last.StampTime().Add(-clockMargin)))
+	return im.takeOver(ctx, view, last, passed)
+}
+
+// takeOver gives the archive to the cluster, whose archiver goes on with the records stamped after position.
+func (im *Importer) takeOver(ctx context.Context, view *admin.StandbyView, last *archive.Head, position uint64) error {
+	cursor, err := json.Marshal(rounds.Cursor{Archive: im.Archive.ID, Position: position})
+	if err != nil {
+		return err
+	}
+	meta, err := im.takenOver(ctx, last)
+	if err != nil {
+		return err
+	}
+	h, err := im.Archive.TakeOver(ctx, last, view.ClusterID, meta, cursor)
+	if err != nil {
+		return fmt.Errorf("take the archive over: %w", err)
+	}
+	_, err = im.Client.EndImport(ctx, backupclient.Imported(im.Archive, view.Applied.Number, h))
+	return err
+}
+
+// Rehearse imports what the archive has now, and makes the cluster a primary of its own. It only reads the archive.
+func (im *Importer) Rehearse(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	newest, err := im.Archive.Last(ctx)
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	for {
+		view, err := im.Client.Standby(ctx)
+		if err != nil {
+			return view, err
+		}
+		if view.Role != admin.IsStandby { // the cluster says why not
+			return im.Client.AskPromotion(ctx, req)
+		}
+		reached, err := im.towardsSegment(ctx, &view, newest.Number)
+		if err != nil {
+			return view, err
+		}
+		if reached {
+			return im.Client.AskPromotion(ctx, req)
+		}
+	}
+}
+
+// towardsSegment imports some segments, unless the standby has reached the one numbered n.
+func (im *Importer) towardsSegment(ctx context.Context, view *admin.StandbyView, n uint64) (reached bool, err error) {
+	if err := im.checkSource(view); err != nil {
+		return false, err
+	}
+	last, err := im.applied(ctx, view)
+	if err != nil {
+		return false, err
+	}
+	if last.Number >= n {
+		return true, im.importUsers(ctx, last)
+	}
+	next, err := im.Archive.Next(ctx, last)
+	if err != nil {
+		return false, err
+	}
+	return false, im.importFrom(ctx, last, next, true)
+}
+
+// takenOver returns the description of a takeover after last. Each cluster counts generations by itself, so it has
+// those of the new primary, with which its first round is compared.
+func (im *Importer) takenOver(ctx context.Context, last *archive.Head) (json.RawMessage, error) {
+	own, err := im.Client.RoundsHead(ctx)
+	var h rounds.Head
+	if err != nil || json.Unmarshal(last.Meta, &h) != nil || h.ClusterID == own.ClusterID {
+		return last.Meta, err
+	}
+	h.ClusterID = own.ClusterID
+	for i := range h.Services {
+		s, _ := own.Service(h.Services[i].Name)
+		h.Services[i].Generation = s.Generation
+	}
+	return json.Marshal(h)
+}
