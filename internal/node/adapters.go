@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -218,17 +217,17 @@ func (n *Node) siblings(bucket string) bool {
 	return c != nil && c.siblings(bucket)
 }
 
-// viewNode adapts Node to view.Node.
-type viewNode struct{ *Node }
+// resizeNode adapts the core to resize.Node.
+type resizeNode struct{ c *core }
 
-func (v viewNode) Cluster() (*view.Cluster, error) { return viewOf(v.cluster()) }
-func (v viewNode) Serving() (*view.Cluster, error) { return viewOf(v.serving()) }
+func (r resizeNode) Vnodes() *host.Manager              { return r.c.vnodes() }
+func (r resizeNode) OpenVnodes() (*host.Manager, error) { return r.c.openHost(false) }
+func (r resizeNode) OpenFiles(q int) int                { return r.c.openFiles(q) }
+func (r resizeNode) Fail(err error)                     { r.c.n.fail(err) }
 
-func viewOf(c *core, err error) (*view.Cluster, error) {
-	if err != nil {
-		return nil, err
-	}
-	return c.view.Newest(), nil
+func (r resizeNode) UseVnodes(next *host.Manager) {
+	r.c.useHost(next)
+	r.c.n.notify()
 }
 
 // lockProbe returns a probe of the lock tables.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/backup"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
@@ -59,7 +60,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: metadata.DeferredCapability, Newest: 2, Lasting: true},
 		{Name: metadata.DeliveryCapability, Newest: 1},
 		{Name: clustertime.Capability, Newest: 1},
-		{Name: view.BackupCapability, Newest: 2},
+		{Name: backup.Capability, Newest: 2},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: codec.ProgramCapability, Newest: 2},
 		{Name: view.ObserveCapability, Newest: 1},

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
@@ -41,7 +42,7 @@ type core struct {
 	meta     *metadata.Store
 	hasMeta  atomic.Bool                  // meta is set; checked by callbacks that may run during open
 	host     atomic.Pointer[host.Manager] // see vnodes
-	resizer  resizer
+	resizer  *resize.Resizer
 	resizing sync.WaitGroup // of the resizer
 	registry *registry
 	brake    brake

@@ -40,7 +40,7 @@ func (h requests) Serve(r *dataplane.Request) {
 	case wire.OpWatch, wire.OpPropose:
 		c.servePeer(r, c.serveMeta)
 	case wire.OpProgress, wire.OpStatus, wire.OpRepair, wire.OpRepairs, wire.OpSizes, wire.OpLoad, wire.OpCopies, wire.OpObserve:
-		c.servePeer(r, c.serveView)
+		c.servePeer(r, c.serveOperator)
 	default:
 		r.Reply(wire.NotSupported, c.epoch(), unknownOp(r.Op))
 	}
@@ -66,9 +66,9 @@ func (c *core) serveMeta(r *dataplane.Request) {
 	c.answer(r, body, err)
 }
 
-// serveView answers with this node's share of what an operator has asked another node.
-func (c *core) serveView(r *dataplane.Request) {
-	share, err := c.n.view.Answer(r.Context(), r.Op, r.Body)
+// serveOperator answers with this node's share of what an operator has asked another node.
+func (c *core) serveOperator(r *dataplane.Request) {
+	share, err := c.n.operatorShare(r.Context(), r.Op, r.Body)
 	var body []byte
 	if err == nil && share != nil {
 		body, err = json.Marshal(share)

@@ -6,7 +6,8 @@
 // joins another cluster closes its core and opens a new one.
 //
 // Calls from this process enter in call.go, requests from the network in dispatch.go. What
-// operators see and ask for is in package view.
+// operators see is in package view, and what they do in control, backup, restore and standby;
+// operator.go joins these for the HTTP API. Package resize does the node's part of a resize.
 //
 // The Node and the core each wait for their own goroutines when they close.
 package node

@@ -103,7 +103,7 @@ func publish(hub *admin.Hub, old, st *metadata.State) {
 
 // Leave commits that a member, named by name or id, leaves the cluster.
 func (n *Node) Leave(ctx context.Context, member string) error {
-	_, err := n.view.Change(ctx, admin.ChangeRequest{Kind: string(metadata.ChangeLeave), Node: member, Commit: true})
+	_, err := n.operator.Change(ctx, admin.ChangeRequest{Kind: string(metadata.ChangeLeave), Node: member, Commit: true})
 	return err
 }
 

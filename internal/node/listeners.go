@@ -60,9 +60,9 @@ func (l *listeners) serve(n *Node) {
 		if store != nil {
 			kvHandler, watch = store.HTTPHandler(), store.Watch
 		}
-		h := admin.Handler(n.view, kvHandler, admin.Options{
+		h := admin.Handler(n.operator, kvHandler, admin.Options{
 			Gateway:    n.gateway,
-			Services:   n.view,
+			Services:   n.operator,
 			Watch:      watch,
 			Pprof:      loopback(n.cfg.HTTPAddr),
 			Loopback:   loopback(n.cfg.HTTPAddr),

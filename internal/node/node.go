@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/security/auth"
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -38,7 +37,7 @@ type Node struct {
 	preJoin   *dataplane.Server // serves until the first join; nil if the node started with a cluster
 	listeners listeners
 	hub       admin.Hub
-	view      *view.View
+	operator  *operator
 	gateway   *gateway.Gateway
 	guard     *auth.Guard // nil without security
 
@@ -135,4 +134,4 @@ func (n *Node) replicas() int {
 }
 
 // Admin is the node as its operators see it.
-func (n *Node) Admin() admin.Node { return n.view }
+func (n *Node) Admin() admin.Node { return n.operator }

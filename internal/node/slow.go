@@ -30,7 +30,7 @@ func (c *core) watchPace() {
 			continue
 		}
 		before := found
-		found = judge.Step(pace, func() []slowness.Pace { return c.n.view.PeerPaces(c.ctx) })
+		found = judge.Step(pace, func() []slowness.Pace { return c.n.operator.PeerPaces(c.ctx) })
 		c.announceSlowness(before, found)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/network"
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -53,7 +52,7 @@ func OpenIn(ctx context.Context, cfg Config, env Env) (*Node, error) {
 	n.log = n.logger(tail.Handler(cfg.Logger.Handler()))
 	n.handlers = contain.New(contain.Config{Logger: n.log, HandlerLimit: cfg.HandlerLimit, TaskLimit: cfg.TaskLimit})
 	n.guard = n.newGuard()
-	n.view = view.New(viewNode{n}, cfg.Name, &n.hub, tail)
+	n.operator = newOperator(n, tail)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	err = n.start(ctx)
 	close(n.started)

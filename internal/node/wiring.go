@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
@@ -28,7 +29,6 @@ import (
 func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
 	c.registry = &registry{c: c, heard: make(map[ring.NodeID]metadata.Inventory)}
-	c.resizer.c = c
 	c.brake.c = c
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if err := c.open(first); err != nil {
@@ -84,6 +84,7 @@ func (c *core) open(first *metadata.State) error {
 	c.registry.start()
 	c.openRouter()
 	c.n.gateway.Meter(c.router)
+	c.openResizer()
 	c.openView()
 	if c.n.tls != nil {
 		c.view.TLS = c.n.tls.status
@@ -97,8 +98,8 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchTransfers)
 	c.tasks.Go(c.watchPace)
 	c.tasks.Go(c.brake.follow)
-	c.n.view.Observe(c.view, dir)
-	c.resizing.Go(c.resizer.run)
+	c.n.operator.Observe(c.view, dir)
+	c.resizing.Go(func() { c.resizer.Run(c.ctx) })
 	return nil
 }
 
@@ -170,7 +171,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Caller:        caller{c},
 		Up:            c.live.Up,
 		Mutual:        c.live.Mutual,
-		Used:          c.n.view.UsedPartitions,
+		Used:          c.n.operator.UsedPartitions,
 		Timing:        timing,
 		VoterPatience: c.n.cfg.VoterPatience,
 		Logger:        c.n.log,
@@ -309,9 +310,21 @@ func (c *core) openRouter() {
 	})
 }
 
+func (c *core) openResizer() {
+	c.resizer = resize.New(resize.Config{
+		Node:      resizeNode{c},
+		Self:      c.self,
+		Meta:      c.meta,
+		Router:    c.router,
+		Live:      c.live,
+		Log:       c.n.log,
+		Failpoint: c.n.cfg.Failpoint,
+	})
+}
+
 func (c *core) openView() {
 	c.view = view.NewCluster(view.Cluster{
-		Resize:     c.resizer.progress,
+		Resize:     c.resizer.Progress,
 		Unpaused:   currentHost{c}.unpaused,
 		Self:       c.self,
 		Meta:       c.meta,

@@ -44,6 +44,7 @@ parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|split|cut|defer
 never "$parts" "$parts" 'the parts of the host do not know each other'
 report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")
 never 'ringcore/vnodes/storage/(wal|vfs)' 'ringcore/vnodes(/storage)?' 'the log and the file system know no records'
+never 'ringcore/internal/node/view' 'ringcore/internal/node/(backup|control|restore|standby)' 'the view shows, and does not act'
 never 'ringcore/admin' 'ringcore|ringcore/(client|cmd|dataplane|metadata|vnodes)' 'admin sees a node as an interface'
 never 'ringcore' 'ringcore/(client|cmd|cli)[^ ]*' 'a node is no client and no command'
 report 'the subjects of the command line do not know each other' < <(

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/backup/archive"
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
-	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
@@ -252,7 +251,10 @@ func TestFollowerKeepsItsOwnUser(t *testing.T) {
 	simulate(t, false, func(t *testing.T, b *site) {
 		b.ok("user add follower --role admin")
 		b.ok("user add revoked --role read")
-		node := b.Node(0).Admin().(*view.View)
+		node := b.Node(0).Admin().(interface {
+			BackupUsers(context.Context) ([]admin.BackupUser, error)
+			ReplaceUsers(ctx context.Context, users []admin.UserToRestore, except string) ([]string, error)
+		})
 		users, err := node.BackupUsers(t.Context())
 		b.Must(err)
 		time.Sleep(time.Second)

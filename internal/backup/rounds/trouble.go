@@ -3,6 +3,7 @@ package rounds
 import (
 	"fmt"
 	"strings"
+	"unicode"
 )
 
 // Trouble is what is wrong with an archive, as its archiver sees it. Each field is empty if all is well.
@@ -55,4 +56,9 @@ func ParseTrouble(text string) (t Trouble) {
 // Failure is the body of POST /v1/rounds/failed.
 type Failure struct {
 	Error string `json:"error"` // why the archiver has stored no round
+}
+
+// OneLine returns the first characters of text, without control characters.
+func OneLine(text string, limit int) string {
+	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.*s", limit, text), unicode.IsControl), " ")
 }

@@ -13,8 +13,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-var _ admin.ServiceOperator = (*View)(nil)
-
 // methodID names a method. A command and a query may have the same name.
 type methodID struct{ Service, Name, Kind string }
 
@@ -112,15 +110,15 @@ func (c *Cluster) ownActivity(service string) activityReport {
 
 // Activity adds up the members' figures of a service.
 func (v *View) Activity(ctx context.Context, service string) (view admin.ActivityView, err error) {
-	c, members, err := v.selectMembers("")
+	c, members, err := SelectMembers(v.node, "")
 	if err != nil {
 		return view, err
 	}
 	if _, known := c.Known().Service(service); !known {
-		return view, noService(service)
+		return view, NoService(service)
 	}
 	var reports map[string]activityReport
-	reports, view.Silent = askMembers[activityReport](ctx, v, c, members, question{What: "activity", Service: service})
+	reports, view.Silent = AskMembers[activityReport](ctx, v.Report, c, members, Question{What: "activity", Service: service})
 	sums := make(map[methodID]*methodSum)
 	var startedPaused []string
 	for name, r := range reports {
@@ -138,7 +136,7 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 			sums[m.methodID].add(&m.methodCounts, r.Seconds)
 		}
 	}
-	if pause := c.pauseView(service, startedPaused); pause.Paused {
+	if pause := c.Pause(service, startedPaused); pause.Paused {
 		view.Pause = &pause
 	}
 	for _, sum := range sums {

@@ -1,14 +1,12 @@
 package view
 
 import (
-	"fmt"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -36,7 +34,7 @@ func (v *View) ArchiverFailed(why string) error {
 	if now.Sub(f.last) > failureKept || stored.After(f.last) || f.text == "" {
 		f.first = now
 	}
-	f.text = oneLine(why, 400)
+	f.text = rounds.OneLine(why, 400)
 	f.last = now
 	return nil
 }
@@ -55,11 +53,6 @@ func (c *Cluster) archiverFailure() *admin.ArchiverFailure {
 		return nil
 	}
 	return &admin.ArchiverFailure{Error: f.text, Since: f.first.UTC(), Seconds: f.last.Sub(f.first).Seconds()}
-}
-
-// oneLine returns the first characters of text, without control characters.
-func oneLine(text string, limit int) string {
-	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.*s", limit, text), unicode.IsControl), " ")
 }
 
 // archiveLag returns nil if the cluster has no archive.
@@ -85,7 +78,7 @@ func archiveAdvice(a *admin.ArchiveLag) string {
 	switch {
 	case a == nil:
 		return ""
-	case a.Late() || a.Lag > lagLimit.Seconds():
+	case a.Late() || a.Lag > LagLimit.Seconds():
 		return "the archive is far behind, and a disaster would lose all writes since: see that the archiver runs; " +
 			"if archiving has ended for good, run ringcore backup " + a.ID + " --end"
 	case a.Failing != "":
@@ -147,4 +140,16 @@ func (c *Cluster) archiveMetrics(a *admin.ArchiveLag) []admin.Metric {
 		gauge("archive_unrestorable", "1 while the archive's newest state cannot be restored: it has no base yet, or has lost a file.", oneIf(a.Unrestorable)),
 		gauge("archive_gap", "1 while the archive lacks earlier moments: files are lost, or the archiver was away within the last hour.", oneIf(a.Gap)),
 	}
+}
+
+// Archived returns how far the cluster's archive has come. Its ID is empty if there is none.
+func (c *Cluster) Archived() (a metadata.Archive) {
+	if committed := c.Meta.State().Archive; committed != nil {
+		a = *committed
+	}
+	a.Stored = c.notAhead(a.Stored)
+	if f := c.Vnodes.Archived(); f.Archive == a.ID && c.notAhead(f.Stored).After(a.Stored) {
+		a.Seq, a.Stored = f.Seq, c.notAhead(f.Stored)
+	}
+	return a
 }

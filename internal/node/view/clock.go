@@ -48,7 +48,7 @@ func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 			continue
 		}
 		if r.Own.Abs() > clocksApart {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("the clock of %s is %s the other members': let it keep time by NTP", c.name(id), aheadOf(r.Own)))
+			s.Warnings = append(s.Warnings, fmt.Sprintf("the clock of %s is %s the other members': let it keep time by NTP", c.Name(id), aheadOf(r.Own)))
 		}
 		if r.Step != 0 && (step.Step == 0 || r.StepAgo < step.StepAgo) {
 			step = *r
@@ -145,19 +145,19 @@ func (c *Cluster) clockMetrics() []admin.Metric {
 	}
 }
 
-// isAhead reports whether t is a time that the cluster has not reached: it is from before the clocks were set back.
-func (c *Cluster) isAhead(t time.Time) bool { return t.Sub(c.Clocks.Now()) > clocksApart }
+// IsAhead reports whether t is a time that the cluster has not reached: it is from before the clocks were set back.
+func (c *Cluster) IsAhead(t time.Time) bool { return t.Sub(c.Clocks.Now()) > clocksApart }
 
 // notAhead returns t or, if that is ahead, the latest moment that it can stand for.
 func (c *Cluster) notAhead(t time.Time) time.Time {
-	if !c.isAhead(t) {
+	if !c.IsAhead(t) {
 		return t
 	}
 	return c.Clocks.Now().Add(-c.Clocks.Timeline().Steady())
 }
 
-// stampTime returns the time of stamps, once they follow what has been imported. It is zero if they can have no lead.
-func (c *Cluster) stampTime() time.Time {
+// StampTime returns the time of stamps, once they follow what has been imported. It is zero if they can have no lead.
+func (c *Cluster) StampTime() time.Time {
 	line := c.Clocks.Timeline()
 	if !line.Enabled() {
 		return time.Time{}

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -80,10 +79,10 @@ func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []string) {
 	return warnings
 }
 
-// eachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
-func (c *Cluster) eachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
+// EachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
+func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
 	if _, known := c.Known().Service(service); !known {
-		return false, noService(service)
+		return false, NoService(service)
 	}
 	if _, here := c.Vnodes.Service(wire.ServiceID(service)); !here {
 		return false, wire.Errorf(wire.Unavailable, "this node does not run service %s: ask one that does; ringcore service list names them", service)
@@ -113,9 +112,9 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 		slices.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
 		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
 	}
-	view.Complete, err = c.eachDeferred(ctx, service, q, func(call *host.DeferredCall) {
+	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
 		view.Total++
-		if view.Calls = append(view.Calls, c.deferredCall(service, call)); len(view.Calls) >= 2*q.Limit {
+		if view.Calls = append(view.Calls, c.DescribeCall(service, call)); len(view.Calls) >= 2*q.Limit {
 			trim()
 		}
 	})
@@ -126,7 +125,8 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 // lastTime is in the year 9999 in any time zone: JSON has no later times.
 var lastTime = time.Date(9999, 12, 30, 0, 0, 0, 0, time.UTC)
 
-func (c *Cluster) deferredCall(service string, call *host.DeferredCall) admin.DeferredCall {
+// DescribeCall returns a deferred call of a service as operators see it.
+func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.DeferredCall {
 	shown := admin.DeferredCall{
 		ID: call.ID, Kind: call.Kind, Service: service, Key: string(call.Key), Name: call.Name, Time: call.Time.UTC(), Tries: call.Tries, Error: call.Error,
 	}
@@ -147,41 +147,4 @@ func (c *Cluster) deferredCall(service string, call *host.DeferredCall) admin.De
 		}
 	}
 	return shown
-}
-
-// Unpark has parked calls tried again from the start, or drops them.
-func (v *View) Unpark(ctx context.Context, service string, req admin.UnparkRequest, drop bool) (done admin.Unparked, err error) {
-	c, err := v.node.Serving()
-	if err != nil {
-		return done, err
-	}
-	missing := make(map[string]bool)
-	for _, id := range req.IDs {
-		missing[id] = true
-	}
-	var commands []wire.Call
-	complete, err := c.eachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
-		if req.All || missing[call.ID] {
-			delete(missing, call.ID)
-			commands = append(commands, call.Unpark(drop))
-		}
-	})
-	switch {
-	case err != nil:
-		return done, err
-	case !complete && (req.All || len(missing) > 0):
-		return done, wire.Errorf(wire.Unavailable, "some partitions of service %s could not be read, so nothing was changed", service)
-	case len(missing) > 0:
-		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
-			service, slices.Sorted(maps.Keys(missing))[0])
-	}
-	c.Router.Commands(ctx, service, commands, func(_ int, _ []byte, failed error) {
-		if err = cmp.Or(err, failed); failed == nil {
-			done.Calls++
-		}
-	})
-	if err != nil {
-		return done, fmt.Errorf("%w; %d of %d calls are done", err, done.Calls, len(commands))
-	}
-	return done, nil
 }

@@ -135,7 +135,7 @@ func (r *recorder) record(ctx context.Context, leader ring.NodeID) {
 		r.said[subject] = recorded{f.Value, r.tick}
 	}
 	r.c.events.merge(&added)
-	askMembers[struct{}](ctx, r.v, r.c, keepers, question{What: "record", Events: &added}) // those that miss it pull it later
+	AskMembers[struct{}](ctx, r.v.Report, r.c, keepers, Question{What: "record", Events: &added}) // those that miss it pull it later
 }
 
 func (r *recorder) additions(leader ring.NodeID) eventLog {
@@ -157,7 +157,7 @@ func (r *recorder) additions(leader ring.NodeID) eventLog {
 // pullEvents merges the logs of some members into this node's. Only those that differ are sent.
 func (v *View) pullEvents(ctx context.Context, c *Cluster, from []metadata.Member) {
 	_, digest := c.events.current()
-	logs, _ := askMembers[eventLog](ctx, v, c, from, question{What: "events", Digest: digest})
+	logs, _ := AskMembers[eventLog](ctx, v.Report, c, from, Question{What: "events", Digest: digest})
 	for _, log := range logs {
 		c.events.merge(&log)
 	}

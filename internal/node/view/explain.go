@@ -210,14 +210,14 @@ func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.C
 		} else if _, said := held[x.Node]; said {
 			why = "it does not run the service, or does not know yet that it has a slot"
 		}
-		all = append(all, admin.CopyView{Node: c.name(x.Node), Slot: i, Error: why})
+		all = append(all, admin.CopyView{Node: c.Name(x.Node), Slot: i, Error: why})
 	}
 	for _, id := range slices.Sorted(maps.Keys(held)) {
 		for _, cv := range held[id] {
 			if cv.For != "" && !cv.Found && cv.Error == "" {
 				continue // hints of other keys
 			}
-			cv.Node, cv.For, cv.By = c.name(id), c.name(ring.NodeID(cv.For)), c.name(ring.NodeID(cv.By))
+			cv.Node, cv.For, cv.By = c.Name(id), c.Name(ring.NodeID(cv.For)), c.Name(ring.NodeID(cv.By))
 			all = append(all, cv)
 		}
 	}

@@ -23,7 +23,7 @@ func (c *Cluster) addHandlers(s *admin.StatusView, nodes map[ring.NodeID]nodeSta
 				continue
 			}
 			h := admin.HandlerView{
-				Node: c.name(id), Service: t.Service, Partition: t.Partition, Bucket: t.Bucket, Key: t.Key,
+				Node: c.Name(id), Service: t.Service, Partition: t.Partition, Bucket: t.Bucket, Key: t.Key,
 				Kind: t.Kind, Method: t.Method, State: t.State, AgeS: int64(t.Age.Seconds()),
 			}
 			s.Handlers = append(s.Handlers, h)

@@ -170,11 +170,11 @@ func percentile(before, after *counters, share float64) time.Duration {
 
 // History returns the samples after since of one member, or of all.
 func (v *View) History(ctx context.Context, node string, since time.Time) (admin.HistoryView, error) {
-	c, members, err := v.selectMembers(node)
+	c, members, err := SelectMembers(v.node, node)
 	if err != nil {
 		return admin.HistoryView{}, err
 	}
-	samples, silent := askMembers[[]admin.Sample](ctx, v, c, members, question{What: "history", Since: since})
+	samples, silent := AskMembers[[]admin.Sample](ctx, v.Report, c, members, Question{What: "history", Since: since})
 	view := admin.HistoryView{StepS: int(historyStep.Seconds()), Silent: silent}
 	for _, name := range slices.Sorted(maps.Keys(samples)) {
 		view.Nodes = append(view.Nodes, admin.NodeHistory{Node: name, Samples: samples[name]})

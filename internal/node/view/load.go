@@ -91,7 +91,7 @@ func (v *View) Load(ctx context.Context) (admin.LoadView, error) {
 	}
 	for id, l := range loads {
 		lv.Nodes = append(lv.Nodes, admin.NodeLoad{
-			Node: c.name(id), Commands: l.Commands, Queries: l.Queries,
+			Node: c.Name(id), Commands: l.Commands, Queries: l.Queries,
 			Open: l.Open, Unopened: l.Unopened, Queue: l.Queue, Deepest: l.Deepest, Busy: l.Busy, Records: l.Records, Bytes: l.Bytes,
 			DiskFree: l.DiskFree, DiskTotal: l.DiskTotal, DiskLevel: l.DiskLevel, LogBytes: l.LogBytes, TableBytes: l.TableBytes,
 			CPUSeconds: l.CPUSeconds, Memory: l.Memory,
@@ -108,7 +108,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 		return admin.VnodesView{}, err
 	}
 	if q.Node != "" {
-		if _, err := c.member(q.Node); err != nil {
+		if _, err := c.Member(q.Node); err != nil {
 			return admin.VnodesView{}, err
 		}
 	}
@@ -119,7 +119,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 	vv := admin.VnodesView{Silent: silent}
 	names := c.namer()
 	for _, id := range slices.Sorted(maps.Keys(loads)) {
-		name := c.name(id)
+		name := c.Name(id)
 		if q.Node != "" && q.Node != name && q.Node != string(id) {
 			continue
 		}
@@ -143,7 +143,7 @@ func (c *Cluster) vnodeView(node string, i *host.VnodeInfo, reason string) admin
 		Queue: i.Queue, Busy: i.Busy, Requests: i.Requests, LatencyUS: i.Latency.Microseconds(), Consensus: consensusView(i.Group),
 	}
 	if i.For != "" {
-		x.For = c.name(i.For)
+		x.For = c.Name(i.For)
 	}
 	if d := i.Digest; d != nil {
 		x.Records, x.Live, x.Bytes = &d.Records, &d.Live, &d.Bytes

@@ -2,13 +2,10 @@ package view
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -20,7 +17,7 @@ func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) [
 	views := make(map[ring.NodeID]*admin.NeededView)
 	of := func(id ring.NodeID) *admin.NeededView {
 		if views[id] == nil {
-			views[id] = &admin.NeededView{Node: c.name(id)}
+			views[id] = &admin.NeededView{Node: c.Name(id)}
 		}
 		return views[id]
 	}
@@ -114,28 +111,14 @@ const pairWarning = "a majority of two replicas is both: stopping any node ends 
 func (c *Cluster) cuts(nodes map[ring.NodeID]nodeStatus) (all []admin.CutView) {
 	for id, status := range nodes {
 		for _, other := range status.OnlyFrom {
-			all = append(all, admin.CutView{From: c.name(id), To: c.name(other)})
+			all = append(all, admin.CutView{From: c.Name(id), To: c.Name(other)})
 		}
 		for _, other := range status.OnlyTo {
-			all = append(all, admin.CutView{From: c.name(other), To: c.name(id)})
+			all = append(all, admin.CutView{From: c.Name(other), To: c.Name(id)})
 		}
 	}
 	slices.SortFunc(all, func(a, b admin.CutView) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 	return slices.Compact(all)
-}
-
-// handOverTimeout is how long a drain waits for other replicas to lead.
-const handOverTimeout = 8 * time.Second
-
-// awaitHandOver waits until other replicas lead this draining node's partitions.
-func (c *Cluster) awaitHandOver(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
-	defer cancel()
-	err := c.Vnodes.AwaitHandOver(ctx, func(id ring.NodeID) bool { return c.Live.Up(id) && !c.Meta.State().Draining(id) })
-	if err != nil {
-		return wire.Errorf(wire.Refused, "%s is draining, but %v; see ringcore cluster status, then drain again", c.name(c.Self.ID), err)
-	}
-	return nil
 }
 
 // ownLeads sums up the groups that this node leads.

@@ -1,56 +1,16 @@
 package view
 
 import (
-	"context"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-var _ admin.ServiceBrake = (*View)(nil)
-
-// SetPaused pauses or resumes the deferred calls of a service. It returns when the members that are up know of it.
-func (v *View) SetPaused(ctx context.Context, service string, paused bool) (admin.PauseView, error) {
-	c, members, err := v.selectMembers("")
-	if err != nil {
-		return admin.PauseView{}, err
-	}
-	if _, known := c.Known().Service(service); !known {
-		return admin.PauseView{}, noService(service)
-	}
-	if _, here := c.Vnodes.Service(wire.ServiceID(service)); here && paused && !c.Vnodes.HasHidden(service) {
-		return admin.PauseView{}, wire.Errorf(wire.BadRequest, "service %s has no timers, messages or tasks to pause: only an exact service of your own has them", service)
-	}
-	if err := c.Meta.SetPaused(ctx, service, paused, c.Clocks.Now()); err != nil {
-		return admin.PauseView{}, err
-	}
-	members = slices.DeleteFunc(members, func(m metadata.Member) bool { return m.Can(metadata.PauseCapability) < 1 })
-	atStart, silent := askMembers[bool](ctx, v, c, members, question{What: "pause", Service: service, On: paused, Epoch: c.Meta.State().Epoch})
-	maps.DeleteFunc(atStart, func(_ string, is bool) bool { return !is })
-	view := c.pauseView(service, slices.Collect(maps.Keys(atStart)))
-	view.Silent = silent
-	return view, nil
-}
-
-// learnPause returns when this node has the State with an operator's order, and would have it after a restart. It
-// reports whether the service is still paused since the node's start.
-func (c *Cluster) learnPause(ctx context.Context, q *question) (atStart bool, err error) {
-	if err := c.Meta.Fetch(ctx, q.Epoch, ""); err != nil {
-		return false, err
-	}
-	if !q.On {
-		c.EndStartPause(q.Service)
-	}
-	return slices.Contains(c.PausedAtStart(), q.Service), c.Meta.Persist()
-}
-
-// pauseView describes the pause of a service. atStart names the members that have paused it since their start.
-func (c *Cluster) pauseView(service string, atStart []string) admin.PauseView {
+// Pause describes the pause of a service. atStart names the members that have paused it since their start.
+func (c *Cluster) Pause(service string, atStart []string) admin.PauseView {
 	st := c.Meta.State()
 	since, everywhere := st.Paused()[service]
 	slices.Sort(atStart)
@@ -72,11 +32,11 @@ func (c *Cluster) addDeferred(s *admin.StatusView, nodes map[ring.NodeID]nodeSta
 		var overdue time.Duration
 		for id := range nodes {
 			if slices.Contains(nodes[id].PausedAtStart, svc.Name) {
-				atStart = append(atStart, c.name(id))
+				atStart = append(atStart, c.Name(id))
 			}
 			overdue = max(overdue, nodes[id].Overdue[svc.Name])
 		}
-		if pause := c.pauseView(svc.Name, atStart); pause.Paused {
+		if pause := c.Pause(svc.Name, atStart); pause.Paused {
 			s.Paused = append(s.Paused, pause)
 			s.Warnings = append(s.Warnings, pause.Summary())
 		} else if overdue > 0 {

@@ -3,10 +3,8 @@ package view
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -19,76 +17,17 @@ import (
 // State.PlanHash, which changes whenever a partition moves.
 const PlanCapability = "plan"
 
-// planHash is the hash by which people and programs commit the plan of st.
-func (c *Cluster) planHash(st *metadata.State) string {
+// PlanHash is the hash by which people and programs commit the plan of st.
+func (c *Cluster) PlanHash(st *metadata.State) string {
 	if c.Capability(PlanCapability) < 1 {
 		return st.PlanHash()
 	}
 	return st.PlanBasis()
 }
 
-// lossSuffix is appended to the hash when a plan that loses data is displayed, so committing with
+// LossSuffix is appended to the hash when a plan that loses data is displayed, so committing with
 // that hash accepts the loss. The hash returned by staging a change never has it.
-const lossSuffix = "-loses-data"
-
-// CommitPlan commits the staged plan if it matches hash.
-func (v *View) CommitPlan(ctx context.Context, hash string) error {
-	c, err := v.node.Serving()
-	if err != nil {
-		return err
-	}
-	hash, accepted := strings.CutSuffix(hash, lossSuffix)
-	for {
-		st, err := c.stateWithPlan(ctx, hash)
-		if err != nil {
-			return err
-		}
-		for _, change := range st.Plan {
-			if err := cmp.Or(c.checkService(ctx, change), c.checkResize(ctx, change)); err != nil {
-				return err
-			}
-			if m, ok := st.Member(change.Node); ok {
-				if _, err := c.checkReachability(ctx, change, &m); err != nil {
-					return err // the member's reachability has changed since staging
-				}
-			}
-		}
-		if !accepted {
-			if err := c.refuseLoss(ctx, st, st.Plan); err != nil {
-				return err
-			}
-		}
-		err = c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash()))
-		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
-			return err
-		} // retry: the state has changed, perhaps only by a finished transfer
-	}
-}
-
-// stateWithPlan returns the latest State if its plan matches hash.
-func (c *Cluster) stateWithPlan(ctx context.Context, hash string) (*metadata.State, error) {
-	is := func(st *metadata.State) bool { return hash != "" && (hash == st.PlanBasis() || hash == st.PlanHash()) }
-	st := c.Meta.State()
-	if is(st) {
-		return st, nil
-	}
-	// This node may be behind. An empty hash is always refused, and the refusal brings the latest
-	// State.
-	err := c.Meta.Propose(ctx, metadata.CommitPlan(""))
-	if st = c.Meta.State(); is(st) {
-		return st, nil
-	}
-	return nil, err
-}
-
-// ClearPlan forgets the staged plan.
-func (v *View) ClearPlan(ctx context.Context) error {
-	c, err := v.node.Serving()
-	if err != nil {
-		return err
-	}
-	return c.Meta.Propose(ctx, metadata.ClearPlan())
-}
+const LossSuffix = "-loses-data"
 
 // Plan tells what the staged changes would do. What moves is sized by asking the nodes
 // that hold it.
@@ -118,8 +57,8 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	if o.Partitions != st.Ring.Q() && len(st.Plan) > 0 {
 		pv.Resize = c.plannedResize(ctx, st, o.Partitions, s.of)
 	}
-	if pv.Plan = c.planHash(st); pv.LosesData {
-		pv.Plan += lossSuffix
+	if pv.Plan = c.PlanHash(st); pv.LosesData {
+		pv.Plan += LossSuffix
 	}
 	return pv, nil
 }
@@ -127,7 +66,7 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin.PlanView {
 	pv := admin.PlanView{Warnings: o.Warnings, LosesData: len(o.Losses) > 0}
 	for _, x := range o.Changes {
-		pc := admin.PlanChange{Kind: string(x.Kind), Node: c.name(x.Node), New: c.name(x.New), Zone: x.Zone, About: x.Words(c.name)}
+		pc := admin.PlanChange{Kind: string(x.Kind), Node: c.Name(x.Node), New: c.Name(x.New), Zone: x.Zone, About: x.Words(c.Name)}
 		switch x.Kind {
 		case metadata.ChangePartitions:
 			pc.Partitions = x.Number
@@ -146,7 +85,7 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 		})
 	}
 	for _, t := range o.Transfers {
-		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: c.name(t.From), To: c.name(t.To), Partitions: t.Partitions}
+		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: c.Name(t.From), To: c.Name(t.To), Partitions: t.Partitions}
 		if t.Size != nil {
 			pt.Records, pt.Bytes = &t.Size.Records, &t.Size.Bytes
 		}

@@ -12,27 +12,21 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// ResizeProgress is one node's part of a resize.
-type ResizeProgress struct {
-	Copied  int64  `json:"copied"` // records
-	Total   int64  `json:"total"`
-	Waiting string `json:"waiting,omitempty"` // why it does not go on
-}
-
 // resizeReport is a member's answer to the question "resize".
 type resizeReport struct {
-	ResizeProgress
+	resize.Progress
 	Room    *int64 `json:"room,omitempty"`    // as in admin.ResizeSpace
 	Damaged string `json:"damaged,omitempty"` // the name of a damaged file
 }
 
 func (c *Cluster) ownResize() resizeReport {
-	report := resizeReport{ResizeProgress: c.Resize()}
+	report := resizeReport{Progress: c.Resize()}
 	if stats, ok := c.Vnodes.Stats(); ok && stats.Space.Known {
 		report.Room = new(max(stats.Space.Free-stats.Space.Low, 0))
 	}
@@ -43,27 +37,27 @@ func (c *Cluster) ownResize() resizeReport {
 }
 
 func (c *Cluster) askResize(ctx context.Context) map[ring.NodeID]resizeReport {
-	body, _ := json.Marshal(question{What: "resize"}) // strings and numbers
+	body, _ := json.Marshal(Question{What: "resize"}) // strings and numbers
 	all := askOthers[resizeReport](ctx, c, wire.OpObserve, body...)
 	all[c.Self.ID] = c.ownResize()
 	return all
 }
 
-// checkResize checks what the metadata cannot about a change of the number of partitions, when it is staged and when
+// CheckResize checks what the metadata cannot about a change of the number of partitions, when it is staged and when
 // it is committed. It accepts all other changes.
-func (c *Cluster) checkResize(ctx context.Context, change metadata.Change) error {
+func (c *Cluster) CheckResize(ctx context.Context, change metadata.Change) error {
 	st, q := c.Meta.State(), change.Number
 	if change.Kind != metadata.ChangePartitions || q <= st.Ring.Q() || !ring.ValidPartitions(q) || st.Resize != nil ||
 		st.Common(metadata.MetadataCapability) < metadata.ElasticVersion {
 		return nil // the metadata has the answer
 	}
 	const action = "a resize"
-	if err := c.allRun(action); err != nil {
+	if err := c.CheckAllRun(action); err != nil {
 		return err
 	}
 	for _, id := range c.others() {
 		if !c.Answers(ctx, id) {
-			return wire.Errorf(wire.Refused, "%s needs all members, and %s cannot be reached: start it, or force-remove it if it is lost", action, c.name(id))
+			return wire.Errorf(wire.Refused, "%s needs all members, and %s cannot be reached: start it, or force-remove it if it is lost", action, c.Name(id))
 		}
 	}
 	if err := c.Vnodes.CheckSplit(q); err != nil {
@@ -72,7 +66,7 @@ func (c *Cluster) checkResize(ctx context.Context, change metadata.Change) error
 	reports := c.askResize(ctx)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		if file := reports[id].Damaged; file != "" {
-			return wire.Errorf(wire.Refused, "%s needs intact files, and %s on %s is damaged: ringcore cluster status says what to do", action, file, c.name(id))
+			return wire.Errorf(wire.Refused, "%s needs intact files, and %s on %s is damaged: ringcore cluster status says what to do", action, file, c.Name(id))
 		}
 	}
 	for _, m := range c.resizeSpace(st, c.askSizes(ctx), reports) {
@@ -86,7 +80,7 @@ func (c *Cluster) checkResize(ctx context.Context, change metadata.Change) error
 
 func (c *Cluster) resizeSpace(st *metadata.State, sizes map[ring.NodeID]nodeSizes, reports map[ring.NodeID]resizeReport) (all []admin.ResizeSpace) {
 	for _, id := range st.Ring.Nodes() {
-		space := admin.ResizeSpace{Name: c.name(id), Room: reports[id].Room}
+		space := admin.ResizeSpace{Name: c.Name(id), Room: reports[id].Room}
 		if services, known := sizes[id]; known {
 			space.Bytes = new(int64)
 			for _, slots := range services {
@@ -140,9 +134,9 @@ func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.Res
 		switch {
 		case !answered:
 			silent++
-			v.Waits = append(v.Waits, c.name(id)+" does not answer")
+			v.Waits = append(v.Waits, c.Name(id)+" does not answer")
 		case r.Waiting != "":
-			v.Waits = append(v.Waits, c.name(id)+": "+c.namer().Replace(r.Waiting))
+			v.Waits = append(v.Waits, c.Name(id)+": "+c.namer().Replace(r.Waiting))
 		}
 	}
 	slices.Sort(v.Waits)
@@ -201,8 +195,8 @@ func (s *survey) resizes(st *metadata.State) {
 	}
 }
 
-// awaitSwitch returns the newest Cluster when no switch is imminent or under way.
-func (c *Cluster) awaitSwitch(ctx context.Context) (*Cluster, error) {
+// AwaitSwitch returns the newest Cluster when no switch is imminent or under way.
+func (c *Cluster) AwaitSwitch(ctx context.Context) (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*metadata.LongestTry)
 	defer cancel()
 	if c.Unpaused(ctx) != nil {

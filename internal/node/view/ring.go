@@ -25,7 +25,7 @@ func (v *View) Ring(context.Context) (admin.RingView, error) {
 	for p, a := range st.Ring.Assignments {
 		rv.Gens[p] = uint64(a.Gen)
 		for _, x := range a.Replicas {
-			rv.Owners[p] = append(rv.Owners[p], c.name(x.Node))
+			rv.Owners[p] = append(rv.Owners[p], c.Name(x.Node))
 		}
 	}
 	rv.Pending = c.pendingLists(st)
@@ -72,10 +72,10 @@ func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]
 	list := []admin.PreflistEntry{}
 	for _, t := range r.PreferenceList(r.Position(bucket, key), cmp.Or(n, r.N), c.Live.Up).Targets {
 		e := admin.PreflistEntry{
-			Partition: int(t.Partition), Index: t.Partition.Index(r.Q()), Slot: t.Slot, Node: c.name(t.Node), Role: admin.RolePrimary,
+			Partition: int(t.Partition), Index: t.Partition.Index(r.Q()), Slot: t.Slot, Node: c.Name(t.Node), Role: admin.RolePrimary,
 		}
 		if t.Fallback {
-			e.Role, e.For = admin.RoleFallback, c.name(t.For)
+			e.Role, e.For = admin.RoleFallback, c.Name(t.For)
 		}
 		list = append(list, e)
 	}
@@ -93,7 +93,7 @@ func (c *Cluster) pendingLists(st *metadata.State) map[int][]string {
 			continue
 		}
 		for _, id := range target {
-			pending[p] = append(pending[p], c.name(id))
+			pending[p] = append(pending[p], c.Name(id))
 		}
 	}
 	return pending

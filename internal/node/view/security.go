@@ -2,18 +2,13 @@ package view
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/security/auth"
 	"github.com/ringcore/ringcore/internal/security/certs"
-	"github.com/ringcore/ringcore/metadata"
 )
 
 // Users lists the users that have a token.
@@ -33,60 +28,6 @@ func (v *View) Users(context.Context) ([]admin.UserView, error) {
 		}
 	}
 	return list, nil
-}
-
-// AddUser adds a user. Only the hash of its token leaves this node.
-func (v *View) AddUser(ctx context.Context, req admin.UserRequest) (admin.UserToken, error) {
-	grant := auth.Grant{Role: auth.Role(req.Role), Buckets: req.Buckets, Services: req.Services}
-	if err := grant.Check(); err != nil {
-		return admin.UserToken{}, err
-	}
-	token, hash := auth.NewToken(req.Name)
-	if err := v.changeUser(ctx, metadata.AddUser(req.Name, grant, hash, time.Now())); err != nil {
-		return admin.UserToken{}, err
-	}
-	return admin.UserToken{Name: req.Name, Token: token}, nil
-}
-
-// RotateUser replaces a user's token.
-func (v *View) RotateUser(ctx context.Context, name string) (admin.UserToken, error) {
-	token, hash := auth.NewToken(name)
-	if err := v.changeUser(ctx, metadata.RotateUser(name, hash, time.Now())); err != nil {
-		if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.Conflict {
-			err = wire.Errorf(wire.NotFound, "%s", e.Message)
-		}
-		return admin.UserToken{}, err
-	}
-	return admin.UserToken{Name: name, Token: token}, nil
-}
-
-// RemoveUser revokes a user's token and certificates.
-func (v *View) RemoveUser(ctx context.Context, name string) (admin.UserRemoved, error) {
-	c, err := v.node.Cluster()
-	if err != nil {
-		return admin.UserRemoved{}, err
-	}
-	before := c.Meta.State().Users
-	if err := v.changeUser(ctx, metadata.RemoveUser(name, time.Now())); err != nil {
-		return admin.UserRemoved{}, err
-	}
-	return admin.UserRemoved{Name: name, HadToken: before[name].Exists()}, nil
-}
-
-// changeUser commits cmd and waits until the members that are up have it.
-func (v *View) changeUser(ctx context.Context, cmd metadata.Command) error {
-	if err := auth.CheckName(cmd.User.Name); err != nil { // raft's log keeps refused commands too
-		return err
-	}
-	c, err := v.node.Cluster()
-	if err != nil {
-		return err
-	}
-	if err := c.Meta.Propose(ctx, cmd); err != nil {
-		return err
-	}
-	c.awaitEpoch(ctx, c.epoch())
-	return nil
 }
 
 // usersStaleAfter is the silence of the leader after which a node may have missed a revocation.
@@ -152,29 +93,4 @@ func (c *Cluster) tlsMetrics() []admin.Metric {
 		add(counter("tls_handshakes_total", "Handshakes of accepted connections.", float64(n)), "result", result)
 	}
 	return list
-}
-
-// RotateGossipKey implements admin.GossipKeys. Members that are down get the key with the
-// metadata, which does not travel by gossip.
-func (v *View) RotateGossipKey(ctx context.Context) error {
-	c, err := v.node.Serving()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for _, step := range metadata.RotateGossipKey() {
-		if err := c.Meta.Propose(ctx, step); err != nil {
-			return err
-		}
-		epoch := uint64(c.Meta.State().Epoch)
-		for _, id := range c.others() {
-			for c.Live.Up(id) && c.epochOf(ctx, id, wire.OpPing) < epoch {
-				if !system.Sleep(ctx, 20*time.Millisecond) {
-					return wire.Errorf(wire.Deadline, "%s has not got the new gossip key: see to that node, and rotate again", c.name(id))
-				}
-			}
-		}
-	}
-	return nil
 }

@@ -36,7 +36,7 @@ func (v *View) PeerPaces(ctx context.Context) []slowness.Pace {
 		}
 	}
 	asked := slices.Concat(near, far)
-	paces, _ := askMembers[slowness.Pace](ctx, v, c, asked[:min(len(asked), peersAsked)], question{What: "pace"})
+	paces, _ := AskMembers[slowness.Pace](ctx, v.Report, c, asked[:min(len(asked), peersAsked)], Question{What: "pace"})
 	return slices.Collect(maps.Values(paces))
 }
 

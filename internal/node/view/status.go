@@ -72,7 +72,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	st := c.Meta.State()
 	s := admin.StatusView{ClusterID: st.ClusterID, Epoch: uint64(st.Epoch), Partitions: st.Ring.Q(), Replicas: st.Ring.N, Node: v.name}
 	for i := range st.Plan {
-		s.Staged = append(s.Staged, st.Plan[i].Words(c.name))
+		s.Staged = append(s.Staged, st.Plan[i].Words(c.Name))
 	}
 	var nodes map[ring.NodeID]nodeStatus
 	var asking sync.WaitGroup // concurrent, since both calls may wait a second for silent nodes
@@ -85,7 +85,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	waits := st.Waits(c.Live.Up)
 	for _, w := range waits {
-		s.Waiting = append(s.Waiting, admin.WaitView{For: c.name(w.Node), Partitions: len(w.Partitions)})
+		s.Waiting = append(s.Waiting, admin.WaitView{For: c.Name(w.Node), Partitions: len(w.Partitions)})
 	}
 	s.Warnings = append(s.Warnings, serviceWarnings(nodes)...)
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes), c.unserved(st, nodes))
@@ -104,7 +104,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	s.Services = c.incompleteServices()
 	s.Failing = failingBuckets(nodes)
-	if standby := c.standby(); standby.Role != admin.IsPrimary || standby.Archive != nil || standby.Rehearsal {
+	if standby := c.Role(); standby.Role != admin.IsPrimary || standby.Archive != nil || standby.Rehearsal {
 		s.Standby = &standby
 	}
 	addArchive(&s, nodes)
@@ -186,7 +186,7 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 	hints := make(map[ring.NodeID]*admin.HintsView)
 	names := c.namer() // vnodes know ids only
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		name, status := c.name(node), nodes[node]
+		name, status := c.Name(node), nodes[node]
 		if l := status.Leads; l.Elections > 0 {
 			l.Node = name
 			s.Leaders = append(s.Leaders, l)
@@ -194,7 +194,7 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 		for _, h := range status.Hints {
 			x := hints[h.For]
 			if x == nil {
-				x = &admin.HintsView{For: c.name(h.For)}
+				x = &admin.HintsView{For: c.Name(h.For)}
 				hints[h.For] = x
 			}
 			x.Holders = append(x.Holders, name)

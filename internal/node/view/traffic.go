@@ -150,7 +150,7 @@ func (c *Cluster) ownTraffic() admin.TrafficView {
 		}
 		view.Slow = append(view.Slow, admin.SlowRequest{
 			KeyName: keyName(&r.KeyID), At: r.At.UTC(), Node: c.Self.Name, Op: op, MS: float64(r.Took.Milliseconds()), Code: r.Code.String(),
-			WaitedFor: c.name(cmp.Or(r.WaitedFor, c.Self.ID)),
+			WaitedFor: c.Name(cmp.Or(r.WaitedFor, c.Self.ID)),
 		})
 	}
 	return view
@@ -158,11 +158,11 @@ func (c *Cluster) ownTraffic() admin.TrafficView {
 
 // Traffic adds up the recent requests to one member, or to all.
 func (v *View) Traffic(ctx context.Context, node string) (admin.TrafficView, error) {
-	c, members, err := v.selectMembers(node)
+	c, members, err := SelectMembers(v.node, node)
 	if err != nil {
 		return admin.TrafficView{}, err
 	}
-	reports, silent := askMembers[admin.TrafficView](ctx, v, c, members, question{What: "traffic"})
+	reports, silent := AskMembers[admin.TrafficView](ctx, v.Report, c, members, Question{What: "traffic"})
 	view := admin.TrafficView{SlowMS: dataplane.SlowRequest.Milliseconds(), Silent: silent}
 	rates := make(map[admin.KeyName]float64)
 	for _, r := range reports {

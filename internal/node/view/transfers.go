@@ -17,8 +17,8 @@ import (
 // endedShown is how many finished transfers /v1/transfers lists.
 const endedShown = 100
 
-// limits returns the current transfer limits.
-func (c *Cluster) limits() admin.LimitsView {
+// Limits returns the current transfer limits.
+func (c *Cluster) Limits() admin.LimitsView {
 	st := c.Meta.State()
 	v := admin.LimitsView{Limits: admin.Limits(st.LimitsOf(""))}
 	for id, own := range st.NodeLimits {
@@ -32,42 +32,13 @@ func (c *Cluster) limits() admin.LimitsView {
 	return v
 }
 
-// SetLimits changes the transfer limits of one node or of the cluster.
-func (v *View) SetLimits(ctx context.Context, req admin.LimitsRequest) (admin.LimitsView, error) {
-	c, err := v.node.Cluster()
-	if err != nil {
-		return admin.LimitsView{}, err
-	}
-	var node ring.NodeID
-	if req.Node != "" {
-		m, err := c.member(req.Node)
-		if err != nil {
-			return admin.LimitsView{}, err
-		}
-		node = m.ID
-	}
-	if err := c.Meta.Propose(ctx, metadata.SetLimits(node, metadata.Limits(req.Limits), req.Reset)); err != nil {
-		return admin.LimitsView{}, err
-	}
-	return c.limits(), nil
-}
-
-// AbortTransfer aborts an open transfer.
-func (v *View) AbortTransfer(ctx context.Context, req admin.AbortRequest) error {
-	c, err := v.node.Cluster()
-	if err != nil {
-		return err
-	}
-	return c.Meta.AbortTransfer(ctx, req.Session, cmp.Or(req.Reason, "an operator has asked for it"))
-}
-
 // endedTransfers are those that have ended last, the newest first.
 func (c *Cluster) endedTransfers() []admin.EndedView {
 	st := c.Meta.State()
 	all := []admin.EndedView{}
 	for _, e := range slices.Backward(lastOf(st.Ended, endedShown)) {
 		v := admin.EndedView{
-			Session: e.ID, Kind: string(e.Kind), Partition: int(e.Partition), Slot: e.Slot, From: c.name(e.From), To: c.name(e.To),
+			Session: e.ID, Kind: string(e.Kind), Partition: int(e.Partition), Slot: e.Slot, From: c.Name(e.From), To: c.Name(e.To),
 			Outcome: "aborted", Reason: e.Reason, Records: e.Records, Bytes: e.Bytes,
 		}
 		if e.Committed {
@@ -95,7 +66,7 @@ func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 	reports := c.Progress(ctx)
 	st := c.Meta.State() // after the reports: a transfer that ended in between counts as done
 	all := mergeProgress(st, reports)
-	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: c.endedTransfers(), Limits: c.limits()}
+	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: c.endedTransfers(), Limits: c.Limits()}
 	if tv.ResizeCancelled = st.ResizeCancelled; st.Resize != nil {
 		tv.Resize = c.resizeView(ctx, st)
 	} else if !st.Settled() || slices.ContainsFunc(all, func(p host.Progress) bool { return p.Refills() }) {
@@ -146,7 +117,7 @@ func mergeProgress(st *metadata.State, reports map[ring.NodeID][]host.Progress) 
 func (c *Cluster) transferView(p *host.Progress) admin.TransferView {
 	s := p.Session
 	tv := admin.TransferView{
-		Session: s.ID, Kind: string(s.Kind), Service: s.Service, Partition: int(s.Partition), Slot: s.Slot, From: c.name(s.From), To: c.name(s.To),
+		Session: s.ID, Kind: string(s.Kind), Service: s.Service, Partition: int(s.Partition), Slot: s.Slot, From: c.Name(s.From), To: c.Name(s.To),
 		Phase: p.Phase, Records: p.Records, Bytes: p.Bytes, BytesPerS: p.Speed, StillS: int64(p.Still.Seconds()),
 	}
 	if p.Total > 0 && p.Records > 0 {

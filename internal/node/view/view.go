@@ -1,9 +1,3 @@
-// Package view implements admin.Node: what the HTTP API, the console and the command line
-// show of a cluster, and the changes they ask for.
-//
-// A [View] reads the parts of a running node through a [Cluster], and asks the other members
-// for their share of an answer (askOthers). It keeps the event log (events.go), this node's history
-// and traffic, and the estimate in progress.go.
 package view
 
 import (
@@ -13,13 +7,12 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/security/auth"
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -36,8 +29,6 @@ type Node interface {
 	// Serving is Cluster, but also fails while the node refuses commands.
 	Serving() (*Cluster, error)
 	KV() *kv.KV // nil without the key/value service
-	Join(ctx context.Context, seed string, discard bool) error
-	StageJoin(ctx context.Context, seed string, discard bool) error
 }
 
 // View is a node as its operators see it.
@@ -47,8 +38,6 @@ type View struct {
 	hub  *admin.Hub
 	tail *admin.LogTail
 }
-
-var _ admin.Node = (*View)(nil)
 
 // New returns the view of the node with that name, whose events go to hub and log to tail.
 func New(node Node, name string, hub *admin.Hub, tail *admin.LogTail) *View {
@@ -94,7 +83,7 @@ type Cluster struct {
 	EndStartPause func(service string) // resumes one of them
 
 	Pace   func() slowness.Pace        // of this node, lately
-	Resize func() ResizeProgress       // this node's part of it
+	Resize func() resize.Progress      // this node's part of it
 	TLS    func() TLS                  // nil without certificates
 	Guard  *auth.Guard                 // nil without certificates
 	Spawn  func(func(context.Context)) // runs a goroutine that the node cancels and waits for
@@ -130,28 +119,30 @@ func (c *Cluster) Succeed(vnodes *host.Manager) {
 // Newest returns c, or its successor after a resize. Whoever keeps a Cluster for long asks for it.
 func (c *Cluster) Newest() *Cluster { return c.newest.Load() }
 
-func (c *Cluster) name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }
-func (c *Cluster) others() []ring.NodeID      { return c.Meta.State().Others(c.Self.ID) }
-func (c *Cluster) epoch() uint64              { return uint64(c.Meta.Ring().Epoch) }
+// Name returns the name of a member.
+func (c *Cluster) Name(id ring.NodeID) string { return c.Meta.State().NameOf(id) }
+
+func (c *Cluster) others() []ring.NodeID { return c.Meta.State().Others(c.Self.ID) }
+func (c *Cluster) epoch() uint64         { return uint64(c.Meta.Ring().Epoch) }
 
 // maxNamesListed is how many members an error lists at most.
 const maxNamesListed = 10
 
-// member is the member of that name or id.
-func (c *Cluster) member(name string) (metadata.Member, error) {
+// Member is the member of that name or id.
+func (c *Cluster) Member(name string) (metadata.Member, error) {
 	st := c.Meta.State()
 	m, ok := st.MemberByName(name)
 	if !ok {
 		m, ok = st.Member(ring.NodeID(name))
 	}
 	if !ok {
-		return m, c.noMember(wire.Refused, name)
+		return m, c.NoMember(wire.Refused, name)
 	}
 	return m, nil
 }
 
-// noMember returns the error for an unknown member name, listing the known ones.
-func (c *Cluster) noMember(code wire.Code, name string) error {
+// NoMember returns the error for an unknown member name, listing the known ones.
+func (c *Cluster) NoMember(code wire.Code, name string) error {
 	var names []string
 	for _, m := range c.Meta.State().Members {
 		if !m.Gone() {
@@ -174,57 +165,9 @@ func (c *Cluster) namer() *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// askOthers sends op to all other live members, and returns the replies that arrive within a
-// second.
-func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
-	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
-	return askEach(ctx, time.Second, live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
-		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
-		if err == nil {
-			err = json.Unmarshal(f.Body, &answer)
-		}
-		return answer, err
-	})
-}
-
-// askEach calls ask for all of whom at once, and returns the answers of the calls that succeed.
-func askEach[K comparable, T any](ctx context.Context, timeout time.Duration, whom []K, ask func(context.Context, K) (T, error)) map[K]T {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var mu sync.Mutex
-	var asked sync.WaitGroup
-	answers := make(map[K]T)
-	for _, who := range whom {
-		asked.Go(func() {
-			if answer, err := ask(ctx, who); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				answers[who] = answer
-			}
-		})
-	}
-	asked.Wait()
-	return answers
-}
-
-// unanswered names the live members that answers lacks, sorted.
-func unanswered[T any](c *Cluster, answers map[ring.NodeID]T) (names []string) {
-	for _, id := range c.others() {
-		if _, said := answers[id]; !said && c.Live.Up(id) {
-			names = append(names, c.name(id))
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // Answer is the other end of askOthers: it returns this node's share of a view, to be sent
 // as JSON. It may read files.
-func (v *View) Answer(ctx context.Context, op wire.Op, body []byte) (any, error) {
-	c, err := v.node.Cluster()
-	if err != nil {
-		return nil, err
-	}
+func (v *View) Answer(c *Cluster, op wire.Op, body []byte) (any, error) {
 	switch op {
 	case wire.OpProgress:
 		return c.Vnodes.Progress(), nil
@@ -236,10 +179,6 @@ func (v *View) Answer(ctx context.Context, op wire.Op, body []byte) (any, error)
 		return c.ownLoad(string(body) == askVnodes), nil
 	case wire.OpRepairs:
 		return c.Vnodes.Repairs(), nil
-	case wire.OpRepair:
-		return nil, c.serveRepair(ctx, body)
-	case wire.OpObserve:
-		return v.answerQuestion(ctx, c, body)
 	case wire.OpCopies:
 		var ask copiesRequest
 		if err := json.Unmarshal(body, &ask); err != nil {

@@ -1,38 +1,39 @@
-package view
+package control
 
 import (
 	"cmp"
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // Join joins another cluster now, or stages the join in that cluster's plan.
-func (v *View) Join(ctx context.Context, req admin.JoinRequest) error {
+func (ctl *Control) Join(ctx context.Context, req admin.JoinRequest) error {
 	if req.Commit {
-		return v.node.Join(ctx, req.Seed, req.Discard)
+		return ctl.node.Join(ctx, req.Seed, req.Discard)
 	}
-	return v.node.StageJoin(ctx, req.Seed, req.Discard)
+	return ctl.node.StageJoin(ctx, req.Seed, req.Discard)
 }
 
 // Change stages a change, or commits it at once.
-func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, error) {
-	c, err := v.node.Serving()
+func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string, error) {
+	c, err := ctl.node.Serving()
 	if err != nil {
 		return "", err
 	}
-	change, err := c.changeOf(ctx, &req)
+	change, err := changeOf(ctx, c, &req)
 	if err != nil {
 		return "", err
 	}
 	if req.Commit && !req.AcceptLoss {
-		if err := c.refuseLoss(ctx, c.Meta.State(), []metadata.Change{change}); err != nil {
+		if err := c.CheckLoss(ctx, c.Meta.State(), []metadata.Change{change}); err != nil {
 			return "", err
 		}
 	}
@@ -46,22 +47,22 @@ func (v *View) Change(ctx context.Context, req admin.ChangeRequest) (string, err
 	if err := c.Meta.Propose(ctx, cmd); err != nil {
 		return "", err
 	}
-	return c.planHash(c.Meta.State()), nil
+	return c.PlanHash(c.Meta.State()), nil
 }
 
 // changeOf converts req to a change. It checks what the metadata cannot: the reachability of
 // members and the requirements of services.
-func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metadata.Change, error) {
+func changeOf(ctx context.Context, c *view.Cluster, req *admin.ChangeRequest) (metadata.Change, error) {
 	if req.Kind == string(metadata.ChangeRemoveService) {
 		change := metadata.Change{Kind: metadata.ChangeRemoveService, Service: req.Service}
-		return change, c.checkService(ctx, change)
+		return change, checkService(ctx, c, change)
 	}
 	if req.Partitions != nil {
 		change := metadata.Change{Kind: metadata.ChangePartitions, Number: *req.Partitions}
-		return change, c.checkResize(ctx, change)
+		return change, c.CheckResize(ctx, change)
 	}
 	if req.Replicas != nil && req.Service != "" {
-		return c.serviceChange(ctx, req.Service, *req.Replicas)
+		return serviceChange(ctx, c, req.Service, *req.Replicas)
 	}
 	if req.Replicas != nil {
 		if err := c.Vnodes.CheckReplicas(*req.Replicas); err != nil {
@@ -69,7 +70,7 @@ func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metad
 		}
 		return metadata.Change{Kind: metadata.ChangeReplicas, Number: *req.Replicas}, nil
 	}
-	m, err := c.member(cmp.Or(req.Old, req.Node))
+	m, err := c.Member(cmp.Or(req.Old, req.Node))
 	if err != nil {
 		return metadata.Change{}, err
 	}
@@ -85,29 +86,18 @@ func (c *Cluster) changeOf(ctx context.Context, req *admin.ChangeRequest) (metad
 	case req.Zone != nil:
 		change.Kind, change.Zone = metadata.ChangeZone, *req.Zone
 	case req.New != "":
-		successor, err := c.member(req.New)
+		successor, err := c.Member(req.New)
 		if err != nil {
 			return metadata.Change{}, err
 		}
 		change.New = successor.ID
 	}
-	return c.checkReachability(ctx, change, &m)
-}
-
-// Answers probes a member. Cached liveness may be stale, especially without recent traffic.
-func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
-	if id == c.Self.ID {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	_, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpProgress}, nil)
-	return err == nil
+	return checkReachability(ctx, c, change, &m)
 }
 
 // checkReachability validates a change against whether its member m answers. Replacing a member
 // that is declared stopped becomes a force-replace.
-func (c *Cluster) checkReachability(ctx context.Context, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
+func checkReachability(ctx context.Context, c *view.Cluster, change metadata.Change, m *metadata.Member) (metadata.Change, error) {
 	switch change.Kind {
 	case metadata.ChangeDown, metadata.ChangeForceRemove, metadata.ChangeForceReplace, metadata.ChangeReplace:
 		up := c.Answers(ctx, m.ID)
@@ -129,63 +119,50 @@ func (c *Cluster) checkReachability(ctx context.Context, change metadata.Change,
 	return change, nil
 }
 
-// Drain announces that this node is about to stop, or withdraws that.
-func (v *View) Drain(ctx context.Context, on bool) error {
-	c, err := v.node.Serving()
-	if err != nil {
-		return err
+// serviceChange returns the change that gives a service n replicas. It registers the service first, which
+// an upgraded cluster has not done.
+func serviceChange(ctx context.Context, c *view.Cluster, name string, n int) (metadata.Change, error) {
+	change := metadata.Change{Kind: metadata.ChangeService, Service: name, Number: n}
+	svc, known := c.Known().Service(name)
+	switch {
+	case !known:
+		return change, view.NoService(name)
+	case name == codec.Service:
+		return change, wire.Errorf(wire.Refused, "service %s has as many replicas as the cluster: run ringcore cluster set replicas %d", name, n)
 	}
-	if err := c.Meta.Drain(ctx, on); err != nil || !on {
-		return err
+	if err := checkService(ctx, c, change); err != nil {
+		return change, err
 	}
-	return c.awaitHandOver(ctx)
+	return change, c.Meta.Propose(ctx, metadata.Register(map[string]int{name: svc.Replicas}))
 }
 
-// incompleteCopies asks the members which copies are catching up or lost. A member that is down or
-// does not answer within a second is assumed to hold what the ring says.
-func (c *Cluster) incompleteCopies(ctx context.Context) func(metadata.Copy) bool {
-	nodes := askOthers[nodeStatus](ctx, c, wire.OpStatus)
-	nodes[c.Self.ID] = nodeStatus{Condition: c.Vnodes.Condition()}
-	lacks := make(map[metadata.Copy]bool)
-	for id, status := range nodes {
-		for _, x := range status.Slots {
-			if !x.Lacks() {
-				continue
-			}
-			for _, p := range x.Partitions {
-				lacks[metadata.Copy{Service: x.Service, Partition: p, Node: id}] = true
-			}
+// checkService checks what the metadata cannot about a change of a service, when it is staged and when it
+// is committed. It accepts all other changes.
+func checkService(ctx context.Context, c *view.Cluster, change metadata.Change) error {
+	switch change.Kind {
+	case metadata.ChangeService:
+		const action = "changing a service's replicas"
+		return cmp.Or(c.CheckAllRun(action), allAnswer(ctx, c, action))
+	case metadata.ChangeRemoveService:
+		st := c.Known()
+		svc, known := st.Service(change.Service)
+		if !known {
+			return view.NoService(change.Service)
+		}
+		if live := slices.DeleteFunc(svc.Running, func(id ring.NodeID) bool { return !c.Answers(ctx, id) }); len(live) > 0 {
+			return wire.Errorf(wire.Refused, "service %s is still running on %s, and would be registered again: first restart each node with a program that does not have it",
+				svc.Name, strings.Join(st.NamesOf(live), ", "))
 		}
 	}
-	services := make(map[string]metadata.Service)
-	for _, svc := range c.Known().Services() {
-		services[svc.Name] = svc
-	}
-	return func(x metadata.Copy) bool {
-		svc := services[x.Service]
-		neverRan := slices.Contains(svc.Missing, x.Node) && !slices.Contains(svc.Idle, x.Node)
-		return lacks[x] || neverRan
-	}
+	return nil
 }
 
-// refuseLoss rejects changes that would lose data. It is called unless the operator has accepted
-// the loss.
-func (c *Cluster) refuseLoss(ctx context.Context, st *metadata.State, changes []metadata.Change) error {
-	var forced []string
-	for i := range changes {
-		if changes[i].Kind == metadata.ChangeRemoveService {
-			return wire.Errorf(wire.DataLoss, "%s", strings.Join(c.removalLosses(c.Known(), changes, c.askSizes(ctx)), "; "))
-		}
-		if changes[i].Forces() {
-			forced = append(forced, changes[i].Words(c.name))
+// allAnswer refuses an action unless every member with slots answers.
+func allAnswer(ctx context.Context, c *view.Cluster, action string) error {
+	for _, id := range c.Meta.Ring().Nodes() {
+		if !c.Answers(ctx, id) {
+			return wire.Errorf(wire.Refused, "%s needs the data of all members, and %s cannot be reached: start it, or force-remove it if it is lost", action, c.Name(id))
 		}
 	}
-	if len(forced) == 0 {
-		return nil
-	}
-	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: c.replicas(), Lacks: c.incompleteCopies(ctx)})
-	if len(lost) == 0 {
-		return nil
-	}
-	return wire.Errorf(wire.DataLoss, "%s: %s", strings.Join(forced, ", "), strings.Join(lost, "; "))
+	return nil
 }

@@ -1,4 +1,4 @@
-package view
+package control
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -31,8 +32,8 @@ type withdrawal struct {
 }
 
 // Withdraw parks pending calls, or drops them.
-func (v *View) Withdraw(ctx context.Context, service string, req admin.WithdrawRequest, drop bool) (admin.Withdrawn, error) {
-	c, err := v.node.Serving()
+func (ctl *Control) Withdraw(ctx context.Context, service string, req admin.WithdrawRequest, drop bool) (admin.Withdrawn, error) {
+	c, err := ctl.node.Serving()
 	if err != nil {
 		return admin.Withdrawn{}, err
 	}
@@ -56,10 +57,10 @@ func errUnread(service string) error {
 	return wire.Errorf(wire.Unavailable, "some partitions of service %s could not be read, so nothing was changed", service)
 }
 
-func (w *withdrawal) selectAll(ctx context.Context, c *Cluster, service string, req *admin.WithdrawRequest, drop bool) error {
-	complete, err := c.eachDeferred(ctx, service, admin.DeferredQuery{Key: req.Key}, func(call *host.DeferredCall) {
+func (w *withdrawal) selectAll(ctx context.Context, c *view.Cluster, service string, req *admin.WithdrawRequest, drop bool) error {
+	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Key: req.Key}, func(call *host.DeferredCall) {
 		switch {
-		case req.Method != "" && c.deferredCall(service, call).Method != req.Method:
+		case req.Method != "" && c.DescribeCall(service, call).Method != req.Method:
 		case len(w.commands) == withdrawnAtOnce:
 			w.result.Left++
 		default:
@@ -73,14 +74,14 @@ func (w *withdrawal) selectAll(ctx context.Context, c *Cluster, service string, 
 }
 
 // selectIDs looks among the parked calls too: a call may have failed for good since the operator has listed it.
-func (w *withdrawal) selectIDs(ctx context.Context, c *Cluster, service string, ids []string, drop bool) error {
+func (w *withdrawal) selectIDs(ctx context.Context, c *view.Cluster, service string, ids []string, drop bool) error {
 	missing := make(map[string]bool)
 	for _, id := range ids {
 		missing[id] = true
 	}
 	allRead := true
 	for _, parked := range []bool{false, true} {
-		complete, err := c.eachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
+		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
 			switch {
 			case !missing[call.ID]:
 			case !parked:
@@ -105,7 +106,7 @@ func (w *withdrawal) selectIDs(ctx context.Context, c *Cluster, service string, 
 }
 
 // run sends the commands, and again those for messages that are under way. With all, a call may have run meanwhile.
-func (w *withdrawal) run(ctx context.Context, c *Cluster, service string, all bool) (failed error) {
+func (w *withdrawal) run(ctx context.Context, c *view.Cluster, service string, all bool) (failed error) {
 	giveUp := time.Now().Add(underWayTime)
 	wait := system.Backoff{First: 20 * time.Millisecond, Limit: time.Second}
 	for {
@@ -130,4 +131,41 @@ func (w *withdrawal) run(ctx context.Context, c *Cluster, service string, all bo
 		}
 		w.commands = again
 	}
+}
+
+// Unpark has parked calls tried again from the start, or drops them.
+func (ctl *Control) Unpark(ctx context.Context, service string, req admin.UnparkRequest, drop bool) (done admin.Unparked, err error) {
+	c, err := ctl.node.Serving()
+	if err != nil {
+		return done, err
+	}
+	missing := make(map[string]bool)
+	for _, id := range req.IDs {
+		missing[id] = true
+	}
+	var commands []wire.Call
+	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
+		if req.All || missing[call.ID] {
+			delete(missing, call.ID)
+			commands = append(commands, call.Unpark(drop))
+		}
+	})
+	switch {
+	case err != nil:
+		return done, err
+	case !complete && (req.All || len(missing) > 0):
+		return done, errUnread(service)
+	case len(missing) > 0:
+		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
+			service, slices.Sorted(maps.Keys(missing))[0])
+	}
+	c.Router.Commands(ctx, service, commands, func(_ int, _ []byte, failed error) {
+		if err = cmp.Or(err, failed); failed == nil {
+			done.Calls++
+		}
+	})
+	if err != nil {
+		return done, fmt.Errorf("%w; %d of %d calls are done", err, done.Calls, len(commands))
+	}
+	return done, nil
 }

@@ -1,4 +1,4 @@
-package view
+package backup
 
 import (
 	"cmp"
@@ -15,29 +15,23 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// roundsVersion is the version of BackupCapability that brought rounds.
+// roundsVersion is the version of Capability that brought rounds.
 const roundsVersion = 2
 
-const (
-	// An archive's progress is committed when its position has risen, but no more often than commitRisen, and
-	// otherwise every commitAnyway.
-	commitRisen  = time.Minute
-	commitAnyway = 10 * time.Minute
-	// archiveSilence is how long an archive must have stored nothing before another one may take its place.
-	archiveSilence = 2 * time.Minute
-	keepAliveEvery = 5 * time.Second
-)
+// keepAliveEvery is the longest silence of a stream whose records are still being read.
+const keepAliveEvery = 5 * time.Second
 
 // checkRounds says why the cluster has no rounds, if it has none.
-func (c *Cluster) checkRounds(st *metadata.State) error {
+func checkRounds(c *view.Cluster, st *metadata.State) error {
 	switch role := st.Ring.Policy.Role; {
-	case c.Capability(BackupCapability) < roundsVersion || c.Capability(metadata.DeferredCapability) == 1:
+	case c.Capability(Capability) < roundsVersion || c.Capability(metadata.DeferredCapability) == 1:
 		return wire.Errorf(wire.NotSupported, "some member is of a version that cannot wait for transactions and messages: "+
 			"ringcore cluster capabilities shows which; upgrade it, or restart it without --hold")
 	case role == ring.Standby || role == ring.Restoring:
@@ -47,15 +41,15 @@ func (c *Cluster) checkRounds(st *metadata.State) error {
 }
 
 // RoundsHead describes the cluster as a round would.
-func (v *View) RoundsHead() (rounds.Head, error) {
-	c, err := v.backupCluster()
+func (src *Source) RoundsHead() (rounds.Head, error) {
+	c, err := Serving(src.node)
 	if err != nil {
 		return rounds.Head{}, err
 	}
 	st := c.Known()
 	h := roundsHead(st)
 	if !h.Standby {
-		err = c.checkRounds(st)
+		err = checkRounds(c, st)
 	}
 	return *h, err
 }
@@ -81,15 +75,15 @@ func roundsHead(st *metadata.State) *rounds.Head {
 // roundStream is a stream that is being written for a cluster.
 type roundStream struct {
 	*rounds.Writer
-	c     *Cluster
+	c     *view.Cluster
 	st    *metadata.State // when it began
 	head  *rounds.Head
 	alive time.Time
 }
 
 // beginStream writes the head of a stream, from a State of at least that epoch.
-func (v *View) beginStream(ctx context.Context, epoch ring.Epoch, to io.Writer) (*roundStream, error) {
-	c, err := v.backupCluster()
+func (src *Source) beginStream(ctx context.Context, epoch ring.Epoch, to io.Writer) (*roundStream, error) {
+	c, err := Serving(src.node)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +95,7 @@ func (v *View) beginStream(ctx context.Context, epoch ring.Epoch, to io.Writer) 
 		}
 	}
 	s := &roundStream{c: c, st: c.Known(), alive: time.Now()}
-	if err := c.checkRounds(s.st); err != nil {
+	if err := checkRounds(c, s.st); err != nil {
 		return nil, err
 	}
 	s.head = roundsHead(s.st)
@@ -142,8 +136,8 @@ func (s *roundStream) checkSize(partitions int) error {
 }
 
 // Base writes all records of a partition, in a ring whose size is of.
-func (v *View) Base(ctx context.Context, service string, partition, of int, to io.Writer) error {
-	s, err := v.beginStream(ctx, 0, to)
+func (src *Source) Base(ctx context.Context, service string, partition, of int, to io.Writer) error {
+	s, err := src.beginStream(ctx, 0, to)
 	if err != nil {
 		return err
 	}
@@ -162,8 +156,8 @@ func (v *View) Base(ctx context.Context, service string, partition, of int, to i
 }
 
 // Round writes the round that req asks for.
-func (v *View) Round(ctx context.Context, req *rounds.Request, to io.Writer) error {
-	s, err := v.beginStream(ctx, ring.Epoch(req.After.Epoch), to)
+func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer) error {
+	s, err := src.beginStream(ctx, ring.Epoch(req.After.Epoch), to)
 	if err != nil {
 		return err
 	}
@@ -188,7 +182,7 @@ func (v *View) Round(ctx context.Context, req *rounds.Request, to io.Writer) err
 	if s.Records() > 0 {
 		next.Seq++
 	}
-	next.Token, next.Time, next.Epoch = done.Token, done.Begun.UTC(), s.c.epoch()
+	next.Token, next.Time, next.Epoch = done.Token, done.Begun.UTC(), uint64(s.c.Meta.Ring().Epoch)
 	r := rounds.Round{Cursor: next, Begun: next.Time, Fixed: done.Fixed.UTC(), Stamped: done.Stamped.UTC()}
 	for _, p := range done.Lost {
 		r.Lost = append(r.Lost, rounds.Part(p))
@@ -229,93 +223,9 @@ func modesOf(r *ring.Ring) uint64 {
 	return xxhash.Sum64String(text)
 }
 
-// archiveRound runs a cut over all services. Where tails are lost, it reads the records above the archive's position.
-func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask *host.RoundRequest, next *rounds.Cursor) (done host.RoundResult, err error) {
-	for _, svc := range s.head.Services {
-		ask.Services = append(ask.Services, svc.Name)
-	}
-	ask.Cut = true
-	ask.Reread = func(service string, p ring.Partition, emit func(*wire.Item) error) error {
-		if req.Begin {
-			return nil // a base follows
-		}
-		return s.readSince(ctx, service, p, next.Position, emit)
-	}
-	if req.Begin {
-		err = s.c.beginArchive(ctx, next.Archive, req.Failing)
-	} else {
-		err = s.c.continueArchive(next, req.Failing)
-	}
-	if err == nil {
-		done, err = s.c.Vnodes.Round(ctx, ask)
-	}
-	next.Position = max(next.Position, done.Position)
-	return done, cmp.Or(err, s.checkSize(s.head.Partitions))
-}
-
-// Archived returns how far the cluster's archive has come. Its ID is empty if there is none.
-func (c *Cluster) Archived() (a metadata.Archive) {
-	if committed := c.Meta.State().Archive; committed != nil {
-		a = *committed
-	}
-	a.Stored = c.notAhead(a.Stored)
-	if f := c.Vnodes.Archived(); f.Archive == a.ID && c.notAhead(f.Stored).After(a.Stored) {
-		a.Seq, a.Stored = f.Seq, c.notAhead(f.Stored)
-	}
-	return a
-}
-
-func (c *Cluster) beginArchive(ctx context.Context, id string, failing *string) error {
-	if err := wire.CheckText(id); err != nil || len(id) > 64 {
-		return wire.Errorf(wire.BadRequest, "an archive's id is text of at most 64 bytes")
-	}
-	if other := c.Archived(); other.ID != "" && other.ID != id && c.Clocks.Now().Sub(other.Stored) < archiveSilence {
-		return wire.Errorf(wire.Conflict, "a cluster has one archive, and %s was written %s ago: stop its archiver, and wait %s",
-			other.ID, c.Clocks.Now().Sub(other.Stored).Round(time.Second), archiveSilence)
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	a := metadata.Archive{ID: id, Stored: c.Clocks.Now().UTC()}
-	if failing != nil {
-		a.Failing = oneLine(*failing, rounds.MaxTrouble)
-	}
-	return c.Meta.Propose(ctx, metadata.BeginArchive(a))
-}
-
-// continueArchive checks that the cluster has kept what the archive lacks after a stored round, and notes its progress.
-func (c *Cluster) continueArchive(stored *rounds.Cursor, failing *string) error {
-	a := c.Meta.State().Archive
-	switch {
-	case a == nil || a.ID != stored.Archive:
-		return wire.Errorf(wire.PositionGone, "the cluster no longer keeps deletions for archive %s: it was ended or replaced, or has stored nothing for %s",
-			stored.Archive, metadata.ArchivePatience)
-	case stored.Seq < a.Seq:
-		return wire.Errorf(wire.PositionGone, "archive %s lacks rounds that it has had: it was set back to an older copy", a.ID)
-	}
-	stored.Position = max(stored.Position, a.Position) // the rounds since may have been empty, and not stored
-	now := metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Stored: stored.Time, Failing: a.Failing}
-	if failing != nil {
-		now.Failing = oneLine(*failing, rounds.MaxTrouble)
-	}
-	commit, setBack := metadata.Archived(now), c.isAhead(a.Stored) && !c.isAhead(now.Stored)
-	if setBack {
-		commit = metadata.BeginArchive(now) // the other command takes no earlier time
-	}
-	if age := now.Stored.Sub(a.Stored); setBack || age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
-		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
-			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			if err := c.Meta.Propose(ctx, commit); err != nil {
-				c.Log.Debug("progress of the archive not committed", "err", err)
-			}
-		})
-	}
-	return nil
-}
-
 // EndRounds makes the cluster forget the backup or archive whose round last was.
-func (v *View) EndRounds(ctx context.Context, last rounds.Cursor) error {
-	c, err := v.backupCluster()
+func (src *Source) EndRounds(ctx context.Context, last rounds.Cursor) error {
+	c, err := Serving(src.node)
 	if err == nil && last.Archive != "" {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -325,7 +235,7 @@ func (v *View) EndRounds(ctx context.Context, last rounds.Cursor) error {
 		}
 		err = c.Meta.Propose(ctx, metadata.EndArchive(last.Archive))
 	}
-	if err == nil && c.Capability(BackupCapability) >= roundsVersion {
+	if err == nil && c.Capability(Capability) >= roundsVersion {
 		c.Vnodes.EndRounds(ctx, last.Series)
 	}
 	return err

@@ -1,21 +1,22 @@
-package view
+package control
 
 import (
 	"context"
 	"slices"
 
+	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // UsedPartitions implements metadata.Config.Used.
-func (v *View) UsedPartitions(ctx context.Context, st *metadata.State) map[ring.NodeID][]ring.Partition {
-	c, err := v.node.Cluster()
+func (ctl *Control) UsedPartitions(ctx context.Context, st *metadata.State) map[ring.NodeID][]ring.Partition {
+	c, err := ctl.node.Cluster()
 	if err != nil {
 		return nil
 	}
 	members := slices.DeleteFunc(slices.Clone(st.Members), func(m metadata.Member) bool { return m.Gone() || m.Staged })
-	answers, _ := askMembers[[]ring.Partition](ctx, v, c, members, question{What: "used", Epoch: st.Epoch})
+	answers, _ := view.AskMembers[[]ring.Partition](ctx, ctl.Respond, c, members, view.Question{What: "used", Epoch: st.Epoch})
 	used := make(map[ring.NodeID][]ring.Partition)
 	for _, m := range members {
 		if partitions, answered := answers[m.Name]; answered {
@@ -26,7 +27,7 @@ func (v *View) UsedPartitions(ctx context.Context, st *metadata.State) map[ring.
 }
 
 // ownUsed answers a leader whose State has that epoch. If that is placing, the answer binds this node.
-func (c *Cluster) ownUsed(ctx context.Context, epoch ring.Epoch) ([]ring.Partition, error) {
+func ownUsed(ctx context.Context, c *view.Cluster, epoch ring.Epoch) ([]ring.Partition, error) {
 	used, err := c.Vnodes.Used(ctx, epoch)
 	if st := c.Meta.State(); err == nil && st.Ring.Policy.Placing != 0 && st.Ring.Policy.Placing <= epoch {
 		err = c.Meta.Promise(ctx, st)

@@ -1,10 +1,9 @@
-package view
+package restore
 
 import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"maps"
 	"slices"
 	"time"
 
@@ -14,34 +13,10 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// BackupUsers returns the users with the hashes of their tokens, and the names that were removed.
-func (v *View) BackupUsers(context.Context) ([]admin.BackupUser, error) {
-	c, err := v.node.Cluster()
-	if err != nil {
-		return nil, err
-	}
-	moment := func(millis int64) (t time.Time) {
-		if millis != 0 {
-			t = time.UnixMilli(millis).UTC()
-		}
-		return t
-	}
-	users := c.Meta.State().Users
-	var list []admin.BackupUser
-	for _, name := range slices.Sorted(maps.Keys(users)) {
-		u := users[name]
-		list = append(list, admin.BackupUser{
-			Name: name, Role: string(u.Role), Buckets: u.Buckets, Services: u.Services,
-			TokenHash: u.TokenHash, Issued: moment(u.Issued), Removed: moment(u.Removed),
-		})
-	}
-	return list, nil
-}
-
 // RestoreUsers adds the users and revocations whose names the cluster does not know. So an old backup neither brings
 // back a token that was replaced or revoked, nor locks out whoever restores it.
-func (v *View) RestoreUsers(ctx context.Context, users []admin.UserToRestore) (kept []string, err error) {
-	c, err := v.node.Cluster()
+func (t *Target) RestoreUsers(ctx context.Context, users []admin.UserToRestore) (kept []string, err error) {
+	c, err := t.node.Cluster()
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +46,7 @@ func (v *View) RestoreUsers(ctx context.Context, users []admin.UserToRestore) (k
 			return nil, err
 		}
 	}
-	c.awaitEpoch(ctx, c.epoch())
+	c.AwaitEpoch(ctx)
 	return kept, nil
 }
 
@@ -87,8 +62,8 @@ func checkBackupUser(u *admin.UserToRestore, grant *auth.Grant) error {
 
 // ReplaceUsers makes the named users as they are in users, for a standby. It keeps the one called except, so that a
 // follower does not lock itself out, and a user that was removed here after its token was made.
-func (v *View) ReplaceUsers(ctx context.Context, users []admin.UserToRestore, except string) (kept []string, err error) {
-	c, err := v.node.Cluster()
+func (t *Target) ReplaceUsers(ctx context.Context, users []admin.UserToRestore, except string) (kept []string, err error) {
+	c, err := t.node.Cluster()
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +88,7 @@ func (v *View) ReplaceUsers(ctx context.Context, users []admin.UserToRestore, ex
 			return nil, err
 		}
 	}
-	c.awaitEpoch(ctx, c.epoch())
+	c.AwaitEpoch(ctx)
 	return kept, nil
 }
 

@@ -1,0 +1,71 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// CommitPlan commits the staged plan if it matches hash.
+func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
+	c, err := ctl.node.Serving()
+	if err != nil {
+		return err
+	}
+	hash, accepted := strings.CutSuffix(hash, view.LossSuffix)
+	for {
+		st, err := stateWithPlan(ctx, c, hash)
+		if err != nil {
+			return err
+		}
+		for _, change := range st.Plan {
+			if err := cmp.Or(checkService(ctx, c, change), c.CheckResize(ctx, change)); err != nil {
+				return err
+			}
+			if m, ok := st.Member(change.Node); ok {
+				if _, err := checkReachability(ctx, c, change, &m); err != nil {
+					return err // the member's reachability has changed since staging
+				}
+			}
+		}
+		if !accepted {
+			if err := c.CheckLoss(ctx, st, st.Plan); err != nil {
+				return err
+			}
+		}
+		err = c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash()))
+		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
+			return err
+		} // retry: the state has changed, perhaps only by a finished transfer
+	}
+}
+
+// stateWithPlan returns the latest State if its plan matches hash.
+func stateWithPlan(ctx context.Context, c *view.Cluster, hash string) (*metadata.State, error) {
+	is := func(st *metadata.State) bool { return hash != "" && (hash == st.PlanBasis() || hash == st.PlanHash()) }
+	st := c.Meta.State()
+	if is(st) {
+		return st, nil
+	}
+	// This node may be behind. An empty hash is always refused, and the refusal brings the latest
+	// State.
+	err := c.Meta.Propose(ctx, metadata.CommitPlan(""))
+	if st = c.Meta.State(); is(st) {
+		return st, nil
+	}
+	return nil, err
+}
+
+// ClearPlan forgets the staged plan.
+func (ctl *Control) ClearPlan(ctx context.Context) error {
+	c, err := ctl.node.Serving()
+	if err != nil {
+		return err
+	}
+	return c.Meta.Propose(ctx, metadata.ClearPlan())
+}

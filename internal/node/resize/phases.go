@@ -1,0 +1,203 @@
+package resize
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+var (
+	errSlow     = errors.New("too slow")
+	errNarrowed = errors.New("a coverage query of only some partitions is under way")
+)
+
+// step does what is due in the resize of st, and says when to call again if the State stays the same.
+func (z *Resizer) step(ctx context.Context, st *metadata.State) time.Duration {
+	r, phase := st.Resize, st.Ring.Policy.Split.Phase
+	if phase == ring.Copying && (z.job == nil || z.job.Broken() || z.begun != r.Begun) {
+		z.discard(ctx)
+	}
+	if phase == ring.Copying && z.job != nil {
+		z.stage = min(z.stage, copied) // a seal holds for one ballot
+		z.job.Resume()
+	}
+	inPhase := func(now *metadata.State) bool { return now.Resize != nil && now.Resize.Basis == r.Basis }
+	phaseCtx, cancel := z.cfg.Meta.While(ctx, func(now *metadata.State) bool { return inPhase(now) && !z.cfg.Meta.Abandoned(now) })
+	defer cancel()
+	var err error
+	switch {
+	case phase > ring.Copying && (z.stage == uncopied || z.begun != r.Begun):
+		err = errors.New("it has started or joined meanwhile")
+	case phase > ring.Copying && z.job.Broken():
+		err = errors.New("it must copy its slots again")
+	case z.cfg.Meta.Abandoned(st):
+		z.job.Resume()
+		err = cmp.Or(z.job.Follow(), errSlow) // raft may be away for long, and the tails grow
+	case z.reported != r.Basis:
+		err = z.finishPhase(phaseCtx, st)
+	case phase < ring.Sealed:
+		err = z.job.Follow()
+	}
+	if now := z.cfg.Meta.State(); err != nil && inPhase(now) && ctx.Err() == nil {
+		return z.failed(ctx, now, err)
+	}
+	z.shown.Store(&status{job: z.job})
+	return followEvery
+}
+
+// finishPhase does this node's work of the phase, and reports it.
+func (z *Resizer) finishPhase(ctx context.Context, st *metadata.State) (err error) {
+	began := time.Now()
+	var sum uint64
+	var point wire.Failpoint
+	switch st.Ring.Policy.Split.Phase {
+	case ring.Copying:
+		err, point = z.copy(ctx, st), wire.ResizeCopied
+	case ring.Draining:
+		err, point = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, longQuery)), wire.ResizeDrained
+	case ring.Paused:
+		err, point = z.pause(ctx), wire.ResizePaused
+	case ring.Sealed:
+		sum, err = z.job.Seal(ctx)
+		point = wire.ResizeSealed
+		if err == nil {
+			z.stage = sealed
+		}
+	}
+	if err == nil {
+		z.cfg.Log.Info("phase of the resize done", "phase", st.Ring.Policy.Split.Phase.String(), "elapsed", time.Since(began))
+		err = z.pass(point)
+	}
+	if err == nil {
+		if err = z.report(ctx, st, sum); err != nil && z.cfg.Meta.Abandoned(st) {
+			err = errSlow
+		}
+	}
+	if point == wire.ResizeSealed {
+		_ = z.pass(wire.ResizeReported) // nothing can fail here
+	}
+	return err
+}
+
+// report tells raft that this node is done with the phase. The last report needs its promise.
+func (z *Resizer) report(ctx context.Context, st *metadata.State, sum uint64) error {
+	if st.Ring.Policy.Split.Phase == ring.Sealed {
+		if err := z.cfg.Meta.Promise(ctx, st); err != nil {
+			return err
+		}
+		if err := z.pass(wire.ResizePromised); err != nil {
+			return err
+		}
+	}
+	err := z.cfg.Meta.Propose(ctx, metadata.ResizeDone(z.cfg.Self.ID, st.Resize.Basis, sum))
+	if err == nil {
+		z.reported = st.Resize.Basis
+	}
+	return err
+}
+
+// copy splits the slots, and returns when a ballot has a chance.
+func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
+	r := st.Resize
+	if z.ballots != r.Tries || z.begun != r.Begun { // each ballot pauses the cluster, so they get rarer
+		z.ballots, z.rested = r.Tries, time.Now()
+		if r.Tries > 0 {
+			z.rested = z.rested.Add(system.Backoff{First: time.Second, Limit: time.Minute}.Delay(r.Tries - 1))
+		}
+	}
+	if z.begun = r.Begun; z.job == nil {
+		z.untidy = true
+		if z.job, err = z.cfg.Node.Vnodes().BeginResize(ctx, z.cfg.Node.OpenFiles(st.Ring.Policy.Split.To)); err != nil {
+			return err
+		}
+		z.shown.Store(&status{job: z.job})
+	}
+	if err := z.job.Copy(ctx); err != nil {
+		return err
+	}
+	z.stage = copied
+	for ctx.Err() == nil && err == nil {
+		waiting := ""
+		if z.cfg.Router.Narrowed(longQuery) {
+			waiting = errNarrowed.Error()
+		}
+		for _, id := range z.cfg.Meta.State().Others(z.cfg.Self.ID) {
+			if !z.cfg.Live.Up(id) {
+				waiting = z.cfg.Meta.State().NameOf(id) + " is down"
+			}
+		}
+		if waiting == "" && !time.Now().Before(z.rested) {
+			return z.job.CatchUp(ctx)
+		}
+		z.shown.Store(&status{z.job, waiting})
+		system.Sleep(ctx, followEvery)
+		err = z.job.Follow()
+	}
+	return errors.Join(err, ctx.Err())
+}
+
+// pause returns when all requests of this node wait for the switch.
+func (z *Resizer) pause(ctx context.Context) error {
+	if err := z.job.Pause(ctx); err != nil {
+		return err
+	}
+	for !z.cfg.Router.Quiet() {
+		if !system.Sleep(ctx, 2*time.Millisecond) {
+			return errors.New("requests are still under way")
+		}
+	}
+	return z.awaitQueries(ctx, 0)
+}
+
+// awaitQueries returns when no narrowed coverage query has run for d or longer.
+func (z *Resizer) awaitQueries(ctx context.Context, d time.Duration) error {
+	for z.cfg.Router.Narrowed(d) {
+		if !system.Sleep(ctx, 2*time.Millisecond) {
+			return errNarrowed
+		}
+	}
+	return nil
+}
+
+// failed cancels the resize, gives the ballot up, or waits.
+func (z *Resizer) failed(ctx context.Context, st *metadata.State, err error) (again time.Duration) {
+	r, phase := st.Resize, st.Ring.Policy.Split.Phase
+	why := fmt.Sprintf("%s: %v", z.cfg.Self.Name, err)
+	if pending := st.ResizePending(); errors.Is(err, errSlow) && len(pending) > 0 {
+		why = fmt.Sprintf("%s did not finish the phase %q in time", z.cfg.Meta.State().NameOf(pending[0]), phase)
+	}
+	switch {
+	case errors.Is(err, host.ErrCannotSplit):
+		z.cfg.Log.Warn("resize cancelled", "err", err)
+		err = z.propose(ctx, metadata.ResizeCancel(r.Begun, why))
+	case phase > ring.Copying:
+		if z.job != nil {
+			z.job.Resume() // raft may take long, and the seal checks again that all is quiescent
+		}
+		if err = z.propose(ctx, metadata.ResizeRetry(r.Basis, why)); err == nil {
+			z.cfg.Log.Info("resize tries again", "phase", phase.String(), "err", why)
+		}
+	default:
+		z.shown.Store(&status{z.job, err.Error()})
+		z.cfg.Log.Debug("resize waits", "err", err)
+		return retryAfter
+	}
+	if err != nil {
+		z.cfg.Log.Debug("resize not changed", "err", err)
+	}
+	return followEvery
+}
+
+func (z *Resizer) propose(ctx context.Context, cmd metadata.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	return z.cfg.Meta.Propose(ctx, cmd)
+}

@@ -1,0 +1,52 @@
+package standby
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// Demote stops the cluster's writes, and waits until the archiver has stored the last of them.
+func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
+	c, err := site.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	if s := c.Role(); s.Role == admin.IsPrimary && s.Archive != nil && s.Archive.Lag > view.LagLimit.Seconds() {
+		return s, wire.Errorf(wire.Refused, "nothing was changed: %s", s.Advice)
+	}
+	if _, err := Commit(ctx, c, metadata.Demote(c.Clocks.Now())); err != nil {
+		return admin.StandbyView{}, err
+	}
+	awaitState(ctx, c, roleTimeout, func(*metadata.State) bool { return c.Role().Role != admin.IsDemoting })
+	switch s := c.Role(); s.Role {
+	case admin.IsDemoting:
+		return s, wire.Errorf(wire.Unavailable, "the cluster takes no writes any more, but %s", s.Advice)
+	case admin.IsSuperseded:
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
+	case admin.IsPrimary:
+		return s, wire.Errorf(wire.Conflict, "the cluster was promoted again meanwhile")
+	default:
+		return s, nil
+	}
+}
+
+// Supersede stops the writes of a primary whose archive another cluster has taken over.
+func (site *Site) Supersede(ctx context.Context, req admin.SupersedeRequest) (admin.StandbyView, error) {
+	c, err := site.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	if err := wire.CheckText(req.Archive + req.By); err != nil || len(req.Archive) > 64 || len(req.By) > 64 {
+		return admin.StandbyView{}, wire.Errorf(wire.BadRequest, "the ids of an archive and of a cluster are text of at most 64 bytes")
+	}
+	st := c.Known()
+	cmd := metadata.Supersede(req.Archive, req.Segment, req.By)
+	if st.Common(metadata.MetadataCapability) < metadata.SupersedeVersion && st.Archive != nil && st.LosesArchive(req.Archive, req.Segment) {
+		cmd = metadata.Demote(c.Clocks.Now()) // older members know only this way to stop the writes
+	}
+	return Commit(ctx, c, cmd)
+}

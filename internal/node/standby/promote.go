@@ -1,0 +1,86 @@
+package standby
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Promote has the follower promote the cluster, since only that can reach the archive.
+func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	c, err := site.node.Serving()
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	s, lossy := c.Role(), req.Stopped && req.AcceptLoss
+	switch {
+	case req.Rehearse || req.RunCalls:
+		return site.rehearse(ctx, c, req)
+	case s.Role == admin.IsPrimary:
+		awaitMembers(ctx, c)
+		return s, checkPromoted(c, &s)
+	case req.WithoutArchive:
+		return promoteAsItIs(ctx, c, req)
+	case s.Role == admin.IsRestoring || s.Role == admin.IsSuperseded:
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
+	}
+	if !lossy { // the follower may be about to import the last segment
+		awaitState(ctx, c, time.Second, func(*metadata.State) bool { s = c.Role(); return s.Loss() == "" })
+		if loss := s.Loss(); loss != "" {
+			return s, refuseLoss(loss)
+		}
+	}
+	if err := c.Meta.Propose(ctx, metadata.AskPromotion(s.Time.Add(roleTimeout), lossy)); err != nil {
+		return s, err
+	}
+	if !awaitState(ctx, c, roleTimeout+time.Second, func(st *metadata.State) bool { return st.Ring.Policy.Role == ring.Primary }) {
+		return s, wire.Errorf(wire.Unavailable, "no follower has promoted the cluster in time: run ringcore standby promote, which reads the archive itself")
+	}
+	awaitMembers(ctx, c)
+	return c.Role(), nil
+}
+
+// checkPromoted refuses the promotion of a primary, unless that may be a repeated one, or the end of a demotion.
+func checkPromoted(c *view.Cluster, s *admin.StandbyView) error {
+	switch {
+	case s.Rehearsal:
+		return wire.Errorf(wire.Refused, "not promoted: this cluster has rehearsed a promotion, and lacks all writes since: promote a standby, or restore the archive into a new cluster")
+	case s.Archive == nil && c.Meta.State().Standby == nil:
+		return wire.Errorf(wire.Refused, "not promoted: this cluster has never been a standby, and has imported nothing: "+
+			"check the endpoint; if its follower has just been started, run ringcore standby wait")
+	}
+	return nil
+}
+
+func refuseLoss(loss string) error {
+	return wire.Errorf(wire.Refused, "not promoted: %s; demote it first, or make sure that it is stopped and pass --stopped --accept-loss", loss)
+}
+
+// promoteAsItIs promotes without the archive, which may have more, and may have another primary by now.
+func promoteAsItIs(ctx context.Context, c *view.Cluster, req admin.PromoteRequest) (admin.StandbyView, error) {
+	at, s := c.Meta.State().Standby, c.Role()
+	switch restoring := s.Role == admin.IsRestoring; {
+	case restoring && !req.Incomplete:
+		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
+	case restoring:
+	case !at.Whole() && !req.Incomplete:
+		return s, wire.Errorf(wire.Refused, "not promoted: the import of segments %d to %d is unfinished, so some transactions may be half here; "+
+			"let a follower finish it, or pass --incomplete", at.Applied.Number+1, at.Begun)
+	case req.Stopped && req.AcceptLoss:
+	case s.Loss() != "":
+		return s, refuseLoss(s.Loss())
+	default:
+		return s, wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
+			"make sure that none takes writes, and pass --stopped --accept-loss")
+	}
+	if err := rounds.AwaitClock(ctx, s.Time, s.StampTime, at.Fixed); err != nil {
+		return s, err
+	}
+	return Commit(ctx, c, metadata.Promote(at))
+}

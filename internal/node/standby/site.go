@@ -1,0 +1,69 @@
+package standby
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// roleTimeout limits the wait for the members, the archiver or the follower to act on a change of role.
+const roleTimeout = 10 * time.Second
+
+// Pauser pauses the deferred calls of a service in the whole cluster.
+type Pauser interface {
+	SetPaused(ctx context.Context, service string, paused bool) (admin.PauseView, error)
+}
+
+// Site changes the role of a node's cluster.
+type Site struct {
+	node   view.Node
+	pauser Pauser
+}
+
+// NewSite returns the Site of node. A rehearsal uses pauser.
+func NewSite(node view.Node, pauser Pauser) *Site { return &Site{node, pauser} }
+
+// Commit commits cmd. If the role changes, it waits a while for the members that are up to act on that.
+func Commit(ctx context.Context, c *view.Cluster, cmd metadata.Command) (admin.StandbyView, error) {
+	before := c.Meta.Ring().Policy.Role
+	if err := c.Meta.Propose(ctx, cmd); err != nil {
+		return admin.StandbyView{}, err
+	}
+	if c.Meta.Ring().Policy.Role != before {
+		c.Log.Info("the cluster has a new role", "role", c.Role().Role)
+		awaitMembers(ctx, c)
+	}
+	return c.Role(), nil
+}
+
+func awaitMembers(ctx context.Context, c *view.Cluster) {
+	awaitState(ctx, c, roleTimeout, func(st *metadata.State) bool {
+		for id := range st.Ring.Policy.Pending {
+			if c.Live.Up(id) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// awaitState reports whether the metadata has become as wanted in time.
+func awaitState(ctx context.Context, c *view.Cluster, limit time.Duration, wanted func(*metadata.State) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		changed := c.Meta.Changed()
+		if wanted(c.Meta.State()) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-c.Live.Changed():
+		case <-ctx.Done():
+			return false
+		}
+	}
+}

@@ -1,0 +1,188 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// reportTimeout is how long a member has to answer a Question.
+const reportTimeout = 2 * time.Second
+
+// Question is the JSON body of OpObserve.
+type Question struct {
+	What    string     `json:"what"`
+	Since   time.Time  `json:"since,omitzero"`    // history
+	Limit   int        `json:"limit,omitempty"`   // log
+	On      bool       `json:"on,omitempty"`      // drain, pause
+	Digest  string     `json:"digest,omitempty"`  // events: that of the caller's log
+	Service string     `json:"service,omitempty"` // activity, pause
+	Events  *eventLog  `json:"events,omitempty"`  // record
+	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
+}
+
+// Responder gives this node's answer to a Question.
+type Responder func(ctx context.Context, c *Cluster, q *Question) (any, error)
+
+// Serve answers the body of an OpObserve.
+func (respond Responder) Serve(ctx context.Context, c *Cluster, body []byte) (any, error) {
+	var q Question
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, wire.Errorf(wire.BadRequest, "%v", err)
+	}
+	return respond(ctx, c, &q)
+}
+
+// askMember puts q to a member, which may be this node.
+func askMember[T any](ctx context.Context, self Responder, c *Cluster, m *metadata.Member, q Question) (answer T, err error) {
+	body, err := json.Marshal(q)
+	switch {
+	case err != nil:
+		return answer, err
+	case m.ID == c.Self.ID:
+		own, err := self.Serve(ctx, c, body)
+		answer, _ = own.(T) // nil after an error
+		return answer, err
+	case !c.Live.Up(m.ID):
+		return answer, wire.Errorf(wire.Unavailable, "%s cannot be reached", m.Name)
+	case m.Can(ObserveCapability) < 1:
+		return answer, wire.Errorf(wire.NotSupported, "%s runs an older version: ask it directly, at %s", m.Name, m.HTTPAddr)
+	}
+	f, err := c.Peers.Call(ctx, m.ID, wire.Header{Op: wire.OpObserve}, body)
+	if err != nil {
+		if _, coded := errors.AsType[*wire.Error](err); !coded {
+			err = wire.Errorf(wire.Unavailable, "%s did not answer: %v", m.Name, err)
+		}
+		return answer, err
+	}
+	err = json.Unmarshal(f.Body, &answer)
+	return answer, err
+}
+
+// AskMembers puts q to several members at once. It returns their answers by name, and who gave none.
+func AskMembers[T any](ctx context.Context, self Responder, c *Cluster, members []metadata.Member, q Question) (answers map[string]T, silent []string) {
+	byName := make(map[string]*metadata.Member)
+	for i := range members {
+		byName[members[i].Name] = &members[i]
+	}
+	names := slices.Sorted(maps.Keys(byName))
+	answers = askEach(ctx, reportTimeout, names, func(ctx context.Context, name string) (T, error) { return askMember[T](ctx, self, c, byName[name], q) })
+	return answers, slices.DeleteFunc(names, func(name string) bool { _, said := answers[name]; return said })
+}
+
+// SelectMembers returns the current member with that name or id, or all if node is empty.
+func SelectMembers(n Node, node string) (*Cluster, []metadata.Member, error) {
+	c, err := n.Cluster()
+	if err != nil {
+		return nil, nil, err
+	}
+	members := slices.DeleteFunc(slices.Clone(c.Meta.State().Members), func(m metadata.Member) bool {
+		return m.Gone() || node != "" && m.Name != node && m.ID != ring.NodeID(node)
+	})
+	if len(members) == 0 {
+		return nil, nil, c.NoMember(wire.NotFound, node)
+	}
+	return c, members, nil
+}
+
+// AskNamed puts q to the member with that name or id.
+func AskNamed[T any](ctx context.Context, self Responder, n Node, node string, timeout time.Duration, q Question) (answer T, err error) {
+	if node == "" {
+		return answer, wire.Errorf(wire.BadRequest, "which member? give its name")
+	}
+	c, members, err := SelectMembers(n, node)
+	if err != nil {
+		return answer, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return askMember[T](ctx, self, c, &members[0], q)
+}
+
+// askOthers sends op to all other live members, and returns the replies that arrive within a
+// second.
+func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
+	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
+	return askEach(ctx, time.Second, live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
+		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
+		if err == nil {
+			err = json.Unmarshal(f.Body, &answer)
+		}
+		return answer, err
+	})
+}
+
+// askEach calls ask for all of whom at once, and returns the answers of the calls that succeed.
+func askEach[K comparable, T any](ctx context.Context, timeout time.Duration, whom []K, ask func(context.Context, K) (T, error)) map[K]T {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	answers := make(map[K]T)
+	for _, who := range whom {
+		asked.Go(func() {
+			if answer, err := ask(ctx, who); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[who] = answer
+			}
+		})
+	}
+	asked.Wait()
+	return answers
+}
+
+// unanswered names the live members that answers lacks, sorted.
+func unanswered[T any](c *Cluster, answers map[ring.NodeID]T) (names []string) {
+	for _, id := range c.others() {
+		if _, said := answers[id]; !said && c.Live.Up(id) {
+			names = append(names, c.Name(id))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Answers probes a member. Cached liveness may be stale, especially without recent traffic.
+func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
+	if id == c.Self.ID {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpProgress}, nil)
+	return err == nil
+}
+
+// AwaitEpoch waits briefly until all live members have reached this node's epoch. A member that misses it
+// catches up when it returns.
+func (c *Cluster) AwaitEpoch(ctx context.Context) {
+	epoch := c.epoch()
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	for _, id := range c.others() {
+		for c.Live.Up(id) && c.EpochOf(ctx, id, wire.OpRing) < epoch {
+			if !system.Sleep(ctx, 5*time.Millisecond) {
+				return
+			}
+		}
+	}
+}
+
+// EpochOf returns the epoch of a member's reply to op; 0 if it does not answer.
+func (c *Cluster) EpochOf(ctx context.Context, id ring.NodeID, op wire.Op) uint64 {
+	f, err := c.Peers.Call(ctx, id, wire.Header{Op: op, Epoch: c.epoch()}, nil)
+	if err != nil {
+		return 0
+	}
+	return f.Epoch
+}
