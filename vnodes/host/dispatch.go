@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -30,9 +31,13 @@ func (m *Manager) Dispatch(r *wire.Request) {
 	case r.Op == wire.OpHintStores:
 		m.env.Reply(r, m.hints.ListStores(svc), nil)
 		return
-	case m.frozen.Load() && r.Op != wire.OpRead:
-		m.env.Fail(r, wire.Unavailable, "this node is joining another cluster")
-		return
+	}
+	if m.frozen.Load() { // asked before the slot is opened, which may make a file
+		verdict := admission.Decide(&admission.Facts{Joining: true}, admission.Request{Kind: admission.KindOf(r.Op)})
+		if !verdict.Runs() {
+			m.env.FailErr(r, verdict.Err())
+			return
+		}
 	}
 	m.hints.CheckRequest(svc, r)
 	if r.Op != wire.OpBarrier && (r.Op != wire.OpConsensus || len(r.Effect) > heartbeatSize) {
@@ -92,10 +97,12 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 	}
 	current := false
 	if svc.Plain && !c.Fold && exact.UsesLog(m.env, svc) {
-		current = m.groups.CatchUp(ctx, svc, p) == nil && v.Merged()
-		if v.Gate().Phase == slot.Gone {
+		caughtUp := m.groups.CatchUp(ctx, svc, p) == nil
+		verdict := v.Decide(admission.ExactCover)
+		if verdict.Code == wire.Moved {
 			return &wire.Error{Code: wire.Moved, Epoch: m.env.Epoch()}
 		}
+		current = caughtUp && verdict.Runs()
 	}
 	if !current {
 		if err := exact.AwaitLogged(ctx, v); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -218,9 +219,9 @@ func (m *Manager) Recovering() (slots int) {
 // within a moment.
 func silence(p slot.Phase) string {
 	switch p {
-	case slot.Catching:
+	case slot.Catching, admission.Retiring:
 		return "catching up"
-	case slot.Recovering:
+	case slot.Recovering, admission.Stranded:
 		return "waiting"
 	case slot.Lost:
 		return "lost"

@@ -231,7 +231,7 @@ func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 				continue
 			}
 			v, werr := m.slots.Open(svc, p, 0)
-			if werr != nil || v.Gate().Phase == slot.Catching || v.Check() != nil {
+			if werr != nil || v.Gate().TakesCopy() || v.Check() != nil {
 				continue
 			}
 			d := v.Store.Estimate()

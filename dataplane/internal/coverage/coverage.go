@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -93,7 +94,7 @@ func (c *Coverage) admit() error {
 
 // awaitSwitch holds a query while a resize pauses the ring: other nodes may have switched and taken writes.
 func (c *Coverage) awaitSwitch(ctx context.Context) error {
-	if !c.Rings.Ring().Paused() {
+	if cluster.Admit(c.Rings.Ring(), admission.Operation).Runs() {
 		return nil
 	}
 	ctx, cancel := context.WithDeadline(ctx, c.Deadline(ctx))

@@ -32,10 +32,10 @@ type operation struct {
 	deadline   time.Time
 	to         wire.Replier
 	part       ring.Partition
-	partitions int           // of the ring that part is of
-	origin     Origin        // nil if the caller is in this process
-	transit    time.Duration // as origin tells, like the next
-	delayed    bool
+	partitions int            // of the ring that part is of
+	origin     Origin         // nil if the caller is in this process
+	transit    time.Duration  // how long it was on its way, as origin tells
+	delayed    bool           // origin says that its caller may have given up meanwhile
 	received   []byte         // the call as it came over the network; else nil
 	budget     *memory.Budget // of the listener that the caller came through; nil for none
 	began      time.Time
@@ -76,7 +76,8 @@ type operation struct {
 // made the operation slow, or else the last one.
 func (o *operation) heard(node ring.NodeID, code wire.Code) {
 	if !o.heldUp {
-		o.waitedFor, o.heldUp = node, judge(code) != final && time.Since(o.began) >= meter.SlowRequest
+		o.waitedFor = node
+		o.heldUp = judge(code) != final && time.Since(o.began) >= meter.SlowRequest
 	}
 }
 
@@ -117,7 +118,8 @@ func header(op wire.Op, flags wire.Flags, service uint32, g *ring.Ring, p ring.P
 
 // plan begins a round with the newest ring.
 func (o *operation) plan() {
-	if o.planned = o.began; o.tries > 0 || o.ran {
+	o.planned = o.began
+	if o.tries > 0 || o.ran {
 		o.planned = time.Now()
 	}
 	if !o.planned.Before(o.deadline) {
@@ -128,19 +130,29 @@ func (o *operation) plan() {
 		o.endAbandoned()
 		return
 	}
-	if o.ring = o.r.Rings.Ring(); (o.ring.Paused() || o.ring.Q() != o.partitions) && !o.crossResize() {
+	o.ring = o.r.Rings.Ring()
+	if verdict := o.admit(); !verdict.Runs() {
+		o.parkOrRefuse(verdict)
 		return
+	}
+	if o.ring.Q() != o.partitions {
+		if code := o.relocate(); code != wire.OK {
+			o.finish(code, resized())
+			return
+		}
 	}
 	if o.tries > 0 || o.ring.Policy.Changed != 0 {
 		o.info, _ = o.r.Local.Service(o.service) // its replicas may have changed
 	}
-	if o.exact = o.info.IsExact(o.call.Bucket) && !o.call.Imports(); o.exact {
+	o.exact = o.info.IsExact(o.call.Bucket) && !o.call.Imports()
+	if o.exact {
 		o.slots = o.ring.Replicas(o.part, o.info.N)
 	} else {
 		o.slots = o.ring.Slots(o.info.Name, o.part, o.info.N)
 	}
 	o.once = o.info.N == 1 && o.call.Flags&wire.CallRestore == 0 && o.info.Exact != nil && o.info.Exact(o.call.Bucket)
-	o.tried, o.askedFallback = 0, false
+	o.tried = 0
+	o.askedFallback = false
 	o.late.Store(false)
 	if why, unserved := o.r.Missing(o.service, o.part); unserved {
 		o.lastCode, o.lastText = wire.Unavailable, []byte(why)

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -57,7 +58,7 @@ func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call, beg
 	t.began = began
 	props := r.Buckets(call.Bucket)
 	props.Fill(&t.call, op == wire.OpQuery)
-	return !t.ring.Paused() && !t.ring.Policy.Services[t.info.Name].Changing()
+	return cluster.Admit(t.ring, admission.Operation).Runs() && !t.ring.Policy.Services[t.info.Name].Changing()
 }
 
 // read runs a query of partition p on the local replica, under readNow's conditions. Otherwise it

@@ -3,7 +3,9 @@ package routing
 import (
 	"context"
 
+	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -16,30 +18,40 @@ func (r *Router) Quiet() bool {
 	return r.load.operations.Load() <= parked
 }
 
-// crossResize begins a round whose ring is paused, or has another size than o was located in. It reports false if the
-// round cannot go on.
-func (o *operation) crossResize() bool {
-	switch {
-	case o.ring.Paused() && o.from != "" && o.epoch <= o.ring.Epoch: // the sender is not quiet until it has this answer
-		o.finish(wire.Busy, message("the ring is being resized"))
-	case o.ring.Paused():
-		o.park()
-	case o.from != "" && o.epoch < o.ring.Resized():
-		o.finish(wire.Stale, resized())
-	case o.from != "": // it has arrived before this node's switch
-		o.part, o.partitions = o.forwardedPartition(), o.ring.Q()
-		return true
-	case o.call.Flags&(wire.CallRestore|wire.CallDeliver|wire.CallBatch) == 0:
-		o.part, o.partitions = o.ring.Locate(o.call.Bucket, o.call.Key), o.ring.Q()
-		return true
-	case o.ran:
-		o.finish(wire.Maybe, resized())
-	case o.batch():
-		o.finish(wire.Refused, resized()) // its commands then run one by one
-	default:
-		o.finish(wire.Conflict, resized())
+// admit returns the verdict on beginning a round in o.ring.
+func (o *operation) admit() admission.Verdict {
+	if o.from != "" && o.epoch <= o.ring.Epoch { // a sender with a newer ring is past the pause, and can wait
+		return cluster.Admit(o.ring, admission.Forwarded)
 	}
-	return false
+	return cluster.Admit(o.ring, admission.Operation)
+}
+
+func (o *operation) parkOrRefuse(verdict admission.Verdict) {
+	if verdict.Action == admission.Wait {
+		o.park()
+		return
+	}
+	o.finish(verdict.Code, []byte(verdict.Message))
+}
+
+// relocate finds o's partition in a ring of another size than it was located in, or returns the code that ends o.
+func (o *operation) relocate() wire.Code {
+	switch {
+	case o.from != "" && o.epoch < o.ring.Resized():
+		return wire.Stale
+	case o.from != "": // it has arrived before this node's switch
+		o.part = o.forwardedPartition()
+	case o.call.Flags&(wire.CallRestore|wire.CallDeliver|wire.CallBatch) == 0:
+		o.part = o.ring.Locate(o.call.Bucket, o.call.Key)
+	case o.ran:
+		return wire.Maybe
+	case o.batch():
+		return wire.Refused // its commands then run one by one
+	default:
+		return wire.Conflict
+	}
+	o.partitions = o.ring.Q()
+	return wire.OK
 }
 
 func (o *operation) forwardedPartition() ring.Partition {
@@ -109,7 +121,8 @@ func (r *Router) serveCaughtUp(in Inbound) {
 	if until.IsZero() {
 		until = r.Deadline(r.stop)
 	}
-	if r.CatchUp(r.stop, ring.Epoch(in.Epoch), in.From, until); r.Epoch() < in.Epoch {
+	r.CatchUp(r.stop, ring.Epoch(in.Epoch), in.From, until)
+	if r.Epoch() < in.Epoch {
 		in.To.Reply(wire.Behind, r.Epoch(), message("this node could not fetch the ring of epoch %d", in.Epoch))
 		return
 	}

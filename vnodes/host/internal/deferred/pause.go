@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -52,7 +52,7 @@ func (r *runner) runStep(s *hidden.Step) error {
 	var gone []string
 	do := r.byRole(s)
 	err := r.v.RunOwn(r.Ctx, r.elect, func(q hidden.Calls, run hidden.Runner) error {
-		if paused && r.v.Role() == ring.Primary {
+		if paused && r.v.May(admission.Timer) {
 			if err := s.StoreOutcomes(q, run); err != nil {
 				return err
 			}

@@ -1,7 +1,7 @@
 package deferred
 
 import (
-	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
@@ -19,7 +19,7 @@ func (d *Part) Resume(v *slot.Vnode, imported bool) {
 // byRole returns s.Do, which leaves timers and tasks alone unless the cluster is a primary when it runs.
 func (r *runner) byRole(s *hidden.Step) func(hidden.Calls, hidden.Runner) error {
 	return func(q hidden.Calls, run hidden.Runner) error {
-		if r.v.Role() != ring.Primary {
+		if !r.v.May(admission.Timer) {
 			delete(s.Lanes, hidden.Queue)
 			delete(s.Lanes, hidden.Tasks)
 			s.Outcomes = nil

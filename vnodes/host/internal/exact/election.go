@@ -6,20 +6,17 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// mayLead reports whether the slot has its records.
-func (g *group) mayLead() bool {
-	now := g.v.Gate()
-	return now.Phase == slot.Serving || now.Phase == slot.Recovering || now.Retiring
-}
+// mayLead reports whether the slot has its records, and is not about to move.
+func (g *group) mayLead() bool { return g.v.Gate().Decide(admission.Lead).Runs() }
 
 func (g *group) fitness(now time.Duration) consensus.Fitness {
 	switch {
-	case g.v.Gate().Retiring: // it may have the longest log, so it can win, but only to hand over
+	case g.v.Gate().Phase == admission.Retiring: // it may have the longest log, so it can win, but only to hand over
 		return consensus.Unfit
 	case !g.mayLead(), g.cutOff(), g.set.stopping.Load(), g.leaving.Load(), g.v.Stuck(), g.Faults.Has(g.v.Store.Name),
 		g.DiskFull(), g.saving > 0 && now > g.savedAt+slowSave,

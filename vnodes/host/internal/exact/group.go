@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -100,7 +101,7 @@ func (g *group) UserReplaced() {
 // Worker only.
 func (g *group) Configure(to *slot.Gate) {
 	var c consensus.Config
-	if to.Voting != nil && to.TakesWrites() {
+	if to.Voting != nil && to.Decide(admission.Vote).Runs() {
 		c = to.Voting.Config
 	}
 	if to.Voting != nil && to.Voting.Sole && g.renewed.Swap(0) != 0 {
@@ -167,7 +168,8 @@ func (g *group) await(ctx context.Context, done func() bool) error {
 // Stop applies what is committed, so that the next start has little to do, and ends the group.
 // Worker only.
 func (g *group) Stop() {
-	if g.apply(); g.v.Gate().TakesWrites() && g.Unfinished() {
+	g.apply()
+	if g.v.May(admission.Vote) && g.Unfinished() {
 		_ = g.v.Store.Sync() // after a failure the entries stay in the log
 	}
 	g.advanceAndSave(func() bool {

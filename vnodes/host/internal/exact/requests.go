@@ -9,8 +9,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// admission is what a replica does with an exact request.
-type admission struct {
+// readiness is what the state of the log allows for an exact request that the slot has admitted.
+type readiness struct {
 	do   action
 	code wire.Code // of a refusal
 	text string
@@ -25,8 +25,8 @@ const (
 	repeatIt        // it has run before, and waits for its first reply
 )
 
-// Drain holds r until the log is applied. Worker only.
-func (g *group) Drain(r *wire.Request) {
+// HoldUntilApplied holds r until the log is applied. Worker only.
+func (g *group) HoldUntilApplied(r *wire.Request) {
 	g.advance(func() {
 		g.wantLeader(g.uptime())
 		g.holds = true
@@ -40,7 +40,7 @@ func (g *group) Serve(r *wire.Request) {
 		g.serveStale(r)
 		return
 	}
-	var a admission
+	var a readiness
 	var view slot.View
 	var term uint64
 	g.advanceIf(func() bool {
@@ -59,7 +59,7 @@ func (g *group) Serve(r *wire.Request) {
 }
 
 // admit decides on r, and fills in the view in which it runs. mu is held.
-func (g *group) admit(r *wire.Request, view *slot.View) admission {
+func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 	if !g.core.Leads() {
 		return g.redirect(r)
 	}
@@ -67,11 +67,11 @@ func (g *group) admit(r *wire.Request, view *slot.View) admission {
 	full := g.backlog > maxUncommitted && (g.backlog > maxUnapplied/2 || g.overlay[len(g.overlay.UpTo(commit.Index)):].Size() > maxUncommitted)
 	if !g.core.Ready() || g.core.HandingOver() || r.Op == wire.OpCommand && (full || g.holds) ||
 		r.Op == wire.OpRead && g.inheritsUncommitted() {
-		return admission{do: holdIt}
+		return readiness{do: holdIt}
 	}
 	if r.Op != wire.OpCommand {
 		*view = slot.View{Overlay: g.overlay.UpTo(commit.Index), Mark: commit}
-		return admission{}
+		return readiness{}
 	}
 	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest, NoRoom: g.majorityLacksRoom()}
 	return g.checkRepeat(r)
@@ -116,7 +116,7 @@ func (g *group) inheritsUncommitted() bool {
 }
 
 // redirect is admit for a replica that does not lead: it names the leader, or holds r for an election. mu is held.
-func (g *group) redirect(r *wire.Request) admission {
+func (g *group) redirect(r *wire.Request) readiness {
 	now, c := g.uptime(), g.core.Config()
 	up, before := g.reachable()
 	var to ring.NodeID
@@ -134,16 +134,16 @@ func (g *group) redirect(r *wire.Request) admission {
 	case r.Hasty && before > 0, !g.mayLead(), g.core.Self() == consensus.None, up < ring.Majority(c.Voters()):
 	default:
 		g.wantLeader(now)
-		return admission{do: holdIt}
+		return readiness{do: holdIt}
 	}
-	return admission{refuseIt, wire.NotLeader, string(to)}
+	return readiness{refuseIt, wire.NotLeader, string(to)}
 }
 
 // checkRepeat is admit for a command that may have run before. mu is held.
-func (g *group) checkRepeat(r *wire.Request) admission {
+func (g *group) checkRepeat(r *wire.Request) readiness {
 	id, applied := r.Call.ID, g.core.Applied().Index
 	if id == 0 || r.Call.Age == 0 && g.retryAt <= applied && !g.calls.retried(id) {
-		return admission{}
+		return readiness{}
 	}
 	first, found := outcome{}, false
 	for _, e := range g.core.After(applied) {
@@ -158,13 +158,13 @@ func (g *group) checkRepeat(r *wire.Request) admission {
 	case found:
 		g.set.counts.repeated.Add(1)
 		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
-		return admission{do: repeatIt}
+		return readiness{do: repeatIt}
 	case r.Call.Age == 0 || g.calls.covers(g.StampsAgo(time.Since(r.FirstSent))):
-		return admission{}
+		return readiness{}
 	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+successorAge) && g.core.Config().Voters() > 1:
-		return admission{do: holdIt} // a replica that remembers may be about to take over; later commands wait too
+		return readiness{do: holdIt} // a replica that remembers may be about to take over; later commands wait too
 	}
-	return admission{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
+	return readiness{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
 }
 
 // command runs a command on top of all entries, and proposes its writes. Worker only.

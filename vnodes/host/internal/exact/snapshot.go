@@ -253,7 +253,7 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 // fetchSnapshot starts to copy the leader's newer records, unless that is under way. mu is held.
 func (g *group) fetchSnapshot(now time.Duration) {
 	c, leader, gate := g.core.Config(), g.core.Leader(), g.v.Gate()
-	if g.fetch.running || now < g.fetch.after || leader == consensus.None || gate.Phase == slot.Catching && !gate.Retiring && !g.fetch.allowed {
+	if g.fetch.running || now < g.fetch.after || leader == consensus.None || gate.Phase == slot.Catching && !g.fetch.allowed {
 		return
 	}
 	select {

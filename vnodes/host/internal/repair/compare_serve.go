@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -153,12 +154,12 @@ type comparedSlot struct {
 
 // begin reports what keeps the slot from being compared.
 func (s *comparedSlot) begin() error {
-	switch {
+	switch verdict := s.Slots.DecideByConversion(admission.Compare); {
 	case s.pull:
 	case s.Slots.Moving(s.p):
 		return wire.Errorf(wire.Unavailable, "partition %d is moving", s.p)
-	case s.Slots.Ring().Policy.Pending[s.Slots.Node] != 0: // it might pass on a record that was deleted
-		return wire.Errorf(wire.Unavailable, "partition %d is being converted", s.p)
+	case !verdict.Runs():
+		return verdict.Err()
 	case s.Logs.CatchesUp(s.svc.Slot(s.p)): // the trees would differ, and both sides scan in vain
 		return wire.Errorf(wire.NotReadable, "this replica is catching up with its leader")
 	}
@@ -184,13 +185,15 @@ func (s *comparedSlot) still() error {
 	} else {
 		g = s.Slots.Gate(s.svc, s.p)
 	}
-	switch {
+	kind := admission.Compare
+	if s.pull {
+		kind = admission.Collect
+	}
+	switch verdict := g.Decide(kind); {
 	case g.Gen != s.gen:
 		return wire.Errorf(wire.Stale, "gen %d is in force here, not %d", g.Gen, s.gen)
-	case g.Phase == slot.Lost:
-		return wire.Errorf(wire.NotReadable, "this replica has lost its data: %s", g.Reason)
-	case g.Phase != slot.Serving && !(s.pull && (g.Phase == slot.Recovering || g.Phase == slot.Sealed || g.Retiring)):
-		return wire.Errorf(wire.NotReadable, "this replica does not serve now")
+	case !verdict.Runs():
+		return verdict.Err()
 	case s.Slots.Damaged(s.svc.Slot(s.p)):
 		return wire.Errorf(wire.NotReadable, "this replica is damaged")
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -212,13 +213,12 @@ func (bf *backfill) pullSource(svc *service.Service, p ring.Partition, gen uint6
 	}
 	v.Do(func(*slot.Vnode) {}) // behind any new gate
 	g := v.Gate()
+	verdict := g.Decide(admission.Pull)
 	switch s := bf.Slots.State(v.ID); {
 	case g.Gen < gen:
 		return nil, false, wire.Errorf(wire.Behind, "gen %d is not known here", gen)
-	case g.Phase == slot.Lost:
-		return nil, false, wire.Errorf(wire.NotReadable, "this replica has lost its data: %s", g.Reason)
-	case g.Phase == slot.Gone || g.Phase == slot.Proposed:
-		return nil, false, wire.Errorf(wire.Moved, "")
+	case !verdict.Runs():
+		return nil, false, verdict.Err()
 	case s.Waits && !s.Forced && svc.Count(bf.Slots.Ring()).Old == 1:
 		return nil, false, wire.Errorf(wire.Unavailable, "the only replica waits for hints, which the new ones would lack")
 	case s.Stage == slot.Filling:
@@ -227,5 +227,5 @@ func (bf *backfill) pullSource(svc *service.Service, p ring.Partition, gen uint6
 	if err := v.Check(); err != nil {
 		return nil, false, err
 	}
-	return v, g.Phase != slot.Catching, v.Store.Sync()
+	return v, !g.TakesCopy(), v.Store.Sync()
 }

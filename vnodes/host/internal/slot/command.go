@@ -32,7 +32,9 @@ func (v *Vnode) command(r *wire.Request) {
 		v.Append(x.tx.writes, x.durable)
 		return
 	}
-	r.Ahead, r.Reserve, r.Written = v.ahead(x.tx.writes), x.tx.room == roomUnneeded, x
+	r.Ahead = v.ahead(x.tx.writes)
+	r.Reserve = x.tx.room == roomUnneeded
+	r.Written = x
 	effect := storage.AppendWrites(make([]byte, 0, storage.MaxEncodedSize(x.tx.writes)), x.tx.writes)
 	if x.tx.usedActor || v.actorWrites.Load() > 0 {
 		x.storeThenSpread(effect)
@@ -81,11 +83,12 @@ func (v *Vnode) newCommand(r *wire.Request) *running {
 // execute runs the command and collects its writes, which count only if it returns nil.
 func (x *running) execute() (err error) {
 	v, r := x.v, x.r
-	if err := v.refusal(r); err != nil {
+	if err := v.decideAtStart(r).Err(); err != nil {
 		return err
 	}
 	restores := r.Call.Flags&wire.CallRestore != 0
-	if v.served = true; restores {
+	v.served = true
+	if restores {
 		err = x.restore()
 		v.Changed(x.tx.writes)
 	} else {
@@ -98,9 +101,9 @@ func (x *running) execute() (err error) {
 		return err
 	case x.tx.err() != nil:
 		err = x.tx.err()
-	case err == nil && !forCalls(r) && (v.Late(r) || r.Caller != nil && r.Caller.Forsaken() && (restores || !v.Service.Reads(r.Call.Body))):
+	case err == nil && x.givenUp():
 		// If the process was paused, the caller may have retried elsewhere. These writes, stamped only
-		// now, would overwrite what was written since. Deferred calls run once however often they are tried.
+		// now, would overwrite what was written since.
 		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
 	case err == nil:
 		v.notice(x.tx.writes, true)
@@ -110,6 +113,20 @@ func (x *running) execute() (err error) {
 	}
 	v.stale.Store(true) // its fields may reflect writes that are undone or a read that failed, or still be in use
 	return err
+}
+
+// givenUp reports whether the command's caller may have sent it to another replica meanwhile.
+func (x *running) givenUp() bool {
+	r := x.r
+	switch {
+	case forCalls(r): // deferred calls run once however often they are tried
+		return false
+	case x.v.Late(r):
+		return true
+	case r.Caller == nil || !r.Caller.Forsaken():
+		return false
+	}
+	return r.Call.Flags&wire.CallRestore != 0 || !x.v.Service.Reads(r.Call.Body)
 }
 
 // run calls the user's vnode; a panic becomes an error and is logged.

@@ -100,7 +100,7 @@ func (c *Copy) Install() error {
 // replace ends Install. tail has the keys that own has taken since that began. Worker only; Ownership is held.
 func (c *Copy) replace(own storage.Store, tail *Tail) error {
 	v := c.v
-	if now, _ := v.Store.get(); now != own || v.Gate().Phase != Catching {
+	if now, _ := v.Store.get(); now != own || !v.Gate().TakesCopy() {
 		return errors.New("the slot has changed while it was copied")
 	}
 	v.Unfollow(tail)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -18,6 +19,10 @@ import (
 
 // OpenForCover returns a slot's vnode once its gate admits the coverage call c.
 func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.CoverCall) (*Vnode, error) {
+	kind := admission.Cover
+	if c.Fold {
+		kind = admission.Fold
+	}
 	for fetched := false; ; {
 		v, err := t.Open(svc, ring.Partition(c.Partition), c.Gen)
 		if v != nil && v.doubted() {
@@ -25,31 +30,29 @@ func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.
 				return nil, err
 			}
 		}
-		verdict, code, reason := behind, wire.Behind, ""
+		verdict := admission.Verdict{Action: admission.FetchRing}
 		if err == nil {
-			g := v.Gate()
-			verdict, code = g.check(wire.OpCover, c.Gen)
-			reason = g.Reason
+			verdict = v.DecidePlanned(kind, c.Gen)
 		} else if e := env.AsError(err); e.Code != wire.Behind {
 			e.Epoch = t.Epoch()
 			return nil, e
 		}
 		switch {
-		case verdict == admit && v.begun.Load():
+		case verdict.Runs() && v.begun.Load():
 			if err := v.Check(); err != nil { // opens the file, if nobody has yet
 				return nil, env.AsError(err)
 			}
 			return v, nil
-		case verdict == admit: // the user's vnode is being opened
-		case verdict == behind && !fetched:
+		case verdict.Runs(): // the user's vnode is being opened
+		case verdict.Action == admission.FetchRing && !fetched:
 			fetched = true
 			if err := t.Fetch(ctx, ring.Epoch(c.Epoch)); err != nil {
 				return nil, &wire.Error{Code: wire.Behind, Message: err.Error(), Epoch: t.Epoch()}
 			}
-		case verdict == behind, verdict == reject:
-			return nil, &wire.Error{Code: code, Message: reason, Epoch: t.Epoch()}
 		default:
-			return nil, &wire.Error{Code: wire.Unavailable, Message: "the partition is about to move", Epoch: t.Epoch()}
+			e := env.AsError(verdict.Err())
+			e.Epoch = t.Epoch()
+			return nil, e
 		}
 		if v != nil {
 			if err := v.Idle(ctx); err != nil {
@@ -64,8 +67,8 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 	tx := &txn{v: v, stop: ctx.Err, current: current}
 	if c.Fold {
 		err = v.fold(ctx, c, emit)
-	} else if v.Role() == ring.Restoring {
-		err = errRestoring
+	} else if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
+		err = verdict.Err()
 	} else if hidden.IsListing(c.Body) {
 		err = hidden.List(tx.Ascend, c.Body, c.After, emit)
 	} else {

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -97,9 +96,9 @@ func (v *Vnode) Drained() bool {
 
 // spanHold is the state of HoldSpanning.
 type spanHold struct {
-	ends atomic.Pointer[chan struct{}] // nil without a hold
+	released atomic.Pointer[chan struct{}] // nil without a hold
 
-	mu      sync.Mutex // held to change ends and what follows
+	mu      sync.Mutex // held to change released and what follows
 	holders int
 	waiting map[*Vnode]struct{} // those that hold a request
 
@@ -114,7 +113,7 @@ func (t *Table) HoldSpanning() (release func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.holders++; h.holders == 1 {
-		h.ends.Store(new(make(chan struct{})))
+		h.released.Store(new(make(chan struct{})))
 		h.waiting = make(map[*Vnode]struct{})
 	}
 	return sync.OnceFunc(func() {
@@ -123,7 +122,7 @@ func (t *Table) HoldSpanning() (release func()) {
 		if h.holders--; h.holders > 0 {
 			return
 		}
-		close(*h.ends.Swap(nil))
+		close(*h.released.Swap(nil))
 		for v := range h.waiting {
 			v.Post((*Vnode).RetryHeld)
 		}
@@ -133,23 +132,20 @@ func (t *Table) HoldSpanning() (release func()) {
 
 // HoldEnds returns a channel that is closed when the present hold ends, nil if there is none.
 func (t *Table) HoldEnds() <-chan struct{} {
-	if ends := t.spanHold.ends.Load(); ends != nil {
+	if ends := t.spanHold.released.Load(); ends != nil {
 		return *ends
 	}
 	return nil
 }
 
-// waitsForDrain reports whether r must be held. It then gets another try when the hold ends. Worker only.
-func (v *Vnode) waitsForDrain(r *wire.Request) bool {
+// retryAfterHold gives the vnode's held requests another try when the hold has ended. Worker only.
+func (v *Vnode) retryAfterHold() {
 	h := &v.table.spanHold
-	if h.ends.Load() == nil || r.Op != wire.OpCommand || forCalls(r) || r.Call.Flags&(wire.CallBatch|wire.CallRestore) != 0 ||
-		!v.Service.Opens(r.Call.Body) {
-		return false
-	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.holders > 0 {
-		h.waiting[v] = struct{}{}
+	if h.holders == 0 { // it has ended since the verdict
+		v.Post((*Vnode).RetryHeld)
+		return
 	}
-	return h.holders > 0
+	h.waiting[v] = struct{}{}
 }

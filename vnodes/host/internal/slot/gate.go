@@ -1,136 +1,114 @@
 package slot
 
 import (
-	"time"
-
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// Phase says what a vnode does with requests.
-//
-//	catching ─data complete→ serving ─seal→ sealed ─READY→ proposed ─committed→ gone
-//	                            ↑──────unseal─┘                │
-//	                            ↑──────────────aborted─────────┘
-//
-// Two phases are outside this cycle: a recovering vnode waits for hints, and a lost one
-// lacks its data.
-type Phase uint8
+// Phase is the state of a gate.
+type Phase = admission.Phase
 
 // The phases.
 const (
-	Serving    Phase = iota
-	Catching         // takes effects, answers no command and no read
-	Recovering       // takes effects; holds the rest until hints arrive, or fails if they cannot
-	Sealed           // holds commands and effects; reads go on
-	Proposed         // holds everything: the switch may be committed at any moment
-	Gone             // another node serves: MOVED
-	Lost             // the data that this node should hold is not here: UNAVAILABLE
+	Serving    = admission.Serving
+	Catching   = admission.Catching
+	Recovering = admission.Recovering
+	Sealed     = admission.Sealed
+	Proposed   = admission.Proposed
+	Gone       = admission.Gone
+	Lost       = admission.Lost
 )
 
-// Gate is what a vnode checks each request against. A vnode's worker alone
-// swaps it, so that a check and what follows it in the worker are one step.
+// Gate has the facts of admission that belong to one slot. A vnode's worker alone swaps it, so that a verdict and
+// what follows it in the worker are one step.
 type Gate struct {
-	Gen      uint64
-	rebuilt  uint64 // requests planned before this gen are STALE
-	Phase    Phase
-	Reason   string  // why it is lost, or why hints cannot arrive
-	Retiring bool    // it is complete, and catching only because the service is giving up this slot
-	Voting   *voting // nil for a fallback, and until the ring of gen is installed
+	Gen     uint64
+	rebuilt uint64 // requests that were planned before this gen are stale
+	Phase   Phase
+	Reason  string // why it is lost or stranded
+	voters  admission.Voters
+	Voting  *voting // nil for a fallback, and until the ring of gen is installed
 }
 
-// TakesWrites reports whether the slot's records may change.
-func (g *Gate) TakesWrites() bool {
-	return g.Phase == Serving || g.Phase == Catching || g.Phase == Recovering
+// voting is the part of a gate that concerns the slot's log.
+type voting struct {
+	consensus.Config
+	Sole bool // the service has one replica, so its requests bypass the log
 }
 
-// verdict is what the gate says of a request.
-type verdict uint8
+func (g *Gate) sole() bool { return g.Voting != nil && g.Voting.Sole }
 
-const (
-	admit  verdict = iota
-	hold           // keep it until the phase changes
-	behind         // planned with a newer ring: fetch that first
-	reject         // answer with the code
-)
+// sole reports whether the slot is the only replica. It goes by the gate, which admitted the running
+// request: the ring may be newer.
+func (v *Vnode) sole() bool { return v.Gate().sole() }
 
-// check applies the rules of docs/design.md ("The gate") to a request.
-func (g *Gate) check(op wire.Op, gen uint64) (verdict, wire.Code) {
-	switch {
-	case g.Phase == Gone:
-		if gen > g.Gen {
-			return behind, wire.Behind
-		}
-		return reject, wire.Moved
-	case gen > g.Gen:
-		return behind, wire.Behind
-	case g.Phase == Lost:
-		return reject, wire.Unavailable
-	case gen < g.rebuilt:
-		return reject, wire.Stale
+// TakesCopy reports whether the slot answers no reads, and may get a new file with the records of other replicas.
+func (g *Gate) TakesCopy() bool { return g.Phase == Catching || g.Phase == admission.Retiring }
+
+// RefreshGate makes the slot's vnode, if it is open, recompute its gate.
+func (t *Table) RefreshGate(svc *service.Service, p ring.Partition) {
+	if v := t.Get(svc, p); v != nil {
+		v.Post((*Vnode).refreshGate)
 	}
-	switch g.Phase {
-	case Catching:
-		if op != wire.OpEffect {
-			return reject, wire.NotReadable
-		}
-	case Recovering:
-		switch {
-		case op == wire.OpEffect:
-		case g.Reason != "":
-			return reject, wire.Unavailable
-		default:
-			return hold, 0
-		}
-	case Sealed:
-		if op != wire.OpRead && op != wire.OpCover {
-			return hold, 0
-		}
-	case Proposed:
-		return hold, 0
-	}
-	return admit, 0
 }
 
-// admits is check for any request. The log decides on those that concern it, and it waits neither
-// for hints nor for a move while there are other voters.
-func (g *Gate) admits(r *wire.Request) (verdict, wire.Code) {
-	v, code := g.check(r.Op, r.Gen)
-	switch {
-	case g.Voting == nil, !r.Exact && r.Op != wire.OpConsensus:
-	case r.Op == wire.OpConsensus && (v == hold || code == wire.NotReadable),
-		r.Op == wire.OpBarrier && g.Retiring && code == wire.NotReadable:
-		return admit, 0
-	case r.Op == wire.OpRead && r.Call.Stale():
-	case v == hold && g.Voting.Voters() > 1:
-		return admit, 0
-	case v == admit && g.Phase == Sealed && g.Voting.Voters() == 1:
-		return hold, 0
+// Gate is the gate that the installed ring and the slot's state call for.
+func (t *Table) Gate(svc *service.Service, p ring.Partition) Gate {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.gateLocked(svc, t.installed, p)
+}
+
+func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition) Gate {
+	a := &r.Assignments[p]
+	g := Gate{Gen: uint64(a.Gen), rebuilt: uint64(a.Rebuilt), voters: admission.OneVoter}
+	g.Voting = &voting{
+		Config: consensus.Config{Gen: g.Gen, Forced: uint64(a.Forced), Members: svc.Members(r, p), Shrinking: svc.Count(r).Next > 0},
+		Sole:   svc.Replicas(r) == 1,
 	}
-	return v, code
+	if g.Voting.Voters() > 1 {
+		g.voters = admission.SeveralVoters
+	}
+	s := t.states[svc.Slot(p)]
+	session, proposes := t.proposals[p]
+	proposes = proposes && session.Moves(svc.Replicas(r))
+	switch place := r.Place(p, t.Node); {
+	case !svc.PlacedOn(r, p, t.Node):
+		g.Phase = Gone
+	case s.Lost != "":
+		g.Phase = Lost
+		g.Reason = s.Lost
+	case proposes:
+		g.Phase = Proposed
+	case a.Replicas[place].CatchingUp || s.Emptied || s.Forced || s.Stage.Rebuilding():
+		g.Phase = Catching
+	case place >= svc.Staying(r):
+		g.Phase = admission.Retiring
+	case s.Waits && s.Why != "":
+		g.Phase = admission.Stranded
+		g.Reason = s.Why
+	case s.Waits:
+		g.Phase = Recovering
+	}
+	return g
 }
 
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
-	if g.Phase == Catching {
+	if g.TakesCopy() {
 		v.breaks.Add(1)
 	}
 	v.gate.Store(&g)
-	v.endSoleTerm()
+	if !g.sole() || g.Phase == Gone || g.Phase == Lost {
+		v.endSoleTerm()
+	}
 	if l := v.Log(); l != nil {
 		l.Configure(&g)
 	}
 	v.WakeFollowers()
 	v.RetryHeld()
-}
-
-// RetryHeld gives held requests another try. Worker only.
-func (v *Vnode) RetryHeld() {
-	held := v.held
-	v.held = nil
-	for _, r := range held {
-		v.handle(r)
-	}
 }
 
 // Change swaps the phase if it is from, and reports whether it is to now. Worker only.
@@ -141,6 +119,14 @@ func (v *Vnode) Change(from, to Phase) bool {
 		v.SetGate(g)
 	}
 	return g.Phase == to
+}
+
+// withoutFile returns the gate of a slot whose file is taken away, which fails a handoff that has sealed it. ok is
+// false if that handoff may be committed already.
+func (g *Gate) withoutFile() (next Gate, ok bool) {
+	next = *g
+	next.Phase = Catching
+	return next, g.Phase != Proposed
 }
 
 // refreshGate recomputes the gate. A sealed or proposed vnode stays so until its handoff ends,
@@ -168,64 +154,4 @@ func (v *Vnode) applyDoubts() {
 		v.refreshGate()
 		v.applied.Store(doubts)
 	}
-}
-
-// Hold keeps r until the gate changes or r's deadline passes. Worker only.
-func (v *Vnode) Hold(r *wire.Request) {
-	if len(v.held) >= heldMax {
-		v.env.Fail(r, wire.Overload, "too many requests wait for the partition to move")
-		return
-	}
-	v.held = append(v.held, r)
-	v.wakeAt(r.Deadline)
-}
-
-// wakeAt has the worker look at what it holds at t, if that is not zero. Worker only.
-func (v *Vnode) wakeAt(t time.Time) {
-	if t.IsZero() || !v.expires.IsZero() && !t.Before(v.expires) {
-		return
-	}
-	v.expires = t
-	wait := max(time.Until(t), time.Millisecond)
-	if v.expiry == nil {
-		v.expiry = time.AfterFunc(wait, func() { v.Post((*Vnode).expire) })
-		return
-	}
-	v.expiry.Reset(wait)
-}
-
-// expire answers the held requests whose deadline has passed. Worker only.
-func (v *Vnode) expire() {
-	held := v.held
-	v.held, v.expires = nil, time.Time{}
-	for _, r := range held {
-		if v.Late(r) {
-			v.env.Fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
-			continue
-		}
-		v.held = append(v.held, r)
-		v.wakeAt(r.Deadline)
-	}
-}
-
-// Late reports whether r's deadline has passed, by the monotonic clock.
-func (v *Vnode) Late(r *wire.Request) bool {
-	return !r.Deadline.IsZero() && time.Until(r.Deadline) <= 0
-}
-
-// answerHeld refuses what is held: the worker ends.
-func (v *Vnode) answerHeld() {
-	if v.expiry != nil {
-		v.expiry.Stop()
-	}
-	for _, r := range v.held {
-		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
-	}
-	v.held = nil
-}
-
-// voting is the part of a gate that concerns the slot's log.
-type voting struct {
-	consensus.Config
-	Sole bool // the service has one replica, so its requests bypass the log
 }

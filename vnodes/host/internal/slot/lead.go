@@ -27,7 +27,8 @@ func (v *Vnode) lead() error {
 	if !v.unled.Load() {
 		return nil
 	}
-	tx, ctx := &txn{v: v}, v.env.Ctx
+	tx := &txn{v: v}
+	ctx := v.env.Ctx
 	switch l := v.Log(); {
 	case v.sole():
 		v.awaitEarlierWrites()
@@ -36,12 +37,14 @@ func (v *Vnode) lead() error {
 		return nil
 	default:
 		tx.log = new(View)
-		if ctx = l.Leading(tx.log); ctx == nil {
+		ctx = l.Leading(tx.log)
+		if ctx == nil {
 			return nil
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	v.term, v.served = term{cancel, v.sole()}, true
+	v.term = term{cancel: cancel, sole: v.sole()}
+	v.served = true
 	v.queries.lock()
 	defer v.queries.unlock()
 	v.inOwn.Store(true)
@@ -59,9 +62,9 @@ func (v *Vnode) lead() error {
 	return nil
 }
 
-// endSoleTerm ends the term of a user's vnode whose slot has moved, is lost, or has got other replicas. Worker only.
+// endSoleTerm ends the term of a user's vnode that has led as the only replica. Worker only.
 func (v *Vnode) endSoleTerm() {
-	if phase := v.Gate().Phase; v.term.sole && (!v.sole() || phase == Gone || phase == Lost) {
+	if v.term.sole {
 		v.term.end()
 		v.MarkStale()
 	}

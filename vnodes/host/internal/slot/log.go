@@ -28,11 +28,11 @@ type Logs interface {
 // queries for it: see RunLogged and QueryLogged.
 type Log interface {
 	// Worker only.
-	Configure(*Gate)      // follows a new gate
-	Handle(*wire.Request) // answers another replica
-	Serve(*wire.Request)  // answers an exact request
-	Drain(*wire.Request)  // holds a request until the log is applied
-	UserReplaced()        // notes that a new value of the user's type serves from here on
+	Configure(*Gate)                // follows a new gate
+	Handle(*wire.Request)           // answers another replica
+	Serve(*wire.Request)            // answers an exact request
+	HoldUntilApplied(*wire.Request) // keeps a request until the records have all writes of the log
+	UserReplaced()                  // notes that a new value of the user's type serves from here on
 	Stop()
 
 	// Unfinished reports whether the log has writes that the records lack.
@@ -98,14 +98,21 @@ var results = sync.Pool{New: func() any { return new(Result) }}
 func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 	c := results.Get().(*Result)
 	x := &c.run
-	x.v, x.r, c.view = v, r, *view
-	x.tx.v, x.tx.command, x.tx.log = v, x, &c.view
+	x.v = v
+	x.r = r
+	x.tx.v = v
+	x.tx.command = x
+	x.tx.log = &c.view
+	c.view = *view
 	c.view.time = max(view.Mark.Time, clock.Time(v.env.StampTime()), v.tooOld(newWrite))
 	err := x.execute()
-	if c.Code, c.Reply = v.result(x.reply, err); err == nil {
+	c.Code, c.Reply = v.result(x.reply, err)
+	if err == nil {
 		c.Writes = x.tx.writes
 	}
-	c.NoRoom, c.Latest, c.Expired = err != nil && x.tx.room == roomRefused, c.view.time, c.view.Expired
+	c.NoRoom = err != nil && x.tx.room == roomRefused
+	c.Latest = c.view.time
+	c.Expired = c.view.Expired
 	return c
 }
 
@@ -154,7 +161,8 @@ func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply
 	tx := v.newQuery()
 	defer tx.endQuery()
 	l, view := v.Log(), tx.log
-	if view.Stale = r.Call.Stale(); !l.BeginRead(view, r.Arrived) {
+	view.Stale = r.Call.Stale()
+	if !l.BeginRead(view, r.Arrived) {
 		return 0, nil, false
 	}
 	tx.noWait = noWait

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -69,19 +70,8 @@ func Unwritten(err error) error {
 func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
 	done := make(chan error, 1)
 	ok := v.Post(func(v *Vnode) {
-		switch g := v.Gate(); g.Phase {
-		case Gone, Proposed:
-			done <- wire.Errorf(wire.Moved, "")
-			return
-		case Lost:
-			done <- wire.Errorf(wire.Unavailable, "%s", g.Reason)
-			return
-		case Sealed: // the handoff would miss these records
-			done <- wire.Errorf(wire.Unavailable, "the partition is about to move")
-			return
-		}
-		if v.pausedFor(wire.OpEffect) {
-			done <- errResizing
+		if err := v.Decide(admission.Merge).Err(); err != nil {
+			done <- err
 			return
 		}
 		if err := v.env.TakesRecords(); err != nil {

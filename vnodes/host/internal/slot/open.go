@@ -214,16 +214,16 @@ func (t *Table) detach(svc *service.Service, p ring.Partition) (*Vnode, error) {
 		}
 		shut := false
 		ran := v.Do(func(v *Vnode) {
-			g := *v.Gate()
-			if shut = g.Phase != Proposed; !shut {
+			g, ok := v.Gate().withoutFile()
+			if !ok {
 				return
 			}
 			t.mu.Lock()
 			refuseOpen()
 			t.cells[svc.Index][p].vnode.CompareAndSwap(v, nil)
 			t.mu.Unlock()
-			g.Phase = Catching // a transfer that has it sealed fails
 			v.SetGate(g)
+			shut = true
 		})
 		switch {
 		case !ran:

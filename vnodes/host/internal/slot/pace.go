@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -103,7 +104,7 @@ func (x *running) runInTurn() error {
 // skipsDelivery reports whether the delivery that is about to run only gets its receipt. Worker only.
 func (v *Vnode) skipsDelivery() bool {
 	backlog := time.Since(v.pace.yielded) < backlogTime
-	return v.pace.overdue || backlog && v.table.HoldEnds() != nil || v.beingRestored()
+	return v.pace.overdue || backlog && !v.May(admission.Backlog) || v.beingRestored()
 }
 
 // Yields implements hidden.Runner.
@@ -112,7 +113,7 @@ func (n *nested) Yields(spent time.Duration) bool {
 	if v.pace.skipping {
 		return true
 	}
-	return spent > shortTurn && (v.queued.Load() > 1 || len(v.pace.line) > 0 || v.table.HoldEnds() != nil)
+	return spent > shortTurn && (v.queued.Load() > 1 || len(v.pace.line) > 0 || !v.May(admission.Backlog))
 }
 
 // charge adds a delivery to the present turn, and has the next ones yield if that is used up. Worker only.

@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/services/contain"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -43,17 +43,11 @@ func (v *Vnode) readable(r *wire.Request) bool {
 	if v.env.Config.Off.Has(fastpath.InlineReads) || !v.opened() || v.doubted() || v.Late(r) || v.outdated() && v.needsCurrent(r) {
 		return false
 	}
-	g := v.Gate()
-	verdict, _ := g.admits(r)
-	return verdict == admit && !v.draining(g) && !v.wrongMode(g, r) && !v.converting(r) && v.Role() != ring.Restoring &&
-		(!r.Exact || v.Log() != nil)
+	return v.decide(r).Runs() && (!r.Exact || v.Log() != nil)
 }
 
 // servesStill reports whether what was read beside the worker counts.
-func (v *Vnode) servesStill() bool {
-	g := v.Gate()
-	return g.Phase != Gone && g.Phase != Proposed
-}
+func (v *Vnode) servesStill() bool { return v.Gate().Decide(admission.ReadResult).Runs() }
 
 func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 	if v.sole() && v.env.LogFailed() { // a fallback may be taking the writes

@@ -1,85 +1,68 @@
 package slot
 
-import "github.com/ringcore/ringcore/dataplane/wire"
+import (
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
+)
 
-// handle runs one request. Worker only.
+// handle does with one request what its verdict says. Worker only.
 func (v *Vnode) handle(r *wire.Request) {
 	if v.Late(r) {
 		v.env.Fail(r, wire.Deadline, "the deadline passed before the work was done")
 		return
 	}
 	v.applyDoubts()
-	g := v.Gate()
-	switch verdict, code := g.admits(r); verdict {
-	case hold:
-		if r.Hasty && !r.Exact && g.Phase == Recovering {
-			v.env.Fail(r, wire.NotReadable, "the slot waits for what others have taken for it")
-			return
-		}
-		v.Hold(r)
-	case behind:
+	switch verdict := v.decide(r); verdict.Action {
+	case admission.Run:
+		v.serve(r)
+	case admission.Refuse:
+		v.env.Fail(r, verdict.Code, verdict.Message)
+	case admission.FetchRing:
 		v.table.FetchAndRetry(r)
-	case reject:
-		v.env.Fail(r, code, g.Reason)
-	default:
-		v.serve(r, g)
+	case admission.Wait:
+		v.Hold(r)
+	case admission.WaitForHold:
+		v.Hold(r)
+		v.retryAfterHold()
+	case admission.WaitForLog:
+		v.Log().HoldUntilApplied(r)
 	}
 }
 
-// serve runs a request that the gate g has admitted. Worker only.
-func (v *Vnode) serve(r *wire.Request, g *Gate) {
+// serve runs a request that has been admitted. Worker only.
+func (v *Vnode) serve(r *wire.Request) {
 	switch {
-	case r.Op == wire.OpCommand && v.table.stopping.Load():
-		v.env.Fail(r, wire.ShuttingDown, "the node is stopping: the command was not run")
-	case v.refused(r):
 	case r.Call.Imports():
 		v.importRecords(r)
-	case v.pausedFor(r.Op):
-		v.env.FailErr(r, errResizing)
-	case v.wrongMode(g, r):
-		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
-	case v.converting(r):
-		v.awaitConversion(r)
-	case v.waitsForDrain(r):
-		v.Hold(r)
 	case v.waitsForTurn(r):
 		v.lineUp(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
 		v.JoinLog().Handle(r)
 	case r.Exact:
 		v.JoinLog().Serve(r)
-	case v.draining(g):
-		v.Log().Drain(r)
 	case r.Op == wire.OpEffect:
 		v.effect(r)
-	case !v.refreshFor(r):
-	case r.Op == wire.OpCommand:
-		v.command(r)
-	case r.Op == wire.OpRead:
-		v.answerInTurn(r)
+	case r.Op == wire.OpCommand, r.Op == wire.OpRead:
+		v.serveWithoutLog(r)
 	default:
 		v.env.Fail(r, wire.BadRequest, "vnodes run commands, reads and effects")
+	}
+}
+
+// serveWithoutLog has the user's vnode answer a command or a query. Worker only.
+func (v *Vnode) serveWithoutLog(r *wire.Request) {
+	ready := v.refreshFor(r)
+	if !ready {
+		return
+	}
+	if r.Op == wire.OpCommand {
+		v.command(r)
+	} else {
+		v.answerInTurn(r)
 	}
 }
 
 // exact reports whether commands to bucket go through the log.
 func (v *Vnode) exact(g *Gate, bucket string) bool {
 	return v.Service.Info.Exact != nil && g.Voting != nil && !g.Voting.Sole && v.Service.Info.Exact(bucket)
-}
-
-// wrongMode reports whether r was planned for a leader although there is none, or the reverse.
-func (v *Vnode) wrongMode(g *Gate, r *wire.Request) bool {
-	return (r.Op == wire.OpCommand || r.Op == wire.OpRead && !r.Exact) && r.Exact != v.exact(g, r.Call.Bucket)
-}
-
-// sole reports whether the slot is the only replica. It goes by the gate, which admitted the running
-// request: the ring may be newer.
-func (v *Vnode) sole() bool {
-	voting := v.Gate().Voting
-	return voting != nil && voting.Sole
-}
-
-// draining reports whether the slot has become the only replica and has yet to apply its log.
-func (v *Vnode) draining(g *Gate) bool {
-	return g.Voting != nil && g.Voting.Sole && v.Log() != nil && v.Log().Unfinished()
 }

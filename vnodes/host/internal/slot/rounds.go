@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -22,8 +23,7 @@ func (v *Vnode) Readable() bool {
 		v.Post((*Vnode).applyDoubts)
 		return false
 	}
-	phase := v.Gate().Phase
-	return (phase == Serving || phase == Sealed) && v.begun.Load() && v.Check() == nil
+	return v.May(admission.Fold) && v.begun.Load() && v.Check() == nil
 }
 
 // Breaks changes whenever the writes that Table.Appending is told of may differ from those that the records get: the

@@ -9,21 +9,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-var (
-	errStandby    = wire.Errorf(wire.Refused, "%s: send them to the primary, or see ringcore standby status", wire.ReadOnly)
-	errRestoring  = wire.Errorf(wire.Refused, "a restore is unfinished, and the cluster serves none of it: ringcore standby status says what to do")
-	errNotStandby = wire.Errorf(wire.Refused, "this cluster is no standby, and imports nothing")
-)
-
-// Role is the cluster's role for the vnode's service.
-func (v *Vnode) Role() ring.Role { return v.env.Rings.Ring().Policy.RoleOf(v.Service.Name) }
-
-// Passive reports whether the slot's records change only by imports and restores.
-func (v *Vnode) Passive() bool {
-	role := v.Role()
-	return role == ring.Standby || role == ring.Restoring
-}
-
 // HoldWhileDemoting keeps new transactions and deliveries from beginning, if r is the ring of a cluster that is
 // demoting. Ownership is held.
 func (t *Table) HoldWhileDemoting(r *ring.Ring) {
@@ -34,40 +19,6 @@ func (t *Table) HoldWhileDemoting(r *ring.Ring) {
 		t.demotionEnds()
 		t.demotionEnds = nil
 	}
-}
-
-// refused answers r if the cluster's role does not allow it. The retry of an exact command goes on to the log, which
-// may have its first reply, and is refused only when it is about to run. Worker only.
-func (v *Vnode) refused(r *wire.Request) bool {
-	why := v.refusal(r)
-	if why == nil || r.Exact && r.Call.Age > 0 {
-		return false
-	}
-	v.env.FailErr(r, why)
-	return true
-}
-
-// refusal returns why the cluster's role does not allow r; nil if it does.
-func (v *Vnode) refusal(r *wire.Request) error {
-	if r.Op != wire.OpCommand && r.Op != wire.OpRead {
-		return nil
-	}
-	switch role := v.Role(); {
-	case r.Call.Imports() && !v.Passive():
-		return errNotStandby
-	case role == ring.Primary, r.Call.Imports():
-		return nil
-	case role == ring.Restoring && r.Call.Flags&wire.CallRestore == 0:
-		return errRestoring
-	case role == ring.Restoring, r.Op == wire.OpRead, role == ring.Demoting && v.finishes(r):
-		return nil
-	}
-	return errStandby
-}
-
-// finishes reports whether the command r can only end work that spans partitions.
-func (v *Vnode) finishes(r *wire.Request) bool {
-	return forCalls(r) || r.Call.Flags&(wire.CallRestore|wire.CallBatch) == 0 && v.Service.Ends(r.Call.Body)
 }
 
 // importRecords runs a wire.ImportCall. The other replicas get all its records, because an earlier try may have
@@ -104,7 +55,8 @@ func (v *Vnode) toImport(body []byte) (kept []storage.Write, err error) {
 		return nil, wire.Errorf(wire.BadRequest, "records to import: %v", err)
 	}
 	slices.SortFunc(writes, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
-	kept, watermark := writes[:0], v.tooOld(effect)
+	kept = writes[:0]
+	watermark := v.tooOld(effect)
 	if len(v.env.Transfers.Others()) == 0 { // a lone node collects tombstones without a watermark
 		watermark = max(watermark, v.env.Config.KeepsFrom())
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -245,47 +244,6 @@ func (t *Table) Leftovers(p ring.Partition) (left []*service.Service, decided bo
 		}
 	}
 	return left, true
-}
-
-// RefreshGate makes the slot's vnode, if it is open, recompute its gate.
-func (t *Table) RefreshGate(svc *service.Service, p ring.Partition) {
-	if v := t.Get(svc, p); v != nil {
-		v.Post((*Vnode).refreshGate)
-	}
-}
-
-// Gate is the gate that the installed ring and the slot's state call for.
-func (t *Table) Gate(svc *service.Service, p ring.Partition) Gate {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.gateLocked(svc, t.installed, p)
-}
-
-func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition) Gate {
-	a := &r.Assignments[p]
-	g := Gate{Gen: uint64(a.Gen), rebuilt: uint64(a.Rebuilt)}
-	g.Voting = &voting{
-		Config: consensus.Config{Gen: g.Gen, Forced: uint64(a.Forced), Members: svc.Members(r, p), Shrinking: svc.Count(r).Next > 0},
-		Sole:   svc.Replicas(r) == 1,
-	}
-	s := t.states[svc.Slot(p)]
-	session, proposes := t.proposals[p]
-	proposes = proposes && session.Moves(svc.Replicas(r))
-	switch place := r.Place(p, t.Node); {
-	case !svc.PlacedOn(r, p, t.Node):
-		g.Phase = Gone
-	case s.Lost != "":
-		g.Phase, g.Reason = Lost, s.Lost
-	case proposes:
-		g.Phase = Proposed
-	case a.Replicas[place].CatchingUp || s.Emptied || s.Forced || s.Stage.Rebuilding():
-		g.Phase = Catching
-	case place >= svc.Staying(r):
-		g.Phase, g.Retiring = Catching, true
-	case s.Waits:
-		g.Phase, g.Reason = Recovering, s.Why
-	}
-	return g
 }
 
 // FetchAndRetry fetches the ring that r was planned with, then dispatches r again.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -60,8 +61,8 @@ func checkServing(ctx context.Context, slots *slot.Table, in *Inbound, services 
 			return err
 		}
 		v.Do(func(*slot.Vnode) {}) // a new gate may be on its way
-		if now := v.Gate().Phase; now != slot.Serving && now != slot.Sealed && now != slot.Recovering {
-			return wire.Errorf(wire.Unavailable, "service %s does not serve here yet", name)
+		if verdict := v.Decide(admission.Confirm); !verdict.Runs() {
+			return wire.Errorf(verdict.Code, "service %s: %s", name, verdict.Message)
 		}
 		if slots.Damaged(v.ID) {
 			return wire.Errorf(wire.Unavailable, "service %s: this copy is damaged", name)
