@@ -149,7 +149,8 @@ func (m *Manager) takeOver(old, r *ring.Ring, p ring.Partition, a *handoff.Arriv
 		case old.Epoch > 0: // at the start, existing slots need nothing
 			err = m.startEmpty(svc, r, p)
 		}
-		if m.slots.SetLost(svc, p, err); err != nil && a.Brings(svc) {
+		m.slots.SetLost(svc, p, err)
+		if err != nil && a.Brings(svc) {
 			a.Fail(svc)
 		}
 	}

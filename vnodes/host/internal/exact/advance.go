@@ -57,7 +57,8 @@ type output struct {
 func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (out output) {
 	now := g.uptime()
 	out.replies = g.takeDue(replies) // first: Outbox may complete a hand-over
-	out.envelopes, out.members = g.core.Outbox(envelopes, now), g.core.Config().Members
+	out.envelopes = g.core.Outbox(envelopes, now)
+	out.members = g.core.Config().Members
 	view := coreView{leader: g.core.Leader(), commit: g.core.Commit().Index, applied: g.core.Applied().Index, gone: g.gone}
 	if g.core.Leads() {
 		view.leading = g.core.Hard().Term
@@ -68,7 +69,8 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 	out.work = g.core.Self() != consensus.None && g.core.Dirty() && now >= g.saveAfter && !g.gathering
 	if view != g.view {
 		g.wakeFollowers(view)
-		g.view, out.work = view, out.work || g.holds
+		g.view = view
+		out.work = out.work || g.holds
 		if g.changed != nil {
 			close(g.changed)
 			g.changed = nil
@@ -134,7 +136,8 @@ func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.R
 		g.spare.measured(e.To, g.uptime()-e.Sent())
 	}
 	if a.Leader != consensus.None {
-		g.relay, g.relayUntil = from, g.uptime()+relayTime
+		g.relay = from
+		g.relayUntil = g.uptime() + relayTime
 	}
 }
 
@@ -142,7 +145,8 @@ func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.R
 func (g *group) Handle(r *wire.Request) {
 	q := &g.request
 	defer func() { clear(q.Entries) }()
-	if q.Gen = r.Gen; q.Parse(r.Effect) != nil {
+	q.Gen = r.Gen
+	if q.Parse(r.Effect) != nil {
 		g.Fail(r, wire.BadRequest, "malformed consensus request")
 		return
 	}
@@ -185,9 +189,11 @@ func (g *group) takeUnsaved(change *unsaved, always bool) {
 	if !always && !g.core.Dirty() {
 		return
 	}
-	change.Save, change.taken = g.core.Unsaved(), true
+	change.Save = g.core.Unsaved()
+	change.taken = true
 	g.index(change.From, change.Entries)
-	if g.saving++; g.saving == 1 {
+	g.saving++
+	if g.saving == 1 {
 		g.savedAt = g.uptime()
 	}
 	g.untidy = len(change.All) > 0
@@ -206,7 +212,8 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 	done := func(err error) {
 		g.advanceIf(func() bool {
 			g.saving--
-			if g.savedAt = g.uptime(); err == nil {
+			g.savedAt = g.uptime()
+			if err == nil {
 				g.core.Saved(receipt)
 			} else {
 				g.core.NotSaved()

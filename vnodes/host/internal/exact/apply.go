@@ -31,15 +31,17 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 	if i := g.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == g.indexed.Term {
 		from, entries = from+i+1, entries[i+1:] // the logs match up to there
 	}
-	if g.indexed = (consensus.Mark{}); len(entries) > 0 {
+	g.indexed = consensus.Mark{}
+	if len(entries) > 0 {
 		g.indexed = consensus.Mark{Index: from + uint64(len(entries)) - 1, Term: entries[len(entries)-1].Term}
 	}
 	if kept := g.overlay.UpTo(from - 1); len(kept) < len(g.overlay) {
-		g.overlay, g.backlog = slices.Clip(kept), kept.Size()
+		g.overlay = slices.Clip(kept)
+		g.backlog = kept.Size()
 	}
 	before := len(g.overlay)
 	for i := range entries {
-		o, writes, ok := cutOutcome(entries[i].Data)
+		o, writes, ok := parseOutcome(entries[i].Data)
 		if !ok {
 			continue
 		}
@@ -47,7 +49,8 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 			g.retryAt = from + uint64(i)
 		}
 		newest, err := g.overlay.Add(from+uint64(i), writes)
-		if g.newest = max(g.newest, newest); err != nil {
+		g.newest = max(g.newest, newest)
+		if err != nil {
 			g.Log.Error("log entry does not parse", "service", g.v.Service.Name, "partition", g.v.ID.Partition, "err", err)
 		}
 	}
@@ -58,7 +61,8 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 // trimOverlay drops the writes of applied entries. mu is held.
 func (g *group) trimOverlay() {
 	applied := g.overlay.UpTo(g.core.Applied().Index)
-	g.overlay, g.backlog = g.overlay[len(applied):], g.backlog-applied.Size()
+	g.overlay = g.overlay[len(applied):]
+	g.backlog -= applied.Size()
 	if len(g.overlay) == 0 {
 		g.overlay = nil
 	}

@@ -33,17 +33,19 @@ const (
 
 func entryData(o outcome, writes []storage.Write) []byte {
 	if len(o.reply) > maxKeptReply {
-		o.code, o.reply = wire.Maybe, []byte("the command has run, but its reply was lost and was too long to be kept")
+		o.code = wire.Maybe
+		o.reply = []byte("the command has run, but its reply was lost and was too long to be kept")
 	}
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 12+len(o.reply)+storage.MaxEncodedSize(writes)), o.id)
-	if b = append(b, 0, byte(o.code)); o.retry {
+	b = append(b, 0, byte(o.code))
+	if o.retry {
 		b[8] = 1
 	}
 	return storage.AppendWrites(wire.AppendBytes(b, o.reply), writes)
 }
 
-// cutOutcome reads the first outcome of b; false if there is none.
-func cutOutcome(b []byte) (o outcome, rest []byte, ok bool) {
+// parseOutcome reads the first outcome of b; false if there is none.
+func parseOutcome(b []byte) (o outcome, rest []byte, ok bool) {
 	if len(b) < 10 {
 		return o, nil, false
 	}
@@ -57,7 +59,7 @@ func cutOutcome(b []byte) (o outcome, rest []byte, ok bool) {
 type recentCalls journal.Calls
 
 func (c *recentCalls) add(e *consensus.Entry) {
-	o, rest, ok := cutOutcome(e.Data)
+	o, rest, ok := parseOutcome(e.Data)
 	if !ok || o.id == 0 {
 		return
 	}
@@ -65,7 +67,9 @@ func (c *recentCalls) add(e *consensus.Entry) {
 		c.rotate()
 	}
 	b := &c.New
-	b.Outcomes, b.First, b.Last = append(b.Outcomes, e.Data[:len(e.Data)-len(rest)]...), cmp.Or(b.First, e.Time), e.Time
+	b.Outcomes = append(b.Outcomes, e.Data[:len(e.Data)-len(rest)]...)
+	b.First = cmp.Or(b.First, e.Time)
+	b.Last = e.Time
 	if o.retry {
 		if b.Retries == nil {
 			b.Retries = make(map[uint64]bool)
@@ -75,7 +79,9 @@ func (c *recentCalls) add(e *consensus.Entry) {
 }
 
 func (c *recentCalls) rotate() {
-	c.Since, c.Old, c.New = max(c.Since, c.Old.Last), c.New, journal.CallBatch{}
+	c.Since = max(c.Since, c.Old.Last)
+	c.Old = c.New
+	c.New = journal.CallBatch{}
 }
 
 // forget drops a generation if all entries are older than t.
@@ -89,7 +95,7 @@ func (c *recentCalls) retried(id uint64) bool { return c.New.Retries[id] || c.Ol
 
 func (c *recentCalls) find(id uint64) (outcome, bool) {
 	for _, b := range [][]byte{c.New.Outcomes, c.Old.Outcomes} {
-		for o, rest, ok := cutOutcome(b); ok; o, rest, ok = cutOutcome(rest) {
+		for o, rest, ok := parseOutcome(b); ok; o, rest, ok = parseOutcome(rest) {
 			if o.id == id {
 				return o, true
 			}
@@ -104,6 +110,7 @@ func (c *recentCalls) covers(t time.Time) bool { return c.Since < clock.Time(t.A
 // clone returns a copy that later changes of c leave alone.
 func (c *recentCalls) clone() journal.Calls {
 	d := journal.Calls(*c)
-	d.New.Outcomes, d.New.Retries = slices.Clip(c.New.Outcomes), maps.Clone(c.New.Retries)
+	d.New.Outcomes = slices.Clip(c.New.Outcomes)
+	d.New.Retries = maps.Clone(c.New.Retries)
 	return d
 }

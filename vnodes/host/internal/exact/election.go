@@ -14,19 +14,31 @@ import (
 // mayLead reports whether the slot has its records, and is not about to move.
 func (g *group) mayLead() bool { return g.v.Gate().Decide(admission.Lead).Runs() }
 
+// fitness says how well this replica would lead. mu is held.
 func (g *group) fitness(now time.Duration) consensus.Fitness {
 	switch {
 	case g.v.Gate().Phase == admission.Retiring: // it may have the longest log, so it can win, but only to hand over
 		return consensus.Unfit
-	case !g.mayLead(), g.cutOff(), g.set.stopping.Load(), g.leaving.Load(), g.v.Stuck(), g.Faults.Has(g.v.Store.Name),
-		g.DiskFull(), g.saving > 0 && now > g.savedAt+slowSave,
-		g.saveAfter+g.applyAfter > 0 && now < max(g.saveAfter, g.applyAfter)+slowSave:
+	case !g.mayLead(), g.set.stopping.Load(), g.leaving.Load():
 		return consensus.Unfit
-	case g.Config.Draining(), g.Config.Avoided(g.Node) && g.hasPreferredVoter(),
-		!g.core.Leads() && g.hasOneWayLink(), now < warmUp && !g.calls.covers(g.StampsAgo(callsSkew)):
+	case g.isolated(), g.v.Stuck(), g.diskFails(now):
+		return consensus.Unfit
+	case g.Config.Draining(), g.Config.Avoided(g.Node) && g.hasPreferredVoter():
+		return consensus.Reluctant
+	case !g.core.Leads() && g.hasOneWayLink():
+		return consensus.Reluctant
+	case now < warmUp && !g.calls.covers(g.StampsAgo(callsSkew)): // it would answer retries with "maybe"
 		return consensus.Reluctant
 	}
 	return consensus.Fit
+}
+
+// diskFails reports whether the slot's disk is damaged, full or hung, or has just failed a write. mu is held.
+func (g *group) diskFails(now time.Duration) bool {
+	hung := g.saving > 0 && now > g.savedAt+slowSave
+	nextTry := max(g.saveAfter, g.applyAfter) // 0 if no write has failed
+	justFailed := nextTry > 0 && now < nextTry+slowSave
+	return hung || justFailed || g.Faults.Has(g.v.Store.Name) || g.DiskFull()
 }
 
 // hasPreferredVoter reports whether a voter is up and not avoided. If none is, a slow replica leads rather than
@@ -41,7 +53,8 @@ func (g *group) reachable() (up, before int) {
 	c := g.core.Config()
 	for i, m := range c.Members[:c.Voters()] {
 		if i == g.core.Self() || g.Config.Up(m.Node) {
-			if up++; i < g.core.Self() && !g.Config.Avoided(m.Node) {
+			up++
+			if i < g.core.Self() && !g.Config.Avoided(m.Node) {
 				before++
 			}
 		}
@@ -49,9 +62,9 @@ func (g *group) reachable() (up, before int) {
 	return up, before
 }
 
-// cutOff reports whether too few voters for a majority are connected with this one in both directions.
+// isolated reports whether too few voters for a majority are connected with this one in both directions.
 // Their requests could not reach it as a leader, or it could not replicate them. mu is held.
-func (g *group) cutOff() bool {
+func (g *group) isolated() bool {
 	c, mutual := g.core.Config(), 0
 	for i, m := range c.Members[:c.Voters()] {
 		if i == g.core.Self() || g.Config.Mutual(m.Node) {
@@ -85,18 +98,31 @@ func (g *group) doubtLeader(now time.Duration) {
 	if g.namedFirst <= g.heard || now > g.namedLast+electionTime {
 		g.namedFirst = now
 	}
-	if g.namedLast = now; now > g.namedFirst+electionTime {
+	g.namedLast = now
+	if now > g.namedFirst+electionTime {
 		g.wantLeader(now)
 	}
 }
 
-func (g *group) campaign(now time.Duration) {
-	if now < g.campaignAfter || g.saving > 0 || g.core.Campaigning() && now < g.campaignAfter+electionTime ||
-		!g.mayLead() && g.core.Hard().Memory != consensus.Lost || g.core.Candidate() && now < g.savedAt+leaderSilence {
-		return
+// mayCampaign reports whether it is time to ask for votes. mu is held.
+func (g *group) mayCampaign(now time.Duration) bool {
+	switch {
+	case now < g.campaignAfter, g.saving > 0:
+		return false
+	case g.core.Campaigning() && now < g.campaignAfter+electionTime, g.core.Candidate() && now < g.savedAt+leaderSilence:
+		return false // answers to the last campaign may still come
+	case !g.mayLead() && g.core.Hard().Memory != consensus.Lost:
+		return false
+	case now < g.relayUntil-relayTime/2: // another member has just named a leader
+		return false
 	}
-	if up, _ := g.reachable(); up < ring.Majority(g.core.Config().Voters()) || now < g.relayUntil-relayTime/2 {
-		return // it cannot win, or another member has just named a leader
+	up, _ := g.reachable()
+	return up >= ring.Majority(g.core.Config().Voters())
+}
+
+func (g *group) campaign(now time.Duration) {
+	if !g.mayCampaign(now) {
+		return
 	}
 	g.campaignAfter = now + campaignStep/2 + rand.N(campaignStep)
 	if !g.core.Campaigning() {
@@ -112,21 +138,25 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 	}
 	switch {
 	case q.Kind == consensus.Append && a.Term == q.Term:
-		g.heard, g.wantedUntil = now, 0
+		g.heard = now
+		g.wantedUntil = 0
 		if leader := g.core.Config().Members[q.From].Node; !g.Config.Up(leader) {
 			g.relay, g.relayUntil = leader, now+consensus.LeaseTime // the router tries it through the other replicas
 		}
 		g.caughtUp = g.caughtUp || a.OK && q.Flags&consensus.Ready != 0 && a.Commit >= q.Commit
 		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.core.Self())*campaignStep
 	case q.Kind == consensus.TakeOver:
-		g.wantedUntil, g.campaignAfter, g.failedOver = now+leaderSilence, now+campaignStep, false
+		g.wantedUntil = now + leaderSilence
+		g.campaignAfter = now + campaignStep
+		g.failedOver = false
 	case q.Kind != consensus.PreVote && q.Kind != consensus.Vote:
 	case a.OK && q.Kind == consensus.Vote:
 		g.campaignAfter = now + electionTime
 	case a.OK && q.From < g.core.Self() && q.Term > g.yieldedIn && !g.core.Candidate():
 		// Two candidates would split the vote. It yields only once a term, since the other may be unable to win.
 		g.core.StepDown()
-		g.yieldedIn, g.campaignAfter = q.Term, max(g.campaignAfter, now+electionTime/2)
+		g.yieldedIn = q.Term
+		g.campaignAfter = max(g.campaignAfter, now+electionTime/2)
 	case a.Leader == consensus.None:
 		if g.core.AheadOf(q) {
 			g.wantLeader(now) // that candidate may be unable to win
@@ -140,7 +170,8 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 // voters have leased their votes to this replica, so no other could win meanwhile. mu is held.
 func (g *group) takeOverRefused(term uint64, now time.Duration) {
 	if g.core.Hard().Term == term && g.core.Fitness != consensus.Unfit && !g.core.Campaigning() {
-		g.campaignAfter, g.wantedUntil = now, now+leaderSilence
+		g.campaignAfter = now
+		g.wantedUntil = now + leaderSilence
 		g.campaign(now)
 	}
 }
@@ -148,10 +179,12 @@ func (g *group) takeOverRefused(term uint64, now time.Duration) {
 // leadershipChanged adds the waiters of a former leader to due. mu is held.
 func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	for _, w := range g.waiters {
-		w.code, w.reply = w.unanswered(wire.NotLeader), nil
+		w.code = w.unanswered(wire.NotLeader)
+		w.reply = nil
 		due = append(due, w)
 	}
-	g.waiters, g.heard = nil, now
+	g.waiters = nil
+	g.heard = now
 	g.forgetMissed()
 	g.term.end()
 	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+successorWait; {

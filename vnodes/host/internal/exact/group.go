@@ -141,10 +141,12 @@ func (g *group) await(ctx context.Context, done func() bool) error {
 		var view coreView
 		var changed chan struct{}
 		g.advanceIf(func() bool {
-			if finished = done(); !finished && g.changed == nil {
+			finished = done()
+			if !finished && g.changed == nil {
 				g.changed = make(chan struct{})
 			}
-			view, changed = g.view, g.changed
+			view = g.view
+			changed = g.changed
 			return !finished
 		})
 		switch {
@@ -175,7 +177,8 @@ func (g *group) Stop() {
 	g.advanceAndSave(func() bool {
 		active := g.core.Self() != consensus.None
 		g.core.Configure(consensus.Config{})
-		if g.account(0); !active || !g.untidy {
+		g.account(0)
+		if !active || !g.untidy {
 			return false
 		}
 		g.core.NotSaved()

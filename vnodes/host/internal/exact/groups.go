@@ -52,7 +52,8 @@ func Open(slots *slot.Table) (*Groups, error) {
 		return nil, err
 	}
 	gs := newGroups(slots.Env)
-	gs.slots, gs.store = slots, store
+	gs.slots = slots
+	gs.store = store
 	return gs, nil
 }
 

@@ -18,7 +18,8 @@ func (gs *Groups) AwaitHandOver(ctx context.Context, eligible func(ring.NodeID) 
 		var led, blocked int
 		for _, g := range gs.all() {
 			if others := g.awaitedSuccessors(); len(others) > 0 {
-				if led++; !slices.ContainsFunc(others, eligible) {
+				led++
+				if !slices.ContainsFunc(others, eligible) {
 					blocked++
 				}
 			}
@@ -75,10 +76,12 @@ func (gs *Groups) HandOverAll() {
 func (g *group) seekSuccessor(now time.Duration) (leads bool) {
 	g.advance(func() {
 		g.core.Fitness = consensus.Unfit
-		if leads = g.core.Leads() && g.core.Config().Voters() > 1; !leads {
+		leads = g.core.Leads() && g.core.Config().Voters() > 1
+		if !leads {
 			return
 		}
-		if g.core.Confirm(now); !g.core.HandingOver() {
+		g.core.Confirm(now)
+		if !g.core.HandingOver() {
 			g.handOverAt = 0
 		}
 	})

@@ -165,7 +165,8 @@ func (s *storedLog) parseHeader(b []byte) {
 	for i, n := range s.numbers() {
 		*n = binary.BigEndian.Uint64(b[8*i:])
 	}
-	s.hard.Memory, s.hard.Vote = consensus.Memory(b[headerSize-1]), ring.NodeID(b[headerSize:])
+	s.hard.Memory = consensus.Memory(b[headerSize-1])
+	s.hard.Vote = ring.NodeID(b[headerSize:])
 }
 
 // of returns the group's record, making it if there is none. mu is held.
@@ -207,7 +208,9 @@ func (ls *logStore) take(id service.VnodeID) (_ *storedLog, _ *journal.LogState,
 	s := ls.of(id)
 	start := cmp.Or(s.start, lostState())
 	stopped = s.stopped
-	s.start, s.stopped, s.rewrite = nil, time.Time{}, true
+	s.start = nil
+	s.stopped = time.Time{}
+	s.rewrite = true
 	return s, start, stopped
 }
 
@@ -231,7 +234,8 @@ func (ls *logStore) replace(svc *service.Service, p ring.Partition, state *journ
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	s.start, s.stopped = state, stopped
+	s.start = state
+	s.stopped = stopped
 	return nil
 }
 
@@ -250,7 +254,8 @@ func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done 
 	if err == nil {
 		err = ls.writer.Append(ls.writes, done)
 	}
-	if s.rewrite = err != nil; s.rewrite {
+	s.rewrite = err != nil
+	if s.rewrite {
 		s.used = max(s.used, used) // a flush may still store the change
 	}
 	clear(ls.writes)
@@ -259,21 +264,30 @@ func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done 
 
 // encode applies change to s, and sets ls.writes to the records that do the same to the store.
 func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
-	ls.writes, ls.keys = ls.writes[:0], ls.keys[:0]
+	ls.writes = ls.writes[:0]
+	ls.keys = ls.keys[:0]
 	from, before := change.From, s.last()
 	changed := whole || s.hard != change.HardState || s.applied != change.Applied
-	if s.hard, s.applied, s.entries = change.HardState, change.Applied, change.All; len(s.entries) == 0 {
+	s.hard = change.HardState
+	s.applied = change.Applied
+	s.entries = change.All
+	if len(s.entries) == 0 {
 		s.entries = nil // frees the applied ones
 	}
-	if s.changed, s.touched = true, max(s.touched, s.used); changed {
+	s.changed = true
+	s.touched = max(s.touched, s.used)
+	if changed {
 		ls.add(s.id, groupKeySize, 0, vnodes.Record{Value: s.header()})
 	}
 	if whole {
 		for cell := uint32(len(s.entries)); cell < s.used; cell++ {
 			ls.add(s.id, cellKeySize, cell, emptyCell)
 		}
-		from, before = s.applied.Index+1, 0
-		s.origin, s.used, s.cells = from, 0, max(leastCells, uint32(2)<<bits.Len(uint(len(s.entries))))
+		from = s.applied.Index + 1
+		before = 0
+		s.origin = from
+		s.used = 0
+		s.cells = max(leastCells, uint32(2)<<bits.Len(uint(len(s.entries))))
 	}
 	for index := from; index <= max(s.last(), before); index++ { // those after last were truncated
 		cell := uint32(index-s.origin) & (s.cells - 1)
@@ -306,7 +320,8 @@ func (ls *logStore) add(id service.VnodeID, keySize int, cell uint32, r vnodes.R
 func (ls *logStore) mirror(take func([]storage.Write)) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.writes, ls.keys = nil, nil
+	ls.writes = nil
+	ls.keys = nil
 	for id, s := range ls.groups {
 		if !s.changed {
 			continue
@@ -320,10 +335,12 @@ func (ls *logStore) mirror(take func([]storage.Write)) {
 			}
 			ls.add(id, cellKeySize, cell, r)
 		}
-		s.changed, s.touched = false, 0
+		s.changed = false
+		s.touched = 0
 	}
 	take(ls.writes)
-	ls.writes, ls.keys = nil, nil
+	ls.writes = nil
+	ls.keys = nil
 }
 
 // create makes the store at its first use. mu is held.
@@ -331,7 +348,8 @@ func (ls *logStore) create() (err error) {
 	if ls.store == nil {
 		ls.store, err = ls.Storage.Create(ls.identity(), logFile)
 	}
-	if ls.takeOver(); err == nil && !ls.made {
+	ls.takeOver()
+	if err == nil && !ls.made {
 		err = ls.Journal.Set(journal.LogMadeKey, []byte{})
 		ls.made = err == nil
 	}

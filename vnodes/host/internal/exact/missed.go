@@ -37,7 +37,8 @@ func (g *group) compact(limit int, oldest uint64) {
 	case m.gaveUp:
 		return
 	case m.keys == nil:
-		m.since, m.keys = base, &keySet{has: map[string]struct{}{}}
+		m.since = base
+		m.keys = &keySet{has: map[string]struct{}{}}
 	}
 	before := m.keys.bytes
 	eachKey(entries[:g.core.Base().Index-base.Index], m.keys.add)
@@ -65,14 +66,16 @@ type keySet struct {
 func (s *keySet) add(key []byte) {
 	if _, ok := s.has[string(key)]; !ok {
 		k := string(key)
-		s.has[k], s.list, s.bytes = struct{}{}, append(s.list, k), s.bytes+missedKeyBytes+len(k)
+		s.has[k] = struct{}{}
+		s.list = append(s.list, k)
+		s.bytes += missedKeyBytes + len(k)
 	}
 }
 
 // eachKey calls fn with the keys that entries write.
 func eachKey(entries []consensus.Entry, fn func(key []byte)) {
 	for i := range entries {
-		if _, writes, ok := cutOutcome(entries[i].Data); ok {
+		if _, writes, ok := parseOutcome(entries[i].Data); ok {
 			_ = storage.EachWrite(writes, func(key []byte, _ vnodes.Stamp, _ []byte) { fn(key) }) // index has reported an error
 		}
 	}
@@ -96,7 +99,8 @@ func (g *group) offerLog() *logOffer {
 	o, size := &logOffer{Last: g.core.Last()}, 0
 	for i := range g.overlay {
 		key := g.overlay[i].Key()
-		if size += missedKeyBytes + len(key); size > maxOfferBytes {
+		size += missedKeyBytes + len(key)
+		if size > maxOfferBytes {
 			return nil
 		}
 		o.Keys = append(o.Keys, key)
@@ -116,7 +120,8 @@ func (g *group) missedBy(o *logOffer) *missedKeys {
 	base := g.core.Base()
 	since, dropped := base, []string(nil)
 	if m := &g.missed; m.keys != nil {
-		since, dropped = m.since, m.keys.list
+		since = m.since
+		dropped = m.keys.list
 	}
 	// A later entry of the same term, or of this leader's, shows that the follower's log has the entry since.
 	if o == nil || o.Last.Index < since.Index || o.Last.Term != since.Term && o.Last.Term != g.core.Hard().Term {

@@ -44,7 +44,8 @@ func (g *group) Serve(r *wire.Request) {
 	var view slot.View
 	var term uint64
 	g.advanceIf(func() bool {
-		a, term = g.admit(r, &view), g.core.Hard().Term
+		a = g.admit(r, &view)
+		term = g.core.Hard().Term
 		g.holds = g.holds || a.do == holdIt
 		return a.do != runIt
 	})
@@ -64,9 +65,12 @@ func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 		return g.redirect(r)
 	}
 	commit := g.core.Commit()
-	full := g.backlog > maxUncommitted && (g.backlog > maxUnapplied/2 || g.overlay[len(g.overlay.UpTo(commit.Index)):].Size() > maxUncommitted)
-	if !g.core.Ready() || g.core.HandingOver() || r.Op == wire.OpCommand && (full || g.holds) ||
-		r.Op == wire.OpRead && g.inheritsUncommitted() {
+	switch {
+	case !g.core.Ready(), g.core.HandingOver():
+		return readiness{do: holdIt}
+	case r.Op == wire.OpCommand && (g.holds || g.logFull()): // it must not overtake a command that is held
+		return readiness{do: holdIt}
+	case r.Op == wire.OpRead && g.inheritsUncommitted():
 		return readiness{do: holdIt}
 	}
 	if r.Op != wire.OpCommand {
@@ -75,6 +79,15 @@ func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 	}
 	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest, NoRoom: g.majorityLacksRoom()}
 	return g.checkRepeat(r)
+}
+
+// logFull reports whether too many entries wait to be committed or applied. mu is held.
+func (g *group) logFull() bool {
+	if g.backlog <= maxUncommitted {
+		return false
+	}
+	uncommitted := g.overlay[len(g.overlay.UpTo(g.core.Commit().Index)):]
+	return g.backlog > maxUnapplied/2 || uncommitted.Size() > maxUncommitted
 }
 
 // run runs a request that the leader of term has admitted. Worker only.
@@ -122,7 +135,8 @@ func (g *group) redirect(r *wire.Request) readiness {
 	var to ring.NodeID
 	switch leader := g.core.Leader(); {
 	case leader != consensus.None && g.Config.Up(c.Members[leader].Node):
-		if to = c.Members[leader].Node; !r.Hasty {
+		to = c.Members[leader].Node
+		if !r.Hasty {
 			g.wantLeader(now) // the sender may have tried that one
 		}
 	case leader != consensus.None && g.Config.OneWay(c.Members[leader].Node):
@@ -147,8 +161,9 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 	}
 	first, found := outcome{}, false
 	for _, e := range g.core.After(applied) {
-		if o, _, ok := cutOutcome(e.Data); ok && o.id == id {
-			first, found = o, true
+		if o, _, ok := parseOutcome(e.Data); ok && o.id == id {
+			first = o
+			found = true
 		}
 	}
 	if !found && (r.Call.Age > 0 || g.calls.retried(id)) {
@@ -181,7 +196,8 @@ func (g *group) command(w waiter, term uint64, view *slot.View) {
 		r.Reply(c.Code, g.Epoch(), c.Reply)
 		return
 	}
-	w.code, w.reply = c.Code, c.Reply
+	w.code = c.Code
+	w.reply = c.Reply
 	// The final outcome of a retry is logged even without writes: its original may still arrive.
 	o := outcome{id: r.Call.ID, retry: r.Call.Age > 0, code: w.code, reply: w.reply}
 	if len(c.Writes) == 0 && (!o.retry || w.code.Transient()) {
@@ -232,7 +248,8 @@ func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
 		return view.Stale, false
 	}
 	now, confirmed := g.set.leaseClock(arrived), g.core.Confirmed()
-	if renews = now-consensus.SafeLease/2 > max(confirmed, g.renewedAt); renews {
+	renews = now-consensus.SafeLease/2 > max(confirmed, g.renewedAt)
+	if renews {
 		g.renewedAt = now
 	}
 	return g.set.leased(confirmed, now), renews

@@ -27,7 +27,8 @@ func (gs *Groups) AwaitApplied(ctx context.Context) error {
 				rest = append(rest, g)
 			}
 		}
-		if open = rest; len(open) == 0 {
+		open = rest
+		if len(open) == 0 {
 			return nil
 		}
 		if v := open[0].v; !system.Sleep(ctx, 2*time.Millisecond) {
@@ -56,7 +57,8 @@ func Successor(v *slot.Vnode) (s journal.LogState, intact bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s.Applied.Time, s.Calls = g.core.Applied().Time, g.calls.clone()
+	s.Applied.Time = g.core.Applied().Time
+	s.Calls = g.calls.clone()
 	return s, g.core.Hard().Memory == consensus.Intact
 }
 

@@ -36,7 +36,8 @@ func (g *group) lacksRoom(need int, within time.Duration) (why string) {
 	full, c := 0, g.core.Config()
 	for i, m := range c.Members[:c.Voters()] {
 		if x, ok := g.noRoom[i]; ok && g.uptime() < x.at+within && m.Node != g.Node && g.Config.Up(m.Node) {
-			full, why = full+1, x.text
+			full = full + 1
+			why = x.text
 		}
 	}
 	if full == 0 {

@@ -26,7 +26,8 @@ func (s *spareChoice) measured(member int, trip time.Duration) {
 func (g *group) pickSpare(now time.Duration) int {
 	c, s, last := g.core.Config(), &g.spare, g.core.Last().Index
 	busy, stalled := last > s.previous+1, now >= g.stallsAt()
-	if s.previous = last; !busy || stalled || now < s.after || c.Voters() < 3 || g.Config.Off.Has(fastpath.SpareFollower) {
+	s.previous = last
+	if !busy || stalled || now < s.after || c.Voters() < 3 || g.Config.Off.Has(fastpath.SpareFollower) {
 		return consensus.None
 	}
 	// By default it is the node whose id precedes this one's, in a circle. Then a node's groups agree,

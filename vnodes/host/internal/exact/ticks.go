@@ -64,7 +64,8 @@ func (gs *Groups) period() time.Duration { return time.Duration(max(gs.stride.Lo
 func (gs *Groups) tickSoon(g *group) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if gs.busy = append(gs.busy, g); len(gs.busy) == 1 {
+	gs.busy = append(gs.busy, g)
+	if len(gs.busy) == 1 {
 		system.Wake(gs.woken)
 	}
 }

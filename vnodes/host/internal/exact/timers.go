@@ -17,7 +17,7 @@ const (
 	handOverTime  = 300 * time.Millisecond // how long a leader pauses for its successor
 	successorWait = time.Second
 	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
-	leastTenure   = 800 * time.Millisecond // after a failover: the leader serves what has waited, and the last one learns if it is cut off
+	leastTenure   = 800 * time.Millisecond // after a failover: the leader serves what has waited, and the last one learns if it is isolated
 	slowTrip      = 700 * time.Millisecond // a slow leader allows for this round trip in a hand-over
 	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
 	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
@@ -34,8 +34,8 @@ const (
 type timers struct {
 	heard                 time.Duration // from a leader, or when it has become one
 	savedAt               time.Duration // when saving last made progress
-	saveAfter             time.Duration // after a failure, like the next
-	applyAfter            time.Duration
+	saveAfter             time.Duration // when a failed save is tried again
+	applyAfter            time.Duration // when a failed apply is tried again
 	campaignAfter         time.Duration
 	wantedUntil           time.Duration // a leader is wanted
 	handOverAt            time.Duration // when the last hand-over began
@@ -61,7 +61,9 @@ func (g *group) tick() {
 		now := g.uptime()
 		g.tickCore(now)
 		late = g.takeLate()
-		holds, unapplied, short = g.holds, g.view.commit > g.view.applied && g.applyDue(now), g.backlog <= tickBacklog
+		holds = g.holds
+		unapplied = g.view.commit > g.view.applied && g.applyDue(now)
+		short = g.backlog <= tickBacklog
 	})
 	for _, w := range late {
 		g.Fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")

@@ -47,7 +47,8 @@ func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p 
 		return err
 	}
 	for g, m := range filled {
-		if g.continueFrom(m); m.Time == 0 && g.trivial() {
+		g.continueFrom(m)
+		if m.Time == 0 && g.trivial() {
 			continue
 		}
 		if err := gs.CatchUp(ctx, g.v.Service, p); err != nil {
@@ -75,7 +76,8 @@ func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark)
 	defer cancel()
 	var last uint64
 	_ = g.await(ctx, func() bool {
-		last, m = cmp.Or(last, g.core.Last().Index), g.core.Applied()
+		last = cmp.Or(last, g.core.Last().Index)
+		m = g.core.Applied()
 		if m.Index < last && !g.core.Leads() {
 			g.wantLeader(g.uptime()) // an idle leader then repeats its commit index
 		}
@@ -98,7 +100,8 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 	if err != nil {
 		return // the fill fails too, and is tried again
 	}
-	if g.continueFrom(m); m.Index > 0 {
+	g.continueFrom(m)
+	if m.Index > 0 {
 		_ = gs.CatchUp(ctx, svc, p) // else the fill finds more differences
 	}
 }
@@ -106,7 +109,8 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 // continueFrom lets a group whose slot is catching up fetch the entries after m.
 func (g *group) continueFrom(m consensus.Mark) {
 	g.advance(func() {
-		if g.fetch.allowed = true; cmp.Or(cmp.Compare(m.Time, g.fetch.filled.Time), cmp.Compare(m.Index, g.fetch.filled.Index)) > 0 {
+		g.fetch.allowed = true
+		if cmp.Or(cmp.Compare(m.Time, g.fetch.filled.Time), cmp.Compare(m.Index, g.fetch.filled.Index)) > 0 {
 			g.fetch.filled = m
 		}
 	})

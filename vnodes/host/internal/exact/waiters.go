@@ -37,10 +37,12 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 	var change unsaved
 	leads := false
 	g.advanceIf(func() bool {
-		if leads = g.core.Leads() && g.core.Hard().Term == term; !leads {
+		leads = g.core.Leads() && g.core.Hard().Term == term
+		if !leads {
 			return true
 		}
-		if g.enqueue(&w, t, data); w.logged && len(data) <= slot.PromptSize && g.gather() {
+		g.enqueue(&w, t, data)
+		if w.logged && len(data) <= slot.PromptSize && g.gather() {
 			g.index(w.index, g.core.After(w.index-1))
 			return false
 		}
@@ -62,9 +64,13 @@ func (g *group) enqueue(w *waiter, t uint64, data []byte) {
 	} else if t > 0 {
 		w.index = last.Index
 	}
-	if w.logged = data != nil; w.logged {
+	w.logged = data != nil
+	if w.logged {
 		w.at = g.uptime()
-	} else if w.at = g.set.leaseClock(time.Now()); !g.set.leased(g.core.Confirmed(), w.at) {
+	} else {
+		w.at = g.set.leaseClock(time.Now())
+	}
+	if !w.logged && !g.set.leased(g.core.Confirmed(), w.at) {
 		g.set.counts.leaseMisses.Add(1)
 		g.core.Confirm(w.at)
 	}
@@ -123,7 +129,8 @@ func (g *group) answerable(w *waiter) bool {
 		return false
 	}
 	if stored < need {
-		w.code, w.reply = wire.QuorumNotMet, fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)%s", need, stored, need, voters, why)
+		w.code = wire.QuorumNotMet
+		w.reply = fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)%s", need, stored, need, voters, why)
 	}
 	return true
 }
@@ -161,7 +168,8 @@ func (g *group) gather() bool {
 			return false
 		}
 	}
-	p.groups, g.gathering = append(p.groups, g), true
+	p.groups = append(p.groups, g)
+	g.gathering = true
 	return true
 }
 

@@ -22,7 +22,9 @@ func (*Groups) Progress(v *slot.Vnode) slot.LogProgress {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p.Last, p.Time = g.core.Last().Index, g.core.Applied().Time; len(g.overlay) > 0 {
+	p.Last = g.core.Last().Index
+	p.Time = g.core.Applied().Time
+	if len(g.overlay) > 0 {
 		p.Unapplied = g.overlay[0].Index
 	}
 	p.Partial = g.core.NeedsSnapshot() || g.fetch.running
@@ -37,7 +39,8 @@ func (*Groups) Hurry(v *slot.Vnode, tell bool) {
 	}
 	var unapplied bool
 	g.advanceIf(func() bool {
-		if unapplied = g.view.commit > g.view.applied; !tell || !g.core.Leads() {
+		unapplied = g.view.commit > g.view.applied
+		if !tell || !g.core.Leads() {
 			return false
 		}
 		for i, m := range g.core.Config().Members {
