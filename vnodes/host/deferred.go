@@ -11,7 +11,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
 )
 
 // DeferredStatus counts the deferred calls of a service, in this node's share of its partitions.
@@ -44,17 +45,17 @@ type DeferredCall struct {
 	Error  string    // of the last one
 	Body   []byte    // the command, or the task
 
-	call      hidden.Call
+	call      calls.Call
 	partition ring.Partition
 }
 
 // ListDeferred returns the body of a coverage query for a service's parked calls, or for all its others; with a key,
 // only for the calls that are addressed to it. One replica is enough. ParseDeferred reads the items.
-func ListDeferred(parked bool, key []byte) []byte { return hidden.Listing(parked, key) }
+func ListDeferred(parked bool, key []byte) []byte { return calls.Listing(parked, key) }
 
 // ParseDeferred reads an item that partition p has answered ListDeferred with.
 func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
-	c, err := hidden.ParseCall(bytes.Clone(it.Key), bytes.Clone(it.Value))
+	c, err := calls.Parse(bytes.Clone(it.Key), bytes.Clone(it.Value))
 	if err != nil {
 		return DeferredCall{}, err
 	}
@@ -63,7 +64,7 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key,
 		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c, partition: p,
 	}
-	if c.Kind == hidden.Timer { // a task's name means nothing to people
+	if c.Kind == calls.Timer { // a task's name means nothing to people
 		call.Name = c.Name
 	}
 	if service, owner, cmd, ok := c.Unsent(); ok {
@@ -74,12 +75,12 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 }
 
 // ErrUnderWay refuses to park or drop a message that may have run. That ends when its target has answered.
-var ErrUnderWay = hidden.ErrUnderWay
+var ErrUnderWay = operator.ErrUnderWay
 
 // Withdraw returns the command that parks a pending call, or drops it. r is the ring in which it was listed.
 func (c *DeferredCall) Withdraw(drop bool, r *ring.Ring) wire.Call {
-	return hidden.Withdraw(&c.call, drop, r, c.partition)
+	return operator.Withdraw(&c.call, drop, r, c.partition)
 }
 
 // Unpark returns the command that has a parked call tried again from the start, or drops it.
-func (c *DeferredCall) Unpark(drop bool) wire.Call { return hidden.Unpark(&c.call, drop) }
+func (c *DeferredCall) Unpark(drop bool) wire.Call { return operator.Unpark(&c.call, drop) }

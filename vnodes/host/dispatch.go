@@ -8,9 +8,9 @@ import (
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -80,7 +80,7 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 	if svc == nil || int(p) >= svc.Partitions {
 		return wire.Errorf(wire.BadRequest, "unknown service or partition")
 	}
-	if _, ok := svc.Proto.(vnodes.Coverer); !ok && !c.Fold && !hidden.IsListing(c.Body) {
+	if _, ok := svc.Proto.(vnodes.Coverer); !ok && !c.Fold && !calls.IsListing(c.Body) {
 		return wire.Errorf(wire.BadRequest, "service %s answers no coverage queries", svc.Name)
 	}
 	if c.For != "" {

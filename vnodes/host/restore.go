@@ -4,27 +4,29 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/restore"
 )
 
 // RestoreSieve says in which of several passes each record of one partition of a backup is restored.
-type RestoreSieve = hidden.Sieve
+type RestoreSieve = restore.Sieve
 
 // RestorePass is one of those passes.
-type RestorePass = hidden.Pass
+type RestorePass = restore.Pass
 
 // The passes in their order. RestoreCalls begins when all partitions of all services have had the others.
 const (
-	RestoreRecords = hidden.PassRecords
-	RestoreMaps    = hidden.PassMaps
-	RestoreCalls   = hidden.PassCalls
+	RestoreRecords = restore.PassRecords
+	RestoreMaps    = restore.PassMaps
+	RestoreCalls   = restore.PassCalls
 )
 
 // CallOutlook says what a record of a backup will have the cluster do.
-type CallOutlook = hidden.Outlook
+type CallOutlook = calls.Outlook
 
 // CallCensus counts such records.
-type CallCensus = hidden.Census
+type CallCensus = calls.Census
 
 // IsCall reports whether key is that of a timer, a message or a task.
 func IsCall(key []byte) bool { return hidden.IsCall(key) }
@@ -34,18 +36,18 @@ func MessageTarget(key []byte) (service uint32, ok bool) { return hidden.TargetO
 
 // OutlookOf returns the outlook of any record, in a cluster whose time is now.
 func OutlookOf(key, value []byte, now time.Time) CallOutlook {
-	return hidden.OutlookOf(key, value, now)
+	return calls.OutlookOf(key, value, now)
 }
 
 // RestoreStage is a part of the pass RestoreCalls. Each ends in all partitions before the next begins.
-type RestoreStage = hidden.Stage
+type RestoreStage = restore.Stage
 
 // RestoreLastStage has timers and tasks. The stages from 0 up to it have messages, which must be restored in the order of
 // their keys.
-const RestoreLastStage = hidden.StageOthers
+const RestoreLastStage = restore.StageOthers
 
 // RestoreStageOf returns the stage of a record of RestoreCalls, and RestoreLastStage for any other.
-func RestoreStageOf(key, value []byte) RestoreStage { return hidden.StageOf(key, value) }
+func RestoreStageOf(key, value []byte) RestoreStage { return restore.StageOf(key, value) }
 
 // PlacedByKey reports whether a record of partition p, in a ring of q partitions, needs no vnodes.Placer.
 func PlacedByKey(key []byte, p ring.Partition, q int) bool {

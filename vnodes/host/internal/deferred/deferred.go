@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -63,18 +64,11 @@ func (d *Part) Notice(v *slot.Vnode, l hidden.Lane, t uint64, own bool) {
 	}
 	d.tell(v, func(n *news) {
 		if n.lanes == nil {
-			n.lanes = make(map[hidden.Lane]uint64)
+			n.lanes = make(calls.Cursors)
 		}
-		lower(n.lanes, l, t)
+		n.lanes.Lower(l, t)
 		n.leads = n.leads || own
 	})
-}
-
-// lower makes t the time of a lane, unless that has an earlier one.
-func lower(lanes map[hidden.Lane]uint64, l hidden.Lane, t uint64) {
-	if have, ok := lanes[l]; !ok || t < have {
-		lanes[l] = t
-	}
 }
 
 // tell adds to the news of v's runner, which it starts if there is none.
@@ -86,7 +80,9 @@ func (d *Part) tell(v *slot.Vnode, add func(*news)) {
 	defer d.mu.Unlock()
 	r := d.runners[v]
 	if r == nil {
-		if r = newRunner(d, v); !d.env.Tasks.Go(r.run) {
+		r = newRunner(d, v)
+		started := d.env.Tasks.Go(r.run)
+		if !started {
 			return
 		}
 		d.runners[v] = r
@@ -146,10 +142,10 @@ func (d *Part) Status(svc *service.Service) Status {
 
 // countsOf returns the counts of a slot. A resize or an import drops them (see hidden.Place), and until a step has
 // stored them again only the parked calls are counted. The store itself reports its damage.
-func countsOf(v *slot.Vnode) (c hidden.Counts, stored bool) {
+func countsOf(v *slot.Vnode) (c calls.Counts, stored bool) {
 	if record, ok, _ := v.Store.Get([]byte(hidden.StateKey)); ok {
-		return hidden.ParseCounts(record.Value), true
+		return calls.ParseCounts(record.Value), true
 	}
-	c.Parked, _ = hidden.CountParked(v.Store.Ascend)
+	c.Parked, _ = calls.CountParked(v.Store.Ascend)
 	return c, false
 }

@@ -1,5 +1,13 @@
-// Package deferred makes timers, messages and tasks happen. Package hidden has their records and the commands that
-// change them; this package decides when those commands run, delivers messages, and runs tasks.
+// Package deferred makes timers, messages and tasks happen. The packages below it have their records, and what a command
+// does with those:
+//
+//	calls      what all three share: the record, the counts, retries and parking
+//	timers     setting and cancelling, and running what is due
+//	messages   outboxes and deliveries, and why each message runs exactly once
+//	tasks      picking tasks, and taking their outcomes
+//	operator   parking, retrying or dropping a call by hand
+//
+// This package decides when those commands run, sends the batches of messages, and runs the tasks.
 //
 // Every replica knows when its partition's next call is due, from the writes that pass its vnode. At that time it
 // asks its vnode for a step, which only a leader runs. So a follower does nothing, unless there is no leader: then

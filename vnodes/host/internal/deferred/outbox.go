@@ -8,6 +8,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -32,8 +34,8 @@ const (
 
 // outbox is the state of the deliveries to one partition. One batch is under way at a time.
 type outbox struct {
-	hidden.Pace
-	busy     bool
+	messages.Pace
+	busy     bool          // a batch is under way
 	failures int           // tries in a row in which nothing has run
 	tried    time.Time     // when the last of those ended
 	pause    time.Duration // from then until the next
@@ -43,11 +45,22 @@ type outbox struct {
 // prompt reports whether the target has run all of the last batch.
 func (o *outbox) prompt() bool { return o.failures == 0 && o.Calls == 0 }
 
+// pauseLeft is the time until the next try. held says that a hold may be waiting for it.
+func (o *outbox) pauseLeft(held bool) time.Duration {
+	switch {
+	case o.failures == 0:
+		return 0
+	case held:
+		return min(o.pause, holdPause) - time.Since(o.tried)
+	}
+	return o.pause - time.Since(o.tried)
+}
+
 // delivery is the end of a batch.
 type delivery struct {
-	hidden.Answer
-	batch hidden.Batch
-	done  []hidden.Call // those that have run
+	messages.Answer
+	batch messages.Batch
+	done  []calls.Call // those that have run
 	err   error
 }
 
@@ -76,19 +89,18 @@ func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
 	}
 	held, wait := r.holding()
 	for l := range r.lanes {
-		if _, out := l.Target(); !out {
+		if !l.IsOutbox() {
 			continue
 		}
 		o := r.outbox(l)
-		var left time.Duration
-		if o.failures > 0 && held {
-			left = min(o.pause, holdPause) - time.Since(o.tried)
-		} else if o.failures > 0 {
-			left = o.pause - time.Since(o.tried)
+		if o.busy || r.waitsForTarget(l) {
+			continue
 		}
+		if held && r.standing == leading && !slices.Contains(r.sending, l) { // it is quiescent, and must stay so
+			continue
+		}
+		left := o.pauseLeft(held)
 		switch {
-		case o.busy, r.waitsForTarget(l):
-		case held && r.stepped && !slices.Contains(r.sending, l):
 		case left > 0 && slices.Contains(r.sending, l): // nothing tells of the beginning of a hold
 			wait = min(wait, left, holdPause)
 		case left > 0:
@@ -106,23 +118,43 @@ func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
 	return lanes, wait
 }
 
-// planSending tells a step what to do about messages.
-func (r *runner) planSending(s *hidden.Step) {
+// planMessages returns what the next step is to do about messages.
+func (r *runner) planMessages() messages.Step {
+	s := messages.Step{
+		Delivered: r.delivered,
+		Answers:   r.answers,
+		Paces:     make(map[hidden.Lane]messages.Pace),
+		Runs:      func(service uint32) bool { return r.Services[service] != nil },
+		Removed:   r.removed,
+	}
 	s.Send, _ = r.sendable()
 	slices.Sort(s.Send) // scans that move forward cost less
-	s.Answers = r.answers
 	s.Holding, _ = r.holding()
-	s.Paces = make(map[hidden.Lane]hidden.Pace)
 	for _, l := range s.Send {
-		if pace := r.outbox(l).Pace; pace != (hidden.Pace{}) {
+		if pace := r.outbox(l).Pace; pace != (messages.Pace{}) {
 			s.Paces[l] = pace
 		}
+	}
+	return s
+}
+
+// startDeliveries takes over what a committed step has done about messages. No batch is sent before that: a message of a
+// command that is not committed must not run, and a later leader must find the batch noted.
+func (r *runner) startDeliveries(s *messages.Step) {
+	for i := range s.Delivered {
+		r.outbox(s.Delivered[i].Lane).deleted = s.Delivered[i].ID
+	}
+	r.delivered = nil
+	r.answers = nil
+	r.sending = s.Sending
+	for _, batch := range s.Batches {
+		r.deliver(batch)
 	}
 }
 
 // untilRested is the time until a step can do anything. One of a vnode that rests only sends and deletes messages.
 func (r *runner) untilRested() time.Duration {
-	if r.v.Rest() == 0 || r.search || r.recount || len(r.delivered)+len(r.answers) > 0 {
+	if r.v.Rest() == 0 || r.hasBookkeeping() {
 		return 0
 	}
 	_, ready := r.sendable()
@@ -135,10 +167,10 @@ var (
 )
 
 // deliver sends a batch in the background.
-func (r *runner) deliver(b hidden.Batch) {
+func (r *runner) deliver(b messages.Batch) {
 	l := b.Calls[0].Lane
 	r.outbox(l).busy = r.Tasks.Go(func() {
-		end := delivery{Answer: hidden.Answer{Lane: l}, batch: b, err: errNoService}
+		end := delivery{Answer: messages.Answer{Lane: l}, batch: b, err: errNoService}
 		if id, _ := l.Target(); r.Services[id] != nil {
 			r.exchange(id, &end)
 		} else if r.removed(id) {
@@ -151,16 +183,16 @@ func (r *runner) deliver(b hidden.Batch) {
 
 // exchange delivers d's batch to a service, and fills in how that has ended.
 func (r *runner) exchange(service uint32, d *delivery) {
-	send := func(call wire.Call) (*hidden.Receipt, error) {
-		ctx, cancel := context.WithTimeout(r.Ctx, hidden.DeliveryTimeout)
+	send := func(call wire.Call) (*messages.Receipt, error) {
+		ctx, cancel := context.WithTimeout(r.Ctx, messages.DeliveryTimeout)
 		defer cancel()
 		reply, err := r.Config.Command(ctx, r.Services[service].Name, call)
 		if err != nil {
 			return nil, err
 		}
-		return hidden.ParseReceipt(reply)
+		return messages.ParseReceipt(reply)
 	}
-	from := hidden.NewSource(r.v.ID.Service, r.v.ID.Partition)
+	from := messages.NewSource(r.v.ID.Service, r.v.ID.Partition)
 	receipt, err := send(d.batch.Delivery(from))
 	ended := !mayRun(err)
 	if err != nil && ended && d.batch.Doubted {
@@ -196,10 +228,11 @@ func (r *runner) endDelivery(d *delivery) {
 	switch {
 	case len(d.done) == len(d.batch.Calls):
 		o.failures = 0
-		if len(d.done) != o.Calls {
+		if len(d.done) == o.Calls { // the pace has limited the batch
+			o.Calls *= 2
+		} else {
 			o.Calls = 0
 		}
-		o.Calls *= 2
 	case len(d.done) > 0:
 		o.failures = 0
 		o.Calls = max(2*len(d.done), fewestCalls)
@@ -216,7 +249,8 @@ func (r *runner) endDelivery(d *delivery) {
 
 // noteFailure pauses an outbox after a try in which nothing has run, and has its first message show why.
 func (r *runner) noteFailure(o *outbox, d *delivery) {
-	cause, longest := "", longestPause
+	var cause string
+	longest := longestPause
 	switch {
 	case d.err != nil:
 		cause = d.err.Error()

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
 )
 
 // A follower with due calls leaves them to the leader that it knows. But that node may be up and no longer lead: it
@@ -29,7 +29,7 @@ func (r *runner) probeLeader() {
 	r.Tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(r.Ctx, probeTimeout)
 		defer cancel()
-		if _, err := r.Config.Command(ctx, r.v.Service.Name, hidden.Probe(r.part.slots.Ring(), r.v.ID.Partition)); err != nil {
+		if _, err := r.Config.Command(ctx, r.v.Service.Name, operator.Probe(r.part.slots.Ring(), r.v.ID.Partition)); err != nil {
 			r.Log.Debug("leader of deferred calls not reached", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
 		}
 	})

@@ -2,12 +2,15 @@ package deferred
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -21,17 +24,17 @@ const mostTasks = 16 * tasksAtOnce
 
 // maxFailed is the longest command that takes a task's failure; with a longer one the task is parked. It has room for
 // the longest arguments in base64, and the error.
-const maxFailed = hidden.MaxBody * 3 / 2
+const maxFailed = calls.MaxBody * 3 / 2
 
-// tasks is the tasks that a runner has started since its replica last began to lead.
-type tasks struct {
+// startedTasks is the tasks that a runner has started since its replica last began to lead.
+type startedTasks struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  map[uint64]bool      // by Identity, until a step has taken the outcome
-	began    map[uint64]time.Time // of the same
-	outcomes []hidden.Outcome
+	began    map[uint64]time.Time // when each task in running was started
+	outcomes []tasks.Outcome
 	next     uint64    // when the next task is due; 0 if none waits
-	checked  time.Time // the last step
+	checked  time.Time // when the last step has shown that this replica still leads
 
 	cancels map[string]context.CancelFunc // by the key of the task's record: see contextOf
 }
@@ -50,19 +53,52 @@ func (r *runner) taskRoom() int {
 	return min(room, mostTasks-len(r.tasks.began))
 }
 
-// outcome is the end of one of some tasks.
+// outcome is the end of a task. It is ignored if the lead has been lost since the task was started.
 type outcome struct {
-	hidden.Outcome
-	of *tasks
+	tasks.Outcome
+	of *startedTasks
+}
+
+// untilTasks is the time until a task is to be started, or those that run are to be checked.
+func (r *runner) untilTasks(now time.Time) time.Duration {
+	first, ok := r.lanes[hidden.Tasks]
+	if !ok {
+		return longestSleep
+	}
+	wait := longestSleep
+	if r.tasks != nil && len(r.tasks.running) > 0 {
+		wait = time.Until(r.tasks.checked.Add(recheck))
+		first = r.tasks.next
+		if first == 0 || r.taskRoom() <= 0 {
+			return wait
+		}
+	}
+	if r.paused {
+		return wait
+	}
+	due := tasks.Due(first, hidden.Time(now))
+	return min(wait, time.UnixMicro(int64(due)).Sub(now))
+}
+
+// planTasks returns what the next step is to do about tasks.
+func (r *runner) planTasks() tasks.Step {
+	if r.tasks == nil {
+		return tasks.Step{Room: tasksAtOnce}
+	}
+	return tasks.Step{
+		Outcomes: r.tasks.outcomes,
+		Running:  maps.Clone(r.tasks.running),
+		Room:     r.taskRoom() + len(r.tasks.outcomes),
+	}
 }
 
 // startTasks takes over what a step has done about tasks.
-func (r *runner) startTasks(s *hidden.Step) {
+func (r *runner) startTasks(s *tasks.Step) {
 	if r.tasks == nil {
 		if len(s.Start) == 0 {
 			return
 		}
-		r.tasks = &tasks{running: make(map[uint64]bool), began: make(map[uint64]time.Time)}
+		r.tasks = &startedTasks{running: make(map[uint64]bool), began: make(map[uint64]time.Time)}
 		r.tasks.ctx, r.tasks.cancel = context.WithCancel(r.Ctx)
 	}
 	ts := r.tasks
@@ -70,7 +106,7 @@ func (r *runner) startTasks(s *hidden.Step) {
 		delete(ts.running, taken.Task.Identity())
 		delete(ts.began, taken.Task.Identity())
 	}
-	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.NextTask, time.Now()
+	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.Next, time.Now()
 	for _, c := range s.Start {
 		ts.running[c.Identity()] = true
 		ts.began[c.Identity()] = time.Now()
@@ -92,7 +128,7 @@ func (r *runner) stopTasks() {
 
 // containTask is runTask for a task that may hang, or have ended processes. Such a one is parked even if it has an Else,
 // since nobody knows what it has done, or will do yet.
-func (r *runner) containTask(ctx context.Context, c hidden.Call) hidden.Outcome {
+func (r *runner) containTask(ctx context.Context, c calls.Call) tasks.Outcome {
 	call := contain.Call{
 		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
 		Bucket: c.Bucket, Key: c.Key, Body: c.Body, ID: c.ID, Due: c.Time,
@@ -108,11 +144,11 @@ func (r *runner) containTask(ctx context.Context, c hidden.Call) hidden.Outcome 
 	if result.Failure != nil && result.Failure.Final() {
 		result.Err = vnodes.Permanent(result.Err)
 	}
-	return hidden.Outcome{Task: c, Then: result.Reply, Err: result.Err}
+	return tasks.Outcome{Task: c, Then: result.Reply, Err: result.Err}
 }
 
 // runTask runs a task once.
-func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) {
+func (r *runner) runTask(ctx context.Context, c calls.Call) (o tasks.Outcome) {
 	o.Task = c
 	user, ok := r.v.User().(vnodes.Tasker)
 	if !ok {
@@ -123,8 +159,8 @@ func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) 
 	ctx = bridge.WithWarn(ctx, func(w bridge.Warning) { r.Warnings.Raise(r.v.Service.Name, c.Key, vnodes.Warning(w)) })
 	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
 	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
-	if o.Err == nil && len(o.Then) > hidden.MaxBody {
-		o.Err = vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(o.Then), hidden.MaxBody))
+	if o.Err == nil && len(o.Then) > calls.MaxBody {
+		o.Err = vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(o.Then), calls.MaxBody))
 	}
 	if failure := o.Err; failure != nil && c.Final(failure, r.Now()) {
 		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil && len(cmd) <= maxFailed {
@@ -132,4 +168,18 @@ func (r *runner) runTask(ctx context.Context, c hidden.Call) (o hidden.Outcome) 
 		}
 	}
 	return o
+}
+
+// contextOf returns the context for a run of the task c. It ends when a step no longer finds c's record.
+func (ts *startedTasks) contextOf(c *calls.Call) context.Context {
+	if ts.cancels == nil {
+		ts.cancels = make(map[string]context.CancelFunc)
+	}
+	key := string(c.RecordKey())
+	if earlier := ts.cancels[key]; earlier != nil {
+		earlier()
+	}
+	ctx, cancel := context.WithCancel(ts.ctx)
+	ts.cancels[key] = cancel
+	return ctx
 }

@@ -13,14 +13,14 @@ import (
 // It returns a nil key for a record that is dropped: the counts of a partition, which are made again, and the heads
 // and inboxes. Those keep a message from running twice, so no message that has run may still be in its outbox.
 func Place(key []byte, from ring.Partition, fromQ int, r *ring.Ring, q int) (ring.Partition, []byte) {
-	n := laneSize(key)
+	n := LaneSize(key)
 	start := n + 16
 	if n == 0 {
-		if start = len(Prefix) + 1; len(key) < start || key[start-1] != tagName && key[start-1] != tagMap {
+		if start = len(Prefix) + 1; len(key) < start || key[start-1] != TagName && key[start-1] != TagMap {
 			return 0, nil
 		}
 	}
-	o, rest, ok := cutOwner(key[start:])
+	o, rest, ok := ParseOwner(key[start:])
 	if !ok {
 		return 0, nil
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -71,7 +71,7 @@ type running struct {
 	reply    []byte
 	write    [1]storage.Write
 	replaced [1]vnodes.Stamp
-	origin   *hidden.Origin // in a step of the deferred calls
+	origin   *calls.Origin // in a step of the deferred calls
 }
 
 func (v *Vnode) newCommand(r *wire.Request) *running {

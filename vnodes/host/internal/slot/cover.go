@@ -11,8 +11,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -69,8 +69,8 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 		err = v.fold(ctx, c, emit)
 	} else if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
 		err = verdict.Err()
-	} else if hidden.IsListing(c.Body) {
-		err = hidden.List(tx.Ascend, c.Body, c.After, emit)
+	} else if calls.IsListing(c.Body) {
+		err = calls.List(tx.Ascend, c.Body, c.After, emit)
 	} else {
 		coverer := v.Service.Proto
 		if c.For == "" {

@@ -11,6 +11,11 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -90,30 +95,30 @@ func (t *txn) checkHidden(what string) error {
 }
 
 // withCalls runs fn on the partition's deferred calls.
-func (t *txn) withCalls(fn func(hidden.Calls) error) error {
+func (t *txn) withCalls(fn func(calls.Store) error) error {
 	if err := t.checkHidden("timers, messages and tasks"); err != nil {
 		return err
 	}
-	return fn(hidden.Calls{Tx: t.whole(), Partitions: t.v.Service.Partitions, Limited: t.parent == nil, Freed: &t.freedCalls})
+	return fn(calls.Store{Tx: t.whole(), Partitions: t.v.Service.Partitions, Limited: t.parent == nil, Freed: &t.freedCalls})
 }
 
 func (t *txn) At(name string, when time.Time, cmd []byte) error {
-	return t.withCalls(func(q hidden.Calls) error { return q.At(t.owner(), name, t.v.env.Translate(when), cmd) })
+	return t.withCalls(func(store calls.Store) error { return timers.Set(store, t.owner(), name, t.v.env.Translate(when), cmd) })
 }
 
 func (t *txn) Cancel(name string) error {
-	return t.withCalls(func(q hidden.Calls) error { return q.Cancel(t.owner(), name) })
+	return t.withCalls(func(store calls.Store) error { return timers.Cancel(store, t.owner(), name) })
 }
 
 func (t *txn) Start(task []byte) error {
 	if _, ok := t.v.Service.Proto.(vnodes.Tasker); !ok {
 		return wire.Errorf(wire.Refused, "service %s starts a task, and its vnode is no Tasker", t.v.Service.Name)
 	}
-	return t.withCalls(func(q hidden.Calls) error {
+	return t.withCalls(func(store calls.Store) error {
 		if t.parent != nil {
-			q.Origin = t.command.origin
+			store.Origin = t.command.origin
 		}
-		return q.Start(t.owner(), task)
+		return tasks.Start(store, t.owner(), task)
 	})
 }
 
@@ -123,7 +128,7 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	case to == nil && t.v.env.Config.HoldCalls:
 		to = service.Bare(name, 0)
 	case to == nil:
-		return wire.Errorf(wire.NotSupported, "a message for service %q, which this node does not run: add it to Config.Services", name)
+		return wire.Errorf(wire.NotSupported, "a message for service %store, which this node does not run: add it to Config.Services", name)
 	case !to.Plain:
 		return wire.Errorf(wire.Refused, "a message for service %s, which is not exact: its vnode has Merge, Blind or Exact", name)
 	case len(key) == 0:
@@ -135,10 +140,12 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	if t.Capability(hidden.Capability) >= 2 {
 		from = hidden.Sender(t.owner(), t.v.ID.Partition, r)
 	}
-	if from != nil && t.Capability(hidden.DeliveryCapability) > 0 {
-		from = hidden.Sign(from, t.v.ID.Service, t.owner())
+	if from != nil && t.Capability(messages.Capability) > 0 {
+		from = messages.Sign(from, t.v.ID.Service, t.owner())
 	}
-	return t.withCalls(func(q hidden.Calls) error { return q.Send(from, to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd) })
+	return t.withCalls(func(store calls.Store) error {
+		return messages.Send(store, from, to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd)
+	})
 }
 
 // notice tells the table's owner of the deferred calls among writes. own says that a command here has made them.
@@ -160,13 +167,13 @@ func (v *Vnode) notice(writes []storage.Write, own bool) {
 // Paused reports whether an operator has paused the deferred calls of the vnode's service.
 func (v *Vnode) Paused() bool { return v.env.Config.Paused(v.ID.Service) }
 
-// FirstCall is hidden.First in the slot's own records.
+// FirstCall is calls.First in the slot's own records.
 func (v *Vnode) FirstCall(l hidden.Lane, from uint64) (uint64, error) {
-	return hidden.First(v.Store.ascendShort, l, from)
+	return calls.First(v.Store.ascendShort, l, from)
 }
 
 // ownCommand is the Caller of a request that this node has made for its deferred calls.
-type ownCommand func(hidden.Calls, hidden.Runner) error
+type ownCommand func(calls.Store, calls.Runner) error
 
 func (ownCommand) Forsaken() bool { return false }
 
@@ -175,7 +182,7 @@ const ownTimeout = 5 * time.Second
 
 // RunOwn runs fn as a command, if this replica leads or is the only one, and returns when that is committed. With
 // elect it has a leader elected unless it knows one that works. After an error fn may still be running.
-func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(hidden.Calls, hidden.Runner) error) error {
+func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(calls.Store, calls.Runner) error) error {
 	g, answer := v.Gate(), make(chan *wire.Error, 1)
 	v.table.Dispatch(&wire.Request{
 		Op: wire.OpCommand, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
@@ -213,23 +220,31 @@ func (x *running) runForCalls() (err error) {
 	tx := x.tx.user("", nil)
 	c := x.tx.handle.Call()
 	c.Host, c.Reserve = &x.tx, true // only the service's own writes need room
-	q, r := hidden.Calls{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring()}, &nested{x: x}
+	store, r := calls.Store{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring()}, &nested{x: x}
 	if own, ok := x.r.Caller.(ownCommand); ok {
 		if x.tx.Capability(wire.RestoreCapability) > 0 { // an older leader would run a named task under another ID
-			x.origin = new(hidden.Origin)
-			q.Origin = x.origin
+			x.origin = new(calls.Origin)
+			store.Origin = x.origin
 		}
-		err = own(q, r)
+		err = own(store, r)
 	} else if err = x.tx.checkHidden("messages"); err == nil { // an older node passes on a client's CallDeliver
-		x.reply, err = q.Serve(r, x.r.Call.Body)
+		x.reply, err = serveCalls(store, r, x.r.Call.Body)
 	}
 	return err
+}
+
+// serveCalls runs a command with wire.CallDeliver: a delivery, or an operator's.
+func serveCalls(store calls.Store, r calls.Runner, body []byte) ([]byte, error) {
+	if from, ok := messages.SourceOf(body); ok {
+		return messages.Deliver(store, r, from, body)
+	}
+	return nil, operator.Run(store, body)
 }
 
 // maxNestedWrites bounds the bytes that one deferred command writes, so that it fits into a log entry with others.
 const maxNestedWrites = 2 << 20
 
-// nested runs deferred commands as parts of one command. It implements hidden.Runner.
+// nested runs deferred commands as parts of one command. It implements calls.Runner.
 type nested struct {
 	x       *running
 	written int  // bytes
@@ -238,7 +253,7 @@ type nested struct {
 
 func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites || n.x.v.Paused() }
 
-func (n *nested) Run(c *hidden.Call) (failed, fatal error) {
+func (n *nested) Run(c *calls.Call) (failed, fatal error) {
 	v, parent := n.x.v, &n.x.tx
 	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room}
 	t.user(c.Bucket, c.Key)
@@ -278,10 +293,10 @@ func (n *nested) Run(c *hidden.Call) (failed, fatal error) {
 	return nil, nil
 }
 
-var deferredKinds = [...]contain.Kind{hidden.Timer: contain.Timer, hidden.Message: contain.Message, hidden.Result: contain.TaskResult, hidden.Chore: contain.Timer}
+var deferredKinds = [...]contain.Kind{calls.Timer: contain.Timer, calls.Message: contain.Message, calls.Result: contain.TaskResult, calls.Chore: contain.Timer}
 
 // runDeferred runs c as t's command.
-func (t *txn) runDeferred(c *hidden.Call) (err error) {
+func (t *txn) runDeferred(c *calls.Call) (err error) {
 	if hidden.Is(c.Body) {
 		_, err = t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
 		return err

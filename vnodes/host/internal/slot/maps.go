@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -23,7 +24,7 @@ func (t *txn) Map(bucket string, key []byte, name string) (bridge.Map, error) {
 
 // userMap is a map that takes times as its service names them.
 type userMap struct {
-	*hidden.Map
+	*maps.Map
 	env *env.Env
 }
 
@@ -31,8 +32,8 @@ func (m userMap) Put(key, value []byte, expires time.Time) error {
 	return m.Map.Put(key, value, m.env.Translate(expires))
 }
 
-func (t *txn) newMap(o hidden.Owner, name string) *hidden.Map {
-	return &hidden.Map{Tx: t.whole(), Records: t.Scan, Passed: t.handle.Call().Host.Passed, Owner: o, Name: name}
+func (t *txn) newMap(o hidden.Owner, name string) *maps.Map {
+	return &maps.Map{Tx: t.whole(), Records: t.Scan, Passed: t.handle.Call().Host.Passed, Owner: o, Name: name}
 }
 
 // runChore runs the chore of a map as t's command.

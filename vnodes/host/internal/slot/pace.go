@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 )
 
 // Deferred calls share the worker with callers, and any number of them may be due. So they run in short turns:
@@ -23,7 +23,7 @@ import (
 
 const (
 	shortTurn = 5 * time.Millisecond
-	// lineTime is how long a delivery waits in line. It is well below hidden.DeliveryTimeout, so its sender gets an answer.
+	// lineTime is how long a delivery waits in line. It is well below messages.DeliveryTimeout, so its sender gets an answer.
 	lineTime = time.Second
 	// backlogTime is for how long deliveries that have used up a turn are taken to have a backlog.
 	backlogTime = time.Second
@@ -41,22 +41,22 @@ type pace struct {
 	yielding bool          // deliveries wait until the worker gets to resumeDeliveries
 	yielded  time.Time     // when that last began
 	line     []inLine
-	served   map[hidden.Source]time.Time // when each sender last had a turn, during this backlog
+	served   map[messages.Source]time.Time // when each sender last had a turn, during this backlog
 }
 
 // inLine is a delivery that waits for a turn.
 type inLine struct {
 	r     *wire.Request
-	from  hidden.Source
+	from  messages.Source
 	since time.Time
 }
 
 // sourceOf returns the sender of a delivery; false for any other request.
-func sourceOf(r *wire.Request) (hidden.Source, bool) {
+func sourceOf(r *wire.Request) (messages.Source, bool) {
 	if r.Op != wire.OpCommand || r.Call.Flags&wire.CallDeliver == 0 {
-		return hidden.Source{}, false
+		return messages.Source{}, false
 	}
-	return hidden.SourceOf(r.Call.Body)
+	return messages.SourceOf(r.Call.Body)
 }
 
 // RunsCalls reports whether r is a step, a delivery or another command for deferred calls.
@@ -107,7 +107,7 @@ func (v *Vnode) skipsDelivery() bool {
 	return v.pace.overdue || backlog && !v.May(admission.Backlog) || v.beingRestored()
 }
 
-// Yields implements hidden.Runner.
+// Yields implements calls.Runner.
 func (n *nested) Yields(spent time.Duration) bool {
 	v := n.x.v
 	if v.pace.skipping {
@@ -117,7 +117,7 @@ func (n *nested) Yields(spent time.Duration) bool {
 }
 
 // charge adds a delivery to the present turn, and has the next ones yield if that is used up. Worker only.
-func (v *Vnode) charge(from hidden.Source, took time.Duration) {
+func (v *Vnode) charge(from messages.Source, took time.Duration) {
 	p, now := &v.pace, time.Now()
 	if now.Sub(p.yielded) > took+backlogTime {
 		p.served = nil
@@ -127,7 +127,7 @@ func (v *Vnode) charge(from hidden.Source, took time.Duration) {
 		return
 	}
 	if p.served == nil {
-		p.served = make(map[hidden.Source]time.Time)
+		p.served = make(map[messages.Source]time.Time)
 	}
 	p.served[from] = now
 	if p.spent > shortTurn {

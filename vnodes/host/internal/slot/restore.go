@@ -8,7 +8,9 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/restore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -57,9 +59,9 @@ func (x *running) restoreOne(w *storage.Write) error {
 		r := x.v.env.Rings.Ring()
 		_, key := hidden.Place(w.Key, x.v.ID.Partition, r.Q(), r, r.Q())
 		x.tx.user("", nil)
-		return x.tx.withCalls(func(q hidden.Calls) error {
-			q.Limited = false
-			return q.Restore(x.tx.Scan, key, w.Record.Value)
+		return x.tx.withCalls(func(store calls.Store) error {
+			store.Limited = false
+			return restore.Record(store, x.tx.Scan, key, w.Record.Value)
 		})
 	}
 	have, ok, err := x.tx.stored(w.Key)

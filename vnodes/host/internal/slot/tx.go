@@ -12,8 +12,9 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -38,7 +39,7 @@ type txn struct {
 	usedActor bool
 	handler   handler
 
-	freedCalls int // see hidden.Calls.Freed
+	freedCalls int // see calls.Store.Freed
 }
 
 // room says whether a command's writes need free space, and have it.
@@ -275,7 +276,7 @@ func (t *txn) Write(key []byte, r vnodes.Record) error {
 	if err := storage.CheckWrites([]storage.Write{{Key: key, Record: r}}); err != nil {
 		return err
 	}
-	if !r.Deleted() && !t.handle.Call().Reserve && !hidden.IsUpkeep(key, r.Value) {
+	if !r.Deleted() && !t.handle.Call().Reserve && !calls.IsUpkeep(key, r.Value) && !maps.IsHeader(key) {
 		if err := t.claimRoom(); err != nil {
 			return err
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -44,8 +44,8 @@ func (t *txn) warnIfStray(key []byte, use string) {
 
 // warnIfLacking warns if a deferred call has failed for want of its method. It waits for an upgrade then, and counts
 // neither as overdue nor as undelivered.
-func (t *txn) warnIfLacking(c *hidden.Call, failed error) {
-	if !hidden.Lacks(failed) {
+func (t *txn) warnIfLacking(c *calls.Call, failed error) {
+	if !calls.Lacks(failed) {
 		return
 	}
 	why := env.AsError(failed).Message

@@ -1,0 +1,126 @@
+package calls
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Kind says what has made a call.
+type Kind uint8
+
+// The kinds.
+const (
+	Timer Kind = iota + 1
+	Message
+	Task
+	Result // the command that takes a task's result or failure
+	Chore  // the toolkit's own upkeep of a map, or of messages that wait; neither counted nor listed
+)
+
+func (k Kind) String() string {
+	return map[Kind]string{Timer: "timer", Message: "message", Task: "task", Result: "result", Chore: "chore"}[k]
+}
+
+// Call is a deferred call.
+type Call struct {
+	Lane hidden.Lane
+	Time uint64 // when it is due; of a parked call, since when it is, unless it is a timer that has never run; of a message in an outbox, its ID
+	ID   uint64 // unique in its partition, and rising
+	hidden.Owner
+	// From is the first two bytes of the position on the ring from which a message in an outbox was sent. It is empty
+	// in one that was stored under version 1 of hidden.Capability. Six more bytes may follow: see messages.Sign.
+	From []byte
+	// Number is what the target knows a message by, once it is in a batch. It is the ID, unless that is no higher than
+	// the number before: hidden.Place can bring the messages of several partitions together.
+	Number uint64
+
+	Kind  Kind
+	Tries int    // that have failed
+	Name  string // of a timer; of a task or its result, see Origin
+	Error string // of the last try
+	Body  []byte // the command, or the task
+}
+
+// Parked reports whether c has failed for good.
+func (c *Call) Parked() bool { return c.Lane == hidden.Parked }
+
+// Home is the lane in which c waits to run in this partition.
+func (c *Call) Home() hidden.Lane {
+	if c.Kind == Task {
+		return hidden.Tasks
+	}
+	return hidden.Queue
+}
+
+// Identity tells the calls of a partition apart. Their IDs may not, once those of several are restored into one.
+func (c *Call) Identity() uint64 { return c.ID ^ xxhash.Sum64(c.Key) ^ 3*xxhash.Sum64String(c.Bucket) }
+
+// RecordKey is the key of c's record.
+func (c *Call) RecordKey() []byte {
+	b := append(make([]byte, 0, len(c.Lane)+24+len(c.Bucket)+len(c.Key)), c.Lane...)
+	return append(c.Owner.Append(hidden.AppendNumbers(b, c.Time, c.ID)), c.From...)
+}
+
+// Value is the value of c's record.
+//
+//	u8 kind | u8 tries | uvarint len, name | uvarint len, error | rest: body
+func (c *Call) Value() []byte {
+	b := append(make([]byte, 0, 8+len(c.Name)+len(c.Error)+len(c.Body)), byte(c.Kind), byte(c.Tries))
+	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Error), c.Body...)
+}
+
+// Parse reads the record of a call, whose memory the result shares.
+func Parse(key, value []byte) (c Call, err error) {
+	n := hidden.LaneSize(key)
+	if n == 0 || len(value) < 2 {
+		return c, errDamaged
+	}
+	owner, from, ok := hidden.ParseOwner(key[n+16:])
+	name, rest, ok1 := wire.CutBytes(value[2:])
+	text, rest, ok2 := wire.CutBytes(rest)
+	if !ok || !ok1 || !ok2 {
+		return c, errDamaged
+	}
+	return Call{
+		Lane: hidden.Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
+		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest,
+	}, nil
+}
+
+var errDamaged = wire.Errorf(wire.Corrupt, "the record of a deferred call does not parse")
+
+// isChore reports whether the value of a call is that of a chore.
+func isChore(value []byte) bool { return len(value) > 0 && Kind(value[0]) == Chore }
+
+// IsUpkeep reports whether a record is one that deletions write too, so that a full disk must take it.
+func IsUpkeep(key, value []byte) bool {
+	return hidden.Queue.Has(key) && isChore(value) || string(key) == hidden.StateKey
+}
+
+// A message that is parked in its outbox has a key of the sending partition as its owner, so it is placed and found like
+// any parked call. Its body says what it is for:
+//
+//	unsentPrefix | service u32 | owner | rest: command
+//
+// An older version that retries it takes it for a chore whose name does not parse, and parks it again.
+const unsentPrefix = hidden.Prefix + "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
+
+// UnsentBody returns the body of a message that is parked in its outbox.
+func UnsentBody(service uint32, to hidden.Owner, cmd []byte) []byte {
+	return append(to.Append(binary.BigEndian.AppendUint32([]byte(unsentPrefix), service)), cmd...)
+}
+
+// Unsent returns the target and the command of a message that was parked in its outbox; false for any other call.
+func (c *Call) Unsent() (service uint32, to hidden.Owner, cmd []byte, ok bool) {
+	rest, found := bytes.CutPrefix(c.Body, []byte(unsentPrefix))
+	if !found || c.Kind != Message || len(rest) < 4 {
+		return 0, hidden.Owner{}, nil, false
+	}
+	to, cmd, ok = hidden.ParseOwner(rest[4:])
+	return binary.BigEndian.Uint32(rest), to, cmd, ok
+}

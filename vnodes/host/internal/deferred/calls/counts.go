@@ -1,0 +1,134 @@
+package calls
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Counts are the calls of a partition.
+type Counts struct {
+	Timers   int64 // and other calls that wait to run here: retries and results
+	Messages int64
+	Tasks    int64
+	Parked   int64
+	Bytes    int64 // of all their records
+}
+
+// state is the record under hidden.StateKey: varints in the order of numbers.
+type state struct {
+	Counts
+	lastID                int64
+	partition, partitions int64 // where it was counted
+	named                 int64 // 1 if every parked timer has the record of its name: see parkedName
+}
+
+func (s *state) numbers() [9]*int64 {
+	return [...]*int64{&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes, &s.named}
+}
+
+func (s *state) parse(b []byte) {
+	for _, n := range s.numbers() {
+		v, size := binary.Varint(b)
+		*n = v
+		b = b[max(size, 0):]
+	}
+}
+
+// ParseCounts reads the value under StateKey.
+func ParseCounts(value []byte) Counts {
+	var s state
+	s.parse(value)
+	return s.Counts
+}
+
+// count adds n calls of size bytes each to a lane. A restore into a running service may have left a count too low.
+func (s *state) count(l hidden.Lane, n, size int) {
+	of := &s.Messages
+	switch l {
+	case hidden.Queue:
+		of = &s.Timers
+	case hidden.Tasks:
+		of = &s.Tasks
+	case hidden.Parked:
+		of = &s.Parked
+	}
+	*of, s.Bytes = max(*of+int64(n), 0), max(s.Bytes+int64(n*size), 0)
+}
+
+// Recount counts the calls anew. That is needed after records have arrived without a command of this partition.
+func (store Store) Recount() error {
+	store.change(store.recount)
+	return store.Tx.Err()
+}
+
+func (store Store) recount(s *state) {
+	*s = state{lastID: s.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions)}
+	store.Tx.Ascend([]byte(hidden.Outboxes), func(key []byte, r vnodes.Record) bool {
+		if n := hidden.LaneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
+			s.count(hidden.Lane(key[:n]), 1, len(key)+len(r.Value))
+			s.lastID = max(s.lastID, int64(hidden.CallID(key)))
+		}
+		return hidden.Is(key)
+	})
+}
+
+// state reads the partition's state, or counts it if Place has dropped it.
+func (store Store) state() (s state) {
+	value, _ := store.Tx.Get([]byte(hidden.StateKey))
+	s.parse(value)
+	if s.partition != int64(store.Tx.Partition()) || s.partitions != int64(store.Partitions) {
+		store.recount(&s)
+	}
+	if s.Parked == 0 {
+		s.named = 1
+	}
+	return s
+}
+
+// change changes the partition's state.
+func (store Store) change(fn func(*state)) {
+	s := store.state()
+	fn(&s)
+	value := make([]byte, 0, 48)
+	for _, n := range s.numbers() {
+		value = binary.AppendVarint(value, *n)
+	}
+	store.Tx.Put([]byte(hidden.StateKey), value)
+}
+
+// CountParked counts the parked calls of a partition whose state Place has dropped.
+func CountParked(scan Scan) (n int64, err error) {
+	err = scan([]byte(hidden.Parked), func(key []byte, r vnodes.Record) bool {
+		if hidden.Parked.Has(key) && !r.Deleted() {
+			n++
+		}
+		return hidden.Parked.Has(key)
+	})
+	return n, err
+}
+
+// Counts returns the partition's counts.
+func (store Store) Counts() Counts { return store.state().Counts }
+
+// nextID gives out an ID. IDs follow the time, so that they keep rising after a restore.
+func (s *state) nextID(now time.Time) uint64 {
+	s.lastID = max(s.lastID+1, int64(hidden.Time(now)))
+	return uint64(s.lastID)
+}
+
+// NextID gives out an ID that no call will get.
+func (store Store) NextID() (id uint64) {
+	store.change(func(s *state) { id = s.nextID(store.Tx.Now()) })
+	return id
+}
+
+// LastID returns the highest ID that the partition has given out.
+func (store Store) LastID() uint64 { return uint64(store.state().lastID) }
+
+// ReserveID makes all later IDs higher than that of a call which has come from elsewhere.
+func (store Store) ReserveID(id uint64) {
+	store.change(func(s *state) { s.lastID = max(s.lastID, int64(id)) })
+}

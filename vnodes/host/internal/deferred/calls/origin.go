@@ -1,0 +1,52 @@
+package calls
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// A restore may bring back a timer that has run. The tasks that it starts again must have the IDs that they had, or
+// the other system does their work twice. So such a task has a Name, which follows from the timer and from how many
+// tasks that has started before, and its run's ID follows from the Name. Its result passes the Name on in the same way.
+
+// Origin is the timer or result whose command is running. The zero value stands for any other command.
+type Origin struct {
+	of      []byte // what a restore keeps of the call
+	started uint64 // tasks, so far
+}
+
+func originOf(c *Call) Origin {
+	of := wire.AppendString([]byte{byte(c.Kind)}, c.Name)
+	switch {
+	case c.Kind == Result && c.Name != "": // its ID is new each time that its task is started
+		return Origin{of: of}
+	case c.Kind == Result || c.Kind == Timer:
+		return Origin{of: hidden.AppendNumbers(of, c.ID)}
+	}
+	return Origin{}
+}
+
+// NextName returns the Name of the next task that the command starts; empty if it has no origin.
+func (o *Origin) NextName() string {
+	if o == nil || o.of == nil {
+		return ""
+	}
+	o.started++
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(o.of, o.started))
+	return hex.EncodeToString(sum[:16])
+}
+
+// RunID returns the ID of the runs of a task of a service. It does not depend on the partition, so it outlasts a
+// restore into another ring.
+func (c *Call) RunID(service string) string {
+	text := c.Owner.Append(wire.AppendString(nil, service))
+	if c.Name == "" {
+		text = hidden.AppendNumbers(text, c.ID)
+	}
+	sum := sha256.Sum256(append(text, c.Name...))
+	return hex.EncodeToString(sum[:16])
+}

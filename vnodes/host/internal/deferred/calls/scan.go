@@ -1,0 +1,93 @@
+package calls
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Scan is the type of storage.Store.Ascend.
+type Scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
+
+// Scan scans the command's records. It still shows what the command has deleted, and not what it has added.
+func (store Store) Scan(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	store.Tx.Ascend(from, fn)
+	return store.Tx.Err()
+}
+
+// Each calls fn with the calls of a lane from time t on, until fn returns false. The slices are copies.
+func Each(scan Scan, l hidden.Lane, t uint64, fn func(Call) bool) (err error) {
+	failed := scan(l.From(t), func(key []byte, r vnodes.Record) bool {
+		if !l.Has(key) || r.Deleted() {
+			return l.Has(key)
+		}
+		var c Call
+		c, err = Parse(bytes.Clone(key), bytes.Clone(r.Value))
+		return err == nil && fn(c)
+	})
+	return cmp.Or(failed, err)
+}
+
+// First returns the time of the first call of a lane from time t on; 0 if there is none.
+func First(scan Scan, l hidden.Lane, t uint64) (first uint64, err error) {
+	err = Each(scan, l, t, func(c Call) bool {
+		first = c.Time
+		return false
+	})
+	return first, err
+}
+
+// Cursors says where to look for calls: no call of a lane is earlier than its time, and a lane without one is empty.
+type Cursors map[hidden.Lane]uint64
+
+// Lower makes t the time of a lane, unless that has an earlier one.
+func (cs Cursors) Lower(l hidden.Lane, t uint64) {
+	if have, ok := cs[l]; !ok || t < have {
+		cs[l] = t
+	}
+}
+
+// Advance calls fn with the calls of a lane that are not gone, and moves its cursor on to the first of them. It
+// deletes the cursor of an empty lane.
+func (cs Cursors) Advance(scan Scan, l hidden.Lane, gone func(*Call) bool, fn func(Call) bool) error {
+	from, listed := cs[l]
+	if !listed {
+		return nil
+	}
+	delete(cs, l)
+	return Each(scan, l, from, func(c Call) bool {
+		if gone(&c) {
+			return true
+		}
+		if cs[l] == 0 {
+			cs[l] = c.Time
+		}
+		return fn(c)
+	})
+}
+
+// Lanes returns the lanes that have calls, each with the time of its first.
+func Lanes(scan Scan) (Cursors, error) {
+	lanes := make(Cursors)
+	for from := []byte(hidden.Outboxes); from != nil; {
+		start := from
+		from = nil
+		err := scan(start, func(key []byte, r vnodes.Record) bool {
+			n := hidden.LaneSize(key)
+			if n == 0 || r.Deleted() {
+				return hidden.Is(key)
+			}
+			if l, t, ok := hidden.Waiting(key); ok {
+				lanes[l] = t
+			}
+			from = append(bytes.Clone(key[:n]), 0xff) // after every time
+			return false
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return lanes, nil
+}

@@ -1,0 +1,112 @@
+package calls
+
+import (
+	"cmp"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+const (
+	// MaxPending is how many bytes of calls a partition may have before it refuses callers who add more.
+	MaxPending = 64 << 20
+	// MaxBody is the longest command or task that can be deferred.
+	MaxBody = 1 << 20
+)
+
+// Store is the deferred calls of a partition, as one command sees them. A failure sticks to its Tx.
+type Store struct {
+	Tx         *vnodes.Tx // sees hidden records
+	Partitions int        // of the ring
+	Origin     *Origin    // of the deferred command that is running; nil if tasks are not named after one
+	// Limited refuses new calls beyond MaxPending. Deferred commands are not limited: two partitions that are both
+	// full could otherwise not take each other's messages.
+	Limited bool
+	// Freed counts the bytes of calls that the command has deleted and not replaced; optional. It may use them again
+	// although it is Limited.
+	Freed *int
+	Ring  *ring.Ring // only for an operator's commands
+}
+
+// refuses reports whether a partition with that many bytes of calls refuses one more of that size. A call that replaces
+// a smaller one passes too, up to twice the limit.
+func (store Store) refuses(pending int64, size int) bool {
+	if !store.Limited || pending <= MaxPending {
+		return false
+	}
+	if store.Freed == nil || *store.Freed <= 0 {
+		return true
+	}
+	return size > *store.Freed && pending > 2*MaxPending
+}
+
+func (store Store) free(size int) {
+	if store.Freed != nil {
+		*store.Freed = max(*store.Freed+size, 0)
+	}
+}
+
+// Add stores a new call.
+func (store Store) Add(c Call) error {
+	if len(c.Body) > MaxBody {
+		return wire.Errorf(wire.TooLarge, "a %v of %d bytes, and at most %d can wait: store the data in a record, and pass its key", c.Kind, len(c.Body), MaxBody)
+	}
+	return store.Put(&c)
+}
+
+// Put stores c, and gives it an ID if it has none.
+func (store Store) Put(c *Call) (err error) {
+	store.change(func(s *state) {
+		if c.ID == 0 {
+			c.ID = s.nextID(store.Tx.Now())
+		}
+		c.Time = cmp.Or(c.Time, c.ID)
+		key, value := c.RecordKey(), c.Value()
+		if store.refuses(s.Bytes, len(key)+len(value)) {
+			err = wire.Errorf(wire.Overload, "partition %d has over %d MiB of timers, messages and tasks: try again when some have run, "+
+				"and look for parked calls and paused services", s.partition, MaxPending>>20)
+			return
+		}
+		store.Tx.Put(key, value)
+		store.free(-len(key) - len(value))
+		if c.Kind != Chore {
+			s.count(c.Lane, 1, len(key)+len(value))
+		}
+		if c.Kind == Timer && c.Lane == hidden.Queue {
+			store.Tx.Put(c.nameKey(), key[len(hidden.Queue):len(hidden.Queue)+16])
+		}
+	})
+	if err == nil && c.Kind == Timer && c.Lane == hidden.Parked {
+		err = store.name(c)
+	}
+	return cmp.Or(err, store.Tx.Err())
+}
+
+// Take deletes the call under key, and returns it; false if there is none.
+func (store Store) Take(key []byte) (Call, bool, error) {
+	value, ok := store.Tx.Get(key)
+	if !ok {
+		return Call{}, false, store.Tx.Err()
+	}
+	c, err := Parse(key, value)
+	if err != nil {
+		return c, false, err
+	}
+	if c.Kind != Chore {
+		store.change(func(s *state) { s.count(c.Lane, -1, len(key)+len(value)) })
+	}
+	store.Tx.Delete(key)
+	store.free(len(key) + len(value))
+	if c.Kind == Timer && (c.Lane == hidden.Queue || store.isNamed(&c)) {
+		store.Tx.Delete(c.nameKey())
+	}
+	return c, true, store.Tx.Err()
+}
+
+// Has reports whether there is a call under key.
+func (store Store) Has(key string) bool {
+	_, there := store.Tx.Get([]byte(key))
+	return there
+}

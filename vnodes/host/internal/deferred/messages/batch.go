@@ -1,0 +1,57 @@
+package messages
+
+import (
+	"slices"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+const (
+	batchCalls = 256
+	batchBytes = 64 << 10
+)
+
+// Batch is one try to deliver the oldest messages of an outbox.
+type Batch struct {
+	Calls  []calls.Call
+	Picked uint64 // identifies this try
+	// Doubted says that an earlier try has had no answer. Only a receipt can end that doubt.
+	Doubted bool
+
+	greeting bool   // it only asks for a receipt
+	fenced   bool   // it is sent as opDeliverFenced
+	ceiling  uint64 // above every number that the outbox has given
+}
+
+// Pace is what a runner has learnt from the target of an outbox. The zero value is a full batch.
+type Pace struct {
+	Calls int    // the most in a batch; a busy target runs only a few at a time
+	Fence uint64 // as in Receipt
+}
+
+// Answer is how a try has ended.
+type Answer struct {
+	Lane    hidden.Lane
+	Picked  uint64      // as in Batch
+	Ended   bool        // no message has run in this try, or will, but those in Step.Delivered
+	Receipt *Receipt    // nil if the target has given none
+	Stuck   *calls.Call // the outbox's first message, if it is to show another Error
+
+	greeting bool
+}
+
+// Answered returns the messages of b that have run, and what a step is to know besides. receipt may be nil.
+func (b *Batch) Answered(ended bool, receipt *Receipt) (done []calls.Call, a Answer) {
+	a = Answer{Lane: b.Calls[0].Lane, Picked: b.Picked, Ended: ended, Receipt: receipt, greeting: b.greeting}
+	if receipt == nil || b.Moot(receipt) {
+		return nil, a
+	}
+	if i := slices.IndexFunc(b.Calls, func(c calls.Call) bool { return c.Number > receipt.Last }); i >= 0 {
+		return b.Calls[:i], a
+	}
+	return b.Calls, a
+}
+
+// Moot reports whether a receipt says nothing about the messages of b, and only where their numbers must begin.
+func (b *Batch) Moot(receipt *Receipt) bool { return b.greeting || receipt.Last > b.ceiling }

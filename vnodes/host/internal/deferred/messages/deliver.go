@@ -1,0 +1,109 @@
+package messages
+
+import (
+	"encoding/binary"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Deliver runs those messages of a delivery that are newer than the inbox says, and returns the receipt. from is
+// SourceOf(body).
+func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byte, error) {
+	messages := body[1+len(from):]
+	receipt := &Receipt{Last: readNumber(store, from.key(hidden.TagInbox)), Fence: readNumber(store, from.key(hidden.TagFence)), Bare: body[0] == opDeliver}
+	// A try that was sent before the capability came into use has no time, and is earlier than any fence.
+	late := receipt.Fence != 0 && store.Tx.Capability(Capability) > 0
+	if !receipt.Bare {
+		if len(messages) < 9 {
+			return nil, wire.ErrBody
+		}
+		picked := binary.BigEndian.Uint64(messages)
+		if messages[8] == 1 && picked > receipt.Fence {
+			receipt.Fence = picked
+			store.Tx.Put(from.key(hidden.TagFence), hidden.AppendNumbers(nil, picked))
+		}
+		late = picked < receipt.Fence
+		messages = messages[9:]
+	}
+	before := receipt.Last
+	if !late {
+		if err := receiveAll(store, r, messages, receipt); err != nil {
+			return nil, err
+		}
+	}
+	if receipt.Last > before {
+		// The inbox and the messages' writes are one log entry: no replica ever has one without the other.
+		store.Tx.Put(from.key(hidden.TagInbox), hidden.AppendNumbers(nil, receipt.Last))
+		loadSending(store).save(store) // unchanged; the write tells a cut that messages have run here
+	}
+	return receipt.encode(), store.Tx.Err()
+}
+
+// readNumber reads the record of an inbox or a fence; 0 if there is none.
+func readNumber(store calls.Store, key []byte) uint64 {
+	value, _ := store.Tx.Get(key)
+	if len(value) != 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(value)
+}
+
+// receiveAll takes messages until one must keep its place or the turn is over, and notes that in receipt.
+func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Receipt) error {
+	over := calls.Turn(r)
+	for len(messages) > 0 {
+		c, rest, ok := parseMessage(messages, !receipt.Bare)
+		if !ok {
+			return wire.ErrBody
+		}
+		messages = rest
+		// A message has the same number in every batch, and no batch leaves an earlier message out. So exactly those up
+		// to the inbox have run.
+		if c.Number <= receipt.Last {
+			continue
+		}
+		if over() {
+			return nil
+		}
+		refusal, err := receive(store, r, &c)
+		if err != nil {
+			return err
+		}
+		if refusal != nil { // as an error, it would not tell the sender what has run
+			receipt.Cause = refusal.Error()
+			return nil
+		}
+		receipt.Last = c.Number
+	}
+	return nil
+}
+
+// receive runs a message, or stores it to run later. After a refusal it stays with its sender.
+func receive(store calls.Store, r calls.Runner, c *calls.Call) (refusal, err error) {
+	var p *pair
+	if len(c.From) == signedSize {
+		var waiting bool
+		p, waiting = pairOf(store, c)
+		if waiting && !hasRoom(store, p) {
+			return errPairFull, nil
+		}
+		if waiting {
+			c.Error = waitsBehind
+			return nil, wait(store, p, c)
+		}
+	}
+	failed, fatal := r.Run(c)
+	switch {
+	case fatal != nil, failed == nil:
+		return fatal, nil
+	case calls.Lacks(failed) && p != nil && hasRoom(store, p):
+		c.Tries = 1
+		c.Error = calls.Shorten(failed.Error())
+		return nil, wait(store, p, c)
+	case calls.Lacking(failed, c.Number, store.Tx.Now()):
+		return failed, nil
+	}
+	return nil, store.Retry(unpaired(c), failed)
+}

@@ -1,0 +1,81 @@
+package deferred
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// news is what has happened since a runner last looked.
+type news struct {
+	any        bool          // something has been posted
+	search     bool          // see runner.needsSearch
+	recount    bool          // see runner.needsRecount
+	leads      bool          // a command has written a call here
+	lanes      calls.Cursors // of the calls that were written
+	deliveries []delivery
+	outcomes   []outcome
+}
+
+// post adds to the runner's news, from a delivery or a task.
+func (r *runner) post(add func(*news)) {
+	r.part.mu.Lock()
+	defer r.part.mu.Unlock()
+	add(&r.news)
+	r.news.any = true
+	system.Wake(r.woken)
+}
+
+// takeNews empties the runner's news. If the runner is to end, it leaves Part.runners under the same lock, so a call that
+// is written later starts a new one.
+func (r *runner) takeNews() (n news, ended bool) {
+	r.part.mu.Lock()
+	defer r.part.mu.Unlock()
+	n = r.news
+	r.news = news{}
+	r.firstTimer = r.lanes[hidden.Queue]
+	r.firstMessage = 0
+	for l, t := range r.lanes {
+		if l.IsOutbox() {
+			r.firstMessage = min(cmp.Or(r.firstMessage, t), t)
+		}
+	}
+	idle := !n.any && !r.needsSearch && !r.needsRecount && len(r.lanes) == 0
+	ended = r.Ctx.Err() != nil || r.stopped() || r.v.Passive() || idle
+	if ended {
+		delete(r.part.runners, r.v)
+	}
+	return n, ended
+}
+
+// learn brings the runner's state up to date with n.
+func (r *runner) learn(n *news) {
+	for l, t := range n.lanes {
+		if o := r.outboxes[l]; o == nil || t > o.deleted { // a leader hears of its own writes again when it applies them
+			r.lanes.Lower(l, t)
+		}
+		if l == hidden.Queue && t == r.lanes[l] {
+			r.queueID = 0
+		}
+		if l == hidden.Tasks && r.tasks != nil {
+			r.tasks.next = min(cmp.Or(r.tasks.next, t), t)
+		}
+	}
+	r.needsSearch = r.needsSearch || n.search
+	r.needsRecount = r.needsRecount || n.recount
+	if n.leads && !r.standing.leads() {
+		r.standing = r.standing.afterCommand()
+		r.notBefore = time.Time{}
+	}
+	for i := range n.deliveries {
+		r.endDelivery(&n.deliveries[i])
+	}
+	for _, o := range n.outcomes {
+		if o.of == r.tasks {
+			r.tasks.outcomes = append(r.tasks.outcomes, o.Outcome)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package deferred
+
+// standing is what a runner believes about the lead of its partition. It only decides when the runner asks for a step:
+// the vnode refuses one unless it leads.
+//
+//	any ── a step succeeds ──────────────────→ leading ── the next step begins ──────→ unconfirmed
+//	any ── refused, and a leader is named ───→ following ── a command writes a call ─→ unconfirmed
+//	any ── refused, and no leader is named ──→ leaderless ── a command writes a call → elected
+type standing uint8
+
+const (
+	following   standing = iota // another replica leads, for all that the runner knows
+	leaderless                  // no leader is known
+	elected                     // this replica has run a command since it was leaderless, but no step yet
+	unconfirmed                 // this replica seems to lead, but its last step has not shown that
+	leading                     // the last step has succeeded, so runner.sending is current
+)
+
+// leads reports whether this replica seems to lead.
+func (s standing) leads() bool { return s != following && s != leaderless }
+
+// mayElect reports whether the next step may start an election. While a leader is known, that could depose one that is
+// merely idle.
+func (s standing) mayElect() bool { return s == leaderless || s == elected }
+
+// afterCommand is the standing once a command has run here.
+func (s standing) afterCommand() standing {
+	switch s {
+	case following:
+		return unconfirmed
+	case leaderless:
+		return elected
+	}
+	return s
+}

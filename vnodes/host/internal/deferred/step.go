@@ -1,0 +1,137 @@
+package deferred
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// step is one command of a partition's leader that moves its deferred calls on. The runner plans it, the vnode's worker
+// runs it, and the runner takes its results once it is committed. It works on copies, so one that fails changes nothing.
+type step struct {
+	cursors calls.Cursors // the step moves them on, but does not see the calls that it adds itself
+	recount bool          // calls have arrived without a command of this partition
+
+	timers   timers.Step
+	messages messages.Step
+	tasks    tasks.Step
+}
+
+// do is the command.
+func (s *step) do(store calls.Store, r calls.Runner) error {
+	if s.recount {
+		if err := cmp.Or(store.Recount(), messages.RewindAll(store)); err != nil {
+			return err
+		}
+	}
+	if err := s.messages.DeleteDelivered(store); err != nil {
+		return err
+	}
+	if err := s.tasks.TakeOutcomes(store, r); err != nil {
+		return err
+	}
+	run := func(c *calls.Call) error {
+		if len(c.From) > 0 {
+			return messages.RunOfPair(store, r, c)
+		}
+		return store.Run(r, c)
+	}
+	return errors.Join(
+		s.messages.Pick(store, s.cursors),
+		s.tasks.Pick(store, s.cursors),
+		s.timers.RunDue(store, r, s.cursors, run),
+	)
+}
+
+// skipTimersAndTasks leaves the step only its outboxes, and returns the cursors that it has taken away.
+func (s *step) skipTimersAndTasks() calls.Cursors {
+	skipped := make(calls.Cursors)
+	for _, l := range []hidden.Lane{hidden.Queue, hidden.Tasks} {
+		if t, ok := s.cursors[l]; ok {
+			skipped[l] = t
+			delete(s.cursors, l)
+		}
+	}
+	return skipped
+}
+
+// step runs a step, and starts the deliveries and tasks that it has picked.
+func (r *runner) step() error {
+	r.part.mu.Lock()
+	r.firstTimer = r.lanes[hidden.Queue] // the step may take long
+	r.part.mu.Unlock()
+	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // its scans see only durable records
+		if err := r.settle(); err != nil {
+			return err
+		}
+	}
+	s := &step{
+		cursors:  maps.Clone(r.lanes),
+		recount:  r.needsRecount,
+		timers:   timers.Step{FromID: r.queueID},
+		messages: r.planMessages(),
+		tasks:    r.planTasks(),
+	}
+	if r.standing == leading {
+		r.standing = unconfirmed // a step that fails may be committed all the same
+	}
+	if err := r.commit(s); err != nil {
+		return err
+	}
+	r.standing = leading
+	r.needsRecount = false
+	r.lanes = s.cursors
+	r.queueID = s.timers.FromID
+	r.startDeliveries(&s.messages)
+	r.startTasks(&s.tasks)
+	return nil
+}
+
+// commit has the vnode run s, as far as a pause and the cluster's role allow. It cancels the tasks whose records are gone.
+func (r *runner) commit(s *step) error {
+	paused := r.paused
+	var skipped calls.Cursors
+	if paused {
+		skipped = s.skipTimersAndTasks()
+	}
+	var started, gone []string // keys of tasks
+	if r.tasks != nil {
+		started = slices.Collect(maps.Keys(r.tasks.cancels))
+	}
+	err := r.v.RunOwn(r.Ctx, r.standing.mayElect(), func(store calls.Store, run calls.Runner) error {
+		if paused && r.v.May(admission.Timer) {
+			if err := s.tasks.StoreOutcomes(store, run); err != nil {
+				return err
+			}
+		}
+		if !r.v.May(admission.Timer) {
+			s.skipTimersAndTasks() // Part.Resume finds them again
+			s.tasks.Outcomes = nil
+		}
+		if err := s.do(store, run); err != nil {
+			return err
+		}
+		gone = slices.DeleteFunc(started, store.Has)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	maps.Copy(s.cursors, skipped)
+	for _, key := range gone {
+		r.tasks.cancels[key]()
+		delete(r.tasks.cancels, key)
+	}
+	if r.v.Paused() {
+		s.tasks.Start = nil
+	}
+	return nil
+}

@@ -1,0 +1,38 @@
+package restore
+
+import (
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
+)
+
+// Record stores a hidden record of a backup, under the key that hidden.Place has given it. records is as in maps.Map.
+func Record(store calls.Store, records maps.Records, key, value []byte) error {
+	if maps.Is(key) {
+		return maps.Restore(store.Tx, records, key, value)
+	}
+	if !hidden.IsCall(key) {
+		return nil
+	}
+	c, err := calls.Parse(key, value)
+	switch {
+	case err != nil || c.Kind == calls.Chore:
+		return err
+	case c.Lane.IsOutbox():
+		return messages.RestoreUnsent(store, &c)
+	case messages.Waits(&c):
+		return messages.RestoreWaiting(store, &c)
+	}
+	if _, _, err := store.Take(key); err != nil { // a call that is still there must not be counted twice
+		return err
+	}
+	if c.Kind == calls.Timer && c.Lane == hidden.Queue {
+		if err := timers.Cancel(store, c.Owner, c.Name); err != nil {
+			return err
+		}
+	}
+	store.ReserveID(c.ID)
+	return store.Put(&c)
+}
