@@ -40,7 +40,7 @@ never 'ringcore/dataplane/internal/(routing|coverage)' 'ringcore/dataplane/inter
 never 'ringcore/dataplane/internal/(transport|gossip)' 'ringcore/dataplane/internal/(routing|coverage|cluster)' 'connections know no routes'
 only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge" 'what users write does not depend on what runs it'
 never 'ringcore/vnodes/(host|storage)[^ ]*' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
-parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|split|cut|deferred)'
+parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|resize|cut|deferred)'
 never "$parts" "$parts" 'the parts of the host do not know each other'
 kinds='ringcore/vnodes/host/internal/(deferred/(timers|messages|tasks)|maps)'
 never "$kinds" "$kinds|ringcore/vnodes/host/internal/(slot|env)" 'timers, messages, tasks and maps know neither each other nor a vnode'

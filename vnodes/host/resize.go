@@ -16,19 +16,19 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/resize"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
-	"github.com/ringcore/ringcore/vnodes/host/internal/split"
 )
 
 // ErrCannotSplit marks an error of a Resize that another try would meet again.
-var ErrCannotSplit = split.ErrImpossible
+var ErrCannotSplit = resize.ErrImpossible
 
 // Resize is this node's part of a resize: a method for each ring.Phase, and the Manager that serves afterwards.
 // Its methods but Progress are for one goroutine. A phase that has failed can be tried again, unless it is Broken.
 type Resize struct {
 	m, next *Manager
-	split   *split.Split
+	split   *resize.Split
 	broken  bool
 	release func() // ends the drain; nil without one
 }
@@ -41,7 +41,7 @@ const (
 )
 
 // SplitBytes is about how much disk the copies of records take, whose keys and values have that many bytes.
-func SplitBytes(records, bytes int64) int64 { return split.DiskBytes(records, bytes) }
+func SplitBytes(records, bytes int64) int64 { return resize.DiskBytes(records, bytes) }
 
 // Ring is the newest ring of the Manager's size.
 func (m *Manager) Ring() *ring.Ring { return m.env.Rings.Ring() }
@@ -58,7 +58,7 @@ func (m *Manager) CheckSplit(q int) (failed error) {
 			if err != nil {
 				continue
 			}
-			rule, left := split.Rule{Service: svc, Ring: r, Partition: p, To: q}, sampleSize
+			rule, left := resize.Rule{Service: svc, Ring: r, Partition: p, To: q}, sampleSize
 			_ = v.Store.Ascend(nil, func(key []byte, r vnodes.Record) bool { // the store reports its damage
 				_, _, failed = rule.Place(key, r)
 				left--
@@ -90,7 +90,7 @@ func (m *Manager) BeginResize(ctx context.Context, openFiles int) (*Resize, erro
 	if z.next, err = newManager(e); err != nil {
 		return nil, err
 	}
-	if z.split, err = split.New(m.slots, r, e); err != nil {
+	if z.split, err = resize.New(m.slots, r, e); err != nil {
 		return nil, errors.Join(err, z.next.Close(), m.RemoveOtherSizes())
 	}
 	return z, nil

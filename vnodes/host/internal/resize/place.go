@@ -1,4 +1,4 @@
-package split
+package resize
 
 import (
 	"fmt"
