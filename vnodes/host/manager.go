@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -90,6 +91,7 @@ func (m *Manager) start() error {
 
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
+	tail.Register(m.slots)
 	if m.hints, err = hints.Open(m.slots, m.jobs, func() { m.repair.RingIsCurrent() }); err != nil {
 		return err
 	}

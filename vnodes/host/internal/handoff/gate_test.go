@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
@@ -79,9 +80,9 @@ func TestDriverThatFindsItsSessionEnded(t *testing.T) {
 		m := a.Host.Load()
 		w.Until("the driver has gone", func() bool { return len(m.Progress()) == 0 })
 		m.Slots.Ownership.Unlock()
-		followed := hosttest.VnodeOf(m, p).Followers()
-		if ph := a.Phase(p); followed > 0 || ph != slot.Serving {
-			t.Errorf("%d tails are left, and the gate is in phase %d", followed, ph)
+		tails := tail.Count(hosttest.VnodeOf(m, p))
+		if ph := a.Phase(p); tails > 0 || ph != slot.Serving {
+			t.Errorf("%d tails are left, and the gate is in phase %d", tails, ph)
 		}
 		w.Settled()
 	})

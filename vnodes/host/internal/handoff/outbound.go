@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -44,7 +45,7 @@ type outbound struct {
 type share struct {
 	v      *slot.Vnode
 	size   storage.Digest // estimated at the beginning
-	tail   *slot.Tail
+	tail   *tail.Tail
 	folded []byte              // all up to this key is acknowledged by the target
 	whole  bool                // everything has been folded and acknowledged
 	taken  map[string]struct{} // keys of the tail that are sent and not acknowledged yet
@@ -160,7 +161,7 @@ func (h *outbound) open(ctx context.Context) error {
 				return werr
 			}
 			v.Store.AwaitFlush()
-			h.shares = append(h.shares, &share{v: v, size: v.Store.Estimate(), tail: v.Follow(), taken: make(map[string]struct{})})
+			h.shares = append(h.shares, &share{v: v, size: v.Store.Estimate(), tail: tail.Start(v), taken: make(map[string]struct{})})
 		}
 	}
 	for _, x := range h.shares {

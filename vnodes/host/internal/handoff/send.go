@@ -166,7 +166,7 @@ func (h *outbound) adopt(has *keptAnswer) bool {
 // forget discards the progress, so that the next attempt starts over.
 func (h *outbound) forget() {
 	for _, x := range h.shares {
-		x.v.Unfollow(x.tail)
+		x.tail.Stop()
 	}
 	h.shares = nil
 }

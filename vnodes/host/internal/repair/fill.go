@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -124,7 +125,8 @@ func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, 
 			err = errIncomplete
 		}
 	case end.Records[f.svc.Name] > 0:
-		if err = c.Install(); err == nil {
+		err = c.Install(tail.Start(f.v))
+		if err == nil {
 			f.Replaced(f.v)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -455,10 +456,10 @@ func TestCopiedRecordsAreNoticed(t *testing.T) {
 		w.Node(1).Stop()
 		s := w.Begin(hosttest.Add(repairP, 2, 3))
 		time.Sleep(3 * time.Second)
-		tail := hosttest.VnodeOf(n.Host.Load(), repairP).Follow()
+		changes := tail.Start(hosttest.VnodeOf(n.Host.Load(), repairP))
 		w.Node(1).Start()
 		w.Committed(s)
-		if _, ok := tail.Take()[key]; !ok || n.Tombstones(repairP) != 0 {
+		if _, ok := changes.Take()[key]; !ok || n.Tombstones(repairP) != 0 {
 			t.Errorf("the key is in the tail: %t; %d tombstones", ok, n.Tombstones(repairP))
 		}
 		time.Sleep(10 * time.Second)

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -40,7 +41,7 @@ type Split struct {
 type parent struct {
 	*children
 	v    *slot.Vnode
-	tail *slot.Tail // nil before the scan
+	tail *tail.Tail // nil before the scan
 	next []byte     // the key at which the scan continues
 }
 
@@ -81,7 +82,7 @@ func (s *Split) Scan(ctx context.Context) (done bool, err error) {
 	for s.passed = time.Now(); s.scanned < len(s.parents); {
 		x := s.parents[s.scanned]
 		if x.tail == nil {
-			x.tail = x.v.Follow()
+			x.tail = tail.Start(x.v)
 			if err := x.v.Store.Sync(); err != nil { // what was appended before the tail began
 				return false, err
 			}
@@ -199,7 +200,7 @@ func (s *Split) Close(drop bool) error {
 	var errs []error
 	for _, x := range s.parents {
 		if x.tail != nil {
-			x.v.Unfollow(x.tail)
+			x.tail.Stop()
 		}
 		for _, st := range x.stores {
 			if st != nil && drop {

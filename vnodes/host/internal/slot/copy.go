@@ -69,8 +69,16 @@ func (c *Copy) Close() {
 	}
 }
 
+// Changes collects the keys that a vnode appends.
+type Changes interface {
+	Stop()
+	Take() map[string]struct{}
+}
+
 // Install makes the copy the vnode's file, with all that the vnode had. A crash leaves one file or the other.
-func (c *Copy) Install() error {
+// It needs the vnode's changes from before the call on, and stops them.
+func (c *Copy) Install(changes Changes) error {
+	defer changes.Stop()
 	if c.store == nil {
 		return nil
 	}
@@ -85,27 +93,25 @@ func (c *Copy) Install() error {
 	if err != nil {
 		return err
 	}
-	tail := v.Follow()
-	defer v.Unfollow(tail)
 	if err := c.absorb(func(take visit) error { return own.Ascend(nil, take) }); err != nil {
 		return v.Store.notice(err)
 	}
 	v.table.Ownership.Lock()
 	defer v.table.Ownership.Unlock()
 	err = storage.ErrClosed
-	v.Do(func(*Vnode) { err = c.replace(own, tail) })
+	v.Do(func(*Vnode) { err = c.replace(own, changes) })
 	return err
 }
 
-// replace ends Install. tail has the keys that own has taken since that began. Worker only; Ownership is held.
-func (c *Copy) replace(own storage.Store, tail *Tail) error {
+// replace ends Install. own is the file that Install has read. Worker only; Ownership is held.
+func (c *Copy) replace(own storage.Store, changes Changes) error {
 	v := c.v
 	if now, _ := v.Store.get(); now != own || !v.Gate().TakesCopy() {
 		return errors.New("the slot has changed while it was copied")
 	}
-	v.Unfollow(tail)
+	changes.Stop() // or it would be told of every key of the copy
 	err := c.absorb(func(take visit) error {
-		for key := range tail.Take() {
+		for key := range changes.Take() {
 			if r, ok, err := v.Store.Get([]byte(key)); err != nil || ok && !take([]byte(key), r) {
 				return err
 			}
@@ -113,7 +119,7 @@ func (c *Copy) replace(own storage.Store, tail *Tail) error {
 		return nil
 	})
 	if err == nil {
-		err = c.tellTails()
+		err = v.observers.beforeInstall(c.store)
 	}
 	if err == nil {
 		err = c.noteOpenRecords()
@@ -181,19 +187,4 @@ func (c *Copy) noteOpenRecords() error {
 		}
 	}
 	return nil
-}
-
-// tellTails notes the copy's keys in the vnode's tails, as if they were appended. Worker only.
-func (c *Copy) tellTails() error {
-	c.v.tailMu.Lock()
-	defer c.v.tailMu.Unlock()
-	if len(c.v.tails) == 0 {
-		return nil
-	}
-	return c.store.Ascend(nil, func(key []byte, _ vnodes.Record) bool {
-		for t := range c.v.tails {
-			t.note([]storage.Write{{Key: key}})
-		}
-		return true
-	})
 }

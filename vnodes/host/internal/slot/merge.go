@@ -195,8 +195,8 @@ func (v *Vnode) callMerge(key []byte, have, incoming vnodes.Record, fresh bool) 
 	return v.Service.Merge(key, have, incoming), false, nil
 }
 
-// Append is the only way in which a vnode's records change. Tails are updated last: a handoff
-// that starts in between finds the writes in the store when it syncs. Worker only.
+// Append is the only way in which the records of a serving vnode change. done is called when the writes are durable,
+// or have failed. To learn of writes, register an [Observer]. Worker only.
 func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	if open, followed := v.noteOpenRecords(writes), v.table.Appending(v, writes); open || followed {
 		done = v.retractingOnFailure(done)
@@ -207,6 +207,9 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	if v.followed.ever.Load() && (v.sole() || v.Passive()) {
 		done = v.wakingAfter(writes, done)
 	}
+	for _, before := range v.observers.beforeAppend {
+		done = before(writes, done)
+	}
 	v.Store.Append(writes, done)
 	v.notice(writes, false)
 	if v.Service.Expirer != nil {
@@ -214,12 +217,7 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 			v.expirations.note(v.Service.Expires(writes[i].Record))
 		}
 	}
-	v.tailMu.Lock()
-	defer v.tailMu.Unlock()
-	if len(v.tails) == 0 { // to range over an empty map is not free
-		return
-	}
-	for t := range v.tails {
-		t.note(writes)
+	for _, after := range v.observers.afterAppend {
+		after(writes)
 	}
 }

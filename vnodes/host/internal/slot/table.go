@@ -65,6 +65,8 @@ type Table struct {
 
 	demotionEnds func() // nil unless HoldWhileDemoting holds; Ownership guards it
 
+	registered []func(*Vnode) Observer // see Register
+
 	cells [][]cell // by service and partition
 	workers
 

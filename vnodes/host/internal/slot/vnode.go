@@ -3,7 +3,6 @@ package slot
 import (
 	"context"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,8 +42,7 @@ type Vnode struct {
 	scratch   []byte           // of the record that is looked at
 	incoming  [1]storage.Write // room for the usual effect of one write
 
-	tailMu sync.Mutex         // held for one map operation
-	tails  map[*Tail]struct{} // the transfers that follow this vnode
+	observers observers
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 

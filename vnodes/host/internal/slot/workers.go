@@ -31,11 +31,14 @@ type workers struct {
 func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store, g Gate) *Vnode {
 	v := &Vnode{
 		ID: id, Service: svc, env: t.Env, table: t, Store: st,
-		inbox: newInbox(), done: make(chan struct{}), tails: make(map[*Tail]struct{}),
+		inbox: newInbox(), done: make(chan struct{}),
 	}
 	v.open = openRecordsOf(svc)
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
+	for _, observe := range t.registered {
+		v.observers.add(observe(v))
+	}
 	t.liveMu.Lock()
 	defer t.liveMu.Unlock()
 	t.live[v] = struct{}{}
