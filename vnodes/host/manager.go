@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/expiry"
 	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
@@ -84,6 +85,7 @@ func (m *Manager) start() error {
 	m.repair.Start()
 	m.groups.Start()
 	m.slots.Start()
+	e.Tasks.Go(func() { expiry.Sweep(m.slots) })
 	m.hints.Start()
 	e.Tasks.Go(m.followRing)
 	return nil
@@ -92,6 +94,7 @@ func (m *Manager) start() error {
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
 	tail.Register(m.slots)
+	expiry.Register(m.slots)
 	if m.hints, err = hints.Open(m.slots, m.jobs, func() { m.repair.RingIsCurrent() }); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -28,9 +27,8 @@ func (t *Table) Stage(svc *service.Service, p ring.Partition, session string) (s
 // the vnode takes effects into its own. Install merges the vnode's few records into the copy's many, and makes the
 // copy the vnode's file. A Copy is for one goroutine.
 type Copy struct {
-	v       *Vnode
-	store   storage.Store // nil before the first record, and once it is installed
-	expires expirations
+	v     *Vnode
+	store storage.Store // nil before the first record, and once it is installed
 }
 
 // NewCopy returns an empty copy, which must be closed.
@@ -47,9 +45,7 @@ func (c *Copy) Append(writes []storage.Write) (err error) {
 			return err
 		}
 	}
-	for i := range writes {
-		c.expires.note(v.Service.Expires(writes[i].Record))
-	}
+	v.observers.staged(writes)
 	return c.append(writes)
 }
 
@@ -134,9 +130,6 @@ func (c *Copy) replace(own storage.Store, changes Changes) error {
 	v.Store.appends.Add(1)
 	c.store = nil
 	v.MarkStale()
-	if ms := c.expires.soonest.Load(); ms != 0 {
-		v.expirations.note(time.UnixMilli(ms))
-	}
 	return nil
 }
 

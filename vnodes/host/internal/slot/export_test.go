@@ -1,10 +1,8 @@
 package slot
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -25,7 +23,6 @@ const (
 	HeldMax          = heldMax
 	StopEvery        = stopEvery
 	MaxSnapshotBytes = maxSnapshotBytes
-	SweepChunk       = sweepChunk
 )
 
 func (t *Table) Mutex() *sync.Mutex           { return &t.mu }
@@ -38,14 +35,6 @@ func (v *Vnode) Queued() int32                 { return v.queued.Load() }
 func (v *Vnode) Outdated() bool                { return v.outdated() }
 func (v *Vnode) Promptly(r *wire.Request) bool { return v.promptly(r) }
 func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }
-
-func (v *Vnode) Survey(ctx context.Context, end time.Time) error {
-	return v.survey(ctx, time.Now(), end)
-}
-
-func (v *Vnode) SurveyTurn(ctx context.Context) error {
-	return v.sweepTurn(ctx, time.Now(), surveyRest)
-}
 
 // FallbackTx returns the Tx of a command in a fallback that holds the records of st.
 func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {

@@ -212,11 +212,6 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	}
 	v.Store.Append(writes, done)
 	v.notice(writes, false)
-	if v.Service.Expirer != nil {
-		for i := range writes { // behind Append: a sweep that begins in between finds the writes in the store
-			v.expirations.note(v.Service.Expires(writes[i].Record))
-		}
-	}
 	for _, after := range v.observers.afterAppend {
 		after(writes)
 	}

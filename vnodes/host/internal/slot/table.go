@@ -100,11 +100,8 @@ func NewTable(e *env.Env) *Table {
 	return t
 }
 
-// Start starts the table's loops.
-func (t *Table) Start() {
-	t.Tasks.Go(t.watch)
-	t.Tasks.Go(t.sweepExpired)
-}
+// Start starts to look out for stuck workers.
+func (t *Table) Start() { t.Tasks.Go(t.watch) }
 
 // FetchTimeout limits the fetching of a ring from another node.
 const FetchTimeout = 2 * time.Second

@@ -46,11 +46,10 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
-	open        []openRecord
-	breaks      atomic.Uint32 // see Breaks
-	expirations expirations
-	followed    followed
-	pace        pace
+	open     []openRecord
+	breaks   atomic.Uint32 // see Breaks
+	followed followed
+	pace     pace
 
 	done chan struct{} // closed when the worker has ended
 

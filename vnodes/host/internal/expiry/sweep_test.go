@@ -1,4 +1,4 @@
-package slot_test
+package expiry_test
 
 import (
 	"fmt"
@@ -11,11 +11,11 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/expiry"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-const sweptRecords = 3*slot.SweepChunk + 1
+const sweptRecords = 3*expiry.SweepChunk + 1
 
 // expiringVnode fills its store on any command. Its last record has expired.
 type expiringVnode struct{ looks *atomic.Int32 }
@@ -66,16 +66,16 @@ func TestSurvey(t *testing.T) {
 		user.looks.Store(0)
 		survey := func(end time.Duration, looks int32, tombstones int) {
 			t.Helper()
-			err := v.Survey(t.Context(), time.Now().Add(end))
+			err := expiry.Survey(t.Context(), v, time.Now().Add(end))
 			if got := user.looks.Swap(0); err != nil || got < looks || got > looks+2 || n.Tombstones(p) != tombstones {
 				t.Fatalf("%d records were looked at, want %d; %d tombstones; %v", got, looks, n.Tombstones(p), err)
 			}
 		}
 		survey(0, 0, 0)
-		if err := v.SurveyTurn(t.Context()); err != nil || user.looks.Swap(0) != slot.SweepChunk {
+		if err := expiry.SurveyTurn(t.Context(), v); err != nil || user.looks.Swap(0) != expiry.SweepChunk {
 			t.Fatal("the first turn:", err)
 		}
-		survey(time.Hour, sweptRecords-slot.SweepChunk, 1)
+		survey(time.Hour, sweptRecords-expiry.SweepChunk, 1)
 		survey(time.Hour, 0, 1)
 	})
 }

@@ -1,0 +1,18 @@
+package expiry
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+const SweepChunk = sweepChunk
+
+func Survey(ctx context.Context, v *slot.Vnode, end time.Time) error {
+	return slot.StateOf[sweeper](v).survey(ctx, time.Now(), end)
+}
+
+func SurveyTurn(ctx context.Context, v *slot.Vnode) error {
+	return slot.StateOf[sweeper](v).sweepTurn(ctx, time.Now(), surveyRest)
+}
