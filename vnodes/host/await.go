@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 )
 
 // Await answers r, a wire.OpAwait, when the reply to its query differs from the caller's, when this node stops leading
@@ -21,5 +22,5 @@ func (m *Manager) Await(ctx context.Context, r *wire.Request) {
 		m.env.FailErr(r, err)
 		return
 	}
-	v.AwaitChange(ctx, &r.Call, r.Replier)
+	follow.Of(v).Await(ctx, &r.Call, r.Replier)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -113,7 +114,7 @@ func (m *Manager) Followers() map[string]int {
 		sums[svc.Name] = 0
 	}
 	for _, v := range m.slots.All() {
-		sums[v.Service.Name] += v.Awaiting()
+		sums[v.Service.Name] += follow.Of(v).Subscribers()
 	}
 	return sums
 }

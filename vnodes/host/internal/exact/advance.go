@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
@@ -87,11 +88,11 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 // wakeFollowers wakes the followed queries that the change to view concerns. mu is held.
 func (g *group) wakeFollowers(view coreView) {
 	switch {
-	case !g.v.Followed():
+	case !follow.Any(g.v):
 	case view.leading != g.view.leading:
-		g.v.WakeFollowers()
+		follow.Of(g.v).WakeAll()
 	case view.commit > g.view.commit:
-		g.v.Committed(g.overlay.UpTo(view.commit)[len(g.overlay.UpTo(g.view.commit)):])
+		follow.Of(g.v).Committed(g.overlay.UpTo(view.commit)[len(g.overlay.UpTo(g.view.commit)):])
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 )
 
 const (
@@ -142,7 +143,7 @@ func (g *group) tickLeader(now time.Duration) {
 			g.core.Retry(i, now-quiet)
 		}
 	}
-	if g.v.Followed() && (up < c.Voters() || g.hasOneWayLink()) { // a successor could not tell this leader of its writes
+	if follow.Any(g.v) && (up < c.Voters() || g.hasOneWayLink()) { // a successor could not tell this leader of its writes
 		g.core.Confirm(now - leaderSilence)
 	}
 	slow := g.v.InSlowTurn()

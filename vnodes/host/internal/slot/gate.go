@@ -107,7 +107,7 @@ func (v *Vnode) SetGate(g Gate) {
 	if l := v.Log(); l != nil {
 		l.Configure(&g)
 	}
-	v.WakeFollowers()
+	v.observers.gateChanged(&g)
 	v.RetryHeld()
 }
 

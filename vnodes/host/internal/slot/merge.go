@@ -204,9 +204,6 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	if len(v.snapshots) > 0 {
 		v.saveForSnapshots(writes)
 	}
-	if v.followed.ever.Load() && (v.sole() || v.Passive()) {
-		done = v.wakingAfter(writes, done)
-	}
 	for _, before := range v.observers.beforeAppend {
 		done = before(writes, done)
 	}

@@ -62,7 +62,7 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 	if r.Flags&wire.FlagRecords != 0 {
 		return v.read(tx, user, c.Body)
 	}
-	if x, ok := r.Replier.(*rerun); ok {
+	if x, ok := r.Replier.(*TrackedRead); ok {
 		return v.runTracked(tx, user, c.Body, x)
 	}
 	return v.runQuery(tx, user, c.Body)
@@ -90,12 +90,12 @@ func (v *Vnode) queryContext() context.Context {
 }
 
 // runTracked is runQuery, and tells x what the query has read.
-func (v *Vnode) runTracked(tx *txn, user vnodes.Vnode, q []byte, x *rerun) ([]byte, error) {
-	reads := new(readSet)
+func (v *Vnode) runTracked(tx *txn, user vnodes.Vnode, q []byte, x *TrackedRead) ([]byte, error) {
+	reads := new(ReadSet)
 	tx.handle.Call().Host = tracked{visible{tx}, reads}
 	reply, err := v.runQuery(tx, user, q)
 	if !tx.abandoned() {
-		x.reads = *reads
+		x.Reads = *reads
 	}
 	return reply, err
 }

@@ -6,12 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// Bounds of a readSet. Beyond them it covers more than was read.
+// Bounds of a ReadSet. Beyond them it covers more than was read.
 const (
 	maxReads    = 64  // keys and ranges
 	maxRangeKey = 256 // bytes of either end of a range
@@ -20,26 +21,27 @@ const (
 // clockRerun is how long the reply of a query holds that has read the clock.
 const clockRerun = time.Second
 
-// readSet is what the reply of a query depends on.
-type readSet struct {
-	keys   []uint64 // by hashKey
+// ReadSet is what the reply of a query depends on.
+type ReadSet struct {
+	Keys   []uint64 // by HashKey
 	ranges []keyRange
 	all    bool      // any record
-	until  time.Time // the cluster's time at which the reply may change by itself; zero for never
+	Until  time.Time // the cluster's time at which the reply may change by itself; zero for never
 }
 
 // keyRange is the keys from first on, up to those that begin with last. So an empty last leaves it open.
 type keyRange struct{ first, last []byte }
 
-func hashKey(key []byte) uint64 { return maphash.Bytes(overlaySeed, key) }
+// HashKey returns what stands for key in ReadSet.Keys.
+func HashKey(key []byte) uint64 { return maphash.Bytes(overlaySeed, key) }
 
-func (s *readSet) addKey(key []byte) {
-	if h := hashKey(key); !slices.Contains(s.keys, h) && s.hasRoom() {
-		s.keys = append(s.keys, h)
+func (s *ReadSet) addKey(key []byte) {
+	if h := HashKey(key); !slices.Contains(s.Keys, h) && s.hasRoom() {
+		s.Keys = append(s.Keys, h)
 	}
 }
 
-func (s *readSet) addRange(first, last []byte) {
+func (s *ReadSet) addRange(first, last []byte) {
 	if s.hasRoom() {
 		s.ranges = append(s.ranges, keyRange{bytes.Clone(shorten(first)), bytes.Clone(shorten(last))})
 	}
@@ -48,37 +50,88 @@ func (s *readSet) addRange(first, last []byte) {
 func shorten(key []byte) []byte { return key[:min(len(key), maxRangeKey)] }
 
 // hasRoom reports whether s takes another key or range. A full one covers all records instead.
-func (s *readSet) hasRoom() bool {
-	if len(s.keys)+len(s.ranges) == maxReads {
-		s.keys, s.ranges, s.all = nil, nil, true
+func (s *ReadSet) hasRoom() bool {
+	if len(s.Keys)+len(s.ranges) == maxReads {
+		s.Keys = nil
+		s.ranges = nil
+		s.all = true
 	}
 	return !s.all
 }
 
-func (s *readSet) holdsUntil(t time.Time) {
-	if s.until.IsZero() || t.Before(s.until) {
-		s.until = t
+func (s *ReadSet) holdsUntil(t time.Time) {
+	if s.Until.IsZero() || t.Before(s.Until) {
+		s.Until = t
 	}
 }
 
-// scans reports whether s covers more than its keys.
-func (s *readSet) scans() bool { return s.all || len(s.ranges) > 0 }
+// Scans reports whether s covers more than its keys.
+func (s *ReadSet) Scans() bool { return s.all || len(s.ranges) > 0 }
 
-// scanned reports whether that includes key.
-func (s *readSet) scanned(key []byte) bool {
+// Scanned reports whether s covers key other than by its Keys.
+func (s *ReadSet) Scanned(key []byte) bool {
 	return s.all || slices.ContainsFunc(s.ranges, func(r keyRange) bool {
 		return bytes.Compare(key, r.first) >= 0 && bytes.Compare(key[:min(len(key), len(r.last))], r.last) <= 0
 	})
 }
 
-func (s *readSet) covers(key []byte) bool {
-	return s.scanned(key) || slices.Contains(s.keys, hashKey(key))
+// Covers reports whether a write under key may change the reply.
+func (s *ReadSet) Covers(key []byte) bool {
+	return s.Scanned(key) || slices.Contains(s.Keys, HashKey(key))
 }
+
+// trackedTimeout bounds a tracked read that waits for the worker, the gate or a majority.
+const trackedTimeout = 2 * time.Second
+
+// TrackedRead is the reply to a query, and what it depends on. As the Replier of a request, it has the query's reads
+// tracked.
+type TrackedRead struct {
+	Code  wire.Code
+	Body  []byte
+	Reads ReadSet
+	done  chan struct{}
+}
+
+// Reply implements wire.Replier.
+func (x *TrackedRead) Reply(code wire.Code, _ uint64, body []byte) {
+	x.Code = code
+	x.Body = body
+	close(x.done)
+}
+
+// ReadTracked runs a query as a linearizable read, and waits for its reply.
+func (v *Vnode) ReadTracked(bucket string, key, query []byte) *TrackedRead {
+	g := v.Gate()
+	now := time.Now()
+	x := &TrackedRead{done: make(chan struct{})}
+	r := &wire.Request{
+		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
+		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
+		Exact: v.exact(g, bucket), Hasty: true, Arrived: now, Deadline: now.Add(trackedTimeout), Replier: x,
+	}
+	if !r.Exact && !v.sole() {
+		return &TrackedRead{Code: wire.Stale, Body: []byte("the bucket or the service has changed")}
+	}
+	v.dispatch(r)
+	select {
+	case <-x.done:
+	case <-v.env.Ctx.Done():
+		return &TrackedRead{Code: wire.ShuttingDown, Body: []byte("the node is stopping")}
+	}
+	if len(x.Reads.Keys) == 0 && !x.Reads.Scans() { // it answers from fields, which any command may change
+		x.Reads.all = true
+	}
+	x.Reads.addKey(key)
+	return x
+}
+
+// BypassesLog reports whether the writes that exact queries see reach the store without a commit in the log.
+func (v *Vnode) BypassesLog() bool { return v.sole() || v.Passive() }
 
 // tracked is the txn of a query that notes its reads. It must override every method of bridge.Host that reads.
 type tracked struct {
 	visible
-	reads *readSet
+	reads *ReadSet
 }
 
 func (t tracked) Record(key []byte) (vnodes.Record, bool, error) {

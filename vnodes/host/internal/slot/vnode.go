@@ -46,10 +46,9 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
-	open     []openRecord
-	breaks   atomic.Uint32 // see Breaks
-	followed followed
-	pace     pace
+	open   []openRecord
+	breaks atomic.Uint32 // see Breaks
+	pace   pace
 
 	done chan struct{} // closed when the worker has ended
 
@@ -86,7 +85,7 @@ func (v *Vnode) run() {
 		l.Stop()
 	}
 	v.answerHeld()
-	v.dismissFollowers()
+	v.observers.stopped()
 	v.closeUser()
 	v.turn.Unlock()
 }

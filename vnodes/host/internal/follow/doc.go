@@ -1,0 +1,12 @@
+// Package follow answers followed queries: a subscriber waits at the leader, or at the only replica, until the reply
+// to its query differs from the one that it has.
+//
+// Each vnode has its [Queries]. The subscribers of one bucket, key and body share a query, which is run for all of them:
+//
+//	due ─its turn→ running ─some have that reply→ idle ─a write to its reads, its time, a new gate or leader→ due
+//
+// A write wakes a query when queries can see it. With a log that is at its commit, which the log reports with
+// Queries.Committed. Without one it is when the append is durable (wake.go).
+//
+// One task runs the due queries of a vnode in turn, as ordinary reads, and ends when none is left (run.go).
+package follow

@@ -1,0 +1,122 @@
+package follow
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// index makes writes to reads wake q. mu is held.
+func (f *Queries) index(q *query, reads *slot.ReadSet) {
+	q.reads = *reads
+	for _, h := range reads.Keys {
+		if f.byKey[h] == nil {
+			f.byKey[h] = map[*query]struct{}{}
+		}
+		f.byKey[h][q] = struct{}{}
+	}
+	if reads.Scans() {
+		f.scanners[q] = struct{}{}
+	}
+}
+
+// unindex undoes index. mu is held.
+func (f *Queries) unindex(q *query) {
+	for _, h := range q.reads.Keys {
+		delete(f.byKey[h], q)
+		if len(f.byKey[h]) == 0 {
+			delete(f.byKey, h)
+		}
+	}
+	delete(f.scanners, q)
+	q.reads = slot.ReadSet{}
+}
+
+// wake makes q due. mu is held.
+func (f *Queries) wake(q *query) {
+	if q.due || len(q.subscribers) == 0 {
+		return
+	}
+	f.unindex(q)
+	q.due = true
+	f.queue = append(f.queue, q)
+	if !f.working {
+		f.working = f.env.Tasks.Go(f.runDue) // fails only when the node stops, and stop then answers all
+	}
+}
+
+// WakeAll has all followed queries run again. It does not block.
+func (f *Queries) WakeAll() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, q := range f.queries {
+		f.wake(q)
+	}
+}
+
+// Committed wakes the queries that depend on writes, which exact queries see from now on. It does not block.
+func (f *Queries) Committed(writes slot.Overlay) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range writes {
+		f.written(writes[i].Key())
+	}
+}
+
+// wakeWhenDurable wraps the done of writes that no log commits. Queries see those once they are durable.
+func (f *Queries) wakeWhenDurable(writes []storage.Write, done func(error)) func(error) {
+	if !f.ever.Load() || !f.v.BypassesLog() {
+		return done
+	}
+	keys := make([][]byte, len(writes))
+	for i := range writes {
+		keys[i] = bytes.Clone(writes[i].Key)
+	}
+	return func(err error) {
+		f.mu.Lock()
+		for _, key := range keys {
+			f.written(key)
+		}
+		f.mu.Unlock()
+		done(err)
+	}
+}
+
+// written wakes the queries that depend on key, which must not change afterwards. mu is held.
+func (f *Queries) written(key []byte) {
+	for q := range f.byKey[slot.HashKey(key)] {
+		f.wake(q)
+	}
+	for q := range f.scanners {
+		if q.reads.Scanned(key) {
+			f.wake(q)
+		}
+	}
+	switch {
+	case f.running == nil:
+	case len(f.missed) < maxMissed:
+		f.missed = append(f.missed, key)
+	default:
+		f.wake(f.running)
+	}
+}
+
+// wakeInTime sets the timer of an idle query. mu is held.
+func (f *Queries) wakeInTime(q *query) {
+	wait := time.Until(q.ends)
+	if !q.reads.Until.IsZero() {
+		wait = min(wait, q.reads.Until.Sub(f.env.Now()))
+	}
+	wait = max(wait, time.Millisecond)
+	if q.timer != nil {
+		q.timer.Reset(wait)
+		return
+	}
+	q.timer = time.AfterFunc(wait, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.wake(q)
+	})
+}
