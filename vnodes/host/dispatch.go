@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/vnodes/host/internal/fold"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -88,7 +89,7 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 		if v == nil { // they went to their owner, which may have been read before they arrived
 			return &wire.Error{Code: wire.Moved, Message: "there are no such hints here", Epoch: m.env.Epoch()}
 		}
-		return v.Cover(ctx, c, false, emit)
+		return cover(ctx, v, c, false, emit)
 	}
 	m.hints.CheckPause()
 	v, err := m.slots.OpenForCover(ctx, svc, c)
@@ -108,6 +109,14 @@ func (m *Manager) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.
 		if err := exact.AwaitLogged(ctx, v); err != nil {
 			return err
 		}
+	}
+	return cover(ctx, v, c, current, emit)
+}
+
+// cover has a fold answered by the toolkit, and any other coverage call by the vnode.
+func cover(ctx context.Context, v *slot.Vnode, c *wire.CoverCall, current bool, emit func(*wire.Item) error) error {
+	if c.Fold {
+		return fold.Serve(ctx, v, c, emit)
 	}
 	return v.Cover(ctx, c, current, emit)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/expiry"
+	"github.com/ringcore/ringcore/vnodes/host/internal/fold"
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
@@ -95,6 +96,7 @@ func (m *Manager) start() error {
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
 	tail.Register(m.slots)
+	fold.Register(m.slots)
 	follow.Register(m.slots)
 	expiry.Register(m.slots)
 	if m.hints, err = hints.Open(m.slots, m.jobs, func() { m.repair.RingIsCurrent() }); err != nil {

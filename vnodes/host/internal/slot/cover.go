@@ -62,12 +62,10 @@ func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.
 	}
 }
 
-// Cover answers a coverage call or a fold. current says that the records hold all that the log has committed.
+// Cover answers a coverage call. current says that the records hold all that the log has committed.
 func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit func(*wire.Item) error) (err error) {
 	tx := &txn{v: v, stop: ctx.Err, current: current}
-	if c.Fold {
-		err = v.fold(ctx, c, emit)
-	} else if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
+	if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
 		err = verdict.Err()
 	} else if calls.IsListing(c.Body) {
 		err = calls.List(tx.Ascend, c.Body, c.After, emit)
@@ -81,9 +79,18 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 		err = v.runCover(ctx, coverer, tx, c, emit)
 	}
 	switch {
-	case tx.err() != nil && !errors.Is(tx.err(), storage.ErrClosed):
+	case errors.Is(tx.err(), storage.ErrClosed):
+		return &wire.Error{Code: wire.Moved, Epoch: v.env.Epoch()}
+	case tx.err() != nil:
 		return env.AsError(tx.err())
-	case tx.err() != nil || c.For == "" && !v.servesStill():
+	}
+	return v.EndCover(c, err)
+}
+
+// EndCover returns the outcome of a coverage call whose reading has ended with err.
+func (v *Vnode) EndCover(c *wire.CoverCall, err error) error {
+	switch {
+	case c.For == "" && !v.servesStill():
 		return &wire.Error{Code: wire.Moved, Epoch: v.env.Epoch()} // what came so far was right; the end may be missing
 	case err != nil:
 		return env.AsError(err)

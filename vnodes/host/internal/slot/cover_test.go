@@ -14,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // coverKeys reads partition p of the node behind after, and calls each for every key.
@@ -24,17 +23,7 @@ func coverKeys(n *hosttest.Node, p ring.Partition, owner string, after []byte, e
 		Service: wire.ServiceID("kv"), Partition: uint16(p), Gen: uint64(r.Gen(p)), Epoch: uint64(r.Epoch),
 		For: owner, After: after,
 	}
-	return coverCall(context.Background(), n, c, func(it *wire.Item) error { return each(string(it.Key)) })
-}
-
-// coverCall is Cover, retried while the slot polls for hints, as it does after a restart or a stall.
-func coverCall(ctx context.Context, n *hosttest.Node, c *wire.CoverCall, emit func(*wire.Item) error) (err error) {
-	n.World.T.Helper()
-	n.World.Until("the slot takes coverage calls", func() bool {
-		err = n.Host.Load().Cover(ctx, c, emit)
-		return !errors.Is(err, &wire.Error{Code: wire.Unavailable}) || n.Phase(ring.Partition(c.Partition)) == slot.Proposed
-	})
-	return err
+	return n.Cover(context.Background(), c, func(it *wire.Item) error { return each(string(it.Key)) })
 }
 
 func sortedKeys(p ring.Partition, count int) []string {
@@ -73,7 +62,7 @@ func TestCover(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		c := &wire.CoverCall{Service: wire.ServiceID("kv"), Partition: p, Gen: 1, Epoch: 1}
-		if err := coverCall(ctx, n, c, func(*wire.Item) error { t.Error("an item"); return nil }); err == nil {
+		if err := n.Cover(ctx, c, func(*wire.Item) error { t.Error("an item"); return nil }); err == nil {
 			t.Error("no error although the caller has gone")
 		}
 	})

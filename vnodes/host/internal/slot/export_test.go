@@ -2,7 +2,6 @@ package slot
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -19,15 +18,13 @@ func openSlotStore(st storage.Store) *Store {
 }
 
 const (
-	InboxSize        = inboxSize
-	HeldMax          = heldMax
-	StopEvery        = stopEvery
-	MaxSnapshotBytes = maxSnapshotBytes
+	InboxSize = inboxSize
+	HeldMax   = heldMax
+	StopEvery = stopEvery
 )
 
-func (t *Table) Mutex() *sync.Mutex           { return &t.mu }
-func (t *Table) SnapshotBytes() *atomic.Int64 { return &t.snapshotBytes }
-func (t *Table) Stopping() bool               { return t.stopping.Load() }
+func (t *Table) Mutex() *sync.Mutex { return &t.mu }
+func (t *Table) Stopping() bool     { return t.stopping.Load() }
 
 func (v *Vnode) InboxLen() int                 { return v.inbox.len() }
 func (v *Vnode) Turns() uint32                 { return v.turns.Load() }

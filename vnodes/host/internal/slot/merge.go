@@ -201,9 +201,6 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	if open, followed := v.noteOpenRecords(writes), v.table.Appending(v, writes); open || followed {
 		done = v.retractingOnFailure(done)
 	}
-	if len(v.snapshots) > 0 {
-		v.saveForSnapshots(writes)
-	}
 	for _, before := range v.observers.beforeAppend {
 		done = before(writes, done)
 	}

@@ -1,12 +1,7 @@
 package slot
 
 import (
-	"context"
-	"time"
-
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/vnodes"
 )
 
 // LogProgress says how far a slot has applied its log.
@@ -39,40 +34,4 @@ func (v *Vnode) retractingOnFailure(done func(error)) func(error) {
 		}
 		done(err)
 	}
-}
-
-// A fold that finds nothing for foldSilence emits an older record, so that it is not taken for a stalled one. It reads
-// the clock once in foldSkips records.
-const (
-	foldSilence = time.Second
-	foldSkips   = 1024
-)
-
-// foldSince emits the records that are stamped at since or later, with tombstones.
-func (v *Vnode) foldSince(ctx context.Context, since uint64, emit func(*wire.Item) error) (failed error) {
-	if err := v.Idle(ctx); err != nil { // a tail has a write just before the store does
-		return err
-	}
-	if err := v.Store.Sync(); err != nil || v.Store.MaxTime() < since {
-		return err
-	}
-	var it wire.Item
-	skipped, emitted := 0, time.Now()
-	err := v.Store.Ascend(nil, v.env.Pacer.Paced(ctx, func(key []byte, r vnodes.Record) bool {
-		if r.Stamp.Time < since {
-			if skipped++; skipped%foldSkips != 0 || time.Since(emitted) < foldSilence {
-				return true
-			}
-			emitted = time.Now()
-		}
-		it = wire.Item{Key: key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}
-		if failed = ctx.Err(); failed == nil {
-			failed = emit(&it)
-		}
-		return failed == nil
-	}))
-	if failed != nil {
-		return failed
-	}
-	return err
 }

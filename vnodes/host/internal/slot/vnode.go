@@ -38,9 +38,8 @@ type Vnode struct {
 	ended    bool            // the worker has ended; under turn
 	ID       service.VnodeID
 
-	snapshots []*snapshot      // worker only, like the next: the running folds
-	scratch   []byte           // of the record that is looked at
-	incoming  [1]storage.Write // room for the usual effect of one write
+	scratch  []byte           // for the record that a merge looks at; worker only
+	incoming [1]storage.Write // room for the usual effect of one write
 
 	observers observers
 

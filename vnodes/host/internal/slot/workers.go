@@ -17,9 +17,8 @@ import (
 type workers struct {
 	running sync.WaitGroup
 
-	stopping      atomic.Bool  // no command may start; see LastCommands
-	snapshotBytes atomic.Int64 // kept by all snapshots
-	refusedOld    atomic.Int64 // see TooOldCount
+	stopping   atomic.Bool  // no command may start; see LastCommands
+	refusedOld atomic.Int64 // see TooOldCount
 
 	spanHold spanHold
 

@@ -173,11 +173,11 @@ func TestCoverOfNothingEnds(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		c := &wire.CoverCall{Service: wire.ServiceID("kv"), Partition: 1, Gen: 1, Epoch: 1, Body: []byte("nothing")}
-		if err := coverCall(ctx, n, c, func(*wire.Item) error { return nil }); err != nil {
+		if err := n.Cover(ctx, c, func(*wire.Item) error { return nil }); err != nil {
 			t.Error(err)
 		}
 		cancel()
-		if err := coverCall(ctx, n, c, func(*wire.Item) error { return nil }); !errors.Is(err, &wire.Error{Code: wire.Deadline}) {
+		if err := n.Cover(ctx, c, func(*wire.Item) error { return nil }); !errors.Is(err, &wire.Error{Code: wire.Deadline}) {
 			t.Errorf("the caller has gone: %v", err)
 		}
 	})
