@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 )
 
 // HoldSpanning makes new transactions over several partitions and new deliveries of messages wait at this node, until
@@ -20,7 +21,7 @@ func (m *Manager) Undrained() (slots []string) {
 			if !svc.PlacedOn(r, p, m.env.Node) || !svc.CanSpan() {
 				continue
 			}
-			if v, err := m.slots.Open(svc, p, 0); err != nil || !v.Drained() {
+			if v, err := m.slots.Open(svc, p, 0); err != nil || !quiesce.Of(v).Quiescent() {
 				slots = append(slots, fmt.Sprintf("%s/%d", svc.Name, p))
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
+	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -96,6 +97,7 @@ func (m *Manager) start() error {
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
 	tail.Register(m.slots)
+	quiesce.Register(m.slots)
 	fold.Register(m.slots)
 	follow.Register(m.slots)
 	expiry.Register(m.slots)
@@ -107,7 +109,6 @@ func (m *Manager) compose() (err error) {
 	}
 	m.slots.Logs, m.slots.Install, m.slots.Dispatch = m.groups, m.install, m.Dispatch
 	m.rounds = cut.New(m.slots, m.groups, m.hints)
-	m.slots.Appending = m.rounds.Note
 	m.deferred = deferred.New(m.slots)
 	m.slots.Deferred = m.deferred.Notice
 	m.handoffs = handoff.New(handoff.Needs{

@@ -29,7 +29,7 @@ func awaitDurable(ctx context.Context, tails []*tail) error {
 	}
 	end := func(t *tail, err error) error {
 		delete(waiting, t)
-		if err == nil && t.breaks != t.v.Breaks() {
+		if err == nil && t.breaks != breaksOf(t.v) {
 			err = wire.Errorf(wire.Unavailable, "a write to partition %d has failed", t.v.ID.Partition)
 		}
 		return slot.Unwritten(err)

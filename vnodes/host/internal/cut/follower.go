@@ -65,12 +65,13 @@ type Part struct {
 	archived Follower
 }
 
-// New returns the part.
+// New returns the part, which observes the vnodes of slots. Package quiesce must be registered there already.
 func New(slots *slot.Table, logs Logs, hints Hints) *Part {
 	c := &Part{Env: slots.Env, slots: slots, logs: logs, hints: hints, hold: hold{slots: slots}}
 	c.archiveRoom.Store(min(maxTailBytes, memory.Allowed()/tailShare))
 	c.backupRoom.Store(c.archiveRoom.Load())
 	c.followers.Store(new([]*follower))
+	slots.Register(c.observe)
 	return c
 }
 
@@ -79,25 +80,6 @@ func (c *Part) Archived() Follower {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.archived
-}
-
-// Note adds to the tails the writes that v is about to append, and reports whether v has one. Worker only.
-func (c *Part) Note(v *slot.Vnode, writes []storage.Write) (noted bool) {
-	for _, f := range *c.followers.Load() {
-		s := f.tailsOf(v)
-		if s == nil {
-			continue
-		}
-		if v.ID.Fallback != "" {
-			if f.archive && v.Service.Replicas(c.Rings.Ring()) > 1 { // a single replica collects its hints before it is read
-				s.hints.add(f, writes)
-			}
-		} else if t := s.own.Load(); t != nil && t.v == v {
-			t.add(f, writes)
-			noted = true
-		}
-	}
-	return noted
 }
 
 // follower is what a node keeps for a Follower.
@@ -139,7 +121,7 @@ func (f *follower) tailsOf(v *slot.Vnode) *slotTails {
 type tail struct {
 	writes
 	v      *slot.Vnode
-	breaks uint32 // v.Breaks when it began
+	breaks uint32 // breaksOf(v) when it began
 	begun  time.Time
 
 	// follower.mu guards these.
@@ -148,7 +130,7 @@ type tail struct {
 }
 
 // intact reports whether t has exactly the writes of its vnode.
-func (t *tail) intact() bool { return t.breaks == t.v.Breaks() && t.whole() }
+func (t *tail) intact() bool { return t.breaks == breaksOf(t.v) && t.whole() }
 
 // writes is a sequence of records. When there is no room for more, it forgets all.
 type writes struct {

@@ -44,10 +44,13 @@ func withReader(t *testing.T, archive string, story func(*reader)) {
 	sim.Bubble(t, func(t *testing.T) {
 		r := &reader{t: t, req: cut.Request{Follower: cut.Follower{ID: "f", Archive: archive, Services: []string{"kv"}}, Cut: true}}
 		_, r.node = hosttest.OneNode(t, 1, func(ring.Partition) vnodes.Vnode { return hosttest.Plain{} })
-		slots, hints, _ := r.node.Host.Load().Parts()
-		r.Part = cut.New(slots, &r.logs, hints)
-		defer r.Close()
-		slots.Appending = r.Note
+		m := r.node.Host.Load()
+		v, err := m.Slots.Open(m.Env.Services[wire.ServiceID("kv")], 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Part = cut.PartOf(v)
+		r.SetLogs(&r.logs)
 		r.req.Reread = func(_ string, p ring.Partition, _ func(*wire.Item) error) error {
 			r.reread = append(r.reread, p)
 			return nil

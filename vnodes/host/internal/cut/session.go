@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
@@ -174,7 +175,7 @@ func (s *session) readable() []*slot.Vnode {
 		if svc == nil || !svc.PlacedOn(r, p, s.Node) {
 			s.f.endTail(i)
 		} else if v, err := s.slots.Open(svc, p, 0); err == nil && v.Readable() && v.Gate().Gen >= uint64(r.Gen(p)) {
-			v.Spanning() // the first call reads the store
+			quiesce.Of(v).Status() // the first call reads the store
 			vnodes[i] = v
 		}
 	}
@@ -186,7 +187,7 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	w, t := &s.views[i], s.f.slots[i].own.Load()
 	if t == nil || t.v != v || !t.intact() {
 		s.f.endTail(i)
-		t = &tail{v: v, breaks: v.Breaks(), begun: time.Now(), floor: s.logs.Progress(v).Time}
+		t = &tail{v: v, breaks: breaksOf(v), begun: time.Now(), floor: s.logs.Progress(v).Time}
 		s.f.slots[i].own.Store(t)
 	}
 	if w.tail != t {
@@ -201,7 +202,7 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 			return 0
 		}
 	}
-	isDrained, steps := v.Spanning() // after the mark
+	isDrained, steps := quiesce.Of(v).Status() // after the mark
 	st = readable
 	if t.trusted || w.reread {
 		st |= trusted

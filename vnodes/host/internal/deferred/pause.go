@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 )
 
 // While a service is paused, its steps run no timer, start no task and store the results of those that were running.
@@ -30,5 +31,5 @@ func (r *runner) waitsForTarget(l hidden.Lane) bool {
 	if r.standing == leading {
 		return !slices.Contains(r.sending, l)
 	}
-	return r.v.Drained()
+	return quiesce.Of(r.v).Quiescent()
 }

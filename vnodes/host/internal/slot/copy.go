@@ -118,9 +118,6 @@ func (c *Copy) replace(own storage.Store, changes Changes) error {
 		err = v.observers.beforeInstall(c.store)
 	}
 	if err == nil {
-		err = c.noteOpenRecords()
-	}
-	if err == nil {
 		err = storage.Replace(own, c.store)
 	}
 	if err != nil {
@@ -165,19 +162,4 @@ func (c *Copy) absorb(each func(visit) error) error {
 		return err
 	}
 	return c.append(writes)
-}
-
-// noteOpenRecords tells the vnode of the copy's open records, as if they were appended. Worker only.
-func (c *Copy) noteOpenRecords() error {
-	for i := range c.v.open {
-		key := []byte(c.v.open[i].key)
-		r, ok, err := c.store.Get(key)
-		if err != nil {
-			return err
-		}
-		if ok {
-			c.v.noteOpenRecords([]storage.Write{{Key: key, Record: r}})
-		}
-	}
-	return nil
 }

@@ -97,9 +97,6 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
-	if g.TakesCopy() {
-		v.breaks.Add(1)
-	}
 	v.gate.Store(&g)
 	if !g.sole() || g.Phase == Gone || g.Phase == Lost {
 		v.endSoleTerm()

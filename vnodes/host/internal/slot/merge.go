@@ -198,9 +198,6 @@ func (v *Vnode) callMerge(key []byte, have, incoming vnodes.Record, fresh bool) 
 // Append is the only way in which the records of a serving vnode change. done is called when the writes are durable,
 // or have failed. To learn of writes, register an [Observer]. Worker only.
 func (v *Vnode) Append(writes []storage.Write, done func(error)) {
-	if open, followed := v.noteOpenRecords(writes), v.table.Appending(v, writes); open || followed {
-		done = v.retractingOnFailure(done)
-	}
 	for _, before := range v.observers.beforeAppend {
 		done = before(writes, done)
 	}

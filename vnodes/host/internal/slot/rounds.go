@@ -20,18 +20,3 @@ func (v *Vnode) Readable() bool {
 	}
 	return v.May(admission.Fold) && v.begun.Load() && v.Check() == nil
 }
-
-// Breaks changes whenever the writes that Table.Appending is told of may differ from those that the records get: the
-// slot is being filled, or an append has failed.
-func (v *Vnode) Breaks() uint32 { return v.breaks.Load() }
-
-// retractingOnFailure wraps the done of an append whose writes have been noted already.
-func (v *Vnode) retractingOnFailure(done func(error)) func(error) {
-	return func(err error) {
-		if err != nil {
-			v.breaks.Add(1)
-			v.Post((*Vnode).rereadOpenRecords)
-		}
-		done(err)
-	}
-}

@@ -16,7 +16,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // State records what keeps a slot from serving. The zero value is a healthy slot.
@@ -56,8 +55,6 @@ type Table struct {
 	// Deferred is told of each deferred call that is written at a vnode, and must not block. own says that a command
 	// has written it there; the call is in the store, or in the log, when the vnode's turn ends.
 	Deferred func(v *Vnode, l hidden.Lane, t uint64, own bool)
-	// Appending is told of the writes that a vnode is about to append, on its worker. It reports whether it keeps them.
-	Appending func(v *Vnode, writes []storage.Write) bool
 
 	// Ownership is held while slots change hands: to install a ring, and to drop or
 	// replace a slot's file. It is taken before any other lock.
@@ -91,7 +88,6 @@ func NewTable(e *env.Env) *Table {
 	t := &Table{
 		Env: e, cells: make([][]cell, len(e.Services)), workers: workers{live: make(map[*Vnode]struct{})},
 		installed: &ring.Ring{N: r.N, Assignments: make([]ring.Assignment, r.Q())},
-		Appending: func(*Vnode, []storage.Write) bool { return false },
 		soleIn:    make(map[uint32]*ring.Ring), states: make(map[service.VnodeID]State), proposals: make(map[ring.Partition]journal.Session),
 	}
 	for i := range t.cells {

@@ -45,9 +45,7 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
-	open   []openRecord
-	breaks atomic.Uint32 // see Breaks
-	pace   pace
+	pace pace
 
 	done chan struct{} // closed when the worker has ended
 

@@ -32,7 +32,6 @@ func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store,
 		ID: id, Service: svc, env: t.Env, table: t, Store: st,
 		inbox: newInbox(), done: make(chan struct{}),
 	}
-	v.open = openRecordsOf(svc)
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
 	for _, observe := range t.registered {
