@@ -110,7 +110,6 @@ func (m *Manager) compose() (err error) {
 	m.slots.Logs, m.slots.Install, m.slots.Dispatch = m.groups, m.install, m.Dispatch
 	m.rounds = cut.New(m.slots, m.groups, m.hints)
 	m.deferred = deferred.New(m.slots)
-	m.slots.Deferred = m.deferred.Notice
 	m.handoffs = handoff.New(handoff.Needs{
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Hints: m.hints,
 		Fill: func(ctx context.Context, d *transfer.Job, services []*service.Service) error {

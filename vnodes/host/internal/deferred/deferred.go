@@ -24,9 +24,11 @@ type Part struct {
 	runners map[*slot.Vnode]*runner
 }
 
-// New returns the part.
+// New returns the part, which observes the vnodes of slots.
 func New(slots *slot.Table) *Part {
-	return &Part{env: slots.Env, slots: slots, searched: make(map[service.VnodeID]*slot.Vnode), runners: make(map[*slot.Vnode]*runner)}
+	d := &Part{env: slots.Env, slots: slots, searched: make(map[service.VnodeID]*slot.Vnode), runners: make(map[*slot.Vnode]*runner)}
+	slots.Register(d.observe)
+	return d
 }
 
 // Schedule searches the files that are new here for deferred calls. It is called after each ring is installed, from
@@ -53,22 +55,6 @@ func (d *Part) Search(v *slot.Vnode) {
 	if v.Service.Plain {
 		d.tell(v, func(n *news) { n.search = true })
 	}
-}
-
-// Notice is told of each call that is written at v: its lane, and its time there. own says that a command has
-// written it here, so that this replica leads.
-func (d *Part) Notice(v *slot.Vnode, l hidden.Lane, t uint64, own bool) {
-	if l == hidden.Anywhere {
-		d.Search(v)
-		return
-	}
-	d.tell(v, func(n *news) {
-		if n.lanes == nil {
-			n.lanes = make(calls.Cursors)
-		}
-		n.lanes.Lower(l, t)
-		n.leads = n.leads || own
-	})
 }
 
 // tell adds to the news of v's runner, which it starts if there is none.

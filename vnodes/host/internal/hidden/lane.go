@@ -16,9 +16,6 @@ const (
 	Parked = Lane(Prefix + string(TagParked))
 )
 
-// Anywhere stands for the lanes in which a runner is to search.
-const Anywhere = Lane(RestoredKey)
-
 // Outboxes begins the lane of every outbox. No call has a lower key.
 const Outboxes = Prefix + string(TagOutbox)
 

@@ -106,7 +106,7 @@ func (x *running) execute() (err error) {
 		// now, would overwrite what was written since.
 		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
 	case err == nil:
-		v.notice(x.tx.writes, true)
+		v.observers.commandExecuted(x.tx.writes)
 		return nil
 	case len(x.tx.writes) == 0:
 		return err

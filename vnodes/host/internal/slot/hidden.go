@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -146,22 +145,6 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	return t.withCalls(func(store calls.Store) error {
 		return messages.Send(store, from, to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd)
 	})
-}
-
-// notice tells the table's owner of the deferred calls among writes. own says that a command here has made them.
-// Worker only.
-func (v *Vnode) notice(writes []storage.Write, own bool) {
-	if !v.Service.Plain || v.ID.Fallback != "" || v.Passive() {
-		return
-	}
-	for i := range writes {
-		if l, t, ok := hidden.Waiting(writes[i].Key); ok && !writes[i].Record.Deleted() {
-			v.table.Deferred(v, l, t, own)
-		}
-	}
-	if !own && slices.ContainsFunc(writes, func(w storage.Write) bool { return string(w.Key) == hidden.RestoredKey }) {
-		v.table.Deferred(v, hidden.Anywhere, 0, false)
-	}
 }
 
 // Paused reports whether an operator has paused the deferred calls of the vnode's service.

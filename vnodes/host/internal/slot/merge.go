@@ -202,7 +202,6 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 		done = before(writes, done)
 	}
 	v.Store.Append(writes, done)
-	v.notice(writes, false)
 	for _, after := range v.observers.afterAppend {
 		after(writes)
 	}

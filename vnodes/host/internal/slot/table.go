@@ -13,7 +13,6 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
@@ -52,9 +51,6 @@ type Table struct {
 	Logs     Logs
 	Install  func()              // installs the ring in force; requests that are queued afterwards meet it or a newer one
 	Dispatch func(*wire.Request) // takes a request from the start
-	// Deferred is told of each deferred call that is written at a vnode, and must not block. own says that a command
-	// has written it there; the call is in the store, or in the log, when the vnode's turn ends.
-	Deferred func(v *Vnode, l hidden.Lane, t uint64, own bool)
 
 	// Ownership is held while slots change hands: to install a ring, and to drop or
 	// replace a slot's file. It is taken before any other lock.
