@@ -73,9 +73,9 @@ func (o *observer) noteHints(writes []storage.Write, done func(error)) func(erro
 	return done
 }
 
-// noteGate breaks the tails of a slot that begins to catch up: it may get records that are never appended.
+// noteGate breaks the tails of a slot that may get a copy, whose records are never appended.
 func (o *observer) noteGate(g *slot.Gate) {
-	if g.Phase == slot.Catching {
+	if g.TakesCopy() {
 		o.gaps.Add(1)
 	}
 }
