@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -140,7 +141,7 @@ func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error 
 // sendRecords sends the records that are stamped after a time: those under keys, or all if keys is nil.
 func (g *group) sendRecords(in *transfer.Inbound, after uint64, keys *missedKeys) error {
 	if g.v.Store.MaxTime() > after {
-		var records transfer.Records = g.v.Store
+		var records scan.Records = g.v.Store
 		if keys != nil {
 			records = missedRecords{keys, g.v.Store}
 		} else {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -108,15 +109,9 @@ func (s *sweeper) survey(ctx context.Context, before, end time.Time) (err error)
 
 // sweepTurn sweeps the next records. If none has expired, it rests for rest times as long as that took.
 func (s *sweeper) sweepTurn(ctx context.Context, before time.Time, rest time.Duration) error {
-	began, ok := s.env.Pacer.Begin(ctx)
-	if !ok {
-		return ctx.Err()
-	}
 	var left []storage.Write
-	var next []byte
 	var n, size int
-	more := true
-	err := s.v.Store.Ascend(s.next, func(key []byte, r vnodes.Record) bool {
+	take := func(key []byte, r vnodes.Record) bool {
 		at := s.v.Service.Expires(r)
 		if !at.IsZero() && !at.After(before) {
 			r = s.v.Service.Expire(r, before)
@@ -125,20 +120,17 @@ func (s *sweeper) sweepTurn(ctx context.Context, before time.Time, rest time.Dur
 			at = s.v.Service.Expires(r)
 		}
 		s.stored.note(at)
-		n, size = n+1, size+len(key)+len(r.Value)
-		if more = n < sweepChunk && size < sweepBytes; !more {
-			next = append(bytes.Clone(key), 0)
-		}
-		return more
-	})
-	took := time.Since(began)
-	s.env.Pacer.End(ctx, took)
+		n++
+		size += len(key) + len(r.Value)
+		return n < sweepChunk && size < sweepBytes
+	}
+	next, took, err := scan.Turn{Pacer: s.env.Pacer, From: s.next, Take: take}.Run(ctx, s.v.Store)
 	if err == nil && len(left) > 0 {
 		err = s.v.MergeFrom(slot.FromHints, left)
 		rest = sweepRest
 	}
 	if err == nil {
-		s.surveyed = more
+		s.surveyed = next == nil
 		s.next = next
 	}
 	if s.env.Pacer.Busy.Load() { // outside the turn, which transfers need

@@ -2,14 +2,15 @@ package fold
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -130,60 +131,60 @@ func (f *folds) emitSnapshot(ctx context.Context, c *wire.CoverCall, want select
 	if err := f.v.Store.Sync(); err != nil { // Ascend sees only durable records
 		return err
 	}
-	var failed error
-	err := f.v.Store.Ascend(snap.prefix, f.env.Pacer.Paced(ctx, func(key []byte, r vnodes.Record) bool {
-		if failed = ctx.Err(); failed != nil || !bytes.HasPrefix(key, snap.prefix) {
+	out := emitter{emit: emit}
+	s := scan.Scan{Pacer: f.env.Pacer, From: want.prefix, Blocks: true}
+	s.Take = func(key []byte, now vnodes.Record) bool {
+		if !bytes.HasPrefix(key, want.prefix) {
 			return false
 		}
-		if !snap.leaves.Holds(key) {
+		if !want.leaves.Holds(key) {
 			return true
 		}
-		if r, there := snap.pass(key, r); there {
-			failed = emit(&wire.Item{Key: key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value})
+		then, existed := snap.pass(key, now)
+		if !existed {
+			return true
 		}
-		return failed == nil
-	}))
-	if failed != nil {
-		return failed
+		return out.send(ctx, key, then)
 	}
-	if err != nil {
+	err := s.Run(ctx, f.v.Store)
+	if err := cmp.Or(out.err, err); err != nil {
 		return err
 	}
 	return snap.whole()
 }
 
-// A fold that finds nothing for foldSilence emits an older record, so that it is not taken for a stalled one. It reads
-// the clock once in foldSkips records.
-const (
-	foldSilence = time.Second
-	foldSkips   = 1024
-)
-
 // emitSince emits the records that are stamped at since or later, with tombstones.
-func (f *folds) emitSince(ctx context.Context, since uint64, emit func(*wire.Item) error) (failed error) {
-	if err := f.v.Idle(ctx); err != nil { // a tail has a write just before the store does
+func (f *folds) emitSince(ctx context.Context, since uint64, emit func(*wire.Item) error) error {
+	if err := f.v.Idle(ctx); err != nil { // a write that a round's tail has missed may not be in the store yet
 		return err
 	}
 	if err := f.v.Store.Sync(); err != nil || f.v.Store.MaxTime() < since {
 		return err
 	}
-	var it wire.Item
-	skipped, emitted := 0, time.Now()
-	err := f.v.Store.Ascend(nil, f.env.Pacer.Paced(ctx, func(key []byte, r vnodes.Record) bool {
-		if r.Stamp.Time < since {
-			if skipped++; skipped%foldSkips != 0 || time.Since(emitted) < foldSilence {
-				return true
-			}
-			emitted = time.Now()
-		}
-		it = wire.Item{Key: key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}
-		if failed = ctx.Err(); failed == nil {
-			failed = emit(&it)
-		}
-		return failed == nil
-	}))
-	if failed != nil {
-		return failed
+	out := emitter{emit: emit}
+	send := func(key []byte, r vnodes.Record) bool { return out.send(ctx, key, r) }
+	s := scan.Scan{
+		Pacer: f.env.Pacer, Blocks: true, Take: send,
+		Keep:      func(_ []byte, r *vnodes.Record) bool { return r.Stamp.Time >= since },
+		KeepAlive: send, // this fold may emit older records too
 	}
-	return err
+	err := s.Run(ctx, f.v.Store)
+	return cmp.Or(out.err, err)
+}
+
+// emitter turns records into items.
+type emitter struct {
+	emit func(*wire.Item) error
+	item wire.Item // one allocation for all
+	err  error     // why send has reported false
+}
+
+func (e *emitter) send(ctx context.Context, key []byte, r vnodes.Record) bool {
+	e.err = ctx.Err()
+	if e.err != nil {
+		return false
+	}
+	e.item = wire.Item{Key: key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}
+	e.err = e.emit(&e.item)
+	return e.err == nil
 }

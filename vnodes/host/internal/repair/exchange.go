@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -297,14 +298,17 @@ func (c *exchange) send(o *transfer.Chunker) error {
 }
 
 // scanFunc is the type of Store.Ascend.
-type scanFunc = func(from []byte, fn env.Visit) error
+type scanFunc = func(from []byte, fn scan.Visit) error
 
 // scan returns the Ascend of v's store, as bulk work unless requests wait for it.
 func (cp *comparer) scan(v *slot.Vnode, urgent bool) scanFunc {
 	if urgent {
 		return v.Store.Ascend
 	}
-	return func(from []byte, fn env.Visit) error { return v.Store.Ascend(from, cp.Pacer.Paced(cp.Ctx, fn)) }
+	return func(from []byte, fn scan.Visit) error {
+		s := scan.Scan{Pacer: cp.Pacer, From: from, Take: fn, Blocks: true}
+		return s.Run(cp.Ctx, v.Store)
+	}
 }
 
 func (c *exchange) wants(key []byte) error {

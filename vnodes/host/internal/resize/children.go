@@ -17,6 +17,9 @@ import (
 // chunkBytes is about how many bytes of records are read before they are written.
 const chunkBytes = 256 << 10
 
+// chunkRecords ends a chunk whose records are tiny, or go to no child.
+const chunkRecords = chunkBytes / 32
+
 // children are the stores that one slot is split into.
 type children struct {
 	Rule

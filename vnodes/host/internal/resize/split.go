@@ -1,7 +1,6 @@
 package resize
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -79,7 +79,8 @@ func (s *Split) Progress() (copied, total int64) {
 // Scan copies all records. If ctx ends it reports false, and the next call continues. After an error the Split is of
 // no further use.
 func (s *Split) Scan(ctx context.Context) (done bool, err error) {
-	for s.passed = time.Now(); s.scanned < len(s.parents); {
+	s.passed = time.Now()
+	for s.scanned < len(s.parents) {
 		x := s.parents[s.scanned]
 		if x.tail == nil {
 			x.tail = tail.Start(x.v)
@@ -87,13 +88,12 @@ func (s *Split) Scan(ctx context.Context) (done bool, err error) {
 				return false, err
 			}
 		}
-		began, ok := s.slots.Pacer.Begin(ctx)
-		if !ok {
+		last, err := s.scanChunk(ctx, x)
+		if err != nil && errors.Is(err, ctx.Err()) { // it has read nothing
 			return false, nil
 		}
-		last, err := s.scanChunk(x)
-		s.slots.Pacer.End(ctx, time.Since(began))
-		if err = errors.Join(err, s.slots.Failpoint(wire.ResizeChunk)); last && err == nil {
+		err = errors.Join(err, s.slots.Failpoint(wire.ResizeChunk))
+		if last && err == nil {
 			err = x.endFill()
 			s.scanned++
 		}
@@ -108,18 +108,26 @@ func (s *Split) Scan(ctx context.Context) (done bool, err error) {
 	return true, nil
 }
 
-func (s *Split) scanChunk(x *parent) (last bool, err error) {
-	last, records := true, int64(0)
-	err = x.v.Store.Ascend(x.next, func(key []byte, r vnodes.Record) bool {
-		if records++; !x.add(key, r) || records == chunkBytes/32 { // also if they are dropped
-			x.next, last = append(bytes.Clone(key), 0), false
-		}
-		return last
-	})
-	if s.copied.Add(records); err != nil {
+func (s *Split) scanChunk(ctx context.Context, x *parent) (last bool, err error) {
+	var records int64
+	turn := scan.Turn{
+		Pacer: s.slots.Pacer, From: x.next,
+		Take: func(key []byte, r vnodes.Record) bool {
+			records++
+			hasRoom := x.add(key, r)
+			return hasRoom && records < chunkRecords
+		},
+		Finish: func() error {
+			s.copied.Add(records)
+			return errors.Join(x.write(), checkRoom(s.to, 0))
+		},
+	}
+	next, _, err := turn.Run(ctx, x.v.Store)
+	if err != nil {
 		return false, err
 	}
-	return last, errors.Join(x.write(), checkRoom(s.to, 0))
+	x.next = next
+	return next == nil, nil
 }
 
 // PassTails gives the children of the scanned slots what has changed since the last call. When it returns, they

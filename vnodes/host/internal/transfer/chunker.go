@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"time"
@@ -9,55 +8,26 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-const (
-	recordBytes = 64              // about what a record takes in the receiver's memory, besides key and value
-	bulkBytes   = 4 << 10         // the size from which a chunk needs a turn of the pacer
-	workPerRest = 2               // while requests arrive, either end of a transfer works this many times as long as it rests
-	keepAlive   = 2 * time.Second // after this long a scan that selects few records sends what it has
-)
-
-// Records is what a Scan reads: a store, or a part of one.
-type Records interface {
-	Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error
-}
+// bulkBytes is the size from which a chunk needs a turn of the pacer.
+const bulkBytes = 4 << 10
 
 // Scan sends a slot: it calls send with chunks of st's durable records, in key order from a key on. It reads them as
 // bulk work. keep selects the records, unless it is nil; a chunk may be empty then.
-func Scan(ctx context.Context, e *env.Env, st Records, from []byte, keep func(key []byte, r *vnodes.Record) bool, send func(*Chunker) error) error {
-	var began time.Time
-	inTurn, skipped, sent := false, 0, time.Now()
-	rest := func() {
-		if inTurn {
-			e.Pacer.End(ctx, time.Since(began)/workPerRest)
-		}
-		inTurn, skipped = false, 0
+func Scan(ctx context.Context, e *env.Env, st scan.Records, from []byte, keep func(key []byte, r *vnodes.Record) bool, send func(*Chunker) error) error {
+	out := &Chunker{Limit: e.Config.ChunkBytes}
+	s := &scan.Scan{
+		Pacer: e.Pacer, From: from, Stretch: out.Limit, Keep: keep, Take: out.Add,
+		KeepAlive: func([]byte, vnodes.Record) bool { return out.flush() },
 	}
-	out := Chunker{Limit: e.Config.ChunkBytes, Flush: func(o *Chunker) error {
-		rest() // sending may block
-		sent = time.Now()
+	out.Flush = func(o *Chunker) error {
+		s.BeforeSend(ctx)
 		return send(o)
-	}}
-	var r vnodes.Record // on the heap, once
-	err := st.Ascend(from, func(key []byte, next vnodes.Record) bool {
-		if !inTurn {
-			if began, inTurn = e.Pacer.Begin(ctx); !inTurn {
-				return false
-			}
-		}
-		if r = next; keep == nil || keep(key, &r) {
-			return out.Add(key, r)
-		}
-		if skipped += len(key) + len(r.Value) + recordBytes; skipped < out.Limit {
-			return true
-		}
-		rest()
-		return time.Since(sent) < keepAlive || out.flush()
-	})
-	rest()
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	}
+	if err := s.Run(ctx, st); err != nil {
 		return err
 	}
 	return out.End()
@@ -85,7 +55,7 @@ func InTurn(ctx context.Context, e *env.Env, f *wire.Frame, take func()) bool {
 		e.Pacer.Told.Store(true)
 	}
 	take()
-	e.Pacer.End(ctx, time.Since(began)/workPerRest)
+	e.Pacer.End(ctx, time.Since(began)/scan.WorkPerRest)
 	return true
 }
 
@@ -112,7 +82,7 @@ func (o *Chunker) Add(key []byte, r vnodes.Record) bool {
 	o.Last = append(o.Last[:0], key...)
 	o.Records++
 	o.Bytes += len(key) + len(r.Value)
-	if o.Bytes+recordBytes*o.Records >= o.Limit {
+	if o.Bytes+scan.RecordBytes*o.Records >= o.Limit {
 		return o.flush()
 	}
 	return o.err == nil

@@ -1,0 +1,40 @@
+package scan
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+)
+
+// Turn reads some records in a single turn of the pacer. While requests arrive, it then rests as long as that took.
+type Turn struct {
+	Pacer  *env.Pacer
+	From   []byte       // the first key
+	Take   Visit        // ends the turn by reporting false; it must not wait
+	Finish func() error // if not nil, runs after the last Take, as part of the turn
+}
+
+// Run returns the From of the next turn, nil if all records have been read, and how long the work took. If ctx ends
+// before it has the turn, it reads nothing and returns the context's error.
+func (t Turn) Run(ctx context.Context, records Records) (next []byte, took time.Duration, err error) {
+	began, ok := t.Pacer.Begin(ctx)
+	if !ok {
+		return nil, 0, ctx.Err()
+	}
+	err = records.Ascend(t.From, func(key []byte, r vnodes.Record) bool {
+		more := t.Take(key, r)
+		if !more {
+			next = append(bytes.Clone(key), 0)
+		}
+		return more
+	})
+	if err == nil && t.Finish != nil {
+		err = t.Finish()
+	}
+	took = time.Since(began)
+	t.Pacer.End(ctx, took)
+	return next, took, err
+}
