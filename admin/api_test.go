@@ -14,13 +14,14 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/fakenode"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 // TestViews holds the JSON shapes that scripts rely on against golden files.
 func TestViews(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	for name, path := range map[string]string{
 		"ring": "/v1/ring", "members": "/v1/members", "transfers": "/v1/transfers", "readyz": "/readyz",
 		"preflist": "/v1/preflist?key=k", "repairs": "/v1/repairs", "status": "/v1/cluster/status", "capabilities": "/v1/capabilities",
@@ -53,7 +54,7 @@ func TestViews(t *testing.T) {
 }
 
 func TestRingETag(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	first := do(t, "GET", base+"/v1/ring", "")
 	if first.header.Get("ETag") != `"12"` {
 		t.Fatalf("ETag %q, want the epoch", first.header.Get("ETag"))
@@ -67,20 +68,20 @@ func TestRingETag(t *testing.T) {
 }
 
 func TestPreflistArguments(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	do(t, "GET", base+"/v1/preflist?bucket=b&key=a%2Fb&n=5", "")
-	if want := (preflistArgs{"b", "a/b", 5}); node.preflist != want {
-		t.Errorf("asked %+v, want %+v", node.preflist, want)
+	if want := (fakenode.PreflistQuery{Bucket: "b", Key: "a/b", N: 5}); node.Asked().Preflist != want {
+		t.Errorf("asked %+v, want %+v", node.Asked().Preflist, want)
 	}
 	do(t, "GET", base+"/v1/preflist?key=k", "")
-	if want := (preflistArgs{"default", "k", 0}); node.preflist != want {
-		t.Errorf("asked %+v, want %+v", node.preflist, want)
+	if want := (fakenode.PreflistQuery{Bucket: "default", Key: "k", N: 0}); node.Asked().Preflist != want {
+		t.Errorf("asked %+v, want %+v", node.Asked().Preflist, want)
 	}
 }
 
 func TestChanges(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	for path, body := range map[string]string{
 		"/v1/cluster/join":  `{"seed":"127.0.0.1:7400","commit":true,"discard":true}`,
@@ -90,16 +91,16 @@ func TestChanges(t *testing.T) {
 			t.Errorf("%s: %d %s", path, got.status, got.body)
 		}
 	}
-	if diff := cmp.Diff([]admin.JoinRequest{{Seed: "127.0.0.1:7400", Commit: true, Discard: true}}, node.joins); diff != "" {
+	if diff := cmp.Diff([]admin.JoinRequest{{Seed: "127.0.0.1:7400", Commit: true, Discard: true}}, node.Asked().Joins); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]admin.ChangeRequest{{Kind: "leave", Node: "n2", Commit: true}}, node.changes); diff != "" {
+	if diff := cmp.Diff([]admin.ChangeRequest{{Kind: "leave", Node: "n2", Commit: true}}, node.Asked().Changes); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestRepair(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	for _, body := range []string{`{"partition":0}`, `{"node":"n2"}`, `{}`} {
 		got := do(t, "POST", base+"/v1/repair", body)
@@ -108,7 +109,7 @@ func TestRepair(t *testing.T) {
 		}
 	}
 	first := 0
-	if diff := cmp.Diff([]admin.RepairRequest{{Partition: &first}, {Node: "n2"}, {}}, node.repairs); diff != "" {
+	if diff := cmp.Diff([]admin.RepairRequest{{Partition: &first}, {Node: "n2"}, {}}, node.Asked().Repairs); diff != "" {
 		t.Error(diff)
 	}
 	for _, body := range []string{"", `{"partition":"x"}`, `{"all":true}`} {
@@ -119,7 +120,7 @@ func TestRepair(t *testing.T) {
 }
 
 func TestBuckets(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	if got := do(t, "GET", base+"/v1/buckets", ""); got.status != 200 || got.body != "[]\n" {
 		t.Errorf("none: %d %s", got.status, got.body)
 	}
@@ -138,7 +139,7 @@ func TestBuckets(t *testing.T) {
 // TestProblems: every refusal is a problem document with a stable code, and what
 // is refused does not reach the node.
 func TestProblems(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	tests := []struct {
 		name, request, body string
@@ -182,8 +183,8 @@ func TestProblems(t *testing.T) {
 			checkProblem(t, do(t, method, base+path, tt.body), tt.status, tt.code)
 		})
 	}
-	if len(node.joins)+len(node.changes) > 0 {
-		t.Errorf("the node was asked: %v %v", node.joins, node.changes)
+	if len(node.Asked().Joins)+len(node.Asked().Changes) > 0 {
+		t.Errorf("the node was asked: %v %v", node.Asked().Joins, node.Asked().Changes)
 	}
 }
 
@@ -216,7 +217,9 @@ func TestNodeErrors(t *testing.T) {
 		{wire.Errorf(wire.NotLeader, "no leader now"), 503, "not_leader"},
 		{errors.New("a bug"), 500, "internal"},
 	} {
-		base := serve(t, &fakeNode{err: tt.err}, admin.Options{})
+		node := newNode()
+		node.Set(func(s *fakenode.State) { s.Err = tt.err })
+		base := serve(t, node, admin.Options{})
 		for _, path := range []string{"/v1/ring", "/v1/members", "/v1/transfers", "/v1/preflist?key=k"} {
 			checkProblem(t, do(t, "GET", base+path, ""), tt.status, tt.code)
 		}
@@ -226,7 +229,7 @@ func TestNodeErrors(t *testing.T) {
 }
 
 func TestWrongMethodNamesTheRightOnes(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	got := do(t, "POST", base+"/v1/cluster/plan", "")
 	if allow := got.header.Get("Allow"); got.status != 405 || allow != "DELETE, GET, HEAD" {
 		t.Errorf("%d, Allow %q", got.status, allow)
@@ -235,7 +238,7 @@ func TestWrongMethodNamesTheRightOnes(t *testing.T) {
 
 // TestCrossOrigin: a page of another site can write neither members nor keys.
 func TestCrossOrigin(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	for _, h := range [][2]string{{"Sec-Fetch-Site", "cross-site"}, {"Origin", "https://evil.example"}} {
 		got := do(t, "POST", base+"/v1/cluster/leave", `{"node":"n1","commit":true}`, h[0], h[1])
@@ -246,7 +249,7 @@ func TestCrossOrigin(t *testing.T) {
 			t.Errorf("kv saw %q", saw)
 		}
 	}
-	if len(node.changes) > 0 {
+	if len(node.Asked().Changes) > 0 {
 		t.Error("the node was asked to leave")
 	}
 	if got := do(t, "GET", base+"/v1/members", "", "Sec-Fetch-Site", "cross-site"); got.status != 200 {
@@ -255,7 +258,8 @@ func TestCrossOrigin(t *testing.T) {
 }
 
 func TestHealth(t *testing.T) {
-	node := &fakeNode{notReady: true}
+	node := newNode()
+	node.Set(func(s *fakenode.State) { s.NotReady = true })
 	base := serve(t, node, admin.Options{})
 	if got := do(t, "GET", base+"/livez", ""); got.status != 200 || got.body != "ok\n" {
 		t.Errorf("livez: %d %q", got.status, got.body)
@@ -268,7 +272,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	do(t, "GET", base+"/v1/ring", "")
 	do(t, "GET", base+"/nothing/here", "")
 	got := do(t, "GET", base+"/metrics", "")
@@ -288,7 +292,7 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestKVIsMounted(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	got := do(t, "PUT", base+"/v1/kv/b/a%2Fb", "value")
 	if saw := got.header.Get("X-Saw"); saw != "PUT /v1/kv/b/a%2Fb value" {
 		t.Errorf("kv saw %q", saw)
@@ -306,7 +310,7 @@ func TestKVIsMounted(t *testing.T) {
 }
 
 func TestIndexListsRoutes(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{Pprof: true})
+	base := serve(t, newNode(), admin.Options{Pprof: true})
 	got := do(t, "GET", base+"/", "")
 	for _, want := range []string{"ringcore node n1", "GET     /v1/ring ", "PUT     /v1/kv/{bucket}/{key}", "GET     /debug/pprof/"} {
 		if !strings.Contains(got.body, want) {

@@ -27,7 +27,7 @@ func blocks(body io.Reader) (keys, others string, err error) {
 
 // What is streamed ends with its end, or with why there is none.
 func TestBackupStream(t *testing.T) {
-	srv := httptest.NewServer(admin.Handler(&fakeNode{}, nil, admin.Options{}))
+	srv := httptest.NewServer(admin.Handler(newNode(), nil, admin.Options{}))
 	defer srv.Close()
 	post := func(path, body string) *http.Response {
 		t.Helper()
@@ -65,14 +65,14 @@ func TestBackupStream(t *testing.T) {
 
 // An export ends with its end, or with why there is none.
 func TestExportStream(t *testing.T) {
-	srv := httptest.NewServer(admin.Handler(&fakeNode{}, nil, admin.Options{}))
+	srv := httptest.NewServer(admin.Handler(newNode(), nil, admin.Options{}))
 	defer srv.Close()
 	for _, c := range []struct {
 		path   string
 		status int
 		body   string
 	}{
-		{"/v1/export/3", 200, `{"key":"a"}` + "\n" + `{"key":"b"}` + "\n" + `{"complete":true}` + "\n"},
+		{"/v1/export/3", 200, `{"key":"a"}` + "\n" + `{"key":"b"}` + "\n" + `{"key":"c"}` + "\n" + `{"complete":true}` + "\n"},
 		{"/v1/export/3?bucket=break", 200, `{"complete":false,"error":{"code":"unavailable"`},
 		{"/v1/export/9", 404, "there is no partition 9"},
 		{"/v1/export/x", 400, "is no partition"},

@@ -32,7 +32,7 @@ func TestBodiesAreBounded(t *testing.T) {
 		read <- len(b)
 		<-answer
 	})
-	srv := httptest.NewServer(admin.Handler(&fakeNode{}, kv, admin.Options{Budget: memory.NewBudget(limit), Logger: slog.New(slog.DiscardHandler)}))
+	srv := httptest.NewServer(admin.Handler(newNode(), kv, admin.Options{Budget: memory.NewBudget(limit), Logger: slog.New(slog.DiscardHandler)}))
 	defer srv.Close()
 	put := func(body io.Reader) (*http.Response, string) {
 		req, err := http.NewRequest("PUT", srv.URL+"/v1/kv/b/k", body)
@@ -96,7 +96,7 @@ func TestLongAnswersAreBounded(t *testing.T) {
 		w.Header().Set("Content-Length", strconv.Itoa(length))
 		_, _ = w.Write(value)
 	})
-	srv := httptest.NewServer(admin.Handler(&fakeNode{}, kv, admin.Options{Budget: budget}))
+	srv := httptest.NewServer(admin.Handler(newNode(), kv, admin.Options{Budget: budget}))
 	defer srv.Close()
 	get := func() *http.Response {
 		resp, err := http.Get(srv.URL + "/v1/kv/b/k")

@@ -15,7 +15,7 @@ const browserAccepts = "text/html,application/xhtml+xml,*/*;q=0.8"
 
 // TestConsoleAtTheRoot: browsers get the console, programs the list of the API.
 func TestConsoleAtTheRoot(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	page := do(t, "GET", base+"/", "", "Accept", browserAccepts)
 	if page.status != 200 || !strings.HasPrefix(page.header.Get("Content-Type"), "text/html") || page.header.Get("Vary") != "Accept" || !strings.Contains(page.body, "/console/app.js") {
 		t.Errorf("browser: %d %v", page.status, page.header)
@@ -31,7 +31,7 @@ func TestConsoleAtTheRoot(t *testing.T) {
 
 // TestMissing: under /v1 the answer is a problem document for everybody; elsewhere people get a page.
 func TestMissing(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	for _, x := range []struct{ path, accept, kind string }{
 		{"/v1/nothing", browserAccepts, "application/problem+json"},
 		{"/nothing", "*/*", "application/problem+json"},
@@ -55,7 +55,7 @@ var named = regexp.MustCompile("[\"`](/v1/[^\"`?]+)")
 
 // TestConsoleAsksForWhatThereIs: each path that the console asks for is in the routing table, under its method.
 func TestConsoleAsksForWhatThereIs(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	index := do(t, "GET", base+"/", "").body
 	var seen []string
 	for _, name := range console.New().Names() {
@@ -84,10 +84,10 @@ func TestConsoleAsksForWhatThereIs(t *testing.T) {
 
 // TestVnodesAndExplainArguments: what is asked for reaches the node, and nonsense is refused.
 func TestVnodesAndExplainArguments(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	do(t, "GET", base+"/v1/vnodes?node=n1&service=kv&partition=7", "")
-	if q := node.vnodes; q.Node != "n1" || q.Service != "kv" || q.Partition == nil || *q.Partition != 7 {
+	if q := node.Asked().Vnodes; q.Node != "n1" || q.Service != "kv" || q.Partition == nil || *q.Partition != 7 {
 		t.Errorf("asked %+v", q)
 	}
 	for _, path := range []string{"/v1/vnodes?partition=x", "/v1/vnodes?partition=-1", "/v1/explain", "/v1/explain?bucket=b&key="} {
@@ -100,7 +100,7 @@ func TestVnodesAndExplainArguments(t *testing.T) {
 // TestOtherHosts: a node on loopback does not answer to the names of other machines, which
 // is how pages of other sites come by when their names point here.
 func TestOtherHosts(t *testing.T) {
-	api := admin.Handler(&fakeNode{}, nil, admin.Options{Loopback: true})
+	api := admin.Handler(newNode(), nil, admin.Options{Loopback: true})
 	for host, want := range map[string]int{
 		"127.0.0.1:7402": 200, "localhost:7402": 200, "LOCALHOST": 200, "[::1]:7402": 200, "n1.localhost:7402": 200, "10.0.0.1:7402": 200,
 		"evil.example": 403, "evil.example:7402": 403, "localhost.evil.example": 403, "127.0.0.1.evil.example:7402": 403,

@@ -8,7 +8,7 @@ import (
 
 // TestDrain: a node that drains is not ready until it resumes.
 func TestDrain(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	for _, step := range []struct {
 		path, body string
 		ready      int

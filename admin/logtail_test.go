@@ -80,8 +80,8 @@ func TestLogTailReaders(t *testing.T) {
 }
 
 func TestLogStream(t *testing.T) {
-	node := &fakeNode{}
-	log := slog.New(node.tail.Handler(slog.DiscardHandler))
+	node := newNode()
+	log := slog.New(node.Log.Handler(slog.DiscardHandler))
 	log.Info("before", "peer", "n2")
 	_, base := start(t, node)
 	lines := follow(t, base+"/v1/logs", "")

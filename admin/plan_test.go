@@ -6,12 +6,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/fakenode"
 )
 
 // TestStaging: without commit a change is staged, and the answer says so.
 func TestStaging(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	for _, x := range [][2]string{
 		{"leave", `{"node":"n2"}`},
@@ -38,23 +38,25 @@ func TestStaging(t *testing.T) {
 		{Kind: "set", Node: "n1", Zone: new("")},
 		{Kind: "set", Replicas: new(2)},
 	}
-	if diff := cmp.Diff(want, node.changes); diff != "" {
+	if diff := cmp.Diff(want, node.Asked().Changes); diff != "" {
 		t.Error(diff)
 	}
-	if got := do(t, "POST", base+"/v1/cluster/join", `{"seed":"a:1"}`); got.status != 200 || node.joins[0].Commit {
-		t.Errorf("join: %d %s, asked %v", got.status, got.body, node.joins)
+	if got := do(t, "POST", base+"/v1/cluster/join", `{"seed":"a:1"}`); got.status != 200 || node.Asked().Joins[0].Commit {
+		t.Errorf("join: %d %s, asked %v", got.status, got.body, node.Asked().Joins)
 	}
 }
 
 // TestPlan: what is not known is null, absent lists are empty, refusals keep their code.
 func TestPlan(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	base := serve(t, node, admin.Options{})
 	const empty = `{"plan":"","changes":[],"members":[],"warnings":[],"transfers":[]}` + "\n"
 	if got := do(t, "GET", base+"/v1/cluster/plan", ""); got.status != 200 || got.body != empty {
 		t.Errorf("empty plan: %d %s", got.status, got.body)
 	}
-	node.plan.Transfers = []admin.PlannedTransfer{{Kind: "move", From: "n1", To: "n2", Partitions: 3, Records: new(int64(7))}}
+	node.Set(func(s *fakenode.State) {
+		s.Plan.Transfers = []admin.PlannedTransfer{{Kind: "move", From: "n1", To: "n2", Partitions: 3, Records: new(int64(7))}}
+	})
 	const planned = `{"plan":"","changes":[],"members":[],"warnings":[],"transfers":[{"kind":"move","from":"n1","to":"n2","partitions":3,"records":7,"bytes":null}]}` + "\n"
 	if got := do(t, "GET", base+"/v1/cluster/plan", ""); got.body != planned {
 		t.Errorf("plan: %s", got.body)
@@ -62,12 +64,11 @@ func TestPlan(t *testing.T) {
 	if got := do(t, "POST", base+"/v1/cluster/commit", `{"plan":"5a5a"}`); got.status != 200 || got.body != `{"committed":true}`+"\n" {
 		t.Errorf("commit: %d %s", got.status, got.body)
 	}
-	if diff := cmp.Diff([]string{"5a5a"}, node.commits); diff != "" {
+	if diff := cmp.Diff([]string{"5a5a"}, node.Asked().Commits); diff != "" {
 		t.Error(diff)
 	}
-	if got := do(t, "DELETE", base+"/v1/cluster/plan", ""); got.status != 200 || !node.cleared {
+	if got := do(t, "DELETE", base+"/v1/cluster/plan", ""); got.status != 200 || !node.Asked().Cleared {
 		t.Errorf("clear: %d %s", got.status, got.body)
 	}
-	node.err = wire.Errorf(wire.Conflict, "the plan has changed")
 	checkProblem(t, do(t, "POST", base+"/v1/cluster/commit", `{"plan":"old"}`), 409, "conflict")
 }

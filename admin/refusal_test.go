@@ -51,7 +51,7 @@ func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 // Whoever is refused gets a problem document, also if http.Server itself refuses the request, and
 // if he sends a body that nobody wants.
 func TestRefusalsArrive(t *testing.T) {
-	_, base := start(t, &fakeNode{})
+	_, base := start(t, newNode())
 	addr := strings.TrimPrefix(base, "http://")
 	host := "\r\nHost: " + addr
 	for _, c := range []struct {
@@ -97,7 +97,7 @@ func TestAnswersAreLeftAlone(t *testing.T) {
 
 // A body that can never fit is refused for good, not for now, however full the node is.
 func TestTooLongForEver(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{Budget: memory.NewBudget(1 << 20)})
+	base := serve(t, newNode(), admin.Options{Budget: memory.NewBudget(1 << 20)})
 	for path, limit := range map[string]int{"PUT /v1/kv/b/k": 8 << 20, "POST /v1/repair": 64 << 10, "POST /v1/restore/kv/0?of=8": 16 << 20} {
 		method, path, _ := strings.Cut(path, " ")
 		got := converse(t, strings.TrimPrefix(base, "http://"), fmt.Sprintf("%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\nExpect: 100-continue\r\nContent-Length: %d", method, path, 1<<30), 0)
@@ -110,7 +110,7 @@ func TestTooLongForEver(t *testing.T) {
 
 // Each key that a node keeps can be named in a request.
 func TestLongestKeys(t *testing.T) {
-	_, base := start(t, &fakeNode{})
+	_, base := start(t, newNode())
 	key := strings.Repeat("%FF", 64<<10)
 	if got := do(t, "GET", base+"/v1/preflist?key="+key+"&bucket="+strings.Repeat("%FF", 1<<10), ""); got.status != 200 {
 		t.Errorf("%d %s", got.status, got.body)
@@ -119,7 +119,7 @@ func TestLongestKeys(t *testing.T) {
 
 // Every route refuses a parameter that none has.
 func TestUnknownParameters(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	var spec struct {
 		Paths map[string]map[string]json.RawMessage
 	}
@@ -146,7 +146,7 @@ func TestUnknownParameters(t *testing.T) {
 
 // A HEAD ends where its GET would go on for ever.
 func TestHeadOfStreams(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	for _, path := range []string{"/v1/events", "/v1/logs"} {
 		if got := do(t, "HEAD", base+path, ""); got.status != 200 || got.header.Get("Content-Type") != "text/event-stream" {
 			t.Errorf("%s: %d %v", path, got.status, got.header)
@@ -155,7 +155,7 @@ func TestHeadOfStreams(t *testing.T) {
 }
 
 func TestBucketCalledSlash(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	if got := do(t, "PUT", base+"/v1/buckets/%2F", `{"w":2}`); got.status != 200 {
 		t.Errorf("%d %s", got.status, got.body)
 	}
@@ -164,7 +164,7 @@ func TestBucketCalledSlash(t *testing.T) {
 
 // A body is read as programs save it, and what is wrong with another is said.
 func TestBodiesAsSaved(t *testing.T) {
-	base := serve(t, &fakeNode{}, admin.Options{})
+	base := serve(t, newNode(), admin.Options{})
 	if got := do(t, "POST", base+"/v1/repair", "\ufeff{}\r\n"); got.status != 202 {
 		t.Errorf("with a byte order mark: %d %s", got.status, got.body)
 	}

@@ -11,11 +11,12 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testkit/fakenode"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
 // start runs a real server and returns its address.
-func start(t *testing.T, f *fakeNode) (*admin.Server, string) {
+func start(t *testing.T, f *fakenode.Node) (*admin.Server, string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -66,7 +67,7 @@ func next(s *bufio.Scanner) string {
 }
 
 func TestEvents(t *testing.T) {
-	node := &fakeNode{}
+	node := newNode()
 	_, base := start(t, node)
 	one, two := subscribe(t, base), subscribe(t, base)
 	node.Publish(admin.Event{Type: admin.EventRing, Data: map[string]int{"epoch": 13}})
@@ -81,7 +82,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestHeadersAreLimited(t *testing.T) {
-	_, base := start(t, &fakeNode{})
+	_, base := start(t, newNode())
 	conn, err := net.Dial("tcp", strings.TrimPrefix(base, "http://"))
 	if err != nil {
 		t.Fatal(err)

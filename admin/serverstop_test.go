@@ -64,7 +64,7 @@ func TestCloseBreaksNoRequest(t *testing.T) {
 func TestCloseEndsStreamsAndSilentConnections(t *testing.T) {
 	sim.Run(t, 1, func(t *testing.T, w *sim.World) {
 		nw := w.NewMachine("n").Start()
-		srv, addr, client := serveHandler(t, nw, "0.0.0.0:0", admin.Handler(&fakeNode{}, nil, admin.Options{}))
+		srv, addr, client := serveHandler(t, nw, "0.0.0.0:0", admin.Handler(newNode(), nil, admin.Options{}))
 		silent, err := nw.Dial(t.Context(), addr)
 		if err != nil {
 			t.Fatal(err)

@@ -29,7 +29,7 @@ func startWith(t *testing.T, env map[string]string, args ...string) (ringcore.Co
 		Getenv:  func(name string) string { return env[name] },
 		Open: func(_ context.Context, cfg ringcore.Config) (base.RunningNode, error) {
 			seen = cfg
-			n := newFakeNode(cfg)
+			n := newDevNode(cfg)
 			n.stop(nil)
 			return n, nil
 		},

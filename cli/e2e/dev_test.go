@@ -22,8 +22,8 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// fakeNode serves from the beginning, until a test stops it.
-type fakeNode struct {
+// devNode serves from the beginning, until a test stops it.
+type devNode struct {
 	cfg    ringcore.Config
 	done   chan struct{}
 	once   sync.Once
@@ -31,28 +31,28 @@ type fakeNode struct {
 	closed func(name string)
 }
 
-func newFakeNode(cfg ringcore.Config) *fakeNode {
-	return &fakeNode{cfg: cfg, done: make(chan struct{}), closed: func(string) {}}
+func newDevNode(cfg ringcore.Config) *devNode {
+	return &devNode{cfg: cfg, done: make(chan struct{}), closed: func(string) {}}
 }
 
 // stop ends the node as one that stops by itself.
-func (n *fakeNode) stop(err error) {
+func (n *devNode) stop(err error) {
 	n.once.Do(func() {
 		n.err = err
 		close(n.done)
 	})
 }
 
-func (n *fakeNode) Ready(context.Context) error       { return nil }
-func (n *fakeNode) Done() <-chan struct{}             { return n.done }
-func (n *fakeNode) Drain(context.Context, bool) error { return nil }
-func (n *fakeNode) Err() error                        { return n.err }
+func (n *devNode) Ready(context.Context) error       { return nil }
+func (n *devNode) Done() <-chan struct{}             { return n.done }
+func (n *devNode) Drain(context.Context, bool) error { return nil }
+func (n *devNode) Err() error                        { return n.err }
 
-func (n *fakeNode) Info() ringcore.Info {
+func (n *devNode) Info() ringcore.Info {
 	return ringcore.Info{Name: n.cfg.Name, ID: "00000000000000a1", Addr: n.cfg.Addr, HTTPAddr: "127.0.0.1:1", RESPAddr: ""}
 }
 
-func (n *fakeNode) Close() error {
+func (n *devNode) Close() error {
 	n.closed(n.cfg.Name)
 	n.stop(nil)
 	return nil
@@ -63,7 +63,7 @@ type devRun struct {
 	app       *base.App
 	out, errs *lines
 	mu        sync.Mutex
-	nodes     map[string]*fakeNode
+	nodes     map[string]*devNode
 	configs   map[string]ringcore.Config
 	closed    []string
 	failOpen  map[string]error
@@ -111,7 +111,7 @@ func (l *lines) wait(t *testing.T, text string) {
 
 func newDevRun() *devRun {
 	d := &devRun{
-		out: newLines(), errs: newLines(), nodes: map[string]*fakeNode{}, configs: map[string]ringcore.Config{},
+		out: newLines(), errs: newLines(), nodes: map[string]*devNode{}, configs: map[string]ringcore.Config{},
 		failOpen: map[string]error{}, code: make(chan int, 1),
 	}
 	d.app = &base.App{Streams: base.Streams{In: strings.NewReader(""), Out: d.out, Err: d.errs}, Getenv: func(string) string { return "" }, Open: d.open}
@@ -133,7 +133,7 @@ func (d *devRun) open(_ context.Context, cfg ringcore.Config) (base.RunningNode,
 	if err := d.failOpen[cfg.Name]; err != nil {
 		return nil, err
 	}
-	n := newFakeNode(cfg)
+	n := newDevNode(cfg)
 	n.closed = func(name string) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -149,7 +149,7 @@ func (d *devRun) start(ctx context.Context, args ...string) {
 	go func() { d.code <- commands.Run(ctx, d.app, append([]string{"dev"}, args...)) }()
 }
 
-func (d *devRun) node(name string) *fakeNode {
+func (d *devRun) node(name string) *devNode {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.nodes[name]

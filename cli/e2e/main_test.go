@@ -59,10 +59,10 @@ func TestScripts(t *testing.T) {
 			"exits": exits,
 			"asked": asked,
 			"node-down": func(ts *testscript.TestScript, _ bool, _ []string) {
-				setFake(ts, func(f *fakeCluster) { f.down = true })
+				setFake(ts, func(f *fakeCluster) { f.setDown(true) })
 			},
 			"list-incomplete": func(ts *testscript.TestScript, _ bool, _ []string) {
-				setFake(ts, func(f *fakeCluster) { f.missing = true })
+				setFake(ts, (*fakeCluster).losePartition)
 			},
 		},
 	})

@@ -137,7 +137,7 @@ func TestTopAtATerminal(t *testing.T) {
 	p.shows("NODE▲  STATUS")
 	p.resize(20, 10)
 	p.shows("\x1b[7m" + "NODE▲  STATUS  REQ/S" + "\x1b[0m")
-	setDown(f, true)
+	f.setDown(true)
 	p.shows("! n3 cannot")
 	p.press("q")
 	if err := end(); err != nil {
@@ -157,10 +157,4 @@ func TestTopAtATerminal(t *testing.T) {
 	if left := p.screen.String(); strings.TrimSpace(left) != "" {
 		t.Errorf("after the end it says %q", left)
 	}
-}
-
-func setDown(f *fakeCluster, down bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.down = down
 }
