@@ -160,7 +160,9 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 	if a.Auth == nil {
 		return next, nil
 	}
-	c, needed, op := &caller{session: a.authenticate(r)}, need(r, pattern), cmp.Or(pattern, "no route")
+	c := &caller{session: a.authenticate(r)}
+	needed := need(r, pattern)
+	op := cmp.Or(pattern, "no route")
 	if pattern == callMount {
 		needed = a.needToCall(r)
 	}

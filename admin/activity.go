@@ -102,7 +102,8 @@ func (a *api) getActivity(r *http.Request) (any, error) {
 		return nil, errNoOperator
 	}
 	view, err := a.Services.Activity(r.Context(), r.PathValue("service"))
-	view.Methods, view.Silent = orEmpty(view.Methods), orEmpty(view.Silent)
+	view.Methods = orEmpty(view.Methods)
+	view.Silent = orEmpty(view.Silent)
 	return view, err
 }
 

@@ -81,7 +81,8 @@ func (a *api) backupRoutes() []route {
 
 func (a *api) getBackup(r *http.Request) (any, error) {
 	view, err := a.node.Backup(r.Context())
-	if view.Services = orEmpty(view.Services); err == nil {
+	view.Services = orEmpty(view.Services)
+	if err == nil {
 		a.told.note(r, view.Partitions)
 	}
 	return view, err
@@ -209,7 +210,8 @@ func (a *api) getExport(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("Cache-Control", "no-store")
 	unbuffered(w)
-	out, sent := bufio.NewWriterSize(w, 64<<10), time.Time{}
+	out := bufio.NewWriterSize(w, 64<<10)
+	var sent time.Time
 	err = a.backups().ExportOf(r.Context(), p, of, r.URL.Query().Get("bucket"), func(line []byte) error {
 		if sent.IsZero() {
 			sent = time.Now()

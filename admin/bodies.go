@@ -19,14 +19,25 @@ import (
 type body struct {
 	io.ReadCloser
 	account *memory.Account
-	weight  int  // bytes that are charged for each
-	begun   bool // some of it was read
-	ended   bool // it has been read to its end
-	waits   bool // the client waits for 100 Continue
+	weight  int // bytes that are charged for each
+	state   bodyState
 }
 
+// bodyState is how far a client has come with sending a body.
+type bodyState uint8
+
+const (
+	bodyArriving bodyState = iota
+	bodyWithheld           // the client waits for 100 Continue, which the first read sends
+	bodyRead               // to its end
+)
+
 func newBody(b *memory.Budget, r *http.Request) *body {
-	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), weight: 1, waits: r.Header.Get("Expect") != ""}
+	state := bodyArriving
+	if r.Header.Get("Expect") != "" {
+		state = bodyWithheld
+	}
+	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), weight: 1, state: state}
 }
 
 // admit refuses a body that cannot fit now.
@@ -42,7 +53,11 @@ func (b *body) admit(length int64) error {
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.begun, b.ended = true, b.ended || err == io.EOF
+	if err == io.EOF {
+		b.state = bodyRead
+	} else if b.state == bodyWithheld {
+		b.state = bodyArriving
+	}
 	if refused := b.account.Grow(b.weight * n); refused != nil {
 		b.release() // it is refused as a whole
 		return n, refused
@@ -55,7 +70,10 @@ func (b *body) release() { b.account.Release() }
 // linger drains a rejected body for a limited time. Most clients send the whole body before they
 // read, and would miss the response if the connection closed.
 func (b *body) linger(rec *recorder) {
-	if rec.status < http.StatusBadRequest || b.ended || b.waits && !b.begun || rec.rc.Flush() != nil {
+	if rec.status < http.StatusBadRequest || b.state != bodyArriving {
+		return
+	}
+	if err := rec.rc.Flush(); err != nil {
 		return
 	}
 	setReadDeadline(rec.ResponseWriter, time.Now().Add(lingerTime))

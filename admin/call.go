@@ -137,7 +137,8 @@ func (a *api) readCall(w http.ResponseWriter, r *http.Request) (c *MethodCall, t
 		return nil, 0, err
 	}
 	if keys := r.Header["Idempotency-Key"]; len(keys) > 0 && c.Method.Kind == kindCommand {
-		if c.Once = strings.Trim(keys[0], `"`); c.Once == "" || len(keys) > 1 {
+		c.Once = strings.Trim(keys[0], `"`)
+		if c.Once == "" || len(keys) > 1 {
 			return nil, 0, wire.Errorf(wire.BadRequest, "Idempotency-Key is empty or given twice: send one value, such as a UUID")
 		}
 	}
@@ -181,7 +182,8 @@ func writeReply(w http.ResponseWriter, r *http.Request, reply []byte, err error)
 		return
 	}
 	h := w.Header()
-	h["Content-Type"], h["Cache-Control"] = []string{"application/json"}, []string{"no-store"}
+	h["Content-Type"] = []string{"application/json"}
+	h["Cache-Control"] = []string{"no-store"}
 	if _, err := w.Write(reply); err == nil { // else the client has gone
 		_, _ = w.Write([]byte{'\n'})
 	}

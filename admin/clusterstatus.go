@@ -143,7 +143,8 @@ func (s *StatusView) Assess() {
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
-	s.Level, s.Reasons = Healthy, []string{}
+	s.Level = Healthy
+	s.Reasons = []string{}
 	for _, c := range s.Causes {
 		s.Reasons = append(s.Reasons, c.About)
 		if s.Level != Unavailable {
@@ -161,7 +162,10 @@ func (s *StatusView) up(name string) bool {
 func (v *TransfersView) moving() MovingView {
 	m := MovingView{Active: len(v.Active), Waiting: v.Waiting}
 	if c := v.Change; c != nil {
-		m.Percent, m.RecordsPer, m.BytesPerS, m.ETAS = c.Percent, c.RecordsPerS, c.BytesPerS, c.ETAS
+		m.Percent = c.Percent
+		m.RecordsPer = c.RecordsPerS
+		m.BytesPerS = c.BytesPerS
+		m.ETAS = c.ETAS
 		return m
 	}
 	for i := range v.Active {
@@ -179,10 +183,16 @@ func (v *TransfersView) moving() MovingView {
 
 // fillEmpty makes absent lists [] in JSON.
 func (s *StatusView) fillEmpty() {
-	s.Members, s.Transfers.Active = orEmpty(s.Members), orEmpty(s.Transfers.Active)
-	s.Waiting, s.Hints, s.Slots, s.Checks = orEmpty(s.Waiting), orEmpty(s.Hints), orEmpty(s.Slots), orEmpty(s.Checks)
-	s.Silent, s.Staged = orEmpty(s.Silent), orEmpty(s.Staged)
-	s.Live.Minority, s.Live.Unreadable = orEmpty(s.Live.Minority), orEmpty(s.Live.Unreadable)
+	s.Members = orEmpty(s.Members)
+	s.Transfers.Active = orEmpty(s.Transfers.Active)
+	s.Waiting = orEmpty(s.Waiting)
+	s.Hints = orEmpty(s.Hints)
+	s.Slots = orEmpty(s.Slots)
+	s.Checks = orEmpty(s.Checks)
+	s.Silent = orEmpty(s.Silent)
+	s.Staged = orEmpty(s.Staged)
+	s.Live.Minority = orEmpty(s.Live.Minority)
+	s.Live.Unreadable = orEmpty(s.Live.Unreadable)
 }
 
 // counted formats n with noun, in the plural if needed.

@@ -46,7 +46,8 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	var follower sync.WaitGroup
 	defer follower.Wait()
 	defer s.close()
-	results, sent := make(chan followed), make(chan struct{}, 1)
+	results := make(chan followed)
+	sent := make(chan struct{}, 1)
 	follower.Go(func() {
 		defer close(results)
 		a.follow(s.ctx, c, func(f followed) {

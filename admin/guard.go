@@ -186,7 +186,8 @@ func (r *recorder) FlushError() error {
 
 func (r *recorder) WriteHeader(status int) {
 	defer r.rest()
-	r.status, r.begun = status, true
+	r.status = status
+	r.begun = true
 	if status >= http.StatusBadRequest {
 		_ = r.rc.EnableFullDuplex() // the answer comes before the rest of the body: see linger
 	}
@@ -215,7 +216,8 @@ func (r *recorder) Write(b []byte) (n int, err error) {
 		r.extendDeadline()
 		m, err := r.ResponseWriter.Write(piece)
 		watch.progress()
-		if n += m; err != nil || n == len(b) {
+		n += m
+		if err != nil || n == len(b) {
 			return n, err
 		}
 	}

@@ -60,7 +60,8 @@ func (s *StatusView) hideHandlerKeys(r *http.Request) {
 			continue
 		}
 		warning := slices.Index(s.Warnings, h.About())
-		h.Bucket, h.Key = "", ""
+		h.Bucket = ""
+		h.Key = ""
 		if warning >= 0 {
 			s.Warnings[warning] = h.About()
 		}

@@ -104,10 +104,13 @@ func (a *api) insightRoutes() []route {
 
 func (a *api) getLoad(r *http.Request) (any, error) {
 	view, err := a.node.Load(r.Context())
-	view.Nodes, view.BucketUS, view.Silent = orEmpty(view.Nodes), orEmpty(view.BucketUS), orEmpty(view.Silent)
+	view.Nodes = orEmpty(view.Nodes)
+	view.BucketUS = orEmpty(view.BucketUS)
+	view.Silent = orEmpty(view.Silent)
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
-		n.Commands.Buckets, n.Queries.Buckets = orEmpty(n.Commands.Buckets), orEmpty(n.Queries.Buckets)
+		n.Commands.Buckets = orEmpty(n.Commands.Buckets)
+		n.Queries.Buckets = orEmpty(n.Queries.Buckets)
 	}
 	return view, err
 }
@@ -123,7 +126,8 @@ func (a *api) getVnodes(r *http.Request) (any, error) {
 		q.Partition = &p
 	}
 	view, err := a.node.Vnodes(r.Context(), q)
-	view.Vnodes, view.Silent = orEmpty(view.Vnodes), orEmpty(view.Silent)
+	view.Vnodes = orEmpty(view.Vnodes)
+	view.Silent = orEmpty(view.Silent)
 	return view, err
 }
 
@@ -187,7 +191,8 @@ var errOnlyKV = wire.Errorf(wire.NotSupported, "this node locates only the keys 
 
 // addressOf returns the service that q names, empty for kv, and the bucket. Only kv has a default bucket.
 func addressOf(q url.Values) (service, bucket string) {
-	if service = q.Get("service"); service != "" && service != codec.Service {
+	service = q.Get("service")
+	if service != "" && service != codec.Service {
 		return service, q.Get("bucket")
 	}
 	return "", cmp.Or(q.Get("bucket"), defaultBucket)
@@ -228,7 +233,8 @@ func (a *api) preflist(ctx context.Context, q url.Values, n int) ([]PreflistEntr
 
 func (a *api) getExplain(r *http.Request) (any, error) {
 	view, err := a.explain(r.Context(), r.URL.Query())
-	view.Preflist, view.Copies = orEmpty(view.Preflist), orEmpty(view.Copies)
+	view.Preflist = orEmpty(view.Preflist)
+	view.Copies = orEmpty(view.Copies)
 	for i := range view.Copies {
 		view.Copies[i].Values = orEmpty(view.Copies[i].Values)
 	}

@@ -141,7 +141,8 @@ func (a *api) getHistory(r *http.Request) (any, error) {
 		return nil, err
 	}
 	view, err := a.node.History(r.Context(), r.URL.Query().Get("node"), since)
-	view.Nodes, view.Silent = orEmpty(view.Nodes), orEmpty(view.Silent)
+	view.Nodes = orEmpty(view.Nodes)
+	view.Silent = orEmpty(view.Silent)
 	return view, err
 }
 
@@ -316,8 +317,10 @@ func readable[T ofBucket](r *http.Request, list []T) []T {
 
 func (a *api) getTraffic(r *http.Request) (any, error) {
 	view, err := a.node.Traffic(r.Context(), r.URL.Query().Get("node"))
-	view.Buckets, view.Silent = readable(r, view.Buckets), orEmpty(view.Silent)
-	view.HotKeys, view.Slow = firstOf(readable(r, view.HotKeys), hotKeysShown), firstOf(readable(r, view.Slow), slowShown)
+	view.Buckets = readable(r, view.Buckets)
+	view.Silent = orEmpty(view.Silent)
+	view.HotKeys = firstOf(readable(r, view.HotKeys), hotKeysShown)
+	view.Slow = firstOf(readable(r, view.Slow), slowShown)
 	return view, err
 }
 

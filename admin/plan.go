@@ -194,8 +194,10 @@ func changed(commit bool, hash string) any {
 
 func (a *api) getPlan(r *http.Request) (any, error) {
 	view, err := a.node.Plan(r.Context())
-	view.Changes, view.Members = orEmpty(view.Changes), orEmpty(view.Members)
-	view.Warnings, view.Transfers = orEmpty(view.Warnings), orEmpty(view.Transfers)
+	view.Changes = orEmpty(view.Changes)
+	view.Members = orEmpty(view.Members)
+	view.Warnings = orEmpty(view.Warnings)
+	view.Transfers = orEmpty(view.Transfers)
 	return view, err
 }
 

@@ -128,7 +128,8 @@ func (b *blockResponse) Write(p []byte) (int, error) {
 	}
 	n, err := b.w.Write(p)
 	if err == nil && time.Since(b.flushed) > time.Second {
-		b.flushed, err = time.Now(), http.NewResponseController(b.w).Flush()
+		b.flushed = time.Now()
+		err = http.NewResponseController(b.w).Flush()
 	}
 	return n, err
 }

@@ -96,7 +96,8 @@ func (s *Server) Close() error {
 		<-s.done
 		s.closing() // after accepting has stopped, so that clients cannot reconnect
 		s.conns.drain(ctx)
-		if s.err = s.http.Shutdown(ctx); errors.Is(s.err, context.DeadlineExceeded) {
+		s.err = s.http.Shutdown(ctx)
+		if errors.Is(s.err, context.DeadlineExceeded) {
 			s.err = s.http.Close()
 		}
 	})

@@ -84,7 +84,8 @@ func (a *api) getRing(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	view.Owners, view.Gens = orEmpty(view.Owners), orEmpty(view.Gens)
+	view.Owners = orEmpty(view.Owners)
+	view.Gens = orEmpty(view.Gens)
 	writeJSON(w, r, http.StatusOK, view)
 }
 
@@ -107,7 +108,8 @@ func (a *api) getPreflist(r *http.Request) (any, error) {
 	n := 0
 	if s := q.Get("n"); s != "" {
 		var err error
-		if n, err = strconv.Atoi(s); err != nil || n < 1 || n > ring.MaxReplicas {
+		n, err = strconv.Atoi(s)
+		if err != nil || n < 1 || n > ring.MaxReplicas {
 			return nil, wire.Errorf(wire.BadRequest, "n is %q; it can be 1 to %d", s, ring.MaxReplicas)
 		}
 	}

@@ -282,9 +282,11 @@ func keyChange(c *feed.Change) KeyChange {
 	k := KeyChange{Event: c.Event, Hash: c.Fields != nil, Deleted: c.Deleted, Omitted: c.Omitted, Expires: c.Expires.UTC(), Time: c.Time.UTC()}
 	text := func(b []byte) string { return string(b) }
 	if !utf8.Valid(c.Key) || !utf8.Valid(c.Value) {
-		text, k.Encoding = base64.StdEncoding.EncodeToString, "base64"
+		text = base64.StdEncoding.EncodeToString
+		k.Encoding = "base64"
 	}
-	if k.Key = text(c.Key); !c.Deleted && !c.Omitted {
+	k.Key = text(c.Key)
+	if !c.Deleted && !c.Omitted {
 		k.Value = new(text(c.Value))
 	}
 	return k
@@ -317,7 +319,8 @@ func (a *api) getWatch(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	for ok && err == nil && s.ctx.Err() == nil {
-		if err = s.send(fmt.Sprintf("id: %s\n\n", watcher.Position())); err == nil {
+		err = s.send(fmt.Sprintf("id: %s\n\n", watcher.Position()))
+		if err == nil {
 			err = a.streams.changes(s, watcher)
 		}
 	}

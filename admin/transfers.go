@@ -171,16 +171,19 @@ func (a *api) postRepair(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a.log.Info("repair begun", "repair", started.ID, "items", started.Partitions)
-	started.Nodes, started.Skipped = orEmpty(started.Nodes), orEmpty(started.Skipped)
+	started.Nodes = orEmpty(started.Nodes)
+	started.Skipped = orEmpty(started.Skipped)
 	writeJSON(w, r, http.StatusAccepted, started)
 }
 
 func (a *api) getRepairs(r *http.Request) (any, error) {
 	view, err := a.node.Repairs(r.Context())
-	view.Repairs, view.Compared = orEmpty(view.Repairs), orEmpty(view.Compared)
+	view.Repairs = orEmpty(view.Repairs)
+	view.Compared = orEmpty(view.Compared)
 	for i := range view.Repairs {
 		r := &view.Repairs[i]
-		r.Unreached, r.Errors = orEmpty(r.Unreached), orEmpty(r.Errors)
+		r.Unreached = orEmpty(r.Unreached)
+		r.Errors = orEmpty(r.Errors)
 	}
 	return view, err
 }

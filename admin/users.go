@@ -153,13 +153,15 @@ func (l *logins) add(s *auth.Session) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var oldest [sha256.Size]byte
-	now, own := time.Now(), 0
+	now := time.Now()
+	own := 0
 	for key, x := range l.byHash {
 		switch {
 		case now.After(x.expires):
 			delete(l.byHash, key)
 		case x.session.Name() == s.Name():
-			if own++; own == 1 || x.expires.Before(l.byHash[oldest].expires) {
+			own++
+			if own == 1 || x.expires.Before(l.byHash[oldest].expires) {
 				oldest = key
 			}
 		}
@@ -196,7 +198,8 @@ func (a *api) getSession(r *http.Request) (any, error) {
 func (a *api) postSession(w http.ResponseWriter, r *http.Request) {
 	if s := callerOf(r).session; !s.Anonymous() && bearerToken(r) != "" {
 		c := loginCookie(r)
-		c.Value, c.MaxAge = a.logins.add(s), int(loginLifetime.Seconds())
+		c.Value = a.logins.add(s)
+		c.MaxAge = int(loginLifetime.Seconds())
 		http.SetCookie(w, c)
 	}
 	answer(a.getSession)(w, r)

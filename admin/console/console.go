@@ -112,7 +112,8 @@ func (c *Console) serve(w http.ResponseWriter, r *http.Request, name string) {
 // matches reports whether an If-None-Match header matches tag.
 func matches(header, tag string) bool {
 	for have := range strings.SplitSeq(header, ",") {
-		if have = strings.TrimSpace(have); strings.TrimPrefix(have, "W/") == tag || have == "*" {
+		have = strings.TrimSpace(have)
+		if strings.TrimPrefix(have, "W/") == tag || have == "*" {
 			return true
 		}
 	}

@@ -187,7 +187,10 @@ func hint(c wire.Code) string {
 func (p Problem) MarshalJSON() ([]byte, error) {
 	m := map[string]any{}
 	maps.Copy(m, p.Extra)
-	m["type"], m["title"], m["status"], m["code"] = p.Type, p.Title, p.Status, p.Code
+	m["type"] = p.Type
+	m["title"] = p.Title
+	m["status"] = p.Status
+	m["code"] = p.Code
 	if p.Detail != "" {
 		m["detail"] = p.Detail
 	}

@@ -38,7 +38,8 @@ func ParseTimeout(s string) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(s)
 	if ms, atoiErr := strconv.ParseUint(s, 10, 31); atoiErr == nil {
-		d, err = time.Duration(ms)*time.Millisecond, nil
+		d = time.Duration(ms) * time.Millisecond
+		err = nil
 	}
 	if err != nil || d <= 0 {
 		return 0, wire.Errorf(wire.BadRequest, "%q is no timeout: write a duration as 500ms or 2s, or milliseconds", s)

@@ -103,7 +103,8 @@ func unknown(route, name string) error {
 	if len(own) == 0 {
 		return wire.Errorf(wire.BadRequest, "there is no parameter %.100q: %s takes none", name, route)
 	}
-	names, guess := make([]string, len(own)), ""
+	names := make([]string, len(own))
+	guess := ""
 	for i := range own {
 		names[i] = own[i].Name
 	}
@@ -120,13 +121,15 @@ func unknown(route, name string) error {
 // nearest returns the parameter most similar to name; nil if none is close.
 func nearest(name string, params []Param) *Param {
 	name = strings.ToLower(name)
-	best, found := min(3, len(name)), -1 // at this distance even unrelated words would match
+	best := min(3, len(name)) // at this distance even unrelated words would match
+	found := -1
 	for i := range params {
 		if slices.Contains(params[i].Alike, name) {
 			return &params[i]
 		}
 		if d := distance(name, params[i].Name); d < best {
-			best, found = d, i
+			best = d
+			found = i
 		}
 	}
 	if found < 0 {
@@ -225,7 +228,8 @@ func tags(lines []string) *Tags {
 			tag.Text, rest, _ = strings.Cut(quoted, `"`)
 		} else {
 			tag.Text, rest, _ = strings.Cut(rest, ",")
-			if tag.Text = strings.TrimSpace(tag.Text); tag.Text == "*" {
+			tag.Text = strings.TrimSpace(tag.Text)
+			if tag.Text == "*" {
 				t.Any = true
 				continue
 			}

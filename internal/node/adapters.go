@@ -58,7 +58,8 @@ func (t transfers) Commit(ctx context.Context, s host.Session) error {
 	if t.c.vnodes() != nil { // nil while the vnodes are opening
 		for _, p := range t.c.vnodes().Progress() {
 			if p.Session.ID == s.ID {
-				cmd.Records, cmd.Bytes = p.Records, p.Bytes
+				cmd.Records = p.Records
+				cmd.Bytes = p.Bytes
 			}
 		}
 	}

@@ -37,7 +37,8 @@ type addressBook struct {
 // empty one.
 func openBook(path string, log *slog.Logger) *addressBook {
 	b := &addressBook{path: path, log: log, entries: make(map[ring.NodeID]wire.Introduction), unverified: make(map[ring.NodeID]string)}
-	b.former.begun, b.former.open = time.Now(), make(map[string]net.Listener)
+	b.former.begun = time.Now()
+	b.former.open = make(map[string]net.Listener)
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return b
@@ -53,7 +54,8 @@ func openBook(path string, log *slog.Logger) *addressBook {
 
 // put records a node's addresses.
 func (b *addressBook) put(i wire.Introduction) {
-	i.Epoch, i.Generation = 0, wire.Generation{}
+	i.Epoch = 0
+	i.Generation = wire.Generation{}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	id := ring.NodeID(i.NodeID)
@@ -95,7 +97,8 @@ func (c *core) resolve(id ring.NodeID) (string, bool) {
 // introduction returns this node's identity and addresses.
 func (c *core) introduction() wire.Introduction {
 	i := introductionOf(&c.self)
-	i.ClusterID, i.Generation = c.clusterID, c.generation
+	i.ClusterID = c.clusterID
+	i.Generation = c.generation
 	return i
 }
 
@@ -252,7 +255,8 @@ func introduceTo(ctx context.Context, addr string, who dataplane.Identity, me wi
 	if err != nil {
 		return i, err
 	}
-	if err = json.Unmarshal(f.Body, &i); err == nil {
+	err = json.Unmarshal(f.Body, &i)
+	if err == nil {
 		err = i.Check()
 	}
 	if err != nil {

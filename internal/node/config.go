@@ -88,7 +88,9 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("node name (--name) %w", err)
 	}
 	c.Addr = cmp.Or(c.Addr, "127.0.0.1:7400")
-	c.Join, c.HTTPHosts, c.HTTPOrigins = trimmed(c.Join), trimmed(c.HTTPHosts), trimmed(c.HTTPOrigins)
+	c.Join = trimmed(c.Join)
+	c.HTTPHosts = trimmed(c.HTTPHosts)
+	c.HTTPOrigins = trimmed(c.HTTPOrigins)
 	c.Pause = trimmed(c.Pause)
 	if err := c.checkAddrs(); err != nil { // first: the default ports derive from Addr
 		return c, err
@@ -105,8 +107,10 @@ func (c Config) withDefaults() (Config, error) {
 			*a.addr = next
 		}
 	}
-	c.Partitions, c.Replicas = cmp.Or(c.Partitions, ring.DefaultPartitions), cmp.Or(c.Replicas, ring.DefaultReplicas)
-	c.Weight, c.Logger = cmp.Or(c.Weight, 1), cmp.Or(c.Logger, slog.Default())
+	c.Partitions = cmp.Or(c.Partitions, ring.DefaultPartitions)
+	c.Replicas = cmp.Or(c.Replicas, ring.DefaultReplicas)
+	c.Weight = cmp.Or(c.Weight, 1)
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if err := c.withJoinToken(); err != nil {
 		return c, err
 	}
@@ -181,7 +185,8 @@ func (c *Config) listenAddrs() []struct{ flag, addr string } {
 func trimmed(items []string) []string {
 	var list []string
 	for _, item := range items {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			list = append(list, item)
 		}
 	}
@@ -224,7 +229,8 @@ func (c *Config) checkAddrs() error {
 
 // diskThresholds parses DiskLow and DiskCritical.
 func (c *Config) diskThresholds() (low, critical storage.Mark, err error) {
-	if low, err = storage.ParseMark(c.DiskLow); err == nil {
+	low, err = storage.ParseMark(c.DiskLow)
+	if err == nil {
 		critical, err = storage.ParseMark(c.DiskCritical)
 	}
 	if err != nil {

@@ -64,7 +64,8 @@ type core struct {
 // longer be durable, or when the local metadata cannot follow the cluster's.
 func (c *core) watchStorage() {
 	for {
-		replaced, vnodes := c.n.nextChange(), c.vnodes()
+		replaced := c.n.nextChange()
+		vnodes := c.vnodes()
 		select {
 		case <-replaced:
 			continue
@@ -217,10 +218,12 @@ func (w *stuckWatch) findStuck(now time.Time, open []metadata.Transfer, said map
 		if !answers {
 			continue
 		}
-		still, phase := time.Duration(0), ""
+		still := time.Duration(0)
+		phase := ""
 		for i := range list {
 			if list[i].Session.ID == t.ID {
-				still, phase = list[i].Still, list[i].Phase
+				still = list[i].Still
+				phase = list[i].Phase
 			}
 		}
 		if phase == "" {
@@ -228,7 +231,9 @@ func (w *stuckWatch) findStuck(now time.Time, open []metadata.Transfer, said map
 			if !known {
 				since = now
 			}
-			idle[t.ID], still, phase = since, now.Sub(since), "not begun"
+			idle[t.ID] = since
+			still = now.Sub(since)
+			phase = "not begun"
 		}
 		if still > w.patience {
 			all = append(all, stuck{t, fmt.Sprintf("stuck: its driving node is up, and nothing has happened for %s (%s)", still.Round(time.Second), phase)})

@@ -25,7 +25,9 @@ func (h requests) Serve(r *dataplane.Request) {
 		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
 		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) {
-			r.From, gone = "", false // a member that has left forwards its remaining requests as a client
+			// A member that has left forwards its remaining requests as a client.
+			r.From = ""
+			gone = false
 		}
 		switch {
 		case why != "":
@@ -104,7 +106,8 @@ func (c *core) serveJoin(r *dataplane.Request) {
 	var body []byte
 	if err == nil {
 		var reply metadata.JoinReply
-		if reply, err = c.meta.Admit(r.Context(), req); err == nil {
+		reply, err = c.meta.Admit(r.Context(), req)
+		if err == nil {
 			body, err = json.Marshal(reply)
 		}
 	}

@@ -58,7 +58,8 @@ type resources struct {
 
 // setLimits sizes the node's resources by what the process may use, and logs the result.
 func (n *Node) setLimits() {
-	shares, conns := memory.Share(memory.Allowed()), socket.ProcessLimits()
+	shares := memory.Share(memory.Allowed())
+	conns := socket.ProcessLimits()
 	n.resources = resources{budget: memory.NewBudget(shares.Messages), parked: socket.NewLimiter(conns.Handshakes)}
 	n.log.Info("limits", "open_files", socket.Files(),
 		"resp_clients", conns.RESP, "http_clients", conns.HTTP, "event_streams", conns.Streams,

@@ -40,7 +40,8 @@ func (h currentHost) unpaused(ctx context.Context) error {
 // await returns when done is true of the ring.
 func (h currentHost) await(ctx context.Context, done func(*ring.Ring) bool) error {
 	for {
-		changed, replaced := h.c.meta.Changed(), h.c.n.nextChange()
+		changed := h.c.meta.Changed()
+		replaced := h.c.n.nextChange()
 		if done(h.Ring()) {
 			return nil
 		}

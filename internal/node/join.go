@@ -166,7 +166,8 @@ func (n *Node) hasCluster() bool { return n.member.Load() }
 // and restores the node's previous state. Without an answer the intent remains.
 func (n *Node) join(ctx context.Context) error {
 	n.lifecycle.Lock()
-	intent, self := n.id.Join, n.self()
+	intent := n.id.Join
+	self := n.self()
 	n.lifecycle.Unlock()
 	if intent == nil {
 		return wire.Errorf(wire.Refused, "the join was given up")
@@ -201,7 +202,8 @@ func (n *Node) askToJoin(ctx context.Context, seed string, trust *dataplane.Trus
 	if err != nil {
 		return reply, err
 	}
-	if err = json.Unmarshal(f.Body, &reply); err == nil {
+	err = json.Unmarshal(f.Body, &reply)
+	if err == nil {
 		err = wire.CheckName(reply.ClusterID) // it becomes a folder's name
 	}
 	if err != nil {
@@ -230,7 +232,8 @@ func (n *Node) switchCluster(reply metadata.JoinReply) error {
 		return wire.Errorf(wire.ShuttingDown, "the node is stopping")
 	}
 	next := *n.id
-	next.ClusterID, next.Join = reply.ClusterID, nil
+	next.ClusterID = reply.ClusterID
+	next.Join = nil
 	if me, _ := first.Member(n.nodeID); me.Staged && n.id.ClusterID != reply.ClusterID {
 		next.Home = n.id.ClusterID
 	}

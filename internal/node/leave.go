@@ -59,7 +59,8 @@ func (c *core) tryExit(st *metadata.State) {
 	if st.Holds(c.self.ID) > 0 {
 		return
 	}
-	if c.vnodes().Retire(); !c.vnodes().Vacant() { // retire first, so that nothing arrives after the check
+	c.vnodes().Retire() // first, so that nothing arrives after the check
+	if !c.vnodes().Vacant() {
 		return
 	}
 	for _, t := range st.Transfers {
@@ -112,7 +113,8 @@ func (n *Node) Leave(ctx context.Context, member string) error {
 func (c *core) depart(me *metadata.Member) {
 	n := c.n
 	n.lifecycle.Lock()
-	home, replaced := n.id.Home, n.core.Load() != c
+	home := n.id.Home
+	replaced := n.core.Load() != c
 	n.lifecycle.Unlock()
 	switch {
 	case replaced: // the next core decides
@@ -137,7 +139,9 @@ func (n *Node) revertStagedJoin(c *core) {
 	}
 	n.closeCore(c)
 	next := *n.id
-	next.ClusterID, next.Home, next.Join = n.id.Home, "", nil
+	next.ClusterID = n.id.Home
+	next.Home = ""
+	next.Join = nil
 	err := n.dir.save(&next)
 	if err == nil {
 		n.id = &next
@@ -180,7 +184,8 @@ func (n *Node) removeCluster(id string) {
 func (n *Node) saveLeft(forced bool) {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
-	n.id.Left, n.id.Forced = true, forced
+	n.id.Left = true
+	n.id.Forced = forced
 	if err := n.dir.save(n.id); err != nil {
 		n.log.Error("the end of the membership is not noted on disk", "err", err)
 	}

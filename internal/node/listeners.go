@@ -58,7 +58,8 @@ func (l *listeners) serve(n *Node) {
 		var kvHandler http.Handler
 		var watch admin.WatchFunc
 		if store != nil {
-			kvHandler, watch = store.HTTPHandler(), store.Watch
+			kvHandler = store.HTTPHandler()
+			watch = store.Watch
 		}
 		h := admin.Handler(n.operator, kvHandler, admin.Options{
 			Gateway:    n.gateway,

@@ -23,7 +23,7 @@ type Node struct {
 	resources
 
 	nodeID      ring.NodeID // set at the start
-	incarnation uint64      // likewise
+	incarnation uint64      // set at the start
 	cfg         Config
 	env         Env
 	handle      Handle

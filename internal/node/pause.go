@@ -69,7 +69,8 @@ func (b *brake) paused(service uint32) bool { return !b.informed.Load() || b.cur
 
 // current is cheap while nothing changes.
 func (b *brake) current() *pausedSet {
-	st, atStart := b.c.meta.State(), b.c.n.startPauses.Load()
+	st := b.c.meta.State()
+	atStart := b.c.n.startPauses.Load()
 	if last := b.last.Load(); last != nil && last.state == st && last.atStart == atStart {
 		return last
 	}

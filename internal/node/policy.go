@@ -26,7 +26,8 @@ func (c *core) followPolicy() {
 		var retry <-chan time.Time
 		if err := errors.Join(c.convert(&locks), c.registerServices()); err != nil {
 			c.n.log.Debug("policy not applied yet", "err", err)
-			retry, delay = time.After(delay), min(2*delay, policyRetryMost)
+			retry = time.After(delay)
+			delay = min(2*delay, policyRetryMost)
 		} else {
 			delay = policyRetryFirst
 		}

@@ -93,7 +93,8 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 		}
 		i, answers := found[m.ID]
 		s := Survivor{Name: m.Name, Addr: m.Addr, Voter: m.Voter, Self: m.ID == id.NodeID, Answers: answers, Epoch: i.Epoch}
-		if survey.Members = append(survey.Members, s); m.Voter {
+		survey.Members = append(survey.Members, s)
+		if m.Voter {
 			voters++
 			if answers || s.Self {
 				alive++

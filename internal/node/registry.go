@@ -155,7 +155,8 @@ func (r *registry) refuse(node ring.NodeID, service uint32) string {
 	if !r.c.hasMeta.Load() {
 		return ""
 	}
-	gaps, self := r.known().gaps, r.c.self.ID
+	gaps := r.known().gaps
+	self := r.c.self.ID
 	if service == 0 {
 		for _, gap := range gaps {
 			if slices.Contains(gap.stale, node) && slices.Contains(gap.Running, self) {
@@ -266,7 +267,8 @@ func (r *registry) followOlder() {
 	var asked []ring.NodeID // those that have answered since the last change of liveness
 	liveness := c.live.Changed()
 	for {
-		changed, st := c.meta.Changed(), c.meta.State()
+		changed := c.meta.Changed()
+		st := c.meta.State()
 		var again <-chan time.Time
 		wait := askOlderEvery
 		for _, id := range st.Others(c.self.ID) {
@@ -285,7 +287,8 @@ func (r *registry) followOlder() {
 		select {
 		case <-changed:
 		case <-liveness:
-			asked, liveness = nil, c.live.Changed()
+			asked = nil
+			liveness = c.live.Changed()
 		case <-again:
 			asked = nil
 		case <-c.ctx.Done():

@@ -26,7 +26,8 @@ func (c *core) watchPace() {
 			wait(c.ctx)
 		}
 		pace := gauge.Add(c.measure())
-		if c.pace.Store(&pace); !judges {
+		c.pace.Store(&pace)
+		if !judges {
 			continue
 		}
 		before := found
@@ -44,7 +45,8 @@ func (c *core) ownPace() (pace slowness.Pace) {
 }
 
 func (c *core) measure() slowness.Reading {
-	commits, trips := c.vnodes().CommitTimes(), c.peers.Trips()
+	commits := c.vnodes().CommitTimes()
+	trips := c.peers.Trips()
 	r := slowness.Reading{
 		At: time.Now(), Stalled: c.server.Stalled(), Requests: c.vnodes().Requests(), Trips: make(map[string]time.Duration),
 		Commits: commits.Ended, CommitTime: commits.Total, CommitSquares: commits.Squares,
@@ -84,11 +86,13 @@ type avoidedMembers struct {
 // isAvoided reports whether others should lead and coordinate in a member's place, because it drains or is slow. For
 // this node, only a drain requested since its start counts.
 func (c *core) isAvoided(id ring.NodeID) bool {
-	st, last := c.meta.State(), c.avoided.Load()
+	st := c.meta.State()
+	last := c.avoided.Load()
 	if last == nil || last.state != st {
 		last = &avoidedMembers{state: st}
 		for _, m := range st.Members {
-			if m.Draining = m.Draining && m.ID != c.self.ID; m.Avoided() {
+			m.Draining = m.Draining && m.ID != c.self.ID
+			if m.Avoided() {
 				last.ids = append(last.ids, m.ID)
 			}
 		}

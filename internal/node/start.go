@@ -131,12 +131,15 @@ func (n *Node) loadIdentity() error {
 	if id.Storage != "" && id.Storage != storage {
 		return fmt.Errorf("this node keeps its records on %s, not %s: start it with --storage %s, or on an empty directory", id.Storage, storage, id.Storage)
 	}
-	id.Name, id.Storage = n.cfg.Name, storage
+	id.Name = n.cfg.Name
+	id.Storage = storage
 	id.Incarnation++
 	if id.ClusterID == "" && id.Join == nil && len(n.cfg.Join) > 0 {
 		id.Join = &joinIntent{Seeds: n.cfg.Join}
 	}
-	n.id, n.nodeID, n.incarnation = id, id.NodeID, id.Incarnation
+	n.id = id
+	n.nodeID = id.NodeID
+	n.incarnation = id.Incarnation
 	n.member.Store(id.ClusterID != "")
 	return n.dir.save(id)
 }

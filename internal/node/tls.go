@@ -100,7 +100,8 @@ func (n *Node) reloadCerts() {
 		}
 		now := make(map[string]bool)
 		for _, w := range n.tls.status().Warnings() {
-			if now[w] = true; !logged[w] {
+			now[w] = true
+			if !logged[w] {
 				n.log.Warn("TLS needs attention", "err", w)
 			}
 		}

@@ -29,7 +29,8 @@ type ringTrust struct {
 
 // openTrust sets c.trust. st is the State that the core opens with, and may be nil.
 func (c *core) openTrust(st *metadata.State) error {
-	if c.trust.Trust = c.n.tls.trust(); c.trust.Trust == nil {
+	c.trust.Trust = c.n.tls.trust()
+	if c.trust.Trust == nil {
 		return nil
 	}
 	if st == nil {

@@ -62,7 +62,8 @@ func (c *core) verifyAddr(id ring.NodeID) {
 func (b *addressBook) pendingAddr(id ring.NodeID, at string) (addr string, settled bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if addr = b.unverified[id]; addr == at {
+	addr = b.unverified[id]
+	if addr == at {
 		delete(b.unverified, id)
 	}
 	return addr, addr == at

@@ -66,18 +66,23 @@ func (w *Writer) DropChanges(service string, p int) {
 func (w *Writer) writeChanges(s *Service) error {
 	for p := range w.m.Partitions {
 		set := changeSet{}
-		if err := w.changes.Items(changesName(s.Name, p), func(it wire.Item) error { set.add(it); return nil }); err != nil {
+		err := w.changes.Items(changesName(s.Name, p), func(it wire.Item) error {
+			set.add(it)
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 		if len(set) == 0 {
 			continue
 		}
 		counts := Part{Partition: p}
-		err := w.create(changesName(s.Name, p), store.Compressed(func(out io.Writer) error {
+		err = w.create(changesName(s.Name, p), store.Compressed(func(out io.Writer) error {
 			counts = Part{Partition: p}
 			blocks := wire.NewBlockWriter(out)
 			err := set.each(func(it *wire.Item) error {
-				if counts.addChange(it); stampTime(it.Stamp).After(w.m.Newest) {
+				counts.addChange(it)
+				if stampTime(it.Stamp).After(w.m.Newest) {
 					w.m.Newest = stampTime(it.Stamp)
 				}
 				return blocks.Item(it)
@@ -87,13 +92,15 @@ func (w *Writer) writeChanges(s *Service) error {
 		if err != nil {
 			return err
 		}
-		s.Changes, w.m.Format = append(s.Changes, counts), NewestFormat
+		s.Changes = append(s.Changes, counts)
+		w.m.Format = NewestFormat
 	}
 	return nil
 }
 
 func (p *Part) addChange(it *wire.Item) {
-	p.Records, p.Bytes = p.Records+1, p.Bytes+int64(len(it.Key)+len(it.Value))
+	p.Records++
+	p.Bytes += int64(len(it.Key) + len(it.Value))
 }
 
 // changes returns those that s has of a partition, and checks them against the manifest.

@@ -78,7 +78,8 @@ type Part struct {
 func (m *Manifest) Size() (records, bytes int64) {
 	for _, s := range m.Services {
 		for _, p := range s.Parts {
-			records, bytes = records+p.Records, bytes+p.Bytes
+			records += p.Records
+			bytes += p.Bytes
 		}
 	}
 	return records, bytes
@@ -245,7 +246,8 @@ func OpenFolder(ctx context.Context, f store.Folder) (Chain, error) {
 		if err != nil {
 			return nil, err
 		}
-		if chain = append(chain, s); s.Base == nil {
+		chain = append(chain, s)
+		if s.Base == nil {
 			return chain, nil
 		}
 		f = f.At(s.Base.Dir)

@@ -71,7 +71,8 @@ func (s *Set) part(service string, p int, emit func(*wire.Item) error) (storage.
 func (s *Set) items(name string, emit func(*wire.Item) error) (leaves storage.Leaves, err error) {
 	other := func(kind wire.BlockKind, body []byte) error {
 		var ok bool
-		if leaves, ok = storage.ParseLeaves(body); kind != wire.BlockLeaves || !ok {
+		leaves, ok = storage.ParseLeaves(body)
+		if kind != wire.BlockLeaves || !ok {
 			return wire.ErrBlocks
 		}
 		return nil
@@ -197,10 +198,12 @@ func (s *Set) verifySum(name string) error {
 
 // verifyPart compares a partition's records with their tree and the manifest.
 func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, report func(sizes []int, last bool) error) error {
-	got, sizes := Part{Partition: want.Partition}, make([]int, 0, 256)
+	got := Part{Partition: want.Partition}
+	sizes := make([]int, 0, 256)
 	var own, wanted storage.Tree
 	leaves, err := s.part(service, want.Partition, func(it *wire.Item) error {
-		if sizes = append(sizes, got.add(it, &own)); len(sizes) < cap(sizes) {
+		sizes = append(sizes, got.add(it, &own))
+		if len(sizes) < cap(sizes) {
 			return nil
 		}
 		defer func() { sizes = sizes[:0] }()
@@ -209,7 +212,8 @@ func (s *Set) verifyPart(service string, want Part, tree *storage.Tree, report f
 	if err != nil {
 		return err
 	}
-	if wanted.Take(tree, &leaves); got != want || own != wanted {
+	wanted.Take(tree, &leaves)
+	if got != want || own != wanted {
 		return damaged("%s does not hold the records that it should", partName(service, want.Partition))
 	}
 	return report(sizes, true)

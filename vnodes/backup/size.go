@@ -12,9 +12,11 @@ const (
 // checkSize refuses JSON that has more in it than any manifest. It leaves the syntax to the decoder.
 func checkSize(text []byte) error {
 	var commas []int // of each open list or object
-	values, quoted := 0, false
+	values := 0
+	quoted := false
 	for i := 0; i < len(text); i++ {
-		c, innermost := text[i], len(commas)-1
+		c := text[i]
+		innermost := len(commas) - 1
 		switch {
 		case quoted && c == '\\':
 			i++

@@ -50,13 +50,16 @@ func Create(dir string, m Manifest, base Chain) (*Writer, error) {
 // CreateFolder is Create for any store. The backup can be written until ctx ends.
 func CreateFolder(ctx context.Context, f store.Folder, m Manifest, base Chain) (*Writer, error) {
 	w := &Writer{ctx: ctx, folder: f, m: m, sums: sums{}, trees: make(map[string][]storage.Tree), made: make(map[string]bool)}
-	w.known, w.changes = make(map[string][]storage.Tree), &store.Spool{Memory: store.SpoolMemory}
-	w.m.Format, w.m.ID = 1, rand.Text()
+	w.known = make(map[string][]storage.Tree)
+	w.changes = &store.Spool{Memory: store.SpoolMemory}
+	w.m.Format = 1
+	w.m.ID = rand.Text()
 	if err := w.m.check(); err != nil {
 		return nil, fmt.Errorf("the node's description of its cluster is invalid: %w", err)
 	}
 	var err error
-	if w.draft, err = store.NewDraft(ctx, f); errors.Is(err, fs.ErrExist) {
+	w.draft, err = store.NewDraft(ctx, f)
+	if errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("%s exists already: a backup makes its folder itself", f)
 	} else if err != nil {
 		return nil, err
@@ -77,7 +80,9 @@ func (w *Writer) buildOn(base Chain) (err error) {
 	}
 	for i := range w.m.Services {
 		s := &w.m.Services[i]
-		s.Parts, s.Changes, s.Full = nil, nil, base == nil || base.Newest().service(s.Name) == nil
+		s.Parts = nil
+		s.Changes = nil
+		s.Full = base == nil || base.Newest().service(s.Name) == nil
 		if !s.Full {
 			if w.known[s.Name], err = base.Newest().trees(s.Name); err != nil {
 				return err
@@ -114,7 +119,8 @@ func (w *Writer) forget(s *Service, p int) {
 	defer w.mu.Unlock()
 	s.Parts = slices.DeleteFunc(s.Parts, func(part Part) bool { return part.Partition == p })
 	delete(w.sums, partName(s.Name, p))
-	if w.trees[s.Name][p] = (storage.Tree{}); !s.Full {
+	w.trees[s.Name][p] = storage.Tree{}
+	if !s.Full {
 		w.trees[s.Name][p] = w.known[s.Name][p]
 	}
 }
@@ -144,7 +150,8 @@ func (w *Writer) Part(service string, p int, in io.Reader, count func(bytes int)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.trees[service][p].Take(&t.tree, &t.leaves)
-	t.part.Partition, w.m.Format = p, max(w.m.Format, t.format)
+	t.part.Partition = p
+	w.m.Format = max(w.m.Format, t.format)
 	s.Parts = append(s.Parts, t.part)
 	if t.newest.After(w.m.Newest) {
 		w.m.Newest = t.newest
@@ -190,7 +197,8 @@ func (t *partWriter) copy(in *wire.BlockReader) error {
 func (p *Part) add(it *wire.Item, tree *storage.Tree) (bytes int) {
 	tree.Note(it.Key, &vnodes.Record{Stamp: it.Stamp, Value: it.Value})
 	bytes = len(it.Key) + len(it.Value)
-	p.Records, p.Bytes = p.Records+1, p.Bytes+int64(bytes)
+	p.Records++
+	p.Bytes += int64(bytes)
 	return bytes
 }
 
@@ -215,7 +223,8 @@ func (t *partWriter) other(kind wire.BlockKind, body []byte) error {
 	switch kind {
 	case wire.BlockLeaves:
 		var ok bool
-		if t.leaves, ok = storage.ParseLeaves(body); !ok || t.part.Records > 0 {
+		t.leaves, ok = storage.ParseLeaves(body)
+		if !ok || t.part.Records > 0 {
 			return fmt.Errorf("a set of leaves of %d bytes: %w", len(body), wire.ErrBlocks)
 		}
 		return t.to.Block(kind, body)
@@ -281,7 +290,8 @@ func (w *Writer) create(name string, write func(io.Writer) error) error {
 			return err
 		}
 	}
-	sum, written := sha256.New(), false
+	sum := sha256.New()
+	written := false
 	err := w.draft.Create(w.ctx, name, func(out io.Writer) error {
 		err := write(io.MultiWriter(out, sum))
 		written = err == nil

@@ -109,7 +109,9 @@ func (a *app) userList() *cobra.Command {
 		"List the users that have a token. Client certificates are made offline, so the cluster cannot list them.", "/v1/users", func(users []admin.UserView) error {
 			var rows base.Rows
 			for _, u := range users {
-				buckets, services, unnamed := strings.Join(u.Buckets, ","), strings.Join(u.Services, ","), "-"
+				buckets := strings.Join(u.Buckets, ",")
+				services := strings.Join(u.Services, ",")
+				unnamed := "-"
 				if buckets == "" && services == "" {
 					unnamed = "(all)"
 				}

@@ -129,7 +129,9 @@ type Done struct {
 
 // note gives d its figures.
 func (d *Done) note(p *base.Progress) {
-	d.Records, d.Bytes, d.Took = p.Records.Load(), p.Bytes.Load(), time.Since(p.Begun)
+	d.Records = p.Records.Load()
+	d.Bytes = p.Bytes.Load()
+	d.Took = time.Since(p.Begun)
 	d.TookS = d.Took.Seconds()
 }
 

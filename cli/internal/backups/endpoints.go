@@ -68,7 +68,9 @@ func (e *endpoints) learn(ctx context.Context, node base.APIClient) {
 func (e *endpoints) send(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
 	all := e.all()
 	for left := len(all); ; left-- {
-		turn, node, answered := e.failures.Load(), *e.api, false
+		turn := e.failures.Load()
+		node := *e.api
+		answered := false
 		node.Endpoints = []string{all[turn%uint32(len(all))]}
 		err := e.watched(ctx, &node, func(ctx context.Context) error {
 			if read == nil {
@@ -112,7 +114,8 @@ func (e *endpoints) watched(ctx context.Context, node *base.APIClient, request f
 	})
 	err := request(ctx)
 	cancel()
-	if watcher.Wait(); hangs && err != nil {
+	watcher.Wait()
+	if hangs && err != nil {
 		return base.Failf(base.ExitUnreachable, "", "no answer from %s within %s", node.Endpoints[0], probeTime)
 	}
 	return err

@@ -173,7 +173,8 @@ func (a *app) endArchive(ctx context.Context, api *base.APIClient, urlOrID strin
 	if err != nil {
 		return err
 	}
-	id, name := urlOrID, "archive "+urlOrID
+	id := urlOrID
+	name := "archive " + urlOrID
 	if view.Archive == nil || view.Archive.ID != id {
 		folder, err := f.where.open(ctx, urlOrID)
 		if err != nil {
@@ -185,7 +186,8 @@ func (a *app) endArchive(ctx context.Context, api *base.APIClient, urlOrID strin
 		} else if err != nil {
 			return storeFailed(err)
 		}
-		id, name = ar.ID, ar.String()
+		id = ar.ID
+		name = ar.String()
 	}
 	if err := client.EndRounds(ctx, rounds.Cursor{Archive: id}); err != nil {
 		return err

@@ -35,7 +35,8 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 	all, err := a.restorable(ctx, folder)
 	if errors.Is(err, backup.ErrNoBackup) {
 		if below, listErr := a.restorableBelow(ctx, folder); listErr != nil || len(below) > 0 {
-			all, err = below, listErr
+			all = below
+			err = listErr
 		}
 	}
 	if err != nil && len(all) == 0 {
@@ -49,7 +50,8 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 		a.noteTorn(r.URL, r.Whole)
 		from, to := r.From, r.To
 		if r.Kind == "archive" { // so that --at takes them as printed
-			from, to = nextSecond(from), nextSecond(to)
+			from = nextSecond(from)
+			to = nextSecond(to)
 		}
 		var records any = r.Records
 		if r.AtLeast {
@@ -74,7 +76,8 @@ func (a *app) restorable(ctx context.Context, folder store.Folder) ([]Restorable
 		}
 		s := chain.Newest()
 		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun, Whole: s.Whole}
-		if r.Records, r.Bytes = s.Size(); s.Base != nil {
+		r.Records, r.Bytes = s.Size()
+		if s.Base != nil {
 			r.Kind = "incremental"
 		}
 		return []Restorable{r}, nil
@@ -97,7 +100,8 @@ func (a *app) restorableBelow(ctx context.Context, folder store.Folder) (all []R
 		} else if err != nil {
 			a.Note("%v", err)
 		}
-		all, after = append(all, found...), name+"/\U0010FFFF"
+		all = append(all, found...)
+		after = name + "/\U0010FFFF"
 	}
 }
 

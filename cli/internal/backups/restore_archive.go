@@ -161,7 +161,9 @@ func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archi
 		return unfinished("nothing was restored", err, "it needs a healthy cluster, and room for all records twice in the directory that TMPDIR names")
 	}
 	set := chain.Newest()
-	set.Dir, set.Users, set.Whole = ar.String(), users, true
+	set.Dir = ar.String()
+	set.Users = users
+	set.Whole = true
 	set.Ended = plan.To.Fixed
 	return a.restore(ctx, chain, ar, f)
 }

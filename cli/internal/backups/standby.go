@@ -150,7 +150,10 @@ Given here, that command undoes the demotion.`,
 			if view.Applied.Writer != view.ClusterID {
 				said = "this cluster is a standby already"
 			}
-			return a.Print(view, func() error { _, err := fmt.Fprintln(a.Out, a.Named(said)); return err })
+			return a.Print(view, func() error {
+				_, err := fmt.Fprintln(a.Out, a.Named(said))
+				return err
+			})
 		}),
 	}
 }

@@ -62,7 +62,8 @@ func (a *App) withTarget(text string) string {
 		}
 		words := commandWord.FindAllString(found, -1)
 		cmd, end := CommandIn(a.root, words)
-		line, prose := slices.Clone(words[:end]), words[end:]
+		line := slices.Clone(words[:end])
+		prose := words[end:]
 		isGroup := cmd.HasSubCommands() && cmd.Args == nil
 		for _, flag := range a.target {
 			if !isGroup && !isLocal(cmd) && !slices.Contains(line, "--help") && !slices.Contains(line, flag[0]) {
@@ -80,7 +81,8 @@ func (a *App) withTarget(text string) string {
 // is prose. A word is an optional argument if it has the form NAME=VALUE, or is the last
 // word and the command takes no such pairs.
 func CommandIn(root *cobra.Command, words []string) (cmd *cobra.Command, end int) {
-	for cmd, end = root, 1; end < len(words); end++ {
+	cmd = root
+	for end = 1; end < len(words); end++ {
 		i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == words[end] })
 		if i < 0 {
 			break
@@ -136,7 +138,9 @@ func (a *App) Named(text string) string {
 
 // nameHelp applies Named to the help of cmd and its subcommands.
 func (a *App) nameHelp(cmd *cobra.Command) {
-	cmd.Short, cmd.Long, cmd.Example = a.Named(cmd.Short), a.Named(cmd.Long), a.Named(cmd.Example)
+	cmd.Short = a.Named(cmd.Short)
+	cmd.Long = a.Named(cmd.Long)
+	cmd.Example = a.Named(cmd.Example)
 	name := func(f *pflag.Flag) { f.Usage = a.Named(f.Usage) }
 	cmd.Flags().VisitAll(name)
 	cmd.PersistentFlags().VisitAll(name)
@@ -224,7 +228,8 @@ func ShellWord(arg string) string {
 // argumentHint is what may have gone wrong if there are too many arguments, or too few: empty or
 // sentences that end with a space.
 func (a *App) argumentHint(cmd *cobra.Command) string {
-	args, hint := cmd.Flags().Args(), ""
+	args := cmd.Flags().Args()
+	hint := ""
 	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "–") || strings.HasPrefix(arg, "—") }); i >= 0 {
 		return ShellWord(args[i]) + " begins with a typographic dash: type -- anew; "
 	}

@@ -55,7 +55,9 @@ type App struct {
 
 // Execute runs the command line args, and returns the exit code.
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
-	a.args, a.Out, a.Err = args, a.DisplayOf(a.Out), a.DisplayOf(a.Err)
+	a.args = args
+	a.Out = a.DisplayOf(a.Out)
+	a.Err = a.DisplayOf(a.Err)
 	root.SetArgs(args)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
@@ -90,7 +92,8 @@ func (a *App) Root(commands ...*cobra.Command) *cobra.Command {
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "The exit codes:\n\n" + ExitCodesHelp})
 	deriveArgs(root)
 	a.addCompletions(root)
-	a.root, a.words = root, []string{"-", "COMMAND", "help", "completion"}
+	a.root = root
+	a.words = []string{"-", "COMMAND", "help", "completion"}
 	for _, cmd := range root.Commands() {
 		a.words = append(a.words, cmd.Name())
 	}
@@ -245,7 +248,8 @@ func (a *App) Build() Build {
 }
 
 func (a *App) versionLine() string {
-	b, toolkit := a.Build(), ""
+	b := a.Build()
+	toolkit := ""
 	if a.Name() != stockName {
 		toolkit = ", Ringcore " + ringcore.Version()
 	}

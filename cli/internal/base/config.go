@@ -26,13 +26,15 @@ func (a *App) Layer(cmd *cobra.Command, names []string, file string) (from map[s
 	if err != nil {
 		return nil, err
 	}
-	flags, from := cmd.Flags(), make(map[string]string)
+	flags := cmd.Flags()
+	from = make(map[string]string)
 	for _, name := range names {
 		if flags.Changed(name) {
 			from[name] = "flag"
 			continue
 		}
-		key, env := KeyOf(name), EnvOf(name)
+		key := KeyOf(name)
+		env := EnvOf(name)
 		if value := a.Getenv(env); value != "" {
 			if err := flags.Set(name, value); err != nil {
 				return nil, Usagef("see "+cmd.CommandPath()+" --help", "environment variable %s: %w", env, err)

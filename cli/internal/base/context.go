@@ -134,7 +134,8 @@ func (a *App) applyContext(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if a.ContextName = cmp.Or(name, f.Current); a.ContextName == "" {
+	a.ContextName = cmp.Or(name, f.Current)
+	if a.ContextName == "" {
 		return nil
 	}
 	c, err := f.lookup(a.ContextName)
@@ -236,7 +237,8 @@ func (c clusterContext) withFlags(cmd *cobra.Command) (_ clusterContext, err err
 		if !cmd.Flag(name).Changed {
 			continue
 		}
-		if *path = cmd.Flag(name).Value.String(); *path == "" {
+		*path = cmd.Flag(name).Value.String()
+		if *path == "" {
 			continue
 		}
 		if _, err := os.Stat(*path); err != nil {

@@ -73,9 +73,11 @@ func tlsFailure(endpoint string, err error) error {
 	case plain, errors.Is(err, http.ErrSchemeMismatch):
 		f.Hint = "that node runs without TLS: use http://, and leave out --certs-dir and RINGCORE_CERTS_DIR"
 	case certs.IsExpiredAlert(err):
-		f.Code, f.Hint = ExitRefused, "by the node's clock, client.crt or its authority is expired or not yet valid: compare the clocks, or renew it with ringcore certs client"
+		f.Code = ExitRefused
+		f.Hint = "by the node's clock, client.crt or its authority is expired or not yet valid: compare the clocks, or renew it with ringcore certs client"
 	case socket.IsAlert(err):
-		f.Code, f.Hint = ExitRefused, "the node refuses client.crt: get a new one with ringcore certs client"
+		f.Code = ExitRefused
+		f.Hint = "the node refuses client.crt: get a new one with ringcore certs client"
 	case socket.IsUntrusted(err):
 		f.Hint = cmp.Or(certs.Advice(err), "pass a --certs-dir with this cluster's ca.crt, and an --endpoint whose host is in the node's certificate")
 	default:
@@ -93,7 +95,8 @@ const (
 // UserToken is the token of --token, else of RINGCORE_TOKEN, else of the file that
 // RINGCORE_TOKEN_FILE or the context names; empty if there is none. Errors never repeat it.
 func (a *App) UserToken() (string, error) {
-	token, from := cmp.Or(a.token, a.Getenv("RINGCORE_TOKEN")), "--token or RINGCORE_TOKEN"
+	token := cmp.Or(a.token, a.Getenv("RINGCORE_TOKEN"))
+	from := "--token or RINGCORE_TOKEN"
 	if token == "" {
 		file := cmp.Or(a.Getenv("RINGCORE_TOKEN_FILE"), a.tokenFile)
 		if file == "" {
@@ -106,9 +109,11 @@ func (a *App) UserToken() (string, error) {
 		if err != nil {
 			return "", Usagef("it names a file; RINGCORE_TOKEN takes the token itself", "RINGCORE_TOKEN_FILE: %w", err)
 		}
-		token, from = string(text), file
+		token = string(text)
+		from = file
 	}
-	if token = strings.TrimSpace(token); !oneWord.MatchString(token) {
+	token = strings.TrimSpace(token)
+	if !oneWord.MatchString(token) {
 		return "", Usagef(tokenHint, "%s holds no token", from)
 	}
 	return token, nil

@@ -66,7 +66,8 @@ func (a *App) Report(err error, cmd *cobra.Command) int {
 	f, ok := errors.AsType[*Failure](err)
 	switch {
 	case errors.Is(err, context.Canceled):
-		f, err = &Failure{Code: ExitInterrupted}, errors.New("interrupted")
+		f = &Failure{Code: ExitInterrupted}
+		err = errors.New("interrupted")
 	case !ok && a.Ran:
 		f = &Failure{Code: ExitFailed}
 	case !ok:

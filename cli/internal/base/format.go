@@ -29,9 +29,11 @@ func StatusText(m *admin.MemberView) string {
 // Size is a number of bytes for people.
 func Size(n int64) string {
 	units := []string{"B", "kB", "MB", "GB", "TB", "PB", "EB"}
-	v, u := float64(n), 0
+	v := float64(n)
+	u := 0
 	for v >= 1000 && u < len(units)-1 {
-		v, u = v/1000, u+1
+		v /= 1000
+		u++
 	}
 	if u == 0 {
 		return fmt.Sprintf("%d B", n)
@@ -158,7 +160,8 @@ func (p *Progress) Add(records, bytes int64) {
 }
 
 func (p *Progress) line() string {
-	took, done := time.Since(p.Begun), p.Done.Load()
+	took := time.Since(p.Begun)
+	done := p.Done.Load()
 	left := "-"
 	if done > 0 {
 		left = (took * time.Duration(p.steps-done) / time.Duration(done)).Round(time.Second).String()

@@ -120,7 +120,8 @@ func parseEndpoints(list string) (endpoints []string, err error) {
 func (c *APIClient) KeepConnections(n int) (done func()) {
 	t := &http.Transport{MaxIdleConnsPerHost: n}
 	if own, ok := c.HTTP.Transport.(*http.Transport); ok {
-		t.DialContext, t.DialTLSContext = own.DialContext, own.DialTLSContext
+		t.DialContext = own.DialContext
+		t.DialTLSContext = own.DialTLSContext
 	}
 	c.HTTP = &http.Client{Transport: t}
 	return t.CloseIdleConnections
@@ -190,7 +191,8 @@ func (c *APIClient) decode(ctx context.Context, r Request, v any) error {
 // the one before. The answer's body is the caller's to close.
 func (c *APIClient) Send(ctx context.Context, r Request) (res *http.Response, err error) {
 	for i, e := range c.Endpoints {
-		if res, err = c.sendInTime(ctx, e, r, len(c.Endpoints)-i); err == nil || !harmless(ctx, r, err) {
+		res, err = c.sendInTime(ctx, e, r, len(c.Endpoints)-i)
+		if err == nil || !harmless(ctx, r, err) {
 			break
 		}
 	}

@@ -24,7 +24,8 @@ func (f *AddressFlags) Custom() bool { return f.service != "" && f.service != co
 func (f *AddressFlags) Query(cmd *cobra.Command, key string) url.Values {
 	q := url.Values{"bucket": {f.Bucket}, "key": {key}}
 	if f.Custom() {
-		if q.Set("service", f.service); !cmd.Flags().Changed("bucket") {
+		q.Set("service", f.service)
+		if !cmd.Flags().Changed("bucket") {
 			q.Del("bucket")
 		}
 	}

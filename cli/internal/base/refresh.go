@@ -55,7 +55,8 @@ func (f *watchFlags) poll(ctx context.Context, step func() error) error {
 
 // Watchable gives --watch to a command that only reads and prints.
 func (a *App) Watchable(cmd *cobra.Command) *cobra.Command {
-	f, once := AddWatchFlags(cmd, "refresh until interrupted"), cmd.RunE
+	f := AddWatchFlags(cmd, "refresh until interrupted")
+	once := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !f.On {
 			return once(cmd, args)
@@ -77,11 +78,13 @@ func (a *App) Watchable(cmd *cobra.Command) *cobra.Command {
 
 // watchChanges prints the output of run whenever it changes; JSON as one document per line.
 func (a *App) watchChanges(ctx context.Context, f *watchFlags, run func() error) error {
-	original, previous := a.Streams, ""
+	original := a.Streams
+	previous := ""
 	defer func() { a.Streams = original }()
 	return f.poll(ctx, func() error {
 		var out, notes bytes.Buffer
-		a.Out, a.Err = &out, &notes
+		a.Out = &out
+		a.Err = &notes
 		if err := run(); err != nil || ctx.Err() != nil || out.String()+notes.String() == previous {
 			return err
 		}
@@ -98,7 +101,8 @@ func (a *App) watchChanges(ctx context.Context, f *watchFlags, run func() error)
 // watchInPlace redraws the output of run. After the first frame, an error is drawn in its place
 // and the watch goes on: nodes restart while people watch.
 func (a *App) watchInPlace(cmd *cobra.Command, f *watchFlags, d *Display, run func() error) error {
-	original, previous := a.Streams, ""
+	original := a.Streams
+	previous := ""
 	defer func() { a.Streams = original }()
 	return f.poll(cmd.Context(), func() error {
 		var out strings.Builder
@@ -122,10 +126,12 @@ func (a *App) watchInPlace(cmd *cobra.Command, f *watchFlags, d *Display, run fu
 
 // clipFrame drops the lines that would scroll the top of frame off the screen.
 func clipFrame(frame string, width, height int) string {
-	end, left := 0, height-2 // for the note and the cursor
+	end := 0
+	left := height - 2 // for the note and the cursor
 	for line := range strings.Lines(frame) {
 		columns := textWidth(StyleCode.ReplaceAllString(strings.TrimSuffix(line, "\n"), ""))
-		if left -= max(1, (columns+width-1)/width); left < 0 {
+		left -= max(1, (columns+width-1)/width)
+		if left < 0 {
 			return fmt.Sprintf("%s… %d more lines\n", frame[:end], strings.Count(frame[end:], "\n"))
 		}
 		end += len(line)
@@ -179,7 +185,8 @@ func FollowLog[T any](ctx context.Context, a *App, f *watchFlags, last int,
 			}
 			seen[id(entry)] = true
 		}
-		started, failing = true, err != nil
+		started = true
+		failing = err != nil
 		return nil
 	})
 }

@@ -54,7 +54,8 @@ func (s *Screen) Close() {
 
 // Size is the terminal's, or that of an old one if it does not say.
 func (s *Screen) Size() (width, height int) {
-	if width, height = terminalSize(s.out); width == 0 || height == 0 {
+	width, height = terminalSize(s.out)
+	if width == 0 || height == 0 {
 		return 80, 24
 	}
 	return width, height
@@ -65,7 +66,8 @@ func (s *Screen) Draw(frame []string) {
 	lines := make([]string, len(frame))
 	for i, line := range frame {
 		line, header := strings.CutPrefix(line, "\t")
-		if line = Printable(line, ""); header {
+		line = Printable(line, "")
+		if header {
 			line = "\x1b[7m" + line + "\x1b[0m"
 		}
 		lines[i] = line + "\x1b[K"

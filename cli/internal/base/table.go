@@ -148,15 +148,19 @@ func fitColumns(columns []tableColumn, optional []string, limit int) (kept []tab
 
 // renderRow writes a row, on several lines if cells wrap.
 func (d *Display) renderRow(out *strings.Builder, columns []tableColumn, row []string, isHeader bool) (truncated bool) {
-	cells, height := make([][]string, len(columns)), 1
+	cells := make([][]string, len(columns))
+	height := 1
 	for i, c := range columns {
 		lines, cut := wrapCell(cellAt(row, c.index), c.width)
-		cells[i], height, truncated = lines, max(height, len(lines)), truncated || cut
+		cells[i] = lines
+		height = max(height, len(lines))
+		truncated = truncated || cut
 	}
 	for line := range height {
 		padding := 0
 		for i, c := range columns {
-			text, s := cellAt(cells[i], line), styleBold
+			text := cellAt(cells[i], line)
+			s := styleBold
 			if !isHeader {
 				s = cellStyle(c.name, text)
 			}
@@ -184,13 +188,15 @@ func wrapCell(text string, limit int) (lines []string, truncated bool) {
 		if space := strings.LastIndexByte(text[:len(line)+1], ' '); space > 0 {
 			line = text[:space]
 		}
-		lines, text = append(lines, line), strings.TrimPrefix(text[len(line):], " ")
+		lines = append(lines, line)
+		text = strings.TrimPrefix(text[len(line):], " ")
 	}
 }
 
 func prefixOfWidth(text string, limit int) string {
 	for i, r := range text {
-		if limit -= runeWidth(r); limit < 0 {
+		limit -= runeWidth(r)
+		if limit < 0 {
 			return text[:i]
 		}
 	}

@@ -25,7 +25,8 @@ func takeTerminal(in *os.File) (restore func(), err error) {
 	raw := *before
 	raw.Lflag &^= unix.ICANON | unix.ECHO | unix.ISIG | unix.IEXTEN
 	raw.Iflag &^= unix.IXON | unix.ICRNL
-	raw.Cc[unix.VMIN], raw.Cc[unix.VTIME] = 0, 1 // a read ends after 0.1 s, so that its goroutine can end
+	raw.Cc[unix.VMIN] = 0
+	raw.Cc[unix.VTIME] = 1 // a read ends after 0.1 s, so that its goroutine can end
 	if err := unix.IoctlSetTermios(int(in.Fd()), setTermios, &raw); err != nil {
 		return nil, err
 	}

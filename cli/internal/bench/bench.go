@@ -144,9 +144,11 @@ func (f *benchFlags) loads() []load.Load {
 			last := 0
 			for step := 1; step <= f.ramp; step++ {
 				l := f.load
-				l.Callers, l.Rate = callers, rate*float64(step)/float64(f.ramp)
+				l.Callers = callers
+				l.Rate = rate * float64(step) / float64(f.ramp)
 				if rate == 0 {
-					if l.Callers = (callers*step + f.ramp - 1) / f.ramp; l.Callers == last {
+					l.Callers = (callers*step + f.ramp - 1) / f.ramp
+					if l.Callers == last {
 						continue // fewer callers than steps
 					}
 					last = l.Callers

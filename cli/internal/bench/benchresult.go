@@ -105,7 +105,8 @@ func Measure(ctx context.Context, l *load.Load, pids []int) (*Run, error) {
 // cpuTimes is the CPU time used by this process, and by pids together. Where there
 // is no /proc, and no pids are asked for, it is 0.
 func cpuTimes(pids []int) (own, theirs time.Duration, err error) {
-	if own, err = load.CPUTime(os.Getpid()); err != nil && !errors.Is(err, os.ErrNotExist) {
+	own, err = load.CPUTime(os.Getpid())
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, 0, err
 	}
 	for _, pid := range pids {

@@ -99,12 +99,19 @@ func (w *witness) verdict(ctx context.Context, pause, timeout time.Duration, not
 	w.mu.Unlock()
 	w.history.Final()
 	var keys []string
-	w.history.Keys(func(key string) bool { keys = append(keys, key); return true })
+	w.history.Keys(func(key string) bool {
+		keys = append(keys, key)
+		return true
+	})
 	note("reading %d keys", len(keys))
-	v.Keys, v.Unread = len(keys), w.readAll(ctx, keys)
+	v.Keys = len(keys)
+	v.Unread = w.readAll(ctx, keys)
 	v.Listed = w.list(ctx)
 	r := w.history.Report()
-	v.Gets, v.Puts, v.Deletes, v.Maybe = r.Gets, r.Puts, r.Deletes, r.Maybe
+	v.Gets = r.Gets
+	v.Puts = r.Puts
+	v.Deletes = r.Deletes
+	v.Maybe = r.Maybe
 	for fault, n := range r.Faults {
 		v.Faults[string(fault)] = n
 	}

@@ -108,7 +108,8 @@ func (w *witness) done(op *history.Call, err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if took := op.End - op.Start; took > w.longest {
-		w.longest, w.slowest = took, op.Op
+		w.longest = took
+		w.slowest = op.Op
 	}
 	if err != nil {
 		code := codeOf(err)

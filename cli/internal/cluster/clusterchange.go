@@ -82,7 +82,8 @@ func (a *app) memberChange(use, short, long, said string, forces bool) *cobra.Co
 			req.Node = args[0]
 			return fmt.Sprintf(said, req.Node), nil
 		}
-		req.Old, req.New = args[0], args[1]
+		req.Old = args[0]
+		req.New = args[1]
 		return fmt.Sprintf(said, req.New, req.Old), nil
 	})
 	if forces { // only the operator can know that the member is stopped, so the request always says whether it is
@@ -124,12 +125,14 @@ func (a *app) clusterSet() *cobra.Command {
 	weight, _ := a.changing("weight NODE W", "Set a member's relative share of the ring", "", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
 			w, err := number("weight", args[1])
-			req.Node, req.Weight = args[0], &w
+			req.Node = args[0]
+			req.Weight = &w
 			return args[0] + " has the weight " + args[1], err
 		})
 	zone, _ := a.changing("zone NODE ZONE", "Set a member's zone", "", path,
 		func(req *admin.ChangeRequest, args []string) (string, error) {
-			req.Node, req.Zone = args[0], &args[1]
+			req.Node = args[0]
+			req.Zone = &args[1]
 			return args[0] + " stands in zone " + args[1], nil
 		})
 	partitions, _ := a.changing("partitions N", "Raise the number of partitions while the cluster serves",
@@ -178,7 +181,8 @@ func (a *app) serviceList() *cobra.Command {
 				names := func(nodes []string) string { return base.Dash(strings.Join(nodes, ",")) }
 				running, missing := names(s.Nodes), names(s.Missing)
 				if !s.Removed && len(s.Nodes)+len(s.Missing) == 0 { // older versions do not say
-					running, missing = "unknown", "unknown"
+					running = "unknown"
+					missing = "unknown"
 				}
 				rows.Add(s.Name, replicas, names(s.Waiting), running, missing)
 			}
@@ -196,7 +200,8 @@ func (a *app) serviceSet() *cobra.Command {
 				return "", base.Usagef("write for example: ringcore service set counter replicas=3", "%q is not SERVICE replicas=N", strings.Join(args, " "))
 			}
 			n, err := number("replicas", value)
-			req.Service, req.Replicas = args[0], &n
+			req.Service = args[0]
+			req.Replicas = &n
 			return "service " + args[0] + ": replicas=" + value + "; ringcore service list shows the progress", err
 		})
 	cmd.Example = "  ringcore service set counter replicas=3 --commit"

@@ -180,7 +180,8 @@ func (a *app) commitPlan(ctx context.Context, api *base.APIClient, hash string, 
 			if err := api.Get(ctx, "/v1/cluster/plan", nil, &plan); err != nil {
 				return err
 			}
-			if want = plan.Plan; want == "" {
+			want = plan.Plan
+			if want == "" {
 				return base.Failf(base.ExitRefused, "stage a change first: see ringcore cluster --help", "nothing is staged, so there is nothing to commit")
 			}
 			for _, w := range plan.Warnings {
@@ -235,7 +236,8 @@ func (a *app) waitSettled(ctx context.Context, api *base.APIClient, limit time.D
 			return err
 		case look < 3 || change.WaitsFor != waitedFor || look%int(every/base.WatchEvery) == 0: // a log gets an early estimate too
 			line := transfersLine(&view)
-			if waitedFor = change.WaitsFor; waitedFor != "" {
+			waitedFor = change.WaitsFor
+			if waitedFor != "" {
 				line += a.Addressed(": see ringcore cluster status")
 			} else {
 				line += a.blockedBy(ctx, api, &view)

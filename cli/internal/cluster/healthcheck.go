@@ -47,7 +47,8 @@ func (a *app) checkCommand() *cobra.Command {
 			compareClock(&s, time.Now())
 			h := withClockDoubts(healthOf(&s), &s)
 			if err != nil && format == "nagios" {
-				h, err = health{State: "unknown", Reasons: []string{err.Error()}}, nil
+				h = health{State: "unknown", Reasons: []string{err.Error()}}
+				err = nil
 			}
 			if err != nil {
 				return err
@@ -84,7 +85,8 @@ func healthOf(s *admin.StatusView) health {
 	switch {
 	case s.Healthy && s.Live.Filling > 0:
 		// The status calls a new cluster healthy while it has no data. But who waits for ok goes on to write and to stop nodes.
-		h.State, h.Reasons = "warning", []string{"replicas are still being added"}
+		h.State = "warning"
+		h.Reasons = []string{"replicas are still being added"}
 	case s.Healthy && len(s.Paused) > 0: // the status stays healthy, so that a rollback can go on node by node
 		h.State = "warning"
 	case s.Healthy && s.Standby != nil && s.Standby.Archive != nil && s.Standby.Archive.Gap != "":

@@ -37,7 +37,8 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				req.Node, a.Endpoint = name, endpoint
+				req.Node = name
+				a.Endpoint = endpoint
 			}
 			api, err := a.API()
 			if err != nil {

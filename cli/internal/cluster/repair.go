@@ -119,7 +119,8 @@ func (a *app) judgeRepair(runs []admin.RepairView, failed int) error {
 		}
 		unreached = append(unreached, r.Unreached...)
 	}
-	if slices.Sort(unreached); len(unreached) > 0 {
+	slices.Sort(unreached)
+	if len(unreached) > 0 {
 		a.Note("replicas on %s were not reached: they are compared when they are back", strings.Join(slices.Compact(unreached), ", "))
 	}
 	if failed > 0 {

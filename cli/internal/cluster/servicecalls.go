@@ -154,7 +154,8 @@ func (a *app) serviceUnpark(verb, done, short string) *cobra.Command {
 		Use: verb + " SERVICE [ID...]", Short: short, Args: cobra.MinimumNArgs(1),
 		Example: "  ringcore service " + verb + " auction 12-3f 40-1a\n  ringcore service " + verb + " auction --all",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if req.IDs = args[1:]; req.All == (len(req.IDs) > 0) {
+			req.IDs = args[1:]
+			if req.All == (len(req.IDs) > 0) {
 				return base.Usagef("ringcore service parked "+base.ShellWord(args[0])+" lists the ids", "name the calls either by their ids or by --all")
 			}
 			var result admin.Unparked

@@ -131,7 +131,8 @@ func (f *simFlags) cluster() (*simulation, error) {
 		if err != nil {
 			return nil, err
 		}
-		replicas, f.changes = n, f.changes[1:]
+		replicas = n
+		f.changes = f.changes[1:]
 	}
 	switch {
 	case f.membersFile != "":
@@ -190,7 +191,8 @@ func (f *simFlags) saved() (*simulation, error) {
 			}
 			if !known {
 				id = name
-				ids[string(name)], s.names[id] = id, string(name)
+				ids[string(name)] = id
+				s.names[id] = string(name)
 				s.members = append(s.members, ring.Claimant{Node: id, Weight: 1})
 			}
 			list[i] = id
@@ -216,7 +218,8 @@ func (s *simulation) savedMembers(file string, ids map[string]ring.NodeID) error
 		if _, twice := ids[m.Name]; twice || s.names[id] != "" {
 			return fmt.Errorf("%s: member %q is there twice, or another has its id", file, m.Name)
 		}
-		ids[m.Name], s.names[id] = id, m.Name
+		ids[m.Name] = id
+		s.names[id] = m.Name
 		c := ring.Claimant{Node: id, Weight: m.Weight, Zone: m.Zone}
 		switch m.Status {
 		case "joining", "valid", "down":

@@ -75,7 +75,8 @@ func newSimulation(members []ring.Claimant, q, n int) *simulation {
 
 // commit makes changes in one go, and says what that does.
 func (s *simulation) commit(changes []simChange) (*simStep, error) {
-	before, members := s.ring(), slices.Concat(s.members, s.leaving)
+	before := s.ring()
+	members := slices.Concat(s.members, s.leaving)
 	step := &simStep{Changes: []string{}}
 	current := slices.Clone(s.lists) // as heirs see it: who replaces another holds what that one had
 	for _, c := range changes {
@@ -87,10 +88,15 @@ func (s *simulation) commit(changes []simChange) (*simStep, error) {
 	if len(s.members) == 0 {
 		return nil, fmt.Errorf("%s: nobody would be left to hold the partitions", strings.Join(step.Changes, ", "))
 	}
-	s.lists, s.leaving = ring.Claim(s.members, before.Q(), s.replicas, current), nil
+	s.lists = ring.Claim(s.members, before.Q(), s.replicas, current)
+	s.leaving = nil
 	diff := ring.DiffOf(before, s.lists)
-	step.Replicas, step.Places = s.replicas, before.Q()*min(s.replicas, len(s.members))
-	step.Moves, step.Adds, step.Swaps, step.Drops = diff.Moves+diff.Adds, diff.Adds, diff.Swaps, diff.Drops
+	step.Replicas = s.replicas
+	step.Places = before.Q() * min(s.replicas, len(s.members))
+	step.Moves = diff.Moves + diff.Adds
+	step.Adds = diff.Adds
+	step.Swaps = diff.Swaps
+	step.Drops = diff.Drops
 	step.Least = ring.Deficits(before.Lists(), s.lists)
 	step.Members = s.compare(members, before)
 	step.Transfers = []simTransfer{}
@@ -134,7 +140,8 @@ func (s *simulation) compare(members []ring.Claimant, before *ring.Ring) []simMe
 			all = append(all, m)
 		}
 	}
-	now, then := ring.Shares(before), ring.SharesOf(s.lists)
+	now := ring.Shares(before)
+	then := ring.SharesOf(s.lists)
 	due := ring.Due(s.members, before.Q(), s.replicas)
 	placesNow, placesThen := places(now), places(then)
 	rows := make([]simMember, 0, len(all))

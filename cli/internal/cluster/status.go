@@ -61,7 +61,8 @@ func (a *app) clusterStatus() *cobra.Command {
 }
 
 func (a *app) printStatus(s *admin.StatusView) error {
-	level, reasons := base.LevelOf(s.Level, s.Healthy), ""
+	level := base.LevelOf(s.Level, s.Healthy)
+	reasons := ""
 	if !s.Healthy {
 		reasons = ": " + strings.Join(s.Reasons, "; ")
 	}

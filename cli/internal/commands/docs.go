@@ -140,7 +140,8 @@ func flagLine(f *pflag.Flag) string {
 
 // code formats a default value as Markdown code.
 func code(s string) string {
-	if s = strings.Trim(s, "[]"); s == "" {
+	s = strings.Trim(s, "[]")
+	if s == "" {
 		return ""
 	}
 	return "`" + s + "`"

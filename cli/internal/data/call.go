@@ -73,7 +73,8 @@ func (c *methodCall) run(ctx context.Context, api *base.APIClient, service, meth
 	case m.Keyed() && len(rest) == 1 && looksLikeArguments(rest[0]):
 		return base.Usagef(usage+" KEY "+base.ShellWord(rest[0])+"; if that is the key, give the arguments after it", "%s needs a key before its arguments", method)
 	case m.Keyed():
-		r.Path, rest = r.Path+"/"+base.Segment(rest[0]), rest[1:]
+		r.Path += "/" + base.Segment(rest[0])
+		rest = rest[1:]
 	case len(rest) > 1:
 		return base.Usagef(usage+example, "%s reads all keys, and takes none", method)
 	}
@@ -102,7 +103,8 @@ func looksLikeArguments(word string) bool {
 
 // find returns the method to call, if the flags fit it.
 func (c *methodCall) find(s *admin.ServiceAPI, name string) (*admin.MethodView, error) {
-	m, see := s.Find(name), "ringcore service describe "+s.Name+" lists the methods"
+	m := s.Find(name)
+	see := "ringcore service describe " + s.Name + " lists the methods"
 	if c.follow {
 		m = cmp.Or(s.Find(name, "query"), m)
 	}

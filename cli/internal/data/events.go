@@ -30,8 +30,16 @@ type eventStream struct {
 	handle   func(event) (done bool, err error)
 	greeting string // noted when it is connected; may be empty
 
-	connected, broken bool // it has had a stream; it has reported the loss of the last
+	state streamState
 }
+
+type streamState int
+
+const (
+	neverConnected streamState = iota
+	connected
+	reconnecting // it has reported the loss of its connection
+)
 
 // run returns when handle is done or fails, at a lasting refusal, and without an error when ctx ends.
 func (s *eventStream) run(ctx context.Context, api *base.APIClient) error {
@@ -40,13 +48,14 @@ func (s *eventStream) run(ctx context.Context, api *base.APIClient) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if !retry || !s.connected {
+		if !retry || s.state == neverConnected {
 			return err
 		}
-		if !s.broken {
+		if s.state == connected {
 			s.Note("reconnecting: %v", err)
 		}
-		s.broken, api.Endpoints = true, slices.Concat(api.Endpoints[1:], api.Endpoints[:1])
+		s.state = reconnecting
+		api.Endpoints = slices.Concat(api.Endpoints[1:], api.Endpoints[:1])
 		system.Sleep(ctx, watchRetry)
 	}
 }
@@ -63,11 +72,13 @@ func (s *eventStream) read(ctx context.Context, api *base.APIClient) (retry bool
 		return !refused || p.Status >= http.StatusBadGateway, cmp.Or(context.Cause(ctx), err)
 	}
 	defer res.Body.Close()
-	if s.greeting != "" && (!s.connected || s.broken) {
+	if s.greeting != "" && s.state != connected {
 		s.Note("%s", s.greeting)
 	}
-	s.connected, s.broken = true, false
-	for lines, e := bufio.NewReader(res.Body), (event{}); ; {
+	s.state = connected
+	lines := bufio.NewReader(res.Body)
+	var e event
+	for {
 		silence.Reset(watchSilence)
 		line, err := lines.ReadString('\n')
 		if err != nil {

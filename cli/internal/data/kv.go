@@ -192,7 +192,8 @@ func (a *app) printValue(cmd *cobra.Command, f *kvFlags, method, key string) err
 	if a.JSON() {
 		doc := map[string]any{"bucket": codec.Text(f.bucket), "key": codec.Text(key), "value": string(body)}
 		if !utf8.Valid(body) {
-			doc["value"], doc["encoding"] = body, "base64"
+			doc["value"] = body
+			doc["encoding"] = "base64"
 		}
 		if c := res.Header.Get(kv.ContextHeader); c != "" {
 			doc["context"] = c

@@ -92,7 +92,8 @@ func (a *app) export(ctx context.Context, x *exporting) error {
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil {
 		return err
 	}
-	x.of, x.p = strconv.Itoa(view.Partitions), a.NewProgress("export", view.Partitions)
+	x.of = strconv.Itoa(view.Partitions)
+	x.p = a.NewProgress("export", view.Partitions)
 	defer x.p.End()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(4)
@@ -125,7 +126,8 @@ func (x *exporting) part(ctx context.Context, api *base.APIClient, part int) err
 		}
 		return err
 	})
-	if err = errors.Join(err, broken); err != nil && ctx.Err() == nil {
+	err = errors.Join(err, broken)
+	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("export partition %d: %w", part, err)
 	}
 	return err
@@ -171,7 +173,8 @@ func (x *exporting) records(ctx context.Context, api *base.APIClient, part int, 
 			line, ok, err := codec.LineOf(&it, time.Now())
 			if err == nil && ok && (x.bucket == "" || string(line.Bucket) == x.bucket) {
 				var b []byte
-				if b, err = line.Encode(); err == nil {
+				b, err = line.Encode()
+				if err == nil {
 					err = emit(bytes.TrimSuffix(b, []byte("\n")))
 				}
 			}

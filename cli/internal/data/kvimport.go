@@ -106,7 +106,8 @@ func (a *app) imports(whole context.Context, x *importing, in io.Reader) error {
 	for _, l := range lanes {
 		next = l.firstOpen(next)
 	}
-	if next = max(next, x.from); x.done.Keys == 0 && next == x.from && err == wrong {
+	next = max(next, x.from)
+	if x.done.Keys == 0 && next == x.from && err == wrong {
 		a.Note("nothing was put")
 	} else {
 		a.Note("%d keys were put, and every line before line %d is done: to go on, run the same command with --from-line %d", x.done.Keys, next, next)

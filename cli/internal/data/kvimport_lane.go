@@ -49,7 +49,9 @@ func (c *chunk) add(n int, bucket, line []byte) {
 		b = new(bucketLines)
 		c.buckets[string(bucket)] = b
 	}
-	b.text, b.numbers, c.bytes = append(append(b.text, line...), '\n'), append(b.numbers, n), c.bytes+len(line)
+	b.text = append(append(b.text, line...), '\n')
+	b.numbers = append(b.numbers, n)
+	c.bytes += len(line)
 }
 
 // lane is one of an import's lanes. Its state is handed over through two channels of capacity 1.
@@ -78,7 +80,8 @@ func (l *lane) add(ctx context.Context, n int, bucket, line []byte) bool {
 			return false
 		}
 	}
-	if c.add(n, bucket, line); c.bytes < chunkBytes {
+	c.add(n, bucket, line)
+	if c.bytes < chunkBytes {
 		l.open <- c
 	} else {
 		l.full <- c
@@ -192,7 +195,8 @@ func (x *importing) putKeyByKey(ctx context.Context, bucket string, lines *bucke
 			break
 		}
 		done := make(chan struct{})
-		line.Bucket, last[string(line.Key)] = codec.Text(bucket), done
+		line.Bucket = codec.Text(bucket)
+		last[string(line.Key)] = done
 		group.Go(func() error {
 			put := func() error { return x.putKey(running, line, props.Siblings) }
 			if err := x.request(running, func() error { return base.Retry(running, put) }); err != nil {
@@ -208,13 +212,15 @@ func (x *importing) putKeyByKey(ctx context.Context, bucket string, lines *bucke
 
 // putKey stores what line says of its key, in the place of what is there.
 func (x *importing) putKey(ctx context.Context, line codec.Line, siblings bool) error {
-	done, values := kvline.Imported{Keys: 1}, kvline.Live(&line, time.Now())
+	done := kvline.Imported{Keys: 1}
+	values := kvline.Live(&line, time.Now())
 	if len(values) == 0 {
 		x.count(kvline.Imported{Expired: 1})
 		return nil
 	}
 	if len(values) > 1 && !siblings {
-		done.Shrunk, values = 1, values[:1]
+		done.Shrunk = 1
+		values = values[:1]
 	}
 	path := "/v1/kv/" + base.Segment(string(line.Bucket)) + "/" + base.Segment(string(line.Key))
 	h := http.Header{}

@@ -52,7 +52,7 @@ func (w *keyWatch) run(ctx context.Context, api *base.APIClient) error {
 		return w.limit > 0 && w.printed == w.limit, err
 	}
 	err := s.run(ctx, api)
-	if ctx.Err() != nil && s.connected {
+	if ctx.Err() != nil && s.state != neverConnected {
 		w.Note("to continue, pass --from=%s", w.position)
 	}
 	return err
@@ -70,7 +70,8 @@ func (w *keyWatch) print(data, position string) error {
 	if err := json.Unmarshal([]byte(data), &c); err != nil {
 		return fmt.Errorf("decode a change: %w", err)
 	}
-	if w.printed++; w.JSON() {
+	w.printed++
+	if w.JSON() {
 		return base.PrintJSONLine(w.Out, c)
 	}
 	text := func(s string) string {

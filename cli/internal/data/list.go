@@ -121,7 +121,8 @@ func (l *Listing) read(ctx context.Context, api *base.APIClient, path string, qu
 			if line.Complete != nil {
 				l.Complete = *line.Complete
 				l.Missing = append(l.Missing, line.Missing...)
-				l.why, l.Next = line.Error, line.Next
+				l.why = line.Error
+				l.Next = line.Next
 				return nil
 			}
 			l.add(&line)
@@ -185,7 +186,8 @@ func (l *Listing) verdict() error {
 	if why := l.why; why != nil {
 		text += ": " + strings.TrimPrefix(why.Detail, why.Code+": ")
 		if why.Code == wire.Deadline.String() {
-			f.Code, f.Hint = base.ExitTimeout, "allow more time with --timeout"
+			f.Code = base.ExitTimeout
+			f.Hint = "allow more time with --timeout"
 		}
 	}
 	f.Err = errors.New(text)
@@ -214,7 +216,8 @@ func (p *pageFlags) read(cmd *cobra.Command, api *base.APIClient, path string, q
 		return base.Usagef("pass for example --limit 100, or no --limit for all keys", "the limit is %d", p.limit)
 	}
 	query.Set("prefix", p.prefix)
-	for list.Next = p.cursor; ; {
+	list.Next = p.cursor
+	for {
 		n := keysPerPage
 		if p.limit > 0 {
 			n = min(n, p.limit-list.count)

@@ -125,7 +125,8 @@ func (b *bundleWriter) add(name string, body []byte) {
 		return
 	}
 	h := &tar.Header{Name: b.folder + path.Clean("/"+name), Mode: 0o600, Size: int64(len(body)), ModTime: b.now} // names come from the cluster
-	if b.err = b.tar.WriteHeader(h); b.err == nil {
+	b.err = b.tar.WriteHeader(h)
+	if b.err == nil {
 		_, b.err = b.tar.Write(body)
 	}
 }
@@ -138,7 +139,8 @@ func (b *bundleWriter) fail(name string, err error) {
 func (b *bundleWriter) fetch(ctx context.Context, api *base.APIClient, name, target string) {
 	_, body, err := api.Do(ctx, base.Request{Method: "GET", Path: target})
 	if p, ok := errors.AsType[*base.ProblemError](err); ok && p.Code == "" {
-		body, err = p.Body, nil // a node that is not ready says why, with status 503
+		body = p.Body
+		err = nil // a node that is not ready says why, with status 503
 	}
 	if err != nil {
 		b.fail(name, err)

@@ -151,7 +151,8 @@ func (a *app) topLive(ctx context.Context, api *base.APIClient, f *topFlags, s *
 		s.Draw(frame)
 		select {
 		case x := <-looks:
-			if ui.err = x.err; x.err == nil {
+			ui.err = x.err
+			if x.err == nil {
 				ui.view = between(before, x.look)
 				before = x.look
 			}

@@ -48,9 +48,11 @@ type topTable struct {
 
 // key does what a key asks for, and reports whether it ends top.
 func (u *topUI) key(k rune) (quit bool) {
-	column, columns := &u.sort.nodes, len(topNodeHeader)
+	column := &u.sort.nodes
+	columns := len(topNodeHeader)
 	if u.vnodes {
-		column, columns = &u.sort.vnodes, len(topVnodeHeader)
+		column = &u.sort.vnodes
+		columns = len(topVnodeHeader)
 	}
 	switch k {
 	case 'q', 'Q', base.KeyInterrupt:
@@ -70,9 +72,11 @@ func (u *topUI) key(k rune) (quit bool) {
 // frame is the screen, of so many lines and columns at most. A line that begins with a tab is
 // the table's header.
 func (u *topUI) frame(width, height int) []string {
-	other, column := "vnodes", u.sort.nodes
+	other := "vnodes"
+	column := u.sort.nodes
 	if u.vnodes {
-		other, column = "nodes", u.sort.vnodes
+		other = "nodes"
+		column = u.sort.vnodes
 	}
 	help := fmt.Sprintf("q quit   < > sort by   r reverse   v %s   every %s", other, u.every)
 	head := u.view.head()
@@ -101,7 +105,10 @@ func (v *topView) plain(vnodes bool) []string {
 
 // head is the cluster in a few lines, and an empty one.
 func (v *topView) head() []string {
-	up, requests, failed, p99 := 0, 0.0, 0.0, -1.0
+	up := 0
+	requests := 0.0
+	failed := 0.0
+	p99 := -1.0
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		if n.Status != "away" {
@@ -184,7 +191,8 @@ func (x *topVnode) cells() []topCell {
 	if x.Slot < 0 {
 		slot = "for " + x.For
 	}
-	busy, latency := 0, float64(x.LatencyUS)
+	busy := 0
+	latency := float64(x.LatencyUS)
 	if x.Busy {
 		busy = 1
 	}

@@ -104,8 +104,11 @@ func (n *topNode) fill(a, b *admin.NodeLoad, seconds float64, limits []float64) 
 	if b == nil {
 		return
 	}
-	n.Queue, n.Deepest, n.Busy = &b.Queue, &b.Deepest, &b.Busy
-	n.Records, n.Bytes = &b.Records, &b.Bytes
+	n.Queue = &b.Queue
+	n.Deepest = &b.Deepest
+	n.Busy = &b.Busy
+	n.Records = &b.Records
+	n.Bytes = &b.Bytes
 	if b.DiskTotal > 0 {
 		n.DiskFree = &b.DiskFree
 	}
@@ -129,7 +132,8 @@ func (n *topNode) fill(a, b *admin.NodeLoad, seconds float64, limits []float64) 
 			}
 		}
 	}
-	n.P50, n.P99 = quantile(counts, limits, 0.5), quantile(counts, limits, 0.99)
+	n.P50 = quantile(counts, limits, 0.5)
+	n.P99 = quantile(counts, limits, 0.99)
 }
 
 // quantile reads a percentile, in microseconds, from counts by bucket; nil if there are none.

@@ -127,7 +127,8 @@ func (e *otelEnv) pairs(variable string) map[string]string {
 func (e *otelEnv) readOptions() {
 	e.protocol = e.choice(otelProtocol, "grpc", "http/protobuf", "http/json")
 	e.gzip = e.choice(otelCompression, "gzip", "none") == "gzip"
-	e.headers, e.timeout = e.pairs(otelHeaders), exportTimeout
+	e.headers = e.pairs(otelHeaders)
+	e.timeout = exportTimeout
 	if text := e.value(otelTimeout); text != "" {
 		if ms, err := strconv.ParseUint(text, 10, 31); err != nil {
 			e.warn("%s %q is no number of milliseconds: %s is used", otelTimeout, text, exportTimeout)
@@ -144,7 +145,8 @@ func (e *otelEnv) readOptions() {
 
 // endpoint is the URL that takes traces. That of otelTraces is used as it is; otelEndpoint is a base.
 func (e *otelEnv) endpoint() (*url.URL, error) {
-	name, text := otelTraces, e.value(otelEndpoint)
+	name := otelTraces
+	text := e.value(otelEndpoint)
 	if strings.TrimSpace(e.getenv(name)) == "" {
 		name = otelEndpoint
 	}
@@ -163,12 +165,14 @@ func (e *otelEnv) endpoint() (*url.URL, error) {
 	grpcPort := u.Port() == otelPortGRPC && (grpc || e.protocol == "") || grpc && u.Port() == "" && u.Scheme == "http"
 	switch {
 	case name == otelTraces && !grpc:
-		if u.Path = cmp.Or(u.Path, "/"); grpcPort {
+		u.Path = cmp.Or(u.Path, "/")
+		if grpcPort {
 			e.warn("%s names the collector's port for gRPC, but spans go by HTTP: write port %s", name, otelPortHTTP)
 		}
 		return u, nil
 	case grpcPort:
-		u.Host, u.Path = net.JoinHostPort(u.Hostname(), otelPortHTTP), ""
+		u.Host = net.JoinHostPort(u.Hostname(), otelPortHTTP)
+		u.Path = ""
 		e.warn("%s names the collector's port for gRPC; spans go by HTTP, to %s; --trace-endpoint says another address", name, u.Host)
 	case grpc:
 		e.warn("%s asks for gRPC, but spans go by HTTP, to the same port", otelProtocol)
@@ -183,7 +187,8 @@ const tracesPath = "/v1/traces"
 
 // aim sets the target's URL, and reads the certificates if that needs them.
 func (e *otelEnv) aim(u *url.URL) (err error) {
-	if e.url = u.String(); u.Scheme != "https" {
+	e.url = u.String()
+	if u.Scheme != "https" {
 		return nil
 	}
 	e.tls = &tls.Config{MinVersion: tls.VersionTLS12}

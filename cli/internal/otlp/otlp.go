@@ -104,7 +104,8 @@ func (e *exporter) Start(parent *ringcore.Trace, name string, about ringcore.Spa
 	}
 	s := &span{of: e, name: name, about: about, begun: time.Now()}
 	if parent != nil {
-		s.trace, s.parent = *parent, parent.Span
+		s.trace = *parent
+		s.parent = parent.Span
 	} else {
 		s.trace.Flags = 1
 		binary.BigEndian.PutUint64(s.trace.ID[:], rand.Uint64())
@@ -119,7 +120,8 @@ func (s *span) Trace() *ringcore.Trace { return &s.trace }
 
 // End implements ringcore.Span.
 func (s *span) End(code wire.Code) {
-	s.end, s.code = time.Now(), code
+	s.end = time.Now()
+	s.code = code
 	select {
 	case s.of.queue <- s:
 	default:
@@ -136,7 +138,8 @@ func (e *exporter) run(ctx context.Context) {
 	for {
 		select {
 		case s := <-e.queue:
-			if batch = append(batch, s); len(batch) < spanBatch {
+			batch = append(batch, s)
+			if len(batch) < spanBatch {
 				continue
 			}
 		case <-tick.C:
@@ -157,7 +160,8 @@ func (e *exporter) run(ctx context.Context) {
 // send exports a batch. If the collector is away, or asks for patience, it is tried again for a while, as long as there is
 // room for the spans that come meanwhile and the node is not closing; then the batch is dropped.
 func (e *exporter) send(ctx context.Context, batch []*span) {
-	began, backoff := time.Now(), system.Backoff{First: retryFirst, Limit: retryLongest}
+	began := time.Now()
+	backoff := system.Backoff{First: retryFirst, Limit: retryLongest}
 	wait, err := e.post(ctx, batch)
 	for err != nil && wait >= 0 && time.Since(began)+wait < retryFor && len(e.queue) < cap(e.queue)/2 && system.Sleep(e.open, max(wait, backoff.Next())) {
 		wait, err = e.post(ctx, batch)
@@ -224,7 +228,8 @@ func (e *exporter) request(ctx context.Context, batch []*span) (*http.Request, e
 	if err != nil {
 		return nil, err
 	}
-	req.Header, req.Host = header, cmp.Or(header.Get("Host"), req.Host)
+	req.Header = header
+	req.Host = cmp.Or(header.Get("Host"), req.Host)
 	return req, nil
 }
 

@@ -65,7 +65,8 @@ func create(a *base.App, dir, checkout string) error {
 	if err != nil {
 		return err
 	}
-	m.Files, m.Next = slices.Sorted(maps.Keys(files)), m.nextCommands()
+	m.Files = slices.Sorted(maps.Keys(files))
+	m.Next = m.nextCommands()
 	if err := write(dir, files); err != nil {
 		return base.Failf(base.ExitFailed, "choose a directory that you can write to", "write the module: %w", err)
 	}

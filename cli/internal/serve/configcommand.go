@@ -136,10 +136,12 @@ sources.`,
 			if s.cfg.JoinToken != "" {
 				s.cfg.JoinToken = "(hidden)"
 			}
-			all, rows := SettingsOf(cmd), base.Rows{}
+			all := SettingsOf(cmd)
+			rows := base.Rows{}
 			for i, name := range withOwn(StartNames, cmd) {
 				f := cmd.Flags().Lookup(name)
-				all[i].From, all[i].Value = cmp.Or(from[name], "default"), f.Value.String()
+				all[i].From = cmp.Or(from[name], "default")
+				all[i].Value = f.Value.String()
 				if list, ok := f.Value.(pflag.SliceValue); ok {
 					all[i].Value = list.GetSlice()
 				}

@@ -134,8 +134,13 @@ func (o *devOptions) configs() (configs []ringcore.Config, left []string, err er
 		c.Name = "n" + strconv.Itoa(i+1)
 		c.Dir = filepath.Join(o.dir, c.Name)
 		c.Addr = "127.0.0.1:" + strconv.Itoa(o.basePort+PortStep*i)
-		c.GossipAddr, c.RESPAddr, c.HTTPAddr = "", offOrDefault(c.RESPAddr), ""
-		c.Advertise, c.Join, c.JoinToken, c.OneMachine = "", nil, "", true
+		c.GossipAddr = ""
+		c.RESPAddr = offOrDefault(c.RESPAddr)
+		c.HTTPAddr = ""
+		c.Advertise = ""
+		c.Join = nil
+		c.JoinToken = ""
+		c.OneMachine = true
 		if err := checkConfig(&c); err != nil {
 			return nil, nil, err
 		}
@@ -180,14 +185,21 @@ type devCluster struct {
 
 // devEvent says that a node serves now, or that it has ended.
 type devEvent struct {
-	name  string
-	ready bool // it serves; else it has ended
-	info  ready
+	name string
+	kind devEventKind
+	info ready // with nodeServes
 
-	served bool  // it had served before it ended
-	left   bool  // it ended because it has left its cluster
-	err    error // it ended by this
+	left bool  // it ended because it has left its cluster
+	err  error // it ended by this
 }
+
+type devEventKind int
+
+const (
+	nodeServes     devEventKind = iota
+	nodeStopped                 // after it had served
+	nodeNotStarted              // it has ended without serving
+)
 
 // run starts the nodes and returns when they have all ended: because ctx has, because they have left their cluster,
 // or because one could not start. The first node of a new cluster starts alone, so that the others find it.
@@ -196,38 +208,43 @@ func (d *devCluster) run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer d.wg.Wait()
 	defer stop()
-	pending, serving, announced := 0, 0, false
+	pending := 0
+	serving := 0
+	announced := false
 	start := func(configs []ringcore.Config) {
 		for _, cfg := range configs {
 			pending++
 			d.wg.Go(func() { d.runNode(ctx, cfg) })
 		}
 	}
-	now, later := d.configs, []ringcore.Config(nil)
+	now := d.configs
+	var later []ringcore.Config
 	if used, _ := traces(now[0].Dir); !used && len(now[0].Join) == 0 {
 		now, later = now[:1], now[1:]
 	}
 	var failed error
 	var first ready // of those that serve, by name
-	for start(now); pending+serving > 0; {
+	start(now)
+	for pending+serving > 0 {
 		e := <-d.events
-		switch {
-		case e.ready:
-			pending, serving = pending-1, serving+1
+		switch e.kind {
+		case nodeServes:
+			pending--
+			serving++
 			fmt.Fprintln(d.app.Out, e.info)
 			start(later)
 			later = nil
 			if first.Name == "" || e.info.Name < first.Name {
 				first = e.info
 			}
-		case e.served:
+		case nodeStopped:
 			serving--
-		default:
+		case nodeNotStarted:
 			pending--
 		}
 		if err := d.ended(e); err != nil {
 			failed = errors.Join(failed, err)
-			if !e.served {
+			if e.kind == nodeNotStarted {
 				stop() // a cluster that does not start as a whole is not what was asked for
 			}
 		}
@@ -248,7 +265,7 @@ func (d *devCluster) ended(e devEvent) error {
 	switch {
 	case e.left:
 		d.app.Note("%s has left the cluster and is stopped", e.name)
-	case e.err != nil && e.served:
+	case e.err != nil && e.kind == nodeStopped:
 		d.app.Note("%s stopped: %v", e.name, e.err)
 	}
 	return e.err
@@ -256,10 +273,10 @@ func (d *devCluster) ended(e devEvent) error {
 
 // runNode starts one node and waits until it ends.
 func (d *devCluster) runNode(ctx context.Context, cfg ringcore.Config) {
-	e := devEvent{name: cfg.Name}
+	e := devEvent{name: cfg.Name, kind: nodeNotStarted}
 	e.left, e.err = d.app.serve(ctx, Node{Config: cfg}, func(i ready) {
-		e.served = true
-		d.events <- devEvent{name: cfg.Name, ready: true, info: i}
+		e.kind = nodeStopped
+		d.events <- devEvent{name: cfg.Name, kind: nodeServes, info: i}
 	})
 	d.events <- e
 }
@@ -267,10 +284,14 @@ func (d *devCluster) runNode(ctx context.Context, cfg ringcore.Config) {
 // tips says what to try next.
 func (d *devCluster) tips(first ready) {
 	d.app.Note("\nTry, in another terminal:")
-	scheme, curl, redis := "http", "curl", "redis-cli"
+	scheme := "http"
+	curl := "curl"
+	redis := "redis-cli"
 	if dir := d.configs[0].CertsDir; dir != "" {
 		const files = ` --cacert "$RINGCORE_CERTS_DIR/ca.crt" --cert "$RINGCORE_CERTS_DIR/client.crt" --key "$RINGCORE_CERTS_DIR/client.key"`
-		scheme, curl, redis = "https", curl+files, redis+" --tls"+files
+		scheme = "https"
+		curl += files
+		redis += " --tls" + files
 		d.app.Note("  export RINGCORE_CERTS_DIR=%q", dir)
 	}
 	if d.app.Getenv("RINGCORE_CONTEXT") != "" {

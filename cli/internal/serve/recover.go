@@ -92,9 +92,11 @@ func (a *app) printSurvey(s *node.Survey, done bool) {
 		state, epoch := "does not answer", "-"
 		switch {
 		case m.Self:
-			state, epoch = "this node", strconv.FormatUint(s.Epoch, 10)
+			state = "this node"
+			epoch = strconv.FormatUint(s.Epoch, 10)
 		case m.Answers:
-			state, epoch = "answers", strconv.FormatUint(m.Epoch, 10)
+			state = "answers"
+			epoch = strconv.FormatUint(m.Epoch, 10)
 		}
 		rows.Add(m.Name, m.Addr, m.Voter, state, epoch)
 	}

@@ -44,7 +44,8 @@ var StartNames = []string{
 // newSettings gives cmd a flag for each setting. The program's Config has the defaults.
 func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	s := &startSettings{cfg: a.Program.Config}
-	f, cfg := cmd.Flags(), &s.cfg
+	f := cmd.Flags()
+	cfg := &s.cfg
 	f.StringVar(&cfg.Dir, "data-dir", cfg.Dir, "data directory (required, unless systemd sets $STATE_DIRECTORY)")
 	f.StringVar(&cfg.Name, "name", cfg.Name, "name, unique in the cluster (host name)")
 	f.StringVar(&cfg.Addr, "addr", cmp.Or(cfg.Addr, "127.0.0.1:7400"), "address for nodes and clients")
@@ -94,7 +95,8 @@ func (s *startSettings) layer(a *app, cmd *cobra.Command) (map[string]string, er
 	a.NoteMisspelt(os.Environ(), names)
 	from, err := a.Layer(cmd, names, s.file)
 	if dir, _, _ := strings.Cut(a.Getenv("STATE_DIRECTORY"), ":"); err == nil && s.cfg.Dir == "" && dir != "" {
-		from["data-dir"], err = "STATE_DIRECTORY", cmd.Flags().Set("data-dir", dir)
+		from["data-dir"] = "STATE_DIRECTORY"
+		err = cmd.Flags().Set("data-dir", dir)
 	}
 	return from, err
 }

@@ -177,7 +177,8 @@ func openFailure(ctx context.Context, cfg *ringcore.Config, err error) error {
 	f := &base.Failure{Code: base.ExitFailed, Err: fmt.Errorf("start the node in %s: %w", cfg.Dir, err)}
 	switch _, left := traces(cfg.Dir); {
 	case left:
-		f.Code, f.Hint = base.ExitRefused, "choose another --data-dir, or remove this one, and join again as a new node"
+		f.Code = base.ExitRefused
+		f.Hint = "choose another --data-dir, or remove this one, and join again as a new node"
 	case errors.Is(err, &wire.Error{Code: wire.Refused}), errors.Is(err, metadata.ErrNewer): // by the cluster, or by what that uses
 		f.Code = base.ExitRefused
 	case system.IsAddrInUse(err):

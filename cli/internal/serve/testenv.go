@@ -117,7 +117,8 @@ func parseCapability(claim string) (k ringcore.Capability, err error) {
 	name, versions, _ := strings.Cut(claim, "=")
 	oldest, newest, both := strings.Cut(versions, "-")
 	if !both {
-		oldest, newest = "0", versions
+		oldest = "0"
+		newest = versions
 	}
 	var errs [2]error
 	k.Name = name
@@ -227,7 +228,8 @@ func noteLine(file, line string) error {
 
 // set takes text in place of what was to happen.
 func (a *failpointHook) set(text string) error {
-	a.text, a.actions = text, nil
+	a.text = text
+	a.actions = nil
 	clear(a.passed)
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == '\n' }) {
 		t, err := parseAction(strings.TrimSpace(part))
@@ -257,7 +259,8 @@ func parseAction(text string) (failpointAction, error) {
 	}
 	var long string
 	var err error
-	if t.action, long, _ = strings.Cut(action, ":"); t.action == "sleep" {
+	t.action, long, _ = strings.Cut(action, ":")
+	if t.action == "sleep" {
 		t.sleep, err = time.ParseDuration(long)
 	}
 	switch t.action {

@@ -66,7 +66,8 @@ func Open(ctx context.Context, f store.Folder) (*Archive, error) {
 	b, err := f.ReadFile(ctx, labelName, maxLabel)
 	if errors.Is(err, store.ErrKey) && f.Key != nil {
 		if later, failed := readLaterLabel(ctx, f); later != nil || failed != nil {
-			b, err = later, failed
+			b = later
+			err = failed
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -176,7 +177,8 @@ func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, meta
 	h.Readers = readers
 	err = writing.append(ctx, last, h, noRecords)
 	if errors.Is(err, fs.ErrExist) {
-		if h, err = a.Head(ctx, h.Number); err == nil && (!h.Takeover || h.Cluster != cluster) {
+		h, err = a.Head(ctx, h.Number)
+		if err == nil && (!h.Takeover || h.Cluster != cluster) {
 			err = fmt.Errorf("%w: cluster %s has appended segment %d to %s", ErrConflict, h.Cluster, h.Number, a)
 		}
 	}

@@ -9,9 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/backup/archive/store"
@@ -83,11 +81,10 @@ type writer struct {
 
 	archive   *Archive // nil until it is open
 	last      *Head    // nil in an empty archive
-	inSync    bool     // last is the newest segment, as far as it knows
-	revived   bool     // last is an End, but the cluster has been promoted without a takeover
-	leading   bool     // last is a segment of this session
-	working   bool     // a round has succeeded
-	startOver bool
+	syncState syncState
+	leading   bool            // last is a segment of this session
+	working   bool            // a round has succeeded
+	startOver bool            // the next round begins a new log, which needs a new base
 	reached   uint64          // see RoleChanger
 	users     json.RawMessage // as this session has last stored them
 	state     string          // as last logged
@@ -104,7 +101,8 @@ type writer struct {
 // Run archives until ctx ends, or the archive cannot be continued. While the cluster is a standby, it waits. Of two
 // archivers of one cluster the later one goes on, and the other ends with ErrConflict.
 func (c Archiver) Run(ctx context.Context) error {
-	c.Every, c.Keep = cmp.Or(c.Every, DefaultEvery), cmp.Or(c.Keep, DefaultKeep)
+	c.Every = cmp.Or(c.Every, DefaultEvery)
+	c.Keep = cmp.Or(c.Keep, DefaultKeep)
 	c.BaseEvery = cmp.Or(c.BaseEvery, min(c.Keep, 24*time.Hour))
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.spoolMemory = cmp.Or(c.spoolMemory, store.SpoolMemory)
@@ -112,8 +110,10 @@ func (c Archiver) Run(ctx context.Context) error {
 	defer w.stopJob()
 	first := system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}
 	for backoff := first; ; {
-		began, assumed := time.Now(), w.inSync
-		pause, err := c.Every, w.step(ctx)
+		began := time.Now()
+		assumed := w.syncState != unsynced
+		pause := c.Every
+		err := w.step(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -121,7 +121,8 @@ func (c Archiver) Run(ctx context.Context) error {
 			backoff = first
 			w.failing = time.Time{}
 		case Final(err) && assumed: // the store may tell more, such as that another writer has gone on
-			pause, w.inSync = 0, false
+			pause = 0
+			w.syncState = unsynced
 		case Final(err) || !w.working && c.Fatal != nil && c.Fatal(err):
 			if errors.Is(err, store.ErrFull) && w.archive != nil { // a shorter Keep may be the remedy
 				err = errors.Join(err, w.archive.prune(ctx, w.oldestKept()))
@@ -132,7 +133,9 @@ func (c Archiver) Run(ctx context.Context) error {
 			if err := w.tellFailure(ctx, err); err != nil {
 				return err
 			}
-			began, pause, w.inSync = time.Now(), backoff.Next(), false
+			began = time.Now()
+			pause = backoff.Next()
+			w.syncState = unsynced
 		}
 		if !system.Sleep(ctx, pause-time.Since(began)) {
 			return ctx.Err()
@@ -160,7 +163,7 @@ func (w *writer) report(level slog.Level, message string, args ...any) {
 
 // step makes one round, if this cluster is to write.
 func (w *writer) step(ctx context.Context) error {
-	if !w.inSync || w.last != nil && w.last.End {
+	if w.syncState == unsynced || w.last != nil && w.last.End {
 		if ours, err := w.sync(ctx); err != nil || !ours {
 			return err
 		}
@@ -172,13 +175,14 @@ func (w *writer) step(ctx context.Context) error {
 		w.reached = w.last.Number
 	}
 	w.tend(ctx) // before the round: only one that begins after a base has ended may name it
-	if w.last != nil && w.last.End && !w.revived {
+	if w.last != nil && w.last.End && w.syncState != revived {
 		w.report(slog.LevelInfo, "the cluster is demoted and the archive is complete; waiting for a promotion", "segment", w.last.Number)
 		if w.last.Base != nil || w.leading && w.ready == nil {
 			return nil
 		}
 		again := w.last.Round // to name a base, without which nobody can follow
-		again.Records, again.Bytes = 0, 0
+		again.Records = 0
+		again.Bytes = 0
 		return w.store(ctx, again, noRecords)
 	}
 	return w.round(ctx)
@@ -207,116 +211,21 @@ func (w *writer) round(ctx context.Context) error {
 	if errors.Is(err, ErrStartOver) && last != nil {
 		w.Logger.Warn("the cluster cannot continue the log; starting over with a new base", "err", err)
 		w.stopJob()
-		w.startOver, w.inSync = true, false // unless a later archiver is the cause
+		w.startOver = true
+		w.syncState = unsynced // the next sync ends this session if a later archiver is the cause
 		return nil
 	}
 	if err == nil {
 		err = w.store(ctx, r, func(to io.Writer) error { return copyFile(ctx, to, room, name) })
 	}
-	w.overflows = w.overflows && err != nil
+	if err == nil {
+		w.overflows = false
+	}
 	if err == nil && !w.last.End {
 		w.working = true
 		w.report(slog.LevelInfo, "archiving", "to", w.archive.String())
 	}
 	return err
-}
-
-// sync finds the newest segment, and reports whether this cluster may append to it.
-func (w *writer) sync(ctx context.Context) (ours bool, err error) {
-	w.inSync = false
-	cluster, err := w.Source.Cluster(ctx) // first: a promotion takes the archive over before it ends
-	if err != nil {
-		return false, err
-	}
-	if w.archive == nil {
-		if err := w.open(ctx, cluster); cluster.Standby && errors.Is(err, fs.ErrNotExist) {
-			w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
-			return false, nil
-		} else if err != nil {
-			return false, err
-		}
-	} else if err := w.checkLabel(ctx); err != nil {
-		return false, err
-	}
-	if cluster.Archive != w.archive.ID {
-		cluster.Segment = 0
-	}
-	if err := w.catchUp(ctx, cluster); err != nil {
-		return false, err
-	}
-	switch {
-	case w.last != nil && w.last.Cluster == cluster.ID || w.last == nil && !cluster.Standby:
-		if err := w.adoptKeys(ctx); err != nil {
-			return false, err
-		}
-		w.inSync, w.revived = true, w.last != nil && w.last.End && !cluster.Standby && !cluster.Demoted
-		return true, nil
-	case cluster.Standby:
-		w.report(slog.LevelInfo, "the cluster is a standby; waiting for its promotion")
-		return false, nil
-	}
-	return false, fmt.Errorf("%w: cluster %s has written %s up to segment %d, and this is %s", ErrFenced, w.last.Cluster, w.archive, w.last.Number, cluster.ID)
-}
-
-// open opens the archive. Only a primary begins one.
-func (w *writer) open(ctx context.Context, cluster Cluster) (err error) {
-	open := openOrCreate
-	if cluster.Standby {
-		open = Open
-	}
-	a, err := open(ctx, w.Folder)
-	if errors.Is(err, ErrNoArchive) && cluster.Archive != "" && !cluster.Standby {
-		own := newArchive(cluster.Archive, w.Folder)
-		if last, failed := own.Last(ctx); failed == nil && w.restoreLabel(ctx, own, last) == nil {
-			a, err = Open(ctx, w.Folder)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if err := a.checkStore(ctx); err != nil && !errors.Is(err, store.ErrFull) {
-		return err
-	}
-	w.archive = a
-	return nil
-}
-
-// checkLabel fails if the folder no longer holds the archive.
-func (w *writer) checkLabel(ctx context.Context) error {
-	err := w.archive.checkLabel(ctx)
-	if errors.Is(err, fs.ErrNotExist) && w.leading && w.restoreLabel(ctx, w.archive, w.last) == nil {
-		return nil
-	}
-	return err
-}
-
-// catchUp reads the newest head. It may be this session's own, whose reply was lost.
-func (w *writer) catchUp(ctx context.Context, cluster Cluster) error {
-	var known uint64
-	if w.last != nil {
-		known = w.last.Number
-	}
-	n, err := w.archive.lastFrom(ctx, known)
-	if err == nil {
-		err = w.archive.Expecting(cluster.Segment).checkEnd(ctx, n)
-	}
-	if err != nil || n == known {
-		return err
-	}
-	h, err := w.archive.Head(ctx, n)
-	switch {
-	case err != nil:
-		return err
-	case strings.HasPrefix(h.ID, w.session):
-		w.advance(h)
-		return nil
-	case w.leading && h.Cluster == cluster.ID && !h.Takeover && !w.last.End:
-		return fmt.Errorf("%w: a later archiver of this cluster has appended segment %d to %s", ErrConflict, n, w.archive)
-	}
-	w.stopJob()
-	w.last, w.leading, w.startOver = h, false, false
-	w.damage = nil // the next audit tells
-	return nil
 }
 
 // store appends a round, unless it says nothing new.
@@ -331,10 +240,14 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 	h.ID = w.session + h.ID[len(w.session):]
 	switch {
 	case w.startOver:
-		h.Start, h.Since, h.Base = true, h.Number, nil
+		h.Start = true
+		h.Since = h.Number
+		h.Base = nil
 	case w.ready != nil:
 		base := *w.ready
-		base.Ready, base.Time, h.Base = h.Number, h.Fixed, &base
+		base.Ready = h.Number
+		base.Time = h.Fixed
+		h.Base = &base
 	case w.leading && !w.wantsSegment && h.repeats(w.last):
 		w.quiet = r.Begun
 		return nil
@@ -365,7 +278,8 @@ func (w *writer) addUsers(ctx context.Context, h *Head) error {
 	}
 	users, err := w.Users(ctx)
 	if err == nil && (!w.leading || w.ready != nil || !bytes.Equal(users, w.users)) {
-		h.Users, h.UsersIn = users, h.Number
+		h.Users = users
+		h.UsersIn = h.Number
 	}
 	return err
 }
@@ -373,11 +287,15 @@ func (w *writer) addUsers(ctx context.Context, h *Head) error {
 // advance notes a segment of this session.
 func (w *writer) advance(h *Head) {
 	w.noteGap(h)
-	w.last, w.leading, w.wantsSegment = h, true, false
+	w.last = h
+	w.leading = true
+	w.wantsSegment = false
 	if h.Users != nil {
 		w.users = h.Users
 	}
-	w.startOver = w.startOver && !h.Start
+	if h.Start {
+		w.startOver = false
+	}
 	if w.ready != nil && h.Base != nil && h.Base.Name == w.ready.Name {
 		w.Logger.Info("base stored", "name", h.Base.Name, "items", h.Base.Records, "bytes", h.Base.Bytes)
 		w.ready = nil

@@ -15,7 +15,7 @@ const (
 	auditEvery   = Heartbeat
 	surveyPause  = 10 * time.Millisecond // for each file
 	scrubFiles   = 128                   // that one audit reads back
-	scrubBytes   = 2 << 20               // likewise, on average
+	scrubBytes   = 2 << 20               // that one audit reads back, on average
 	scrubRepause = time.Hour             // after all files of the newest state have been read back
 )
 

@@ -77,7 +77,8 @@ func (a *Archive) writeBase(ctx context.Context, after uint64, parts []Part) (*B
 	if err != nil {
 		return nil, err
 	}
-	b.Records, b.Bytes = records.Load(), size.Load()
+	b.Records = records.Load()
+	b.Bytes = size.Load()
 	stored, err := a.listBases(ctx, b.Name)
 	if err == nil {
 		err = a.checkParts(b, stored[b.Name])

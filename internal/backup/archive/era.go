@@ -140,7 +140,8 @@ func (a *Archive) eraStart(ctx context.Context, last uint64) (uint64, error) {
 
 // firstClamped returns the first of the segments up to last that were given its time.
 func (a *Archive) firstClamped(ctx context.Context, last *Head) (uint64, error) {
-	low, high := uint64(1), last.Number
+	low := uint64(1)
+	high := last.Number
 	for low < high {
 		middle := low + (high-low)/2
 		switch h, err := a.firstReadable(ctx, middle, high); {

@@ -55,9 +55,15 @@ type Head struct {
 func (a *Archive) successor(last *Head, r Round) *Head {
 	h := &Head{Archive: a.ID, Number: 1, ID: rand.Text(), Round: r, Start: true, Since: 1}
 	if last != nil {
-		h.Number, h.Previous, h.Start = last.Number+1, last.ID, false
-		h.Since, h.Changed, h.Base, h.UsersIn = last.Since, last.Changed, last.Base, last.UsersIn
-		if h.MetaIn = last.MetaIn; !bytes.Equal(h.Meta, last.Meta) {
+		h.Number = last.Number + 1
+		h.Previous = last.ID
+		h.Start = false
+		h.Since = last.Since
+		h.Changed = last.Changed
+		h.Base = last.Base
+		h.UsersIn = last.UsersIn
+		h.MetaIn = last.MetaIn
+		if !bytes.Equal(h.Meta, last.Meta) {
 			h.MetaIn = h.Number
 		}
 		h.placeAfter(last)

@@ -63,7 +63,8 @@ func (a *Archive) lastFrom(ctx context.Context, known uint64) (uint64, error) {
 		case err != nil:
 			return 0, err
 		case n > 0:
-			known, step = n, step*2
+			known = n
+			step *= 2
 		default:
 			step /= 2
 		}
@@ -129,7 +130,8 @@ func (a *Archive) Wait(ctx context.Context, after *Head) (*Segment, error) {
 	for polls := 1; ; polls++ {
 		s, err := a.next(ctx, after)
 		if errors.Is(err, fs.ErrNotExist) {
-			if err = ErrNotYet; polls%listEvery == 0 {
+			err = ErrNotYet
+			if polls%listEvery == 0 {
 				s, err = a.Next(ctx, after)
 			}
 		}
@@ -155,7 +157,8 @@ func (a *Archive) Each(ctx context.Context, after, to *Head, do func(*Segment) e
 	var ahead []chan result
 	for next := after.Number + 1; after.Number < to.Number; {
 		for ; len(ahead) < readAhead && next <= to.Number; next++ {
-			n, done := next, make(chan result, 1)
+			n := next
+			done := make(chan result, 1)
 			ahead = append(ahead, done)
 			fetchers.Go(func() {
 				s, err := a.segmentFile(n).fetch(ctx)
@@ -172,7 +175,8 @@ func (a *Archive) Each(ctx context.Context, after, to *Head, do func(*Segment) e
 		if r.err != nil {
 			return a.whyMissing(ctx, after.Number+1, r.err)
 		}
-		after, ahead = &r.segment.Head, ahead[1:]
+		after = &r.segment.Head
+		ahead = ahead[1:]
 	}
 	return nil
 }
@@ -193,7 +197,8 @@ func (a *Archive) findAmong(ctx context.Context, t time.Time, first, last uint64
 		case h == nil || h.Fixed.After(t):
 			high = middle
 		default:
-			best, low = h, h.Number+1
+			best = h
+			low = h.Number + 1
 		}
 	}
 	return best, nil

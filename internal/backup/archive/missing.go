@@ -72,7 +72,8 @@ func (a *Archive) checkAfter(ctx context.Context, h *Head) error {
 	case later == 0:
 		err = a.checkEnd(ctx, h.Number)
 	default:
-		if next, err = a.Head(ctx, h.Number+1); err == nil {
+		next, err = a.Head(ctx, h.Number+1)
+		if err == nil {
 			err = a.checkOrder(h, next)
 		}
 	}

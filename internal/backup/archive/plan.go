@@ -58,14 +58,17 @@ func (a *Archive) PlanOf(ctx context.Context, to *Head) (*Plan, error) {
 }
 
 // Metas returns the last segment of each stretch of a plan that has one Meta, the oldest first.
-func (a *Archive) Metas(ctx context.Context, p *Plan) (heads []*Head, err error) {
-	for h := p.To; err == nil; h, err = a.Head(ctx, h.MetaIn-1) {
-		if heads = append(heads, h); h.MetaIn <= p.From.Number {
-			slices.Reverse(heads)
-			return heads, nil
+func (a *Archive) Metas(ctx context.Context, p *Plan) ([]*Head, error) {
+	heads := []*Head{p.To}
+	for h := p.To; h.MetaIn > p.From.Number; {
+		var err error
+		if h, err = a.Head(ctx, h.MetaIn-1); err != nil {
+			return nil, err
 		}
+		heads = append(heads, h)
 	}
-	return nil, err
+	slices.Reverse(heads)
+	return heads, nil
 }
 
 // Users returns the cluster's users as of a segment; nil if they were not archived.

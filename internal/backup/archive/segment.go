@@ -118,7 +118,8 @@ func (f file) fetch(ctx context.Context) (*Segment, error) {
 	}
 	defer r.Close()
 	s := &Segment{Head: *h, file: f}
-	if s.cached, err = io.ReadAll(io.LimitReader(r, maxCached)); err == nil {
+	s.cached, err = io.ReadAll(io.LimitReader(r, maxCached))
+	if err == nil {
 		err = f.zstd.Read(io.MultiReader(bytes.NewReader(s.cached), r), s.count)
 	}
 	if err != nil {
@@ -132,7 +133,8 @@ func (f file) fetch(ctx context.Context) (*Segment, error) {
 
 // count checks blocks to their end, and sets Records and Bytes.
 func (s *Segment) count(blocks io.Reader) error {
-	s.Records, s.Bytes = 0, 0
+	s.Records = 0
+	s.Bytes = 0
 	for in := wire.NewBlockReader(blocks); ; {
 		it, err := in.Item(nil)
 		if err == io.EOF {
@@ -140,7 +142,8 @@ func (s *Segment) count(blocks io.Reader) error {
 		} else if err != nil {
 			return err
 		}
-		s.Records, s.Bytes = s.Records+1, s.Bytes+int64(len(it.Key)+len(it.Value))
+		s.Records++
+		s.Bytes += int64(len(it.Key) + len(it.Value))
 	}
 }
 

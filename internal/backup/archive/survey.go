@@ -15,7 +15,7 @@ import (
 // show that the content of the files is undamaged.
 type Survey struct {
 	Spans  []Span // the oldest first
-	Losses []Loss // likewise
+	Losses []Loss // the oldest first
 	Locked bool   // some moments need another key
 	files  int
 }

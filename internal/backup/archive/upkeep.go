@@ -142,7 +142,8 @@ func (w *writer) start(ctx context.Context, kind jobKind, run func(context.Conte
 
 func (w *writer) collect() {
 	j := w.job
-	w.job, w.ready = nil, j.base
+	w.job = nil
+	w.ready = j.base
 	switch j.kind {
 	case baseJob:
 		w.collectBase(j)
@@ -206,7 +207,8 @@ func (w *writer) stopJob() {
 		w.job.cancel()
 		<-w.job.done
 	}
-	w.job, w.ready = nil, nil
+	w.job = nil
+	w.ready = nil
 }
 
 // makeBase backs the cluster up. It runs in a job, and uses only the fields of w that never change.

@@ -41,7 +41,8 @@ func (c *Client) readPartition(ctx context.Context, w *backup.Writer, service st
 	var records, bytes int64
 	err := c.Send(ctx, r, func(body io.Reader) error {
 		return w.Part(service, p, body, func(n int) {
-			records, bytes = records+1, bytes+int64(n)
+			records++
+			bytes += int64(n)
 			c.Report(0, 1, int64(n))
 		})
 	})

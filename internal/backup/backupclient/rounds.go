@@ -39,8 +39,12 @@ func (c *Client) EndRounds(ctx context.Context, last rounds.Cursor) error {
 
 // copyStream sends r, and copies the stream that answers it to w.
 func (c *Client) copyStream(ctx context.Context, r Request, w io.Writer) (head *rounds.Head, round rounds.Round, err error) {
+	noteHead := func(h *rounds.Head) error {
+		head = h
+		return nil
+	}
 	err = c.Send(ctx, r, func(body io.Reader) (err error) {
-		round, err = rounds.Read(io.TeeReader(body, w), func(h *rounds.Head) error { head = h; return nil }, nil)
+		round, err = rounds.Read(io.TeeReader(body, w), noteHead, nil)
 		return err
 	})
 	return head, round, err
@@ -135,8 +139,10 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	if err != nil {
 		return archive.Round{}, startOverAt(wire.PositionGone, err)
 	}
-	if s.emptyAfter = nil; round.Records == 0 && last != nil {
-		s.empty, s.emptyAfter = round.Cursor, last.Position
+	s.emptyAfter = nil
+	if round.Records == 0 && last != nil {
+		s.empty = round.Cursor
+		s.emptyAfter = last.Position
 	}
 	meta, errMeta := json.Marshal(head)
 	position, err := json.Marshal(round.Cursor)

@@ -72,7 +72,8 @@ func (x *collector) during(ctx context.Context, read func(context.Context) error
 	group.Go(func() error {
 		for pause := roundEvery; system.Sleep(reading, pause); {
 			r, err := x.round(running, false)
-			switch pause = roundEvery; {
+			pause = roundEvery
+			switch {
 			case HasCode(err, wire.Conflict): // after other errors, a later round has the changes
 				return err
 			case r.Bytes > largeRound:

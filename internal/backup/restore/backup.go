@@ -120,7 +120,9 @@ func (r *Restorer) restorePartition(ctx context.Context, chain recordSource, ser
 		}
 		r.client.Report(0, records, size)
 		buf.Reset()
-		out, records, size = wire.NewBlockWriter(&buf), 0, 0
+		out = wire.NewBlockWriter(&buf)
+		records = 0
+		size = 0
 		return nil
 	}
 	err = chain.Records(service, part, send, func(it *wire.Item) error {

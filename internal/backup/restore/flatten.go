@@ -86,7 +86,8 @@ func (s *sorter) add(ctx context.Context, segment *archive.Segment, base bool, s
 	}
 	var of int
 	head := func(h *rounds.Head) error {
-		if of = h.Partitions; of < s.partitions {
+		of = h.Partitions
+		if of < s.partitions {
 			return fmt.Errorf("%w: a file has %d partitions, and the log names no fewer than %d", archive.ErrDamaged, of, s.partitions)
 		}
 		return nil
@@ -97,7 +98,8 @@ func (s *sorter) add(ctx context.Context, segment *archive.Segment, base bool, s
 		}
 		placed := *it
 		if host.IsHidden(it.Key) { // a message's key depends on the ring
-			if _, placed.Key = host.PlaceHidden(it.Key, ring.Partition(p), of, new(ring.Ring), s.partitions); placed.Key == nil {
+			_, placed.Key = host.PlaceHidden(it.Key, ring.Partition(p), of, new(ring.Ring), s.partitions)
+			if placed.Key == nil {
 				return nil
 			}
 		}
@@ -114,7 +116,10 @@ func (s *sorter) add(ctx context.Context, segment *archive.Segment, base bool, s
 // mergePartition writes the live records of a partition to w, as the cluster would for a backup.
 func (r *Restorer) mergePartition(ctx context.Context, s *sorter, part rounds.Part, w io.Writer) error {
 	var changes []wire.Item
-	err := s.Items(sortedFile(part, false), func(it wire.Item) error { changes = append(changes, it); return nil })
+	err := s.Items(sortedFile(part, false), func(it wire.Item) error {
+		changes = append(changes, it)
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -162,7 +167,8 @@ type versionMerger struct {
 func (m *versionMerger) add(ctx context.Context, it wire.Item) error {
 	m.repeated = m.repeated || len(m.items) > 0 && bytes.Equal(m.items[len(m.items)-1].Key, it.Key)
 	m.items = append(m.items, it)
-	if m.size += len(it.Key) + len(it.Value) + 32; m.size < importBody {
+	m.size += len(it.Key) + len(it.Value) + 32
+	if m.size < importBody {
 		return nil
 	}
 	return m.flush(ctx, 1) // more versions of the last key may follow
@@ -183,7 +189,8 @@ func (m *versionMerger) flush(ctx context.Context, keep int) error {
 			return err
 		}
 	}
-	m.size, m.repeated = 0, false
+	m.size = 0
+	m.repeated = false
 	return nil
 }
 
@@ -206,7 +213,8 @@ func (m *versionMerger) merge(ctx context.Context) error {
 				} else if err != nil {
 					return err
 				}
-				it.Key, it.Value = bytes.Clone(it.Key), bytes.Clone(it.Value)
+				it.Key = bytes.Clone(it.Key)
+				it.Value = bytes.Clone(it.Value)
 				m.items = append(m.items, it)
 			}
 		})

@@ -39,7 +39,8 @@ func readHistory(ctx context.Context, a *archive.Archive, p *archive.Plan) (*his
 		y.partitions = min(cmp.Or(y.partitions, y.last.Partitions), y.last.Partitions)
 		before := heads[max(i-1, 0)]
 		for _, name := range RemovedServices(before.Meta, h.Meta) {
-			y.inBase[name], y.inLog[name] = math.MaxUint64, before.Number
+			y.inBase[name] = math.MaxUint64
+			y.inLog[name] = before.Number
 		}
 	}
 	return y, nil

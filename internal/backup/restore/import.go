@@ -154,7 +154,8 @@ func (s *importSender) item(service string, partition int, it *wire.Item) error 
 			return err
 		}
 	}
-	s.records, s.bytes = s.records+1, s.bytes+int64(len(it.Key)+len(it.Value))
+	s.records++
+	s.bytes += int64(len(it.Key) + len(it.Value))
 	if err := s.out.Item(service, partition, it); err != nil || s.body.Len() < importBody {
 		return err
 	}
@@ -170,7 +171,9 @@ func (s *importSender) flush() error {
 	}
 	req := backupclient.ImportRequest(s.archive, s.body.Bytes())
 	records, size := s.records, s.bytes
-	s.out, s.records, s.bytes = nil, 0, 0
+	s.out = nil
+	s.records = 0
+	s.bytes = 0
 	s.group.Go(func() error {
 		var done admin.Restored
 		err := s.client.Retry(s.ctx, func() error {

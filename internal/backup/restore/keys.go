@@ -46,8 +46,12 @@ func (r *Restorer) chosen(ctx context.Context, service string, partition, of int
 		return [16]byte(sum[:])
 	}
 	exists := make(map[[16]byte]bool)
+	note := func(record []byte) error {
+		exists[digest(record)] = true
+		return nil
+	}
 	for _, p := range overlapping(ring.Partition(partition), of, r.Keys.Partitions) {
-		if err := r.EachKey(ctx, int(p), func(record []byte) error { exists[digest(record)] = true; return nil }); err != nil {
+		if err := r.EachKey(ctx, int(p), note); err != nil {
 			return nil, err
 		}
 	}

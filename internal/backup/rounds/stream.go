@@ -53,7 +53,9 @@ func (w *Writer) Item(service string, partition int, it *wire.Item) error {
 }
 
 func (r *Round) count(it *wire.Item) {
-	r.Records, r.Bytes, r.Newest = r.Records+1, r.Bytes+int64(len(it.Key)+len(it.Value)), max(r.Newest, it.Stamp.Time)
+	r.Records++
+	r.Bytes += int64(len(it.Key) + len(it.Value))
+	r.Newest = max(r.Newest, it.Stamp.Time)
 }
 
 // KeepAlive writes the items so far and a block that says nothing new.
@@ -64,7 +66,9 @@ func (w *Writer) Records() int64 { return w.counts.Records }
 
 // End fills in r's counts, and ends the stream with it.
 func (w *Writer) End(r *Round) error {
-	r.Records, r.Bytes, r.Newest = w.counts.Records, w.counts.Bytes, w.counts.Newest
+	r.Records = w.counts.Records
+	r.Bytes = w.counts.Bytes
+	r.Newest = w.counts.Newest
 	if err := w.block(blockRound, r); err != nil {
 		return err
 	}
@@ -79,7 +83,8 @@ func Read(r io.Reader, head func(*Head) error, item func(service string, partiti
 	var it wire.Item
 	var err error
 	for in, other := wire.NewBlockReader(r), x.other; ; {
-		switch it, err = in.Item(other); {
+		it, err = in.Item(other)
+		switch {
 		case err == io.EOF && x.round != nil:
 			return *x.round, nil
 		case err == io.EOF, err == nil && (x.part.Service == "" || x.round != nil):
@@ -111,7 +116,8 @@ func (x *reader) other(kind wire.BlockKind, body []byte) error {
 		}
 	case kind == blockHead && x.head == nil:
 		x.head = new(Head)
-		if ok = json.Unmarshal(body, x.head) == nil && ring.ValidPartitions(x.head.Partitions); ok && x.onHead != nil {
+		ok = json.Unmarshal(body, x.head) == nil && ring.ValidPartitions(x.head.Partitions)
+		if ok && x.onHead != nil {
 			return x.onHead(x.head)
 		}
 	case x.head == nil || x.round != nil:

@@ -69,7 +69,8 @@ func (im *Importer) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			if backoff = first; im.failure != "" {
+			backoff = first
+			if im.failure != "" {
 				im.failure = ""
 				im.Logger.Info("the import works again")
 			}
@@ -142,18 +143,26 @@ func (im *Importer) checkSource(view *admin.StandbyView) error {
 	return nil
 }
 
-// importBase makes a new cluster a standby. It repeats an unfinished import as that began: a later base would lack the
-// deletions since the first.
-func (im *Importer) importBase(ctx context.Context, view *admin.StandbyView) (err error) {
-	var plan *archive.Plan
-	if begun := restore.Reached(view); begun == 0 {
-		plan, err = im.Archive.Plan(ctx, time.Time{})
-	} else if im.head, err = im.Archive.Head(ctx, begun); err == nil {
-		plan, err = restore.Resume(ctx, im.Archive, view, im.head)
+// basePlan returns what a new standby imports first. It repeats an unfinished import as that began: a later base would
+// lack the deletions since the first.
+func (im *Importer) basePlan(ctx context.Context, view *admin.StandbyView) (_ *archive.Plan, err error) {
+	begun := restore.Reached(view)
+	if begun == 0 {
+		return im.Archive.Plan(ctx, time.Time{})
 	}
+	if im.head, err = im.Archive.Head(ctx, begun); err != nil {
+		return nil, err
+	}
+	return restore.Resume(ctx, im.Archive, view, im.head)
+}
+
+// importBase makes a new cluster a standby.
+func (im *Importer) importBase(ctx context.Context, view *admin.StandbyView) error {
+	plan, err := im.basePlan(ctx, view)
 	if errors.Is(err, archive.ErrNoBase) {
 		return im.awaitBase(ctx, view)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	im.report(slog.LevelInfo, "importing the base", "from", im.Archive.String(), "items", plan.Base.Records, "bytes", plan.Base.Bytes, "segment", plan.To.Number)
@@ -185,8 +194,9 @@ func (im *Importer) passOwn(ctx context.Context, view *admin.StandbyView) (*arch
 	}
 	for err == nil && h.Cluster == view.ClusterID && !h.End && (!h.Takeover || h.Number == view.Applied.Number) {
 		var next *archive.Head
-		if next, err = im.Archive.Head(ctx, h.Number+1); errors.Is(err, fs.ErrNotExist) {
-			_, err = im.Archive.Next(ctx, h) // is that the end?
+		next, err = im.Archive.Head(ctx, h.Number+1)
+		if errors.Is(err, fs.ErrNotExist) {
+			_, err = im.Archive.Next(ctx, h) // tells a segment that is not written yet from one that is lost
 			if errors.Is(err, archive.ErrNotYet) {
 				err = nil
 			}
@@ -259,14 +269,16 @@ var errBatchFull = errors.New("the batch is full")
 // importFrom imports the segment first, which follows after, and with more the next ones too. All are fetched and
 // checked beforehand: a standby that has only a part of them cannot be promoted.
 func (im *Importer) importFrom(ctx context.Context, after *archive.Head, first *archive.Segment, more bool) error {
-	batch, size := []*archive.Segment{first}, first.Bytes
+	batch := []*archive.Segment{first}
+	size := first.Bytes
 	if more && restore.RemovedServices(after.Meta, first.Meta) == nil { // the cluster checks a removal once for each end of a batch
 		limit := &archive.Head{Number: after.Number + batchSegments}
 		_ = im.Archive.Each(ctx, &first.Head, limit, func(s *archive.Segment) error { // the next batch meets an error again
 			if size >= batchBytes || !bytes.Equal(s.Meta, first.Meta) {
 				return errBatchFull
 			}
-			batch, size = append(batch, s), size+s.Bytes
+			batch = append(batch, s)
+			size += s.Bytes
 			return nil
 		})
 	}

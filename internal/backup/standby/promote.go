@@ -27,7 +27,8 @@ func (im *Importer) Promote(ctx context.Context, req admin.PromoteRequest) (admi
 		case view.Role == admin.IsPrimary || view.Role == admin.IsRestoring: // the cluster waits for its members, or refuses
 			return im.Client.AskPromotion(ctx, admin.PromoteRequest{})
 		}
-		if err = im.checkSource(&view); err == nil {
+		err = im.checkSource(&view)
+		if err == nil {
 			err = im.towardsPromotion(ctx, &view, req.Stopped && req.AcceptLoss)
 		}
 		if errors.Is(err, archive.ErrConflict) {

@@ -78,7 +78,8 @@ func continueArchive(c *view.Cluster, stored *rounds.Cursor, failing *string) er
 	if failing != nil {
 		now.Failing = rounds.OneLine(*failing, rounds.MaxTrouble)
 	}
-	commit, setBack := metadata.Archived(now), c.IsAhead(a.Stored) && !c.IsAhead(now.Stored)
+	commit := metadata.Archived(now)
+	setBack := c.IsAhead(a.Stored) && !c.IsAhead(now.Stored)
 	if setBack {
 		commit = metadata.BeginArchive(now) // the other command takes no earlier time
 	}

@@ -119,7 +119,8 @@ func (src *Source) FoldOf(ctx context.Context, service string, partition, of int
 	if err != nil {
 		return err
 	}
-	p, begin := ring.Partition(partition), func(leaves []byte) error {
+	p := ring.Partition(partition)
+	begin := func(leaves []byte) error {
 		if err := checkSize(c, of); err != nil {
 			return err
 		}

@@ -29,7 +29,8 @@ func (src *Source) ExportOf(ctx context.Context, partition, of int, bucket strin
 	if err != nil {
 		return err
 	}
-	begun, fold := time.Now(), host.FoldRecords(new(storage.AllLeaves()), nil)
+	begun := time.Now()
+	fold := host.FoldRecords(new(storage.AllLeaves()), nil)
 	if bucket != "" && c.Meta.State().Common(metadata.MetadataCapability) >= metadata.ElasticVersion {
 		fold = host.FoldPrefix(codec.RecordKey(bucket, nil))
 	}
@@ -52,14 +53,16 @@ func (src *Source) ExportOf(ctx context.Context, partition, of int, bucket strin
 // foldKeys emits the key/value records of partition p of a ring whose size is of, beyond the key after. Once a resize has
 // split p, it goes on in its children.
 func foldKeys(ctx context.Context, c *view.Cluster, p ring.Partition, of int, fold, after []byte, emit func(*wire.Item) error) error {
-	begun, after := false, slices.Clone(after)
+	begun := false
+	after = slices.Clone(after)
 	err := c.Router.Fold(ctx, codec.Service, p, fold, func(it *wire.Item) error {
 		if !begun {
 			if err := checkSize(c, of); err != nil {
 				return err
 			}
 		}
-		if begun = true; bytes.Compare(it.Key, after) <= 0 {
+		begun = true
+		if bytes.Compare(it.Key, after) <= 0 {
 			return nil
 		}
 		after = append(after[:0], it.Key...)

@@ -147,7 +147,8 @@ func (src *Source) Base(ctx context.Context, service string, partition, of int, 
 	if partition < 0 || partition >= of {
 		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
 	}
-	r, p := rounds.Round{Begun: time.Now().UTC()}, ring.Partition(partition)
+	r := rounds.Round{Begun: time.Now().UTC()}
+	p := ring.Partition(partition)
 	if err := s.readSince(ctx, service, p, 0, func(it *wire.Item) error { return s.emit(service, p, it) }); err != nil {
 		return err
 	}
@@ -182,7 +183,9 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	if s.Records() > 0 {
 		next.Seq++
 	}
-	next.Token, next.Time, next.Epoch = done.Token, done.Begun.UTC(), uint64(s.c.Meta.Ring().Epoch)
+	next.Token = done.Token
+	next.Time = done.Begun.UTC()
+	next.Epoch = uint64(s.c.Meta.Ring().Epoch)
 	r := rounds.Round{Cursor: next, Begun: next.Time, Fixed: done.Fixed.UTC(), Stamped: done.Stamped.UTC()}
 	for _, p := range done.Lost {
 		r.Lost = append(r.Lost, rounds.Part(p))
@@ -198,7 +201,8 @@ func (s *roundStream) backupRound(ctx context.Context, req *rounds.Request, ask 
 		}
 	}
 	next.Modes = cmp.Or(next.Modes, modesOf(s.st.Ring))
-	if err = s.checkSize(req.Partitions); err == nil {
+	err = s.checkSize(req.Partitions)
+	if err == nil {
 		done, err = s.c.Vnodes.Round(ctx, ask)
 	}
 	if modesOf(s.c.Meta.Ring()) != next.Modes {

@@ -82,9 +82,11 @@ func changeOf(ctx context.Context, c *view.Cluster, req *admin.ChangeRequest) (m
 	}
 	switch {
 	case req.Weight != nil:
-		change.Kind, change.Number = metadata.ChangeWeight, *req.Weight
+		change.Kind = metadata.ChangeWeight
+		change.Number = *req.Weight
 	case req.Zone != nil:
-		change.Kind, change.Zone = metadata.ChangeZone, *req.Zone
+		change.Kind = metadata.ChangeZone
+		change.Zone = *req.Zone
 	case req.New != "":
 		successor, err := c.Member(req.New)
 		if err != nil {

@@ -55,7 +55,8 @@ func stateWithPlan(ctx context.Context, c *view.Cluster, hash string) (*metadata
 	// This node may be behind. An empty hash is always refused, and the refusal brings the latest
 	// State.
 	err := c.Meta.Propose(ctx, metadata.CommitPlan(""))
-	if st = c.Meta.State(); is(st) {
+	st = c.Meta.State()
+	if is(st) {
 		return st, nil
 	}
 	return nil, err

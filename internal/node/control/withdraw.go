@@ -160,7 +160,8 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 			service, slices.Sorted(maps.Keys(missing))[0])
 	}
 	c.Router.Commands(ctx, service, commands, func(_ int, _ []byte, failed error) {
-		if err = cmp.Or(err, failed); failed == nil {
+		err = cmp.Or(err, failed)
+		if failed == nil {
 			done.Calls++
 		}
 	})

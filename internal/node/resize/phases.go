@@ -60,11 +60,14 @@ func (z *Resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 	var point wire.Failpoint
 	switch st.Ring.Policy.Split.Phase {
 	case ring.Copying:
-		err, point = z.copy(ctx, st), wire.ResizeCopied
+		err = z.copy(ctx, st)
+		point = wire.ResizeCopied
 	case ring.Draining:
-		err, point = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, longQuery)), wire.ResizeDrained
+		err = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, longQuery))
+		point = wire.ResizeDrained
 	case ring.Paused:
-		err, point = z.pause(ctx), wire.ResizePaused
+		err = z.pause(ctx)
+		point = wire.ResizePaused
 	case ring.Sealed:
 		sum, err = z.job.Seal(ctx)
 		point = wire.ResizeSealed
@@ -77,7 +80,8 @@ func (z *Resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 		err = z.pass(point)
 	}
 	if err == nil {
-		if err = z.report(ctx, st, sum); err != nil && z.cfg.Meta.Abandoned(st) {
+		err = z.report(ctx, st, sum)
+		if err != nil && z.cfg.Meta.Abandoned(st) {
 			err = errSlow
 		}
 	}
@@ -108,12 +112,14 @@ func (z *Resizer) report(ctx context.Context, st *metadata.State, sum uint64) er
 func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	r := st.Resize
 	if z.ballots != r.Tries || z.begun != r.Begun { // each ballot pauses the cluster, so they get rarer
-		z.ballots, z.rested = r.Tries, time.Now()
+		z.ballots = r.Tries
+		z.rested = time.Now()
 		if r.Tries > 0 {
 			z.rested = z.rested.Add(system.Backoff{First: time.Second, Limit: time.Minute}.Delay(r.Tries - 1))
 		}
 	}
-	if z.begun = r.Begun; z.job == nil {
+	z.begun = r.Begun
+	if z.job == nil {
 		z.untidy = true
 		if z.job, err = z.cfg.Node.Vnodes().BeginResize(ctx, z.cfg.Node.OpenFiles(st.Ring.Policy.Split.To)); err != nil {
 			return err
@@ -182,7 +188,8 @@ func (z *Resizer) failed(ctx context.Context, st *metadata.State, err error) (ag
 		if z.job != nil {
 			z.job.Resume() // raft may take long, and the seal checks again that all is quiescent
 		}
-		if err = z.propose(ctx, metadata.ResizeRetry(r.Basis, why)); err == nil {
+		err = z.propose(ctx, metadata.ResizeRetry(r.Basis, why))
+		if err == nil {
 			z.cfg.Log.Info("resize tries again", "phase", phase.String(), "err", why)
 		}
 	default:

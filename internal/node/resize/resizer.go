@@ -177,10 +177,14 @@ func (z *Resizer) pass(p wire.Failpoint) error {
 
 // switchOver replaces the vnodes by those of the ring in force.
 func (z *Resizer) switchOver(ctx context.Context) (err error) {
-	old, began := z.cfg.Node.Vnodes(), time.Now()
+	old := z.cfg.Node.Vnodes()
+	began := time.Now()
 	_ = z.pass(wire.ResizeSwitch) // nothing can fail here
 	stopped := make(chan struct{})
-	go func() { defer close(stopped); old.Stop() }()
+	go func() {
+		defer close(stopped)
+		old.Stop()
+	}()
 	defer func() { <-stopped }()
 	grace := time.After(stopGrace)
 	// Before the children take writes: a recovery from an earlier State would delete them.
@@ -200,7 +204,8 @@ func (z *Resizer) switchOver(ctx context.Context) (err error) {
 	default: // it has restarted since the seal
 		next, err = z.cfg.Node.OpenVnodes()
 	}
-	if z.forget(); err != nil {
+	z.forget()
+	if err != nil {
 		return err
 	}
 	next.InheritRepairs(old)

@@ -63,7 +63,8 @@ func (x *batcher) batchOf(service string, p ring.Partition) *batch {
 // add copies a record into b, and sends b if it is full.
 func (x *batcher) add(b *batch, key []byte, r *vnodes.Record) error {
 	b.encoded = storage.AppendWrite(b.encoded, key, r)
-	if b.count++; len(b.encoded)+recordOverhead*b.count >= batchBytes {
+	b.count++
+	if len(b.encoded)+recordOverhead*b.count >= batchBytes {
 		x.flush(b)
 	}
 	return x.ctx.Err()
@@ -77,7 +78,8 @@ func (x *batcher) flush(b *batch) {
 	count := binary.AppendUvarint(nil, uint64(b.count+len(b.last)))
 	body := b.encoded[binary.MaxVarintLen32-len(count):]
 	copy(body, count)
-	before, stored := x.stored[b.batchTarget], make(chan struct{})
+	before := x.stored[b.batchTarget]
+	stored := make(chan struct{})
 	if b.ordered {
 		x.stored[b.batchTarget] = stored
 	}
@@ -93,7 +95,7 @@ func (x *batcher) flush(b *batch) {
 		defer cancel()
 		err := x.send(ctx, b, body)
 		if err == nil {
-			close(stored)
+			close(stored) // only then, so that no later message of the partition is stored after a failed one
 		}
 		return err
 	})

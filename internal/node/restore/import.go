@@ -53,7 +53,8 @@ func importRecord(c *view.Cluster, x *batcher, st *metadata.State, service strin
 	if err != nil || key == nil {
 		return err
 	}
-	b, r := x.batchOf(service, p), vnodes.Record{Stamp: it.Stamp, Value: it.Value}
+	b := x.batchOf(service, p)
+	r := vnodes.Record{Stamp: it.Stamp, Value: it.Value}
 	if it.Deleted {
 		r.Flags = vnodes.FlagTombstone
 	}

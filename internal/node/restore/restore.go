@@ -152,7 +152,7 @@ func restoreBatch(ctx context.Context, c *view.Cluster, q int, store func() erro
 			return nil
 		}
 	}
-	if c.Meta.Ring().Q() != q { // with this code, clients of all versions do
+	if c.Meta.Ring().Q() != q { // clients of all versions retry after Unavailable
 		return wire.Errorf(wire.Unavailable, "the ring has been resized: send the records again")
 	}
 	return err

@@ -104,17 +104,22 @@ type Judge struct {
 func (j *Judge) Step(own Pace, ask func() []Pace) Finding {
 	j.now++
 	latest := j.examine(own, ask)
-	if j.streak++; latest.Cause != j.cause {
-		j.cause, j.streak = latest.Cause, 1
+	j.streak++
+	if latest.Cause != j.cause {
+		j.cause = latest.Cause
+		j.streak = 1
 	}
 	switch {
 	case latest.Cause == j.found.Cause:
 	case j.found.Cause != "":
 		if j.streak >= j.calm {
-			j.found, j.ended = latest, j.now
+			j.found = latest
+			j.ended = j.now
 		}
 	case j.streak >= confirmAfter:
-		if j.found, j.calm = latest, min(2*j.calm, longestCalm); j.calm == 0 || j.now-j.ended > relapseTime {
+		j.found = latest
+		j.calm = min(2*j.calm, longestCalm)
+		if j.calm == 0 || j.now-j.ended > relapseTime {
 			j.calm = firstCalm
 		}
 	}
@@ -129,7 +134,9 @@ func (j *Judge) examine(own Pace, ask func() []Pace) Finding {
 	case len(j.peers) > 0 && j.now-j.asked < peersFresh && j.compare(own).Cause == "":
 		return Finding{}
 	}
-	if j.peers, j.asked = ask(), j.now; len(j.peers) == 0 {
+	j.peers = ask()
+	j.asked = j.now
+	if len(j.peers) == 0 {
 		return Finding{}
 	}
 	return j.compare(own)

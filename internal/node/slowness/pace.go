@@ -31,8 +31,8 @@ type Reading struct {
 	Zone     string
 
 	Commits       uint64
-	CommitTime    time.Duration // the commit under way included, like the next
-	CommitSquares float64       // of each commit's seconds
+	CommitTime    time.Duration // with the commit under way
+	CommitSquares float64       // of each commit's seconds, with the commit under way
 }
 
 // since returns the pace of the time from old to r. A sum that has started again counts as unchanged.
@@ -71,12 +71,15 @@ func (g *Gauge) trips(r *Reading) (trip, usual time.Duration) {
 	var now, before []time.Duration
 	best := make(map[string]time.Duration, len(r.Trips))
 	for member, took := range r.Trips {
-		if best[member] = g.best[member] + g.best[member]/forgetting; took > 0 {
+		best[member] = g.best[member] + g.best[member]/forgetting
+		if took > 0 {
 			best[member] = min(cmp.Or(best[member], took), took)
-			now, before = append(now, took), append(before, best[member])
+			now = append(now, took)
+			before = append(before, best[member])
 		}
 	}
-	if g.best = best; len(now) == 0 {
+	g.best = best
+	if len(now) == 0 {
 		return 0, 0
 	}
 	slices.Sort(now)

@@ -31,7 +31,8 @@ func (site *Site) BeginImport(ctx context.Context, req admin.ImportRequest) (adm
 	if err := checkRemoved(ctx, c, &req, &head); err != nil {
 		return admin.StandbyView{}, err
 	}
-	if err = checkSupports(c, &head); err == nil && req.Base != "" {
+	err = checkSupports(c, &head)
+	if err == nil && req.Base != "" {
 		err = beginBase(ctx, c, &req)
 	}
 	if err != nil {

@@ -18,7 +18,8 @@ func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.
 	if err != nil {
 		return admin.StandbyView{}, err
 	}
-	s, lossy := c.Role(), req.Stopped && req.AcceptLoss
+	s := c.Role()
+	lossy := req.Stopped && req.AcceptLoss
 	switch {
 	case req.Rehearse || req.RunCalls:
 		return site.rehearse(ctx, c, req)
@@ -64,23 +65,34 @@ func refuseLoss(loss string) error {
 
 // promoteAsItIs promotes without the archive, which may have more, and may have another primary by now.
 func promoteAsItIs(ctx context.Context, c *view.Cluster, req admin.PromoteRequest) (admin.StandbyView, error) {
-	at, s := c.Meta.State().Standby, c.Role()
-	switch restoring := s.Role == admin.IsRestoring; {
-	case restoring && !req.Incomplete:
-		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
-	case restoring:
-	case !at.Whole() && !req.Incomplete:
-		return s, wire.Errorf(wire.Refused, "not promoted: the import of segments %d to %d is unfinished, so some transactions may be half here; "+
-			"let a follower finish it, or pass --incomplete", at.Applied.Number+1, at.Begun)
-	case req.Stopped && req.AcceptLoss:
-	case s.Loss() != "":
-		return s, refuseLoss(s.Loss())
-	default:
-		return s, wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
-			"make sure that none takes writes, and pass --stopped --accept-loss")
+	at := c.Meta.State().Standby
+	s := c.Role()
+	if err := checkWithoutArchive(&s, at, req); err != nil {
+		return s, err
 	}
+	// The new primary's writes must get later stamps than all that it has imported.
 	if err := rounds.AwaitClock(ctx, s.Time, s.StampTime, at.Fixed); err != nil {
 		return s, err
 	}
 	return Commit(ctx, c, metadata.Promote(at))
+}
+
+// checkWithoutArchive refuses a promotion without the archive, unless req accepts all that it risks.
+func checkWithoutArchive(s *admin.StandbyView, at *metadata.Standby, req admin.PromoteRequest) error {
+	switch restoring := s.Role == admin.IsRestoring; {
+	case restoring && !req.Incomplete:
+		return wire.Errorf(wire.Refused, "%s", s.Advice)
+	case restoring:
+		return nil
+	case !at.Whole() && !req.Incomplete:
+		return wire.Errorf(wire.Refused, "not promoted: the import of segments %d to %d is unfinished, so some transactions may be half here; "+
+			"let a follower finish it, or pass --incomplete", at.Applied.Number+1, at.Begun)
+	case req.Stopped && req.AcceptLoss:
+		return nil
+	case s.Loss() != "":
+		return refuseLoss(s.Loss())
+	default:
+		return wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
+			"make sure that none takes writes, and pass --stopped --accept-loss")
+	}
 }

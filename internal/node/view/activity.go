@@ -84,7 +84,8 @@ type methodReport struct {
 
 // ownActivity reports the last minute of a service on this node.
 func (c *Cluster) ownActivity(service string) activityReport {
-	before, now := c.traffic.oldestReading(), readMethods(c.Router)
+	before := c.traffic.oldestReading()
+	now := readMethods(c.Router)
 	report := activityReport{Seconds: max(now.at.Sub(before.at).Seconds(), 1)}
 	report.PausedAtStart = slices.Contains(c.PausedAtStart(), service)
 	for id, counts := range now.counts {
@@ -126,8 +127,12 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 			startedPaused = append(startedPaused, name)
 		}
 		d := &r.Deferred
-		view.Timers, view.Messages, view.Tasks, view.Parked = view.Timers+d.Timers, view.Messages+d.Messages, view.Tasks+d.Tasks, view.Parked+d.Parked
-		view.OverdueMS, view.BacklogMS = max(view.OverdueMS, d.Overdue.Milliseconds()), max(view.BacklogMS, d.Backlog.Milliseconds())
+		view.Timers += d.Timers
+		view.Messages += d.Messages
+		view.Tasks += d.Tasks
+		view.Parked += d.Parked
+		view.OverdueMS = max(view.OverdueMS, d.Overdue.Milliseconds())
+		view.BacklogMS = max(view.BacklogMS, d.Backlog.Milliseconds())
 		for i := range r.Methods {
 			m := &r.Methods[i]
 			if sums[m.methodID] == nil {
@@ -140,7 +145,8 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 		view.Pause = &pause
 	}
 	for _, sum := range sums {
-		sum.P50US, sum.P99US = percentile(new(counters), &sum.all, 0.5).Microseconds(), percentile(new(counters), &sum.all, 0.99).Microseconds()
+		sum.P50US = percentile(new(counters), &sum.all, 0.5).Microseconds()
+		sum.P99US = percentile(new(counters), &sum.all, 0.99).Microseconds()
 		view.Methods = append(view.Methods, sum.MethodActivity)
 	}
 	slices.SortFunc(view.Methods, func(a, b admin.MethodActivity) int {

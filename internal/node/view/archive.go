@@ -149,7 +149,8 @@ func (c *Cluster) Archived() (a metadata.Archive) {
 	}
 	a.Stored = c.notAhead(a.Stored)
 	if f := c.Vnodes.Archived(); f.Archive == a.ID && c.notAhead(f.Stored).After(a.Stored) {
-		a.Seq, a.Stored = f.Seq, c.notAhead(f.Stored)
+		a.Seq = f.Seq
+		a.Stored = c.notAhead(f.Stored)
 	}
 	return a
 }

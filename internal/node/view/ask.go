@@ -76,7 +76,10 @@ func AskMembers[T any](ctx context.Context, self Responder, c *Cluster, members 
 	}
 	names := slices.Sorted(maps.Keys(byName))
 	answers = askEach(ctx, reportTimeout, names, func(ctx context.Context, name string) (T, error) { return askMember[T](ctx, self, c, byName[name], q) })
-	return answers, slices.DeleteFunc(names, func(name string) bool { _, said := answers[name]; return said })
+	return answers, slices.DeleteFunc(names, func(name string) bool {
+		_, said := answers[name]
+		return said
+	})
 }
 
 // SelectMembers returns the current member with that name or id, or all if node is empty.

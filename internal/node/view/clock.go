@@ -27,7 +27,8 @@ type clockReport struct {
 }
 
 func (c *Cluster) ownClock() *clockReport {
-	line, r := c.Clocks.Timeline(), &clockReport{Own: c.Clocks.Offset()}
+	line := c.Clocks.Timeline()
+	r := &clockReport{Own: c.Clocks.Offset()}
 	if line.Doubted(stepShown) {
 		r.Step = line.LastStep().By
 		r.StepAgo = line.Steady()
@@ -132,7 +133,8 @@ func aheadOf(d time.Duration) string {
 }
 
 func (c *Cluster) clockMetrics() []admin.Metric {
-	now, own := c.Clocks.Timeline().Read(), c.ownClock()
+	now := c.Clocks.Timeline().Read()
+	own := c.ownClock()
 	step := own.Step
 	if step == 0 {
 		step = own.Gap

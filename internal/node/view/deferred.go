@@ -53,7 +53,8 @@ const overdueTime = 30 * time.Second
 // ownDeferred counts the parked calls in this node's share of the partitions, and says how overdue its timers are, by
 // service.
 func (c *Cluster) ownDeferred() (parked map[string]int64, overdue map[string]time.Duration) {
-	parked, overdue = make(map[string]int64), make(map[string]time.Duration)
+	parked = make(map[string]int64)
+	overdue = make(map[string]time.Duration)
 	for _, d := range c.Vnodes.Deferred() {
 		if d.Parked > 0 {
 			parked[d.Service] = d.Parked
@@ -114,7 +115,8 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 	}
 	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
 		view.Total++
-		if view.Calls = append(view.Calls, c.DescribeCall(service, call)); len(view.Calls) >= 2*q.Limit {
+		view.Calls = append(view.Calls, c.DescribeCall(service, call))
+		if len(view.Calls) >= 2*q.Limit {
 			trim()
 		}
 	})
@@ -134,7 +136,8 @@ func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.De
 		shown.Time = lastTime
 	}
 	if !utf8.Valid(call.Key) {
-		shown.Key, shown.Encoding = base64.StdEncoding.EncodeToString(call.Key), "base64"
+		shown.Key = base64.StdEncoding.EncodeToString(call.Key)
+		shown.Encoding = "base64"
 	}
 	if call.To != 0 {
 		target, _ := c.Vnodes.Service(call.To)
@@ -142,7 +145,8 @@ func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.De
 	}
 	_, body, _ := idempotency.Cut(call.Body)
 	if name, args, ok := wire.CutBytes(body); ok && utf8.Valid(name) { // as package typed encodes a call
-		if shown.Method = string(name); len(args) <= maxArgsShown && json.Valid(args) {
+		shown.Method = string(name)
+		if len(args) <= maxArgsShown && json.Valid(args) {
 			shown.Args = args
 		}
 	}

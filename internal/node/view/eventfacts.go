@@ -101,7 +101,8 @@ func (s *survey) noteChange(subject, value string, e admin.ClusterEvent) {
 }
 
 func (s *survey) member(st *metadata.State, m *metadata.Member) {
-	id, name := string(m.ID), m.Name
+	id := string(m.ID)
+	name := m.Name
 	status := "status/" + id
 	switch {
 	case m.Gone() && m.Home:
@@ -194,9 +195,12 @@ func (s *survey) moves(st *metadata.State) {
 		if uint64(e.Epoch) <= counted {
 			continue
 		}
-		last, since, until = e.Epoch, cmp.Or(min(since, e.Since), e.Since), max(until, e.Until)
+		last = e.Epoch
+		since = cmp.Or(min(since, e.Since), e.Since)
+		until = max(until, e.Until)
 		if e.Committed {
-			done, bytes = done+1, bytes+e.Bytes
+			done++
+			bytes += e.Bytes
 		} else {
 			aborted++
 		}
@@ -216,9 +220,11 @@ func (s *survey) moves(st *metadata.State) {
 }
 
 func sizeText(bytes int64) string {
-	text, n := fmt.Sprintf("%d B", bytes), float64(bytes)
+	text := fmt.Sprintf("%d B", bytes)
+	n := float64(bytes)
 	for _, unit := range "kMGTPE" {
-		if n /= 1000; n >= 1 {
+		n /= 1000
+		if n >= 1 {
 			text = fmt.Sprintf("%.1f %cB", n, unit)
 		}
 	}
@@ -239,7 +245,8 @@ func (s *survey) buckets(st *metadata.State) {
 
 func (s *survey) users(st *metadata.State) {
 	for _, name := range slices.Sorted(maps.Keys(st.Users)) {
-		u, subject := st.Users[name], "user/"+name
+		u := st.Users[name]
+		subject := "user/" + name
 		life := fmt.Sprint(u.Removed, " ", u.Role, " ") // changes when the name is removed or added again
 		e := info("user", "", "user %s was added with the role %s", name, u.Role)
 		switch {

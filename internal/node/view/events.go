@@ -50,7 +50,8 @@ type recorded struct {
 func (c *Cluster) openEvents(dir string) {
 	c.events.open(dir)
 	log, _ := c.events.current()
-	s, self := survey{facts: log.Facts}, &c.Self
+	s := survey{facts: log.Facts}
+	self := &c.Self
 	if !log.begun() && len(c.others()) == 0 { // a new cluster may change before the first tick
 		s.found = findChanges(log, c.Meta.State(), nil, self.ID)
 	}
@@ -64,7 +65,8 @@ func (c *Cluster) openEvents(dir string) {
 func (v *View) keepEvents(ctx context.Context, c *Cluster) {
 	r := recorder{v: v, c: c, said: make(map[string]recorded)}
 	for running := true; running; r.tick++ {
-		if running = system.Sleep(ctx, eventTick); running {
+		running = system.Sleep(ctx, eventTick)
+		if running {
 			r.c = c.Newest()
 			r.step(ctx)
 		}
@@ -82,7 +84,8 @@ func (c *Cluster) logKeepers() []metadata.Member {
 }
 
 func (r *recorder) step(ctx context.Context) {
-	c, keepers := r.c, r.c.logKeepers()
+	c := r.c
+	keepers := r.c.logKeepers()
 	if r.tick%pullTicks == downTicks && len(keepers) > 0 { // the first time soon after the start
 		r.v.pullEvents(ctx, c, keepers[rand.IntN(len(keepers)):][:1])
 	}
@@ -201,7 +204,8 @@ func (l eventLog) merged(other eventLog) eventLog {
 	seen := make(map[string]bool)
 	for _, e := range events {
 		if !seen[e.ID] {
-			seen[e.ID], sum.Events = true, append(sum.Events, e)
+			seen[e.ID] = true
+			sum.Events = append(sum.Events, e)
 		}
 	}
 	sum.Events = lastOf(sum.Events, admin.EventsKept)
@@ -223,13 +227,16 @@ func (l eventLog) additions(findings []finding, epoch ring.Epoch, by string, now
 	added := eventLog{Epoch: epoch, Facts: make(map[string]fact)}
 	for _, f := range findings {
 		now = now.Add(time.Microsecond).UTC() // keeps their order
-		previous, at := l.Facts[f.subject], now
+		previous := l.Facts[f.subject]
+		at := now
 		if !at.After(previous.Time) {
 			at = previous.Time.Add(time.Microsecond)
 		}
 		added.Facts[f.subject] = fact{f.value, at}
 		if e := f.event; e.Message != "" {
-			e.ID, e.Time, e.By = digestOf([]any{f.subject, f.value, previous}), now, by
+			e.ID = digestOf([]any{f.subject, f.value, previous})
+			e.Time = now
+			e.By = by
 			added.Events = append(added.Events, e)
 		}
 	}

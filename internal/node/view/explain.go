@@ -39,7 +39,8 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 	views := []admin.CopyView{}
 	service, record := ask.Service, ask.Record
 	if service == "" {
-		service, record = codec.Service, codec.RecordKey(ask.Bucket, ask.Key)
+		service = codec.Service
+		record = codec.RecordKey(ask.Bucket, ask.Key)
 	}
 	for _, x := range c.Vnodes.Copies(service, p, record) {
 		cv := admin.CopyView{Service: ask.Service, Slot: -1, For: string(x.For), State: x.State, Consensus: consensusView(x.Group)}
@@ -61,7 +62,9 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 
 // describe fills cv with a record's version and values.
 func describe(cv *admin.CopyView, r *vnodes.Record, nowMS uint64) {
-	cv.Found, cv.Deleted, cv.Bytes = true, r.Deleted(), len(r.Value)
+	cv.Found = true
+	cv.Deleted = r.Deleted()
+	cv.Bytes = len(r.Value)
 	cv.By = fmt.Sprintf("%016x", r.Stamp.Node)
 	cv.Written = new(time.UnixMilli(int64(r.Stamp.Time >> 16)).UTC())
 	cv.Version = fmt.Sprintf("%x-%x", r.Stamp.Time, crc32.ChecksumIEEE(fmt.Appendf(r.Value[:len(r.Value):len(r.Value)], "%x %x %d", r.Stamp.Node, r.Stamp.ID, r.Flags)))
@@ -217,7 +220,9 @@ func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.C
 			if cv.For != "" && !cv.Found && cv.Error == "" {
 				continue // hints of other keys
 			}
-			cv.Node, cv.For, cv.By = c.Name(id), c.Name(ring.NodeID(cv.For)), c.Name(ring.NodeID(cv.By))
+			cv.Node = c.Name(id)
+			cv.For = c.Name(ring.NodeID(cv.For))
+			cv.By = c.Name(ring.NodeID(cv.By))
 			all = append(all, cv)
 		}
 	}
@@ -228,7 +233,7 @@ func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.C
 // verdict reports whether the copies agree, with an explanation for operators.
 func verdict(copies []admin.CopyView) (agree bool, words string) {
 	versions := map[string]int{}
-	slots, unknown, hints, values := 0, 0, 0, 0
+	var slots, unknown, hints, values int
 	deleted, live := false, false
 	for _, x := range copies {
 		switch {
@@ -239,7 +244,8 @@ func verdict(copies []admin.CopyView) (agree bool, words string) {
 			unknown++
 		default:
 			versions[x.Version]++
-			deleted, live = deleted || x.Deleted, live || x.Found && !x.Deleted
+			deleted = deleted || x.Deleted
+			live = live || x.Found && !x.Deleted
 			values = max(values, len(x.Values))
 		}
 		slots++

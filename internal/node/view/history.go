@@ -64,10 +64,12 @@ func (h *history) since(t time.Time) []admin.Sample {
 // add keeps s. It rewrites the file hourly, and after a start or a failure, which may leave half a line.
 func (h *history) add(s admin.Sample) (err error) {
 	h.remember(s)
-	if h.appends--; h.appends >= 0 {
+	h.appends--
+	if h.appends >= 0 {
 		err = appendJSON(h.path, s)
 	} else {
-		h.appends, err = historyKept, replaceJSON(h.path, h.since(time.Time{})...)
+		h.appends = historyKept
+		err = replaceJSON(h.path, h.since(time.Time{})...)
 	}
 	if err != nil {
 		h.appends = 0
@@ -136,7 +138,9 @@ func (c *Cluster) sample(before, after *counters) admin.Sample {
 	rate := func(n float64) float64 { return math.Round(1000*n/step.seconds()) / 1000 }
 	var reads, writes, failed uint64
 	for _, b := range step[0].Buckets {
-		reads, writes, failed = reads+b.Reads, writes+b.Writes, failed+b.Errors
+		reads += b.Reads
+		writes += b.Writes
+		failed += b.Errors
 	}
 	s := admin.Sample{
 		At:        c.Clocks.Now().Round(historyStep).UTC(),
@@ -159,11 +163,13 @@ func percentile(before, after *counters, share float64) time.Duration {
 	}
 	var low time.Duration
 	for i := range after.latencies {
-		n, high := float64(after.latencies[i]-before.latencies[i]), dataplane.BucketLimit(i)
+		n := float64(after.latencies[i] - before.latencies[i])
+		high := dataplane.BucketLimit(i)
 		if n > 0 && rank <= n {
 			return low + time.Duration(float64(high-low)*rank/n)
 		}
-		rank, low = rank-n, high
+		rank -= n
+		low = high
 	}
 	return 0
 }

@@ -41,9 +41,12 @@ func (c *Cluster) ownLoad(each bool) nodeLoad {
 	l.CPUSeconds, l.Memory = usage()
 	if st, ok := c.Vnodes.Stats(); ok {
 		if st.Space.Known {
-			l.DiskFree, l.DiskTotal = st.Space.Free, st.Space.Total
+			l.DiskFree = st.Space.Free
+			l.DiskTotal = st.Space.Total
 		}
-		l.DiskLevel, l.LogBytes, l.TableBytes = int(st.Space.Level), st.LogBytes, st.TableBytes
+		l.DiskLevel = int(st.Space.Level)
+		l.LogBytes = st.LogBytes
+		l.TableBytes = st.TableBytes
 	}
 	if each {
 		l.Vnodes = c.Vnodes.Vnodes()
@@ -146,7 +149,9 @@ func (c *Cluster) vnodeView(node string, i *host.VnodeInfo, reason string) admin
 		x.For = c.Name(i.For)
 	}
 	if d := i.Digest; d != nil {
-		x.Records, x.Live, x.Bytes = &d.Records, &d.Live, &d.Bytes
+		x.Records = &d.Records
+		x.Live = &d.Live
+		x.Bytes = &d.Bytes
 	}
 	return x
 }

@@ -123,7 +123,8 @@ func (c *Cluster) cuts(nodes map[ring.NodeID]nodeStatus) (all []admin.CutView) {
 
 // ownLeads sums up the groups that this node leads.
 func (c *Cluster) ownLeads(groups []host.GroupStatus, counts host.GroupCounts) admin.LeaderView {
-	l, r := admin.LeaderView{Elections: counts.Elections, HandOvers: counts.HandOvers}, c.Meta.Ring()
+	l := admin.LeaderView{Elections: counts.Elections, HandOvers: counts.HandOvers}
+	r := c.Meta.Ring()
 	for _, g := range groups {
 		if !g.Leads {
 			continue
@@ -180,7 +181,8 @@ func leaderOf(copies []admin.CopyView) (node string) {
 	var term uint64
 	for _, x := range copies {
 		if g := x.Consensus; g != nil && g.Role == "leader" && g.Term > term {
-			node, term = x.Node, g.Term
+			node = x.Node
+			term = g.Term
 		}
 	}
 	return node

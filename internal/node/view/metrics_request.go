@@ -30,7 +30,8 @@ func (c *Cluster) requestMetrics() []admin.Metric {
 // latencies makes a histogram of the meter's buckets, whose times add up to seconds.
 func latencies(name, help string, labels map[string]string, seconds float64, buckets *[dataplane.MeterBuckets]uint64) admin.Metric {
 	m := gauge(name, help, seconds)
-	m.Labels, m.Steps = labels, make(map[float64]uint64)
+	m.Labels = labels
+	m.Steps = make(map[float64]uint64)
 	for i, n := range buckets {
 		m.Count += n
 		if end := dataplane.BucketLimit(i); i%2 == 1 && end >= shortestStep && i < dataplane.MeterBuckets-1 {

@@ -51,13 +51,15 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 		return admin.PlanView{}, err
 	}
 	removed := c.removalLosses(st, st.Plan, s.of)
-	o.Losses, o.Warnings = slices.Concat(removed, o.Losses), slices.Concat(removed, o.Warnings)
+	o.Losses = slices.Concat(removed, o.Losses)
+	o.Warnings = slices.Concat(removed, o.Warnings)
 	o.Transfers = append(o.Transfers, s.refills(o.Ring)...)
 	pv := c.planView(o, up)
 	if o.Partitions != st.Ring.Q() && len(st.Plan) > 0 {
 		pv.Resize = c.plannedResize(ctx, st, o.Partitions, s.of)
 	}
-	if pv.Plan = c.PlanHash(st); pv.LosesData {
+	pv.Plan = c.PlanHash(st)
+	if pv.LosesData {
 		pv.Plan += LossSuffix
 	}
 	return pv, nil
@@ -73,7 +75,8 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 		case metadata.ChangeWeight:
 			pc.Weight = x.Number
 		case metadata.ChangeReplicas, metadata.ChangeService, metadata.ChangeRemoveService:
-			pc.Service, pc.Replicas = x.Service, x.Number
+			pc.Service = x.Service
+			pc.Replicas = x.Number
 		}
 		pv.Changes = append(pv.Changes, pc)
 	}
@@ -87,7 +90,8 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 	for _, t := range o.Transfers {
 		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: c.Name(t.From), To: c.Name(t.To), Partitions: t.Partitions}
 		if t.Size != nil {
-			pt.Records, pt.Bytes = &t.Size.Records, &t.Size.Bytes
+			pt.Records = &t.Size.Records
+			pt.Bytes = &t.Size.Bytes
 		}
 		pv.Transfers = append(pv.Transfers, pt)
 	}
@@ -142,11 +146,14 @@ func (s *sizes) refills(next *ring.Ring) (all []metadata.TransferOutlook) {
 		for p := range ring.Partition(next.Q()) {
 			fills := false
 			for name, n := range s.services {
-				was, then := s.ring.Place(p, node), cmp.Or(next.Policy.Services[name].N, n, ring.MaxReplicas)
+				was := s.ring.Place(p, node)
+				then := cmp.Or(next.Policy.Services[name].N, n, ring.MaxReplicas)
 				step := ring.Step{Partition: p}
 				copies := copiesRead(next, name, then, host.Session{Step: step, Service: name})
 				if slot := next.Place(p, node); copies > 0 && slot >= 0 && slot < then && was >= cmp.Or(n, ring.MaxReplicas) {
-					fills, known = true, s.add(t.Size, name, step, copies) && known
+					fills = true
+					sized := s.add(t.Size, name, step, copies)
+					known = known && sized
 				}
 			}
 			if fills {

@@ -49,10 +49,14 @@ func (c *Cluster) refreshSizes(ctx context.Context, st *metadata.State) {
 	t.mu.Lock()
 	first := t.measured == nil || t.roster < st.Roster
 	if first {
-		t.roster, t.replicas, t.measured = st.Roster, c.replicas(), make(chan struct{})
-		t.sizes, t.refills = make(map[servicePartition]host.SlotSize), make(map[host.Session]refillSpan)
+		t.roster = st.Roster
+		t.replicas = c.replicas()
+		t.measured = make(chan struct{})
+		t.sizes = make(map[servicePartition]host.SlotSize)
+		t.refills = make(map[host.Session]refillSpan)
 	}
-	measured, due := t.measured, first || time.Since(t.asked) > sizesMaxAge
+	measured := t.measured
+	due := first || time.Since(t.asked) > sizesMaxAge
 	if due {
 		t.asked = time.Now()
 	}
@@ -192,7 +196,8 @@ func (s *progressSum) addOpen(p *host.Progress, size host.SlotSize) {
 
 func (s *progressSum) view() *admin.ChangeProgress {
 	v := &admin.ChangeProgress{Bytes: s.bytes, TotalBytes: s.bytes + s.left, BytesPerS: int64(s.recent / max(s.window.Seconds(), 1))}
-	v.Transfers, v.TotalTransfers = s.done, s.done+s.open
+	v.Transfers = s.done
+	v.TotalTransfers = s.done + s.open
 	share := float64(s.done) / float64(max(s.done+s.open, 1))
 	if v.TotalBytes > 0 {
 		share = float64(v.Bytes) / float64(v.TotalBytes)
@@ -209,7 +214,8 @@ func (c *Cluster) changeWaitsFor(st *metadata.State, active []host.Progress) str
 	for _, w := range st.Waits(c.Live.MaybeUp) {
 		down = append(down, st.NameOf(w.Node))
 	}
-	if slices.Sort(down); len(down) > 0 {
+	slices.Sort(down)
+	if len(down) > 0 {
 		return strings.Join(down, ", ") + ", which cannot be reached"
 	}
 	if _, known := c.Meta.Leader(); !known && !st.Settled() {

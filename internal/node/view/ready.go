@@ -21,7 +21,8 @@ func (v *View) Ready() (bool, []admin.Check) {
 		member.Detail = err.Error()
 	} else {
 		if me, _ := c.Meta.State().Member(c.Self.ID); me.Status == metadata.StatusJoining || me.Status == metadata.StatusLeft {
-			member.OK, member.Detail = false, "this node is "+string(me.Status)
+			member.OK = false
+			member.Detail = "this node is " + string(me.Status)
 		}
 		if _, known := c.Meta.Leader(); known && c.Meta.LeaderContact() < 10*time.Second {
 			leader.OK = true
@@ -45,9 +46,11 @@ func (v *View) Ready() (bool, []admin.Check) {
 // startChecks fail from a restart until the node has found its cluster and has what it missed.
 func (c *Cluster) startChecks() (peers, slots admin.Check) {
 	why := c.Isolated()
-	peers, slots = admin.Check{Name: "peers", OK: why == "", Detail: why}, admin.Check{Name: "slots", OK: true}
+	peers = admin.Check{Name: "peers", OK: why == "", Detail: why}
+	slots = admin.Check{Name: "slots", OK: true}
 	if n := c.Vnodes.Recovering(); n > 0 {
-		slots.OK, slots.Detail = false, fmt.Sprintf("%d slots answer no reads yet: they are getting the writes that this node missed", n)
+		slots.OK = false
+		slots.Detail = fmt.Sprintf("%d slots answer no reads yet: they are getting the writes that this node missed", n)
 	}
 	return peers, slots
 }
@@ -67,7 +70,8 @@ func (c *Cluster) Isolated() string {
 func (v *View) drainCheck() admin.Check {
 	check := admin.Check{Name: "draining", OK: true}
 	if c, err := v.node.Cluster(); err == nil && c.Meta.Draining() {
-		check.OK, check.Detail = false, "this node is draining: others lead and coordinate in its place; to end that: ringcore node resume "+v.name
+		check.OK = false
+		check.Detail = "this node is draining: others lead and coordinate in its place; to end that: ringcore node resume " + v.name
 	}
 	return check
 }
@@ -82,9 +86,11 @@ func (c *Cluster) storageChecks() []admin.Check {
 	disk := admin.Check{Name: "disk", OK: st.Space.Level == storage.Roomy, Detail: spaceDetail(&st.Space)}
 	log := admin.Check{Name: "log", OK: true}
 	if st.LogErr != nil {
-		log.OK, log.Detail = false, "lost: nothing is acknowledged any more, the node stops: "+st.LogErr.Error()
+		log.OK = false
+		log.Detail = "lost: nothing is acknowledged any more, the node stops: " + st.LogErr.Error()
 	} else if err := c.Vnodes.JournalErr(); err != nil {
-		log.OK, log.Detail = false, "the journal is lost: nothing is acknowledged any more, the node stops: "+err.Error()
+		log.OK = false
+		log.Detail = "the journal is lost: nothing is acknowledged any more, the node stops: " + err.Error()
 	}
 	stores := admin.Check{Name: "stores", OK: len(st.FailedStores) == 0}
 	if !stores.OK {

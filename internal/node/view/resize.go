@@ -46,7 +46,8 @@ func (c *Cluster) askResize(ctx context.Context) map[ring.NodeID]resizeReport {
 // CheckResize checks what the metadata cannot about a change of the number of partitions, when it is staged and when
 // it is committed. It accepts all other changes.
 func (c *Cluster) CheckResize(ctx context.Context, change metadata.Change) error {
-	st, q := c.Meta.State(), change.Number
+	st := c.Meta.State()
+	q := change.Number
 	if change.Kind != metadata.ChangePartitions || q <= st.Ring.Q() || !ring.ValidPartitions(q) || st.Resize != nil ||
 		st.Common(metadata.MetadataCapability) < metadata.ElasticVersion {
 		return nil // the metadata has the answer
@@ -115,11 +116,13 @@ func (c *Cluster) plannedResize(ctx context.Context, st *metadata.State, q int, 
 
 // resizeView is the progress of the resize of st.
 func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.ResizeView {
-	split, reports := st.Ring.Policy.Split, c.askResize(ctx)
+	split := st.Ring.Policy.Split
+	reports := c.askResize(ctx)
 	v := &admin.ResizeView{From: st.Ring.Q(), To: split.To, Phase: split.Phase.String(), Tries: st.Resize.Tries, Setback: st.Resize.Why}
 	abandoned := c.Meta.Abandoned(st)
 	if abandoned {
-		v.Phase, v.Waits = ring.Copying.String(), []string{"the last try was given up, and the next needs a raft leader"}
+		v.Phase = ring.Copying.String()
+		v.Waits = []string{"the last try was given up, and the next needs a raft leader"}
 	}
 	var copied, total int64
 	var silent, finished int
@@ -160,7 +163,8 @@ const fewestPartitions, partitionsPerMember = 8, 16
 
 // outgrown suggests a resize if the members' shares must differ much. While all have every partition, they do not.
 func outgrown(st *metadata.State) string {
-	members, q := 0, st.Ring.Q()
+	members := 0
+	q := st.Ring.Q()
 	for i := range st.Members {
 		if st.Members[i].Stays() {
 			members++

@@ -75,7 +75,8 @@ func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]
 			Partition: int(t.Partition), Index: t.Partition.Index(r.Q()), Slot: t.Slot, Node: c.Name(t.Node), Role: admin.RolePrimary,
 		}
 		if t.Fallback {
-			e.Role, e.For = admin.RoleFallback, c.Name(t.For)
+			e.Role = admin.RoleFallback
+			e.For = c.Name(t.For)
 		}
 		list = append(list, e)
 	}

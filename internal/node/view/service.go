@@ -36,7 +36,8 @@ func (v *View) Services(context.Context) ([]admin.ServiceView, error) {
 
 func (c *Cluster) serviceView(st *metadata.State, svc metadata.Service) admin.ServiceView {
 	policy := &st.Ring.Policy
-	count, waiting := policy.Services[svc.Name], st.Removing(svc.Name)
+	count := policy.Services[svc.Name]
+	waiting := st.Removing(svc.Name)
 	converts := slices.ContainsFunc(slices.Collect(maps.Values(policy.Buckets)), func(m ring.Mode) bool { return m.Since != 0 })
 	if count.Changing() || converts && svc.Name == codec.Service {
 		waiting = slices.AppendSeq(waiting, maps.Keys(policy.Pending))
@@ -137,7 +138,8 @@ func (v *View) Usage(ctx context.Context) (admin.UsageView, error) {
 
 // WithRecords returns the services that have records or tombstones, and an error if there may be more.
 func (c *Cluster) WithRecords(ctx context.Context) (map[string]bool, error) {
-	sizes, used := c.askSizes(ctx), make(map[string]bool)
+	sizes := c.askSizes(ctx)
+	used := make(map[string]bool)
 	for _, node := range sizes {
 		for service, slots := range node {
 			for _, size := range slots {

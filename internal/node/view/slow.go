@@ -73,7 +73,8 @@ func (s *survey) slowness(m *metadata.Member) {
 // paceMetrics are the figures by which this node is compared with its peers, and the result.
 func (c *Cluster) paceMetrics() []admin.Metric {
 	self, _ := c.Meta.State().Member(c.Self.ID)
-	pace, found := c.Pace(), self.Slowness()
+	pace := c.Pace()
+	found := self.Slowness()
 	all := []admin.Metric{
 		gauge("pace_stalled_ratio", "Share of the last seconds in which the process has not run.", pace.Stall.Seconds()/(pace.Stall.Seconds()+1)),
 		gauge("pace_commit_seconds", "Latency of the commit log in the last seconds; 0 if little was written.", pace.Commit.Seconds()),

@@ -25,7 +25,8 @@ func (v *View) Standby(context.Context) (admin.StandbyView, error) {
 
 // Role returns the cluster's role, its lag, and what the operator must do.
 func (c *Cluster) Role() admin.StandbyView {
-	st, now := c.Meta.State(), c.Clocks.Now().UTC()
+	st := c.Meta.State()
+	now := c.Clocks.Now().UTC()
 	role, at := st.Ring.Policy.Role, st.Standby
 	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now, StampTime: c.StampTime()}
 	s.Archive = c.archiveLag(now)
@@ -38,8 +39,13 @@ func (c *Cluster) Role() admin.StandbyView {
 	if age := now.Sub(at.Applied.Time); role == ring.Standby && (!at.Applied.Idle || at.Begun > at.Applied.Number || age > idleLimit) {
 		s.Lag = max(age.Seconds(), 0)
 	}
-	s.Source, s.URL, s.Base, s.Services, s.Applied = at.Source, at.URL, at.Base, st.Ring.Policy.Restores, admin.AppliedSegment(at.Applied)
-	s.Until, s.SupersededBy = at.Fixed, at.SupersededBy
+	s.Source = at.Source
+	s.URL = at.URL
+	s.Base = at.Base
+	s.Services = st.Ring.Policy.Restores
+	s.Applied = admin.AppliedSegment(at.Applied)
+	s.Until = at.Fixed
+	s.SupersededBy = at.SupersededBy
 	if at.SupersededBy != "" {
 		s.Role = admin.IsSuperseded
 	}
@@ -47,7 +53,8 @@ func (c *Cluster) Role() admin.StandbyView {
 		s.Importing = at.Begun
 	}
 	if at.AskedBy > now.UnixMilli() {
-		s.Asked, s.Lossy = true, at.Lossy
+		s.Asked = true
+		s.Lossy = at.Lossy
 	}
 	s.Advice = advice(&s)
 	return s

@@ -95,11 +95,13 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	c.addHandlers(&s, nodes)
 	c.addClock(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
-	s.Cuts, s.Needed = c.cuts(nodes), c.needed(st, nodes)
+	s.Cuts = c.cuts(nodes)
+	s.Needed = c.needed(st, nodes)
 	if st.Settled() && len(st.Ring.Assignments[0].Replicas) == 2 {
 		s.Warnings = append(s.Warnings, pairWarning)
 	}
-	if s.Outgrown = outgrown(st); st.ResizeCancelled != "" {
+	s.Outgrown = outgrown(st)
+	if st.ResizeCancelled != "" {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("the last resize was cancelled: %s; ringcore cluster set partitions %d --commit dismisses this", st.ResizeCancelled, st.Ring.Q()))
 	}
 	s.Services = c.incompleteServices()
@@ -123,7 +125,8 @@ type replica struct {
 
 // unreadable are the replicas that answer no reads of a fully replicated service, though their node is up.
 func (c *Cluster) unreadable(st *metadata.State, nodes map[ring.NodeID]nodeStatus) map[replica]bool {
-	all, replicas := make(map[replica]bool), c.replicas()
+	all := make(map[replica]bool)
+	replicas := c.replicas()
 	for id, status := range nodes {
 		for _, x := range status.Slots {
 			if x.Added || x.State == host.Behind || cmp.Or(replicas[x.Service], st.Ring.N) < st.Ring.N {
@@ -168,7 +171,8 @@ func (c *Cluster) availability(st *metadata.State, waits []metadata.Wait, unread
 				}
 			}
 		}
-		if all.Count(i, a); unserved[p] && !slices.Contains(all.Minority, i) {
+		all.Count(i, a)
+		if unserved[p] && !slices.Contains(all.Minority, i) {
 			all.Minority = append(all.Minority, i)
 		}
 		if all.Short > len(all.ShortPartitions) {
@@ -186,7 +190,8 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 	hints := make(map[ring.NodeID]*admin.HintsView)
 	names := c.namer() // vnodes know ids only
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		name, status := c.Name(node), nodes[node]
+		name := c.Name(node)
+		status := nodes[node]
 		if l := status.Leads; l.Elections > 0 {
 			l.Node = name
 			s.Leaders = append(s.Leaders, l)

@@ -53,7 +53,8 @@ func (t *recentTraffic) rotate(r *dataplane.Router) dataplane.Traffic {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ended := r.NextTraffic()
-	t.periods, t.slow = lastOf(append(t.periods, ended), trafficPeriods), lastOf(append(t.slow, ended.Slow...), slowKept)
+	t.periods = lastOf(append(t.periods, ended), trafficPeriods)
+	t.slow = lastOf(append(t.slow, ended.Slow...), slowKept)
 	return ended
 }
 
@@ -109,7 +110,8 @@ func sumBuckets(parts []admin.BucketTraffic) []admin.BucketTraffic {
 }
 
 func (w trafficWindow) hotKeys() (hot []admin.HotKey) {
-	samples, requests := make(map[dataplane.KeyID]int), make(map[dataplane.KeyID]float64)
+	samples := make(map[dataplane.KeyID]int)
+	requests := make(map[dataplane.KeyID]float64)
 	for _, period := range w {
 		var total uint64
 		for _, b := range period.Buckets {
@@ -132,10 +134,12 @@ func keyName(id *dataplane.KeyID) admin.KeyName {
 	head, truncated := id.Head()
 	name := admin.KeyName{Service: id.Service, Bucket: id.Bucket, Key: string(head), Truncated: truncated}
 	if !utf8.Valid(head) {
-		name.Key, name.Encoding = base64.StdEncoding.EncodeToString(head), "base64"
+		name.Key = base64.StdEncoding.EncodeToString(head)
+		name.Encoding = "base64"
 	}
 	if !utf8.ValidString(id.Bucket) { // JSON would change the name, perhaps to that of a bucket with other readers
-		name.Service, name.Bucket = "", ""
+		name.Service = ""
+		name.Bucket = ""
 	}
 	return name
 }
@@ -166,7 +170,8 @@ func (v *View) Traffic(ctx context.Context, node string) (admin.TrafficView, err
 	view := admin.TrafficView{SlowMS: dataplane.SlowRequest.Milliseconds(), Silent: silent}
 	rates := make(map[admin.KeyName]float64)
 	for _, r := range reports {
-		view.Buckets, view.Slow = append(view.Buckets, r.Buckets...), append(view.Slow, r.Slow...)
+		view.Buckets = append(view.Buckets, r.Buckets...)
+		view.Slow = append(view.Slow, r.Slow...)
 		for _, k := range r.HotKeys {
 			rates[k.KeyName] += k.PerS
 		}

@@ -45,7 +45,8 @@ func (c *Cluster) endedTransfers() []admin.EndedView {
 			v.Outcome = "committed"
 		}
 		if e.Since > 0 && e.Until > 0 { // older versions recorded no times
-			v.Started, v.Ended = time.UnixMilli(e.Since).UTC(), time.UnixMilli(e.Until).UTC()
+			v.Started = time.UnixMilli(e.Since).UTC()
+			v.Ended = time.UnixMilli(e.Until).UTC()
 			v.Seconds = float64(max(e.Until-e.Since, 0)) / 1000
 		}
 		all = append(all, v)
@@ -67,12 +68,14 @@ func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 	st := c.Meta.State() // after the reports: a transfer that ended in between counts as done
 	all := mergeProgress(st, reports)
 	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: c.endedTransfers(), Limits: c.Limits()}
-	if tv.ResizeCancelled = st.ResizeCancelled; st.Resize != nil {
+	tv.ResizeCancelled = st.ResizeCancelled
+	if st.Resize != nil {
 		tv.Resize = c.resizeView(ctx, st)
 	} else if !st.Settled() || slices.ContainsFunc(all, func(p host.Progress) bool { return p.Refills() }) {
 		c.refreshSizes(ctx, st)
 		tv.Change = c.change.progress(st, all, time.Now())
-		if tv.Change.WaitsFor = c.changeWaitsFor(st, all); tv.Change.WaitsFor != "" {
+		tv.Change.WaitsFor = c.changeWaitsFor(st, all)
+		if tv.Change.WaitsFor != "" {
 			tv.Change.ETAS = 0
 		}
 	}
@@ -121,7 +124,8 @@ func (c *Cluster) transferView(p *host.Progress) admin.TransferView {
 		Phase: p.Phase, Records: p.Records, Bytes: p.Bytes, BytesPerS: p.Speed, StillS: int64(p.Still.Seconds()),
 	}
 	if p.Total > 0 && p.Records > 0 {
-		tv.Percent, tv.ETAS = percentDone(min(float64(p.Records)/float64(p.Total), 1)), secondsLeft(p)
+		tv.Percent = percentDone(min(float64(p.Records)/float64(p.Total), 1))
+		tv.ETAS = secondsLeft(p)
 	}
 	return tv
 }

@@ -105,7 +105,8 @@ func (g *Grant) Check() error {
 	if _, err := ParseRole(string(g.Role)); err != nil {
 		return err
 	}
-	names, size := slices.Concat(g.Buckets, g.Services), 0
+	names := slices.Concat(g.Buckets, g.Services)
+	size := 0
 	for _, name := range names {
 		if name == "" || !utf8.ValidString(name) {
 			return wire.Errorf(wire.BadRequest, "cannot grant access to %.64q: the name of a bucket or service must be UTF-8 and not empty", name)

@@ -30,7 +30,7 @@ type Guard struct {
 // Credentials are what a caller presents. A token counts before a certificate.
 type Credentials struct {
 	Listener string // "node", "http" or "resp", for the audit log
-	Remote   string // the caller's address, likewise
+	Remote   string // the caller's address, for the audit log
 	Token    string
 	Name     string               // if set, the user that Token must belong to
 	TLS      *tls.ConnectionState // nil on a plain connection
@@ -242,14 +242,16 @@ func (l *limiter) add() (skipped int, log bool) {
 	defer l.mu.Unlock()
 	l.total++
 	if now := time.Now(); now.Sub(l.since) >= refusalWindow {
-		l.since, l.logged = now, 0
+		l.since = now
+		l.logged = 0
 	}
 	if l.logged == refusalBurst {
 		l.skipped++
 		return 0, false
 	}
 	l.logged++
-	skipped, l.skipped = l.skipped, 0
+	skipped = l.skipped
+	l.skipped = 0
 	return skipped, true
 }
 

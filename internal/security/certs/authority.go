@@ -85,7 +85,9 @@ func newAuthority(dir string, old []*x509.Certificate) error {
 		return err
 	}
 	t := template(pkix.Name{CommonName: "Ringcore CA " + rand.Text()[:8]}, backdate, authorityLifetime)
-	t.IsCA, t.MaxPathLenZero, t.KeyUsage = true, true, x509.KeyUsageCertSign
+	t.IsCA = true
+	t.MaxPathLenZero = true
+	t.KeyUsage = x509.KeyUsageCertSign
 	cert, err := (&authority{cert: t, key: key}).sign(t, key.Public())
 	if err != nil {
 		return err

@@ -82,7 +82,8 @@ func (n *Node) read() (*loaded, error) {
 	if !HasNode(n.dir) {
 		return nil, fmt.Errorf("%s has no node.crt: make one (ringcore certs node --certs-dir %[1]s HOST), or start with --join-token", n.dir)
 	}
-	name, roots := pairName(n.dir, NodeName), pool(trusted)
+	name := pairName(n.dir, NodeName)
+	roots := pool(trusted)
 	pair, chain, err := readPair(n.dir, name)
 	if err != nil {
 		return nil, err
@@ -98,7 +99,8 @@ func (n *Node) read() (*loaded, error) {
 	// Presented even to a server that asks for another authority: its alert then names the cause.
 	l.dial.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	l.server.Certificates = []tls.Certificate{pair}
-	l.server.ClientAuth, l.server.ClientCAs = tls.VerifyClientCertIfGiven, roots
+	l.server.ClientAuth = tls.VerifyClientCertIfGiven
+	l.server.ClientCAs = roots
 	l.http = l.server.Clone()
 	l.http.NextProtos = []string{"h2", "http/1.1", "http/1.0"}
 	return l, nil
@@ -286,7 +288,8 @@ func AnyHost(cfg *tls.Config) *tls.Config {
 
 func clientConfig(roots *x509.CertPool) *tls.Config {
 	cfg := baseConfig()
-	cfg.RootCAs, cfg.ClientSessionCache = roots, tls.NewLRUClientSessionCache(sessionsKept)
+	cfg.RootCAs = roots
+	cfg.ClientSessionCache = tls.NewLRUClientSessionCache(sessionsKept)
 	return cfg
 }
 

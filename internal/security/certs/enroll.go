@@ -57,7 +57,8 @@ func NewEnrollment(dir, joinToken string, hosts []string) (*Enrollment, error) {
 func enrollmentKey(dir string) (crypto.PrivateKey, error) {
 	key, err := readKey(keyPath(dir, NodeName))
 	if errors.Is(err, fs.ErrNotExist) {
-		if key, err = newKey(); err == nil {
+		key, err = newKey()
+		if err == nil {
 			err = writeKey(dir, NodeName, key)
 		}
 	}

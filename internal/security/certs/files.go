@@ -214,7 +214,10 @@ func decodePEM(text []byte, what string, wanted func(blockType string) bool) ([]
 	var blocks [][]byte
 	var other string
 	for _, m := range pemBlock.FindAllStringSubmatch(string(text), -1) {
-		comment, blockType, body, end := m[1], m[2], m[3], m[4]
+		comment := m[1]
+		blockType := m[2]
+		body := m[3]
+		end := m[4]
 		if comment != "" {
 			continue
 		}

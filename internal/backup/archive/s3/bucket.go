@@ -39,7 +39,8 @@ func (b *bucket) Lenient() store.Store {
 // Open returns the folder that s3://bucket/prefix names. It sends nothing to the bucket.
 func Open(ctx context.Context, url string) (store.Folder, error) {
 	name, prefix, _ := strings.Cut(strings.TrimPrefix(url, Scheme), "/")
-	if prefix = strings.TrimRight(prefix, "/"); name == "" || strings.ContainsAny(name, ":@? ") {
+	prefix = strings.TrimRight(prefix, "/")
+	if name == "" || strings.ContainsAny(name, ":@? ") {
 		return store.Folder{}, errors.New("it names no bucket: write s3://bucket/prefix, and set AWS_ENDPOINT_URL for another server than Amazon's")
 	}
 	if prefix != "" && path.Clean("/"+prefix) != "/"+prefix {
@@ -57,7 +58,8 @@ func newBucket(cfg aws.Config, name string) *bucket {
 	client := sdk.NewFromConfig(cfg, func(o *sdk.Options) {
 		o.Region = cmp.Or(o.Region, "us-east-1")
 		o.UsePathStyle = o.BaseEndpoint != nil // other servers seldom have a DNS name for each bucket
-		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0
+		o.Retryer = aws.NopRetryer{}
+		o.RetryMaxAttempts = 0
 		// Uploads carry Content-MD5, which all servers know, unlike the SDK's trailing checksums.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
@@ -99,7 +101,8 @@ func (b *bucket) List(ctx context.Context, dir, after string) iter.Seq2[store.Fi
 				yield(store.File{}, fmt.Errorf("%w: its listing does not advance", store.ErrUnsuitable))
 				return
 			}
-			in.ContinuationToken, in.MaxKeys = page.NextContinuationToken, nil
+			in.ContinuationToken = page.NextContinuationToken
+			in.MaxKeys = nil
 		}
 	}
 }

@@ -86,7 +86,8 @@ func (b *bucket) purge(ctx context.Context, name string) error {
 		}
 		advances := aws.ToString(page.NextVersionIdMarker) != aws.ToString(in.VersionIdMarker)
 		more = aws.ToBool(page.IsTruncated) && aws.ToString(page.NextKeyMarker) == name && advances
-		in.KeyMarker, in.VersionIdMarker = page.NextKeyMarker, page.NextVersionIdMarker
+		in.KeyMarker = page.NextKeyMarker
+		in.VersionIdMarker = page.NextVersionIdMarker
 	}
 	for _, version := range slices.Concat(versions, markers) {
 		if _, err := b.deleteVersion(ctx, name, version); err != nil {

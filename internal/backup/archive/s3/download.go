@@ -45,7 +45,8 @@ func (d *download) connect() error {
 	d.try = d.retrier.begin(d.ctx)
 	out, err := d.bucket.client.GetObject(d.try.ctx, &d.request)
 	if err != nil {
-		if err = d.try.end(err); errors.Is(err, fs.ErrExist) {
+		err = d.try.end(err)
+		if errors.Is(err, fs.ErrExist) {
 			return &refusal{text: "the object was replaced while it was read"}
 		}
 		return err
@@ -54,7 +55,8 @@ func (d *download) connect() error {
 	d.body = out.Body
 	switch {
 	case d.offset == 0:
-		d.request.IfMatch, d.size = out.ETag, -1
+		d.request.IfMatch = out.ETag
+		d.size = -1
 		if out.ContentLength != nil {
 			d.size = *out.ContentLength
 		}
@@ -79,7 +81,8 @@ func (d *download) Read(p []byte) (n int, _ error) {
 		if err == nil {
 			n, err = d.read(p)
 		}
-		if d.err = err; err != nil && err != io.EOF {
+		d.err = err
+		if err != nil && err != io.EOF {
 			d.err = d.retrier.pause(d.ctx, err)
 		}
 	}
@@ -91,7 +94,8 @@ func (d *download) read(p []byte) (int, error) {
 	d.try.progress()
 	n, err := d.body.Read(p)
 	d.try.timer.Stop()
-	if d.offset += int64(n); n > 0 {
+	d.offset += int64(n)
+	if n > 0 {
 		d.retrier.failures = 0
 	}
 	switch {
@@ -107,7 +111,8 @@ func (d *download) read(p []byte) (int, error) {
 }
 
 func (d *download) Close() error {
-	if d.err = fs.ErrClosed; d.body != nil {
+	d.err = fs.ErrClosed
+	if d.body != nil {
 		return d.disconnect(nil)
 	}
 	return nil

@@ -68,7 +68,8 @@ func (r *retrier) pause(ctx context.Context, err error) error {
 	if _, permanent := errors.AsType[*refusal](err); permanent || ctx.Err() != nil {
 		return err
 	}
-	if r.failures++; r.failures == maxTries {
+	r.failures++
+	if r.failures == maxTries {
 		return fmt.Errorf("%w (%d tries)", err, maxTries)
 	}
 	system.Sleep(ctx, system.Jitter(system.Backoff{First: 50 * time.Millisecond, Limit: 5 * time.Second}.Delay(r.failures-1)))
@@ -80,7 +81,8 @@ func call[T any](ctx context.Context, patience time.Duration, request func(*try)
 	for r := (retrier{patience: patience}); ; {
 		t := r.begin(ctx)
 		out, err := request(t)
-		if err = t.end(err); err == nil {
+		err = t.end(err)
+		if err == nil {
 			return out, nil
 		}
 		if err = r.pause(ctx, err); err != nil {

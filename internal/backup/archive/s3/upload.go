@@ -74,7 +74,8 @@ func (u *upload) Write(p []byte) (int, error) {
 			}
 		}
 		n := min(room, len(rest))
-		u.buffer, rest = append(u.buffer, rest[:n]...), rest[n:]
+		u.buffer = append(u.buffer, rest[:n]...)
+		rest = rest[n:]
 	}
 	return len(p), nil
 }
@@ -120,7 +121,8 @@ func (u *upload) sendPart() error {
 		}
 		u.id = out.UploadId
 	}
-	number, sum := aws.Int32(int32(len(u.parts)+1)), u.checksum()
+	number := aws.Int32(int32(len(u.parts) + 1))
+	sum := u.checksum()
 	out, err := call(u.ctx, u.patience(), func(t *try) (*sdk.UploadPartOutput, error) {
 		return u.client.UploadPart(t.ctx, &sdk.UploadPartInput{
 			Bucket: &u.name, Key: &u.key, UploadId: u.id, PartNumber: number, Body: body{bytes.NewReader(u.buffer), t}, ContentMD5: sum,

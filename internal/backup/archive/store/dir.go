@@ -40,20 +40,23 @@ func (d disk) Create(_ context.Context, name string, write func(io.Writer) error
 	var tmp *os.File // opened by the first write, so that a writer who gives up before it costs nothing
 	open := func() (err error) {
 		if tmp == nil {
-			if err = d.makeDir(filepath.Dir(name)); err == nil {
+			err = d.makeDir(filepath.Dir(name))
+			if err == nil {
 				tmp, err = os.OpenFile(name+partialMark+rand.Text(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 			}
 		}
 		return err
 	}
 	err := write(writerFunc(func(b []byte) (n int, err error) {
-		if err = open(); err == nil {
+		err = open()
+		if err == nil {
 			n, err = tmp.Write(b)
 		}
 		return n, diskError(err)
 	}))
 	if err == nil {
-		if err = open(); err == nil {
+		err = open()
+		if err == nil {
 			err = tmp.Sync()
 		}
 		err = diskError(err)

@@ -104,7 +104,8 @@ func (f Folder) Rel(other Folder) (string, error) {
 		if err := errors.Join(errFrom, errTo); err != nil {
 			return "", err
 		}
-		from, to = filepath.Join(Dir(filepath.Dir(dir)).Resolved().String(), filepath.Base(dir)), Dir(base).Resolved().String()
+		from = filepath.Join(Dir(filepath.Dir(dir)).Resolved().String(), filepath.Base(dir))
+		to = Dir(base).Resolved().String()
 	}
 	rel, err := filepath.Rel(from, to)
 	return filepath.ToSlash(rel), err

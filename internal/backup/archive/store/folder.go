@@ -41,7 +41,8 @@ func (f Folder) At(rel string) Folder {
 }
 
 func (f Folder) join(name string) string {
-	if name = path.Join(f.Path, name); name != "." {
+	name = path.Join(f.Path, name)
+	if name != "." {
 		return name
 	}
 	return ""

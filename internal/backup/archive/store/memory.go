@@ -63,7 +63,8 @@ func (m *Memory) Get(name string) []byte {
 func (m *Memory) Set(name string, b []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.files[name] = b; b == nil {
+	m.files[name] = b
+	if b == nil {
 		delete(m.files, name)
 	}
 }

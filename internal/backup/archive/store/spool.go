@@ -52,9 +52,11 @@ func (s *Spool) Append(name string, b []byte) error {
 		s.files = make(map[string]spooled)
 	}
 	f := s.files[name]
-	f.tail, f.size = append(f.tail, b...), f.size+int64(len(b))
+	f.tail = append(f.tail, b...)
+	f.size += int64(len(b))
 	s.files[name] = f
-	if s.inMemory += len(b); s.inMemory <= s.Memory {
+	s.inMemory += len(b)
+	if s.inMemory <= s.Memory {
 		return nil
 	}
 	if err := s.spill(); err != nil {
@@ -126,7 +128,8 @@ func (s *Spool) Items(name string, fn func(wire.Item) error) error {
 	each := func(b []byte, err error) error {
 		for err == nil && len(b) > 0 {
 			var it wire.Item
-			if it, b, err = wire.CutItem(b); err == nil {
+			it, b, err = wire.CutItem(b)
+			if err == nil {
 				err = fn(it)
 			}
 		}

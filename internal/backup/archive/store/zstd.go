@@ -23,7 +23,8 @@ func Compressed(write func(io.Writer) error) func(io.Writer) error {
 			}
 		}
 		z.Reset(w)
-		if err = write(z); err == nil {
+		err = write(z)
+		if err == nil {
 			err = z.Close()
 		}
 		z.Reset(nil)
@@ -44,7 +45,8 @@ func (d *Decompressor) Read(r io.Reader, read func(io.Reader) error) (err error)
 			return err
 		}
 	}
-	if err = z.Reset(r); err == nil {
+	err = z.Reset(r)
+	if err == nil {
 		err = read(z)
 	}
 	_ = z.Reset(nil) // lets go of r

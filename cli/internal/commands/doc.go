@@ -1,0 +1,2 @@
+// Package commands puts the command line together from its subjects, and writes its reference.
+package commands
