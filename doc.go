@@ -26,7 +26,7 @@
 // leader, lifecycle hooks.
 //
 // Package vnodetest checks that a vnode meets its contract. Package ringcoretest simulates a cluster with your
-// services in virtual time, through power cuts, network faults and upgrades. Package cli makes a binary of
+// services in virtual time, through power failures, network faults and upgrades. Package cli makes a binary of
 // them, with all commands and settings of ringcore.
 //
 // # Calling a service

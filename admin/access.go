@@ -130,7 +130,7 @@ func callerOf(r *http.Request) *caller {
 	return &caller{}
 }
 
-// markRoutine keeps a request out of the audit log if it succeeds. A follower sends several each second.
+// markRoutine keeps a request out of the audit log if it succeeds. An importer sends several each second.
 func markRoutine(ctx context.Context, routine bool) {
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
 		c.routine = routine
@@ -204,9 +204,9 @@ func (c *caller) audit(r *http.Request, route string, status int) {
 	}
 	attrs := []any{"status", status}
 	if body, err := json.Marshal(c.body); c.body != nil && err == nil {
-		attrs = append(attrs, "request", cut(string(body)))
+		attrs = append(attrs, "request", truncate(string(body)))
 	}
-	c.session.Audit(r.Method+" "+cut(r.URL.EscapedPath()), attrs...)
+	c.session.Audit(r.Method+" "+truncate(r.URL.EscapedPath()), attrs...)
 }
 
 // revocableBody fails once the caller's rights have ended, so that a request cannot be

@@ -18,7 +18,7 @@ import (
 func (s *StatusView) waitForLeader() {
 	voters, down := s.voters()
 	help := []string{"one is elected within seconds while most of the voters are up: " + strings.Join(voters, ", ")}
-	if s.majorityLost() && !slices.ContainsFunc(down, s.runsBehindCut) {
+	if s.majorityLost() && !slices.ContainsFunc(down, s.runsBehindBrokenLink) {
 		self := cmp.Or(s.Node, "this node")
 		help = []string{fmt.Sprintf("most of the voters (%s) must be up: start %s again", strings.Join(voters, ", "), strings.Join(down, ", "))}
 		if slices.ContainsFunc(s.Checks, func(c NodeCheck) bool { return c.Name == "peers" && c.Node == s.Node }) {
@@ -73,7 +73,7 @@ func (s *StatusView) waitForMembers() {
 			about = append(about, counted(m.Slots, "slot")+" away until it is back")
 		}
 		w.About = cmp.Or(strings.Join(about, "; "), "nothing else waits for it")
-		if s.runsBehindCut(m.Name) {
+		if s.runsBehindBrokenLink(m.Name) {
 			w.Help = fmt.Sprintf("%s runs, so do not remove it; check the firewalls and routes between the other nodes and %s", m.Name, m.Addr)
 			continue
 		}
@@ -81,8 +81,8 @@ func (s *StatusView) waitForMembers() {
 	}
 }
 
-// runsBehindCut reports whether a member is known to run, because one direction of a link with it works.
-func (s *StatusView) runsBehindCut(name string) bool {
+// runsBehindBrokenLink reports whether a member is known to run, because one direction of a link with it works.
+func (s *StatusView) runsBehindBrokenLink(name string) bool {
 	return slices.ContainsFunc(s.Cuts, func(x CutView) bool { return x.From == name || x.To == name })
 }
 

@@ -21,7 +21,7 @@ type ArchiverFailure struct {
 // Late reports whether the archive lacks more than a working archiver would leave out.
 func (a *ArchiveLag) Late() bool { return a.Lag > archiveLateAfter.Seconds()+2*a.Every }
 
-// Late reports whether the cluster is a standby that lacks more than a working follower would leave out.
+// Late reports whether the cluster is a standby that lacks more than a working importer would leave out.
 func (v *StandbyView) Late() bool { return v.Lag > standbyLateAfter.Seconds() && !v.Applied.End }
 
 // archiveCauses say why a disaster would lose more than it should.

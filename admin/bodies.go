@@ -67,7 +67,7 @@ func (b *body) Read(p []byte) (int, error) {
 
 func (b *body) release() { b.account.Release() }
 
-// linger drains a rejected body for a limited time. Most clients send the whole body before they
+// linger discards a rejected body for a limited time. Most clients send the whole body before they
 // read, and would miss the response if the connection closed.
 func (b *body) linger(rec *recorder) {
 	if rec.status < http.StatusBadRequest || b.state != bodyArriving {

@@ -38,7 +38,7 @@ type conns struct {
 	open map[net.Conn]int // how often closeIdle has found each idle; -1 if a request is under way
 }
 
-// maxUnread limits how much unread request body is drained after a connection's last response.
+// maxUnread limits how much unread request body is discarded after a connection's last response.
 const maxUnread = 256 << 10
 
 func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
@@ -156,9 +156,9 @@ func (l *conns) trackState(c net.Conn, s http.ConnState) {
 	}
 }
 
-// drain waits until all connections have closed or ctx ends. Idle connections get a grace period,
+// awaitClosed waits until all connections have closed or ctx ends. Idle connections get a grace period,
 // since the next request may be in transit.
-func (l *conns) drain(ctx context.Context) {
+func (l *conns) awaitClosed(ctx context.Context) {
 	look := time.NewTicker(idleGrace / idleChecks)
 	defer look.Stop()
 	for l.closeIdle() > 0 {

@@ -21,7 +21,7 @@ func TestPauseIsNotIdleTime(t *testing.T) {
 		if l.closeIdle() != 1 {
 			t.Fatal("the connection was closed before its reader could run")
 		}
-		l.drain(t.Context())
+		l.awaitClosed(t.Context())
 		if _, err := c.Write(nil); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("after the grace period: %v", err)
 		}

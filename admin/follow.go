@@ -43,12 +43,12 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	if !ok {
 		return
 	}
-	var follower sync.WaitGroup
-	defer follower.Wait()
+	var subscriber sync.WaitGroup
+	defer subscriber.Wait()
 	defer s.close()
 	results := make(chan followed)
 	sent := make(chan struct{}, 1)
-	follower.Go(func() {
+	subscriber.Go(func() {
 		defer close(results)
 		a.follow(s.ctx, c, func(f followed) {
 			select {

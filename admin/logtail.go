@@ -14,9 +14,9 @@ import (
 // Bounds of what a LogTail keeps.
 const (
 	tailEntries  = 1000
-	tailText     = 4 << 10 // bytes of one attribute's value, or a message: the rest is cut off
+	tailText     = 4 << 10 // bytes of one attribute's value, or a message: the rest is dropped
 	tailAttrs    = 32      // attributes per entry
-	cutOff       = "…"
+	ellipsis     = "…"
 	tailMinLevel = slog.LevelInfo
 )
 
@@ -106,7 +106,7 @@ func (h *tailHandler) Enabled(ctx context.Context, l slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (h *tailHandler) Handle(ctx context.Context, r slog.Record) error {
-	e := LogEntry{Time: r.Time, Level: r.Level.String(), Message: cut(r.Message), Attrs: slices.Clone(h.attrs)}
+	e := LogEntry{Time: r.Time, Level: r.Level.String(), Message: truncate(r.Message), Attrs: slices.Clone(h.attrs)}
 	r.Attrs(func(a slog.Attr) bool {
 		e.Attrs = appendAttr(e.Attrs, h.group, a)
 		return true
@@ -151,14 +151,14 @@ func appendAttr(to []LogAttr, group string, a slog.Attr) []LogAttr {
 	if len(to) >= tailAttrs || a.Equal(slog.Attr{}) {
 		return to
 	}
-	return append(to, LogAttr{group + a.Key, cut(v.String())})
+	return append(to, LogAttr{group + a.Key, truncate(v.String())})
 }
 
-func cut(s string) string {
+func truncate(s string) string {
 	if len(s) <= tailText {
 		return s
 	}
-	return s[:tailText] + cutOff
+	return s[:tailText] + ellipsis
 }
 
 // Logs streams the node's log.

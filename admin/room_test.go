@@ -28,8 +28,8 @@ func (g keyedReplies) Follow(_ context.Context, c *MethodCall) iter.Seq2[[]byte,
 // stalledReader takes no long write, until its deadline has passed or the test is over.
 type stalledReader struct {
 	*httptest.ResponseRecorder
-	ctx context.Context
-	cut context.CancelFunc
+	ctx        context.Context
+	disconnect context.CancelFunc
 }
 
 func (w stalledReader) Write(b []byte) (int, error) {
@@ -42,19 +42,19 @@ func (w stalledReader) Write(b []byte) (int, error) {
 
 func (w stalledReader) SetWriteDeadline(at time.Time) error {
 	if !at.After(time.Now()) {
-		w.cut()
+		w.disconnect()
 	}
 	return nil
 }
 
-func TestStalledFollowersHoldNobodyUp(t *testing.T) {
+func TestStalledSubscribersHoldNobodyUp(t *testing.T) {
 	const size = 1 << 20
 	replies := map[string][]byte{"short": []byte(`"` + strings.Repeat("x", 2*smallChange) + `"`)}
 	for _, key := range "abcdefghi" {
 		replies[string(key)] = []byte(`"` + strings.Repeat(string(key), size-2) + `"`)
 	}
 	for _, c := range []struct {
-		stalled string // a key for each follower
+		stalled string // a key for each subscriber
 		key     string
 		within  time.Duration
 	}{
@@ -72,14 +72,14 @@ func TestStalledFollowersHoldNobodyUp(t *testing.T) {
 			defer stalled.Wait()
 			defer cancel()
 			for _, key := range c.stalled {
-				reading, cut := context.WithCancel(ctx)
-				stalled.Go(func() { follow(stalledReader{httptest.NewRecorder(), reading, cut}, string(key)) })
+				reading, disconnect := context.WithCancel(ctx)
+				stalled.Go(func() { follow(stalledReader{httptest.NewRecorder(), reading, disconnect}, string(key)) })
 			}
 			time.Sleep(time.Millisecond)
 			w, began := httptest.NewRecorder(), time.Now()
 			follow(w, c.key)
 			if took := time.Since(began); took > c.within || !strings.HasSuffix(w.Body.String(), string(replies[c.key])+"\n\n") {
-				t.Errorf("beside the stalled followers of %.10s, that of %s got %d bytes in %v", c.stalled, c.key, w.Body.Len(), took)
+				t.Errorf("beside the stalled subscribers of %.10s, that of %s got %d bytes in %v", c.stalled, c.key, w.Body.Len(), took)
 			}
 		})
 	}
@@ -88,14 +88,14 @@ func TestStalledFollowersHoldNobodyUp(t *testing.T) {
 func TestStalledReaderOfAReplyGivesWay(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		budget := memory.NewBudget(1 << 20)
-		reading, cut := context.WithCancel(t.Context())
-		defer cut()
-		rec := newRecorder(stalledReader{httptest.NewRecorder(), reading, cut}, httptest.NewRequest(http.MethodGet, "/", nil), writeTimeout, budget)
+		reading, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		rec := newRecorder(stalledReader{httptest.NewRecorder(), reading, disconnect}, httptest.NewRequest(http.MethodGet, "/", nil), writeTimeout, budget)
 		rec.fetched = memory.NewAccount(budget)
 		go rec.Write(make([]byte, 1<<20))
 		time.Sleep(2 * replyStallLimit)
 		if reading.Err() != nil || budget.Take(1) {
-			t.Fatal("it was cut off although nobody needed its memory, or it holds none")
+			t.Fatal("it was disconnected although nobody needed its memory, or it holds none")
 		}
 		time.Sleep(time.Second)
 		if !budget.Take(1) {

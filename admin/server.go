@@ -95,7 +95,7 @@ func (s *Server) Close() error {
 		socket.Wake(s.conns.Listener)
 		<-s.done
 		s.closing() // after accepting has stopped, so that clients cannot reconnect
-		s.conns.drain(ctx)
+		s.conns.awaitClosed(ctx)
 		s.err = s.http.Shutdown(ctx)
 		if errors.Is(s.err, context.DeadlineExceeded) {
 			s.err = s.http.Close()

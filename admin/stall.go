@@ -17,19 +17,19 @@ const (
 
 // stallWatch disconnects a reader that keeps memory which others need.
 type stallWatch struct {
-	rc    *http.ResponseController
-	conn  *limitedConn                             // may be nil
-	cuts  func(stalled, lasted time.Duration) bool // decides, by the time since the last piece and since the first
-	began time.Time
+	rc      *http.ResponseController
+	conn    *limitedConn                             // may be nil
+	tooSlow func(stalled, lasted time.Duration) bool // decides, by the time since the last piece and since the first
+	began   time.Time
 
-	mu    sync.Mutex  // held over a check, so that none follows stop
-	timer *time.Timer // nil once stopped
-	moved time.Time   // when the reader last took a piece
-	cut   bool
+	mu           sync.Mutex  // held over a check, so that none follows stop
+	timer        *time.Timer // nil once stopped
+	moved        time.Time   // when the reader last took a piece
+	disconnected bool
 }
 
-func watchStall(rc *http.ResponseController, conn *limitedConn, cuts func(stalled, lasted time.Duration) bool) *stallWatch {
-	w := &stallWatch{rc: rc, conn: conn, cuts: cuts, began: time.Now(), moved: time.Now()}
+func watchStall(rc *http.ResponseController, conn *limitedConn, tooSlow func(stalled, lasted time.Duration) bool) *stallWatch {
+	w := &stallWatch{rc: rc, conn: conn, tooSlow: tooSlow, began: time.Now(), moved: time.Now()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(stallCheck, w.check)
@@ -66,10 +66,10 @@ func (w *stallWatch) check() {
 	}
 	w.timer.Reset(stallCheck)
 	switch {
-	case w.cut && w.conn != nil:
+	case w.disconnected && w.conn != nil:
 		socket.Abort(w.conn) // HTTP/2 cannot end one stream of a connection that takes nothing
-	case w.cuts(time.Since(w.moved), time.Since(w.began)):
-		w.cut = true
+	case w.tooSlow(time.Since(w.moved), time.Since(w.began)):
+		w.disconnected = true
 		_ = w.rc.SetWriteDeadline(time.Now().Add(-time.Second)) // fails only for writers without a connection
 	}
 }

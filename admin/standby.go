@@ -43,7 +43,7 @@ type StandbyView struct {
 
 	// These are set unless it is a primary.
 	Source    string         `json:"source,omitempty"`      // the id of the archive or backup that it imports
-	URL       string         `json:"url,omitempty"`         // where the follower has last found that archive
+	URL       string         `json:"url,omitempty"`         // where the importer has last found that archive
 	Base      string         `json:"base,omitempty"`        // the archive's full backup that it began with
 	Services  []string       `json:"services,omitempty"`    // those that a restore concerns; all if empty
 	Applied   AppliedSegment `json:"applied,omitzero"`      // all records up to here are imported
@@ -53,7 +53,7 @@ type StandbyView struct {
 
 	SupersededBy string `json:"superseded_by,omitempty"` // the id of the cluster that has taken the archive over
 
-	Asked bool `json:"asked,omitempty"` // the follower is to promote the cluster
+	Asked bool `json:"asked,omitempty"` // the importer is to promote the cluster
 	Lossy bool `json:"lossy,omitempty"` // even if the primary was not demoted
 }
 
@@ -89,7 +89,7 @@ type AppliedSegment ImportedSegment
 type PromoteRequest struct {
 	Stopped    bool `json:"stopped,omitempty"`     // the primary takes no writes any more
 	AcceptLoss bool `json:"accept_loss,omitempty"` // its writes that the archive lacks are lost
-	// WithoutArchive promotes the cluster as it is. Otherwise its follower imports the rest of the archive, and fences
+	// WithoutArchive promotes the cluster as it is. Otherwise its importer imports the rest of the archive, and fences
 	// the primary's archiver.
 	WithoutArchive bool `json:"without_archive,omitempty"`
 	Incomplete     bool `json:"incomplete,omitempty"` // with WithoutArchive: even in the middle of an import or a restore
@@ -160,9 +160,9 @@ func (a *api) standbyRoutes() []route {
 		{"POST", "/v1/standby/demote", "{}: the primary stops taking writes, and completes its archive", changeRole(a, demote)},
 		{"POST", "/v1/standby/promote", `{"stopped":true,"accept_loss":true}: the standby becomes a primary; {} after a demotion`, changeRole(a, Standbys.Promote)},
 		{"POST", "/v1/standby/supersede", "an archiver says that another cluster has taken the archive over: this one stops taking writes", accept(a.postSupersede)},
-		{"POST", "/v1/standby/import/begin", "a follower announces the records of an archive's segments", withWriter(a.postImportBegin)},
+		{"POST", "/v1/standby/import/begin", "an importer announces the records of an archive's segments", withWriter(a.postImportBegin)},
 		{"POST", "/v1/standby/import/records", "?archive=ID: merges the records of a round under their own stamps, 16 MiB at most", withWriter(a.postImportRecords)},
-		{"POST", "/v1/standby/import/end", "a follower says that the announced records are stored", changeRole(a, endImport)},
+		{"POST", "/v1/standby/import/end", "an importer says that the announced records are stored", changeRole(a, endImport)},
 		{"POST", "/v1/restore/begin", "the cluster serves nothing of the services until the restore ends", changeRole(a, Standbys.BeginRestore)},
 		{"POST", "/v1/restore/end", "the cluster serves the restored services again", changeRole(a, Standbys.EndRestore)},
 		{"POST", "/v1/merge/{service}", "answers records in key order with one for each key, merged by the service; stores nothing", a.postMerge},

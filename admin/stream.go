@@ -69,7 +69,7 @@ func (all *streamSet) watchLimit() int { return all.limit - all.limit/8 }
 type stream struct {
 	w      http.ResponseWriter
 	rc     *http.ResponseController
-	ctx    context.Context // done when the follower has gone or the server closes
+	ctx    context.Context // done when the subscriber has gone or the server closes
 	cancel context.CancelFunc
 	close  func()
 	conn   *limitedConn // nil unless it has come through a Server

@@ -132,9 +132,9 @@ func TestParkedCallTakesOneLine(t *testing.T) {
 
 func TestCallFollowsThroughTheLossOfItsEndpoint(t *testing.T) {
 	simulate(t, 3, node.Config{Partitions: 8, WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster, rc operator) {
-		var follower sync.WaitGroup
+		var subscriber sync.WaitGroup
 		both := operator{t: t, c: c, endpoint: c.Node(0).Info().HTTPAddr + "," + c.Node(1).Info().HTTPAddr}
-		follower.Go(func() {
+		subscriber.Go(func() {
 			if out, notes, code := both.run("call", "tally", "get", "k", "--follow", "--limit", "3"); out != "0\n1\n2\n" || code != base.ExitOK {
 				t.Errorf("exit %d:\n%s%s", code, out, notes)
 			}
@@ -145,6 +145,6 @@ func TestCallFollowsThroughTheLossOfItsEndpoint(t *testing.T) {
 		c.Stop(c.Node(0))
 		time.Sleep(5 * time.Second)
 		rc.ok("call", "tally", "add", "k", "1")
-		follower.Wait()
+		subscriber.Wait()
 	}, tally())
 }

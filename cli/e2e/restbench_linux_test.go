@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// benchRest measures what a million timers and 10,000 followers cost while nothing happens. An empty cluster runs
+// benchRest measures what a million timers and 10,000 subscribers cost while nothing happens. An empty cluster runs
 // beside theirs.
 func benchRest(c *lotsCluster) {
 	const keys, timers, window = 10_000, 1_000_000, 10 * time.Second
@@ -40,15 +40,15 @@ func benchRest(c *lotsCluster) {
 	c.follow(keys)
 	time.Sleep(window)
 	ratio, used = cpu()
-	bar(c.t, ratio <= 1.2, "CPU with a million timers and 10,000 followers, to an empty cluster's: %.2f (%v a second); goal 1.2", ratio, used)
+	bar(c.t, ratio <= 1.2, "CPU with a million timers and 10,000 subscribers, to an empty cluster's: %.2f (%v a second); goal 1.2", ratio, used)
 	inNodes, inClient := (c.liveMemory()-withTimers)/keys, (ownMemory()-own)/keys
-	bar(c.t, inNodes+inClient < 20_000, "memory of a follower: %d B in the nodes and %d B in the client; goal under 20 kB", inNodes, inClient)
+	bar(c.t, inNodes+inClient < 20_000, "memory of a subscriber: %d B in the nodes and %d B in the client; goal under 20 kB", inNodes, inClient)
 }
 
 // restPause lets the nodes write their memtables to their files, which they begin after 30 to 60 s.
 const restPause = 75 * time.Second
 
-// follow follows n lots until the test ends, and returns when each follower has its first value.
+// follow follows n lots until the test ends, and returns when each subscriber has its first value.
 func (c *lotsCluster) follow(n int) {
 	var begun, following sync.WaitGroup
 	c.t.Cleanup(following.Wait)

@@ -56,7 +56,7 @@ func twoSites(t *testing.T) {
 		t.Log(from.ok("standby", "demote"))
 		t.Log(to.promote())
 		pause := load.moveTo(to).Sub(began)
-		to.follower.awaitExit(0)
+		to.importer.awaitExit(0)
 		from.follow()
 		lost, _ := load.check(to)
 		say("switch-over to %s: no writes for %s, %d lost", to.name, round(pause), lost)
@@ -100,13 +100,13 @@ func twoSites(t *testing.T) {
 	}
 }
 
-// site is a cluster with its archiver and its follower. Commands go to its first node.
+// site is a cluster with its archiver and its importer. Commands go to its first node.
 type site struct {
 	*process
 	nodes              []*process
 	where              []string // the archive's URL and flags
 	client             *client.Client
-	archiver, follower *process
+	archiver, importer *process
 }
 
 func startSite(t *testing.T, name string, nodes, partitions int, where []string) *site {
@@ -129,7 +129,7 @@ func (s *site) archive() {
 }
 
 func (s *site) follow() {
-	s.follower = s.background(append([]string{"standby", "follow"}, s.where...)...)
+	s.importer = s.background(append([]string{"standby", "follow"}, s.where...)...)
 }
 
 func (s *site) promote(flags ...string) string {

@@ -61,12 +61,12 @@ func doorLoads() map[string][]doorLoad {
 			{clients: 100, method: "GET", path: shelf + "get/{}"},
 			{clients: 8, method: "POST", path: shelf + "fill/{}", body: "7000000"},
 		},
-		"followers": {
+		"subscribers": {
 			{clients: 300, method: "GET", path: shelf + "get/{}", headers: follow, stalls: true},
 			{clients: 100, method: "GET", path: shelf + "get/{}", headers: follow},
 			{clients: 1, method: "POST", path: shelf + "fill/{}", body: "7000000"},
 		},
-		"followers' arguments": {
+		"subscribers' arguments": {
 			{clients: 20, method: "GET", path: shelf + "count/{}", body: items(600 << 10), headers: follow},
 			{clients: 1000, method: "GET", path: shelf + "count/{}?args=" + url.QueryEscape(text("x", 190<<10)), headers: follow},
 		},
@@ -78,7 +78,7 @@ func doorLoads() map[string][]doorLoad {
 	}
 }
 
-// Under GOMEMLIMIT=512MiB no mix of legal calls and followers takes a node over 640 MiB, be it the one that is asked or
+// Under GOMEMLIMIT=512MiB no mix of legal calls and subscribers takes a node over 640 MiB, be it the one that is asked or
 // the leader.
 func TestSoakMemoryOfCalls(t *testing.T) {
 	testenv.Soak(t, "memory")

@@ -22,13 +22,13 @@ func (rc operator) following(dir string) (stop func() string) {
 	go func() { code <- rc.stream(ctx, io.Discard, &said, "standby", "follow", dir) }()
 	return func() string {
 		if cancel(); <-code != base.ExitOK {
-			rc.t.Errorf("the follower has failed:\n%s", &said)
+			rc.t.Errorf("the importer has failed:\n%s", &said)
 		}
 		return said.String()
 	}
 }
 
-// The drill, with an archiver at the second site that is started before its follower.
+// The drill, with an archiver at the second site that is started before its importer.
 func TestStandbyCommands(t *testing.T) {
 	simulate(t, 1, node.Config{Partitions: 8, Storage: "memory"}, func(t *testing.T, c *testcluster.Cluster, a operator) {
 		dir, b := filepath.Join(t.TempDir(), "archive"), a.newCluster(8)
@@ -37,14 +37,14 @@ func TestStandbyCommands(t *testing.T) {
 		time.Sleep(time.Second) // the archive belongs to whoever writes first
 		defer b.archiving(dir)()
 		time.Sleep(5 * time.Second)
-		stopFollower := b.following(dir)
+		stopImporter := b.following(dir)
 		a.ok("kv", "put", "k", "a")
 		time.Sleep(10 * time.Second)
 		c.Must(testcluster.Mentions(b.ok("standby", "status"), "up to date"))
 		c.Must(testcluster.Mentions(a.ok("standby", "promote"), "a primary already"))
 
 		stopArchiver()
-		stopFollower()
+		stopImporter()
 		_, said, code := b.run("standby", "promote", "--stopped", "--accept-loss")
 		if code != base.ExitOK || !strings.Contains(said, "is lost") || strings.Contains(said, "WARN") {
 			t.Errorf("promote ends with %d, and says: %s", code, said)
@@ -55,7 +55,7 @@ func TestStandbyCommands(t *testing.T) {
 		restored.ok("restore", dir)
 		restored.wantBucket("default", map[string]string{"k": "b"})
 		if _, said, code := restored.run("standby", "follow", dir); code != base.ExitRefused || !strings.Contains(said, "hint: start a cluster") {
-			t.Errorf("the follower of a used cluster ends with %d, and says: %s", code, said)
+			t.Errorf("the importer of a used cluster ends with %d, and says: %s", code, said)
 		}
 	})
 }

@@ -142,7 +142,7 @@ func (c *core) isMember(id ring.NodeID) bool {
 }
 
 // sawPeer takes a member's new connection for requests as a sign that it has started or can be reached again.
-// Its streams are no such sign: behind a one-way cut it opens them all the time.
+// Its streams are no such sign: over a link that is broken one way it opens them all the time.
 func (c *core) sawPeer(id ring.NodeID) {
 	if c.isCurrent(id) {
 		c.live.Worked(id)

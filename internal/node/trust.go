@@ -24,7 +24,7 @@ var errRevoked = errors.New("the certificate was that of a member that has been 
 // ringTrust checks the certificates of nodes against the ring.
 type ringTrust struct {
 	*dataplane.Trust          // nil without TLS
-	cutOff           sync.Map // ids of former members whose leaveGrace is over
+	disconnected     sync.Map // ids of former members whose leaveGrace is over
 }
 
 // openTrust sets c.trust. st is the State that the core opens with, and may be nil.
@@ -45,7 +45,7 @@ func (c *core) openTrust(st *metadata.State) error {
 	members := 0
 	for _, m := range st.Members {
 		if m.Gone() {
-			c.trust.cutOff.Store(m.ID, true)
+			c.trust.disconnected.Store(m.ID, true)
 		} else {
 			members++
 		}
@@ -82,7 +82,7 @@ func (t *ringTrust) removed(st *metadata.State, id ring.NodeID) bool {
 		return false
 	}
 	m, _ := st.Member(id)
-	_, over := t.cutOff.Load(id)
+	_, over := t.disconnected.Load(id)
 	return m.Forced || over
 }
 
@@ -143,16 +143,16 @@ func (c *core) eachState(fn func(*metadata.State)) {
 	}
 }
 
-// cutOffRemoved ends the connections of members that are gone.
-func (c *core) cutOffRemoved() {
+// disconnectRemoved ends the connections of members that are gone.
+func (c *core) disconnectRemoved() {
 	present := make(map[ring.NodeID]time.Time) // when each was last seen as a member
 	c.eachState(func(st *metadata.State) {
 		for _, m := range st.Members {
 			if !m.Gone() {
 				present[m.ID] = time.Now()
-				c.trust.cutOff.Delete(m.ID) // a staged join that was cleared can be repeated
+				c.trust.disconnected.Delete(m.ID) // a staged join that was cleared can be repeated
 			} else if m.Forced || time.Since(present[m.ID]) > leaveGrace {
-				if _, was := c.trust.cutOff.Swap(m.ID, true); !was {
+				if _, was := c.trust.disconnected.Swap(m.ID, true); !was {
 					c.server.Disconnect(m.ID)
 					c.peers.Disconnect(m.ID)
 				}

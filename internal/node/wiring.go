@@ -89,7 +89,7 @@ func (c *core) open(first *metadata.State) error {
 	if c.n.tls != nil {
 		c.view.TLS = c.n.tls.status
 		c.tasks.Go(c.recordKey)
-		c.tasks.Go(c.cutOffRemoved)
+		c.tasks.Go(c.disconnectRemoved)
 	}
 	c.tasks.Go(c.discoverMembers)
 	c.tasks.Go(c.watchState)

@@ -90,7 +90,7 @@ func (a *app) follow(ctx context.Context, api *base.APIClient, url string, f *ba
 		archiver.Users = client.Users
 	}
 	err = runArchiver(ctx, &archiver, client)
-	for errors.Is(err, archive.ErrFenced) && awaitFollower(ctx, api, client, archiver.Logger) {
+	for errors.Is(err, archive.ErrFenced) && awaitImporter(ctx, api, client, archiver.Logger) {
 		err = runArchiver(ctx, &archiver, client)
 	}
 	switch {
@@ -146,9 +146,9 @@ func (t *failureTeller) retried(ctx context.Context, err error, since time.Time)
 	return nil
 }
 
-// awaitFollower waits a while for a new cluster to become a standby, as it probably will if it was given another's
+// awaitImporter waits a while for a new cluster to become a standby, as it probably will if it was given another's
 // archive. It reports false for a primary that has records, or an archive.
-func awaitFollower(ctx context.Context, api *base.APIClient, client *backupclient.Client, log *slog.Logger) bool {
+func awaitImporter(ctx context.Context, api *base.APIClient, client *backupclient.Client, log *slog.Logger) bool {
 	var view admin.BackupView
 	empty := api.Get(ctx, "/v1/backup", nil, &view) == nil && checkEmpty(ctx, api, &view, namesOf(view.Services)) == nil
 	for began, said := time.Now(), false; time.Since(began) < time.Minute && system.Sleep(ctx, 250*time.Millisecond); said = true {

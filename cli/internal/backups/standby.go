@@ -41,14 +41,14 @@ The cluster must be new, or be the demoted primary of that archive. Started agai
 	}
 	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 		defer api.KeepConnections(f.parallel)()
-		follower, err := a.follower(ctx, api, args[0], f, true)
+		importer, err := a.importer(ctx, api, args[0], f, true)
 		if err == nil {
-			err = follower.Run(ctx)
+			err = importer.Run(ctx)
 		}
 		if ctx.Err() != nil { // being stopped is its normal end
 			return nil
 		}
-		return followFailed(err)
+		return importFailed(err)
 	})
 	f.where.add(cmd)
 	f.where.addRecipientsOfOldArchives(cmd)
@@ -56,11 +56,11 @@ The cluster must be new, or be the demoted primary of that archive. Started agai
 	return cmd
 }
 
-// archivePatience is how long a follower waits for an archiver that was started with it.
+// archivePatience is how long an importer waits for an archiver that was started with it.
 const archivePatience = 5 * time.Second
 
-// follower opens the archive at url.
-func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*standby.Importer, error) {
+// importer opens the archive at url.
+func (a *app) importer(ctx context.Context, api *base.APIClient, url string, f *backupFlags, patient bool) (*standby.Importer, error) {
 	if url != "" && !otherScheme.MatchString(url) { // the cluster remembers it for a promotion, which may run elsewhere
 		if err := checkDirectory(url); err != nil {
 			return nil, err
@@ -86,8 +86,8 @@ func (a *app) follower(ctx context.Context, api *base.APIClient, url string, f *
 	return &standby.Importer{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger(), Users: f.users}, nil
 }
 
-// followFailed gives a follower's error its exit code and its hint.
-func followFailed(err error) error {
+// importFailed gives an importer's error its exit code and its hint.
+func importFailed(err error) error {
 	switch _, done := errors.AsType[*base.Failure](err); {
 	case errors.Is(err, backupclient.ErrNotNew): // the hint of its code is for a conditional write
 		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "start a cluster with empty data directories, and follow with that"}
@@ -165,7 +165,7 @@ func (a *app) standbyPromote() *cobra.Command {
 		Use:   "promote [URL]",
 		Short: "Make this standby the primary",
 		Long: `Import the rest of the archive, take it over so that no other cluster can write it, and take writes.
-URL is where the follower has last found the archive, unless it is given.
+URL is where the importer has last found the archive, unless it is given.
 
 After ringcore standby demote at the primary, nothing is lost. Otherwise the command says which writes would be lost,
 and acts only with --stopped --accept-loss. It cannot stop the old primary's clients: see to that first.
@@ -229,20 +229,20 @@ func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.Stand
 	case view.URL == "":
 		return view, base.Usagef("pass it: ringcore standby promote URL", "the cluster does not know the URL of its archive")
 	}
-	follower, err := a.follower(ctx, api, view.URL, f, false)
+	importer, err := a.importer(ctx, api, view.URL, f, false)
 	if err == nil {
-		follower.Note = a.Note
-		promote := follower.Promote
+		importer.Note = a.Note
+		promote := importer.Promote
 		if req.Rehearse {
-			promote = follower.Rehearse
+			promote = importer.Rehearse
 		}
 		view, err = promote(ctx, req)
 	}
-	if failure, ok := errors.AsType[*base.Failure](followFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {
+	if failure, ok := errors.AsType[*base.Failure](importFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {
 		failure.Hint += "; if the archive is beyond repair, pass --without-archive"
 		return view, failure
 	}
-	return view, followFailed(err)
+	return view, importFailed(err)
 }
 
 // logger returns the log of a command that runs until it is stopped.

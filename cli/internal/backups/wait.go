@@ -50,7 +50,7 @@ func awaitCaughtUp(ctx context.Context, client *backupclient.Client, limit time.
 		case !time.Now().Before(deadline):
 			hint := view.Advice
 			if hint == "" {
-				hint = "see that the follower runs here, and the archiver at the primary"
+				hint = "see that the importer runs here, and the archiver at the primary"
 			}
 			return view, &base.Failure{Code: base.ExitTimeout, Hint: hint, Err: fmt.Errorf("not caught up after %s: %s", limit, view.Summary())}
 		case !system.Sleep(ctx, 250*time.Millisecond):

@@ -85,7 +85,7 @@ func MovingLine(m admin.MovingView, c *admin.ChangeProgress) string {
 	return fmt.Sprintf("%d active, %d waiting", m.Active, m.Waiting) + ProgressClauses(c)
 }
 
-// ProgressClauses describes a change. What blocks it comes first, since a terminal may cut the line.
+// ProgressClauses describes a change. What blocks it comes first, since a terminal may truncate the line.
 func ProgressClauses(c *admin.ChangeProgress) (text string) {
 	if c.WaitsFor != "" {
 		text += "; waiting for " + c.WaitsFor

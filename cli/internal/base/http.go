@@ -217,7 +217,7 @@ func (c *APIClient) sendInTime(ctx context.Context, endpoint string, r Request, 
 		return res, err
 	}
 	if err == nil {
-		_ = res.Body.Close() // it came at the last moment, and its body is cut off
+		_ = res.Body.Close() // it came at the last moment, and its body is truncated
 	}
 	return nil, Failf(ExitUnreachable, "", "no answer from %s within %s", endpoint, share.Round(time.Millisecond))
 }

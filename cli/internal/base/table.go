@@ -151,10 +151,10 @@ func (d *Display) renderRow(out *strings.Builder, columns []tableColumn, row []s
 	cells := make([][]string, len(columns))
 	height := 1
 	for i, c := range columns {
-		lines, cut := wrapCell(cellAt(row, c.index), c.width)
+		lines, shortened := wrapCell(cellAt(row, c.index), c.width)
 		cells[i] = lines
 		height = max(height, len(lines))
-		truncated = truncated || cut
+		truncated = truncated || shortened
 	}
 	for line := range height {
 		padding := 0

@@ -63,7 +63,7 @@ func checksum(key, value []byte) uint32 {
 	return crc32.Update(sum, table, value[witnessHeader:])
 }
 
-// target is w as a load's. What a run has begun ends by itself: what is cut off
+// target is w as a load's. What a run has begun ends by itself: what is interrupted
 // could only count as maybe.
 func (w *witness) target() load.Target {
 	return load.Target{

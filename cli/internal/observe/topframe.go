@@ -299,7 +299,7 @@ func wordy(header string) bool {
 	return slices.Contains([]string{"NODE", "STATUS", "SERVICE", "SLOT", "STATE"}, header)
 }
 
-// fitted are lines cut to the screen, without anything that would move the cursor.
+// fitted are lines truncated to the screen, without anything that would move the cursor.
 func fitted(lines []string, width, height int) []string {
 	if len(lines) > height {
 		lines = append(lines[:max(height-1, 0)], lines[len(lines)-1]) // the last one says how to end it

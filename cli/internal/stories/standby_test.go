@@ -115,9 +115,9 @@ func TestRehearsalLeavesProductionAlone(t *testing.T) {
 	simulate(t, true, func(t *testing.T, a *site) {
 		b, eager := a.another(), a.another()
 		a.start("backup URL --follow")
-		stopFollower := eager.start("standby follow URL")
+		stopImporter := eager.start("standby follow URL")
 		eager.ok("standby wait")
-		stopFollower()
+		stopImporter()
 		a.openLot("lamp", 10*time.Second)
 		a.Put("k", "1")
 		here := strings.NewReplacer("ringcore ", "", "s3://backups/shop", "URL")
@@ -247,9 +247,9 @@ func TestOldPrimaryStopsUnderAHold(t *testing.T) {
 	})
 }
 
-func TestFollowerKeepsItsOwnUser(t *testing.T) {
+func TestImporterKeepsItsOwnUser(t *testing.T) {
 	simulate(t, false, func(t *testing.T, b *site) {
-		b.ok("user add follower --role admin")
+		b.ok("user add importer --role admin")
 		b.ok("user add revoked --role read")
 		node := b.Node(0).Admin().(interface {
 			BackupUsers(context.Context) ([]admin.BackupUser, error)
@@ -259,10 +259,10 @@ func TestFollowerKeepsItsOwnUser(t *testing.T) {
 		b.Must(err)
 		time.Sleep(time.Second)
 		b.ok("user remove revoked")
-		atPrimary := []admin.UserToRestore{{Name: "follower", Removed: time.Now()}, admin.UserToRestore(users[1])}
-		kept, err := node.ReplaceUsers(t.Context(), atPrimary, "follower")
+		atPrimary := []admin.UserToRestore{{Name: "importer", Removed: time.Now()}, admin.UserToRestore(users[1])}
+		kept, err := node.ReplaceUsers(t.Context(), atPrimary, "importer")
 		b.Must(err)
-		if listed := b.ok("user list", "follower"); len(kept) != 2 || strings.Contains(listed, "revoked") {
+		if listed := b.ok("user list", "importer"); len(kept) != 2 || strings.Contains(listed, "revoked") {
 			t.Errorf("%q were kept, and the users are:\n%s", kept, listed)
 		}
 	})

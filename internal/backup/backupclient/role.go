@@ -22,7 +22,7 @@ func (c *Client) Demote(ctx context.Context) (admin.StandbyView, error) {
 	return c.changeStandby(ctx, "/v1/standby/demote", struct{}{})
 }
 
-// AskPromotion leaves the promotion to the cluster and its follower.
+// AskPromotion leaves the promotion to the cluster and its importer.
 func (c *Client) AskPromotion(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
 	return c.changeStandby(ctx, "/v1/standby/promote", req)
 }

@@ -76,7 +76,7 @@ func (w *Writer) End(r *Round) error {
 }
 
 // Read reads a stream to its end. It calls head once, and then item with each record, which is valid during the call.
-// Both may be nil. The error wraps wire.ErrBlocks if the stream is damaged or cut off, and is a *wire.Error if the
+// Both may be nil. The error wraps wire.ErrBlocks if the stream is damaged or truncated, and is a *wire.Error if the
 // cluster has ended it.
 func Read(r io.Reader, head func(*Head) error, item func(service string, partition int, it *wire.Item) error) (Round, error) {
 	x := reader{onHead: head}

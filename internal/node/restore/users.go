@@ -61,7 +61,7 @@ func checkBackupUser(u *admin.UserToRestore, grant *auth.Grant) error {
 }
 
 // ReplaceUsers makes the named users as they are in users, for a standby. It keeps the one called except, so that a
-// follower does not lock itself out, and a user that was removed here after its token was made.
+// importer does not lock itself out, and a user that was removed here after its token was made.
 func (t *Target) ReplaceUsers(ctx context.Context, users []admin.UserToRestore, except string) (kept []string, err error) {
 	c, err := t.node.Cluster()
 	if err != nil {

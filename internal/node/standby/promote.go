@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Promote has the follower promote the cluster, since only that can reach the archive.
+// Promote has the importer promote the cluster, since only that can reach the archive.
 func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
 	c, err := site.node.Serving()
 	if err != nil {
@@ -31,7 +31,7 @@ func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.
 	case s.Role == admin.IsRestoring || s.Role == admin.IsSuperseded:
 		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
 	}
-	if !lossy { // the follower may be about to import the last segment
+	if !lossy { // the importer may be about to import the last segment
 		awaitState(ctx, c, time.Second, func(*metadata.State) bool { s = c.Role(); return s.Loss() == "" })
 		if loss := s.Loss(); loss != "" {
 			return s, refuseLoss(loss)
@@ -41,7 +41,7 @@ func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.
 		return s, err
 	}
 	if !awaitState(ctx, c, roleTimeout+time.Second, func(st *metadata.State) bool { return st.Ring.Policy.Role == ring.Primary }) {
-		return s, wire.Errorf(wire.Unavailable, "no follower has promoted the cluster in time: run ringcore standby promote, which reads the archive itself")
+		return s, wire.Errorf(wire.Unavailable, "no importer has promoted the cluster in time: run ringcore standby promote, which reads the archive itself")
 	}
 	awaitMembers(ctx, c)
 	return c.Role(), nil
@@ -54,7 +54,7 @@ func checkPromoted(c *view.Cluster, s *admin.StandbyView) error {
 		return wire.Errorf(wire.Refused, "not promoted: this cluster has rehearsed a promotion, and lacks all writes since: promote a standby, or restore the archive into a new cluster")
 	case s.Archive == nil && c.Meta.State().Standby == nil:
 		return wire.Errorf(wire.Refused, "not promoted: this cluster has never been a standby, and has imported nothing: "+
-			"check the endpoint; if its follower has just been started, run ringcore standby wait")
+			"check the endpoint; if its importer has just been started, run ringcore standby wait")
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func checkWithoutArchive(s *admin.StandbyView, at *metadata.Standby, req admin.P
 		return nil
 	case !at.Whole() && !req.Incomplete:
 		return wire.Errorf(wire.Refused, "not promoted: the import of segments %d to %d is unfinished, so some transactions may be half here; "+
-			"let a follower finish it, or pass --incomplete", at.Applied.Number+1, at.Begun)
+			"let an importer finish it, or pass --incomplete", at.Applied.Number+1, at.Begun)
 	case req.Stopped && req.AcceptLoss:
 		return nil
 	case s.Loss() != "":

@@ -66,7 +66,7 @@ func (site *Site) pauseAll(ctx context.Context, c *view.Cluster) (paused []strin
 	return paused, nil
 }
 
-// leaveArchive commits the rehearsed promotion, between two imports of the follower.
+// leaveArchive commits the rehearsed promotion, between two imports of the importer.
 func leaveArchive(ctx context.Context, c *view.Cluster, source string) (s admin.StandbyView, _ error) {
 	whole := func(st *metadata.State) bool { return st.Ring.Policy.Role != ring.Standby || st.Standby.Whole() }
 	for deadline := time.Now().Add(roleTimeout); time.Now().Before(deadline) && awaitState(ctx, c, time.Until(deadline), whole); {
@@ -78,5 +78,5 @@ func leaveArchive(ctx context.Context, c *view.Cluster, source string) (s admin.
 			return done, err
 		}
 	}
-	return s, wire.Errorf(wire.Unavailable, "not promoted: the standby has a part of a segment; let its follower finish that, and try again")
+	return s, wire.Errorf(wire.Unavailable, "not promoted: the standby has a part of a segment; let its importer finish that, and try again")
 }

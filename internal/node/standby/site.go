@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// roleTimeout limits the wait for the members, the archiver or the follower to act on a change of role.
+// roleTimeout limits the wait for the members, the archiver or the importer to act on a change of role.
 const roleTimeout = 10 * time.Second
 
 // Pauser pauses the deferred calls of a service in the whole cluster.

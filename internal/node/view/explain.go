@@ -92,10 +92,10 @@ func describe(cv *admin.CopyView, r *vnodes.Record, nowMS uint64) {
 }
 
 // preview returns the start of a value, as text or in hexadecimal.
-func preview(value []byte) (text string, isText, isCut bool) {
+func preview(value []byte) (text string, isText, truncated bool) {
 	head := value[:min(len(value), previewBytes)]
-	isCut = len(head) < len(value)
-	for isCut && len(head) > previewBytes-utf8.UTFMax && !utf8.Valid(head) {
+	truncated = len(head) < len(value)
+	for truncated && len(head) > previewBytes-utf8.UTFMax && !utf8.Valid(head) {
 		head = head[:len(head)-1] // drop a partial UTF-8 sequence
 	}
 	control := func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == 0x7f }
@@ -103,7 +103,7 @@ func preview(value []byte) (text string, isText, isCut bool) {
 		head = value[:min(len(value), previewBytes/2)]
 		return hex.EncodeToString(head), false, len(head) < len(value)
 	}
-	return string(head), true, isCut
+	return string(head), true, truncated
 }
 
 // Explain reports a key's placement and each node's copy of it.

@@ -107,8 +107,8 @@ func (c *Cluster) unserved(st *metadata.State, nodes map[ring.NodeID]nodeStatus)
 // pairWarning is for a cluster that may be whole and still cannot spare a node.
 const pairWarning = "a majority of two replicas is both: stopping any node ends it, and requests fail; that is avoided with three replicas on three nodes"
 
-// cuts lists the links that either end reports as one-way.
-func (c *Cluster) cuts(nodes map[ring.NodeID]nodeStatus) (all []admin.CutView) {
+// oneWayLinks lists the links that either end reports as one-way.
+func (c *Cluster) oneWayLinks(nodes map[ring.NodeID]nodeStatus) (all []admin.CutView) {
 	for id, status := range nodes {
 		for _, other := range status.OnlyFrom {
 			all = append(all, admin.CutView{From: c.Name(id), To: c.Name(other)})

@@ -75,7 +75,7 @@ func (v *View) Metrics() []admin.Metric {
 		gauge("transfers_driven", "Transfers, hint deliveries and clean-ups that this node drives.", float64(len(c.Vnodes.Progress()))),
 	}
 	for service, n := range c.Vnodes.Followers() {
-		m := gauge("followers", "Followers that wait for a change in the partitions that this node leads. A watcher of a bucket waits in each of them.", float64(n))
+		m := gauge("followers", "Subscribers that wait for a change in the partitions that this node leads. A watcher of a bucket waits in each of them.", float64(n))
 		m.Labels = map[string]string{"service": service}
 		metrics = append(metrics, m)
 	}

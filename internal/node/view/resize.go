@@ -122,7 +122,7 @@ func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.Res
 	abandoned := c.Meta.Abandoned(st)
 	if abandoned {
 		v.Phase = ring.Copying.String()
-		v.Waits = []string{"the last try was given up, and the next needs a raft leader"}
+		v.Waits = []string{"the last ballot was given up, and the next needs a raft leader"}
 	}
 	var copied, total int64
 	var silent, finished int

@@ -71,12 +71,12 @@ func advice(s *admin.StandbyView) string {
 	case s.Rehearsal:
 		return "the real primary and its archive go on without this cluster, which is no standby any more: discard it when the rehearsal is over"
 	case s.Role == admin.IsRestoring && s.Base != "" && s.Importing == 0 && s.Applied.Number == 0:
-		return "nothing of archive " + s.Source + " has arrived: the follower waits for its first base, so see that the archiver and the follower run; " +
+		return "nothing of archive " + s.Source + " has arrived: the importer waits for its first base, so see that the archiver and the importer run; " +
 			"to use this cluster as an empty one instead, run ringcore standby promote --without-archive --incomplete"
 	case s.Role == admin.IsRestoring && s.Base == "":
 		return "the restore of backup " + s.Source + " is unfinished: unless it is running, run the same restore again" + giveUp
 	case s.Role == admin.IsRestoring:
-		return "the import of archive " + s.Source + " is unfinished: unless it is running, run the same follower or restore again" + giveUp
+		return "the import of archive " + s.Source + " is unfinished: unless it is running, run the same importer or restore again" + giveUp
 	case s.Role == admin.IsDemoting:
 		return "the archive lacks the last writes: see that the archiver runs; to take writes again, run ringcore standby promote URL"
 	case s.Applied.End && s.Applied.Writer == s.ClusterID:
@@ -84,7 +84,7 @@ func advice(s *admin.StandbyView) string {
 	case s.Applied.End:
 		return "the primary is demoted: ringcore standby promote loses nothing"
 	case s.Late():
-		return "the standby is far behind: see that its follower runs, and the archiver at the primary"
+		return "the standby is far behind: see that its importer runs, and the archiver at the primary"
 	}
 	return archiveAdvice(s.Archive)
 }

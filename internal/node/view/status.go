@@ -95,7 +95,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	c.addHandlers(&s, nodes)
 	c.addClock(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
-	s.Cuts = c.cuts(nodes)
+	s.Cuts = c.oneWayLinks(nodes)
 	s.Needed = c.needed(st, nodes)
 	if st.Settled() && len(st.Ring.Assignments[0].Replicas) == 2 {
 		s.Warnings = append(s.Warnings, pairWarning)

@@ -57,7 +57,7 @@ func TestFilesAreReadOrRefusedWithTheCause(t *testing.T) {
 		"DER":            {"openssl x509 -in node.crt -outform der >x; mv x node.crt", "convert it to PEM"},
 		"passphrase":     {"openssl pkey -in node.key -aes128 -passout pass:abcd >x; mv x node.key", "passphrase"},
 		"all may read":   {"chmod 644 node.key", "chmod 600"},
-		"half a bundle":  {"head -n 3 ca.crt >x; cat x >>ca.crt", "cut off"},
+		"half a bundle":  {"head -n 3 ca.crt >x; cat x >>ca.crt", "truncated"},
 		"empty":          {": >node.crt", "no PEM certificate"},
 		"wrong key":      {"cp client.key node.key", "is not the key of"},
 		"a client's":     {"cp client.key node.key; cp client.crt node.crt", "not a node's"},

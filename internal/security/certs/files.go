@@ -227,7 +227,7 @@ func decodePEM(text []byte, what string, wanted func(blockType string) bool) ([]
 		}
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(escapedNewlines.Replace(body)), ""))
 		if err != nil || end == "" {
-			return nil, fmt.Errorf("%s %d is cut off or damaged", what, len(blocks)+1)
+			return nil, fmt.Errorf("%s %d is truncated or damaged", what, len(blocks)+1)
 		}
 		blocks = append(blocks, der)
 	}

@@ -80,7 +80,7 @@ func parseIdentity(line string) (identity, error) {
 	}
 	switch {
 	case strings.HasPrefix(line, "AGE-SECRET-KEY-"):
-		return identity{}, errors.New("is a secret key that is mistyped or cut off: its checksum is wrong")
+		return identity{}, errors.New("is a secret key that is mistyped or truncated: its checksum is wrong")
 	case strings.HasPrefix(line, "AGE1"):
 		return identity{}, errors.New("is a public key, which cannot decrypt: the secret one begins with AGE-SECRET-KEY-")
 	case strings.HasPrefix(line, "AGE-PLUGIN-") || strings.HasPrefix(line, "-----BEGIN"):
