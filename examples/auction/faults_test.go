@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -146,5 +147,28 @@ func TestRefusals(t *testing.T) {
 		refused(ringcore.ErrNotFound)(bid.Do(ctx, n, "lot-8", Bid{"bob", 130}))
 		refused(ringcore.ErrNotFound)(get.Do(ctx, n, "lot-8", none{}))
 		refused(ringcore.ErrRefused)(credit.Do(ctx, n, "mallory", 1000))
+	})
+}
+
+// A command that writes and then fails has its vnode replaced, so a refusal must come before the first write.
+func TestRefusedBidKeepsItsVnode(t *testing.T) {
+	var made atomic.Int32
+	all := services(func(context.Context, typed.Run, Bid) (none, error) { return none{}, nil })
+	newAuction := all[0].New
+	all[0].New = func(p ringcore.Partition) ringcore.Vnode {
+		made.Add(1)
+		return newAuction(p)
+	}
+	ringcoretest.Simulate(t, 1, ringcore.Config{Services: all, WithoutKV: true}, func(t *testing.T, c *ringcoretest.Cluster) {
+		offer(t, c.Node(0), "lot-7", 60, Bid{"ann", 120})
+		before := made.Load()
+		for range 3 {
+			if _, err := bid.Do(t.Context(), c.Node(0), "lot-7", Bid{"bob", 100}); !errors.Is(err, errTooLow) {
+				t.Fatalf("got %v, want %v", err, errTooLow)
+			}
+		}
+		if more := made.Load() - before; more != 0 {
+			t.Errorf("refused bids have made %d vnodes", more)
+		}
 	})
 }
