@@ -30,3 +30,29 @@ tests:
             exp_annotations:
               summary: No node leads the raft group
               description: Data is served on, but the ring cannot change. Start the voters again; if most are lost for good, ringcore cluster status says how to recover.
+  # Each trouble with a service, the cluster's time or the archive has its alert. They begin after ten quiet minutes.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_handler_trouble_seconds{instance="n1", state="hanging"}', values: _x10 6+60x20}
+      - {series: 'ringcore_handler_trouble_seconds{instance="n1", state="crashed"}', values: _x10 6+60x20}
+      - {series: 'ringcore_timers_overdue_seconds{instance="n1", service="lots"}', values: 0x9 60+60x20}
+      - {series: 'ringcore_calls_paused{instance="n1", service="lots"}', values: 0x9 1x20}
+      - {series: 'ringcore_service_warnings{instance="n1", service="lots", kind="field_lost"}', values: 0x9 1x20}
+      - {series: 'ringcore_cluster_time_seconds{instance="n1"}', values: 0+60x9 4200+60x20} # an hour ahead of this server
+      - {series: 'ringcore_archive_lag_seconds{instance="n1"}', values: 1x9 65+60x20}
+      - {series: 'ringcore_archive_unrestorable{instance="n1"}', values: 0x9 1x20}
+      - {series: 'ringcore_archive_gap{instance="n1"}', values: 0x9 1x20}
+    promql_expr_test:
+      - {eval_time: 9m, expr: ALERTS}
+      - eval_time: 30m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreHandlerHangs"}', value: 1}
+          - {labels: '{alertname="RingcoreHandlerFailed"}', value: 1}
+          - {labels: '{alertname="RingcoreTimersOverdue"}', value: 1}
+          - {labels: '{alertname="RingcoreCallsPaused"}', value: 1}
+          - {labels: '{alertname="RingcoreServiceWarns"}', value: 1}
+          - {labels: '{alertname="RingcoreClusterTime"}', value: 1}
+          - {labels: '{alertname="RingcoreArchiveLags"}', value: 1}
+          - {labels: '{alertname="RingcoreArchiveUnrestorable"}', value: 1}
+          - {labels: '{alertname="RingcoreArchiveHasGap"}', value: 1}
