@@ -3,6 +3,7 @@ package cuts
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -51,11 +52,12 @@ func hotReceiver(t *testing.T, partitions, keys, letters int, watched time.Durat
 		c.Limit(time.Hour)
 		n, next := c.Node(0), archive(t, c)
 		p.delay.Store(int64(2 * time.Millisecond))
-		stopCaller := repeat(10*time.Millisecond, func() {
+		call := func() {
 			if _, err := touch.Do(t.Context(), n, "hot", none{}); err != nil {
 				t.Error(err)
 			}
-		})
+		}
+		stopCaller := repeat(10*time.Millisecond, call)
 		stopArchiver := repeat(500*time.Millisecond, func() {
 			if err := next(); err != nil {
 				t.Error(err)
@@ -65,15 +67,24 @@ func hotReceiver(t *testing.T, partitions, keys, letters int, watched time.Durat
 			flood(t, n, keys, mailing{To: "hot", Count: min(left, 500)})
 		}
 		time.Sleep(watched)
-		calls, cuts := stopCaller(), stopArchiver()
-		p99, longest := calls[len(calls)*99/100], cuts[len(cuts)-1]
-		t.Logf("p99 of callers %v, longest round %v, %d messages wait", p99, longest, int64(keys*letters)-p.runs.Load())
-		if p99 > 50*time.Millisecond || longest > time.Second {
-			t.Fatalf("the callers' p99 is %v, and the longest round took %v", p99, longest)
-		}
+		t.Logf("%d messages wait", int64(keys*letters)-p.runs.Load())
+		wantPrompt(t, "beside the archiver", stopCaller())
+
+		stopCaller = repeat(10*time.Millisecond, call)
 		backUp(t, c, "")
+		longest := slices.Max(stopArchiver())
+		t.Logf("the longest round took %v", longest)
+		if longest > time.Second {
+			t.Error("that is more than a second")
+		}
+		began := time.Now()
 		c.BeginResize(2 * partitions)
 		c.AwaitResize(2 * partitions)
+		t.Logf("the resize took %v", time.Since(began))
+		time.Sleep(watched)
+		if calls := stopCaller(); testenv.Soaking() { // among few calls, the p99 is the one that has met the switch
+			wantPrompt(t, "through a backup and a resize", calls)
+		}
 		if p.runs.Load() >= int64(keys*letters) {
 			t.Error("the resize has waited for the backlog")
 		}
@@ -82,6 +93,16 @@ func hotReceiver(t *testing.T, partitions, keys, letters int, watched time.Durat
 			wantTaken(t, n, "hot", testcluster.Key(i), letters)
 		}
 	})
+}
+
+// wantPrompt checks the p99 of how long calls took, which come in rising order.
+func wantPrompt(t *testing.T, when string, calls []time.Duration) {
+	t.Helper()
+	p99 := calls[len(calls)*99/100]
+	t.Logf("%d calls %s: p99 %v, longest %v", len(calls), when, p99, slices.Max(calls))
+	if p99 > 50*time.Millisecond {
+		t.Error("the p99 is more than 50 ms")
+	}
 }
 
 // The batches that were under way when the receiver's leader died have no answer. A cut need not wait for them to run.

@@ -188,7 +188,9 @@ func TestCallThatEndsTheProcessIsParked(t *testing.T) {
 				}
 				return testcluster.Mentions(parked[0].Error, "deaths of a node's process")
 			})
-			if deaths := s.deaths.Load(); deaths < 2 || deaths > mostDeaths {
+			deaths := s.deaths.Load()
+			t.Logf("parked after %d deaths", deaths)
+			if deaths < 2 || deaths > mostDeaths {
 				t.Errorf("it was parked after %d deaths, want 2 to %d", deaths, mostDeaths)
 			}
 		})
