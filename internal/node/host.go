@@ -1,9 +1,11 @@
 package node
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -91,6 +93,21 @@ func (h currentHost) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wi
 
 func (h currentHost) Resolve(service uint32, p ring.Partition, q []byte, replies [][]byte) ([]byte, error) {
 	return h.c.vnodes().Resolve(service, p, q, replies)
+}
+
+func (h currentHost) ResolveMayHang(service uint32) bool { return h.c.vnodes().QueriesMayHang(service) }
+
+// ResolveContained runs Resolve as a part of its query, by whose key and method the status names it if it hangs.
+func (h currentHost) ResolveContained(service uint32, p ring.Partition, query *wire.Call, replies [][]byte) ([]byte, error) {
+	info, _ := h.Service(service)   // Resolve refuses an unknown one
+	body := bytes.Clone(query.Body) // an abandoned Resolve outlives the query
+	call := contain.Call{
+		Ctx: h.c.n.ctx, Kind: contain.Query, Service: info.Name, Partition: uint16(p),
+		Bucket: query.Bucket, Key: query.Key, Body: body,
+	}
+	resolve := func(*contain.Runner) ([]byte, error) { return h.Resolve(service, p, body, replies) }
+	result := h.c.n.handlers.Run(&call, contain.HandlerFunc(resolve))
+	return result.Reply, result.Err
 }
 
 func (h currentHost) Reconcile(service uint32, p ring.Partition, records [][]byte) ([][]byte, error) {

@@ -101,11 +101,32 @@ func (q *read) repairIfDifferent() {
 	}
 }
 
+// containedResolver is a Local that can abandon a service's Resolve.
+type containedResolver interface {
+	// ResolveMayHang reports whether the service needs ResolveContained.
+	ResolveMayHang(service uint32) bool
+	// ResolveContained is Resolve for the query call. It fails if that hangs, but only after a long time.
+	ResolveContained(service uint32, p ring.Partition, call *wire.Call, replies [][]byte) ([]byte, error)
+}
+
 // resolve has the service combine the replies, and answers the caller.
 func (q *read) resolve() {
 	o := q.o
 	q.repairIfDifferent()
-	reply, err := o.r.Local.Resolve(o.service, o.part, o.call.Body, q.replies)
+	local, ok := o.r.Local.(containedResolver)
+	if !ok || !local.ResolveMayHang(o.service) {
+		o.resolved(o.r.Local.Resolve(o.service, o.part, o.call.Body, q.replies))
+		return
+	}
+	// This goroutine has brought the last reply, and may be the reader of a connection that all services share.
+	started := o.r.goroutines.Go(func() { o.resolved(local.ResolveContained(o.service, o.part, &o.call, q.replies)) })
+	if !started {
+		o.giveUp()
+	}
+}
+
+// resolved answers the caller with the service's combination of the replies.
+func (o *operation) resolved(reply []byte, err error) {
 	if err != nil {
 		e := cluster.AsError(err)
 		o.finish(e.Code, []byte(e.Message))

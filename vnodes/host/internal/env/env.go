@@ -114,6 +114,9 @@ func (e *Env) register(services []vnodes.Service) error {
 		if other := e.Services[svc.ID]; other != nil {
 			return fmt.Errorf("service %s: its id is that of service %s; choose another name", s.Name, other.Name)
 		}
+		if svc.MergeMayHang() {
+			svc.Contain = e.containMerges(svc)
+		}
 		e.Services[svc.ID] = svc
 	}
 	return nil

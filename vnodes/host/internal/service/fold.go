@@ -42,7 +42,10 @@ func (s *Service) mergeFold(body []byte, a, b *vnodes.Item) (merged vnodes.Item,
 		x.Add(&y)
 		return vnodes.Item{Key: a.Key, Value: x[:]}, nil
 	}
-	r := s.Merge(a.Key, recordOfItem(a), recordOfItem(b))
+	r, err := s.mergeAnswers(a.Key, recordOfItem(a), recordOfItem(b))
+	if err != nil {
+		return merged, err
+	}
 	return vnodes.Item{Key: a.Key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value}, nil
 }
 

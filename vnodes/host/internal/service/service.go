@@ -44,6 +44,9 @@ type Service struct {
 	Stateful    bool // see vnodes.Memo
 	Invalidates bool // it is a vnodes.Invalidator
 
+	// Contain runs a merge outside a vnode, and fails if that hangs. It is nil unless MergeMayHang.
+	Contain func(hook string, key []byte, merge func() error) error
+
 	Index      int // among the services of the node, from 0
 	Partitions int
 }
@@ -186,6 +189,9 @@ func (s *Service) mergeItems(req []byte, a, b *vnodes.Item) (merged vnodes.Item,
 			err = fmt.Errorf("%w: %v", ErrPanicked, why)
 		}
 	}()
+	if s.Contain != nil {
+		return s.containItems(req, a, b)
+	}
 	merged, err = s.items.MergeItems(req, *a, *b)
 	return merged, UserError(err)
 }
@@ -204,7 +210,9 @@ func (s *Service) Reconcile(records [][]byte) (effects [][]byte, err error) {
 		for _, w := range writes {
 			r, ok := merged[string(w.Key)]
 			if ok {
-				r = s.Merge(w.Key, r, w.Record)
+				if r, err = s.mergeAnswers(w.Key, r, w.Record); err != nil {
+					return nil, err
+				}
 			} else {
 				r = w.Record
 			}

@@ -162,7 +162,7 @@ func (v *Vnode) latest(key []byte, alone bool) (vnodes.Record, bool, error) {
 // mergeRecord is the service's merge of two versions, unless incoming is a fresh
 // write and superseded.
 func (v *Vnode) mergeRecord(key []byte, have, incoming vnodes.Record, fresh bool) (vnodes.Record, bool, error) {
-	if v.Service.Merger == nil || v.Service.Prompt != nil { // a prompt service has promised that it is quick
+	if !v.Service.MergeMayHang() {
 		return v.callMerge(key, have, incoming, fresh)
 	}
 	return v.containMerge(key, have, incoming, fresh)

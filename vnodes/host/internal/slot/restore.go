@@ -84,7 +84,9 @@ func (x *running) restoreOne(w *storage.Write) error {
 	}
 	if ok {
 		restored := r
-		r = x.v.Service.Merge(w.Key, have, restored)
+		if r, _, err = x.v.mergeRecord(w.Key, have, restored, false); err != nil {
+			return err
+		}
 		if re, ok := x.v.Service.Proto.(reviver); ok && r.Deleted() {
 			r = re.Revived(r, restored)
 		}
