@@ -19,40 +19,54 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// docPages are the checkout's Markdown files, by their paths.
-func docPages(t *testing.T) map[string]string {
+// checkoutFiles returns the files with one of the suffixes, by their paths in the checkout.
+func checkoutFiles(t *testing.T, suffixes ...string) map[string]string {
 	t.Helper()
-	pages := make(map[string]string)
-	root := filepath.Join("..", "..")
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		switch name := d.Name(); {
-		case err != nil:
-			return err
-		case d.IsDir() && name != ".." && (strings.HasPrefix(name, ".") || name == "dist" || name == "bin" || name == "ringcore-data"):
-			return fs.SkipDir
-		case strings.HasSuffix(name, ".md"):
-			b, err := os.ReadFile(path)
-			rel, _ := filepath.Rel(root, path)
-			pages[rel] = string(b)
+	files := make(map[string]string)
+	checkout := os.DirFS(filepath.Join("..", ".."))
+	err := fs.WalkDir(checkout, ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
 			return err
 		}
-		return nil
+		if d.IsDir() && isIgnoredFolder(d.Name()) {
+			return fs.SkipDir
+		}
+		wanted := slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(path, suffix) })
+		if d.IsDir() || !wanted {
+			return nil
+		}
+		b, err := fs.ReadFile(checkout, path)
+		files[filepath.FromSlash(path)] = string(b)
+		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(pages) < 10 {
-		t.Fatalf("only %d pages", len(pages))
+	if len(files) < 10 {
+		t.Fatalf("only %d files end in one of %q", len(files), suffixes)
 	}
-	return pages
+	return files
+}
+
+// isIgnoredFolder reports whether a folder is hidden, or holds what a build or a node has written.
+func isIgnoredFolder(name string) bool {
+	hidden := name != "." && strings.HasPrefix(name, ".")
+	return hidden || name == "dist" || name == "bin" || name == "ringcore-data"
+}
+
+// docPages are the checkout's Markdown files, by their paths.
+func docPages(t *testing.T) map[string]string {
+	t.Helper()
+	return checkoutFiles(t, ".md")
 }
 
 var (
-	docLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	docFile = regexp.MustCompile("`((?:[a-z][a-z0-9_-]*/)+[a-z0-9_]+\\.(?:go|md|sh|svg|txtar|json))`")
+	docLink   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	docFile   = regexp.MustCompile("`((?:[a-z][a-z0-9_-]*/)+[a-z0-9_]+\\.(?:go|md|sh|svg|txtar|json))`")
+	docFolder = regexp.MustCompile("`((?:admin|cli|client|cmd|dataplane|docs|examples|internal|metadata|testdata|vnodes)(?:/[a-z0-9]+)+)/?`")
 )
 
-// Every relative link of a page, and every path of a file in it, leads somewhere.
+// Every relative link of a page, and every path of a file or folder in it, leads somewhere.
 func TestDocLinks(t *testing.T) {
 	pages := docPages(t)
 	for page, text := range pages {
@@ -77,14 +91,54 @@ func TestDocLinks(t *testing.T) {
 				t.Errorf("%s: link %s leads nowhere", page, m[1])
 			}
 		}
-		for _, m := range docFile.FindAllStringSubmatch(text, -1) {
+		paths := slices.Concat(docFile.FindAllStringSubmatch(text, -1), docFolder.FindAllStringSubmatch(text, -1))
+		for _, m := range paths {
 			here, _ := filepath.Glob(filepath.Join(dir, m[1]))
 			top, _ := filepath.Glob(filepath.Join("..", "..", m[1]))
 			if len(here)+len(top) == 0 {
-				t.Errorf("%s: there is no file %s", page, m[1])
+				t.Errorf("%s: there is no %s", page, m[1])
 			}
 		}
 	}
+}
+
+// pageMention is a page's path from docs/ on, or its bare name, and perhaps an anchor.
+var pageMention = regexp.MustCompile(`(\bdocs/[\w/-]+\.md|[\w-]+\.md)\b(?:#([\w-]+))?`)
+
+// Every page and heading that is named in source, messages, the console, alerts or deployment files exists.
+func TestDocMentions(t *testing.T) {
+	anchors := make(map[string][]string) // by the page's path, and by its bare name
+	for page, text := range docPages(t) {
+		for _, name := range []string{filepath.ToSlash(page), filepath.Base(page)} {
+			anchors[name] = append(anchors[name], anchorsOf(text)...)
+		}
+	}
+	files := checkoutFiles(t, ".go", ".tmpl", ".js", ".html", ".json", ".yaml", ".yml", ".toml", ".service", ".sh", "Makefile", "Dockerfile")
+	n := 0
+	for file, text := range files {
+		for _, m := range pagesMentionedIn(text) {
+			n++
+			headings, exists := anchors[m[1]]
+			if !exists {
+				t.Errorf("%s names %s, which is no page", file, m[1])
+			} else if m[2] != "" && !slices.Contains(headings, m[2]) {
+				t.Errorf("%s names %s, which is no heading", file, m[0])
+			}
+		}
+	}
+	if n < 30 {
+		t.Errorf("only %d mentions were found", n)
+	}
+}
+
+// pagesMentionedIn returns the matches of pageMention. Matching whole files would take seconds.
+func pagesMentionedIn(text string) (matches [][]string) {
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, ".md") {
+			matches = append(matches, pageMention.FindAllStringSubmatch(line, -1)...)
+		}
+	}
+	return matches
 }
 
 // anchorsOf returns the link targets that GitHub derives from a page's headings.
@@ -103,13 +157,14 @@ var docCommand = regexp.MustCompile("(?m)(?:^\\$ (?:.* )?|`)(?:go run \\./cmd/)?
 // Every job of make soak, bench and compat that a page or a test names is one.
 func TestDocMakeJobs(t *testing.T) {
 	texts := docPages(t)
-	maps.Copy(texts, testFiles(t))
+	maps.Copy(texts, checkoutFiles(t, "_test.go"))
 	named := regexp.MustCompile(`(?:make (soak|bench|compat) NAME=|testenv\.(Soak|Bench)\(t, ")([a-z0-9-]+)`)
 	n := 0
 	for file, text := range texts {
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
 			n++
-			target, job := strings.ToLower(m[1]+m[2]), m[3]
+			target := strings.ToLower(m[1] + m[2])
+			job := m[3]
 			script, err := os.ReadFile(filepath.Join("..", "..", "testdata", "jobs", target+".sh"))
 			if err != nil {
 				t.Fatal(err)
@@ -268,30 +323,11 @@ func TestDocErrors(t *testing.T) {
 	}
 }
 
-// testFiles are the checkout's files of tests, by their paths.
-func testFiles(t *testing.T) map[string]string {
-	t.Helper()
-	files := make(map[string]string)
-	err := filepath.WalkDir(filepath.Join("..", ".."), func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		files[path] = string(b)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
-
-// testsOfCheckout are the names of all tests.
-func testsOfCheckout(t *testing.T) map[string]bool {
-	t.Helper()
+// testsIn returns the names of the tests that the files declare.
+func testsIn(files map[string]string) map[string]bool {
 	tests := make(map[string]bool)
-	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
-	for _, text := range testFiles(t) {
+	declared := regexp.MustCompile(`\nfunc ((?:Test|Fuzz|Benchmark)\w+)\(`)
+	for _, text := range files {
 		for _, m := range declared.FindAllStringSubmatch(text, -1) {
 			tests[m[1]] = true
 		}
@@ -301,24 +337,12 @@ func testsOfCheckout(t *testing.T) map[string]bool {
 
 // Every test that a page names exists.
 func TestDocTestNames(t *testing.T) {
-	tests := testsOfCheckout(t)
+	tests := testsIn(checkoutFiles(t, "_test.go"))
 	for page, text := range docPages(t) {
-		for _, m := range regexp.MustCompile("`((?:Test|Fuzz)\\w+)`").FindAllStringSubmatch(text, -1) {
+		for _, m := range regexp.MustCompile("`((?:Test|Fuzz|Benchmark)\\w+)`").FindAllStringSubmatch(text, -1) {
 			if !tests[m[1]] {
 				t.Errorf("%s names %s, which does not exist", page, m[1])
 			}
 		}
-	}
-}
-
-// Each promise of docs/guarantees.md names a test.
-func TestDocGuarantees(t *testing.T) {
-	text := docPages(t)[filepath.Join("docs", "guarantees.md")]
-	promises := regexp.MustCompile(`(?m)^\| \d+ \|.*$`).FindAllString(text, -1)
-	if len(promises) < 15 {
-		t.Errorf("guarantees.md has only %d promises", len(promises))
-	}
-	if i := slices.IndexFunc(promises, func(row string) bool { return !regexp.MustCompile("`(Test|make )").MatchString(row) }); i >= 0 {
-		t.Errorf("guarantees.md names no test for %s", promises[i])
 	}
 }

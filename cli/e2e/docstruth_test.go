@@ -43,7 +43,7 @@ func TestDocGoNames(t *testing.T) {
 		}
 		for page, text := range docPages(t) {
 			source := source
-			if prefix == "node" && filepath.Base(page) == "design.md" { // elsewhere it is a variable of type *ringcore.Node
+			if prefix == "node" && !isUsersPage(page) { // elsewhere it is a variable of type *ringcore.Node
 				source += sourceOf(t, "internal/node")
 			}
 			for _, m := range regexp.MustCompile("`\\*?"+prefix+`\.([A-Z]\w*)`).FindAllStringSubmatch(text, -1) {
