@@ -183,7 +183,7 @@ func chapters() []chapter {
 	return []chapter{
 		{"Keys and buckets", "The key/value store. A bucket and a key are one segment of the path each and may hold any bytes, percent-encoded, slashes too (`%2F`); " +
 			"keys have up to 64 KiB, values up to 8 MiB. Defaults come from the bucket's properties.", kvOperations()},
-		{"Services", "The methods of your own services; [services-http.md](../services/services-http.md) is the guide. A key is the rest of the path: any bytes, percent-encoded. " +
+		{"Services", "The methods of your own services; [Writing a service](../services/guide.md#http) is the guide. A key is the rest of the path: any bytes, percent-encoded. " +
 			"Arguments have up to 8 MiB.", serviceOperations()},
 		{"Cluster", "Members, ownership and topology changes. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "Handoff progress and limits, and repair on demand.", transferOperations()},

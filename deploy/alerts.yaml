@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} for key {{ $labels.key }} is {{ $labels.state }} on {{ $labels.instance }}"
-          description: It runs for long, was abandoned, or has ended the process. ringcore cluster status says what to do, and docs/services/containment.md why.
+          description: It runs for long, was abandoned, or has ended the process. ringcore cluster status says what to do, and docs/services/guide.md#handlers-that-hang-or-crash why.
       - alert: RingcoreNoLeader
         expr: sum by (job) (ringcore_raft_leader) < 1
         for: 1m

@@ -21,7 +21,7 @@
 //
 //	var top = typed.Aggregate[struct{}, []Player]{Service: "game", Name: "top", Reduce: typed.Top(10, byPoints)}
 //
-// Nodes also serve the methods as JSON over HTTP; see docs/services/services-http.md. [NewError] declares an error
+// Nodes also serve the methods as JSON over HTTP; see docs/services/guide.md#http. [NewError] declares an error
 // with a code of its own.
 //
 // A vnode with hooks or fields embeds Methods in a type of its own.
@@ -46,7 +46,7 @@
 // Names are part of the protocol, and so are the fields of arguments and replies: while
 // nodes are upgraded both sides may be of another version. JSON ignores unknown
 // fields; a method that a node does not have answers "not_supported". Stored fields that a program does not know stay
-// when it reads a value and stores it again, so a release may add a field and be rolled back; see docs/services/releases.md.
+// when it reads a value and stores it again, so a release may add a field and be rolled back; see docs/services/guide.md#release-a-change.
 //
 // The package starts no goroutine.
 package typed

@@ -238,6 +238,13 @@ func TestQuickstart(t *testing.T) {
 	})
 }
 
+func TestKVPage(t *testing.T) {
+	testenv.Slow(t)
+	runPage(t, "docs/kv/README.md", func(cmd string) string {
+		return strings.Replace(cmd, "ringcore dev", "ringcore dev --base-port $(echo 127.0.0.1:7400 | cut -d: -f2)", 1)
+	})
+}
+
 // The first commands of the README, which it runs from a checkout.
 func TestReadmeCommands(t *testing.T) {
 	runPage(t, "README.md", func(cmd string) string {

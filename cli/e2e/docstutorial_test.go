@@ -191,14 +191,24 @@ func TestOwnVnodePage(t *testing.T) {
 	}
 }
 
-// The last program of docs/services/programs.md has a service in under 60 lines, and counts on when it is started again.
+// guideListing returns the first listing under a heading of docs/services/guide.md.
+func guideListing(t *testing.T, heading string) string {
+	t.Helper()
+	_, section, _ := strings.Cut(docPages(t)[filepath.Join("docs", "services", "guide.md")], "# "+heading+"\n")
+	block := docBlock.FindStringSubmatch(section)
+	if block == nil {
+		t.Fatalf("the guide has no listing under %q", heading)
+	}
+	return block[2]
+}
+
+// The guide's program that embeds a node has a service in under 60 lines, and counts on when it is started again.
 // Only its address differs here.
 func TestEmbeddedProgram(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	blocks := docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "services", "programs.md")], -1)
-	listing := blocks[len(blocks)-1][2]
+	listing := guideListing(t, "Without the command line")
 	if strings.Count(listing, "\n") > 60 {
 		t.Fatal("the program is long")
 	}

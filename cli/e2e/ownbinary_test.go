@@ -27,12 +27,12 @@ func TestOwnBinary(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	m := newDocModule(t)
-	m.add(regexp.MustCompile("(?ms)^```go\n(.*?)^```$").FindStringSubmatch(docPages(t)[filepath.Join("docs", "services", "programs.md")])[1])
+	m.add(guideListing(t, "Your own binary"))
 	m.run("build", "-o", "shop", ".")
 	if err := os.Symlink("/bin/false", filepath.Join(m.dir, "ringcore")); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"programs", "learn/quickstart", "operate/security"} {
+	for _, page := range []string{"services/guide", "learn/quickstart", "operate/security"} {
 		t.Run(page, func(t *testing.T) {
 			if _, err := exec.LookPath("redis-cli"); err != nil && page == "operate/security" {
 				t.Skip(err)

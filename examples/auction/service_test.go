@@ -22,7 +22,7 @@ func TestLotIsSoldThoughItsLeaderDies(t *testing.T) {
 		if _, err := bid.Do(ctx, leader, "lot-7", Bid{Bidder: "ann", Amount: 120}); err != nil {
 			t.Fatal(err)
 		}
-		c.Kill(leader)               // a power cut
+		c.Kill(leader)               // a power failure
 		time.Sleep(70 * time.Second) // virtual; nobody calls the lot meanwhile
 		if got, err := balance.Do(ctx, c.Node(0), "sam", none{}); got != 120 {
 			t.Errorf("sam has %d, want 120: %v", got, err)

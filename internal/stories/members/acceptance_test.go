@@ -20,7 +20,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
-// Acceptance tests of riak_core; docs/learn/coming-from-riak-core.md says which test shows which.
+// Acceptance tests of riak_core; docs/maintainers/acceptance.md says which test shows which.
 
 const builtKeys = 64
 
