@@ -42,6 +42,8 @@ only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge" 'what users write
 never 'ringcore/vnodes/(host|storage)[^ ]*' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
 parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|resize|cut|deferred)'
 never "$parts" "$parts" 'the parts of the host do not know each other'
+observers='ringcore/vnodes/host/internal/(follow|expiry|fold|tail|quiesce)'
+never "$observers" "($observers|$parts)" 'the observers of a vnode know neither each other nor the parts'
 kinds='ringcore/vnodes/host/internal/(deferred/(timers|messages|tasks)|maps)'
 never "$kinds" "$kinds|ringcore/vnodes/host/internal/(slot|env)" 'timers, messages, tasks and maps know neither each other nor a vnode'
 report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")

@@ -8,20 +8,25 @@
 //
 // # Map
 //
-// The work is done by packages under internal. Each imports only those of the rows below it:
+// The work is done by packages under internal. None imports one of a row above it:
 //
 //	exact, handoff, hints, repair,  the parts; none imports another
-//	deferred, split, cut
+//	deferred, resize, cut
 //	transfer                        streams and jobs that carry records between nodes
+//	follow, expiry, fold,           observers of a vnode: followed queries, expired records, snapshots for
+//	tail, quiesce                   backups, changed keys, unfinished transactions and deliveries
 //	slot                            the table of slots, and the vnodes with their workers
-//	hidden                          the toolkit's own records: timers, messages, tasks
+//	deferred/*, maps, restore       what commands do with timers, messages, tasks and maps
+//	hidden                          the keys of the toolkit's own records
+//	scan                            reading a whole slot without being in the way of requests
 //	env                             configuration, files, goroutines
 //	service, journal, clock         a service's code; durable notes; stamps
 //
 // A part states what it needs of the others as an interface of its own, and [Manager] connects them in compose. This
 // package keeps what involves several parts: installing a ring, converting slots, resizing, removing services, and status.
 //
-// To follow a request, start at [Manager.Dispatch]; to follow a stream, at [Manager.ServeStream].
+// To follow a request, start at [Manager.Dispatch]; to follow a stream, at [Manager.ServeStream]. To have something
+// happen at every write, register a slot.Observer in compose.
 //
 // # Concurrency
 //

@@ -96,18 +96,22 @@ func (m *Manager) start() error {
 
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
+	// The observers of every vnode; see slot.Observer. cut.New and deferred.New register theirs below.
 	tail.Register(m.slots)
 	quiesce.Register(m.slots)
 	fold.Register(m.slots)
 	follow.Register(m.slots)
 	expiry.Register(m.slots)
+
 	if m.hints, err = hints.Open(m.slots, m.jobs, func() { m.repair.RingIsCurrent() }); err != nil {
 		return err
 	}
 	if m.groups, err = exact.Open(m.slots); err != nil {
 		return err
 	}
-	m.slots.Logs, m.slots.Install, m.slots.Dispatch = m.groups, m.install, m.Dispatch
+	m.slots.Logs = m.groups
+	m.slots.Install = m.install
+	m.slots.Dispatch = m.Dispatch
 	m.rounds = cut.New(m.slots, m.groups, m.hints)
 	m.deferred = deferred.New(m.slots)
 	m.handoffs = handoff.New(handoff.Needs{

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // hooked notes the calls of its hooks.
@@ -115,7 +115,7 @@ func TestClose(t *testing.T) {
 		w.Until("all of them are at work", func() bool {
 			return len(w.Node(1).Host.Load().Progress()) >= 2 && len(w.Node(2).Host.Load().Progress()) == 1
 		})
-		w.Node(1).SealSlot(3, slot.Serving, slot.Sealed)
+		w.Node(1).SealSlot(3, admission.Serving, admission.Sealed)
 		m := w.Node(1).Host.Load()
 		held := make(chan hosttest.Answer, 1)
 		r := hosttest.Request(wire.OpCommand, w.Ring(), "kv", hosttest.KeyIn(3, 0), "put x")

@@ -128,7 +128,7 @@ const Behind = "behind"
 
 // Lacks reports whether records may be missing in s: elsewhere they are needed.
 func (s *SilentSlots) Lacks() bool {
-	return s.State == silence(slot.Catching) || s.State == silence(slot.Lost)
+	return s.State == silence(admission.Catching) || s.State == silence(admission.Lost)
 }
 
 // Condition reports the hints that this node holds and its slots that answer no reads.
@@ -166,11 +166,11 @@ func (m *Manager) silent() (all []SilentSlots) {
 				continue
 			}
 			g := m.slots.Gate(svc, p)
-			if v := m.slots.Get(svc, p); v != nil && v.Gate().Phase == slot.Lost {
+			if v := m.slots.Get(svc, p); v != nil && v.Gate().Phase == admission.Lost {
 				g = *v.Gate()
 			}
 			state := silence(g.Phase)
-			if g.Phase == slot.Recovering && m.hints.Checking(svc.Slot(p)) {
+			if g.Phase == admission.Recovering && m.hints.Checking(svc.Slot(p)) {
 				state = ""
 			}
 			if state == "" && behind[svc.Slot(p)] {
@@ -217,13 +217,13 @@ func (m *Manager) Recovering() (slots int) {
 
 // silence is why a slot in phase p answers no read, in a word; empty if it does, or does again
 // within a moment.
-func silence(p slot.Phase) string {
+func silence(p admission.Phase) string {
 	switch p {
-	case slot.Catching, admission.Retiring:
+	case admission.Catching, admission.Retiring:
 		return "catching up"
-	case slot.Recovering, admission.Stranded:
+	case admission.Recovering, admission.Stranded:
 		return "waiting"
-	case slot.Lost:
+	case admission.Lost:
 		return "lost"
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
@@ -145,13 +146,13 @@ func (m *Manager) info(v *slot.Vnode, r *ring.Ring, digest func(*slot.Store) sto
 }
 
 // stateOf is p for people.
-func stateOf(p slot.Phase) string {
+func stateOf(p admission.Phase) string {
 	switch p {
-	case slot.Serving:
+	case admission.Serving:
 		return "serving"
-	case slot.Sealed, slot.Proposed:
+	case admission.Sealed, admission.Proposed:
 		return "switching"
-	case slot.Gone:
+	case admission.Gone:
 		return "gone"
 	}
 	return silence(p)

@@ -1,21 +1,23 @@
 // Package cut reads what has changed in a cluster since the last time, up to a moment at which no transaction or
 // message is half done.
 //
-// A follower is an archive, or a backup that is being made. For each follower, every node keeps a tail of each slot:
-// the writes that the slot has appended since the follower last stored them (follower.go). A round collects the tails.
-// The node that coordinates it (round.go) opens a session with every member that is up (member.go, session.go):
+// A reader is the archiver, or a backup that is being made. For each reader, every node keeps a tail of each slot:
+// the writes that the slot has appended since the reader last stored them (reader.go, tail.go, observer.go).
+//
+// A round collects the tails. The node that coordinates it (round.go) opens a session with every member that is up
+// (member.go, serve.go, session.go):
 //
 //	poll   until a read quorum of each partition has applied what was acknowledged before the round
-//	poll   with new spanning operations held (hold.go), until such a quorum is drained
-//	mark   each slot sets its tail aside, and says whether it has stayed drained since the poll
+//	poll   with new spanning operations held (hold.go), until such a quorum is quiescent
+//	mark   each slot sets its tail aside, and says whether it has stayed quiescent since the poll
 //	send   the hold ends, and the coordinator merges those tails (merge.go)
 //
-// A backlog of messages does not delay the drain, because a busy target answers the deliveries that wait for it during
+// A backlog of messages does not delay quiescence, because a busy target answers the deliveries that wait for it during
 // a hold without running them. A round that finds a slow call running waits for its end, in a lull, and holds again.
 //
-// The round is a cut if a quorum of each partition has stayed drained (quorum.go). Nothing depends on the hold or on
+// The round is a cut if a quorum of each partition has stayed quiescent (quorum.go). Nothing depends on the hold or on
 // who leads. A tail is kept until a later round says that this one was stored, and nothing here survives a restart:
-// the follower then reads the partition's records, unless the other replicas' tails are enough.
+// the reader then reads the partition's records, unless the other replicas' tails are enough.
 //
 // A round's goroutines end before it returns. A session runs on the goroutine of its stream, or of its coordinator.
 package cut

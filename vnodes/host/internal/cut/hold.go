@@ -10,7 +10,7 @@ import (
 // holdTime is the longest that a node holds spanning operations for rounds.
 const holdTime = 400 * time.Millisecond
 
-// lullTime is how long a lull outlasts the last step of a round, for the follower's next one.
+// lullTime is how long a lull outlasts the last step of a round, for the reader's next one.
 const lullTime = 2 * time.Second
 
 // hold is the hold that a node's sessions share. It ends by itself, and the node then takes no other for as long as
@@ -32,13 +32,16 @@ func (h *hold) want(s *session, held bool) {
 	defer h.mu.Unlock()
 	switch now := time.Now(); {
 	case !held:
-		if delete(h.users, s); h.users != nil && len(h.users) == 0 {
+		delete(h.users, s)
+		if h.users != nil && len(h.users) == 0 {
 			h.end()
 		}
 	case h.users != nil:
 		h.users[s] = struct{}{}
 	case !now.Before(h.rest):
-		h.users, h.release, h.begun = map[*session]struct{}{s: {}}, h.slots.HoldSpanning(), now
+		h.users = map[*session]struct{}{s: {}}
+		h.release = h.slots.HoldSpanning()
+		h.begun = now
 		h.timer = time.AfterFunc(holdTime, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -53,5 +56,6 @@ func (h *hold) want(s *session, held bool) {
 func (h *hold) end() {
 	h.timer.Stop()
 	h.release()
-	h.users, h.rest = nil, time.Now().Add(min(time.Since(h.begun), holdTime))
+	h.users = nil
+	h.rest = time.Now().Add(min(time.Since(h.begun), holdTime))
 }

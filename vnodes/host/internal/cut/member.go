@@ -21,8 +21,8 @@ type member struct {
 	ctx    context.Context
 	cancel context.CancelFunc // breaks the session off
 
-	own    *session   // of the coordinator's node; else
-	stream env.Stream //
+	own    *session   // of the coordinator's node; nil for the others
+	stream env.Stream // to any other node
 	asked  uint64
 
 	pieces []piece // received, and not merged yet
@@ -108,20 +108,23 @@ func (m *member) next(i int) ([]byte, error) {
 			if n <= 0 || !ok {
 				return nil, wire.ErrBody
 			}
-			m.pieces, rest = append(m.pieces, piece{int(number), items}), after
+			m.pieces = append(m.pieces, piece{int(number), items})
+			rest = after
 		}
 	}
 	if len(m.pieces) == 0 || m.pieces[0].slot != i {
 		return nil, nil
 	}
 	items := m.pieces[0].items
-	m.pieces[0], m.pieces = piece{}, m.pieces[1:]
+	m.pieces[0] = piece{}
+	m.pieces = m.pieces[1:]
 	return items, nil
 }
 
 // close ends the session. No step is under way.
 func (m *member) close() {
-	if m.cancel(); m.stream != nil {
+	m.cancel()
+	if m.stream != nil {
 		_ = m.stream.Close() // nothing is left to flush
 	}
 	if m.own != nil {

@@ -40,13 +40,13 @@ func breaksOf(v *slot.Vnode) uint32 {
 // note adds writes to the slot's tails before the store has them, so that nothing is acknowledged that a tail lacks.
 func (o *observer) note(writes []storage.Write, done func(error)) func(error) {
 	noted := false
-	for _, f := range *o.part.followers.Load() {
-		tails := f.tailsOf(o.v)
+	for _, rd := range *o.part.readers.Load() {
+		tails := rd.tailsOf(o.v)
 		if tails == nil {
 			continue
 		}
 		if t := tails.own.Load(); t != nil && t.v == o.v {
-			t.add(f, writes)
+			t.add(rd, writes)
 			noted = true
 		}
 	}
@@ -64,10 +64,10 @@ func (o *observer) note(writes []storage.Write, done func(error)) func(error) {
 // noteHints adds the writes of a fallback to the archive's tail. A service with one replica needs none: its slot
 // collects its hints before it is read.
 func (o *observer) noteHints(writes []storage.Write, done func(error)) func(error) {
-	for _, f := range *o.part.followers.Load() {
-		tails := f.tailsOf(o.v)
-		if tails != nil && f.archive && o.v.Service.Replicas(o.part.Rings.Ring()) > 1 {
-			tails.hints.add(f, writes)
+	for _, rd := range *o.part.readers.Load() {
+		tails := rd.tailsOf(o.v)
+		if tails != nil && rd.archive && o.v.Service.Replicas(o.part.Rings.Ring()) > 1 {
+			tails.hints.add(rd, writes)
 		}
 	}
 	return done

@@ -15,11 +15,11 @@ type step string
 
 const (
 	stepPoll   step = "poll"
-	stepReread step = "reread" // the follower is about to read the records of Slots
+	stepReread step = "reread" // the reader is about to read the records of Slots
 	stepMark   step = "mark"
 	stepSend   step = "send"  // the marked writes of Slots, and all hints
 	stepFlush  step = "flush" // as send, and the node forgets them: it needs the room
-	stepEnd    step = "end"   // the only one of its stream: the follower has finished
+	stepEnd    step = "end"   // the only one of its stream: the reader has finished
 )
 
 type ask struct {
@@ -44,7 +44,7 @@ type report struct {
 	Floors []uint64   `json:"floors,omitempty"` // of a backup's mark; see tail.floor
 	// LostHints are the slots for which the node may have acknowledged writes that are in none of its tails.
 	LostHints []int `json:"lost_hints,omitempty"`
-	// Slow says that a timer or a message has been running for long. A drain may have to wait for its end.
+	// Slow says that a timer or a message has been running for long. A cut may have to wait for its end.
 	Slow bool `json:"slow,omitempty"`
 }
 
@@ -53,7 +53,7 @@ type status = byte
 
 const (
 	readable status = 1 << iota // it serves, and has a tail
-	trusted                     // the follower has, or will have, all that it wrote before that began
+	trusted                     // the reader has, or will have, all that it wrote before that began
 	current                     // it has applied what its log had at the last Begin
 
 	steady status = 1 << 4 // it has no open record, and has taken no spanning step since the report before

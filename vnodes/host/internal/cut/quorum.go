@@ -69,16 +69,23 @@ func (r *round) step(a ask) error {
 			answers <- answer{m, report, err}
 		})
 	}
-	asked, newest, failed := r.members, r.ring.Epoch, error(nil)
-	r.members, r.reports = nil, make(map[ring.NodeID]*report, len(asked))
+	asked := r.members
+	newest := r.ring.Epoch
+	var failed error
+	r.members = nil
+	r.reports = make(map[ring.NodeID]*report, len(asked))
 	patience := time.NewTicker(stragglerTime)
 	defer patience.Stop()
-	for left, late := len(asked), false; left > 0 && !(late && r.canDoWithout()); {
+	left := len(asked)
+	late := false
+	for left > 0 && !(late && r.canDoWithout()) {
 		select {
 		case x := <-answers:
 			left--
 			if x.err == nil && len(x.report.Slots) == len(r.services)*r.ring.Q() {
-				r.members, r.reports[x.node], newest = append(r.members, x.member), x.report, max(newest, x.report.Epoch)
+				r.members = append(r.members, x.member)
+				r.reports[x.node] = x.report
+				newest = max(newest, x.report.Epoch)
 				continue
 			}
 			r.Log.Debug("member left out of a round", "peer", x.node, "err", x.err)
@@ -110,7 +117,8 @@ func (r *round) refresh(epoch ring.Epoch) error {
 	if err := r.slots.Fetch(r.ctx, epoch); err != nil {
 		return err
 	}
-	if r.ring = r.slots.Ring(); r.ring.Epoch < epoch { // this host stays on its last ring when a resize replaces it
+	r.ring = r.slots.Ring()
+	if r.ring.Epoch < epoch { // this host stays on its last ring when a resize replaces it
 		return wire.Errorf(wire.Unavailable, "the ring has changed in size: try again")
 	}
 	return nil

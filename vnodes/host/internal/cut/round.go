@@ -27,8 +27,8 @@ type Request struct {
 	Follower
 	// Cut makes the round a cut, or fail.
 	Cut bool
-	// Reread reads the records of a partition whose tails are lost: at least those above the follower's position. If
-	// it is nil, the round lists such partitions, and the follower must read them before its last one.
+	// Reread reads the records of a partition whose tails are lost: at least those above the reader's position. If
+	// it is nil, the round lists such partitions, and the reader must read them before its last one.
 	Reread func(service string, p ring.Partition, emit func(*wire.Item) error) error
 	// Emit takes the records, with their tombstones. An item is valid during the call. Of a backup's records it gets
 	// only those that are exact: no others take part in spanning operations.
@@ -42,7 +42,7 @@ type Result struct {
 	Fixed time.Time // and nothing that was written after
 	// Stamped is the time of stamps at Fixed, if that is later.
 	Stamped time.Time
-	// Position is a time of stamps. Once the round is stored, the follower lacks no record below it.
+	// Position is a time of stamps. Once the round is stored, the reader lacks no record below it.
 	Position uint64
 	Lost     []Partition
 }
@@ -99,9 +99,9 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	return r.Result, err
 }
 
-// End has the members that are up drop a follower's tails. The others do so after a while.
+// End has the members that are up drop a reader's tails. The others do so after a while.
 func (c *Part) End(ctx context.Context, id string) {
-	c.unfollow(func(f *follower) bool { return f.id == id })
+	c.dropReaders(func(rd *reader) bool { return rd.id == id })
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	r := &round{Part: c, ctx: ctx}
@@ -158,9 +158,10 @@ func (r *round) fix() (want status, err error) {
 			return 0, err
 		}
 		var lacking []int
-		if want = usable; r.Cut {
+		want = usable
+		if r.Cut {
 			want |= steady
-			lacking, err = r.drain(want)
+			lacking, err = r.markQuiescent(want)
 		} else {
 			lacking, err = r.mark(want)
 		}
@@ -215,7 +216,8 @@ func (r *round) noCut(i int, usable status) error {
 
 // poll polls until done, or until limit has passed.
 func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) error {
-	end, wait := time.Now().Add(limit), system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}
+	end := time.Now().Add(limit)
+	wait := system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}
 	if hold { // callers are waiting
 		wait.Limit = 10 * time.Millisecond
 	}
@@ -311,13 +313,14 @@ func (r *round) flushIfDue() error {
 	return r.collect(stepFlush, readable)
 }
 
-// drain holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were.
-func (r *round) drain(want status) (lacking []int, err error) {
+// markQuiescent holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were.
+func (r *round) markQuiescent(want status) (lacking []int, err error) {
 	if err := r.step(ask{Step: stepPoll, Hold: true}); err != nil {
 		return nil, err
 	}
 	err = r.poll(true, holdTime, func() (_ bool, err error) {
-		if lacking = r.lacking(want); len(lacking) == 0 {
+		lacking = r.lacking(want)
+		if len(lacking) == 0 {
 			lacking, err = r.mark(want)
 		}
 		return len(lacking) == 0, err

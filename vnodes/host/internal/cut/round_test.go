@@ -131,7 +131,7 @@ func TestLostTailsAreReread(t *testing.T) {
 			r.wantReread()
 		})
 	})
-	t.Run("follower away", func(t *testing.T) {
+	t.Run("reader away", func(t *testing.T) {
 		withReader(t, "archive", func(r *reader) {
 			room := r.Room()
 			r.write(1, "k", "v", 0)
@@ -142,7 +142,7 @@ func TestLostTailsAreReread(t *testing.T) {
 			r.wantReread(everyPartition(r)...)
 		})
 	})
-	t.Run("follower set back", func(t *testing.T) {
+	t.Run("reader set back", func(t *testing.T) {
 		withReader(t, "archive", func(r *reader) {
 			old := r.req.Follower
 			r.write(1, "k", "v", 0)

@@ -2,21 +2,18 @@ package cut
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/json"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
-	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-// session is one node's side of a round. follower.mu guards what the follower's next session reads.
+// session is one node's side of a round. reader.mu guards what the reader's next session reads.
 type session struct {
 	*Part
-	f       *follower
+	rd      *reader
 	token   string
 	opened  time.Time
 	q       int
@@ -28,13 +25,13 @@ type session struct {
 
 // slotView is what a session knows of a slot.
 type slotView struct {
-	tail    *tail  // nil if it cannot be read
-	wanted  uint64 // the index in its log that makes it current
-	drained bool   // at the last report, like the next
-	steps   uint64
-	floor   uint64 // of the tail, once what is marked is stored
-	reread  bool
-	sent    bool
+	tail      *tail  // nil if it cannot be read
+	wanted    uint64 // the index in its log that makes it current
+	quiescent bool   // at the last report
+	steps     uint64 // of spanning operations, as counted at the last report
+	floor     uint64 // of the tail, once what is marked is stored
+	reread    bool   // the round reads the slot's records
+	sent      bool   // the marked part of the tail has been sent
 }
 
 // piece is a part of a slot's writes.
@@ -48,7 +45,7 @@ var (
 	errNoRoom     = wire.Errorf(wire.Overload, "more was written since the last round than a node keeps")
 )
 
-// open begins a session. It settles the follower's last one first.
+// open begins a session. It settles the reader's last one first.
 func (c *Part) open(o *opening) (*session, error) {
 	if q := c.slots.Ring().Q(); o.Partitions != q {
 		return nil, wire.Errorf(wire.Conflict, "the round is for %d partitions, and this node has %d", o.Partitions, q)
@@ -56,40 +53,42 @@ func (c *Part) open(o *opening) (*session, error) {
 	if err := c.Clock.Pass(o.Settled); err != nil {
 		return nil, err
 	}
-	f := c.follow(o)
-	s := &session{Part: c, f: f, token: o.Token, opened: time.Now(), q: o.Partitions, views: make([]slotView, len(f.slots))}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch last := f.last; {
-	case f.ended:
+	rd := c.readerFor(o)
+	s := &session{Part: c, rd: rd, token: o.Token, opened: time.Now(), q: o.Partitions, views: make([]slotView, len(rd.slots))}
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	switch last := rd.last; {
+	case rd.ended:
 		return nil, errSuperseded
 	case last == nil:
 	case last.token == o.After:
 		last.stored()
-	case last.flushed, o.Seq < f.seq: // the follower lacks writes that were dropped
-		for i := range f.slots {
-			f.endTail(i)
-			f.slots[i].hintsLost = f.archive
+	case last.flushed, o.Seq < rd.seq: // the reader lacks writes that were dropped
+		for i := range rd.slots {
+			rd.endTail(i)
+			rd.slots[i].gap.open = rd.archive
 		}
 	}
-	f.last, f.seq = s, o.Seq
+	rd.last = s
+	rd.seq = o.Seq
 	return s, nil
 }
 
-// stored drops what the session has sent, which the follower now has. A tail is trusted if the follower has read the
-// records since it began, or if the other replicas have told of all that was under way then. follower.mu is held.
+// stored drops what the session has sent, which the reader now has. A tail is trusted if the reader has read the
+// records since it began, or if the other replicas have told of all that was under way then. reader.mu is held.
 func (s *session) stored() {
 	for i := range s.views {
 		w := &s.views[i]
-		if t := &s.f.slots[i]; s.sent {
-			t.hints.forgetMarked(s.f)
-			t.hintsLost, t.rereadBy = t.hintsLost && t.rereadBy != s, nil
+		if s.sent {
+			t := &s.rd.slots[i]
+			t.hints.forgetMarked(s.rd)
+			t.gap.stored(s)
 		}
 		if w.tail == nil {
 			continue
 		}
 		if w.sent {
-			w.tail.forgetMarked(s.f)
+			w.tail.forgetMarked(s.rd)
 			w.tail.floor = w.floor
 		}
 		w.tail.trusted = w.tail.trusted || w.reread || s.opened.Sub(w.tail.begun) >= s.Config.SettleTime
@@ -110,24 +109,26 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	}
 	s.held = s.held || a.Hold
 	if s.held {
-		s.slots.AskForLull(s.f, lullTime)
+		s.slots.AskForLull(s.rd, lullTime)
 	}
 	s.hints.CheckPause()
 	vnodes := s.readable()
-	s.f.mu.Lock()
-	defer s.f.mu.Unlock()
-	if s.f.last != s {
+	s.rd.mu.Lock()
+	defer s.rd.mu.Unlock()
+	if s.rd.last != s {
 		return nil, errSuperseded
 	}
-	s.f.idle.Reset(followerIdle)
+	s.rd.idle.Reset(readerIdle)
 	for _, i := range a.Slots {
 		if i >= 0 && i < len(s.views) {
-			s.views[i].reread, s.f.slots[i].rereadBy = s.views[i].tail != nil, s
+			s.views[i].reread = s.views[i].tail != nil
+			s.rd.slots[i].gap.rereadBy = s
 		}
 	}
 	r := &report{Slots: make([]status, len(s.views))}
 	for i, v := range vnodes {
-		if s.lookAtHints(i, a) {
+		lost := s.lookAtHints(i, a)
+		if lost {
 			r.LostHints = append(r.LostHints, i)
 		}
 		if a.Begin {
@@ -137,7 +138,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 			r.Slots[i] = s.look(i, v, a)
 			r.Slow = r.Slow || v.InSlowTurn()
 		}
-		if t := s.views[i].tail; a.Step == stepMark && !s.f.archive && r.Slots[i]&trusted != 0 && t.floor > 0 {
+		if t := s.views[i].tail; a.Step == stepMark && !s.rd.archive && r.Slots[i]&trusted != 0 && t.floor > 0 {
 			if r.Floors == nil {
 				r.Floors = make([]uint64, len(s.views))
 			}
@@ -149,19 +150,19 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 }
 
 // lookAtHints takes a's step for the hints of slot i, and reports whether the round may lack some that a quorum has
-// counted. follower.mu is held.
+// counted. reader.mu is held.
 func (s *session) lookAtHints(i int, a *ask) (lost bool) {
-	t := &s.f.slots[i]
+	t := &s.rd.slots[i]
 	if a.Step == stepMark {
 		t.hints.mark()
 	}
 	if !t.hints.whole() {
-		t.hints.reset(s.f, false)
-		t.hintsLost, t.rereadBy = true, nil
-		return true // even if they have just been delivered: their owner may have marked its tail before
+		t.hints.reset(s.rd, false)
+		t.gap = hintGap{open: true} // a reading that has begun earlier does not close it
+		return true                 // even if they have just been delivered: their owner may have marked its tail before
 	}
-	svc := s.f.services[i/s.q]
-	return t.hintsLost && t.rereadBy != s && svc != nil && s.hints.Counted(s.Node, svc, ring.Partition(i%s.q))
+	svc := s.rd.services[i/s.q]
+	return t.gap.affects(s) && svc != nil && s.hints.Counted(s.Node, svc, ring.Partition(i%s.q))
 }
 
 // unknown is slotView.wanted until the next look at the slot's log.
@@ -169,11 +170,13 @@ const unknown = ^uint64(0)
 
 // readable returns the vnodes of the slots that serve here, and nil for the others. It may open their files.
 func (s *session) readable() []*slot.Vnode {
-	vnodes, r := make([]*slot.Vnode, len(s.views)), s.slots.Ring()
+	vnodes := make([]*slot.Vnode, len(s.views))
+	r := s.slots.Ring()
 	for i := range vnodes {
-		svc, p := s.f.services[i/s.q], ring.Partition(i%s.q)
+		svc := s.rd.services[i/s.q]
+		p := ring.Partition(i % s.q)
 		if svc == nil || !svc.PlacedOn(r, p, s.Node) {
-			s.f.endTail(i)
+			s.rd.endTail(i)
 		} else if v, err := s.slots.Open(svc, p, 0); err == nil && v.Readable() && v.Gate().Gen >= uint64(r.Gen(p)) {
 			quiesce.Of(v).Status() // the first call reads the store
 			vnodes[i] = v
@@ -182,13 +185,14 @@ func (s *session) readable() []*slot.Vnode {
 	return vnodes
 }
 
-// look returns the status of slot i, and takes a's step there. follower.mu is held.
+// look returns the status of slot i, and takes a's step there. reader.mu is held.
 func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
-	w, t := &s.views[i], s.f.slots[i].own.Load()
+	w := &s.views[i]
+	t := s.rd.slots[i].own.Load()
 	if t == nil || t.v != v || !t.intact() {
-		s.f.endTail(i)
+		s.rd.endTail(i)
 		t = &tail{v: v, breaks: breaksOf(v), begun: time.Now(), floor: s.logs.Progress(v).Time}
-		s.f.slots[i].own.Store(t)
+		s.rd.slots[i].own.Store(t)
 	}
 	if w.tail != t {
 		*w = slotView{tail: t, wanted: unknown}
@@ -198,11 +202,14 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 		w.wanted = log.Last
 	}
 	if a.Step == stepMark {
-		if w.floor = log.Time; !t.mark() {
+		w.floor = log.Time
+		whole := t.mark()
+		if !whole {
 			return 0
 		}
 	}
-	isDrained, steps := quiesce.Of(v).Status() // after the mark
+	// After the mark: if the count is still that of the last report, the marked tail has no spanning step since then.
+	quiescent, steps := quiesce.Of(v).Status()
 	st = readable
 	if t.trusted || w.reread {
 		st |= trusted
@@ -210,13 +217,14 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	if !log.Partial && log.Unapplied > w.wanted {
 		st |= current
 	}
-	if isDrained && w.drained && steps == w.steps {
+	if quiescent && w.quiescent && steps == w.steps {
 		st |= steady
 	}
 	if a.Step == stepPoll && (st&current == 0 || a.Hold && st&steady == 0) {
 		s.logs.Hurry(v, a.Hold)
 	}
-	w.drained, w.steps = isDrained, steps
+	w.quiescent = quiescent
+	w.steps = steps
 	return st
 }
 
@@ -231,32 +239,35 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	if err := awaitDurable(ctx, written); err != nil {
 		return nil, err
 	}
-	if a.Step == stepSend && s.f.archive { // a backup needs a second cut
-		s.slots.EndLull(s.f)
+	if a.Step == stepSend && s.rd.archive { // a backup needs a second cut
+		s.slots.EndLull(s.rd)
 	}
 	return pieces, nil
 }
 
 // take returns the pieces that a asks for, and the tails that have some.
 func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
-	s.f.mu.Lock()
-	defer s.f.mu.Unlock()
-	if s.f.last != s {
+	s.rd.mu.Lock()
+	defer s.rd.mu.Unlock()
+	if s.rd.last != s {
 		return nil, nil, errSuperseded
 	}
 	wanted := a.Slots
 	for i := range s.views {
-		all, whole := s.f.slots[i].hints.taken()
+		all, whole := s.rd.slots[i].hints.taken()
 		if !whole {
 			return nil, nil, errNoRoom
 		}
 		w := &s.views[i]
-		if w.sent = len(wanted) > 0 && wanted[0] == i && w.tail != nil; w.sent {
+		w.sent = len(wanted) > 0 && wanted[0] == i && w.tail != nil
+		if w.sent {
 			own, whole := w.tail.taken()
 			if !whole {
 				return nil, nil, errNoRoom
 			}
-			if wanted, all = wanted[1:], append(all, own...); len(own) > 0 {
+			wanted = wanted[1:]
+			all = append(all, own...)
+			if len(own) > 0 {
 				written = append(written, w.tail)
 			}
 		}
@@ -264,10 +275,12 @@ func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
 			pieces = append(pieces, piece{i, items})
 		}
 		if a.Step == stepFlush {
-			if s.f.slots[i].hints.forgetMarked(s.f); w.sent {
-				w.tail.forgetMarked(s.f)
+			s.rd.slots[i].hints.forgetMarked(s.rd)
+			if w.sent {
+				w.tail.forgetMarked(s.rd)
 			}
-			w.sent, s.flushed = false, true
+			w.sent = false
+			s.flushed = true
 		}
 	}
 	if len(wanted) > 0 {
@@ -275,64 +288,4 @@ func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
 	}
 	s.sent = a.Step == stepSend
 	return pieces, written, nil
-}
-
-// Serve serves a stream of OpRound.
-func (c *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
-	var first ask
-	if err := in.Decode(&first); err != nil {
-		return err
-	}
-	if first.Open == nil {
-		return wire.Errorf(wire.BadRequest, "a round begins with its follower")
-	}
-	if first.Step == stepEnd {
-		c.unfollow(func(f *follower) bool { return f.id == first.Open.ID })
-		return in.Accept(report{})
-	}
-	s, err := c.open(first.Open)
-	if err != nil {
-		return err
-	}
-	defer s.close()
-	for f, more := in.First, true; more; f, more = in.Next() {
-		if err := s.answer(ctx, in, &f); err != nil {
-			in.Fail(&f, err)
-			break
-		}
-	}
-	return nil
-}
-
-func (s *session) answer(ctx context.Context, in *transfer.Inbound, f *wire.Frame) error {
-	var a ask
-	if err := json.Unmarshal(f.Body, &a); err != nil {
-		return wire.Errorf(wire.BadRequest, "decode a step of a round: %v", err)
-	}
-	if a.Step != stepSend && a.Step != stepFlush {
-		r, err := s.report(ctx, &a)
-		if err != nil {
-			return err
-		}
-		body, err := json.Marshal(r)
-		if err != nil {
-			return err
-		}
-		return in.OK(f, body)
-	}
-	pieces, err := s.send(ctx, &a)
-	if err != nil {
-		return err
-	}
-	var chunk []byte
-	for i, p := range pieces {
-		chunk = wire.AppendBytes(binary.AppendUvarint(chunk, uint64(p.slot)), p.items)
-		if i+1 < len(pieces) && len(chunk)+len(pieces[i+1].items) > pieceBytes {
-			if err := in.Chunk(0, 0, chunk); err != nil {
-				return err
-			}
-			chunk = chunk[:0]
-		}
-	}
-	return in.Chunk(0, wire.FlagLast, chunk)
 }

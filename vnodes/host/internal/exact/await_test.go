@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -17,13 +18,13 @@ func TestGroupAwaitEndsWhenTheSlotHasMoved(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		g := &group{set: newGroups(nil), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New("a", consensus.State{}, 0)}
 		setGate := func(to slot.Gate) { g.v.SetGate(to); g.Configure(&to) }
-		setGate(slot.Gate{Phase: slot.Proposed})
+		setGate(slot.Gate{Phase: admission.Proposed})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		ended := make(chan error)
 		go func() { ended <- g.await(ctx, func() bool { return false }) }()
 		synctest.Wait()
-		setGate(slot.Gate{Phase: slot.Gone})
+		setGate(slot.Gate{Phase: admission.Gone})
 		if err := <-ended; env.AsError(err).Code != wire.Moved {
 			t.Errorf("got %v, want moved", err)
 		}

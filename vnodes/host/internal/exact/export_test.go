@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -34,7 +35,7 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 		Draining: func() bool { return false },
 	}}
 	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New(self, consensus.State{}, 0)}
-	g.v.SetGate(slot.Gate{Phase: slot.Serving})
+	g.v.SetGate(slot.Gate{Phase: admission.Serving})
 	g.core.Configure(consensus.Config{Gen: 1, Members: []ring.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}})
 	return g
 }

@@ -109,7 +109,7 @@ func (g *group) Configure(to *slot.Gate) {
 	}
 	g.advance(func() {
 		g.core.Configure(c)
-		g.gone = to.Phase == slot.Gone
+		g.gone = to.Phase == admission.Gone
 		g.core.Fitness = g.fitness(g.uptime())
 	})
 }

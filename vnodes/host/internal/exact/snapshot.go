@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -81,7 +82,8 @@ func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barri
 	var commit uint64
 	err = g.await(ctx, func() bool {
 		commit = cmp.Or(commit, g.view.commit)
-		b.Mark, b.Leading = g.core.Applied(), g.view.leading
+		b.Mark = g.core.Applied()
+		b.Leading = g.view.leading
 		return b.Index >= commit
 	})
 	if err == nil && g.v.Gate().Gen != gen {
@@ -198,8 +200,10 @@ func (g *group) barrier(ctx context.Context) (barrier, error) {
 	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
 	defer cancel()
 	for try, wait := 0, (system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}); ; try++ {
-		r, p := g.set.slots.Ring(), g.v.ID.Partition
-		gen, members := uint64(r.Gen(p)), g.v.Service.Members(r, p)
+		r := g.set.slots.Ring()
+		p := g.v.ID.Partition
+		gen := uint64(r.Gen(p))
+		members := g.v.Service.Members(r, p)
 		b, err := g.ownBarrier(ctx, gen, try == 0)
 		g.advance(func() {
 			if g.core.Leader() == consensus.None {
@@ -253,8 +257,10 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 
 // fetchSnapshot starts to copy the leader's newer records, unless that is under way. mu is held.
 func (g *group) fetchSnapshot(now time.Duration) {
-	c, leader, gate := g.core.Config(), g.core.Leader(), g.v.Gate()
-	if g.fetch.running || now < g.fetch.after || leader == consensus.None || gate.Phase == slot.Catching && !g.fetch.allowed {
+	c := g.core.Config()
+	leader := g.core.Leader()
+	gate := g.v.Gate()
+	if g.fetch.running || now < g.fetch.after || leader == consensus.None || gate.Phase == admission.Catching && !g.fetch.allowed {
 		return
 	}
 	select {
@@ -262,7 +268,8 @@ func (g *group) fetchSnapshot(now time.Duration) {
 	default:
 		return
 	}
-	from, gen := c.Members[leader].Node, c.Gen
+	from := c.Members[leader].Node
+	gen := c.Gen
 	ask := barrierAsk{Records: true, After: max(g.core.Applied().Time, g.fetch.filled.Time), Log: g.offerLog()}
 	g.fetch.running = g.Tasks.Go(func() {
 		ctx, cancel := transfer.WhileUp(g.Ctx, g.Env, from) // a leader that hangs must not hold up the catch-up from the next one
@@ -277,9 +284,12 @@ func (g *group) fetchSnapshot(now time.Duration) {
 func (g *group) restore(b *barrier, err error) {
 	restored := false
 	g.advanceAndSave(func() bool {
-		g.fetch.running, g.fetch.after = false, g.uptime()+idleTick
-		if restored = err == nil && g.core.Restore(b.Mark, b.Leading); restored {
-			g.calls, g.fetch.filled = recentCalls(b.Calls), b.Mark
+		g.fetch.running = false
+		g.fetch.after = g.uptime() + idleTick
+		restored = err == nil && g.core.Restore(b.Mark, b.Leading)
+		if restored {
+			g.calls = recentCalls(b.Calls)
+			g.fetch.filled = b.Mark
 			g.trimOverlay()
 			g.set.counts.snapshots.Add(1)
 		}

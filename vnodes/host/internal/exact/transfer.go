@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -163,7 +164,7 @@ func (*Groups) SealWhenMovable(ctx context.Context, v *slot.Vnode) error {
 				movable = g.movable()
 			}
 			if movable {
-				v.Change(slot.Serving, slot.Sealed)
+				v.Change(admission.Serving, admission.Sealed)
 			}
 		})
 		if movable {

@@ -80,14 +80,19 @@ func (a *Arrival) Settle() {
 // Open is called when the slots serve. It begins to delete the session's note, unless Settle has dealt with that;
 // the journal orders later changes after it. The ownership lock is held.
 func (a *Arrival) Open() {
-	if a.unseal(); len(a.failed) == 0 && !a.note.BringsEmpty() {
+	a.unseal()
+	if len(a.failed) == 0 && !a.note.BringsEmpty() {
 		a.deleted = a.staging.Journal.ForgetSession(a.session.ID)
 	}
 }
 
 // Wait waits for what Open has begun.
 func (a *Arrival) Wait() {
-	if a.deleted == nil || a.checkNote(<-a.deleted) {
+	if a.deleted == nil {
+		return
+	}
+	updated := a.checkNote(<-a.deleted)
+	if updated {
 		return
 	}
 	for _, svc := range a.staging.Services {
@@ -112,8 +117,11 @@ func (a *Arrival) checkNote(err error) bool {
 // promote makes the staging file the slot's file, replacing any old one. It is idempotent
 // across crashes.
 func (a *Arrival) promote(svc *service.Service, r *ring.Ring) error {
-	sg, p := a.staging, a.session.Partition
-	name, st, empty := svc.File(p), a.stores[svc.Name], a.note.Digests[svc.Name].Records == 0
+	sg := a.staging
+	p := a.session.Partition
+	name := svc.File(p)
+	st := a.stores[svc.Name]
+	empty := a.note.Digests[svc.Name].Records == 0
 	if empty || st == nil || sg.Journal.HasFile(name) { // otherwise the epoch is pinned below, in one sync with the file
 		if err := sg.Journal.PinEpoch(r.Epoch); err != nil {
 			return err

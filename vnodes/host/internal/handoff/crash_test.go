@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // stopAt stops the first frame that is meant until its stream breaks, and tells
@@ -94,17 +94,17 @@ func TestSourceCrashesWithProposalLost(t *testing.T) {
 				w.Abort("s001")
 			}
 			a.StartAt(before)
-			a.View.Load().Cut.Store(true)
+			a.View.Load().Isolated.Store(true)
 			held, _ := a.Send(hosttest.Request(wire.OpRead, before.Ring, "kv", hosttest.KeyIn(crashP, 0), ""))
 			<-asked // it asks again
-			w.Until("the gate is shut", func() bool { return a.Phase(crashP) == slot.Proposed })
+			w.Until("the gate is shut", func() bool { return a.Phase(crashP) == admission.Proposed })
 			select {
 			case got := <-held:
 				t.Fatalf("answered while the outcome is not known: %v", got)
 			default:
 			}
 			w.SetFate(nil)
-			a.View.Load().Cut.Store(false)
+			a.View.Load().Isolated.Store(false)
 			a.View.Load().Learn(w.State())
 			if aborted {
 				if got := <-held; got.Code != wire.OK || string(got.Body[8:]) != "value0" {
@@ -142,7 +142,7 @@ func TestSourceCrashesWithProposalCommitted(t *testing.T) {
 			w.SetFate(func(*hosttest.Node, journal.Session) hosttest.Fate { return hosttest.LostBefore })
 			a.StartAt(st)
 			a.View.Load().Deaf.Store(true)
-			a.View.Load().Cut.Store(true)
+			a.View.Load().Isolated.Store(true)
 			held, _ := a.Send(hosttest.Request(wire.OpRead, st.Ring, "kv", hosttest.KeyIn(crashP, 0), ""))
 			write, _ := a.Send(hosttest.Request(wire.OpCommand, st.Ring, "kv", hosttest.KeyIn(crashP, 0), "put wrong"))
 			w.Until("the node is at work", func() bool { return len(a.Log.String()) > 0 })
@@ -155,7 +155,7 @@ func TestSourceCrashesWithProposalCommitted(t *testing.T) {
 				default:
 				}
 			}
-			if ph := a.Phase(crashP); ph == slot.Serving || ph == slot.Sealed {
+			if ph := a.Phase(crashP); ph == admission.Serving || ph == admission.Sealed {
 				t.Fatalf("phase %d", ph)
 			}
 			a.Crash()
@@ -178,7 +178,7 @@ func TestSourceCrashesAfterCleanUp(t *testing.T) {
 		a.Crash()
 		a.StartAt(before)
 		a.View.Load().Deaf.Store(true)
-		a.View.Load().Cut.Store(true)
+		a.View.Load().Isolated.Store(true)
 		for _, op := range []wire.Op{wire.OpRead, wire.OpCommand} {
 			if got := a.Ask(hosttest.Request(op, before.Ring, "kv", hosttest.KeyIn(crashP, 0), "put wrong")); got.Code != wire.Behind && got.Code != wire.Moved { // Moved if it was quick to ask
 				t.Errorf("operation %d: %v", op, got)
@@ -190,7 +190,7 @@ func TestSourceCrashesAfterCleanUp(t *testing.T) {
 			t.Errorf("coverage: %v", err)
 		}
 		a.View.Load().Deaf.Store(false)
-		a.View.Load().Cut.Store(false)
+		a.View.Load().Isolated.Store(false)
 		w.Settled() // it asks for the newer metadata by itself
 		a.MustRefuse(hosttest.KeyIn(crashP, 0), wire.Moved)
 		b.Filled(crashP, crashRecords)

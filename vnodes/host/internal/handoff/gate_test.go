@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -26,7 +27,7 @@ func TestProposedStaysProposed(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		const p = 4
 		var w *hosttest.World
-		looked := make(chan slot.Phase, 1)
+		looked := make(chan admission.Phase, 1)
 		w = hosttest.NewWorld(t, 2, 1, func(n *hosttest.Node) {
 			n.Tune = func(c *env.Config) {
 				c.Failpoint = func(x wire.Failpoint) error {
@@ -44,7 +45,7 @@ func TestProposedStaysProposed(t *testing.T) {
 		})
 		w.Node(1).Fill(p, 10)
 		w.Do(hosttest.Move(p, 0, 1, 2))
-		if got := <-looked; got != slot.Proposed {
+		if got := <-looked; got != admission.Proposed {
 			t.Errorf("the gate is in phase %d, want proposed", got)
 		}
 		w.Node(2).Filled(p, 10)
@@ -81,7 +82,7 @@ func TestDriverThatFindsItsSessionEnded(t *testing.T) {
 		w.Until("the driver has gone", func() bool { return len(m.Progress()) == 0 })
 		m.Slots.Ownership.Unlock()
 		tails := tail.Count(hosttest.VnodeOf(m, p))
-		if ph := a.Phase(p); tails > 0 || ph != slot.Serving {
+		if ph := a.Phase(p); tails > 0 || ph != admission.Serving {
 			t.Errorf("%d tails are left, and the gate is in phase %d", tails, ph)
 		}
 		w.Settled()

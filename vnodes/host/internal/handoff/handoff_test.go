@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -85,7 +85,7 @@ func TestMove(t *testing.T) {
 		})
 		w.SetFate(func(*hosttest.Node, journal.Session) hosttest.Fate {
 			b.MustRefuse(hosttest.KeyIn(p, 0), wire.Moved)
-			if ph := a.Phase(p); ph != slot.Proposed {
+			if ph := a.Phase(p); ph != admission.Proposed {
 				t.Errorf("the source proposes in phase %d", ph)
 			}
 			return hosttest.Applied
@@ -251,7 +251,7 @@ func TestSealEnds(t *testing.T) {
 					return hosttest.Deliver
 				}
 				// From the seal on the target says nothing.
-				if silent == "ready" && f.Ready() || silent == "chunk" && a.Phase(p) == slot.Sealed {
+				if silent == "ready" && f.Ready() || silent == "chunk" && a.Phase(p) == admission.Sealed {
 					stalled.Add(1)
 					return hosttest.Lose
 				}
@@ -321,7 +321,7 @@ func TestRecoveringSlotMoves(t *testing.T) {
 		w.Node(1).Start()
 		s := w.Begin(hosttest.Move(p, 0, 1, 3))
 		w.Until("an attempt has ended", func() bool { return strings.Contains(w.Node(1).Log.String(), "transfer attempt ended") })
-		if ph := w.Node(1).Phase(p); ph != slot.Recovering {
+		if ph := w.Node(1).Phase(p); ph != admission.Recovering {
 			t.Errorf("phase %d", ph)
 		}
 		blocked.Store(false)

@@ -2,16 +2,13 @@ package handoff
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -35,11 +32,19 @@ type outbound struct {
 	pipes    []*transfer.Pipe
 	flags    wire.Flags // of chunks
 	started  int        // how many shares have passed HandoffStarting
-	sealed   bool       // writers wait
+	progress progress
 	unseal   func()
-	proposed bool // the outcome is now raft's to decide
 	span     wire.Span
 }
+
+// progress is how far an attempt has come.
+type progress uint8
+
+const (
+	sending  progress = iota // the slots serve
+	sealed                   // writers wait
+	proposed                 // the outcome is raft's to decide
+)
 
 // share is one service's part of an outbound.
 type share struct {
@@ -57,7 +62,11 @@ func (h *outbound) try(ctx context.Context) error {
 		h.forget()
 		h.d.Restart()
 	}
-	h.pipes, h.flags, h.started, h.sealed, h.proposed, h.unseal = nil, 0, 0, false, false, func() {}
+	h.pipes = nil
+	h.flags = 0
+	h.started = 0
+	h.progress = sending
+	h.unseal = func() {}
 	h.span = h.trace()
 	err := h.attempt(ctx)
 	endSpan(h.span, err)
@@ -67,7 +76,8 @@ func (h *outbound) try(ctx context.Context) error {
 }
 
 func (h *outbound) attempt(ctx context.Context) error {
-	hs, d := h.source, h.d
+	hs := h.source
+	d := h.d
 	// After a restart, only a ring in which the session was open can tell how it ended.
 	if err := hs.Journal.PinEpoch(hs.Rings.Ring().Epoch); err != nil {
 		return err
@@ -114,45 +124,10 @@ func (h *outbound) attempt(ctx context.Context) error {
 	return h.switchOver(ctx)
 }
 
-// switchOver pauses writers, sends the last changes and proposes the switch.
-func (h *outbound) switchOver(ctx context.Context) error {
-	hs, d := h.source, h.d
-	var leaving []*slot.Vnode
-	for _, x := range h.shares {
-		leaving = append(leaving, x.v)
-	}
-	stay, err := hs.Logs.PrepareLeave(ctx, &d.Session, leaving)
-	if err != nil {
-		return err
-	}
-	defer stay()
-	if err := h.awaitSeal(ctx); err != nil {
-		return err
-	}
-	h.flags = wire.FlagSealed                   // no more pacing at the target: other handoffs wait to seal
-	if _, err := h.sendTails(ctx); err != nil { // changes made while waiting to seal
-		return fmt.Errorf("send changes: %w", err)
-	}
-	for _, x := range h.shares {
-		x.v.Store.Digest() // computed now, so that it is quick under the seal
-	}
-	err = h.seal(ctx)
-	if err == nil {
-		err = ctx.Err()
-	}
-	if err != nil {
-		hs.unseal(&d.Session)
-		return fmt.Errorf("seal: %w", err)
-	}
-	if err := h.propose(); err != nil {
-		return err
-	}
-	return hs.settle(ctx, h)
-}
-
 // open starts the tails, unless an attempt before has, and opens a stream to each target.
 func (h *outbound) open(ctx context.Context) error {
-	s, r := h.d.Session, h.source.Rings.Ring()
+	s := h.d.Session
+	r := h.source.Rings.Ring()
 	if h.shares == nil {
 		for _, svc := range h.source.Involved(&s, r) {
 			v, werr := h.source.Slots.Open(svc, s.Partition, 0)
@@ -187,7 +162,8 @@ func (h *outbound) open(ctx context.Context) error {
 // dial opens a stream to a target and decodes its answer into has.
 func (h *outbound) dial(ctx context.Context, to ring.NodeID, open transfer.Opening, has any) error {
 	s := h.d.Session
-	open.Session, open.Bytes = s, h.size()
+	open.Session = s
+	open.Bytes = h.size()
 	if h.span != nil {
 		open.Trace = h.span.Trace().String()
 	}
@@ -222,150 +198,24 @@ func (h *outbound) closeStreams() {
 
 // release ends an attempt, which ended with err.
 func (h *outbound) release(ctx context.Context, err error) {
-	if err != nil && !h.proposed && h.resumes(err) {
+	if err != nil && h.progress != proposed && h.resumes(err) {
 		for _, p := range h.pipes {
-			p.DrainBriefly()
+			p.CollectAcks()
 		}
 	}
 	h.closeStreams()
 	for _, x := range h.shares[:h.started] {
-		if !h.proposed {
+		if h.progress != proposed {
 			x.v.Do(func(v *slot.Vnode) { v.TellHandoff(h.d.Session.To, false) })
 		}
 	}
-	if err == nil || h.proposed || ctx.Err() != nil || !h.resumes(err) {
+	if err == nil || h.progress == proposed || ctx.Err() != nil || !h.resumes(err) {
 		h.forget()
 		return
 	}
 	for _, x := range h.shares {
 		x.tail.Give(x.taken)
 		x.taken = make(map[string]struct{})
-	}
-}
-
-// awaitSeal waits until there is a leader, and few enough slots of this node are sealed.
-func (h *outbound) awaitSeal(ctx context.Context) error {
-	for {
-		for h.source.Transfers.LeaderContact() > leaderContact {
-			if !system.Sleep(ctx, 50*time.Millisecond) {
-				return ctx.Err()
-			}
-		}
-		unseal, ok := h.source.Pacer.SealInTurn(ctx, h.source.Config.SealTimeout)
-		if !ok {
-			return ctx.Err()
-		}
-		if h.source.Transfers.LeaderContact() <= leaderContact {
-			h.unseal = unseal
-			return nil
-		}
-		unseal()
-	}
-}
-
-// seal pauses writes, sends the remaining changes and waits until every target has verified
-// its copy, for SealTimeout at most.
-func (h *outbound) seal(ctx context.Context) error {
-	h.d.Enter("sealed")
-	h.sealed = true
-	late := time.AfterFunc(h.source.Config.SealTimeout, h.closeStreams)
-	defer late.Stop()
-	if err := errors.Join(h.pauseWrites(ctx), h.source.Failpoint(wire.SourceSealed)); err != nil {
-		return err
-	}
-	if _, err := h.sendTails(ctx); err != nil {
-		return err
-	}
-	end := streamEnd{Digests: make(map[string]storage.Digest), Groups: make(map[string]*journal.LogState)}
-	for _, x := range h.shares {
-		end.Digests[x.v.Service.Name] = x.v.Store.Digest()
-		if h.d.Session.Kind == ring.StepDrop {
-			continue
-		}
-		state, err := h.source.Logs.Export(x.v, h.d.Session.To)
-		if err != nil {
-			return err
-		}
-		if state != nil {
-			end.Groups[x.v.Service.Name] = state
-		}
-	}
-	body, err := json.Marshal(end)
-	if err = errors.Join(err, h.source.Failpoint(wire.SourceEnded)); err != nil {
-		return err
-	}
-	for _, p := range h.pipes {
-		if _, err := p.Ask(wire.FlagLast, body, h.source.Config.SealTimeout); err != nil {
-			return err
-		}
-	}
-	return h.source.Failpoint(wire.SourceReady)
-}
-
-// pauseWrites seals all vnodes.
-func (h *outbound) pauseWrites(ctx context.Context) error {
-	if h.d.Session.Kind != ring.StepDrop { // a drop takes no log along
-		ctx, cancel := context.WithTimeout(ctx, h.source.Config.SealTimeout/2)
-		defer cancel()
-		for _, x := range h.shares {
-			if err := h.source.Logs.SealWhenMovable(ctx, x.v); err != nil {
-				return err
-			}
-		}
-	}
-	return h.change(slot.Serving, slot.Sealed)
-}
-
-// change brings all vnodes from one phase to the next; those that have made the
-// step before stay where they are.
-func (h *outbound) change(from, to slot.Phase) error {
-	for _, x := range h.shares {
-		done := false
-		if !x.v.Do(func(v *slot.Vnode) { done = v.Change(from, to) }) {
-			return storage.ErrClosed
-		}
-		if !done {
-			return fmt.Errorf("the vnode of service %s has changed its phase during the transfer", x.v.Service.Name)
-		}
-	}
-	return nil
-}
-
-// propose makes the point of no return durable: from here on the vnodes answer
-// nothing until the outcome is known.
-func (h *outbound) propose() error {
-	s := h.d.Session
-	if err := h.change(slot.Sealed, slot.Proposed); err != nil {
-		_ = h.change(slot.Proposed, slot.Sealed) // those that made the step
-		h.source.unseal(&s)
-		return err
-	}
-	note := journal.SessionNote{Session: s, State: journal.NoteProposed, Digests: make(map[string]storage.Digest)}
-	for _, x := range h.shares {
-		note.Digests[x.v.Service.Name] = x.v.Store.Digest()
-	}
-	err := h.source.Failpoint(wire.SourceProposing)
-	if err == nil {
-		err = h.source.Journal.PutSession(note)
-	}
-	if err != nil {
-		// It may be on the disk or not: stay sealed, and try again from the start.
-		return errors.Join(fmt.Errorf("note the proposal: %w", err), h.change(slot.Proposed, slot.Sealed))
-	}
-	h.source.Slots.SetProposal(s)
-	h.proposed = true
-	return nil
-}
-
-// tell lets the target know that the session is committed.
-func (h *outbound) tell() {
-	if h.d.Session.Kind == ring.StepDrop || h.shares == nil {
-		return // no target waits on an open stream
-	}
-	for _, p := range h.pipes {
-		if err := p.Announce(h.source.Epoch()); err != nil {
-			h.source.Log.Debug("target not told of the switch", "transfer", h.d.Session.ID, "err", err)
-		}
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // of either node it starts over. Writes made meanwhile arrive in both cases.
 func TestResumedHandoff(t *testing.T) {
 	t.Parallel()
-	const p, records, cut = 4, 400, 40
+	const p, records, breakAt = 4, 400, 40
 	for name, c := range map[string]struct {
 		again  func(a, b *hosttest.Node)
 		resume bool
@@ -45,7 +45,7 @@ func TestResumedHandoff(t *testing.T) {
 					}
 				case f.Kind == wire.KindChunk && broken.Load():
 					later.Add(1)
-				case f.Answer && !broken.Load() && acked.Add(1) == cut:
+				case f.Answer && !broken.Load() && acked.Add(1) == breakAt:
 					broken.Store(true)
 					return hosttest.Sever
 				}
@@ -66,7 +66,7 @@ func TestResumedHandoff(t *testing.T) {
 				b.MustGet(hosttest.KeyIn(p, i), fmt.Sprint("value", i))
 			}
 			whole := int64(records / 4) // chunks of the whole
-			if resumed := later.Load() < whole-cut/2; resumed != c.resume {
+			if resumed := later.Load() < whole-breakAt/2; resumed != c.resume {
 				t.Errorf("%d chunks after the break, %d streams; resumed %t, want %t", later.Load(), streams.Load(), resumed, c.resume)
 			}
 		})

@@ -17,7 +17,8 @@ import (
 // awaitFold lets large partitions go to a target one at a time. Together they would be no faster, since
 // bulk work runs in turns; but each would collect a longer tail, and all would switch at once. done is idempotent.
 func (h *outbound) awaitFold(ctx context.Context) (done func(), err error) {
-	hs, s := h.source, &h.d.Session
+	hs := h.source
+	s := &h.d.Session
 	var size int64
 	for _, svc := range hs.Involved(s, hs.Rings.Ring()) {
 		if info, err := os.Stat(filepath.Join(hs.Config.Dir, svc.File(s.Partition))); err == nil {
@@ -72,10 +73,11 @@ func (h *outbound) send(ctx context.Context, v *slot.Vnode, o *transfer.Chunker)
 	if err := h.source.Failpoint(wire.SourceChunk); err != nil {
 		return err
 	}
-	if !h.sealed && !h.source.Pacer.Out.Pass(ctx, o.Bytes*len(h.pipes)) {
+	if h.progress == sending && !h.source.Pacer.Out.Pass(ctx, o.Bytes*len(h.pipes)) {
 		return ctx.Err()
 	}
-	body, flags := o.Body(), h.flags|transfer.BusyFlag(h.source.Env)
+	body := o.Body()
+	flags := h.flags | transfer.BusyFlag(h.source.Env)
 	for _, p := range h.pipes {
 		if err := p.Chunk(v.Service.ID, flags, body); err != nil {
 			return err
@@ -96,28 +98,19 @@ func (h *outbound) sendTails(ctx context.Context) (int, error) {
 		maps.Copy(x.taken, keys)
 		total += len(keys)
 		h.d.Total.Add(int64(len(keys)))
-		if err := x.v.Store.Sync(); err != nil { // then every key's record is durable
-			return 0, err
-		}
 		o := transfer.Chunker{Limit: h.source.Config.ChunkBytes, Flush: func(o *transfer.Chunker) error { return h.send(ctx, x.v, o) }}
-		for k := range keys {
-			r, ok, err := x.v.Store.Get([]byte(k))
-			if err != nil {
-				return 0, err
-			}
-			if ok && !o.Add([]byte(k), r) {
-				break
-			}
+		if err := x.v.Store.VisitKeys(keys, o.Add); err != nil {
+			return 0, err
 		}
 		if err := o.End(); err != nil {
 			return 0, err
 		}
 	}
-	if h.sealed {
+	if h.progress != sending {
 		return total, nil
 	}
 	for _, p := range h.pipes {
-		if err := p.Drain(); err != nil {
+		if err := p.AwaitAcks(); err != nil {
 			return 0, err
 		}
 	}
@@ -141,7 +134,8 @@ func (h *outbound) openStage(ctx context.Context, to ring.NodeID) error {
 	h.closeStreams()
 	h.pipes = nil
 	for _, x := range h.shares {
-		x.folded, x.whole = nil, false
+		x.folded = nil
+		x.whole = false
 	}
 	h.d.Restart()
 	open.Resume = false

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -48,7 +49,8 @@ func (hs *source) schedule() {
 
 // run retries the session until it is committed or aborted.
 func (hs *source) run(ctx context.Context, d *transfer.Job) {
-	s, h := d.Session, &outbound{source: hs, d: d}
+	s := d.Session
+	h := &outbound{source: hs, d: d}
 	stall := newStallDetector(hs.Config.StallTime)
 	for wait := (system.Backoff{First: 50 * time.Millisecond, Limit: 2 * time.Second}); ; {
 		err := hs.attempt(ctx, h)
@@ -160,7 +162,8 @@ func (hs *source) commit(ctx context.Context, s *journal.Session) error {
 // conclude opens or closes the gates according to the outcome. The note of a committed session
 // stays until the cleaner has deleted the files.
 func (hs *source) conclude(h *outbound, committed bool) error {
-	d, s := h.d, h.d.Session
+	d := h.d
+	s := h.d.Session
 	point := wire.SourceAborted
 	if committed {
 		point = wire.SourceCommitted
@@ -193,7 +196,7 @@ func (hs *source) conclude(h *outbound, committed bool) error {
 // unseal lets the vnodes that s has sealed serve again.
 func (hs *source) unseal(s *journal.Session) {
 	for _, v := range hs.vnodesOf(s) {
-		v.Do(func(v *slot.Vnode) { v.Change(slot.Sealed, slot.Serving) })
+		v.Do(func(v *slot.Vnode) { v.Change(admission.Sealed, admission.Serving) })
 	}
 }
 
@@ -204,7 +207,7 @@ func (hs *source) vnodesOf(s *journal.Session) (all []*slot.Vnode) {
 		if v == nil {
 			continue
 		}
-		if now := v.Gate().Phase; now == slot.Sealed || now == slot.Proposed || s.Moves(svc.Replicas(hs.Slots.Ring())) {
+		if now := v.Gate().Phase; now == admission.Sealed || now == admission.Proposed || s.Moves(svc.Replicas(hs.Slots.Ring())) {
 			all = append(all, v)
 		}
 	}
@@ -237,7 +240,8 @@ func newStallDetector(limit time.Duration) *stallDetector {
 // over reports whether records has not changed for the limit.
 func (s *stallDetector) over(records int64, now time.Time) bool {
 	if records != s.records {
-		s.records, s.since = records, now
+		s.records = records
+		s.since = now
 		return false
 	}
 	return now.Sub(s.since) > s.limit

@@ -18,9 +18,11 @@ import (
 // enter makes st the only stream of its session, and takes over or deletes what an earlier
 // stream has staged. leave must be called when the stream has ended.
 func (rc *receiver) enter(st env.Stream) (leave func(), err error) {
-	table, s := rc.target.staging, rc.open.Session
+	table := rc.target.staging
+	s := rc.open.Session
 	detach := table.attach(s.ID, st)
-	rc.staging, rc.arrived = newStaged(s), table.ready(s.ID)
+	rc.staging = newStaged(s)
+	rc.arrived = table.ready(s.ID)
 	leave = func() {
 		table.park(rc.staging)
 		detach()
@@ -49,22 +51,11 @@ func (rc *receiver) reopenIfReady() error {
 // resumeStaged continues with what an earlier stream has staged if the source asks to resume,
 // and deletes it otherwise.
 func (rc *receiver) resumeStaged() error {
-	t, id := rc.target, rc.open.Session.ID
-	old, wasReady := t.staging.get(id), false
-	switch {
-	case old == nil:
-	case !rc.open.Resume:
-		if err := t.staging.discard(old); err != nil {
-			return err
-		}
-	case !t.staging.remove(old): // the session has just ended
-	case old.note == nil:
-		rc.staging.stores, rc.staging.keys = old.stores, old.keys
-	default: // the source missed READY
-		if err := t.Journal.DeleteSession(id); err != nil {
-			return err
-		}
-		rc.staging.stores, wasReady = old.stores, true
+	t := rc.target
+	id := rc.open.Session.ID
+	wasReady, err := rc.takeOver(t.staging.get(id))
+	if err != nil {
+		return err
 	}
 	var errs []error
 	for _, svc := range rc.services {
@@ -85,6 +76,32 @@ func (rc *receiver) resumeStaged() error {
 		errs = append(errs, t.Storage.Remove(name))
 	}
 	return errors.Join(errs...)
+}
+
+// takeOver makes the files of an earlier stream this one's, or discards them if the source starts over. old may be nil.
+func (rc *receiver) takeOver(old *staged) (wasReady bool, err error) {
+	t := rc.target
+	if old == nil {
+		return false, nil
+	}
+	if !rc.open.Resume {
+		return false, t.staging.discard(old)
+	}
+	removed := t.staging.remove(old)
+	if !removed { // the session has just ended
+		return false, nil
+	}
+	if old.note == nil {
+		rc.staging.stores = old.stores
+		rc.staging.keys = old.keys
+		return false, nil
+	}
+	// The source has missed READY.
+	if err := t.Journal.DeleteSession(rc.open.Session.ID); err != nil {
+		return false, err
+	}
+	rc.staging.stores = old.stores
+	return true, nil
 }
 
 // kept tells the source what it need not send again: a keptAnswer, or nil.
@@ -187,10 +204,12 @@ func (rc *receiver) end(f *wire.Frame) error {
 	if err != nil {
 		return fmt.Errorf("note that the session is ready: %w", err)
 	}
-	rc.staging.note, rc.staging.unseal = &note, rc.target.Pacer.Seal(rc.target.Config.SealTimeout)
+	rc.staging.note = &note
+	rc.staging.unseal = rc.target.Pacer.Seal(rc.target.Config.SealTimeout)
 	verified := rc.staging
 	rc.target.staging.put(verified)
-	rc.staging, rc.ready = newStaged(note.Session), true
+	rc.staging = newStaged(note.Session)
+	rc.ready = true
 	if err := rc.target.Failpoint(wire.TargetReady); err != nil {
 		return err
 	}

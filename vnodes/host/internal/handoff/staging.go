@@ -246,7 +246,8 @@ func (sg *staging) DropStaged(svc *service.Service, p ring.Partition) error {
 		if n.State != journal.NoteReady || n.Session.Partition != p || !n.Moves(svc.Name) {
 			continue
 		}
-		if delete(n.Digests, svc.Name); len(n.Digests) > 0 {
+		delete(n.Digests, svc.Name)
+		if len(n.Digests) > 0 {
 			err = sg.Journal.PutSession(n)
 		} else {
 			err = sg.Journal.DeleteSession(n.Session.ID)

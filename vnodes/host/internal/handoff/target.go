@@ -65,7 +65,15 @@ func (ht *target) receive(ctx context.Context, in *transfer.Inbound) error {
 		}
 		many := f.Kind == wire.KindChunk && f.Flags&wire.FlagSealed == 0 && rc.open.Session.ID != ""
 		// Throttle before the acknowledgement, which the sender counts as progress. An empty chunk has one byte.
-		if many && len(f.Body) > 1 && !ht.Pacer.In.Pass(ctx, len(f.Body)) || !acks.add(&f, rc.inTurn(ctx, &f, many)) {
+		if many && len(f.Body) > 1 {
+			passed := ht.Pacer.In.Pass(ctx, len(f.Body))
+			if !passed {
+				return nil
+			}
+		}
+		outcome := rc.inTurn(ctx, &f, many)
+		more := acks.add(&f, outcome)
+		if !more {
 			return nil
 		}
 	}

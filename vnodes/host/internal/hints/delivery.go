@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -99,7 +100,8 @@ func deliveryKey(id service.VnodeID) string {
 // has lost the slot, or to another fallback if this node is leaving.
 func (hd *delivery) destination(v *slot.Vnode) (ring.NodeID, transfer.Mode) {
 	r := hd.Rings.Ring()
-	p, owner := v.ID.Partition, v.ID.Fallback
+	p := v.ID.Partition
+	owner := v.ID.Fallback
 	if v.Service.PlacedOn(r, p, owner) {
 		if hd.Config.Up(owner) {
 			return owner, transfer.ModeHints
@@ -137,9 +139,9 @@ func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
 	done := make(chan error, 1)
 	step := ring.Step{Kind: transfer.KindHinted, Partition: id.Partition, From: hd.Node, To: open.Holder}
 	begun := hd.jobs.Start(deliveryKey(id), journal.Session{Step: step, Service: svc.Name}, func(ctx context.Context, d *transfer.Job) {
-		v.Do(func(v *slot.Vnode) { v.Change(slot.Serving, slot.Proposed) }) // stop answering: the successor may overwrite these records
+		v.Do(func(v *slot.Vnode) { v.Change(admission.Serving, admission.Proposed) }) // stop answering: the successor may overwrite these records
 		err := hd.deliver(ctx, d, v, transfer.ModeKeep)
-		v.Do(func(v *slot.Vnode) { v.Change(slot.Proposed, slot.Serving) })
+		v.Do(func(v *slot.Vnode) { v.Change(admission.Proposed, admission.Serving) })
 		done <- err
 	})
 	if !begun {

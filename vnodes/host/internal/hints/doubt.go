@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// While a node is paused or cut off, a fallback may take writes for its slots with one
+// While a node is paused or disconnected, a fallback may take writes for its slots with one
 // replica. The node finds out before it answers with old values:
 //
 //   - after a pause (SIGSTOP, a suspended machine) its heartbeat is late, which every
@@ -80,7 +80,8 @@ func (hw *waiter) doubt(ids []service.VnodeID) {
 	hw.mu.Lock()
 	hw.doubts++
 	for _, id := range ids {
-		svc, r := hw.Services[id.Service], hw.slots.Ring()
+		svc := hw.Services[id.Service]
+		r := hw.slots.Ring()
 		if !svc.ReadsOneSlot(r) || r.Place(id.Partition, hw.Node) != 0 {
 			continue
 		}
@@ -88,7 +89,8 @@ func (hw *waiter) doubt(ids []service.VnodeID) {
 		if w.since == 0 {
 			w.begun = time.Now()
 		}
-		w.since, w.up = hw.doubts, max(w.up, int(hw.upBefore.Load()))
+		w.since = hw.doubts
+		w.up = max(w.up, int(hw.upBefore.Load()))
 		hw.setWait(id, w)
 		inDoubt = append(inDoubt, id)
 	}

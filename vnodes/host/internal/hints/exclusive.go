@@ -93,7 +93,8 @@ func (fb *fallbacks) becomeExclusive(id service.VnodeID, c *lease, changes int, 
 		gather()
 		return
 	}
-	if !fb.Tasks.Go(gather) {
+	started := fb.Tasks.Go(gather)
+	if !started {
 		fb.mu.Lock()
 		wants := c.gathering[id]
 		delete(c.gathering, id)

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // While a slot waits for hints, a command that another replica may run is sent there; one
@@ -26,7 +26,7 @@ func TestSlotThatWaitsSendsCommandsElsewhere(t *testing.T) {
 		})
 		a.Start()
 		held, _ := a.Send(hosttest.Request(wire.OpCommand, w.Ring(), "kv", hosttest.KeyIn(p, 1), "put held"))
-		w.Until("the slot waits", func() bool { return a.Phase(p) == slot.Recovering })
+		w.Until("the slot waits", func() bool { return a.Phase(p) == admission.Recovering })
 		hasty := hosttest.Request(wire.OpCommand, w.Ring(), "kv", hosttest.KeyIn(p, 1), "put hasty")
 		hasty.Hasty = true
 		if got := a.Ask(hasty); got.Code != wire.NotReadable {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -16,7 +17,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -131,7 +131,7 @@ func TestOwnerWaitsForHints(t *testing.T) {
 		})
 		a.Start()
 		early, _ := a.Send(hosttest.Request(wire.OpRead, w.Ring(), "kv", hosttest.KeyIn(p, 0), ""))
-		w.Until("the slot waits", func() bool { return a.Phase(p) == slot.Recovering })
+		w.Until("the slot waits", func() bool { return a.Phase(p) == admission.Recovering })
 		effect := hosttest.Request(wire.OpEffect, w.Ring(), "kv", hosttest.KeyIn(p, 1), "")
 		effect.Effect = storage.AppendWrites(nil, []storage.Write{{Key: []byte("e"), Record: vnodes.Record{Stamp: vnodes.Stamp{Time: 1}}}})
 		if got := a.Ask(effect); got.Code != wire.OK {
@@ -167,7 +167,7 @@ func TestReplicaDoesNotWaitForSilentHolder(t *testing.T) {
 		})
 		a.Start()
 		read, _ := a.Send(hosttest.Request(wire.OpRead, w.Ring(), "kv", hosttest.KeyIn(p, 1), ""))
-		w.Until("the slot waits", func() bool { return a.Phase(p) == slot.Recovering })
+		w.Until("the slot waits", func() bool { return a.Phase(p) == admission.Recovering })
 		c.Stop()
 		if got := <-read; got.Code != wire.OK {
 			t.Errorf("%v", got)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -63,7 +64,11 @@ func (fb *fallbacks) Dispatch(svc *service.Service, r *wire.Request) {
 		return
 	}
 	id := service.VnodeID{Service: svc.ID, Partition: ring.Partition(r.Partition), Fallback: ring.NodeID(r.For)}
-	fb.requestLease(id, leaseRequest{sole: r.Op != wire.OpEffect, counts: r.Flags&wire.FlagCounts != 0, done: func(err error) {
+	kind := exclusiveLease
+	if r.Op == wire.OpEffect {
+		kind = sharedLease
+	}
+	fb.requestLease(id, leaseRequest{kind: kind, counts: r.Flags&wire.FlagCounts != 0, done: func(err error) {
 		switch {
 		case err != nil:
 			fb.FailErr(r, err)
@@ -78,7 +83,9 @@ func (fb *fallbacks) Dispatch(svc *service.Service, r *wire.Request) {
 // forRequest returns the fallback that r is for, or errNoLease if r needs a lease that this
 // node lacks. With one replica, reads and commands need an exclusive one.
 func (fb *fallbacks) forRequest(svc *service.Service, r *wire.Request) (*slot.Vnode, error) {
-	p, owner, now := ring.Partition(r.Partition), ring.NodeID(r.For), fb.Rings.Ring()
+	p := ring.Partition(r.Partition)
+	owner := ring.NodeID(r.For)
+	now := fb.Rings.Ring()
 	sole := svc.Replicas(now) == 1 && (r.Op == wire.OpRead || r.Op == wire.OpCommand)
 	if sole && ring.Epoch(r.Epoch) < now.Epoch && !svc.PlacedOn(now, p, owner) {
 		return nil, wire.Errorf(wire.Stale, "partition %d has another owner now", p)
@@ -161,8 +168,9 @@ func (fb *fallbacks) Keep(svc *service.Service, p ring.Partition, node ring.Node
 func (fb *fallbacks) dropIfUnchanged(v *slot.Vnode, before storage.Digest) bool {
 	same := false
 	v.Do(func(v *slot.Vnode) {
-		if same = v.Store.Digest() == before; same {
-			v.SetGate(slot.Gate{Phase: slot.Gone, Gen: math.MaxUint64}) // what comes now is answered MOVED and planned anew
+		same = v.Store.Digest() == before
+		if same {
+			v.SetGate(slot.Gate{Phase: admission.Gone, Gen: math.MaxUint64}) // what comes now is answered MOVED and planned anew
 		}
 	})
 	if !same {

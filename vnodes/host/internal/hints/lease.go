@@ -44,11 +44,19 @@ type lease struct {
 
 // leaseRequest is a caller that waits for a lease on one slot.
 type leaseRequest struct {
-	proof  bool // a majority must note it: for handed-over hints of a slot with one replica
-	sole   bool // it must be exclusive
+	kind   leaseKind
 	counts bool // quorums will count the hints
 	done   func(error)
 }
+
+// leaseKind says what it takes to get a lease.
+type leaseKind uint8
+
+const (
+	sharedLease    leaseKind = iota // the members that are up are told of it
+	majorityLease                   // a majority must note it: for handed-over hints of a slot with one replica
+	exclusiveLease                  // a majority must note it, nobody may reach the owner, and other holders must hand over
+)
 
 // errNoLease reports that a lease must be acquired first.
 var errNoLease = errors.New("the slot has no hint lease")
@@ -99,8 +107,13 @@ func (fb *fallbacks) requestLease(id service.VnodeID, w leaseRequest) {
 // awaitLease acquires the lease for hints that another holder hands over.
 func (fb *fallbacks) awaitLease(id service.VnodeID) error {
 	done := make(chan error, 1)
-	proof := fb.Services[id.Service].Replicas(fb.Rings.Ring()) == 1
-	fb.requestLease(id, leaseRequest{proof: proof, counts: !proof, done: func(err error) { done <- err }})
+	w := leaseRequest{done: func(err error) { done <- err }}
+	if fb.Services[id.Service].Replicas(fb.Rings.Ring()) == 1 {
+		w.kind = majorityLease
+	} else {
+		w.counts = true
+	}
+	fb.requestLease(id, w)
 	return <-done
 }
 
@@ -115,15 +128,18 @@ func (fb *fallbacks) startRounds(owner ring.NodeID) {
 	}
 	c.running = true
 	fb.mu.Unlock()
-	if fb.Tasks.Go(func() {
-		for fb.round(owner, c) {
+	started := fb.Tasks.Go(func() {
+		for more := true; more; {
+			more = fb.round(owner, c)
 		}
-	}) {
+	})
+	if started {
 		return
 	}
 	fb.mu.Lock()
 	wanted := c.wanted
-	c.wanted, c.running = make(map[service.VnodeID][]leaseRequest), false // Close has begun
+	c.wanted = make(map[service.VnodeID][]leaseRequest)
+	c.running = false
 	fb.mu.Unlock()
 	for _, wants := range wanted {
 		answerRequests(wants, wire.Errorf(wire.ShuttingDown, "the node is stopping"))
@@ -145,13 +161,16 @@ func (fb *fallbacks) round(owner ring.NodeID, c *lease) (more bool) {
 		fb.mu.Unlock()
 		return false
 	}
-	batch, heard, changes := c.wanted, c.heard, c.changes
-	c.wanted, c.shrunk = make(map[service.VnodeID][]leaseRequest), false
+	batch := c.wanted
+	heard := c.heard
+	changes := c.changes
+	c.wanted = make(map[service.VnodeID][]leaseRequest)
+	c.shrunk = false
 	named := maps.Clone(c.held)
 	sole := false
 	for id, wants := range batch {
 		named[id] = named[id] || slices.ContainsFunc(wants, func(w leaseRequest) bool { return w.counts })
-		sole = sole || slices.ContainsFunc(wants, func(w leaseRequest) bool { return w.sole })
+		sole = sole || slices.ContainsFunc(wants, func(w leaseRequest) bool { return w.kind == exclusiveLease })
 	}
 	fb.mu.Unlock()
 
@@ -164,9 +183,9 @@ func (fb *fallbacks) round(owner ring.NodeID, c *lease) (more bool) {
 		switch {
 		case err != nil:
 			return err
-		case w.sole && said.up:
+		case w.kind == exclusiveLease && said.up:
 			return wire.Errorf(wire.OwnerUp, "node %s can be reached: nobody stands in for it", owner)
-		case (w.sole || w.proof) && said.noted < need:
+		case w.kind != sharedLease && said.noted < need:
 			return wire.Errorf(wire.Unavailable, "node %s is down, and only %d of %d members could note that this one stands in for it", owner, said.noted, need)
 		}
 		return nil
@@ -184,7 +203,7 @@ func (fb *fallbacks) round(owner ring.NodeID, c *lease) (more bool) {
 	for id, wants := range batch {
 		var alone []leaseRequest
 		for _, w := range wants {
-			if err := verdict(w); err != nil || !w.sole {
+			if err := verdict(w); err != nil || w.kind != exclusiveLease {
 				w.done(err)
 				continue
 			}
@@ -240,7 +259,8 @@ func (fb *fallbacks) publish(owner ring.NodeID, c *lease, slots map[service.Vnod
 		return said, err
 	}
 	said = leaseAnswers{notes: make(map[ring.NodeID][]*holderNote)}
-	if said.add(fb.holders.of(owner)); !fb.holders.isNewcomer() {
+	said.add(fb.holders.of(owner))
+	if !fb.holders.isNewcomer() {
 		said.noted = 1
 	}
 	open := &leaseMessage{Owner: owner, Holder: fb.Node, Note: n, Sole: sole}
@@ -277,7 +297,8 @@ func (fb *fallbacks) publish(owner ring.NodeID, c *lease, slots map[service.Vnod
 func (fb *fallbacks) idleLease(owner ring.NodeID) (idle holderNote) {
 	if n := fb.holders.note(owner, fb.Node); n != nil {
 		notIdle := func(name string, _ []ring.Partition) bool { return !fb.IsIdle(name) }
-		idle.Slots, idle.Counted = maps.Clone(n.Slots), maps.Clone(n.Counted)
+		idle.Slots = maps.Clone(n.Slots)
+		idle.Counted = maps.Clone(n.Counted)
 		maps.DeleteFunc(idle.Slots, notIdle)
 		maps.DeleteFunc(idle.Counted, notIdle)
 	}
@@ -345,7 +366,8 @@ func (fb *fallbacks) maintainLease(owner ring.NodeID) {
 	if len(c.held) == 0 && len(fb.idleLease(owner).Slots) == 0 {
 		c.shrunk = true // also when an earlier run of this node has left the note
 	}
-	shrunk, told := c.shrunk, maps.Clone(c.told)
+	shrunk := c.shrunk
+	told := maps.Clone(c.told)
 	fb.mu.Unlock()
 	if shrunk {
 		fb.startRounds(owner)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -16,7 +17,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // asFallback asks the node for an operation as the fallback of owner.
@@ -26,46 +26,46 @@ func asFallback(n *hosttest.Node, op wire.Op, key, body string, owner int) hostt
 	return n.Ask(r)
 }
 
-// cutOffWorld makes a world in which node 1 has one replica of everything and seems down to
-// the others, and nobody reaches it, while cut is set.
-func cutOffWorld(t *testing.T, n int) (w *hosttest.World, cut *atomic.Bool) {
-	cut = new(atomic.Bool)
+// isolatingWorld makes a world in which node 1 has one replica of everything and seems down to
+// the others, and nobody reaches it, while isolated is set.
+func isolatingWorld(t *testing.T, n int) (w *hosttest.World, isolated *atomic.Bool) {
+	isolated = new(atomic.Bool)
 	w = hosttest.NewWorld(t, n, 1, func(n *hosttest.Node) {
 		n.Tune = func(c *env.Config) {
 			up := c.Up
 			c.Up = func(id ring.NodeID) bool {
-				return up(id) && (!cut.Load() || id == c.Node || id != hosttest.NodeID(1) && c.Node != hosttest.NodeID(1))
+				return up(id) && (!isolated.Load() || id == c.Node || id != hosttest.NodeID(1) && c.Node != hosttest.NodeID(1))
 			}
 		}
 	})
 	w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment {
-		if cut.Load() && (f.From == hosttest.NodeID(1) || f.To == hosttest.NodeID(1)) {
+		if isolated.Load() && (f.From == hosttest.NodeID(1) || f.To == hosttest.NodeID(1)) {
 			return hosttest.Sever
 		}
 		return hosttest.Deliver
 	})
-	return w, cut
+	return w, isolated
 }
 
-// fallbackWorld is a cutOffWorld of three in which node 1, which is cut off, has "old"
+// fallbackWorld is an isolatingWorld of three in which node 1, which is disconnected, has "old"
 // under key and node 2 has taken "new" in its place.
-func fallbackWorld(t *testing.T) (w *hosttest.World, cut *atomic.Bool, key string) {
+func fallbackWorld(t *testing.T) (w *hosttest.World, isolated *atomic.Bool, key string) {
 	t.Helper()
-	w, cut = cutOffWorld(t, 3)
+	w, isolated = isolatingWorld(t, 3)
 	key = hosttest.KeyIn(1, 0)
 	w.Node(1).MustPut(key, "old")
-	cut.Store(true)
+	isolated.Store(true)
 	if got := asFallback(w.Node(2), wire.OpCommand, key, "put new", 1); got.Code != wire.OK {
 		t.Fatal(got)
 	}
-	return w, cut, key
+	return w, isolated, key
 }
 
 // An exclusive lease is refused if the fallback or any member that it asks can reach the owner.
 func TestNoLeaseWhileOwnerAnswers(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		const p = 1
-		w, cut := cutOffWorld(t, 3)
+		w, isolated := isolatingWorld(t, 3)
 		if got := asFallback(w.Node(2), wire.OpCommand, hosttest.KeyIn(p, 0), "put x", 1); got.Code != wire.OwnerUp {
 			t.Errorf("the fallback reaches the owner: %v", got)
 		}
@@ -79,7 +79,7 @@ func TestNoLeaseWhileOwnerAnswers(t *testing.T) {
 			t.Errorf("another member reaches the owner: %v", got)
 		}
 		w.Net.SetHook(nil)
-		cut.Store(false)
+		isolated.Store(false)
 		w.Settled()
 	})
 }
@@ -181,18 +181,18 @@ func TestAllRestartWithoutTheHolder(t *testing.T) {
 	})
 }
 
-// An owner that was cut off polls for hints before it answers a request forwarded by a member that
+// An owner that was disconnected polls for hints before it answers a request forwarded by a member that
 // knows of a lease.
 func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w, cut, key := fallbackWorld(t)
+		w, isolated, key := fallbackWorld(t)
 		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment { // its questions pass, nothing else does
 			if (f.From == hosttest.NodeID(1) || f.To == hosttest.NodeID(1)) && (f.Opened != wire.OpHintsFor || f.From != hosttest.NodeID(1)) {
 				return hosttest.Sever
 			}
 			return hosttest.Deliver
 		})
-		w.Node(1).MustGet(key, "old") // a client of its side of the cut
+		w.Node(1).MustGet(key, "old") // a client of its side of the broken links
 		ask := func() hosttest.Answer {
 			r := hosttest.Request(wire.OpRead, w.Ring(), "kv", key, "")
 			r.Flags = wire.FlagHeld
@@ -202,7 +202,7 @@ func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
 		if got := ask(); got.Code != wire.Deadline {
 			t.Errorf("hints are to come: %v", got)
 		}
-		cut.Store(false)
+		isolated.Store(false)
 		w.Net.SetHook(nil)
 		w.Settled()
 		w.Node(1).MustGet(key, "new")
@@ -212,17 +212,17 @@ func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
 // A holder tells the owner of itself when it reaches it again, before it delivers.
 func TestOwnerHearsOfHolderWhenItIsBack(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
-		w, cut, key := fallbackWorld(t)
+		w, isolated, key := fallbackWorld(t)
 		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment {
 			if f.Opened == wire.OpHandoff {
 				return hosttest.Sever
 			}
 			return hosttest.Deliver
 		})
-		cut.Store(false)
+		isolated.Store(false)
 		w.Until("the slot waits", func() bool {
 			_ = w.Node(1).Get(hosttest.KeyIn(hosttest.PartitionOf(key), 1))
-			return w.Node(1).Phase(hosttest.PartitionOf(key)) == slot.Recovering
+			return w.Node(1).Phase(hosttest.PartitionOf(key)) == admission.Recovering
 		})
 		w.Net.SetHook(nil)
 		w.Settled()

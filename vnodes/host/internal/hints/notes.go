@@ -74,7 +74,8 @@ func (h *holders) drop(owner, holder ring.NodeID, n *holderNote) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if delete(h.notes[owner], holder); len(h.notes[owner]) == 0 {
+	delete(h.notes[owner], holder)
+	if len(h.notes[owner]) == 0 {
 		delete(h.notes, owner)
 	}
 	h.known.Add(-1)

@@ -52,10 +52,15 @@ type waiter struct {
 
 // setWait sets the wait of a slot, and tells the slot table. mu is held.
 func (hw *waiter) setWait(id service.VnodeID, w wait) {
-	if hw.waits[id] = w; w.since == 0 {
+	if w.since == 0 {
 		delete(hw.waits, id)
+	} else {
+		hw.waits[id] = w
 	}
-	hw.slots.Update(id, func(s *slot.State) { s.Waits, s.Why = w.since != 0, w.why })
+	hw.slots.Update(id, func(s *slot.State) {
+		s.Waits = w.since != 0
+		s.Why = w.why
+	})
 }
 
 // waitOf returns the wait of a slot; the zero value if it has none.
@@ -115,7 +120,8 @@ func (hw *waiter) Awaited(s *journal.Session) (waits, held bool) {
 	services := hw.Involved(s, hw.slots.Ring())
 	for _, svc := range services {
 		if w := hw.waitOf(svc.Slot(s.Partition)); w.all && svc.Replicas(hw.slots.Ring()) == 1 {
-			waits, held = true, held || w.held || w.why != ""
+			waits = true
+			held = held || w.held || w.why != ""
 		}
 	}
 	return waits, held
@@ -141,7 +147,8 @@ func (hw *waiter) run() {
 			c = newCensus()
 		}
 		retry = nil
-		if hw.poll(c) {
+		waiting := hw.poll(c)
+		if waiting {
 			retry = time.After(tick / 2)
 		}
 		hw.polled()
@@ -237,7 +244,8 @@ func (hw *waiter) release(c *census) (more bool) {
 		if !waits || why != w.why {
 			changed = append(changed, id)
 		}
-		w.why, w.held = why, c.held(hw.Services[id.Service].Name, id.Partition)
+		w.why = why
+		w.held = c.held(hw.Services[id.Service].Name, id.Partition)
 		if !waits {
 			w = wait{}
 		}
@@ -272,7 +280,8 @@ func (hw *waiter) hintsToCome(id service.VnodeID, w wait, c *census) (why string
 	case former != "":
 		return fmt.Sprintf("node %s has taken writes for partition %d, and they are not here yet%s", former, id.Partition, lossHint), true
 	}
-	if why = hw.missed(svc, id.Partition, w, c); why == "" {
+	why = hw.missed(svc, id.Partition, w, c)
+	if why == "" {
 		return "", stale || hw.Stamps.SoleLead() > clock.MaxAhead && waited < 2*clock.FallbackLead // see clock.Stamper
 	}
 	if waited < waitGrace {

@@ -173,7 +173,8 @@ func (lw *witness) learnNotes() {
 
 // learnOnce asks all members once, and reports whether enough have given their notes.
 func (lw *witness) learnOnce() bool {
-	old, told := 0, 0
+	old := 0
+	told := 0
 	for _, node := range lw.Transfers.Others() {
 		ctx, cancel := context.WithTimeout(lw.Ctx, leaseTimeout)
 		known, _, err := askHoldings(ctx, lw.Env, node, "")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -107,7 +108,8 @@ func KeyIn(p ring.Partition, i int) string {
 // Send dispatches r and returns where its answer will be. A node that is down or
 // dies before the answer never answers.
 func (n *Node) Send(r *wire.Request) (<-chan Answer, bool) {
-	m, v := n.Host.Load(), n.View.Load()
+	m := n.Host.Load()
+	v := n.View.Load()
 	done := make(chan Answer, 1)
 	if m == nil {
 		return nil, false
@@ -187,14 +189,14 @@ func (n *Node) MustRefuse(key string, want wire.Code) {
 }
 
 // Phase is that of the node's gate for p; gone if it has no such vnode open.
-func (n *Node) Phase(p ring.Partition) slot.Phase {
+func (n *Node) Phase(p ring.Partition) admission.Phase {
 	m := n.Host.Load()
 	if m == nil {
-		return slot.Gone
+		return admission.Gone
 	}
 	v := VnodeOf(m, p)
 	if v == nil {
-		return slot.Gone
+		return admission.Gone
 	}
 	return v.Gate().Phase
 }
@@ -262,7 +264,8 @@ func (n *Node) Hint(key, value string, owner int) Answer {
 	}
 	stamp := vnodes.Stamp{Time: at, Node: 77, ID: r.Call.ID}
 	r.Effect = storage.AppendWrites(nil, []storage.Write{{Key: []byte(key), Record: vnodes.Record{Stamp: stamp, Value: []byte(value)}}})
-	r.Flags, r.For = wire.FlagFallback, string(NodeID(owner))
+	r.Flags = wire.FlagFallback
+	r.For = string(NodeID(owner))
 	return n.Ask(r)
 }
 
@@ -288,7 +291,8 @@ func (n *Node) Command(key, cmd string) Answer {
 // Effect sends one record to the replica.
 func (n *Node) Effect(key string, r vnodes.Record, flags wire.Flags) Answer {
 	req := Request(wire.OpEffect, n.World.Ring(), "kv", key, "")
-	req.Effect, req.Flags = storage.AppendWrites(nil, []storage.Write{{Key: []byte(key), Record: r}}), flags
+	req.Effect = storage.AppendWrites(nil, []storage.Write{{Key: []byte(key), Record: r}})
+	req.Flags = flags
 	return n.Ask(req)
 }
 

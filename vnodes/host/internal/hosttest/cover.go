@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // Cover is Manager.Cover, retried while the slot polls for hints, as it does after a restart or a stall.
@@ -16,7 +16,7 @@ func (n *Node) Cover(ctx context.Context, c *wire.CoverCall, emit func(*wire.Ite
 	n.World.T.Helper()
 	n.World.Until("the slot takes coverage calls", func() bool {
 		err = n.Host.Load().Cover(ctx, c, emit)
-		return !errors.Is(err, &wire.Error{Code: wire.Unavailable}) || n.Phase(ring.Partition(c.Partition)) == slot.Proposed
+		return !errors.Is(err, &wire.Error{Code: wire.Unavailable}) || n.Phase(ring.Partition(c.Partition)) == admission.Proposed
 	})
 	return err
 }

@@ -16,14 +16,14 @@ import (
 
 // View is the metadata as one life of a node knows it.
 type View struct {
-	N       *Node
-	process *sim.Process
-	Deaf    atomic.Bool // hears of no new state by itself
-	Cut     atomic.Bool // cannot ask either
-	Contact atomic.Int64
-	Gone    <-chan struct{} // closed when this life ends
-	life    context.Context
-	die     context.CancelFunc
+	N        *Node
+	process  *sim.Process
+	Deaf     atomic.Bool // hears of no new state by itself
+	Isolated atomic.Bool // cannot ask either
+	Contact  atomic.Int64
+	Gone     <-chan struct{} // closed when this life ends
+	life     context.Context
+	die      context.CancelFunc
 
 	mu     sync.Mutex
 	St     *State
@@ -62,7 +62,7 @@ func (v *View) Fetch(_ context.Context, epoch ring.Epoch, _ ring.NodeID) error {
 	if v.Ring().Epoch >= epoch {
 		return nil
 	}
-	if !v.isDead() && !v.Cut.Load() {
+	if !v.isDead() && !v.Isolated.Load() {
 		v.Learn(v.N.World.State())
 	}
 	if have := v.Ring().Epoch; have < epoch {

@@ -76,8 +76,8 @@ func (l *Link) close() {
 	})
 }
 
-// cutOff breaks all connections of a node.
-func (n *Net) cutOff(id ring.NodeID) {
+// disconnect breaks all connections of a node.
+func (n *Net) disconnect(id ring.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range n.links {
@@ -89,7 +89,8 @@ func (n *Net) cutOff(id ring.NodeID) {
 
 // Dial implements Dialer.
 func (v *View) Dial(ctx context.Context, to ring.NodeID) (env.Stream, error) {
-	n, target := v.N.World.Net, v.N.World.Nodes[to]
+	n := v.N.World.Net
+	target := v.N.World.Nodes[to]
 	if target == nil || !target.Up() || v.isDead() {
 		return nil, errNodeDown
 	}
@@ -100,7 +101,7 @@ func (v *View) Dial(ctx context.Context, to ring.NodeID) (env.Stream, error) {
 	l := &Link{net: n, from: v.N.ID, to: to, conn: conn, Closed: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !target.Up() || v.isDead() { // cutOff has missed it
+	if !target.Up() || v.isDead() { // disconnect has missed it
 		l.close()
 		return nil, errNodeDown
 	}

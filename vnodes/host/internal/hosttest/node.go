@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -144,7 +145,7 @@ func (n *Node) disconnect() *Host {
 		n.World.stir()
 		n.View.Load().die()
 		_ = n.listener.Close() // fails only the second time
-		n.World.Net.cutOff(n.ID)
+		n.World.Net.disconnect(n.ID)
 	}
 	return m
 }
@@ -156,7 +157,7 @@ func (n *Node) Restart() *Host {
 	return n.Start()
 }
 
-// Crash cuts the node's power: what it has not synced may be gone.
+// Crash is a power failure: what the node has not synced may be gone.
 func (n *Node) Crash() {
 	if m := n.disconnect(); m != nil {
 		n.Log.dead.Store(true)
@@ -199,14 +200,18 @@ func SmallChunks(n *Node) { n.Tune = func(c *env.Config) { c.ChunkBytes = 1 << 1
 func InMemory(n *Node) { n.Memory = true }
 
 // SealSlot brings the node's vnode of p into another phase, as a transfer would.
-func (n *Node) SealSlot(p ring.Partition, from, to slot.Phase) {
+func (n *Node) SealSlot(p ring.Partition, from, to admission.Phase) {
 	v := VnodeOf(n.Host.Load(), p)
 	v.Do(func(v *slot.Vnode) { v.Change(from, to) })
 }
 
 // QuickRepairs shortens the wait for what is under way, and makes the scrub fast.
 func QuickRepairs(n *Node) {
-	n.Tune = func(c *env.Config) { c.ChunkBytes, c.SettleTime, c.ScrubBytes = 1<<10, 50*time.Millisecond, 1<<30 }
+	n.Tune = func(c *env.Config) {
+		c.ChunkBytes = 1 << 10
+		c.SettleTime = 50 * time.Millisecond
+		c.ScrubBytes = 1 << 30
+	}
 }
 
 // ScrubNow is one pass of the scrub.
@@ -227,7 +232,7 @@ func (n *Node) AwaitComparable(p ring.Partition) {
 	m := n.Host.Load()
 	id := m.Env.Services[wire.ServiceID("kv")].Slot(p)
 	n.World.Until("the slot can be compared", func() bool {
-		return !m.Slots.State(id).Waits && (n.Phase(p) == slot.Serving || n.Phase(p) == slot.Gone)
+		return !m.Slots.State(id).Waits && (n.Phase(p) == admission.Serving || n.Phase(p) == admission.Gone)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -100,7 +101,8 @@ func (tr *Traffic) End() {
 // Advance waits for another write and another read. A short transfer may pause all writes from its start to its end.
 func (tr *Traffic) Advance() {
 	tr.w.T.Helper()
-	writes, reads := tr.Writes.Load(), tr.Reads.Load()
+	writes := tr.Writes.Load()
+	reads := tr.Reads.Load()
 	tr.w.Until("the traffic goes on", func() bool { return tr.Writes.Load() > writes && tr.Reads.Load() > reads })
 }
 
@@ -150,13 +152,15 @@ func (tr *Traffic) tryPut(k int, version int64, id uint64) bool {
 			continue
 		}
 		e := Request(wire.OpEffect, r, tr.service, tr.Keys[k], "")
-		e.Effect, e.Flags = a.Effect, wire.FlagFresh
+		e.Effect = a.Effect
+		e.Flags = wire.FlagFresh
 		switch b := tr.w.Nodes[s.Node].Ask(e); b.Code {
 		case wire.OK:
 			got++
 		case wire.Unavailable, wire.Maybe, wire.ShuttingDown:
 			if tr.Hints {
-				e.Flags, e.For = wire.FlagFallback, string(s.Node)
+				e.Flags = wire.FlagFallback
+				e.For = string(s.Node)
 				coordinator.Ask(e)
 			}
 		case wire.Superseded:
@@ -178,7 +182,8 @@ func (tr *Traffic) place(r *ring.Ring, req *wire.Request, node ring.NodeID) *Nod
 	up := func(id ring.NodeID) bool { return tr.w.Nodes[id].Up() }
 	for _, t := range r.PreferencesOf(ring.Partition(req.Partition), 1, up).Targets {
 		if t.Fallback && t.For == node {
-			req.Flags, req.For = wire.FlagFallback, string(node)
+			req.Flags = wire.FlagFallback
+			req.For = string(node)
 			return tr.w.Nodes[t.Node]
 		}
 	}
@@ -224,7 +229,8 @@ func (tr *Traffic) tryGet(k int) (version int64, ok bool) {
 			}
 			version = max(version, v)
 		}
-		if got++; got > len(slots)/2 {
+		got++
+		if got > len(slots)/2 {
 			return version, true
 		}
 	}
@@ -271,7 +277,7 @@ func (w *World) twoOwners(p ring.Partition) error {
 					continue
 				}
 				if v := m.Slots.Get(svc, p); v != nil {
-					if g := v.Gate(); g.Phase == slot.Serving || g.Phase == slot.Sealed {
+					if g := v.Gate(); g.Phase == admission.Serving || g.Phase == admission.Sealed {
 						all[owning{n, v, g}] = true
 					}
 				}

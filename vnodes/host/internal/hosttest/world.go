@@ -188,7 +188,8 @@ func (w *World) End(id string, committed bool) error {
 		if err != nil {
 			return err
 		}
-		s.Ring, s.Open = r, slices.Delete(s.Open, i, i+1)
+		s.Ring = r
+		s.Open = slices.Delete(s.Open, i, i+1)
 		s.Ended[id] = committed
 		return nil
 	})
@@ -331,7 +332,7 @@ func (w *World) Proposals(f Fate) (proposed <-chan journal.Session) {
 	w.SetFate(func(n *Node, s journal.Session) Fate {
 		if f == LostAfter {
 			n.View.Load().Deaf.Store(true) // nor does it hear of it otherwise
-			n.View.Load().Cut.Store(true)
+			n.View.Load().Isolated.Store(true)
 		}
 		came <- s
 		return f

@@ -163,7 +163,8 @@ func (ae *antiEntropy) noticeReturns(up map[ring.NodeID]bool) {
 	for _, node := range ae.Transfers.Others() {
 		was, known := up[node]
 		is := ae.Config.Up(node)
-		if up[node] = is; !is || was || !known {
+		up[node] = is
+		if !is || was || !known {
 			continue
 		}
 		var shared []ring.Partition
@@ -198,7 +199,8 @@ func (ae *antiEntropy) compareUrgent(p ring.Partition, u urgency) {
 	var wait time.Duration
 	switch {
 	case err == nil && o.young > 0 && !u.second:
-		u, wait = urgency{second: true}, ae.Config.SettleTime
+		u = urgency{second: true}
+		wait = ae.Config.SettleTime
 	case err == nil || u.tries == urgentTries:
 		return
 	default:

@@ -47,7 +47,8 @@ func (bf *backfill) FillAdded(ctx context.Context, d *transfer.Job, services []*
 
 // RingIsCurrent lets the backfill of emptied slots begin.
 func (bf *backfill) RingIsCurrent() {
-	if !bf.current.Swap(true) {
+	was := bf.current.Swap(true)
+	if !was {
 		system.Wake(bf.due)
 	}
 }
@@ -116,7 +117,8 @@ func (bf *backfill) fillEmptied(f *fill) error {
 // the journal records up to which Assignment.Forced each slot is filled. arrives says that a handoff has brought
 // its data. The ownership lock is held.
 func (bf *backfill) NoticeForced(svc *service.Service, old, r *ring.Ring, p ring.Partition, arrives bool) (fills bool, err error) {
-	forced, name := r.Assignments[p].Forced, svc.File(p)
+	forced := r.Assignments[p].Forced
+	name := svc.File(p)
 	if forced == 0 || filledSince(bf.Journal, name) >= forced {
 		return false, nil
 	}
@@ -147,7 +149,9 @@ func (bf *backfill) NoticeForced(svc *service.Service, old, r *ring.Ring, p ring
 // fillForced fills such a slot and lets it serve. Replicas that are being filled too are
 // merged as well: together they have everything. With one replica the slot starts empty.
 func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
-	svc, r, p := bf.Services[id.Service], bf.Slots.Ring(), id.Partition
+	svc := bf.Services[id.Service]
+	r := bf.Slots.Ring()
+	p := id.Partition
 	if r.Epoch == 0 {
 		return errors.New("no ring is in force yet")
 	}

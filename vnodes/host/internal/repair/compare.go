@@ -58,7 +58,8 @@ func (cp *comparer) compare(p ring.Partition) (o compareOutcome, err error) {
 	}
 	defer leave()
 	r := cp.Slots.Ring()
-	if o.gen = r.Gen(p); r.Place(p, cp.Node) < 0 {
+	o.gen = r.Gen(p)
+	if r.Place(p, cp.Node) < 0 {
 		return o, nil
 	}
 	d := cp.newJob(transfer.KindCompare, p)
@@ -116,11 +117,13 @@ func (cp *comparer) converge(d *transfer.Job, r *ring.Ring, p ring.Partition, fu
 	for round := range MergeRounds {
 		t, missed, err := cp.compareOnce(d, r, p, full && round == 0)
 		o.tally.add(t)
-		o.young, o.missed = t.young, missed
+		o.young = t.young
+		o.missed = missed
 		if err != nil {
 			return err
 		}
-		if o.settled = t.Moved() == 0; o.settled {
+		o.settled = t.Moved() == 0
+		if o.settled {
 			return nil
 		}
 		cp.Log.Info("replicas differed", "partition", p, "sent", t.Sent, "received", t.Received)

@@ -114,19 +114,23 @@ func parseHeads(b []byte) (p headPage, err error) {
 // pageOfHeads is the encoded headPage of the records in leaves behind from.
 func pageOfHeads(scan scanFunc, leaves *storage.Leaves, from []byte) ([]byte, error) {
 	var heads, next []byte
-	count, scanned, size := 0, 0, 0
+	count := 0
+	scanned := 0
+	size := 0
 	full := false
 	err := scan(keyAfter(from), func(key []byte, r vnodes.Record) bool {
 		if full {
 			return false // there is more behind next
 		}
-		scanned, size = scanned+1, size+len(r.Value)
+		scanned = scanned + 1
+		size = size + len(r.Value)
 		if leaves.Holds(key) {
 			h := headOf(key, &r)
 			heads = h.append(heads)
 			count++
 		}
-		if full = count == headsAtOnce || scanned == scanAtOnce || size >= scanBytes || len(heads) >= headBytes; full {
+		full = count == headsAtOnce || scanned == scanAtOnce || size >= scanBytes || len(heads) >= headBytes
+		if full {
 			next = append(next[:0], key...)
 		}
 		return true
@@ -160,7 +164,8 @@ func parseKeys(b []byte) (keys [][]byte, err error) {
 		if !ok || len(key) == 0 {
 			return nil, wire.ErrBody
 		}
-		keys, b = append(keys, key), rest
+		keys = append(keys, key)
+		b = rest
 	}
 	return keys, nil
 }
@@ -169,7 +174,8 @@ func parseKeys(b []byte) (keys [][]byte, err error) {
 // them, as much as one chunk holds and at least one.
 func recordsOf(st storage.Store, keys [][]byte, limit int) ([]byte, error) {
 	var writes []storage.Write
-	size, done := 0, 0
+	size := 0
+	done := 0
 	for _, key := range keys {
 		r, ok, err := st.Get(key)
 		if err != nil {
@@ -178,7 +184,8 @@ func recordsOf(st storage.Store, keys [][]byte, limit int) ([]byte, error) {
 		if size > 0 && size+len(r.Value) > limit {
 			break
 		}
-		if done++; ok {
+		done++
+		if ok {
 			writes = append(writes, storage.Write{Key: key, Record: r})
 			size += len(key) + len(r.Value) + storage.MinWriteSize
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -24,8 +25,9 @@ func (cp *comparer) serve(ctx context.Context, in *transfer.Inbound) error {
 	if err := in.Decode(&open); err != nil {
 		return err
 	}
+	served := cp.served.Add(1)
 	defer cp.served.Add(-1)
-	if cp.served.Add(1) > comparesServed && !open.Pull { // requests wait for a pull
+	if served > comparesServed && !open.Pull { // requests wait for a pull
 		return wire.Errorf(wire.Overload, "this node takes part in %d comparisons already", comparesServed)
 	}
 	side, err := cp.admit(ctx, in, open)
@@ -41,7 +43,8 @@ func (cp *comparer) serve(ctx context.Context, in *transfer.Inbound) error {
 			in.Fail(&f, err)
 			break
 		}
-		if cp.rate.Pass(cp.Ctx, len(f.Body)+len(body)); in.OK(&f, body) != nil {
+		cp.rate.Pass(cp.Ctx, len(f.Body)+len(body))
+		if err := in.OK(&f, body); err != nil {
 			break
 		}
 	}
@@ -240,7 +243,7 @@ func (s *comparedSlot) scanTime() time.Duration {
 
 // scanTime is a guess at how long it takes to read the records of d.
 func scanTime(d storage.Digest) time.Duration {
-	return time.Duration(float64(d.Bytes+64*d.Records) / scanRate * float64(time.Second))
+	return time.Duration(float64(d.Bytes+scan.RecordBytes*d.Records) / scanRate * float64(time.Second))
 }
 
 // idleTree returns a store's hash tree without opening it, if it has no file or is not in use.

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -244,7 +245,7 @@ func TestCompareWaitsForReplicas(t *testing.T) {
 		}
 		w.SetFate(func(*hosttest.Node, journal.Session) hosttest.Fate { return hosttest.LostBefore })
 		s := w.Begin(hosttest.Move(compareP, 1, 2, 3))
-		w.Until("the move is proposed", func() bool { return w.Node(2).Phase(compareP) == slot.Proposed })
+		w.Until("the move is proposed", func() bool { return w.Node(2).Phase(compareP) == admission.Proposed })
 		if err := try(); !errors.Is(err, &wire.Error{Code: wire.Unavailable}) {
 			t.Errorf("while the partition moves: %v", err)
 		}

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 )
 
@@ -68,7 +68,7 @@ func TestKillDuringRepair(t *testing.T) {
 			n.Start()
 			hosttest.ScrubNow(t, n.Host.Load().Env.Disk)
 			awaitStep(n, reached)
-			if ph := n.Phase(repairP); ph == slot.Serving && step != wire.RepairEnded {
+			if ph := n.Phase(repairP); ph == admission.Serving && step != wire.RepairEnded {
 				t.Error("the slot serves in the middle of it")
 			}
 			stop()

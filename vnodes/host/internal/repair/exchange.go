@@ -85,7 +85,11 @@ func (cp *comparer) drive(ctx context.Context, c *exchange, svc *service.Service
 		return CompareTally{}, fmt.Errorf("reach %s: %w", node, err)
 	}
 	defer pp.Close()
-	c.comparer, c.side, c.pipe, c.leaves, c.young = cp, side, pp, storage.AllLeaves(), cp.settledBefore()
+	c.comparer = cp
+	c.side = side
+	c.pipe = pp
+	c.leaves = storage.AllLeaves()
+	c.young = cp.settledBefore()
 	c.out = transfer.Chunker{Limit: cp.Config.ChunkBytes, Flush: c.send}
 	if _, err := pp.AskJSON(compareOpen{Service: svc.Name, From: cp.Node, Pull: side.pull}, nil, env.StreamTimeout); err != nil {
 		return c.tally, fmt.Errorf("%s: %w", node, err)
@@ -127,7 +131,8 @@ func (c *exchange) run() error {
 		if err := c.comparePage(from, &page); err != nil {
 			return err
 		}
-		from, more = page.next, len(page.next) > 0
+		from = page.next
+		more = len(page.next) > 0
 	}
 	if err := c.out.End(); err != nil {
 		return err
@@ -135,7 +140,7 @@ func (c *exchange) run() error {
 	if err := c.fetch(); err != nil {
 		return err
 	}
-	return c.pipe.Drain()
+	return c.pipe.AwaitAcks()
 }
 
 // ask sends one question, if this side can still be compared.
@@ -171,7 +176,8 @@ func (c *exchange) compareTrees() error {
 // records takes a scan of the slot, so the rounds go on for about as long as that, or until no write can be in flight
 // any more.
 func narrow(ctx context.Context, e *env.Env, scanTime func() time.Duration, compare func() (differ bool, err error)) error {
-	began, settle := time.Now(), e.Config.SettleTime
+	began := time.Now()
+	settle := e.Config.SettleTime
 	for round := 0; round < treeRounds || time.Since(began) < min(scanTime(), settle); round++ {
 		if round > 0 && !system.Sleep(ctx, min(treePause*time.Duration(max(round-1, 1)), settle)) {
 			return ctx.Err()
@@ -273,10 +279,14 @@ func (c *exchange) both(key []byte, r *vnodes.Record, h *head) error {
 }
 
 func (c *exchange) gives(key []byte, r *vnodes.Record) error {
-	if c.pulls != nil || c.out.Add(key, *r) {
+	if c.pulls != nil {
 		return nil
 	}
-	return c.out.End()
+	ok := c.out.Add(key, *r)
+	if !ok {
+		return c.out.End() // has the error
+	}
+	return nil
 }
 
 // send sends a chunk of this side's records.
@@ -315,7 +325,8 @@ func (c *exchange) wants(key []byte) error {
 	if c.pulls != nil && !c.pulls(key) {
 		return nil
 	}
-	if c.want = append(c.want, bytes.Clone(key)); len(c.want) < fetchAtOnce {
+	c.want = append(c.want, bytes.Clone(key))
+	if len(c.want) < fetchAtOnce {
 		return nil
 	}
 	return c.fetch()

@@ -156,13 +156,17 @@ func (rb *rebuilder) quarantine(x *rebuild) (gone bool, err error) {
 	rb.Faults.Set(x.name, env.FaultRebuilding)
 	rb.Log.Warn("damaged file quarantined; the slot is rebuilt from the other replicas",
 		"service", x.svc.Name, "partition", x.id.Partition, "file", x.name)
-	x.aside, x.fill = a, nil
+	x.aside = a
+	x.fill = nil
 	// What the old file has acknowledged may be on its way to the others still.
 	x.settled = time.Now().Add(rb.Config.SettleTime)
 	rb.mu.Lock()
 	defer rb.mu.Unlock()
 	x.again = false
-	rb.Slots.Update(x.id, func(s *slot.State) { s.Stage, s.Lost = slot.Filling, "" })
+	rb.Slots.Update(x.id, func(s *slot.State) {
+		s.Stage = slot.Filling
+		s.Lost = ""
+	})
 	return false, nil
 }
 
@@ -190,7 +194,8 @@ func (rb *rebuilder) salvage(x *rebuild, d *transfer.Job) error {
 			refused = werr
 			return werr
 		}
-		if refused = mergeTrusted(rb.Env, v, slot.FromHints, writes); refused == nil {
+		refused = mergeTrusted(rb.Env, v, slot.FromHints, writes)
+		if refused == nil {
 			d.Moved(writes)
 		}
 		return refused

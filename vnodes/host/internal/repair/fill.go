@@ -63,9 +63,11 @@ func (f *fill) run(ctx context.Context, job *transfer.Job, replicas []ring.Repli
 	if werr != nil {
 		return werr
 	}
-	f.v, f.job = v, job
+	f.v = v
+	f.job = job
 	applied, err := f.copyAny(ctx, replicas)
-	if f.Logs.Copied(ctx, f.svc, f.p, applied); err != nil {
+	f.Logs.Copied(ctx, f.svc, f.p, applied)
+	if err != nil {
 		return err
 	}
 	if !system.Sleep(ctx, time.Until(f.settled)) {
@@ -80,7 +82,8 @@ func (f *fill) run(ctx context.Context, job *transfer.Job, replicas []ring.Repli
 			missing = fmt.Errorf("from %s: %w", x.Node, err)
 			continue
 		}
-		f.merged[x.Node], f.whole = true, f.whole || whole
+		f.merged[x.Node] = true
+		f.whole = f.whole || whole
 	}
 	return cmp.Or(missing, v.Store.Sync()) // trees count records that are not durable yet
 }
@@ -96,7 +99,9 @@ func (f *fill) copyAny(ctx context.Context, replicas []ring.Replica) (_ consensu
 		settled := !time.Now().Before(f.settled)
 		applied, err := f.copyFrom(ctx, x.Node)
 		if err == nil {
-			f.copied, f.merged[x.Node], f.whole = true, settled, f.whole || settled
+			f.copied = true
+			f.merged[x.Node] = settled
+			f.whole = f.whole || settled
 			return applied, nil
 		}
 		if !notReadable(err) {
@@ -157,11 +162,13 @@ func (f *fill) mergeDifferences(ctx context.Context, node ring.NodeID) (whole bo
 	merge := func(_ *wire.Frame, writes []storage.Write) error {
 		return mergeTrusted(f.Env, f.v, slot.FromReplica, writes)
 	}
-	differ, whole := everything(), true
+	differ := everything()
+	whole = true
 	err = narrow(ctx, f.Env, func() time.Duration { return scanTime(f.v.Store.Estimate()) }, func() (bool, error) {
 		f.Pacer.Count(ctx, f.v.Store)
 		end, err := f.pull(ctx, node, pullOpen{Partial: partial, Summary: true}, merge)
-		if whole = whole && !end.Partial; err != nil || end.Summary == nil {
+		whole = whole && !end.Partial
+		if err != nil || end.Summary == nil {
 			differ = selection{} // an older node has sent all records instead
 			return false, err
 		}

@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
@@ -185,7 +185,7 @@ func TestFillLeavesAHungReplica(t *testing.T) {
 		})
 		w.Begin(hosttest.Add(repairP, 2, 3))
 		time.Sleep(time.Second)
-		if got := n.StoreOf(repairP).Digest(); got != want || n.Phase(repairP) != slot.Catching {
+		if got := n.StoreOf(repairP).Digest(); got != want || n.Phase(repairP) != admission.Catching {
 			t.Errorf("the slot has %+v in phase %v, want %+v", got, n.Phase(repairP), want)
 		}
 		w.Net.SetHook(nil)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -18,7 +19,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -66,7 +66,7 @@ func TestTombstonesGoWhenAllHaveCompared(t *testing.T) {
 		}
 		w.Node(3).Start()
 		w.Node(3).MustGet(key, "old")
-		w.Until("node 3 can be compared", func() bool { return w.Node(3).Phase(p) == slot.Serving })
+		w.Until("node 3 can be compared", func() bool { return w.Node(3).Phase(p) == admission.Serving })
 		compareRound(w.Node(1)) // moves the tombstone, and compares again
 		w.Node(3).MustGet(key, "")
 		first := w.State().Watermarks[p]
@@ -152,7 +152,7 @@ func TestLostRecordsBelowWatermarkAreRestored(t *testing.T) {
 		forgetSlot(t, b, compareP)
 		b.Start()
 		b.MustGet(key, "")
-		w.Until("node 2 can be compared", func() bool { return b.Phase(compareP) == slot.Serving })
+		w.Until("node 2 can be compared", func() bool { return b.Phase(compareP) == admission.Serving })
 		compareAt(w.Node(1), compareP)
 		b.MustGet(key, "v")
 	})

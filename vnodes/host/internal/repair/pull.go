@@ -173,7 +173,8 @@ func (bf *backfill) sendPulled(ctx context.Context, in *transfer.Inbound, name s
 	if err != nil {
 		return err
 	}
-	if end.Partial = end.Partial || !whole; !whole && !open.Partial {
+	end.Partial = end.Partial || !whole
+	if !whole && !open.Partial {
 		return errIncomplete
 	}
 	var keep func([]byte, *vnodes.Record) bool
@@ -188,7 +189,8 @@ func (bf *backfill) sendPulled(ctx context.Context, in *transfer.Inbound, name s
 		end.Applied = bf.Logs.Applied(ctx, v)
 		size := v.Store.Estimate()
 		end.Withheld = open.Held > 0 && size.Records <= 2*open.Held
-		if end.Large = !end.Withheld && open.AtMost > 0 && size.Bytes > open.AtMost; end.Withheld || end.Large {
+		end.Large = !end.Withheld && open.AtMost > 0 && size.Bytes > open.AtMost
+		if end.Withheld || end.Large {
 			return nil
 		}
 	}

@@ -68,7 +68,8 @@ func (rb *rebuilder) begin(svc *service.Service, id service.VnodeID, r env.Repor
 		rb.setStage(x, slot.Damaged)
 		rb.start(x)
 	case stage == slot.Filling, stage == slot.Salvaged:
-		x.still, x.again = r.Still, true
+		x.still = r.Still
+		x.again = true
 	}
 }
 

@@ -91,7 +91,8 @@ func (rp *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
 // AfterRestart has this node's slots get what they have missed while it was stopped. It is called once, before the
 // first ring is installed.
 func (rp *Part) AfterRestart(r *ring.Ring) {
-	e, slots := rp.backfill.Env, rp.backfill.Slots
+	e := rp.backfill.Env
+	slots := rp.backfill.Slots
 	rp.compareSoon(sharedPartitions(r, e.Node))
 	for _, svc := range e.Services {
 		for p := range ring.Partition(r.Q()) {

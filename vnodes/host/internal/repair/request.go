@@ -41,7 +41,9 @@ func (ae *antiEntropy) Inherit(runs []RepairRun, q int) {
 	now := ae.Rings.Ring().Q()
 	for _, run := range slices.Backward(runs) {
 		if parents := run.Partitions; run.Ended.IsZero() {
-			run.Partitions, run.Done, run.Failed = nil, run.Done*now/q, run.Failed*now/q
+			run.Partitions = nil
+			run.Done = run.Done * now / q
+			run.Failed = run.Failed * now / q
 			for _, p := range parents {
 				run.Partitions = append(run.Partitions, p.Children(q, now)...)
 			}
@@ -87,7 +89,8 @@ func (r *RepairRun) note(p ring.Partition, missed []ring.NodeID, t CompareTally,
 	if err == nil {
 		return
 	}
-	if r.Failed++; len(r.Errors) < runErrorsKept {
+	r.Failed++
+	if len(r.Errors) < runErrorsKept {
 		r.Errors = append(r.Errors, fmt.Sprintf("partition %d: %v", p, err))
 	}
 }
@@ -139,7 +142,8 @@ func (ae *antiEntropy) Report() RepairReport {
 	defer ae.mu.Unlock()
 	for _, run := range slices.Backward(ae.runs) {
 		r := *run
-		r.Unreached, r.Errors = slices.Clone(r.Unreached), slices.Clone(r.Errors)
+		r.Unreached = slices.Clone(r.Unreached)
+		r.Errors = slices.Clone(r.Errors)
 		report.Runs = append(report.Runs, r)
 	}
 	return report

@@ -45,7 +45,8 @@ func newChildren(to *env.Env, u Rule) *children {
 // add copies a record into the chunk, and reports whether that has room for more.
 func (c *children) add(key []byte, r vnodes.Record) (more bool) {
 	child, key, err := c.Place(key, r)
-	if c.failed = err; err != nil || child == None {
+	c.failed = err
+	if err != nil || child == None {
 		return err == nil
 	}
 	at := len(c.bytes)
@@ -74,18 +75,23 @@ func (c *children) write() error {
 			continue
 		}
 		if c.stores[i] == nil {
-			if errs[i] = c.create(i); errs[i] != nil {
+			errs[i] = c.create(i)
+			if errs[i] != nil {
 				continue
 			}
 		}
 		written.Add(1)
-		c.stores[i].Append(writes, func(err error) { errs[i] = err; written.Done() })
+		c.stores[i].Append(writes, func(err error) {
+			errs[i] = err
+			written.Done()
+		})
 	}
 	written.Wait()
 	for i := range c.chunk {
 		c.chunk[i] = c.chunk[i][:0]
 	}
-	if c.bytes = c.bytes[:0]; !c.filling {
+	c.bytes = c.bytes[:0]
+	if !c.filling {
 		c.release()
 	}
 	return impossible(cmp.Or(errs...))
@@ -118,7 +124,8 @@ func (c *children) endFill() error {
 	for i, st := range c.stores {
 		if st != nil {
 			finished.Go(func() {
-				if st, errs[i] = storage.FinishFill(st); errs[i] == nil {
+				st, errs[i] = storage.FinishFill(st)
+				if errs[i] == nil {
 					c.stores[i] = st
 				}
 			})

@@ -28,7 +28,8 @@ const (
 func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err error) {
 	var p ring.Partition
 	if u.Service.Plain && hidden.Is(key) {
-		if p, placed = hidden.Place(key, u.Partition, u.Ring.Q(), u.Ring, u.To); placed == nil {
+		p, placed = hidden.Place(key, u.Partition, u.Ring.Q(), u.Ring, u.To)
+		if placed == nil {
 			return None, nil, nil
 		}
 	} else {
@@ -41,7 +42,8 @@ func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err
 		case share == vnodes.ToNone:
 			return None, nil, nil
 		}
-		p, placed = ring.Locate(u.Ring.Position(bucket, addressed), u.To), key
+		p = ring.Locate(u.Ring.Position(bucket, addressed), u.To)
+		placed = key
 	}
 	switch {
 	case p.Parent(u.To, u.Ring.Q()) == u.Partition:

@@ -1,6 +1,7 @@
 package resize
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,17 +151,16 @@ func (s *Split) PassTails() error {
 }
 
 func (x *parent) pass(keys map[string]struct{}) error {
-	if err := x.v.Store.Sync(); err != nil { // then every key's record is durable
+	var failed error
+	err := x.v.Store.VisitKeys(keys, func(key []byte, r vnodes.Record) bool {
+		hasRoom := x.add(key, r)
+		if !hasRoom {
+			failed = x.write()
+		}
+		return failed == nil
+	})
+	if err := cmp.Or(err, failed); err != nil {
 		return err
-	}
-	for key := range keys {
-		r, ok, err := x.v.Store.Get([]byte(key))
-		if ok && err == nil && !x.add([]byte(key), r) {
-			err = x.write()
-		}
-		if err != nil {
-			return err
-		}
 	}
 	return x.write()
 }

@@ -82,7 +82,8 @@ func (v *Vnode) newCommand(r *wire.Request) *running {
 
 // execute runs the command and collects its writes, which count only if it returns nil.
 func (x *running) execute() (err error) {
-	v, r := x.v, x.r
+	v := x.v
+	r := x.r
 	if err := v.decideAtStart(r).Err(); err != nil {
 		return err
 	}

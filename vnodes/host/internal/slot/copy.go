@@ -15,7 +15,8 @@ import (
 // Stage creates the file that a session fills for a slot. Records that come in key order bypass log and memtable;
 // storage.FinishFill ends that. A restart deletes the file, unless the journal has its session as ready.
 func (t *Table) Stage(svc *service.Service, p ring.Partition, session string) (storage.Store, error) {
-	id, name := t.Identity(svc, p, ""), svc.StagingFile(p, session)
+	id := t.Identity(svc, p, "")
+	name := svc.StagingFile(p, session)
 	id.Session = session
 	if t.Disk == nil {
 		return t.Storage.Create(id, name)
@@ -89,6 +90,9 @@ func (c *Copy) Install(changes Changes) error {
 	if err != nil {
 		return err
 	}
+	if err := v.Store.Sync(); err != nil { // shows the scan what was appended before the changes began
+		return err
+	}
 	if err := c.absorb(func(take visit) error { return own.Ascend(nil, take) }); err != nil {
 		return v.Store.notice(err)
 	}
@@ -106,21 +110,13 @@ func (c *Copy) replace(own storage.Store, changes Changes) error {
 		return errors.New("the slot has changed while it was copied")
 	}
 	changes.Stop() // or it would be told of every key of the copy
-	err := c.absorb(func(take visit) error {
-		for key := range changes.Take() {
-			if r, ok, err := v.Store.Get([]byte(key)); err != nil || ok && !take([]byte(key), r) {
-				return err
-			}
-		}
-		return nil
-	})
-	if err == nil {
-		err = v.observers.beforeInstall(c.store)
+	if err := c.absorb(func(take visit) error { return v.Store.VisitKeys(changes.Take(), take) }); err != nil {
+		return err
 	}
-	if err == nil {
-		err = storage.Replace(own, c.store)
+	if err := v.observers.beforeInstall(c.store); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := storage.Replace(own, c.store); err != nil {
 		return err
 	}
 	v.Store.Use(c.store)
@@ -136,11 +132,8 @@ type visit = func(key []byte, r vnodes.Record) bool
 // absorbBytes is about the most that absorb appends at once.
 const absorbBytes = 1 << 20
 
-// absorb durably merges into the copy the vnode's records that each visits, which includes those appended so far.
+// absorb durably merges into the copy the vnode's records that each visits.
 func (c *Copy) absorb(each func(visit) error) error {
-	if err := c.v.Store.Sync(); err != nil {
-		return err
-	}
 	var writes []storage.Write
 	var failed error
 	size := 0
@@ -149,12 +142,16 @@ func (c *Copy) absorb(each func(visit) error) error {
 		if err == nil && ok {
 			r, _, err = c.v.mergeRecord(key, have, r, false)
 		}
-		if failed = err; err != nil || ok && service.SameRecord(&r, &have) {
+		failed = err
+		if err != nil || ok && service.SameRecord(&r, &have) {
 			return err == nil
 		}
 		writes = append(writes, storage.Write{Key: bytes.Clone(key), Record: vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}})
-		if size += len(key) + len(r.Value) + storage.MinWriteSize; size >= absorbBytes {
-			failed, writes, size = c.append(writes), nil, 0
+		size += len(key) + len(r.Value) + storage.MinWriteSize
+		if size >= absorbBytes {
+			failed = c.append(writes)
+			writes = nil
+			size = 0
 		}
 		return failed == nil
 	})

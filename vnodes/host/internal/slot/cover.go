@@ -127,7 +127,8 @@ func callCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wir
 		if len(c.After) > 0 && bytes.Compare(it.Key, c.After) <= 0 {
 			return nil
 		}
-		if stopped = ctx.Err(); stopped == nil {
+		stopped = ctx.Err()
+		if stopped == nil {
 			item = it
 			stopped = emit(&item)
 		}
@@ -158,4 +159,13 @@ func (v *Vnode) coverer(ctx context.Context, exact bool) (vnodes.Vnode, error) {
 		}
 	}
 	return v.User(), nil
+}
+
+// Readable reports whether the slot has all that it has acknowledged, and would answer a coverage call at once.
+func (v *Vnode) Readable() bool {
+	if v.doubted() {
+		v.Post((*Vnode).applyDoubts)
+		return false
+	}
+	return v.May(admission.Fold) && v.begun.Load() && v.Check() == nil
 }

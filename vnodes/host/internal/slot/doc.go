@@ -3,27 +3,30 @@
 // # The table
 //
 // It has the installed ring and each slot's [State], in which the parts note what keeps the slot from serving: it
-// waits for hints, is being filled, or is damaged. From these the table derives the slot's [Gate], the only thing
-// that a request is checked against. A part changes the state with Update, and then calls RefreshGate.
+// waits for hints, is being filled, or is damaged. From these the table derives the slot's [Gate].
+// A part changes the state with Update, and then calls RefreshGate.
 //
 // # A vnode
 //
 // It starts at its first use, and opens its [Store] only when a record is needed. A request takes this way:
 //
 //	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
-//	requests.go   the gate admits, holds or refuses it
-//	standby.go    the cluster's role may refuse it; an import is merged there
+//	facts.go      the gate and the other facts go to admission.Decide
+//	requests.go   by its verdict the request is served, held (held.go) or refused
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
-//	pace.go       deferred calls take short turns; slow ones rest when a cut asks for it (lull.go)
-//	tx.go         the user's code reads and writes through a txn
+//	standby.go    an import is merged
+//	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, lull.go)
+//	tx.go         the user's code reads and writes through a txn, which hides the toolkit's records (hidden.go)
 //
-// A followed query waits in await.go for a write to what it has read (readset.go), and runs again in rerun.go.
+// # Features
+//
+// What has to learn of a vnode's writes, of its gates or of its end registers an [Observer], and keeps its state in a
+// package of its own.
 //
 // The table knows the replicated log only as [Logs] and [Log], and nothing of handoff, hints or repair. Those merge
-// records with MergeFrom or bring them in a [Copy], read the Store, follow changes with a [Tail], and change the
-// gate's [Phase].
+// records with MergeFrom or bring them in a [Copy], read the Store, and change the gate's phase.
 //
 // # Concurrency
 //

@@ -7,26 +7,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// Phase is the state of a gate.
-type Phase = admission.Phase
-
-// The phases.
-const (
-	Serving    = admission.Serving
-	Catching   = admission.Catching
-	Recovering = admission.Recovering
-	Sealed     = admission.Sealed
-	Proposed   = admission.Proposed
-	Gone       = admission.Gone
-	Lost       = admission.Lost
-)
-
 // Gate has the facts of admission that belong to one slot. A vnode's worker alone swaps it, so that a verdict and
 // what follows it in the worker are one step.
 type Gate struct {
 	Gen     uint64
 	rebuilt uint64 // requests that were planned before this gen are stale
-	Phase   Phase
+	Phase   admission.Phase
 	Reason  string // why it is lost or stranded
 	voters  admission.Voters
 	Voting  *voting // nil for a fallback, and until the ring of gen is installed
@@ -45,7 +31,9 @@ func (g *Gate) sole() bool { return g.Voting != nil && g.Voting.Sole }
 func (v *Vnode) sole() bool { return v.Gate().sole() }
 
 // TakesCopy reports whether the slot answers no reads, and may get a new file with the records of other replicas.
-func (g *Gate) TakesCopy() bool { return g.Phase == Catching || g.Phase == admission.Retiring }
+func (g *Gate) TakesCopy() bool {
+	return g.Phase == admission.Catching || g.Phase == admission.Retiring
+}
 
 // RefreshGate makes the slot's vnode, if it is open, recompute its gate.
 func (t *Table) RefreshGate(svc *service.Service, p ring.Partition) {
@@ -76,21 +64,21 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 	proposes = proposes && session.Moves(svc.Replicas(r))
 	switch place := r.Place(p, t.Node); {
 	case !svc.PlacedOn(r, p, t.Node):
-		g.Phase = Gone
+		g.Phase = admission.Gone
 	case s.Lost != "":
-		g.Phase = Lost
+		g.Phase = admission.Lost
 		g.Reason = s.Lost
 	case proposes:
-		g.Phase = Proposed
+		g.Phase = admission.Proposed
 	case a.Replicas[place].CatchingUp || s.Emptied || s.Forced || s.Stage.Rebuilding():
-		g.Phase = Catching
+		g.Phase = admission.Catching
 	case place >= svc.Staying(r):
 		g.Phase = admission.Retiring
 	case s.Waits && s.Why != "":
 		g.Phase = admission.Stranded
 		g.Reason = s.Why
 	case s.Waits:
-		g.Phase = Recovering
+		g.Phase = admission.Recovering
 	}
 	return g
 }
@@ -98,7 +86,7 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
 	v.gate.Store(&g)
-	if !g.sole() || g.Phase == Gone || g.Phase == Lost {
+	if !g.sole() || g.Phase == admission.Gone || g.Phase == admission.Lost {
 		v.endSoleTerm()
 	}
 	if l := v.Log(); l != nil {
@@ -109,7 +97,7 @@ func (v *Vnode) SetGate(g Gate) {
 }
 
 // Change swaps the phase if it is from, and reports whether it is to now. Worker only.
-func (v *Vnode) Change(from, to Phase) bool {
+func (v *Vnode) Change(from, to admission.Phase) bool {
 	g := *v.Gate()
 	if g.Phase == from {
 		g.Phase = to
@@ -122,8 +110,8 @@ func (v *Vnode) Change(from, to Phase) bool {
 // false if that handoff may be committed already.
 func (g *Gate) withoutFile() (next Gate, ok bool) {
 	next = *g
-	next.Phase = Catching
-	return next, g.Phase != Proposed
+	next.Phase = admission.Catching
+	return next, g.Phase != admission.Proposed
 }
 
 // refreshGate recomputes the gate. A sealed or proposed vnode stays so until its handoff ends,
@@ -132,7 +120,7 @@ func (g *Gate) withoutFile() (next Gate, ok bool) {
 func (v *Vnode) refreshGate() {
 	g := v.table.Gate(v.Service, v.ID.Partition)
 	switch now := v.Gate().Phase; {
-	case now == Sealed && g.Phase == Serving, now == Proposed && g.Phase != Gone:
+	case now == admission.Sealed && g.Phase == admission.Serving, now == admission.Proposed && g.Phase != admission.Gone:
 		g.Phase = now
 	}
 	v.SetGate(g)

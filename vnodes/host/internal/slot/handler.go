@@ -41,7 +41,8 @@ type handler struct {
 func (t *handling) Handle(r *contain.Runner) (reply []byte, err error) {
 	defer func() {
 		if why := recover(); why != nil {
-			reply, err = nil, t.v.env.Panicked(t.v.Service, t.v.ID.Partition, why)
+			reply = nil
+			err = t.v.env.Panicked(t.v.Service, t.v.ID.Partition, why)
 		}
 	}()
 	h := &t.handler
@@ -101,7 +102,7 @@ type queryLock struct {
 	mu      sync.Mutex
 	queries int
 	locked  bool
-	drained chan struct{} // closed by the last query, if the worker waits for that
+	idle    chan struct{} // closed by the last query, if the worker waits for that
 }
 
 // enter admits a query, unless the lock is taken.
@@ -118,9 +119,9 @@ func (l *queryLock) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.queries--
-	if l.queries == 0 && l.drained != nil {
-		close(l.drained)
-		l.drained = nil
+	if l.queries == 0 && l.idle != nil {
+		close(l.idle)
+		l.idle = nil
 	}
 }
 
@@ -132,10 +133,10 @@ func (l *queryLock) lock() {
 		l.mu.Unlock()
 		return
 	}
-	drained := make(chan struct{})
-	l.drained = drained
+	idle := make(chan struct{})
+	l.idle = idle
 	l.mu.Unlock()
-	<-drained
+	<-idle
 }
 
 func (l *queryLock) unlock() {

@@ -6,41 +6,50 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
+const heldMax = 4096 // requests held while a switch lasts; more are answered OVERLOAD
+
+// heldRequests is the requests that wait for another verdict. Worker only.
+type heldRequests struct {
+	requests []*wire.Request
+	timer    *time.Timer // wakes the worker at their first deadline
+	wakes    time.Time   // when the timer fires; zero if it is not set
+}
+
 // Hold keeps r until the gate changes or r's deadline passes. Worker only.
 func (v *Vnode) Hold(r *wire.Request) {
-	if len(v.held) >= heldMax {
+	if len(v.held.requests) >= heldMax {
 		v.env.Fail(r, wire.Overload, "too many requests wait for the partition to move")
 		return
 	}
-	v.held = append(v.held, r)
+	v.held.requests = append(v.held.requests, r)
 	v.wakeAt(r.Deadline)
 }
 
 // wakeAt has the worker look at what it holds at t, if that is not zero. Worker only.
 func (v *Vnode) wakeAt(t time.Time) {
-	if t.IsZero() || !v.expires.IsZero() && !t.Before(v.expires) {
+	if t.IsZero() || !v.held.wakes.IsZero() && !t.Before(v.held.wakes) {
 		return
 	}
-	v.expires = t
+	v.held.wakes = t
 	wait := max(time.Until(t), time.Millisecond)
-	if v.expiry == nil {
-		v.expiry = time.AfterFunc(wait, func() { v.Post((*Vnode).expire) })
+	if v.held.timer == nil {
+		v.held.timer = time.AfterFunc(wait, func() { v.Post((*Vnode).failOverdue) })
 		return
 	}
-	v.expiry.Reset(wait)
+	v.held.timer.Reset(wait)
 }
 
-// expire answers the held requests whose deadline has passed. Worker only.
-func (v *Vnode) expire() {
-	held := v.held
-	v.held = nil
-	v.expires = time.Time{}
+// failOverdue answers the held requests whose deadline has passed. Worker only.
+func (v *Vnode) failOverdue() {
+	held := v.held.requests
+	v.held.requests = nil
+	v.held.wakes = time.Time{}
 	for _, r := range held {
 		if v.Late(r) {
 			v.env.Fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
 			continue
 		}
-		v.held = append(v.held, r)
+		v.held.requests = append(v.held.requests, r)
 		v.wakeAt(r.Deadline)
 	}
 }
@@ -52,19 +61,19 @@ func (v *Vnode) Late(r *wire.Request) bool {
 
 // answerHeld refuses what is held: the worker ends.
 func (v *Vnode) answerHeld() {
-	if v.expiry != nil {
-		v.expiry.Stop()
+	if v.held.timer != nil {
+		v.held.timer.Stop()
 	}
-	for _, r := range v.held {
+	for _, r := range v.held.requests {
 		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
 	}
-	v.held = nil
+	v.held.requests = nil
 }
 
 // RetryHeld gives held requests another try. Worker only.
 func (v *Vnode) RetryHeld() {
-	held := v.held
-	v.held = nil
+	held := v.held.requests
+	v.held.requests = nil
 	for _, r := range held {
 		v.handle(r)
 	}

@@ -32,7 +32,8 @@ func (x *running) derive() error {
 		}
 		return nil, err
 	})
-	x.tx.writes, x.tx.replaced = append(x.tx.writes, derived.writes...), append(x.tx.replaced, derived.replaced...)
+	x.tx.writes = append(x.tx.writes, derived.writes...)
+	x.tx.replaced = append(x.tx.replaced, derived.replaced...)
 	return cmp.Or(derived.err(), err)
 }
 

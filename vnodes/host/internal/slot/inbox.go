@@ -60,9 +60,12 @@ func (b *inbox) take() (m message, ok bool) {
 		}
 		b.more.Wait()
 	}
-	m, b.list[b.next] = b.list[b.next], m
-	if b.next++; b.next == len(b.list) {
-		b.list, b.next = b.list[:0], 0
+	m = b.list[b.next]
+	b.list[b.next] = message{}
+	b.next++
+	if b.next == len(b.list) {
+		b.list = b.list[:0]
+		b.next = 0
 		if cap(b.list) > inboxKept {
 			b.list = nil
 		}

@@ -160,7 +160,8 @@ func (v *Vnode) QueryLogged(r *wire.Request, view *View) (code wire.Code, reply 
 func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply []byte, ok bool) {
 	tx := v.newQuery()
 	defer tx.endQuery()
-	l, view := v.Log(), tx.log
+	l := v.Log()
+	view := tx.log
 	view.Stale = r.Call.Stale()
 	if !l.BeginRead(view, r.Arrived) {
 		return 0, nil, false
@@ -188,4 +189,12 @@ func (v *Vnode) result(reply []byte, err error) (wire.Code, []byte) {
 	}
 	e := env.AsError(err)
 	return e.Code, []byte(e.Message)
+}
+
+// LogProgress says how far a slot has applied its log.
+type LogProgress struct {
+	Last      uint64 // the index of the log's last entry
+	Unapplied uint64 // of the first whose writes the records lack; math.MaxUint64 if there is none
+	Time      uint64 // of the last entry that is applied
+	Partial   bool   // the slot is copying its leader's records, which come in the order of their keys
 }

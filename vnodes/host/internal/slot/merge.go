@@ -186,7 +186,9 @@ func (v *Vnode) containMerge(key []byte, have, incoming vnodes.Record, fresh boo
 func (v *Vnode) callMerge(key []byte, have, incoming vnodes.Record, fresh bool) (merged vnodes.Record, superseded bool, err error) {
 	defer func() {
 		if why := recover(); why != nil {
-			merged, superseded, err = vnodes.Record{}, false, v.env.Panicked(v.Service, v.ID.Partition, why)
+			merged = vnodes.Record{}
+			superseded = false
+			err = v.env.Panicked(v.Service, v.ID.Partition, why)
 		}
 	}()
 	if fresh && v.Service.Superseded(key, have, incoming) {

@@ -24,7 +24,8 @@ func (m *meter) admit(r *wire.Request) {
 	if !m.due() {
 		return
 	}
-	began, to := time.Now(), r.Replier
+	began := time.Now()
+	to := r.Replier
 	r.Replier = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
 		m.timed(time.Since(began))
 		to.Reply(code, epoch, body)

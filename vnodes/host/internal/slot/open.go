@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -82,7 +83,7 @@ func (t *Table) OpenLeftover(svc *service.Service, p ring.Partition) *Vnode {
 func (t *Table) Adopt(svc *service.Service, p ring.Partition, st storage.Store, gen ring.Gen) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.start(svc, p, st, Gate{Gen: uint64(gen), Phase: Recovering})
+	t.start(svc, p, st, Gate{Gen: uint64(gen), Phase: admission.Recovering})
 }
 
 // start starts a slot's vnode. Its file is opened on demand if opened is nil. t.mu is held.
@@ -105,7 +106,8 @@ func (t *Table) StartFallback(svc *service.Service, id service.VnodeID, current 
 // newStore makes a vnode's store. The journal lists a slot's file from its creation until it is dropped, so that a
 // lost one is noticed. A report of damage holds as long as the current vnode uses the store.
 func (t *Table) newStore(svc *service.Service, id service.VnodeID, current func() *Vnode) *Store {
-	identity, own := t.Identity(svc, id.Partition, id.Fallback), id.Fallback == ""
+	identity := t.Identity(svc, id.Partition, id.Fallback)
+	own := id.Fallback == ""
 	s := &Store{Name: svc.File(id.Partition)}
 	if !own {
 		s.Name = svc.HintFile(id.Partition, id.Fallback)

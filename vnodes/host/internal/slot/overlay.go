@@ -127,7 +127,8 @@ type View struct {
 // through its outboxes.
 func (v *View) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	if v.sorted == nil || bytes.Compare(from, v.sortedFrom) < 0 {
-		v.sorted, v.sortedFrom = inScanOrder(v.Overlay.AppendWrites(make([]storage.Write, 0, len(v.Overlay))), from, false), bytes.Clone(from)
+		v.sorted = inScanOrder(v.Overlay.AppendWrites(make([]storage.Write, 0, len(v.Overlay))), from, false)
+		v.sortedFrom = bytes.Clone(from)
 	}
 	first, _ := slices.BinarySearchFunc(v.sorted, from, func(w storage.Write, from []byte) int { return bytes.Compare(w.Key, from) })
 	return mergeScan(v.sorted[first:], records, from, false, fn)
@@ -136,7 +137,8 @@ func (v *View) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Re
 // find is overlay.find. A call that reads many keys beside many unapplied writes, as a restore does, indexes them.
 func (v *View) find(key []byte) (vnodes.Record, bool) {
 	const finds, writes = 32, 256
-	if v.finds++; v.finds < finds || len(v.Overlay) < writes {
+	v.finds++
+	if v.finds < finds || len(v.Overlay) < writes {
 		return v.Overlay.Find(key)
 	}
 	if v.newestOf == nil {

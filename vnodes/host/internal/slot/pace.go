@@ -17,7 +17,7 @@ import (
 //   - Every partition may have a delivery here. When those have used up a turn, the others leave the inbox for a line
 //     of their own, which goes on behind all that the inbox has by then.
 //   - A delivery that cannot have a turn soon is skipped: it runs nothing, and gets its receipt. A sender that waits for
-//     one is not drained, so during a hold that goes for the whole line.
+//     one is not quiescent, so during a hold that goes for the whole line.
 //
 // A single call cannot be interrupted. See lull.go for those that are slow.
 
@@ -83,7 +83,8 @@ func (v *Vnode) lineUp(r *wire.Request) {
 
 // runInTurn is runForCalls, and keeps account of its time.
 func (x *running) runInTurn() error {
-	v, p := x.v, &x.v.pace
+	v := x.v
+	p := &x.v.pace
 	from, delivers := sourceOf(x.r)
 	began := time.Now()
 	p.skipping = v.Rest() > 0 || delivers && v.skipsDelivery()
@@ -118,7 +119,8 @@ func (n *nested) Yields(spent time.Duration) bool {
 
 // charge adds a delivery to the present turn, and has the next ones yield if that is used up. Worker only.
 func (v *Vnode) charge(from messages.Source, took time.Duration) {
-	p, now := &v.pace, time.Now()
+	p := &v.pace
+	now := time.Now()
 	if now.Sub(p.yielded) > took+backlogTime {
 		p.served = nil
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -81,14 +82,14 @@ func TestPromptCommandsHeedTheGate(t *testing.T) {
 		w, n := hosttest.OneNode(t, 1, func(ring.Partition) vnodes.Vnode { return &promptVnode{} })
 		n.MustPut("a", "1")
 		w.Until("a prompt command runs at once", func() bool { return here(n.Command("a", "where")) })
-		n.SealSlot(hosttest.PartitionOf("a"), slot.Serving, slot.Sealed)
+		n.SealSlot(hosttest.PartitionOf("a"), admission.Serving, admission.Sealed)
 		held, _ := n.Send(hosttest.Request(wire.OpCommand, w.Ring(), "kv", "a", "put 2"))
 		select {
 		case got := <-held:
 			t.Fatalf("a sealed vnode ran it: %v", got)
 		default:
 		}
-		n.SealSlot(hosttest.PartitionOf("a"), slot.Sealed, slot.Serving)
+		n.SealSlot(hosttest.PartitionOf("a"), admission.Sealed, admission.Serving)
 		if got := <-held; got.Code != wire.OK {
 			t.Fatal(got)
 		}

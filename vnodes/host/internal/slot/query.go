@@ -33,7 +33,8 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	}
 	if err != nil {
 		e := env.AsError(err)
-		code, reply = e.Code, []byte(e.Message)
+		code = e.Code
+		reply = []byte(e.Message)
 	}
 	return code, reply, v.servesStill()
 }

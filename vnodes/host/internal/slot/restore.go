@@ -95,6 +95,7 @@ func (x *running) restoreOne(w *storage.Write) error {
 	if err := storage.CheckWrites([]storage.Write{*w}); err != nil {
 		return err
 	}
-	x.tx.writes, x.tx.replaced = append(x.tx.writes, *w), append(x.tx.replaced, base)
+	x.tx.writes = append(x.tx.writes, *w)
+	x.tx.replaced = append(x.tx.replaced, base)
 	return nil
 }

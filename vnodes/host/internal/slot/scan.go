@@ -57,13 +57,15 @@ func inScanOrder(above []storage.Write, from []byte, descending bool) []storage.
 
 // mergeScan is scanUnder for a result of inScanOrder, which it leaves unchanged.
 func mergeScan(above []storage.Write, records scan, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
-	sign, more := direction(descending), true
+	sign := direction(descending)
+	more := true
 	err := records(from, func(key []byte, r vnodes.Record) bool {
 		for ; more && len(above) > 0 && sign*bytes.Compare(above[0].Key, key) < 0; above = above[1:] {
 			more = fn(above[0].Key, above[0].Record)
 		}
 		if len(above) > 0 && bytes.Equal(above[0].Key, key) {
-			r, above = above[0].Record, above[1:]
+			r = above[0].Record
+			above = above[1:]
 		}
 		more = more && fn(key, r)
 		return more

@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // What waits in a node that is about to stop does not run any more, neither what is queued
@@ -20,7 +20,7 @@ func TestLastCommands(t *testing.T) {
 		w, n := hosttest.OneNode(t, 1, func(ring.Partition) vnodes.Vnode { return &blocker{release: release, begun: begun} })
 		n.MustPut("a", "1")
 		n.MustPut("b", "1")
-		n.SealSlot(hosttest.PartitionOf("b"), slot.Serving, slot.Sealed)
+		n.SealSlot(hosttest.PartitionOf("b"), admission.Serving, admission.Sealed)
 		held, _ := n.Send(hosttest.Request(wire.OpCommand, w.Ring(), "kv", "b", "put held"))
 		running, _ := n.Send(hosttest.Request(wire.OpCommand, w.Ring(), "kv", "a", "wait"))
 		<-begun
@@ -42,7 +42,7 @@ func TestLastCommands(t *testing.T) {
 		if got := <-running; got.Code != wire.OK {
 			t.Errorf("the one that ran: %v", got)
 		}
-		n.SealSlot(hosttest.PartitionOf("b"), slot.Sealed, slot.Serving)
+		n.SealSlot(hosttest.PartitionOf("b"), admission.Sealed, admission.Serving)
 		for what, answered := range map[string]<-chan hosttest.Answer{"queued": queued, "held": held} {
 			if got := <-answered; got.Code != wire.ShuttingDown {
 				t.Errorf("the one %s: %v", what, got)

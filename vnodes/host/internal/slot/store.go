@@ -198,6 +198,25 @@ func (s *Store) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) e
 	return s.notice(st.Ascend(from, fn))
 }
 
+// VisitKeys calls fn with the records under keys, in no order, until it reports false. It syncs first, so it sees all
+// that was appended before the call.
+func (s *Store) VisitKeys(keys map[string]struct{}, fn func(key []byte, r vnodes.Record) bool) error {
+	if err := s.Sync(); err != nil {
+		return err
+	}
+	for k := range keys {
+		key := []byte(k)
+		r, ok, err := s.Get(key)
+		if err != nil {
+			return err
+		}
+		if ok && !fn(key, r) {
+			break
+		}
+	}
+	return nil
+}
+
 // ascendShort is storage.AscendShort.
 func (s *Store) ascendShort(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	st, err := s.get()
@@ -281,7 +300,8 @@ func (s *Store) Sync() error {
 func (s *Store) retire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err = storage.ErrClosed; s.inner.Load() == nil {
+	s.err = storage.ErrClosed
+	if s.inner.Load() == nil {
 		s.empty.Store(false) // so that every call meets the error
 	}
 }

@@ -61,7 +61,8 @@ func (t *txn) claimRoom() error {
 	if err == nil && t.log != nil && t.log.NoRoom != "" {
 		err = wire.Errorf(wire.DiskFull, "%s%s", doing, t.log.NoRoom)
 	}
-	if t.room = roomGranted; err != nil {
+	t.room = roomGranted
+	if err != nil {
 		t.room = roomRefused
 	}
 	return err
@@ -197,7 +198,8 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 	var stopped error
 	seen := 0
 	err := t.v.Store.Ascend(from, func(key []byte, r vnodes.Record) bool {
-		if seen++; seen%stopEvery == 0 {
+		seen++
+		if seen%stopEvery == 0 {
 			stopped = t.stop()
 		}
 		return stopped == nil && fn(key, r)
@@ -298,7 +300,8 @@ func (t *txn) keep(w storage.Write, have vnodes.Stamp) {
 		before.Record = w.Record
 		return
 	}
-	t.writes, t.replaced = append(t.writes, w), append(t.replaced, have)
+	t.writes = append(t.writes, w)
+	t.replaced = append(t.replaced, have)
 }
 
 // replaces is the stamp of the record that a write under key replaces, zero if there is none or it

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -164,7 +165,7 @@ func (v *Vnode) openUser() error {
 	if v.ID.Fallback == "" {
 		v.table.Update(v.ID, func(s *State) { s.Lost = reason })
 	}
-	v.SetGate(Gate{Phase: Lost, Gen: v.Gate().Gen, Reason: reason})
+	v.SetGate(Gate{Phase: admission.Lost, Gen: v.Gate().Gen, Reason: reason})
 	return wire.Errorf(wire.Unavailable, "%s", reason)
 }
 
@@ -261,3 +262,6 @@ func (v *Vnode) HandoffStarting(to ring.NodeID) error {
 	}
 	return nil
 }
+
+// User returns the value of the user's type that serves the vnode now.
+func (v *Vnode) User() vnodes.Vnode { return *v.user.Load() }

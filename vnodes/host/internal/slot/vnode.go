@@ -13,8 +13,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-const heldMax = 4096 // requests held while a switch lasts; more are answered OVERLOAD
-
 // Vnode is one running vnode: a worker goroutine that runs commands, appends to the store and
 // swaps the gate. Prompt requests run on the caller's goroutine instead; see prompt.go.
 // "Worker only" means that the caller holds turn.
@@ -52,9 +50,7 @@ type Vnode struct {
 	inbox *inbox
 	still stallCount // used by Table.watch only
 
-	held    []*wire.Request // worker only, like the next two
-	expiry  *time.Timer     // wakes the worker at the first deadline among held
-	expires time.Time       // when expiry is set to; zero for not at all
+	held heldRequests
 }
 
 // run is the worker. It ends when the inbox is closed, after everything in it.
@@ -115,21 +111,17 @@ func (v *Vnode) Check() error {
 
 // begin notes that one more message is being run. Worker only.
 func (v *Vnode) begin() {
-	if v.turns.Add(1); v.stuck.Load() {
+	v.turns.Add(1)
+	if v.stuck.Load() {
 		v.stuck.Store(false)
 	}
-}
-
-// send puts msg in the inbox; false if the vnode has stopped.
-func (v *Vnode) send(msg message) bool {
-	ok, _ := v.add(msg, math.MaxInt)
-	return ok
 }
 
 // add puts msg in the inbox and counts it.
 func (v *Vnode) add(msg message, most int) (ok, stopped bool) {
 	v.queued.Add(1) // first, so that no prompt request overtakes it
-	if ok, stopped = v.inbox.add(msg, most); !ok {
+	ok, stopped = v.inbox.add(msg, most)
+	if !ok {
 		v.queued.Add(-1)
 	}
 	return ok, stopped
@@ -145,13 +137,17 @@ func (v *Vnode) Dispatch(r *wire.Request) {
 func (v *Vnode) dispatch(r *wire.Request) {
 	switch {
 	case r.Op != wire.OpRead || !v.readable(r):
-		if !v.runNow(r) {
+		ran := v.runNow(r)
+		if !ran {
 			v.enqueue(r)
 		}
 	case v.Service.Quick:
 		v.readBeside(r)
-	case !v.env.Tasks.Go(func() { v.readBeside(r) }): // the caller must not wait for a query that hangs
-		v.enqueue(r)
+	default: // the caller must not wait for a query that hangs
+		started := v.env.Tasks.Go(func() { v.readBeside(r) })
+		if !started {
+			v.enqueue(r)
+		}
 	}
 }
 
@@ -178,34 +174,34 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
-	switch code, reason := v.offer(r); {
-	case code == wire.OK:
-	case code == wire.Moved && v.env.Ctx.Err() != nil:
+	most := inboxSize
+	full := "the vnode's queue is full"
+	if v.stuck.Load() {
+		most = 0
+		full = "the vnode has been busy with one request for too long"
+	}
+	ok, stopped := v.add(message{req: r}, most)
+	if ok {
+		return
+	}
+	switch {
+	case !stopped:
+		v.env.Fail(r, wire.Overload, full)
+	case v.env.Ctx.Err() != nil:
 		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
 	default:
-		v.env.Fail(r, code, reason)
+		v.env.Fail(r, wire.Moved, "the vnode has stopped here")
 	}
-}
-
-// offer puts a request in the inbox, or says at once why not.
-func (v *Vnode) offer(r *wire.Request) (wire.Code, string) {
-	most, full := inboxSize, "the vnode's queue is full"
-	if v.stuck.Load() {
-		most, full = 0, "the vnode has been busy with one request for too long"
-	}
-	switch ok, stopped := v.add(message{req: r}, most); {
-	case ok:
-		return wire.OK, ""
-	case stopped:
-		return wire.Moved, "the vnode has stopped here"
-	}
-	return wire.Overload, full
 }
 
 // Do runs fn in the worker and waits for it; false if the vnode has stopped.
 func (v *Vnode) Do(fn func(*Vnode)) bool {
 	ran := make(chan struct{})
-	if !v.send(message{do: func(v *Vnode) { fn(v); close(ran) }}) {
+	posted := v.Post(func(v *Vnode) {
+		fn(v)
+		close(ran)
+	})
+	if !posted {
 		return false
 	}
 	<-ran
@@ -213,7 +209,10 @@ func (v *Vnode) Do(fn func(*Vnode)) bool {
 }
 
 // Post is Do without waiting for fn.
-func (v *Vnode) Post(fn func(*Vnode)) bool { return v.send(message{do: fn}) }
+func (v *Vnode) Post(fn func(*Vnode)) bool {
+	ok, _ := v.add(message{do: fn}, math.MaxInt)
+	return ok
+}
 
 // Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends.
 func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(*Vnode) {}) }
@@ -224,7 +223,11 @@ func (v *Vnode) Await(ctx context.Context, fn func(*Vnode)) error {
 		return wire.Errorf(wire.Overload, "the vnode's queue is full")
 	}
 	ran := make(chan struct{})
-	if !v.Post(func(v *Vnode) { fn(v); close(ran) }) {
+	posted := v.Post(func(v *Vnode) {
+		fn(v)
+		close(ran)
+	})
+	if !posted {
 		return &wire.Error{Code: wire.Moved, Epoch: v.env.Epoch()}
 	}
 	select {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -61,7 +62,7 @@ func TestNewerRingIsFetched(t *testing.T) {
 		b := w.Node(2)
 		b.View.Load().Deaf.Store(true)
 		w.Committed(w.Begin(hosttest.Move(p, 0, 1, 2)))
-		if b.Phase(p) == slot.Serving {
+		if b.Phase(p) == admission.Serving {
 			t.Fatal("the target has heard of the commit")
 		}
 		if got := b.Put(hosttest.KeyIn(p, 0), "1"); got.Code != wire.OK {
@@ -378,7 +379,7 @@ func TestHeldRequests(t *testing.T) {
 		w := hosttest.NewWorld(t, 1, 1)
 		n := w.Node(1)
 		n.MustPut("a", "0")
-		n.SealSlot(hosttest.PartitionOf("a"), slot.Serving, slot.Sealed)
+		n.SealSlot(hosttest.PartitionOf("a"), admission.Serving, admission.Sealed)
 		hurried := hosttest.Request(wire.OpCommand, w.Ring(), "kv", "a", "put hurried")
 		hurried.Deadline = time.Now().Add(30 * time.Millisecond)
 		late, _ := n.Send(hurried)
@@ -402,7 +403,7 @@ func TestHeldRequests(t *testing.T) {
 		if got := n.Command("a", "put one too many"); got.Code != wire.Overload {
 			t.Errorf("%v", got)
 		}
-		n.SealSlot(hosttest.PartitionOf("a"), slot.Sealed, slot.Serving)
+		n.SealSlot(hosttest.PartitionOf("a"), admission.Sealed, admission.Serving)
 		for _, done := range append(pending, kept) {
 			if got := <-done; got.Code != wire.OK {
 				t.Fatalf("%v", got)

@@ -132,7 +132,8 @@ func (v *Vnode) watch() {
 		v.still = stallCount{turns: turns}
 		return
 	}
-	if v.still.ticks++; v.still.ticks < int(stuckAfter/watchTick) || v.stuck.Load() {
+	v.still.ticks++
+	if v.still.ticks < int(stuckAfter/watchTick) || v.stuck.Load() {
 		return
 	}
 	v.env.Log.Warn("vnode is stuck", "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())

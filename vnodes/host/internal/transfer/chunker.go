@@ -105,7 +105,9 @@ func (o *Chunker) flush() bool {
 	if o.err == nil {
 		o.err = o.Flush(o)
 	}
-	o.buf, o.Records, o.Bytes = o.buf[:0], 0, 0
+	o.buf = o.buf[:0]
+	o.Records = 0
+	o.Bytes = 0
 	return o.err == nil
 }
 

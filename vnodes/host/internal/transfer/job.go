@@ -194,11 +194,13 @@ func (s *speedometer) add(now time.Time, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current.since.IsZero() {
-		s.previous.since, s.current.since = now, now
+		s.previous.since = now
+		s.current.since = now
 	}
 	s.current.bytes += bytes
 	if now.Sub(s.current.since) > speedPeriod {
-		s.previous, s.current = s.current, speedSample{since: now}
+		s.previous = s.current
+		s.current = speedSample{since: now}
 	}
 }
 

@@ -18,7 +18,7 @@ const Window = 16
 const (
 	ackInterval = 500 * time.Millisecond // a slow sender reads answers this old, so that its progress is current
 	upInterval  = 200 * time.Millisecond // of WhileUp
-	briefDrain  = 50 * time.Millisecond  // for answers that are here already
+	collectTime = 50 * time.Millisecond  // for answers that are here already
 )
 
 // Dial opens a stream to node for op. It breaks when ctx ends.
@@ -88,8 +88,8 @@ func (p *Pipe) WhenAcked(fn func()) {
 	p.waits = append(p.waits, ackWait{p.sent, fn, time.Now()})
 }
 
-// Drain waits until everything sent is answered.
-func (p *Pipe) Drain() error {
+// AwaitAcks waits until everything sent is answered.
+func (p *Pipe) AwaitAcks() error {
 	for p.heard < p.sent {
 		if err := p.st.SetDeadline(time.Now().Add(env.StreamTimeout)); err != nil {
 			return err
@@ -101,10 +101,10 @@ func (p *Pipe) Drain() error {
 	return nil
 }
 
-// DrainBriefly takes what has been answered before the stream broke, so that it need not be sent
+// CollectAcks takes what has been answered before the stream broke, so that it need not be sent
 // again: answers are read only when the window is full, which is megabytes of records.
-func (p *Pipe) DrainBriefly() {
-	if p.st.SetDeadline(time.Now().Add(briefDrain)) != nil {
+func (p *Pipe) CollectAcks() {
+	if p.st.SetDeadline(time.Now().Add(collectTime)) != nil {
 		return
 	}
 	for p.heard < p.sent {
@@ -117,7 +117,9 @@ func (p *Pipe) DrainBriefly() {
 // Chunk sends a body of writes of a service; it is not kept.
 func (p *Pipe) Chunk(service uint32, flags wire.Flags, body []byte) error {
 	h := p.head
-	h.Kind, h.Service, h.Flags = wire.KindChunk, service, flags
+	h.Kind = wire.KindChunk
+	h.Service = service
+	h.Flags = flags
 	return p.send(&h, body)
 }
 
@@ -149,7 +151,8 @@ func writeFrame(st env.Stream, h *wire.Header, body []byte) error {
 // Tell sends a request without waiting for its answer.
 func (p *Pipe) Tell(flags wire.Flags, body []byte) error {
 	h := p.head
-	h.Kind, h.Flags = wire.KindRequest, flags
+	h.Kind = wire.KindRequest
+	h.Flags = flags
 	return p.send(&h, body)
 }
 

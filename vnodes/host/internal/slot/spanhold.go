@@ -23,14 +23,16 @@ func (t *Table) HoldSpanning() (release func()) {
 	h := &t.spanHold
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.holders++; h.holders == 1 {
+	h.holders++
+	if h.holders == 1 {
 		h.released.Store(new(make(chan struct{})))
 		h.waiting = make(map[*Vnode]struct{})
 	}
 	return sync.OnceFunc(func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.holders--; h.holders > 0 {
+		h.holders--
+		if h.holders > 0 {
 			return
 		}
 		close(*h.released.Swap(nil))

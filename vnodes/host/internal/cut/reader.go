@@ -1,0 +1,215 @@
+package cut
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+const (
+	maxBackups   = 8
+	readerIdle   = time.Minute // without a round, after which a node drops a reader's tails
+	maxTailBytes = 256 << 20   // for the archive at a node, and as much for all backups; each at most 1/tailShare of the memory
+	tailShare    = 16
+	pieceBytes   = 64 << 10
+)
+
+// Follower describes the reader of a series of rounds. Its name is public, as a field of host.RoundRequest.
+type Follower struct {
+	ID       string    `json:"id"`                // of the series
+	Archive  string    `json:"archive,omitempty"` // the archive's id; empty for a backup
+	Services []string  `json:"services"`
+	After    string    `json:"after,omitempty"` // the token of the last round that it has stored
+	Seq      uint64    `json:"seq,omitempty"`   // how many of its rounds have had records
+	Stored   time.Time `json:"stored,omitzero"` // when that round began
+
+	Every time.Duration `json:"every,omitempty"` // between its rounds, if that is long
+}
+
+// Logs is what rounds need of the replicated logs.
+type Logs interface {
+	Progress(*slot.Vnode) slot.LogProgress
+	// Hurry has a slot apply what is committed. With tell, a leader also sends its commit index at once.
+	Hurry(v *slot.Vnode, tell bool)
+}
+
+// Hints is what rounds need of the hints.
+type Hints interface {
+	CheckPause()
+	All() []*slot.Vnode
+	Counted(holder ring.NodeID, svc *service.Service, p ring.Partition) bool
+}
+
+// Part is the part of a host that keeps tails and runs rounds.
+type Part struct {
+	*env.Env
+	slots *slot.Table
+	logs  Logs
+	hints Hints
+	hold  hold
+
+	archiveRoom, backupRoom atomic.Int64 // bytes that tails may still take
+
+	readers atomic.Pointer[[]*reader] // replaced under mu
+
+	mu       sync.Mutex
+	archived Follower
+}
+
+// New returns the part, which observes the vnodes of slots. Package quiesce must be registered there already.
+func New(slots *slot.Table, logs Logs, hints Hints) *Part {
+	c := &Part{Env: slots.Env, slots: slots, logs: logs, hints: hints, hold: hold{slots: slots}}
+	c.archiveRoom.Store(min(maxTailBytes, memory.Allowed()/tailShare))
+	c.backupRoom.Store(c.archiveRoom.Load())
+	c.readers.Store(new([]*reader))
+	slots.Register(c.observe)
+	return c
+}
+
+// Archived returns what this node was last told of an archive that has stored a round.
+func (c *Part) Archived() Follower {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.archived
+}
+
+// reader is what a node keeps for a Follower.
+type reader struct {
+	id       string
+	archive  bool
+	names    []string
+	services []*service.Service // by names; nil where this node does not run one
+	first    []int              // by Service.Index: the number of its first slot, -1 if it is not read
+	slots    []slotTails
+	room     *atomic.Int64
+	heard    time.Time // its last round; under Part.mu
+	idle     *time.Timer
+
+	mu    sync.Mutex // held for one step of a session, without its waits
+	last  *session   // the only one that may go on
+	seq   uint64
+	ended bool
+}
+
+// slotTails is what a node keeps of one slot for a reader.
+type slotTails struct {
+	own   atomic.Pointer[tail]
+	hints writes  // what this node has taken for other nodes' slots
+	gap   hintGap // guarded by reader.mu
+}
+
+// hintGap says whether the reader may lack hints that are in no tail. A gap closes only when a round that has read the
+// slot's records is stored: until then the reader may still lose what that round has found.
+type hintGap struct {
+	open     bool
+	rereadBy *session // whose round reads the records; nil if none does
+}
+
+// affects reports whether the round of s may lack hints.
+func (g *hintGap) affects(s *session) bool { return g.open && g.rereadBy != s }
+
+// stored notes that the reader has stored the round of s.
+func (g *hintGap) stored(s *session) {
+	if g.rereadBy == s {
+		g.open = false
+	}
+	g.rereadBy = nil
+}
+
+// tailsOf returns the tails of v's slot; nil if its service is not read.
+func (rd *reader) tailsOf(v *slot.Vnode) *slotTails {
+	if first := rd.first[v.Service.Index]; first >= 0 {
+		return &rd.slots[first+int(v.ID.Partition)]
+	}
+	return nil
+}
+
+// endTail drops the tail of slot i, if it has one.
+func (rd *reader) endTail(i int) {
+	if t := rd.slots[i].own.Swap(nil); t != nil {
+		t.reset(rd, true)
+	}
+}
+
+// readerFor returns the reader that o describes, which it begins if need be. That ends the archive before, or the
+// backup that has been silent for the longest time if there are too many.
+func (c *Part) readerFor(o *opening) *reader {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	archive := o.Archive != ""
+	room := &c.backupRoom
+	most := maxBackups
+	if archive {
+		room = &c.archiveRoom
+		most = 1
+	}
+	if archive && !o.Stored.IsZero() {
+		c.archived = o.Follower
+	}
+	others := slices.DeleteFunc(slices.Clone(*c.readers.Load()), func(rd *reader) bool { return rd.archive != archive })
+	i := slices.IndexFunc(others, func(rd *reader) bool { return rd.id == o.ID })
+	switch {
+	case i >= 0 && slices.Equal(others[i].names, o.Services):
+		others[i].heard = time.Now()
+		return others[i]
+	case i >= 0: // it reads other services now
+		c.drop(others[i])
+	case len(others) == most:
+		c.drop(slices.MinFunc(others, func(a, b *reader) int { return a.heard.Compare(b.heard) }))
+	}
+	rd := &reader{
+		id: o.ID, archive: archive, names: o.Services, room: room, heard: time.Now(),
+		first: slices.Repeat([]int{-1}, len(c.Services)), slots: make([]slotTails, len(o.Services)*o.Partitions),
+	}
+	for i, name := range o.Services {
+		svc := c.Services[wire.ServiceID(name)]
+		rd.services = append(rd.services, svc)
+		if svc != nil {
+			rd.first[svc.Index] = i * o.Partitions
+		}
+	}
+	rd.idle = time.AfterFunc(readerIdle, func() { c.dropReaders(func(g *reader) bool { return g == rd }) })
+	c.readers.Store(new(append(slices.Clone(*c.readers.Load()), rd)))
+	for _, v := range c.hints.All() { // later ones are noted from their first write
+		if s := rd.tailsOf(v); s != nil {
+			s.gap.open = archive
+		}
+	}
+	return rd
+}
+
+// drop ends a reader, and frees its tails. mu is held.
+func (c *Part) drop(rd *reader) {
+	c.readers.Store(new(slices.DeleteFunc(slices.Clone(*c.readers.Load()), func(g *reader) bool { return g == rd })))
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	rd.idle.Stop()
+	rd.last = nil
+	rd.ended = true
+	for i := range rd.slots {
+		rd.endTail(i)
+		rd.slots[i].hints.reset(rd, true)
+	}
+}
+
+// dropReaders drops the readers that match.
+func (c *Part) dropReaders(match func(*reader) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, rd := range *c.readers.Load() {
+		if match(rd) {
+			c.drop(rd)
+		}
+	}
+}
+
+// Close drops all readers.
+func (c *Part) Close() { c.dropReaders(func(*reader) bool { return true }) }

@@ -1,0 +1,103 @@
+package cut
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// tail is the writes of one vnode since some moment. Unlike a tail.Tail it keeps the records, not just their keys: a
+// cut needs them as they were at the mark.
+type tail struct {
+	writes
+	v      *slot.Vnode
+	breaks uint32 // breaksOf(v) when it began
+	begun  time.Time
+
+	// reader.mu guards these.
+	trusted bool
+	floor   uint64 // if trusted, the reader has the log's entries up to this time
+}
+
+// intact reports whether t has exactly the writes of its vnode.
+func (t *tail) intact() bool { return t.breaks == breaksOf(t.v) && t.whole() }
+
+// writes is a sequence of records. When there is no room for more, it forgets all.
+type writes struct {
+	mu     sync.Mutex
+	pieces [][]byte // items; all but the last are complete
+	marked int      // so many pieces were written before the last mark
+	broken bool
+}
+
+func (w *writes) add(rd *reader, all []storage.Write) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	added := 0
+	for i := 0; i < len(all) && !w.broken; i++ {
+		r := &all[i].Record
+		if n := len(w.pieces); n == w.marked || len(w.pieces[n-1])+len(all[i].Key)+len(r.Value) > pieceBytes {
+			w.pieces = append(w.pieces, nil)
+		}
+		piece := &w.pieces[len(w.pieces)-1]
+		added -= cap(*piece)
+		*piece = wire.AppendItem(*piece, &wire.Item{Key: all[i].Key, Stamp: r.Stamp, Deleted: r.Deleted(), Value: r.Value})
+		added += cap(*piece)
+	}
+	if added == 0 {
+		return
+	}
+	left := rd.room.Add(-int64(added))
+	if left < 0 {
+		w.forgetLocked(rd, len(w.pieces))
+		w.broken = true
+	}
+}
+
+// mark sets aside what has been written so far, and reports whether that is all.
+func (w *writes) mark() (whole bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.marked = len(w.pieces)
+	return !w.broken
+}
+
+// taken returns the marked pieces, which do not change any more; false if they are gone.
+func (w *writes) taken() ([][]byte, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.pieces[:w.marked]), !w.broken
+}
+
+func (w *writes) whole() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.broken
+}
+
+// forgetMarked drops the marked pieces.
+func (w *writes) forgetMarked(rd *reader) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetLocked(rd, w.marked)
+}
+
+// reset drops all pieces. With broken no more are taken.
+func (w *writes) reset(rd *reader, broken bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetLocked(rd, len(w.pieces))
+	w.broken = broken
+}
+
+func (w *writes) forgetLocked(rd *reader, n int) {
+	for _, piece := range w.pieces[:n] {
+		rd.room.Add(int64(cap(piece)))
+	}
+	w.pieces = slices.Delete(w.pieces, 0, n)
+	w.marked = 0
+}
