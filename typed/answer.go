@@ -1,0 +1,76 @@
+package typed
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Answer is the one outcome of a question to a command or a task: its value, or why there is none.
+//
+// It travels as JSON, whatever the codec of the method that was asked. So a command that takes an
+// Answer[json.RawMessage] can take the answer to any question.
+type Answer[R any] struct {
+	Tag     string   `json:"tag"` // as it was given with the question
+	Value   R        `json:"value,omitzero"`
+	Problem *Problem `json:"problem,omitempty"` // nil on success
+}
+
+// Result returns the value, or the error of the method that was asked. errors.Is works on that as on the error of Do.
+func (a Answer[R]) Result() (R, error) {
+	if a.Problem != nil {
+		return a.Value, a.Problem
+	}
+	return a.Value, nil
+}
+
+// ErrCanceled is the outcome of a task or a workflow that was cancelled.
+var ErrCanceled = NewError("canceled", 409)
+
+// Problem is an error that can be stored or sent as JSON. It keeps the code, so errors.Is still matches an error of
+// [NewError] or of package ringcore.
+type Problem struct {
+	Code     string `json:"code"`
+	Status   int    `json:"status"`            // as in HTTP
+	Detail   string `json:"detail"`            // the error's text; its first 16 KiB
+	Declared bool   `json:"declared,omitzero"` // the code is one of NewError
+}
+
+// ProblemOf returns err as a Problem, and nil for nil.
+func ProblemOf(err error) *Problem {
+	if err == nil {
+		return nil
+	}
+	coded, _ := errors.AsType[*wire.Error](wire.EncodeService(err))
+	p := &Problem{Code: coded.Code.String(), Status: coded.Code.HTTPStatus(), Detail: coded.Message}
+	if declared, text, ok := coded.Declared(); ok {
+		p = &Problem{Code: declared.Code, Status: declared.Status, Detail: text, Declared: true}
+	}
+	if len(p.Detail) > maxFailureText {
+		p.Detail = strings.ToValidUTF8(p.Detail[:maxFailureText], "")
+	}
+	return p
+}
+
+// Error returns the detail, or else the code.
+func (p *Problem) Error() string {
+	if p.Detail == "" {
+		return p.Code
+	}
+	return p.Detail
+}
+
+// Unwrap returns the errors that p matches.
+func (p *Problem) Unwrap() []error {
+	if p.Declared {
+		return []error{&wire.DeclaredError{Code: p.Code, Status: p.Status}, &wire.Error{Code: wire.ServiceError}}
+	}
+	return []error{&wire.Error{Code: wire.CodeNamed(p.Code)}}
+}
+
+// Is compares the errors of NewError by their codes.
+func (p *Problem) Is(target error) bool {
+	declared, ok := target.(*wire.DeclaredError)
+	return ok && p.Declared && declared.Code == p.Code
+}
