@@ -137,12 +137,14 @@ func TestSnapshotIsNotSilent(t *testing.T) {
 		const turn = 100 * time.Millisecond
 		ctx, stop := context.WithCancel(t.Context())
 		var other sync.WaitGroup
-		other.Go(func() {
-			for _, ok := m.Env.Pacer.Begin(ctx); ok; _, ok = m.Env.Pacer.Begin(ctx) {
-				system.Sleep(ctx, turn)
-				m.Env.Pacer.End(ctx, 0)
-			}
-		})
+		for range 2 { // so that one is in line already whenever the other gives the turn up
+			other.Go(func() {
+				for _, ok := m.Env.Pacer.Begin(ctx); ok; _, ok = m.Env.Pacer.Begin(ctx) {
+					system.Sleep(ctx, turn)
+					m.Env.Pacer.End(ctx, 0)
+				}
+			})
+		}
 		defer other.Wait()
 		defer stop()
 		time.Sleep(turn / 2)
