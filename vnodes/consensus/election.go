@@ -15,10 +15,10 @@ type poll struct {
 	size   int    // it concerns this many of the first members
 	asked  bool   // false while a candidate's own vote is being saved
 	open   int    // requests without an outcome
-	agreed int    // members, this one included
-	intact int    // those of them whose memory is intact
-	stayed int    // those of these that were voters under an earlier leader
-	former int    // the highest State.Former among them
+	agreed int    // the members that agree, this one included
+	intact int    // the members that agree, and whose memory is intact
+	stayed int    // the members counted in intact that were voters under an earlier leader
+	former int    // the highest State.Former of the members counted in stayed
 	term   uint64 // AskTerm: the highest one heard
 }
 
@@ -31,8 +31,10 @@ func (r *Replica) Candidate() bool { return r.poll.kind == Vote }
 // Campaign tries to make this replica the leader, unless it has granted a lease to another. If its
 // memory is lost, it asks for the others' terms instead.
 func (r *Replica) Campaign(now time.Duration) {
+	if r.me == None || r.lead != nil {
+		return
+	}
 	switch {
-	case r.me == None || r.lead != nil:
 	case r.hard.Memory == Lost:
 		r.beginPoll(AskTerm, 0)
 		r.ask()
@@ -52,18 +54,24 @@ func (r *Replica) beginPoll(kind Kind, flags Flags) {
 }
 
 func (p *poll) agree(m Memory, former int) {
-	if p.agreed++; m != Intact {
+	p.agreed++
+	if m != Intact {
 		return
 	}
-	if p.intact++; former > 0 {
-		p.stayed, p.former = p.stayed+1, max(p.former, former)
+	p.intact++
+	if former > 0 {
+		p.stayed++
+		p.former = max(p.former, former)
 	}
 }
 
 // ask sends the poll's question.
 func (r *Replica) ask() {
-	q, last := r.request(r.poll.kind), r.Last()
-	q.Flags, q.Index, q.LogTerm = r.poll.flags, last.Index, last.Term
+	q := r.request(r.poll.kind)
+	last := r.Last()
+	q.Flags = r.poll.flags
+	q.Index = last.Index
+	q.LogTerm = last.Term
 	if q.Kind == PreVote {
 		q.Term++
 	}

@@ -10,9 +10,9 @@ import (
 
 const (
 	requestBytes = 256 << 10 // of entries in one request, unless the first is longer
-	spareEntries = 64        // kept for a spare member at most, like the next
-	spareBytes   = 16 << 10
-	windowBytes  = 2 << 20 // of entries under way to one member
+	spareEntries = 64        // the most entries that are kept back from a spare member
+	spareBytes   = 16 << 10  // the most bytes that are kept back from a spare member
+	windowBytes  = 2 << 20   // of entries under way to one member
 )
 
 // leadership is the state of a leader in one term and gen.
@@ -25,15 +25,29 @@ type leadership struct {
 	spare     int           // see SetSpare
 }
 
-// progress is what a leader knows of one member. While probing it sends one request at a time, to
-// find where the logs match. Afterwards it streams.
+// flow is how a leader sends to a member. Unless it streams, one request is under way at a time.
+//
+//	an append is    taken     → streaming; from failing → probing, if entries are waiting
+//	                refused   → probing; restoring, if the leader has no earlier entries
+//	                lost      → failing
+type flow uint8
+
+const (
+	probing   flow = iota // to find where the logs match
+	streaming             // entries are sent without waiting for answers
+	restoring             // the member needs a snapshot, and gets empty requests
+	failing               // the next request is empty: that is cheap, and even a full disk takes it
+)
+
+// sendsEntries reports whether requests may have entries.
+func (f flow) sendsEntries() bool { return f == probing || f == streaming }
+
+// progress is what a leader knows of one member.
 type progress struct {
 	match, next uint64 // the member has stored up to match; next is the first index not sent
 	commit      uint64 // as the member has reported it
-	probing     bool
+	flow        flow
 	paused      bool // until Retry
-	restoring   bool // it needs a snapshot
-	failed      bool // the next request is empty: that is cheap, and even a full disk takes it
 	heartbeat   bool // an empty request is under way
 	inFlight    int  // bytes
 	round       uint32
@@ -42,13 +56,16 @@ type progress struct {
 }
 
 func (r *Replica) becomeLeader() {
-	r.poll, r.leader, r.behind, r.hard.Memory = poll{}, r.self, false, Intact
+	r.poll = poll{}
+	r.leader = r.self
+	r.behind = false
+	r.hard.Memory = Intact
 	last := r.Last()
 	r.lead = &leadership{members: make([]progress, len(r.config.Members)), first: last.Index + 1, wanted: never, successor: None, spare: None}
 	for i := range r.lead.members {
-		r.lead.members[i] = progress{next: last.Index + 1, probing: true, round: r.nextRound(), sent: never, heard: never}
+		r.lead.members[i] = progress{next: last.Index + 1, flow: probing, round: r.nextRound(), sent: never, heard: never}
 	}
-	r.lead.members[r.me].heard = -never
+	r.lead.members[r.me].heard = -never // later than any time: the leader always hears itself
 	r.advanceConfirmed()
 	r.log.append(Entry{Term: r.hard.Term, Time: last.Time})
 }
@@ -98,14 +115,15 @@ type Follower struct {
 // Follower describes another member. The replica must lead.
 func (r *Replica) Follower(i int) Follower {
 	p := &r.lead.members[i]
-	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Failing: p.failed}
+	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Failing: p.flow == failing}
 }
 
 // Retry makes this leader contact member i if a request to it has failed or it does not know the
 // commit index, unless a request was sent to it after quiet.
 func (r *Replica) Retry(i int, quiet time.Duration) {
 	if p := &r.lead.members[i]; p.sent <= quiet && (p.paused || p.inFlight == 0 && p.commit < r.commit) {
-		p.paused, p.sent = false, never
+		p.paused = false
+		p.sent = never
 	}
 }
 
@@ -115,7 +133,7 @@ func (r *Replica) SetSpare(i int) { r.lead.spare = i }
 
 // mayWait reports whether nothing is urgent for a spare member.
 func (r *Replica) mayWait(p *progress) bool {
-	if p.probing || p.sent == never || p.sent < r.lead.wanted || r.HandingOver() || p.next <= r.log.base.Index {
+	if p.flow != streaming || p.sent == never || p.sent < r.lead.wanted || r.HandingOver() || p.next <= r.log.base.Index {
 		return false
 	}
 	kept := r.log.after(p.next - 1)
@@ -125,26 +143,35 @@ func (r *Replica) mayWait(p *progress) bool {
 // replicate appends the requests that the members are due.
 func (r *Replica) replicate(out []Envelope, now time.Duration) []Envelope {
 	for to := range r.lead.members {
-		if to == r.lead.spare && r.mayWait(&r.lead.members[to]) {
+		if to == r.me || to == r.lead.spare && r.mayWait(&r.lead.members[to]) {
 			continue
 		}
-		for p := &r.lead.members[to]; to != r.me && !p.paused && !(p.probing && p.inFlight > 0); {
-			p.next = max(p.next, r.log.base.Index+1)
-			prev, entries := p.next-1, []Entry(nil)
-			if p.inFlight < windowBytes && !p.restoring && !p.failed {
-				entries = limit(r.log.after(prev))
-			}
-			if len(entries) == 0 && !p.probing {
-				if p.heartbeat || p.sent != never && p.sent >= r.lead.wanted {
-					break
-				}
-				prev, p.heartbeat = max(p.match, r.log.base.Index), true // it may overtake other requests
-			}
-			out = append(out, Envelope{Request: r.appendRequest(prev, entries), To: to, sent: now, round: p.round})
-			p.next += uint64(len(entries))
-			p.inFlight += 1 + Size(entries)
-			p.sent = now
+		out = r.replicateTo(out, to, now)
+	}
+	return out
+}
+
+// replicateTo appends the requests that one member is due.
+func (r *Replica) replicateTo(out []Envelope, to int, now time.Duration) []Envelope {
+	p := &r.lead.members[to]
+	for !p.paused && (p.flow == streaming || p.inFlight <= 0) {
+		p.next = max(p.next, r.log.base.Index+1)
+		prev := p.next - 1
+		var entries []Entry
+		if p.inFlight < windowBytes && p.flow.sendsEntries() {
+			entries = limit(r.log.after(prev))
 		}
+		if len(entries) == 0 && p.flow == streaming {
+			if p.heartbeat || p.sent != never && p.sent >= r.lead.wanted {
+				break
+			}
+			prev = max(p.match, r.log.base.Index) // a heartbeat may overtake other requests
+			p.heartbeat = true
+		}
+		out = append(out, Envelope{Request: r.appendRequest(prev, entries), To: to, sent: now, round: p.round})
+		p.next += uint64(len(entries))
+		p.inFlight += 1 + Size(entries)
+		p.sent = now
 	}
 	return out
 }
@@ -153,7 +180,8 @@ func (r *Replica) replicate(out []Envelope, now time.Duration) []Envelope {
 func limit(entries []Entry) []Entry {
 	size := 0
 	for i := range entries {
-		if size += Size(entries[i : i+1]); size > requestBytes && i > 0 {
+		size += Size(entries[i : i+1])
+		if size > requestBytes && i > 0 {
 			return entries[:i]
 		}
 	}
@@ -162,7 +190,11 @@ func limit(entries []Entry) []Entry {
 
 func (r *Replica) appendRequest(prev uint64, entries []Entry) Request {
 	q := r.request(Append)
-	q.Index, q.LogTerm, q.Commit, q.Shared, q.Entries = prev, r.log.mark(prev).Term, r.commit, r.sharedIndex(), entries
+	q.Index = prev
+	q.LogTerm = r.log.mark(prev).Term
+	q.Commit = r.commit
+	q.Shared = r.sharedIndex()
+	q.Entries = entries
 	if r.Ready() {
 		q.Flags |= Ready
 	}
@@ -204,36 +236,49 @@ func (r *Replica) appended(e *Envelope, a *Response) {
 	if p == nil {
 		return
 	}
-	failed := p.failed
-	p.heard, p.fitness, p.commit, p.failed = max(p.heard, e.sent), a.Fitness, a.Commit, false
+	// The member's lease began when the request arrived, so counting from when it was sent errs on the safe side.
+	p.heard = max(p.heard, e.sent)
+	p.fitness = a.Fitness
+	p.commit = a.Commit
 	r.advanceConfirmed()
 	if !a.OK {
-		if p.probing && e.Index <= p.match {
+		if p.flow != streaming && e.Index <= p.match {
 			p.match = 0 // it has lost what it had acknowledged
 		}
 		r.probe(p, min(max(p.match, a.Commit), r.log.last()))
-		p.restoring = e.Flags&Oldest != 0
-		p.paused = p.restoring
+		if e.Flags&Oldest != 0 {
+			p.flow = restoring
+		}
+		p.paused = p.flow == restoring
 		return
 	}
 	p.inFlight -= 1 + Size(e.Entries)
 	p.heartbeat = p.heartbeat && len(e.Entries) > 0
 	p.match = max(p.match, e.Index+uint64(len(e.Entries)), min(a.Commit, r.log.last())) // a snapshot may have brought more
 	p.next = max(p.next, p.match+1)
-	p.probing, p.restoring = failed && p.next <= r.log.last(), false // it may still refuse entries
+	if p.flow == failing && p.next <= r.log.last() {
+		p.flow = probing // it has taken an empty request, and may still refuse entries
+	} else {
+		p.flow = streaming
+	}
 	r.advanceCommit()
 }
 
 func (r *Replica) appendFailed(e *Envelope) {
 	if p := r.progressOf(e); p != nil {
 		r.probe(p, max(p.match, e.Index))
-		p.paused, p.failed, p.restoring = true, true, false
+		p.paused = true
+		p.flow = failing
 	}
 }
 
 // probe forgets the requests under way to a member, and continues after index.
 func (r *Replica) probe(p *progress, index uint64) {
-	p.next, p.probing, p.heartbeat, p.inFlight, p.round = index+1, true, false, 0, r.nextRound()
+	p.next = index + 1
+	p.flow = probing
+	p.heartbeat = false
+	p.inFlight = 0
+	p.round = r.nextRound()
 }
 
 func (r *Replica) advanceCommit() {
@@ -266,13 +311,16 @@ func reachedByMajority[T cmp.Ordered](r *Replica, value func(*progress) T) T {
 // Successor returns the voter that should lead instead of this leader, or None: the first of the
 // fittest among those that keep up and were heard from since.
 func (r *Replica) Successor(since time.Duration) int {
-	best, fitness := None, Unfit
+	best := None
+	fitness := Unfit
 	for i := range r.config.Voters() {
 		switch p := &r.lead.members[i]; {
 		case i == r.me && r.Fitness > fitness:
-			best, fitness = None, r.Fitness
-		case i != r.me && p.fitness > fitness && !p.probing && p.heard >= since && p.match >= r.applied:
-			best, fitness = i, p.fitness
+			best = None
+			fitness = r.Fitness
+		case i != r.me && p.fitness > fitness && p.flow == streaming && p.heard >= since && p.match >= r.applied:
+			best = i
+			fitness = p.fitness
 		}
 	}
 	return best

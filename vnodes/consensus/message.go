@@ -90,11 +90,14 @@ func (q *Request) Parse(b []byte) error {
 	if len(b) < 3 || Kind(b[0]) < Append || Kind(b[0]) > AskTerm {
 		return wire.ErrBody
 	}
-	q.Kind, q.Flags, q.From, q.Entries = Kind(b[0]), Flags(b[1]), int(b[2]), q.Entries[:0]
-	b, ok := cutUvarints(b[3:], &q.Term, &q.Index, &q.LogTerm, &q.Commit, &q.Shared)
+	q.Kind = Kind(b[0])
+	q.Flags = Flags(b[1])
+	q.From = int(b[2])
+	q.Entries = q.Entries[:0]
+	b, ok := parseUvarints(b[3:], &q.Term, &q.Index, &q.LogTerm, &q.Commit, &q.Shared)
 	for ok && len(b) > 0 {
 		var e Entry
-		if b, ok = cutUvarints(b, &e.Term); !ok || len(b) < 8 {
+		if b, ok = parseUvarints(b, &e.Term); !ok || len(b) < 8 {
 			return wire.ErrBody
 		}
 		e.Time = binary.BigEndian.Uint64(b)
@@ -113,7 +116,8 @@ func (a *Response) Encode() []byte {
 	if a.OK {
 		b[0] = 1
 	}
-	if b = appendUvarints(b, a.Term, a.Commit); a.Former > 0 {
+	b = appendUvarints(b, a.Term, a.Commit)
+	if a.Former > 0 {
 		b = append(b, byte(a.Former))
 	}
 	return b
@@ -124,12 +128,16 @@ func (a *Response) Parse(b []byte) error {
 	if len(b) < 4 {
 		return wire.ErrBody
 	}
-	a.OK, a.Memory, a.Fitness, a.Leader = b[0] == 1, Memory(b[1]), Fitness(b[2]), int(int8(b[3]))
-	b, ok := cutUvarints(b[4:], &a.Term, &a.Commit)
+	a.OK = b[0] == 1
+	a.Memory = Memory(b[1])
+	a.Fitness = Fitness(b[2])
+	a.Leader = int(int8(b[3]))
+	b, ok := parseUvarints(b[4:], &a.Term, &a.Commit)
 	if !ok {
 		return wire.ErrBody
 	}
-	if a.Former = 0; len(b) > 0 {
+	a.Former = 0
+	if len(b) > 0 {
 		a.Former = int(b[0])
 	}
 	return nil
@@ -142,13 +150,14 @@ func appendUvarints(b []byte, all ...uint64) []byte {
 	return b
 }
 
-func cutUvarints(b []byte, into ...*uint64) (rest []byte, ok bool) {
+func parseUvarints(b []byte, into ...*uint64) (rest []byte, ok bool) {
 	for _, to := range into {
 		n, width := binary.Uvarint(b)
 		if width <= 0 {
 			return nil, false
 		}
-		*to, b = n, b[width:]
+		*to = n
+		b = b[width:]
 	}
 	return b, true
 }

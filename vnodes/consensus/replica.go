@@ -53,7 +53,8 @@ func New(self ring.NodeID, s State, stopped time.Duration) *Replica {
 	}
 	r.unsaved = r.log.last() + 1
 	if s.Term > 0 && s.Vote != self {
-		r.leaseHolder, r.leaseEnd = s.Vote, stopped+LeaseTime
+		r.leaseHolder = s.Vote
+		r.leaseEnd = stopped + LeaseTime
 	}
 	return r
 }
@@ -73,15 +74,19 @@ func (r *Replica) Configure(c Config) {
 	} else if r.former > 0 && r.me != None {
 		r.former = max(r.former, r.config.Voters())
 	}
-	r.config, r.me, r.poll, r.outbox = c, me, poll{}, nil
+	r.config = c
+	r.me = me
+	r.poll = poll{}
+	r.outbox = nil
 	if me != None {
 		r.hard.Gen = c.Gen
 	}
-	switch {
-	case r.lead == nil:
-	case r.votes() && c.Forced <= r.hard.Settled:
+	if r.lead == nil {
+		return
+	}
+	if r.votes() && c.Forced <= r.hard.Settled {
 		r.becomeLeader()
-	default:
+	} else {
 		r.StepDown()
 	}
 }
@@ -128,17 +133,23 @@ func (r *Replica) Dirty() bool { return r.hard != r.written || r.unsaved <= r.lo
 // or NotSaved, before the next Unsaved, if it cannot be written.
 func (r *Replica) Unsaved() Save {
 	from := max(r.unsaved, r.applied+1)
-	r.written, r.unsaved = r.hard, r.log.last()+1
+	r.written = r.hard
+	r.unsaved = r.log.last() + 1
 	return Save{HardState: r.hard, Applied: r.Applied(), From: from, Entries: r.log.after(from - 1), All: r.log.after(r.applied)}
 }
 
 // NotSaved makes the next Save include all that a restart needs.
-func (r *Replica) NotSaved() { r.written, r.unsaved = HardState{}, r.applied+1 }
+func (r *Replica) NotSaved() {
+	r.written = HardState{}
+	r.unsaved = r.applied + 1
+}
 
 // Saved reports that a Save is durable.
 func (r *Replica) Saved(s Receipt) {
+	if s.term != r.hard.Term || s.gen != r.config.Gen {
+		return
+	}
 	switch {
-	case s.term != r.hard.Term || s.gen != r.config.Gen:
 	case r.lead != nil:
 		own := &r.lead.members[r.me]
 		own.match = max(own.match, s.last)
@@ -153,7 +164,8 @@ func (r *Replica) Outbox(out []Envelope, now time.Duration) []Envelope {
 	if r.lead != nil {
 		r.finishHandOver()
 	}
-	out, r.outbox = append(out, r.outbox...), nil
+	out = append(out, r.outbox...)
+	r.outbox = nil
 	if r.lead != nil {
 		out = r.replicate(out, now)
 	}
@@ -181,15 +193,20 @@ func (r *Replica) Handle(q *Request, now time.Duration) (Response, bool) {
 			r.forgetLog() // the voters may start the log anew, without asking learners
 		}
 	}
-	a.Term, a.Commit, a.Memory, a.Fitness = r.hard.Term, r.commit, r.hard.Memory, r.Fitness
+	a.Term = r.hard.Term
+	a.Commit = r.commit
+	a.Memory = r.hard.Memory
+	a.Fitness = r.Fitness
 	a.Former = r.former
 	return a, true
 }
 
 // Receive takes the response to e.
 func (r *Replica) Receive(e *Envelope, a *Response) {
+	if r.me == None || e.Gen != r.config.Gen {
+		return
+	}
 	switch {
-	case r.me == None || e.Gen != r.config.Gen:
 	case a.Term > r.hard.Term && e.Kind != AskTerm:
 		r.enterTerm(a.Term)
 	case e.Kind == Append:
@@ -201,11 +218,12 @@ func (r *Replica) Receive(e *Envelope, a *Response) {
 
 // Failed reports that e got no response.
 func (r *Replica) Failed(e *Envelope) {
-	switch {
-	case r.me == None || e.Gen != r.config.Gen:
-	case e.Kind == Append:
+	if r.me == None || e.Gen != r.config.Gen {
+		return
+	}
+	if e.Kind == Append {
 		r.appendFailed(e)
-	default:
+	} else {
 		r.polled(e, &Response{})
 	}
 }
@@ -215,17 +233,21 @@ func (r *Replica) StepDown() {
 	if r.lead != nil {
 		r.leader = ""
 	}
-	r.lead, r.poll = nil, poll{}
+	r.lead = nil
+	r.poll = poll{}
 }
 
 func (r *Replica) enterTerm(term uint64) {
 	r.StepDown()
-	r.hard.Term, r.hard.Vote, r.leader = term, "", ""
+	r.hard.Term = term
+	r.hard.Vote = ""
+	r.leader = ""
 }
 
 // settle notes that a leader is ready in the current gen.
 func (r *Replica) settle() {
-	if r.hard.Settled = r.config.Gen; r.votes() {
+	r.hard.Settled = r.config.Gen
+	if r.votes() {
 		r.former = r.config.Voters()
 	}
 }
@@ -252,72 +274,12 @@ func (r *Replica) Compact(limit int, oldest uint64) {
 	if r.lead != nil {
 		r.shared = r.sharedIndex()
 	}
-	for l := &r.log; l.base.Index < r.applied && (l.base.Index < r.shared || l.size > limit || l.entries[0].Time < oldest); {
+	l := &r.log
+	for l.base.Index < r.applied {
+		needed := l.base.Index >= r.shared
+		if needed && l.size <= limit && l.entries[0].Time >= oldest {
+			return
+		}
 		l.dropFirst()
 	}
-}
-
-// handleAppend follows the sender, and reports whether the log now matches the sender's up to the
-// request's last entry.
-func (r *Replica) handleAppend(q *Request, now time.Duration) bool {
-	if q.Term < r.hard.Term {
-		return false
-	}
-	r.enterTerm(q.Term)
-	r.leader = r.config.Members[q.From].Node
-	r.hard.Vote = r.leader // tells a restarted replica who holds its lease
-	r.leaseHolder, r.leaseEnd = r.leader, now+LeaseTime
-	if q.Flags&Ready != 0 {
-		r.settle()
-	}
-	if !r.matches(q.Index, q.LogTerm) {
-		r.behind = q.Flags&Oldest != 0
-		return false
-	}
-	for i := range q.Entries {
-		if index := q.Index + uint64(i) + 1; !r.matches(index, q.Entries[i].Term) {
-			r.log.truncate(index - 1)
-			r.log.append(q.Entries[i:]...)
-			r.unsaved = min(r.unsaved, index)
-			break
-		}
-	}
-	r.commit = max(r.commit, min(q.Commit, q.Index+uint64(len(q.Entries))))
-	r.shared, r.behind = q.Shared, false
-	if r.Last().Term == q.Term {
-		r.hard.Memory = Intact // the log has all that earlier terms have committed
-	}
-	return true
-}
-
-// matches reports whether this log equals the leader's up to index, where the leader's has term.
-func (r *Replica) matches(index, term uint64) bool {
-	return index <= r.commit || r.log.has(index, term)
-}
-
-// NeedsSnapshot reports that the leader no longer has the entries that this replica lacks. The host
-// must copy the leader's records and call [Replica.Restore]. It must not wait for the leader to be
-// ready, which may depend on this replica.
-func (r *Replica) NeedsSnapshot() bool { return r.behind && r.leader != "" }
-
-// Restore reports that the records durably hold the entries up to m, which the leader of term had
-// applied. It returns false if that is of no use any more.
-func (r *Replica) Restore(m Mark, term uint64) bool {
-	if !r.NeedsSnapshot() || term != r.hard.Term || r.me == None || r.matches(m.Index, m.Term) {
-		return false
-	}
-	r.restart(m)
-	return true
-}
-
-// forgetLog empties a learner's log.
-func (r *Replica) forgetLog() {
-	r.enterTerm(r.hard.Term + 1) // refuses appends and snapshots that are under way
-	r.restart(Mark{})
-}
-
-// restart makes the log continue after m.
-func (r *Replica) restart(m Mark) {
-	r.log, r.commit, r.applied, r.behind = log{base: m}, m.Index, m.Index, false
-	r.NotSaved()
 }

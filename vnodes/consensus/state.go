@@ -176,7 +176,8 @@ func (l *log) truncate(index uint64) {
 func (l *log) dropFirst() {
 	l.base = l.mark(l.base.Index + 1)
 	l.size -= Size(l.entries[:1])
-	if l.entries = l.entries[1:]; len(l.entries) == 0 {
+	l.entries = l.entries[1:]
+	if len(l.entries) == 0 {
 		l.entries = nil
 	}
 }
