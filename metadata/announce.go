@@ -28,7 +28,7 @@ func (s *Store) announce() {
 			case <-changed:
 			case <-s.ctx.Done():
 			}
-			try = -1
+			try = -1 // the backoff begins anew
 			continue
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)
@@ -125,13 +125,13 @@ func (s *Store) profile() Member {
 // successor returns another voter that is up and not draining, or "". A slow one comes last.
 func (s *Store) successor() (slow ring.NodeID) {
 	for _, m := range s.State().Members {
-		switch {
-		case !m.Voter || m.ID == s.self || m.Draining || !s.cfg.Up(m.ID):
-		case m.Avoided():
-			slow = m.ID
-		default:
+		if !m.Voter || m.ID == s.self || m.Draining || !s.cfg.Up(m.ID) {
+			continue
+		}
+		if !m.Avoided() {
 			return m.ID
 		}
+		slow = m.ID
 	}
 	return slow
 }

@@ -75,7 +75,8 @@ func parseClaim(claim string) (name string, oldest, newest int, ok bool) {
 	}
 	low, high, both := strings.Cut(versions, "-")
 	if !both {
-		low, high = "0", versions
+		low = "0"
+		high = versions
 	}
 	oldest, err1 := strconv.Atoi(low)
 	newest, err2 := strconv.Atoi(high)
@@ -130,7 +131,8 @@ func (s *State) common(name string, without ring.NodeID) (version int, least *Me
 			continue
 		}
 		if can := m.Can(name); least == nil || can < version {
-			version, least = can, m
+			version = can
+			least = m
 		}
 	}
 	return version, least

@@ -15,7 +15,7 @@ const (
 	ChangeLeave        ChangeKind = "leave"         // Node hands off its slots and leaves
 	ChangeReplace      ChangeKind = "replace"       // Node hands off exactly its slots to New and leaves
 	ChangeForceRemove  ChangeKind = "force-remove"  // Node, stopped for good, is removed without handoff
-	ChangeForceReplace ChangeKind = "force-replace" // likewise, and New takes its slots
+	ChangeForceReplace ChangeKind = "force-replace" // Node is removed without handoff, and New takes its slots
 	ChangeDown         ChangeKind = "down"          // Node cannot be reached
 	ChangeWeight       ChangeKind = "weight"        // set Node's weight to Number
 	ChangeZone         ChangeKind = "zone"          // set Node's zone to Zone

@@ -36,7 +36,7 @@ const (
 	opLeft      = "left"      // an exiting member is out of raft
 	opVoters    = "voters"    // which members vote
 	opDown      = "down"      // an operator says that a member cannot be reached
-	opUp        = "up"        // ... and that it can again
+	opUp        = "up"        // a member that was down can be reached again
 	opFloor     = "floor"     // raise tombstone GC watermarks
 	opBucket    = "bucket"    // properties of a bucket
 	opLimits    = "limits"    // set transfer limits
@@ -54,8 +54,8 @@ const (
 	opNodeKey    = "node-key"    // a member's certificate
 	opUseToken   = "use-token"   // a join token is spent
 	opGossipAdd  = "gossip-add"  // a new gossip key is accepted
-	opGossipUse  = "gossip-use"  // ... encrypts
-	opGossipDrop = "gossip-drop" // ... is the only one
+	opGossipUse  = "gossip-use"  // the new gossip key encrypts
+	opGossipDrop = "gossip-drop" // the old gossip key is no longer accepted
 
 	opPlacing = "placing" // members open no unused slots
 	opPlace   = "place"   // unused partitions take their target lists
@@ -66,20 +66,20 @@ const (
 
 	opRestore      = "restore"       // a restore begins, or the first import of a standby
 	opImport       = "import"        // records of an archive are about to arrive
-	opImported     = "imported"      // ... have arrived
+	opImported     = "imported"      // the announced records have arrived
 	opDemote       = "demote"        // a primary stops taking commands
-	opAskPromotion = "ask-promotion" // the follower is to promote the cluster
+	opAskPromotion = "ask-promotion" // the importer is to promote the cluster
 	opPromote      = "promote"       // the cluster becomes a primary
 	opSupersede    = "supersede"     // another cluster has taken the archive over
 	opRehearse     = "rehearse"      // a standby becomes a primary, and leaves the archive to the real one
 
 	opBeginArchive = "begin-archive" // tombstones are kept for an archive
-	opArchived     = "archived"      // ... which has advanced
-	opEndArchive   = "end-archive"   // ... or has ended
+	opArchived     = "archived"      // the archive has advanced
+	opEndArchive   = "end-archive"   // the archive has ended
 
 	opResizeDone   = "resize-done"   // a member has finished a phase of the resize
-	opResizeRetry  = "resize-retry"  // ... or gives this try up
-	opResizeCancel = "resize-cancel" // ... or the whole resize
+	opResizeRetry  = "resize-retry"  // a member gives this ballot up
+	opResizeCancel = "resize-cancel" // a member gives the whole resize up
 )
 
 // Command is one entry of raft's log. Each checks its preconditions, so a command that arrives

@@ -117,6 +117,7 @@ func (c Config) withDefaults() Config {
 	if c.Mutual == nil {
 		c.Mutual = c.Up
 	}
-	c.VoterPatience, c.Logger = cmp.Or(c.VoterPatience, 30*time.Second), cmp.Or(c.Logger, slog.Default())
+	c.VoterPatience = cmp.Or(c.VoterPatience, 30*time.Second)
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return c
 }

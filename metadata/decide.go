@@ -127,14 +127,17 @@ func begins(s *State, v view) (begin []Transfer, idle bool) {
 	}
 	load := newLoad(s, v)
 	for len(turns) > 0 {
-		turns = slices.DeleteFunc(turns, func(x pair) bool { // each takes its turn, and drops out when it can take no more
-			if len(waiting[x]) == 0 || !load.take(x) {
-				return true
+		var again []pair // a pair drops out when it can begin no more
+		for _, x := range turns {
+			if len(waiting[x]) == 0 || !load.hasRoom(x) {
+				continue
 			}
+			load.count(x)
 			begin = append(begin, Transfer{ID: v.session(), Step: waiting[x][0]})
 			waiting[x] = waiting[x][1:]
-			return false
-		})
+			again = append(again, x)
+		}
+		turns = again
 	}
 	return begin, idle
 }
@@ -168,8 +171,8 @@ func (l *load) count(x pair) {
 	}
 }
 
-// take counts a transfer if both nodes have room for it.
-func (l *load) take(x pair) bool {
+// hasRoom reports whether both nodes have room for another transfer.
+func (l *load) hasRoom(x pair) bool {
 	from, to := l.s.LimitsOf(x.from), l.s.LimitsOf(x.to)
 	switch {
 	case x.to != "" && l.in[x.to] >= to.In, x.from != "" && l.out[x.from] >= from.Out:
@@ -177,6 +180,5 @@ func (l *load) take(x pair) bool {
 	case x.to != "" && x.from != "" && l.pairs[x] >= min(from.Pair, to.Pair):
 		return false
 	}
-	l.count(x)
 	return true
 }

@@ -55,7 +55,10 @@ func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 		return nil, false
 	}
 	rest := *next
-	rest.Ring, rest.Members, rest.Ended, rest.Recent = nil, nil, nil, nil
+	rest.Ring = nil
+	rest.Members = nil
+	rest.Ended = nil
+	rest.Recent = nil
 	d := &delta{Base: s.Epoch, Rest: &rest, Sum: crc32.Checksum(whole, castagnoli)}
 	for _, m := range next.Members {
 		if old, ok := s.Member(m.ID); !ok || !reflect.DeepEqual(old, m) {
@@ -76,19 +79,24 @@ func (s *State) deltaTo(to *encodedState) (*delta, bool) {
 		}
 	}
 	if reflect.DeepEqual(s.Target, next.Target) {
-		rest.Target, d.Same = nil, append(d.Same, sameTarget)
+		rest.Target = nil
+		d.Same = append(d.Same, sameTarget)
 	}
 	if reflect.DeepEqual(s.Floors, next.Floors) {
-		rest.Floors, d.Same = nil, append(d.Same, sameFloors)
+		rest.Floors = nil
+		d.Same = append(d.Same, sameFloors)
 	}
 	if reflect.DeepEqual(s.Buckets, next.Buckets) {
-		rest.Buckets, d.Same = nil, append(d.Same, sameBuckets)
+		rest.Buckets = nil
+		d.Same = append(d.Same, sameBuckets)
 	}
 	if next.Users != nil && reflect.DeepEqual(s.Users, next.Users) {
-		rest.Users, d.Same = nil, append(d.Same, sameUsers)
+		rest.Users = nil
+		d.Same = append(d.Same, sameUsers)
 	}
 	if next.Keys.Nodes != nil && reflect.DeepEqual(s.Keys, next.Keys) {
-		rest.Keys, d.Same = Keys{}, append(d.Same, sameKeys)
+		rest.Keys = Keys{}
+		d.Same = append(d.Same, sameKeys)
 	}
 	return d, true
 }
@@ -115,7 +123,8 @@ func (s *State) with(d *delta) (*encodedState, error) {
 	if d.Policy != nil {
 		r.Policy = *d.Policy
 	}
-	next.Ring, next.Ended = r, s.Ended
+	next.Ring = r
+	next.Ended = s.Ended
 	if len(d.Ended) > 0 {
 		next.Ended = slices.Concat(s.Ended, d.Ended)
 		next.Ended = next.Ended[max(0, len(next.Ended)-endedKept(r.Q())):]

@@ -11,7 +11,7 @@
 //   - persist writes state.json;
 //   - follow polls other members when raft does not deliver the State;
 //   - announce commits this node's new addresses;
-//   - endTries abandons a switch or a placing that raft does not end in time;
+//   - endBallots abandons a switch or a placing that raft does not end in time;
 //   - keepRaft restarts raft after its disk has failed;
 //   - lead and govern, on the leader only, manage the ring and the voters.
 //

@@ -27,7 +27,8 @@ type Figures struct {
 
 // Figures returns this node's raft statistics.
 func (s *Store) Figures() Figures {
-	c, r := s.home.tally, s.raft()
+	c := s.home.tally
+	r := s.raft()
 	_, known := s.Leader()
 	self, _ := s.State().Member(s.self)
 	x := Figures{

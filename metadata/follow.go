@@ -18,7 +18,7 @@ type watchCall struct {
 	Probe bool `json:"probe,omitempty"` // answer at once and without a State
 	Delta bool `json:"delta,omitempty"` // prefer a delta to a whole State; also for OpRing
 
-	Abandon ring.Epoch `json:"abandon,omitempty"` // a try to give up, if the node still may
+	Abandon ring.Epoch `json:"abandon,omitempty"` // a ballot to give up, if the node still may
 }
 
 // watchReply is the JSON reply of OpWatch. From its durations the caller computes the time of
@@ -30,7 +30,7 @@ type watchReply struct {
 	Contact int64           `json:"contact_ms"` // milliseconds since the last leader contact, at the time of the reply
 	Applied uint64          `json:"applied"`    // raft's log index that the answering node has applied
 
-	Abandoned bool `json:"abandoned,omitempty"` // the try that the call names
+	Abandoned bool `json:"abandoned,omitempty"` // the ballot that the call names
 }
 
 // follow keeps State current by watching another member whenever raft does not deliver it. It
@@ -67,7 +67,8 @@ func (s *Store) raftDelivers() bool {
 // the rest, rotated differently on every node.
 func (s *Store) others() []ring.NodeID {
 	st := s.State()
-	ids, rank := st.Others(s.self), make(map[ring.NodeID]int)
+	ids := st.Others(s.self)
+	rank := make(map[ring.NodeID]int)
 	for _, id := range ids {
 		if !s.cfg.Up(id) {
 			rank[id] += 2
@@ -134,11 +135,14 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 		}
 	}
 	arrived := time.Now()
-	r := watchReply{Abandoned: c.Abandon != 0 && s.serveAbandon(ctx, from, c.Abandon)}
+	var r watchReply
+	if c.Abandon != 0 {
+		r.Abandoned = s.serveAbandon(ctx, from, c.Abandon)
+	}
 	if !c.Probe {
 		hold, cancel := context.WithTimeout(ctx, s.waits.hold)
 		defer cancel()
-		if s.WaitEpoch(hold, epoch+1) == nil {
+		if err := s.WaitEpoch(hold, epoch+1); err == nil {
 			b, err := s.stateFor(from, epoch, c.Delta)
 			if err != nil {
 				return nil, wire.Errorf(wire.Internal, "encode state: %v", err)

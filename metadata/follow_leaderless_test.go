@@ -9,9 +9,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// TestFollowerIsAdmittedWithoutALeader: a member that follows a recovery gets a State from
+// TestRecoveringMemberIsAdmittedWithoutALeader: a member that follows a recovery gets a State from
 // any node while nobody leads; nobody else does, nor one that is no member there.
-func TestFollowerIsAdmittedWithoutALeader(t *testing.T) {
+func TestRecoveringMemberIsAdmittedWithoutALeader(t *testing.T) {
 	simulate(t, func(t *testing.T, c *cluster) {
 		n1 := c.grow(8, 1)[0]
 		n2 := c.join("n2", n1)

@@ -125,7 +125,9 @@ func (s *Store) stateFor(id ring.NodeID, epoch ring.Epoch, delta bool) ([]byte, 
 	case st.redacted():
 		return nil, wire.Errorf(wire.Unavailable, "this node has left the cluster")
 	case st.Format >= KeysVersion && !st.Current(id):
-		st.GossipKey, st.Keys, st.Users = noGossipKey, Keys{}, nil
+		st.GossipKey = noGossipKey
+		st.Keys = Keys{}
+		st.Users = nil
 		return st.Encode()
 	}
 	return b, err

@@ -3,11 +3,8 @@ package metadata
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -22,17 +19,19 @@ func (s *Store) lead() {
 	var placer placer
 	var caughtUp *raftNode // the run of raft that leads, when all that earlier leaders committed is applied here
 	for {
-		changed, run := s.Changed(), s.raft()
+		changed := s.Changed()
+		run := s.raft()
 		switch {
 		case !run.leads():
 			run.transferring.Store(0)
 			caughtUp = nil
 			s.leading.Store(false)
 		case caughtUp != run:
-			if s.takeOver(run) {
+			tookOver := s.takeOver(run)
+			if tookOver {
 				caughtUp = run
 			}
-			s.leading.Store(caughtUp == run)
+			s.leading.Store(tookOver)
 		default:
 			placing := s.placeUnused(&placer)
 			stalled.observe(s.State().blockedTransfers(s.cfg.Up), time.Now())
@@ -67,7 +66,7 @@ func (s *Store) takeOver(run *raftNode) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, s.waits.rpc)
 	defer cancel()
 	if err := run.await(ctx, run.Barrier(s.waits.rpc)); err != nil {
-		_ = run.refusal(err)
+		_ = run.refusal(err) // it ends a run whose leadership transfer is stuck
 		return false
 	}
 	if run.fsm.state.Load() == nil {
@@ -120,163 +119,14 @@ func (o *overdue[K]) observe(these []K, now time.Time) {
 	for _, k := range these {
 		since[k] = cmp.Or(o.since[k], now)
 	}
-	o.since, o.now = since, now
+	o.since = since
+	o.now = now
 }
 
 // is reports whether k has been in the state for longer than the patience.
 func (o *overdue[K]) is(k K) bool {
 	t, ok := o.since[k]
 	return ok && o.patience >= 0 && o.now.Sub(t) > o.patience
-}
-
-// govern keeps raft's voters and the State in step while this node leads: it
-// promotes, demotes, and marks exiting members as left. It ends with the Store.
-func (s *Store) govern() {
-	tick := time.NewTimer(system.UntilTick(s.waits.tick))
-	defer tick.Stop()
-	quiet := overdue[ring.NodeID]{patience: s.cfg.VoterPatience}
-	for {
-		if !s.raft().leads() {
-			quiet.since = nil // a new leader restarts the timers
-		} else if s.raft().fsm.state.Load() != nil {
-			if err := s.governOnce(&quiet); err != nil && s.ctx.Err() == nil {
-				s.log.Warn("voters not changed", "err", err)
-			}
-		}
-		select {
-		case <-tick.C:
-			tick.Reset(system.UntilTick(s.waits.tick))
-		case <-s.ctx.Done():
-			return
-		}
-	}
-}
-
-// governOnce takes one step towards the voters that the members call for, then
-// tells the State what raft's configuration is.
-func (s *Store) governOnce(quiet *overdue[ring.NodeID]) error {
-	voters, listeners, err := s.raft().servers()
-	if err != nil {
-		return err
-	}
-	if s.cutOff(voters) {
-		s.log.Info("most voters cannot connect to this node: handing leadership over")
-		return s.Yield()
-	}
-	st := s.State()
-	quiet.observe(slices.DeleteFunc(slices.Clone(voters), s.cfg.Up), time.Now())
-	act := nextElectorate(electorate{
-		members: st.Members, self: s.self, voters: voters, listeners: listeners, up: s.cfg.Up, silent: quiet.is,
-	})
-	switch act.kind {
-	case promote, relieve:
-		if !s.allCaughtUp(act.nodes, s.raft().CommitIndex()-min(s.raft().CommitIndex(), lagAllowed)) {
-			act.kind = stay
-		}
-	case dismiss:
-		// A node that never learns of its demotion from the log would start elections forever.
-		staying := func(id ring.NodeID) bool { m, ok := st.Member(id); return ok && m.Status != StatusExiting && !m.Gone() }
-		if !s.allCaughtUp(slices.DeleteFunc(slices.Clone(act.nodes), func(id ring.NodeID) bool { return !staying(id) }), s.raft().LastIndex()) {
-			act.kind = stay
-		}
-	}
-	if act.kind != stay {
-		return s.change(act)
-	}
-	if !slices.Equal(voterFlags(st), sorted(voters)) {
-		s.proposeAll([]Command{votersCommand(voters)})
-		return nil
-	}
-	var left []Command
-	for i := range st.Members {
-		m := &st.Members[i]
-		if m.Status == StatusExiting && !slices.Contains(voters, m.ID) && !slices.Contains(listeners, m.ID) {
-			left = append(left, leftCommand(m.ID))
-		}
-	}
-	s.proposeAll(left)
-	return nil
-}
-
-// cutOff reports whether a majority of the voters follows this leader but cannot connect to it, and so
-// cannot propose.
-func (s *Store) cutOff(voters []ring.NodeID) bool {
-	oneWay := 0
-	for _, id := range voters {
-		if s.cfg.Up(id) && !s.cfg.Mutual(id) {
-			oneWay++
-		}
-	}
-	return oneWay >= ring.Majority(len(voters))
-}
-
-// change carries act out through raft, which refuses a step if somebody else has changed
-// its configuration since the step before.
-func (s *Store) change(act action) error {
-	s.log.Info("changing voters", "kind", act.kind, "nodes", act.nodes, "dead", act.dead)
-	r := s.raft()
-	ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)
-	defer cancel()
-	switch act.kind {
-	case yield:
-		if !r.reaches(act.nodes[0]) {
-			return nil // not yet
-		}
-		return r.handOver(ctx, act.nodes[0])
-	case relieve:
-		return r.relieve(ctx, act)
-	}
-	var version uint64 // of raft's configuration; 0 for any
-	for _, id := range act.nodes {
-		var f raft.IndexFuture
-		switch server := raft.ServerID(id); act.kind {
-		case enlist:
-			f = r.AddNonvoter(server, raft.ServerAddress(id), version, s.waits.rpc)
-		case promote:
-			f = r.AddVoter(server, raft.ServerAddress(id), version, s.waits.rpc)
-		case demote:
-			f = r.DemoteVoter(server, version, s.waits.rpc)
-		case dismiss:
-			f = r.RemoveServer(server, version, s.waits.rpc)
-		}
-		if err := r.await(ctx, f); err != nil {
-			return err
-		}
-		version = f.Index()
-	}
-	return nil
-}
-
-// relieve replaces the voters act.dead by act.nodes, one at a time, so the number of voters is even only
-// briefly. If the leader fails halfway, the next one completes the promotions.
-func (n *raftNode) relieve(ctx context.Context, act action) error {
-	var version uint64 // of raft's configuration; 0 for any
-	for i, id := range act.dead {
-		f := n.DemoteVoter(raft.ServerID(id), version, n.home.waits.rpc)
-		if err := n.await(ctx, f); err != nil {
-			return err
-		}
-		to := act.nodes[i]
-		f = n.AddVoter(raft.ServerID(to), raft.ServerAddress(to), f.Index(), n.home.waits.rpc)
-		if err := n.await(ctx, f); err != nil {
-			return err
-		}
-		version = f.Index()
-	}
-	return nil
-}
-
-// lagAllowed is how many log entries a node may lack and count as caught up.
-const lagAllowed = 64
-
-// allCaughtUp asks nodes whether raft has brought them as far as index.
-func (s *Store) allCaughtUp(nodes []ring.NodeID, index uint64) bool {
-	for _, id := range nodes {
-		if applied, err := s.probe(id); err != nil || applied < index {
-			return false
-		}
-	}
-	return true
 }
 
 // now is Config.Now.

@@ -13,10 +13,10 @@ import (
 // rate limit off.
 type Limits struct {
 	In       int   `json:"in,omitempty"`        // open transfers that a node receives at a time
-	Out      int   `json:"out,omitempty"`       // ... and sends
-	Pair     int   `json:"pair,omitempty"`      // ... between the same two nodes, in one direction
+	Out      int   `json:"out,omitempty"`       // open transfers that a node sends at a time
+	Pair     int   `json:"pair,omitempty"`      // open transfers between the same two nodes, in one direction
 	BytesIn  int64 `json:"bytes_in,omitempty"`  // that a node receives in a second
-	BytesOut int64 `json:"bytes_out,omitempty"` // ... and sends
+	BytesOut int64 `json:"bytes_out,omitempty"` // that a node sends in a second
 }
 
 // NoLimit is a rate without bound.
@@ -35,8 +35,11 @@ func DefaultLimits() Limits {
 
 // or is l with the values of rest where it has none.
 func (l Limits) or(rest Limits) Limits {
-	l.In, l.Out, l.Pair = cmp.Or(l.In, rest.In), cmp.Or(l.Out, rest.Out), cmp.Or(l.Pair, rest.Pair)
-	l.BytesIn, l.BytesOut = cmp.Or(l.BytesIn, rest.BytesIn), cmp.Or(l.BytesOut, rest.BytesOut)
+	l.In = cmp.Or(l.In, rest.In)
+	l.Out = cmp.Or(l.Out, rest.Out)
+	l.Pair = cmp.Or(l.Pair, rest.Pair)
+	l.BytesIn = cmp.Or(l.BytesIn, rest.BytesIn)
+	l.BytesOut = cmp.Or(l.BytesOut, rest.BytesOut)
 	return l
 }
 
@@ -100,7 +103,8 @@ func (s *State) limits(node ring.NodeID, change *Limits, reset bool) (bool, erro
 	case node == "":
 		s.Limits = &next
 	default:
-		if s.NodeLimits = withEntry(s.NodeLimits, node, next); next == (Limits{}) {
+		s.NodeLimits = withEntry(s.NodeLimits, node, next)
+		if next == (Limits{}) {
 			delete(s.NodeLimits, node)
 		}
 	}

@@ -25,7 +25,8 @@ func Losses(s *State, changes []Change, f Facts) (lost, scarce []string) {
 		services = map[string]int{"": 0}
 	}
 	for _, name := range slices.Sorted(maps.Keys(services)) {
-		n, what := services[name], "all services"
+		n := services[name]
+		what := "all services"
 		if name != "" {
 			what = "service " + name
 		}
@@ -62,28 +63,31 @@ func forcedOut(changes []Change) map[ring.NodeID]bool {
 // any of them is removed. It is behind if a majority may have acknowledged writes that no copy left has.
 func (s *State) copiesLeft(service string, n int, out map[ring.NodeID]bool, lacks func(Copy) bool) (none, one, behind int) {
 	for p := range ring.Partition(s.Ring.Q()) {
-		has, goes := 0, false
+		has := 0
+		goes := false
 		for _, x := range s.Ring.Replicas(p, n) {
 			switch {
-			case x.CatchingUp:
+			case x.CatchingUp: // it is no copy yet
 			case out[x.Node]:
 				goes = true
 			case lacks == nil || !lacks(Copy{service, p, x.Node}):
 				has++
 			}
 		}
+		if !goes {
+			continue
+		}
 		voters := len(s.Ring.Replicas(p, n))
 		if s.Ring.Assignments[p].Forced != 0 {
 			voters = n // an earlier forced change may have shortened the list
 		}
-		if goes && has > 0 && has+ring.Majority(voters) <= voters {
+		if has > 0 && has+ring.Majority(voters) <= voters {
 			behind++
 		}
-		switch {
-		case !goes:
-		case has == 0:
+		switch has {
+		case 0:
 			none++
-		case has == 1:
+		case 1:
 			one++
 		}
 	}
@@ -97,9 +101,11 @@ func outages(s, next *State, f Facts) (all []string) {
 		return nil
 	}
 	for _, service := range slices.Sorted(maps.Keys(f.Services)) {
-		partitions, missing := 0, make(map[string]bool)
+		partitions := 0
+		missing := make(map[string]bool)
 		for p := range ring.Partition(s.Ring.Q()) {
-			former, voters := s.Ring.Voters(p, f.Services[service]), next.Ring.Voters(p, f.Services[service])
+			former := s.Ring.Voters(p, f.Services[service])
+			voters := next.Ring.Voters(p, f.Services[service])
 			if elects(former, voters, f.Up) {
 				continue
 			}
@@ -121,10 +127,12 @@ func outages(s, next *State, f Facts) (all []string) {
 // elects reports whether the voters that are up can elect a leader. That takes all of them, or a majority
 // that is also one of the former voters.
 func elects(former, voters []ring.NodeID, up func(ring.NodeID) bool) bool {
-	live, stayed := 0, 0
+	live := 0
+	stayed := 0
 	for _, id := range voters {
 		if up(id) {
-			if live++; slices.Contains(former, id) {
+			live++
+			if slices.Contains(former, id) {
 				stayed++
 			}
 		}

@@ -89,7 +89,13 @@ func sameProfile(a, b *Member) bool {
 
 // setProfile copies from b the fields that sameProfile compares.
 func (m *Member) setProfile(b *Member) {
-	m.Name, m.Addr, m.GossipAddr, m.HTTPAddr, m.RESPAddr = b.Name, b.Addr, b.GossipAddr, b.HTTPAddr, b.RESPAddr
-	m.Version, m.Caps, m.Incarnation = b.Version, slices.Clone(b.Caps), b.Incarnation
+	m.Name = b.Name
+	m.Addr = b.Addr
+	m.GossipAddr = b.GossipAddr
+	m.HTTPAddr = b.HTTPAddr
+	m.RESPAddr = b.RESPAddr
+	m.Version = b.Version
+	m.Caps = slices.Clone(b.Caps)
+	m.Incarnation = b.Incarnation
 	m.Draining = b.Draining
 }

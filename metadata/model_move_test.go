@@ -1,29 +1,29 @@
 package metadata
 
 // source are the steps of the driver at node i, and of the target of its stream.
-func (m *model) source(s *modelState, i int, name string, try trier) {
+func (m *model) source(s *modelState, i int, name string, branch brancher) {
 	x, to := &s.n[i], 1-i
 	if x.stage == mIdle && x.proposal == 0 && x.in && s.n[to].up {
-		try(name+" opens a stream", func(n *modelState) bool { return m.open(n, i, to) })
+		branch(name+" opens a stream", func(n *modelState) bool { return m.open(n, i, to) })
 	}
 	if x.stage > mIdle && x.stage < mAsking {
-		try(name+" gives the attempt up", func(n *modelState) bool { return m.giveUp(n, i) })
-		m.attempt(s, i, name, try)
+		branch(name+" gives the attempt up", func(n *modelState) bool { return m.giveUp(n, i) })
+		m.attempt(s, i, name, branch)
 		if s.pipe[0] != 0 {
-			try(modelName(to)+" takes a frame", func(n *modelState) bool { m.take(n, i, to); return true })
+			branch(modelName(to)+" takes a frame", func(n *modelState) bool { m.take(n, i, to); return true })
 		}
 	}
 	if x.stage == mAsking {
-		m.settle(i, name, try)
+		m.settle(i, name, branch)
 	}
 	if !x.in || x.proposal != 0 {
 		return
 	}
 	if x.file != 0 && !m.raft.owns(x.view, i) {
-		try(name+" drops its copy", func(n *modelState) bool { return m.clean(n, i, to) })
+		branch(name+" drops its copy", func(n *modelState) bool { return m.clean(n, i, to) })
 	}
 	if x.notes != 0 && (x.file == 0 || m.raft.owns(x.view, i)) && m.allOver(x, i) {
-		try(name+" forgets its notes", func(n *modelState) bool {
+		branch(name+" forgets its notes", func(n *modelState) bool {
 			n.n[i].notes = 0
 			n.n[i].acted = m.raft.epoch(n.n[i].view)
 			return true
@@ -78,19 +78,19 @@ func (m *model) giveUp(n *modelState, i int) bool {
 }
 
 // attempt are the steps of a stream, as long as it is whole.
-func (m *model) attempt(s *modelState, i int, name string, try trier) {
+func (m *model) attempt(s *modelState, i int, name string, branch brancher) {
 	if s.broken {
 		return
 	}
 	switch x := &s.n[i]; x.stage {
 	case mOpened:
-		try(name+" folds", func(n *modelState) bool { m.send(n, i, mChunk); n.n[i].stage = mFolded; return true })
+		branch(name+" folds", func(n *modelState) bool { m.send(n, i, mChunk); n.n[i].stage = mFolded; return true })
 	case mFolded:
 		if x.tail && s.pipe[0] == 0 {
-			try(name+" sends its tail", func(n *modelState) bool { m.send(n, i, mChunk); return true })
+			branch(name+" sends its tail", func(n *modelState) bool { m.send(n, i, mChunk); return true })
 		}
 		if x.gate == mServing {
-			try(name+" seals", func(n *modelState) bool {
+			branch(name+" seals", func(n *modelState) bool {
 				if m.mutant != noSeal {
 					n.n[i].gate = mSealed
 				}
@@ -99,7 +99,7 @@ func (m *model) attempt(s *modelState, i int, name string, try trier) {
 			})
 		}
 	case mHeld:
-		try(name+" sends the last tail and the end", func(n *modelState) bool {
+		branch(name+" sends the last tail and the end", func(n *modelState) bool {
 			if n.n[i].tail {
 				m.send(n, i, mChunk)
 			}
@@ -109,7 +109,7 @@ func (m *model) attempt(s *modelState, i int, name string, try trier) {
 		})
 	case mEnded:
 		if s.ready || m.mutant == proposeBeforeReady {
-			try(name+" proposes", func(n *modelState) bool {
+			branch(name+" proposes", func(n *modelState) bool {
 				x := &n.n[i]
 				x.gate, x.stage, x.tail = mProposed, mAsking, false
 				x.proposal, x.session = x.session, 0
@@ -163,12 +163,12 @@ func (m *model) take(n *modelState, i, to int) {
 }
 
 // settle asks the leader until it is known how the session has ended.
-func (m *model) settle(i int, name string, try trier) {
-	try(name+" asks the leader", func(n *modelState) bool {
+func (m *model) settle(i int, name string, branch brancher) {
+	branch(name+" asks the leader", func(n *modelState) bool {
 		n.sent |= 1 << n.n[i].proposal
 		return true
 	})
-	try(name+" concludes", func(n *modelState) bool {
+	branch(name+" concludes", func(n *modelState) bool {
 		x := &n.n[i]
 		if !x.in {
 			return false
@@ -185,7 +185,7 @@ func (m *model) settle(i int, name string, try trier) {
 		return true
 	})
 	if m.mutant == unsealAfterProposed {
-		try(name+" unseals", func(n *modelState) bool {
+		branch(name+" unseals", func(n *modelState) bool {
 			x := &n.n[i]
 			x.notes &^= 1 << x.proposal
 			x.proposal, x.stage, x.gate = 0, mIdle, mServing

@@ -19,24 +19,24 @@ func (m *model) fail(format string, args ...any) {
 	}
 }
 
-// trier offers a transition: change makes it, and reports whether it is possible.
-type trier func(what string, change func(n *modelState) bool)
+// brancher offers a transition: change makes it, and reports whether it is possible.
+type brancher func(what string, change func(n *modelState) bool)
 
 // successors calls yield with every state that s may turn into, and what happens then.
 func (m *model) successors(s *modelState, yield func(what string, next *modelState)) {
-	try := func(what string, change func(n *modelState) bool) {
+	branch := func(what string, change func(n *modelState) bool) {
 		next := *s
 		if change(&next) && next != *s {
 			yield(what, &next)
 		}
 	}
-	m.leader(s, try)
+	m.leader(s, branch)
 	for i := range s.n {
 		name := modelName(i)
-		m.life(s, i, name, try)
+		m.life(s, i, name, branch)
 		if s.n[i].up {
-			m.clients(i, name, try)
-			m.source(s, i, name, try)
+			m.clients(i, name, branch)
+			m.source(s, i, name, branch)
 		}
 	}
 }
@@ -44,16 +44,16 @@ func (m *model) successors(s *modelState, yield func(what string, next *modelSta
 func modelName(i int) string { return string(rune('A' + i)) }
 
 // leader are the choices of the raft leader, and what arrives at it.
-func (m *model) leader(s *modelState, try trier) {
+func (m *model) leader(s *modelState, branch brancher) {
 	open := m.raft.open(s.raft, -1)
 	if open == 0 && s.begun < m.sessions {
-		try("the leader begins a session", func(n *modelState) bool {
+		branch("the leader begins a session", func(n *modelState) bool {
 			n.begun++
 			n.raft = m.raft.apply(n.raft, opBegin, n.begun)
 			return n.raft != s.raft
 		})
 		if m.raft.owns(s.raft, 1) && !s.turned {
-			try("the target is to leave", func(n *modelState) bool {
+			branch("the target is to leave", func(n *modelState) bool {
 				n.turned = true
 				n.raft = m.raft.apply(n.raft, opTurn, 0)
 				return true
@@ -61,14 +61,14 @@ func (m *model) leader(s *modelState, try trier) {
 		}
 	}
 	if open != 0 && s.aborts > 0 {
-		try("the leader aborts the session", func(n *modelState) bool {
+		branch("the leader aborts the session", func(n *modelState) bool {
 			n.aborts--
 			n.raft = m.raft.apply(n.raft, opAbort, open)
 			return true
 		})
 	}
 	if open != 0 && s.sent>>open&1 == 1 { // of any other it changes nothing
-		try(fmt.Sprintf("the commit of session %d arrives", open), func(n *modelState) bool {
+		branch(fmt.Sprintf("the commit of session %d arrives", open), func(n *modelState) bool {
 			n.raft = m.raft.apply(n.raft, opCommit, open)
 			return true
 		})
@@ -76,11 +76,11 @@ func (m *model) leader(s *modelState, try trier) {
 }
 
 // life is what happens to a node whatever it does.
-func (m *model) life(s *modelState, i int, name string, try trier) {
+func (m *model) life(s *modelState, i int, name string, branch brancher) {
 	x := &s.n[i]
 	if !x.up {
 		for view := x.view; ; view = m.raft.parent[view] {
-			try(fmt.Sprintf("%s starts with the metadata of epoch %d", name, m.raft.epoch(view)), func(n *modelState) bool {
+			branch(fmt.Sprintf("%s starts with the metadata of epoch %d", name, m.raft.epoch(view)), func(n *modelState) bool {
 				m.start(n, i, view)
 				return true
 			})
@@ -90,17 +90,17 @@ func (m *model) life(s *modelState, i int, name string, try trier) {
 		}
 	}
 	if x.view != s.raft {
-		try(name+" learns the next metadata", func(n *modelState) bool { m.learn(n, i, m.raft.after(n.n[i].view, n.raft)); return true })
-		try(name+" learns the newest metadata", func(n *modelState) bool { m.learn(n, i, n.raft); return true })
+		branch(name+" learns the next metadata", func(n *modelState) bool { m.learn(n, i, m.raft.after(n.n[i].view, n.raft)); return true })
+		branch(name+" learns the newest metadata", func(n *modelState) bool { m.learn(n, i, n.raft); return true })
 	}
 	if s.crashes > 0 {
-		try(name+" crashes", func(n *modelState) bool { n.crashes--; m.crash(n, i); return true })
+		branch(name+" crashes", func(n *modelState) bool { n.crashes--; m.crash(n, i); return true })
 	}
 	if x.mem > x.file {
-		try(name+" syncs", func(n *modelState) bool { m.sync(n, i); return true })
+		branch(name+" syncs", func(n *modelState) bool { m.sync(n, i); return true })
 	}
 	if s.rots > 0 && x.ready != 0 && !x.rotten {
-		try("what is staged at "+name+" rots", func(n *modelState) bool { n.rots--; n.n[i].rotten = true; return true })
+		branch("what is staged at "+name+" rots", func(n *modelState) bool { n.rots--; n.n[i].rotten = true; return true })
 	}
 }
 
@@ -235,8 +235,8 @@ func (m *model) activate(x *modelNode, ran bool) {
 }
 
 // clients are the operations that node i may take part in.
-func (m *model) clients(i int, name string, try trier) {
-	try(name+" answers a read", func(n *modelState) bool {
+func (m *model) clients(i int, name string, branch brancher) {
+	branch(name+" answers a read", func(n *modelState) bool {
 		x := &n.n[i]
 		if !x.serves() {
 			return false
@@ -249,7 +249,7 @@ func (m *model) clients(i int, name string, try trier) {
 		return true
 	})
 	for c := range 2 {
-		try(fmt.Sprintf("%s runs a write of client %d", name, c+1), func(n *modelState) bool {
+		branch(fmt.Sprintf("%s runs a write of client %d", name, c+1), func(n *modelState) bool {
 			x, cl := &n.n[i], &n.clients[c]
 			if !x.in || x.gate != mServing || cl.stamp != 0 {
 				return false
@@ -266,7 +266,7 @@ func (m *model) clients(i int, name string, try trier) {
 			x.tail = x.tail || x.stage >= mOpened && x.stage < mAsking && m.mutant != noTailNoDigest
 			return true
 		})
-		try(fmt.Sprintf("%s acknowledges the write of client %d", name, c+1), func(n *modelState) bool {
+		branch(fmt.Sprintf("%s acknowledges the write of client %d", name, c+1), func(n *modelState) bool {
 			cl := &n.clients[c]
 			if cl.stamp == 0 || int(cl.at) != i || !cl.synced && m.mutant != ackBeforeSync {
 				return false

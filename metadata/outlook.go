@@ -162,7 +162,8 @@ func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []Transfe
 			sums[key] = t
 		}
 		t.Partitions++
-		n, known := Size{}, false
+		var n Size
+		known := false
 		if size != nil {
 			n, known = size(step)
 		}
@@ -185,7 +186,10 @@ func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []Transfe
 
 // warnings say what an operator should think about before the commit.
 func warnings(next *State, lists [][]ring.NodeID, steps []ring.Step, f Facts) []string {
-	all := ring.Warnings(lists, next.Wanted(), func(id ring.NodeID) string { m, _ := next.Member(id); return m.Zone })
+	all := ring.Warnings(lists, next.Wanted(), func(id ring.NodeID) string {
+		m, _ := next.Member(id)
+		return m.Zone
+	})
 	for _, name := range slices.Sorted(maps.Keys(next.Ring.Policy.Services)) {
 		if next.Ring.Policy.Services[name].Next == 1 {
 			all = append(all, fmt.Sprintf("service %s will have one copy of each partition: losing a node then loses data", name))

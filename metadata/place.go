@@ -12,7 +12,7 @@ import (
 //
 //	placing ─▶ each member opens no unused slot any more, and says which partitions it has used ─▶ place
 //
-// That is a try: a member promises before it answers.
+// That is a ballot: a member promises before it answers.
 
 const (
 	fewPartitions = 64              // so many are moved by transfers within about a second
@@ -31,7 +31,12 @@ func (s *Store) placeUnused(p *placer) (wait bool) {
 	switch {
 	case st.Ring.Policy.Placing != 0:
 		c := Command{Op: opPlace, Basis: st.Ring.Policy.Placing}
-		if used := s.cfg.Used(s.ctx, st); st.allAdmitted(func(id ring.NodeID) bool { _, answered := used[id]; return answered }) {
+		used := s.cfg.Used(s.ctx, st)
+		answered := func(id ring.NodeID) bool {
+			_, ok := used[id]
+			return ok
+		}
+		if st.allAdmitted(answered) { // a member that is silent may have used any partition
 			c.Partitions = st.unusedToMove(used)
 		}
 		s.proposeAll([]Command{c})
@@ -111,7 +116,8 @@ func (s *State) place(basis ring.Epoch, unused []ring.Partition) (bool, error) {
 		return false, wire.Errorf(wire.Conflict, "place: the placing of epoch %d has ended", basis)
 	}
 	policy := s.editPolicy()
-	if policy.Placing = 0; !s.mayPlace() || s.Roster > basis {
+	policy.Placing = 0
+	if !s.mayPlace() || s.Roster > basis {
 		return true, nil
 	}
 	s.Ring.Assignments = slices.Clone(s.Ring.Assignments)
@@ -124,7 +130,8 @@ func (s *State) place(basis ring.Epoch, unused []ring.Partition) (bool, error) {
 		for _, id := range s.Target[p] {
 			a.Replicas = append(a.Replicas, ring.Replica{Node: id})
 		}
-		s.Ring.Assignments[p], policy.Placed = a, s.Epoch
+		s.Ring.Assignments[p] = a
+		policy.Placed = s.Epoch
 	}
 	return true, nil
 }

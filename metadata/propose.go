@@ -60,7 +60,8 @@ func (s *Store) Propose(ctx context.Context, c Command) error {
 			s.catchUp(ctx, err, at)
 			return err
 		}
-		if hint = next; hint == "" || try > 0 {
+		hint = next
+		if hint == "" || try > 0 {
 			s.sleep(ctx, backoff.Delay(try))
 		}
 		switch {
@@ -84,7 +85,8 @@ func (s *Store) lostMajority() string {
 		if !m.Voter {
 			continue
 		}
-		if voters++; m.ID != s.self && !s.cfg.Up(m.ID) {
+		voters++
+		if m.ID != s.self && !s.cfg.Up(m.ID) {
 			down = append(down, m.Name)
 		}
 	}
@@ -97,7 +99,8 @@ func (s *Store) lostMajority() string {
 
 // dataServed says how many partitions lack a majority of live replicas.
 func (s *Store) dataServed() string {
-	r, unserved := s.State().Ring, 0
+	r := s.State().Ring
+	unserved := 0
 	for p := range ring.Partition(r.Q()) {
 		if voters := r.Voters(p, 0); !elects(voters, voters, func(id ring.NodeID) bool { return id == s.self || s.cfg.Up(id) }) {
 			unserved++

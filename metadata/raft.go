@@ -77,7 +77,8 @@ func raftFolder(dir string, generation uint64) string {
 // openRaft opens the folder of st's generation. If st founds that generation this node
 // becomes the only voter of a new raft, unless one is there already.
 func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Logger) (_ *raftHome, err error) {
-	dir, hlog := raftFolder(cfg.Dir, st.Generation().N), newHCLogger(log)
+	dir := raftFolder(cfg.Dir, st.Generation().N)
+	hlog := newHCLogger(log)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make raft's folder: %w", err)
 	}
@@ -115,7 +116,9 @@ func (h *raftHome) openLog() error {
 	if err != nil {
 		return fmt.Errorf("open raft log: %w", system.RecoverErrno(err))
 	}
-	if h.bolt, h.disk = bolt, bolt; h.cfg.disk != nil {
+	h.bolt = bolt
+	h.disk = bolt
+	if h.cfg.disk != nil {
 		h.disk = h.cfg.disk(bolt)
 	}
 	return nil
@@ -172,11 +175,16 @@ func (n *raftNode) electNow(self ring.NodeID) error {
 
 func raftConfig(id raft.ServerID, w waits, log hclogger) *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID, c.Logger = id, log
-	c.HeartbeatTimeout, c.ElectionTimeout = w.heartbeat, w.heartbeat
-	c.LeaderLeaseTimeout, c.CommitTimeout = w.lease, w.commit
-	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = w.snapshot, snapshotThreshold, trailingLogs
-	c.ShutdownOnRemove = false // govern removes servers, and they stay as followers of the watch
+	c.LocalID = id
+	c.Logger = log
+	c.HeartbeatTimeout = w.heartbeat
+	c.ElectionTimeout = w.heartbeat
+	c.LeaderLeaseTimeout = w.lease
+	c.CommitTimeout = w.commit
+	c.SnapshotInterval = w.snapshot
+	c.SnapshotThreshold = snapshotThreshold
+	c.TrailingLogs = trailingLogs
+	c.ShutdownOnRemove = false // govern removes servers, and they go on learning the State by watching
 	c.NoLegacyTelemetry = true
 	return c
 }
@@ -297,7 +305,8 @@ func (n *raftNode) refusal(err error) error {
 // (hashicorp/raft#696).
 func (n *raftNode) watchTransfer() {
 	now := time.Now().UnixNano()
-	if !n.transferring.CompareAndSwap(0, now) && time.Duration(now-n.transferring.Load()) > 2*(n.home.waits.rpc+n.home.waits.heartbeat) {
+	first := n.transferring.CompareAndSwap(0, now)
+	if !first && time.Duration(now-n.transferring.Load()) > 2*(n.home.waits.rpc+n.home.waits.heartbeat) {
 		_ = n.disk.fail(errLostTransfer)
 	}
 }
@@ -322,7 +331,8 @@ func (n *raftNode) reaches(id ring.NodeID) bool {
 //
 // A second transfer to a follower whose replication is stuck would block raft for good (hashicorp/raft#696).
 func (n *raftNode) handOver(ctx context.Context, to ring.NodeID) error {
-	if !n.home.contacts.offer(raft.ServerID(to)) {
+	offered := n.home.contacts.offer(raft.ServerID(to))
+	if !offered {
 		return errNoAppends
 	}
 	n.wire.handing.Add(1)

@@ -34,7 +34,8 @@ func Recovered(s *State, self ring.NodeID) (*State, error) {
 	case slices.Equal(voterFlags(s), []ring.NodeID{self}):
 		return nil, wire.Errorf(wire.Refused, "this node is the only voter: there is no majority to lose; start it")
 	}
-	r, ended := s.Ring, s.Ended
+	r := s.Ring
+	ended := s.Ended
 	generation := uint64(len(s.Recoveries)) + 1
 	for _, t := range s.Transfers {
 		next, err := r.Abort(t.Step)
@@ -45,7 +46,10 @@ func Recovered(s *State, self ring.NodeID) (*State, error) {
 		ended = appendBounded(ended, Ended{ID: t.ID, Step: t.Step, Reason: "the cluster was recovered", Epoch: ring.FirstEpoch(generation)}, endedKept(r.Q()))
 	}
 	next := *s
-	next.Ring, next.Ended, next.Transfers, next.Recent = r.InGeneration(generation), ended, nil, nil
+	next.Ring = r.InGeneration(generation)
+	next.Ended = ended
+	next.Transfers = nil
+	next.Recent = nil
 	next.Epoch = next.Ring.Epoch
 	next.cancelResize("the cluster was recovered")
 	next.Recoveries = append(slices.Clone(s.Recoveries), Recovery{ID: randomHex(4), By: self, From: s.Epoch})
@@ -60,7 +64,8 @@ func Recovered(s *State, self ring.NodeID) (*State, error) {
 // next, of a later generation. It may not if it has seen changes that the recovery discarded:
 // slots may have moved and tombstones been collected in that history.
 func (s *State) Follows(next *State, held ring.Epoch) error {
-	n, newest := len(s.Recoveries), max(s.Epoch, held)
+	n := len(s.Recoveries)
+	newest := max(s.Epoch, held)
 	switch {
 	case next.ClusterID != s.ClusterID:
 		return fmt.Errorf("the other state is of cluster %s, not %s", next.ClusterID, s.ClusterID)

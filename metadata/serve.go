@@ -116,11 +116,9 @@ func (s *Store) Admit(ctx context.Context, req JoinRequest) (JoinReply, error) {
 	}
 	err := s.Propose(ctx, join)
 	m, _ = s.State().Member(req.Member.ID) // Propose has caught up with any refusal
-	switch {
-	case err == nil:
-	case follows && errors.Is(err, &wire.Error{Code: wire.Unavailable}):
-	case req.Follow && m.Home && errors.Is(err, &wire.Error{Code: wire.Refused}):
-	default:
+	leaderless := follows && errors.Is(err, &wire.Error{Code: wire.Unavailable})
+	joinCleared := req.Follow && m.Home && errors.Is(err, &wire.Error{Code: wire.Refused})
+	if err != nil && !leaderless && !joinCleared {
 		return JoinReply{}, err
 	}
 	b, err := s.stateFor(req.Member.ID, 0, false)

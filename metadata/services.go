@@ -60,7 +60,8 @@ func (m *Member) Inventory() (v Inventory, declared bool) {
 		switch {
 		case err != nil:
 		case len(fields) == 1:
-			v.Removed, declared = ring.Epoch(n), true
+			v.Removed = ring.Epoch(n)
+			declared = true
 		case len(fields) != 3 || n > ring.MaxReplicas:
 		case fields[0] == "run":
 			put(&v.Running, fields[1], int(n))

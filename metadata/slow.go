@@ -50,7 +50,9 @@ func (m *Member) Slowness() (s Slowness) {
 		if claim == slowAvoided {
 			s.Avoided = true
 		} else if _, err := fmt.Sscanf(figures, "%d:%d", &own, &peers); err == nil {
-			s.Cause, s.Own, s.Peers = cause, own*time.Microsecond, peers*time.Microsecond
+			s.Cause = cause
+			s.Own = own * time.Microsecond
+			s.Peers = peers * time.Microsecond
 		}
 	}
 	return s
@@ -63,7 +65,8 @@ func (m *Member) Avoided() bool { return m.Draining || slices.Contains(m.Caps, s
 // included, so that the others can bear their load. If two have taken the last place at once, the higher id gives way.
 func (s *State) mayAvoid(id ring.NodeID, up func(ring.NodeID) bool) bool {
 	self, _ := s.Member(id)
-	members, taken := 0, 0
+	members := 0
+	taken := 0
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.Gone() || m.Staged {
@@ -81,7 +84,8 @@ func (s *State) mayAvoid(id ring.NodeID, up func(ring.NodeID) bool) bool {
 // regularly, since that depends on the other members. A restart ends the announcement.
 func (s *Store) AnnounceSlowness(ctx context.Context, found Slowness) error {
 	st := s.State()
-	found.Own, found.Peers = found.Own.Truncate(time.Microsecond), found.Peers.Truncate(time.Microsecond)
+	found.Own = found.Own.Truncate(time.Microsecond)
+	found.Peers = found.Peers.Truncate(time.Microsecond)
 	found.Avoided = found.Cause != "" && st.mayAvoid(s.self, s.cfg.Up)
 	s.slowness.Store(&found)
 	if known, member := st.Member(s.self); !member || known.Gone() || known.Slowness() == found {

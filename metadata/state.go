@@ -41,7 +41,7 @@ type State struct {
 	Transfers  []Transfer             `json:"transfers,omitempty"`   // open ones, sorted by partition, at most one each
 	Ended      []Ended                `json:"ended,omitempty"`       // newest last, at most endedKept(Q)
 	Limits     *Limits                `json:"limits,omitempty"`      // of transfers; nil while nobody has set any
-	NodeLimits map[ring.NodeID]Limits `json:"node_limits,omitempty"` // ... of nodes that have their own
+	NodeLimits map[ring.NodeID]Limits `json:"node_limits,omitempty"` // of the nodes that have limits of their own
 	Floors     []Floor                `json:"floors,omitempty"`      // tombstone GC watermarks by partition; nil until one is raised
 	Recoveries []Recovery             `json:"recoveries,omitempty"`  // oldest first; their number is the generation of Epoch
 	Used       map[string]int         `json:"used,omitempty"`        // lasting capabilities in use, by name: their versions
@@ -118,7 +118,8 @@ func (s *State) find(id ring.NodeID) (int, bool) {
 func (s *State) MemberByName(name string) (found Member, ok bool) {
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Name == name && (!ok || !m.Gone()) {
-			found, ok = *m, true
+			found = *m
+			ok = true
 		}
 	}
 	return found, ok
@@ -179,8 +180,13 @@ func (s *State) Encode() ([]byte, error) {
 // need: every client reads it once for each slot that moves.
 func (s *State) encodePublic() ([]byte, error) {
 	c := *s
-	c.GossipKey, c.Target, c.Transfers, c.Ended, c.Floors = nil, nil, nil, nil, nil
-	c.Users, c.Keys = nil, Keys{}
+	c.GossipKey = nil
+	c.Target = nil
+	c.Transfers = nil
+	c.Ended = nil
+	c.Floors = nil
+	c.Users = nil
+	c.Keys = Keys{}
 	return c.Encode()
 }
 
@@ -264,7 +270,9 @@ const (
 // satisfy ring.ValidPartitions, n be 1 to ring.MaxReplicas.
 func Birth(self Member, q, n int) *State {
 	self = claiming(self)
-	self.Status, self.Voter, self.Weight = StatusValid, true, max(self.Weight, 1)
+	self.Status = StatusValid
+	self.Voter = true
+	self.Weight = max(self.Weight, 1)
 	r := ring.New(q, n, self.ID)
 	return &State{
 		Format: CommandVersion, ClusterID: randomHex(clusterIDSize), GossipKey: randomBytes(gossipKeySize),

@@ -29,7 +29,7 @@ func step(s *State, c *Command) (*State, error) {
 	next.Epoch++
 	changed, err := next.apply(c)
 	if err == nil && changed {
-		next.fitTry(s)
+		next.fitBallot(s)
 		err = next.advanceResize(c.At)
 	}
 	if err != nil || !changed {

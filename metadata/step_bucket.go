@@ -40,7 +40,8 @@ func (s *State) bucket(name string, c *wire.BucketChange) (bool, error) {
 	if err := s.setMode(name, props); err != nil {
 		return false, err
 	}
-	if s.Buckets = withEntry(s.Buckets, name, props); props == (wire.BucketProps{}) {
+	s.Buckets = withEntry(s.Buckets, name, props)
+	if props == (wire.BucketProps{}) {
 		delete(s.Buckets, name)
 	}
 	if len(s.Buckets) == 0 {
@@ -63,7 +64,8 @@ func (s *State) Exact(bucket string) bool { return s.Ring.Exact(bucket) }
 // if exact is set. Nodes below PolicyVersion cannot join it.
 func (s *State) WithHashTags(exact bool) *State {
 	c := *s
-	c.Format, c.Ring = PolicyVersion, s.Ring.WithEpoch(s.Epoch)
+	c.Format = PolicyVersion
+	c.Ring = s.Ring.WithEpoch(s.Epoch)
 	c.Ring.Policy = ring.Policy{HashTags: true, Default: ring.Mode{Exact: exact}}
 	if exact {
 		c.Used = map[string]int{ExactCapability: 1}

@@ -50,7 +50,8 @@ func (s *State) applyAll(changes []Change) error {
 			lists = s.Ring.Lists()
 		}
 		s.Target = s.inherited(lists)
-		s.Roster, s.Planned = s.Epoch, s.Epoch
+		s.Roster = s.Epoch
+		s.Planned = s.Epoch
 	case inherits || u.claims:
 		s.Roster = s.Epoch
 		if len(u.lost) > 0 {
@@ -86,7 +87,8 @@ func (s *State) applyChange(c *Change, u *ringImpact) error {
 	}
 	switch c.Kind {
 	case ChangeJoin:
-		if m.Staged = false; m.Status != StatusJoining {
+		m.Staged = false
+		if m.Status != StatusJoining {
 			return wire.Errorf(wire.Refused, "%s is a member already", m.Name)
 		}
 		s.setMember(m)
@@ -131,7 +133,8 @@ func (s *State) replace(m *Member, id ring.NodeID, u *ringImpact) error {
 	if err := s.appointSuccessor(m, id); err != nil {
 		return err
 	}
-	m.Status, m.Heir = StatusLeaving, id
+	m.Status = StatusLeaving
+	m.Heir = id
 	s.setMember(*m)
 	return nil
 }
@@ -181,7 +184,8 @@ func (s *State) force(c *Change, m *Member, u *ringImpact) error {
 	}
 	u.lost[m.ID] = true
 	gone := formerMember(m)
-	gone.Forced, gone.Heir = true, c.New
+	gone.Forced = true
+	gone.Heir = c.New
 	s.setMember(gone)
 	return nil
 }

@@ -23,7 +23,9 @@ func Converted(id ring.NodeID, basis ring.Epoch) Command {
 func (s *State) editPolicy() *ring.Policy {
 	s.Ring = s.Ring.WithEpoch(s.Epoch)
 	p := &s.Ring.Policy
-	p.Buckets, p.Services, p.Pending = maps.Clone(p.Buckets), maps.Clone(p.Services), maps.Clone(p.Pending)
+	p.Buckets = maps.Clone(p.Buckets)
+	p.Services = maps.Clone(p.Services)
+	p.Pending = maps.Clone(p.Pending)
 	return p
 }
 
@@ -75,8 +77,12 @@ func (s *State) advanceConversion() error {
 		return nil
 	}
 	p := s.editPolicy()
-	modes, resized := p.Buckets, p.Resizing()
-	p.Changed, p.Promoted, p.Pending, p.Buckets = 0, 0, nil, nil
+	modes := p.Buckets
+	resized := p.Resizing()
+	p.Changed = 0
+	p.Promoted = 0
+	p.Pending = nil
+	p.Buckets = nil
 	for name, m := range modes {
 		if m.Exact != p.Default.Exact {
 			put(&p.Buckets, name, ring.Mode{Exact: m.Exact})

@@ -43,8 +43,13 @@ func (s *State) enroll(m *Member, staged bool) error {
 		return err
 	}
 	fresh := *m
-	fresh.Status, fresh.Voter, fresh.Weight, fresh.Staged = StatusJoining, false, max(m.Weight, 1), staged
-	fresh.Home, fresh.Forced, fresh.Heir = false, false, ""
+	fresh.Status = StatusJoining
+	fresh.Voter = false
+	fresh.Weight = max(m.Weight, 1)
+	fresh.Staged = staged
+	fresh.Home = false
+	fresh.Forced = false
+	fresh.Heir = ""
 	s.setMember(fresh)
 	return nil
 }
@@ -54,6 +59,7 @@ func (s *State) nameFree(m *Member) error {
 	other, ok := s.MemberByName(m.Name)
 	switch {
 	case !ok || other.ID == m.ID || other.Gone():
+		return nil
 	case other.Addr == m.Addr:
 		return wire.Errorf(wire.Refused,
 			"the name %q belongs to node %s, which was at this address, and this is another node: its data directory is new. Start it with "+
@@ -64,7 +70,6 @@ func (s *State) nameFree(m *Member) error {
 			"the name %q is in use by node %s at %s; start this node with another --name, or let that one leave first",
 			m.Name, other.ID, other.Addr)
 	}
-	return nil
 }
 
 // address updates a member's profile from m. It leaves zone and weight alone.
@@ -122,11 +127,10 @@ func (s *State) exit(id ring.NodeID) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	switch m.Status {
-	case StatusExiting, StatusLeft:
+	if m.Status == StatusExiting || m.Gone() {
 		return false, nil
-	case StatusLeaving:
-	default:
+	}
+	if m.Status != StatusLeaving {
 		return false, wire.Errorf(wire.Refused, "%s is %s, not leaving", m.Name, m.Status)
 	}
 	if s.Planned != s.Roster {
@@ -179,10 +183,12 @@ func (s *State) voters(ids []ring.NodeID) (bool, error) {
 			return false, wire.Errorf(wire.Conflict, "%s has left and cannot vote", m.Name)
 		}
 	}
-	members, changed := slices.Clone(s.Members), false
+	members := slices.Clone(s.Members)
+	changed := false
 	for i := range members {
 		if v := slices.Contains(ids, members[i].ID); v != members[i].Voter {
-			members[i].Voter, changed = v, true
+			members[i].Voter = v
+			changed = true
 		}
 	}
 	s.Members = members

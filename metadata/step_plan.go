@@ -105,7 +105,8 @@ func (s *State) clearPlan() (bool, error) {
 			members[i].Home = true
 		}
 	}
-	s.Members, s.Plan = members, nil
+	s.Members = members
+	s.Plan = nil
 	return true, nil
 }
 
@@ -225,7 +226,8 @@ func (s *State) finishTarget() {
 	if s.Replicas > 0 {
 		r := *s.Ring
 		r.N = s.Replicas
-		s.Ring, s.Replicas = &r, 0
+		s.Ring = &r
+		s.Replicas = 0
 	}
 }
 

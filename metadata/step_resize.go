@@ -13,7 +13,7 @@ import (
 // members have reported it:
 //
 //	copying → draining → paused → sealed → the switch
-//	   ↑──────────┴─────────┴────────┘ a member gives the try up, or the replicas' logs differ
+//	   ↑──────────┴─────────┴────────┘ a member gives the ballot up, or the replicas' logs differ
 //
 // Slots stay where they are meanwhile. Until the switch, a resize can be cancelled without a trace.
 
@@ -23,12 +23,12 @@ type Resize struct {
 	Basis ring.Epoch    `json:"basis"`           // when the phase began
 	Done  []ring.NodeID `json:"done,omitempty"`  // the members that have reported the phase
 	Sum   uint64        `json:"sum,string"`      // of their reports
-	Tries int           `json:"tries,omitempty"` // that were given up
-	Why   string        `json:"why,omitempty"`   // the reason for giving up the last try
+	Tries int           `json:"tries,omitempty"` // the ballots that were given up
+	Why   string        `json:"why,omitempty"`   // the reason for giving up the last ballot
 }
 
 // ResizeDone reports that member id has finished the phase that began at basis. The sums of all members must add up
-// to zero, or the try is given up.
+// to zero, or the ballot is given up.
 func ResizeDone(id ring.NodeID, basis ring.Epoch, sum uint64) Command {
 	return Command{Op: opResizeDone, Node: id, Basis: basis, Sum: sum}
 }
@@ -50,7 +50,8 @@ func (s *State) ResizePending() []ring.NodeID {
 
 // setPartitions begins a resize to q partitions. The present number cancels one.
 func (s *State) setPartitions(q int) error {
-	now, to := s.Ring.Q(), s.Ring.Policy.Split.To
+	now := s.Ring.Q()
+	to := s.Ring.Policy.Split.To
 	switch {
 	case !ring.ValidPartitions(q):
 		return wire.Errorf(wire.BadRequest, "%d partitions: must be a power of two from %d to %d", q, ring.MinPartitions, ring.MaxPartitions)
@@ -72,7 +73,8 @@ func (s *State) setPartitions(q int) error {
 		return wire.Errorf(wire.Refused, "%d partitions: a bucket or a service is still being converted: wait until ringcore cluster status no longer shows that", q)
 	}
 	s.editPolicy().Split = ring.Split{To: q, Phase: ring.Copying}
-	s.Resize, s.ResizeCancelled = &Resize{Begun: s.Epoch, Basis: s.Epoch}, ""
+	s.Resize = &Resize{Begun: s.Epoch, Basis: s.Epoch}
+	s.ResizeCancelled = ""
 	return nil
 }
 
@@ -86,6 +88,7 @@ func (s *State) resizing() error {
 func (s *State) fitResize(forced bool) error {
 	switch {
 	case s.Resize == nil:
+		return nil
 	case s.Resize.Begun == s.Epoch && (forced || s.Ring.Policy.Changed != 0):
 		return wire.Errorf(wire.Refused, "a resize cannot share a plan with a forced change, or with one of a service's replicas: commit that first")
 	case forced:
@@ -98,7 +101,9 @@ func (s *State) fitResize(forced bool) error {
 
 func (s *State) cancelResize(why string) {
 	if s.Resize != nil {
-		s.editPolicy().Split, s.Resize, s.ResizeCancelled = ring.Split{}, nil, why
+		s.editPolicy().Split = ring.Split{}
+		s.Resize = nil
+		s.ResizeCancelled = why
 	}
 }
 
@@ -113,7 +118,8 @@ func (s *State) resize(c *Command) (changed bool) {
 		s.retryResize(c.Reason)
 	case c.Op == opResizeDone && c.Basis == r.Basis && slices.Contains(s.ResizePending(), c.Node):
 		next := *r
-		next.Done, next.Sum = append(slices.Clone(r.Done), c.Node), r.Sum+c.Sum
+		next.Done = append(slices.Clone(r.Done), c.Node)
+		next.Sum = r.Sum + c.Sum
 		s.Resize = &next
 	default:
 		return false
@@ -121,16 +127,18 @@ func (s *State) resize(c *Command) (changed bool) {
 	return true
 }
 
-// mostTries bounds the tries of one resize, each of which pauses the cluster.
-const mostTries = 12
+// mostBallots bounds the ballots of one resize, each of which pauses the cluster.
+const mostBallots = 12
 
 func (s *State) retryResize(why string) {
-	if s.Resize.Tries+1 == mostTries {
-		s.cancelResize(fmt.Sprintf("%d tries to switch were given up, the last for this reason: %s", mostTries, why))
+	if s.Resize.Tries+1 == mostBallots {
+		// The text becomes part of the State, which all versions must compute alike.
+		s.cancelResize(fmt.Sprintf("%d tries to switch were given up, the last for this reason: %s", mostBallots, why))
 		return
 	}
 	split := &s.editPolicy().Split
-	split.Phase, split.Try = ring.Copying, 0
+	split.Phase = ring.Copying
+	split.Try = 0
 	s.Resize = &Resize{Begun: s.Resize.Begun, Basis: s.Epoch, Tries: s.Resize.Tries + 1, Why: why}
 }
 
@@ -139,12 +147,15 @@ func (s *State) retryResize(why string) {
 func (s *State) advanceResize(at int64) error {
 	switch r := s.Resize; {
 	case r == nil:
+		return nil
 	case s.Ring.Policy.Changed != 0, s.Ring.Policy.Role != ring.Primary:
 		return s.resizing()
 	case len(s.ResizePending()) > 0:
+		return nil
 	case s.Ring.Policy.Split.Phase < ring.Sealed:
 		split := &s.editPolicy().Split
-		split.Phase, split.Try = split.Phase+1, cmp.Or(split.Try, s.Epoch)
+		split.Phase++
+		split.Try = cmp.Or(split.Try, s.Epoch)
 		s.Resize = &Resize{Begun: r.Begun, Basis: s.Epoch, Tries: r.Tries, Why: r.Why}
 	case r.Sum != 0:
 		s.retryResize("the replicas of a partition had not applied the same log")
@@ -166,5 +177,7 @@ func (s *State) switchRing(at int64) {
 			s.Floors[p] = floors[ring.Partition(p).Parent(len(s.Floors), from)]
 		}
 	}
-	s.Resize, s.Target, s.Roster = nil, nil, s.Epoch
+	s.Resize = nil
+	s.Target = nil
+	s.Roster = s.Epoch
 }

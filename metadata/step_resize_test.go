@@ -82,7 +82,7 @@ func TestResizeTriesAgain(t *testing.T) {
 	if y.wantPhase(ring.Copying); y.s.Resize.Tries != 2 || y.s.Resize.Why != "slow" || len(y.s.ResizePending()) != 3 {
 		t.Errorf("%+v", y.s.Resize)
 	}
-	for range mostTries - 2 {
+	for range mostBallots - 2 {
 		y.must(ResizeRetry(y.s.Resize.Basis, "slow"))
 	}
 	if y.wantPhase(0); !strings.HasSuffix(y.s.ResizeCancelled, ": slow") {

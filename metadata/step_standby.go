@@ -14,13 +14,13 @@ import (
 // A promotion leaves it as it is, for the way back.
 type Standby struct {
 	Source string `json:"source"`         // the id of the archive, or of the backup
-	URL    string `json:"url,omitempty"`  // where a follower has last found the archive
+	URL    string `json:"url,omitempty"`  // where an importer has last found the archive
 	Base   string `json:"base,omitempty"` // the archive's full backup that the import began with; empty for a restore with new stamps
 
 	Applied Segment   `json:"applied,omitzero"`   // all records up to here are imported
 	Begun   uint64    `json:"begun,omitempty"`    // records of the segments up to this one may have arrived
 	Fixed   time.Time `json:"fixed,omitzero"`     // none of them was written after
-	AskedBy int64     `json:"asked_by,omitempty"` // until this time, in ms, the follower is asked to promote the cluster
+	AskedBy int64     `json:"asked_by,omitempty"` // until this time, in ms, the importer is asked to promote the cluster
 	Lossy   bool      `json:"lossy,omitempty"`    // even if the primary was not demoted
 
 	// SupersededBy is the cluster that has taken the archive from this one, which stays demoting.
@@ -75,7 +75,7 @@ func Demote(now time.Time) Command {
 	return Command{Op: opDemote, Standby: &StandbyChange{Standby: Standby{Applied: Segment{Time: now.UTC()}}}}
 }
 
-// AskPromotion asks the follower to promote the cluster before a time. See Standby for lossy.
+// AskPromotion asks the importer to promote the cluster before a time. See Standby for lossy.
 func AskPromotion(by time.Time, lossy bool) Command {
 	return Command{Op: opAskPromotion, Standby: &StandbyChange{Standby: Standby{AskedBy: millis(by), Lossy: lossy}}}
 }
@@ -109,7 +109,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 	s.Standby = new(*s.Standby)
 	switch {
 	case op == opAskPromotion:
-		s.Standby.AskedBy, s.Standby.Lossy = c.AskedBy, c.Lossy
+		s.Standby.AskedBy = c.AskedBy
+		s.Standby.Lossy = c.Lossy
 		return true, nil
 	case c.Source != s.Standby.Source:
 		return false, wire.Errorf(wire.Refused, "this cluster has the records of %s, not of %s: use a new cluster", s.Standby.Source, c.Source)
@@ -120,7 +121,7 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 	case op == opRehearse:
 		return s.rehearse()
 	case c.Begun != s.Standby.Begun || c.Applied.Number != s.Standby.Applied.Number:
-		return false, wire.Errorf(wire.Conflict, "the follower has imported more meanwhile")
+		return false, wire.Errorf(wire.Conflict, "the importer has imported more meanwhile")
 	}
 	if role == ring.Demoting {
 		s.Archive = nil // it may have its End
@@ -131,7 +132,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 // setRole begins a conversion, whose new gens fence off the requests that were planned under the old role.
 func (s *State) setRole(role ring.Role, services []string) error {
 	p := s.editPolicy()
-	p.Role, p.Restores = role, services
+	p.Role = role
+	p.Restores = services
 	return s.beginConversion(false)
 }
 
@@ -202,7 +204,8 @@ func (s *State) followBuckets(buckets map[string]wire.BucketProps, exact bool) e
 }
 
 func (s *State) endImport(c *StandbyChange) (bool, error) {
-	at, role := s.Standby, s.Ring.Policy.Role
+	at := s.Standby
+	role := s.Ring.Policy.Role
 	own := c.Applied.Writer == s.ClusterID
 	switch {
 	case c.Applied.Number < at.Applied.Number, c.Applied.Number == at.Applied.Number && role != ring.Restoring:
@@ -212,7 +215,9 @@ func (s *State) endImport(c *StandbyChange) (bool, error) {
 	case role == ring.Demoting && !own:
 		return false, errTakenOver(c.Applied.Writer)
 	}
-	at.Applied, at.Begun, at.URL = c.Applied, max(at.Begun, c.Applied.Number), cmp.Or(at.URL, c.URL)
+	at.Applied = c.Applied
+	at.Begun = max(at.Begun, c.Applied.Number)
+	at.URL = cmp.Or(at.URL, c.URL)
 	switch {
 	case own && c.Applied.Takeover && role != ring.Restoring:
 		s.Archive = &Archive{ID: at.Source, Seq: at.Applied.Number, Position: at.Applied.Position, Stored: at.Applied.Time} // tombstones are kept from now on
@@ -237,7 +242,8 @@ func (s *State) demote(c *StandbyChange) (bool, error) {
 	before := s.Standby
 	s.Standby = &Standby{Source: s.Archive.ID, Applied: Segment{Writer: s.ClusterID, Time: c.Applied.Time}}
 	if before != nil && before.Source == s.Archive.ID { // an End before its takeover is that of an earlier demotion
-		s.Standby.URL, s.Standby.Applied.Number = before.URL, before.Applied.Number
+		s.Standby.URL = before.URL
+		s.Standby.Applied.Number = before.Applied.Number
 	}
 	return true, s.setRole(ring.Demoting, nil)
 }
@@ -247,7 +253,8 @@ func (s *State) promote() error {
 	if s.Standby.Begun > 0 {
 		s.editPolicy().Promoted = s.Epoch
 	}
-	s.Standby.AskedBy, s.Standby.Lossy = 0, false
+	s.Standby.AskedBy = 0
+	s.Standby.Lossy = false
 	s.Standby.SupersededBy = ""
 	return s.setRole(ring.Primary, nil)
 }

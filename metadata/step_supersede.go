@@ -24,7 +24,8 @@ func errTakenOver(by string) error {
 // LosesArchive reports whether the cluster counts itself the writer of the archive source, and knows of no segment as
 // late as that number. One that has gone its own way does not: it writes another archive, or was promoted without this.
 func (s *State) LosesArchive(source string, segment uint64) bool {
-	role, at := s.Ring.Policy.Role, s.Standby
+	role := s.Ring.Policy.Role
+	at := s.Standby
 	switch {
 	case role == ring.Standby || role == ring.Restoring || at != nil && at.SupersededBy != "":
 		return false

@@ -26,7 +26,9 @@ func (s *State) rebalance(basis ring.Epoch, target [][]ring.NodeID) (bool, error
 			members[i].Status = StatusValid
 		}
 	}
-	s.Members, s.Planned, s.Target = members, s.Roster, target
+	s.Members = members
+	s.Planned = s.Roster
+	s.Target = target
 	if len(s.Transfers) == 0 && s.reached() {
 		s.finishTarget()
 	}
@@ -69,7 +71,8 @@ func (s *State) nextStep(p ring.Partition) (ring.Step, bool) {
 // begin begins those of ts that are still the next step of their partition; it is
 // a Conflict if none is.
 func (s *State) begin(ts []Transfer, at int64) (bool, error) {
-	r, opened := s.Ring, slices.Clone(s.Transfers)
+	r := s.Ring
+	opened := slices.Clone(s.Transfers)
 	for _, t := range ts {
 		if !s.mayBegin(&t) || slices.ContainsFunc(opened, func(o Transfer) bool { return o.Partition == t.Partition || o.ID == t.ID }) {
 			continue
@@ -79,14 +82,17 @@ func (s *State) begin(ts []Transfer, at int64) (bool, error) {
 			continue
 		}
 		r = next
-		t.Gen, t.Begun, t.Since = r.Gen(t.Partition), s.Epoch, at
+		t.Gen = r.Gen(t.Partition)
+		t.Begun = s.Epoch
+		t.Since = at
 		i, _ := slices.BinarySearchFunc(opened, t.Partition, comparePartition)
 		opened = slices.Insert(opened, i, t)
 	}
 	if len(opened) == len(s.Transfers) {
 		return false, wire.Errorf(wire.Conflict, "none of %d transfers is the next step of its partition", len(ts))
 	}
-	s.Ring, s.Transfers = r, opened
+	s.Ring = r
+	s.Transfers = opened
 	return true, nil
 }
 

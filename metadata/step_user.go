@@ -55,12 +55,15 @@ func (s *State) user(op string, c *UserChange) (bool, error) {
 		if err := s.checkNewUser(c); err != nil {
 			return false, err
 		}
-		u.Grant, u.TokenHash, u.Issued = c.Grant, c.TokenHash, c.At
+		u.Grant = c.Grant
+		u.TokenHash = c.TokenHash
+		u.Issued = c.At
 	case opUserRotate:
 		if !u.Exists() {
 			return false, wire.Errorf(wire.Conflict, "there is no user %s", c.Name)
 		}
-		u.TokenHash, u.Issued = c.TokenHash, c.At
+		u.TokenHash = c.TokenHash
+		u.Issued = c.At
 	case opUserRemove:
 		u = auth.User{Removed: max(u.Removed, c.At)}
 	}

@@ -34,7 +34,7 @@ type Store struct {
 
 	voting  system.LongLock           // held to cast a vote
 	vote    atomic.Pointer[vote]      // as in vote.json; written under voting and mu
-	resumed atomic.Pointer[ring.Ring] // the newest ring whose try is abandoned, without that; written under mu
+	resumed atomic.Pointer[ring.Ring] // Resumed() of the newest ring whose ballot is abandoned; written under mu
 
 	current   atomic.Pointer[State] // newest seen; written under mu
 	cache     atomic.Pointer[encodedState]
@@ -60,7 +60,7 @@ type Store struct {
 
 	ctx    context.Context // of the goroutines; ended by Close
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // persist, follow, announce, lead, govern, keepRaft, endTries
+	wg     sync.WaitGroup // persist, follow, announce, lead, govern, keepRaft, endBallots
 }
 
 // Open starts the node's Store. first is the State of Birth, which makes a cluster
@@ -92,7 +92,7 @@ func Open(cfg Config, first *State) (*Store, error) {
 		s.cancel()
 		return nil, errors.Join(err, s.home.close())
 	}
-	for _, run := range []func(){s.persist, s.follow, s.announce, s.lead, s.govern, s.keepRaft, s.endTries} {
+	for _, run := range []func(){s.persist, s.follow, s.announce, s.lead, s.govern, s.keepRaft, s.endBallots} {
 		s.wg.Go(run)
 	}
 	return s, nil
@@ -130,7 +130,7 @@ func openState(cfg *Config, first *State) (st *State, loaded ring.Epoch, err err
 // State is the newest State seen. Callers must not change what it points to.
 func (s *Store) State() *State { return s.current.Load() }
 
-// Ring is the ring in force at this node: State().Ring, without a try that the node has abandoned.
+// Ring is the ring in force at this node: State().Ring, without a ballot that the node has abandoned.
 func (s *Store) Ring() *ring.Ring {
 	r := s.current.Load().Ring
 	if resumed := s.resumed.Load(); resumed != nil && resumed.Epoch == r.Epoch {
@@ -160,7 +160,8 @@ func (s *Store) WaitEpoch(ctx context.Context, epoch ring.Epoch) error {
 // and an error.
 func (s *Store) Await(ctx context.Context, done func(*State) bool) (*State, error) {
 	for {
-		changed, st := s.Changed(), s.State()
+		changed := s.Changed()
+		st := s.State()
 		if done(st) {
 			return st, nil
 		}
@@ -182,7 +183,10 @@ func (s *Store) While(ctx context.Context, holds func(*State) bool) (_ context.C
 		defer end()
 		_, _ = s.Await(ctx, func(st *State) bool { return !holds(st) }) // it ends either way
 	})
-	return ctx, func() { end(); watch.Wait() }
+	return ctx, func() {
+		end()
+		watch.Wait()
+	}
 }
 
 // publish makes st the current State if it is newer.
@@ -230,7 +234,8 @@ func (s *Store) Learn(encoded []byte) error {
 		if st.Current(s.self) {
 			return wire.Errorf(wire.BadRequest, "learn: the state is one for a former member")
 		}
-		st.Users, st.Keys = s.State().Users, s.State().Keys
+		st.Users = s.State().Users
+		st.Keys = s.State().Keys
 	}
 	s.publish(st)
 	return nil

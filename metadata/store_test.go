@@ -109,9 +109,9 @@ func TestLeaderDies(t *testing.T) {
 	})
 }
 
-// TestFollowerOutsideRaft: it sees changes by watching, knows the leader, and knows
+// TestMemberOutsideRaft: it sees changes by watching, knows the leader, and knows
 // how fresh its knowledge is.
-func TestFollowerOutsideRaft(t *testing.T) {
+func TestMemberOutsideRaft(t *testing.T) {
 	simulate(t, func(t *testing.T, c *cluster) {
 		nodes := c.grow(16, 4)
 		var outside *node
@@ -408,7 +408,7 @@ func TestOpenRefuses(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := open("", nil); !errors.Is(err, ErrCorruptState) {
-			t.Fatalf("cut to %d bytes: %v", n, err)
+			t.Fatalf("truncated to %d bytes: %v", n, err)
 		}
 	}
 }

@@ -159,7 +159,8 @@ func wantedVoters(e electorate) []ring.NodeID {
 
 // candidacy ranks a member as voter, lowest first; -1 if it cannot be one.
 func candidacy(e *electorate, m *Member) int {
-	up, fit := e.up(m.ID), m.Status == StatusValid
+	up := e.up(m.ID)
+	fit := m.Status == StatusValid
 	switch {
 	case m.ID == e.self && slices.Contains(e.voters, m.ID):
 		return 0

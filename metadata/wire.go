@@ -61,7 +61,10 @@ func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, re
 			}
 			return nil
 		}
-		if heartbeat || !w.awaitReturn(id, req.Term) {
+		if heartbeat {
+			return err
+		}
+		if back := w.awaitReturn(id, req.Term); !back {
 			return err
 		}
 		w.log.Debug("raft's log goes to a follower again", "to", id, "failed", err)
@@ -70,8 +73,10 @@ func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, re
 
 // InstallSnapshot implements raft.Transport. It waits until the follower answers, to avoid raft's backoff.
 func (w *raftWire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if w.contacts.answered(id) > quietFor && !w.awaitReturn(id, req.Term) {
-		return errAway
+	if w.contacts.answered(id) > quietFor {
+		if back := w.awaitReturn(id, req.Term); !back {
+			return errAway
+		}
 	}
 	return w.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
 }
@@ -82,7 +87,10 @@ var errAway = errors.New("the follower does not answer")
 func (w *raftWire) awaitReturn(id raft.ServerID, term uint64) bool {
 	for failed := time.Now(); ; {
 		r := w.raft.Load()
-		if !system.Sleep(w.ctx, w.tick) || w.handing.Load() > 0 || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !follows(r, id) {
+		if !system.Sleep(w.ctx, w.tick) {
+			return false
+		}
+		if w.handing.Load() > 0 || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !follows(r, id) {
 			return false
 		}
 		if w.contacts.answered(id) < time.Since(failed) {
@@ -140,7 +148,8 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	case req.LeaderCommitIndex == p.committed && now.Sub(p.told) < quietFor && now.Sub(p.wrote) >= quietFor:
 		return nil, nil //nolint:nilnil // raft does not look at it
 	}
-	p.committed, p.told = req.LeaderCommitIndex, now
+	p.committed = req.LeaderCommitIndex
+	p.told = now
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
@@ -201,7 +210,8 @@ func (p *contacts) hear() {
 func (p *contacts) answer(id raft.ServerID, appended bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.peers[id] = time.Now(); appended {
+	p.peers[id] = time.Now()
+	if appended {
 		delete(p.offered, id)
 	}
 }

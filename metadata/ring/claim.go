@@ -58,10 +58,10 @@ type board struct {
 	zones  []claimZone
 	order  []int   // partitions in bit-reversed order: any stretch of it is spread over the ring
 	place  []int32 // place[p*k+s] is the node in slot s of p, or none
-	before []int32 // likewise in current: none for what is gone or had no such slot
+	before []int32 // before[p*k+s] is the node in slot s of p in current; none if it is gone, or there was no such slot
 
 	had    []bool // had[p*len(nodes)+i] says that node i is in p's list in current
-	chosen bool   // keep had to drop some of these
+	chosen bool   // keep had to drop some members from their lists
 
 	inZone []uint8 // inZone[p*len(zones)+z] is how many of p's nodes are in zone z
 	extra  []uint8 // extra[p] is how many of p's zones are above their least
@@ -209,7 +209,8 @@ func (b *board) swap(p, s, t int) {
 
 // room reports whether p's list can take one more node of zone z.
 func (b *board) room(p, z int) bool {
-	in, zone := int(b.inZone[p*len(b.zones)+z]), &b.zones[z]
+	in := int(b.inZone[p*len(b.zones)+z])
+	zone := &b.zones[z]
 	return in < zone.least || in < zone.most && int(b.extra[p]) < b.spare
 }
 

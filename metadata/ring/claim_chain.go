@@ -60,7 +60,11 @@ func (c *chains) find(x exchanges, sources []int, budget int) int {
 		at := c.links[i]
 		x.each(i, func(next, partition, slot, cost int) bool {
 			l := link{from: i, partition: partition, slot: slot, step: cost, cost: at.cost + cost, hops: at.hops + 1}
-			if l.cost+c.least[next] <= budget && c.relax(l, next) && l.cost <= budget && x.ends(next) {
+			if l.cost+c.least[next] > budget {
+				return true
+			}
+			improved := c.relax(l, next)
+			if improved && l.cost <= budget && x.ends(next) {
 				end = next
 			}
 			return end == none
@@ -85,7 +89,8 @@ func (c *chains) relax(l link, i int) bool {
 	if !old.queued {
 		c.queue = append(c.queue, i)
 	}
-	l.reached, l.queued = true, true
+	l.reached = true
+	l.queued = true
 	*old = l
 	return true
 }
@@ -121,7 +126,8 @@ func (v *vacancies) add(p int, d int32) {
 		if b.has(p, i) {
 			continue
 		}
-		zone, cost := b.nodes[i].zone, b.cost(p, i)
+		zone := b.nodes[i].zone
+		cost := b.cost(p, i)
 		counts := v.count[i*(m+1)*3 : (i+1)*(m+1)*3]
 		if room[zone] {
 			counts[m*3+cost+1] += d
@@ -169,7 +175,8 @@ func (v *vacancies) ends(i int) bool {
 // asked last.
 func (v *vacancies) locate(i, j, cost int) (partition, slot int) {
 	b := v.b
-	zone, owned := b.nodes[i].zone, none
+	zone := b.nodes[i].zone
+	owned := none
 	for _, p := range b.order {
 		if b.has(p, i) || b.room(p, zone) != (j == len(b.nodes)) {
 			continue

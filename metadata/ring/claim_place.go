@@ -131,7 +131,8 @@ func (b *board) meetsMost(p, i, s int) int {
 // is given if its owner owns too much and i too little, else only by force and
 // if there is no other.
 func (b *board) giver(p, i int, force bool) int {
-	best, surplus := none, 0
+	best := none
+	surplus := 0
 	for s, j := range b.row(p) {
 		if j == none {
 			continue
@@ -146,7 +147,8 @@ func (b *board) giver(p, i int, force bool) int {
 		case s == 0 && force:
 			best = 0
 		case s > 0 && from.count-from.want >= surplus:
-			best, surplus = s, from.count-from.want
+			best = s
+			surplus = from.count - from.want
 		}
 	}
 	return best

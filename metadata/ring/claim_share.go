@@ -80,7 +80,8 @@ func (b *board) proportion(nodes []int, places int64) {
 	den := max(weight, 1)
 	for at, i := range nodes {
 		n := &b.nodes[i]
-		n.den, n.num = den, places*n.weight
+		n.den = den
+		n.num = places * n.weight
 		if at < capped {
 			n.num = int64(b.q) * den
 		}

@@ -154,11 +154,11 @@ func TestClaimTable(t *testing.T) {
 	}
 }
 
-// withoutTime cuts the last column of a row, where it is a time.
+// withoutTime drops the last column of a row, where it is a time.
 func withoutTime(line string) string {
 	line = strings.TrimSpace(line)
-	if cut, ok := strings.CutSuffix(line, " ms |"); ok {
-		return cut[:strings.LastIndex(cut, "|")+1]
+	if trimmed, ok := strings.CutSuffix(line, " ms |"); ok {
+		return trimmed[:strings.LastIndex(trimmed, "|")+1]
 	}
 	return line
 }

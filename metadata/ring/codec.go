@@ -13,8 +13,8 @@ import (
 //	{"epoch":7, "n":3,
 //	 "nodes":    ["00a1…","7fe2…"],    sorted; every node that holds a place
 //	 "gens":     [1,4,…],              one for each partition
-//	 "rebuilt":  [0,3,…],              likewise; left out if all are zero
-//	 "forced":   [0,2,…],              likewise
+//	 "rebuilt":  [0,3,…],              one for each partition; left out if all are zero
+//	 "forced":   [0,2,…],              one for each partition; left out if all are zero
 //	 "replicas": [[0,1],[1],…],        one for each partition: indexes into nodes, in slot order
 //	 "catching": [[0,1],…]}            (partition, slot) of the places that catch up, ascending
 type encoded struct {

@@ -169,7 +169,8 @@ func ViolationsOf(lists [][]NodeID, members []Claimant, n int) Violations {
 	}
 	var v Violations
 	for _, list := range lists {
-		distinct, in := make(map[NodeID]bool, len(list)), make([]int, len(b.zones))
+		distinct := make(map[NodeID]bool, len(list))
+		in := make([]int, len(b.zones))
 		for _, node := range list {
 			if z, ok := zone[node]; ok && !distinct[node] {
 				distinct[node] = true
@@ -205,7 +206,8 @@ func Due(members []Claimant, q, n int) map[NodeID]float64 {
 // Deficits returns the total number of slots that nodes must gain to get from current to target. It is a
 // lower bound on moves and adds.
 func Deficits(current, target [][]NodeID) int {
-	now, sum := SharesOf(current), 0
+	now := SharesOf(current)
+	sum := 0
 	for node, then := range SharesOf(target) {
 		sum += max(0, then.Slots-now[node].Slots)
 	}

@@ -38,7 +38,7 @@ func (p Partition) Children(from, q int) []Partition {
 type Split struct {
 	To    int   `json:"to"` // partitions afterwards
 	Phase Phase `json:"phase"`
-	Try   Epoch `json:"try,omitempty"` // when the phases after copying began
+	Try   Epoch `json:"try,omitempty"` // the ballot: when the phases after copying began
 }
 
 // Phase is how far a resize has come.
@@ -62,13 +62,15 @@ func (r *Ring) Splitting() bool { return r.Policy.Split.To != 0 }
 // Paused reports whether requests must wait for a resize.
 func (r *Ring) Paused() bool { return r.Policy.Split.Phase >= Paused }
 
-// Try returns the epoch since which requests are held up for a resize's switch or for a placing; 0 if they are not.
+// Try identifies the ballot under way, a resize's switch or a placing, by the epoch since which it holds requests up;
+// 0 if there is none.
 func (r *Ring) Try() Epoch { return cmp.Or(r.Policy.Split.Try, r.Policy.Placing) }
 
-// Resumed returns r as it is in force when its try is known to fail.
+// Resumed returns r as it is in force when its ballot is known to fail.
 func (r *Ring) Resumed() *Ring {
 	c := r.WithEpoch(r.Epoch)
-	c.Policy.Placing, c.Policy.Split = 0, Split{To: r.Policy.Split.To, Phase: min(r.Policy.Split.Phase, Copying)}
+	c.Policy.Placing = 0
+	c.Policy.Split = Split{To: r.Policy.Split.To, Phase: min(r.Policy.Split.Phase, Copying)}
 	return c
 }
 
@@ -84,6 +86,7 @@ func (r *Ring) Divided(epoch Epoch, time int64) *Ring {
 	for p := range c.Assignments {
 		c.Assignments[p] = Assignment{Gen: gen, Rebuilt: gen, Replicas: r.Assignments[Partition(p).Parent(c.Q(), r.Q())].Replicas}
 	}
-	c.Policy.Split, c.Policy.Resizes = Split{}, append(slices.Clone(r.Policy.Resizes), Resize{From: r.Q(), Epoch: epoch, Time: time})
+	c.Policy.Split = Split{}
+	c.Policy.Resizes = append(slices.Clone(r.Policy.Resizes), Resize{From: r.Q(), Epoch: epoch, Time: time})
 	return c
 }

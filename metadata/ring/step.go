@@ -89,11 +89,15 @@ func moveStep(p Partition, list []Replica, target, missing []NodeID) Step {
 			continue
 		}
 		if s < len(target) && slices.Contains(missing, target[s]) {
-			step.Slot, step.From, step.To = s, x.Node, target[s]
+			step.Slot = s
+			step.From = x.Node
+			step.To = target[s]
 			return step
 		}
 		if step.Slot < 0 {
-			step.Slot, step.From, step.To = s, x.Node, missing[0]
+			step.Slot = s
+			step.From = x.Node
+			step.To = missing[0]
 		}
 	}
 	return step
@@ -272,7 +276,9 @@ func (r *Ring) Expel(lost func(NodeID) bool, heir func(Partition) NodeID) *Ring 
 			list = []Replica{{Node: heir(Partition(p))}}
 		}
 		a.Gen++
-		a.Rebuilt, a.Forced, a.Replicas = a.Gen, a.Gen, list
+		a.Rebuilt = a.Gen
+		a.Forced = a.Gen
+		a.Replicas = list
 		c.Assignments[p] = a
 	}
 	return &c

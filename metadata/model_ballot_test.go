@@ -8,32 +8,32 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// The model of one try among three members, in every order of their votes, their reports, crashes, and the departure
+// The model of one ballot among three members, in every order of their votes, their reports, crashes, and the departure
 // of the third, which has no slots. step and vote.permits are the real ones. A member may act at any time, however old
 // its State is, and raft may stop for ever.
 
-// tryMutant is a wrong protocol; the zero value is the right one.
-type tryMutant struct {
+// ballotMutant is a wrong protocol; the zero value is the right one.
+type ballotMutant struct {
 	forgetsPromise, forgetsAbandoning, abandonsAlone, reportsFirst, outlastsMembers bool
 }
 
-type tryState struct {
+type ballotState struct {
 	raft     *State
 	votes    [3]vote
 	reported [3]bool // its last word is on its way, and may arrive at any time
 	served   bool    // a member has taken a write since it voted
 }
 
-type tryModel struct {
-	tryMutant
-	try   ring.Epoch
-	first *State
-	known map[string]*State // so that States that act alike are one
+type ballotModel struct {
+	ballotMutant
+	ballot ring.Epoch
+	first  *State
+	known  map[string]*State // so that States that act alike are one
 }
 
-func (m *tryModel) apply(s *State, c Command) *State {
+func (m *ballotModel) apply(s *State, c Command) *State {
 	before := s
-	if m.outlastsMembers && c.Op == opLeft { // fitTry does not see the change
+	if m.outlastsMembers && c.Op == opLeft { // fitBallot does not see the change
 		before = new(*s)
 		before.Members = slices.DeleteFunc(slices.Clone(s.Members), func(x Member) bool { return x.ID == c.Node })
 		c = Command{Op: opConfirm}
@@ -51,8 +51,8 @@ func (m *tryModel) apply(s *State, c Command) *State {
 }
 
 // local returns what s may become without raft.
-func (m *tryModel) local(s tryState) (all []tryState) {
-	promise, abandon := vote{Try: m.try, Promised: true}, vote{Try: m.try, Abandoned: true}
+func (m *ballotModel) local(s ballotState) (all []ballotState) {
+	promise, abandon := vote{Ballot: m.ballot, Promised: true}, vote{Ballot: m.ballot, Abandoned: true}
 	for i, v := range s.votes {
 		if next := s; v.permits(promise, false) {
 			next.votes[i] = promise
@@ -75,7 +75,7 @@ func (m *tryModel) local(s tryState) (all []tryState) {
 }
 
 // commits returns what raft may make of s.
-func (m *tryModel) commits(s tryState) (all []tryState) {
+func (m *ballotModel) commits(s ballotState) (all []ballotState) {
 	commands := []Command{leftCommand(nodeID("c"))}
 	for i, reported := range s.reported {
 		if reported && m.first.Resize != nil {
@@ -85,7 +85,7 @@ func (m *tryModel) commits(s tryState) (all []tryState) {
 	if s.raft.allAdmitted(func(id ring.NodeID) bool {
 		return s.reported[slices.Index([]ring.NodeID{nodeID("a"), nodeID("b"), nodeID("c")}, id)]
 	}) {
-		commands = append(commands, Command{Op: opPlace, Basis: m.try, Partitions: []ring.Partition{1}})
+		commands = append(commands, Command{Op: opPlace, Basis: m.ballot, Partitions: []ring.Partition{1}})
 	}
 	for _, c := range commands {
 		next := s
@@ -96,8 +96,8 @@ func (m *tryModel) commits(s tryState) (all []tryState) {
 }
 
 // reachable returns all that follows from s.
-func reachable(s tryState, moves ...func(tryState) []tryState) []tryState {
-	all, seen := []tryState{s}, map[tryState]bool{s: true}
+func reachable(s ballotState, moves ...func(ballotState) []ballotState) []ballotState {
+	all, seen := []ballotState{s}, map[ballotState]bool{s: true}
 	for i := 0; i < len(all); i++ {
 		for _, move := range moves {
 			for _, next := range move(all[i]) {
@@ -111,12 +111,12 @@ func reachable(s tryState, moves ...func(tryState) []tryState) []tryState {
 }
 
 // check returns the promise that the protocol breaks, if any.
-func (m *tryModel) check() string {
-	allServe := func(s tryState) bool {
+func (m *ballotModel) check() string {
+	allServe := func(s ballotState) bool {
 		return !slices.ContainsFunc(s.votes[:], func(v vote) bool { return !v.Abandoned })
 	}
 	succeeds := false
-	for _, s := range reachable(tryState{raft: m.first}, m.local, m.commits) {
+	for _, s := range reachable(ballotState{raft: m.first}, m.local, m.commits) {
 		committed := s.raft.Ring.Q() != m.first.Ring.Q() || s.raft.Ring.Policy.Placed != 0
 		bound := !slices.ContainsFunc(s.votes[:], func(v vote) bool { return !v.Promised })
 		switch succeeds = succeeds || committed; {
@@ -127,14 +127,14 @@ func (m *tryModel) check() string {
 		}
 	}
 	if !succeeds {
-		return "the try never commits"
+		return "the ballot never commits"
 	}
 	return ""
 }
 
-// No try commits after a member has served by the old ring, and all can serve again without raft unless all have
+// No ballot commits after a member has served by the old ring, and all can serve again without raft unless all have
 // promised. Each wrong protocol breaks that.
-func TestTryModel(t *testing.T) {
+func TestBallotModel(t *testing.T) {
 	exiting := func(s *State) *State {
 		c := testMember("c")
 		c.Status = StatusExiting
@@ -153,9 +153,9 @@ func TestTryModel(t *testing.T) {
 	placing.s = exiting(placing.s)
 	placing.must(Command{Op: opPlacing})
 	for name, first := range map[string]*State{"resize": resize.s, "placing": placing.s} {
-		for _, x := range []tryMutant{{}, {forgetsPromise: true}, {forgetsAbandoning: true}, {abandonsAlone: true}, {reportsFirst: true}, {outlastsMembers: true}} {
-			m := tryModel{tryMutant: x, try: first.Ring.Try(), first: first, known: map[string]*State{}}
-			if broken := m.check(); (broken == "") != (x == tryMutant{}) {
+		for _, x := range []ballotMutant{{}, {forgetsPromise: true}, {forgetsAbandoning: true}, {abandonsAlone: true}, {reportsFirst: true}, {outlastsMembers: true}} {
+			m := ballotModel{ballotMutant: x, ballot: first.Ring.Try(), first: first, known: map[string]*State{}}
+			if broken := m.check(); (broken == "") != (x == ballotMutant{}) {
 				t.Errorf("%s, %+v: %q", name, x, broken)
 			}
 		}
