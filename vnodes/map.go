@@ -32,7 +32,8 @@ func (m Map) Of(bucket string, key []byte) Map {
 	if len(m.tx.Key()) > 0 {
 		m.tx.Fail(wire.Errorf(wire.Refused, "a command or query uses the map %q of another key, which may live elsewhere: call that key", m.name))
 	}
-	m.bucket, m.owner = bucket, key
+	m.bucket = bucket
+	m.owner = key
 	return m
 }
 

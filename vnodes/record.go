@@ -31,7 +31,8 @@ type buffer = bridge.Buffer
 // Behind returns head followed by the record's value. For a record from a Tx it usually avoids
 // copying the value, by writing head into spare bytes before it. Call it at most once per record.
 func (r *Record) Behind(head []byte) []byte {
-	n, spare := len(r.Value), len(r.buffer)-len(r.Value)
+	n := len(r.Value)
+	spare := len(r.buffer) - len(r.Value)
 	if n > 0 && spare >= len(head) && &r.Value[n-1] == &r.buffer[len(r.buffer)-1] { // else Value was replaced
 		whole := r.buffer[spare-len(head):]
 		copy(whole, head)

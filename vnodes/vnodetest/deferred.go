@@ -18,7 +18,8 @@ const maxDeferred = 32
 // order of their times. It returns nil if there are none.
 func (s *suite) withDeferred() (*suite, error) {
 	more := *s
-	more.in.Commands, more.due = slices.Clone(s.in.Commands), make(map[int]time.Time)
+	more.in.Commands = slices.Clone(s.in.Commands)
+	more.due = make(map[int]time.Time)
 	err := more.withNode(0, all, func(n *node, _ []outcome) error {
 		for taken := make(map[string]bool); len(taken) < maxDeferred; {
 			next, err := n.earliest(taken)
@@ -28,12 +29,14 @@ func (s *suite) withDeferred() (*suite, error) {
 			taken[next.ID] = true
 			c := wire.Call{Bucket: next.Bucket, Key: next.Key, Flags: wire.CallDeliver, Body: next.Body}
 			if next.Kind == "task" {
-				if c.Body = s.runTask(next, partitionOf(&c)); c.Body == nil {
+				c.Body = s.runTask(next, partitionOf(&c))
+				if c.Body == nil {
 					continue
 				}
 			}
 			i := len(more.in.Commands)
-			more.in.Commands, more.due[i] = append(more.in.Commands, c), next.Time
+			more.in.Commands = append(more.in.Commands, c)
+			more.due[i] = next.Time
 			n.tick()
 			if _, err := n.run(i, c); err != nil {
 				return err
@@ -52,12 +55,17 @@ func (n *node) earliest(taken map[string]bool) (first *host.DeferredCall, err er
 	for p := 0; p < partitions && err == nil; p++ {
 		err = n.coverPartition(p, host.ListDeferred(false, nil), func(it *vnodes.Item) error {
 			c, err := host.ParseDeferred(ring.Partition(p), it)
-			switch {
-			case err != nil, taken[c.ID], c.To != 0 && c.To != wire.ServiceID(n.s.service.Name), c.Kind == "task" && !n.s.in.RunTasks:
-			case first == nil || c.Time.Before(first.Time):
+			if err != nil {
+				return err
+			}
+			forOthers := c.To != 0 && c.To != wire.ServiceID(n.s.service.Name)
+			if taken[c.ID] || forOthers || c.Kind == "task" && !n.s.in.RunTasks {
+				return nil
+			}
+			if first == nil || c.Time.Before(first.Time) {
 				first = &c
 			}
-			return err
+			return nil
 		})
 	}
 	return first, err

@@ -123,7 +123,9 @@ const sameAgain = 3
 
 // merge is the merger's, on copies that nobody else has.
 func (m *merging) merge(a, b vnodes.Record) vnodes.Record {
-	x, y, key := cloneRecord(a), cloneRecord(b), bytes.Clone(m.key)
+	x := cloneRecord(a)
+	y := cloneRecord(b)
+	key := bytes.Clone(m.key)
 	merged := cloneRecord(m.merger.Merge(key, x, y))
 	if !sameRecord(&x, &a) || !sameRecord(&y, &b) || !bytes.Equal(key, m.key) {
 		m.impure = fmt.Errorf("the merge of %s and %s changes what it was given", show(&a), show(&b))
@@ -141,7 +143,8 @@ func (m *merging) merge(a, b vnodes.Record) vnodes.Record {
 func (m *merging) check(versions []vnodes.Record) error {
 	for _, a := range versions { // first: else any law may seem broken
 		for _, b := range versions {
-			if m.merge(a, b); m.impure != nil {
+			m.merge(a, b)
+			if m.impure != nil {
 				return m.impure
 			}
 		}

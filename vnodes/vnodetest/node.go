@@ -74,7 +74,8 @@ func (n *node) start() error {
 	if err != nil {
 		return fmt.Errorf("open the service: %w", err)
 	}
-	n.m, n.cfg.Fresh = m, false
+	n.m = m
+	n.cfg.Fresh = false
 	n.info, _ = m.Service(wire.ServiceID(n.s.service.Name))
 	return nil
 }
@@ -121,7 +122,8 @@ func sameRecord(a, b *vnodes.Record) bool {
 
 // do sends a request to the vnode of its key and waits for the answer.
 func (n *node) do(op wire.Op, c wire.Call) outcome {
-	c.Key, c.Body = bytes.Clone(c.Key), bytes.Clone(c.Body)
+	c.Key = bytes.Clone(c.Key)
+	c.Body = bytes.Clone(c.Body)
 	defer clobber(c.Body) // it is valid only during the call, so a vnode that has kept it will show
 	return n.dispatch(&c, &wire.Request{Op: op, Call: c})
 }
@@ -134,7 +136,10 @@ func (n *node) take(c *wire.Call, effect []storage.Write) outcome {
 // dispatch sends r to the partition of c.
 func (n *node) dispatch(c *wire.Call, r *wire.Request) (o outcome) {
 	done := make(chan struct{})
-	r.Service, r.Partition, r.Gen, r.Epoch = wire.ServiceID(n.s.service.Name), uint16(partitionOf(c)), 1, 1
+	r.Service = wire.ServiceID(n.s.service.Name)
+	r.Partition = uint16(partitionOf(c))
+	r.Gen = 1
+	r.Epoch = 1
 	r.Spreader = wire.SpreadFunc(func(effect, _ []byte) {
 		var err error
 		if o.effect, err = storage.ParseWrites(effect); err != nil {
@@ -142,7 +147,8 @@ func (n *node) dispatch(c *wire.Call, r *wire.Request) (o outcome) {
 		}
 	})
 	r.Replier = wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) {
-		o.code, o.body = code, bytes.Clone(body)
+		o.code = code
+		o.body = bytes.Clone(body)
 		close(done)
 	})
 	n.m.Dispatch(r)
@@ -223,7 +229,8 @@ func (n *node) coverPartition(p int, body []byte, emit func(*vnodes.Item) error)
 
 func cloneItem(it *vnodes.Item) vnodes.Item {
 	c := *it
-	c.Key, c.Value = bytes.Clone(it.Key), bytes.Clone(it.Value)
+	c.Key = bytes.Clone(it.Key)
+	c.Value = bytes.Clone(it.Value)
 	return c
 }
 

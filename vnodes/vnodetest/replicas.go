@@ -140,15 +140,19 @@ func (n *node) mergeItems(body []byte, a, b []vnodes.Item) ([]vnodes.Item, error
 	for len(a) > 0 || len(b) > 0 {
 		switch {
 		case len(b) == 0 || len(a) > 0 && bytes.Compare(a[0].Key, b[0].Key) < 0:
-			merged, a = append(merged, a[0]), a[1:]
+			merged = append(merged, a[0])
+			a = a[1:]
 		case len(a) == 0 || bytes.Compare(a[0].Key, b[0].Key) > 0:
-			merged, b = append(merged, b[0]), b[1:]
+			merged = append(merged, b[0])
+			b = b[1:]
 		default:
 			it, err := n.mergeItem(body, a[0], b[0])
 			if err != nil {
 				return nil, err
 			}
-			merged, a, b = append(merged, it), a[1:], b[1:]
+			merged = append(merged, it)
+			a = a[1:]
+			b = b[1:]
 		}
 	}
 	return merged, nil

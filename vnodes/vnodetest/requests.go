@@ -124,17 +124,22 @@ func checkBlind(s *suite) error {
 	_, merges := s.service.New(0).(vnodes.Merger)
 	d, err := compare(func() (alone, full []outcome, err error) {
 		err = s.withNode(0, all, func(n *node, outcomes []outcome) error {
-			alone, full = slices.Clone(outcomes), outcomes
+			alone = slices.Clone(outcomes)
+			full = outcomes
 			for i, c := range s.in.Commands {
 				if !n.info.Blind(c.Body) {
 					continue
 				}
-				err := s.withNode(0, func(j int) bool { return j == i }, func(_ *node, one []outcome) error { alone[i] = one[i]; return nil })
+				err := s.withNode(0, func(j int) bool { return j == i }, func(_ *node, one []outcome) error {
+					alone[i] = one[i]
+					return nil
+				})
 				if err != nil {
 					return err
 				}
 				if merges { // what it writes may build on its own copy: Merge brings it together with others
-					alone[i].effect, full[i].effect = nil, nil
+					alone[i].effect = nil
+					full[i].effect = nil
 				}
 			}
 			return nil
@@ -185,7 +190,7 @@ func checkMalformed(s *suite) error {
 	})
 }
 
-// malformed lists broken forms of body: cut short, longer, with a byte changed, and rubbish.
+// malformed lists broken forms of body: truncated, longer, with a byte changed, and rubbish.
 func malformed(body []byte) [][]byte {
 	const most = 64
 	forms := [][]byte{append(bytes.Clone(body), 0), bytes.Repeat([]byte{0xff}, 1024), bytes.Repeat([]byte{0}, 1024)}

@@ -90,7 +90,8 @@ func (s *suite) check(t *testing.T) {
 // within returns s with the files and the log of t.
 func (s *suite) within(t *testing.T) *suite {
 	own := *s
-	own.tempDir, own.log = t.TempDir, slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
+	own.tempDir = t.TempDir
+	own.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	return &own
 }
 
@@ -199,8 +200,10 @@ func compare(try trial) (*difference, error) {
 	}
 	for round := 1; ; round++ {
 		for i, left := range suspects {
-			always, never := want[i].traits(), got[i].traits()
-			if maps.DeleteFunc(left, func(t trait, _ bool) bool { return !always[t] || never[t] }); len(left) == 0 {
+			always := want[i].traits()
+			never := got[i].traits()
+			maps.DeleteFunc(left, func(t trait, _ bool) bool { return !always[t] || never[t] })
+			if len(left) == 0 {
 				delete(suspects, i)
 			}
 		}

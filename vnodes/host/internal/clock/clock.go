@@ -164,7 +164,7 @@ func (c *Clock) startReserving(t uint64) {
 }
 
 // Observe moves the clock past t, which came with another node's write. It
-// refuses with ErrClockAhead if t is more than 500 ms ahead of the wall clock.
+// refuses with ErrAhead if t is more than 500 ms ahead of the wall clock.
 func (c *Clock) Observe(t uint64) error {
 	wall := Time(c.now())
 	if t > wall && t-wall > Span(MaxAhead) {
@@ -180,7 +180,7 @@ func (c *Clock) ObserveTrusted(t uint64) { c.observe(t, Time(c.now())) }
 
 func (c *Clock) observe(t, wall uint64) {
 	if t > wall && t-wall > Span(FarAhead) {
-		return // what replaces such a record is stamped above it all the same: see After
+		return // what replaces such a record is stamped above it all the same: see after
 	}
 	c.mu.Lock()
 	c.last = max(c.last, t)
@@ -217,7 +217,8 @@ func (c *Clock) Pass(t uint64) error {
 		}
 		r := c.underway
 		c.mu.Unlock()
-		if <-r.done; r.err != nil {
+		<-r.done
+		if r.err != nil {
 			return r.err
 		}
 	}

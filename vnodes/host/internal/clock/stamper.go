@@ -99,7 +99,8 @@ func (sp *Stamper) ObserveSole(t uint64) {
 
 // SoleLead is how far the newest such time is ahead of the wall clock; 0 if it is not.
 func (sp *Stamper) SoleLead() time.Duration {
-	met, wall := sp.soleTime.Load(), Time(sp.clock.now())
+	met := sp.soleTime.Load()
+	wall := Time(sp.clock.now())
 	if met <= wall {
 		return 0
 	}

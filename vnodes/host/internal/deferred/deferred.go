@@ -93,7 +93,9 @@ type Status struct {
 
 // Status returns that of svc.
 func (d *Part) Status(svc *service.Service) Status {
-	s, r, now := Status{Service: svc.Name}, d.slots.Ring(), d.env.Now()
+	s := Status{Service: svc.Name}
+	r := d.slots.Ring()
+	now := d.env.Now()
 	age := func(t uint64) time.Duration {
 		if t == 0 {
 			return 0
@@ -116,7 +118,8 @@ func (d *Part) Status(svc *service.Service) Status {
 		s.Bytes += c.Bytes
 		d.mu.Lock()
 		if r := d.runners[v]; r != nil {
-			s.Overdue, s.Backlog = max(s.Overdue, age(r.firstTimer)), max(s.Backlog, age(r.firstMessage))
+			s.Overdue = max(s.Overdue, age(r.firstTimer))
+			s.Backlog = max(s.Backlog, age(r.firstMessage))
 		}
 		d.mu.Unlock()
 	}

@@ -44,7 +44,8 @@ func (r *runner) taskRoom() int {
 	if r.tasks == nil {
 		return tasksAtOnce
 	}
-	room, limit := tasksAtOnce, r.Handlers.HandlerLimit()
+	room := tasksAtOnce
+	limit := r.Handlers.HandlerLimit()
 	for _, began := range r.tasks.began {
 		if limit < 0 || time.Since(began) < limit {
 			room--
@@ -106,7 +107,9 @@ func (r *runner) startTasks(s *tasks.Step) {
 		delete(ts.running, taken.Task.Identity())
 		delete(ts.began, taken.Task.Identity())
 	}
-	ts.outcomes, ts.next, ts.checked = s.Outcomes, s.Next, time.Now()
+	ts.outcomes = s.Outcomes
+	ts.next = s.Next
+	ts.checked = time.Now()
 	for _, c := range s.Start {
 		ts.running[c.Identity()] = true
 		ts.began[c.Identity()] = time.Now()
@@ -164,7 +167,8 @@ func (r *runner) runTask(ctx context.Context, c calls.Call) (o tasks.Outcome) {
 	}
 	if failure := o.Err; failure != nil && c.Final(failure, r.Now()) {
 		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil && len(cmd) <= maxFailed {
-			o.Then, o.Err = cmd, nil
+			o.Then = cmd
+			o.Err = nil
 		}
 	}
 	return o

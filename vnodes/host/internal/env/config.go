@@ -87,7 +87,7 @@ type Config struct {
 
 	Tracer wire.Tracer // traces handoffs; optional
 
-	Failpoint func(wire.Failpoint) error // of a test; see there
+	Failpoint func(wire.Failpoint) error // a hook for tests; see wire.Failpoint
 	Off       fastpath.Off               // set by tests
 	Files     vfs.FS                     // of tests; the operating system's if nil
 }

@@ -63,7 +63,8 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	if _, err := strconv.ParseUint(string(cfg.Node), 16, 64); err != nil {
 		return nil, fmt.Errorf("node id %q: must be 16 hexadecimal digits", cfg.Node)
 	}
-	base, rings := cfg.Dir, &sizedRings{Rings: cfg.Rings}
+	base := cfg.Dir
+	rings := &sizedRings{Rings: cfg.Rings}
 	rings.last.Store(r)
 	cfg.Dir = dirOf(base, r)
 	e := &Env{
@@ -212,7 +213,8 @@ func (e *Env) IsMember(node ring.NodeID) bool {
 func (e *Env) Guard(svc *service.Service, p ring.Partition, fn func() ([]byte, error)) (reply []byte, err error) {
 	defer func() {
 		if why := recover(); why != nil {
-			reply, err = nil, e.Panicked(svc, p, why)
+			reply = nil
+			err = e.Panicked(svc, p, why)
 		}
 	}()
 	return fn()

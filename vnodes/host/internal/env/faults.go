@@ -41,7 +41,7 @@ type Faults struct {
 	mu    sync.Mutex // held for map operations only; those who report may hold any other lock
 	known map[string]*knownFault
 	queue []Report
-	met   []Report // taken from queue and being handled
+	taken []Report // taken from queue and being handled
 }
 
 // knownFault is a fault, and whether its file is still there.
@@ -75,15 +75,16 @@ func (f *Faults) Report(r Report) {
 func (f *Faults) Take() []Report {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.met, f.queue = f.queue, nil
-	return f.met
+	f.taken = f.queue
+	f.queue = nil
+	return f.taken
 }
 
 // Pending lists the reports that are not handled yet.
 func (f *Faults) Pending() []Report {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Concat(f.met, f.queue)
+	return slices.Concat(f.taken, f.queue)
 }
 
 // Add notes a fault, and reports whether it was unknown.

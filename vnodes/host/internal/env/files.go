@@ -29,7 +29,8 @@ func (e *Env) VnodeOfFile(name string) (*service.Service, service.VnodeID, bool)
 	hint, isHint := strings.CutPrefix(stem, "hints/")
 	if isHint {
 		part, node, _ := strings.Cut(hint, ".")
-		stem, id.Fallback = part, ring.NodeID(node)
+		stem = part
+		id.Fallback = ring.NodeID(node)
 	}
 	p, ok := partitionNamed(svc, stem)
 	id.Partition = p
@@ -52,7 +53,8 @@ func (e *Env) Identity(svc *service.Service, p ring.Partition, fallback ring.Nod
 
 func (e *Env) openFiles() (err error) {
 	path := filepath.Join(e.Config.Dir, journal.File)
-	_, missing := os.Stat(path)
+	_, statErr := os.Stat(path)
+	missing := statErr != nil
 	if e.Config.Memory {
 		e.Journal = journal.Memory()
 	} else if e.Journal, err = journal.Open(path); err != nil {
@@ -74,7 +76,7 @@ func (e *Env) openFiles() (err error) {
 		e.Storage = storage.MemoryStorage()
 		return nil
 	}
-	if missing != nil && !e.Transfers.Alone() {
+	if missing && !e.Transfers.Alone() {
 		if err := e.Journal.Set(journal.NewcomerKey, []byte{}); err != nil {
 			return errors.Join(err, e.Journal.Close())
 		}
@@ -85,7 +87,7 @@ func (e *Env) openFiles() (err error) {
 	e.Storage = e.Disk
 	e.hold(e.Disk.MaxTimeAtOpen())
 	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
-	if missing != nil && !e.Config.Fresh {
+	if missing && !e.Config.Fresh {
 		if err := e.markFilesMissing(); err != nil {
 			return errors.Join(err, e.closeFiles())
 		}

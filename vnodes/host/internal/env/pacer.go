@@ -45,9 +45,15 @@ const (
 func newPacer(rates func() (in, out int64), hintBytes int64) *Pacer {
 	return &Pacer{
 		Hints: FixedThrottle(hintBytes),
-		In:    Throttle{limit: func() int64 { in, _ := rates(); return in }},
-		Out:   Throttle{limit: func() int64 { _, out := rates(); return out }},
-		turn:  make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce),
+		In: Throttle{limit: func() int64 {
+			in, _ := rates()
+			return in
+		}},
+		Out: Throttle{limit: func() int64 {
+			_, out := rates()
+			return out
+		}},
+		turn: make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce),
 	}
 }
 
@@ -81,14 +87,21 @@ func (b *Pacer) End(ctx context.Context, work time.Duration) {
 	}
 	rest := min(b.debt, bulkRest, bulkRound/time.Duration(1+b.queue.Load()))
 	b.debt = 0
-	asked, told := b.asked.Swap(false), b.Told.Swap(false)
+	asked := b.asked.Swap(false)
+	told := b.Told.Swap(false)
 	b.Busy.Store(asked)
 	began := time.Now()
-	if !asked && !told || !system.Sleep(ctx, rest) {
+	if !asked && !told {
+		return
+	}
+	if !system.Sleep(ctx, rest) {
 		return
 	}
 	b.debt = max(rest-time.Since(began), -bulkRest) // on a busy machine a short sleep takes several times as long
-	for rested := time.Duration(0); b.sealed.Load() > 0 && rested < bulkSeal && system.Sleep(ctx, bulkLeast); rested += bulkLeast {
+	for rested := time.Duration(0); b.sealed.Load() > 0 && rested < bulkSeal; rested += bulkLeast {
+		if !system.Sleep(ctx, bulkLeast) {
+			return
+		}
 	}
 }
 
@@ -122,9 +135,13 @@ func (b *Pacer) SealInTurn(ctx context.Context, most time.Duration) (unseal func
 	case <-ctx.Done():
 		return nil, false
 	}
-	calm, leave := b.Seal(most), sync.OnceFunc(func() { <-b.seals })
+	resume := b.Seal(most)
+	leave := sync.OnceFunc(func() { <-b.seals })
 	time.AfterFunc(most, leave)
-	return func() { calm(); leave() }, true
+	return func() {
+		resume()
+		leave()
+	}, true
 }
 
 // Throttle limits bytes per second. An idle throttle admits at once, and a changed limit also

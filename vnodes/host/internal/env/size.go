@@ -50,7 +50,8 @@ func heldIn(dirs ...string) (newest ring.Epoch) {
 func HeldEpoch(base string) (newest ring.Epoch, err error) {
 	for _, dir := range append(dirsAbove(base, ring.MinPartitions), base) {
 		held, failed := journal.ReadEpoch(filepath.Join(dir, journal.File))
-		newest, err = max(newest, held), errors.Join(err, failed)
+		newest = max(newest, held)
+		err = errors.Join(err, failed)
 	}
 	return newest, err
 }
@@ -62,7 +63,8 @@ type sizedRings struct {
 }
 
 func (s *sizedRings) Ring() *ring.Ring {
-	last, r := s.last.Load(), s.Rings.Ring()
+	last := s.last.Load()
+	r := s.Rings.Ring()
 	if r.Q() != last.Q() {
 		return last
 	}
@@ -89,7 +91,8 @@ type sizedTransfers struct {
 }
 
 func (s sizedTransfers) Sessions() []journal.Session {
-	if all := s.Transfers.Sessions(); s.rings.Ring().Q() == s.q {
+	all := s.Transfers.Sessions() // before the ring, so that none of them is newer than that
+	if s.rings.Ring().Q() == s.q {
 		return all
 	}
 	return nil
@@ -100,7 +103,9 @@ func (e *Env) OpenNext(r *ring.Ring, openFiles int) (*Env, error) {
 	future := r.Divided(r.Epoch, 0)
 	future.Policy.Split = ring.Split{To: future.Q(), Phase: ring.Sealed} // its tombstones stay
 	cfg := e.Config
-	cfg.Dir, cfg.Fresh, cfg.OpenFiles = e.base, true, openFiles
+	cfg.Dir = e.base
+	cfg.Fresh = true
+	cfg.OpenFiles = openFiles
 	if err := e.removeDir(dirOf(e.base, future)); err != nil {
 		return nil, err
 	}
@@ -157,7 +162,10 @@ func (e *Env) removeDir(dir string) error {
 			return err
 		}
 		if info, err := entry.Info(); err == nil {
-			for size := info.Size() - freeStep; size > 0 && os.Truncate(path, size) == nil; size -= freeStep {
+			for size := info.Size() - freeStep; size > 0; size -= freeStep {
+				if err := os.Truncate(path, size); err != nil {
+					break // the rest is freed at once
+				}
 				if !system.Sleep(e.Ctx, freePause) {
 					return e.Ctx.Err()
 				}

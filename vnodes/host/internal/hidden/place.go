@@ -14,11 +14,14 @@ import (
 // and inboxes. Those keep a message from running twice, so no message that has run may still be in its outbox.
 func Place(key []byte, from ring.Partition, fromQ int, r *ring.Ring, q int) (ring.Partition, []byte) {
 	n := LaneSize(key)
-	start := n + 16
-	if n == 0 {
-		if start = len(Prefix) + 1; len(key) < start || key[start-1] != TagName && key[start-1] != TagMap {
-			return 0, nil
-		}
+	var start int // of the owner
+	switch {
+	case n > 0:
+		start = n + 16
+	case len(key) > len(Prefix) && (key[len(Prefix)] == TagName || key[len(Prefix)] == TagMap):
+		start = len(Prefix) + 1
+	default:
+		return 0, nil
 	}
 	o, rest, ok := ParseOwner(key[start:])
 	if !ok {

@@ -35,10 +35,12 @@ func (m *Map) moveChore(at string, was, due uint64) {
 	if at != atHeader {
 		delay = c.ID % expirySpread
 	}
-	if c.Time = was + delay; was != 0 {
+	if was != 0 {
+		c.Time = was + delay
 		m.Tx.Delete(c.RecordKey())
 	}
-	if c.Time = due + delay; due != 0 {
+	if due != 0 {
+		c.Time = due + delay
 		m.Tx.Put(c.RecordKey(), c.Value())
 	}
 }
@@ -46,13 +48,18 @@ func (m *Map) moveChore(at string, was, due uint64) {
 // RunChore runs the body of a chore of m's owner, which names the map.
 func (m *Map) RunChore(body []byte) error {
 	f := fields{rest: body[len(hidden.Prefix):]}
-	if m.Name = f.text(); f.err != nil {
+	m.Name = f.text()
+	if f.err != nil {
 		return f.err
 	}
-	if at := string(f.rest); at == atHeader {
+	at := string(f.rest)
+	if at == atHeader {
 		m.tidy(m.header())
-	} else if e := m.entry(at); e.expires != 0 && m.Passed(time.UnixMicro(int64(e.expires))) {
-		if m.Tx.Fail(m.Delete([]byte(at[len(atFirst):]))); sampled(at) {
+		return m.Tx.Err()
+	}
+	if e := m.entry(at); e.expires != 0 && m.Passed(time.UnixMicro(int64(e.expires))) {
+		m.Tx.Fail(m.Delete([]byte(at[len(atFirst):])))
+		if sampled(at) {
 			m.trimFront(m.header())
 		}
 	}
@@ -76,14 +83,18 @@ func (m *Map) trimFront(h *header) {
 // the last of them.
 func (m *Map) tidy(h *header) {
 	m.moveChore(atHeader, h.due, 0)
-	if h.due = 0; len(h.purges) > 0 {
+	h.due = 0
+	if len(h.purges) > 0 {
 		m.sweep(h)
 		m.save(h)
 		return
 	}
 	h.gaps = slices.DeleteFunc(h.gaps, func(g span) bool {
 		n := 0
-		return m.walk(nil, g, false, func(*entry) bool { n++; return n < minGap })
+		return m.walk(nil, g, false, func(*entry) bool {
+			n++
+			return n < minGap
+		})
 	})
 	if len(h.gaps) > 0 {
 		m.save(h)

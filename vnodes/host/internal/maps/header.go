@@ -89,7 +89,8 @@ func (f *fields) number() uint64 {
 
 func (f *fields) text() string {
 	b, rest, ok := wire.CutBytes(f.rest)
-	if f.rest = rest; !ok {
+	f.rest = rest
+	if !ok {
 		f.err = errDamaged
 	}
 	return string(b)
@@ -121,8 +122,10 @@ func (m *Map) header() *header {
 
 // save stores h, and sees to it that the map's chore is due: at once if there are purges.
 func (m *Map) save(h *header) {
-	was, now := h.due, m.Tx.Now()
-	if h.due = cmp.Or(was, hidden.Time(now.Add(tidyEvery))); len(h.purges) > 0 {
+	was := h.due
+	now := m.Tx.Now()
+	h.due = cmp.Or(was, hidden.Time(now.Add(tidyEvery)))
+	if len(h.purges) > 0 {
 		h.due = min(h.due, hidden.Time(now))
 	}
 	m.moveChore(atHeader, was, h.due)
@@ -148,28 +151,31 @@ func sampled(at string) bool { return crc32.ChecksumIEEE([]byte(at))%minGap == 0
 
 // noteGap widens a span of deleted records over its deleted neighbours, and saves h with that gap if it is large.
 func (m *Map) noteGap(h *header, gap span) {
-	dead, seen := span{from: atFirst, to: atEnd}, 0 // no entry lies in dead
-	skip := func(e *entry) bool {
-		if seen++; seen > gapSearch || !h.deleted(e) {
+	dead := span{from: atFirst, to: atEnd} // the walks narrow it until no entry lies in it
+	seen := 0
+	// widen adds e to the gap, and reports whether it could.
+	widen := func(e *entry) bool {
+		seen++
+		if seen > gapSearch || !h.deleted(e) {
 			return false
 		}
 		gap = span{min(gap.from, e.at), max(gap.to, after(e.at)), gap.n + 1}
 		return true
 	}
 	m.walk(h.gaps, span{from: atFirst, to: gap.from}, true, func(e *entry) bool {
-		if skip(e) {
-			return true
+		widened := widen(e)
+		if !widened {
+			dead.from = after(e.at)
 		}
-		dead.from = after(e.at)
-		return false
+		return widened
 	})
 	seen = 0
 	m.walk(h.gaps, span{from: gap.to, to: atEnd}, false, func(e *entry) bool {
-		if skip(e) {
-			return true
+		widened := widen(e)
+		if !widened {
+			dead.to = e.at
 		}
-		dead.to = e.at
-		return false
+		return widened
 	})
 	var others []span
 	for _, g := range h.gaps {

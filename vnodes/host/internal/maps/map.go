@@ -53,7 +53,8 @@ func parseEntry(at string, r *vnodes.Record) (entry, error) {
 		return e, nil
 	}
 	f := fields{rest: r.Value}
-	e.generation, e.expires = f.number(), f.number()
+	e.generation = f.number()
+	e.expires = f.number()
 	e.value = f.rest
 	return e, f.err
 }
@@ -118,11 +119,13 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	if !expires.IsZero() && m.Passed(expires) {
 		return m.Delete(key)
 	}
-	e, h := entry{at: atFirst + string(key)}, m.header()
+	e := entry{at: atFirst + string(key)}
+	h := m.header()
 	if len(h.purges) > 0 {
 		e.generation = h.generation
 	}
-	if h.fill(e.at) {
+	wasInGap := h.fill(e.at)
+	if wasInGap {
 		m.save(h)
 	}
 	if !expires.IsZero() {
@@ -137,7 +140,8 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 // Delete deletes the entry under key.
 func (m *Map) Delete(key []byte) error {
 	if e := m.entry(atFirst + string(key)); !e.tombstone {
-		if m.remove(&e); sampled(e.at) {
+		m.remove(&e)
+		if sampled(e.at) {
 			m.noteGap(m.header(), span{e.at, after(e.at), 1})
 		}
 	}
@@ -146,7 +150,8 @@ func (m *Map) Delete(key []byte) error {
 
 // DeleteRange deletes the entries from the key from up to the key to. More than a batch is left to the map's chore.
 func (m *Map) DeleteRange(from, to []byte) error {
-	h, s := m.header(), between(from, to)
+	h := m.header()
+	s := between(from, to)
 	found, all := m.batch(h.gaps, s)
 	if len(found) == 0 {
 		return m.Tx.Err()
@@ -159,7 +164,11 @@ func (m *Map) DeleteRange(from, to []byte) error {
 			worthNoting = worthNoting || sampled(found[i].at)
 		}
 	} else {
-		m.walk(h.gaps, s, true, func(last *entry) bool { gap.to, gap.n = after(last.at), purgeWeight; return false })
+		m.walk(h.gaps, s, true, func(last *entry) bool {
+			gap.to = after(last.at)
+			gap.n = purgeWeight
+			return false
+		})
 		h.generation = cmp.Or(h.generation, uint64(m.Tx.Now().UnixNano())) + 1
 		h.purges = append(h.purges, span{gap.from, gap.to, h.generation})
 	}
@@ -191,7 +200,8 @@ func (m *Map) batch(gaps []span, s span) (found []entry, all bool) {
 			return false
 		}
 		e.value = nil
-		found, size = append(found, *e), size+len(m.Key)+len(m.Name)+len(e.at)
+		found = append(found, *e)
+		size = size + len(m.Key) + len(m.Name) + len(e.at)
 		return true
 	})
 	return found, all
@@ -199,7 +209,8 @@ func (m *Map) batch(gaps []span, s span) (found []entry, all bool) {
 
 // walk calls fn with the records of s outside the gaps, deleted ones too. It reports whether it has reached the end.
 func (m *Map) walk(gaps []span, s span, descending bool, fn func(*entry) bool) bool {
-	prefix, more := m.KeyPrefix(), m.Tx.Err() == nil
+	prefix := m.KeyPrefix()
+	more := m.Tx.Err() == nil
 	var e entry
 	for _, part := range s.without(gaps, descending) {
 		start := part.from

@@ -28,7 +28,7 @@ type Service struct {
 	Merger  vnodes.Merger          // nil: the newest stamp wins
 	judge   vnodes.Superseder      // nil: by the stamp, without a Merger; never, with one
 	blind   vnodes.BlindCommander  // nil: every command reads
-	Prompt  vnodes.PromptCommander // nil: no command is
+	Prompt  vnodes.PromptCommander // nil: no command is prompt
 	Pure    bool                   // it is a vnodes.PureQuerier
 	Quick   bool                   // it is Prompt and Pure, as kv is: its queries are trusted not to hang
 	Hooks   bool                   // it is a vnodes.Opener, Closer or Leader
@@ -103,7 +103,8 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 	svc.Info.MergeFold = svc.mergeFold
 	if e, ok := svc.Proto.(vnodes.Exacter); ok {
 		svc.Info.Exact = e.Exact
-	} else if svc.Plain = svc.Merger == nil && svc.blind == nil; svc.Plain {
+	} else if svc.Merger == nil && svc.blind == nil {
+		svc.Plain = true
 		svc.Info.Exact = func(string) bool { return true }
 	}
 	return svc, nil
@@ -216,7 +217,8 @@ func (s *Service) Reconcile(records [][]byte) (effects [][]byte, err error) {
 			} else {
 				r = w.Record
 			}
-			merged[string(w.Key)], has[i][string(w.Key)] = r, w.Record
+			merged[string(w.Key)] = r
+			has[i][string(w.Key)] = w.Record
 		}
 	}
 	keys := slices.Sorted(maps.Keys(merged))

@@ -55,7 +55,8 @@ func (s *state) count(l hidden.Lane, n, size int) {
 	case hidden.Parked:
 		of = &s.Parked
 	}
-	*of, s.Bytes = max(*of+int64(n), 0), max(s.Bytes+int64(n*size), 0)
+	*of = max(*of+int64(n), 0)
+	s.Bytes = max(s.Bytes+int64(n*size), 0)
 }
 
 // Recount counts the calls anew. That is needed after records have arrived without a command of this partition.
@@ -75,7 +76,7 @@ func (store Store) recount(s *state) {
 	})
 }
 
-// state reads the partition's state, or counts it if Place has dropped it.
+// state reads the partition's state, or counts it if hidden.Place has dropped it.
 func (store Store) state() (s state) {
 	value, _ := store.Tx.Get([]byte(hidden.StateKey))
 	s.parse(value)
@@ -99,7 +100,7 @@ func (store Store) change(fn func(*state)) {
 	store.Tx.Put([]byte(hidden.StateKey), value)
 }
 
-// CountParked counts the parked calls of a partition whose state Place has dropped.
+// CountParked counts the parked calls of a partition whose state hidden.Place has dropped.
 func CountParked(scan Scan) (n int64, err error) {
 	err = scan([]byte(hidden.Parked), func(key []byte, r vnodes.Record) bool {
 		if hidden.Parked.Has(key) && !r.Deleted() {

@@ -26,7 +26,8 @@ func IsListing(body []byte) bool { return hidden.Is(body) && len(body) > len(hid
 
 // List answers a Listing, after the item key after.
 func List(scan Scan, body, after []byte, emit func(*wire.Item) error) (err error) {
-	onlyParked, wanted := body[len(hidden.Prefix)] == 1, body[len(hidden.Prefix)+1:]
+	onlyParked := body[len(hidden.Prefix)] == 1
+	wanted := body[len(hidden.Prefix)+1:]
 	from := hidden.Outboxes
 	if onlyParked {
 		from = string(hidden.Parked)

@@ -76,11 +76,14 @@ func (store Store) Replaced(c *Call) bool {
 // nameParked names the parked timers that have no name yet: some of them, and always those of o with that name.
 func (store Store) nameParked(o hidden.Owner, name string) error {
 	var unnamed []Call
-	size, all := 0, true
+	size := 0
+	all := true
 	err := Each(store.Scan, hidden.Parked, 0, func(c Call) bool {
+		if c.Kind != Timer {
+			return true
+		}
 		wanted := c.Name == name && c.Bucket == o.Bucket && bytes.Equal(c.Key, o.Key)
 		switch {
-		case c.Kind != Timer:
 		case size >= namingBytes && !wanted:
 			all = false
 		case !store.isNamed(&c):

@@ -24,25 +24,30 @@ const (
 
 // Retry puts a call that has failed back into its lane, for a later time, or parks it.
 func (store Store) Retry(c *Call, why error) error {
-	now, text := store.Tx.Now(), why.Error()
+	now := store.Tx.Now()
+	text := why.Error()
 	if c.Tries == 0 && c.Error == "" && c.Kind != Task && c.Kind != Chore {
 		c.ID = 0 // a new one dates its first failure: a timer may have been set long ago
 	}
 	c.Error = Shorten(text)
-	switch c.Lane = c.Home(); {
-	case Lacking(why, cmp.Or(c.ID, hidden.Time(now)), now), c.Kind == Chore:
+	c.Lane = c.Home()
+	switch {
+	case AwaitsUpgrade(why, cmp.Or(c.ID, hidden.Time(now)), now), c.Kind == Chore:
 		c.Time = hidden.Time(now.Add(LackingPause))
 	case c.Final(why, now):
-		c.Lane, c.Time, c.Tries = hidden.Parked, hidden.Time(now), c.Tries+1
+		c.Lane = hidden.Parked
+		c.Time = hidden.Time(now)
+		c.Tries++
 	default:
-		c.Time, c.Tries = hidden.Time(now.Add(time.Second<<c.Tries)), c.Tries+1
+		c.Time = hidden.Time(now.Add(time.Second << c.Tries))
+		c.Tries++
 	}
 	return store.Put(c)
 }
 
 // Final reports whether a call that has failed with err is not tried again.
 func (c *Call) Final(err error, now time.Time) bool {
-	return !Lacking(err, c.ID, now) && c.Kind != Chore && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
+	return !AwaitsUpgrade(err, c.ID, now) && c.Kind != Chore && (c.Tries+1 >= maxTries || errors.Is(err, bridge.ErrPermanent))
 }
 
 // Lacks reports whether err says that this version of the program lacks a method or service.
@@ -50,9 +55,9 @@ func Lacks(err error) bool {
 	return errors.Is(err, &wire.Error{Code: wire.NotSupported}) && !errors.Is(err, bridge.ErrPermanent)
 }
 
-// Lacking reports whether err says that this version of the program lacks a method or service. That ends with an
-// upgrade, and is no failure of a call whose id, which is a time, is less than LackingTime ago.
-func Lacking(err error, id uint64, now time.Time) bool {
+// AwaitsUpgrade reports whether a try that has failed with err does not count: the program lacks the method or service,
+// and the call's id, which is a time, is less than LackingTime ago.
+func AwaitsUpgrade(err error, id uint64, now time.Time) bool {
 	return Lacks(err) && id > hidden.Time(now.Add(-LackingTime))
 }
 

@@ -46,7 +46,8 @@ func (store Store) Run(r Runner, c *Call) error {
 	}
 	failed, fatal := r.Run(c)
 	if errors.Is(fatal, &wire.Error{Code: wire.DiskFull}) { // the calls behind it may make room
-		c.Lane, c.Time = hidden.Queue, hidden.Time(store.Tx.Now().Add(LackingPause))
+		c.Lane = hidden.Queue
+		c.Time = hidden.Time(store.Tx.Now().Add(LackingPause))
 		return store.Put(c)
 	}
 	if failed == nil || fatal != nil {

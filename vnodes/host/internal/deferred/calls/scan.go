@@ -20,8 +20,11 @@ func (store Store) Scan(from []byte, fn func(key []byte, r vnodes.Record) bool) 
 // Each calls fn with the calls of a lane from time t on, until fn returns false. The slices are copies.
 func Each(scan Scan, l hidden.Lane, t uint64, fn func(Call) bool) (err error) {
 	failed := scan(l.From(t), func(key []byte, r vnodes.Record) bool {
-		if !l.Has(key) || r.Deleted() {
-			return l.Has(key)
+		if !l.Has(key) {
+			return false
+		}
+		if r.Deleted() {
+			return true
 		}
 		var c Call
 		c, err = Parse(bytes.Clone(key), bytes.Clone(r.Value))

@@ -102,7 +102,7 @@ func receive(store calls.Store, r calls.Runner, c *calls.Call) (refusal, err err
 		c.Tries = 1
 		c.Error = calls.Shorten(failed.Error())
 		return nil, wait(store, p, c)
-	case calls.Lacking(failed, c.Number, store.Tx.Now()):
+	case calls.AwaitsUpgrade(failed, c.Number, store.Tx.Now()):
 		return failed, nil
 	}
 	return nil, store.Retry(unpaired(c), failed)

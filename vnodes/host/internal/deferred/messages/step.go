@@ -101,7 +101,8 @@ func (s *Step) pickBatch(store calls.Store, cursors calls.Cursors, open *sending
 	target, _ := l.Target()
 	noted := s.Runs(target) && store.Tx.Capability(hidden.Capability) > 1 // an older leader would leave the entry
 	b := Batch{fenced: store.Tx.Capability(Capability) > 0, ceiling: math.MaxUint64}
-	most, limit := batchCalls, uint64(math.MaxUint64)
+	most := batchCalls
+	limit := uint64(math.MaxUint64)
 	switch e := open.of(l); {
 	case e != nil && s.Holding:
 		limit = e.last
@@ -139,7 +140,8 @@ func (s *Step) pickBatch(store calls.Store, cursors calls.Cursors, open *sending
 // after a newer one.
 func oldest(store calls.Store, cursors calls.Cursors, l hidden.Lane, h head, most int, limit uint64) (batch []calls.Call, err error) {
 	cursors[l] = h.id
-	size, number := 0, h.number
+	size := 0
+	number := h.number
 	gone := func(c *calls.Call) bool { // a scan still shows what this command has deleted
 		if c.ID > h.id {
 			return false

@@ -17,7 +17,8 @@ func Run(store calls.Store, body []byte) error {
 	if len(body) == 0 {
 		return errUnknownCommand
 	}
-	switch op, rest := body[0], body[1:]; {
+	op, rest := body[0], body[1:]
+	switch {
 	case op == opRetry && hidden.Parked.Has(rest):
 		return unpark(store, rest)
 	case op == opDrop:

@@ -66,3 +66,28 @@ func TestStepSkipsCancelledCalls(t *testing.T) {
 		t.Errorf("%d steps until the queue is known to be empty", steps)
 	}
 }
+
+// A scan that has stopped at its limit goes on from there, also among the tombstones of one instant.
+func TestTimerBehindCancelledOnesRuns(t *testing.T) {
+	for _, cancelled := range []int{maxCancelled - 1, maxCancelled, 3*maxCancelled + 1} {
+		h := hiddentest.New()
+		store := calls.Store{Tx: h.Tx(), Partitions: 8}
+		due := h.Clock.Add(time.Hour)
+		for range cancelled + 1 { // each replaces the one before
+			must(t, Set(store, hidden.Owner{Key: []byte("k")}, "t", due, nil))
+		}
+		var s Step
+		r := new(countingRunner)
+		cursors := calls.Cursors{hidden.Queue: 1}
+		run := func(c *calls.Call) error { return store.Run(r, c) }
+		must(t, s.RunDue(store, r, cursors, run))
+		if r.runs != 0 || cursors[hidden.Queue] != hidden.Time(due) {
+			t.Errorf("%d cancelled, before the time: %d runs, cursor %d", cancelled, r.runs, cursors[hidden.Queue])
+		}
+		h.Clock = due
+		must(t, s.RunDue(store, r, cursors, run))
+		if r.runs != 1 || len(cursors) != 0 {
+			t.Errorf("%d cancelled, at the time: %d runs, cursor %d", cancelled, r.runs, cursors[hidden.Queue])
+		}
+	}
+}
