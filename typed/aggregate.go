@@ -91,7 +91,7 @@ func (g Aggregate[A, R]) run(ctx context.Context, on Caller, args A, form string
 		return zero, err
 	}
 	result, err := on.Cover(ctx, g.Service, body, ringcore.CoverOptions{R: quorum}, func(it ringcore.CoverItem) error {
-		b, _, err := cutPartial(it.Item.Value)
+		b, _, err := parsePartial(it.Item.Value)
 		v, err := reply[R](g.Codec, g.Name, b, err, wire.Internal)
 		if err == nil {
 			sum.add(v)
@@ -127,5 +127,6 @@ func (s *reduction[R]) add(v R) {
 	if s.begun {
 		v = s.reduce(s.value, v)
 	}
-	s.value, s.begun = v, true
+	s.value = v
+	s.begun = true
 }

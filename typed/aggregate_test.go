@@ -173,7 +173,7 @@ func (v *interrupted) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item
 	})
 }
 
-// A record that was counted is deleted before the scan resumes, so that ranges cut from the first
+// A record that was counted is deleted before the scan resumes, so that ranges split from the first
 // key again would have other bounds.
 func TestResumedAggregateCountsEachRecordOnce(t *testing.T) {
 	t.Parallel()

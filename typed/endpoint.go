@@ -45,14 +45,16 @@ func newEndpoint[A, R any](kind vnodes.EndpointKind, name string, c Codec, o Opt
 	}
 	e.JSONBody = append([]byte(jsoncall.Marker), e.Call.Body...)
 	if _, plain := or(c).(JSON); !plain {
-		e.Encode, e.Decode = c.Marshal, c.Unmarshal
+		e.Encode = c.Marshal
+		e.Decode = c.Unmarshal
 	}
 	return e
 }
 
 func (c Command[A, R]) endpoint() vnodes.Endpoint {
 	e := newEndpoint[A, R](vnodes.CommandEndpoint, c.Name, c.Codec, c.Options)
-	e.Internal, e.Once = c.Internal, idempotency.Wrap
+	e.Internal = c.Internal
+	e.Once = idempotency.Wrap
 	if c.Blind {
 		e.Call.Flags |= ringcore.Blind
 	}

@@ -31,7 +31,8 @@ type Map[V any] struct {
 
 // Of returns the map of a key of this partition, for Lead, whose Tx has no key of its own.
 func (m Map[V]) Of(bucket, key string) Map[V] {
-	m.bucket, m.owner = bucket, key
+	m.bucket = bucket
+	m.owner = key
 	return m
 }
 

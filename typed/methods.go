@@ -49,7 +49,7 @@ type Methods []Method
 
 // Command does the command that cmd names.
 func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
-	id, cmd, once := idempotency.Cut(cmd)
+	id, cmd, once := idempotency.Unwrap(cmd)
 	f, err := m.lookUp(command, cmd)
 	if err != nil {
 		return nil, err

@@ -154,8 +154,11 @@ func (r *request) decodeLeniently() (reflect.Value, error) {
 // wasEncodedAs reports whether sum is that of the arguments as this release encodes them, or one with fewer fields.
 func (f *Method) wasEncodedAs(value reflect.Value, sum idempotency.Hash) bool {
 	args, err := f.takes.codec.Marshal(value.Interface())
-	if err != nil || f.hash(args) == sum {
-		return err == nil
+	if err != nil {
+		return false
+	}
+	if f.hash(args) == sum {
+		return true
 	}
 	if !f.takes.isJSON {
 		return false

@@ -86,11 +86,13 @@ func (m Methods) aggregateRanges(tx *ringcore.Tx, body []byte, emit func(ringcor
 
 // addRange adds the records of the range that starts at from, and returns its last key.
 func (acc accumulator) addRange(tx *ringcore.Tx, from []byte) (last []byte, more bool, err error) {
-	records, size := 0, 0
+	records := 0
+	size := 0
 	last = bytes.Clone(from)
 	tx.Ascend(from, func(key []byte, r ringcore.Record) bool {
 		size += len(key) + len(r.Value)
-		if more = records == rangeRecords || records > 0 && size > rangeBytes; more {
+		more = records == rangeRecords || records > 0 && size > rangeBytes
+		if more {
 			return false
 		}
 		records++
@@ -136,7 +138,7 @@ func (m Methods) mergeRecords(merger ringcore.Merger, body []byte, a, b ringcore
 	}
 	var records [2]ringcore.Record
 	for i, it := range []ringcore.Item{a, b} {
-		_, rest, _ := cutPartial(it.Value) // only the merged record's failure counts
+		_, rest, _ := parsePartial(it.Value) // only the merged record's failure counts
 		if len(rest) == 0 {
 			return b, wire.ErrBody
 		}
@@ -150,13 +152,14 @@ func partial(result []byte, err error) []byte {
 	code := wire.OK
 	if err != nil {
 		e, _ := errors.AsType[*wire.Error](wire.EncodeService(err)) // it has one
-		code, result = e.Code, []byte(e.Message)
+		code = e.Code
+		result = []byte(e.Message)
 	}
 	return wire.AppendBytes([]byte{byte(code)}, result)
 }
 
-// cutPartial decodes what partial has encoded, and returns the bytes after it.
-func cutPartial(b []byte) (result, rest []byte, err error) {
+// parsePartial decodes what partial has encoded, and returns the bytes after it.
+func parsePartial(b []byte) (result, rest []byte, err error) {
 	result, rest, ok := wire.CutBytes(b[min(len(b), 1):])
 	switch {
 	case !ok:

@@ -53,7 +53,7 @@ type request struct {
 
 // lookUp finds the method that a body names.
 func (m Methods) lookUp(kind string, body []byte) (request, error) {
-	body, byHTTP := jsoncall.Cut(body)
+	body, byHTTP := jsoncall.Unwrap(body)
 	name, args, ok := wire.CutBytes(body)
 	if !ok {
 		return request{}, ringcore.Errorf(ringcore.CodeBadRequest, "a %s without a name", kind)
@@ -72,7 +72,8 @@ func (r *request) admit(tx *ringcore.Tx) (err error) {
 	weight := 3 * len(r.args) // a guess, for a codec that cannot be looked into
 	if r.byHTTP || r.takes.isJSON {
 		survey := r.takes.shape.Survey(r.args)
-		weight, r.unknown = survey.Weight, survey.Unknown
+		weight = survey.Weight
+		r.unknown = survey.Unknown
 	}
 	if r.unknown != "" && !r.byHTTP {
 		tx.Warn(r.ignoring(r.unknown))
@@ -113,7 +114,8 @@ func (r *request) release() {
 func (m Methods) admitCover(tx *ringcore.Tx, req []byte) (request, error) {
 	kind := cover
 	if bytes.HasPrefix(req, []byte(byRange)) || bytes.HasPrefix(req, []byte(byRecord)) {
-		kind, req = aggregate, req[len(byRange):]
+		kind = aggregate
+		req = req[len(byRange):]
 	}
 	r, err := m.lookUp(kind, req)
 	if err != nil {

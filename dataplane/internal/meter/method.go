@@ -57,8 +57,8 @@ func (k *kindMeter) method(body []byte) *methodMeter {
 	if meters == nil {
 		return nil
 	}
-	_, body, _ = idempotency.Cut(body)
-	body, _ = jsoncall.Cut(body)
+	_, body, _ = idempotency.Unwrap(body)
+	body, _ = jsoncall.Unwrap(body)
 	for _, m := range *meters {
 		if bytes.HasPrefix(body, m.Prefix) {
 			return m

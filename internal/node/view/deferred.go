@@ -143,7 +143,7 @@ func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.De
 		target, _ := c.Vnodes.Service(call.To)
 		shown.Service = cmp.Or(target.Name, "(unknown)")
 	}
-	_, body, _ := idempotency.Cut(call.Body)
+	_, body, _ := idempotency.Unwrap(call.Body)
 	if name, args, ok := wire.CutBytes(body); ok && utf8.Valid(name) { // as package typed encodes a call
 		shown.Method = string(name)
 		if len(args) <= maxArgsShown && json.Valid(args) {

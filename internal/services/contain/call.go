@@ -107,7 +107,7 @@ func (c *Call) method() string {
 	if c.Kind == Hook {
 		return string(c.Body)
 	}
-	_, body, _ := idempotency.Cut(c.Body)
+	_, body, _ := idempotency.Unwrap(c.Body)
 	name, _, ok := wire.CutBytes(clip(body, maxBody))
 	if !ok || printable(string(name)) != string(name) {
 		return ""

@@ -81,7 +81,8 @@ func judge(all []death) verdict {
 			reported++
 		}
 	}
-	latest, series := all[0], 1
+	latest := all[0]
+	series := 1
 	for series < len(all) && (all[series].Age-latest.Age).Abs() <= tick+latest.Age/10 {
 		series++
 	}
@@ -106,8 +107,8 @@ type suspect struct {
 
 // deaths is the evidence that a node has.
 type deaths struct {
-	program uint64
-	own     []death // the weightiest first; constant after Remember, like program
+	program uint64  // constant after Remember
+	own     []death // the weightiest first; constant after Remember
 
 	suspects atomic.Pointer[map[uint64]suspect] // by identity; nil if there are none
 
@@ -146,7 +147,8 @@ func (d *deaths) waitEnds(id uint64) time.Time {
 
 // troubles lists the calls that have ended this node's process, or are suspected of that.
 func (d *deaths) troubles() (all []Trouble) {
-	suspects, listed := d.suspects.Load(), make(map[uint64]bool)
+	suspects := d.suspects.Load()
+	listed := make(map[uint64]bool)
 	for _, own := range d.own {
 		guilty := own.Reported || suspects != nil && (*suspects)[own.Call].verdict == convicted
 		if guilty && !own.expired() && !listed[own.Call] && len(all) < maxTroubles {
@@ -214,7 +216,8 @@ func (p *Pool) Remember(dir string, captureReports bool) error {
 	p.deaths.program = thisProgram()
 	p.deaths.own, err = addDeaths(filepath.Join(dir, "deaths.json"), p.examine(last))
 	p.Learn(nil)
-	report, release := "", func() {}
+	report := ""
+	release := func() {}
 	if captureReports && err == nil {
 		report, release, err = captureCrashes(dir)
 	}

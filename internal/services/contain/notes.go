@@ -13,7 +13,7 @@ import (
 )
 
 // The file of running calls is a header, and a note for each runner. It is mapped, so a note costs a few stores and is
-// in the file when the process ends, however it ends. It is never synced: no handler cuts the power.
+// in the file when the process ends, however it ends. It is never synced: no handler causes a power failure.
 //
 //	header: u8 version | u64 program | u16 len, path of the crash report
 //	note:   u8 kind, 0 if no call runs | u8 len service | u8 len bucket | u8 len key | u16 len body | u16 partition |
@@ -153,7 +153,7 @@ type lastCall struct {
 	goroutine uint64
 }
 
-// readNotes reads the file at path. One that is missing, cut short or of another version has no calls.
+// readNotes reads the file at path. One that is missing, truncated or of another version has no calls.
 func readNotes(path string) (run lastRun, err error) {
 	file, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -176,7 +176,10 @@ func readNotes(path string) (run lastRun, err error) {
 }
 
 func (n note) read() (c lastCall, ok bool) {
-	service, bucket, key, body := int(n[1]), int(n[2]), int(n[3]), int(order.Uint16(n[4:]))
+	service := int(n[1])
+	bucket := int(n[2])
+	key := int(n[3])
+	body := int(order.Uint16(n[4:]))
 	c.Kind = Kind(n[0])
 	if c.Kind == none || c.Kind >= brief || service > maxService || bucket > maxBucket || key > maxKey || body > maxBody {
 		return c, false

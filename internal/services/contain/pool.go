@@ -129,10 +129,12 @@ func (p *Pool) take() *Runner {
 		p.idle = p.idle[:n-1]
 		return r
 	}
-	if !p.watched && !p.watchdog.Go(p.watch) {
+	if !p.watched {
+		p.watched = p.watchdog.Go(p.watch)
+	}
+	if !p.watched {
 		return nil
 	}
-	p.watched = true
 	r := &Runner{pool: p, note: p.notes.take()}
 	r.resume, r.stop = iter.Pull(r.loop)
 	p.runners[r] = struct{}{}

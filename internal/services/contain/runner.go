@@ -67,7 +67,13 @@ func (r *Runner) loop(yield func(struct{}) bool) {
 	defer r.pool.forget(r)
 	r.yield = yield
 	r.note.setGoroutine()
-	for r.serve() && yield(struct{}{}) {
+	for {
+		if waits := r.serve(); !waits {
+			return
+		}
+		if resumed := yield(struct{}{}); !resumed {
+			return
+		}
 	}
 }
 

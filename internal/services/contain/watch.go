@@ -16,7 +16,7 @@ const (
 	briefTime   = 2 * tick         // after which Briefly returns
 	idleTime    = time.Second      // after which an idle runner ends
 	hangTime    = 5 * time.Second  // after which a handler is reported
-	longTask    = time.Minute      // the same for a task, unless it crowds out others
+	longTask    = time.Minute      // after which a task is reported; earlier if it crowds out others
 	graceTime   = 10 * time.Second // for a handler to return after its context has ended
 	refusalTime = 10 * time.Minute // for which a call is refused while an abandoned run of it goes on
 )
@@ -95,7 +95,8 @@ func (p *Pool) watch() {
 		p.stopIdle(closed)
 		seen := p.inspect()
 		p.refuseRepeats(seen)
-		if !p.publish(seen, closed) {
+		needed := p.publish(seen, closed)
+		if !needed {
 			return
 		}
 		timer.Reset(system.UntilTick(tick))
@@ -181,7 +182,8 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 // overrun returns why r's call is to be abandoned; nil if it is not. mu is held.
 func (r *Runner) overrun() *Failure {
 	reached := func(t, limit time.Duration) bool { return limit > 0 && t >= limit }
-	cfg, kind := &r.pool.cfg, r.call.Kind
+	cfg := &r.pool.cfg
+	kind := r.call.Kind
 	switch {
 	case kind != Task && reached(r.ticks.still, cfg.HandlerLimit):
 		return fail(Abandoned, "%s has not returned in %s (--handler-limit), and was abandoned: nothing was written", r.call.name(), cfg.HandlerLimit)
@@ -217,7 +219,8 @@ func (c *Call) methodIdentity() uint64 {
 
 // refuseRepeats has callers' calls refused that would most likely hang too. A deferred call is parked instead.
 func (p *Pool) refuseRepeats(seen []sighting) {
-	counts, hung := make(map[uint64]int), make(map[uint64]*Failure)
+	counts := make(map[uint64]int)
+	hung := make(map[uint64]*Failure)
 	for i := range seen {
 		s := &seen[i]
 		if s.kind.deferred() {

@@ -4,5 +4,5 @@
 // is one attempt to wait at the leader for another reply. [Replies] waits for as long as that works, and else pauses
 // and queries; so where nothing can wait, it polls.
 //
-// The package starts no goroutine: a follower runs on that of its reader.
+// The package starts no goroutine: a subscriber runs on that of its reader.
 package follow

@@ -25,12 +25,12 @@ const (
 // not block, nor change the reply.
 type Await func(ctx context.Context, call wire.Call, done func(reply []byte, err error))
 
-// Source is a follower's access to one service.
+// Source is a subscriber's access to one service.
 type Source struct {
 	Query   func(ctx context.Context, call wire.Call) ([]byte, error)
 	Await   Await         // nil to poll
 	Timeout time.Duration // of a query; 5 s if zero
-	// ReadOnly promises that the reader changes no reply. It then shares them with other followers.
+	// ReadOnly promises that the reader changes no reply. It then shares them with other subscribers.
 	ReadOnly bool
 
 	Closed    <-chan struct{} // closed when the source has stopped for good; may be nil
@@ -39,108 +39,135 @@ type Source struct {
 
 // Replies implements ringcore.Node.Follow, which documents it.
 func Replies(ctx context.Context, s Source, call wire.Call) iter.Seq2[[]byte, error] {
-	call.Key, call.Body = bytes.Clone(call.Key), bytes.Clone(call.Body)
+	call.Key = bytes.Clone(call.Key)
+	call.Body = bytes.Clone(call.Body)
 	call.Flags = call.Flags&^wire.CallSloppy | wire.CallStrict // a fallback may have an older value
 	return func(yield func([]byte, error) bool) {
-		f := follower{Source: s, call: call}
-		if call.Quorum <= 1 { // so may a single replica, also by the bucket's default
-			f.call.Quorum, f.raised = wire.QuorumMajority, true
+		sub := subscriber{Source: s, call: call}
+		if call.Quorum <= 1 { // a single replica may have an older value, and the bucket's default may be one
+			sub.call.Quorum = wire.QuorumMajority
+			sub.raised = true
 		}
 		for {
-			reply, err := f.next(ctx)
-			if end := f.ended(ctx); end != nil {
+			reply, err := sub.next(ctx)
+			if end := sub.ended(ctx); end != nil {
 				yield(nil, end)
 				return
 			}
-			if f.isNews(reply, err) && !yield(reply, err) || final(err) {
+			isNews := sub.note(reply, err)
+			if isNews && !yield(reply, err) {
+				return
+			}
+			if final(err) {
 				return
 			}
 		}
 	}
 }
 
-// follower is the state of one sequence.
-type follower struct {
+// state is what a subscriber's last request has shown.
+type state uint8
+
+const (
+	starting state = iota // there has been none
+	current               // the reader has the latest result, so the subscriber can wait for the next
+	outage                // the cluster could not run the query
+)
+
+// subscriber is the state of one sequence.
+type subscriber struct {
 	Source
 	call   wire.Call
 	raised bool // call has a higher quorum than was asked for, which the service has yet to accept
 
-	seen    uint64    // the digest of what the reader got last; 0 for an outage
-	begun   bool      // the reader has got something
-	mayWait bool      // the last request has shown that seen is current
+	seen    uint64 // the digest of what the reader got last; 0 for an outage
+	state   state
 	pauses  int       // since the last news
 	failing time.Time // when the outage began, or was last reported; zero without one
 }
 
 // next returns the query's next result, which may be the same as before.
-func (f *follower) next(ctx context.Context) ([]byte, error) {
-	if f.mayWait && f.Await != nil {
+func (sub *subscriber) next(ctx context.Context) ([]byte, error) {
+	if sub.state == current && sub.Await != nil {
 		began := time.Now()
-		reply, err := f.await(ctx)
-		if !Transient(err) && !final(err) && digest(reply, err) != f.seen {
+		reply, err := sub.await(ctx)
+		if !Transient(err) && !final(err) && digest(reply, err) != sub.seen {
 			return reply, err
 		}
 		if time.Since(began) > maxPause {
-			f.pauses = 0
+			sub.pauses = 0
 		}
 	}
-	if f.begun {
-		system.Sleep(ctx, system.Jitter(system.Backoff{First: firstPause, Limit: maxPause}.Delay(f.pauses)))
-		f.pauses++
+	if sub.state != starting {
+		system.Sleep(ctx, system.Jitter(system.Backoff{First: firstPause, Limit: maxPause}.Delay(sub.pauses)))
+		sub.pauses++
 	}
-	return f.query(ctx)
+	return sub.query(ctx)
 }
 
-func (f *follower) await(ctx context.Context) (reply []byte, err error) {
-	call, done := f.call, make(chan struct{})
-	call.ID = f.seen
-	f.Await(ctx, call, func(b []byte, e error) {
+func (sub *subscriber) await(ctx context.Context) (reply []byte, err error) {
+	call := sub.call
+	done := make(chan struct{})
+	call.ID = sub.seen
+	sub.Await(ctx, call, func(b []byte, e error) {
 		reply, err = b, e
 		close(done)
 	})
 	<-done
-	if f.ReadOnly {
+	if sub.ReadOnly {
 		return reply, err
 	}
-	return bytes.Clone(reply), err // followers on the leader's node share it
+	return bytes.Clone(reply), err // subscribers on the leader's node share it
 }
 
-func (f *follower) query(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(f.Timeout, defaultTimeout))
+func (sub *subscriber) query(ctx context.Context) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(sub.Timeout, defaultTimeout))
 	defer cancel()
-	reply, err := f.Query(ctx, f.call)
-	if f.raised && codeOf(err) == wire.BadRequest { // a leaderless service that cannot combine replies reads one replica
-		f.call.Quorum, f.raised = 1, false
-		return f.Query(ctx, f.call)
+	reply, err := sub.Query(ctx, sub.call)
+	if sub.raised && codeOf(err) == wire.BadRequest { // a leaderless service that cannot combine replies reads one replica
+		sub.call.Quorum = 1
+		sub.raised = false
+		return sub.Query(ctx, sub.call)
 	}
-	f.raised = f.raised && Transient(err)
+	sub.raised = sub.raised && Transient(err)
 	return reply, err
 }
 
-// isNews notes a result, and reports whether the reader gets it.
-func (f *follower) isNews(reply []byte, err error) bool {
-	if f.mayWait = !Transient(err); f.mayWait {
-		before := f.seen
-		if f.seen, f.begun, f.failing = digest(reply, err), true, (time.Time{}); f.seen != before {
-			f.pauses = 0
-		}
-		return f.seen != before
+// note takes a result in, and reports whether the reader gets it.
+func (sub *subscriber) note(reply []byte, err error) (isNews bool) {
+	if Transient(err) {
+		return sub.noteOutage()
 	}
-	if f.failing.IsZero() {
-		f.failing = time.Now()
+	before := sub.seen
+	sub.seen = digest(reply, err)
+	sub.state = current
+	sub.failing = time.Time{}
+	if sub.seen != before {
+		sub.pauses = 0
 	}
-	if f.begun && time.Since(f.failing) < maxOutage {
+	return sub.seen != before
+}
+
+// noteOutage is note for a query that could not run. The reader hears of that at the start, and then every maxOutage.
+func (sub *subscriber) noteOutage() (isNews bool) {
+	was := sub.state
+	sub.state = outage
+	if sub.failing.IsZero() {
+		sub.failing = time.Now()
+	}
+	if was != starting && time.Since(sub.failing) < maxOutage {
 		return false
 	}
-	f.seen, f.begun, f.failing = 0, true, time.Now()
+	sub.seen = 0
+	sub.failing = time.Now()
 	return true
 }
 
 // ended returns why the sequence is over; nil if it is not.
-func (f *follower) ended(ctx context.Context) error {
+func (sub *subscriber) ended(ctx context.Context) error {
 	select {
-	case <-f.Closed:
-		return cmp.Or(ctx.Err(), f.ErrClosed)
+	case <-sub.Closed:
+		return cmp.Or(ctx.Err(), sub.ErrClosed)
 	default:
 		return ctx.Err()
 	}

@@ -70,7 +70,7 @@ func (g *Gateway) Follow(ctx context.Context, c *admin.MethodCall) iter.Seq2[[]b
 	}
 }
 
-// decodeFollowed is decode for a reply that thousands of followers may get at once. If it is long and JSON already, the
+// decodeFollowed is decode for a reply that thousands of subscribers may get at once. If it is long and JSON already, the
 // reader checks it, once for all.
 func decodeFollowed(e *vnodes.Endpoint, reply []byte) ([]byte, error) {
 	if e.Decode == nil && len(reply) > wire.LongBody {
@@ -90,7 +90,7 @@ func decodeFollowed(e *vnodes.Endpoint, reply []byte) ([]byte, error) {
 	}
 }
 
-// contain, deferred, turns a panic of a service's code into an error. Followers and coverage queries run that code on
+// contain, deferred, turns a panic of a service's code into an error. Subscribers and coverage queries run that code on
 // goroutines that net/http does not recover.
 func contain(err *error, code wire.Code, what string) {
 	if p := recover(); p != nil {
@@ -164,14 +164,16 @@ func (g *Gateway) list(ctx context.Context, service string, e *vnodes.Endpoint, 
 	const overhead = 64 // of an item, in memory and in JSON
 	account := memory.NewAccount(g.budget)
 	defer account.Release()
-	items, size := []admin.MethodItem{}, 0
+	items := []admin.MethodItem{}
+	size := 0
 	err := g.cover(service)(ctx, call.Body, call.Quorum, func(it vnodes.Item) error {
 		value, err := decode(e, it.Value, wire.Internal)
 		if err != nil {
 			return err
 		}
 		n := len(it.Key) + len(value) + overhead
-		if size += n; size > maxItems {
+		size += n
+		if size > maxItems {
 			return wire.Errorf(wire.TooLarge, "the reply of %s exceeds %d MiB: narrow it by its arguments, or stream it with the Go client", e.Name, maxItems>>20)
 		}
 		items = append(items, admin.MethodItem{Key: string(it.Key), Value: bytes.Clone(value)})
@@ -183,7 +185,8 @@ func (g *Gateway) list(ctx context.Context, service string, e *vnodes.Endpoint, 
 	slices.SortFunc(items, func(a, b admin.MethodItem) int { return strings.Compare(a.Key, b.Key) })
 	for i := range items {
 		if it := &items[i]; !utf8.ValidString(it.Key) {
-			it.Key, it.Encoding = base64.StdEncoding.EncodeToString([]byte(it.Key)), "base64"
+			it.Key = base64.StdEncoding.EncodeToString([]byte(it.Key))
+			it.Encoding = "base64"
 		}
 	}
 	return json.Marshal(items)

@@ -26,7 +26,7 @@ func (echoNode) Cover(_ context.Context, _ string, _ []byte, _ dataplane.CoverOp
 	return dataplane.CoverResult{Complete: true}, emit(dataplane.CoverItem{})
 }
 
-// Followers and the readers of a coverage query run a service's code where nothing else recovers.
+// Subscribers and the readers of a coverage query run a service's code where nothing else recovers.
 func TestPanicOfServiceIsAnError(t *testing.T) {
 	badDecode := func([]byte, any) error { panic("boom") }
 	badReduce := func(ctx context.Context, cover vnodes.CoverFunc, _ any) (any, error) {

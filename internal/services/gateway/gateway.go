@@ -73,7 +73,8 @@ func (s *service) add(e vnodes.Endpoint) error {
 	case s.endpoint(string(e.Kind), e.Name) != nil:
 		return nil // the first hides it, as in typed.Methods
 	}
-	e.Args, e.Reply = cmp.Or(e.Args, rawType), cmp.Or(e.Reply, rawType)
+	e.Args = cmp.Or(e.Args, rawType)
+	e.Reply = cmp.Or(e.Reply, rawType)
 	if !bytes.Equal(e.JSONBody, append([]byte(jsoncall.Marker), e.Call.Body...)) && bytes.HasPrefix(e.JSONBody, []byte(jsoncall.Marker)) {
 		e.JSONBody = nil // a vnode has changed the Call of a typed method, and expects its own
 	}

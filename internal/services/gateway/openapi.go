@@ -73,7 +73,8 @@ func (g *Gateway) OpenAPI(name string) ([]byte, error) {
 
 // add describes the operations of an endpoint. The most convenient one gets its name.
 func (s *spec) add(e *vnodes.Endpoint) {
-	path, key := "/v1/services/"+s.api.Name+"/"+url.PathEscape(e.Name), parameter("key", "path", "Any bytes.")
+	path := "/v1/services/" + s.api.Name + "/" + url.PathEscape(e.Name)
+	key := parameter("key", "path", "Any bytes.")
 	switch {
 	case e.Kind == vnodes.CommandEndpoint:
 		s.post(path+"/{key}", e, key, parameter("Idempotency-Key", "header", "A repeat with the same value gets the first reply, and does not run again."))
@@ -91,7 +92,8 @@ func (s *spec) post(path string, e *vnodes.Endpoint, params ...object) {
 	if s.paths[path]["post"] != nil {
 		return // a method of another kind has the name
 	}
-	if op := s.operation("post", path, e, params...); !takesNothing(e) {
+	op := s.operation("post", path, e, params...)
+	if !takesNothing(e) {
 		op["requestBody"] = object{"required": true, "content": object{"application/json": media(s.schemas.of(e.Args, true))}}
 	}
 }

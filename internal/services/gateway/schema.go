@@ -82,7 +82,8 @@ func (s *schemas) of(t reflect.Type, input bool) *schema {
 	if x == nil { // registered before it is filled in, since it may contain itself
 		x = new(schema)
 		name := s.freeName(t, input)
-		s.byType[usage{t, input}], s.byName[name] = x, x
+		s.byType[usage{t, input}] = x
+		s.byName[name] = x
 		*x = *s.composite(t, input)
 		x.name = name
 	}
@@ -91,9 +92,11 @@ func (s *schemas) of(t reflect.Type, input bool) *schema {
 
 // scalar is the schema of a type without parts; nil for others.
 func scalar(t reflect.Type, input bool) *schema {
-	custom, text := reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()
+	custom := reflect.TypeFor[json.Marshaler]()
+	text := reflect.TypeFor[encoding.TextMarshaler]()
 	if input {
-		custom, text = reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()
+		custom = reflect.TypeFor[json.Unmarshaler]()
+		text = reflect.TypeFor[encoding.TextUnmarshaler]()
 	}
 	switch zero := reflect.Zero(t); {
 	case t == reflect.TypeFor[time.Time]():
@@ -217,9 +220,11 @@ func (x *schema) document() object {
 			doc[name] = value
 		}
 	}
-	properties, required := object{}, []string{}
+	properties := object{}
+	required := []string{}
 	for _, p := range x.fields {
-		if properties[p.name] = p.document(); p.required {
+		properties[p.name] = p.document()
+		if p.required {
 			required = append(required, p.name)
 		}
 	}

@@ -29,8 +29,8 @@ func Wrap(key string, body []byte) ([]byte, error) {
 	return append(wire.AppendBytes(b, []byte(key)), body...), nil
 }
 
-// Cut undoes Wrap. If body has no key, it returns body and false.
-func Cut(body []byte) (key, inner []byte, ok bool) {
+// Unwrap undoes Wrap. If body has no key, it returns body and false.
+func Unwrap(body []byte) (key, inner []byte, ok bool) {
 	if rest, marked := bytes.CutPrefix(body, []byte(marker)); marked {
 		if key, inner, ok = wire.CutBytes(rest); ok && len(key) > 0 && len(key) <= maxKey {
 			return key, inner, true

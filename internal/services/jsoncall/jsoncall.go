@@ -24,8 +24,8 @@ const (
 	Marker = "\x02\x00j"
 )
 
-// Cut returns body without the Marker, and whether it had one.
-func Cut(body []byte) ([]byte, bool) { return bytes.CutPrefix(body, []byte(Marker)) }
+// Unwrap returns body without the Marker, and whether it had one.
+func Unwrap(body []byte) ([]byte, bool) { return bytes.CutPrefix(body, []byte(Marker)) }
 
 // Decode reads valid JSON strictly into a value of t. No text is the zero value, and so is null for a method without
 // arguments. The result is addressable.

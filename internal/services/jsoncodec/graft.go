@@ -82,7 +82,8 @@ func transparent(t reflect.Type) reflect.Type {
 
 // walkMember handles the member m of the object p.stored.
 func (g *grafter) walkMember(p place, m *member) {
-	name, label := m.name, m.name
+	name := m.name
+	label := m.name
 	inner := place{stored: m.value}
 	var declared *field
 	switch {
@@ -207,7 +208,10 @@ const maxTrials = 32
 func (g *grafter) withholdWhatIsRead() {
 	want := g.shape.known(g.codec, g.text)
 	readsAs := func(text []byte) bool { return bytes.Equal(g.shape.known(g.codec, text), want) }
-	if readsAs(g.next.appendTo(nil)) || !readsAs(g.text) { // the second: its encoding varies, and shows nothing
+	if readsAs(g.next.appendTo(nil)) {
+		return
+	}
+	if !readsAs(g.text) { // its encoding varies, and shows nothing
 		return
 	}
 	for _, added := range g.grafts {
@@ -219,6 +223,7 @@ func (g *grafter) withholdWhatIsRead() {
 			continue
 		}
 		added.withheld = false
-		added.withheld = !readsAs(g.next.appendTo(nil))
+		withIt := g.next.appendTo(nil)
+		added.withheld = !readsAs(withIt)
 	}
 }

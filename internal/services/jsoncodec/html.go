@@ -8,7 +8,8 @@ const longestEscaped = 8 << 20
 
 // unescapeHTML undoes, in place, the escaping of < > & in valid JSON.
 func unescapeHTML(text []byte) []byte {
-	out, rest := text[:0], text
+	out := text[:0]
+	rest := text
 	for {
 		at := bytes.IndexByte(rest, '\\')
 		if at < 0 {
@@ -16,7 +17,8 @@ func unescapeHTML(text []byte) []byte {
 		}
 		out = append(out, rest[:at]...)
 		rest = rest[at:]
-		plain, length := byte(0), len(`\u0026`)
+		var plain byte
+		length := len(`\u0026`)
 		switch string(rest[:min(length, len(rest))]) {
 		case `\u0026`:
 			plain = '&'

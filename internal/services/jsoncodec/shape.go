@@ -23,7 +23,7 @@ type Shape struct {
 	typ     reflect.Type
 	structs bool // encoding/json reads a struct somewhere in it
 	custom  bool // it has an unmarshaler from outside the standard library
-	opaque  bool // and one of those may skip members, which the decoder would not report
+	opaque  bool // it has such an unmarshaler that may skip members, which the decoder would not report
 
 	suspected atomic.Bool
 }
@@ -78,10 +78,12 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 		suspect = beginsCompound(data) || c != nil && gobtypes.Is(data)
 	case !s.structs:
 		err = json.Unmarshal(data, v)
-	case !s.unmarshalStrictly(data, v):
-		reflect.ValueOf(v).Elem().SetZero()
-		err = json.Unmarshal(data, v)
-		suspect = true
+	default:
+		suspect = !s.unmarshalStrictly(data, v)
+		if suspect {
+			reflect.ValueOf(v).Elem().SetZero()
+			err = json.Unmarshal(data, v)
+		}
 	}
 	if err != nil {
 		return false, err
@@ -124,7 +126,7 @@ func (s *Shape) unmarshalStrictly(data []byte, v any) bool {
 	d := strictDecoders.Get().(*strictDecoder)
 	d.input.Reset(data)
 	end := d.decoder.InputOffset() + int64(len(data))
-	if d.decoder.Decode(v) != nil || d.decoder.InputOffset() != end {
+	if err := d.decoder.Decode(v); err != nil || d.decoder.InputOffset() != end {
 		return false
 	}
 	if !s.custom && len(data) <= maxPooled { // a careless unmarshaler keeps a part of the buffer
@@ -144,7 +146,7 @@ func unmarshal(c Codec, data []byte, v any) error {
 // known returns data as the program would write it after reading it; nil if it cannot.
 func (s *Shape) known(c Codec, data []byte) []byte {
 	v := reflect.New(s.typ)
-	if unmarshal(c, data, v.Interface()) != nil {
+	if err := unmarshal(c, data, v.Interface()); err != nil {
 		return nil
 	}
 	marshal := Marshal

@@ -170,8 +170,8 @@ func unquote(quoted []byte) (name string) {
 func sameOutline(a, b []byte) bool {
 	for len(a) > 0 || len(b) > 0 {
 		var x, y []byte
-		x, a = cutOutline(a)
-		y, b = cutOutline(b)
+		x, a = nextOutline(a)
+		y, b = nextOutline(b)
 		if !bytes.Equal(x, y) {
 			return false
 		}
@@ -179,8 +179,8 @@ func sameOutline(a, b []byte) bool {
 	return true
 }
 
-// cutOutline returns the first bracket or member name in text, and what follows it.
-func cutOutline(text []byte) (token, rest []byte) {
+// nextOutline returns the first bracket or member name in text, and what follows it.
+func nextOutline(text []byte) (token, rest []byte) {
 	for i := 0; i < len(text); {
 		switch text[i] {
 		case '{', '}', '[', ']':
