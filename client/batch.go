@@ -28,6 +28,20 @@ const (
 //
 // The caller's goroutine owns everything except the items that continue on their own.
 type batch struct {
+	batchJob
+
+	items   []*item // all that there are, at most batchInFlight
+	idle    []*item // items not in use
+	links   []*link // the links that have something to write
+	scratch []byte
+	answers chan answer // replies to first tries; see call.done
+	carried chan *item  // items finished on their own goroutines; buffered for all
+	workers sync.WaitGroup
+	bytes   int // under way
+}
+
+// batchJob is what one caller asks of a batch. The rest of the batch is reused.
+type batchJob struct {
 	client  *Client
 	ctx     context.Context
 	timeout time.Duration // of each request, from when it is sent
@@ -36,20 +50,11 @@ type batch struct {
 	ask func(it *item) error
 	// end receives the result of a request, and may keep reply.
 	end func(it *item, reply []byte, err error)
-
-	items   []*item // all that there are, at most batchInFlight
-	idle    []*item // items not in use
-	links   []*link // that have something to write
-	scratch []byte
-	answers chan answer // replies to first tries; see call.done
-	carried chan *item  // items finished on their own goroutines; buffered for all
-	workers sync.WaitGroup
-	bytes   int // under way
 }
 
 // item is a request of a batch.
 type item struct {
-	i       int // its number
+	i       int // the request's number in the batch
 	request request
 	body    []byte // reused buffer for request.call.Body
 	size    int    // bytes of key and body
@@ -76,10 +81,10 @@ func (c *Client) batch(ctx context.Context, n int, timeout time.Duration, ask fu
 	ctx, cancel := kvcall.Bound(ctx, 0, batchTimeout)
 	defer cancel()
 	b := c.batches.Get().(*batch)
-	b.client, b.ctx, b.timeout, b.ask, b.end = c, ctx, timeout, ask, end
+	b.batchJob = batchJob{client: c, ctx: ctx, timeout: timeout, ask: ask, end: end}
 	b.run(n)
 	b.workers.Wait()
-	b.client, b.ctx, b.ask, b.end = nil, nil, nil, nil
+	b.batchJob = batchJob{} // the pool must not keep the caller's memory alive
 	c.batches.Put(b)
 }
 
@@ -131,7 +136,8 @@ func (b *batch) room() bool {
 	if len(b.idle) == 0 && len(b.items) < batchInFlight {
 		more := make([]item, min(max(len(b.items), batchFirstItems), batchInFlight-len(b.items)))
 		for i := range more {
-			b.items, b.idle = append(b.items, &more[i]), append(b.idle, &more[i])
+			b.items = append(b.items, &more[i])
+			b.idle = append(b.idle, &more[i])
 		}
 	}
 	return len(b.idle) == len(b.items) || len(b.idle) > 0 && b.bytes < batchBytes
@@ -141,7 +147,8 @@ func (b *batch) room() bool {
 func (b *batch) begin(i int) {
 	it := b.idle[len(b.idle)-1]
 	b.idle = b.idle[:len(b.idle)-1]
-	it.i, it.size = i, 0
+	it.i = i
+	it.size = 0
 	it.route = route{}
 	if err := b.ask(it); err != nil {
 		b.finish(it, nil, err)
@@ -159,7 +166,8 @@ func (b *batch) begin(i int) {
 
 // send makes the first try if that is possible without waiting; flush must follow.
 func (b *batch) send(it *item, now time.Time) bool {
-	c, r := b.client, &it.request
+	c := b.client
+	r := &it.request
 	v := c.view.Load()
 	partition := v.ring.Locate(r.call.Bucket, r.call.Key)
 	p := c.first(v, partition, r)
@@ -175,7 +183,8 @@ func (b *batch) send(it *item, now time.Time) bool {
 	default:
 		return false
 	}
-	it.try, it.left = try{v, partition, p, now}, r.attemptTimeout(now)
+	it.try = try{v, partition, p, now}
+	it.left = r.attemptTimeout(now)
 	h := c.header(b.ctx, v, l, partition, r, it.left)
 	b.scratch = wire.AppendCall(b.scratch[:0], &r.call)
 	it.call = call{done: b.answers, item: it, body: b.scratch}
@@ -232,14 +241,20 @@ func (b *batch) carry(it *item, a *answer) {
 	if a != nil {
 		first = *a
 	}
-	c, ctx, tried := b.client, b.ctx, a != nil
+	c := b.client
+	ctx := b.ctx
+	tried := a != nil
 	b.workers.Go(func() {
-		r, to := &it.request, &it.route
-		done, err := false, error(nil)
+		r := &it.request
+		to := &it.route
+		done := false
+		var err error
 		if tried {
 			done, err = c.judge(ctx, r, to, &it.try, &first)
 		}
-		if it.reply, it.err = first.body, err; !done {
+		it.reply = first.body
+		it.err = err
+		if !done {
 			it.reply, it.err = c.carry(ctx, r, to, time.Now())
 		}
 		b.carried <- it
@@ -250,8 +265,12 @@ func (b *batch) carry(it *item, a *answer) {
 func (b *batch) finish(it *item, reply []byte, err error) {
 	b.end(it, reply, err)
 	b.bytes -= it.size
-	it.request, it.try, it.reply, it.err = request{}, try{}, nil, nil
-	if it.body = it.body[:0]; cap(it.body) > batchKeepBody {
+	it.request = request{}
+	it.try = try{}
+	it.reply = nil
+	it.err = nil
+	it.body = it.body[:0]
+	if cap(it.body) > batchKeepBody {
 		it.body = nil
 	}
 	b.idle = append(b.idle, it)

@@ -48,7 +48,7 @@ func (a *answer) result() ([]byte, error) {
 var (
 	errUnsent = errors.New("the request was not sent")
 	errLost   = errors.New("the connection broke with the request under way")
-	errGoAway = errors.New("the node shuts down") // and has run no request that it has not answered
+	errGoAway = errors.New("the node shuts down") // the node has run no request that it has not answered
 	errLate   = errors.New("no answer in time")
 	errSlow   = errors.New("no answer yet") // time for a hedge; the answer follows
 )
@@ -57,8 +57,10 @@ func newCall() *call { return &call{done: make(chan answer, 2)} }
 
 // schedule sets the times of a call that is sent now.
 func (c *call) schedule(now, timeout time.Duration, hedged bool) {
-	c.sent, c.limit = now, now+min(timeout, never-now)
-	if c.due = c.limit; hedged {
+	c.sent = now
+	c.limit = now + min(timeout, never-now)
+	c.due = c.limit
+	if hedged {
 		c.due = min(c.limit, now+hedgeAfter)
 	}
 }
@@ -130,7 +132,8 @@ func (l *link) abandon(ctx context.Context, id uint64) {
 
 // release returns c to the pool. Nobody may send to c.done any more.
 func (l *link) release(c *call) {
-	if c.body = c.body[:0]; cap(c.body) > linkKeepBuffer {
+	c.body = c.body[:0]
+	if cap(c.body) > linkKeepBuffer {
 		c.body = nil
 	}
 	l.client.calls.Put(c)
@@ -143,7 +146,8 @@ func (l *link) deliver(id uint64, a answer) {
 	}
 	l.mu.Lock()
 	c := l.calls[id]
-	if delete(l.calls, id); c != nil && id > l.overdue {
+	delete(l.calls, id)
+	if c != nil && id > l.overdue {
 		l.recent--
 	}
 	trip, pinged := l.pinged(id)
@@ -153,7 +157,8 @@ func (l *link) deliver(id uint64, a answer) {
 		l.peer.measured(trip)
 	}
 	if c != nil {
-		if a.item = c.item; a.woken != nil && c.item == nil {
+		a.item = c.item
+		if a.woken != nil && c.item == nil {
 			a.woken.Add(1)
 		}
 		c.done <- a
@@ -183,7 +188,8 @@ func (l *link) expireBy(at time.Duration) {
 func (l *link) expire() {
 	var late []uint64
 	l.mu.Lock()
-	now, next := time.Since(l.client.born), never
+	now := time.Since(l.client.born)
+	next := never
 	for id, c := range l.calls {
 		if c.limit <= now {
 			late = append(late, id)

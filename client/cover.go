@@ -85,7 +85,8 @@ func (q *coverQuery) run(ctx context.Context) (Coverage, error) {
 			return cover, nil
 		}
 		q.route.last = err
-		code, final := wire.OK, q.emitted || errors.As(err, new(emitError))
+		code := wire.OK
+		final := q.emitted || errors.As(err, new(emitError))
 		if e, ok := asError(err); ok {
 			code = e.Code
 			final = final || !c.again(code, true)

@@ -15,7 +15,8 @@ import (
 // Follow yields the reply of a query, and then each new one, as ringcore.Node.Follow does. It ends with ErrClosed
 // when the Client closes. call.Timeout applies to each read, not to the waiting between them.
 func (c *Client) Follow(ctx context.Context, service string, call Call) iter.Seq2[[]byte, error] {
-	id, timeout := wire.ServiceID(service), cmp.Or(call.Timeout, c.cfg.Timeout)
+	id := wire.ServiceID(service)
+	timeout := cmp.Or(call.Timeout, c.cfg.Timeout)
 	return follow.Replies(ctx, follow.Source{
 		Query: func(ctx context.Context, call wire.Call) ([]byte, error) {
 			return c.do(ctx, &request{op: wire.OpQuery, service: id, call: call, safe: true}, timeout)
@@ -29,7 +30,8 @@ var errCannotAwait = wire.Errorf(wire.NotSupported, "the node is of a version th
 // awaiter returns the function that sends a wire.OpAwait of a service, to the node that most likely leads.
 func (c *Client) awaiter(service uint32) follow.Await {
 	return func(ctx context.Context, call wire.Call, done func([]byte, error)) {
-		r, v := request{op: wire.OpAwait, service: service, call: call}, c.view.Load()
+		r := request{op: wire.OpAwait, service: service, call: call}
+		v := c.view.Load()
 		partition := v.ring.Locate(call.Bucket, call.Key)
 		var l *link
 		if p := v.pick(partition, nil); p != nil {
@@ -60,7 +62,8 @@ func (l *link) await(ctx context.Context, h *wire.Header, body []byte, done func
 	}
 	l.last++
 	id := l.last
-	h.ID, h.Sent = id, wire.SentAt(time.Since(l.client.born))
+	h.ID = id
+	h.Sent = wire.SentAt(time.Since(l.client.born))
 	flush, _ := l.out.Push(h, body, false)
 	stop := context.AfterFunc(ctx, func() {
 		if l.endAwait(id, answer{err: ctx.Err()}) {
@@ -68,8 +71,10 @@ func (l *link) await(ctx context.Context, h *wire.Header, body []byte, done func
 		}
 	})
 	l.awaits[id] = func(a answer) {
-		if stop(); a.err == nil && a.code != wire.OK {
-			a.body, a.err = nil, &Error{Code: a.code, Message: string(a.body), Epoch: a.epoch}
+		stop()
+		if a.err == nil && a.code != wire.OK {
+			a.err = &Error{Code: a.code, Message: string(a.body), Epoch: a.epoch}
+			a.body = nil
 		}
 		done(a.body, a.err)
 	}

@@ -22,9 +22,11 @@ func (l *link) hedge(ctx context.Context, id uint64, r request, to *route, t try
 		return
 	}
 	to.tried = append(to.tried, p)
-	t.peer, t.begun = p, time.Now()
-	// The caller may change them once it has an answer.
-	r.call.Key, r.call.Body = slices.Clone(r.call.Key), bytes.Clone(r.call.Body)
+	t.peer = p
+	t.begun = time.Now()
+	// The caller may change key and body once it has an answer.
+	r.call.Key = slices.Clone(r.call.Key)
+	r.call.Body = bytes.Clone(r.call.Body)
 	l.client.goroutines.Go(func() {
 		if a := l.client.attempt(ctx, &r, nil, &t); a.err == nil && conclusive(a.code) {
 			a.other = true

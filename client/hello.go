@@ -53,7 +53,8 @@ func (c *Client) exchange(ctx context.Context, nc net.Conn, node string, h wire.
 	defer context.AfterFunc(ctx, interrupt)()
 	defer context.AfterFunc(c.ctx, interrupt)()
 	limit, _ := ctx.Deadline()
-	h.Kind, h.ID = wire.KindRequest, 1
+	h.Kind = wire.KindRequest
+	h.ID = 1
 	h.SetTimeout(time.Until(limit))
 	if _, err := nc.Write(wire.AppendFrame(nil, &h, body)); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", node, err)

@@ -54,7 +54,8 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 		return nil, fmt.Errorf("%w: %w", errUnsent, n.dialErr)
 	}
 	nc, hello, err := p.client.dial(ctx, p.addr, p.client.clusterID(), p.id)
-	n.dialed, n.dialErr = time.Now(), err
+	n.dialed = time.Now()
+	n.dialErr = err
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnsent, err)
 	}

@@ -64,10 +64,19 @@ type link struct {
 
 // newLink returns the link over nc to a node that has announced caps.
 func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
-	l := &link{nc: nc, client: c, peer: p, slots: make(chan struct{}, linkInFlight), calls: map[uint64]*call{}, traces: slices.Contains(caps, wire.CapTrace)}
-	l.canAwait, l.awaits = slices.Contains(caps, wire.CapAwait), map[uint64]func(answer){}
+	l := &link{
+		nc:       nc,
+		client:   c,
+		peer:     p,
+		slots:    make(chan struct{}, linkInFlight),
+		calls:    map[uint64]*call{},
+		awaits:   map[uint64]func(answer){},
+		traces:   slices.Contains(caps, wire.CapTrace),
+		canAwait: slices.Contains(caps, wire.CapAwait),
+		expiry:   never,
+	}
 	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Caps: caps, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
-	l.timer, l.expiry = time.AfterFunc(time.Hour, l.expire), never
+	l.timer = time.AfterFunc(time.Hour, l.expire)
 	l.timer.Stop()
 	return l
 }
@@ -76,7 +85,8 @@ func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
 func (l *link) ignoreSlowCalls() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.recent, l.overdue = 0, l.last
+	l.recent = 0
+	l.overdue = l.last
 }
 
 // send queues the request that c holds, and writes it unless somebody else is about to.
@@ -87,12 +97,14 @@ func (l *link) send(h *wire.Header, c *call) error {
 		return fmt.Errorf("%w: %w", errUnsent, err)
 	}
 	l.last++
-	h.ID, h.Sent = l.last, wire.SentAt(c.sent)
+	h.ID = l.last
+	h.Sent = wire.SentAt(c.sent)
 	flush, shared := l.out.Push(h, c.body, c.item != nil || l.recent >= gatherFrom && !l.client.off.Has(fastpath.Linger))
 	if shared {
 		c.body = nil
 	}
-	c.id, l.calls[h.ID] = h.ID, c
+	c.id = h.ID
+	l.calls[h.ID] = c
 	l.expireBy(c.due)
 	l.asked = true
 	l.recent++

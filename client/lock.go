@@ -55,7 +55,8 @@ func (c *Client) TryLock(ctx context.Context, bucket string, key []byte, ttl tim
 	wrote := false
 	err := c.Transact(ctx, func(tx *Tx) error {
 		_, err := tx.Get(bucket, key)
-		if wrote = errors.Is(err, ErrNotFound); !wrote {
+		wrote = errors.Is(err, ErrNotFound)
+		if !wrote {
 			return errLockHeld // Transact reports a failed read
 		}
 		l.put(tx)

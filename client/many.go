@@ -18,7 +18,8 @@ type Result struct {
 
 // set stores the outcome of a read in o.
 func (o *Result) set(r *codec.Result, err error) {
-	if o.Err = err; err == nil {
+	o.Err = err
+	if err == nil {
 		o.Object, o.Err = object(kvcall.ObjectOf(r))
 	}
 }
@@ -84,7 +85,8 @@ func (f *failures) asError() error {
 // until ctx ends, or for a minute if ctx has no deadline. At most 256 keys are in flight, so a batch may
 // be of any length.
 func (c *Client) GetMany(ctx context.Context, bucket string, keys [][]byte, o ReadOptions) ([]Result, error) {
-	results, failed := make([]Result, len(keys)), failures{n: len(keys)}
+	results := make([]Result, len(keys))
+	failed := failures{n: len(keys)}
 	at := func(i int) ([]byte, *ReadOptions) { return keys[i], &o }
 	c.readMany(ctx, bucket, len(keys), o.Timeout, at, func(i int, r *codec.Result, err error) {
 		results[i].set(r, err)

@@ -38,7 +38,8 @@ type peer struct {
 
 func newPeer(c *Client, id ring.NodeID, name, addr string) *peer {
 	p := &peer{client: c, id: id, name: name, addr: addr, turn: rand.Uint32()}
-	p.short, p.long = newLine(p), newLine(p)
+	p.short = newLine(p)
+	p.long = newLine(p)
 	return p
 }
 
@@ -52,7 +53,8 @@ func (p *peer) line(long bool) *line {
 
 // ask sends a request without a body over the shared connection, which it opens if need be.
 func (p *peer) ask(h wire.Header, timeout time.Duration) answer {
-	ctx, limit := p.client.ctx, time.Now().Add(timeout)
+	ctx := p.client.ctx
+	limit := time.Now().Add(timeout)
 	l, err := p.short.connect(ctx, limit)
 	if err != nil {
 		return answer{err: err}

@@ -46,8 +46,8 @@ type route struct {
 	rounds int
 	ran    error // why it may have run already, though it is safe to try again
 	unmet  error // a coordinator that is up reached too few replicas
-	cutOff *peer // the first such one, of an exact request
-	late   bool  // ... and used up its time in waiting for one
+	cutOff *peer // the first coordinator of an exact request that reached too few replicas
+	late   bool  // a coordinator used up its time in waiting for a replica
 	last   error
 	denied error // a node has refused the credentials
 }
@@ -128,18 +128,22 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 	to.tried = append(to.tried, t.peer)
 	switch {
 	case err == nil && a.code == wire.Unauthenticated: // the next connection may present a renewed certificate
-		err, a.body = &Error{Code: a.code, Message: string(a.body)}, nil
+		err = &Error{Code: a.code, Message: string(a.body)}
+		a.body = nil
 	case errors.Is(err, ErrUnauthenticated): // at the hello: the node may not know a new user yet, so the others are asked
 		to.denied = err
 	case err == nil:
 		e := &Error{Code: a.code, Message: string(a.body), Epoch: a.epoch}
-		err, a.body = e, nil
+		err = e
+		a.body = nil
 		late := time.Since(t.begun) >= r.deadline.Sub(t.begun)/4
 		switch {
 		case e.Code == wire.QuorumNotMet && r.repeatable():
 			// This coordinator may be the one that is cut off, so each is tried once. If it timed out on a
 			// live replica, more rounds follow: a transfer's outcome may be unknown for a while.
-			to.unmet, to.last, to.late = err, err, to.late || late
+			to.unmet = err
+			to.last = err
+			to.late = to.late || late
 			if to.cutOff == nil && t.view.toLeader(r) {
 				to.cutOff = t.peer
 			}
@@ -183,7 +187,9 @@ func turnedAway(code wire.Code, r *request) bool {
 // attempt sends r to one node. A slow query is hedged if to is not nil. A node that is
 // unreachable or does not answer is avoided for a while.
 func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) answer {
-	now, left, line := t.begun, r.attemptTimeout(t.begun), t.peer.line(c.long(r))
+	now := t.begun
+	left := r.attemptTimeout(t.begun)
+	line := t.peer.line(c.long(r))
 	l := line.open()
 	if l == nil {
 		var err error

@@ -45,7 +45,7 @@ type memory struct {
 	seen  codec.Context // of all reads together
 	until uint64        // when seen's last value expires, in ms; 0 for never, 1 if it has no value
 	wrote uint64        // the number of the newest write that no read has shown; 0 if there is none
-	id    uint64        // that write's; 0 if it is not known, or there are several
+	id    uint64        // the id of the write that wrote numbers; 0 if it is not known, or there are several
 }
 
 // Session returns a new Session. It is cheap to create.
@@ -58,8 +58,8 @@ type strength uint8
 
 const (
 	asAsked    strength = iota // as many replicas as the options say
-	byMajority                 // of the replicas
-	byAll                      // replicas that can be read
+	byMajority                 // a majority of the replicas
+	byAll                      // all replicas that can be read
 )
 
 // sessionRead is a key that is being read.
@@ -69,7 +69,7 @@ type sessionRead struct {
 	known memory // when the read began
 	began uint64 // Session.writes when the read began
 	by    strength
-	o     ReadOptions // for that strength
+	o     ReadOptions // the caller's options, raised to the strength by
 }
 
 // Get is [Client.Get] with the Session's guarantees.
@@ -84,7 +84,8 @@ func (s *Session) Get(ctx context.Context, bucket string, key []byte, o ReadOpti
 // GetMany is [Client.GetMany] with the Session's guarantees. Keys that must be read again form another
 // batch, with a new timeout.
 func (s *Session) GetMany(ctx context.Context, bucket string, keys [][]byte, o ReadOptions) ([]Result, error) {
-	results, failed := make([]Result, len(keys)), failures{n: len(keys)}
+	results := make([]Result, len(keys))
+	failed := failures{n: len(keys)}
 	s.read(ctx, bucket, keys, &o, func(i int, r *codec.Result, err error) {
 		results[i].set(r, err)
 		failed.add(i, err)
@@ -128,7 +129,8 @@ func (s *Session) begin(i int, hash ring.Hash, o *ReadOptions, n int) sessionRea
 	x := sessionRead{i: i, hash: hash, known: s.recall(hash), began: s.writes}
 	switch {
 	case n == 1:
-		x.by, x.o = byAll, *o
+		x.by = byAll
+		x.o = *o
 	case x.known.wrote != 0 && x.known.id == 0:
 		x.ask(byMajority, o, n) // no other answer will do
 	default:
@@ -139,7 +141,8 @@ func (s *Session) begin(i int, hash ring.Hash, o *ReadOptions, n int) sessionRea
 
 // ask sets the read's strength to by, or higher if o asks for more. n is the number of replicas.
 func (x *sessionRead) ask(by strength, o *ReadOptions, n int) {
-	x.o, x.by = *o, by
+	x.o = *o
+	x.by = by
 	switch by {
 	case byMajority:
 		x.o.PR = majorityAtLeast(o.PR, n)
@@ -179,18 +182,22 @@ func (m *memory) satisfied(r *codec.Result, by strength, now time.Time) bool {
 
 // learn remembers what the read x has shown.
 func (s *Session) learn(x *sessionRead, r *codec.Result) {
-	seen, until := r.Context(), untilWhen(r)
+	seen := r.Context()
+	until := untilWhen(r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.recall(x.hash)
-	if m.wrote <= x.began {
-		m.wrote, m.id = 0, 0
+	if m.wrote <= x.began { // a write made while the read ran may be missing from it, and stays pending
+		m.wrote = 0
+		m.id = 0
 	}
 	switch {
 	case seen.Includes(m.seen), x.by == byAll && m.seen == x.known.seen:
-		m.seen, m.until = seen, until
+		m.seen = seen
+		m.until = until
 	case !m.seen.Includes(seen): // another read has been faster, and seen something else
-		m.seen, m.until = m.seen.Join(seen), 0
+		m.seen = m.seen.Join(seen)
+		m.until = 0
 	}
 	s.keep(x.hash, m)
 }
@@ -216,7 +223,8 @@ func (s *Session) wrote(hash ring.Hash, id uint64) {
 	if m.wrote != 0 {
 		id = 0
 	}
-	m.wrote, m.id = s.writes, id
+	m.wrote = s.writes
+	m.id = id
 	s.keep(hash, m)
 }
 
@@ -246,6 +254,8 @@ func (s *Session) keep(hash ring.Hash, m memory) {
 	delete(s.old, hash)
 	if s.bytes > s.most {
 		s.evicted = s.evicted || len(s.old) > 0
-		s.old, s.young, s.bytes = s.young, map[ring.Hash]memory{}, 0
+		s.old = s.young
+		s.young = map[ring.Hash]memory{}
+		s.bytes = 0
 	}
 }

@@ -12,7 +12,7 @@ const (
 	pingAfter = 250 * time.Millisecond // silence of either side, while a caller waits, after which a node is pinged
 	hungAfter = 900 * time.Millisecond // silence of the node after which its connection is closed
 
-	cutOffTicks  = 40                    // for which a node that is cut off from the others is avoided
+	cutOffTicks  = 40                    // ticks for which a node that is disconnected from the others is avoided
 	measureTicks = 20                    // busy ticks between measurements of round-trip times
 	farTrip      = 20 * time.Millisecond // the least round-trip time of a distant node
 	leadTrip     = 2 * time.Millisecond  // farTrip for Client.first's choice of a coordinator
@@ -36,8 +36,10 @@ func (c *Client) tend() {
 			return
 		case now := <-ticker.C:
 			var asked bool
-			if links, asked = c.listen(links[:0]); asked {
-				if busy++; busy%measureTicks == 0 {
+			links, asked = c.listen(links[:0])
+			if asked {
+				busy++
+				if busy%measureTicks == 0 {
 					measure(links)
 				}
 			}
@@ -58,7 +60,8 @@ func (c *Client) listen(links []*link) (all []*link, asked bool) {
 	waits := false
 	for _, l := range links {
 		w, a := l.use()
-		waits, asked = waits || w, asked || a
+		waits = waits || w
+		asked = asked || a
 	}
 	for _, l := range links {
 		l.tick(waits)
@@ -71,10 +74,12 @@ func (c *Client) listen(links []*link) (all []*link, asked bool) {
 func (l *link) use() (waits, asked bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	asked, l.asked = l.asked, false
+	asked = l.asked
+	l.asked = false
 	l.mute++
 	if len(l.calls) == 0 || l.last != l.told {
-		l.mute, l.told = 0, l.last
+		l.mute = 0
+		l.told = l.last
 	}
 	return len(l.calls)+len(l.awaits) > 0, asked
 }
@@ -117,8 +122,10 @@ func (l *link) ping(again bool) {
 	if l.err != nil || l.pinging != 0 && !again {
 		return
 	}
-	if l.last++; l.pinging == 0 {
-		l.pinging, l.pingedAt = l.last, time.Now()
+	l.last++
+	if l.pinging == 0 {
+		l.pinging = l.last
+		l.pingedAt = time.Now()
 	}
 	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, ID: l.last, Sent: wire.SentAt(time.Since(l.client.born))}
 	_ = l.out.Offer(&h, nil, false) // fails only if the link is breaking

@@ -24,7 +24,8 @@ func (c *Config) connect(ctx context.Context, addr string) (net.Conn, error) {
 		return socket.Direct(nc), nil
 	}
 	cfg := c.TLS.Clone()
-	cfg.MinVersion, cfg.DynamicRecordSizingDisabled = tls.VersionTLS13, true
+	cfg.MinVersion = tls.VersionTLS13
+	cfg.DynamicRecordSizingDisabled = true
 	cfg.ClientSessionCache = nodeSessions{cfg.ClientSessionCache, addr}
 	if host, _, err := net.SplitHostPort(addr); err == nil && cfg.ServerName == "" {
 		cfg.ServerName = host

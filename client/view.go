@@ -18,9 +18,9 @@ type view struct {
 	check     uint32 // short form of clusterID
 	ring      *ring.Ring
 	peers     map[ring.NodeID]*peer
-	order     []*peer                     // the same, by id
-	avoided   map[*peer]bool              // those that are about to stop, or slow
-	quorums   map[string]wire.BucketProps // of the buckets that have some of their own
+	order     []*peer                     // all peers, sorted by id
+	avoided   map[*peer]bool              // the peers that are about to stop, or slow
+	quorums   map[string]wire.BucketProps // by bucket, for the buckets that set their own
 	upgraded  bool                        // no member can be too old for Call.Age
 }
 

@@ -34,7 +34,8 @@ type Cluster struct {
 func Simulate(t *testing.T, n int, cfg ringcore.Config, test func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	base := nodeConfig(cfg, true)
-	base.Name, base.Dir = "n1", "data"
+	base.Name = "n1"
+	base.Dir = "data"
 	if err := base.Check(); err != nil { // here, because a failure in the bubble cannot name the caller's line
 		t.Fatalf("ringcore.Config: %v", err)
 	}
@@ -79,11 +80,17 @@ func Start(t testing.TB, n int, cfg ringcore.Config) *Cluster {
 
 // nodeConfig is cfg without the settings that the cluster chooses.
 func nodeConfig(cfg ringcore.Config, simulated bool) node.Config {
-	cfg.Join, cfg.Addr, cfg.GossipAddr = nil, "", ""
+	cfg.Join = nil
+	cfg.Addr = ""
+	cfg.GossipAddr = ""
 	if simulated {
-		cfg.HTTPAddr, cfg.RESPAddr, cfg.Advertise = "", "", ""
+		cfg.HTTPAddr = ""
+		cfg.RESPAddr = ""
+		cfg.Advertise = ""
 	} else {
-		cfg.HTTPAddr, cfg.RESPAddr, cfg.OneMachine = "off", "off", true
+		cfg.HTTPAddr = "off"
+		cfg.RESPAddr = "off"
+		cfg.OneMachine = true
 	}
 	return node.Config(cfg)
 }
@@ -93,7 +100,10 @@ func (c *Cluster) with(cfg ringcore.Config) testcluster.Option {
 	return func(s *testcluster.Spec) {
 		old := s.Config
 		s.Config = nodeConfig(cfg, c.simulated)
-		s.Name, s.Dir, s.Addr, s.Partitions = old.Name, old.Dir, old.Addr, old.Partitions
+		s.Name = old.Name
+		s.Dir = old.Dir
+		s.Addr = old.Addr
+		s.Partitions = old.Partitions
 	}
 }
 

@@ -58,9 +58,11 @@ func (r *register) end(c *Call, final bool, floor time.Duration) *Violation {
 
 func (r *register) endWrite(c *Call) *Violation {
 	w := c.write
-	w.op.End, w.op.Outcome = c.End, c.Outcome
+	w.op.End = c.End
+	w.op.Outcome = c.Outcome
 	if c.Outcome == OK {
-		w.end, w.inForce = c.End, max(w.inForce, c.Start)
+		w.end = c.End
+		w.inForce = max(w.inForce, c.Start)
 		return nil
 	}
 	r.writes = slices.DeleteFunc(r.writes, func(x *write) bool { return x == w })
@@ -97,7 +99,8 @@ func (r *register) read(o *Op, final bool) *Violation {
 	}
 	if o.Start > w.inForce && !(o.Value == None && r.deletes() > 1) {
 		seen := *o
-		w.inForce, w.seen = o.Start, &seen
+		w.inForce = o.Start
+		w.seen = &seen
 	}
 	return nil
 }
@@ -179,7 +182,8 @@ func (r *register) forget(floor time.Duration) {
 		switch {
 		case w.end >= floor:
 		case last == nil || w.inForce > last.inForce:
-			last, next = w, last
+			next = last
+			last = w
 		case next == nil || w.inForce > next.inForce:
 			next = w
 		}

@@ -328,7 +328,8 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := max(uint64(math.Ceil(q*float64(h.total))), 1) // rounded up: the 0.99 quantile of 10 is the greatest
 	var seen uint64
 	for i, n := range h.counts {
-		if seen += n; seen >= rank {
+		seen += n
+		if seen >= rank {
 			return min(time.Duration(bucketEnd(i)), h.max)
 		}
 	}

@@ -11,7 +11,8 @@ func readNow(fd uintptr, b []byte) (int, syscall.Errno) { return outcome(syscall
 func writeNow(fd uintptr, pieces [][]byte) (n int, errno syscall.Errno) {
 	for _, p := range pieces {
 		m, errno := outcome(syscall.Write(int(fd), p))
-		if n += m; errno != 0 || m < len(p) {
+		n += m
+		if errno != 0 || m < len(p) {
 			return n, errno
 		}
 	}

@@ -74,9 +74,11 @@ func (k *Cork) Release() {
 
 // take removes what waits for a Release. mu is held.
 func (k *Cork) take() (outputs []Output, callbacks []func()) {
-	outputs, callbacks = k.deferred, k.callbacks
+	outputs = k.deferred
+	callbacks = k.callbacks
 	if len(outputs) > 0 {
-		k.deferred, k.spare = k.spare, nil
+		k.deferred = k.spare
+		k.spare = nil
 	}
 	k.callbacks = nil
 	return outputs, callbacks
@@ -99,7 +101,8 @@ func (k *Cork) whileHeld(add func()) bool {
 		return false
 	}
 	first := !k.waits()
-	if add(); first {
+	add()
+	if first {
 		k.since = time.Now()
 		k.arm(k.since)
 	}
@@ -148,7 +151,8 @@ func (k *Cork) expire() {
 		late = slices.Clip(late) // an empty one is still the buffer of deferred
 	}
 	for len(k.lingering) > 0 && now.Sub(k.lingering[0].since) >= CorkTick {
-		late, k.lingering = append(late, k.lingering[0].Output), slices.Delete(k.lingering, 0, 1)
+		late = append(late, k.lingering[0].Output)
+		k.lingering = slices.Delete(k.lingering, 0, 1)
 	}
 	if k.waits() || len(k.lingering) > 0 {
 		k.arm(now)

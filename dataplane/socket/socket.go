@@ -50,7 +50,8 @@ func Direct(c net.Conn) net.Conn {
 		return c
 	}
 	k := &Conn{Conn: c, raw: raw}
-	k.in.move, k.out.move = k.in.read, k.out.write
+	k.in.move = k.in.read
+	k.out.move = k.out.write
 	return k
 }
 
@@ -104,7 +105,8 @@ func (k *Conn) TryWrite(pieces [][]byte) int {
 }
 
 func (k *Conn) tryLocked(pieces [][]byte) int {
-	k.out.pieces, k.out.n = pieces, 0
+	k.out.pieces = pieces
+	k.out.n = 0
 	_ = k.raw.Write(k.out.move)
 	k.out.pieces = nil
 	return k.out.n
@@ -130,12 +132,14 @@ func (h *half) write(fd uintptr) bool {
 			}
 			next[count] = p[:min(len(p), piece-size)]
 			size += len(next[count])
-			if count++; size == piece {
+			count++
+			if size == piece {
 				break
 			}
 		}
 		n, errno := writeNow(fd, next[:count])
-		if h.n += n; errno != 0 || n < size {
+		h.n += n
+		if errno != 0 || n < size {
 			break
 		}
 		for written += n; len(left) > 0 && written >= len(left[0]); left = left[1:] {

@@ -133,7 +133,8 @@ func (c *tlsConn) write(pieces [][]byte, wait bool) (n int, err error) {
 			return n, err
 		}
 		done := min(c.owed, total-n)
-		n, c.owed = n+done, c.owed-done
+		n += done
+		c.owed -= done
 	}
 	return n, nil
 }
@@ -144,7 +145,8 @@ func (c *tlsConn) encrypt(pieces [][]byte, skip int) error {
 	for _, p := range pieces {
 		from := min(skip, len(p))
 		skip -= from
-		if p = p[from:min(len(p), from+sealPiece-size)]; len(p) == 0 {
+		p = p[from:min(len(p), from+sealPiece-size)]
+		if len(p) == 0 {
 			continue
 		}
 		if _, err := c.session.Write(p); err != nil {
@@ -152,7 +154,8 @@ func (c *tlsConn) encrypt(pieces [][]byte, skip int) error {
 		}
 		size += len(p)
 	}
-	c.unsent, c.owed = c.records.take(), size
+	c.unsent = c.records.take()
+	c.owed = size
 	return nil
 }
 
@@ -169,7 +172,8 @@ func (c *tlsConn) send(wait bool) (err error) {
 		n = w.TryWrite(c.one[:])
 		c.one[0] = nil
 	}
-	if c.unsent.Next(n); c.unsent.Len() == 0 {
+	c.unsent.Next(n)
+	if c.unsent.Len() == 0 {
 		c.unsent.Reset()
 		buffers.Put(c.unsent)
 		c.unsent = nil

@@ -32,7 +32,7 @@ var ErrBatch = errors.New("batch of frames does not parse")
 // A value of this type is the last batch of a Queue, which can still grow.
 type batch struct {
 	open bool
-	at   int // of Queue.short, where its header goes
+	at   int // the offset of the batch's header in Queue.short
 	head Header
 }
 
@@ -54,7 +54,8 @@ func (q *Queue) join(h *Header, body []byte) bool {
 		*b = batch{open: true, at: len(q.short), head: *h}
 		q.short = append(q.short, make([]byte, HeaderSize)...)
 	}
-	dst, be := append(q.short, byte(h.Op), byte(h.Code), byte(h.Flags), h.Slot), binary.BigEndian
+	be := binary.BigEndian
+	dst := append(q.short, byte(h.Op), byte(h.Code), byte(h.Flags), h.Slot)
 	dst = be.AppendUint16(dst, h.Partition)
 	dst = be.AppendUint16(dst, uint16(len(body)))
 	dst = be.AppendUint32(dst, uint32(h.ID-q.last.head.ID))
@@ -96,7 +97,8 @@ func cutShort(h *Header, b []byte) (f Frame, rest []byte, err error) {
 	if end > shortHeader {
 		f.Body = b[shortHeader:end:end]
 	}
-	if rest = b[end:]; len(rest) == 0 {
+	rest = b[end:]
+	if len(rest) == 0 {
 		rest = nil // an empty slice would pin the batch's memory
 	}
 	return f, rest, nil

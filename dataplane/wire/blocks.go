@@ -121,7 +121,8 @@ func (b *BlockReader) Next() (BlockKind, []byte, error) {
 	case err != nil:
 		return 0, nil, err
 	}
-	kind, n := BlockKind(head[0]), binary.BigEndian.Uint32(head[1:])
+	kind := BlockKind(head[0])
+	n := binary.BigEndian.Uint32(head[1:])
 	if n > maxBlock {
 		return 0, nil, fmt.Errorf("a block of %d bytes: %w", n, ErrBlocks)
 	}
@@ -138,7 +139,8 @@ func (b *BlockReader) Next() (BlockKind, []byte, error) {
 		return 0, nil, fmt.Errorf("checksum of a block: %w", ErrBlocks)
 	}
 	if kind == BlockEnd {
-		if b.ended = true; n != 8 || binary.BigEndian.Uint64(b.body) != b.count {
+		b.ended = true
+		if n != 8 || binary.BigEndian.Uint64(b.body) != b.count {
 			return 0, nil, fmt.Errorf("the number of records is not %d: %w", b.count, ErrBlocks)
 		}
 	}

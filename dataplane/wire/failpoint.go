@@ -113,8 +113,8 @@ const (
 	ResizeDrained  Failpoint = "resize-drained"  // no transaction or delivery is under way; not reported
 	ResizePaused   Failpoint = "resize-paused"   // no request is under way; not reported
 	ResizeSealed   Failpoint = "resize-sealed"   // the children are complete and durable; not reported
-	ResizePromised Failpoint = "resize-promised" // it may no longer give the try up; not reported
-	ResizeReported Failpoint = "resize-reported" // that is reported, so the switch may be committed
+	ResizePromised Failpoint = "resize-promised" // it may no longer give the ballot up; not reported
+	ResizeReported Failpoint = "resize-reported" // its promise is reported, so the switch may be committed
 	ResizeSwitch   Failpoint = "resize-switch"   // it knows of the switch; the children do not serve yet
 	ResizeSwitched Failpoint = "resize-switched" // they serve; the old files are still there
 )
@@ -125,11 +125,11 @@ const (
 	LeaderBegin  Failpoint = "leader-begin"  // it is about to propose the begin of transfers
 	LeaderAbort  Failpoint = "leader-abort"  // it is about to propose the abort of one
 	FSMBegin     Failpoint = "fsm-begin"     // a begin is in raft's log; not applied
-	FSMBegun     Failpoint = "fsm-begun"     // it is applied and visible on this node; not answered
-	FSMCommit    Failpoint = "fsm-commit"    // the same of a commit
-	FSMCommitted Failpoint = "fsm-committed" //
-	FSMAbort     Failpoint = "fsm-abort"     // and of an abort
-	FSMAborted   Failpoint = "fsm-aborted"   //
+	FSMBegun     Failpoint = "fsm-begun"     // a begin is applied and visible on this node; not answered
+	FSMCommit    Failpoint = "fsm-commit"    // a commit is in raft's log; not applied
+	FSMCommitted Failpoint = "fsm-committed" // a commit is applied and visible on this node; not answered
+	FSMAbort     Failpoint = "fsm-abort"     // an abort is in raft's log; not applied
+	FSMAborted   Failpoint = "fsm-aborted"   // an abort is applied and visible on this node; not answered
 )
 
 // Failpoints lists all but those of a resize, in the order above.

@@ -181,12 +181,15 @@ func (h *Header) parse(b *[HeaderSize]byte, maxBody int) (int, error) {
 	if int64(n) > int64(maxBody)+int64(b[52]) {
 		return 0, fmt.Errorf("%w: %d bytes of at most %d", ErrTooLong, n, maxBody)
 	}
-	h.Kind, h.Op, h.Code = Kind(b[1]), Op(b[2]), Code(b[3])
+	h.Kind = Kind(b[1])
+	h.Op = Op(b[2])
+	h.Code = Code(b[3])
 	h.ID = binary.BigEndian.Uint64(b[8:])
 	h.Cluster = binary.BigEndian.Uint32(b[16:])
 	h.Service = binary.BigEndian.Uint32(b[20:])
 	h.Partition = binary.BigEndian.Uint16(b[24:])
-	h.Slot, h.Flags = b[26], Flags(b[27])
+	h.Slot = b[26]
+	h.Flags = Flags(b[27])
 	h.TimeoutMS = binary.BigEndian.Uint32(b[28:])
 	h.Gen = binary.BigEndian.Uint64(b[32:])
 	h.Epoch = binary.BigEndian.Uint64(b[40:])

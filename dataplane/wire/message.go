@@ -168,16 +168,19 @@ func ParseCall(b []byte) (Call, error) {
 		Flags: CallFlags(b[2]), ID: binary.BigEndian.Uint64(b[3:]),
 	}
 	n := int(b[11])
-	if b = b[12:]; len(b) < n {
+	b = b[12:]
+	if len(b) < n {
 		return Call{}, ErrBody
 	}
-	c.For, c.Body = string(b[:n]), b[n:]
+	c.For = string(b[:n])
+	c.Body = b[n:]
 	if c.Flags&callAged != 0 {
 		if len(c.Body) < 4 || binary.BigEndian.Uint32(c.Body) == 0 {
 			return Call{}, ErrBody
 		}
 		c.Flags &^= callAged
-		c.Age, c.Body = time.Duration(binary.BigEndian.Uint32(c.Body))*time.Millisecond, c.Body[4:]
+		c.Age = time.Duration(binary.BigEndian.Uint32(c.Body)) * time.Millisecond
+		c.Body = c.Body[4:]
 	}
 	return c, nil
 }

@@ -44,7 +44,7 @@ type Reader struct {
 	buf      []byte
 	from, to int    // buf[from:to] is read but not consumed
 	slab     []byte // what is left for short bodies
-	nextSlab int    // its size
+	nextSlab int    // the size of the next slab to allocate
 	batch    Frame  // the unconsumed rest of the current batch
 
 	budget  Budget
@@ -96,9 +96,11 @@ func (r *Reader) Read() (Frame, error) {
 		return Frame{}, err
 	}
 	trailer := int(header[52])
-	check, sum := binary.BigEndian.Uint32(header[60:]), crc32.Checksum(header[:60], castagnoli)
+	check := binary.BigEndian.Uint32(header[60:])
+	sum := crc32.Checksum(header[:60], castagnoli)
 	r.from += HeaderSize
-	r.held, r.refused = 0, false
+	r.held = 0
+	r.refused = false
 	if f.Body, sum, err = r.body(n, sum); err != nil {
 		return Frame{}, noEOF(err)
 	}
@@ -132,10 +134,12 @@ func (r *Reader) fill(n int) error {
 			r.buf = make([]byte, 4*len(r.buf))
 			fallthrough
 		case len(unread) == 0, len(r.buf)-r.from < n:
-			r.from, r.to = 0, copy(r.buf, unread)
+			r.from = 0
+			r.to = copy(r.buf, unread)
 		}
 		m, err := r.r.Read(r.buf[r.to:])
-		if r.to += m; err != nil && r.to-r.from < n {
+		r.to += m
+		if err != nil && r.to-r.from < n {
 			if r.to > r.from {
 				return noEOF(err)
 			}
@@ -162,7 +166,8 @@ func (r *Reader) body(n int, sum uint32) ([]byte, uint32, error) {
 		return nil, sum, err
 	}
 	if len(r.slab) < n {
-		r.slab, r.nextSlab = make([]byte, r.nextSlab), min(2*r.nextSlab, slabSize)
+		r.slab = make([]byte, r.nextSlab)
+		r.nextSlab = min(2*r.nextSlab, slabSize)
 	}
 	body := r.slab[:n:n]
 	r.slab = r.slab[n:]
@@ -180,7 +185,8 @@ func (r *Reader) longBody(there []byte, n int, sum uint32) ([]byte, uint32, erro
 		if n > LongBody && !r.take(size-have) {
 			sum = crc32.Update(sum, castagnoli, body)
 			if have == 0 {
-				sum, have = crc32.Update(sum, castagnoli, there), len(there)
+				sum = crc32.Update(sum, castagnoli, there)
+				have = len(there)
 			}
 			sum, err := r.skip(n-have, sum)
 			return nil, sum, err
@@ -196,7 +202,8 @@ func (r *Reader) longBody(there []byte, n int, sum uint32) ([]byte, uint32, erro
 			r.budget.Give(r.held)
 			return nil, sum, err
 		}
-		if have = size; have == n {
+		have = size
+		if have == n {
 			return body, sum, nil
 		}
 	}
@@ -209,19 +216,23 @@ func (r *Reader) take(n int) bool {
 		return true
 	}
 	r.budget.Give(r.held)
-	r.held, r.refused = 0, true
+	r.held = 0
+	r.refused = true
 	return false
 }
 
 // skip discards n bytes, none of them buffered, and adds them to sum.
 func (r *Reader) skip(n int, sum uint32) (uint32, error) {
 	if len(r.buf) < readBuffer {
-		r.buf, r.from, r.to = make([]byte, readBuffer), 0, 0
+		r.buf = make([]byte, readBuffer)
+		r.from = 0
+		r.to = 0
 	}
 	for n > 0 {
 		m, err := r.r.Read(r.buf[:min(n, len(r.buf))])
 		sum = crc32.Update(sum, castagnoli, r.buf[:m])
-		if n -= m; err != nil && n > 0 {
+		n -= m
+		if err != nil && n > 0 {
 			return sum, noEOF(err)
 		}
 	}

@@ -14,7 +14,7 @@ type Request struct {
 	Partition uint16
 	Flags     Flags
 	Gen       uint64 // of the partition, in the ring that the request was planned with
-	Epoch     uint64 // of that ring
+	Epoch     uint64 // of the ring that the request was planned with
 	Call      Call   // OpCommand, OpRead
 	Effect    []byte // OpEffect: opaque outside package vnodes
 	For       string // with FlagFallback: the node id that is stood in for
@@ -100,7 +100,7 @@ type ServiceInfo struct {
 	// in answer to the coverage query body; nil if the newest stamp wins. The result may
 	// share the memory of both.
 	MergeItems func(body []byte, a, b *Item) (Item, error)
-	// MergeFold is the same for an OpFold.
+	// MergeFold merges two replicas' versions of a record in an OpFold, as MergeItems does for items.
 	MergeFold func(body []byte, a, b *Item) (Item, error)
 	// Prune reports whether the coverage query body need not ask a partition; nil if it asks all.
 	Prune func(body []byte, partition uint16) bool
@@ -141,7 +141,8 @@ func ParseCoverCall(h *Header, b []byte) (CoverCall, error) {
 		return c, ErrBody
 	}
 	n := int(b[0])
-	c.For, b = string(b[1:1+n]), b[1+n:]
+	c.For = string(b[1 : 1+n])
+	b = b[1+n:]
 	after, rest, ok := CutBytes(b)
 	if !ok {
 		return c, ErrBody
@@ -314,7 +315,8 @@ func ParseHintStores(b []byte) ([]HintStore, error) {
 		if err != nil {
 			return nil, err
 		}
-		all, b = append(all, HintStore{part.Partition, part.Node}), rest
+		all = append(all, HintStore{part.Partition, part.Node})
+		b = rest
 	}
 	return all, nil
 }

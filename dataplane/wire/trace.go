@@ -74,7 +74,8 @@ func (f *Frame) cutTrailer(n int) error {
 	if b := f.Body[at:]; n >= TraceSize {
 		f.Trace = &Trace{ID: [16]byte(b), Span: [8]byte(b[16:]), Flags: b[24]}
 	}
-	if f.Body = f.Body[:at:at]; at == 0 {
+	f.Body = f.Body[:at:at]
+	if at == 0 {
 		f.Body = nil
 	}
 	return nil

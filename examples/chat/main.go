@@ -66,12 +66,14 @@ func onSay(tx *ringcore.Tx, l line) (line, error) {
 }
 
 func onHistory(tx *ringcore.Tx, p page) ([]line, error) {
-	found, end := []line{}, ""
+	found := []line{}
+	end := ""
 	if p.Before > 0 {
 		end = lineKey(p.Before)
 	}
 	for _, l := range lines.Descend(tx, "", end) {
-		if found = append(found, l); len(found) == pageSize {
+		found = append(found, l)
+		if len(found) == pageSize {
 			break
 		}
 	}

@@ -57,7 +57,8 @@ func onTake(tx *ringcore.Tx, a take) (taken, error) {
 	case !known:
 		b = bucket{Tokens: a.Burst, At: now}
 	}
-	if b = b.refilled(now, a); b.Tokens < a.N {
+	b = b.refilled(now, a)
+	if b.Tokens < a.N {
 		return taken{Left: b.Tokens, RetryIn: time.Duration((a.N - b.Tokens) / a.PerSecond * float64(time.Second))}, nil
 	}
 	b.Tokens -= a.N

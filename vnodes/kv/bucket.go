@@ -202,7 +202,8 @@ func (v vnode) measureBucket(tx reader, from []byte) (prefix []byte, u codec.Usa
 		if prefix == nil {
 			prefix = bytes.Clone(record[:len(record)-len(key)])
 		}
-		if u.Partial = u.Keys == usageExact && v.partition != usageSample; u.Partial {
+		u.Partial = u.Keys == usageExact && v.partition != usageSample
+		if u.Partial {
 			return false
 		}
 		err = countRecord(&u, key, stored(&r), now)
@@ -217,7 +218,8 @@ func countRecord(u *codec.Usage, key []byte, s codec.Stored, nowMS uint64) error
 		return err
 	}
 	values, err := codec.ListedValues(listed)
-	if u.Keys++; s.Expires() != 0 {
+	u.Keys++
+	if s.Expires() != 0 {
 		u.Expiring++
 	}
 	u.Bytes += int64(len(key))

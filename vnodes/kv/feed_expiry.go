@@ -61,7 +61,8 @@ func (f *feedWriter) durable(key []byte) (found vnodes.Record, ok bool) {
 // takeDue returns the record keys of the first timers that are due, and advances f.Due to the next.
 func (f *feedWriter) takeDue() (timers [][]byte) {
 	var work feedWork
-	bucket, from := f.tx.Bucket(), f.Due
+	bucket := f.tx.Bucket()
+	from := f.Due
 	f.Due = math.MaxUint64
 	f.tx.Ascend(codec.FeedTimerKey(bucket, from, vnodes.Stamp{}), func(key []byte, r vnodes.Record) bool {
 		switch at := codec.FeedTimerExpiry(bucket, key); {
@@ -119,7 +120,8 @@ func (f *feedWriter) mayHideExpiry(old *codec.Result) bool {
 // startMS returns when the feed began. Its ID is a time of stamps, which may have a lead.
 func (f *feedWriter) startMS() uint64 {
 	start := f.ID >> 16
-	stamps, now := f.tx.NewStamp(vnodes.Stamp{}).Time>>16, unixMS(f.tx.Now())
+	stamps := f.tx.NewStamp(vnodes.Stamp{}).Time >> 16
+	now := unixMS(f.tx.Now())
 	if stamps <= now+uint64(maxContextAhead.Milliseconds()) {
 		return start
 	}
@@ -132,7 +134,9 @@ func (f *feedWriter) scan() {
 		return
 	}
 	var work feedWork
-	prefix, from, startMS := codec.RecordKey(f.tx.Bucket(), nil), f.Scan, f.startMS()
+	prefix := codec.RecordKey(f.tx.Bucket(), nil)
+	from := f.Scan
+	startMS := f.startMS()
 	f.Scan = nil
 	f.tx.Ascend(from, func(key []byte, r vnodes.Record) bool {
 		switch s := stored(&r); {

@@ -42,8 +42,12 @@ type awaiter interface {
 // feedWork bounds the records that one request of a watcher reads, since writes may wait for it.
 type feedWork struct{ records, bytes int }
 
-func (w *feedWork) add(bytes int) { w.records, w.bytes = w.records+1, w.bytes+bytes }
-func (w *feedWork) spent() bool   { return w.records >= 512 || w.bytes >= 1<<20 }
+func (w *feedWork) add(bytes int) {
+	w.records++
+	w.bytes += bytes
+}
+
+func (w *feedWork) spent() bool { return w.records >= 512 || w.bytes >= 1<<20 }
 
 // checkFeed reports why the call cannot use a feed.
 func (v vnode) checkFeed(tx reader) error {
@@ -123,7 +127,8 @@ func (v vnode) queryFeed(tx reader, body []byte) ([]byte, error) {
 	if !ok {
 		return nil, cmp.Or(err, codec.ErrPositionGone)
 	}
-	fill, page := v.readFeed, codec.FeedPage{ID: v.feedID(tx, &head), Due: feedDue(tx, &head)}
+	fill := v.readFeed
+	page := codec.FeedPage{ID: v.feedID(tx, &head), Due: feedDue(tx, &head)}
 	if codec.QueryFeedSeek.Is(body) {
 		fill = v.seekFeed
 	}
@@ -156,7 +161,8 @@ func (v vnode) readFeed(tx reader, body []byte, end uint64, page *codec.FeedPage
 		if err != nil || work.spent() {
 			return err
 		}
-		if work.add(len(encoded)); bytes.HasPrefix(e.Key, q.Prefix) {
+		work.add(len(encoded))
+		if bytes.HasPrefix(e.Key, q.Prefix) {
 			if uint64(len(page.Entries)+len(encoded)) > q.Limit {
 				break
 			}
@@ -171,7 +177,8 @@ func (v vnode) readFeed(tx reader, body []byte, end uint64, page *codec.FeedPage
 // the entries of another partition.
 func (v vnode) seekFeed(tx reader, body []byte, end uint64, page *codec.FeedPage) error {
 	s, err := codec.ParseFeedSeek(body)
-	if page.Next = s.From; err != nil || s.From >= end {
+	page.Next = s.From
+	if err != nil || s.From >= end {
 		return err
 	}
 	if !slices.ContainsFunc(v.ring().Policy.Resizes, func(r ring.Resize) bool {

@@ -128,7 +128,9 @@ func (f *feedWriter) record(key []byte, old *codec.Result, next *vnodes.Record, 
 	_, name, _ := codec.SplitRecordKey(key)
 	e := codec.FeedEntry{Write: codec.Write{Key: name, Deleted: !exists, Envelope: after, Event: c.event, KeptExpiry: c.keptExpiry}}
 	if exists && (c.omitted || len(e.Value) > codec.MaxFeedValue) {
-		e.Omitted, e.Value, e.Hash = true, nil, false
+		e.Omitted = true
+		e.Value = nil
+		e.Hash = false
 	}
 	if existed && before.Expires != 0 {
 		f.tx.Delete(codec.FeedTimerKey(f.tx.Bucket(), before.Expires, old.Stamp))
@@ -142,7 +144,8 @@ func (f *feedWriter) record(key []byte, old *codec.Result, next *vnodes.Record, 
 
 func (f *feedWriter) append(e *codec.FeedEntry) {
 	now := f.tx.Now()
-	e.Seq, e.Time = f.Next, uint64(now.UnixMicro())
+	e.Seq = f.Next
+	e.Time = uint64(now.UnixMicro())
 	f.Next++
 	envelope := codec.AppendEnvelope(nil, &codec.Envelope{Expires: unixMS(now.Add(feedRetention))})
 	f.tx.Put(codec.FeedEntryKey(f.tx.Bucket(), e.Seq), codec.AppendFeedEntry(envelope, e))

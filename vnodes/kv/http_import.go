@@ -76,9 +76,13 @@ func (k *KV) httpImport(w http.ResponseWriter, r *http.Request, o Options) error
 func (k *KV) parseImport(bucket string, body []byte, siblings bool) (lines []importLine, done kvline.Imported, err error) {
 	count := bytes.Count(body, []byte("}\n")) + 1
 	lines = make([]importLine, 0, min(count, len(body)/32))
-	index, now, n := make(map[string]int, cap(lines)), time.Now(), 0
+	index := make(map[string]int, cap(lines))
+	now := time.Now()
+	n := 0
 	for b := range bytes.Lines(bytes.TrimPrefix(body, []byte("\ufeff"))) {
-		if n, b = n+1, bytes.TrimSpace(b); len(b) == 0 {
+		n++
+		b = bytes.TrimSpace(b)
+		if len(b) == 0 {
 			continue
 		}
 		l, err := k.parseImportLine(bucket, b, now)
@@ -93,13 +97,15 @@ func (k *KV) parseImport(bucket string, body []byte, siblings bool) (lines []imp
 			done.Expired++
 			continue
 		}
-		if done.Keys++; len(l.values) > 1 && !siblings {
+		done.Keys++
+		if len(l.values) > 1 && !siblings {
 			done.Shrunk++
 		}
 		if i, again := index[string(l.key)]; again {
 			lines[i] = l
 		} else {
-			index[string(l.key)], lines = len(lines), append(lines, l)
+			index[string(l.key)] = len(lines)
+			lines = append(lines, l)
 		}
 	}
 	return lines, done, nil
@@ -109,7 +115,8 @@ func (k *KV) parseImportLine(bucket string, b []byte, now time.Time) (importLine
 	line, err := kvline.Parse(b)
 	l := importLine{key: line.Key, values: kvline.Live(&line, now), hash: line.Hash != nil}
 	if err == nil && l.hash && len(l.values) > 0 {
-		l.values[0].Value, err = codec.AppendHash(nil, line.Hash), cmp.Or(line.Hash.Check(), k.call.CheckPrograms(bucket))
+		l.values[0].Value = codec.AppendHash(nil, line.Hash)
+		err = cmp.Or(line.Hash.Check(), k.call.CheckPrograms(bucket))
 	}
 	for _, v := range l.values {
 		err = cmp.Or(err, kvcall.CheckPut(bucket, l.key, v.Value))
@@ -125,19 +132,24 @@ func (k *KV) importBatches(ctx context.Context, bucket string, lines []importLin
 		size  int
 	}
 	var batches []batch
-	r, open := k.cluster.Ring(), map[ring.Partition]int{}
+	r := k.cluster.Ring()
+	open := map[ring.Partition]int{}
 	for i := range lines {
-		p, size := r.Locate(bucket, lines[i].key), len(bucket)+len(lines[i].key)+len(lines[i].values[0].Value)+importOverhead
+		p := r.Locate(bucket, lines[i].key)
+		size := len(bucket) + len(lines[i].key) + len(lines[i].values[0].Value) + importOverhead
 		at, ok := open[p]
 		if !ok || batches[at].size+size > importBatch {
-			at, batches = len(batches), append(batches, batch{})
+			at = len(batches)
+			batches = append(batches, batch{})
 			open[p] = at
 		}
 		batches[at] = batch{append(batches[at].lines, i), batches[at].size + size}
 	}
-	calls, put := make([]wire.Call, len(batches)), []byte(nil)
+	calls := make([]wire.Call, len(batches))
+	var put []byte
 	for i, b := range batches {
-		first, body := lines[b.lines[0]].key, make([]byte, 0, b.size)
+		first := lines[b.lines[0]].key
+		body := make([]byte, 0, b.size)
 		p := uint16(r.Locate(bucket, first))
 		for _, j := range b.lines {
 			l := &lines[j]
@@ -171,7 +183,8 @@ func (k *KV) importEach(ctx context.Context, bucket string, lines []importLine, 
 		return o.request().Command(bucket, l.key, kvcall.Encode(new(l.put(&l.values[0])))), nil
 	}
 	together(ctx, &o, k.cluster.Commands, len(lines), call, func(_ int, _ []byte, err error) {
-		if failed = cmp.Or(failed, err); failed != nil {
+		failed = cmp.Or(failed, err)
+		if failed != nil {
 			stop()
 		}
 	})
@@ -184,9 +197,12 @@ func (k *KV) importSiblings(ctx context.Context, bucket string, lines []importLi
 	group.SetLimit(importParallel)
 	for i := 0; i < len(lines) && running.Err() == nil; i++ {
 		group.Go(func() error {
-			l, put, o := &lines[i], k.Replace, o
+			l := &lines[i]
+			put := k.Replace
+			o := o
 			for _, v := range slices.Backward(l.values) {
-				o.Expires, o.hash = v.Expires.Time, l.hash
+				o.Expires = v.Expires.Time
+				o.hash = l.hash
 				if err := put(running, bucket, l.key, v.Value, o); err != nil {
 					return err
 				}

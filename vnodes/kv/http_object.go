@@ -107,7 +107,8 @@ func isTag(obj *Object) func(tag string) bool {
 // putUnder stores a value if the conditions of r hold, and returns what was there before; nil
 // if nothing. It is as exact as PutIf.
 func (k *KV) putUnder(r *http.Request, c request.Conditions, value []byte, o Options) (old *Object, err error) {
-	bucket, key := r.PathValue("bucket"), []byte(r.PathValue("key"))
+	bucket := r.PathValue("bucket")
+	key := []byte(r.PathValue("key"))
 	if c.Match != nil && len(c.Match.List) == 1 {
 		if o.Context, err = codec.ParseContext(c.Match.List[0].Text); err != nil {
 			return nil, err // not an ETag of this service: a client error
@@ -124,7 +125,8 @@ func (k *KV) putUnder(r *http.Request, c request.Conditions, value []byte, o Opt
 		now, err := k.Stat(r.Context(), bucket, key, o)
 		cond := codec.IfExists | codec.IfUnchanged
 		if errors.Is(err, ErrNotFound) {
-			cond, err = codec.IfAbsent, nil
+			cond = codec.IfAbsent
+			err = nil
 		}
 		if err != nil {
 			return nil, err

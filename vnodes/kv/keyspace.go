@@ -80,7 +80,8 @@ func (v vnode) evaluate(tx reader, p *codec.Program) (engine.Result, error) {
 	if tx.Capability(codec.ProgramCapability) == 0 {
 		return engine.Result{}, caller.ErrOldMembers
 	}
-	s, run := keyspace{v, tx}, engine.Run
+	s := keyspace{v, tx}
+	run := engine.Run
 	if caller.HasStep(p, engine.Writes) && v.watched(tx) {
 		run = engine.Record
 	}

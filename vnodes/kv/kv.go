@@ -101,7 +101,8 @@ func together(ctx context.Context, o *Options, run func(context.Context, string,
 		ctx, cancel = context.WithTimeout(ctx, o.Timeout)
 		defer cancel()
 	}
-	calls, wrong := make([]wire.Call, 0, n), map[int]error{}
+	calls := make([]wire.Call, 0, n)
+	wrong := map[int]error{}
 	for i := range n {
 		c, err := call(i)
 		if err != nil {
@@ -301,7 +302,7 @@ type Cluster interface {
 	// Commands runs several commands concurrently, waits for all of them, and reports the results in order.
 	// Without a deadline in ctx, the node's timeout applies. The calls' bodies must never be modified.
 	Commands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error))
-	// Queries is the same for queries.
+	// Queries sends queries as Commands sends commands.
 	Queries(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error))
 	// Cover runs a coverage query over all partitions, from r slots of each. It calls
 	// emit from one goroutine at a time, with items of a partition in key order and

@@ -69,7 +69,8 @@ func (k *KV) httpList(w http.ResponseWriter, r *http.Request, o Options) error {
 	switch what := r.URL.Query().Get("list"); what {
 	case "keys":
 	case "values":
-		l.values, list = true, k.Values
+		l.values = true
+		list = k.Values
 	default:
 		return wire.Errorf(wire.BadRequest, "list=%s is not known: ask for list=keys or list=values", what)
 	}
@@ -145,7 +146,8 @@ func (l *listing) end(cover Coverage, err error) {
 	last := listEnd{Complete: cover.Complete, Missing: cover.Missing, Next: l.next}
 	if err != nil {
 		p := problem.From(err)
-		last.Complete, last.Error = false, &p
+		last.Complete = false
+		last.Error = &p
 	}
 	if l.enc.Encode(&last) == nil {
 		_ = l.buf.Flush() // the caller has gone: nothing to do about it

@@ -51,7 +51,8 @@ func (v vnode) checkLock(tx reader, key []byte) error {
 			return nil
 		}
 	case !v.locks.used.Load():
-		if unusedIn = v.ring(); v.locks.emptyIn.Load() == unusedIn {
+		unusedIn = v.ring()
+		if v.locks.emptyIn.Load() == unusedIn {
 			return nil
 		}
 	}
@@ -87,7 +88,8 @@ func (b *LockBarrier) Open(policy *ring.Policy, tables func() [][]byte) bool {
 	}
 	locks := parseLockTables(tables())
 	if b.basis != policy.Changed {
-		b.basis, b.locks = policy.Changed, locks
+		b.basis = policy.Changed
+		b.locks = locks
 	}
 	held := make(map[codec.LockID]bool, len(locks))
 	for _, l := range locks {
@@ -182,7 +184,8 @@ func (v vnode) participate(tx records, cmd []byte) ([]byte, error) {
 		return saved, nil
 	case c.Op == codec.OpCommit:
 		decision := codec.AppendDecision(nil, codec.Decision{State: codec.TxnCommitted, Others: c.Others})
-		locks[i].Committed, locks[i].Keys = true, nil
+		locks[i].Committed = true
+		locks[i].Keys = nil
 		v.locks.store(tx, locks)
 		putPrivate(tx, key, decision)
 		return decision, v.applyIntent(tx, saved)
@@ -241,7 +244,8 @@ func (v vnode) lock(tx records, p *codec.Program, lock codec.Lock, intent codec.
 			intent.Stamp = old.Stamp
 		}
 	}
-	intent.Stamp, intent.Writes = tx.NewStamp(intent.Stamp), append(intent.Writes, result.Writes...)
+	intent.Stamp = tx.NewStamp(intent.Stamp)
+	intent.Writes = append(intent.Writes, result.Writes...)
 	lock.Keys = lock.Keys.With(tx.Bucket(), result.Keys)
 	if writesSize(tx.Bucket(), intent.Writes) > codec.MaxPart || len(lock.Keys) > maxLockTable/2 {
 		return nil, codec.ErrPartTooLarge

@@ -55,12 +55,14 @@ func (k *KV) Page(ctx context.Context, bucket string, q PageQuery, o Options) (P
 			return Page{}, err
 		}
 		found.trim(stop)
-		query.From, missing = stop, append(missing, lacks...)
+		query.From = stop
+		missing = append(missing, lacks...)
 	}
 	slices.Sort(missing)
 	page := Page{Coverage: Coverage{Complete: len(missing) == 0, Missing: slices.Compact(missing)}, Entries: found.entries}
 	if len(page.Entries) > limit {
-		page.Entries, page.Next = found.entries[:limit], found.entries[limit].Key
+		page.Entries = found.entries[:limit]
+		page.Next = found.entries[limit].Key
 	}
 	return page, nil
 }
@@ -101,7 +103,8 @@ type lowestKeys struct {
 
 func (l *lowestKeys) add(e Entry) error {
 	e.Key = bytes.Clone(e.Key)
-	if l.entries = append(l.entries, e); len(l.entries) > 2*l.keep {
+	l.entries = append(l.entries, e)
+	if len(l.entries) > 2*l.keep {
 		l.trim(nil)
 	}
 	reused := min(l.spare, len(e.Key))
@@ -129,7 +132,8 @@ func (v vnode) coverPage(tx reader, req []byte, emit func(vnodes.Item) error) er
 	if bytes.Compare(q.From, q.Prefix) < 0 {
 		q.From = q.Prefix
 	}
-	prefix, now := codec.RecordKey(q.Bucket, q.Prefix), unixMS(tx.Now())
+	prefix := codec.RecordKey(q.Bucket, q.Prefix)
+	now := unixMS(tx.Now())
 	tx.Ascend(codec.RecordKey(q.Bucket, q.From), func(record []byte, r vnodes.Record) bool {
 		if !bytes.HasPrefix(record, prefix) {
 			return false
@@ -139,7 +143,8 @@ func (v vnode) coverPage(tx reader, req []byte, emit func(vnodes.Item) error) er
 			err = emit(vnodes.Item{Key: []byte{codec.PageStop}, Value: key})
 			return false
 		}
-		it, s := vnodes.Item{Key: append([]byte{codec.PageKey}, key...), Stamp: r.Stamp}, stored(&r)
+		it := vnodes.Item{Key: append([]byte{codec.PageKey}, key...), Stamp: r.Stamp}
+		s := stored(&r)
 		if it.Value, it.Deleted, err = codec.ListStored(codec.CoverKeys, &s, now); err == nil {
 			err = emit(it)
 		}

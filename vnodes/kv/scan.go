@@ -77,7 +77,8 @@ func partitionExp(q int) uint64 { return scanBits - uint64(bits.Len(uint(q))-1) 
 // window returns the range of the next step.
 func (s scanCursor) window(bucket string, count, q int) scanWindow {
 	w := scanWindow{bucket: bucket, from: s.position, end: min(s.position+1<<s.exp, scanEnd), least: max(count, scanMinKeys)}
-	if w.most = w.least; s.exp < partitionExp(q) {
+	w.most = w.least
+	if s.exp < partitionExp(q) {
 		w.most = scanMaxCount
 		w.end = min(w.end, (s.position|(1<<partitionExp(q)-1))+1) // within one partition
 	}
@@ -110,7 +111,8 @@ func (k *KV) Scan(ctx context.Context, bucket string, cursor uint64, count int, 
 		full := w.end
 		err := k.scanStep(ctx, &w, r.Q(), o)
 		if now := k.cluster.Ring(); now.Q() != r.Q() { // the step has asked for the wrong partitions
-			r, s = now, s.in(now)
+			r = now
+			s = s.in(now)
 			continue
 		}
 		if err != nil {
@@ -136,7 +138,8 @@ func (k *KV) scanStep(ctx context.Context, w *scanWindow, q int, o Options) erro
 		Op: codec.CoverKeys, Bucket: w.bucket, Q: uint16(q),
 		From: w.from << scanShift, To: w.end<<scanShift - 1, // the end of the ring wraps to the largest number
 	}
-	account, charged := memory.AccountOf(ctx), 0
+	account := memory.AccountOf(ctx)
+	charged := 0
 	cover, err := k.list(ctx, &c, o, func(e *Entry) error {
 		w.add(e.Key, c.Position(uint16(e.Partition), codec.RecordKey(w.bucket, e.Key))>>scanShift)
 		more := max(w.bytes-charged, 0)

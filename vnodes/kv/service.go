@@ -158,9 +158,13 @@ func (v vnode) Split(record []byte, r vnodes.Record) (bucket string, key []byte,
 	if codec.IsLockRecord(record) {
 		return "", nil, vnodes.ToNone // no transaction is open at the switch
 	}
-	if bucket = codec.FeedBucket(record); bucket == "" {
+	bucket = codec.FeedBucket(record)
+	if bucket == "" {
 		bucket, key = v.Place(record)
-	} else if key = codec.FeedSubject(record, r.Value); key == nil || r.Deleted() {
+		return bucket, key, vnodes.ToAddressed
+	}
+	key = codec.FeedSubject(record, r.Value)
+	if key == nil || r.Deleted() {
 		return "", nil, vnodes.ToAll
 	}
 	return bucket, key, vnodes.ToAddressed

@@ -159,6 +159,7 @@ func (v vnode) query(tx reader, q []byte) ([]byte, error) {
 		return nil, err
 	}
 	key := codec.RecordKey(tx.Bucket(), tx.Key())
+	// A locked key may belong to a transaction that has committed elsewhere. Its old value would show half of that.
 	if err := v.checkLock(tx, key); err != nil {
 		return nil, err
 	}
@@ -235,7 +236,8 @@ func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error 
 	if !c.Touches(uint16(v.partition)) {
 		return nil
 	}
-	prefix, now := codec.RecordKey(c.Bucket, nil), unixMS(tx.Now())
+	prefix := codec.RecordKey(c.Bucket, nil)
+	now := unixMS(tx.Now())
 	var failed error
 	tx.Ascend(prefix, func(key []byte, r vnodes.Record) bool {
 		if !bytes.HasPrefix(key, prefix) {
@@ -244,8 +246,10 @@ func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error 
 		if !c.Wants(uint16(v.partition), key) {
 			return true
 		}
-		it, s := vnodes.Item{Key: key[len(prefix):], Stamp: r.Stamp}, stored(&r)
-		if it.Value, it.Deleted, failed = codec.ListStored(c.Op, &s, now); failed == nil {
+		it := vnodes.Item{Key: key[len(prefix):], Stamp: r.Stamp}
+		s := stored(&r)
+		it.Value, it.Deleted, failed = codec.ListStored(c.Op, &s, now)
+		if failed == nil {
 			failed = emit(it)
 		}
 		return failed == nil

@@ -36,7 +36,10 @@ type chunk struct {
 
 func (c *chunk) reset() {
 	clear(c.items)
-	c.buf, c.items, c.last, c.more = c.buf[:0], c.items[:0], nil, false
+	c.buf = c.buf[:0]
+	c.items = c.items[:0]
+	c.last = nil
+	c.more = false
 }
 
 // add copies r, the record under key, into c. It returns false, and takes
@@ -101,7 +104,8 @@ func (c chunk) scan(s chunkSource, from []byte, fn func(key []byte, r vnodes.Rec
 			return err
 		}
 		// Computed first, because fn may change the slices.
-		if next = append(next[:0], c.last...); c.direction == record.Ascending {
+		next = append(next[:0], c.last...)
+		if c.direction == record.Ascending {
 			next = append(next, 0)
 		}
 		for i := range c.items {

@@ -52,7 +52,8 @@ func (d *Disk) scrubber(trimmed time.Time) func(now time.Time) error {
 	start := d.log.Start()
 	return func(now time.Time) error {
 		if at := d.log.Start(); at != start {
-			start, trimmed = at, now
+			start = at
+			trimmed = now
 		}
 		return d.scrubPass(now.Sub(trimmed) > 2*d.opts.FlushAge)
 	}
@@ -264,7 +265,8 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	}
 	d.mu.Lock()
 	if b := d.blocked[name]; b != nil && b.from != wal.MaxPosition {
-		a.from, a.kept = b.from, true
+		a.from = b.from
+		a.kept = true
 	}
 	d.mu.Unlock()
 	err := vfs.RenameDurably(d.fsys, d.path(name), a.path)
@@ -290,7 +292,8 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 func (d *Disk) FindQuarantined(name string) *Quarantined {
 	a := &Quarantined{name: name, path: d.path(name) + quarantineSuffix}
 	if state, err := peekState(a.path); err == nil {
-		a.file, a.from = state.file, state.covered
+		a.file = state.file
+		a.from = state.covered
 	}
 	return a
 }

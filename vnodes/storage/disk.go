@@ -141,8 +141,11 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 		shares = memory.Shares{Tables: opts.MemtableBytes, Cache: opts.MemtableBytes / 2}
 	}
 	huge := shares.Ample() && !opts.Off.Has(fastpath.HugePages)
-	d.blocks, d.reclaimer = memtable.NewPool(huge), vfs.NewReclaimer()
-	d.logger, d.fsys, d.stall.L = d.opts.Logger, d.opts.FS, &d.stallMu
+	d.blocks = memtable.NewPool(huge)
+	d.reclaimer = vfs.NewReclaimer()
+	d.logger = d.opts.Logger
+	d.fsys = d.opts.FS
+	d.stall.L = &d.stallMu
 	d.space.check = make(chan struct{}, 1)
 	if err := d.fsys.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
@@ -159,7 +162,8 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
-	d.log, d.cache = log, cache.New(shares.Cache, huge)
+	d.log = log
+	d.cache = cache.New(shares.Cache, huge)
 	d.index.Room.Store(memory.Allowed() / indexShare)
 	d.index.Off = opts.Off.Has(fastpath.PageIndex)
 	r.finish(damages)

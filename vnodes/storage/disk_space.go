@@ -89,7 +89,8 @@ func (d *Disk) Takes(doing string, size int64) error {
 	if s.Level >= Low {
 		need = s.clearAt(s.Low)
 	}
-	if need += 2 * size; s.Free >= need { // twice: in the log, and in the file
+	need += 2 * size // once in the log, and once in the file
+	if s.Free >= need {
 		return nil
 	}
 	d.space.refused.Add(1)
@@ -201,7 +202,8 @@ func (w *diskSpace) largestFile(d *Disk) int64 {
 	if err != nil {
 		return w.largest
 	}
-	w.largest, w.listed = 0, time.Now()
+	w.largest = 0
+	w.listed = time.Now()
 	for _, name := range names {
 		if info, err := os.Stat(d.path(name)); err == nil { // else it was renamed or dropped just now
 			w.largest = max(w.largest, vfs.Allocated(info))

@@ -41,7 +41,8 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 
 // adopt registers a new store as open, with its file.
 func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
-	s.open, s.loaded = true, true
+	s.open = true
+	s.loaded = true
 	s.file.put(s, f)
 	d.mu.Lock()
 	closed := d.closed
@@ -50,7 +51,8 @@ func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
 		d.stores[s.name] = s
 	}
 	d.mu.Unlock()
-	if d.limitOpenFiles(); closed {
+	d.limitOpenFiles()
+	if closed {
 		return nil, errors.Join(ErrClosed, s.file.close(s))
 	}
 	return s, nil

@@ -337,12 +337,16 @@ func (c *fileCopy) read(r *bolt.Reader) error {
 }
 
 func (c *fileCopy) add(key, stored []byte) bool {
-	c.keys, c.stored = append(c.keys, bytes.Clone(key)), append(c.stored, bytes.Clone(stored))
+	c.keys = append(c.keys, bytes.Clone(key))
+	c.stored = append(c.stored, bytes.Clone(stored))
 	return true
 }
 
 func (c *fileCopy) walk(_ []byte, fn func(key, stored []byte) bool) error {
-	for i := 0; i < len(c.keys) && fn(c.keys[i], c.stored[i]); i++ {
+	for i, key := range c.keys {
+		if !fn(key, c.stored[i]) {
+			break
+		}
 	}
 	return nil
 }

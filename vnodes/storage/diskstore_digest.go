@@ -27,7 +27,8 @@ func newTable(pool *memtable.Pool) *table { return &table{Table: memtable.New(po
 // free empties t. No reader may be left.
 func (t *table) free() {
 	t.Free()
-	t.delta, t.tree = Digest{}, nil
+	t.delta = Digest{}
+	t.tree = nil
 }
 
 // setAll is Set for each of writes, in order.
@@ -62,7 +63,8 @@ func (t *table) uncounted() int { return t.Len() - t.Marked() }
 func (t *table) uncount() {
 	if t.tree != nil {
 		t.UnmarkAll()
-		t.delta, t.tree = Digest{}, nil
+		t.delta = Digest{}
+		t.tree = nil
 	}
 }
 
@@ -144,7 +146,8 @@ func (s *diskStore) sums(tree *Tree) (Digest, error) {
 			return Digest{}, err
 		}
 		s.mu.RLock()
-		d, uncounted := s.state.digest, 0
+		d := s.state.digest
+		uncounted := 0
 		tables := [...]*table{s.immutable, s.active}
 		for _, t := range tables {
 			if t != nil {
@@ -197,7 +200,8 @@ func (s *diskStore) CountSome() (more bool) {
 			_ = s.fail(err)
 			return false
 		}
-		if left -= n; left <= 0 {
+		left -= n
+		if left <= 0 {
 			return true
 		}
 	}
@@ -212,7 +216,8 @@ func (s *diskStore) fileTree(tree *Tree) (generation uint64, err error) {
 		defer s.installMu.RUnlock()
 	}
 	s.mu.RLock()
-	generation, empty := s.generation, s.emptyFileLocked()
+	generation = s.generation
+	empty := s.emptyFileLocked()
 	s.mu.RUnlock()
 	switch {
 	case tree == nil:
@@ -298,7 +303,8 @@ func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batc
 		u := uncounted{number: uint32(next), key: bytes.Clone(v.Key)}
 		if !immutable && s.immutable != nil {
 			if v, ok := s.immutable.Latest(u.key); ok {
-				u.old, u.known = digestOf(u.key, v.Stored), true
+				u.old = digestOf(u.key, v.Stored)
+				u.known = true
 			}
 		}
 		batch = append(batch, u)

@@ -90,7 +90,8 @@ func (f *storeFile) replace(s *diskStore, b *bolt.File) (old *bolt.File, err err
 	if f.closed {
 		return nil, errors.Join(ErrClosed, b.Close())
 	}
-	if old = f.bolt; old != nil {
+	old = f.bolt
+	if old != nil {
 		s.disk.open.Add(-1)
 	}
 	f.put(s, b)

@@ -52,7 +52,8 @@ func (s *diskStore) LatestIn(key []byte, scratch *[]byte) (vnodes.Record, bool, 
 func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	s.mu.RLock()
 	v, ok := s.latestLocked(key)
-	newest, empty := s.maxTime, s.emptyFileLocked()
+	newest := s.maxTime
+	empty := s.emptyFileLocked()
 	if ok {
 		defer s.mu.RUnlock()
 		return record.Unverified(v.Stored).Stamp, nil // not verified: it has never left memory
@@ -129,7 +130,10 @@ func found(key []byte, v memtable.Version) (vnodes.Record, bool, error) {
 
 // inFileAndUnlock looks key up in the cache and the file. The caller has read-locked mu.
 func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok bool, err error) {
-	id, generation, empty, closed := cache.NewKey(s.cached, key), s.generation, s.emptyFileLocked(), s.closed
+	id := cache.NewKey(s.cached, key)
+	generation := s.generation
+	empty := s.emptyFileLocked()
+	closed := s.closed
 	s.mu.RUnlock()
 	switch {
 	case closed:
@@ -137,11 +141,15 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 	case empty:
 		return r, false, nil
 	}
-	stored, worthCaching := s.disk.cache.Get(id), false
-	if ok = stored != nil; !ok {
+	stored := s.disk.cache.Get(id)
+	ok = stored != nil
+	worthCaching := false
+	if !ok {
 		err = s.lookup(func(b *bolt.Reader) error {
 			return b.Find(key, wait, func(found []byte) error {
-				stored, ok, worthCaching = memory.Clone(found), true, b.Indexed()
+				stored = memory.Clone(found)
+				ok = true
+				worthCaching = b.Indexed()
 				return nil
 			})
 		})

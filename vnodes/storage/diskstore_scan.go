@@ -48,7 +48,8 @@ func (s *diskStore) readMemtables(c *chunk, from []byte, most int) (memtable.Exc
 	if s.closed {
 		return memtable.Excerpt{}, 0, ErrClosed
 	}
-	durable, pages := s.disk.log.Durable(), &c.excerpts
+	durable := s.disk.log.Durable()
+	pages := &c.excerpts
 	if c.latest {
 		durable = wal.MaxPosition
 	}
@@ -133,7 +134,8 @@ func (m *chunkMerge) takeNewer() bool {
 
 func (m *chunkMerge) take(key, stored []byte) bool {
 	r, err := record.Parse(key, stored)
-	if m.err = err; err != nil {
+	m.err = err
+	if err != nil {
 		return false
 	}
 	m.full = !m.c.add(key, &r)
@@ -141,4 +143,7 @@ func (m *chunkMerge) take(key, stored []byte) bool {
 }
 
 // end ends the chunk where the truncated excerpt ends.
-func (m *chunkMerge) end() { m.full, m.c.more = true, true }
+func (m *chunkMerge) end() {
+	m.full = true
+	m.c.more = true
+}

@@ -154,7 +154,8 @@ func (f *filler) finishLocked() (Store, error) {
 func (f *filler) finishFile() (Store, error) {
 	d := f.disk
 	s := d.newStore(f.name)
-	s.id, s.maxTime = f.id, f.maxTime
+	s.id = f.id
+	s.maxTime = f.maxTime
 	// The log has no entries for this file yet.
 	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	part := d.path(f.name) + tempSuffix

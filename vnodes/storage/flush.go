@@ -44,7 +44,8 @@ func (s *diskStore) runFlush(w *flushJob) error {
 	case w.t == nil && errors.Is(err, ErrCorrupt):
 		// Only a compaction failed. Keep serving the intact records, and do not try again.
 		s.mu.Lock()
-		s.use.rewritten, s.use.watermark = s.use.size, w.watermark
+		s.use.rewritten = s.use.size
+		s.use.watermark = w.watermark
 		s.disk.damaged(s, s.name, err)
 		s.mu.Unlock()
 		return err
@@ -73,7 +74,8 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		return nil, s.failed
 	}
 	if s.immutable == nil && s.active.First() != 0 {
-		s.immutable, s.active = s.active, newTable(s.disk.blocks)
+		s.immutable = s.active
+		s.active = newTable(s.disk.blocks)
 		s.immutable.maxTime = s.maxTime
 		s.generation++
 		s.pending.Store(0)
@@ -82,7 +84,8 @@ func (s *diskStore) rotate() (*flushJob, error) {
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
 	w.compact = s.use.needsCompaction(&s.state.digest, func() uint64 { return watermark })
 	if w.t != nil {
-		w.state.maxTime, w.state.covered = w.t.maxTime, w.t.Last()+1
+		w.state.maxTime = w.t.maxTime
+		w.state.covered = w.t.Last() + 1
 	} else if !w.compact || s.closed {
 		return nil, nil
 	}
@@ -124,7 +127,9 @@ func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 		s.updateCache(w.t)
 	}
 	s.mu.Lock()
-	s.immutable, s.state, s.use = nil, *state, use
+	s.immutable = nil
+	s.state = *state
+	s.use = use
 	s.generation++
 	if w.collected {
 		s.active.uncount() // its delta may refer to a collected tombstone
@@ -201,8 +206,8 @@ func packedSize(d *Digest) int64 {
 type fileUse struct {
 	size      int64
 	rewritten int64  // size after the last rewrite; 0 if there was none since the start
-	watermark uint64 // used by that rewrite
-	damaged   bool   // and can be written from its copy
+	watermark uint64 // the tombstone watermark of the last rewrite
+	damaged   bool   // the file is damaged, and can be rewritten from its copy in memory
 }
 
 // needsCompaction reports whether a rewrite would free enough pages or tombstones.
@@ -210,14 +215,18 @@ func (u *fileUse) needsCompaction(d *Digest, watermark func() uint64) bool {
 	if u.damaged || u.size > rewritePages*bolt.PageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
 		return true
 	}
-	tombstones, small := d.Records-d.Live, packedSize(d) < rewritePages*bolt.PageSize()
+	tombstones := d.Records - d.Live
+	small := packedSize(d) < rewritePages*bolt.PageSize()
 	return tombstones > d.Live/2 && (small || tombstones > gcTombstones) && watermark() > u.watermark
 }
 
 // needsCompaction reports whether the store's file is due for compaction.
 func (s *diskStore) needsCompaction() bool {
 	s.mu.RLock()
-	known, id, use, d := s.loaded && !s.closed, s.id, s.use, s.state.digest
+	known := s.loaded && !s.closed
+	id := s.id
+	use := s.use
+	d := s.state.digest
 	s.mu.RUnlock()
 	return known && use.needsCompaction(&d, func() uint64 { return s.disk.watermark(id) })
 }
@@ -259,12 +268,16 @@ func (w *flushJob) estimate(r *bolt.Reader) (touched, fresh float64, err error) 
 		return max(1, float64(w.length(0))/float64(r.PageSize())), 0, nil
 	}
 	samples := min(sampleKeys, n-1)
-	apart, absent, length := 0, 0, w.length(n-1)
+	apart := 0
+	absent := 0
+	length := w.length(n - 1)
 	for i := range samples {
 		at := i * (n - 1) / samples
 		length += w.length(at)
-		key, next := w.t.Key(w.order[at]), w.t.Key(w.order[at+1])
-		between, there := 0, false
+		key := w.t.Key(w.order[at])
+		next := w.t.Key(w.order[at+1])
+		between := 0
+		there := false
 		err := r.Walk(key, func(k, _ []byte) bool {
 			there = there || bytes.Equal(k, key)
 			if between == perPage || bytes.Compare(k, next) >= 0 {

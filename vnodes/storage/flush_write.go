@@ -29,7 +29,7 @@ func (s *diskStore) rewrite(w *flushJob) error {
 		f, err = bolt.OpenUnchecked(part)
 	}
 	if err != nil {
-		_ = s.disk.fsys.Remove(part) // or the next start does
+		_ = s.disk.fsys.Remove(part) // if this fails, the next start removes it
 		if vfs.IsExhausted(err) {
 			err = &vfs.NotCreatedError{Err: err} // makes a failed sync retryable too
 		}
@@ -44,7 +44,7 @@ func (s *diskStore) replaceFile(path string, f *bolt.File, w *flushJob, state *f
 	if err := vfs.RenameDurably(s.disk.fsys, path+tempSuffix, path); err != nil {
 		s.installMu.Unlock()
 		// Either file may have the name now. Not wrapping err makes the failure permanent.
-		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.Close()) //nolint:errorlint // see above
+		return errors.Join(fmt.Errorf("put the new file in place: %v", err), f.Close()) //nolint:errorlint // must not be wrapped
 	}
 	old, err := s.file.replace(s, f)
 	size := fileSize(path)
@@ -72,7 +72,8 @@ func (s *diskStore) copyTo(path string, w *flushJob) (state fileState, err error
 	if s.copy == nil {
 		err = s.view(c.file)
 	} else {
-		c.tree, w.copy = s.copy.tree, new(fileCopy)
+		c.tree = s.copy.tree
+		w.copy = new(fileCopy)
 		err = c.records(s.copy.walk)
 		w.copy.tree = c.tree
 	}
@@ -114,7 +115,8 @@ func (c *merger) records(walk func(from []byte, fn func(key, stored []byte) bool
 
 // fromFile takes a record of the old file; false if the copy has failed.
 func (c *merger) fromFile(key, stored []byte) bool {
-	if c.y.yield(len(stored)); c.dropping.Load() {
+	c.y.yield(len(stored))
+	if c.dropping.Load() {
 		c.err = ErrClosed
 		return false
 	}
@@ -131,7 +133,8 @@ func (c *merger) fromFile(key, stored []byte) bool {
 		break
 	}
 	r, err := record.Parse(key, stored)
-	if c.err = err; err != nil {
+	c.err = err
+	if err != nil {
 		return false
 	}
 	if c.collects(&r) {
@@ -148,7 +151,8 @@ func (c *merger) fromMemtable(key, old []byte) {
 	c.order = c.order[1:]
 	if key != nil {
 		d, err := verifiedDigest(key, old)
-		if c.err = err; err != nil {
+		c.err = err
+		if err != nil {
 			return
 		}
 		c.count().remove(key, d)
@@ -163,7 +167,8 @@ func (c *merger) fromMemtable(key, old []byte) {
 }
 
 func (c *merger) put(key, stored []byte) {
-	if c.w.Put(key, stored); c.job.copy != nil {
+	c.w.Put(key, stored)
+	if c.job.copy != nil {
 		c.job.copy.add(key, stored)
 	}
 }
@@ -211,17 +216,22 @@ func (s *diskStore) update(w *flushJob) error {
 	return s.file.use(s, func(f *bolt.File) error {
 		state := s.state // only flushes change it
 		for rest := w.order; len(rest) > 0; {
-			next, began, hurried := state, time.Now(), s.hurried()
+			next := state
+			began := time.Now()
+			hurried := s.hurried()
 			part := w.nextTransaction(rest, hurried)
 			rest = rest[len(part):]
 			if len(rest) == 0 {
-				next.maxTime, next.covered = w.state.maxTime, w.state.covered
+				// Only the last transaction moves covered. After a crash before it, the log replays the whole memtable.
+				next.maxTime = w.state.maxTime
+				next.covered = w.state.covered
 			}
 			if err := w.commit(f, part, hurried, &next); err != nil {
 				s.installPartial(w, &state)
 				return err
 			}
-			if state = next; len(rest) > 0 && !s.hurried() {
+			state = next
+			if len(rest) > 0 && !s.hurried() {
 				system.Sleep(s.disk.ctx, min(time.Since(began), longestRest))
 			}
 		}
@@ -239,7 +249,8 @@ const longestRest = 20 * time.Millisecond
 func (w *flushJob) nextTransaction(numbers []uint32, hurried bool) []uint32 {
 	records, size := updateRecords, updateBytes
 	if !hurried {
-		records, size = records/gentleShare, size/gentleShare
+		records /= gentleShare
+		size /= gentleShare
 	}
 	n := 0
 	for ; n < min(len(numbers), records) && size > 0; n++ {

@@ -109,7 +109,10 @@ func (s *diskStore) load() error {
 	size := fileSize(s.path())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.id, s.state, s.use.size, s.loaded = id, state, size, true
+	s.id = id
+	s.state = state
+	s.use.size = size
+	s.loaded = true
 	s.maxTime = max(s.maxTime, state.maxTime)
 	return nil
 }
@@ -149,7 +152,7 @@ func createFile(fsys vfs.FS, path, bucket string, meta map[string][]byte) (*bolt
 		f, err = bolt.OpenUnchecked(part)
 	}
 	if err != nil {
-		_ = fsys.Remove(part) // or the next start does
+		_ = fsys.Remove(part) // if this fails, the next start removes it
 		return nil, err
 	}
 	if err := vfs.RenameDurably(fsys, part, path); err != nil {

@@ -196,8 +196,10 @@ func (j *Journal) Apply(changes ...Change) <-chan error {
 func (j *Journal) commitAll() {
 	for {
 		j.mu.Lock()
-		changes, err := j.queue, j.failed
-		if j.queue = nil; len(changes) == 0 {
+		changes := j.queue
+		err := j.failed
+		j.queue = nil
+		if len(changes) == 0 {
 			j.running = false
 			j.mu.Unlock()
 			return

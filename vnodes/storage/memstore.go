@@ -53,7 +53,8 @@ func (f *memFile) enter(writes []Write) {
 	defer f.mu.Unlock()
 	count := tally{&f.digest, &f.tree}
 	for i := range writes {
-		key, r := writes[i].Key, writes[i].Record
+		key := writes[i].Key
+		r := writes[i].Record
 		old, had := f.records.Set(string(key), r)
 		if had {
 			count.remove(key, recordDigest(key, &old))
@@ -192,7 +193,8 @@ func (m *memoryStorage) Create(id Identity, name string) (Store, error) {
 		return nil, fmt.Errorf("create %s: %w", name, fs.ErrExist)
 	}
 	f := &memFile{id: id, number: newFileID()}
-	m.files[name], m.open[f] = f, true
+	m.files[name] = f
+	m.open[f] = true
 	return &memStore{file: f, storage: m}, nil
 }
 

@@ -36,7 +36,7 @@ func (d *Disk) replace(old, s *diskStore) error {
 	return d.reclaimer.Delete(old.path(), func() error {
 		if err := d.move(s, old.name); err != nil {
 			// Either file may have the name now. Not wrapping err makes the failure permanent.
-			return old.fail(fmt.Errorf("put the new file in place: %v", err)) //nolint:errorlint // see above
+			return old.fail(fmt.Errorf("put the new file in place: %v", err)) //nolint:errorlint // must not be wrapped
 		}
 		_ = old.markClosed()    // Sync has found it open
 		_ = old.file.close(old) // it is deleted

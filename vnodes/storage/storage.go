@@ -46,7 +46,8 @@ func IdentityOf(st Store) Identity {
 
 // check reports whether a store stamped id is the one that is asked for.
 func (id Identity) check(asked Identity) error {
-	id.Session, asked.Session = "", ""
+	id.Session = ""
+	asked.Session = ""
 	if id != asked {
 		return fmt.Errorf("file made for %+v, not for %+v: %w", id, asked, ErrCorrupt)
 	}

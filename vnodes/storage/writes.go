@@ -86,7 +86,8 @@ func cutCount(b []byte) (count int, rest []byte, err error) {
 	if width <= 0 {
 		return 0, nil, fmt.Errorf("count of writes: %w", wire.ErrBody)
 	}
-	if rest = b[width:]; n > uint64(len(rest)/MinWriteSize) {
+	rest = b[width:]
+	if n > uint64(len(rest)/MinWriteSize) {
 		return 0, nil, fmt.Errorf("%d writes in %d bytes: %w", n, len(rest), wire.ErrBody)
 	}
 	return int(n), rest, nil

@@ -81,7 +81,8 @@ func Rising(g *ring.Ring, service string) bool {
 // ConfirmRing returns when this node's ring is as new as those of need of the slots.
 func (v *View) ConfirmRing(ctx context.Context, slots []ring.Replica, need int) error {
 	var pings []Exchange
-	got, deadline := 0, v.Deadline(ctx)
+	got := 0
+	deadline := v.Deadline(ctx)
 	for _, s := range slots {
 		if s.Node == v.Self {
 			got++
@@ -93,8 +94,10 @@ func (v *View) ConfirmRing(ctx context.Context, slots []ring.Replica, need int) 
 		return nil
 	}
 	for x := range v.AskAll(ctx, wire.Header{Op: wire.OpPing}, nil, pings, deadline) {
-		if v.CatchUp(ctx, x.Epoch, x.Node, deadline); x.Epoch <= v.Rings.Ring().Epoch {
-			if got++; got == need {
+		v.CatchUp(ctx, x.Epoch, x.Node, deadline)
+		if x.Epoch <= v.Rings.Ring().Epoch {
+			got++
+			if got == need {
 				return nil
 			}
 		}

@@ -38,7 +38,8 @@ type View struct {
 
 // WithDefaults returns a copy of v in which the optional fields are set.
 func (v View) WithDefaults() *View {
-	if v.Log = cmp.Or(v.Log, slog.Default()); v.Timeout <= 0 {
+	v.Log = cmp.Or(v.Log, slog.Default())
+	if v.Timeout <= 0 {
 		v.Timeout = 5 * time.Second
 	}
 	if v.Avoided == nil {

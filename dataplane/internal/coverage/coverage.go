@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	maxQueries      = 64   // that a node coordinates at a time
-	maxParts        = 1024 // of other nodes' queries, each on a connection of its own
+	maxQueries      = 64   // queries that a node coordinates at a time
+	maxParts        = 1024 // parts of other nodes' queries that it serves at a time, each on its own connection
 	defaultParallel = 8
 	maxTries        = 12 // attempts at one partition without a single new key
 )
@@ -62,7 +62,7 @@ type Config struct {
 type Coverage struct {
 	Config
 	queries, parts atomic.Int32 // under way
-	narrowed       sync.Map     // of *query to when it began: those under way that single out partitions
+	narrowed       sync.Map     // the running queries that single out partitions: *query to the time when it began
 
 	stop       context.Context // ends with Close
 	cancel     context.CancelFunc
@@ -159,10 +159,13 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	if err := c.awaitSwitch(ctx); err != nil {
 		return CoverResult{}, err
 	}
-	if !q.divisible {
+	if q.divisible {
+		q.partitions = c.Rings.Ring().Q()
+	} else {
 		c.narrowed.Store(q, time.Now())
 		defer c.narrowed.Delete(q)
-	} else if q.partitions = c.Rings.Ring().Q(); q.partitions != partitions {
+	}
+	if q.partitions != partitions { // a resize has switched meanwhile
 		asked = ring.Partition(0).Children(1, q.partitions)
 	}
 	run, end := q.begin(ctx)

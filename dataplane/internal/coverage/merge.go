@@ -39,7 +39,10 @@ type position struct {
 // passed reports whether key lies at or before p.
 func (p *position) passed(key []byte) bool { return p.begun && bytes.Compare(key, p.key) <= 0 }
 
-func (p *position) advance(key []byte) { p.begun, p.key = true, append(p.key[:0], key...) }
+func (p *position) advance(key []byte) {
+	p.begun = true
+	p.key = append(p.key[:0], key...)
+}
 
 // combiner merges two versions of an item.
 type combiner func(a, b *wire.Item) (wire.Item, error)
@@ -86,7 +89,8 @@ func (m *merger) run(combine combiner, deliver func(source int, it *wire.Item) e
 	if err := m.start(); err != nil {
 		return err
 	}
-	heads, at := m.heads, m.at
+	heads := m.heads
+	at := m.at
 	var merged wire.Item
 	for {
 		w := newest(heads)
@@ -265,7 +269,8 @@ func (s *remoteSource) read() error {
 	case f.Kind != wire.KindChunk:
 		return wire.Errorf(wire.BadRequest, "frame of kind %d in a stream of items", f.Kind)
 	}
-	s.rest, s.last = f.Body, f.Flags&wire.FlagLast != 0
+	s.rest = f.Body
+	s.last = f.Flags&wire.FlagLast != 0
 	return nil
 }
 

@@ -20,7 +20,7 @@ import (
 type query struct {
 	c          *Coverage
 	cancel     context.CancelFunc // ends the readers
-	partitions int                // of the ring when it began
+	partitions int                // how many the ring had when the query began
 	divisible  bool               // it continues in the children after a resize: it does not single out partitions
 	service    uint32
 	info       wire.ServiceInfo
@@ -36,7 +36,7 @@ type query struct {
 	emit func(CoverItem) error
 
 	mu        sync.Mutex // held for a few instructions
-	failed    error      // of emit, or of merge
+	failed    error      // the first error of emit or merge
 	missing   []*partitionReader
 	graceEnds time.Time // wait for down nodes until then; zero until the first wait
 }
@@ -175,7 +175,8 @@ const hintsWait = time.Second
 func (c *Coverage) hintStores(ctx context.Context, service uint32) (found map[ring.Partition][]origin, silent []ring.NodeID) {
 	var requests []cluster.Exchange
 	for _, node := range c.Members() {
-		if silent = append(silent, node); c.Reachable(node) {
+		silent = append(silent, node)
+		if c.Reachable(node) {
 			requests = append(requests, cluster.Exchange{Node: node})
 		}
 	}
@@ -209,7 +210,7 @@ type origin struct {
 type partitionReader struct {
 	q     *query
 	p     ring.Partition
-	of    int        // partitions
+	of    int        // the number of partitions in the ring that p belongs to
 	ring  *ring.Ring // of the last attempt
 	parts []origin   // of the last attempt, hints first
 	hints []origin
@@ -307,7 +308,8 @@ func (r *partitionReader) read(ctx context.Context) error {
 			return &sourceError{i, err}
 		}
 		defer s.close()
-		if m.sources = append(m.sources, s); part.hintsFor != "" {
+		m.sources = append(m.sources, s)
+		if part.hintsFor != "" {
 			if err := m.start(); err != nil { // before any slot is opened
 				return err
 			}
@@ -359,7 +361,8 @@ func (r *partitionReader) prepareRetry(ctx context.Context, err error, tries int
 		part := r.parts[e.source]
 		r.bad = append(r.bad, part)
 		we, ok := errors.AsType[*wire.Error](e.err)
-		if r.refusal = nil; ok && refuses(we) {
+		r.refusal = nil
+		if ok && refuses(we) {
 			r.refusal = we
 		}
 		if ok && part.node != c.Self {
@@ -398,6 +401,7 @@ func (r *partitionReader) confirmedRing(ctx context.Context) (*ring.Ring, error)
 		err := c.ConfirmRing(ctx, slots, cluster.CoverQuorum(r.q.r, len(slots)))
 		switch {
 		case c.Rings.Ring().Gen(r.p) != g.Gen(r.p):
+			continue // the slots have changed meanwhile: confirm with the new ones
 		case err != nil:
 			return g, errTooFew
 		default:

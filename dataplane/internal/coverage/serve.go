@@ -37,7 +37,9 @@ func (c *Coverage) ServeStream(ctx context.Context, s FrameStream, first wire.Fr
 		return
 	}
 	e := cluster.AsError(err)
-	h.Kind, h.Code, h.Epoch = wire.KindReply, e.Code, max(e.Epoch, c.Epoch())
+	h.Kind = wire.KindReply
+	h.Code = e.Code
+	h.Epoch = max(e.Epoch, c.Epoch())
 	if err := s.WriteFrame(&h, []byte(e.Message)); err == nil {
 		_ = s.Flush() // the other side sees a broken stream
 	}
@@ -68,13 +70,15 @@ func (c *Coverage) streamItems(ctx context.Context, s FrameStream, h wire.Header
 		if err == nil {
 			err = s.Flush()
 		}
-		if chunk = chunk[:0]; err != nil {
+		chunk = chunk[:0]
+		if err != nil {
 			return errors.Join(errStream, err)
 		}
 		return nil
 	}
 	err = c.Local.Cover(ctx, &call, func(it *wire.Item) error {
-		if chunk = wire.AppendItem(chunk, it); len(chunk) < chunkSize && time.Since(sent) < chunkDelay {
+		chunk = wire.AppendItem(chunk, it)
+		if len(chunk) < chunkSize && time.Since(sent) < chunkDelay {
 			return nil
 		}
 		return send()
@@ -167,10 +171,12 @@ func (c *chunker) add(it CoverItem) error {
 		}
 	}
 	if len(c.buf) == 0 {
-		c.partition, c.node = it.Partition, it.Node
+		c.partition = it.Partition
+		c.node = it.Node
 		c.buf = wire.AppendCoverPart(c.buf, &wire.CoverPart{Partition: uint16(it.Partition), Node: string(it.Node)})
 	}
-	if c.buf = wire.AppendItem(c.buf, &it.Item); len(c.buf) < chunkSize {
+	c.buf = wire.AppendItem(c.buf, &it.Item)
+	if len(c.buf) < chunkSize {
 		return nil
 	}
 	return c.flush()

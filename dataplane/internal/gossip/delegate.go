@@ -174,7 +174,8 @@ func (d *delegate) notify(ctx context.Context) {
 		case <-d.more:
 		}
 		d.mu.Lock()
-		nodes, epoch := d.nodes, d.epoch
+		nodes := d.nodes
+		epoch := d.epoch
 		d.nodes = make(map[ring.NodeID]nodeEvent)
 		news := epoch.epoch > d.notified && epoch.node != d.cfg.Identity.NodeID
 		d.notified = epoch.epoch
@@ -222,7 +223,10 @@ func (b epochBroadcast) Finished() {}
 // address, which memberlist knows, the epoch, which changes too often, and the generation, which
 // the epoch contains.
 func encodeMeta(n wire.Introduction) ([]byte, error) {
-	n.ClusterID, n.GossipAddr, n.Epoch, n.Generation = "", "", 0, wire.Generation{}
+	n.ClusterID = ""
+	n.GossipAddr = ""
+	n.Epoch = 0
+	n.Generation = wire.Generation{}
 	meta, err := json.Marshal(n)
 	if err != nil {
 		return nil, fmt.Errorf("encode introduction: %w", err)
@@ -266,7 +270,9 @@ func (c *counters) update(change func(*GossipFigures)) {
 // Figures returns this node's gossip statistics.
 func (g *Gossip) Figures() (x GossipFigures) {
 	g.delegate.counters.update(func(f *GossipFigures) { x = *f })
-	x.Alive, x.Health, x.Queued = g.list.NumMembers(), g.list.GetHealthScore(), g.delegate.broadcasts.NumQueued()
+	x.Alive = g.list.NumMembers()
+	x.Health = g.list.GetHealthScore()
+	x.Queued = g.delegate.broadcasts.NumQueued()
 	return x
 }
 

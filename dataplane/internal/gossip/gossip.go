@@ -167,7 +167,8 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 	c.Name = string(cfg.Identity.NodeID)
 	c.Label = cfg.Identity.ClusterID
 	c.SecretKey = cfg.Key
-	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = true, true
+	c.GossipVerifyIncoming = true
+	c.GossipVerifyOutgoing = true
 	c.RequireNodeNames = true // a packet that reaches another node, on a port used before, is dropped
 	c.PushPullInterval = 15 * time.Second
 	c.DeadNodeReclaimTime = 30 * time.Second
@@ -176,7 +177,10 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 	c.Logger = memberlistLogger(cfg.Logger, d.counters.countLog)
 	// There is no merge delegate: it could only reject a whole state exchange because of one node
 	// that may just not be known here yet.
-	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
+	c.Delegate = d
+	c.Events = d
+	c.Alive = d
+	c.Ping = d
 	return c, nil
 }
 
@@ -185,7 +189,8 @@ func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error
 func (g *Gossip) Join(addrs []string) (int, error) {
 	named := make([]string, len(addrs))
 	for i, a := range addrs {
-		if named[i] = a; !strings.Contains(a, "/") {
+		named[i] = a
+		if !strings.Contains(a, "/") {
 			named[i] = "seed/" + a // memberlist wants a name, and checks it only for packets
 		}
 	}

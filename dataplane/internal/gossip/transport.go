@@ -48,9 +48,13 @@ type netTransport struct {
 func listen(nw network.Network, c *memberlist.Config, counters *counters, budget *memory.Budget) (*netTransport, error) {
 	t := &netTransport{net: nw, counters: counters, log: c.Logger, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	tries, rest := 5, 10*time.Millisecond // a child process between fork and exec may still hold the port
+	// A child process between fork and exec may still hold the port.
+	tries := 5
+	rest := 10 * time.Millisecond
 	if c.BindPort == 0 {
-		tries, rest = 10, 0 // a port that is free for TCP may be taken for UDP
+		// A port that is free for TCP may be taken for UDP.
+		tries = 10
+		rest = 0
 	}
 	addr := net.JoinHostPort(c.BindAddr, strconv.Itoa(c.BindPort))
 	err := t.listen(addr)
@@ -182,7 +186,9 @@ func (t *netTransport) DialAddressTimeout(to memberlist.Address, timeout time.Du
 // Shutdown implements memberlist.Transport.
 func (t *netTransport) Shutdown() error {
 	t.cancel()
-	_, _ = t.tcp.Close(), t.udp.Close() // it may be called again
+	// The errors are dropped because the sockets may be closed already.
+	_ = t.tcp.Close()
+	_ = t.udp.Close()
 	t.readers.Wait()
 	return nil
 }

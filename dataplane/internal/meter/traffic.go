@@ -103,18 +103,22 @@ func (m *Meter) Record(service uint32, name string, op wire.Op, call *wire.Call,
 	if t == nil || op == wire.OpQuery && codec.QueryFeed.Is(call.Body) && name == codec.Service { // polls would look like hot keys
 		return
 	}
-	b, write := t.bucket(name, call.Bucket), op != wire.OpQuery
+	b := t.bucket(name, call.Bucket)
+	write := op != wire.OpQuery
 	b.count(write, code)
 	place := t.reservoirPlace()
 	if wait.Transit > took {
 		wait.For = ""
 	}
-	if took += wait.Transit; place >= trafficSamples && took < SlowRequest || !t.mu.TryLock() {
+	took += wait.Transit
+	if place >= trafficSamples && took < SlowRequest || !t.mu.TryLock() {
 		return
 	}
 	defer t.mu.Unlock()
 	r := SeenRequest{At: time.Now(), Took: took, Write: write, Code: code, WaitedFor: wait.For}
-	r.BucketID, r.size, r.hash = b.id, len(call.Key), maphash.Bytes(trafficSeed, call.Key)
+	r.BucketID = b.id
+	r.size = len(call.Key)
+	r.hash = maphash.Bytes(trafficSeed, call.Key)
 	copy(r.head[:], call.Key)
 	if place < trafficSamples {
 		t.samples[place] = r
@@ -194,13 +198,16 @@ func (t *trafficMeter) snapshot() Traffic {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all.Samples, all.Slow = occupied(t.samples[:]), occupied(t.slow[:])
+	all.Samples = occupied(t.samples[:])
+	all.Slow = occupied(t.slow[:])
 	return all
 }
 
 func (b *bucketMeter) appendCounts(to []BucketCounts) []BucketCounts {
 	c := BucketCounts{BucketID: b.id, Errors: b.errors.Load()} // first, so that they never exceed the requests
-	c.Reads, c.Writes, c.LastError = b.reads.Load(), b.writes.Load(), wire.Code(b.lastError.Load())
+	c.Reads = b.reads.Load()
+	c.Writes = b.writes.Load()
+	c.LastError = wire.Code(b.lastError.Load())
 	if c.Reads+c.Writes == 0 {
 		return to
 	}

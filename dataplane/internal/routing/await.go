@@ -83,14 +83,16 @@ func (w *wait) first() ring.NodeID {
 func (w *wait) ask(node ring.NodeID) {
 	i := cluster.SlotIndex(w.slots, node)
 	for next := 0; i < 0 || !w.worthAsking(i); next++ {
-		if i = next; i == len(w.slots) {
+		i = next
+		if i == len(w.slots) {
 			w.finish(wire.Unavailable, message("no leader of partition %d could be reached", w.part))
 			return
 		}
 	}
 	w.tried |= 1 << i
 	h := header(wire.OpAwait, 0, w.service, w.ring, w.part)
-	if node = w.slots[i].Node; node == w.r.Self {
+	node = w.slots[i].Node
+	if node == w.r.Self {
 		w.r.AwaitHere(w.ctx, &wire.Request{Op: h.Op, Service: h.Service, Partition: h.Partition, Gen: h.Gen, Epoch: h.Epoch, Call: w.call, Replier: w})
 		return
 	}

@@ -46,7 +46,8 @@ func (r *Router) single(ctx context.Context, op wire.Op, service string, call wi
 		}
 	}
 	w := r.newWindow(ctx, op, service, []wire.Call{call})
-	w.restored, w.account = p, nil // the caller accounts for a single reply
+	w.restored = p
+	w.account = nil // the caller accounts for a single reply
 	w.run(0, span)
 	w.wait(ctx)
 	return w.result(ctx, 0)

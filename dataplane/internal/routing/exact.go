@@ -93,7 +93,8 @@ func (o *operation) endRound() {
 		if x.CatchingUp {
 			continue
 		}
-		if voters++; o.r.Reachable(x.Node) {
+		voters++
+		if o.r.Reachable(x.Node) {
 			up++
 		}
 	}

@@ -105,8 +105,11 @@ func (w *write) missed(i int, unreachable bool) {
 		w.mu.Unlock()
 		return
 	}
-	node, hintNode := w.nodes[i], w.hintNodeFor(i)
-	w.state[i], w.hintNode[i], w.unreachable[i] = hinting, hintNode, unreachable
+	node := w.nodes[i]
+	hintNode := w.hintNodeFor(i)
+	w.state[i] = hinting
+	w.hintNode[i] = hintNode
+	w.unreachable[i] = unreachable
 	w.mu.Unlock()
 	if hintNode == "" {
 		w.hintLocally(i, node)
@@ -130,7 +133,8 @@ func (w *write) hintNodeFor(i int) ring.NodeID {
 // hint sends the effect for node in slot i to hintNode.
 func (w *write) hint(i int, node, hintNode ring.NodeID) {
 	h := w.fresh
-	h.Slot, h.Flags = uint8(i), wire.FlagFallback
+	h.Slot = uint8(i)
+	h.Flags = wire.FlagFallback
 	if w.sloppy {
 		h.Flags |= wire.FlagCounts
 	}
@@ -165,7 +169,8 @@ func (w *write) hintLocally(i int, node ring.NodeID) {
 func (w *write) hintEnds(i int, s slotState, hintNode ring.NodeID) {
 	w.mu.Lock()
 	if w.state[i] == hinting {
-		w.state[i], w.hintNode[i] = s, hintNode
+		w.state[i] = s
+		w.hintNode[i] = hintNode
 	}
 	w.mu.Unlock()
 	w.checkQuorum()

@@ -81,7 +81,8 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 	if o.info.N == 1 && flags&wire.FlagFallback == 0 && o.r.Held(node, o.service, o.part) {
 		flags |= wire.FlagHeld
 	}
-	begun, until := time.Now(), o.tryDeadline()
+	begun := time.Now()
+	until := o.tryDeadline()
 	o.ask(node, o.header(o.op, flags), body, until, func(f wire.Frame, err error) {
 		code, epoch, body := cluster.Outcome(f, err)
 		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {

@@ -29,7 +29,8 @@ func (h *hedges) add(q *read) {
 	due := time.Now().Add(hedgeAfter)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.reads = append(h.reads, hedged{q, due}); !h.armed {
+	h.reads = append(h.reads, hedged{q, due})
+	if !h.armed {
 		h.armed = true
 		time.AfterFunc(hedgeAfter, h.fire)
 	}
@@ -39,7 +40,7 @@ func (h *hedges) fire() {
 	due := h.takeDue()
 	defer clear(due)
 	for _, x := range due {
-		if x.q.canHedge(1) {
+		if wanted := x.q.wantAnother(); wanted {
 			x.q.askReplicas()
 			h.add(x.q)
 		}
@@ -48,14 +49,16 @@ func (h *hedges) fire() {
 
 // takeDue dequeues the reads whose time has come, and sets the timer for the next one.
 func (h *hedges) takeDue() (due []hedged) {
-	now, n := time.Now(), 0
+	now := time.Now()
+	n := 0
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for n < len(h.reads) && !h.reads[n].due.After(now) {
 		n++
 	}
 	due, h.reads = h.reads[:n], h.reads[n:]
-	if h.armed = len(h.reads) > 0; h.armed {
+	h.armed = len(h.reads) > 0
+	if h.armed {
 		time.AfterFunc(max(h.reads[0].due.Sub(now), hedgeSlack), h.fire)
 	} else {
 		h.reads = nil
@@ -63,12 +66,22 @@ func (h *hedges) takeDue() (due []hedged) {
 	return due
 }
 
-// canHedge reports whether the read is open and has a replica left to ask. If so, it wants that many more replies.
-func (q *read) canHedge(more int) (can bool) {
+// canHedge reports whether the read is open and has a replica left to ask.
+func (q *read) canHedge() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if can = !q.closed && q.next < q.n; can {
-		q.want += more
+	return q.canHedgeLocked()
+}
+
+func (q *read) canHedgeLocked() bool { return !q.closed && q.next < q.n }
+
+// wantAnother makes the read want one more reply. It returns false if the read cannot be hedged.
+func (q *read) wantAnother() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.canHedgeLocked() {
+		return false
 	}
-	return can
+	q.want++
+	return true
 }

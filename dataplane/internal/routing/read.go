@@ -30,10 +30,10 @@ type read struct {
 	needPR    int           // how many of them must be primaries
 	fallbacks []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
 	head      wire.Header   // header template for an OpRead; Slot is set per replica
-	body      []byte        // the encoded call; guarded by mu, like the next
-	own       own
 
-	mu       sync.Mutex              // held for arithmetic only, never across a call out
+	mu       sync.Mutex // held for arithmetic only, never across a call out
+	body     []byte     // the encoded call
+	own      own
 	order    [ring.MaxReplicas]uint8 // slots to ask, in this order
 	up       int                     // order[:up] are slots whose nodes are up; fallbacks follow
 	n, next  int                     // the length of order, and the next entry to ask
@@ -54,7 +54,8 @@ type read struct {
 func (o *operation) read(me int) {
 	q := &read{o: o, slots: o.slots, me: me}
 	readable := q.choose()
-	q.need, q.needPR = readQuorum(&o.info, &o.call, readable), cluster.PrimaryQuorum(o.call.Primary, readable)
+	q.need = readQuorum(&o.info, &o.call, readable)
+	q.needPR = cluster.PrimaryQuorum(o.call.Primary, readable)
 	switch {
 	case q.needPR > readable:
 		o.finish(wire.QuorumNotMet, cluster.TooMany("pr", q.needPR, readable))
@@ -81,9 +82,10 @@ func (o *operation) read(me int) {
 
 // start asks the first replicas.
 func (q *read) start() {
-	q.want, q.replies = q.need, q.room[:0]
+	q.want = q.need
+	q.replies = q.room[:0]
 	q.askReplicas()
-	if q.canHedge(0) && !q.o.r.Off.Has(fastpath.Hedges) {
+	if q.canHedge() && !q.o.r.Off.Has(fastpath.Hedges) {
 		q.o.r.hedges.add(q)
 	}
 }
@@ -92,7 +94,8 @@ func (q *read) start() {
 // which take turns; avoided ones come last. It returns how many slots are readable, up or not.
 func (q *read) choose() (readable int) {
 	k := len(q.slots)
-	q.order[0], q.n = uint8(q.me), 1
+	q.order[0] = uint8(q.me)
+	q.n = 1
 	start := 0
 	if k > 2 {
 		start = int(q.o.r.turn.Add(1) / readTurn % uint32(k))
@@ -184,9 +187,14 @@ func (q *read) ask(i int) {
 		q.askHere()
 		return
 	}
-	node, h, call := q.slots[i].Node, q.head, q.o.call
-	if h.Slot = uint8(i); q.isFallback(i) {
-		node, h.Flags, call.For = q.fallbacks[i], wire.FlagFallback, string(node)
+	node := q.slots[i].Node
+	h := q.head
+	call := q.o.call
+	h.Slot = uint8(i)
+	if q.isFallback(i) {
+		h.Flags = wire.FlagFallback
+		call.For = string(node)
+		node = q.fallbacks[i]
 	}
 	done := func(f wire.Frame, err error) {
 		code, epoch, body := cluster.Outcome(f, err)
@@ -198,7 +206,9 @@ func (q *read) ask(i int) {
 	}
 	body, own := q.encoded()
 	if own.reply != nil && digestSize+len(body) <= wire.MaxBody && q.o.r.Digests(node) {
-		h.Flags, body, done = wire.FlagDigest, slices.Concat(own.digest, body), own.expand(done)
+		h.Flags = wire.FlagDigest
+		body = slices.Concat(own.digest, body)
+		done = own.expand(done)
 	}
 	q.o.ask(node, h, body, q.o.deadline, done)
 }
@@ -229,7 +239,8 @@ func (q *read) askHere() {
 		}
 	}
 	later := req
-	later.Deadline, later.Replier = q.o.deadline, q
+	later.Deadline = q.o.deadline
+	later.Replier = q
 	q.o.dispatch(&later)
 }
 
@@ -251,13 +262,16 @@ func (q *read) keep(reply []byte) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.own = kept; q.closed || len(reply) <= wire.LongBody {
+	q.own = kept
+	if q.closed || len(reply) <= wire.LongBody {
 		return true
 	}
-	if q.closed = !q.o.budget.Take(len(reply)); !q.closed {
-		q.held = len(reply)
+	if !q.o.budget.Take(len(reply)) {
+		q.closed = true
+		return false
 	}
-	return !q.closed
+	q.held = len(reply)
+	return true
 }
 
 // Replicas usually agree. A coordinator that has one long reply sends its digest with the next read, and a
@@ -293,7 +307,8 @@ func (o own) expand(done func(wire.Frame, error)) func(wire.Frame, error) {
 		case f.Body[0] == digestElse:
 			f.Body = f.Body[1:]
 		default:
-			f.Code, f.Body = wire.Internal, message("the answer to a digest has the unknown form %d", f.Body[0])
+			f.Code = wire.Internal
+			f.Body = message("the answer to a digest has the unknown form %d", f.Body[0])
 		}
 		done(f, err)
 	}

@@ -27,7 +27,8 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 	if !a.ended {
 		return a, ended
 	}
-	if ended = time.Now(); outside {
+	ended = time.Now()
+	if outside {
 		r.Meter.Record(service, t.info.Name, wire.OpQuery, call, a.code, a.body, ended.Sub(began), meter.Wait{Transit: transit})
 	}
 	return a, ended
@@ -54,7 +55,11 @@ func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call, beg
 	if t.info, ok = r.Local.Service(service); !ok {
 		return false
 	}
-	t.r, t.service, t.call, t.ring, t.exact = r, service, *call, r.Rings.Ring(), t.info.IsExact(call.Bucket)
+	t.r = r
+	t.service = service
+	t.call = *call
+	t.ring = r.Rings.Ring()
+	t.exact = t.info.IsExact(call.Bucket)
 	t.began = began
 	props := r.Buckets(call.Bucket)
 	props.Fill(&t.call, op == wire.OpQuery)
@@ -64,9 +69,11 @@ func (t *route) find(r *Router, op wire.Op, service uint32, call *wire.Call, beg
 // read runs a query of partition p on the local replica, under readNow's conditions. Otherwise it
 // returns the zero result.
 func (t *route) read(p ring.Partition, key, body []byte, outside bool) result {
-	g, c := t.ring, &t.call
+	g := t.ring
+	c := &t.call
 	slots := g.Replicas(p, t.info.N)
-	me, readable := cluster.SlotIndex(slots, t.r.Self), 0
+	me := cluster.SlotIndex(slots, t.r.Self)
+	readable := 0
 	for i := range slots {
 		if !slots[i].CatchingUp {
 			readable++

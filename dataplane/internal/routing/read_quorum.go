@@ -49,7 +49,8 @@ func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, b
 func (q *read) record(i int, node ring.NodeID, code wire.Code, epoch uint64, body []byte) (step readStep) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open--; q.closed {
+	q.open--
+	if q.closed {
 		return askMore
 	}
 	switch {
@@ -172,7 +173,7 @@ func readQuorum(info *wire.ServiceInfo, c *wire.Call, readable int) int {
 // Bounds of read repair.
 const (
 	repairsQueued = 1024                   // more are dropped: another read, or anti-entropy, finds the difference again
-	repairsAtOnce = 4                      // that ask replicas
+	repairsAtOnce = 4                      // repairs that ask replicas at a time
 	repairAfter   = 100 * time.Millisecond // replicas mostly differ because a write is under way: it settles meanwhile
 	repairTimeout = 2 * time.Second        // for the answers of all replicas, twice in a repair
 )
@@ -217,12 +218,16 @@ func (r *Router) Repairs() RepairCounts {
 // repairLater schedules the repair of o's key, unless there is one. It does not block, and copies what o's caller may
 // change once it has been answered.
 func (o *operation) repairLater() {
-	r, x, key := o.r, &o.r.repairs, repairKey{o.service, o.call.Bucket, string(o.call.Key)}
+	r := o.r
+	x := &o.r.repairs
+	key := repairKey{o.service, o.call.Bucket, string(o.call.Key)}
 	if r.Reconciler == nil || !x.add(key) {
 		return
 	}
-	call, info := o.call, o.info
-	call.Key, call.Body = []byte(key.key), bytes.Clone(call.Body)
+	call := o.call
+	info := o.info
+	call.Key = []byte(key.key)
+	call.Body = bytes.Clone(call.Body)
 	r.goroutines.Go(func() {
 		defer x.remove(key)
 		if system.Sleep(r.stop, repairAfter) {
@@ -260,7 +265,8 @@ func (r *Router) repair(service uint32, info *wire.ServiceInfo, call *wire.Call)
 		return
 	}
 	g := r.Rings.Ring()
-	part, read := g.Locate(call.Bucket, call.Key), wire.AppendCall(nil, call)
+	part := g.Locate(call.Bucket, call.Key)
+	read := wire.AppendCall(nil, call)
 	var requests []cluster.Exchange
 	for i, s := range g.Replicas(part, info.N) {
 		if !s.CatchingUp && r.Up(s.Node) {

@@ -67,7 +67,8 @@ func New(c Config) *Router {
 	}
 	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
 	r := &Router{Config: c}
-	r.repairs.keys, r.repairs.running = map[repairKey]struct{}{}, make(chan struct{}, repairsAtOnce)
+	r.repairs.keys = map[repairKey]struct{}{}
+	r.repairs.running = make(chan struct{}, repairsAtOnce)
 	r.writes.queues = map[writeQueueID]*writeQueue{}
 	r.stop, r.cancel = context.WithCancel(context.Background())
 	r.waits.open, r.waits.cancel = context.WithCancel(r.stop)
@@ -135,7 +136,8 @@ func (r *Router) do(o *operation) {
 			o.finish(wire.Deadline, message("command dropped: the node or its connection was paused"))
 			return
 		}
-		if o.ran = o.call.Age > 0; o.call.ID == 0 {
+		o.ran = o.call.Age > 0
+		if o.call.ID == 0 {
 			o.call.ID = max(rand.Uint64(), 1)
 		}
 	}
@@ -147,7 +149,8 @@ func (r *Router) do(o *operation) {
 		o.finish(wire.Refused, resized())
 		return
 	}
-	if o.partitions = cmp.Or(o.partitions, g.Q()); !restores {
+	o.partitions = cmp.Or(o.partitions, g.Q())
+	if !restores {
 		o.part = g.Locate(o.call.Bucket, o.call.Key)
 	}
 	o.plan()
@@ -162,15 +165,15 @@ func early(end time.Time) time.Time { return end.Add(-min(time.Until(end)/10, an
 // Bounds of what a node does for all its callers together.
 const (
 	maxOperations     = 32 << 10  // commands and queries under way, twice a peer's
-	maxOperationBytes = 256 << 20 // of their keys and bodies
+	maxOperationBytes = 256 << 20 // bytes in the keys and bodies of the operations under way
 )
 
 // load counts a node's operations in flight, from all listeners, and rejects those over its bounds. The
 // bounds exceed those of any one vnode or peer, so a hung one cannot use them up.
 type load struct {
 	operations atomic.Int64
-	parked     atomic.Int64 // those of them that wait for a resize
-	bytes      atomic.Int64 // of their keys and bodies
+	parked     atomic.Int64 // operations that wait for a resize
+	bytes      atomic.Int64 // bytes in the keys and bodies of all operations
 }
 
 // UnderWay tells how many operations this node coordinates now, and the bytes of their keys and bodies.
@@ -181,7 +184,8 @@ func (r *Router) UnderWay() (operations, bytes int64) {
 // take admits an operation, or refuses it.
 func (l *load) take(c *wire.Call) *wire.Error {
 	size := callSize(c)
-	operations, bytes := l.operations.Add(1), l.bytes.Add(size)
+	operations := l.operations.Add(1)
+	bytes := l.bytes.Add(size)
 	switch {
 	case operations > maxOperations:
 		l.give(c)

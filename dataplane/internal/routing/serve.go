@@ -93,7 +93,8 @@ func (r *Router) serveCall(in Inbound) {
 	}
 	if in.Origin != nil {
 		o.began, o.transit, o.delayed = in.Origin.Arrival()
-		o.budget, o.received = in.Origin.Budget(), in.Body
+		o.budget = in.Origin.Budget()
+		o.received = in.Body
 	}
 	r.do(o)
 }

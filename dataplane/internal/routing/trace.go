@@ -58,7 +58,8 @@ func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, s
 	if r.Tracer == nil || !parent.Sampled() && (parent != nil || from != "") {
 		return nil
 	}
-	name, partition := "command", -1
+	name := "command"
+	partition := -1
 	if op == wire.OpQuery {
 		name = "query"
 	}
@@ -75,7 +76,8 @@ func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time
 		about := wire.SpanInfo{Kind: wire.SpanClient, Service: o.info.Name, Partition: int(o.part), Peer: string(node)}
 		if s := o.r.Tracer.Start(o.span.Trace(), traceName(h.Op, h.Flags), about); s != nil {
 			to := done
-			h.Trace, done = s.Trace(), func(f wire.Frame, err error) {
+			h.Trace = s.Trace()
+			done = func(f wire.Frame, err error) {
 				code, _, _ := cluster.Outcome(f, err)
 				s.End(code)
 				to(f, err)

@@ -49,7 +49,8 @@ func (r *Router) newWindow(ctx context.Context, op wire.Op, service string, call
 		r: r, op: op, service: wire.ServiceID(service), name: service, began: time.Now(), end: r.Deadline(ctx), parent: r.traceOf(ctx),
 		calls: calls, answers: make([]result, len(calls)), left: len(calls),
 	}
-	if w.deadline = early(w.end); op == wire.OpQuery {
+	w.deadline = early(w.end)
+	if op == wire.OpQuery {
 		w.account = memory.AccountOf(ctx)
 		w.budget = w.account.Budget()
 	}
@@ -173,7 +174,8 @@ func (w *window) answer(i int, a result, took time.Duration, waitedFor ring.Node
 		w.refused.Store(true)
 	}
 	w.answers[i] = a
-	if w.left--; w.left == 0 && w.done != nil {
+	w.left--
+	if w.left == 0 && w.done != nil {
 		close(w.done)
 	}
 }

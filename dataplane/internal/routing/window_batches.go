@@ -102,10 +102,14 @@ func (b *readBatch) send(t *route) {
 func (b *readBatch) encode(head wire.Call) []byte {
 	first := &b.w.calls[b.queries[0].index]
 	if len(b.queries) == 1 {
-		head.Key, head.Body, head.Flags = first.Key, first.Body, 0
+		head.Key = first.Key
+		head.Body = first.Body
+		head.Flags = 0
 		return wire.AppendCall(make([]byte, 0, head.Size()), &head)
 	}
-	head.Key, head.Body, head.Flags = nil, nil, wire.CallBatch
+	head.Key = nil
+	head.Body = nil
+	head.Flags = wire.CallBatch
 	body := wire.AppendCall(make([]byte, 0, head.Size()+len(b.queries)*(4+len(first.Key)+len(first.Body))), &head)
 	for _, q := range b.queries {
 		c := &b.w.calls[q.index]
@@ -115,7 +119,9 @@ func (b *readBatch) encode(head wire.Call) []byte {
 }
 
 func (b *readBatch) answered(f wire.Frame, err error) {
-	took, rest, ok := b.w.age(), f.Body, err == nil && f.Code == wire.OK
+	took := b.w.age()
+	rest := f.Body
+	ok := err == nil && f.Code == wire.OK
 	for _, q := range b.queries {
 		a := wire.BatchedReply{Body: f.Body}
 		if ok && len(b.queries) > 1 {
@@ -136,7 +142,8 @@ func (r *Router) serveReadBatch(service uint32, batch *wire.Call, to wire.Replie
 		to.Reply(wire.Unavailable, r.Epoch(), message("this node takes no batches at the moment"))
 		return
 	}
-	replies, size := make([]wire.BatchedReply, 0, 16), 0
+	replies := make([]wire.BatchedReply, 0, 16)
+	size := 0
 	for rest := batch.Body; len(rest) > 0 && size < maxBatchReply; {
 		var c wire.BatchedCall
 		var ok bool
@@ -148,7 +155,8 @@ func (r *Router) serveReadBatch(service uint32, batch *wire.Call, to wire.Replie
 		if !a.ended {
 			a.code = wire.Unavailable
 		}
-		replies, size = append(replies, wire.BatchedReply{Code: a.code, Body: a.body}), size+5+len(a.body)
+		replies = append(replies, wire.BatchedReply{Code: a.code, Body: a.body})
+		size += 5 + len(a.body)
 	}
 	body := make([]byte, 0, size)
 	for i := range replies {
@@ -224,7 +232,8 @@ func (x *writeBatcher) enqueue(id writeQueueID, w *window, i int) {
 		x.schedule(q)
 		q.open = newWriteBatch(q, w)
 	}
-	b, c := q.open, &w.calls[i]
+	b := q.open
+	c := &w.calls[i]
 	b.op.call.Body = (&wire.BatchedCall{Partition: uint16(id.partition), Key: c.Key, Body: c.Body}).Append(b.op.call.Body)
 	b.commands = append(b.commands, batchedCommand{w, i})
 	if w.deadline.Before(b.op.deadline) {
@@ -251,7 +260,8 @@ func (b *writeBatch) takes(w *window) bool {
 // schedule makes q's open batch due. mu is held.
 func (x *writeBatcher) schedule(q *writeQueue) {
 	if b := q.open; b != nil && !b.due {
-		b.due, x.due = true, append(x.due, b)
+		b.due = true
+		x.due = append(x.due, b)
 		q.underWay++
 	}
 }
@@ -269,7 +279,8 @@ func (x *writeBatcher) startSender(r *Router) {
 func (x *writeBatcher) takeDue() (due []*writeBatch) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	due, x.due = x.due, nil
+	due = x.due
+	x.due = nil
 	for _, b := range due {
 		if b.queue.open == b {
 			b.queue.open = nil
@@ -291,11 +302,13 @@ func (x *writeBatcher) send(r *Router) {
 
 // Reply ends the batch, and lets the next one go.
 func (b *writeBatch) Reply(code wire.Code, epoch uint64, body []byte) {
-	x, q := &b.op.r.writes, b.queue
+	x := &b.op.r.writes
+	q := b.queue
 	x.mu.Lock()
 	idle := len(x.due) == 0
 	x.schedule(q)
-	if q.underWay--; q.underWay == 0 {
+	q.underWay--
+	if q.underWay == 0 {
 		delete(x.queues, q.id)
 	}
 	start := idle && len(x.due) > 0
@@ -326,9 +339,11 @@ func (b *writeBatch) split() {
 
 // answer gives each command its part of the batch's result.
 func (b *writeBatch) answer(all result) {
-	now, rest := time.Now(), all.body
+	now := time.Now()
+	rest := all.body
 	for _, c := range b.commands {
-		a, ok := wire.BatchedReply{Code: all.code, Body: all.body}, true
+		a := wire.BatchedReply{Code: all.code, Body: all.body}
+		ok := true
 		if all.code == wire.OK {
 			rest, ok = a.Cut(rest)
 		}

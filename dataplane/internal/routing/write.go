@@ -125,7 +125,8 @@ func (o *operation) newWrite(me int) *write {
 // Spread sends the effect to the other slots.
 func (w *write) Spread(effect, reply []byte) {
 	w.mu.Lock()
-	w.effect, w.reply = effect, reply
+	w.effect = effect
+	w.reply = reply
 	if w.req.Ahead {
 		w.fresh.Flags |= wire.FlagAhead
 	}
@@ -148,7 +149,8 @@ func (w *write) Spread(effect, reply []byte) {
 
 // send sends the effect to slot i.
 func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
-	if h.Slot = uint8(i); node == w.r.Self { // see replicateToNewSlots
+	h.Slot = uint8(i)
+	if node == w.r.Self { // see replicateToNewSlots
 		w.r.Ask(node, h, &wire.Call{}, w.effect, until, func(code wire.Code, _ uint64, _ []byte) {
 			if code == wire.OK {
 				w.mark(i, acked)
@@ -167,7 +169,8 @@ func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 // Reply handles the local vnode's reply.
 func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 	w.mu.Lock()
-	ran, closed := w.effect != nil, w.closed
+	ran := w.effect != nil
+	closed := w.closed
 	w.closed = closed || code != wire.OK || !ran
 	w.mu.Unlock()
 	switch {
@@ -237,7 +240,8 @@ func (w *write) superseded(i int, body []byte) {
 		w.o.above = max(w.o.above, stamp.Time) // even if Observe rejected it as too far ahead
 		switch {
 		case w.o.nearer(i):
-			w.o.nearby, w.o.deferred = true, true
+			w.o.nearby = true
+			w.o.deferred = true
 			w.o.pass(i)
 		case w.o.superseded > immediateReruns:
 			w.o.retry() // the key is contended: back off
@@ -257,7 +261,8 @@ func (w *write) abandon(superseded bool) bool {
 	if w.closed || superseded && w.o.superseded == maxSuperseded {
 		return false
 	}
-	w.closed, w.abandoned = true, true
+	w.closed = true
+	w.abandoned = true
 	w.o.ran = true
 	if superseded {
 		w.o.superseded++
@@ -310,7 +315,8 @@ func (w *write) redirect(i int, node ring.NodeID, epoch ring.Epoch) {
 		return
 	}
 	h := w.fresh
-	h.Gen, h.Epoch = uint64(now.Gen), uint64(g.Epoch)
+	h.Gen = uint64(now.Gen)
+	h.Epoch = uint64(g.Epoch)
 	w.send(i, now.Replicas[i].Node, h, until)
 }
 
@@ -335,7 +341,8 @@ func (w *write) recounted() *ring.Ring {
 		return nil
 	}
 	info, _ := w.r.Local.Service(w.o.service)
-	before, now := w.o.slots, g.Slots(info.Name, w.part, info.N)
+	before := w.o.slots
+	now := g.Slots(info.Name, w.part, info.N)
 	lacks := func(slots, some []ring.Replica) bool {
 		return slices.ContainsFunc(some, func(s ring.Replica) bool { return cluster.SlotIndex(slots, s.Node) < 0 })
 	}
@@ -350,9 +357,12 @@ func (w *write) recounted() *ring.Ring {
 func (w *write) replicateToNewSlots(g *ring.Ring) {
 	o := w.o
 	o.info, _ = w.r.Local.Service(o.service)
-	o.ring, o.slots, o.ran = g, g.Slots(o.info.Name, o.part, o.info.N), true
+	o.ring = g
+	o.slots = g.Slots(o.info.Name, o.part, o.info.N)
+	o.ran = true
 	if next := o.newWrite(-1); next != nil {
-		next.req.Ahead, next.req.Reserve = w.req.Ahead, w.req.Reserve
+		next.req.Ahead = w.req.Ahead
+		next.req.Reserve = w.req.Reserve
 		next.Spread(w.effect, w.reply)
 	}
 }

@@ -63,7 +63,8 @@ func (w *write) decide() (d decision) {
 		w.closed = met && (w.o.blind && w.readable == 0 || durable)
 		return decision{met: w.closed}
 	}
-	switch d.next = w.recounted(); {
+	d.next = w.recounted()
+	switch {
 	case d.next != nil:
 		w.closed = true
 	case open > 0 && !w.counted:
@@ -71,7 +72,8 @@ func (w *write) decide() (d decision) {
 			w.counting = time.AfterFunc(countFor, w.countEnds)
 		}
 	case !w.await(got, spare):
-		w.closed, d = true, decision{why: w.notMet(got, spare), full: w.full, clockAhead: w.clockAhead}
+		w.closed = true
+		d = decision{why: w.notMet(got, spare), full: w.full, clockAhead: w.clockAhead}
 	}
 	return d
 }
@@ -221,7 +223,8 @@ func (w *write) sendAgain() bool {
 		node := w.nodes[i]
 		again := w.unreachable[i] && w.r.Up(node)
 		if again {
-			w.unreachable[i], w.state[i] = false, waiting
+			w.unreachable[i] = false
+			w.state[i] = waiting
 		}
 		w.mu.Unlock()
 		if again {

@@ -77,7 +77,9 @@ func (p *Peers) Await(ctx context.Context, node ring.NodeID, h wire.Header, body
 	x.mu.Lock()
 	l := x.link
 	x.mu.Unlock()
-	h.Kind, h.Cluster, h.Sent = wire.KindRequest, p.check, wire.SentAt(p.now())
+	h.Kind = wire.KindRequest
+	h.Cluster = p.check
+	h.Sent = wire.SentAt(p.now())
 	if why := p.cfg.Refuse(node, h.Service); why != "" {
 		done(wire.Frame{}, wire.Errorf(wire.Unavailable, "%s", why))
 	} else if l == nil || !l.await(ctx, &h, body, done) {

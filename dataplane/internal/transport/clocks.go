@@ -22,8 +22,8 @@ const (
 	clockWait   = time.Second            // how long a node that starts waits for the others' time
 	clockLatest = 1 << 58                // largest valid time, in microseconds
 
-	clockReportSize = 16 // size of the clock report in a ping reply,
-	clockReportFull = 32 // and with the stamps' time
+	clockReportSize = 16 // size of the clock report in a ping reply, without the stamps' time
+	clockReportFull = 32 // size of a clock report that includes the stamps' time
 )
 
 // Clocks keeps the cluster time. It follows the median of the members' wall clocks, so one wrong clock
@@ -113,7 +113,8 @@ func (c *Clocks) own(passed time.Duration) int64 { return c.wall().UnixMicro() -
 // report encodes the clock report for a ping reply.
 func (c *Clocks) report() []byte {
 	sure := c.isSure()
-	r, agreed := c.line.Read(), int64(0)
+	r := c.line.Read()
+	var agreed int64
 	if sure {
 		agreed = max(r.Time.UnixMicro(), 1)
 	}
@@ -129,27 +130,33 @@ func (c *Clocks) record(node ring.NodeID, told []byte, sent time.Time) {
 	if len(told) < clockReportSize {
 		return
 	}
-	wall, agreed := int64(binary.BigEndian.Uint64(told)), int64(binary.BigEndian.Uint64(told[8:]))
+	wall := int64(binary.BigEndian.Uint64(told))
+	agreed := int64(binary.BigEndian.Uint64(told[8:]))
 	if wall < 0 || wall > clockLatest || agreed < 0 || agreed > clockLatest {
 		return
 	}
-	took, asked := time.Since(sent), sent.Sub(c.born)
+	took := time.Since(sent)
+	asked := sent.Sub(c.born)
 	half := (took / 2).Microseconds()
 	middle := asked.Microseconds() + half
 	seen := clockSample{wall: wall - middle, within: half, at: asked + took}
 	if len(told) >= clockReportFull {
-		meet, held := binary.BigEndian.Uint64(told[16:]), binary.BigEndian.Uint64(told[24:])
+		meet := binary.BigEndian.Uint64(told[16:])
+		held := binary.BigEndian.Uint64(told[24:])
 		if meet > clockLatest || held > clockLatest {
 			return
 		}
-		seen.meet, seen.held = int64(meet), int64(held)
+		seen.meet = int64(meet)
+		seen.held = int64(held)
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old, known := c.heard[node]
 	if known && old.better(&seen) {
-		seen.wall, seen.within, seen.at = old.wall, old.within, old.at
+		seen.wall = old.wall
+		seen.within = old.within
+		seen.at = old.at
 	}
 	c.news = c.news || known && distance(old.wall, seen.wall) > clockStep.Microseconds()
 	if agreed > 0 {
@@ -178,7 +185,8 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	own := c.own(passed)
 	c.news = c.news || distance(own, c.lastOwn) > clockStep.Microseconds()
 	c.lastOwn = own
-	walls, group := []int64{own}, make([]int64, 0, len(c.heard)+1)
+	walls := []int64{own}
+	group := make([]int64, 0, len(c.heard)+1)
 	for _, s := range c.heard {
 		walls = append(walls, s.wall)
 		if s.fresh(passed) {

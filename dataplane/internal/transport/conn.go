@@ -31,19 +31,20 @@ type conn struct {
 	session *auth.Session   // nil for a node, and without security
 	ctx     context.Context // done when the connection is gone
 
-	frames  *wire.Reader // reader only, like the next five
-	timed   bool         // reading has a deadline
+	// Only the reading goroutine uses this group.
+	frames  *wire.Reader
+	timed   bool // reading has a deadline
 	transit transit
 	spare   []Request // for short requests
 	free    *Request  // for the next request; see Origin.Recycle. May be nil
 	now     time.Time // a reading of the clock that is fresh enough for the next request; else zero
-	silence silence
 
+	silence     silence
 	budget      *memory.Budget
 	maxInFlight int64
 	maxBytes    int64        // of the bodies of requests under way
 	inFlight    atomic.Int64 // requests without an answer yet
-	bytes       atomic.Int64 // of their bodies
+	bytes       atomic.Int64 // bytes in the bodies of unanswered requests
 	goAway      goAway
 	awaits      awaits
 	firstEpoch  atomic.Uint64 // see Request.FirstEpoch
@@ -119,8 +120,10 @@ func (c *conn) handle(f wire.Frame) error {
 		return net.ErrClosed
 	}
 	held, room := c.frames.Held()
-	r, now := c.newRequest(len(f.Body)), c.now
-	if c.now = (time.Time{}); now.IsZero() {
+	r := c.newRequest(len(f.Body))
+	now := c.now
+	c.now = time.Time{}
+	if now.IsZero() {
 		now = time.Now()
 	}
 	age := c.transit.age(now, f.Sent)
@@ -140,10 +143,12 @@ func (c *conn) handle(f wire.Frame) error {
 	if r.Op == wire.OpAwait {
 		c.awaits.add(r)
 	} else {
-		inFlight, bytes = c.inFlight.Add(1), c.bytes.Add(int64(len(r.Body)))
+		inFlight = c.inFlight.Add(1)
+		bytes = c.bytes.Add(int64(len(r.Body)))
 	}
 	c.goAway.unanswered.Add(1)
-	denied, cfg := c.authorize(r), &c.server.cfg
+	denied := c.authorize(r)
+	cfg := &c.server.cfg
 	switch {
 	case c.kind == wire.ConnPeer && f.Cluster != c.server.check:
 		return fmt.Errorf("frame of cluster check %08x on a connection of %08x", f.Cluster, c.server.check)
@@ -179,12 +184,14 @@ func (c *conn) newRequest(n int) (r *Request) {
 	case n > shortBody:
 		return new(Request)
 	case c.free != nil:
-		r, c.free = c.free, nil
+		r = c.free
+		c.free = nil
 		return r
 	case len(c.spare) == 0:
 		c.spare = make([]Request, 8)
 	}
-	r, c.spare = &c.spare[0], c.spare[1:]
+	r = &c.spare[0]
+	c.spare = c.spare[1:]
 	return r
 }
 
@@ -213,7 +220,8 @@ func (c *conn) reply(r *Request, code wire.Code, epoch uint64, body []byte) {
 	}
 	c.budget.Give(r.held)
 	h := r.answer(wire.KindReply)
-	h.Code, h.Epoch = code, epoch
+	h.Code = code
+	h.Epoch = epoch
 	if c.callerUnreachable() {
 		h.Flags |= wire.FlagUnreached
 	}

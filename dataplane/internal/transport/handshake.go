@@ -131,12 +131,15 @@ func newAdmission(maxConns int) admission {
 
 // admit moves c, whose hello is accepted, from the handshakes to the connections of its kind.
 func (a *admission) admit(c *tracked, kind byte) *wire.Error {
-	limiter, grace := a.members, time.Duration(math.MaxInt64/2) // never evicted
+	limiter := a.members
+	grace := time.Duration(math.MaxInt64 / 2) // never evicted
 	switch kind {
 	case wire.ConnClient:
-		limiter, grace = a.clients, socket.UnusedGrace
+		limiter = a.clients
+		grace = socket.UnusedGrace
 	case wire.ConnStrange:
-		limiter, grace = a.joiners, socket.HandshakeGrace
+		limiter = a.joiners
+		grace = socket.HandshakeGrace
 	}
 	slot := limiter.Admit(grace, c.abort)
 	if slot == nil {

@@ -18,7 +18,7 @@ import (
 type call struct {
 	done     func(wire.Frame, error)
 	deadline time.Duration // on the Peers' clock; 0 for none
-	writes   uint64        // of the outbox, when the call was queued
+	writes   uint64        // Outbox.Writes when the call was queued
 	read     bool          // an OpRead or OpQuery
 }
 
@@ -95,8 +95,11 @@ func (l *link) add(h *wire.Header, c call) (linger bool, refusal *wire.Error) {
 		return false, wire.Errorf(wire.Overload, "%d requests are under way to node %s", cfg.MaxInFlight, l.peer.node)
 	}
 	l.id++
-	h.ID, c.writes, c.read = l.id, l.out.Writes(), h.Op == wire.OpRead || h.Op == wire.OpQuery
-	if l.pending[h.ID] = c; c.read {
+	h.ID = l.id
+	c.writes = l.out.Writes()
+	c.read = h.Op == wire.OpRead || h.Op == wire.OpQuery
+	l.pending[h.ID] = c
+	if c.read {
 		l.reads++
 	}
 	return c.read && l.reads > lingerFrom && !cfg.Off.Has(fastpath.Linger), nil

@@ -89,7 +89,10 @@ func (l *Liveness) list(wanted func(evidence) bool) (nodes []ring.NodeID) {
 
 // Failed notes that node could not be reached, or does not answer.
 func (l *Liveness) Failed(node ring.NodeID) {
-	l.update(node, func(e *evidence) { e.failed, e.worked = true, false })
+	l.update(node, func(e *evidence) {
+		e.failed = true
+		e.worked = false
+	})
 }
 
 // Worked notes that node has just answered. It costs nothing for a node that is up.
@@ -97,7 +100,10 @@ func (l *Liveness) Worked(node ring.NodeID) {
 	if l.Up(node) {
 		return
 	}
-	l.update(node, func(e *evidence) { e.failed, e.worked = false, true })
+	l.update(node, func(e *evidence) {
+		e.failed = false
+		e.worked = true
+	})
 }
 
 // GossipAlive notes what gossip says of node now.
@@ -135,15 +141,18 @@ func (l *Liveness) update(node ring.NodeID, note func(*evidence)) {
 	defer l.mu.Unlock()
 	e := l.nodes[node]
 	was, heard := (*l.up.Load())[node]
-	if note(&e); e.up() {
-		e.first, e.last = time.Time{}, time.Time{}
+	note(&e)
+	if e.up() {
+		e.first = time.Time{}
+		e.last = time.Time{}
 	}
 	l.nodes[node] = e
 	if e.up() == was && heard {
 		return
 	}
 	up := maps.Clone(*l.up.Load())
-	if up[node] = e.up(); up[node] {
+	up[node] = e.up()
+	if up[node] {
 		l.met.Store(true)
 	}
 	l.up.Store(&up)
@@ -211,7 +220,8 @@ func (l *Liveness) calledWhileDown(node ring.NodeID) {
 // setUnreached notes that node has begun or ceased to say that it cannot connect to this one.
 func (l *Liveness) setUnreached(node ring.NodeID, unreached bool) {
 	l.update(node, func(e *evidence) {
-		if e.unreached = (time.Time{}); unreached {
+		e.unreached = time.Time{}
+		if unreached {
 			e.unreached = time.Now()
 		}
 	})

@@ -18,7 +18,8 @@ func (p *Peers) monitor() {
 	wrong := false // whether this node's wall clock is off
 	tick := time.NewTimer(system.UntilTick(tickEvery))
 	defer tick.Stop()
-	nextProbe, nextClock := p.now(), p.now()
+	nextProbe := p.now()
+	nextClock := p.now()
 	for {
 		changed := p.liveness.Changed()
 		select {
@@ -77,7 +78,8 @@ func (p *Peers) adjustClocks(wrong bool) bool {
 		return wrong
 	}
 	line := p.cfg.Clocks.Timeline()
-	before, waited := line.LastStep(), p.cfg.Clocks.State().StepsIn > 0
+	before := line.LastStep()
+	waited := p.cfg.Clocks.State().StepsIn > 0
 	p.cfg.Clocks.adjust(members)
 	if step := line.LastStep(); step.At.After(before.At) {
 		p.cfg.Logger.Warn("cluster time has stepped with the wall clocks", "elapsed", step.By)
@@ -142,19 +144,24 @@ type linkTicks struct {
 	silent time.Duration // since the last sign of the peer
 	pinged time.Duration // the part of silent with a ping outstanding or the queue full
 	mute   time.Duration // since the last request was sent, while any is unanswered
-	lastID uint64        // of that request
+	lastID uint64        // the id of the last request sent
 }
 
 // countTick advances l.ticks, and reports whether a request is waiting for its reply.
 func (l *link) countTick() (busy bool) {
-	heard, t := l.heard.Swap(false), &l.ticks
+	heard := l.heard.Swap(false)
+	t := &l.ticks
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t.mute += tickEvery; len(l.pending) <= l.pings || l.id != t.lastID {
-		t.mute, t.lastID = 0, l.id
+	t.mute += tickEvery
+	if len(l.pending) <= l.pings || l.id != t.lastID {
+		t.mute = 0
+		t.lastID = l.id
 	}
-	if t.silent += tickEvery; heard {
-		t.silent, t.pinged = 0, 0
+	t.silent += tickEvery
+	if heard {
+		t.silent = 0
+		t.pinged = 0
 	} else if l.pings > 0 || l.out.Full() { // a full queue has no room for a ping, and counts as one
 		t.pinged += tickEvery
 	}
@@ -168,13 +175,17 @@ func (l *link) ping(keepalive bool) {
 		l.countPing(-1)
 		return
 	}
-	p, node, sent := l.peer.own, l.peer.node, time.Now()
+	p := l.peer.own
+	node := l.peer.node
+	sent := time.Now()
 	done := func(f wire.Frame, err error) {
-		if l.countPing(-1); err != nil {
+		l.countPing(-1)
+		if err != nil {
 			return
 		}
 		l.noteTrip(time.Since(sent))
-		if p.liveness.Worked(node); p.cfg.Clocks != nil {
+		p.liveness.Worked(node)
+		if p.cfg.Clocks != nil {
 			p.cfg.Clocks.record(node, f.Body, sent)
 		}
 	}

@@ -30,7 +30,7 @@ type peer struct {
 	lost     error         // why there is no link, if there was a dial
 	absent   time.Duration // since when all dials were refused or left unanswered, on the Peers' clock; else 0
 	waiting  []waitingCall // until a dial ends
-	bytes    int           // of their bodies
+	bytes    int           // bytes in the bodies of the waiting calls
 }
 
 // waitingCall is a request that waits for the connection.
@@ -128,7 +128,9 @@ func (p *peer) linkUp(l *link) (unsent []waitingCall, first bool) {
 			unsent = append(unsent, *w)
 		}
 	}
-	p.waiting, p.bytes, p.link = nil, 0, l
+	p.waiting = nil
+	p.bytes = 0
+	p.link = l
 	return unsent, true
 }
 
@@ -149,7 +151,9 @@ func (p *peer) dialFailed(cause error, needed, wasUp bool) (waiting []waitingCal
 		p.own.broke(p.node, cause)
 	}
 	waiting = p.waiting
-	p.waiting, p.bytes, p.lost = nil, 0, cause
+	p.waiting = nil
+	p.bytes = 0
+	p.lost = cause
 	return waiting
 }
 
@@ -157,7 +161,8 @@ func (p *peer) dialFailed(cause error, needed, wasUp bool) (waiting []waitingCal
 func (p *peer) unlink(cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.link, p.lost = nil, cause
+	p.link = nil
+	p.lost = cause
 	p.own.broke(p.node, cause)
 }
 
@@ -213,7 +218,8 @@ func (p *peer) expireWaiting(now time.Duration) (late []waitingCall) {
 	p.waiting = slices.DeleteFunc(p.waiting, func(w waitingCall) bool {
 		expired := w.deadline != 0 && w.deadline <= now
 		if expired {
-			late, p.bytes = append(late, w), p.bytes-len(w.body)
+			late = append(late, w)
+			p.bytes -= len(w.body)
 		}
 		return expired
 	})

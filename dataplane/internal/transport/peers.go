@@ -65,7 +65,8 @@ func (c PeersConfig) withDefaults() PeersConfig {
 	if c.Connect == nil {
 		c.Connect = c.Identity.dial
 	}
-	c.Logger, c.Cork = cmp.Or(c.Logger, slog.Default()), cmp.Or(c.Cork, new(socket.Cork))
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
 	c.DialTimeout = cmp.Or(c.DialTimeout, defaultDialTimeout)
 	c.MaxInFlight = cmp.Or(c.MaxInFlight, defaultMaxPeerInFlight)
 	return c
@@ -137,7 +138,9 @@ func (p *Peers) send(node ring.NodeID, h *wire.Header, body []byte, deadline tim
 		h.SetTimeout(left)
 		c.deadline = max(now+left, 1)
 	}
-	h.Kind, h.Cluster, h.Sent = wire.KindRequest, p.check, wire.SentAt(now)
+	h.Kind = wire.KindRequest
+	h.Cluster = p.check
+	h.Sent = wire.SentAt(now)
 	if h.Epoch == 0 {
 		h.Epoch = p.cfg.Epoch()
 	}

@@ -110,7 +110,11 @@ func (r *Request) finish() bool {
 // answer is the header of an answer to r.
 func (r *Request) answer(kind wire.Kind) wire.Header {
 	h := r.Header
-	h.Kind, h.Flags, h.TimeoutMS, h.Cluster, h.Trace = kind, 0, 0, r.conn.server.check, nil
+	h.Kind = kind
+	h.Flags = 0
+	h.TimeoutMS = 0
+	h.Cluster = r.conn.server.check
+	h.Trace = nil
 	return h
 }
 
@@ -132,7 +136,8 @@ func (o Origin) Arrival() (at time.Time, transit time.Duration, delayed bool) {
 // Gone reports whether the sender may have given up: the connection is closed, or it or this process has stalled
 // since t.
 func (o Origin) Gone(t time.Time) bool {
-	now, pauses := time.Now(), &o.conn.server.pauses
+	now := time.Now()
+	pauses := &o.conn.server.pauses
 	pauses.note(now) // any goroutine may be the first to run after a pause
 	return o.conn.ctx.Err() != nil || o.conn.silence.since(t, now) || pauses.since(t, now)
 }
@@ -142,4 +147,8 @@ func (o Origin) Budget() *memory.Budget { return o.conn.budget }
 
 // Recycle passes the request's memory and the present time on to the connection's next request. A handler that has
 // replied within Serve may call it as its last step.
-func (o Origin) Recycle(now time.Time) { o.conn.free, o.conn.now, o.Body = o.Request, now, nil }
+func (o Origin) Recycle(now time.Time) {
+	o.conn.free = o.Request
+	o.conn.now = now
+	o.Body = nil
+}

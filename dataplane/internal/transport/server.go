@@ -74,7 +74,8 @@ func (c ServerConfig) withDefaults() ServerConfig {
 	if c.AwaitRunning == nil {
 		c.AwaitRunning = func(context.Context) {}
 	}
-	c.Logger, c.Cork = cmp.Or(c.Logger, slog.Default()), cmp.Or(c.Cork, new(socket.Cork))
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
 	c.MaxConns = cmp.Or(c.MaxConns, defaultMaxConns)
 	c.MaxInFlight = cmp.Or(c.MaxInFlight, defaultMaxInFlight)
 	c.MaxPeerInFlight = cmp.Or(c.MaxPeerInFlight, defaultMaxPeerInFlight)
@@ -118,7 +119,8 @@ func NewServer(cfg ServerConfig) *Server {
 func (s *Server) ServeConn(c net.Conn) {
 	slot := s.limits.handshakes.Wait(s.ctx.Done(), socket.HandshakeGrace, func() { socket.Abort(c) })
 	if t, ok := s.conns.add(c); ok {
-		if t.slot.Store(slot); s.goroutines.Go(func() { s.serve(t) }) {
+		t.slot.Store(slot)
+		if s.goroutines.Go(func() { s.serve(t) }) {
 			return
 		}
 	}
@@ -182,18 +184,24 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 		server: s, c: nc, kind: kind, from: ring.NodeID(hello.NodeID), opened: time.Now(), handler: s.cfg.Requests, ctx: ctx,
 		budget: s.cfg.Budget, slot: nc.slot.Load(), maxInFlight: int64(s.cfg.MaxInFlight), maxBytes: maxRequestBytes,
 	}
-	queued, maxBody := maxQueued, s.cfg.MaxBody
+	queued := maxQueued
+	maxBody := s.cfg.MaxBody
 	switch kind {
 	case wire.ConnPeer:
 		if s.cfg.SawPeer != nil {
 			s.cfg.SawPeer(c.from)
 		}
-		c.budget, c.slot = c.budget.ForMembers(), nil
-		queued, c.maxInFlight, c.maxBytes = maxPeerQueued, int64(s.cfg.MaxPeerInFlight), maxPeerRequestBytes
+		c.budget = c.budget.ForMembers()
+		c.slot = nil
+		queued = maxPeerQueued
+		c.maxInFlight = int64(s.cfg.MaxPeerInFlight)
+		c.maxBytes = maxPeerRequestBytes
 	case wire.ConnClient:
-		c.from, c.session = "", s.session(nc, hello)
+		c.from = ""
+		c.session = s.session(nc, hello)
 	case wire.ConnStrange:
-		c.handler, maxBody = s.cfg.Strangers, min(maxBody, maxNonMemberBody)
+		c.handler = s.cfg.Strangers
+		maxBody = min(maxBody, maxNonMemberBody)
 	}
 	c.out = outbox.New(nc.Conn, outbox.Config{Cork: s.cfg.Cork, Caps: hello.Caps, Off: s.cfg.Off, Limit: queued, Budget: c.budget})
 	c.frames = wire.NewReader(c, maxBody)
@@ -306,7 +314,13 @@ func (s *Server) sendGoAways() (connected int) {
 			continue
 		}
 		connected++
-		if c.goAway.refusing.Store(true); c.goAway.unanswered.Load() == 0 && !c.goAway.sent.Swap(true) {
+		// A request counts itself as unanswered before it reads refusing, and here the order is the reverse. So each
+		// request is either counted here or refused there, and none runs after the go-away.
+		c.goAway.refusing.Store(true)
+		if c.goAway.unanswered.Load() != 0 {
+			continue
+		}
+		if sent := c.goAway.sent.Swap(true); !sent {
 			h := wire.Header{Kind: wire.KindReply, Flags: wire.FlagLast, Code: wire.ShuttingDown, ID: math.MaxUint64, Cluster: s.check}
 			_ = c.out.Force(&h, nil) // fails only if the caller has gone
 		}

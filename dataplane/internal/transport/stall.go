@@ -29,13 +29,16 @@ func (t *transit) age(now time.Time, sent uint32) time.Duration {
 		return 0
 	}
 	if t.born.IsZero() {
-		t.born, t.seen, t.least = now, now, -sent
+		t.born = now
+		t.seen = now
+		t.least = -sent
 		return 0
 	}
 	took := uint32(now.Sub(t.born).Milliseconds()) - sent
 	late := time.Duration(int32(took-t.least))*time.Millisecond - now.Sub(t.seen)/1000
 	if late <= 0 {
-		t.least, t.seen = took, now
+		t.least = took
+		t.seen = now
 		return 0
 	}
 	return late
@@ -52,7 +55,7 @@ const (
 type silence struct {
 	born  time.Time
 	last  atomic.Int64 // the last event, in nanoseconds since born; 0 without begin
-	ended atomic.Int64 // the end of the last gap, likewise; 0 if there was none
+	ended atomic.Int64 // the end of the last gap, in nanoseconds since born; 0 if there was none
 }
 
 // begin enables detection.
@@ -91,7 +94,8 @@ func (s *silence) since(t, now time.Time) bool {
 // watchPauses notes that this process is running, until the Server closes.
 func (s *Server) watchPauses() {
 	for {
-		began, wait := time.Now(), system.UntilTick(tickEvery)
+		began := time.Now()
+		wait := system.UntilTick(tickEvery)
 		if !system.Sleep(s.ctx, wait) {
 			return
 		}

@@ -72,7 +72,8 @@ func (s *Stream) Flush() error {
 		return nil
 	}
 	_, err := s.c.Write(s.out)
-	if s.out = s.out[:0]; cap(s.out) > keepBuffer {
+	s.out = s.out[:0]
+	if cap(s.out) > keepBuffer {
 		s.out = nil
 	}
 	return err

@@ -34,7 +34,8 @@ type Clearer struct {
 
 // Add deletes a copy of key, at the latest in Flush.
 func (c *Clearer) Add(key []byte) {
-	if c.batch = append(c.batch, bytes.Clone(key)); len(c.batch) == clearAtOnce {
+	c.batch = append(c.batch, bytes.Clone(key))
+	if len(c.batch) == clearAtOnce {
 		c.Flush()
 	}
 }
@@ -46,7 +47,8 @@ func (c *Clearer) Flush() {
 			c.Deleted++
 			return
 		}
-		if c.Failed++; c.Failed == 1 {
+		c.Failed++
+		if c.Failed == 1 {
 			c.Err = err
 		}
 		if len(c.Keys) < clearMaxFailed {

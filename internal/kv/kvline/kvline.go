@@ -45,8 +45,8 @@ func Live(line *codec.Line, now time.Time) []codec.LineValue {
 
 // Imported counts what has become of lines.
 type Imported struct {
-	Keys    int64 `json:"keys"`    // that were put
-	Expired int64 `json:"expired"` // that were left out
+	Keys    int64 `json:"keys"`    // keys that were put
+	Expired int64 `json:"expired"` // keys that were left out because they had expired
 	Shrunk  int64 `json:"shrunk"`  // keys with several values of which the bucket keeps the newest
 }
 
@@ -54,11 +54,15 @@ type Imported struct {
 // encoding/json. All else, and every error, is left to that.
 func parsePlain(b []byte) (line codec.Line, ok bool) {
 	s := scanner{rest: b, ok: utf8.Valid(b)}
-	line.Bucket, line.Key, line.Value = s.field(`{"bucket":`), s.field(`,"key":`), new(s.field(`,"value":`))
+	line.Bucket = s.field(`{"bucket":`)
+	line.Key = s.field(`,"key":`)
+	line.Value = new(s.field(`,"value":`))
 	if expires, found := bytes.CutPrefix(s.rest, []byte(`,"expires":"`)); found && s.ok {
 		text, rest, _ := bytes.Cut(expires, []byte(`"`))
 		at, err := time.Parse(time.RFC3339, string(text))
-		line.Expires.Time, s.rest, s.ok = at, rest, err == nil
+		line.Expires.Time = at
+		s.rest = rest
+		s.ok = err == nil
 	}
 	return line, s.ok && string(s.rest) == "}"
 }
@@ -78,7 +82,8 @@ func (s *scanner) skip(text string) bool {
 
 // field reads name, and the codec.Text after it.
 func (s *scanner) field(name string) codec.Text {
-	if s.ok = s.ok && s.skip(name); !s.skip(`{"base64":`) {
+	s.ok = s.ok && s.skip(name)
+	if !s.skip(`{"base64":`) {
 		return s.text()
 	}
 	decoded, err := base64.StdEncoding.AppendDecode([]byte{}, s.text())
@@ -98,14 +103,16 @@ func (s *scanner) text() (text []byte) {
 			n++
 		}
 		piece := s.rest[:n:n]
-		switch s.rest = s.rest[n:]; {
+		s.rest = s.rest[n:]
+		switch {
 		case s.skip(`"`):
 			if text == nil {
 				return piece
 			}
 			return append(text, piece...)
 		case s.skip(`\`) && len(s.rest) > 0 && unescaped[s.rest[0]] != 0:
-			text, s.rest = append(append(text, piece...), unescaped[s.rest[0]]), s.rest[1:]
+			text = append(append(text, piece...), unescaped[s.rest[0]])
+			s.rest = s.rest[1:]
 		default:
 			s.ok = false
 		}

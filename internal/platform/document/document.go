@@ -177,7 +177,8 @@ func commonMistake(b []byte, at int) string {
 	if at >= len(b) {
 		return ""
 	}
-	before, rest := bytes.TrimRight(b[:at], " \t\r\n"), b[at:]
+	before := bytes.TrimRight(b[:at], " \t\r\n")
+	rest := b[at:]
 	switch {
 	case rest[0] == '#', rest[0] == '/':
 		return "there is a comment, which JSON does not have: take it out"
@@ -249,7 +250,8 @@ func scanString(b []byte, i int) (end int, half string) {
 		if b[i] != '\\' {
 			continue
 		}
-		if i++; b[i] != 'u' {
+		i++
+		if b[i] != 'u' {
 			continue
 		}
 		unit := escaped(b[i-1:])
@@ -300,7 +302,8 @@ func (l *Lines) Next() ([]byte, error) {
 		if err == nil && l.n == 1 {
 			line, err = stripBOM(line)
 		}
-		if line = bytes.TrimSpace(line); err != nil || len(line) > 0 {
+		line = bytes.TrimSpace(line)
+		if err != nil || len(line) > 0 {
 			return line, err
 		}
 	}

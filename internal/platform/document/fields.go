@@ -40,7 +40,8 @@ func appendFields(all []Field, path []reflect.Type, indirect bool) []Field {
 	for f := range path[len(path)-1].Fields() {
 		tag := f.Tag.Get("json")
 		name, rest, _ := strings.Cut(tag, ",")
-		options, inner := strings.Split(rest, ","), f.Type
+		options := strings.Split(rest, ",")
+		inner := f.Type
 		if inner.Kind() == reflect.Pointer {
 			inner = inner.Elem()
 		}

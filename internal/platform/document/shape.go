@@ -74,13 +74,17 @@ func (set shapeSet) of(t reflect.Type) *Shape {
 	case reflect.Interface:
 		s.form = anyForm
 	case reflect.Pointer:
-		s.form, s.elem = pointerForm, set.of(t.Elem())
+		s.form = pointerForm
+		s.elem = set.of(t.Elem())
 	case reflect.Slice:
-		s.form, s.elem = listForm, set.of(t.Elem())
+		s.form = listForm
+		s.elem = set.of(t.Elem())
 	case reflect.Array:
-		s.form, s.elem = arrayForm, set.of(t.Elem())
+		s.form = arrayForm
+		s.elem = set.of(t.Elem())
 	case reflect.Map:
-		s.form, s.elem = mapForm, set.of(t.Elem())
+		s.form = mapForm
+		s.elem = set.of(t.Elem())
 	case reflect.Struct:
 		s.form = structForm
 		set.addFields(s)

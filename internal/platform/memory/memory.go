@@ -42,7 +42,8 @@ func share(allowed int64, dedicated bool) Shares {
 		Messages: min(max(allowed/8, leastMessages), fullMessages),
 		Tables:   min(max(allowed/8, leastTables), fullTables),
 	}
-	if s.Cache = s.Tables / 2; dedicated {
+	s.Cache = s.Tables / 2
+	if dedicated {
 		// A cached record takes far less than its page does in the page cache, so the cache gets what a heap of
 		// half the memory leaves.
 		s.Cache = min(max(allowed/2-s.Tables*3/2-allowed/16, s.Cache), fullCache)
@@ -89,9 +90,11 @@ func limitIn(root fs.FS) int64 {
 		if len(parts) < 3 || parts[1] != "" && !slices.Contains(strings.Split(parts[1], ","), "memory") {
 			continue
 		}
-		mount, files := "sys/fs/cgroup", []string{"memory.max", "memory.high"} // above the latter a process is throttled
+		mount := "sys/fs/cgroup"
+		files := []string{"memory.max", "memory.high"} // above memory.high a process is throttled
 		if parts[1] != "" {
-			mount, files = "sys/fs/cgroup/memory", []string{"memory.limit_in_bytes"}
+			mount = "sys/fs/cgroup/memory"
+			files = []string{"memory.limit_in_bytes"}
 		}
 		for group := path.Clean("/" + parts[2]); ; group = path.Dir(group) { // in a container the path may be one outside it
 			for _, file := range files {

@@ -54,7 +54,8 @@ func Reserve(ctx context.Context, n int, patience time.Duration) (Reserved, erro
 		return 0, wire.Errorf(wire.TooLarge, "decoding the arguments would take %d MiB of memory, and this node has %d MiB for that: "+
 			"send fewer items at a time, or give the node more memory", n>>20, b.limit>>20)
 	}
-	end, pause := time.Now().Add(patience), pauses()
+	end := time.Now().Add(patience)
+	pause := pauses()
 	for !b.Take(n) {
 		if time.Now().After(end) || !pause.Sleep(ctx) {
 			return 0, Refusal()
@@ -99,8 +100,10 @@ func (s *turnSet) take() (Turn, error) {
 		return t, nil
 	}
 	runtime.Gosched() // most turns last microseconds
-	began, pause := time.Now(), pauses()
-	generation, since := t.generation, began
+	began := time.Now()
+	pause := pauses()
+	generation := t.generation
+	since := began
 	for {
 		t, ok = s.try()
 		switch {
@@ -109,7 +112,8 @@ func (s *turnSet) take() (Turn, error) {
 		case time.Since(began) > turnPatience:
 			return Turn{}, Refusal()
 		case t.generation != generation:
-			generation, since = t.generation, time.Now()
+			generation = t.generation
+			since = time.Now()
 		case time.Since(since) > longLapse, time.Since(since) > shortLapse && !s.tight():
 			s.lapse(generation)
 			continue

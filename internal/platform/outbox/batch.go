@@ -26,7 +26,8 @@ func (b *Batch) Next() (wire.Frame, error) {
 	}
 	f, err := b.Frames.Read()
 	if err == nil {
-		if b.n++; b.n == 1 {
+		b.n++
+		if b.n == 1 {
 			b.Out.cfg.Cork.Hold()
 			b.Slot.Begin()
 		}
@@ -39,7 +40,8 @@ func (b *Batch) End() {
 	if b.n == 0 {
 		return
 	}
-	if b.n = 0; b.Ending != nil {
+	b.n = 0
+	if b.Ending != nil {
 		b.Ending()
 	}
 	b.Slot.End(socket.IdleGrace)

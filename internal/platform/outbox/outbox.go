@@ -58,7 +58,7 @@ type Outbox struct {
 	queue     *wire.Queue // takes new frames
 	batch     *wire.Queue // the previous queue, until it is written
 	queueHeld int         // bytes charged to the budget for queue
-	batchHeld int         // and for batch
+	batchHeld int         // bytes charged to the budget for batch
 	writing   bool        // a goroutine is writing batch
 	scheduled bool        // the cork or Run will write
 	due       bool        // Run must do the next write
@@ -70,7 +70,8 @@ func New(c net.Conn, cfg Config) *Outbox {
 	cfg.Limit = cmp.Or(cfg.Limit, math.MaxInt/forceFactor)
 	q := wire.Queue{Batches: slices.Contains(cfg.Caps, wire.CapBatch) && !cfg.Off.Has(fastpath.FrameBatches), Copies: cfg.Off.Has(fastpath.SharedBodies)}
 	o := &Outbox{cfg: cfg, conn: c, queue: new(q), batch: new(q)}
-	o.more.L, o.room.L = &o.mu, &o.mu
+	o.more.L = &o.mu
+	o.room.L = &o.mu
 	if !cfg.Off.Has(fastpath.InlineWrites) {
 		o.socket, _ = c.(socket.TryWriter)
 	}
@@ -136,7 +137,8 @@ func (o *Outbox) Offer(h *wire.Header, body []byte, linger bool) error {
 func (o *Outbox) Force(h *wire.Header, body []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	size, long := wire.HeaderSize+len(body), len(body) > shortBody
+	size := wire.HeaderSize + len(body)
+	long := len(body) > shortBody
 	switch {
 	case long && o.queue.Len() >= forceFactor*o.cfg.Limit:
 		return ErrFull
@@ -175,9 +177,11 @@ func (o *Outbox) WaitRoom() {
 func (o *Outbox) Close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.closed, o.queue = true, new(wire.Queue)
+	o.closed = true
+	o.queue = new(wire.Queue)
 	o.cfg.Budget.Give(o.queueHeld)
-	if o.queueHeld = 0; !o.writing { // else endWrite does it
+	o.queueHeld = 0
+	if !o.writing { // else endWrite does it
 		o.releaseBatch()
 	}
 	o.more.Broadcast()

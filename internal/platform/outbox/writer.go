@@ -55,7 +55,8 @@ func (o *Outbox) Wake() {
 
 // wakeWriter has Run do the next write. mu is held.
 func (o *Outbox) wakeWriter() {
-	o.due, o.scheduled = true, true
+	o.due = true
+	o.scheduled = true
 	o.more.Signal()
 }
 
@@ -68,7 +69,8 @@ func (o *Outbox) Run() error {
 			continue
 		}
 		err := o.write(batch)
-		if o.endWrite(); err != nil {
+		o.endWrite()
+		if err != nil {
 			return err
 		}
 	}
@@ -96,11 +98,13 @@ func (o *Outbox) takeForRun() *wire.Queue {
 	switch {
 	case o.closed, !o.due, o.writing: // a Flush came first
 	case o.batch.Len() > 0: // the rest of an earlier write
-		o.writing, o.due = true, o.queue.Len() > 0
+		o.writing = true
+		o.due = o.queue.Len() > 0
 		o.scheduled = o.due
 		return o.batch
 	case o.queue.Len() == 0:
-		o.scheduled, o.due = false, false
+		o.scheduled = false
+		o.due = false
 	default:
 		return o.beginWrite()
 	}
@@ -110,8 +114,11 @@ func (o *Outbox) takeForRun() *wire.Queue {
 // beginWrite swaps the queue for the empty batch, and returns it; endWrite must follow. mu is held.
 func (o *Outbox) beginWrite() *wire.Queue {
 	o.queue, o.batch = o.batch, o.queue
-	o.queueHeld, o.batchHeld = 0, o.queueHeld
-	o.writing, o.scheduled, o.due = true, false, false
+	o.batchHeld = o.queueHeld
+	o.queueHeld = 0
+	o.writing = true
+	o.scheduled = false
+	o.due = false
 	o.writes.Add(1)
 	o.full.Store(false)
 	o.room.Broadcast()
@@ -122,7 +129,8 @@ func (o *Outbox) beginWrite() *wire.Queue {
 func (o *Outbox) endWrite() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.writing = false; o.closed || o.batch.Len() == 0 {
+	o.writing = false
+	if o.closed || o.batch.Len() == 0 {
 		o.releaseBatch()
 	}
 	if o.due || o.batch.Len() > 0 {
@@ -140,7 +148,8 @@ func (o *Outbox) releaseBatch() {
 // write writes all of batch. What would block is written in pieces, to notice progress.
 func (o *Outbox) write(batch *wire.Queue) error {
 	if o.socket != nil {
-		if batch.Skip(o.socket.TryWrite(batch.Pieces())); batch.Len() == 0 {
+		batch.Skip(o.socket.TryWrite(batch.Pieces()))
+		if batch.Len() == 0 {
 			return nil
 		}
 	}
@@ -154,7 +163,8 @@ func (o *Outbox) write(batch *wire.Queue) error {
 		if _, err := o.conn.Write(piece); err != nil {
 			return err
 		}
-		if batch.Skip(len(piece)); o.cfg.Progress != nil && batch.Len() > 0 && time.Since(begun) > writeBlocked {
+		batch.Skip(len(piece))
+		if o.cfg.Progress != nil && batch.Len() > 0 && time.Since(begun) > writeBlocked {
 			o.cfg.Progress.Store(true)
 		}
 	}

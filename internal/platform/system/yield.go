@@ -16,12 +16,14 @@ const (
 
 // After accounts for work on n bytes. Every yieldBytes it lets requests run.
 func (y *Yielder) After(n int) {
-	if y.bytes += n; y.bytes < yieldBytes {
+	y.bytes += n
+	if y.bytes < yieldBytes {
 		return
 	}
 	began := time.Now()
 	yield()
-	if y.bytes = 0; time.Since(began) >= slowYield {
+	y.bytes = 0
+	if time.Since(began) >= slowYield {
 		y.bytes = -int(min(time.Since(began).Milliseconds(), 100)) * bytesPerMS
 	}
 }

@@ -14,16 +14,22 @@ import (
 // only when no goroutine is runnable, or every 10 ms. So yield waits in the poller itself, for an event
 // that it has just caused.
 func yield() {
-	signalled := false
 	e := yieldEvent()
-	if e == nil || e.Read(func(fd uintptr) (done bool) {
-		if done, signalled = signalled, true; !done {
-			one := uint64(1) // each write is a new edge, so the counter need not be read
-			_, _, errno := unix.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(&one)), unsafe.Sizeof(one))
-			done = errno != 0
+	if e == nil {
+		runtime.Gosched()
+		return
+	}
+	signalled := false
+	err := e.Read(func(fd uintptr) (done bool) {
+		if signalled {
+			return true
 		}
-		return done
-	}) != nil {
+		signalled = true
+		one := uint64(1) // each write is a new edge, so the counter need not be read
+		_, _, errno := unix.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(&one)), unsafe.Sizeof(one))
+		return errno != 0
+	})
+	if err != nil {
 		runtime.Gosched()
 	}
 }

@@ -36,7 +36,8 @@ type conn struct {
 	in        []segment // sent by the peer, in order of arrival
 	unread    int       // bytes written here that the peer has not read
 
-	closed, shut    bool // by Close; by Close or CloseWrite
+	closed          bool // Close was called
+	shut            bool // this end sends no more: Close or CloseWrite was called
 	gone            bool // its machine lost power, so the peer was not told
 	readBy, writeBy time.Time
 	readers, writer signal
@@ -61,8 +62,11 @@ func (c *conn) Read(p []byte) (int, error) {
 	for n < len(p) && c.arrived() && c.in[0].end == nil {
 		head := &c.in[0]
 		copied := copy(p[n:], head.data)
-		if n, head.data = n+copied, head.data[copied:]; len(head.data) == 0 {
-			*head, c.in = segment{}, c.in[1:]
+		n += copied
+		head.data = head.data[copied:]
+		if len(head.data) == 0 {
+			*head = segment{}
+			c.in = c.in[1:]
 		}
 	}
 	c.peer.unread -= n
@@ -87,7 +91,8 @@ func (c *conn) Write(p []byte) (int, error) {
 		if err := c.writeError(); err != nil {
 			return n, opError("write", c.RemoteAddr(), err)
 		}
-		if n += c.put(p[n:]); n == len(p) {
+		n += c.put(p[n:])
+		if n == len(p) {
 			return n, nil
 		}
 	}
@@ -125,7 +130,7 @@ func (c *conn) Close() error {
 }
 
 func (c *conn) SetDeadline(t time.Time) error {
-	_ = c.SetReadDeadline(t) // it fails like the next
+	_ = c.SetReadDeadline(t) // SetWriteDeadline returns the same error
 	return c.SetWriteDeadline(t)
 }
 
@@ -219,7 +224,8 @@ func (c *conn) close() {
 	if c.closed {
 		return
 	}
-	unread, arrived := len(c.in) > 0 && c.in[0].end == nil, c.arrived()
+	unread := len(c.in) > 0 && c.in[0].end == nil
+	arrived := c.arrived()
 	c.discard()
 	if !unread || !arrived {
 		c.finish(io.EOF)
@@ -233,18 +239,23 @@ func (c *conn) close() {
 // vanish closes c at a power cut.
 func (c *conn) vanish() {
 	c.discard()
-	c.gone, c.shut, c.out = true, true, nil
+	c.gone = true
+	c.shut = true
+	c.out = nil
 }
 
 func (c *conn) discard() {
-	c.closed, c.in = true, nil
+	c.closed = true
+	c.in = nil
 	c.readers.wake()
 	c.writer.wake()
 }
 
 // transmit sends c.out if the link allows it.
 func (c *conn) transmit() {
-	w, from, to := c.world, c.process.machine, c.peer.process.machine
+	w := c.world
+	from := c.process.machine
+	to := c.peer.process.machine
 	switch {
 	case c.closed && c.peer.closed:
 		delete(from.conns, c)
@@ -257,7 +268,8 @@ func (c *conn) transmit() {
 	case len(c.out) > 0:
 		sent := time.Now()
 		if !c.lostSince.IsZero() {
-			sent, c.lostSince = nextRetry(c.lostSince), time.Time{}
+			sent = nextRetry(c.lostSince)
+			c.lostSince = time.Time{}
 		}
 		c.deliver(sent.Add(w.streamDelay(from, to)))
 	case c.peer.gone:

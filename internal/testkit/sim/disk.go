@@ -284,7 +284,8 @@ func (d *files) awaitCommit() {
 	time.Sleep(took)
 	for {
 		m.world.mu.Lock()
-		held, changed := m.paused || m.disk.Hung, m.changed
+		held := m.paused || m.disk.Hung
+		changed := m.changed
 		m.world.mu.Unlock()
 		if !held || d.isFrozen() {
 			return

@@ -50,7 +50,10 @@ func (m *Machine) Dir() string {
 // Traffic counts writes to sockets.
 type Traffic struct{ Writes, Bytes int }
 
-func (t *Traffic) add(bytes int) { t.Writes, t.Bytes = t.Writes+1, t.Bytes+bytes }
+func (t *Traffic) add(bytes int) {
+	t.Writes++
+	t.Bytes += bytes
+}
 
 // Sent returns what the machine's processes have written to their sockets.
 func (m *Machine) Sent() Traffic {
@@ -104,7 +107,8 @@ func (m *Machine) Stutter(paused, running time.Duration) {
 		if m.stutter != turn {
 			return
 		}
-		if m.pause(!m.paused); m.paused {
+		m.pause(!m.paused)
+		if m.paused {
 			turn.Reset(paused)
 		} else {
 			turn.Reset(running)
@@ -125,8 +129,10 @@ func (m *Machine) Crash() (cleanUp func()) { return m.end(false) }
 func (m *Machine) end(powerCut bool) (cleanUp func()) {
 	w := m.world
 	w.mu.Lock()
-	p, old := m.process, m.dir
-	m.process, m.off = nil, m.off || powerCut
+	p := m.process
+	old := m.dir
+	m.process = nil
+	m.off = m.off || powerCut
 	m.endStutter()
 	if p != nil {
 		p.closeSockets()
@@ -142,7 +148,8 @@ func (m *Machine) end(powerCut bool) (cleanUp func()) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m.dir, m.paused = image, false
+	m.dir = image
+	m.paused = false
 	m.notify()
 	return func() { _ = os.RemoveAll(filepath.Dir(old)) } // else it goes with the world's directory
 }
@@ -160,7 +167,8 @@ func (m *Machine) Wipe() {
 func (m *Machine) awaitRunning(ctx context.Context) error {
 	for {
 		m.world.mu.Lock()
-		paused, changed := m.paused, m.changed
+		paused := m.paused
+		changed := m.changed
 		m.world.mu.Unlock()
 		if !paused {
 			return nil

@@ -135,7 +135,8 @@ func (p *Process) sendSYN(addr netip.AddrPort) (roundTrip time.Duration, answere
 	w := p.machine.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	from, to := p.machine, w.machines[addr.Addr()]
+	from := p.machine
+	to := w.machines[addr.Addr()]
 	switch {
 	case p.dead:
 		return defaultDelay, true
@@ -157,7 +158,8 @@ func (p *Process) connect(addr netip.AddrPort) (net.Conn, error) {
 	if l == nil {
 		return nil, os.NewSyscallError("connect", system.Refused)
 	}
-	near, far := newConn(p, p.freePort(), p.machine), newConn(l.process, addr, p.machine)
+	near := newConn(p, p.freePort(), p.machine)
+	far := newConn(l.process, addr, p.machine)
 	near.peer, far.peer = far, near
 	l.backlog = append(l.backlog, far)
 	l.signal.wake()
@@ -227,7 +229,8 @@ func (l *listener) close() {
 	for _, c := range l.backlog {
 		c.close()
 	}
-	l.closed, l.backlog = true, nil
+	l.closed = true
+	l.backlog = nil
 	delete(l.process.listeners, l.addr.Port())
 	l.signal.wake()
 }
@@ -275,7 +278,8 @@ func (c *packetConn) ReadFrom(p []byte) (int, net.Addr, error) {
 }
 
 func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
-	from, dest := c.process.machine, addr.(*net.UDPAddr).AddrPort()
+	from := c.process.machine
+	dest := addr.(*net.UDPAddr).AddrPort()
 	w := from.world
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -153,7 +153,8 @@ func (w *World) Heal() {
 	defer w.mu.Unlock()
 	clear(w.links)
 	for _, m := range w.machines {
-		m.disk, m.paused = soundDisk, false
+		m.disk = soundDisk
+		m.paused = false
 		m.endStutter()
 		m.SetClock(0)
 		m.notify()

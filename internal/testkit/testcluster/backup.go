@@ -76,7 +76,8 @@ func (c *Cluster) TryRestore(n *node.Node, dir string) error {
 }
 
 func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {
-	web, endpoint := c.HTTP(), c.endpoint(n)
+	web := c.HTTP()
+	endpoint := c.endpoint(n)
 	send := func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
 		req, err := http.NewRequestWithContext(ctx, r.Method, endpoint+r.Path+"?"+r.Query.Encode(), bytes.NewReader(r.Body))
 		if err != nil {

@@ -189,7 +189,8 @@ func (c *Cluster) LeaderOf(service, bucket, key string) (leader *node.Node) {
 				continue
 			}
 			if slots := parts.Meta.Ring().Replicas(n.Locate(bucket, []byte(key)), info.N); len(slots) == 1 {
-				leader, why = c.find(func(n *node.Node) bool { return n.Info().ID == slots[0].Node }), errors.New("its only replica is down")
+				leader = c.find(func(n *node.Node) bool { return n.Info().ID == slots[0].Node })
+				why = errors.New("its only replica is down")
 			} else if !info.IsExact(bucket) {
 				c.t.Fatalf("the key %q of %s has no leader: the service or the bucket is not exact", key, service)
 			} else {
@@ -211,7 +212,8 @@ func (c *Cluster) elect(through *node.Node, service string, call wire.Call) (lea
 	if _, err := through.Command(c.t.Context(), service, call); err != nil {
 		return nil, err
 	}
-	p, term := through.Locate(call.Bucket, call.Key), uint64(0)
+	p := through.Locate(call.Bucket, call.Key)
+	var term uint64
 	for _, n := range c.Nodes() {
 		if parts := n.Parts(); parts != nil {
 			groups, _ := parts.Vnodes.Groups()
@@ -308,7 +310,8 @@ func (r *RESP) TryReceive() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	kind, rest := line[0], strings.TrimSuffix(line[1:], "\r\n")
+	kind := line[0]
+	rest := strings.TrimSuffix(line[1:], "\r\n")
 	size, _ := strconv.Atoi(rest)
 	switch {
 	case kind == '-':

@@ -137,7 +137,8 @@ func Eventually(t testing.TB, what string, ok func() error) {
 func Within(t testing.TB, limit time.Duration, what string, ok func() error) {
 	t.Helper()
 	for began := time.Now(); ; {
-		err, waited := ok(), time.Since(began)
+		err := ok()
+		waited := time.Since(began)
 		if err == nil {
 			return
 		}

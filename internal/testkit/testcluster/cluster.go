@@ -111,7 +111,8 @@ func (c *Cluster) Limit(d time.Duration) {
 // sockets or disks; faults other than Stop need Simulate.
 func Start(t testing.TB, n int, cfg node.Config, opts ...Option) *Cluster {
 	t.Helper()
-	cfg.Addr, cfg.OneMachine = "127.0.0.1:0", true
+	cfg.Addr = "127.0.0.1:0"
+	cfg.OneMachine = true
 	c := new(Cluster)
 	c.start(t, n, cfg, opts)
 	return c
@@ -120,8 +121,11 @@ func Start(t testing.TB, n int, cfg node.Config, opts ...Option) *Cluster {
 func (c *Cluster) start(t testing.TB, n int, cfg node.Config, opts []Option) {
 	t.Helper()
 	cfg.Partitions = cmp.Or(cfg.Partitions, 16)
-	cfg.Name, cfg.Dir = "", ""
-	c.t, c.hosts, c.timeline = t, make(map[string]*host), cmp.Or(c.timeline, newTimeline())
+	cfg.Name = ""
+	cfg.Dir = ""
+	c.t = t
+	c.hosts = make(map[string]*host)
+	c.timeline = cmp.Or(c.timeline, newTimeline())
 	c.spec = Spec{Config: cfg}.with(opts)
 	if c.world == nil {
 		testenv.TempDir(t) // creates the parent of the nodes' directories, so that it is removed only after they have stopped

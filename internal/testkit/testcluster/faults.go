@@ -299,9 +299,12 @@ func (c *Cluster) RandomFaults(d time.Duration) {
 	c.draws++
 	r := rand.New(rand.NewPCG(c.Seed, c.draws))
 	c.mu.Unlock()
-	nodes, faults, overlap := c.Nodes(), Faults, 2
+	nodes := c.Nodes()
+	faults := Faults
+	overlap := 2
 	if c.inMemory() {
-		faults, overlap = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool { return f.Reach == Disrupts }), 1
+		faults = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool { return f.Reach == Disrupts })
+		overlap = 1
 	}
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		for range 1 + r.IntN(overlap) {

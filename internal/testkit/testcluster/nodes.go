@@ -121,7 +121,8 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	}
 	if m := h.machine; m != nil {
 		p := m.Start()
-		s.Dir, s.Network = cmp.Or(s.Dir, m.Dir()), p
+		s.Dir = cmp.Or(s.Dir, m.Dir())
+		s.Network = p
 		if s.Tap != nil {
 			s.Network = s.Tap(p)
 		}
@@ -150,7 +151,8 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h.node, h.mute = n, mute
+	h.node = n
+	h.mute = mute
 	c.closing.Go(func() { c.noteFailure(h, n) })
 	return n, nil
 }
@@ -193,7 +195,8 @@ func (c *Cluster) Stop(n *node.Node) {
 // manager would do.
 func (c *Cluster) TryStop(n *node.Node) error {
 	c.t.Helper()
-	if n, _ = c.take(n); n == nil {
+	n, _ = c.take(n)
+	if n == nil {
 		return nil
 	}
 	c.Logf("stop %s", n.Name())
@@ -263,7 +266,8 @@ func (c *Cluster) take(n *node.Node) (_ *node.Node, mute func()) {
 	h := c.host(n)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n, h.node = h.node, nil
+	n = h.node
+	h.node = nil
 	c.running = slices.DeleteFunc(c.running, func(o *node.Node) bool { return o == n })
 	return n, h.mute
 }

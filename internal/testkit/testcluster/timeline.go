@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	keptLines    = 100_000 // of the nodes' logs; the oldest half goes when there are more
-	printedLines = 60      // of the test's own, at a failure
+	keptLines    = 100_000 // log lines kept; the oldest half goes when there are more
+	printedLines = 60      // lines of the test's own that a failure prints
 )
 
 // timeline is what the test did and the nodes logged, in one order.
@@ -25,8 +25,8 @@ type timeline struct {
 	level slog.Level
 
 	mu      sync.Mutex
-	events  []string // the test's own
-	lines   []string // those and the nodes'
+	events  []string // what the test has logged
+	lines   []string // what the test and the nodes have logged
 	stopped bool
 
 	warnings []string // of services, each once
@@ -53,7 +53,8 @@ func (l *timeline) add(text string, own bool) {
 	if own {
 		l.events = append(l.events, line)
 	}
-	if l.lines = append(l.lines, line); len(l.lines) > keptLines {
+	l.lines = append(l.lines, line)
+	if len(l.lines) > keptLines {
 		l.lines = slices.Delete(l.lines, 0, keptLines/2)
 	}
 }

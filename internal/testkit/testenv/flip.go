@@ -20,7 +20,8 @@ func FlipBit(t testing.TB, path string, page int) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at, b := int64(page)*PageSize+Rand(t).Int64N(PageSize), make([]byte, 1)
+	at := int64(page)*PageSize + Rand(t).Int64N(PageSize)
+	b := make([]byte, 1)
 	if at >= info.Size() {
 		return false
 	}

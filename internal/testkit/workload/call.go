@@ -207,7 +207,8 @@ func (c *caller) readBack(write *Call) {
 // call runs steps through one of the doors and at one of the nodes, and records that.
 func (c *caller) call(doors []*door, steps ...step) *Call {
 	time.Sleep(time.Nanosecond) // computing takes no virtual time, and equal times count as concurrent
-	l, servers := c.load, c.load.target.Servers()
+	l := c.load
+	servers := c.load.target.Servers()
 	if len(servers) > 0 && servers[0].Node == nil {
 		doors = slices.DeleteFunc(slices.Clone(doors), func(d *door) bool { return d.via == viaEmbedding })
 	}
@@ -219,7 +220,8 @@ func (c *caller) call(doors []*door, steps ...step) *Call {
 	}
 	call := &Call{Kind: c.workload.kind, Node: r.Name, Began: time.Since(l.began), door: d, steps: steps}
 	l.mu.Lock()
-	l.calls, c.object.calls = append(l.calls, call), append(c.object.calls, call)
+	l.calls = append(l.calls, call)
+	c.object.calls = append(c.object.calls, call)
 	l.mu.Unlock()
 
 	replies := r.fail(errNotSent)
@@ -231,7 +233,9 @@ func (c *caller) call(doors []*door, steps ...step) *Call {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	call.Ended, call.replies, call.done = time.Since(l.began), replies, true
+	call.Ended = time.Since(l.began)
+	call.replies = replies
+	call.done = true
 	return call
 }
 

@@ -180,7 +180,7 @@ type KindStats struct {
 	Errors  map[string]int // by code; "connection" for the errors that have none
 	Longest time.Duration  // a call in progress counts with its time so far
 
-	Slowest, FirstError string // those calls, for a message
+	Slowest, FirstError string // the slowest call and the first that failed, for a message
 }
 
 // A Filter selects calls.
@@ -205,16 +205,20 @@ func (l *Load) Since(m Mark, filters ...Filter) Stats {
 		if c.Began < time.Duration(m) || slices.ContainsFunc(filters, func(keep Filter) bool { return !keep(c) }) {
 			continue
 		}
-		s, took := stats[c.Kind], c.Ended-c.Began
+		s := stats[c.Kind]
+		took := c.Ended - c.Began
 		if !c.done {
 			took = time.Since(l.began) - c.Began
 		}
-		if s.Calls++; took > s.Longest {
-			s.Longest, s.Slowest = took, c.String()
+		s.Calls++
+		if took > s.Longest {
+			s.Longest = took
+			s.Slowest = c.String()
 		}
 		if err := c.Err(); err != nil {
 			if s.Errors == nil {
-				s.Errors, s.FirstError = map[string]int{}, c.String()
+				s.Errors = map[string]int{}
+				s.FirstError = c.String()
 			}
 			s.Errors[codeName(err)]++
 		} else if c.done && c.Writes() {

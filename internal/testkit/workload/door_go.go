@@ -40,7 +40,8 @@ var (
 // clientStep runs any step of a register or counter. Its swap, like that of other doors, relies on values being
 // unique: a key that was written since the read no longer has the old value.
 func clientStep(ctx context.Context, r *request, s step) (string, error) {
-	c, key := r.client, []byte(s.key)
+	c := r.client
+	key := []byte(s.key)
 	switch s.verb {
 	case set:
 		return "", c.Put(ctx, r.bucket, key, []byte(s.arg), client.WriteOptions{})
@@ -66,7 +67,8 @@ func clientStep(ctx context.Context, r *request, s step) (string, error) {
 }
 
 func nodeStep(ctx context.Context, r *request, s step) (string, error) {
-	store, key := r.Node.KV(), []byte(s.key)
+	store := r.Node.KV()
+	key := []byte(s.key)
 	switch s.verb {
 	case set:
 		return "", store.Put(ctx, r.bucket, key, []byte(s.arg), kv.Options{})
@@ -77,13 +79,15 @@ func nodeStep(ctx context.Context, r *request, s step) (string, error) {
 		sum, err := store.Increment(ctx, r.bucket, key, number(s.arg), kv.Options{})
 		return strconv.FormatInt(sum, 10), err
 	case swap:
-		cond, o := codec.IfAbsent, kv.Options{}
+		cond := codec.IfAbsent
+		o := kv.Options{}
 		if s.old != "" {
 			obj, err := store.Get(ctx, r.bucket, key, o)
 			if err != nil || string(obj.Value) != s.old {
 				return "", err
 			}
-			cond, o.Context = codec.IfUnchanged, obj.Context
+			cond = codec.IfUnchanged
+			o.Context = obj.Context
 		}
 		out, err := store.PutIf(ctx, r.bucket, key, []byte(s.arg), cond, o)
 		if !out.Applied {
@@ -159,7 +163,8 @@ func transact(ctx context.Context, r *request, run func(context.Context, func(*k
 				value, _ = tx.Get(r.bucket, []byte(s.key)) // Transact reports a failed read
 			}
 			next, result := s.apply(string(value))
-			switch replies[i].value = result; s.verb {
+			replies[i].value = result
+			switch s.verb {
 			case get:
 			case take:
 				tx.Delete(r.bucket, []byte(s.key))

@@ -68,9 +68,11 @@ func multi(ctx context.Context, r *request) []reply {
 }
 
 func script(ctx context.Context, r *request) []reply {
-	command, args := []string{"eval", stepsScript, strconv.Itoa(len(r.steps))}, []string{}
+	command := []string{"eval", stepsScript, strconv.Itoa(len(r.steps))}
+	args := []string{}
 	for _, s := range r.steps {
-		command, args = append(command, s.key), append(args, commandNames[s.verb], s.arg)
+		command = append(command, s.key)
+		args = append(args, commandNames[s.verb], s.arg)
 	}
 	return r.replies(r.respLast(ctx, append(command, args...)))
 }
@@ -184,7 +186,8 @@ func (c *respConn) readValues(n int) ([]respValue, error) {
 		if err != nil {
 			return nil, err
 		}
-		v, text := &values[i], strings.TrimSpace(line[1:])
+		v := &values[i]
+		text := strings.TrimSpace(line[1:])
 		switch size, _ := strconv.Atoi(text); {
 		case line[0] == '-':
 			v.err = respError(text)
@@ -221,7 +224,8 @@ var httpAPI = &door{name: "HTTP", via: viaSocket, run: stepwise(httpStep)}
 // httpStep runs a step of a register.
 func httpStep(ctx context.Context, r *request, s step) (string, error) {
 	path := "/v1/kv/" + r.bucket + "/" + url.PathEscape(s.key)
-	method, header := map[verb]string{get: http.MethodGet, take: http.MethodDelete}[s.verb], http.Header{}
+	method := map[verb]string{get: http.MethodGet, take: http.MethodDelete}[s.verb]
+	header := http.Header{}
 	switch {
 	case method != "":
 		value, _, err := r.http(ctx, method, path, "", header)

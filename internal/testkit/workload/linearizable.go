@@ -108,7 +108,8 @@ func checkLinearizable(o *object) error {
 	model := porcupine.Model{
 		Init: func() any { return [maxLinearKeys]string{} },
 		Step: func(state, input, _ any) (bool, any) {
-			values, a := state.([maxLinearKeys]string), input.(atom)
+			values := state.([maxLinearKeys]string)
+			a := input.(atom)
 			for i, s := range a.steps {
 				k := slices.Index(o.keys, s.key)
 				next, result := s.apply(values[k])
@@ -172,7 +173,8 @@ func checkLocks(o *object) error {
 	}
 	var holds []hold
 	for _, c := range o.calls {
-		s, r := c.steps[0], c.replies[0]
+		s := c.steps[0]
+		r := c.replies[0]
 		if s.verb == lock && r.err == nil && r.value != "" {
 			holds = append(holds, hold{c, r.value, c.Began + lockCertain})
 		}

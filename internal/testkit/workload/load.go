@@ -63,7 +63,7 @@ type Load struct {
 	stop      context.CancelFunc
 	tasks     sync.WaitGroup
 
-	mu        sync.Mutex    // also of the workloads and their objects; never held over a call
+	mu        sync.Mutex    // also guards the workloads and their objects; never held over a call
 	repaced   chan struct{} // closed and replaced when a pause changes
 	calls     []*Call
 	endpoints map[Server]*endpoint
@@ -147,7 +147,8 @@ func (l *Load) Stop() {
 func (l *Load) pace(ctx context.Context, w *workload, r *rand.Rand) {
 	for ctx.Err() == nil {
 		l.mu.Lock()
-		pause, repaced := w.pause, l.repaced
+		pause := w.pause
+		repaced := l.repaced
 		l.mu.Unlock()
 		select {
 		case <-ctx.Done():
@@ -166,9 +167,11 @@ func (l *Load) startTurn(w *workload, r *rand.Rand) {
 	if o := w.active[i]; o == nil || w.retires(o) {
 		w.active[i] = w.newObject(r)
 	}
-	o, turn := w.active[i], w.turn
+	o := w.active[i]
+	turn := w.turn
 	if r.IntN(8) == 0 {
-		o, turn = pick(r, w.objects...), func(c *caller) { c.readAll() }
+		o = pick(r, w.objects...)
+		turn = func(c *caller) { c.readAll() }
 	}
 	if w.turns >= maxTurns || o.turns >= w.concurrent {
 		return
@@ -202,7 +205,8 @@ func (w *workload) retires(o *object) bool {
 func (w *workload) newObject(r *rand.Rand) *object {
 	o := &object{name: fmt.Sprint(w.kind, len(w.objects)), changes: map[string][]change{}}
 	format := "%s.%c"
-	if o.tagged = r.IntN(3) == 0; o.tagged {
+	o.tagged = r.IntN(3) == 0
+	if o.tagged {
 		format = "{%s}.%c"
 	}
 	for i := range w.keys {

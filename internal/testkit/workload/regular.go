@@ -52,11 +52,13 @@ func checkRegular(o *object) error {
 			op := history.Op{Client: n, Key: s.key, Outcome: r.outcome(), Start: c.Began, End: c.Ended}
 			switch {
 			case s.verb == set:
-				op.Kind, op.Value = history.Put, history.Value(number(s.arg))
+				op.Kind = history.Put
+				op.Value = history.Value(number(s.arg))
 			case s.verb == take && r != reply{}:
 				op.Kind = history.Delete
 			default: // also a delete that found nothing, and so wrote nothing
-				op.Kind, op.Value = history.Get, history.Value(number(r.value))
+				op.Kind = history.Get
+				op.Value = history.Value(number(r.value))
 			}
 			ops = append(ops, op)
 		}
@@ -136,7 +138,8 @@ var (
 func sessionDoor(name string, i int) *door {
 	one := client.ReadOptions{R: client.One}
 	single := stepwise(func(ctx context.Context, r *request, s step) (string, error) {
-		session, key := r.load.sessions[i], []byte(s.key)
+		session := r.load.sessions[i]
+		key := []byte(s.key)
 		switch s.verb {
 		case set:
 			return "", session.Put(ctx, r.bucket, key, []byte(s.arg), client.WriteOptions{W: client.One})
@@ -171,13 +174,16 @@ func sessionTurn(c *caller) {
 // Session misses acknowledged writes. The calls do not overlap.
 func checkSessions(o *object) error {
 	for _, key := range o.keys {
-		versions, acknowledged, seen := []string{""}, 0, map[*door]int{}
+		versions := []string{""}
+		acknowledged := 0
+		seen := map[*door]int{}
 		for _, c := range o.calls {
 			i := slices.IndexFunc(c.steps, func(s step) bool { return s.key == key })
 			if i < 0 || c.replies[i].outcome() == history.Failed {
 				continue
 			}
-			s, r := c.steps[i], c.replies[i]
+			s := c.steps[i]
+			r := c.replies[i]
 			if s.verb != set && r.err == nil {
 				oldest := seen[c.door]
 				if c.door != readingSession {
@@ -192,7 +198,8 @@ func checkSessions(o *object) error {
 				}
 			}
 			if s.verb != get {
-				if versions = append(versions, s.arg); r.err == nil {
+				versions = append(versions, s.arg)
+				if r.err == nil {
 					acknowledged = len(versions) - 1
 				}
 			}

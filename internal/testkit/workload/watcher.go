@@ -14,7 +14,7 @@ import (
 
 // watcher follows the feed of watchedBucket. Polls are dear, so it reads only now and then.
 type watcher struct {
-	busy atomic.Bool // its holder owns the rest
+	busy atomic.Bool // the goroutine that sets it owns the other fields
 	feed *client.Watcher
 	err  error // the feed is gone, or has a change of a key that nobody wrote
 }
@@ -99,7 +99,9 @@ func (l *Load) noteChange(w *workload, key string, c change) {
 // overlap, and only the last may be uncertain. The last call is a read.
 func checkChanges(o *object) error {
 	for k, key := range o.keys {
-		got, value, optional := o.changes[key], "", 0
+		got := o.changes[key]
+		value := ""
+		optional := 0
 		for _, c := range o.calls {
 			for i, s := range c.steps {
 				if s.key != key || s.verb == get {
@@ -122,7 +124,8 @@ func checkChanges(o *object) error {
 				if len(got) == 0 || got[0] != want {
 					return fmt.Errorf("the feed of %s goes on with %v, want %v of %v", key, got[:min(len(got), 3)], want, c)
 				}
-				got, value = got[1:], next
+				got = got[1:]
+				value = next
 			}
 		}
 		if len(got) > optional {

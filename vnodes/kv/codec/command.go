@@ -91,7 +91,9 @@ func ParseCommand(b []byte) (Command, error) {
 	if len(b) == 0 {
 		return Command{}, errBody("command", b)
 	}
-	c, rest, ok := Command{Op: Op(b[0])}, b[1:], false
+	c := Command{Op: Op(b[0])}
+	rest := b[1:]
+	ok := false
 	var err error
 	switch c.Op {
 	case OpPut:
@@ -107,7 +109,8 @@ func ParseCommand(b []byte) (Command, error) {
 	case OpTake:
 		ok = len(rest) == 0
 	case OpExpire:
-		if ok = len(rest) == 8; ok {
+		ok = len(rest) == 8
+		if ok {
 			c.Expires = binary.BigEndian.Uint64(rest)
 		}
 	}
@@ -130,7 +133,9 @@ func (c *Command) setValue(b []byte) (ok bool, err error) {
 		return false, err
 	}
 	e, ok := cutEnvelope(b[n:])
-	c.Expires, c.Value, c.Hash = e.Expires, e.Value, e.Hash
+	c.Expires = e.Expires
+	c.Value = e.Value
+	c.Hash = e.Hash
 	if e.Hash {
 		h, err := ParseHash(e.Value)
 		ok = ok && err == nil && h.Check() == nil
@@ -195,7 +200,8 @@ func (c *Command) Meets(old *Result) bool {
 		c.Expires = values[0].Expires
 	}
 	if c.Cond&KeepValue != 0 {
-		c.Value, c.Hash = values[0].Value, values[0].Hash
+		c.Value = values[0].Value
+		c.Hash = values[0].Hash
 		return c.Expires != 0 || values[0].Expires != 0
 	}
 	return true
@@ -215,7 +221,8 @@ func PutIf(c Command, seen []byte, send func(*Command) (reply []byte, err error)
 		if !try.Meets(&old) {
 			return old, false, nil
 		}
-		try.Cond, try.Context = IfUnchanged, old.Context()
+		try.Cond = IfUnchanged
+		try.Context = old.Context()
 		reply, err := send(&try)
 		if err != nil {
 			return Result{}, false, err

@@ -191,7 +191,8 @@ func ParsePageQuery(b []byte) (PageQuery, error) {
 	d := decoder{rest: b}
 	d.take(1) // the op
 	q := PageQuery{Limit: uint32(d.fixed(4)), Bucket: string(d.bytes()), Prefix: d.bytes()}
-	if q.From = d.rest; d.failed {
+	q.From = d.rest
+	if d.failed {
 		return PageQuery{}, errBody("page query", b)
 	}
 	return q, CheckBucket(q.Bucket)
@@ -209,7 +210,8 @@ type Usage struct {
 // AppendUsage appends the encoding of u to dst.
 func AppendUsage(dst []byte, u Usage) []byte {
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(u.Keys)), uint64(u.Bytes))
-	if dst = appendFlag(dst, u.Partial); u.Expiring > 0 {
+	dst = appendFlag(dst, u.Partial)
+	if u.Expiring > 0 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(u.Expiring))
 	}
 	return dst
@@ -230,7 +232,8 @@ func ParseUsage(b []byte) (Usage, error) {
 
 // MergeItems makes one item of those that two replicas have for the coverage query body.
 func MergeItems(body []byte, a, b *wire.Item) (wire.Item, error) {
-	usage, stop := CoverUsage.Is(body), CoverPage.Is(body) && bytes.Equal(a.Key, []byte{PageStop})
+	usage := CoverUsage.Is(body)
+	stop := CoverPage.Is(body) && bytes.Equal(a.Key, []byte{PageStop})
 	if !usage && !stop {
 		return MergeListed(a, b)
 	}

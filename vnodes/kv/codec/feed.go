@@ -59,7 +59,8 @@ func ParseFeedQuery(b []byte) (FeedQuery, error) {
 	d := decoder{rest: b}
 	d.require(d.uvarint() == uint64(QueryFeed))
 	q := FeedQuery{From: d.uvarint(), Limit: d.uvarint()}
-	if q.Prefix = d.rest; d.failed {
+	q.Prefix = d.rest
+	if d.failed {
 		return q, errBody("feed query", b)
 	}
 	return q, nil
@@ -126,7 +127,7 @@ func FeedEntryTime(b []byte) uint64 {
 type FeedPage struct {
 	ID      uint64 // see FeedHead
 	Next    uint64 // sequence number to continue from
-	More    bool   // that change exists already
+	More    bool   // the change numbered Next exists already
 	Due     bool   // OpFeed has work to do
 	Entries []byte // encoded
 }
@@ -140,7 +141,8 @@ func AppendFeedPage(dst []byte, p *FeedPage) []byte {
 func ParseFeedPage(b []byte) (FeedPage, error) {
 	d := decoder{rest: b}
 	p := FeedPage{ID: d.uvarint(), Next: d.uvarint(), More: d.flag(), Due: d.flag()}
-	if p.Entries = d.rest; d.failed {
+	p.Entries = d.rest
+	if d.failed {
 		return p, errReply("feed page", b)
 	}
 	return p, nil
@@ -253,7 +255,8 @@ func ParseFeedHead(b []byte) (FeedHead, error) {
 	e, _ := cutEnvelope(b)
 	d := decoder{rest: e.Value}
 	h := FeedHead{Until: e.Expires, ID: d.uvarint(), Next: d.uvarint(), Due: d.uvarint(), Renewals: d.uvarint()}
-	if h.Scan = d.rest; d.failed {
+	h.Scan = d.rest
+	if d.failed {
 		return FeedHead{}, ErrFeedRecord
 	}
 	return h, nil

@@ -58,7 +58,8 @@ func ScanHash(b []byte, fn func(name, value []byte) bool) error {
 		if end > len(b) {
 			return wire.Errorf(wire.Corrupt, "a hash of %d bytes does not parse", len(b))
 		}
-		if at = end; !fn(b[name:nameEnd:nameEnd], b[value:end:end]) {
+		at = end
+		if !fn(b[name:nameEnd:nameEnd], b[value:end:end]) {
 			break
 		}
 	}
@@ -83,9 +84,11 @@ func (h Hash) Check() error {
 	if len(h) == 0 {
 		return errors.New("a hash needs at least one field")
 	}
-	seen, size := map[string]bool{}, 0
+	seen := map[string]bool{}
+	size := 0
 	for _, f := range h {
-		if size += f.Size(); size > MaxHash {
+		size += f.Size()
+		if size > MaxHash {
 			return ErrLargeHash
 		}
 		if seen[string(f.Name)] {
@@ -159,7 +162,8 @@ var errHashJSON = errors.New(`a hash is written as {"field":"value"}, or as [["f
 
 // UnmarshalJSON reads both forms that MarshalJSON writes.
 func (h *Hash) UnmarshalJSON(b []byte) error {
-	d, next := json.NewDecoder(bytes.NewReader(b)), jsonMember
+	d := json.NewDecoder(bytes.NewReader(b))
+	next := jsonMember
 	switch open, _ := d.Token(); open {
 	case nil:
 		return nil
@@ -187,7 +191,8 @@ func (h *Hash) UnmarshalJSON(b []byte) error {
 func jsonMember(d *json.Decoder) (f Field, err error) {
 	name, err := d.Token()
 	if err == nil {
-		f.Name, err = fmt.Append(nil, name), d.Decode((*Text)(&f.Value))
+		f.Name = fmt.Append(nil, name)
+		err = d.Decode((*Text)(&f.Value))
 	}
 	return f, err
 }

@@ -73,7 +73,8 @@ func LineOf(it *wire.Item, now time.Time) (Line, bool, error) {
 	case 0:
 		return line, false, nil
 	case 1:
-		if line.Expires = lineTime(values[0].Expires); values[0].Hash {
+		line.Expires = lineTime(values[0].Expires)
+		if values[0].Hash {
 			line.Hash, err = ParseHash(values[0].Value)
 		} else {
 			line.Value = (*Text)(&values[0].Value)

@@ -199,12 +199,16 @@ func ParseTxnCommand(b []byte) (c TxnCommand, err error) {
 	if !IsTxn(b) || len(b) < 1+lockIDSize {
 		return c, errBody("transaction command", b)
 	}
-	c.Op, c.Lock = Op(b[0]), LockID(b[1:])
-	rest, ok := b[1+lockIDSize:], false
+	c.Op = Op(b[0])
+	c.Lock = LockID(b[1:])
+	rest := b[1+lockIDSize:]
+	ok := false
 	if c.Op != OpPrepare && c.Op != OpExtend {
 		c.Others, ok = parseLockIDs(rest)
-	} else if ok = len(rest) >= 3; ok {
-		c.TTL, c.Wait = parseLockTTL(rest), rest[2] != 0
+	} else if len(rest) >= 3 {
+		ok = true
+		c.TTL = parseLockTTL(rest)
+		c.Wait = rest[2] != 0
 		c.Program, err = ParseProgram(rest[3:])
 	}
 	if !ok {

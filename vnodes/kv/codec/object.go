@@ -179,7 +179,8 @@ func (o *Object) Values() []Envelope {
 	var ids []uint64
 	add := func(id uint64, e Envelope) {
 		if id == 0 || !slices.Contains(ids, id) {
-			values, ids = append(values, e), append(ids, id)
+			values = append(values, e)
+			ids = append(ids, id)
 		}
 	}
 	for _, s := range slices.Backward(o.Siblings) {

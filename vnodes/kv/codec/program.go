@@ -110,7 +110,8 @@ func ParseProgram(b []byte) (Program, error) {
 	}
 	for args := 0; len(d.rest) > 0; {
 		n := d.count()
-		if args += n; args > maxArguments {
+		args += n
+		if args > maxArguments {
 			return Program{}, wire.Errorf(wire.TooLarge, "the commands for one partition have more than %d arguments: send fewer at a time", maxArguments)
 		}
 		step := make(Step, n)
@@ -152,7 +153,8 @@ func (w *Write) IsOmitted() bool { return w.Hash && len(w.Value) == 0 }
 
 // AppendWrite appends the encoding of w to dst.
 func AppendWrite(dst []byte, w *Write) []byte {
-	if dst = wire.AppendBytes(dst, w.Key); w.KeptExpiry && !w.Deleted {
+	dst = wire.AppendBytes(dst, w.Key)
+	if w.KeptExpiry && !w.Deleted {
 		dst = append(dst, longZero...)
 	} else {
 		dst = appendFlag(dst, w.Deleted)
@@ -165,7 +167,8 @@ func CutWrite(b []byte) (w Write, rest []byte, ok bool) {
 	d := decoder{rest: b}
 	w.Key = d.bytes()
 	w.KeptExpiry = bytes.HasPrefix(d.rest, longZero)
-	w.Deleted, w.Event = d.flag(), string(d.bytes())
+	w.Deleted = d.flag()
+	w.Event = string(d.bytes())
 	w.Envelope, ok = cutEnvelope(d.bytes())
 	return w, d.rest, ok
 }
@@ -187,7 +190,7 @@ const (
 	ReplySet
 	ReplyBool      // Int is 0 or 1
 	ReplyDouble    // Bytes is the number as text
-	ReplyBigNumber // the same
+	ReplyBigNumber // Bytes is the number as text
 	ReplyVerbatim  // Bytes is a format of three letters, a colon and the text
 )
 
@@ -257,7 +260,8 @@ func (d *decoder) reply(depth int) (r Reply) {
 	if !d.require(kind <= uint64(ReplyVerbatim) && depth > 0) {
 		return r
 	}
-	switch r.Kind = ReplyKind(kind); r.Kind {
+	r.Kind = ReplyKind(kind)
+	switch r.Kind {
 	case ReplyInt, ReplyBool:
 		r.Int = int64(d.uvarint())
 	case ReplyBulk, ReplyStatus, ReplyError, ReplyDouble, ReplyBigNumber, ReplyVerbatim:

@@ -130,7 +130,8 @@ func ParseResult(b []byte) (Result, error) {
 	}
 	r := Result{State: State(b[0])}
 	r.Stamp, _ = wire.ParseStamp(b[1:])
-	rest, ok := b[1+wire.StampSize:], false
+	rest := b[1+wire.StampSize:]
+	ok := false
 	switch r.State {
 	case Absent:
 		ok = len(rest) == 0 && r.Stamp.IsZero()
@@ -139,7 +140,9 @@ func ParseResult(b []byte) (Result, error) {
 	case Live:
 		var e Envelope
 		e, ok = cutEnvelope(rest)
-		r.Expires, r.Value, r.Hash = e.Expires, e.Value, e.Hash
+		r.Expires = e.Expires
+		r.Value = e.Value
+		r.Hash = e.Hash
 	case Versions:
 		r.Object, ok = cutObject(rest)
 	}

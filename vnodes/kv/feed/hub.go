@@ -104,8 +104,10 @@ func (h *hub) dropPages() {
 func (h *hub) store(p int, pg *page) (moved bool) {
 	part := h.parts[p]
 	h.pool.add(part, pg)
-	part.confirmedAt, part.failingSince = pg.readAt, time.Time{}
-	if moved = pg.next > h.tip[p].next; pg.next >= h.tip[p].next {
+	part.confirmedAt = pg.readAt
+	part.failingSince = time.Time{}
+	moved = pg.next > h.tip[p].next
+	if pg.next >= h.tip[p].next {
 		h.tip[p] = cursor{pg.next, pg.more}
 	}
 	return moved
@@ -126,7 +128,8 @@ func (h *hub) enter(ctx context.Context) error {
 // beginNow puts w at the end of the feed. One renewal of all partitions serves all watchers that were
 // waiting when it began.
 func (w *Watcher) beginNow(ctx context.Context) error {
-	h, mu := w.hub, &w.hub.pool.mu
+	h := w.hub
+	mu := &w.hub.pool.mu
 	mu.Lock()
 	arrived := h.renewals
 	mu.Unlock()
@@ -146,7 +149,8 @@ func (w *Watcher) beginNow(ctx context.Context) error {
 		if err != nil && ctx.Err() != nil { // it is of no concern to the others
 			return err
 		}
-		h.renewed, h.renewErr = h.renewals, err
+		h.renewed = h.renewals
+		h.renewErr = err
 	}
 	if h.renewErr == nil {
 		w.identity = h.identity
@@ -179,13 +183,16 @@ func (w *Watcher) resume(ctx context.Context) error {
 // survey sends requests that must all succeed, and makes h follow the feeds that reply. Unless identity is 0,
 // it must be theirs. The caller holds opening and pool.mu, which is released meanwhile.
 func (h *hub) survey(ctx context.Context, send Sender, requests []request, identity uint64) error {
-	ids, pages, generation := make([]uint64, len(h.parts)), map[int]*page{}, h.generation
+	ids := make([]uint64, len(h.parts))
+	pages := map[int]*page{}
+	generation := h.generation
 	for p, part := range h.parts {
 		ids[p] = part.id
 	}
 	h.pool.mu.Unlock()
 	err := h.ask(ctx, send, requests, func(r *request, reply *codec.FeedPage, pg *page, err error) error {
-		ids[r.partition], pages[r.partition] = reply.ID, pg
+		ids[r.partition] = reply.ID
+		pages[r.partition] = pg
 		return err
 	})
 	h.pool.mu.Lock()
@@ -196,14 +203,16 @@ func (h *hub) survey(ctx context.Context, send Sender, requests []request, ident
 	case identity != 0 && identity != found:
 		return codec.ErrPositionGone
 	}
-	current, moved := generation == h.generation, found != h.identity
+	current := generation == h.generation
+	moved := found != h.identity
 	if moved { // the watchers so far have lost their feed
 		h.dropPages()
 		clear(h.tip)
 		h.identity = found
 	}
 	for p, pg := range pages {
-		if h.parts[p].id = ids[p]; !current { // it lacks the keys of a newer watcher
+		h.parts[p].id = ids[p]
+		if !current { // it lacks the keys of a newer watcher
 			pg = &page{from: pg.next, next: pg.next, more: pg.more}
 		}
 		if part := h.parts[p]; part.step == needWait { // a query merges the changes until the first Next by time

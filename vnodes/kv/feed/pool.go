@@ -102,7 +102,8 @@ func parsePage(reply *codec.FeedPage, from uint64) (*page, error) {
 		if !ok {
 			return nil, codec.ErrFeedRecord
 		}
-		pg.entries, rest = append(pg.entries, e), after
+		pg.entries = append(pg.entries, e)
+		rest = after
 	}
 	pg.bytes = int(unsafe.Sizeof(*pg)) + len(reply.Entries) + cap(pg.entries)*int(unsafe.Sizeof(codec.FeedEntry{}))
 	return pg, nil
@@ -111,8 +112,10 @@ func parsePage(reply *codec.FeedPage, from uint64) (*page, error) {
 // add keeps pg as a page of part. mu is held.
 func (p *Pool) add(part *partition, pg *page) {
 	if pg.next > pg.from {
-		pg.of, part.pages = part, slices.Insert(part.pages, part.after(pg.from), pg)
-		p.pages, p.bytes = append(p.pages, pg), p.bytes+pg.bytes
+		pg.of = part
+		part.pages = slices.Insert(part.pages, part.after(pg.from), pg)
+		p.pages = append(p.pages, pg)
+		p.bytes += pg.bytes
 	}
 	p.trim()
 }
@@ -124,7 +127,9 @@ func (p *Pool) trim() {
 		if i := slices.Index(pg.of.pages, pg); i >= 0 {
 			pg.of.pages = slices.Delete(pg.of.pages, i, i+1)
 		}
-		p.pages[0], p.pages, p.bytes = nil, p.pages[1:], p.bytes-pg.bytes
+		p.pages[0] = nil
+		p.pages = p.pages[1:]
+		p.bytes -= pg.bytes
 	}
 }
 

@@ -64,13 +64,17 @@ func (h *hub) nextGroup(partitions []int, at []cursor) (group []request, rest []
 // read sends queries from the cursors at, and keeps their pages. The caller holds pool.mu, which is released
 // meanwhile.
 func (h *hub) read(ctx context.Context, group []request, at []cursor) error {
-	var common error // that concerns all watchers
-	mu, generation, began, moved := &h.pool.mu, h.generation, time.Now(), false
+	var common error // an error that concerns all watchers
+	mu := &h.pool.mu
+	generation := h.generation
+	began := time.Now()
+	moved := false
 	mu.Unlock()
 	err := h.ask(ctx, h.cluster.Queries, group, func(r *request, reply *codec.FeedPage, pg *page, err error) error {
 		mu.Lock()
 		defer mu.Unlock()
-		p, part := r.partition, h.parts[r.partition]
+		p := r.partition
+		part := h.parts[p]
 		if err == nil && reply.ID != part.id {
 			err = codec.ErrPositionGone
 		}
@@ -99,7 +103,8 @@ func (h *hub) read(ctx context.Context, group []request, at []cursor) error {
 // failed notes a failed query, and returns the error if Next should. The partition rests for as long as the
 // query took, so that the others are read meanwhile.
 func (part *partition) failed(err error, began time.Time) error {
-	if part.confirmedAt = (time.Time{}); !Transient(err) {
+	part.confirmedAt = time.Time{}
+	if !Transient(err) {
 		return err
 	}
 	now := time.Now()
@@ -173,7 +178,8 @@ func (h *hub) ask(ctx context.Context, send Sender, requests []request, each fun
 			reply, pg, err := group[i].parse(b, err)
 			failed = cmp.Or(failed, each(&group[i], &reply, pg, err))
 		})
-		if cancel(); failed != nil {
+		cancel()
+		if failed != nil {
 			break
 		}
 	}

@@ -100,9 +100,12 @@ func (w *Watcher) inherit(ctx context.Context, old *Watcher) error {
 		return err
 	}
 	// Entries expire in order. So none is missing if some successor still has the one at the old cursor.
-	ids, oldIDs := make([]uint64, len(w.at)), make([]uint64, len(old.at))
+	ids := make([]uint64, len(w.at))
+	oldIDs := make([]uint64, len(old.at))
 	for p, part := range h.parts {
-		if ids[p], w.at[p].next = part.inherited.id, part.inherited.next; w.at[p].next == old.at[parent(p)].next {
+		ids[p] = part.inherited.id
+		w.at[p].next = part.inherited.next
+		if w.at[p].next == old.at[parent(p)].next {
 			oldIDs[parent(p)] = ids[p]
 		}
 	}
@@ -111,7 +114,8 @@ func (w *Watcher) inherit(ctx context.Context, old *Watcher) error {
 			return codec.ErrPositionGone
 		}
 	}
-	if w.identity = identify(h.bucket, ids); identify(h.bucket, oldIDs) != old.identity {
+	w.identity = identify(h.bucket, ids)
+	if identify(h.bucket, oldIDs) != old.identity {
 		return codec.ErrPositionGone
 	}
 	return nil

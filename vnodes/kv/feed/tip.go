@@ -65,7 +65,8 @@ func (h *hub) await(ctx context.Context, n *news, retry <-chan time.Time) error 
 		case turn <- struct{}{}:
 			h.beginTurn()
 			defer h.endTurn()
-			turn, woken = nil, h.woken
+			turn = nil
+			woken = h.woken
 		case <-woken:
 		case <-pause:
 		case <-n.done:
@@ -81,7 +82,8 @@ func (h *hub) await(ctx context.Context, n *news, retry <-chan time.Time) error 
 		if err != nil {
 			return err
 		}
-		if pause = nil; !next.IsZero() {
+		pause = nil
+		if !next.IsZero() {
 			pause = time.After(time.Until(next))
 		}
 	}
@@ -90,9 +92,11 @@ func (h *hub) await(ctx context.Context, n *news, retry <-chan time.Time) error 
 func (h *hub) beginTurn() {
 	h.pool.mu.Lock()
 	defer h.pool.mu.Unlock()
-	if h.tended = true; h.abandoner == nil || !h.abandoner.Stop() {
+	h.tended = true
+	if h.abandoner == nil || !h.abandoner.Stop() {
 		waits, cancel := context.WithCancel(context.Background())
-		h.waits, h.abandoner = waits, time.AfterFunc(abandonAfter, cancel)
+		h.waits = waits
+		h.abandoner = time.AfterFunc(abandonAfter, cancel)
 		h.abandoner.Stop()
 	}
 }
@@ -114,11 +118,13 @@ func (h *hub) tend(ctx context.Context, n *news) (next time.Time, err error) {
 			var group []request
 			group, h.round = h.nextGroup(h.round, h.tip)
 			err = h.read(ctx, group, h.tip)
-		} else if next = h.nextRound(); next.IsZero() || next.After(time.Now()) {
-			return next, nil
-		} else {
-			h.beginRound(ctx)
+			continue
 		}
+		next = h.nextRound()
+		if next.IsZero() || next.After(time.Now()) {
+			return next, nil
+		}
+		h.beginRound(ctx)
 	}
 	return time.Time{}, err
 }
@@ -146,16 +152,20 @@ func latest(t time.Time, others ...time.Time) time.Time {
 // which is released meanwhile.
 func (h *hub) beginRound(ctx context.Context) {
 	var waits, renewals []request
-	now, limit := time.Now(), min(smallPage, groupWidth*smallPage/len(h.parts))
+	now := time.Now()
+	limit := min(smallPage, groupWidth*smallPage/len(h.parts))
 	for p, part := range h.parts {
 		switch {
 		case latest(part.askAt, part.retryAt).After(now):
 		case part.step == needQuery:
 			h.round = append(h.round, p)
 		case part.step == needWait:
-			part.step, waits = waiting, append(waits, h.query(p, h.tip[p].next, limit))
+			part.step = waiting
+			waits = append(waits, h.query(p, h.tip[p].next, limit))
 		case part.step == needRenewal: // if it fails, the next reply asks for it again
-			part.step, part.askAt, renewals = needQuery, now.Add(minPause), append(renewals, renewal(p))
+			part.step = needQuery
+			part.askAt = now.Add(minPause)
+			renewals = append(renewals, renewal(p))
 		}
 	}
 	h.roundAt = now.Add(min(time.Duration(len(h.round)+len(waits))*requestPause, maxRoundPause))
@@ -172,14 +182,18 @@ func (h *hub) beginRound(ctx context.Context) {
 // wait has the leader answer the query r once there is more than an empty page. The caller holds pool.mu, which is
 // released meanwhile.
 func (h *hub) wait(r request) {
-	part, call, ctx := h.parts[r.partition], h.call(&r), h.waits
+	part := h.parts[r.partition]
+	call := h.call(&r)
+	ctx := h.waits
 	call.ID = wire.ReplyDigest(wire.OK, codec.AppendFeedPage(nil, &codec.FeedPage{ID: part.id, Next: r.from}))
-	generation, began := h.generation, time.Now()
+	generation := h.generation
+	began := time.Now()
 	done := func(b []byte, err error) {
 		reply, pg, err := r.parse(b, err)
 		h.pool.mu.Lock()
 		defer h.pool.mu.Unlock()
-		switch part.step = needQuery; {
+		part.step = needQuery
+		switch {
 		case err != nil && time.Since(began) < maxPause:
 			part.askAt = time.Now().Add(min(max(time.Since(h.activeAt)/pauseDivisor, minPause), maxPause))
 		case err != nil, reply.ID != part.id, generation != h.generation, r.from != h.tip[r.partition].next:
@@ -205,7 +219,8 @@ func (h *hub) accept(p int, reply *codec.FeedPage, pg *page) (moved bool) {
 	case reply.Due:
 		part.step = needRenewal
 	case pg.more:
-		part.step, h.roundAt = needQuery, time.Now()
+		part.step = needQuery
+		h.roundAt = time.Now()
 	case pg.next-pg.from > 1:
 		part.step = needQuery
 	default:

@@ -90,7 +90,8 @@ func (w *Watcher) Next(ctx context.Context) (Change, error) {
 	}
 	if !e.Deleted && !e.Omitted {
 		e.Value = bytes.Clone(e.Value) // the page is shared
-		c.Value, c.Fields = e.Display(), e.Fields()
+		c.Value = e.Display()
+		c.Fields = e.Fields()
 	}
 	return c, nil
 }
@@ -144,13 +145,16 @@ type view struct {
 // look sets w.ready. pool.mu is held, at least for reading.
 func (w *Watcher) look() (v view, err error) {
 	h := w.hub
-	if w.ready, v.news = w.ready[:0], h.news; w.identity != h.identity {
+	w.ready = w.ready[:0]
+	v.news = h.news
+	if w.identity != h.identity {
 		return v, codec.ErrPositionGone
 	}
 	for p, part := range h.parts {
 		var rest []codec.FeedEntry
 		for pg := part.find(w.at[p].next); pg != nil; pg = part.find(w.at[p].next) {
-			if rest = w.skip(p, pg); len(rest) > 0 {
+			rest = w.skip(p, pg)
+			if len(rest) > 0 {
 				break
 			}
 		}
@@ -205,9 +209,11 @@ func (w *Watcher) take() (e codec.FeedEntry, ok bool) {
 		rest = w.skip(p, pg)
 	}
 	if len(rest) > 0 {
-		e, ok = rest[0], true
+		e = rest[0]
+		ok = true
 		w.at[p].next++
-		if rest = w.skip(p, pg); len(rest) > 0 {
+		rest = w.skip(p, pg)
+		if len(rest) > 0 {
 			w.ready[i] = headOf(p, &rest[0])
 			return e, true
 		}
@@ -246,13 +252,15 @@ func (w *Watcher) seek(to Position) error {
 		binary.BigEndian.Uint32(b) != crc32.ChecksumIEEE(b[crc32.Size:]) {
 		return wire.Errorf(wire.BadRequest, "%.40q is not a position: pass one from an earlier watch, whole and unchanged", to)
 	}
-	w.identity, b = binary.BigEndian.Uint64(b[crc32.Size+1:]), b[positionHead:]
+	w.identity = binary.BigEndian.Uint64(b[crc32.Size+1:])
+	b = b[positionHead:]
 	for w.at = nil; len(b) > 0; {
 		next, n := binary.Uvarint(b)
 		if n <= 0 {
 			return codec.ErrPositionGone
 		}
-		w.at, b = append(w.at, cursor{next: next}), b[n:]
+		w.at = append(w.at, cursor{next: next})
+		b = b[n:]
 	}
 	if !ring.ValidPartitions(len(w.at)) || w.identity == 0 {
 		return codec.ErrPositionGone

@@ -65,7 +65,8 @@ func (c *Coordinator) twoPhase(ctx context.Context, parts []codec.Part, next Sta
 	if slices.ContainsFunc(parts, tooLarge) {
 		return nil, codec.ErrPartTooLarge
 	}
-	all, r := make([]participant, len(parts)), c.Ring()
+	all := make([]participant, len(parts))
+	r := c.Ring()
 	for i := range parts {
 		all[i] = participant{Part: &parts[i], partition: r.Locate(parts[i].Bucket, parts[i].Key), index: i}
 	}
@@ -133,7 +134,8 @@ func (c *Coordinator) send(ctx context.Context, cmd codec.TxnCommand, parts []pa
 // decide sends an OpCommit or OpAbort for the primary lock.
 func (c *Coordinator) decide(ctx context.Context, cmd codec.TxnCommand, primary participant) (d codec.Decision, err error) {
 	c.send(ctx, cmd, []participant{primary}, func(reply []byte, e error) {
-		if err = e; err == nil {
+		err = e
+		if err == nil {
 			d, err = codec.ParseDecision(reply)
 		}
 	})
@@ -175,7 +177,8 @@ func (p participant) locked() bool { return p.lock != codec.LockID{} }
 func (p participant) call(cmd *codec.TxnCommand) wire.Call {
 	call := wire.Call{Bucket: p.Bucket, Key: p.Key, Body: codec.AppendTxnCommand(nil, cmd)}
 	if cmd.Op != codec.OpCommit && cmd.Op != codec.OpApply {
-		call.Quorum, call.Primary = wire.QuorumMajority, wire.QuorumMajority
+		call.Quorum = wire.QuorumMajority
+		call.Primary = wire.QuorumMajority
 	}
 	return call
 }
@@ -198,11 +201,13 @@ func (a *attempt) run(ctx context.Context) error {
 		a.discard(ctx, a.parts...)
 		return notCommitted(err)
 	}
-	primary, others := a.parts[0], a.parts[1:]
+	primary := a.parts[0]
+	others := a.parts[1:]
 	commit := codec.TxnCommand{Op: codec.OpCommit}
 	for _, p := range others {
 		commit.Others = append(commit.Others, p.lock)
 	}
+	// This is the commit point. The primary's log orders it against any abort, and the first of the two wins.
 	d, failed := a.decide(ctx, commit, primary)
 	if failed != nil { // it may have run, or may still: an abort settles that
 		if d, err = a.decide(ctx, codec.TxnCommand{Op: codec.OpAbort}, primary); err != nil {
@@ -213,6 +218,8 @@ func (a *attempt) run(ctx context.Context) error {
 		// Listings and backups ignore locks, so the caller waits for this. If it fails, a Resolver does it.
 		err := a.end(ctx, codec.OpApply, others...)
 		if err == nil {
+			// The primary holds the only record of the commit. It goes last, because a lock that finds no record is
+			// taken for aborted.
 			a.discard(ctx, primary)
 		}
 		return missedQuorum(failed, err)

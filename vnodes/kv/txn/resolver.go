@@ -67,21 +67,24 @@ type schedule struct {
 // so they get no more time than a first attempt.
 func (s *schedule) overdue(locks []codec.Lock, conversion ring.Epoch, now time.Time) map[lane][]codec.Lock {
 	hurry := conversion > s.conversion
-	lanes, due := map[lane][]codec.Lock{}, make(map[codec.LockID]time.Time, len(locks))
+	lanes := map[lane][]codec.Lock{}
+	due := make(map[codec.LockID]time.Time, len(locks))
 	for _, l := range locks {
 		at, seen := s.due[l.ID]
 		if !seen {
 			at = now.Add(l.TTL)
 		} else if !now.Before(at) {
 			id := lane{l.ID.Partition(), l.Primary.Partition(), l.Committed}
-			lanes[id], at = append(lanes[id], l), now.Add(lockTTL)
+			lanes[id] = append(lanes[id], l)
+			at = now.Add(lockTTL)
 		}
 		if hurry && at.Sub(now) > lockTTL {
 			at = now.Add(lockTTL)
 		}
 		due[l.ID] = at
 	}
-	s.due, s.conversion = due, max(conversion, s.conversion)
+	s.due = due
+	s.conversion = max(conversion, s.conversion)
 	return lanes
 }
 
@@ -128,7 +131,8 @@ func (c *Coordinator) holder(id codec.LockID) participant {
 	want := ring.Partition(int(id.Partition()) % r.Q()) // the id may come from a faulty client
 	var key []byte
 	for i := int64(0); ; i++ {
-		if key = strconv.AppendInt(key[:0], i, 36); r.Locate("", key) == want {
+		key = strconv.AppendInt(key[:0], i, 36)
+		if r.Locate("", key) == want {
 			return participant{Part: &codec.Part{Key: key}, lock: id}
 		}
 	}

@@ -88,7 +88,8 @@ func (tx *Tx) Get(bucket string, key []byte) ([]byte, error) {
 			value = append([]byte{}, e.Display()...)
 		}
 		p := tx.program(bucket, key)
-		p.Watches, tx.values[name] = append(p.Watches, codec.WatchOf(key, &r)), value
+		p.Watches = append(p.Watches, codec.WatchOf(key, &r))
+		tx.values[name] = value
 	}
 	if value == nil {
 		return nil, errNotFound
@@ -127,7 +128,8 @@ func (tx *Tx) write(bucket string, key, value []byte, command string, args ...[]
 	key = bytes.Clone(key)
 	p := tx.program(bucket, key)
 	p.Steps = append(p.Steps, append(codec.NewStep(command, key), args...))
-	tx.values[string(codec.RecordKey(bucket, key))], tx.writes = value, true
+	tx.values[string(codec.RecordKey(bucket, key))] = value
+	tx.writes = true
 }
 
 // fail records the first error, and reports whether there is one.

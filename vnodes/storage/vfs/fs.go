@@ -252,7 +252,8 @@ func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 	}
 	head := int(at % directBlock)
 	used := head + len(b)
-	start, length := at-int64(head), (used+directBlock-1)&^(directBlock-1)
+	start := at - int64(head)
+	length := (used + directBlock - 1) &^ (directBlock - 1)
 	if at == d.end && start+int64(length) <= d.size {
 		if length > len(d.buf) {
 			old := d.buf
@@ -277,19 +278,24 @@ func (f *osFile) Commit(u *Ring, b []byte, at int64) error {
 // beginDirect prepares direct commits from offset at on, if it can.
 func (f *osFile) beginDirect(at int64) {
 	f.direct.begun = true
-	buf, head := *directBuffers.Get().(*[]byte), at%directBlock
+	buf := *directBuffers.Get().(*[]byte)
+	head := at % directBlock
 	size, err := f.Size()
 	if err == nil {
 		_, err = f.ReadAt(buf[:head], at-head)
 	}
 	if err == nil && setDirect(f.File, true) == nil {
-		f.direct.buf, f.direct.end, f.direct.size, f.direct.inline = buf, at, size, writesInline(f.File)
+		f.direct.buf = buf
+		f.direct.end = at
+		f.direct.size = size
+		f.direct.inline = writesInline(f.File)
 	}
 }
 
 // fill writes size bytes of zeros. Its writes are short, because the log's commits queue behind them.
 func (f *osFile) fill(size int64) error {
-	zeros, at := aligned(int(min(size, 256<<10))), int64(0)
+	zeros := aligned(int(min(size, 256<<10)))
+	var at int64
 	write := func() error {
 		for ; at < size; at += int64(len(zeros)) {
 			if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {

@@ -16,8 +16,10 @@ func (OS) Space(dir string) (free, total int64, err error) {
 	if err := syscall.Statfs(dir, &st); err != nil {
 		return 0, 0, err
 	}
-	block, blocks := blockSize(&st), uint64(st.Blocks)             //nolint:unconvert // its type differs between systems
-	if block == 0 || blocks == 0 || blocks > math.MaxInt64/block { // as from FUSE file systems of no fixed size
+	block := blockSize(&st)
+	blocks := uint64(st.Blocks) //nolint:unconvert // its type differs between systems
+	// FUSE file systems of no fixed size report such numbers.
+	if block == 0 || blocks == 0 || blocks > math.MaxInt64/block {
 		return 0, 0, fmt.Errorf("the file system of %s reports no size: %w", dir, errors.ErrUnsupported)
 	}
 	available := min(uint64(max(int64(st.Bavail), 0)), blocks) //nolint:unconvert // on FreeBSD it is negative once root's reserve is in use

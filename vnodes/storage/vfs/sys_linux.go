@@ -33,12 +33,13 @@ func writeSynced(f *os.File, b []byte, at int64) error {
 		n, err := unix.Pwritev2(fd, [][]byte{b}, at, unix.RWF_DSYNC)
 		switch {
 		case err == unix.EINTR: //nolint:errorlint // a bare errno
-		case err == unix.ENOSYS, err == unix.EOPNOTSUPP, err == unix.EINVAL: //nolint:errorlint // likewise
+		case err == unix.ENOSYS, err == unix.EOPNOTSUPP, err == unix.EINVAL: //nolint:errorlint // a bare errno
 			oneCallFails.Store(true)
 		case err != nil:
 			return fmt.Errorf("write and sync: %w", err)
 		default:
-			b, at = b[n:], at+int64(n)
+			b = b[n:]
+			at += int64(n)
 		}
 	}
 	if len(b) == 0 {

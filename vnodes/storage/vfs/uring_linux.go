@@ -191,7 +191,8 @@ func (u *Ring) commit(f *os.File, b []byte, at int64, inline bool) error {
 		case errno != 0:
 			return fmt.Errorf("write and sync: %w", errno)
 		default:
-			b, at = b[n:], at+int64(n)
+			b = b[n:]
+			at += int64(n)
 		}
 	}
 	return writeSynced(f, b, at)

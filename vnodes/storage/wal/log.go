@@ -171,7 +171,8 @@ func (l *Log) group(size int64) *group {
 		return l.groups[n-1]
 	}
 	g := freeGroups.Get().(*group)
-	g.segment, g.offset = l.active, l.offset
+	g.segment = l.active
+	g.offset = l.offset
 	l.groups = append(l.groups, g)
 	l.work.Signal()
 	return g
@@ -181,7 +182,10 @@ func (l *Log) group(size int64) *group {
 func (l *Log) roll() {
 	info := segmentInfo{log: l.id, number: l.next.number, previousEnd: l.offset, oldest: l.oldest}
 	l.old = append(l.old, l.active)
-	l.active, l.next, l.offset, l.rolled = l.next, nil, 0, time.Now()
+	l.active = l.next
+	l.next = nil
+	l.offset = 0
+	l.rolled = time.Now()
 	g := l.group(0)
 	g.buf = info.append(g.buf)
 	l.offset = segmentHeader

@@ -67,7 +67,8 @@ func Open(dir string, opts Options, visit func(stream uint64, at Position, paylo
 		log: opts.Logger, cork: opts.Cork, reclaimer: opts.Reclaimer, broken: make(chan struct{}), spaceLeft: -1, oldest: 1,
 	}
 	if i := lastBegun(found); i >= 0 {
-		l.id, l.oldest = found[i].info.log, found[i].info.oldest
+		l.id = found[i].info.log
+		l.oldest = found[i].info.oldest
 	} else {
 		_, _ = rand.Read(l.id[:]) // never fails
 	}
@@ -208,7 +209,8 @@ func (l *Log) read(s *foundSegment, before uint64, followed bool, r *replay) (er
 	}
 	scan := segmentScan{number: s.number, seed: entrySeed(l.id, s.number), b: b, visit: r.take}
 	if s.end > 0 && s.end <= s.length {
-		scan.b, scan.known = b[:s.end], true
+		scan.b = b[:s.end]
+		scan.known = true
 	}
 	switch { // a segment without a valid header has not been begun, or its first write was torn, or it is damaged
 	case s.begun:
@@ -240,13 +242,15 @@ func (r *replay) take(stream uint64, at Position, payload []byte) {
 
 // resume begins a new segment after those that were found.
 func (l *Log) resume(found []foundSegment) error {
-	number, previousEnd := uint64(1), int64(0)
+	number := uint64(1)
+	var previousEnd int64
 	last := lastBegun(found)
 	for i := range found {
 		s := &found[i]
 		if i <= last || s.end > 0 { // begun, or has entries after a damaged header
 			l.old = append(l.old, &segment{number: s.number, path: s.path, length: s.length})
-			number, previousEnd = s.number+1, s.end
+			number = s.number + 1
+			previousEnd = s.end
 			continue
 		}
 		if err := l.fsys.Remove(s.path); err != nil { // never begun
@@ -268,7 +272,8 @@ func (l *Log) resume(found []foundSegment) error {
 	if err != nil {
 		return fmt.Errorf("begin a segment of the commit log: %w", errors.Join(err, s.file.Close()))
 	}
-	l.active, l.offset = s, segmentHeader
+	l.active = s
+	l.offset = segmentHeader
 	l.durable.Store(uint64(positionOf(number, segmentHeader)))
 	return nil
 }

@@ -106,13 +106,15 @@ func (l *Log) scrubSegment(s, next segment, pace func(n int) error) (Position, e
 	}
 	defer f.Close() //nolint:errcheck // read only
 	r := bufio.NewReaderSize(io.NewSectionReader(f, segmentHeader, end-segmentHeader), scrubBuffer)
-	seed, paced := entrySeed(l.id, s.number), int64(0)
+	seed := entrySeed(l.id, s.number)
+	var paced int64
 	for at := int64(segmentHeader); at < end; {
 		size, ok := verifyEntry(r, seed, at)
 		if !ok {
 			return positionOf(s.number, at), nil
 		}
-		if at += size; at-paced >= scrubBuffer || at == end {
+		at += size
+		if at-paced >= scrubBuffer || at == end {
 			if err := pace(int(at - paced)); err != nil {
 				return 0, err
 			}

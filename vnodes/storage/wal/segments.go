@@ -54,9 +54,13 @@ func (l *Log) prepareSegment(size int64) {
 	l.wg.Go(func() {
 		s, err := l.newSegment(number, length)
 		l.mu.Lock()
-		l.preparing, l.next, l.prepareErr = false, s, nil
+		l.preparing = false
+		l.next = s
+		l.prepareErr = nil
 		if err != nil && vfs.IsExhausted(err) {
-			l.prepareErr, l.prepareErrAt, err = fmt.Errorf("no room for the commit log: %w", err), time.Now(), nil
+			l.prepareErr = fmt.Errorf("no room for the commit log: %w", err)
+			l.prepareErrAt = time.Now()
+			err = nil
 		}
 		l.segmentReady.Broadcast()
 		l.mu.Unlock()
@@ -81,7 +85,8 @@ const segmentShare = 8
 // SetSpace tells the log how much disk space it may use. While short, it keeps no spare segments.
 func (l *Log) SetSpace(left int64, known, short bool) {
 	l.mu.Lock()
-	l.spaceLeft, l.lowSpace = -1, short
+	l.lowSpace = short
+	l.spaceLeft = -1
 	if known {
 		l.spaceLeft = max(left, 0)
 	}
@@ -173,7 +178,8 @@ const busyTime = 3 * time.Second
 func (l *Log) RemoveSpares() error {
 	for {
 		l.mu.Lock()
-		spares, total := l.spares(), int64(0)
+		spares := l.spares()
+		var total int64
 		for _, s := range spares {
 			total += s.length
 		}

@@ -10,7 +10,8 @@ import (
 )
 
 func (l *Log) start() {
-	l.work.L, l.segmentReady.L = &l.mu, &l.mu
+	l.work.L = &l.mu
+	l.segmentReady.L = &l.mu
 	if fsys, real := l.fsys.(vfs.OS); real && !fsys.Off.Has(fastpath.IOUring) {
 		l.uring = vfs.OpenRing()
 	}
@@ -35,13 +36,14 @@ func (l *Log) write() {
 			} else if len(g.buf) > 0 {
 				l.durable.Store(uint64(positionOf(g.segment.number, g.offset+int64(len(g.buf)))))
 			}
+			// Success is acknowledged only here, after the sync. An error sticks, so no write behind a gap succeeds.
 			l.acknowledge(g, err)
 			g.recycle()
 		}
 	}
 }
 
-// take waits for groups to write. It returns none once the log is closed and drained.
+// take waits for groups to write. It returns none once the log is closed and all are written.
 func (l *Log) take() []*group {
 	// Let the callers just acknowledged run first, so that their next entries join this group.
 	runtime.Gosched()
@@ -70,7 +72,8 @@ func (l *Log) commit(g *group) error {
 	l.timer.begin(len(g.buf))
 	defer l.timer.end()
 	by := l.uring
-	if l.commits++; l.blockingTime < fastSync || l.commits%probeEvery == 0 {
+	l.commits++
+	if l.blockingTime < fastSync || l.commits%probeEvery == 0 {
 		by = nil
 		defer func(begun time.Time) { l.blockingTime = time.Since(begun) }(time.Now())
 	}
@@ -109,7 +112,10 @@ func (l *Log) acknowledge(g *group, err error) {
 
 func (g *group) recycle() {
 	clear(g.acks)
-	if g.acks, g.buf, g.segment = g.acks[:0], g.buf[:0], nil; cap(g.buf) <= 2*groupBytes {
+	g.acks = g.acks[:0]
+	g.buf = g.buf[:0]
+	g.segment = nil
+	if cap(g.buf) <= 2*groupBytes {
 		freeGroups.Put(g)
 	}
 }

@@ -50,7 +50,8 @@ func (x *optimistic) Get(key []byte) (_ codec.Result, err error) {
 }
 
 func (x *optimistic) run(step codec.Step) (codec.Reply, error) {
-	p, taken := OneStep(step), false
+	p := OneStep(step)
+	taken := false
 	for try := 0; try < UnmetTries || x.k.Replicas() == 1; try++ { // with one replica, one contender wins each round
 		res, err := engine.Run(x, &p)
 		if err != nil {

@@ -79,13 +79,18 @@ func (k *Caller) NotExact(bucket string, err error) bool {
 func (k *Caller) Run(ctx context.Context, part codec.Part, o kvcall.Options) ([]codec.Reply, error) {
 	ctx, cancel := kvcall.Bound(ctx, o.Timeout, DefaultTimeout)
 	defer cancel()
-	p, call, send := &part.Program, wire.Call{Bucket: part.Bucket, Key: part.Key}, k.Cluster.Query
+	p := &part.Program
+	call := wire.Call{Bucket: part.Bucket, Key: part.Key}
+	send := k.Cluster.Query
 	// With one replica, a query of several keys could see a part of a concurrent command.
 	writes := HasStep(p, engine.Writes)
 	if writes || HasStep(p, engine.Script) || k.Replicas() == 1 && (len(p.Steps)+len(p.Watches) > 1 || HasStep(p, engine.PerKey) && len(p.Steps[0]) > 2) {
-		call.Body, call.Quorum, send = p.Command(), o.W, k.Cluster.Command
+		call.Body = p.Command()
+		call.Quorum = o.W
+		send = k.Cluster.Command
 	} else {
-		call.Body, call.Quorum = p.Query(), o.R
+		call.Body = p.Query()
+		call.Quorum = o.R
 	}
 	if len(call.Body) > maxProgram {
 		return nil, wire.Errorf(wire.TooLarge, "the commands for one partition have more than %d MiB: send fewer at a time", maxProgram>>20)
@@ -174,7 +179,8 @@ func (k *Caller) Coordinator(o kvcall.Options) *txn.Coordinator {
 		Ring: k.Cluster.Ring,
 		Commands: func(ctx context.Context, calls []wire.Call, each func(int, []byte, error)) {
 			for i := range calls {
-				calls[i].Quorum, calls[i].Primary = cmp.Or(calls[i].Quorum, o.W), cmp.Or(calls[i].Primary, o.PW)
+				calls[i].Quorum = cmp.Or(calls[i].Quorum, o.W)
+				calls[i].Primary = cmp.Or(calls[i].Primary, o.PW)
 			}
 			k.Cluster.Commands(ctx, codec.Service, calls, each)
 		},

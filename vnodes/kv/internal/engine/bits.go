@@ -15,7 +15,7 @@ import (
 
 const (
 	badOffset = "ERR bit offset is not an integer or out of range"
-	maxOffset = 1<<32 - 1 // that Redis accepts; a write is limited by codec.MaxValue
+	maxOffset = 1<<32 - 1 // the largest that Redis accepts; a write is limited by codec.MaxValue
 )
 
 func bitOffset(arg []byte) (int64, bool) {
@@ -76,7 +76,8 @@ type bitRange struct {
 
 // parseBitRange reads [start [end [BYTE|BIT]]] for a value of n bytes.
 func parseBitRange(args codec.Step, n int) (r bitRange, problem string) {
-	ends, width := [2]int64{0, -1}, int64(8)
+	ends := [2]int64{0, -1}
+	width := int64(8)
 	for i, arg := range args[:min(len(args), 2)] {
 		var ok bool
 		if ends[i], ok = Integer(arg); !ok {
@@ -90,8 +91,10 @@ func parseBitRange(args codec.Step, n int) (r bitRange, problem string) {
 		return r, Syntax
 	}
 	units := int64(n) * 8 / width
-	first, last := min(fromEnd(ends[0], units), units), min(fromEnd(ends[1], units), units-1)
-	r.first, r.last = first*width, (last+1)*width-1
+	first := min(fromEnd(ends[0], units), units)
+	last := min(fromEnd(ends[1], units), units-1)
+	r.first = first * width
+	r.last = (last+1)*width - 1
 	return r, ""
 }
 
@@ -114,7 +117,8 @@ func (c call) bitcount() codec.Reply {
 	count := 0
 	for at := r.first; at <= r.last; {
 		word, n := r.word(e.value, at)
-		count, at = count+bits.OnesCount64(word), at+n
+		count += bits.OnesCount64(word)
+		at += n
 	}
 	c.spend(int(r.last-r.first) / 8)
 	return integer(count)
@@ -179,7 +183,9 @@ func (r bitRange) find(b []byte, bit int64) int64 {
 
 // bitop is BITOP AND|OR|XOR|NOT destination key ….
 func (c call) bitop() codec.Reply {
-	op, sources, size := lower(c.args[1]), c.args[3:], 0
+	op := lower(c.args[1])
+	sources := c.args[3:]
+	size := 0
 	switch {
 	case op != "and" && op != "or" && op != "xor" && op != "not":
 		return failure(Syntax)
@@ -254,7 +260,10 @@ func parseFieldOps(args codec.Step) (ops []fieldOp, problem string) {
 		if op.verb != "overflow" {
 			problem = op.parse(args[1:n])
 			ops = append(ops, op)
-		} else if overflow = lower(args[1]); overflow != "wrap" && overflow != "sat" && overflow != "fail" {
+		} else {
+			overflow = lower(args[1])
+		}
+		if overflow != "wrap" && overflow != "sat" && overflow != "fail" {
 			problem = "ERR Invalid OVERFLOW type specified"
 		}
 		if problem != "" {
@@ -313,9 +322,11 @@ func (op *fieldOp) write(b []byte, n int64) {
 
 // next returns what op makes of old; false if that overflows and must fail.
 func (op *fieldOp) next(old int64) (int64, bool) {
-	exact, wrapped := big.NewInt(op.operand), op.operand
+	exact := big.NewInt(op.operand)
+	wrapped := op.operand
 	if op.verb == "incrby" {
-		exact, wrapped = exact.Add(exact, big.NewInt(old)), wrapped+old
+		exact.Add(exact, big.NewInt(old))
+		wrapped += old
 	} else if !op.signed {
 		exact.SetUint64(uint64(op.operand))
 	}
@@ -336,7 +347,7 @@ func (op *fieldOp) next(old int64) (int64, bool) {
 // bitfield is BITFIELD and BITFIELD_RO.
 func (c call) bitfield() codec.Reply {
 	ops, problem := parseFieldOps(c.args[2:])
-	var size int64 // that the writes need
+	var size int64 // the length of value that the writes need
 	for _, op := range ops {
 		if op.verb != "get" {
 			size = max(size, (op.offset+op.width+7)/8)
@@ -348,7 +359,8 @@ func (c call) bitfield() codec.Reply {
 	case size > 0 && c.name == "bitfield_ro":
 		return failure("ERR BITFIELD_RO only supports the GET subcommand")
 	}
-	e, changed := c.key(), false
+	e := c.key()
+	changed := false
 	if size > 0 {
 		changed, problem = c.edit(e, size)
 	} else if e.hash != nil {
@@ -364,7 +376,8 @@ func (c call) bitfield() codec.Reply {
 			replies[i] = integer(old)
 		} else if n, ok := op.next(old); ok {
 			op.write(e.value, n)
-			if changed = changed || n != old; op.verb == "set" {
+			changed = changed || n != old
+			if op.verb == "set" {
 				n = old
 			}
 			replies[i] = integer(n)

@@ -219,7 +219,8 @@ func (c *Command) Distinct(steps []codec.Step) (distinct []codec.Step) {
 			distinct[i] = step
 			continue
 		}
-		written[string(step[1])], distinct = len(distinct), append(distinct, step)
+		written[string(step[1])] = len(distinct)
+		distinct = append(distinct, step)
 	}
 	return distinct
 }

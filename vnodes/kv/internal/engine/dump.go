@@ -27,7 +27,8 @@ func parseRestore(args codec.Step) (replace, absolute bool, problem string) {
 		case option != "idletime" && option != "freq", len(args) == 1, hint != "" && hint != option:
 			return false, false, Syntax
 		default:
-			hint, args = option, args[1:]
+			hint = option
+			args = args[1:]
 			switch n, ok := Integer(args[0]); {
 			case !ok:
 				return false, false, NotInteger
@@ -64,7 +65,8 @@ func (c call) restore() codec.Reply {
 	}
 	v, problem := parsePayload(c.args[3])
 	v.Expires = uint64(at)
-	switch c.hold(len(v.Value)); {
+	c.hold(len(v.Value))
+	switch {
 	case problem != "":
 		return failure(problem)
 	case at == 0 || at > c.now():
@@ -131,7 +133,8 @@ func parsePayload(b []byte) (v codec.Envelope, problem string) {
 	case rdbHash:
 		for n, size := r.length(r.byte()), 0; n > 0 && r.require(size <= codec.MaxHash); n-- {
 			f := codec.Field{Name: r.string(), Value: r.string()}
-			h, size = append(h, f), size+f.Size()
+			h = append(h, f)
+			size += f.Size()
 		}
 	case rdbListpack:
 		r.rest = r.string()
@@ -139,7 +142,8 @@ func parsePayload(b []byte) (v codec.Envelope, problem string) {
 	default:
 		r.require(false)
 	}
-	if v.Hash = b[0] != rdbString; v.Hash && r.require(h.Check() == nil) {
+	v.Hash = b[0] != rdbString
+	if v.Hash && r.require(h.Check() == nil) {
 		v.Value = codec.AppendHash(nil, h)
 	}
 	if r.failed {
@@ -209,7 +213,8 @@ func (r *rdbReader) string() []byte {
 		return decimal(r.unsigned(size), 8*size)
 	default:
 		r.require(first == compressed)
-		packed, size := r.length(r.byte()), r.reserve(r.length(r.byte()))
+		packed := r.length(r.byte())
+		size := r.reserve(r.length(r.byte()))
 		s, ok := unpackLZF(r.bytes(packed), int(size))
 		r.require(ok)
 		return s
@@ -254,7 +259,8 @@ func (r *rdbReader) listpack() (h codec.Hash) {
 	r.bytes(head)
 	for size := 0; len(r.rest) > 1 && r.require(size <= codec.MaxHash); {
 		f := codec.Field{Name: r.element(), Value: r.element()}
-		h, size = append(h, f), size+f.Size()
+		h = append(h, f)
+		size += f.Size()
 	}
 	r.require(r.byte() == end)
 	return h

@@ -60,10 +60,12 @@ func (s *state) program(p *codec.Program) (Result, error) {
 		}
 		s.entry(w.Key)
 	}
-	replies, size := make([]codec.Reply, len(p.Steps)), 0
+	replies := make([]codec.Reply, len(p.Steps))
+	size := 0
 	for i, step := range p.Steps {
 		replies[i] = s.run(step)
-		if size += Size(&replies[i]); size > maxReplies {
+		size += Size(&replies[i])
+		if size > maxReplies {
 			s.abort(errReplies)
 		}
 		if p.Strict {
@@ -124,7 +126,8 @@ func (s *state) entry(key []byte) *entry {
 		return e
 	}
 	e := &entry{key: key}
-	if s.entries = append(s.entries, e); len(s.entries) > 1 {
+	s.entries = append(s.entries, e)
+	if len(s.entries) > 1 {
 		if s.index == nil {
 			s.index = map[string]*entry{}
 		}
@@ -145,7 +148,8 @@ func (s *state) get(key []byte) *entry {
 	r, err := s.src.Get(key)
 	s.abort(err)
 	v, exists := r.Newest()
-	e.known, e.exists = true, exists
+	e.known = true
+	e.exists = exists
 	s.load(e, v)
 	s.hold(len(v.Value))
 	return e
@@ -153,7 +157,8 @@ func (s *state) get(key []byte) *entry {
 
 // hold counts n bytes that the program keeps in memory, and reports whether it goes on.
 func (s *state) hold(n int) bool {
-	if s.loaded += n; s.loaded > maxLoaded {
+	s.loaded += n
+	if s.loaded > maxLoaded {
 		s.abort(errLoaded)
 	}
 	return s.err == nil
@@ -171,7 +176,11 @@ func (s *state) spend(n int) bool {
 
 // put makes e a string, and keeps its expiry.
 func (s *state) put(e *entry, value []byte, event string) {
-	e.known, e.exists, e.value, e.hash, e.owned = true, true, value, nil, false
+	e.known = true
+	e.exists = true
+	e.value = value
+	e.hash = nil
+	e.owned = false
 	s.changed(e, event)
 }
 
@@ -200,23 +209,27 @@ func Record(src Source, p *codec.Program) (Result, error) {
 
 // changed notes that a command has changed e. event is the name of Redis' keyspace event.
 func (s *state) changed(e *entry, event string) {
-	e.event, e.keptExpiry = event, false
+	e.event = event
+	e.keptExpiry = false
 	switch h := s.history; {
 	case h == nil:
 	case len(h.changes) == maxHistory:
 		s.history = nil
 	case e.exists && h.values+e.size() > maxHistoryValues:
-		e.last, h.abridged = len(h.changes), true
+		e.last = len(h.changes)
+		h.abridged = true
 		h.changes = append(h.changes, codec.Omitted(e.key, e.expires, event))
 	default:
-		e.last, h.values = len(h.changes), h.values+e.size()
+		e.last = len(h.changes)
+		h.values += e.size()
 		h.changes = append(h.changes, e.write())
 	}
 }
 
 // keptExpiry marks e's last change, a SET, as one that has left the expiry as it was.
 func (s *state) keptExpiry(e *entry) {
-	if e.keptExpiry = true; s.history != nil {
+	e.keptExpiry = true
+	if s.history != nil {
 		s.history.changes[e.last].KeptExpiry = true
 	}
 }
@@ -231,9 +244,11 @@ func (e *entry) size() int {
 // write returns the present state of e.
 func (e *entry) write() codec.Write {
 	w := codec.Write{Key: e.key, Deleted: !e.exists, Event: e.event, KeptExpiry: e.keptExpiry}
-	w.Expires, w.Value = e.expires, e.share(e.value)
+	w.Expires = e.expires
+	w.Value = e.share(e.value)
 	if e.hash != nil {
-		w.Hash, w.Value = true, e.hash.encode()
+		w.Hash = true
+		w.Value = e.hash.encode()
 	}
 	return w
 }
@@ -247,9 +262,12 @@ func (e *entry) share(b []byte) []byte {
 }
 
 func (s *state) result(replies []codec.Reply) Result {
-	res, h := Result{Replies: replies, Keys: make([][]byte, len(s.entries))}, s.history
+	res := Result{Replies: replies, Keys: make([][]byte, len(s.entries))}
+	h := s.history
 	for i, e := range s.entries {
-		switch res.Keys[i], e.owned = e.key, false; {
+		res.Keys[i] = e.key
+		e.owned = false
+		switch {
 		case e.event == "":
 		case h == nil:
 			res.Writes = append(res.Writes, e.write())
@@ -261,7 +279,8 @@ func (s *state) result(replies []codec.Reply) Result {
 		}
 	}
 	if h != nil {
-		res.Changes, res.Abridged = h.changes, h.abridged
+		res.Changes = h.changes
+		res.Abridged = h.abridged
 	}
 	return res
 }

@@ -12,8 +12,8 @@ import (
 type hash struct {
 	encoded  []byte     // nil once it is decoded into fields
 	fields   codec.Hash // a deleted field has a nil Value
-	count    int        // of the others
-	size     int        // of the others
+	count    int        // the number of fields that are not deleted
+	size     int        // the size of the fields that are not deleted
 	searches int
 	index    map[string]int // into fields; nil at first
 }
@@ -51,7 +51,8 @@ func (h *hash) account(f codec.Field, sign int) {
 // find returns the position of a field, or -1.
 func (h *hash) find(name []byte) int {
 	h.decode()
-	if h.searches++; h.searches <= linearSearches {
+	h.searches++
+	if h.searches <= linearSearches {
 		return slices.IndexFunc(h.fields, func(f codec.Field) bool { return f.Value != nil && bytes.Equal(f.Name, name) })
 	}
 	if h.index == nil {
@@ -95,7 +96,8 @@ func (h *hash) get(name []byte) (value []byte, ok bool) {
 func (h *hash) set(name, value []byte) {
 	i := h.find(name)
 	if i < 0 {
-		i, h.fields = len(h.fields), append(h.fields, codec.Field{Name: name})
+		i = len(h.fields)
+		h.fields = append(h.fields, codec.Field{Name: name})
 		if h.index != nil {
 			h.index[string(name)] = i
 		}
@@ -116,8 +118,10 @@ func (h *hash) all() codec.Hash {
 	if h == nil {
 		return nil
 	}
-	if h.decode(); h.count < len(h.fields) {
-		h.fields, h.index = slices.DeleteFunc(h.fields, func(f codec.Field) bool { return f.Value == nil }), nil
+	h.decode()
+	if h.count < len(h.fields) {
+		h.fields = slices.DeleteFunc(h.fields, func(f codec.Field) bool { return f.Value == nil })
+		h.index = nil
 	}
 	return h.fields
 }
@@ -138,7 +142,8 @@ func (s *state) setField(e *entry, name, value []byte) {
 		value = []byte{}
 	}
 	e.hash.set(name, value)
-	if e.exists = true; e.hash.size > codec.MaxHash {
+	e.exists = true
+	if e.hash.size > codec.MaxHash {
 		s.abort(codec.ErrLargeHash)
 	}
 }
@@ -171,7 +176,8 @@ func (c call) hsetnx() codec.Reply {
 }
 
 func (c call) hdel() codec.Reply {
-	e, deleted := c.key(), 0
+	e := c.key()
+	deleted := 0
 	for _, name := range c.args[2:] {
 		if e.hash.has(name) {
 			e.hash.set(name, nil)
@@ -198,7 +204,8 @@ func (c call) hstrlen() codec.Reply { return integer(len(c.hget().Bytes)) }
 func (c call) hlen() codec.Reply { return integer(c.key().hash.len()) }
 
 func (c call) hmget() codec.Reply {
-	h, values := c.key().hash, make([]codec.Reply, len(c.args)-2)
+	h := c.key().hash
+	values := make([]codec.Reply, len(c.args)-2)
 	for i, name := range c.args[2:] {
 		values[i] = optional(h.get(name))
 	}

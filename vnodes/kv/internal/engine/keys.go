@@ -60,10 +60,12 @@ func parseTime(command, unit string, arg []byte, now int64) (at int64, problem s
 		return 0, NotInteger
 	}
 	if unit[0] == 'e' {
-		at, ok = at*1000, at <= math.MaxInt64/1000 && at >= math.MinInt64/1000
+		ok = at <= math.MaxInt64/1000 && at >= math.MinInt64/1000
+		at *= 1000
 	}
 	if !strings.HasSuffix(unit, "at") {
-		at, ok = at+now, ok && at <= math.MaxInt64-now
+		ok = ok && at <= math.MaxInt64-now
+		at += now
 	}
 	if !ok {
 		return 0, badExpiry(command)
@@ -84,7 +86,8 @@ func badExpiry(command string) string { return "ERR invalid expire time in '" + 
 
 // expireAt sets e's expiry. A time that has passed deletes it.
 func (s *state) expireAt(e *entry, at int64) {
-	if e.expires = uint64(at); at <= s.now() {
+	e.expires = uint64(at)
+	if at <= s.now() {
 		s.delete(e, "del")
 	} else {
 		s.changed(e, "expire")
@@ -165,7 +168,8 @@ func (c call) expire() codec.Reply {
 		return failure(problem)
 	}
 	e := c.key()
-	have, never := int64(e.expires), e.expires == 0
+	have := int64(e.expires)
+	never := e.expires == 0
 	if !e.exists || nx && !never || xx && never || gt && (never || at <= have) || lt && !never && at >= have {
 		return integer(0)
 	}
@@ -211,7 +215,8 @@ type target struct {
 // parseTarget reads MOVE key db, or COPY key destination [DB db] [REPLACE].
 func parseTarget(name string, args codec.Step) (t target, problem string) {
 	if name == "move" {
-		t.key, t.namesDB = args[1], true
+		t.key = args[1]
+		t.namesDB = true
 		t.db, problem = ParseDB(args[2])
 		return t, problem
 	}
@@ -299,7 +304,8 @@ func (s *state) store(e *entry, v codec.Envelope, event string) {
 
 // load sets the value and expiry of e, which has none.
 func (s *state) load(e *entry, v codec.Envelope) {
-	if e.expires = v.Expires; !v.Hash {
+	e.expires = v.Expires
+	if !v.Hash {
 		e.value = slices.Clip(v.Value) // so that APPEND copies it
 		return
 	}

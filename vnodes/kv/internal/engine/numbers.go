@@ -57,7 +57,8 @@ func parseFloat(b []byte) *big.Float {
 	if len(b) >= floatLength {
 		return nil
 	}
-	if b = bytes.ToLower(b); !floatSyntax.Match(b) {
+	b = bytes.ToLower(b)
+	if !floatSyntax.Match(b) {
 		return nil
 	}
 	f, _, err := big.ParseFloat(string(bytes.TrimSuffix(b, []byte("inity"))), 0, floatBits, big.ToNearestEven)
@@ -85,7 +86,8 @@ func addFloat(text []byte, by *big.Float, invalid string) ([]byte, codec.Reply) 
 
 // incr is INCR, DECR, INCRBY and DECRBY.
 func (c call) incr() codec.Reply {
-	by, ok := int64(1), true
+	by := int64(1)
+	ok := true
 	if len(c.args) > 2 {
 		by, ok = Integer(c.args[2])
 	}

@@ -62,7 +62,8 @@ func ParseScan(args codec.Step, typed bool) (o ScanOptions, problem string) {
 			if !ok {
 				return o, NotInteger
 			}
-			if o.Count = int(min(n, math.MaxInt32)); n < 1 {
+			o.Count = int(min(n, math.MaxInt32))
+			if n < 1 {
 				return o, Syntax
 			}
 		}
@@ -98,7 +99,9 @@ func (c call) hscan() codec.Reply {
 
 // hrandfield is HRANDFIELD key [count [WITHVALUES]]. A negative count allows repetitions.
 func (c call) hrandfield() codec.Reply {
-	count, ok, values := int64(1), true, len(c.args) > 3
+	count := int64(1)
+	ok := true
+	values := len(c.args) > 3
 	if len(c.args) > 2 {
 		count, ok = Integer(c.args[2])
 	}
@@ -128,8 +131,11 @@ func (c call) hrandfield() codec.Reply {
 	var items []codec.Reply
 	for i, size := 0, 0; int64(i) < n && c.err == nil; i++ {
 		f := fields[pick(i)]
-		if items, size = append(items, bulk(f.Name)), size+replyMemory+len(f.Name); values {
-			items, size = append(items, bulk(f.Value)), size+replyMemory+len(f.Value)
+		items = append(items, bulk(f.Name))
+		size += replyMemory + len(f.Name)
+		if values {
+			items = append(items, bulk(f.Value))
+			size += replyMemory + len(f.Value)
 		}
 		if size > maxLoaded {
 			c.abort(errReplies)
@@ -153,7 +159,8 @@ const replyMemory = 64
 // time in proportion to the two lengths' product at most.
 func Match(pattern, name []byte) bool {
 	p, n := 0, 0
-	star, mark := -1, 0 // the last *, and how much of name it has taken
+	star := -1 // the position of the last * in pattern
+	mark := 0  // the position in name up to which the last * matches
 	for n < len(name) {
 		if p < len(pattern) && pattern[p] == '*' {
 			star, mark = p, n

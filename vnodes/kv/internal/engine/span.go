@@ -14,7 +14,7 @@ type Span struct {
 	Refs []Ref
 
 	step  codec.Step
-	db    int            // that is selected
+	db    int            // the selected database
 	index map[string]int // into Refs, by Ref.name
 }
 
@@ -32,7 +32,8 @@ func alias(source []byte) []byte { return append(slices.Clip(source), 0) }
 
 // NewSpan returns the Span of step, which has the flag Spans, when db is selected.
 func (c *Command) NewSpan(step codec.Step, db int) *Span {
-	s, keys := &Span{step: step, db: db, index: map[string]int{}}, c.Keys(step)
+	s := &Span{step: step, db: db, index: map[string]int{}}
+	keys := c.Keys(step)
 	if other, ok := c.Destination(step); ok && other != db {
 		s.add(Ref{db, keys[0], keys[0], true})
 		s.add(Ref{other, keys[len(keys)-1], alias(keys[0]), false})
@@ -61,7 +62,8 @@ func (s *Span) add(r Ref) {
 	if i, again := s.index[string(r.name)]; again {
 		s.Refs[i].value = s.Refs[i].value || r.value
 	} else if codec.CheckKey(codec.DefaultBucket, r.Key) == nil { // the command reads no other
-		s.index[string(r.name)], s.Refs = len(s.Refs), append(s.Refs, r)
+		s.index[string(r.name)] = len(s.Refs)
+		s.Refs = append(s.Refs, r)
 	}
 }
 

@@ -16,7 +16,8 @@ func (e *entry) reply() codec.Reply { return optional(e.share(e.value), e.isStri
 func (s *state) replace(key, value []byte, expires uint64) {
 	e := s.entry(key)
 	e.expires = expires
-	if s.put(e, slices.Clip(value), "set"); expires != 0 && expires <= uint64(s.now()) {
+	s.put(e, slices.Clip(value), "set")
+	if expires != 0 && expires <= uint64(s.now()) {
 		s.delete(e, "expired")
 	}
 }
@@ -55,10 +56,12 @@ func parseSet(name string, args codec.Step, now func() int64) (a setArgs, proble
 		case "keepttl":
 			a.cond |= codec.KeepTTL
 		case "ex", "px", "exat", "pxat":
-			if i++; i == len(args) || unit != "" && unit != opt {
+			i++
+			if i == len(args) || unit != "" && unit != opt {
 				return a, Syntax
 			}
-			unit, ttl = opt, args[i]
+			unit = opt
+			ttl = args[i]
 		default:
 			return a, Syntax
 		}
@@ -113,7 +116,8 @@ func (c call) set() codec.Reply {
 	reply := null
 	if a.cond.Holds(old.exists, true) {
 		c.replace(c.args[1], a.Value, a.Expires)
-		if reply = OK; a.cond&codec.KeepTTL != 0 && a.Expires != 0 {
+		reply = OK
+		if a.cond&codec.KeepTTL != 0 && a.Expires != 0 {
 			c.keptExpiry(c.key())
 		}
 	}
@@ -166,7 +170,9 @@ func (c call) append() codec.Reply {
 	if len(e.value)+len(c.args[2]) > codec.MaxValue {
 		return refusal(errTooLong)
 	}
-	e.known, e.exists, e.value = true, true, append(e.value, c.args[2]...)
+	e.known = true
+	e.exists = true
+	e.value = append(e.value, c.args[2]...)
 	c.changed(e, "append")
 	return integer(len(e.value))
 }
@@ -207,11 +213,14 @@ func (s *state) edit(e *entry, size int64) (grown bool, problem string) {
 		return false, "ERR " + errTooLong.Error()
 	}
 	more := max(int(size)-len(e.value), 0)
-	if s.hold(more); !e.owned {
+	s.hold(more)
+	if !e.owned {
 		s.spend(len(e.value))
 		e.value = append(make([]byte, 0, len(e.value)+more), e.value...)
 	}
-	e.exists, e.owned, e.value = true, true, append(e.value, make([]byte, more)...)
+	e.exists = true
+	e.owned = true
+	e.value = append(e.value, make([]byte, more)...)
 	return more > 0, ""
 }
 
@@ -224,7 +233,8 @@ func (c call) setrange() codec.Reply {
 	case offset < 0:
 		return failure("ERR offset is out of range")
 	}
-	e, value := c.key(), c.args[3]
+	e := c.key()
+	value := c.args[3]
 	if len(value) > 0 || e.hash != nil {
 		if _, problem := c.edit(e, min(offset, codec.MaxValue)+int64(len(value))); problem != "" {
 			return failure(problem)
@@ -249,7 +259,8 @@ func commonRuns(a, b []byte) (runs []match) {
 		return nil
 	}
 	// row[j] is the length for the part of a so far and b[:j]. A cell's bit is set if dropping a byte of a keeps more.
-	row, dropA := make([]uint16, len(b)+1), make([]byte, (len(a)*len(b)+7)/8)
+	row := make([]uint16, len(b)+1)
+	dropA := make([]byte, (len(a)*len(b)+7)/8)
 	for i := range a {
 		var diagonal uint16
 		for j := range b {
@@ -268,9 +279,13 @@ func commonRuns(a, b []byte) (runs []match) {
 	for i, j := len(a)-1, len(b)-1; i >= 0 && j >= 0; {
 		switch last := len(runs) - 1; {
 		case a[i] == b[j] && last >= 0 && runs[last].a == i+1 && runs[last].b == j+1:
-			runs[last], i, j = match{i, j, runs[last].length + 1}, i-1, j-1
+			runs[last] = match{i, j, runs[last].length + 1}
+			i--
+			j--
 		case a[i] == b[j]:
-			runs, i, j = append(runs, match{i, j, 1}), i-1, j-1
+			runs = append(runs, match{i, j, 1})
+			i--
+			j--
 		case bitAt(dropA, int64(i*len(b)+j)) == 1:
 			i--
 		default:
@@ -286,7 +301,8 @@ func (c call) lcs() codec.Reply {
 	if a.hash != nil || b.hash != nil {
 		return failure("ERR The specified keys must contain string values")
 	}
-	options, least := map[string]bool{}, int64(0)
+	options := map[string]bool{}
+	var least int64
 	for i := 3; i < len(c.args); i++ {
 		switch option := lower(c.args[i]); {
 		case option == "len" || option == "idx" || option == "withmatchlen":
@@ -310,7 +326,8 @@ func (c call) lcs() codec.Reply {
 	case !c.spend(workPerCell * int(cells)):
 		return null
 	}
-	runs, common := commonRuns(a.value, b.value), []byte{}
+	runs := commonRuns(a.value, b.value)
+	common := []byte{}
 	for _, m := range slices.Backward(runs) {
 		common = append(common, a.value[m.a:m.a+m.length]...)
 	}

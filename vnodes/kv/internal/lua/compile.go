@@ -65,7 +65,8 @@ func Compile(source string) (c *Chunk, err error) {
 	block, err := parse.Parse(strings.NewReader(text), ChunkName)
 	if e, ok := errors.AsType[*parse.Error](err); ok {
 		if e.Pos.Line == parse.EOF {
-			e.Pos.Line, e.Token = 1+strings.Count(source, "\n"), tokenEnd
+			e.Pos.Line = 1 + strings.Count(source, "\n")
+			e.Token = tokenEnd
 		}
 		(&lexer{line: e.Pos.Line}).failNear(e.Token, "syntax error")
 	} else if err != nil {
@@ -152,13 +153,16 @@ func (n *normalizer) nest(kind string) {
 		n.pending = append(n.pending, 0)
 	case ")", "]", "}", "end", "until":
 		n.depth -= n.pending[top]
-		if n.pending[top] = 0; top > 0 {
+		n.pending[top] = 0
+		if top > 0 {
 			n.pending = n.pending[:top]
 		}
 	case ",", ";", "=", "and", "or", "then", "else", "elseif", "return":
-		n.depth, n.pending[top] = n.depth-n.pending[top], 0
+		n.depth -= n.pending[top]
+		n.pending[top] = 0
 	case "..", "^", "-", "not", "#":
-		n.depth, n.pending[top] = n.depth+1, n.pending[top]+1
+		n.depth++
+		n.pending[top]++
 	}
 	if len(n.pending)-1 > maxLevels || n.depth > maxDepth {
 		reject(n.line, "chunk has too many syntax levels")

@@ -52,7 +52,8 @@ func (a wide) sqrt() wide {
 // exp returns e^a, rounded.
 func (a wide) exp() float64 {
 	k := math.Round(a.hi / math.Ln2)
-	r, sum := a.sub(ln2.times(k)), one
+	r := a.sub(ln2.times(k))
+	sum := one
 	for n := 18; n > 0; n-- {
 		sum = one.add(sum.mul(r).over(n))
 	}
@@ -63,10 +64,12 @@ func (a wide) exp() float64 {
 func wideLog(x float64) wide {
 	fraction, exponent := math.Frexp(x)
 	if fraction < math.Sqrt2/2 {
-		fraction, exponent = 2*fraction, exponent-1
+		fraction *= 2
+		exponent--
 	}
 	s := exactSum(fraction, -1).div(exactSum(fraction, 1))
-	square, sum := s.mul(s), wide{}
+	square := s.mul(s)
+	sum := wide{}
 	for n := 35; n > 0; n -= 2 {
 		sum = one.over(n).add(sum.mul(square))
 	}
@@ -77,14 +80,16 @@ func wideLog(x float64) wide {
 const maxAngle = 1 << 50
 
 func wideSinCos(x float64) (sin, cos wide) {
-	k, r := math.Round(x/(math.Pi/2)), wide{hi: x}
+	k := math.Round(x / (math.Pi / 2))
+	r := wide{hi: x}
 	for _, part := range []float64{math.Pi / 2, 0x1.1a62633145c07p-54, -0x1.f1976b7ed8fbcp-110} {
 		r = r.sub(wide{hi: k}.times(part))
 	}
 	square := r.mul(r)
 	sin, cos = one, one
 	for n := 26; n > 0; n -= 2 {
-		sin, cos = one.sub(sin.mul(square).over(n*(n+1))), one.sub(cos.mul(square).over(n*(n-1)))
+		sin = one.sub(sin.mul(square).over(n * (n + 1)))
+		cos = one.sub(cos.mul(square).over(n * (n - 1)))
 	}
 	sin = sin.mul(r)
 	for range int64(k) & 3 {
@@ -197,7 +202,8 @@ func log10(x float64) float64 {
 	}
 	fraction, exponent := math.Frexp(x)
 	if exponent > 0 {
-		fraction, exponent = 2*fraction, exponent-1
+		fraction *= 2
+		exponent--
 	}
 	k := float64(exponent)
 	return float64(k*lowOf2) + float64(math.Log10E*log(fraction)) + float64(k*highOf2)

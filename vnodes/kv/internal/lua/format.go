@@ -15,20 +15,24 @@ type directive struct {
 }
 
 func stringFormat(c Call) []Value {
-	format, out := c.String(1), c.NewBuffer()
+	format := c.String(1)
+	out := c.NewBuffer()
 	for arg := 1; ; {
 		plain, rest, found := strings.Cut(format, "%")
-		if out.Add(plain); !found {
+		out.Add(plain)
+		if !found {
 			return Values(out.String())
 		}
-		if format, found = strings.CutPrefix(rest, "%"); found {
+		format, found = strings.CutPrefix(rest, "%")
+		if found {
 			out.Add("%")
 			continue
 		}
 		arg++
 		c.Require(arg <= len(c.Args), arg, "no value")
 		var d directive
-		switch d, format = c.cutDirective(format); d.verb {
+		d, format = c.cutDirective(format)
+		switch d.verb {
 		case 'c':
 			out.Add(CString(d.pad("", string([]byte{byte(Int32(c.Number(arg)))}), false)))
 		case 'd', 'i', 'o', 'u', 'x', 'X':
@@ -48,7 +52,9 @@ func stringFormat(c Call) []Value {
 func (c Call) cutDirective(s string) (d directive, rest string) {
 	const flags = "-+ #0"
 	n := leading(s, flags)
-	if d.flags, s = s[:n], s[n:]; n > len(flags) {
+	d.flags = s[:n]
+	s = s[n:]
+	if n > len(flags) {
 		c.Fail("invalid format (repeated flags)")
 	}
 	number := func() (n int) {
@@ -60,7 +66,8 @@ func (c Call) cutDirective(s string) (d directive, rest string) {
 		s = s[length:]
 		return n
 	}
-	d.width, d.precision = number(), -1
+	d.width = number()
+	d.precision = -1
 	if after, ok := strings.CutPrefix(s, "."); ok {
 		s = after
 		d.precision = number()
@@ -107,17 +114,22 @@ func (d *directive) inCase(s string) string {
 }
 
 func (d *directive) integer(x float64) string {
-	n, base, prefix := Uint64(x), 10, ""
+	n := Uint64(x)
+	base := 10
+	prefix := ""
 	switch d.verb {
 	case 'd', 'i':
 		signed := Int64(x)
-		if n, prefix = uint64(signed), d.sign(signed < 0); signed < 0 {
+		n = uint64(signed)
+		prefix = d.sign(signed < 0)
+		if signed < 0 {
 			n = -n
 		}
 	case 'o':
 		base = 8
 	case 'x', 'X':
-		if base = 16; d.has("#") && n != 0 {
+		base = 16
+		if d.has("#") && n != 0 {
 			prefix = "0x"
 		}
 	}
@@ -133,16 +145,19 @@ func (d *directive) integer(x float64) string {
 }
 
 func (d *directive) float(x float64) string {
-	sign, x := d.sign(math.Signbit(x)), math.Abs(x)
+	sign := d.sign(math.Signbit(x))
+	x = math.Abs(x)
 	if s := nonFinite(x); s != "" {
 		return d.inCase(d.pad(sign, s, false))
 	}
-	form, precision := d.verb|('a'-'A'), d.precision
+	form := d.verb | ('a' - 'A')
+	precision := d.precision
 	if precision < 0 {
 		precision = 6
 	}
 	if form == 'g' {
-		if precision = max(precision, 1); d.has("#") {
+		precision = max(precision, 1)
+		if d.has("#") {
 			form, precision = withTrailingZeros(x, precision)
 		}
 	}

@@ -78,7 +78,8 @@ func (m *Machine) installHooks() {
 	for _, sample := range []glua.LValue{glua.LNil, glua.LTrue, glua.LNumber(0), glua.LString(""), call, m.null} {
 		meta := m.base.NewTable()
 		meta.RawSetString("__call", call)
-		if meta.RawSetString("__index", index); sample.Type() == glua.LTString {
+		meta.RawSetString("__index", index)
+		if sample.Type() == glua.LTString {
 			meta.RawSetString("__index", m.raw(m.stringMeta.Get("__index")))
 		}
 		for _, op := range arithmetics {
@@ -138,13 +139,19 @@ func (m *Machine) operate(op arithmetic, l *glua.LState) glua.LValue {
 func (m *Machine) construct(s *shape, values []glua.LValue) *Table {
 	const itemsPerStore = 50
 	t := m.NewTable(roundSize(s.items), roundSize(s.members))
-	stored, items := 0, values[:0]
+	stored := 0
+	items := values[:0]
 	for _, keyed := range s.keyed {
 		if keyed {
 			m.set(t, values[0], values[1])
 			values = values[2:]
-		} else if items, values = append(items, values[0]), values[1:]; len(items) == itemsPerStore {
-			stored, items = m.storeItems(t, stored, items), items[:0]
+			continue
+		}
+		items = append(items, values[0])
+		values = values[1:]
+		if len(items) == itemsPerStore {
+			stored = m.storeItems(t, stored, items)
+			items = items[:0]
 		}
 	}
 	m.storeItems(t, stored, append(items, values...))
@@ -214,7 +221,8 @@ func (m *Machine) binaryMetamethod(event string, rawA, rawB glua.LValue) (result
 	a, b := m.export(rawA), m.export(rawB)
 	handler := m.metamethod(a, event)
 	if handler == nil {
-		if handler = m.metamethod(b, event); handler == nil {
+		handler = m.metamethod(b, event)
+		if handler == nil {
 			return nil, false
 		}
 	}
@@ -236,7 +244,8 @@ func (m *Machine) assign(object, key, v glua.LValue) {
 			m.typeError("index", object, name{})
 		}
 		t := m.table(raw)
-		used, handler := m.slot(t, key), m.metamethod(t, "__newindex")
+		used := m.slot(t, key)
+		handler := m.metamethod(t, "__newindex")
 		if *used || handler == nil {
 			m.store(t, used, key, v)
 			return

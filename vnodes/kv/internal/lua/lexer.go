@@ -48,26 +48,28 @@ func (l *lexer) take(n int) string {
 // at reports whether the next byte is in set.
 func (l *lexer) at(set string) bool { return l.rest != "" && strings.IndexByte(set, l.rest[0]) >= 0 }
 
-// newline skips a line break of one or two bytes.
-func (l *lexer) newline() bool {
+// newline skips a line break of one or two bytes, if one is next.
+func (l *lexer) newline() {
 	if !l.at("\r\n") {
-		return false
+		return
 	}
-	if c := l.take(1); l.at("\r\n") && !l.at(c) {
+	c := l.take(1)
+	if l.at("\r\n") && !l.at(c) {
 		l.take(1)
 	}
 	l.line++
-	return true
 }
 
 func (l *lexer) skipSpace() {
 	for {
 		switch {
-		case l.newline():
+		case l.at("\r\n"):
+			l.newline()
 		case l.at(spaces):
 			l.take(1)
 		case strings.HasPrefix(l.rest, "--"):
-			if l.take(2); l.longBracket() > 0 {
+			l.take(2)
+			if l.longBracket() > 0 {
 				l.longString("comment")
 				continue
 			}
@@ -81,7 +83,8 @@ func (l *lexer) skipSpace() {
 }
 
 func (l *lexer) scan() token {
-	switch l.skipSpace(); {
+	l.skipSpace()
+	switch {
 	case l.rest == "":
 		return token{kind: tokenEnd, text: tokenEnd}
 	case l.at(digits) || l.at(".") && mantissa(l.rest, digits) > 0:
@@ -113,8 +116,10 @@ func (l *lexer) scan() token {
 // number takes all that looks like a part of a numeral, so 1x and 1..2 are errors.
 func (l *lexer) number() token {
 	source := l.rest
-	if l.take(leading(l.rest, digits+".")); l.at("eE") {
-		if l.take(1); l.at("+-") {
+	l.take(leading(l.rest, digits+"."))
+	if l.at("eE") {
+		l.take(1)
+		if l.at("+-") {
 			l.take(1)
 		}
 	}
@@ -149,10 +154,12 @@ func (l *lexer) quoted() token {
 // escape appends the byte for which the next escape sequence stands.
 func (l *lexer) escape(b []byte, quote string) []byte {
 	const letters, controls = "abfnrtv", "\a\b\f\n\r\t\v"
-	switch l.take(1); {
+	l.take(1)
+	switch {
 	case l.rest == "":
 		return b
-	case l.newline():
+	case l.at("\r\n"):
+		l.newline()
 		return append(b, '\n')
 	case l.at(letters):
 		return append(b, controls[strings.Index(letters, l.take(1))])
@@ -187,7 +194,8 @@ func (l *lexer) longString(what string) token {
 			l.failNear(tokenEnd, "unfinished long "+what)
 		case opening == "[[" && strings.HasPrefix(l.rest, opening):
 			l.failNear("[", "nesting of [[...]] is deprecated")
-		case l.newline():
+		case l.at("\r\n"):
+			l.newline()
 			b = append(b, '\n')
 		default:
 			b = append(b, l.take(1)...)

@@ -1,7 +1,8 @@
 package lua
 
 func (m *Machine) baseLibrary() []Member {
-	next, nextItem := m.newFunction(baseNext), m.newFunction(baseNextItem)
+	next := m.newFunction(baseNext)
+	nextItem := m.newFunction(baseNextItem)
 	return []Member{
 		{"_VERSION", "Lua 5.1"},
 		{"assert", baseAssert},
@@ -148,7 +149,8 @@ func baseXPCall(c Call) []Value {
 	}
 	if _, ok := handler.(*Function); ok {
 		for range maxNested {
-			if results, failure = c.Try(handler, failure.Value); failure == nil {
+			results, failure = c.Try(handler, failure.Value)
+			if failure == nil {
 				return Values(false, first(results))
 			}
 		}

@@ -95,7 +95,8 @@ func mathLdexp(c Call) []Value {
 
 func mathModf(c Call) []Value {
 	x := c.Number(1)
-	whole, fraction := math.Trunc(x), 0.0
+	whole := math.Trunc(x)
+	fraction := 0.0
 	if !math.IsInf(x, 0) {
 		fraction = x - whole
 	}

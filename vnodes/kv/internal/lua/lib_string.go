@@ -48,7 +48,8 @@ func substring(s string, from, to int64) string {
 func stringSub(c Call) []Value { return Values(substring(c.String(1), c.Long(2), c.OptLong(3, -1))) }
 
 func stringByte(c Call) []Value {
-	s, from := c.String(1), c.OptLong(2, 1)
+	s := c.String(1)
+	from := c.OptLong(2, 1)
 	s = substring(s, from, c.OptLong(3, from))
 	c.RequireRoom(len(s), "string slice too long")
 	codes := make([]Value, len(s))
@@ -70,7 +71,8 @@ func stringChar(c Call) []Value {
 }
 
 func stringRep(c Call) []Value {
-	s, n := c.String(1), max(c.Int(2), 0)
+	s := c.String(1)
+	n := max(c.Int(2), 0)
 	c.Charge(int(min(float64(len(s))*float64(max(int64(n), c.Long(2))), math.MaxInt32)))
 	return Values(strings.Repeat(s, n))
 }
@@ -103,7 +105,8 @@ func changeCase(from, to byte) Native {
 
 // searchArguments returns the subject, the pattern, and the offset at which find and match begin.
 func (c Call) searchArguments() (subject, pattern string, from int) {
-	subject, pattern = c.String(1), c.String(2)
+	subject = c.String(1)
+	pattern = c.String(2)
 	return subject, pattern, int(min(max(absolute(c.OptLong(3, 1), subject)-1, 0), int64(len(subject))))
 }
 
@@ -130,7 +133,8 @@ func (m *Machine) indexOf(s, text string) int {
 	for from := 0; from+len(text) <= len(s); from++ {
 		m.tick()
 		i := strings.Index(s[from:], head)
-		if from += i; i < 0 {
+		from += i
+		if i < 0 {
 			break
 		}
 		if strings.HasPrefix(s[from:], text) {
@@ -150,7 +154,8 @@ func stringMatch(c Call) []Value {
 }
 
 func stringGMatch(c Call) []Value {
-	p, from := c.compilePattern(c.String(1), c.String(2), false), 0
+	p := c.compilePattern(c.String(1), c.String(2), false)
+	from := 0
 	c.Charge(functionSize + cap(p.terms)*termSize)
 	return Values(c.newFunction(func(Call) []Value {
 		found, ok := p.search(from)
@@ -164,7 +169,8 @@ func stringGMatch(c Call) []Value {
 
 func stringGSub(c Call) []Value {
 	p := c.compilePattern(c.String(1), c.String(2), true)
-	most, with := c.OptInt(4, len(p.subject)+1), c.Arg(3)
+	most := c.OptInt(4, len(p.subject)+1)
+	with := c.Arg(3)
 	switch with.(type) {
 	case *Table, *Function:
 	default:
@@ -173,7 +179,9 @@ func stringGSub(c Call) []Value {
 	if p.anchored {
 		most = min(most, 1)
 	}
-	out, n, copied := c.NewBuffer(), 0, 0
+	out := c.NewBuffer()
+	n := 0
+	copied := 0
 	defer c.hold(cap(p.terms) * termSize)() // a replacement may call gsub again
 	for from := 0; n < most; n++ {
 		found, ok := p.search(from)
@@ -182,7 +190,8 @@ func stringGSub(c Call) []Value {
 		}
 		out.Add(p.subject[copied:found.from])
 		p.substitute(out, found, with)
-		from, copied = found.next(), found.to
+		from = found.next()
+		copied = found.to
 	}
 	out.Add(p.subject[copied:])
 	return Values(out.String(), float64(n))
@@ -212,7 +221,8 @@ func (p *pattern) substitute(out *Buffer, found span, with Value) {
 func (p *pattern) expand(out *Buffer, found span, template string) {
 	for {
 		plain, rest, escaped := strings.Cut(template, "%")
-		switch out.Add(plain); {
+		out.Add(plain)
+		switch {
 		case !escaped:
 			return
 		case rest == "":

@@ -18,13 +18,16 @@ func (m *Machine) tableLibrary() *Table {
 }
 
 func tableConcat(c Call) []Value {
-	separator, t, out := c.OptString(2, ""), c.Table(1), c.NewBuffer()
+	separator := c.OptString(2, "")
+	t := c.Table(1)
+	out := c.NewBuffer()
 	for i, last := c.OptInt(3, 1), c.OptInt(4, t.Len()); i <= last; i++ {
 		s, ok := ToString(t.At(i))
 		if !ok {
 			c.Fail("invalid value (%s) at index %d in table for 'concat'", TypeName(t.At(i)), i)
 		}
-		if out.Add(s); i < last {
+		out.Add(s)
+		if i < last {
 			out.Add(separator)
 		}
 	}
@@ -32,7 +35,8 @@ func tableConcat(c Call) []Value {
 }
 
 func tableForEach(c Call) []Value {
-	t, fn := c.Table(1), c.function(2)
+	t := c.Table(1)
+	fn := c.function(2)
 	for key, v := range c.Pairs(t) {
 		if result := first(c.Call(fn, key, v)); result != nil {
 			return Values(result)
@@ -42,7 +46,8 @@ func tableForEach(c Call) []Value {
 }
 
 func tableForEachItem(c Call) []Value {
-	t, fn := c.Table(1), c.function(2)
+	t := c.Table(1)
+	fn := c.function(2)
 	for i := range t.Len() {
 		if result := first(c.Call(fn, float64(i+1), t.At(i+1))); result != nil {
 			return Values(result)
@@ -64,14 +69,16 @@ func tableMaxN(c Call) []Value {
 func tableInsert(c Call) []Value {
 	t := c.Table(1)
 	end := t.Len() + 1
-	at, v := end, c.Args[len(c.Args)-1]
+	at := end
+	v := c.Args[len(c.Args)-1]
 	if len(c.Args) == 3 {
 		at = c.Int(2)
 	} else if len(c.Args) != 2 {
 		c.Fail("wrong number of arguments to 'insert'")
 	}
 	for i := end; i > at; i-- {
-		if c.SetAt(t, i, t.At(i-1)); i == end && at > 0 && t.endsAt(end) {
+		c.SetAt(t, i, t.At(i-1))
+		if i == end && at > 0 && t.endsAt(end) {
 			t.removeItem(end)
 			t.insertItem(at, c.raw(v))
 			return nil
@@ -162,7 +169,8 @@ func (s *sorter) arrange(i, j int) bool {
 
 func (s *sorter) sort(low, high int) {
 	for low < high {
-		if s.arrange(low, high); high-low == 1 {
+		s.arrange(low, high)
+		if high-low == 1 {
 			return
 		}
 		middle := low + (high-low)/2

@@ -66,7 +66,8 @@ func (c Call) Require(ok bool, i int, problem string) {
 	case "":
 		as.text = "?"
 	case "method":
-		if i--; i == 0 {
+		i--
+		if i == 0 {
 			c.Fail("calling '%s' on bad self (%s)", as.text, problem)
 		}
 	}

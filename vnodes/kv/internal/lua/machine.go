@@ -77,14 +77,16 @@ func NewMachine(more func(*Machine) []Member, missing Native) *Machine {
 		Memory: math.MaxInt, ctx: context.Background(), base: glua.NewState(glua.Options{SkipOpenLibs: true, CallStackSize: 1, RegistrySize: 128}),
 		hooks: map[*Function]bool{}, tables: map[*glua.LTable]*Table{},
 	}
-	m.env, m.null = m.base.NewTable(), m.base.NewUserData()
+	m.env = m.base.NewTable()
+	m.null = m.base.NewUserData()
 	m.stringMeta = m.Library(1, []Member{{"__index", m.stringLibrary()}})
 	m.globals = m.Library(0, append(m.baseLibrary(), more(m)...))
 	m.globals.setMetatable(m.Library(0, []Member{{"__index", missing}}))
 	m.SetGlobal("_G", m.globals)
 	m.env.Metatable = m.Library(0, []Member{{"__index", m.globals}}).raw
 	m.installHooks()
-	m.libraries, m.tables = m.tables, nil
+	m.libraries = m.tables
+	m.tables = nil
 	return m
 }
 
@@ -98,7 +100,10 @@ func (m *Machine) SetGlobal(name string, v Value) {
 // It returns an *[Error], a [Refusal], the error of a limit, or that given to [Machine.Abort].
 func (m *Machine) Run(c *Chunk, deadline time.Time, body func(main *Function)) (err error) {
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
-	m.ctx, m.chunk, m.tables, m.random = ctx, c, map[*glua.LTable]*Table{}, rand.Uint64()
+	m.ctx = ctx
+	m.chunk = c
+	m.tables = map[*glua.LTable]*Table{}
+	m.random = rand.Uint64()
 	defer func() {
 		switch thrown := recover().(type) {
 		case nil:
@@ -108,7 +113,8 @@ func (m *Machine) Run(c *Chunk, deadline time.Time, body func(main *Function)) (
 			err = fmt.Errorf("the Lua interpreter failed: %v", thrown)
 		}
 		cancel()
-		m.chunk, m.tables = nil, nil
+		m.chunk = nil
+		m.tables = nil
 	}()
 	main := m.base.NewFunctionFromProto(c.proto)
 	main.Env = m.env
@@ -127,7 +133,8 @@ func (m *Machine) tick() {
 
 // Charge accounts for n bytes before they are allocated. It ends a script that is over a limit.
 func (m *Machine) Charge(n int) {
-	if m.tick(); n > m.Memory {
+	m.tick()
+	if n > m.Memory {
 		m.Abort(ErrMemory)
 	}
 	m.Memory -= n
@@ -196,8 +203,11 @@ func (m *Machine) protect(body func()) (failure *Error) {
 	if m.active == len(m.threads) {
 		m.threads = append(m.threads, m.newThread())
 	}
-	outer, nested, l := m.thread, m.nested, m.threads[m.active]
-	m.thread, m.active = l, m.active+1
+	outer := m.thread
+	nested := m.nested
+	l := m.threads[m.active]
+	m.thread = l
+	m.active++
 	var thrown any
 	l.SetContext(m.ctx)
 	l.Push(l.NewFunction(func(*glua.LState) int {
@@ -208,7 +218,9 @@ func (m *Machine) protect(body func()) (failure *Error) {
 		return 0
 	}))
 	_ = l.PCall(0, 0, nil) // it only empties the stack
-	m.thread, m.nested, m.active = outer, nested, m.active-1
+	m.thread = outer
+	m.nested = nested
+	m.active--
 	failure, ok := thrown.(*Error)
 	if !ok && thrown != nil {
 		panic(thrown)
@@ -219,7 +231,8 @@ func (m *Machine) protect(body func()) (failure *Error) {
 // guard runs body at the bottom of l. After a panic, it closes the upvalues of l.
 func (m *Machine) guard(l *glua.LState, body func()) (thrown any) {
 	l.Panic = func(*glua.LState) { m.translate(l.Get(-1).String()) }
-	if thrown = catch(body); thrown == "lua callstack overflow" {
+	thrown = catch(body)
+	if thrown == "lua callstack overflow" {
 		thrown = catch(func() { m.overflow(m.active <= largeThreads) })
 	}
 	if thrown != nil {
@@ -267,10 +280,12 @@ func (m *Machine) translate(message string) {
 
 // Call calls fn.
 func (m *Machine) Call(fn Value, args ...Value) []Value {
-	if m.nested++; m.nested > maxNested {
+	m.nested++
+	if m.nested > maxNested {
 		m.fail("C stack overflow")
 	}
-	l, top := m.thread, m.thread.GetTop()
+	l := m.thread
+	top := m.thread.GetTop()
 	l.Call(m.push(fn)+m.push(args...)-1, glua.MultRet)
 	results := m.valuesAbove(top)
 	l.SetTop(top)
@@ -307,7 +322,8 @@ func (m *Machine) frame(l *glua.LState, level int) (fn *Function, s *site) {
 		return nil, nil
 	}
 	v, _ := l.GetInfo("fl", frame, glua.LNil) // it fails only for other options
-	if fn = v.(*Function); !fn.IsG {
+	fn = v.(*Function)
+	if !fn.IsG {
 		s = m.chunk.sites[min(frame.CurrentLine, len(m.chunk.sites)-1)]
 	}
 	return fn, s
@@ -347,7 +363,8 @@ func (m *Machine) where(level int) string {
 		if level == 0 && s != nil {
 			return position(s.line)
 		}
-		if level--; level < 0 {
+		level--
+		if level < 0 {
 			break
 		}
 	}

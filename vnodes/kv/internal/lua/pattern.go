@@ -86,7 +86,8 @@ func (s *byteSet) addEscape(c byte) {
 
 func (m *Machine) compilePattern(subject, text string, mayAnchor bool) *pattern {
 	p := &pattern{m: m, subject: subject}
-	if text = CString(text); len(text) > maxPattern {
+	text = CString(text)
+	if len(text) > maxPattern {
 		m.Refuse("a pattern may have at most 32 KiB")
 	}
 	if mayAnchor {
@@ -112,35 +113,43 @@ func (p *pattern) cutTerm(text string) (t term, rest string) {
 		if len(p.captures) == maxCaptures {
 			return malformedTerm("too many captures")
 		}
-		t.capture, p.captures = len(p.captures), append(p.captures, span{})
+		t.capture = len(p.captures)
+		p.captures = append(p.captures, span{})
 		var position bool
-		if rest, position = strings.CutPrefix(rest, ")"); !position {
+		rest, position = strings.CutPrefix(rest, ")")
+		if !position {
 			p.open = append(p.open, t.capture)
 		}
 	case t.op == ')':
 		if len(p.open) == 0 {
 			return malformedTerm("invalid pattern capture")
 		}
-		t.capture, p.open = p.open[len(p.open)-1], p.open[:len(p.open)-1]
+		t.capture = p.open[len(p.open)-1]
+		p.open = p.open[:len(p.open)-1]
 	case strings.HasPrefix(text, "%b"):
 		if len(text) < 4 {
 			return malformedTerm("unbalanced pattern")
 		}
-		t.op, t.text, rest = 'b', text[2:4], text[4:]
+		t.op = 'b'
+		t.text = text[2:4]
+		rest = text[4:]
 	case strings.HasPrefix(text, "%f"):
 		if !strings.HasPrefix(text, "%f[") {
 			return malformedTerm("missing '[' after '%f' in pattern")
 		}
-		if t, rest = cutSet(text[2:]); t.op == once {
+		t, rest = cutSet(text[2:])
+		if t.op == once {
 			t.op = 'f'
 		}
 	case t.op == '%' && rest != "" && rest[0]-'0' <= 9:
-		t.capture, rest = int(rest[0]-'1'), rest[1:]
+		t.capture = int(rest[0] - '1')
+		rest = rest[1:]
 		if t.capture >= len(p.captures) || slices.Contains(p.open, t.capture) {
 			return malformedTerm("invalid capture index")
 		}
 	default:
-		if t, rest = cutSet(text); rest != "" && strings.Contains("*+-?", rest[:1]) {
+		t, rest = cutSet(text)
+		if rest != "" && strings.Contains("*+-?", rest[:1]) {
 			t.op, rest = rest[0], rest[1:]
 		}
 	}
@@ -153,7 +162,8 @@ func cutSet(text string) (t term, rest string) {
 	case '.':
 		t.set.invert()
 	case '%':
-		if text = text[1:]; text == "" {
+		text = text[1:]
+		if text == "" {
 			return malformedTerm("malformed pattern (ends with '%')")
 		}
 		t.set.addEscape(text[0])
@@ -172,7 +182,8 @@ func cutBrackets(text string) (t term, rest string) {
 		if strings.HasPrefix(text[end:], "%") {
 			end++
 		}
-		if end++; end >= len(text) {
+		end++
+		if end >= len(text) {
 			return malformedTerm("malformed pattern (missing ']')")
 		}
 	}
@@ -208,10 +219,13 @@ func (p *pattern) search(from int) (span, bool) {
 
 // end returns where a match of terms that starts at i ends, or noEnd.
 func (p *pattern) end(terms []term, i int) int {
-	if p.m.tick(); len(terms) == 0 || i == noEnd {
+	p.m.tick()
+	if len(terms) == 0 || i == noEnd {
 		return i
 	}
-	t, rest, ok := &terms[0], terms[1:], true
+	t := &terms[0]
+	rest := terms[1:]
+	ok := true
 	switch t.op {
 	case malformed:
 		p.fail(t.text)
@@ -227,7 +241,8 @@ func (p *pattern) end(terms []term, i int) int {
 		ok = !t.set.has(p.at(i-1)) && t.set.has(p.at(i))
 	case '%':
 		c := p.captures[t.capture]
-		ok, i = c.to != noEnd && strings.HasPrefix(p.subject[i:], p.subject[c.from:c.to]), i+c.to-c.from
+		ok = c.to != noEnd && strings.HasPrefix(p.subject[i:], p.subject[c.from:c.to])
+		i += c.to - c.from
 	default:
 		return p.repeated(t, rest, i)
 	}
@@ -275,7 +290,8 @@ func (p *pattern) balanced(pair string, i int) int {
 		return noEnd
 	}
 	for depth := 1; depth > 0; {
-		switch i++; {
+		i++
+		switch {
 		case i == len(p.subject):
 			return noEnd
 		case p.subject[i] == pair[1]:

@@ -28,7 +28,7 @@ type rewriter struct {
 	search    int
 	fn        *function
 	variables []*variable            // in scope, also those of enclosing functions
-	visible   map[string][]*variable // the same by name, the innermost last
+	visible   map[string][]*variable // the variables in scope by name, the innermost last
 }
 
 // function is what the rewriter knows of a function.
@@ -59,10 +59,14 @@ func newRewriter(methodLines []int) *rewriter {
 // visit enters a node, and returns the function that leaves it.
 func (r *rewriter) visit(node ast.PositionHolder) func() {
 	r.line = max(r.line, node.Line())
-	if r.depth++; r.depth > maxDepth {
+	r.depth++
+	if r.depth > maxDepth {
 		reject(r.line, "chunk has too many syntax levels")
 	}
-	return func() { r.depth, r.line = r.depth-1, max(r.line, node.LastLine()) }
+	return func() {
+		r.depth--
+		r.line = max(r.line, node.LastLine())
+	}
 }
 
 // at gives node a site, by default on the current line.
@@ -77,7 +81,8 @@ func at[T ast.PositionHolder](r *rewriter, node T, s site) T {
 
 // searched accounts for a name or constant that the compiler will look up.
 func (r *rewriter) searched() {
-	if r.search += len(r.variables) + r.depth + len(r.fn.constants); r.search > maxSearch {
+	r.search += len(r.variables) + r.depth + len(r.fn.constants)
+	if r.search > maxSearch {
 		reject(r.line, "the script would take too long to compile: use fewer names in a function, or less nesting")
 	}
 }
@@ -85,7 +90,8 @@ func (r *rewriter) searched() {
 func (r *rewriter) declare(names ...string) (last *variable) {
 	for _, name := range names {
 		last = &variable{name: name, owner: r.fn}
-		r.variables, r.visible[name] = append(r.variables, last), append(r.visible[name], last)
+		r.variables = append(r.variables, last)
+		r.visible[name] = append(r.visible[name], last)
 	}
 	return last
 }
@@ -111,7 +117,8 @@ func (r *rewriter) lookup(name string) *variable {
 	v := all[len(all)-1]
 	v.used = true
 	for fn := r.fn; fn != v.owner && !slices.Contains(fn.upvalues, v); fn = fn.outer {
-		if fn.upvalues = append(fn.upvalues, v); len(fn.upvalues) > maxUpvalues {
+		fn.upvalues = append(fn.upvalues, v)
+		if len(fn.upvalues) > maxUpvalues {
 			reject(r.line, "function has more than %d upvalues", maxUpvalues)
 		}
 	}
@@ -151,7 +158,8 @@ func (r *rewriter) grouped(values []ast.Expr) []ast.Expr {
 }
 
 func (r *rewriter) newProto() {
-	if r.functions++; r.functions > maxFunctions {
+	r.functions++
+	if r.functions > maxFunctions {
 		reject(r.line, "the script has more than %d functions", maxFunctions)
 	}
 }
@@ -166,7 +174,8 @@ func (r *rewriter) function(e *ast.FunctionExpr) ast.Expr {
 	if fn.variadic {
 		arg = r.declare("arg")
 	}
-	if e.Stmts = r.block(e.Stmts); arg.used { // Lua 5.0's table of the extra arguments, which is nil beside "..."
+	e.Stmts = r.block(e.Stmts)
+	if arg.used { // Lua 5.0's table of the extra arguments, which is nil beside "..."
 		declaration := &ast.LocalAssignStmt{Names: []string{"arg"}}
 		if !fn.usesDots {
 			declaration.Exprs = []ast.Expr{r.hook(argHook, site{}, &ast.Comma3Expr{})}
@@ -244,12 +253,15 @@ func do(list ...ast.Stmt) ast.Stmt { return &ast.DoBlockStmt{Stmts: list} }
 // captured variables open.
 func (r *rewriter) loop(s ast.Stmt) ast.Stmt {
 	defer r.scope()()
-	outer, breaks, functions := r.fn.breaks, false, r.functions
+	outer := r.fn.breaks
+	breaks := false
+	functions := r.functions
 	r.fn.breaks = &breaks
 	loop := s
 	switch s := s.(type) {
 	case *ast.WhileStmt:
-		if s.Condition = r.condition(s.Condition); startsWithConstant(s.Condition) {
+		s.Condition = r.condition(s.Condition)
+		if startsWithConstant(s.Condition) {
 			s.Condition = &ast.LogicalOpExpr{Operator: "and", Lhs: ident(sameHook), Rhs: s.Condition}
 		}
 		r.statements(s.Stmts)
@@ -261,11 +273,13 @@ func (r *rewriter) loop(s ast.Stmt) ast.Stmt {
 	case *ast.GenericForStmt:
 		iterator := site{line: s.Exprs[0].Line(), callee: name{"local", generator}}
 		values := r.hook(sameHook, site{}, r.expressions(s.Exprs)...)
-		values.AdjustRet, s.Exprs = false, []ast.Expr{values}
+		values.AdjustRet = false
+		s.Exprs = []ast.Expr{values}
 		r.declare(s.Names...)
 		at(r, s, iterator).Stmts = padded(r.statements(s.Stmts))
 	}
-	if r.fn.breaks = outer; !breaks || r.functions == functions {
+	r.fn.breaks = outer
+	if !breaks || r.functions == functions {
 		return loop
 	}
 	// A block with a captured variable closes all variables above that at its end.
@@ -298,12 +312,19 @@ func (r *rewriter) numericLoop(s *ast.NumberForStmt) ast.Stmt {
 	if s.Step == nil {
 		s.Step = &ast.NumberExpr{Value: "1"}
 	}
-	from, to, step := r.settled(s.Init), r.settled(s.Limit), r.settled(s.Step)
-	s.Init, s.Limit, s.Step = from.expr, to.expr, step.expr
+	from := r.settled(s.Init)
+	to := r.settled(s.Limit)
+	step := r.settled(s.Step)
+	s.Init = from.expr
+	s.Limit = to.expr
+	s.Step = step.expr
 	var loop ast.Stmt = s
 	if !from.number || !to.number || !step.number {
 		bounds := r.hook(boundsHook, site{}, s.Init, s.Limit, single(s.Step))
-		bounds.AdjustRet, s.Init, s.Limit, s.Step = false, ident("(from)"), ident("(to)"), ident("(step)")
+		bounds.AdjustRet = false
+		s.Init = ident("(from)")
+		s.Limit = ident("(to)")
+		s.Step = ident("(step)")
 		loop = do(&ast.LocalAssignStmt{Names: []string{"(from)", "(to)", "(step)"}, Exprs: []ast.Expr{bounds}}, s)
 	}
 	r.declare(s.Name).counter = true

@@ -52,7 +52,8 @@ func (r *rewriter) settle(o operand) operand {
 	var value glua.LValue
 	switch v := o.literal.(type) {
 	case string:
-		o.expr, value = &ast.StringExpr{Value: v}, glua.LString(v)
+		o.expr = &ast.StringExpr{Value: v}
+		value = glua.LString(v)
 	case float64:
 		if v == 0 {
 			if r.fn.zero == nil {
@@ -60,7 +61,8 @@ func (r *rewriter) settle(o operand) operand {
 			}
 			v = *r.fn.zero
 		}
-		o.expr, value = &ast.NumberExpr{Value: strconv.FormatFloat(v, 'e', -1, 64)}, glua.LNumber(v)
+		o.expr = &ast.NumberExpr{Value: strconv.FormatFloat(v, 'e', -1, 64)}
+		value = glua.LNumber(v)
 	}
 	if len(r.fn.constants) < maxConstants {
 		r.fn.constants[o.literal] = true
@@ -90,14 +92,17 @@ func (r *rewriter) operand(e ast.Expr) operand {
 	case *ast.StringExpr:
 		return operand{literal: unescapeGoto(e.Value)}
 	case *ast.Comma3Expr:
-		if r.fn.usesDots = true; !r.fn.variadic {
+		r.fn.usesDots = true
+		if !r.fn.variadic {
 			reject(r.line, "cannot use '...' outside a vararg function near '...'")
 		}
 	case *ast.IdentExpr:
 		return r.variable(e)
 	case *ast.AttrGetExpr:
-		object, key := r.settled(e.Object), r.settled(e.Key)
-		e.Object, e.Key = object.expr, key.expr
+		object := r.settled(e.Object)
+		key := r.settled(e.Key)
+		e.Object = object.expr
+		e.Key = key.expr
 		text, ok := key.literal.(string)
 		if !ok {
 			text = "?"
@@ -114,7 +119,8 @@ func (r *rewriter) operand(e ast.Expr) operand {
 	case *ast.ArithmeticOpExpr:
 		return r.arithmetic(e, 0)
 	case *ast.RelationalOpExpr:
-		e.Lhs, e.Rhs = r.expression(e.Lhs), r.expression(e.Rhs)
+		e.Lhs = r.expression(e.Lhs)
+		e.Rhs = r.expression(e.Rhs)
 		at(r, e, site{})
 	case *ast.LogicalOpExpr:
 		return r.logical(e)
@@ -139,7 +145,8 @@ func (r *rewriter) operand(e ast.Expr) operand {
 }
 
 func (r *rewriter) logical(e *ast.LogicalOpExpr) operand {
-	left, decisive := r.operand(e.Lhs), exitTrue
+	left := r.operand(e.Lhs)
+	decisive := exitTrue
 	if e.Operator == "and" {
 		decisive = exitFalse
 	}
@@ -153,7 +160,8 @@ func (r *rewriter) logical(e *ast.LogicalOpExpr) operand {
 	if truth, constant := right.truth(); constant {
 		right.exit = map[bool]exit{false: exitFalse, true: exitTrue}[truth]
 	}
-	if e.Rhs = right.expr; left.exit == -decisive {
+	e.Rhs = right.expr
+	if left.exit == -decisive {
 		return operand{expr: e, name: right.name, exit: right.exit}
 	}
 	return operand{expr: e, exit: decisive}
@@ -185,12 +193,17 @@ func (r *rewriter) call(e *ast.FuncCallExpr) ast.Expr {
 	var s site
 	if e.Func != nil {
 		callee := r.settled(e.Func)
-		e.Func, s.callee = callee.expr, callee.name
+		e.Func = callee.expr
+		s.callee = callee.name
 	} else {
 		object := r.settled(e.Receiver)
-		e.Receiver, e.Method = object.expr, unescapeGoto(e.Method)
-		s.callee, s.operands = name{"method", e.Method}, []name{object.name}
-		r.fn.constants[e.Method], r.line, r.methods = true, r.methods[0], r.methods[1:]
+		e.Receiver = object.expr
+		e.Method = unescapeGoto(e.Method)
+		s.callee = name{"method", e.Method}
+		s.operands = []name{object.name}
+		r.fn.constants[e.Method] = true
+		r.line = r.methods[0]
+		r.methods = r.methods[1:]
 		r.searched()
 	}
 	s.line = r.line
@@ -210,14 +223,16 @@ func (r *rewriter) constructor(e *ast.TableExpr) ast.Expr {
 	s := &shape{}
 	for i, field := range e.Fields {
 		if field.Key != nil {
-			values, s.members = append(values, single(r.expression(field.Key))), s.members+1
+			values = append(values, single(r.expression(field.Key)))
+			s.members++
 		}
 		v := r.expression(field.Value)
 		if field.Key == nil && i == len(e.Fields)-1 && expands(v) {
 			rest = []ast.Expr{v}
 			break
 		}
-		values, s.keyed = append(values, single(v)), append(s.keyed, field.Key != nil)
+		values = append(values, single(v))
+		s.keyed = append(s.keyed, field.Key != nil)
 	}
 	s.items = len(s.keyed) - s.members
 	return r.hook(tableHook, site{table: s}, append(r.grouped(values), rest...)...)
@@ -239,7 +254,8 @@ func (r *rewriter) concatenation(e *ast.StringConcatOpExpr) ast.Expr {
 	var values []ast.Expr
 	add := func(part ast.Expr) {
 		o := r.settled(part)
-		values, s.operands = append(values, single(o.expr)), append(s.operands, o.name)
+		values = append(values, single(o.expr))
+		s.operands = append(s.operands, o.name)
 	}
 	for {
 		add(e.Lhs)
@@ -266,7 +282,8 @@ func (r *rewriter) arithmetic(e *ast.ArithmeticOpExpr, outer int) operand {
 	} else {
 		left = r.operand(e.Lhs)
 	}
-	right, op := r.operand(e.Rhs), arithmetics[e.Operator]
+	right := r.operand(e.Rhs)
+	op := arithmetics[e.Operator]
 	a, okA := left.literal.(float64)
 	b, okB := right.literal.(float64)
 	if okA && okB && (b != 0 || e.Operator != "/") && !math.IsNaN(op.apply(a, b)) {

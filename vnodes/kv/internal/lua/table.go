@@ -51,7 +51,9 @@ func (m *Machine) table(raw *glua.LTable) *Table {
 }
 
 func (t *Table) setMetatable(meta *Table) {
-	if t.meta, t.raw.Metatable = meta, glua.LNil; meta != nil {
+	t.meta = meta
+	t.raw.Metatable = glua.LNil
+	if meta != nil {
 		t.raw.Metatable = meta.raw
 	}
 }
@@ -186,23 +188,27 @@ func (t *Table) add(key glua.LValue, hash uint32) *bool {
 			return nil
 		}
 		if before := t.home(n.key, n.hash); before == home {
-			t.nodes[spare].next, n.next = n.next, spare+1
+			t.nodes[spare].next = n.next
+			n.next = spare + 1
 			n = &t.nodes[spare]
 		} else {
 			for t.nodes[before].next != home+1 {
 				before = t.nodes[before].next - 1
 			}
 			t.nodes[before].next = spare + 1
-			t.nodes[spare], *n = *n, node{}
+			t.nodes[spare] = *n
+			*n = node{}
 		}
 	}
-	n.key, n.hash = key, hash
+	n.key = key
+	n.hash = hash
 	return &n.used
 }
 
 func (t *Table) takeFree() int32 {
 	for t.free > 0 {
-		if t.free--; t.nodes[t.free].key == nil {
+		t.free--
+		if t.nodes[t.free].key == nil {
 			return int32(t.free)
 		}
 	}
@@ -214,7 +220,8 @@ func (m *Machine) rehash(t *Table, key glua.LValue) {
 	var byLog [32]int // how many keys are integers in (2^(i-1), 2^i]
 	total := 0
 	count := func(index int) {
-		if total++; index > 0 {
+		total++
+		if index > 0 {
 			byLog[bits.Len(uint(index-1))]++
 		}
 	}
@@ -229,10 +236,14 @@ func (m *Machine) rehash(t *Table, key glua.LValue) {
 			count(arrayIndex(n.key))
 		}
 	}
-	size, inArray, below := 0, 0, 0
+	size := 0
+	inArray := 0
+	below := 0
 	for log, n := range byLog[:len(byLog)-1] {
-		if below += n; n > 0 && below > 1<<log/2 {
-			size, inArray = 1<<log, below
+		below += n
+		if n > 0 && below > 1<<log/2 {
+			size = 1 << log
+			inArray = below
 		}
 	}
 	m.resize(t, size, total-inArray)
@@ -242,13 +253,15 @@ func (m *Machine) resize(t *Table, items, members int) {
 	if members > 0 {
 		members = 1 << bits.Len(uint(members-1))
 	}
-	array, nodes := t.array, t.nodes
+	array := t.array
+	nodes := t.nodes
 	m.Charge(max(members-len(nodes), 0) * nodeSize)
 	if items != len(array) {
 		t.array = make([]bool, items)
 		copy(t.array, array)
 	}
-	t.nodes, t.free = make([]node, members), members
+	t.nodes = make([]node, members)
+	t.free = members
 	for i := items; i < len(array); i++ {
 		if array[i] {
 			*m.slot(t, glua.LNumber(i+1)) = true
@@ -290,7 +303,8 @@ func (t *Table) Len() int {
 
 // next returns the member that follows key, or nil at the end.
 func (m *Machine) next(t *Table, key Value) (Value, Value) {
-	if m.tick(); t == m.globals {
+	m.tick()
+	if t == m.globals {
 		m.Refuse("the globals cannot be traversed")
 	}
 	raw := m.raw(key)

@@ -61,7 +61,8 @@ func (c *request) authorize(bucket string) {
 		if c.cmd.name == "copy" {
 			source = auth.Bucket(auth.Read, bucket)
 		}
-		if c.denied = s.Allow(c.cmd.name, source); c.denied == nil {
+		c.denied = s.Allow(c.cmd.name, source)
+		if c.denied == nil {
 			c.denied = s.Allow(c.cmd.name, c.cmd.need(c.destination(bucket)))
 		}
 	default:

@@ -41,11 +41,11 @@ type conn struct {
 	requests *memory.Account // commands that are being read, wait in the batch or are queued for EXEC
 	replies  *memory.Account // values and keys that were fetched and are not written yet
 	writes   context.Context // of commands that write, which finish even if the client has gone
-	reads    context.Context // of the others
+	reads    context.Context // of commands that only read; it ends when the client has gone
 	gone     context.CancelFunc
 
 	phase     atomic.Uint64 // counts up before and after each read: odd while waiting for input
-	seenPhase uint64        // by the server's watch, which owns it and seenAt
+	seenPhase uint64        // the phase that the server's watch saw last; the watch owns it and seenAt
 	seenAt    time.Time
 
 	batch      []*request  // read and not yet answered
@@ -83,9 +83,9 @@ type request struct {
 	size    int            // bytes charged for it
 	refused error          // why it was skipped instead of read; cmd and args are nil then
 	denied  *wire.Error    // why the client may not run it
-	put     codec.Envelope // set by isSet, like the next
-	blind   bool
-	starved bool // it is a read that has failed for lack of memory
+	put     codec.Envelope // what a blind write stores; set by isSet
+	blind   bool           // it writes without reading; set by isSet
+	starved bool           // it is a read that has failed for lack of memory
 
 	buffer   buffer // holds a short command
 	reusable bool   // it is answered, and nothing refers to its arguments
@@ -96,7 +96,8 @@ var calls = sync.Pool{New: func() any { return new(request) }}
 
 func newConn(s *server, nc net.Conn) *conn {
 	c := &conn{srv: s, nc: nc, id: s.nextID.Add(1), proto: 2, bucket: codec.DefaultBucket, atOnce: MaxBatch}
-	c.requests, c.replies = memory.NewAccount(s.cfg.Budget), memory.NewAccount(s.cfg.Budget)
+	c.requests = memory.NewAccount(s.cfg.Budget)
+	c.replies = memory.NewAccount(s.cfg.Budget)
 	c.writes = memory.WithAccount(s.ctx, c.replies)
 	c.reads, c.gone = context.WithCancel(c.writes)
 	c.r = bufio.NewReaderSize(connInput{c}, MaxInline)
@@ -164,7 +165,11 @@ func (c *conn) read() error {
 		if err != nil {
 			return err
 		}
-		call.ctx, call.conn, call.args, call.size, call.refused = c.reads, c, args, in.size, in.refused
+		call.ctx = c.reads
+		call.conn = c
+		call.args = args
+		call.size = in.size
+		call.refused = in.refused
 		switch {
 		case call.refused != nil:
 		case len(args) == 0:
@@ -193,11 +198,13 @@ func (c *conn) answer() error {
 	for len(rest) > 0 && !c.quit {
 		n := 1
 		switch {
-		case c.answerSubscribed(rest[0]):
+		case c.restricts(rest[0]):
+			c.answerSubscribed(rest[0])
 		case c.tx != nil && rest[0].access()&accessNow == 0:
 			c.queue(rest[0])
 		default:
-			if n = c.coalesce(rest); n == 0 {
+			n = c.coalesce(rest)
+			if n == 0 {
 				n = runnable(rest)
 				c.run(rest[:n])
 			}
@@ -214,7 +221,8 @@ func (c *conn) answer() error {
 	clear(c.batch)
 	err := c.write()
 	c.requests.Shrink(c.bytes)
-	c.batch, c.bytes = c.batch[:0], 0
+	c.batch = c.batch[:0]
+	c.bytes = 0
 	if err == nil && c.quit {
 		return errQuit
 	}
@@ -258,7 +266,8 @@ func runnable(calls []*request) int {
 	}
 	written := make(map[uint64]bool, len(calls)) // by the hashes of the keys touched so far; a collision only ends the run
 	for i, call := range calls {
-		access, keys := call.access(), call.keys()
+		access := call.access()
+		keys := call.keys()
 		if access&accessAlone != 0 {
 			return i
 		}
@@ -314,7 +323,8 @@ func (c *conn) run(calls []*request) {
 	wg.Wait()
 	for _, call := range calls {
 		if !call.starved {
-			c.out, call.b = append(c.out, call.b...), nil
+			c.out = append(c.out, call.b...)
+			call.b = nil
 			continue
 		}
 		_ = c.write() // which frees what the others held; if it fails, so does the next one
@@ -348,6 +358,7 @@ func (c *conn) tell(call *request, direct bool, answer func(*request)) {
 	}
 	answer(call)
 	if direct {
-		c.out, call.b = call.b, nil
+		c.out = call.b
+		call.b = nil
 	}
 }

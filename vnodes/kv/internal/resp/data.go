@@ -67,7 +67,8 @@ func (c *request) data() {
 		c.error(problem)
 		return
 	}
-	r, run := c.kv().Cluster.Ring(), c.runStep
+	r := c.kv().Cluster.Ring()
+	run := c.runStep
 	if cmd := c.cmd.data; cmd.Is(engine.PerKey) && len(cmd.Keys(step)) > 1 {
 		run = c.runPerKey
 	} else if c.spans(c.conn.bucket) {
@@ -86,7 +87,8 @@ func (c *request) data() {
 // runPerKey runs a command such as MGET: atomically if one vnode can take it whole or if it writes to an
 // exact bucket, else key by key.
 func (c *request) runPerKey(ctx context.Context, step codec.Step) (codec.Reply, error) {
-	cmd, bucket := c.cmd.data, c.conn.bucket
+	cmd := c.cmd.data
+	bucket := c.conn.bucket
 	if c.kv().RunsPrograms(bucket) && c.kv().Colocated(bucket, cmd.Keys(step)) {
 		if reply, err := c.runAtVnode(ctx, step); !c.kv().NotExact(bucket, err) && caller.Code(err) != wire.TooLarge {
 			return reply, err
@@ -104,7 +106,8 @@ func (c *request) runPerKey(ctx context.Context, step codec.Step) (codec.Reply, 
 
 // runKeyByKey runs the steps of a split command. If one fails when another may have written, the error is Maybe.
 func (c *request) runKeyByKey(steps []codec.Step) (codec.Reply, error) {
-	replies, writes := make([]codec.Reply, len(steps)), c.cmd.data.Is(engine.Writes)
+	replies := make([]codec.Reply, len(steps))
+	writes := c.cmd.data.Is(engine.Writes)
 	var size atomic.Int64
 	var ran atomic.Bool
 	err := c.each(len(steps), func(ctx context.Context, i int) (err error) {
@@ -142,7 +145,9 @@ func (c *request) runAsTransaction(ctx context.Context, _ codec.Step) (codec.Rep
 
 // runStep runs a command that cannot be split.
 func (c *request) runStep(ctx context.Context, step codec.Step) (codec.Reply, error) {
-	k, cmd, bucket := c.kv(), c.cmd.data, c.conn.bucket
+	k := c.kv()
+	cmd := c.cmd.data
+	bucket := c.conn.bucket
 	if e, ok := cmd.Put(step, c.conn.srv.cfg.Now); ok && !c.needsLeaderClock(&e) {
 		err := c.store().Replace(ctx, bucket, step[1], e.Value, codec.ExpiryTime(e.Expires))
 		return engine.OK, err

@@ -21,7 +21,8 @@ import (
 // after it.
 func (c *request) exec() {
 	conn := c.conn
-	tx, watched := conn.tx, conn.watched
+	tx := conn.tx
+	watched := conn.watched
 	if tx == nil {
 		c.error("ERR EXEC without MULTI")
 		return
@@ -125,7 +126,8 @@ type plannedStep struct {
 // plan takes calls up to the first one on a whole database, and returns the rest.
 func (c *conn) plan(calls []*request, watched []watchedKey) (t *plan, rest []*request) {
 	if i := slices.IndexFunc(calls, func(call *request) bool { return call.access()&accessWhole != 0 }); i >= 0 {
-		calls, rest = calls[:i+1], calls[i+1:]
+		rest = calls[i+1:]
+		calls = calls[:i+1]
 	}
 	t = c.newPlan(calls)
 	for _, w := range watched {
@@ -135,7 +137,8 @@ func (c *conn) plan(calls []*request, watched []watchedKey) (t *plan, rest []*re
 	}
 	bucket := c.bucket
 	for i, call := range calls {
-		switch call.authorize(bucket); {
+		call.authorize(bucket)
+		switch {
 		case call.denied != nil:
 			t.err = call.denied
 		case call.cmd.data != nil && c.srv.kv.RunsPrograms(bucket):
@@ -143,7 +146,8 @@ func (c *conn) plan(calls []*request, watched []watchedKey) (t *plan, rest []*re
 		case call.cmd.name == "script" && call.option(1) == "load" && len(call.args) == 3:
 			call.loadScript(call.args[2]) // for an EVALSHA that follows
 		}
-		if bucket = call.selects(bucket); t.err != nil {
+		bucket = call.selects(bucket)
+		if t.err != nil {
 			break
 		}
 	}
@@ -155,7 +159,8 @@ func (t *plan) part(bucket string, key []byte) int {
 	id := partID{bucket, t.ring.Locate(bucket, key)}
 	i, ok := t.index[id]
 	if !ok {
-		i, t.parts = len(t.parts), append(t.parts, codec.Part{Bucket: bucket, Key: key})
+		i = len(t.parts)
+		t.parts = append(t.parts, codec.Part{Bucket: bucket, Key: key})
 		t.index[id] = i
 	}
 	return i
@@ -165,9 +170,11 @@ func (t *plan) part(bucket string, key []byte) int {
 func (t *plan) addStep(bucket string, key []byte, step codec.Step) plannedStep {
 	at := plannedStep{stage: len(t.stages) - 1, part: t.part(bucket, key)}
 	if p, later := &t.parts[at.part].Program, t.stages[at.stage].steps; at.stage == 0 {
-		at.step, p.Steps = len(p.Steps), append(p.Steps, step)
+		at.step = len(p.Steps)
+		p.Steps = append(p.Steps, step)
 	} else {
-		at.step, later[at.part] = len(later[at.part]), append(later[at.part], step)
+		at.step = len(later[at.part])
+		later[at.part] = append(later[at.part], step)
 	}
 	return at
 }
@@ -219,7 +226,8 @@ func (t *plan) transact(ctx context.Context) (err error) {
 // answer writes the replies of all calls, and runs those outside the transaction. err is that of commit.
 func (t *plan) answer(err error) {
 	for i, n := 0, 0; i < len(t.calls); i += n {
-		switch n = 1; {
+		n = 1
+		switch {
 		case err != nil:
 			t.conn.tell(t.calls[i], true, func(call *request) { call.fail(err) })
 		case t.steps[i] != nil:

@@ -41,7 +41,8 @@ func (c *request) listKeys() {
 		if err := c.ctx.Err(); err != nil || !engine.Match(c.args[1], key) {
 			return err
 		}
-		if size += len(key); size > maxAnswer {
+		size += len(key)
+		if size > maxAnswer {
 			return wire.Errorf(wire.TooLarge, "more than %d bytes of keys match: use SCAN", maxAnswer)
 		}
 		before := len(keys.b)

@@ -58,7 +58,8 @@ func (c *conn) check(now time.Time) {
 	}
 	switch phase := c.phase.Load(); {
 	case phase != c.seenPhase:
-		c.seenPhase, c.seenAt = phase, now
+		c.seenPhase = phase
+		c.seenAt = now
 	case phase%2 == 0:
 		if socket.HungUp(c.nc) {
 			c.gone()

@@ -15,9 +15,9 @@ import (
 // multi holds the commands queued since MULTI.
 type multi struct {
 	calls   []*request
-	bytes   int    // of their arguments
+	bytes   int    // bytes in the arguments of calls
 	charged int    // bytes of the connection's account that calls hold
-	bucket  string // that the next command will run on
+	bucket  string // the bucket that the next command will run on
 	aborted bool   // one could not be queued: none is run
 }
 
@@ -33,7 +33,7 @@ func (c *conn) queue(call *request) {
 	for _, a := range call.args {
 		c.tx.bytes += len(a)
 	}
-	call.authorize(c.tx.bucket) // and again at EXEC
+	call.authorize(c.tx.bucket) // EXEC checks again
 	c.tx.bucket = call.selects(c.tx.bucket)
 	problem := call.problem()
 	if problem == "" && call.cmd.data.Is(engine.Exact) {
@@ -54,7 +54,8 @@ func (c *conn) queue(call *request) {
 		}
 		call.text("QUEUED")
 	}
-	c.out, call.b = call.b, nil // EXEC builds a new reply
+	c.out = call.b
+	call.b = nil // EXEC builds a new reply
 }
 
 // endTx ends the transaction, if there is one, and all watches. Their memory is
@@ -122,7 +123,8 @@ type watchedKey struct {
 }
 
 func (c *request) watch() {
-	conn, w := c.conn, &c.conn.watched
+	conn := c.conn
+	w := &c.conn.watched
 	if conn.tx != nil {
 		c.error("ERR WATCH inside MULTI is not allowed")
 		return

@@ -73,7 +73,8 @@ func (f *feeds) join(s *server, db int, in *inbox) error {
 	if f.members[db] == 0 {
 		f.mu.Unlock()
 		w, err := s.store.Watch(s.ctx, databases[db])
-		if f.mu.Lock(); err != nil {
+		f.mu.Lock()
+		if err != nil {
 			return err
 		}
 		ctx, stop := context.WithCancel(s.ctx)
@@ -81,7 +82,8 @@ func (f *feeds) join(s *server, db int, in *inbox) error {
 		s.goroutines.Go(func() { f.run(ctx, db, w) })
 	}
 	if f.last == nil {
-		f.last, f.inboxes = &notification{}, map[*inbox]dbSet{}
+		f.last = &notification{}
+		f.inboxes = map[*inbox]dbSet{}
 	}
 	in.sent.CompareAndSwap(nil, f.last)
 	if !f.inboxes[in].has(db) {
@@ -103,12 +105,14 @@ func (f *feeds) narrow(in *inbox, dbs dbSet) {
 	joined := f.inboxes[in]
 	for db := range f.members {
 		if joined.has(db) && !dbs.has(db) {
-			if f.members[db]--; f.members[db] == 0 {
+			f.members[db]--
+			if f.members[db] == 0 {
 				f.stop[db]()
 			}
 		}
 	}
-	if joined &= dbs; joined != 0 {
+	joined &= dbs
+	if joined != 0 {
 		f.inboxes[in] = joined
 		return
 	}

@@ -56,7 +56,8 @@ func (c *request) isSet() bool {
 	if !c.mayJoin() || !c.cmd.data.Is(engine.Writes) || c.kv().Siblings(c.conn.bucket) {
 		return false
 	}
-	if c.put, c.blind = c.cmd.data.Put(c.args, c.conn.srv.cfg.Now); c.blind {
+	c.put, c.blind = c.cmd.data.Put(c.args, c.conn.srv.cfg.Now)
+	if c.blind {
 		return c.hasValidKey() && len(c.put.Value) <= codec.MaxValue
 	}
 	return c.isShortProgram() && c.cmd.data.RepliesBriefly(c.args) && c.hasValidKey()
@@ -134,7 +135,9 @@ func (c *request) mget(ctx context.Context, keys [][]byte) (all codec.Reply, fai
 	spare := c.conn.srv.takeSpare(min(len(keys), FanOut) - 1)
 	defer c.conn.srv.leave(spare)
 	all = codec.Reply{Kind: codec.ReplyArray, Items: make([]codec.Reply, 0, len(keys))}
-	calls, size, longest := make([]wire.Call, 1+spare), 0, 0
+	calls := make([]wire.Call, 1+spare)
+	size := 0
+	longest := 0
 	for failed == nil && len(all.Items) < len(keys) {
 		group := calls[:min(len(calls), len(keys)-len(all.Items))]
 		for i := range group {
@@ -142,7 +145,8 @@ func (c *request) mget(ctx context.Context, keys [][]byte) (all codec.Reply, fai
 		}
 		c.kv().Cluster.Queries(ctx, codec.Service, group, func(_ int, reply []byte, err error) {
 			r, malformed := codec.ParseResult(reply)
-			if failed = cmp.Or(failed, err, malformed); failed != nil {
+			failed = cmp.Or(failed, err, malformed)
+			if failed != nil {
 				c.conn.replies.Shrink(len(reply))
 				return
 			}
@@ -150,13 +154,16 @@ func (c *request) mget(ctx context.Context, keys [][]byte) (all codec.Reply, fai
 			if e, exists := r.Newest(); exists && !e.Hash {
 				value = codec.Reply{Kind: codec.ReplyBulk, Bytes: e.Value}
 			}
-			all.Items, size, longest = append(all.Items, value), size+engine.Size(&value), max(longest, len(reply))
+			all.Items = append(all.Items, value)
+			size += engine.Size(&value)
+			longest = max(longest, len(reply))
 		})
 		switch {
 		case size > maxAnswer:
 			failed = errLongAnswer
 		case memory.Refused(failed) && len(group) > 1:
-			calls, failed = calls[:1], nil
+			calls = calls[:1]
+			failed = nil
 		case memory.Refused(failed):
 			failed = c.conn.replies.Refuse(2 * longest) // the next value, and its copy in transit
 		}

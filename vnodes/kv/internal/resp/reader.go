@@ -51,7 +51,8 @@ type buffer struct {
 // command reads one command into buf or memory of its own. It has no arguments if the line was empty
 // or the command was refused.
 func (in *reader) command(buf *buffer) ([][]byte, error) {
-	in.size, in.refused = 0, nil
+	in.size = 0
+	in.refused = nil
 	if args, ok := in.buffered(buf); ok {
 		return args, nil
 	}
@@ -78,21 +79,26 @@ func (in *reader) buffered(buf *buffer) (args [][]byte, ok bool) {
 	if n <= 0 || n > few {
 		return nil, false
 	}
-	args, total := slices.Grow(buf.args[:0], n), 0
+	args = slices.Grow(buf.args[:0], n)
+	total := 0
 	for range n {
 		size, b := cutLength(rest, '$')
 		if size < 0 || len(b) < size+2 || b[size] != '\r' || b[size+1] != '\n' {
 			return nil, false
 		}
-		args, total, rest = append(args, b[:size]), total+size, b[size+2:]
+		args = append(args, b[:size])
+		total += size
+		rest = b[size+2:]
 	}
 	if !in.grow(callSize + n*argSize + total) {
-		args, total = nil, 0
+		args = nil
+		total = 0
 	}
 	own := slices.Grow(buf.bytes[:0], total)
 	for i, arg := range args {
 		own = append(own, arg...)
-		args[i], own = slices.Clip(own), own[len(own):]
+		args[i] = slices.Clip(own)
+		own = own[len(own):]
 	}
 	_, _ = in.r.Discard(len(input) - len(rest)) // they are buffered
 	return args, true
@@ -120,7 +126,8 @@ func (in *reader) grow(n int) bool {
 	}
 	if in.refused != nil {
 		in.release(in.size)
-		in.args, in.size = nil, 0
+		in.args = nil
+		in.size = 0
 		return false
 	}
 	in.size += n
@@ -214,14 +221,16 @@ func parseLength(b []byte, most int, msg string) (int, error) {
 // within double ones, \n \r \t \\ \" \xHH stand for bytes.
 func splitInline(line []byte) (args [][]byte, err error) {
 	for {
-		if line = bytes.TrimLeft(line, spaces); len(line) == 0 {
+		line = bytes.TrimLeft(line, spaces)
+		if len(line) == 0 {
 			return args, nil
 		}
 		arg, width := inlineWord(line)
 		if width < 0 {
 			return nil, &errRESP{"unbalanced quotes in request"}
 		}
-		args, line = append(args, arg), line[width:]
+		args = append(args, arg)
+		line = line[width:]
 	}
 }
 
@@ -232,7 +241,8 @@ func isSpace(c byte) bool { return strings.IndexByte(spaces, c) >= 0 }
 // inlineWord returns the first word of line and the bytes consumed; -1 if a quote is not closed,
 // or is followed by more text.
 func inlineWord(line []byte) (word []byte, width int) {
-	if width = bytes.IndexAny(line, " \t\r\"'"); width < 0 {
+	width = bytes.IndexAny(line, " \t\r\"'")
+	if width < 0 {
 		width = len(line)
 	}
 	word = append([]byte{}, line[:width]...)

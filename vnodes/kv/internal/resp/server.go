@@ -91,7 +91,8 @@ type server struct {
 
 // Serve is kv.ServeRESP.
 func Serve(ctx context.Context, ln net.Listener, kv *caller.Caller, store Store, cfg Config) error {
-	cfg.Logger, cfg.StallTimeout = cmp.Or(cfg.Logger, slog.Default()), cmp.Or(cfg.StallTimeout, writeTimeout)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	cfg.StallTimeout = cmp.Or(cfg.StallTimeout, writeTimeout)
 	if cfg.Clients == 0 {
 		cfg.Clients = socket.ProcessLimits().RESP
 	}
@@ -167,7 +168,8 @@ func (s *server) take(nc net.Conn) {
 	}
 	last := &stoppingConn{Conn: socket.Direct(nc), srv: s}
 	c := newConn(s, last)
-	last.of, c.slot = c, slot
+	last.of = c
+	c.slot = slot
 	s.mu.Lock()
 	s.conns[c] = struct{}{}
 	s.mu.Unlock()
@@ -232,7 +234,7 @@ func (s *server) clients() int {
 // How long a connection of a server that stops waits for its client.
 const (
 	LastCall = 100 * time.Millisecond // for a request that is on its way
-	lastRest = time.Second            // for the rest of one, and in all for a client that never stops asking
+	lastRest = time.Second            // for the rest of a request, and in all for a client that never stops asking
 	LastMore = time.Millisecond       // for a further request after the last reply
 )
 

@@ -29,8 +29,11 @@ func (c *request) reset() {
 	conn := c.conn
 	conn.endTx()
 	conn.unsubscribeAll()
-	conn.db, conn.bucket, conn.name = 0, databases[0], ""
-	conn.proto, c.proto = 2, 2
+	conn.db = 0
+	conn.bucket = databases[0]
+	conn.name = ""
+	conn.proto = 2
+	c.proto = 2
 	conn.session = conn.newSession("", "")
 	c.text("RESET")
 }
@@ -50,13 +53,15 @@ func (c *request) selectDB() {
 		c.error(problem)
 		return
 	}
-	c.conn.db, c.conn.bucket = db, databases[db]
+	c.conn.db = db
+	c.conn.bucket = databases[db]
 	c.ok()
 }
 
 // hello is HELLO [version [AUTH user password] [SETNAME name]].
 func (c *request) hello() {
-	proto, name := c.conn.proto, c.conn.name
+	proto := c.conn.proto
+	name := c.conn.name
 	if len(c.args) > 1 {
 		n, ok := engine.Integer(c.args[1])
 		switch {
@@ -88,7 +93,9 @@ func (c *request) hello() {
 		return
 	}
 	if c.helloAuth(credentials) {
-		c.conn.proto, c.conn.name, c.proto = proto, name, proto
+		c.conn.proto = proto
+		c.conn.name = name
+		c.proto = proto
 		c.pairs(7)
 		c.word("server", "ringcore", "version", redisVersion, "proto")
 		c.int(int64(proto))
@@ -107,7 +114,8 @@ func validClientName(s string) bool {
 
 // client is CLIENT SETNAME|GETNAME|SETINFO|ID|INFO|TRACKING|CACHING.
 func (c *request) client() {
-	conn, sub := c.conn, c.option(1)
+	conn := c.conn
+	sub := c.option(1)
 	takes, fixed := map[string]int{"id": 2, "getname": 2, "info": 2, "setname": 3, "setinfo": 4}[sub]
 	switch {
 	case fixed && len(c.args) != takes:
@@ -322,11 +330,13 @@ func (n *census) count(s *server) {
 	defer n.mu.Unlock()
 	age := censusRetry
 	if err == nil {
-		n.sizes, age = sizes, 0
+		n.sizes = sizes
+		age = 0
 		for _, u := range sizes {
 			age = min(age+time.Duration(u.Keys)*censusPerKey, censusMaxAge)
 		}
 	}
 	close(n.running)
-	n.due, n.running = time.Now().Add(age), nil
+	n.due = time.Now().Add(age)
+	n.running = nil
 }

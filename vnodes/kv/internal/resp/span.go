@@ -19,7 +19,7 @@ type stage struct {
 	steps   map[int][]codec.Step // by part
 	replies [][]codec.Reply      // of each part to its steps
 
-	span  *engine.Span  // that ends it; nil in the last stage
+	span  *engine.Span  // the command that ends the stage; nil in the last stage
 	reads []plannedStep // of span's keys
 	reply *codec.Reply  // of span
 }
@@ -47,7 +47,8 @@ func (t *plan) addSpan(call *request, bucket string) ([]plannedStep, error) {
 	if err := call.checkExact(bucket); err != nil {
 		return nil, err
 	}
-	span, reply := call.cmd.data.NewSpan(call.args, slices.Index(databases[:], bucket)), new(codec.Reply)
+	span := call.cmd.data.NewSpan(call.args, slices.Index(databases[:], bucket))
+	reply := new(codec.Reply)
 	if len(span.Refs) == 0 { // no key is valid
 		var err error
 		*reply, err = span.Evaluate(nil, nil)
@@ -58,7 +59,9 @@ func (t *plan) addSpan(call *request, bucket string) ([]plannedStep, error) {
 		reads = append(reads, t.addStep(databases[r.DB], r.Key, r.Read()))
 	}
 	last := &t.stages[len(t.stages)-1]
-	last.span, last.reads, last.reply = span, reads, reply
+	last.span = span
+	last.reads = reads
+	last.reply = reply
 	t.stages = append(t.stages, stage{steps: map[int][]codec.Step{}})
 	return []plannedStep{{reply: reply}}, nil
 }

@@ -79,8 +79,10 @@ func (c *request) subscriptions() {
 
 // subscribe adds all of the call's names to table, or none.
 func (c *request) subscribe(table map[string]dbSet, pattern bool) (err error) {
-	sub, names := c.conn.sub, c.args[1:]
-	added, size := map[string]dbSet{}, 0
+	sub := c.conn.sub
+	names := c.args[1:]
+	added := map[string]dbSet{}
+	size := 0
 	for _, name := range names {
 		_, old := table[string(name)]
 		if _, repeated := added[string(name)]; old || repeated {
@@ -165,7 +167,8 @@ func (c *request) confirm(name string) {
 // push begins an out-of-band message of n items with words.
 func (r *reply) push(n int, words ...string) {
 	start := len(r.b)
-	if r.array(n); r.proto >= 3 {
+	r.array(n)
+	if r.proto >= 3 {
 		r.b[start] = '>'
 	}
 	r.word(words...)
@@ -180,7 +183,8 @@ func (c *conn) leaveUnused() {
 		}
 	}
 	c.srv.feeds.keep(&c.sub.inbox, used)
-	if c.sub.joined = used; c.sub.count() == 0 {
+	c.sub.joined = used
+	if c.sub.count() == 0 {
 		c.sub.account.Release()
 		c.sub = nil
 	}
@@ -188,23 +192,29 @@ func (c *conn) leaveUnused() {
 
 func (c *conn) unsubscribeAll() {
 	if c.sub != nil {
-		c.sub.channels, c.sub.patterns = nil, nil
+		c.sub.channels = nil
+		c.sub.patterns = nil
 		c.leaveUnused()
 	}
 }
 
-// answerSubscribed answers call if it means something else to a RESP2 subscriber, which could not tell an
+// restricts reports whether call means something else to a RESP2 subscriber, which could not tell an
 // ordinary reply from a message.
-func (c *conn) answerSubscribed(call *request) bool {
+func (c *conn) restricts(call *request) bool {
 	if c.sub == nil || c.proto >= 3 {
 		return false
 	}
+	name := call.option(0)
+	allowed := name == "quit" || name == "reset" || strings.HasSuffix(name, "subscribe")
+	return !allowed || call.problem() != ""
+}
+
+// answerSubscribed answers a call that c restricts.
+func (c *conn) answerSubscribed(call *request) {
 	r := reply{b: c.out, proto: c.proto}
 	switch name := call.option(0); {
 	case call.problem() != "":
 		r.error(call.problem())
-	case name == "quit", name == "reset", strings.HasSuffix(name, "subscribe"):
-		return false
 	case name == "ping" && len(call.args) > 2:
 		r.error(engine.WrongArgs(name))
 	case name == "ping":
@@ -213,7 +223,6 @@ func (c *conn) answerSubscribed(call *request) bool {
 		r.error(fmt.Sprintf("ERR Can't execute '%s': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", name))
 	}
 	c.out = r.b
-	return true
 }
 
 // notify sends the notifications that wait. It fails if the user has lost the right to one.

@@ -53,12 +53,14 @@ func bitShift(op func(x uint32, n int) uint32) lua.Native {
 // bitToHex returns the last digits of a number. A negative count asks for capitals.
 func bitToHex(c lua.Call) []lua.Value {
 	const all = 8
-	text, n := fmt.Sprintf("%08x", bitArgument(c, 1)), int64(all)
+	text := fmt.Sprintf("%08x", bitArgument(c, 1))
+	n := int64(all)
 	if len(c.Args) > 1 {
 		n = int64(int32(bitArgument(c, 2)))
 	}
 	if n < 0 {
-		text, n = strings.ToUpper(text), -n
+		text = strings.ToUpper(text)
+		n = -n
 	}
 	return lua.Values(text[all-min(n, all):])
 }

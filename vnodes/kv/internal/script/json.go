@@ -190,7 +190,8 @@ func (e *jsonEncoder) arrayLength(t *lua.Table) int {
 		if n < 1 || n != math.Floor(n) {
 			return 0
 		}
-		if count++; n > float64(highest) {
+		count++
+		if n > float64(highest) {
 			highest = lua.Int32(n)
 		}
 	}
@@ -206,7 +207,8 @@ func (e *jsonEncoder) arrayLength(t *lua.Table) int {
 func (e *jsonEncoder) array(t *lua.Table, n, depth int) {
 	e.out.Add("[")
 	for i := 1; i <= n; i++ {
-		if e.value(t.At(i), depth); i < n {
+		e.value(t.At(i), depth)
+		if i < n {
 			e.out.Add(",")
 		}
 	}

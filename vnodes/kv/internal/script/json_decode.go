@@ -86,21 +86,25 @@ func (d *jsonDecoder) value(t jsonToken, depth int) lua.Value {
 }
 
 func (d *jsonDecoder) array(depth int) *lua.Table {
-	array, t := d.NewTable(0, 0), d.scan()
+	array := d.NewTable(0, 0)
+	t := d.scan()
 	if t.name == arrayEnd {
 		return array
 	}
-	for i := 1; ; i, t = i+1, d.scan() {
+	for i := 1; ; i++ {
 		d.SetAt(array, i, d.value(t, depth))
-		if t = d.scan(); t.name == arrayEnd {
+		t = d.scan()
+		if t.name == arrayEnd {
 			return array
 		}
 		d.expect(t, comma, "comma or array end")
+		t = d.scan()
 	}
 }
 
 func (d *jsonDecoder) object(depth int) *lua.Table {
-	object, t := d.NewTable(0, 0), d.scan()
+	object := d.NewTable(0, 0)
+	t := d.scan()
 	if t.name == objectEnd {
 		return object
 	}
@@ -108,7 +112,8 @@ func (d *jsonDecoder) object(depth int) *lua.Table {
 		d.expect(t, quotedText, "object key string")
 		d.expect(d.scan(), colon, "colon")
 		d.Set(object, t.value, d.value(d.scan(), depth))
-		if t = d.scan(); t.name == objectEnd {
+		t = d.scan()
+		if t.name == objectEnd {
 			return object
 		}
 		d.expect(t, comma, "comma or object end")
@@ -137,7 +142,8 @@ func (d *jsonDecoder) scan() jsonToken {
 }
 
 func (d *jsonDecoder) number(s string) (name string, v lua.Value) {
-	standard, lenient := s[0] == '-' || s[0]-'0' <= 9, d.decodeNonStandard == on
+	standard := s[0] == '-' || s[0]-'0' <= 9
+	lenient := d.decodeNonStandard == on
 	if !standard && !(lenient && nonStandard(s)) {
 		return "invalid token", nil
 	}
@@ -157,7 +163,8 @@ func nonStandard(s string) bool {
 }
 
 func (d *jsonDecoder) quoted() jsonToken {
-	start, out := d.at, d.NewBuffer()
+	start := d.at
+	out := d.NewBuffer()
 	for d.at++; ; {
 		n := strings.IndexAny(d.text[d.at:], `"\`)
 		if n < 0 {
@@ -197,13 +204,15 @@ func cutCodePoint(s string) (r rune, size int) {
 		}
 		return -1
 	}
-	switch r = unit(s); {
+	r = unit(s)
+	switch {
 	case r < 0:
 		return 0, 0
 	case !utf16.IsSurrogate(r):
 		return r, length
 	}
-	if r = utf16.DecodeRune(r, unit(s[length:])); r == utf8.RuneError {
+	r = utf16.DecodeRune(r, unit(s[length:]))
+	if r == utf8.RuneError {
 		return 0, 0
 	}
 	return r, 2 * length

@@ -62,7 +62,8 @@ func (p packer) fixed(kind byte, size int, n uint64) {
 // sized adds n in the smallest type, from the given one on, that holds magnitude.
 func (p packer) sized(kind byte, size int, n, magnitude uint64) {
 	for size < 8 && magnitude>>(8*size) != 0 {
-		kind, size = kind+1, 2*size
+		kind++
+		size *= 2
 	}
 	p.fixed(kind, size, n)
 }
@@ -118,10 +119,13 @@ func (p packer) table(t *lua.Table, depth int) {
 		p.out.AddBytes(mpNil)
 		return
 	}
-	count, highest, indices := 0, 0, true
+	count := 0
+	highest := 0
+	indices := true
 	for key := range p.Pairs(t) {
 		n, _ := key.(float64)
-		count, highest = count+1, max(highest, lua.Int32(n))
+		count++
+		highest = max(highest, lua.Int32(n))
 		indices = indices && n > 0 && float64(lua.Int32(n)) == n
 	}
 	if indices && highest == count {
@@ -146,7 +150,8 @@ type unpacker struct {
 // msgpackUnpack returns the next offset and up to limit values. If both numbers are 0, it returns only
 // the values, and all of them.
 func msgpackUnpack(c lua.Call, limit, offset int) (values []lua.Value) {
-	data, all := c.String(1), limit == 0 && offset == 0
+	data := c.String(1)
+	all := limit == 0 && offset == 0
 	switch {
 	case limit < 0 || offset < 0:
 		c.Fail("Invalid request to unpack with offset of %d and limit of %d.", offset, len(data))

@@ -164,7 +164,8 @@ func (m *invocation) wrap(name string, v lua.Value) *lua.Table {
 func (m *invocation) errorTable(text string) *lua.Table {
 	code, message, ok := strings.Cut(lua.CString(text), " ")
 	if !ok {
-		code, message = "ERR", code
+		message = code
+		code = "ERR"
 	}
 	m.Charge(len(text))
 	return m.wrap("err", code+" "+strings.Trim(message, "\r\n"))

@@ -34,7 +34,7 @@ type Script struct {
 	SHA      string // SHA-1 of Source, in hexadecimal
 	Source   []byte
 	Declared bool // its first line is #!lua
-	NoWrites bool // that line has the flag no-writes
+	NoWrites bool // the #!lua line has the flag no-writes
 	chunk    *lua.Chunk
 }
 
@@ -71,7 +71,8 @@ func redisError(text string) error { return errors.New(oneLine(text)) }
 
 // cutShebang reads a first line such as "#!lua flags=no-writes". The body keeps its line numbers.
 func (s *Script) cutShebang(source string) (body string, err error) {
-	if s.Declared = strings.HasPrefix(source, "#!"); !s.Declared {
+	s.Declared = strings.HasPrefix(source, "#!")
+	if !s.Declared {
 		return source, nil
 	}
 	line, _, complete := strings.Cut(lua.CString(source), "\n")
@@ -87,7 +88,8 @@ func (s *Script) cutShebang(source string) (body string, err error) {
 		if !ok {
 			return "", redisError("Unknown lua shebang option: " + option)
 		}
-		if flags = unquote(flags); flags == "" {
+		flags = unquote(flags)
+		if flags == "" {
 			continue
 		}
 		for flag := range strings.SplitSeq(flags, ",") {
@@ -155,7 +157,8 @@ func (c *Cache) Add(s *Script) {
 func (c *Cache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.scripts, c.bytes = nil, 0
+	c.scripts = nil
+	c.bytes = 0
 }
 
 // Caller runs a command for a script. An error ends the script, which cannot catch it.
@@ -178,7 +181,8 @@ func (s *Script) Run(b *Budget, keys, args [][]byte, caller Caller) (reply codec
 	}
 	m := &invocation{Machine: machines.Get().(*lua.Machine), caller: caller, json: defaultJSON}
 	defer m.release()
-	m.Host, m.Memory = m, MaxMemory-b.allocated
+	m.Host = m
+	m.Memory = MaxMemory - b.allocated
 	err = m.Run(s.chunk, b.deadline, func(main *lua.Function) {
 		m.SetGlobal("KEYS", m.list(keys))
 		m.SetGlobal("ARGV", m.list(args))
@@ -234,7 +238,8 @@ var machines = sync.Pool{New: func() any { return lua.NewMachine(redisGlobals, m
 // release keeps the machine for another script, unless its stacks may still hold much memory.
 func (m *invocation) release() {
 	const little = 1 << 20
-	if m.Host = nil; MaxMemory-m.Memory < little {
+	m.Host = nil
+	if MaxMemory-m.Memory < little {
 		machines.Put(m.Machine)
 	}
 }

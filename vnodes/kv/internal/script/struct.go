@@ -43,7 +43,8 @@ func structFields(c lua.Call, format string, lenient bool) iter.Seq[structField]
 			return otherwise
 		}
 		n, err := strconv.ParseInt(format[:len(format)-len(rest)], 10, 32)
-		if format = rest; err != nil {
+		format = rest
+		if err != nil {
 			c.Fail("integral size overflow")
 		}
 		return int(n)
@@ -51,7 +52,9 @@ func structFields(c lua.Call, format string, lenient bool) iter.Seq[structField]
 	return func(yield func(structField) bool) {
 		for f := (structField{alignment: 1}); format != ""; {
 			c.Charge(0)
-			switch f.option, format = format[0], format[1:]; f.option {
+			f.option = format[0]
+			format = format[1:]
+			switch f.option {
 			case 'b', 'B', 'x':
 				f.size = 1
 			case 'h', 'H':
@@ -65,14 +68,16 @@ func structFields(c lua.Call, format string, lenient bool) iter.Seq[structField]
 			case 'c':
 				f.size = number(1)
 			case 'i', 'I':
-				if f.size = number(4); f.size > maxInteger {
+				f.size = number(4)
+				if f.size > maxInteger {
 					c.Fail("integral size %d is larger than limit of %d", f.size, maxInteger)
 				}
 			case '<', '>':
 				f.bigEndian = f.option == '>'
 				continue
 			case '!':
-				if f.alignment = number(maxAlignment); f.alignment == 0 || f.alignment&(f.alignment-1) != 0 {
+				f.alignment = number(maxAlignment)
+				if f.alignment == 0 || f.alignment&(f.alignment-1) != 0 {
 					c.Fail("alignment %d is not a power of 2", f.alignment)
 				}
 				continue
@@ -92,7 +97,8 @@ func structFields(c lua.Call, format string, lenient bool) iter.Seq[structField]
 func (f structField) encode(n uint64) []byte {
 	b := make([]byte, max(f.size, 8))
 	binary.LittleEndian.PutUint64(b, n)
-	if b = b[:f.size]; f.bigEndian {
+	b = b[:f.size]
+	if f.bigEndian {
 		slices.Reverse(b)
 	}
 	return b
@@ -120,7 +126,9 @@ func (f structField) decode(data string) float64 {
 }
 
 func structPack(c lua.Call) []lua.Value {
-	format, out, arg := c.String(1), c.NewBuffer(), 1
+	format := c.String(1)
+	out := c.NewBuffer()
+	arg := 1
 	c.Args = append(slices.Clip(c.Args), nil) // Redis calls a missing argument nil
 	for f := range structFields(c, format, false) {
 		out.AddBytes(make([]byte, f.padding(len(out.String())))...)
@@ -128,7 +136,8 @@ func structPack(c lua.Call) []lua.Value {
 			out.AddBytes(0)
 			continue
 		}
-		switch arg++; f.option {
+		arg++
+		switch f.option {
 		case 'f':
 			out.AddBytes(f.encode(uint64(math.Float32bits(float32(c.Number(arg)))))...)
 		case 'd':
@@ -138,7 +147,8 @@ func structPack(c lua.Call) []lua.Value {
 			out.AddBytes(0)
 		case 'c':
 			s := c.String(arg)
-			if c.Require(len(s) >= f.size, arg+1, "string too short"); f.size > 0 {
+			c.Require(len(s) >= f.size, arg+1, "string too short")
+			if f.size > 0 {
 				s = s[:f.size]
 			}
 			out.Add(s)
@@ -150,14 +160,17 @@ func structPack(c lua.Call) []lua.Value {
 }
 
 func structUnpack(c lua.Call) (values []lua.Value) {
-	format, data, start := c.String(1), c.String(2), c.OptLong(3, 1)
+	format := c.String(1)
+	data := c.String(2)
+	start := c.OptLong(3, 1)
 	c.Require(start != 0, 3, "offset must be 1 or greater")
 	at := uint64(start - 1) // a negative offset is beyond the end
 	require := func(size uint64) {
 		c.Require(size <= uint64(len(data)) && at <= uint64(len(data))-size, 2, "data string too short")
 	}
 	for f := range structFields(c, format, false) {
-		size, padding := uint64(f.size), uint64(f.padding(int(at)))
+		size := uint64(f.size)
+		padding := uint64(f.padding(int(at)))
 		require(padding + size)
 		at += padding
 		c.RequireRoom(len(values)+2, "too many results")
@@ -174,7 +187,8 @@ func structUnpack(c lua.Call) (values []lua.Value) {
 			if !ok {
 				c.Fail("unfinished string in data")
 			}
-			values, size = append(values, s), uint64(len(s)+1)
+			values = append(values, s)
+			size = uint64(len(s) + 1)
 		default:
 			values = append(values, f.decode(data[at:]))
 		}

@@ -138,7 +138,8 @@ func (c *checker) element(n *node, i int, key []byte, in bucketScope, depth int)
 		}
 		return c.tree(root, in, nil, nil, depth+1)
 	case in.top == Records:
-		if c.records++; c.verified == nil {
+		c.records++
+		if c.verified == nil {
 			return nil
 		}
 		c.verified()
@@ -174,7 +175,8 @@ func (a *readAhead) ReadAt(b []byte, at int64) (int, error) {
 	if at != a.end {
 		a.run = 0
 	}
-	a.end, a.run = at+int64(len(b)), a.run+len(b)
+	a.end = at + int64(len(b))
+	a.run += len(b)
 	if at >= a.at && a.end <= a.at+int64(len(a.window)) {
 		return copy(b, a.window[at-a.at:]), nil
 	}
@@ -184,7 +186,9 @@ func (a *readAhead) ReadAt(b []byte, at int64) (int, error) {
 	}
 	a.window = slices.Grow(a.window[:0], size)[:size]
 	n, _ := a.r.ReadAt(a.window, at) // an error may concern what follows b
-	if a.window, a.at = a.window[:n], at; n < len(b) {
+	a.window = a.window[:n]
+	a.at = at
+	if n < len(b) {
 		return a.r.ReadAt(b, at)
 	}
 	return copy(b, a.window), nil

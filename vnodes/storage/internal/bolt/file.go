@@ -143,9 +143,11 @@ func (f *File) mapData(size int64) (err error) {
 func (f *File) unshare(updating bool) {
 	f.sharedMu.Lock()
 	defer f.sharedMu.Unlock()
-	if f.updating = updating; f.shared != nil {
+	f.updating = updating
+	if f.shared != nil {
 		_ = f.shared.tx.Rollback()
-		f.previous, f.shared = f.shared, nil
+		f.previous = f.shared
+		f.shared = nil
 	}
 	if !updating && f.previous != nil {
 		f.previous.points.close()

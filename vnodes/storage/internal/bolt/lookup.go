@@ -140,7 +140,8 @@ func (n *node) intact(i int) bool {
 
 // leaf reads the leaf in which key belongs, and indexes the branches on the way.
 func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, parent uint64, err error) {
-	b, id := r.root, r.pages.records.id
+	b := r.root
+	id := r.pages.records.id
 	for range maxDepth {
 		i, ok := b.search(key)
 		if !ok {
@@ -149,7 +150,8 @@ func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, 
 			}
 			i = min(n.childFor(key), i)
 		}
-		entry, next := b.children[i], b.child(i)
+		entry := b.children[i]
+		next := b.child(i)
 		if next == nil {
 			if n, err = r.read(entry.page, buf, wait); err != nil {
 				return n, 0, err
@@ -160,7 +162,8 @@ func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, 
 			if n.leaf {
 				return n, id, nil
 			}
-			if next = newBranchIndex(&n); next == nil {
+			next = newBranchIndex(&n)
+			if next == nil {
 				break
 			}
 			if r.index.Room.Load() > 0 && b.adopt(i, next) {
@@ -168,7 +171,8 @@ func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, 
 				r.indexed.Add(next.size())
 			}
 		}
-		b, id = next, entry.page
+		b = next
+		id = entry.page
 	}
 	return n, 0, errUndecided
 }
@@ -176,7 +180,8 @@ func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, 
 // read is pager.node, into buf.
 func (r *pointReader) read(id uint64, buf *[longPage]byte, wait bool) (node, error) {
 	p := r.pages
-	n, at := node{id: id, b: buf[:p.pageSize]}, int64(id)*p.pageSize
+	n := node{id: id, b: buf[:p.pageSize]}
+	at := int64(id) * p.pageSize
 	if id < 2 || id >= p.count {
 		return n, errUndecided
 	}
@@ -191,7 +196,8 @@ func (r *pointReader) read(id uint64, buf *[longPage]byte, wait bool) (node, err
 	if errors.Is(err, vfs.ErrWouldBlock) {
 		return n, err
 	}
-	if n.decodeHeader(); err != nil || p.check(&n) != nil {
+	n.decodeHeader()
+	if err != nil || p.check(&n) != nil {
 		return n, errUndecided
 	}
 	return n, nil
@@ -232,7 +238,8 @@ func newBranchIndex(n *node) *branchIndex {
 		if bytes.Compare(before, key) >= 0 || !bytes.HasPrefix(key, b.prefix) {
 			return nil
 		}
-		b.children[i], before = indexEntry{b.head(key), n.child(i)}, key
+		b.children[i] = indexEntry{b.head(key), n.child(i)}
+		before = key
 	}
 	for f := range b.fences {
 		b.fences[f] = b.children[f*n.n/indexFences].head
@@ -257,7 +264,8 @@ func (b *branchIndex) head(key []byte) uint64 {
 // search returns the child in which key belongs; false if only the whole keys can tell.
 func (b *branchIndex) search(key []byte) (i int, ok bool) {
 	fences := b.fences // loaded together with the prefix
-	head, f := b.head(key), 0
+	head := b.head(key)
+	f := 0
 	for _, fence := range fences[1:] {
 		if fence <= head {
 			f++

@@ -141,12 +141,14 @@ func (p *pager) page(id uint64) (node, error) {
 	if id < 2 || id >= p.count {
 		return node{}, Corrupt("page %d is beyond the file's %d pages", id, p.count)
 	}
-	n, at := node{id: id}, int64(id)*p.pageSize
+	n := node{id: id}
+	at := int64(id) * p.pageSize
 	if p.data != nil {
 		n.b = p.data[at:]
 		n.b = n.b[:p.length(&n)]
 	} else {
-		n.b, n.rest = p.buffer(), p
+		n.b = p.buffer()
+		n.rest = p
 		if _, err := p.file.ReadAt(n.b, at); err != nil {
 			return n, Corrupt("page %d: %w", id, err)
 		}
@@ -160,7 +162,8 @@ func (p *pager) buffer() (b []byte) {
 	if last < 0 {
 		return make([]byte, p.pageSize)
 	}
-	b, p.spare = p.spare[last], p.spare[:last]
+	b = p.spare[last]
+	p.spare = p.spare[:last]
 	return b
 }
 
@@ -216,7 +219,8 @@ func (n *node) overflow() uint64 { return uint64(binary.NativeEndian.Uint32(n.b[
 func (n *node) capacity() int { return (len(n.b) - pageHeader) / ElementSize }
 
 func (n *node) decodeHeader() {
-	n.leaf, n.n = n.flags() == leafFlag, int(binary.NativeEndian.Uint16(n.b[10:]))
+	n.leaf = n.flags() == leafFlag
+	n.n = int(binary.NativeEndian.Uint16(n.b[10:]))
 }
 
 // validate checks the flags and the element count. The first key directly follows the
@@ -275,7 +279,8 @@ func (n *node) bytes(at, size int64) []byte {
 	if !n.contains(at, size) {
 		return nil
 	}
-	p, b := n.rest, make([]byte, size)
+	p := n.rest
+	b := make([]byte, size)
 	if _, err := p.file.ReadAt(b, int64(n.id)*p.pageSize+at); err != nil {
 		p.readErr = cmp.Or(p.readErr, Corrupt("page %d: %w", n.id, err))
 		return nil

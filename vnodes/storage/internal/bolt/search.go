@@ -101,7 +101,9 @@ func (n *node) verifyNeighbour(i int, prefix []byte) error {
 
 // find returns the stored form of the record under key, unverified and not copied.
 func (p *pager) find(key []byte) (record []byte, ok bool, err error) {
-	stored, prefix, root := key, []byte(nil), p.records
+	stored := key
+	var prefix []byte
+	root := p.records
 	var path treePath
 	for {
 		segment := stored[:min(len(stored), KeySegment)]
@@ -175,9 +177,11 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 	if depth > maxDepth {
 		return Corrupt("page %d lies too deep", n.id)
 	}
-	segment, rest := from, []byte(nil)
+	segment := from
+	var rest []byte
 	if len(from) >= KeySegment {
-		segment, rest = from[:KeySegment], append([]byte{0}, from[KeySegment:]...)
+		segment = from[:KeySegment]
+		rest = append([]byte{0}, from[KeySegment:]...)
 	}
 	i, equal := n.search(segment)
 	step := 1

@@ -71,7 +71,8 @@ func (r *Reader) read(data []byte) (err error) {
 // during the call. Unless wait is set, Find may fail with vfs.ErrWouldBlock.
 func (r *Reader) Find(key []byte, wait bool, fn func(stored []byte) error) error {
 	var stored []byte
-	found, err := false, errUndecided
+	found := false
+	err := errUndecided
 	if r.points != nil && len(key) < KeySegment {
 		buf := pageBuffers.Get().(*pageBuffer)
 		defer pageBuffers.Put(buf)

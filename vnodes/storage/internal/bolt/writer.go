@@ -179,7 +179,11 @@ func (e *elements) add(head func([]byte) []byte, key, value []byte) {
 	e.sizes = append(e.sizes, len(key)+len(value))
 }
 
-func (e *elements) reset() { e.heads, e.data, e.sizes = e.heads[:0], e.data[:0], e.sizes[:0] }
+func (e *elements) reset() {
+	e.heads = e.heads[:0]
+	e.data = e.data[:0]
+	e.sizes = e.sizes[:0]
+}
 
 // endLeaf writes the current leaf of t.
 func (w *Writer) endLeaf(t *tree) {
@@ -340,8 +344,10 @@ func commitEmptyFreeList(f vfs.File, m metaPage) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	m.count, m.txid = m.count+1, m.txid+1
-	w.buf, w.at = nil, int64(m.txid%2)*m.pageSize
+	m.count++
+	m.txid++
+	w.buf = nil
+	w.at = int64(m.txid%2) * m.pageSize
 	w.meta(m)
 	_, err := f.WriteAt(w.buf, w.at)
 	return err

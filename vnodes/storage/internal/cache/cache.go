@@ -80,7 +80,8 @@ func (c *Cache) Close() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.ring, s.buckets = nil, nil
+		s.ring = nil
+		s.buckets = nil
 		s.mu.Unlock()
 	}
 	mmap.Free(c.memory)
@@ -127,7 +128,9 @@ func (s *shard) find(k Key) (slot *uint64, stored []byte) {
 	if s.buckets == nil {
 		return nil, nil
 	}
-	b, size, le := s.bucket(k), uint64(len(s.ring)), binary.LittleEndian
+	b := s.bucket(k)
+	size := uint64(len(s.ring))
+	le := binary.LittleEndian
 	for i, slot := range &b.slots {
 		age := s.age(slot)
 		if uint16(slot>>positionBits) != k.tag() || age > size {
@@ -184,7 +187,9 @@ func (s *shard) age(slot uint64) uint64 { return (s.end - slot) & positionMask }
 
 // append writes an entry and returns its slot.
 func (s *shard) append(k Key, stored []byte) (slot uint64) {
-	n, size, le := uint64(entryHeader+len(k.key)+len(stored)), uint64(len(s.ring)), binary.LittleEndian
+	n := uint64(entryHeader + len(k.key) + len(stored))
+	size := uint64(len(s.ring))
+	le := binary.LittleEndian
 	if left := size - s.end%size; left < n {
 		s.end += left
 	}

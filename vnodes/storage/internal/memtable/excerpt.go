@@ -22,7 +22,10 @@ type Excerpt struct {
 // Read replaces p with t's durable versions from key on: about most of them, and about size bytes. t must
 // be ordered, or nil.
 func (p *Excerpt) Read(t *Table, key []byte, d record.Direction, durable wal.Position, most, size int) {
-	p.Items, p.buf, p.Truncated, p.direction = p.Items[:0], p.buf[:0], false, d
+	p.Items = p.Items[:0]
+	p.buf = p.buf[:0]
+	p.Truncated = false
+	p.direction = d
 	if t == nil {
 		return
 	}
@@ -60,7 +63,8 @@ func (p *Excerpt) Read(t *Table, key []byte, d record.Direction, durable wal.Pos
 
 // pop removes the next key in direction d from the runs; false if they are empty.
 func (t *Table) pop(heads [][]uint32, d record.Direction) (number uint32, ok bool) {
-	first, rest := -1, []uint32(nil)
+	first := -1
+	var rest []uint32
 	for i, h := range heads {
 		if len(h) == 0 {
 			continue
@@ -70,7 +74,9 @@ func (t *Table) pop(heads [][]uint32, d record.Direction) (number uint32, ok boo
 			next, others = h[len(h)-1], h[:len(h)-1]
 		}
 		if first < 0 || d.Compare(t.Key(next), t.Key(number)) < 0 {
-			first, number, rest = i, next, others
+			first = i
+			number = next
+			rest = others
 		}
 	}
 	if first < 0 {
@@ -91,11 +97,15 @@ func Merge(newer, older *Excerpt) Excerpt {
 	for len(a) > 0 && len(b) > 0 {
 		switch c := newer.direction.Compare(a[0].Key, b[0].Key); {
 		case c < 0:
-			merged, a = append(merged, a[0]), a[1:]
+			merged = append(merged, a[0])
+			a = a[1:]
 		case c > 0:
-			merged, b = append(merged, b[0]), b[1:]
+			merged = append(merged, b[0])
+			b = b[1:]
 		default:
-			merged, a, b = append(merged, a[0]), a[1:], b[1:]
+			merged = append(merged, a[0])
+			a = a[1:]
+			b = b[1:]
 		}
 	}
 	return Excerpt{Items: append(append(merged, a...), b...), Truncated: newer.Truncated || older.Truncated}

@@ -47,7 +47,8 @@ func (p *Pool) get() []byte {
 	defer p.mu.Unlock()
 	if len(p.free) == 0 && len(p.empty) == 0 {
 		r := mmap.Alloc(regionBlocks * blockSize)
-		if p.regions = append(p.regions, r); p.huge && len(p.regions) > 1 {
+		p.regions = append(p.regions, r)
+		if p.huge && len(p.regions) > 1 {
 			system.AdviseHugePages(r)
 		}
 		for at := 0; at < len(r); at += blockSize {
@@ -138,7 +139,8 @@ func (p *Pool) Shrink() {
 			mmap.Free(b)
 		}
 		clear(spare[keep:])
-		if p.spare[size] = spare[:keep]; keep == 0 {
+		p.spare[size] = spare[:keep]
+		if keep == 0 {
 			delete(p.spare, size)
 		}
 	}
@@ -159,5 +161,9 @@ func (p *Pool) Close() {
 	for _, r := range p.regions {
 		mmap.Free(r)
 	}
-	p.large, p.spare, p.regions, p.free, p.empty = nil, nil, nil, nil, nil
+	p.large = nil
+	p.spare = nil
+	p.regions = nil
+	p.free = nil
+	p.empty = nil
 }

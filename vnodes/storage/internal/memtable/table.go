@@ -120,7 +120,8 @@ func (t *Table) Prefetch(keys [][]byte) {
 		return
 	}
 	var hashes, slots [PrefetchKeys]uint64
-	mask, sum := uint64(len(t.slots)-1), byte(0)
+	mask := uint64(len(t.slots) - 1)
+	var sum byte
 	for i := range keys {
 		hashes[i] = maphash.Bytes(hashSeed, keys[i]) >> 32
 	}
@@ -158,14 +159,16 @@ func (t *Table) put(key []byte, hash uint64, slot int, had bool, r *vnodes.Recor
 	}
 	before := ref(t.slots[slot])
 	number := t.number(before)
-	replaced, unused := t.version(before), ref(0)
+	replaced := t.version(before)
+	var unused ref
 	if replaced.at < durable { // no reader needs older versions
 		unused = replaced.before
 		t.setBefore(before, 0)
 	}
 	p, stored := t.addVersion(unused, key, number, r, at)
 	t.setBefore(p, before)
-	t.keys[number], t.slots[slot] = p, slotOf(hash, p)
+	t.keys[number] = p
+	t.slots[slot] = slotOf(hash, p)
 	if !replaced.Marked {
 		return nil, nil
 	}
@@ -257,7 +260,8 @@ func (t *Table) alloc(n int) (ref, []byte) {
 		return t.makeRef(len(t.blocks)-1, 0), t.blocks[len(t.blocks)-1]
 	}
 	if len(t.blocks) == 0 || t.used+n > blockSize {
-		t.small, t.used = len(t.blocks), 0
+		t.small = len(t.blocks)
+		t.used = 0
 		t.blocks = append(t.blocks, t.pool.get())
 		t.bytes += blockSize
 	}
@@ -289,7 +293,8 @@ func (t *Table) Newest(number uint32) Version { return t.version(t.keys[number])
 
 // addVersion stores a version of r and returns its ref and stored form. p is an unused version of key, or 0.
 func (t *Table) addVersion(p ref, key []byte, number uint32, r *vnodes.Record, at wal.Position) (ref, []byte) {
-	n, before := record.Header+len(r.Value), versionHeader+len(key)
+	n := record.Header + len(r.Value)
+	before := versionHeader + len(key)
 	var b []byte
 	if p != 0 && len(t.version(p).Stored) == n {
 		b = t.at(p)[:before+n]
