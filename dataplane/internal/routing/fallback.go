@@ -101,7 +101,7 @@ func (o *operation) runAsFallback(call wire.Call) {
 // slot's node was unreachable.
 func (w *write) missed(i int, unreachable bool) {
 	w.mu.Lock()
-	if w.abandoned {
+	if w.phase == writeAbandoned {
 		w.mu.Unlock()
 		return
 	}

@@ -39,6 +39,24 @@ const (
 	hinted
 )
 
+// writePhase says whether an attempt still decides its operation. It changes once.
+type writePhase uint8
+
+const (
+	writeOpen      writePhase = iota
+	writeClosed               // the operation has ended, or continues without this attempt
+	writeAbandoned            // given up, usually for another attempt: store no hints
+)
+
+// resendPhase is the progress of a write's one wait for unreachable nodes to return. See write.await.
+type resendPhase uint8
+
+const (
+	resendNotBegun resendPhase = iota
+	resending
+	resendOver // it has ended, or could not have completed the quorum
+)
+
 // write is a coordinator's attempt at a command. The local vnode runs it, the other slots merge
 // its effect, and fallbacks store hints for slots that miss it. It lives until every slot has an
 // outcome, which may be after the caller was answered.
@@ -68,12 +86,10 @@ type write struct {
 	clockAhead  bool                   // a replica's clock and this node's are too far apart
 	full        []byte                 // the message of a replica whose disk or queue is full
 	unreachable [ring.MaxReplicas]bool // slots whose nodes could not be reached, see await
-	waits       bool                   // waiting for those nodes to return
-	waited      bool
+	resend      resendPhase
 	counting    *time.Timer
 	counted     bool // countFor has passed
-	closed      bool // the operation has ended, or continues without this attempt
-	abandoned   bool // given up, usually for another attempt: store no hints
+	phase       writePhase
 }
 
 // write coordinates a command from slot me.
@@ -170,8 +186,10 @@ func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 	w.mu.Lock()
 	ran := w.effect != nil
-	closed := w.closed
-	w.closed = closed || code != wire.OK || !ran
+	closed := w.phase != writeOpen
+	if !closed && (code != wire.OK || !ran) {
+		w.phase = writeClosed
+	}
 	w.mu.Unlock()
 	switch {
 	case closed:
@@ -258,11 +276,10 @@ func (w *write) superseded(i int, body []byte) {
 func (w *write) abandon(superseded bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || superseded && w.o.superseded == maxSuperseded {
+	if w.phase != writeOpen || superseded && w.o.superseded == maxSuperseded {
 		return false
 	}
-	w.closed = true
-	w.abandoned = true
+	w.phase = writeAbandoned
 	w.o.ran = true
 	if superseded {
 		w.o.superseded++

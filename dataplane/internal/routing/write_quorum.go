@@ -13,7 +13,7 @@ func (w *write) mark(i int, s slotState) {
 	w.mu.Lock()
 	w.state[i] = s
 	switch {
-	case w.closed:
+	case w.phase != writeOpen:
 	case i == w.me: // the other slots may have waited for this one
 		w.o.heard(w.r.Self, wire.Maybe)
 	default:
@@ -51,7 +51,7 @@ type decision struct {
 func (w *write) decide() (d decision) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed {
+	if w.phase != writeOpen {
 		return d
 	}
 	got, open, spare, spareOpen := w.count()
@@ -60,20 +60,26 @@ func (w *write) decide() (d decision) {
 	lost := got+open < w.needPW || got+open+spare+spareOpen < w.need || read+readOpen < needRead
 	durable := w.me < 0 || w.state[w.me] == acked
 	if !lost || !durable {
-		w.closed = met && (w.o.blind && w.readable == 0 || durable)
-		return decision{met: w.closed}
+		d.met = met && (w.o.blind && w.readable == 0 || durable)
+		if d.met {
+			w.phase = writeClosed
+		}
+		return d
 	}
 	d.next = w.recounted()
 	switch {
 	case d.next != nil:
-		w.closed = true
+		w.phase = writeClosed
 	case open > 0 && !w.counted:
 		if w.counting == nil {
 			w.counting = time.AfterFunc(countFor, w.countEnds)
 		}
-	case !w.await(got, spare):
-		w.closed = true
-		d = decision{why: w.notMet(got, spare), full: w.full, clockAhead: w.clockAhead}
+	default:
+		w.await(got, spare)
+		if w.resend == resendOver {
+			w.phase = writeClosed
+			d = decision{why: w.notMet(got, spare), full: w.full, clockAhead: w.clockAhead}
+		}
 	}
 	return d
 }
@@ -165,11 +171,11 @@ const noticeWithin = 350 * time.Millisecond
 // that are up now or come up shortly. It keeps its stamp, so it cannot replace later writes.
 
 // await starts the retry if the unreachable slots could still complete the quorum, given got
-// slots and spare fallbacks that have acknowledged. It reports whether the write keeps waiting.
+// slots and spare fallbacks that have acknowledged. It does so at most once.
 // It is called with mu held.
-func (w *write) await(got, spare int) bool {
-	if w.waited {
-		return w.waits
+func (w *write) await(got, spare int) {
+	if w.resend != resendNotBegun {
+		return
 	}
 	maybe := 0
 	hopeful := time.Now().Before(w.o.began.Add(noticeWithin)) && w.r.reachesMajority()
@@ -178,9 +184,13 @@ func (w *write) await(got, spare int) bool {
 			maybe++
 		}
 	}
-	w.waited = true
-	w.waits = got+maybe >= w.needPW && got+spare+maybe >= w.need && w.r.goroutines.Go(w.retry)
-	return w.waits
+	w.resend = resendOver
+	if got+maybe < w.needPW || got+spare+maybe < w.need {
+		return
+	}
+	if started := w.r.goroutines.Go(w.retry); started {
+		w.resend = resending
+	}
 }
 
 // reachesMajority reports whether this node reaches most other members, or at least their hosts. If not, it is
@@ -206,7 +216,7 @@ func (w *write) retry() {
 		}
 	}
 	w.mu.Lock()
-	w.waits = false
+	w.resend = resendOver
 	w.mu.Unlock()
 	w.checkQuorum()
 }
@@ -216,7 +226,7 @@ func (w *write) retry() {
 func (w *write) sendAgain() bool {
 	for i := range w.k {
 		w.mu.Lock()
-		if w.closed || w.o.Forsaken() {
+		if w.phase != writeOpen || w.o.Forsaken() {
 			w.mu.Unlock()
 			return false
 		}

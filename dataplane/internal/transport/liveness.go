@@ -32,13 +32,26 @@ type Liveness struct {
 
 // evidence is what is known of one node.
 type evidence struct {
-	alive  bool // according to the latest gossip
-	failed bool // a request failed since one last worked
-	worked bool // a request worked since it last failed or gossip said dead
+	alive   bool // according to the latest gossip
+	request lastRequest
 	oneWay
 }
 
-func (e evidence) up() bool { return !e.failed && (e.alive || e.worked) }
+// lastRequest is what requests have shown of a node.
+type lastRequest uint8
+
+const (
+	noRequest lastRequest = iota // none is noted, or gossip has called the node dead since one worked
+	requestFailed
+	requestWorked
+)
+
+func (e evidence) up() bool {
+	if e.request == noRequest {
+		return e.alive
+	}
+	return e.request == requestWorked
+}
 
 // NewLiveness returns the liveness as node self sees it: nobody but self is up.
 func NewLiveness(self ring.NodeID) *Liveness {
@@ -89,10 +102,7 @@ func (l *Liveness) list(wanted func(evidence) bool) (nodes []ring.NodeID) {
 
 // Failed notes that node could not be reached, or does not answer.
 func (l *Liveness) Failed(node ring.NodeID) {
-	l.update(node, func(e *evidence) {
-		e.failed = true
-		e.worked = false
-	})
+	l.update(node, func(e *evidence) { e.request = requestFailed })
 }
 
 // Worked notes that node has just answered. It costs nothing for a node that is up.
@@ -100,17 +110,16 @@ func (l *Liveness) Worked(node ring.NodeID) {
 	if l.Up(node) {
 		return
 	}
-	l.update(node, func(e *evidence) {
-		e.failed = false
-		e.worked = true
-	})
+	l.update(node, func(e *evidence) { e.request = requestWorked })
 }
 
 // GossipAlive notes what gossip says of node now.
 func (l *Liveness) GossipAlive(node ring.NodeID, alive bool) {
 	l.update(node, func(e *evidence) {
 		e.alive = alive
-		e.worked = e.worked && alive
+		if !alive && e.request == requestWorked {
+			e.request = noRequest
+		}
 	})
 }
 

@@ -53,17 +53,25 @@ type Outbox struct {
 	full   atomic.Bool      // written under mu
 
 	mu        sync.Mutex  // held to queue a frame, never while writing
-	more      sync.Cond   // due, or closed
+	more      sync.Cond   // it is Run's turn, or closed
 	room      sync.Cond   // the queue was taken, or closed
 	queue     *wire.Queue // takes new frames
 	batch     *wire.Queue // the previous queue, until it is written
 	queueHeld int         // bytes charged to the budget for queue
 	batchHeld int         // bytes charged to the budget for batch
 	writing   bool        // a goroutine is writing batch
-	scheduled bool        // the cork or Run will write
-	due       bool        // Run must do the next write
+	next      nextWriter
 	closed    bool
 }
+
+// nextWriter says who has undertaken to write the queue.
+type nextWriter uint8
+
+const (
+	nobody nextWriter = iota // the next frame that does not linger arranges a write
+	byCork                   // the cork calls Flush when it is released
+	byRun                    // Run has been woken
+)
 
 // New returns the Outbox of c. Its owner must call Run, and Close.
 func New(c net.Conn, cfg Config) *Outbox {
@@ -101,10 +109,13 @@ func (o *Outbox) push(h *wire.Header, body []byte, linger bool) (flush, shared b
 		o.full.Store(true)
 	}
 	switch {
-	case o.scheduled:
+	case o.next != nobody: // that write takes this frame too
 	case !linger || o.queue.Len() > maxLinger:
-		o.scheduled = o.cfg.Cork.Defer(o)
-		flush = !o.scheduled
+		deferred := o.cfg.Cork.Defer(o)
+		if deferred {
+			o.next = byCork
+		}
+		flush = !deferred
 	case before == 0:
 		o.cfg.Cork.Linger(o)
 	}

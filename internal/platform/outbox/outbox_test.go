@@ -166,7 +166,7 @@ func TestReleaseWrites(t *testing.T) {
 	isDue := func() bool {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		return o.due
+		return o.next == byRun
 	}
 	for !isDue() { // until the other side takes no more
 		send(10)
@@ -254,8 +254,8 @@ func TestFlushLeavesLongOnes(t *testing.T) {
 			t.Fatal(err)
 		}
 		k.Release()
-		if left, long := o.queue.Len() > 0, n > maxFlush; left != long || long && !o.due {
-			t.Errorf("%d bytes: left %v, due %v", n, left, o.due)
+		if left, long := o.queue.Len() > 0, n > maxFlush; left != long || long && o.next != byRun {
+			t.Errorf("%d bytes: left %v, due %v", n, left, o.next == byRun)
 		}
 		o.Close()
 		_ = c.Close()

@@ -31,7 +31,9 @@ func (o *Outbox) takeForFlush() *wire.Queue {
 	defer o.mu.Unlock()
 	switch {
 	case o.closed, o.queue.Len() == 0:
-		o.scheduled = o.due
+		if o.next == byCork {
+			o.next = nobody
+		}
 	case o.socket == nil, o.writing, o.batch.Len() > 0, o.queue.Len() > maxFlush:
 		o.wakeWriter()
 	default:
@@ -55,8 +57,7 @@ func (o *Outbox) Wake() {
 
 // wakeWriter has Run do the next write. mu is held.
 func (o *Outbox) wakeWriter() {
-	o.due = true
-	o.scheduled = true
+	o.next = byRun
 	o.more.Signal()
 }
 
@@ -81,8 +82,9 @@ func (o *Outbox) Run() error {
 func (o *Outbox) awaitDue() bool {
 	o.mu.Lock()
 	slept := false
-	for ; !o.closed && (!o.due || o.writing); slept = true {
+	for !o.closed && (o.next != byRun || o.writing) {
 		o.more.Wait()
+		slept = true
 	}
 	open := !o.closed
 	o.mu.Unlock()
@@ -96,15 +98,15 @@ func (o *Outbox) takeForRun() *wire.Queue {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
-	case o.closed, !o.due, o.writing: // a Flush came first
+	case o.closed, o.next != byRun, o.writing: // a Flush came first
 	case o.batch.Len() > 0: // the rest of an earlier write
 		o.writing = true
-		o.due = o.queue.Len() > 0
-		o.scheduled = o.due
+		if o.queue.Len() == 0 {
+			o.next = nobody
+		}
 		return o.batch
 	case o.queue.Len() == 0:
-		o.scheduled = false
-		o.due = false
+		o.next = nobody
 	default:
 		return o.beginWrite()
 	}
@@ -117,8 +119,7 @@ func (o *Outbox) beginWrite() *wire.Queue {
 	o.batchHeld = o.queueHeld
 	o.queueHeld = 0
 	o.writing = true
-	o.scheduled = false
-	o.due = false
+	o.next = nobody
 	o.writes.Add(1)
 	o.full.Store(false)
 	o.room.Broadcast()
@@ -133,7 +134,7 @@ func (o *Outbox) endWrite() {
 	if o.closed || o.batch.Len() == 0 {
 		o.releaseBatch()
 	}
-	if o.due || o.batch.Len() > 0 {
+	if o.next == byRun || o.batch.Len() > 0 {
 		o.wakeWriter()
 	}
 }
