@@ -113,12 +113,12 @@ func (b *batch) run(n int) {
 			over = nil
 			b.abandonAll()
 		}
-		b.drain()
+		b.takeArrived()
 	}
 }
 
-// drain handles the results that have already arrived.
-func (b *batch) drain() {
+// takeArrived handles the results that have already arrived.
+func (b *batch) takeArrived() {
 	for {
 		select {
 		case a := <-b.answers:

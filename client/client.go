@@ -69,7 +69,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 
 // find tries the addresses until one answers, ctx ends, or none of them can be right.
 func (c *Client) find(ctx context.Context) error {
-	var why error // error of the last round that was not cut short
+	var why error // error of the last round that was not interrupted
 	for {
 		err := c.learnFromSeeds(ctx)
 		switch {

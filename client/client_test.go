@@ -316,15 +316,15 @@ func TestFinalErrorsAreNotTriedAgain(t *testing.T) {
 	})
 }
 
-// A coordinator that reaches too few replicas may be the one that is cut off: each
+// A coordinator that reaches too few replicas may be the one that is disconnected: each
 // node is asked once before that is the answer. What may not run twice is told at once.
 func TestQuorumNotMetIsAskedElsewhere(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		c := f.client()
-		cut := f.owner("a", 0)
+		isolated := f.owner("a", 0)
 		f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
-			if n == cut {
+			if n == isolated {
 				return wire.QuorumNotMet, "reached 1 of 2"
 			}
 			return wire.OK, ""
@@ -345,7 +345,7 @@ func TestQuorumNotMetIsAskedElsewhere(t *testing.T) {
 		}
 		for _, code := range []wire.Code{wire.Overload, wire.Unavailable, wire.DiskFull} { // of nodes that did not run it
 			f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
-				if n == cut {
+				if n == isolated {
 					return wire.QuorumNotMet, "reached 1 of 2"
 				}
 				return code, ""
@@ -395,7 +395,7 @@ func TestQuorumNotMetAfterLongIsAskedAgain(t *testing.T) {
 	})
 }
 
-// A node that is none of the replicas any more, and is cut off, is not the last word: the
+// A node that is none of the replicas any more, and is disconnected, is not the last word: the
 // client sent the request there because its ring was old.
 func TestFormerReplicaThatIsCutOff(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {

@@ -26,7 +26,7 @@ type peer struct {
 
 	trip atomic.Int64 // nanoseconds that a ping takes, the shorter of the last two; 0 if that is not known
 
-	cutOff atomic.Int32 // ticks for which other replicas are preferred, because it has reached no majority
+	isolated atomic.Int32 // ticks for which other replicas are preferred, because it has reached no majority
 
 	down     atomic.Bool // it failed: asked only if no other is left, until a probe or a request is answered
 	mu       sync.Mutex  // held to count a failure or success

@@ -11,7 +11,7 @@ import (
 )
 
 // pick returns the next node to try for partition p, or nil if all were tried. Readable replicas
-// come first, in slot order: near ones, then distant, then avoided or cut off. Other nodes follow, and
+// come first, in slot order: near ones, then distant, then avoided or disconnected. Other nodes follow, and
 // last those that failed recently.
 func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 	replicas := v.ring.Assignments[p].Replicas
@@ -20,7 +20,7 @@ func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 		q := v.peers[x.Node]
 		switch {
 		case q == nil || x.CatchingUp || slices.Contains(tried, q) || !q.usable():
-		case v.avoided[q], q.cutOff.Load() > 0:
+		case v.avoided[q], q.isolated.Load() > 0:
 			stopping = cmp.Or(stopping, q)
 		case v.far(q, replicas, farTrip):
 			far = cmp.Or(far, q)

@@ -68,17 +68,17 @@ func TestCutOffLeaderIsAvoided(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 3, 3)
 		f.change(func(r *ring.Ring) { r.Policy.Default.Exact = true })
-		c, cut := f.client(), f.owner("a", 0)
+		c, isolated := f.client(), f.owner("a", 0)
 		f.setRefuse(func(n *node, _ *wire.Frame) (wire.Code, string) {
-			if n == cut {
+			if n == isolated {
 				return wire.QuorumNotMet, "reached 1 of 2"
 			}
 			return wire.OK, ""
 		})
 		asksIt := func() bool {
-			before := cut.count(wire.OpCommand)
+			before := isolated.count(wire.OpCommand)
 			put(t, c, "a", "1")
-			return cut.count(wire.OpCommand) > before
+			return isolated.count(wire.OpCommand) > before
 		}
 		eventually(t, "the node is avoided", func() bool { return !asksIt() })
 		eventually(t, "it is tried again", asksIt)

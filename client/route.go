@@ -42,14 +42,14 @@ func (r *request) mayHaveRun(t *try) {
 
 // route is the retry state of a request.
 type route struct {
-	tried  []*peer // without success, in this round
-	rounds int
-	ran    error // why it may have run already, though it is safe to try again
-	unmet  error // a coordinator that is up reached too few replicas
-	cutOff *peer // the first coordinator of an exact request that reached too few replicas
-	late   bool  // a coordinator used up its time in waiting for a replica
-	last   error
-	denied error // a node has refused the credentials
+	tried    []*peer // without success, in this round
+	rounds   int
+	ran      error // why it may have run already, though it is safe to try again
+	unmet    error // a coordinator that is up reached too few replicas
+	isolated *peer // the first coordinator of an exact request that reached too few replicas
+	late     bool  // a coordinator used up its time in waiting for a replica
+	last     error
+	denied   error // a node has refused the credentials
 }
 
 // try is one attempt at one node.
@@ -120,8 +120,8 @@ func (c *Client) choose(ctx context.Context, r *request, to *route, now time.Tim
 func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *answer) (bool, error) {
 	err := a.err
 	if err == nil && a.code == wire.OK {
-		if to.cutOff != nil && to.cutOff != t.peer {
-			to.cutOff.cutOff.Store(cutOffTicks)
+		if to.isolated != nil && to.isolated != t.peer {
+			to.isolated.isolated.Store(isolatedTicks)
 		}
 		return true, nil
 	}
@@ -139,13 +139,13 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 		late := time.Since(t.begun) >= r.deadline.Sub(t.begun)/4
 		switch {
 		case e.Code == wire.QuorumNotMet && r.repeatable():
-			// This coordinator may be the one that is cut off, so each is tried once. If it timed out on a
+			// This coordinator may be the one that is disconnected, so each is tried once. If it timed out on a
 			// live replica, more rounds follow: a transfer's outcome may be unknown for a while.
 			to.unmet = err
 			to.last = err
 			to.late = to.late || late
-			if to.cutOff == nil && t.view.toLeader(r) {
-				to.cutOff = t.peer
+			if to.isolated == nil && t.view.toLeader(r) {
+				to.isolated = t.peer
 			}
 			r.mayHaveRun(t)
 			return false, nil
@@ -261,7 +261,7 @@ func (c *Client) blame(ctx context.Context, p *peer) {
 }
 
 // betterThan reports whether another node is worth a try after p answered Unavailable for part:
-// p has a newer ring than v, or it is not a replica, may be cut off, and a usable replica is
+// p has a newer ring than v, or it is not a replica, may be disconnected, and a usable replica is
 // untried.
 func (v *view) betterThan(p *peer, part ring.Partition, epoch uint64, tried []*peer) bool {
 	if epoch > uint64(v.ring.Epoch) {

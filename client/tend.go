@@ -12,11 +12,11 @@ const (
 	pingAfter = 250 * time.Millisecond // silence of either side, while a caller waits, after which a node is pinged
 	hungAfter = 900 * time.Millisecond // silence of the node after which its connection is closed
 
-	cutOffTicks  = 40                    // ticks for which a node that is disconnected from the others is avoided
-	measureTicks = 20                    // busy ticks between measurements of round-trip times
-	farTrip      = 20 * time.Millisecond // the least round-trip time of a distant node
-	leadTrip     = 2 * time.Millisecond  // farTrip for Client.first's choice of a coordinator
-	farTimes     = 4                     // a distant node is this many times slower than another replica
+	isolatedTicks = 40                    // ticks for which a node that is disconnected from the others is avoided
+	measureTicks  = 20                    // busy ticks between measurements of round-trip times
+	farTrip       = 20 * time.Millisecond // the least round-trip time of a distant node
+	leadTrip      = 2 * time.Millisecond  // farTrip for Client.first's choice of a coordinator
+	farTimes      = 4                     // a distant node is this many times slower than another replica
 
 	probeFirst   = 100 * time.Millisecond // until a node that failed is asked whether it is back; doubles with each failure
 	probeMost    = 500 * time.Millisecond
@@ -143,8 +143,8 @@ func (l *link) pinged(id uint64) (trip time.Duration, ok bool) {
 // probeDown asks the nodes that failed whether they are back, each on a goroutine of its own.
 func (c *Client) probeDown(now time.Time) {
 	for _, p := range c.view.Load().order {
-		if p.cutOff.Load() > 0 {
-			p.cutOff.Add(-1)
+		if p.isolated.Load() > 0 {
+			p.isolated.Add(-1)
 		}
 		if p.probeDue(now) && !c.goroutines.Go(func() { c.probe(p) }) {
 			p.probed()

@@ -65,7 +65,7 @@ type RouterConfig struct {
 	// Follows returns the leader that the local replica of p follows, or "". It may be nil.
 	Follows func(service uint32, p ring.Partition) ring.NodeID
 	// AwaitHere has a vnode of this node answer a wire.OpAwait, and AwaitAt sends one to a peer. Neither blocks, and
-	// both answer when ctx ends. AwaitAt defaults to Peers.Await if Peers is a *Peers. Without them, followers poll.
+	// both answer when ctx ends. AwaitAt defaults to Peers.Await if Peers is a *Peers. Without them, subscribers poll.
 	AwaitHere func(ctx context.Context, r *wire.Request)
 	AwaitAt   func(ctx context.Context, node ring.NodeID, h wire.Header, body []byte, done func(wire.Frame, error))
 	// Missing says which members do not run a service, or "", and whether that leaves p without a majority

@@ -9,7 +9,7 @@
 //			reply, err := c.Node(0).Command(t.Context(), "mine", ringcore.Call{Key: []byte("k")})
 //			…
 //			leader := c.Leader("mine", "k")
-//			c.Kill(leader)        // a power cut
+//			c.Kill(leader)        // a power failure
 //			time.Sleep(time.Hour) // virtual
 //			c.Restart(leader)
 //		})

@@ -17,7 +17,7 @@ func (c *Cluster) machines(method string) *testcluster.Cluster {
 	return c.nodes
 }
 
-// Kill cuts a node's power: what it has not synced may be gone, and its peers get no answer. Restart brings it back.
+// Kill is a power failure of a node: what it has not synced may be gone, and its peers get no answer. Restart brings it back.
 // It needs [Simulate], like all faults but Stop.
 func (c *Cluster) Kill(n *ringcore.Node) {
 	c.t.Helper()
@@ -50,7 +50,7 @@ func (c *Cluster) CutOneWay(from, to *ringcore.Node) {
 	c.machines("CutOneWay").CutOneWay(inner(from), inner(to))
 }
 
-// Isolate cuts the given nodes off from all others that run, until Heal. They reach each other, and clients reach all.
+// Isolate disconnects the given nodes from all others that run, until Heal. They reach each other, and clients reach all.
 func (c *Cluster) Isolate(side ...*ringcore.Node) {
 	c.t.Helper()
 	var nodes []*node.Node
@@ -77,13 +77,14 @@ func (c *Cluster) FillDisk(n *ringcore.Node) {
 	c.machines("FillDisk").FillDisk(inner(n))
 }
 
-// Heal ends all cuts, pauses, clock skews and full disks. It restarts no node, and does not wait; see Settle.
+// Heal mends all broken links, and ends all pauses, clock skews and full disks. It restarts no node, and does not
+// wait; see Settle.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.machines("Heal").Heal()
 }
 
-// RandomFaults injects random faults for at least d: power cuts, crashes, pauses, cut, slow and lossy links, slow,
+// RandomFaults injects random faults for at least d: power failures, crashes, pauses, broken, slow and lossy links, slow,
 // full and failing disks, and wrong clocks. Each lasts seconds, two may overlap, and some strike all nodes. None
 // destroys data that was synced. It returns when all is healed, the nodes run again, and the cluster has settled.
 //

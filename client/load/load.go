@@ -24,8 +24,8 @@ type Target struct {
 // deleteEvery is how many writes of a mix with deletes there are to one delete.
 const deleteEvery = 4
 
-// drain is how long operations of an open loop may go on after its end.
-const drain = 5 * time.Second
+// grace is how long operations of an open loop may go on after its end.
+const grace = 5 * time.Second
 
 // Load is an amount of work for a Target. Op, Callers, Duration and Keys are required.
 type Load struct {
@@ -67,7 +67,7 @@ type run struct {
 	zipf       *zipf        // nil: all keys alike
 	next       atomic.Int64 // the number of the operation that is due next, in an open loop
 	sent       atomic.Int64
-	cut        atomic.Bool // the end has come
+	over       atomic.Bool // the end has come
 	callers    []caller
 }
 
@@ -84,19 +84,19 @@ func (l *Load) Run(ctx context.Context) *Result {
 	if l.Zipf > 0 {
 		r.zipf = newZipf(l.Keys, l.Zipf)
 	}
-	// A closed loop is cancelled at its end; an open one may drain. The end is not set as a
+	// A closed loop is cancelled at its end; an open one gets a grace period. The end is not set as a
 	// deadline, which would make the target behave differently than for its users.
 	end := l.Duration
 	if l.Rate > 0 {
-		end += drain
+		end += grace
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cut := time.AfterFunc(end, func() {
-		r.cut.Store(true)
+	timer := time.AfterFunc(end, func() {
+		r.over.Store(true)
 		cancel()
 	})
-	defer cut.Stop()
+	defer timer.Stop()
 	sum := &Result{}
 	watched := make(chan struct{})
 	var watching sync.WaitGroup
@@ -151,7 +151,7 @@ func (r *run) take() *Result {
 	return sum
 }
 
-// call is one caller. A request that the end of the run cuts off does not count.
+// call is one caller. A request that the end of the run cancels does not count.
 func (r *run) call(ctx context.Context, number int) {
 	c := &r.callers[number]
 	value := randomValue(r.Sizes.Max())
@@ -193,10 +193,10 @@ func (r *run) call(ctx context.Context, number int) {
 }
 
 // counts reports whether a failure now is the target's: not if the run was interrupted, or
-// cut off at the end of a closed loop.
+// cancelled at the end of a closed loop.
 func (r *run) counts(ctx context.Context, now time.Time) bool {
 	if r.Rate > 0 {
-		return ctx.Err() == nil || r.cut.Load()
+		return ctx.Err() == nil || r.over.Load()
 	}
 	return ctx.Err() == nil && now.Before(r.end)
 }
@@ -269,7 +269,7 @@ func randomValue(size int) []byte {
 }
 
 // Shape of a histogram: values below subBuckets have a bucket each, every power
-// of two above is cut into subBuckets/2 equal ones. An answer is at most 1/32 too high.
+// of two above is over into subBuckets/2 equal ones. An answer is at most 1/32 too high.
 const (
 	subBits    = 6
 	subBuckets = 1 << subBits

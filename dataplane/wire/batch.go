@@ -78,9 +78,9 @@ func (q *Queue) seal() {
 	appendHeader(q.short[b.at:b.at], &h, body)
 }
 
-// cutShort takes the first frame off b, the rest of the body of a batch with the header h. Its body
+// parseShort takes the first frame off b, the rest of the body of a batch with the header h. Its body
 // shares b's memory.
-func cutShort(h *Header, b []byte) (f Frame, rest []byte, err error) {
+func parseShort(h *Header, b []byte) (f Frame, rest []byte, err error) {
 	if len(b) < shortHeader {
 		return f, nil, ErrBatch
 	}

@@ -54,7 +54,7 @@ func TestBlocks(t *testing.T) {
 	b := row(t, 20, 10)
 	for at := range len(b) {
 		if _, _, err := items(b[:at]); !errors.Is(err, ErrBlocks) {
-			t.Fatalf("cut at %d: %v", at, err)
+			t.Fatalf("truncated at %d: %v", at, err)
 		}
 		c := bytes.Clone(b)
 		c[at] ^= 1 << (at % 8)

@@ -169,7 +169,7 @@ func ReadFrame(r io.Reader, maxBody int) (Frame, error) {
 	if sum != binary.BigEndian.Uint32(buf[60:]) {
 		return Frame{}, ErrChecksum
 	}
-	return f, f.cutTrailer(int(buf[52]))
+	return f, f.parseTrailer(int(buf[52]))
 }
 
 // parse reads the header's fields and returns the body's length.
@@ -248,7 +248,7 @@ type Queue struct {
 	pieces [][]byte // finished pieces, in order
 	first  int      // index of the first unwritten piece
 	short  []byte   // buffer of copied bytes; pieces point into it, or into its earlier allocations
-	cut    int      // how much of short is already in pieces
+	listed int      // how much of short is already in pieces
 	last   batch
 	size   int
 }
@@ -276,8 +276,8 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 	q.seal()
 	before := len(q.short)
 	q.short = appendHeader(q.short, h, body)
-	q.pieces = append(q.pieces, q.short[q.cut:], body)
-	q.cut = len(q.short)
+	q.pieces = append(q.pieces, q.short[q.listed:], body)
+	q.listed = len(q.short)
 	if h.Trace != nil {
 		q.short = appendTrace(q.short, h.Trace)
 	}
@@ -288,9 +288,9 @@ func (q *Queue) Share(h *Header, body []byte) bool {
 // Pieces returns the buffers to write, in order. They are valid until the queue changes.
 func (q *Queue) Pieces() [][]byte {
 	q.seal()
-	if q.cut < len(q.short) {
-		q.pieces = append(q.pieces, q.short[q.cut:])
-		q.cut = len(q.short)
+	if q.listed < len(q.short) {
+		q.pieces = append(q.pieces, q.short[q.listed:])
+		q.listed = len(q.short)
 	}
 	return q.pieces[q.first:]
 }

@@ -208,7 +208,7 @@ func CheckText(s string) error {
 	return nil
 }
 
-// quoteShort is s for a message: what cannot be printed is escaped, what is long is cut.
+// quoteShort is s for a message: what cannot be printed is escaped, what is long is truncated.
 func quoteShort(s string) string {
 	const most = 80
 	if len(s) > most {

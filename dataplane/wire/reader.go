@@ -116,12 +116,12 @@ func (r *Reader) Read() (Frame, error) {
 		r.batch = f
 		return r.short()
 	}
-	return f, f.cutTrailer(trailer)
+	return f, f.parseTrailer(trailer)
 }
 
 // short hands out the next frame of the batch.
 func (r *Reader) short() (f Frame, err error) {
-	f, r.batch.Body, err = cutShort(&r.batch.Header, r.batch.Body)
+	f, r.batch.Body, err = parseShort(&r.batch.Header, r.batch.Body)
 	return f, err
 }
 

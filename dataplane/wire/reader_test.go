@@ -59,10 +59,10 @@ func TestReaderGrowsEager(t *testing.T) {
 		sent []byte
 		want int
 	}{
-		"short":   {AppendFrame(nil, &Header{Kind: KindRequest}, make([]byte, eagerBody/2)), eagerBody},
-		"whole":   {long, 3 * eagerBody},
-		"cut off": {long[:len(long)-1], eagerBody},
-		"broken":  {broken, eagerBody},
+		"short":     {AppendFrame(nil, &Header{Kind: KindRequest}, make([]byte, eagerBody/2)), eagerBody},
+		"whole":     {long, 3 * eagerBody},
+		"truncated": {long[:len(long)-1], eagerBody},
+		"broken":    {broken, eagerBody},
 	} {
 		r := NewReader(bytes.NewReader(tc.sent), 4*eagerBody)
 		if _, err := r.Read(); (err == nil) != (name == "short" || name == "whole") || r.eager != tc.want {

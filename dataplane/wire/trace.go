@@ -62,8 +62,8 @@ func appendTrace(dst []byte, t *Trace) []byte {
 	return append(append(append(dst, t.ID[:]...), t.Span[:]...), t.Flags)
 }
 
-// cutTrailer takes n bytes off the body's end: a Trace, and what later versions may have besides.
-func (f *Frame) cutTrailer(n int) error {
+// parseTrailer takes n bytes off the body's end: a Trace, and what later versions may have besides.
+func (f *Frame) parseTrailer(n int) error {
 	if n == 0 {
 		return nil
 	}

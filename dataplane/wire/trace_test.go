@@ -65,14 +65,14 @@ func TestTracedFrames(t *testing.T) {
 // does one that was changed on its way.
 func TestTrailers(t *testing.T) {
 	f := Frame{Body: append(appendTrace([]byte("body"), sampled), "later"...)}
-	if err := f.cutTrailer(TraceSize + 5); err != nil || string(f.Body) != "body" || *f.Trace != *sampled {
+	if err := f.parseTrailer(TraceSize + 5); err != nil || string(f.Body) != "body" || *f.Trace != *sampled {
 		t.Errorf("%+v, %v", f, err)
 	}
 	f = Frame{Body: []byte("bodyx")}
-	if err := f.cutTrailer(1); err != nil || string(f.Body) != "body" || f.Trace != nil {
+	if err := f.parseTrailer(1); err != nil || string(f.Body) != "body" || f.Trace != nil {
 		t.Errorf("a trailer of something else: %+v, %v", f, err)
 	}
-	if err := f.cutTrailer(5); !errors.Is(err, ErrTrailer) {
+	if err := f.parseTrailer(5); !errors.Is(err, ErrTrailer) {
 		t.Errorf("%v", err)
 	}
 	spoilt := AppendFrame(nil, &Header{Kind: KindRequest, Trace: sampled}, []byte("body"))

@@ -52,8 +52,8 @@ func (t feedTest) do(commands ...string) {
 	}
 }
 
-// drain returns the changes that w has.
-func (t feedTest) drain(w *feed.Watcher) (all []string) {
+// readAll returns the changes that w has.
+func (t feedTest) readAll(w *feed.Watcher) (all []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
@@ -69,7 +69,7 @@ func (t feedTest) drain(w *feed.Watcher) (all []string) {
 
 func (t feedTest) sees(w *feed.Watcher, want string) {
 	t.Helper()
-	if got := strings.Join(t.drain(w), ", "); got != want {
+	if got := strings.Join(t.readAll(w), ", "); got != want {
 		t.Fatalf("changes %q, want %q", got, want)
 	}
 }
@@ -150,7 +150,7 @@ func TestFeedExpiry(t *testing.T) {
 		t.f.advance(5 * time.Second)
 		t.sees(w, "expired k")
 		t.f.advance(80 * time.Second)
-		if got := strings.Count(fmt.Sprint(t.drain(w)), "expired"); got != older {
+		if got := strings.Count(fmt.Sprint(t.readAll(w)), "expired"); got != older {
 			t.Errorf("%d of the %d values from before the watch expired", got, older)
 		}
 	})

@@ -47,7 +47,7 @@ func TestStopWithoutRoomKeepsLog(t *testing.T) {
 }
 
 // What a killed process has written into a file may not be on the disk yet. A start makes
-// it durable before the log is shortened on the word of that file: else a power cut takes
+// it durable before the log is shortened on the word of that file: else a power failure takes
 // the file back to where it needs what the log has no more.
 func TestStartSettlesFiles(t *testing.T) {
 	d := openDisk(t, testenv.TempDir(t), Options{SegmentBytes: 4 << 10})

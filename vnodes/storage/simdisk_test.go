@@ -18,7 +18,7 @@ var errCrashed = errors.New("the machine is off")
 
 // simDisk is a disk that can lose what was not synced. The log lies in memory. All
 // other files lie on the real disk, where bbolt finds them, and simDisk knows what
-// of them would not survive a power cut:
+// of them would not survive a power failure:
 //
 //   - the bytes that were written through a logFile since its last sync
 //   - the names that were made, changed or removed since the last syncDir of their directory
@@ -212,7 +212,7 @@ func (f *simFile) Sync() error {
 
 func (f *simFile) WriteBack(int64, int64) {}
 
-// survivor is the file's content after a power cut: what was synced, and the first
+// survivor is the file's content after a power failure: what was synced, and the first
 // torn bytes of the last write.
 func (f *simFile) survivor(torn int) []byte {
 	b := bytes.Clone(f.synced)
@@ -224,7 +224,7 @@ func (f *simFile) survivor(torn int) []byte {
 	return b
 }
 
-// image is the disk after a power cut: without what was not synced but for the
+// image is the disk after a power failure: without what was not synced but for the
 // first torn bytes of each file's last write, and, if names is false, without
 // the changes of names that were not synced. It lies in dir, d's own or an empty one.
 func (d *simDisk) image(t testing.TB, dir string, torn int, names bool) *simDisk {

@@ -157,7 +157,7 @@ func replaceFile(path string, content []byte) error {
 }
 
 // A new file replaces one, as a flush does it. At whatever step the power is
-// cut, the old content or the whole new one is there, and after the last the new one.
+// failure, the old content or the whole new one is there, and after the last the new one.
 func TestSimDiskReplace(t *testing.T) {
 	outcomes := map[string]int{}
 	for step := 1; ; step++ {
@@ -243,5 +243,5 @@ func TestSimDiskTears(t *testing.T) {
 	}
 }
 
-// crash is the disk after a power cut, where it was.
+// crash is the disk after a power failure, where it was.
 func (d *simDisk) crash(t testing.TB) *simDisk { return d.image(t, d.root, 0, false) }

@@ -70,8 +70,8 @@ func (p *soakProcess) awaitVerified() {
 	p.t.Fatalf("the writer ended: %v\n%s", p.cmd.Wait(), p.said())
 }
 
-// drain reads what the writer prints until it has ended.
-func (p *soakProcess) drain() {
+// readAll reads what the writer prints until it has ended.
+func (p *soakProcess) readAll() {
 	for p.lines.Scan() {
 		fmt.Fprintln(&p.out, p.lines.Text())
 	}
@@ -81,7 +81,7 @@ func (p *soakProcess) drain() {
 func (p *soakProcess) kill() {
 	p.t.Helper()
 	_ = p.cmd.Process.Kill()
-	p.drain()
+	p.readAll()
 	err := p.cmd.Wait()
 	if status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || !status.Signaled() {
 		p.t.Fatalf("the writer ended by itself: %v\n%s", err, p.said())
@@ -92,7 +92,7 @@ func (p *soakProcess) kill() {
 func (p *soakProcess) stop() {
 	p.t.Helper()
 	_ = p.stdin.Close()
-	p.drain()
+	p.readAll()
 	if err := p.cmd.Wait(); err != nil {
 		p.t.Fatalf("the writer did not stop cleanly: %v\n%s", err, p.said())
 	}

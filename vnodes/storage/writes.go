@@ -47,7 +47,7 @@ func ParseWrites(b []byte) ([]Write, error) { return ParseWritesInto([]Write{}, 
 
 // ParseWritesInto is ParseWrites, reusing the capacity of writes.
 func ParseWritesInto(writes []Write, b []byte) ([]Write, error) {
-	n, b, err := cutCount(b)
+	n, b, err := parseCount(b)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func ParseWritesInto(writes []Write, b []byte) ([]Write, error) {
 
 // EachWrite is ParseWrites for a caller that keeps the writes encoded, as by AppendWrite.
 func EachWrite(b []byte, fn func(key []byte, stamp vnodes.Stamp, encoded []byte)) error {
-	n, b, err := cutCount(b)
+	n, b, err := parseCount(b)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func EachWrite(b []byte, fn func(key []byte, stamp vnodes.Stamp, encoded []byte)
 	return checkEnd(b)
 }
 
-func cutCount(b []byte) (count int, rest []byte, err error) {
+func parseCount(b []byte) (count int, rest []byte, err error) {
 	n, width := binary.Uvarint(b)
 	if width <= 0 {
 		return 0, nil, fmt.Errorf("count of writes: %w", wire.ErrBody)

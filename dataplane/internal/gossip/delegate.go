@@ -83,7 +83,7 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 func (d *delegate) NotifyMsg(b []byte) { d.heardEpoch(b) }
 
 // LocalState implements memberlist.Delegate. Each full exchange carries the highest epoch, so a node that
-// was cut off learns it.
+// was disconnected learns it.
 func (d *delegate) LocalState(bool) []byte {
 	d.counters.update(func(f *GossipFigures) { f.Exchanges++ })
 	d.mu.Lock()

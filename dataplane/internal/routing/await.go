@@ -55,7 +55,7 @@ func (r *Router) Await(ctx context.Context, service uint32, call wire.Call, from
 	}
 	switch info, ok := r.Local.Service(service); {
 	case r.waits.bytes.Add(size) > min(maxWaitBytes, memory.Allowed()/8):
-		w.finish(wire.Overload, message("too many followers wait at this node"))
+		w.finish(wire.Overload, message("too many subscribers wait at this node"))
 	case callSize(&call) > wire.LongBody: // it would hold its share of the budget for long messages
 		w.finish(wire.NotSupported, message("a query of over %d bytes cannot wait", wire.LongBody))
 	case !ok:

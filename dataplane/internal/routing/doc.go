@@ -9,7 +9,7 @@
 //
 // Requests enter from the network in serve.go, and from this process in calls.go. Several calls of one caller run as a
 // window, whose exact ones share requests (window*.go). A query that the local replica answers at once needs no
-// operation (read_now.go), and neither does a follower's wait for a change (await.go). A resize makes
+// operation (read_now.go), and neither does a subscriber's wait for a change (await.go). A resize makes
 // operations wait (resize.go).
 //
 // A request has no goroutine of its own: it lives in the callbacks of vnodes, peers and timers. Only fetching a ring,

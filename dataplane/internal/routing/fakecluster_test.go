@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var discard = slog.New(slog.DiscardHandler)
 
 // The fakes: a cluster of Routers in one process, each with vnodes that are maps,
-// joined by function calls that a test can look into, answer itself, or cut.
+// joined by function calls that a test can look into, answer itself, or break.
 
 const testService = "notes"
 

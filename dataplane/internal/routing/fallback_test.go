@@ -68,16 +68,16 @@ func TestOwnerDown(t *testing.T) {
 func TestOwnerUp(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, withOwners(abc("a"), "f"), "a", "f", "x")
-		cut := true
+		broken := true
 		c.meddle = func(from, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			return wire.Frame{}, wire.Errorf(wire.Unavailable, "cut"), cut && from == "x" && to == "a"
+			return wire.Frame{}, wire.Errorf(wire.Unavailable, "broken"), broken && from == "x" && to == "a"
 		}
 		go func() {
 			time.Sleep(time.Second)
 			c.mu.Lock()
-			cut = false
+			broken = false
 			c.mu.Unlock()
 		}()
 		got, err := c.command("x", "put 1")

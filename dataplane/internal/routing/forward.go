@@ -115,7 +115,7 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 	case code == wire.QuorumNotMet && node != o.r.Self && o.repeatable() && !o.noHop():
 		o.lastCode, o.lastText = code, body
 		o.ran = true
-		o.forward() // that coordinator may be the one that is cut off
+		o.forward() // that coordinator may be the one that is disconnected
 	case v == final && o.leavesOpen(code):
 		o.finishOpen(code, body)
 	case v == final, v == unsure && !o.repeatable(), o.noHop():

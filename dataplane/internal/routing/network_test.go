@@ -103,17 +103,17 @@ func TestRouterOverNetwork(t *testing.T) {
 // longestStall is what no operation may take while a quorum of its slots lives.
 const longestStall = 1500 * time.Millisecond
 
-// cut cuts or mends the links of a node with all others: what it says, what it hears.
-func (c *netCluster) cut(node ring.NodeID, says, hears bool) {
+// breakLinks breaks or mends the links of a node with all others: what it says, what it hears.
+func (c *netCluster) breakLinks(node ring.NodeID, says, hears bool) {
 	for other := range c.nodes {
 		if other != node {
-			c.world.SetLink(c.machines[node], c.machines[other], sim.Link{Cut: says})
-			c.world.SetLink(c.machines[other], c.machines[node], sim.Link{Cut: hears})
+			c.world.SetLink(c.machines[node], c.machines[other], sim.Link{Broken: says})
+			c.world.SetLink(c.machines[other], c.machines[node], sim.Link{Broken: hears})
 		}
 	}
 }
 
-// Whatever node hangs, or is cut off one way or both ways, and be there two of them: as
+// Whatever node hangs, or is disconnected one way or both ways, and be there two of them: as
 // long as a majority of the slots lives, whoever asks a node that is well gets a right
 // answer, soon.
 func TestNoStallWhileAQuorumLives(t *testing.T) {
@@ -166,11 +166,11 @@ func TestNoStallWhileAQuorumLives(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				for _, id := range x.fault {
-					c.cut(id, x.says, x.hears)
+					c.breakLinks(id, x.says, x.hears)
 				}
 				time.Sleep(4 * time.Second)
 				for _, id := range x.fault {
-					c.cut(id, false, false)
+					c.breakLinks(id, false, false)
 				}
 				mended := time.Now()
 				for _, id := range x.fault {
@@ -217,7 +217,7 @@ func TestForwardedToHungNode(t *testing.T) {
 	simulate(t, func(t *testing.T, w *sim.World) {
 		ids := []ring.NodeID{"a", "x"}
 		c := newNetCluster(t, w, 1, abc("a"), ids...)
-		c.cut("a", true, true)
+		c.breakLinks("a", true, true)
 		begun := time.Now()
 		_, err := c.command("x", "add")
 		wantCode(t, err, wire.Maybe, "reply to a ping")

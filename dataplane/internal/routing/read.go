@@ -320,8 +320,8 @@ type comparer struct {
 	digest [digestSize]byte
 }
 
-// cutDigest strips the digest from body, and returns the receiver for the reply.
-func cutDigest(to wire.Replier, body []byte) (wire.Replier, []byte, error) {
+// stripDigest strips the digest from body, and returns the receiver for the reply.
+func stripDigest(to wire.Replier, body []byte) (wire.Replier, []byte, error) {
 	if len(body) < digestSize {
 		return to, nil, wire.ErrBody
 	}

@@ -216,14 +216,14 @@ func TestForwardTriesNextReplica(t *testing.T) {
 	})
 }
 
-// A coordinator that is cut off from the other replicas is not the last word for
+// A coordinator that is disconnected from the other replicas is not the last word for
 // what may run twice.
 func TestForwardGoesRoundACutCoordinator(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
-		cut := map[ring.NodeID]bool{"a": true}
+		isolated := map[ring.NodeID]bool{"a": true}
 		c.meddle = func(_, to ring.NodeID, h wire.Header, _ []byte) (wire.Frame, error, bool) {
-			if (h.Op == wire.OpCommand || h.Op == wire.OpQuery) && cut[to] {
+			if (h.Op == wire.OpCommand || h.Op == wire.OpQuery) && isolated[to] {
 				return reply(wire.QuorumNotMet, 0, []byte("reached 1 of 2")), nil, true
 			}
 			return wire.Frame{}, nil, false
@@ -242,7 +242,7 @@ func TestForwardGoesRoundACutCoordinator(t *testing.T) {
 		if refused == 0 {
 			t.Error("a command that may not run twice was tried again")
 		}
-		cut["b"], cut["c"] = true, true
+		isolated["b"], isolated["c"] = true, true
 		begun := time.Now()
 		_, err := c.command("x", "put 1")
 		wantCode(t, err, wire.QuorumNotMet, "reached 1 of 2")

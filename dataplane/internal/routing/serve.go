@@ -115,7 +115,7 @@ func (r *Router) serveReplica(in Inbound) {
 	case in.Op == wire.OpRead:
 		if in.Flags&wire.FlagDigest != 0 {
 			q.Flags &^= wire.FlagDigest
-			if q.Replier, in.Body, err = cutDigest(in.To, in.Body); err != nil {
+			if q.Replier, in.Body, err = stripDigest(in.To, in.Body); err != nil {
 				break
 			}
 		}

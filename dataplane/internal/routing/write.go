@@ -215,7 +215,7 @@ func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64
 	case wire.Moved, wire.Stale, wire.Behind:
 		w.moved(i, node, code, ring.Epoch(epoch))
 	case wire.Busy:
-		if !w.r.goroutines.Go(func() { w.outlastTry(i, node) }) {
+		if !w.r.goroutines.Go(func() { w.outlastBallot(i, node) }) {
 			w.missed(i, false)
 		}
 	case wire.ClockAhead:
@@ -233,8 +233,9 @@ func (w *write) replicated(i int, node ring.NodeID, code wire.Code, epoch uint64
 	}
 }
 
-// outlastTry sends slot i's effect again if its node is in a try that this one has seen end. It will soon see that too.
-func (w *write) outlastTry(i int, node ring.NodeID) {
+// outlastBallot sends slot i's effect again if its node is in a ballot that this node has seen end.
+// The other node will soon learn of the end too.
+func (w *write) outlastBallot(i int, node ring.NodeID) {
 	const every = 10 * time.Millisecond
 	if w.r.Rings.Ring().Try() != 0 || time.Until(w.until) < 2*every || !system.Sleep(w.r.stop, every) {
 		w.missed(i, false)

@@ -194,7 +194,7 @@ func (w *write) await(got, spare int) {
 }
 
 // reachesMajority reports whether this node reaches most other members, or at least their hosts. If not, it is
-// probably the one that is cut off, and should fail fast so that callers try another node.
+// probably the one that is disconnected, and should fail fast so that callers try another node.
 func (r *Router) reachesMajority() bool {
 	members := r.Members()
 	up := 0

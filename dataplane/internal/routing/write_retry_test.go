@@ -54,7 +54,7 @@ func TestSlotThatIsBackGetsTheWrite(t *testing.T) {
 }
 
 // Of three nodes one has just gone, and another one is back but was not noticed yet: the
-// third reaches nobody, and yet it is not cut off, since the others' systems answer.
+// third reaches nobody, and yet it is not disconnected, since the others' systems answer.
 func TestWhoReachesSystemsIsNotCutOff(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
@@ -67,7 +67,7 @@ func TestWhoReachesSystemsIsNotCutOff(t *testing.T) {
 	})
 }
 
-// A coordinator that reaches hardly anybody is cut off itself: it says so at once, and
+// A coordinator that reaches hardly anybody is disconnected itself: it says so at once, and
 // whoever asks it asks another one.
 func TestCutOffCoordinatorRefusesAtOnce(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 // A node whose system answers for it, and it does not, is known to be away; one behind a
-// link that is cut is not. Whoever is away is heard of as soon as it is back.
+// link that is broken is not. Whoever is away is heard of as soon as it is back.
 func TestAbsent(t *testing.T) {
 	const soonBack = 10 * time.Millisecond
 	for name, x := range map[string]struct {
@@ -22,7 +22,7 @@ func TestAbsent(t *testing.T) {
 			n.stop()
 			return func() { w.serve(ServerConfig{Requests: echo}) }
 		}, true, redialWait},
-		"it is cut off": {func(w *testNet, _ *testNode) func() { w.cut("a", "b", true, true); return w.world.Heal }, false, redialWait},
+		"it is disconnected": {func(w *testNet, _ *testNode) func() { w.breakLinks("a", "b", true, true); return w.world.Heal }, false, redialWait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *testNet) {

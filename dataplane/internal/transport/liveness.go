@@ -171,12 +171,12 @@ func (l *Liveness) update(node ring.NodeID, note func(*evidence)) {
 	}
 }
 
-// Each node sends its requests over connections of its own, so a firewall can cut one direction alone. Both
+// Each node sends its requests over connections of its own, so a firewall can block one direction alone. Both
 // ends notice: one gets requests from a node that it cannot reach, and says so in its replies.
 
 const (
 	oneWayLikely = 100 * time.Millisecond // enough to choose leaders by: a mistake costs a hand-over
-	oneWayAfter  = time.Second            // a shorter cut is not reported: a node has started or resumed
+	oneWayAfter  = time.Second            // a shorter outage is not reported: a node has started or resumed
 	oneWayFresh  = 3 * time.Second        // how long a request shows that its sender runs
 )
 

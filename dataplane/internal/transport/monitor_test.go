@@ -17,11 +17,11 @@ const settled = time.Second
 // handshake is the longest time that a dial and a hello take on a healthy simulated link.
 const handshake = time.Millisecond
 
-// A peer of which nothing is heard any more: its process is stopped, or the link is cut
+// A peer of which nothing is heard any more: its process is stopped, or the link is broken
 // both ways, or one way. What is under way ends within a second, the peer is down, and
 // it is used again as soon as the way is open.
 func TestSilentPeer(t *testing.T) {
-	for name, cut := range map[string][2]bool{
+	for name, broken := range map[string][2]bool{
 		"both ways": {true, true}, "requests lost": {true, false}, "answers lost": {false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestSilentPeer(t *testing.T) {
 				if err := <-askOf(p, wire.OpCommand, nil, time.Second); err != nil {
 					t.Fatal(err)
 				}
-				w.cut("a", "b", cut[0], cut[1])
+				w.breakLinks("a", "b", broken[0], broken[1])
 				begun := time.Now()
 				if err := <-askOf(p, wire.OpCommand, nil, time.Minute); !hasCode(err, wire.Maybe) {
 					t.Fatalf("the request ends with %v", err)
@@ -64,7 +64,7 @@ func TestSilentPeerWithoutRequests(t *testing.T) {
 		if !live.Up("b") || w.dials.Load() != 1 {
 			t.Fatalf("up %v after %d dials", live.Up("b"), w.dials.Load())
 		}
-		w.cut("a", "b", true, true)
+		w.breakLinks("a", "b", true, true)
 		begun := time.Now()
 		<-live.Changed()
 		if took := time.Since(begun); took > settled {
@@ -78,7 +78,7 @@ func TestSilentPeerWithoutRequests(t *testing.T) {
 func TestSilentPeerWithAFullQueue(t *testing.T) {
 	simulate(t, func(t *testing.T, w *testNet) {
 		_, p, _ := w.pair(echo)
-		w.cut("a", "b", true, true)
+		w.breakLinks("a", "b", true, true)
 		begun, body := time.Now(), make([]byte, 1<<20)
 		var ends []<-chan error
 		for range 2*maxPeerQueued>>20 + 10 {
@@ -165,7 +165,7 @@ func TestIdlePeersAreAskedInTurns(t *testing.T) {
 					t.Errorf("%.0f questions a second to %d peers, at most %.0f are right", perSecond, peers, most)
 				}
 				begun := time.Now()
-				w.cut("a", "b03", true, true)
+				w.breakLinks("a", "b03", true, true)
 				waitUp(t, live, "b03", false)
 				if took := time.Since(begun); took > noticed {
 					t.Errorf("a peer of %d that hangs is noticed after %v", peers, took)

@@ -11,7 +11,7 @@ import (
 const longTransit = time.Second
 
 // transit estimates how long a connection's requests spent in queues, buffers and the network. A paused
-// process or a cut link can delay them indefinitely. By then the sender has retried elsewhere, and running
+// process or a broken link can delay them indefinitely. By then the sender has retried elsewhere, and running
 // the write would replace a newer one.
 //
 // The two clocks are unrelated, so the delay is arrival minus departure, less the minimum of that
@@ -50,7 +50,7 @@ const (
 )
 
 // silence detects gaps of longSilence in a series of events: the reads of a connection, or the ticks of this process.
-// A waiting caller sends something at least every pingAfter, so a gap means a paused process or a cut link. The caller
+// A waiting caller sends something at least every pingAfter, so a gap means a paused process or a broken link. The caller
 // may then have abandoned its requests long before their deadlines. After begin it is safe for concurrent use.
 type silence struct {
 	born  time.Time

@@ -200,7 +200,7 @@ func TestWaitingCallerIsNotGone(t *testing.T) {
 	}
 }
 
-// The link is cut when a connection has just been made: what was sent on it first is marked.
+// The link is broken when a connection has just been made: what was sent on it first is marked.
 func TestFirstRequestCanBeDelayed(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		h, here, clock := heldServer(t)

@@ -67,10 +67,10 @@ func (w *testNet) network(id ring.NodeID) (_ network.Network, free string) {
 	return m.Start(), m.Addr(0)
 }
 
-// cut cuts or mends the two directions between two nodes.
-func (w *testNet) cut(a, b ring.NodeID, there, back bool) {
-	w.world.SetLink(w.machine(a), w.machine(b), sim.Link{Cut: there})
-	w.world.SetLink(w.machine(b), w.machine(a), sim.Link{Cut: back})
+// breakLinks breaks or mends the two directions between two nodes.
+func (w *testNet) breakLinks(a, b ring.NodeID, there, back bool) {
+	w.world.SetLink(w.machine(a), w.machine(b), sim.Link{Broken: there})
+	w.world.SetLink(w.machine(b), w.machine(a), sim.Link{Broken: back})
 }
 
 // delay makes each direction between two nodes take exactly d.

@@ -111,8 +111,8 @@ func TestCutOffForASecond(t *testing.T) {
 		for _, victim := range c.Nodes() {
 			time.Sleep(100 * time.Millisecond)
 			c.Isolate(victim)
-			c.World().SetLink(c.ClientMachine(), c.Machine(victim), sim.Link{Cut: true})
-			c.World().SetLink(c.Machine(victim), c.ClientMachine(), sim.Link{Cut: true})
+			c.World().SetLink(c.ClientMachine(), c.Machine(victim), sim.Link{Broken: true})
+			c.World().SetLink(c.Machine(victim), c.ClientMachine(), sim.Link{Broken: true})
 			time.Sleep(800*time.Millisecond + testenv.Below(t, 150*time.Millisecond))
 			c.Heal()
 			time.Sleep(time.Second)

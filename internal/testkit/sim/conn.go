@@ -236,7 +236,7 @@ func (c *conn) close() {
 	c.transmit()
 }
 
-// vanish closes c at a power cut.
+// vanish closes c at a power failure.
 func (c *conn) vanish() {
 	c.discard()
 	c.gone = true

@@ -66,7 +66,7 @@ type files struct {
 	names   []nameChange         // not synced, oldest first
 }
 
-// unsynced is what a power cut may take from a file.
+// unsynced is what a power failure may take from a file.
 type unsynced struct {
 	writes []undoWrite // oldest first
 	commit *write      // under way, and not yet in the real file

@@ -53,9 +53,9 @@ func TestWhatSurvives(t *testing.T) {
 		check(errors.Join(g.Sync(), g.Close(), m.fs.Rename(m.path("g"), m.path("f"))))
 	}
 	for name, c := range map[string]struct {
-		do       func(m withFile)
-		crash    string
-		powerCut []string // all that may be found, and each is
+		do           func(m withFile)
+		crash        string
+		powerFailure []string // all that may be found, and each is
 	}{
 		"writes":           {func(m withFile) { m.write("N", 0); m.write("er", 3) }, "f=Nlder", []string{"f=Nld", "f=Nlder", "f=old"}},
 		"a synced write":   {func(m withFile) { m.write("new", 0); check(m.f.Sync()) }, "f=new", []string{"f=new"}},
@@ -84,10 +84,10 @@ func TestWhatSurvives(t *testing.T) {
 			}
 			found := map[string]bool{}
 			for range 60 {
-				found[after((*Machine).PowerCut)] = true
+				found[after((*Machine).PowerOff)] = true
 			}
-			if got := slices.Sorted(maps.Keys(found)); !slices.Equal(got, c.powerCut) {
-				t.Errorf("%s, then a power cut: %q, want %q", name, got, c.powerCut)
+			if got := slices.Sorted(maps.Keys(found)); !slices.Equal(got, c.powerFailure) {
+				t.Errorf("%s, then a power failure: %q, want %q", name, got, c.powerFailure)
 			}
 		})
 	}

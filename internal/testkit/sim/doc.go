@@ -9,12 +9,12 @@
 //   - TCP: ordered streams with delay, bounded buffers, half-close, resets, and retransmission with
 //     exponential backoff. UDP: delay, reordering and loss.
 //   - Disks: the files are real, since bbolt maps them. What is written or renamed through the Process
-//     is lost at a power cut unless it was synced. Commits of the log take time, and may be torn.
+//     is lost at a power failure unless it was synced. Commits of the log take time, and may be torn.
 //
 // What is not:
 //
 //   - Writes that bypass the Process (bbolt's, and small files that are replaced whole) take no time, do
-//     not fail, and count as synced. So a power cut never falls into one. Raft's log is an exception: it
+//     not fail, and count as synced. So a power failure never falls into one. Raft's log is an exception: it
 //     calls [Process.AwaitWrite], so its writes take time and may hang or fail.
 //   - A paused machine neither sends, receives nor commits, but its timers still fire. Code that measures
 //     pauses calls [Process.AwaitRunning].

@@ -40,7 +40,7 @@ func (m *Machine) Name() string { return m.name }
 // Addr returns the machine's address with a port.
 func (m *Machine) Addr(port uint16) string { return netip.AddrPortFrom(m.ip, port).String() }
 
-// Dir is the machine's data directory. It has another path after each PowerCut, Crash and Wipe.
+// Dir is the machine's data directory. It has another path after each PowerOff, Crash and Wipe.
 func (m *Machine) Dir() string {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
@@ -117,22 +117,22 @@ func (m *Machine) Stutter(paused, running time.Duration) {
 	m.stutter = turn
 }
 
-// PowerCut ends the process without a word to its peers. Of what it has not synced, a random part is lost.
+// PowerOff ends the process without a word to its peers. Of what it has not synced, a random part is lost.
 //
 // The code that ran in it goes on, with sockets and files that fail, and must be shut down by the caller. The
 // function returned deletes the directory that it used.
-func (m *Machine) PowerCut() (cleanUp func()) { return m.end(true) }
+func (m *Machine) PowerOff() (cleanUp func()) { return m.end(true) }
 
-// Crash is PowerCut for the process alone, as by kill -9: its connections are reset, and no write is lost.
+// Crash is PowerOff for the process alone, as by kill -9: its connections are reset, and no write is lost.
 func (m *Machine) Crash() (cleanUp func()) { return m.end(false) }
 
-func (m *Machine) end(powerCut bool) (cleanUp func()) {
+func (m *Machine) end(powerFailure bool) (cleanUp func()) {
 	w := m.world
 	w.mu.Lock()
 	p := m.process
 	old := m.dir
 	m.process = nil
-	m.off = m.off || powerCut
+	m.off = m.off || powerFailure
 	m.endStutter()
 	if p != nil {
 		p.closeSockets()
@@ -143,7 +143,7 @@ func (m *Machine) end(powerCut bool) (cleanUp func()) {
 	}
 	time.Sleep(time.Nanosecond) // ends when all goroutines wait, so no file is being written during the copy
 	image := w.newDir(m.name)
-	if err := p.files.freeze(old, image, powerCut); err != nil {
+	if err := p.files.freeze(old, image, powerFailure); err != nil {
 		w.t.Errorf("copy the disk of %s: %v", m.name, err)
 	}
 	w.mu.Lock()
@@ -216,13 +216,13 @@ func (m *Machine) releaseBothWays() {
 	}
 }
 
-// freeze fails all later operations, and copies the directory from to the new one to. After a power cut
+// freeze fails all later operations, and copies the directory from to the new one to. After a power failure
 // the copy lacks a random number of the newest writes and name changes that were not synced.
-func (d *files) freeze(from, to string, powerCut bool) error {
+func (d *files) freeze(from, to string, powerFailure bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.frozen = true
-	if err := copyDir(from, to); err != nil || !powerCut {
+	if err := copyDir(from, to); err != nil || !powerFailure {
 		return err
 	}
 	w := d.machine.world

@@ -134,7 +134,7 @@ func TestCrashClosesConnections(t *testing.T) {
 func TestPowerCutIsSilent(t *testing.T) {
 	for unanswered, within := range map[string]time.Duration{"": keepAlive + time.Millisecond, "retransmitted": longestRetry} {
 		runPair(t, func(p pair) {
-			p.b.PowerCut()
+			p.b.PowerOff()
 			send(p.atA, unanswered)
 			p.wantSilence(p.atA, time.Minute)
 			p.wantDial(p.a, p.b, context.DeadlineExceeded)
@@ -146,7 +146,7 @@ func TestPowerCutIsSilent(t *testing.T) {
 
 func TestCutHoldsOneDirection(t *testing.T) {
 	runPair(t, func(p pair) {
-		p.w.SetLink(p.a, p.b, Link{Cut: true})
+		p.w.SetLink(p.a, p.b, Link{Broken: true})
 		p.wantDial(p.a, p.b, context.DeadlineExceeded)
 		p.wantDial(p.b, p.a, context.DeadlineExceeded)
 		send(p.atB, "back")
@@ -191,7 +191,7 @@ func TestPauseHoldsStreams(t *testing.T) {
 
 func TestPacketsAreLost(t *testing.T) {
 	const sent = 1000
-	for link, want := range map[Link][2]int{{}: {sent, sent}, {Loss: 0.5}: {400, 600}, {Cut: true}: {}, {Firewall: true}: {}} {
+	for link, want := range map[Link][2]int{{}: {sent, sent}, {Loss: 0.5}: {400, 600}, {Broken: true}: {}, {Firewall: true}: {}} {
 		runPair(t, func(p pair) {
 			p.w.SetLink(p.a, p.b, link)
 			from, to := must(p.a.Start().ListenPacket(p.Context(), p.a.Addr(1))), must(p.b.Start().ListenPacket(p.Context(), p.b.Addr(1)))

@@ -107,9 +107,9 @@ const (
 
 // Link is one direction between two machines. The zero value is a healthy link of a LAN.
 type Link struct {
-	// Cut loses all packets. Neither side can connect then, but data of open connections still arrives in
+	// Broken loses all packets. Neither side can connect then, but data of open connections still arrives in
 	// the other direction.
-	Cut bool
+	Broken bool
 	// Firewall drops UDP, and both directions of the connections that the sender has dialled. Those that
 	// the receiver dials work.
 	Firewall bool
@@ -121,8 +121,8 @@ type Link struct {
 // String describes the link, for timelines.
 func (l Link) String() string {
 	switch {
-	case l.Cut:
-		return "cut"
+	case l.Broken:
+		return "broken"
 	case l.Firewall:
 		return "firewall"
 	case l == Link{}:
@@ -180,7 +180,7 @@ func (w *World) drops(from, to, dialler *Machine) bool {
 	if dialler == to {
 		acceptor = from
 	}
-	return from.off || to.off || w.link(from, to).Cut || w.link(dialler, acceptor).Firewall
+	return from.off || to.off || w.link(from, to).Broken || w.link(dialler, acceptor).Firewall
 }
 
 // delay draws the transit time of a packet.

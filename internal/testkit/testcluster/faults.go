@@ -19,11 +19,11 @@ func (c *Cluster) Machine(n *node.Node) *sim.Machine {
 	return c.host(n).machine
 }
 
-// Kill cuts a node's power: what it has not synced may be gone, and its peers get no answer. It takes a
+// Kill is a power failure of a node: what it has not synced may be gone, and its peers get no answer. It takes a
 // nanosecond, and may be called from a failpoint.
 func (c *Cluster) Kill(n *node.Node) {
 	c.t.Helper()
-	c.end("cut the power of", n, c.Machine(n).PowerCut)
+	c.end("power off", n, c.Machine(n).PowerOff)
 }
 
 // Crash is kill -9: the node loses no write, and its connections are reset.
@@ -92,8 +92,8 @@ func (c *Cluster) SetLink(from, to *node.Node, l sim.Link) {
 // Cut loses all packets between two nodes.
 func (c *Cluster) Cut(a, b *node.Node) {
 	c.t.Helper()
-	c.SetLink(a, b, sim.Link{Cut: true})
-	c.SetLink(b, a, sim.Link{Cut: true})
+	c.SetLink(a, b, sim.Link{Broken: true})
+	c.SetLink(b, a, sim.Link{Broken: true})
 }
 
 // CutOneWay keeps one node from reaching another, as a firewall would. The connections that the other dials work.
@@ -102,7 +102,7 @@ func (c *Cluster) CutOneWay(from, to *node.Node) {
 	c.SetLink(from, to, sim.Link{Firewall: true})
 }
 
-// Isolate cuts the given nodes off from all others that run. Clients still reach them.
+// Isolate disconnects the given nodes from all others that run. Clients still reach them.
 func (c *Cluster) Isolate(side ...*node.Node) {
 	c.t.Helper()
 	for _, other := range c.Others(side...) {
@@ -150,16 +150,16 @@ const (
 
 // Faults are those that random runs choose from.
 var Faults = []Fault{
-	{"power cut", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Kill(v) }},
+	{"power failure", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Kill(v) }},
 	{"kill -9", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Crash(v) }},
 	{"stop", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { _ = c.TryStop(v) }}, // its disk may be failing
 	{"pause", Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Pause(v) }},
 	{"isolation", Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Isolate(v) }},
 	{"no connections in", Fails, true, linksOf(sim.Link{Firewall: true}, sim.Link{})},
 	{"no connections out", Hinders, true, linksOf(sim.Link{}, sim.Link{Firewall: true})},
-	{"no packets in", Fails, true, linksOf(sim.Link{Cut: true}, sim.Link{})},
-	{"no packets out", Fails, true, linksOf(sim.Link{}, sim.Link{Cut: true})},
-	{"cut link", Hinders, true, oneLink((*Cluster).Cut)},
+	{"no packets in", Fails, true, linksOf(sim.Link{Broken: true}, sim.Link{})},
+	{"no packets out", Fails, true, linksOf(sim.Link{}, sim.Link{Broken: true})},
+	{"broken link", Hinders, true, oneLink((*Cluster).Cut)},
 	{"one-way link", Hinders, true, oneLink((*Cluster).CutOneWay)},
 	{"stalling process", Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		c.Stutter(v, Between(r, 50*time.Millisecond, 700*time.Millisecond), Between(r, 25*time.Millisecond, 300*time.Millisecond))
@@ -194,16 +194,16 @@ var Faults = []Fault{
 		nodes := shuffled(r, c.Nodes())
 		c.Isolate(nodes[:len(nodes)/2]...)
 	}},
-	{"random cuts", Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
+	{"random broken links", Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
 		for _, from := range c.Nodes() {
 			for _, to := range c.Others(from) {
 				if r.IntN(3) == 0 {
-					c.SetLink(from, to, Pick(r, []sim.Link{{Cut: true}, {Firewall: true}, {Loss: 0.3}}))
+					c.SetLink(from, to, Pick(r, []sim.Link{{Broken: true}, {Firewall: true}, {Loss: 0.3}}))
 				}
 			}
 		}
 	}},
-	{"power cut of all", Disrupts, false, onAll((*Cluster).Kill)},
+	{"power failure of all", Disrupts, false, onAll((*Cluster).Kill)},
 	{"all disks full", Disrupts, false, onAll((*Cluster).FillDisk)},
 }
 
@@ -218,11 +218,11 @@ func linksOf(in, out sim.Link) func(*Cluster, *rand.Rand, *node.Node) {
 	}
 }
 
-func oneLink(cut func(c *Cluster, a, b *node.Node)) func(*Cluster, *rand.Rand, *node.Node) {
+func oneLink(disconnect func(c *Cluster, a, b *node.Node)) func(*Cluster, *rand.Rand, *node.Node) {
 	return func(c *Cluster, r *rand.Rand, v *node.Node) {
 		if others := c.Others(v); len(others) > 0 {
 			ends := shuffled(r, []*node.Node{v, Pick(r, others)})
-			cut(c, ends[0], ends[1])
+			disconnect(c, ends[0], ends[1])
 		}
 	}
 }

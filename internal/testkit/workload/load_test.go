@@ -20,10 +20,10 @@ func TestLoadThroughAPowerCut(t *testing.T) {
 				t.Errorf("%s fails in a healthy cluster: %s", kind, s.FirstError)
 			}
 		}
-		n, cut := c.Node(0), l.Mark()
+		n, killed := c.Node(0), l.Mark()
 		c.Kill(n)
 		time.Sleep(3 * time.Second)
-		if s := l.Since(cut, NotAt(n)); len(s) != len(Kinds) {
+		if s := l.Since(killed, NotAt(n)); len(s) != len(Kinds) {
 			t.Errorf("only %d of %d kinds go on: %v", len(s), len(Kinds), s)
 		}
 		c.Restart(n)

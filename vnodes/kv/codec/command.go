@@ -132,7 +132,7 @@ func (c *Command) setValue(b []byte) (ok bool, err error) {
 	if c.Context, err = ReadContext(b[2:n]); err != nil {
 		return false, err
 	}
-	e, ok := cutEnvelope(b[n:])
+	e, ok := parseEnvelope(b[n:])
 	c.Expires = e.Expires
 	c.Value = e.Value
 	c.Hash = e.Hash

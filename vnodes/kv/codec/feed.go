@@ -252,7 +252,7 @@ func AppendFeedHead(dst []byte, h *FeedHead) []byte {
 
 // ParseFeedHead reads the result of AppendFeedHead.
 func ParseFeedHead(b []byte) (FeedHead, error) {
-	e, _ := cutEnvelope(b)
+	e, _ := parseEnvelope(b)
 	d := decoder{rest: e.Value}
 	h := FeedHead{Until: e.Expires, ID: d.uvarint(), Next: d.uvarint(), Due: d.uvarint(), Renewals: d.uvarint()}
 	h.Scan = d.rest

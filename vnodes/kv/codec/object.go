@@ -235,14 +235,14 @@ func appendValue(dst []byte, live bool, e *Envelope) []byte {
 // value undoes appendValue.
 func (d *decoder) value() (e Envelope, live bool) {
 	if n := d.fixed(4); n > 0 {
-		e, live = cutEnvelope(d.take(n - 1))
+		e, live = parseEnvelope(d.take(n - 1))
 		d.require(live)
 	}
 	return e, live
 }
 
-// cutObject parses an Object that fills b, and checks that it is in normal form.
-func cutObject(b []byte) (o Object, ok bool) {
+// parseObject parses an Object that fills b, and checks that it is in normal form.
+func parseObject(b []byte) (o Object, ok bool) {
 	d := decoder{rest: b}
 	d.require(d.fixed(1) == objectMark)
 	o.Base.Stamp = d.stamp()

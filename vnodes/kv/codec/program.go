@@ -169,7 +169,7 @@ func CutWrite(b []byte) (w Write, rest []byte, ok bool) {
 	w.KeptExpiry = bytes.HasPrefix(d.rest, longZero)
 	w.Deleted = d.flag()
 	w.Event = string(d.bytes())
-	w.Envelope, ok = cutEnvelope(d.bytes())
+	w.Envelope, ok = parseEnvelope(d.bytes())
 	return w, d.rest, ok
 }
 

@@ -139,12 +139,12 @@ func ParseResult(b []byte) (Result, error) {
 		ok = len(rest) == 0
 	case Live:
 		var e Envelope
-		e, ok = cutEnvelope(rest)
+		e, ok = parseEnvelope(rest)
 		r.Expires = e.Expires
 		r.Value = e.Value
 		r.Hash = e.Hash
 	case Versions:
-		r.Object, ok = cutObject(rest)
+		r.Object, ok = parseObject(rest)
 	}
 	if !ok {
 		return Result{}, errReply("result", b)

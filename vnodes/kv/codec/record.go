@@ -65,14 +65,14 @@ func AppendEnvelope(dst []byte, e *Envelope) []byte {
 
 // ParseEnvelope reads a stored value.
 func ParseEnvelope(b []byte) (Envelope, error) {
-	e, ok := cutEnvelope(b)
+	e, ok := parseEnvelope(b)
 	if !ok {
 		return Envelope{}, wire.Errorf(wire.Corrupt, "a stored value of %d bytes does not parse", len(b))
 	}
 	return e, nil
 }
 
-func cutEnvelope(b []byte) (Envelope, bool) {
+func parseEnvelope(b []byte) (Envelope, bool) {
 	switch {
 	case len(b) >= 1 && b[0]&^flagHash == 0:
 		return Envelope{Value: b[1:], Hash: b[0]&flagHash != 0}, true
@@ -169,7 +169,7 @@ func (r *Stored) Object() (Object, error) {
 		e, err := ParseEnvelope(r.Value)
 		return Object{Base: Base{Stamp: r.Stamp, Live: true, Envelope: e}}, err
 	}
-	o, ok := cutObject(r.Value)
+	o, ok := parseObject(r.Value)
 	if !ok || o.Empty() != r.Deleted {
 		return o, wire.Errorf(wire.Corrupt, "a stored object of %d bytes does not parse", len(r.Value))
 	}
@@ -191,7 +191,7 @@ func StoredObject(stamp wire.Stamp, o *Object) Stored {
 // Expires is when the first value of r expires, as an Envelope's Expires; 0 for never.
 func (r *Stored) Expires() uint64 {
 	if !r.IsObject() {
-		e, _ := cutEnvelope(r.Value)
+		e, _ := parseEnvelope(r.Value)
 		return e.Expires
 	}
 	o, err := r.Object()

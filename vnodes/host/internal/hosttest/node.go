@@ -162,7 +162,7 @@ func (n *Node) Crash() {
 	if m := n.disconnect(); m != nil {
 		n.Log.dead.Store(true)
 		defer n.Log.dead.Store(false)
-		cleanUp := n.PowerCut()
+		cleanUp := n.PowerOff()
 		_ = m.Close() // its files fail
 		n.streams.Wait()
 		cleanUp()

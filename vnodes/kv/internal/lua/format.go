@@ -31,7 +31,7 @@ func stringFormat(c Call) []Value {
 		arg++
 		c.Require(arg <= len(c.Args), arg, "no value")
 		var d directive
-		d, format = c.cutDirective(format)
+		d, format = c.parseDirective(format)
 		switch d.verb {
 		case 'c':
 			out.Add(CString(d.pad("", string([]byte{byte(Int32(c.Number(arg)))}), false)))
@@ -49,7 +49,7 @@ func stringFormat(c Call) []Value {
 	}
 }
 
-func (c Call) cutDirective(s string) (d directive, rest string) {
+func (c Call) parseDirective(s string) (d directive, rest string) {
 	const flags = "-+ #0"
 	n := leading(s, flags)
 	d.flags = s[:n]

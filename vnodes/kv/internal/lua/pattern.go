@@ -95,7 +95,7 @@ func (m *Machine) compilePattern(subject, text string, mayAnchor bool) *pattern 
 	}
 	for text != "" {
 		var t term
-		t, text = p.cutTerm(text)
+		t, text = p.parseTerm(text)
 		p.terms = append(p.terms, t)
 	}
 	return p
@@ -105,7 +105,7 @@ func malformedTerm(problem string) (t term, rest string) {
 	return term{op: malformed, text: problem}, ""
 }
 
-func (p *pattern) cutTerm(text string) (t term, rest string) {
+func (p *pattern) parseTerm(text string) (t term, rest string) {
 	t.op, rest = text[0], text[1:]
 	switch {
 	case text == "$":
@@ -137,7 +137,7 @@ func (p *pattern) cutTerm(text string) (t term, rest string) {
 		if !strings.HasPrefix(text, "%f[") {
 			return malformedTerm("missing '[' after '%f' in pattern")
 		}
-		t, rest = cutSet(text[2:])
+		t, rest = parseSet(text[2:])
 		if t.op == once {
 			t.op = 'f'
 		}
@@ -148,7 +148,7 @@ func (p *pattern) cutTerm(text string) (t term, rest string) {
 			return malformedTerm("invalid capture index")
 		}
 	default:
-		t, rest = cutSet(text)
+		t, rest = parseSet(text)
 		if rest != "" && strings.Contains("*+-?", rest[:1]) {
 			t.op, rest = rest[0], rest[1:]
 		}
@@ -156,8 +156,8 @@ func (p *pattern) cutTerm(text string) (t term, rest string) {
 	return t, rest
 }
 
-// cutSet reads what matches a single byte.
-func cutSet(text string) (t term, rest string) {
+// parseSet reads what matches a single byte.
+func parseSet(text string) (t term, rest string) {
 	switch text[0] {
 	case '.':
 		t.set.invert()
@@ -168,14 +168,14 @@ func cutSet(text string) (t term, rest string) {
 		}
 		t.set.addEscape(text[0])
 	case '[':
-		return cutBrackets(text[1:])
+		return parseBrackets(text[1:])
 	default:
 		t.set.addRange(text[0], text[0])
 	}
 	return t, text[1:]
 }
 
-func cutBrackets(text string) (t term, rest string) {
+func parseBrackets(text string) (t term, rest string) {
 	text, negated := strings.CutPrefix(text, "^")
 	end := 0
 	for closed := false; !closed; closed = text[end] == ']' {

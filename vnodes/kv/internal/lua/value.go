@@ -154,14 +154,14 @@ var (
 
 // parseNumber converts a numeral, which may have spaces around it.
 func parseNumber(s string) (float64, bool) {
-	n, rest, ok := CutNumber(strings.TrimLeft(s, spaces))
+	n, rest, ok := ParseNumberPrefix(strings.TrimLeft(s, spaces))
 	return n, ok && strings.TrimLeft(rest, spaces) == ""
 }
 
-// CutNumber reads the longest number at the start of s, like C's strtod: decimal even with leading
+// ParseNumberPrefix reads the longest number at the start of s, like C's strtod: decimal even with leading
 // zeros, hexadecimal after 0x, inf or nan.
-func CutNumber(s string) (n float64, rest string, ok bool) {
-	body, negative := cutSign(s)
+func ParseNumberPrefix(s string) (n float64, rest string, ok bool) {
+	body, negative := parseSign(s)
 	switch {
 	case hasPrefixFold(body, "infinity"):
 		n, rest = math.Inf(1), body[len("infinity"):]
@@ -193,7 +193,7 @@ func CutNumber(s string) (n float64, rest string, ok bool) {
 	return n, rest, true
 }
 
-func cutSign(s string) (rest string, negative bool) {
+func parseSign(s string) (rest string, negative bool) {
 	if s != "" && (s[0] == '+' || s[0] == '-') {
 		return s[1:], s[0] == '-'
 	}
@@ -221,7 +221,7 @@ func exponent(s, mark string) int {
 	if !hasPrefixFold(s, mark) {
 		return 0
 	}
-	rest, _ := cutSign(s[1:])
+	rest, _ := parseSign(s[1:])
 	if n := leading(rest, digits); n > 0 {
 		return len(s) - len(rest) + n
 	}
@@ -240,7 +240,7 @@ func skipPayload(s string) string {
 
 // parseInteger converts a numeral in the given base like C's strtoul: a negative number wraps around.
 func parseInteger(s string, base int) (float64, bool) {
-	s, negative := cutSign(strings.Trim(s, spaces))
+	s, negative := parseSign(strings.Trim(s, spaces))
 	if base == 16 && hasPrefixFold(s, "0x") {
 		s = s[2:]
 	}

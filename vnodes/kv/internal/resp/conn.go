@@ -69,7 +69,7 @@ type conn struct {
 	quit    bool        // close after the pending replies
 
 	session *auth.Session             // the authenticated client; nil without security
-	authBy  atomic.Pointer[time.Time] // when it is cut off unless it authenticates; nil if it has
+	authBy  atomic.Pointer[time.Time] // when it is disconnected unless it authenticates; nil if it has
 }
 
 // request is one command on its way.

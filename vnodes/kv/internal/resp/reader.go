@@ -75,14 +75,14 @@ func (in *reader) command(buf *buffer) ([][]byte, error) {
 func (in *reader) buffered(buf *buffer) (args [][]byte, ok bool) {
 	const few = 16
 	input, _ := in.r.Peek(in.r.Buffered())
-	n, rest := cutLength(input, '*')
+	n, rest := parseShortLength(input, '*')
 	if n <= 0 || n > few {
 		return nil, false
 	}
 	args = slices.Grow(buf.args[:0], n)
 	total := 0
 	for range n {
-		size, b := cutLength(rest, '$')
+		size, b := parseShortLength(rest, '$')
 		if size < 0 || len(b) < size+2 || b[size] != '\r' || b[size+1] != '\n' {
 			return nil, false
 		}
@@ -104,8 +104,8 @@ func (in *reader) buffered(buf *buffer) (args [][]byte, ok bool) {
 	return args, true
 }
 
-// cutLength reads a line of kind and up to five digits; n is -1 if b does not begin with one.
-func cutLength(b []byte, kind byte) (n int, rest []byte) {
+// parseShortLength reads a line of kind and up to five digits; n is -1 if b does not begin with one.
+func parseShortLength(b []byte, kind byte) (n int, rest []byte) {
 	i := 1
 	for ; i < min(len(b), 6) && '0' <= b[i] && b[i] <= '9'; i++ {
 		n = 10*n + int(b[i]-'0')
@@ -217,7 +217,7 @@ func parseLength(b []byte, most int, msg string) (int, error) {
 	return n, nil
 }
 
-// splitInline cuts a command typed by hand into its words. Quotes keep spaces;
+// splitInline splits a command typed by hand into its words. Quotes keep spaces;
 // within double ones, \n \r \t \\ \" \xHH stand for bytes.
 func splitInline(line []byte) (args [][]byte, err error) {
 	for {

@@ -99,8 +99,8 @@ func Serve(ctx context.Context, ln net.Listener, kv *caller.Caller, store Store,
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	running, cut := context.WithCancel(context.WithoutCancel(ctx))
-	defer cut()
+	running, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
 	s := &server{
 		kv: kv, store: store, cfg: cfg, commands: commandTable(), started: cfg.Now(), ctx: running, stopping: make(chan struct{}),
 		slots: make(chan struct{}, MaxInFlight), conns: map[*conn]struct{}{},
@@ -113,15 +113,15 @@ func Serve(ctx context.Context, ln net.Listener, kv *caller.Caller, store Store,
 		s.take(nc)
 	}
 	close(s.stopping) // after ln is closed, so that a disconnected client cannot reconnect here
-	s.end(cut)
+	s.end(abort)
 	return err
 }
 
-// end waits for all connections. Those that do not end by themselves are cut.
-func (s *server) end(cut context.CancelFunc) {
+// end waits for all connections. Those that do not end by themselves are closed.
+func (s *server) end(abort context.CancelFunc) {
 	s.eachConn(func(c *conn) { _ = c.nc.SetReadDeadline(time.Now()) }) // wakes its reader
 	late := time.AfterFunc(StopTimeout, func() {
-		cut()
+		abort()
 		s.eachConn(func(c *conn) { socket.Abort(c.nc) })
 	})
 	defer late.Stop()

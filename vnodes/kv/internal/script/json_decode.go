@@ -147,7 +147,7 @@ func (d *jsonDecoder) number(s string) (name string, v lua.Value) {
 	if !standard && !(lenient && nonStandard(s)) {
 		return "invalid token", nil
 	}
-	n, rest, ok := lua.CutNumber(s)
+	n, rest, ok := lua.ParseNumberPrefix(s)
 	if !ok || !lenient && nonStandard(s) {
 		return "invalid number", nil
 	}
@@ -178,7 +178,7 @@ func (d *jsonDecoder) quoted() jsonToken {
 			d.at++
 			return jsonToken{quotedText, start, out.String()}
 		case strings.HasPrefix(rest, `\u`):
-			r, size := cutCodePoint(rest)
+			r, size := parseCodePoint(rest)
 			if size == 0 {
 				return jsonToken{name: "invalid unicode escape code", at: d.at}
 			}
@@ -193,8 +193,8 @@ func (d *jsonDecoder) quoted() jsonToken {
 	}
 }
 
-// cutCodePoint reads a \uXXXX, or two of them for a surrogate pair. The size is 0 if they are malformed.
-func cutCodePoint(s string) (r rune, size int) {
+// parseCodePoint reads a \uXXXX, or two of them for a surrogate pair. The size is 0 if they are malformed.
+func parseCodePoint(s string) (r rune, size int) {
 	const length = len(`\u0000`)
 	unit := func(s string) rune {
 		if len(s) >= length && strings.HasPrefix(s, `\u`) {

@@ -54,7 +54,7 @@ func Compile(b *Budget, source []byte) (*Script, error) {
 		return nil, err
 	}
 	s := &Script{SHA: sha, Source: bytes.Clone(source)}
-	body, err := s.cutShebang(string(source))
+	body, err := s.parseShebang(string(source))
 	if err != nil {
 		return nil, err
 	}
@@ -69,8 +69,8 @@ func Compile(b *Budget, source []byte) (*Script, error) {
 // redisError is an error in Redis' words.
 func redisError(text string) error { return errors.New(oneLine(text)) }
 
-// cutShebang reads a first line such as "#!lua flags=no-writes". The body keeps its line numbers.
-func (s *Script) cutShebang(source string) (body string, err error) {
+// parseShebang reads a first line such as "#!lua flags=no-writes". The body keeps its line numbers.
+func (s *Script) parseShebang(source string) (body string, err error) {
 	s.Declared = strings.HasPrefix(source, "#!")
 	if !s.Declared {
 		return source, nil

@@ -178,7 +178,7 @@ func structUnpack(c lua.Call) (values []lua.Value) {
 		case 'x':
 		case 'c':
 			if size == 0 {
-				values, size = cutSize(c, values)
+				values, size = popSize(c, values)
 				require(size)
 			}
 			values = append(values, data[at:at+size])
@@ -197,8 +197,8 @@ func structUnpack(c lua.Call) (values []lua.Value) {
 	return append(values, float64(int64(at+1)))
 }
 
-// cutSize removes the last value, which is the size of a c0.
-func cutSize(c lua.Call, values []lua.Value) (rest []lua.Value, size uint64) {
+// popSize removes the last value, which is the size of a c0.
+func popSize(c lua.Call, values []lua.Value) (rest []lua.Value, size uint64) {
 	if last := len(values) - 1; last >= 0 {
 		if n, ok := lua.ToNumber(values[last]); ok {
 			return values[:last], lua.Uint64(n)

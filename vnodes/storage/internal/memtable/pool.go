@@ -27,7 +27,7 @@ type Pool struct {
 	mu      sync.Mutex
 	free    [][]byte // unused, possibly resident
 	empty   [][]byte // unused, released to the system
-	regions [][]byte // the mappings that blocks are cut from
+	regions [][]byte // the mappings that blocks are taken from
 
 	large map[*byte][]byte // in use, by address
 	spare map[int][][]byte // not in use, by length

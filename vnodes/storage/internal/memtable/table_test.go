@@ -85,7 +85,7 @@ func TestTableLikeModel(t *testing.T) {
 				}
 				p.Read(&tab, from, record.Ascending, durable, 256, 256<<10)
 				if !p.Truncated && len(p.Items) != len(want) || p.Truncated && len(p.Items) == 0 {
-					rt.Fatalf("%d of %d keys, cut %v", len(p.Items), len(want), p.Truncated)
+					rt.Fatalf("%d of %d keys, truncated %v", len(p.Items), len(want), p.Truncated)
 				}
 				for i, k := range p.Items {
 					got, err := record.Parse(k.Key, k.Stored)
