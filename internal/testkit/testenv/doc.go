@@ -1,0 +1,2 @@
+// Package testenv decides which tests run in which build, and where they keep their files.
+package testenv
