@@ -19,7 +19,7 @@ import (
 // A moment with a backlog of messages, some from before a resize, is restored over the cluster that has run them since.
 func TestMessagesOfAMomentKeepTheirOrder(t *testing.T) {
 	testenv.Slow(t)
-	const each = 2000 // more than one command of a restore has
+	const each = 4000 // more than one command of a restore has
 	type count struct{ Last, Wrong int }
 	var (
 		mail   = typed.Command[int, struct{}]{Service: "post", Name: "mail"}
@@ -27,6 +27,7 @@ func TestMessagesOfAMomentKeepTheirOrder(t *testing.T) {
 		look   = typed.Query[struct{}, count]{Service: "post", Name: "look"}
 		counts typed.Records[count]
 		delay  atomic.Int64
+		runs   atomic.Int64
 	)
 	methods := typed.Methods{
 		mail.By(func(tx *ringcore.Tx, after int) (_ struct{}, err error) {
@@ -36,6 +37,7 @@ func TestMessagesOfAMomentKeepTheirOrder(t *testing.T) {
 			return struct{}{}, err
 		}),
 		take.By(func(tx *ringcore.Tx, no int) (struct{}, error) {
+			runs.Add(1)
 			time.Sleep(time.Duration(delay.Load()))
 			c, _, err := counts.Get(tx, tx.Key())
 			if no != c.Last+1 {
@@ -71,10 +73,14 @@ func TestMessagesOfAMomentKeepTheirOrder(t *testing.T) {
 		delay.Store(0)
 		wantAll()
 
+		runs.Store(0)
 		client := a.BackupClient()
 		chain, err := restore.Into(client).Flatten(t.Context(), a.archive(), plan, store.Folder{Store: &store.Spool{Memory: store.SpoolMemory}})
 		a.Must(err)
 		a.Must(restore.Into(client).Partitions(t.Context(), chain, []string{post.Name}))
 		wantAll()
+		if runs.Load() < each {
+			t.Errorf("the restore has brought back only %d messages", runs.Load())
+		}
 	})
 }
