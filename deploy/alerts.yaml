@@ -1,4 +1,4 @@
-# Alert rules for Prometheus; what to do is in each one's description, and in docs/operate/operations.md.
+# Alert rules for Prometheus; what to do is in each one's description, and in docs/operate/playbooks.md.
 groups:
   - name: ringcore
     rules:

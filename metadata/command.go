@@ -9,7 +9,7 @@ import (
 )
 
 // The versions of Command. A command stays in raft's log, and every node must apply it
-// identically: see the rules in docs/versions.md.
+// identically: see the rules in docs/maintainers/compatibility.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
 	newestCommand  = 7 // of those that this version understands, and of State.Format

@@ -7,28 +7,29 @@ import (
 	"testing"
 )
 
-// Each procedure and playbook names a test that performs it, and each playbook has all its parts.
+// Each procedure and playbook has a test in docs/maintainers/evidence.md, and each playbook has all its parts.
 func TestDocPlaybooks(t *testing.T) {
-	page := docPages(t)[filepath.Join("docs", "operate", "operations.md")]
-	tested := regexp.MustCompile("\\*Tested by\\*\\s`(Test|make )")
+	pages := docPages(t)
+	evidence := pages[filepath.Join("docs", "maintainers", "evidence.md")]
 	for _, want := range []struct {
-		section string
-		least   int
-		parts   []string
+		page  string
+		least int
+		parts []string
 	}{
-		{"Changing the cluster", 5, nil},
-		{"Playbooks", 8, []string{"**Symptom.**", "**Check.**", "**Fix.**", "`ringcore"}},
+		{"cluster.md", 5, nil},
+		{"upgrade.md", 4, nil},
+		{"playbooks.md", 8, []string{"**Symptom.**", "**Check.**", "**Fix.**", "`ringcore"}},
 	} {
-		_, section, _ := strings.Cut(page, "\n## "+want.section+"\n")
-		section, _, _ = strings.Cut(section, "\n## ")
-		books := strings.Split(section, "\n### ")[1:]
+		books := strings.Split(pages[filepath.Join("docs", "operate", want.page)], "\n## ")[1:]
 		if len(books) < want.least {
-			t.Errorf("%q has only %d entries", want.section, len(books))
+			t.Errorf("%s has only %d entries", want.page, len(books))
 		}
 		for _, book := range books {
 			title, text, _ := strings.Cut(book, "\n")
-			if !tested.MatchString(text) {
-				t.Errorf("%q names no test", title)
+			link := "(../operate/" + want.page + "#" + anchorsOf("# " + title)[0] + ")"
+			tested := regexp.MustCompile(regexp.QuoteMeta(link) + ".*`(Test|make )")
+			if !tested.MatchString(evidence) {
+				t.Errorf("evidence.md names no test for %q", title)
 			}
 			for _, part := range want.parts {
 				if !strings.Contains(text, part) {

@@ -59,7 +59,7 @@ func TestDocGoNames(t *testing.T) {
 func TestDocUpgradeFlags(t *testing.T) {
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
 	new(ringcore.Config).Flags(fs)
-	_, steps, _ := strings.Cut(docPages(t)[filepath.Join("docs", "versions.md")], "## Upgrading\n\n")
+	_, steps, _ := strings.Cut(docPages(t)[filepath.Join("docs", "operate", "upgrade.md")], "## Upgrade Ringcore\n\n")
 	steps, _, _ = strings.Cut(steps, "\n\n")
 	flags := regexp.MustCompile("`--([a-z-]+)").FindAllStringSubmatch(steps, -1)
 	if len(flags) == 0 {
@@ -67,7 +67,7 @@ func TestDocUpgradeFlags(t *testing.T) {
 	}
 	for _, m := range flags {
 		if fs.Lookup(m[1]) == nil {
-			t.Errorf("versions.md advises --%s, which Config.Flags lacks", m[1])
+			t.Errorf("upgrade.md advises --%s, which Config.Flags lacks", m[1])
 		}
 	}
 }

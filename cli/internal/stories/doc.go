@@ -1,3 +1,3 @@
 // Package stories holds stories about an operator who restores, promotes and rehearses with the command line, as
-// docs/operate/disaster-recovery.md shows it.
+// docs/operate shows it.
 package stories

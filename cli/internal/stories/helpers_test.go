@@ -101,10 +101,10 @@ func archived() string {
 	return time.Now().UTC().Format(time.RFC3339Nano)
 }
 
-// documented returns the command lines that a section of the manual shows.
-func documented(t *testing.T, heading string) (lines []string) {
+// documented returns the command lines that a section of a page in docs/operate shows.
+func documented(t *testing.T, file, heading string) (lines []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operate", "disaster-recovery.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operate", file))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestDocumentedUndoTouchesOnlyWhatWasLost(t *testing.T) {
 		a.bank.want(t, 3, 3)
 
 		here := strings.NewReplacer("ringcore ", "", "s3://backups/shop", "URL", `"10m ago"`, at, "09:14:02", at)
-		for _, line := range documented(t, "Undo a mistake") {
+		for _, line := range documented(t, "restore.md", "Undo a mistake") {
 			a.ok(here.Replace(line))
 		}
 		time.Sleep(2 * time.Second)

@@ -19,7 +19,7 @@ func TestDocumentedDrill(t *testing.T) {
 	simulate(t, false, func(t *testing.T, a *site) {
 		b := a.another()
 		here := strings.NewReplacer("ringcore ", "", "archive", "URL", "$A", a.endpoint, "$B", b.endpoint)
-		for _, line := range documented(t, "The drill") {
+		for _, line := range documented(t, "disaster-recovery.md", "The drill") {
 			command, background := strings.CutSuffix(here.Replace(line), "&")
 			switch {
 			case strings.HasPrefix(line, "kill"):
@@ -121,7 +121,7 @@ func TestRehearsalLeavesProductionAlone(t *testing.T) {
 		a.openLot("lamp", 10*time.Second)
 		a.Put("k", "1")
 		here := strings.NewReplacer("ringcore ", "", "s3://backups/shop", "URL")
-		for _, line := range documented(t, "Rehearse a promotion") {
+		for _, line := range documented(t, "standby.md", "Rehearse a promotion") {
 			if command, background := strings.CutSuffix(here.Replace(line), "&"); background {
 				b.start(command)
 			} else {
