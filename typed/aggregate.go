@@ -37,7 +37,7 @@ type Aggregate[A, R any] struct {
 // on nothing but its arguments, and several may run at a time. Deleted records never reach it.
 // key and r are valid only during the call, so the result must not share their memory.
 func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, bool, error)) Method {
-	return Method{kind: aggregate, name: g.Name, takes: parameterOf[A](g.Codec), endpoint: g.endpoint, accumulate: func(body []byte) (accumulator, error) {
+	return Method{kind: aggregate, name: g.Name, service: g.Service, takes: parameterOf[A](g.Codec), endpoint: g.endpoint, accumulate: func(body []byte) (accumulator, error) {
 		args, err := arguments[A](g.Codec, body)
 		if err != nil {
 			return accumulator{}, err

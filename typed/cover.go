@@ -41,7 +41,7 @@ func (c Cover[A, T]) By(fn func(args A, key []byte, r ringcore.Record) (T, bool,
 // each emits an item for every record. An item starts out as deleted, which hides older
 // versions on other replicas; fill completes it unless the record is a tombstone.
 func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore.Item, error)) Method {
-	return Method{kind: cover, name: c.Name, takes: parameterOf[A](c.Codec), endpoint: c.endpoint, cover: func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
+	return Method{kind: cover, name: c.Name, service: c.Service, takes: parameterOf[A](c.Codec), endpoint: c.endpoint, cover: func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
 		args, err := arguments[A](c.Codec, body)
 		if err != nil {
 			return err

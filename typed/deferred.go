@@ -85,7 +85,7 @@ type Task[A, R any] struct {
 // give run.ID to the other system as an idempotency key. An error has it tried again, ten times in about ten
 // minutes, unless it is [Permanent]. It must return when ctx ends, which is when the node no longer leads.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
-	m := Method{kind: task, name: t.Name, takes: parameterOf[A](t.Codec)}
+	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.task = func(ctx context.Context, run Run, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
 		if err != nil {

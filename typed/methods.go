@@ -16,6 +16,9 @@ import (
 // Method is a command, query, coverage query or aggregate with the function that does it. By makes one.
 type Method struct {
 	kind, name string
+	service    string   // that of its declaration
+	listedIn   string   // set by Service
+	state      *storing // of the key, if it is known
 	takes      parameter
 	blind      bool
 	internal   bool
@@ -41,6 +44,8 @@ const (
 	cover     = "coverage query"
 	aggregate = "aggregate"
 	task      = "task"
+
+	capability = "capability"
 )
 
 // Methods are the vnode of an exact service. Embed them in a type that does more. A node does not start if two of
@@ -104,6 +109,9 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 func (m Methods) CheckMethods() error {
 	seen := make(map[[2]string]bool)
 	for i := range m {
+		if err := m[i].checkListing(); err != nil {
+			return err
+		}
 		id := [2]string{m[i].kind, m[i].name}
 		if seen[id] && m[i].kind != "" {
 			return fmt.Errorf("the %s %q is implemented twice, and only the first would ever run: remove one, or give it another Name", m[i].kind, m[i].name)

@@ -24,30 +24,43 @@ func (s Records[T]) Get(tx *ringcore.Tx, key []byte) (v T, ok bool, err error) {
 	if !ok {
 		return v, false, tx.Err()
 	}
+	v, err = s.decode(tx, key, b)
+	return v, err == nil, err
+}
+
+// decode reads b, the value under key.
+func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
 	values := storingOf[T](s.Codec)
 	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
 	if err != nil {
 		failure := newUndecodable(v, err)
 		location{key: string(key)}.warn(tx, jsoncodec.UndecodableKind, "", failure.coded.Message+jsoncodec.UndecodableAdvice)
-		return v, false, inRecord(key, failure)
+		return v, inRecord(key, failure)
 	}
 	if suspect {
 		values.noteRead(tx, location{key: string(key)}, b)
 	}
-	return v, true, nil
+	return v, nil
 }
 
 // Put stores v under key, which should be tx.Key().
 func (s Records[T]) Put(tx *ringcore.Tx, key []byte, v T) error {
-	b, err := or(s.Codec).Marshal(v)
+	b, err := s.encode(tx, key, v)
 	if err != nil {
 		return err
 	}
-	if values := storingOf[T](s.Codec); values.shape.Suspected() {
-		b = values.keep(tx, location{key: string(key)}, b)
-	}
 	tx.Put(key, b)
 	return tx.Err()
+}
+
+// encode returns what to store for v under key.
+func (s Records[T]) encode(tx *ringcore.Tx, key []byte, v T) ([]byte, error) {
+	values := storingOf[T](s.Codec)
+	b, err := values.marshal(v)
+	if err == nil && values.shape.Suspected() {
+		b = values.keep(tx, location{key: string(key)}, b)
+	}
+	return b, err
 }
 
 // Parse is a record's value as a T, for coverage queries and merges. What it cannot

@@ -59,7 +59,18 @@ type Command[A, R any] struct {
 // By says which function does the command. It runs alone in its vnode, and its writes are
 // durable before the reply leaves; an error undoes them.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: command, name: c.Name, takes: parameterOf[A](c.Codec), blind: c.Blind, internal: c.Internal, keepReply: c.KeepReply, endpoint: c.endpoint, run: by(c.Codec, fn)}
+	return Method{
+		kind:      command,
+		name:      c.Name,
+		service:   c.Service,
+		state:     stateOf(fn),
+		takes:     parameterOf[A](c.Codec),
+		blind:     c.Blind,
+		internal:  c.Internal,
+		keepReply: c.KeepReply,
+		endpoint:  c.endpoint,
+		run:       by(c.Codec, fn),
+	}
 }
 
 // Call is the command as bytes: what Do sends, and a test hands to vnodetest.
@@ -95,7 +106,15 @@ type Query[A, R any] struct {
 
 // By says which function does the query. Several may run at a time.
 func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
-	return Method{kind: query, name: q.Name, takes: parameterOf[A](q.Codec), endpoint: q.endpoint, run: by(q.Codec, fn)}
+	return Method{
+		kind:     query,
+		name:     q.Name,
+		service:  q.Service,
+		state:    stateOf(fn),
+		takes:    parameterOf[A](q.Codec),
+		endpoint: q.endpoint,
+		run:      by(q.Codec, fn),
+	}
 }
 
 // Call is the query as bytes.

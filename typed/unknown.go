@@ -25,6 +25,8 @@ func storingOf[T any](c Codec) storing {
 	return s
 }
 
+func (s storing) marshal(v any) ([]byte, error) { return or(s.codec).Marshal(v) }
+
 // location is where a value is stored: in a record, or in an entry of one of the key's maps.
 type location struct {
 	inMap   bool
@@ -59,7 +61,7 @@ func (l location) warn(tx *ringcore.Tx, kind, field, text string) {
 // remembered is how many values a call remembers of those that it has read, and of those that it has added.
 const remembered = 16
 
-// trail is the Memo.Value of a call that has read values which may have unknown fields.
+// trail is what a call remembers of the values that may have unknown fields.
 type trail struct {
 	read     []sample // the first ones and the last
 	overflow bool     // there were more
@@ -73,17 +75,12 @@ type sample struct {
 	value []byte
 }
 
-func trailOf(tx *ringcore.Tx) *trail {
-	t, _ := tx.Memo().Value.(*trail)
-	return t
-}
-
 // noteRead remembers a value that may have unknown fields.
 func (s storing) noteRead(tx *ringcore.Tx, at location, value []byte) {
 	t := trailOf(tx)
 	if t == nil {
 		t = new(trail)
-		tx.Memo().Value = t
+		memoOf(tx).trail = t
 	}
 	if len(t.read) < remembered {
 		t.read = append(t.read, sample{s, at, bytes.Clone(value)})

@@ -52,7 +52,7 @@ func (c *core) capability(name string) int {
 	return last.versions[name]
 }
 
-// capabilities returns the built-in capabilities and c.Capabilities, capped by c.Hold.
+// capabilities returns the built-in capabilities, c.Capabilities and those of the services, capped by c.Hold.
 func (c *Config) capabilities() ([]metadata.Capability, error) {
 	all := append([]metadata.Capability{
 		metadata.Metadata(),
@@ -71,6 +71,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: jsoncall.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 	}, c.Capabilities...)
+	all = append(all, c.serviceCapabilities()...)
 	held := maps.Clone(c.Hold)
 	for i := range all {
 		k := &all[i]
@@ -92,6 +93,26 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		return nil, fmt.Errorf("hold %s: this version knows no such capability", name)
 	}
 	return all, nil
+}
+
+// serviceCapabilities returns those of typed.Capability. Several services may declare the same.
+func (c *Config) serviceCapabilities() []metadata.Capability {
+	var all []metadata.Capability
+	for _, s := range c.Services {
+		if s.New == nil {
+			continue // the host refuses it
+		}
+		vnode, ok := s.New(0).(interface{ DeclaredCapabilities() []string })
+		if !ok {
+			continue
+		}
+		for _, name := range vnode.DeclaredCapabilities() {
+			if k := (metadata.Capability{Name: name, Newest: 1}); !slices.Contains(all, k) {
+				all = append(all, k)
+			}
+		}
+	}
+	return all
 }
 
 // downgradePending reports whether the metadata still lists newer capabilities for this node than
