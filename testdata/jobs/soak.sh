@@ -15,7 +15,7 @@ job-sites() { ## two simulated sites through switch-overs and a disaster, under 
 	seeds "${ROUNDS:-200}" ./internal/stories/sites TestRandomSites
 }
 
-job-site-steps() { ## kill the archiver, the follower, a promotion and a restore at each of their steps; ten minutes
+job-site-steps() { ## kill the archiver, the importer, a promotion and a restore at each of their steps; ten minutes
 	tests TestKilledAtEachStep ./internal/stories/sites
 }
 

@@ -1,2 +1,2 @@
-// Package cuts holds stories about drains, whole backups and the rounds of an archive, and about messages that wait.
+// Package cuts holds stories about quiescing, whole backups and the rounds of an archive, and about messages that wait.
 package cuts

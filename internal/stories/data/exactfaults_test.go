@@ -48,7 +48,7 @@ func (k *counter) increment(ctx context.Context, cl *client.Client) (failure, wr
 
 // Power fails at each moment of a commit, again and again. No acknowledged increment is lost, and none counts twice.
 // While a majority has power, none fails or waits longer than a failover.
-func TestPowerCutInMidCommit(t *testing.T) {
+func TestPowerFailureInMidCommit(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
@@ -103,7 +103,7 @@ func TestPowerCutInMidCommit(t *testing.T) {
 	}
 }
 
-// The followers are a majority without the leader's disk. What they acknowledge outlives its power cut.
+// The followers are a majority without the leader's disk. What they acknowledge outlives its power failure.
 func TestLeaderWithABadDisk(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()

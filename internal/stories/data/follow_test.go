@@ -114,15 +114,15 @@ func (r *reader) want(item any, within time.Duration) {
 	select {
 	case got := <-r.got:
 		if got != fmt.Sprint(item) {
-			r.t.Fatalf("the follower got %q, want %q", got, fmt.Sprint(item))
+			r.t.Fatalf("the subscriber got %q, want %q", got, fmt.Sprint(item))
 		}
 	case <-time.After(within):
-		r.t.Fatalf("the follower did not get %v within %v", item, within)
+		r.t.Fatalf("the subscriber did not get %v within %v", item, within)
 	}
 }
 
-// followersEverywhere follows the record of the key through a client and through each node.
-func followersEverywhere(t *testing.T, c *cluster, nodes ...*node.Node) []*reader {
+// subscribersEverywhere follows the record of the key through a client and through each node.
+func subscribersEverywhere(t *testing.T, c *cluster, nodes ...*node.Node) []*reader {
 	all := []*reader{following(t, getRecord, typed.Client(c.Client(client.Config{})), "")}
 	for _, n := range nodes {
 		all = append(all, following(t, getRecord, n, ""))
@@ -137,7 +137,7 @@ func wantAll(readers []*reader, item any, within time.Duration) {
 	}
 }
 
-func wantFollowers(t *testing.T, c *cluster, want int) {
+func wantSubscribers(t *testing.T, c *cluster, want int) {
 	t.Helper()
 	got := 0
 	for _, n := range c.Nodes() {
@@ -148,11 +148,11 @@ func wantFollowers(t *testing.T, c *cluster, want int) {
 		}
 	}
 	if got != want {
-		t.Errorf("the metrics count %d followers, want %d", got, want)
+		t.Errorf("the metrics count %d subscribers, want %d", got, want)
 	}
 }
 
-func TestFollowersWaitWithoutPolling(t *testing.T) {
+func TestSubscribersWaitWithoutPolling(t *testing.T) {
 	t.Parallel()
 	for _, variant := range []struct {
 		replicas int
@@ -167,13 +167,13 @@ func TestFollowersWaitWithoutPolling(t *testing.T) {
 					c.SetLink(from, to, sim.Link{Delay: time.Millisecond, Steady: true})
 				}
 			}
-			all, writer := followersEverywhere(t, c, c.Nodes()...), c.Node(0)
+			all, writer := subscribersEverywhere(t, c, c.Nodes()...), c.Node(0)
 			wantAll(all, "not_found", 5*time.Second)
 			setBoard(t, writer, record{Value: 1})
 			wantAll(all, 1, time.Second)
 
 			time.Sleep(time.Second)
-			wantFollowers(t, c, len(all))
+			wantSubscribers(t, c, len(all))
 			runs := b.runs.Load()
 			setBoard(t, writer, record{Key: "/other", Value: 1})
 			if time.Sleep(15 * time.Second); b.runs.Load() != runs {
@@ -191,17 +191,17 @@ func TestFollowersWaitWithoutPolling(t *testing.T) {
 				r.stop()
 			}
 			time.Sleep(time.Second)
-			wantFollowers(t, c, 0)
+			wantSubscribers(t, c, 0)
 			runs = b.runs.Load()
 			setBoard(t, writer, record{Value: 3})
 			if time.Sleep(time.Second); b.runs.Load() != runs {
-				t.Fatal("the query ran after its followers had gone")
+				t.Fatal("the query ran after its subscribers had gone")
 			}
 		})
 	}
 }
 
-func TestFollowersWakeByRangesAndTime(t *testing.T) {
+func TestSubscribersWakeByRangesAndTime(t *testing.T) {
 	t.Parallel()
 	b := new(board)
 	subStory(t, "3 replicas", 3, b.config(3), func(t *testing.T, c *cluster) {
@@ -227,7 +227,7 @@ func TestFollowersWakeByRangesAndTime(t *testing.T) {
 	})
 }
 
-func TestFollowersOutlastFaults(t *testing.T) {
+func TestSubscribersOutlastFaults(t *testing.T) {
 	t.Parallel()
 	for _, replicas := range []int{1, 3} {
 		subStory(t, fmt.Sprint(replicas, " replicas"), 4, new(board).config(replicas), func(t *testing.T, c *cluster) {
@@ -239,7 +239,7 @@ func TestFollowersOutlastFaults(t *testing.T) {
 				}
 			}
 			setBoard(t, stays, record{Value: 1})
-			all, value := followersEverywhere(t, c, stays), 1
+			all, value := subscribersEverywhere(t, c, stays), 1
 			wantAll(all, 1, time.Second)
 			check := func(what string) {
 				t.Helper()
@@ -281,7 +281,7 @@ func TestFollowersOutlastFaults(t *testing.T) {
 }
 
 // Readers of any speed see only rising values, and the last one.
-func TestFollowersNeverGoBack(t *testing.T) {
+func TestSubscribersNeverGoBack(t *testing.T) {
 	t.Parallel()
 	for _, replicas := range []int{1, 3} {
 		subStory(t, fmt.Sprint(replicas, " replicas"), 3, new(board).config(replicas), func(t *testing.T, c *cluster) {
@@ -318,7 +318,7 @@ func TestFollowersNeverGoBack(t *testing.T) {
 	}
 }
 
-func TestFollowersTakeNoRoomOfRequests(t *testing.T) {
+func TestSubscribersTakeNoRoomOfRequests(t *testing.T) {
 	t.Parallel()
 	b := new(board)
 	subStory(t, "one connection", 1, b.config(1), func(t *testing.T, c *cluster) {
@@ -343,7 +343,7 @@ func TestFollowersTakeNoRoomOfRequests(t *testing.T) {
 		runs = b.runs.Load()
 		setBoard(t, c.Node(0), record{Value: 2})
 		if time.Sleep(time.Second); b.runs.Load() != runs {
-			t.Error("the query ran after its followers' connection had gone")
+			t.Error("the query ran after its subscribers' connection had gone")
 		}
 
 		local := following(t, getRecord, c.Node(0), "")
@@ -358,23 +358,23 @@ func TestFollowersTakeNoRoomOfRequests(t *testing.T) {
 		time.Sleep(time.Second)
 		began := time.Now()
 		if c.Stop(c.Node(0)); time.Since(began) > 400*time.Millisecond {
-			t.Errorf("followers have held up the stop for %v", time.Since(began))
+			t.Errorf("subscribers have held up the stop for %v", time.Since(began))
 		}
 		local.want("shutting_down", time.Second)
 		remote.want("unavailable", 70*time.Second)
 	})
 }
 
-func TestFollowersPollWhereNothingWaits(t *testing.T) {
+func TestSubscribersPollWhereNothingWaits(t *testing.T) {
 	t.Parallel()
 	b := new(board)
 	cfg := b.config(3)
 	cfg.Hold = map[string]int{wire.FollowCapability: 0}
 	subStory(t, "without the capability", 3, cfg, func(t *testing.T, c *cluster) {
-		all := followersEverywhere(t, c, c.Node(0))
+		all := subscribersEverywhere(t, c, c.Node(0))
 		wantAll(all, "not_found", time.Second)
 		if time.Sleep(10 * time.Second); b.runs.Load() < 20 || b.runs.Load() > 80 {
-			t.Errorf("two followers ran %d queries in 10 s", b.runs.Load())
+			t.Errorf("two subscribers ran %d queries in 10 s", b.runs.Load())
 		}
 		setBoard(t, c.Node(1), record{Value: 1})
 		wantAll(all, 1, time.Second)

@@ -18,7 +18,7 @@ import (
 
 // These benchmarks run three nodes and a client in one process, and take fixed times.
 //
-//	go test -run xxx -bench 'Followers|Watched' -benchtime 1x ./internal/stories/data
+//	go test -run xxx -bench 'Subscribers|Watched' -benchtime 1x ./internal/stories/data
 
 func benchBoard(b *testing.B) *client.Client {
 	cfg := new(board).config(3)
@@ -26,10 +26,10 @@ func benchBoard(b *testing.B) *client.Client {
 	return testcluster.Start(b, 3, cfg).Client(client.Config{})
 }
 
-// BenchmarkFollowers compares the process with 10,000 followers of as many keys at rest to itself without them, and
-// the time until a change reaches its follower to that of the command.
-func BenchmarkFollowers(b *testing.B) {
-	const followers, changes = 10_000, 50
+// BenchmarkSubscribers compares the process with 10,000 subscribers of as many keys at rest to itself without them, and
+// the time until a change reaches its subscriber to that of the command.
+func BenchmarkSubscribers(b *testing.B) {
+	const subscribers, changes = 10_000, 50
 	on := typed.Client(benchBoard(b))
 	set := func(i, value int) {
 		_, err := setRecord.Do(b.Context(), on, testcluster.Key(i), record{Value: value})
@@ -45,7 +45,7 @@ func BenchmarkFollowers(b *testing.B) {
 	defer running.Wait()
 	defer cancel()
 	arrived := make(chan time.Time)
-	for i := range followers {
+	for i := range subscribers {
 		running.Go(func() {
 			for range getRecord.Follow(ctx, on, testcluster.Key(i), "") {
 				select {
@@ -58,7 +58,7 @@ func BenchmarkFollowers(b *testing.B) {
 	}
 	cpu, bytes := atRest()
 	b.ReportMetric(float64(cpu)/float64(idleCPU), "cpu/idle-cpu")
-	b.ReportMetric(float64(bytes-idleBytes)/followers, "B/follower")
+	b.ReportMetric(float64(bytes-idleBytes)/subscribers, "B/subscriber")
 	b.ReportMetric(arrivalRatio(changes, arrived, func(i int) { set(i, 2) }), "arrival/command")
 }
 

@@ -15,15 +15,15 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// Each fault strikes the leader while a follower waits there. The follower gets what is written during the fault, if
+// Each fault strikes the leader while a subscriber waits there. The subscriber gets what is written during the fault, if
 // the other replicas can serve, and what is written after it.
-func TestFollowerUnderEveryFault(t *testing.T) {
+func TestSubscriberUnderEveryFault(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	cfg := new(board).config(3)
 	simulate(t, 3, cfg, func(t *testing.T, c *cluster) {
-		r, follower := rand.New(rand.NewPCG(c.Seed, 0)), typed.Client(c.Client(client.Config{}))
+		r, subscriber := rand.New(rand.NewPCG(c.Seed, 0)), typed.Client(c.Client(client.Config{}))
 		value, nodes := 1, c.Nodes()
-		setBoard(t, follower, record{Value: value})
+		setBoard(t, subscriber, record{Value: value})
 
 		var seen atomic.Int64
 		var running sync.WaitGroup
@@ -31,9 +31,9 @@ func TestFollowerUnderEveryFault(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		running.Go(func() {
-			for got, err := range getRecord.Follow(ctx, follower, "k", "") {
+			for got, err := range getRecord.Follow(ctx, subscriber, "k", "") {
 				if before := seen.Swap(int64(got)); ctx.Err() == nil && (err != nil || int64(got) <= before) {
-					t.Errorf("the follower got %d, %v after %d", got, err, before)
+					t.Errorf("the subscriber got %d, %v after %d", got, err, before)
 				}
 			}
 		})
@@ -41,7 +41,7 @@ func TestFollowerUnderEveryFault(t *testing.T) {
 			t.Helper()
 			value++
 			setBoard(t, writer, record{Value: value})
-			testcluster.Within(t, 8*time.Second, "the follower has the value written "+when, func() error {
+			testcluster.Within(t, 8*time.Second, "the subscriber has the value written "+when, func() error {
 				if got := seen.Load(); got != int64(value) {
 					return fmt.Errorf("it has %d, not %d", got, value)
 				}
@@ -49,14 +49,14 @@ func TestFollowerUnderEveryFault(t *testing.T) {
 			})
 		}
 		for _, fault := range testcluster.Faults {
-			time.Sleep(time.Second) // the follower waits again
+			time.Sleep(time.Second) // the subscriber waits again
 			leader := c.LeaderOf("board", "", "k")
 			writer := testcluster.Pick(r, c.Others(leader))
 			if fault.Begin(c, r, leader); fault.Reach == testcluster.Fails || fault.Reach == testcluster.Hinders {
 				check(writer, "during "+fault.Name)
 			}
 			c.Recover(nodes...)
-			check(follower, "after "+fault.Name)
+			check(subscriber, "after "+fault.Name)
 		}
 	})
 }

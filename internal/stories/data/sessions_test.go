@@ -20,13 +20,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// cable connects a client to the nodes that it is not cut off from.
+// cable connects a client to the nodes that it is not disconnected from.
 type cable struct {
 	c *cluster
 
-	mu    sync.Mutex
-	cut   []string // addresses
-	conns []net.Conn
+	mu          sync.Mutex
+	unreachable []string // addresses
+	conns       []net.Conn
 }
 
 func (c *cable) dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -36,23 +36,23 @@ func (c *cable) dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if slices.Contains(c.cut, addr) {
-		return nil, errors.Join(errors.New("cut off"), conn.Close())
+	if slices.Contains(c.unreachable, addr) {
+		return nil, errors.Join(errors.New("disconnected"), conn.Close())
 	}
 	c.conns = append(c.conns, conn)
 	return conn, nil
 }
 
-// cutOff cuts the client off from just these nodes.
-func (c *cable) cutOff(nodes ...*node.Node) {
+// disconnect disconnects the client from just these nodes.
+func (c *cable) disconnect(nodes ...*node.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.cut = nil
+	c.unreachable = nil
 	for _, n := range nodes {
-		c.cut = append(c.cut, n.Info().Addr)
+		c.unreachable = append(c.unreachable, n.Info().Addr)
 	}
 	for _, conn := range c.conns {
-		if slices.Contains(c.cut, conn.RemoteAddr().String()) {
+		if slices.Contains(c.unreachable, conn.RemoteAddr().String()) {
 			_ = conn.Close()
 		}
 	}
@@ -97,7 +97,7 @@ func (s *sessionOnKey) seeOnFirstReplica(value string) {
 	s.t.Helper()
 	record := codec.AppendEnvelope(nil, &codec.Envelope{Value: []byte(value)})
 	plantNewest(s.t, s.replicas[0], codec.Service, s.partition, codec.RecordKey("default", s.key), record)
-	s.cutOff(s.replicas[1:]...)
+	s.disconnect(s.replicas[1:]...)
 	s.want(value, value)
 }
 
@@ -112,13 +112,13 @@ func TestManyKeysAndSessions(t *testing.T) {
 	subStory(t, "only one replica has what was seen", 3, cfg, func(t *testing.T, c *cluster) {
 		s := newSessionOnKey(t, c)
 		s.seeOnFirstReplica("newest")
-		s.cutOff(s.replicas[0])
+		s.disconnect(s.replicas[0])
 		s.want("old", "newest")
 	})
 	subStory(t, "what was seen is gone", 3, cfg, func(t *testing.T, c *cluster) {
 		s := newSessionOnKey(t, c)
 		s.seeOnFirstReplica("newest")
-		s.cutOff()
+		s.disconnect()
 		c.Stop(s.replicas[0])
 		_, err := s.Get(t.Context(), "default", s.key, readOne)
 		wantErr(t, err, client.ErrQuorum)
@@ -139,7 +139,7 @@ func testSessionWithAReplicaBehind(t *testing.T, c *cluster) {
 	})
 	<-stuck
 	noError(t, s.Put(t.Context(), "default", s.key, []byte("new"), client.WriteOptions{W: client.One}))
-	s.cutOff(s.replicas[:2]...)
+	s.disconnect(s.replicas[:2]...)
 	s.want("old", "new")
 	s.want("old", "new")
 	if results, err := s.GetMany(t.Context(), "default", [][]byte{s.key, s.key}, readOne); err != nil || string(results[1].Value) != "new" {

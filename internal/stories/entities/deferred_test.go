@@ -269,7 +269,7 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 		c.Isolate(c.LeaderOf(service, "", "k"))
 		time.Sleep(40 * time.Second)
 		if !cancelled.Load() {
-			t.Error("the task of the leader that is cut off goes on")
+			t.Error("the task of the leader that is disconnected goes on")
 		}
 		c.Heal()
 		c.Settle()

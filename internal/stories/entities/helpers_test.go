@@ -37,7 +37,7 @@ func config(replicas int, vnode func() ringcore.Vnode) node.Config {
 	}}
 }
 
-// failOver cuts the power of a key's leader. The only replica comes back at once.
+// failOver turns off the power of a key's leader. The only replica comes back at once.
 func failOver(c *testcluster.Cluster, key string, replicas int) {
 	old := c.LeaderOf(service, "", key)
 	c.Kill(old)

@@ -103,7 +103,7 @@ func TestLeadRebuildsFields(t *testing.T) {
 		check("an undone command and a failed Lead")
 
 		failOver(c, "k", replicas)
-		check("a power cut")
+		check("a power failure")
 
 		if replicas > 1 {
 			old := c.LeaderOf(service, "", "k")

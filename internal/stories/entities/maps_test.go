@@ -123,7 +123,7 @@ func TestMap(t *testing.T) {
 		want(t, "a large deletion", do(t, c, trim, "k", span{To: 1400}), ends{1400, 1499, 100})
 		want(t, "a point in the deleted range", do(t, c, record, "k", span{From: 1300, To: 1301}), ends{1300, 1499, 101})
 		failOver(c, "k", replicas)
-		want(t, "after a power cut", do(t, c, look, "k", none{}), ends{1300, 1499, 101})
+		want(t, "after a power failure", do(t, c, look, "k", none{}), ends{1300, 1499, 101})
 
 		want(t, "expiring points", do(t, c, record, "k", span{From: 1490, To: 1600, TTL: time.Minute}), ends{1300, 1599, 201})
 		do(t, c, record, "k", span{From: 1500, To: 1501}) // stays

@@ -1,2 +1,2 @@
-// Package failures holds stories, run in the simulator, of nodes that crash, hang, are cut off or lose data.
+// Package failures holds stories, run in the simulator, of nodes that crash, hang, are disconnected or lose data.
 package failures

@@ -78,7 +78,7 @@ func TestNodeFailsUnderLoad(t *testing.T) {
 		"clock behind":     {withClock(-time.Hour), withClock(0)},
 		"pause":            {(*testcluster.Cluster).Pause, (*testcluster.Cluster).Resume},
 		"kill -9":          {(*testcluster.Cluster).Crash, restart},
-		"power cut":        {(*testcluster.Cluster).Kill, restart},
+		"power failure":    {(*testcluster.Cluster).Kill, restart},
 		"repeated stop":    {flap((*testcluster.Cluster).Stop), restart},
 		"repeated kill -9": {flap((*testcluster.Cluster).Crash), restart},
 	} {
@@ -101,9 +101,9 @@ func TestNodeFailsUnderLoad(t *testing.T) {
 	}
 }
 
-// A node that is cut off from all for a second is about to write keys that others have written since: its callers
+// A node that is disconnected from all for a second is about to write keys that others have written since: its callers
 // have asked elsewhere.
-func TestCutOffForASecond(t *testing.T) {
+func TestDisconnectedForASecond(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	testcluster.Simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {

@@ -17,14 +17,14 @@ import (
 )
 
 // Raft's leader, or another node, loses its input, its output or one direction of a link. The majority serves
-// every key within the bound, after at most two elections, and can change the ring. Status names the cut.
-func TestOneWayCuts(t *testing.T) {
+// every key within the bound, after at most two elections, and can change the ring. Status names the broken link.
+func TestOneWayLinks(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for a := range 2 {
 		b, c := (a+1)%3, (a+2)%3
-		for name, x := range map[string]oneWayCut{
+		for name, x := range map[string]oneWayLink{
 			fmt.Sprintf("input of n%d", a+1):    {[][2]int{{b, a}, {c, a}}, []int{a}},
 			fmt.Sprintf("output of n%d", a+1):   {[][2]int{{a, b}, {a, c}}, []int{a}},
 			fmt.Sprintf("n%d to n%d", a+1, b+1): {[][2]int{{a, b}}, nil},
@@ -35,13 +35,13 @@ func TestOneWayCuts(t *testing.T) {
 	}
 }
 
-// oneWayCut has nodes by their index.
-type oneWayCut struct {
+// oneWayLink has nodes by their index.
+type oneWayLink struct {
 	links    [][2]int // the first node cannot connect to the second
 	minority []int
 }
 
-func (x oneWayCut) story(t *testing.T, c *testcluster.Cluster) {
+func (x oneWayLink) story(t *testing.T, c *testcluster.Cluster) {
 	const hold = 8 * time.Second
 	var minority []*node.Node
 	for _, i := range x.minority {
@@ -64,7 +64,7 @@ func (x oneWayCut) story(t *testing.T, c *testcluster.Cluster) {
 	}
 	writeAll(t, majority)
 	for _, n := range c.Nodes() {
-		c.AwaitStatus(n, "it names the cut", func(s *admin.StatusView) bool {
+		c.AwaitStatus(n, "it names the broken link", func(s *admin.StatusView) bool {
 			return testcluster.Mentions(s.Reasons, reasons...) == nil && strings.Count(fmt.Sprint(s.Reasons), "cannot connect to") == len(reasons)
 		})
 	}
@@ -84,7 +84,7 @@ func (x oneWayCut) story(t *testing.T, c *testcluster.Cluster) {
 }
 
 // Requests are so rare that leases run out between them. The two ends of a one-way link do not take turns leading.
-func TestLeadersSettleBehindAOneWayCut(t *testing.T) {
+func TestLeadersSettleBehindAOneWayLink(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
@@ -154,7 +154,7 @@ func terms(t *testing.T, n *node.Node) map[int]uint64 {
 }
 
 // The followers of an idle partition do not learn that their leader has stepped down.
-func TestFormerLeaderBehindAOneWayCut(t *testing.T) {
+func TestFormerLeaderBehindAOneWayLink(t *testing.T) {
 	t.Parallel()
 	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
 		c.Put("k", "1")

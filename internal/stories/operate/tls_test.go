@@ -93,7 +93,7 @@ func forceRemove(t *testing.T, at, n *node.Node) {
 }
 
 // A member that is removed loses the connections that it has, and can only learn of its removal.
-func TestRemovedMemberIsCutOff(t *testing.T) {
+func TestRemovedMemberIsDisconnected(t *testing.T) {
 	story(t, 2, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {
 		n1, n2, id1 := c.Node(0), c.Node(1), c.Node(0).Info().ID
 		awaitKey(t, n1, n2, c.CertsDir("n2"))
@@ -108,7 +108,7 @@ func TestRemovedMemberIsCutOff(t *testing.T) {
 			t.Error("its raft connection stays open")
 		}
 		for _, op := range []wire.Op{wire.OpQuery, wire.OpCommand, wire.OpEffect, wire.OpPropose, wire.OpCopies, wire.OpRepair} {
-			c.AwaitError(wire.NotMember, func() error { // the first connection may be cut off with the old ones
+			c.AwaitError(wire.NotMember, func() error { // the first connection may be disconnected with the old ones
 				_, err := former.Call(t.Context(), id1, wire.Header{Op: op}, nil)
 				return err
 			})
@@ -249,7 +249,7 @@ func TestCertificateWarnings(t *testing.T) {
 
 		secure, err := client.LoadTLS(c.Authority())
 		c.Must(err)
-		testcluster.Eventually(t, "a session is resumed", func() error { // a handshake that Close cuts off discards its session
+		testcluster.Eventually(t, "a session is resumed", func() error { // a handshake that Close interrupts discards its session
 			c.Must(c.Client(client.Config{TLS: secure}).Close())
 			got := make(map[string]float64)
 			for _, m := range n.Admin().Metrics() {

@@ -21,7 +21,7 @@ import (
 var races = []episode{
 	{"fault amid writes", 8, nil, (*run).faultAmidWrites},
 	{"isolation amid writes", 3, func(r *run) bool { return r.leastReplicas() > 1 }, (*run).isolationAmidWrites},
-	{"one-way cut of a busy leader", 3, func(r *run) bool { return r.leastReplicas() >= 3 }, (*run).cutBusyLeader},
+	{"one-way link of a busy leader", 3, func(r *run) bool { return r.leastReplicas() >= 3 }, (*run).disconnectBusyLeader},
 	{"full disks amid transactions", 3, runs(workload.Lists, workload.SwitchingTransactions), (*run).fullDisksAmidTransactions},
 	{"bucket mode amid transactions", 8, runs(workload.SwitchingTransactions), (*run).switchAmidTransactions},
 	{"replicas rise amid reads", 8, func(r *run) bool {
@@ -72,9 +72,9 @@ func (r *run) isolationAmidWrites() {
 	r.hold(2 * time.Second)
 }
 
-// cutBusyLeader blocks the connections to a leader, or from it, while a caller of its own keeps it renewing its
+// disconnectBusyLeader blocks the connections to a leader, or from it, while a caller of its own keeps it renewing its
 // lease. The others must serve the key all the same.
-func (r *run) cutBusyLeader() {
+func (r *run) disconnectBusyLeader() {
 	i := r.rand.IntN(probeKeys)
 	key := fmt.Append(nil, i)
 	r.probe("in a healthy cluster", r.running(), i)
@@ -88,7 +88,7 @@ func (r *run) cutBusyLeader() {
 	defer stop()
 	reader.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
-			_, _ = leader.KV().Get(ctx, probeBucket, key, kv.Options{}) // a node that is cut off may fail
+			_, _ = leader.KV().Get(ctx, probeBucket, key, kv.Options{}) // a node that is disconnected may fail
 		}
 	})
 	inward := r.rand.IntN(3) > 0
@@ -100,7 +100,7 @@ func (r *run) cutBusyLeader() {
 		}
 	}
 	for range 6 {
-		r.probe("through a one-way cut of "+leader.Name(), testcluster.Pick(r.rand, r.c.Others(leader)), i)
+		r.probe("through a one-way link of "+leader.Name(), testcluster.Pick(r.rand, r.c.Others(leader)), i)
 		time.Sleep(300 * time.Millisecond)
 	}
 }

@@ -66,7 +66,7 @@ func (r *run) resize() {
 	r.hold(time.Second)
 }
 
-// faultInResize holds one fault. If a node has failed, the others must serve once the try has had its time.
+// faultInResize holds one fault. If a node has failed, the others must serve once the ballot has had its time.
 func (r *run) faultInResize() {
 	f, victim := testcluster.Pick(r.rand, r.faults()), r.running()
 	r.c.InjectAt(r.rand, f, victim)

@@ -61,7 +61,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 					_, err := all[0].Admin().Change(t.Context(), admin.ChangeRequest{Kind: "set", Partitions: new(2 * q), Commit: true}) // its node may be a victim
 					receive(t, struck, []any{point, err})
 					time.Sleep(testcluster.Between(r, 10*time.Millisecond, 2*time.Second))
-					h.set(func(_ *node.Node, at wire.Failpoint) error { // no try begins before the next hook is set
+					h.set(func(_ *node.Node, at wire.Failpoint) error { // no ballot begins before the next hook is set
 						if at == wire.ResizeCopied {
 							return errFailpoint
 						}
@@ -86,10 +86,10 @@ func TestCrashAtEveryStep(t *testing.T) {
 	}
 }
 
-// awaitCopying waits until all nodes serve the same ring, and no try of a resize is under way. It returns its size.
+// awaitCopying waits until all nodes serve the same ring, and no ballot of a resize is under way. It returns its size.
 func awaitCopying(t *testing.T, c *testcluster.Cluster) (q int) {
 	t.Helper()
-	testcluster.Eventually(t, "the try has ended", func() error {
+	testcluster.Eventually(t, "the ballot has ended", func() error {
 		q = c.Node(0).Parts().Meta.Ring().Q()
 		for _, n := range c.Nodes() {
 			st := n.Parts().Meta.State()
@@ -102,7 +102,7 @@ func awaitCopying(t *testing.T, c *testcluster.Cluster) (q int) {
 	return q
 }
 
-// A node is cut off between its seal and the switch. It serves nothing old, and the others serve without it.
+// A node is disconnected between its seal and the switch. It serves nothing old, and the others serve without it.
 func TestNodeLearnsTheSwitchLate(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
@@ -111,18 +111,18 @@ func TestNodeLearnsTheSwitchLate(t *testing.T) {
 		if leads(late) {
 			late = c.Nodes()[1]
 		}
-		cutOff := make(chan struct{})
+		isolated := make(chan struct{})
 		h.set(func(n *node.Node, p wire.Failpoint) error {
 			if n == late && p == wire.ResizeReported {
 				c.Isolate(late)
-				close(cutOff)
+				close(isolated)
 			} else if n != late && p == wire.ResizeSealed {
-				<-cutOff
+				<-isolated
 			}
 			return nil
 		})
 		c.BeginResize(16)
-		<-cutOff
+		<-isolated
 		others := c.Others(late)
 		testcluster.Eventually(t, "the others switch", func() error { return testcluster.Mentions(others[1].Parts().Vnodes.Ring().Q(), "16") })
 		for i := range 50 {
@@ -155,7 +155,7 @@ func TestRetryAcrossTheSwitch(t *testing.T) {
 	})
 }
 
-// A member hangs in the pause. The others give the try up, and serve until it is back.
+// A member hangs in the pause. The others give the ballot up, and serve until it is back.
 func TestHungMemberEndsThePause(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
@@ -164,7 +164,7 @@ func TestHungMemberEndsThePause(t *testing.T) {
 		hung := h.once(wire.ResizePaused, follows, func(n *node.Node) error { c.Pause(n); return nil })
 		c.BeginResize(16)
 		victim := receive(t, hung, wire.ResizePaused)
-		s := c.AwaitStatus(c.Others(victim)[0], "the try is given up", func(s *admin.StatusView) bool { return s.Transfers.Resize.Tries == 1 })
+		s := c.AwaitStatus(c.Others(victim)[0], "the ballot is given up", func(s *admin.StatusView) bool { return s.Transfers.Resize.Tries == 1 })
 		c.Must(testcluster.Mentions(*s.Transfers.Resize, victim.Name()+` did not finish the phase "paused" in time`, victim.Name()+" does not answer"))
 		time.Sleep(2 * time.Second)
 		wantServed(t, load.Since(0, workload.NotAt(victim)), 2500*time.Millisecond)
@@ -174,7 +174,7 @@ func TestHungMemberEndsThePause(t *testing.T) {
 	})
 }
 
-// A member hangs when the others have promised, so none of them may abandon the try. They have raft end it.
+// A member hangs when the others have promised, so none of them may abandon the ballot. They have raft end it.
 func TestHungMemberEndsTheSeal(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
@@ -196,14 +196,14 @@ func TestHungMemberEndsTheSeal(t *testing.T) {
 	})
 }
 
-// Raft commits nothing from the drain on. Nodes end the drain by themselves, so transactions go on.
-func TestDrainEndsWithoutRaft(t *testing.T) {
+// Raft commits nothing once the nodes quiesce. They end that by themselves, so transactions go on.
+func TestQuiescingEndsWithoutRaft(t *testing.T) {
 	t.Parallel()
 	var stalled atomic.Bool
 	simulate(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
-		drained := h.once(wire.ResizeDrained, anyNode, func(*node.Node) error { stalled.Store(true); return nil })
+		quiescent := h.once(wire.ResizeDrained, anyNode, func(*node.Node) error { stalled.Store(true); return nil })
 		c.BeginResize(16)
-		n := receive(t, drained, wire.ResizeDrained)
+		n := receive(t, quiescent, wire.ResizeDrained)
 		c.RESP(n).Want("OK", "MSET", "a", 1, "b", 2, "c", 3, "d", 4)
 		stalled.Store(false)
 		c.AwaitResize(16)

@@ -81,7 +81,7 @@ func TestRestartedMemberEndsThePause(t *testing.T) {
 		c.BeginResize(16)
 		victim := receive(t, struck, wire.ResizeSealed)
 		if time.Sleep(5 * time.Second); !c.Node(0).Parts().Meta.Ring().Paused() {
-			t.Fatal("a member that has promised serves, though nobody has given the try up")
+			t.Fatal("a member that has promised serves, though nobody has given the ballot up")
 		}
 		c.Recover(victim)
 		wantWritten(t, c, 2*time.Second, "v")
@@ -91,8 +91,8 @@ func TestRestartedMemberEndsThePause(t *testing.T) {
 	}, stallable(&stalled))
 }
 
-// One member abandons a try, and takes writes while the others, who are far away, are still sealed.
-func TestQuorumWriteOutlastsAnAbandonedTry(t *testing.T) {
+// One member abandons a ballot, and takes writes while the others, who are far away, are still sealed.
+func TestQuorumWriteOutlastsAnAbandonedBallot(t *testing.T) {
 	t.Parallel()
 	simulate(t, 3, node.Config{Buckets: "quorum"}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
 		c.Fill(16, "old")

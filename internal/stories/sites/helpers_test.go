@@ -39,7 +39,7 @@ func (s *site) another(nodes int, cfg node.Config, opts ...testcluster.Option) *
 	return &site{s.Site(nodes, cfg, opts...), s.t, s.store}
 }
 
-// destroy cuts the power of all nodes.
+// destroy turns off the power of all nodes.
 func (s *site) destroy() {
 	for _, n := range s.Nodes() {
 		s.Kill(n)
@@ -112,14 +112,14 @@ func backUp(ctx context.Context, s *site, client *backupclient.Client, folder st
 	return archive.Archiver{Folder: folder, Source: client.Source(), Logger: s.Logger("archiver")}.Run(ctx)
 }
 
-// asImporter returns the command that opens the archive, and does something with a follower of it.
+// asImporter returns the command that opens the archive, and does something with an importer of it.
 func asImporter(do func(context.Context, *standby.Importer) error) command {
 	return func(ctx context.Context, s *site, client *backupclient.Client, folder store.Folder) error {
 		a, err := archive.Open(ctx, folder)
 		if err != nil {
 			return err
 		}
-		return do(ctx, &standby.Importer{Client: client, Archive: a, Logger: s.Logger("follower")})
+		return do(ctx, &standby.Importer{Client: client, Archive: a, Logger: s.Logger("importer")})
 	}
 }
 
@@ -252,14 +252,14 @@ func (m mortalStore) Delete(ctx context.Context, name string) error {
 	return m.life.around(func() error { return m.Store.Delete(ctx, name) })
 }
 
-// pair starts a's archiver and b's follower, and waits until b is a standby.
-func pair(a, b *site) (archiver, follower *process) {
+// pair starts a's archiver and b's importer, and waits until b is a standby.
+func pair(a, b *site) (archiver, importer *process) {
 	a.t.Helper()
 	archiver = a.start(backUp, nil)
 	a.archive()
-	follower = b.start(follow, nil)
+	importer = b.start(follow, nil)
 	b.awaitImported(a)
-	return archiver, follower
+	return archiver, importer
 }
 
 // switchOver demotes from and promotes to.

@@ -11,11 +11,11 @@ func TestStandbyThatIsPausedRunsNothingAfterItsPromotion(t *testing.T) {
 		b := a.another(1, withShops(8))
 		_, err := order.Do(t.Context(), a.Node(0), shopKey(0), 10*time.Second)
 		a.Must(err)
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		b.wantHTTP("POST", "/v1/pending/shops/pause", "", http.StatusOK, `"paused":true`)
 		archiver.stop()
 		b.wantHTTP("POST", "/v1/standby/promote", `{"stopped":true,"accept_loss":true}`, http.StatusOK, `"role":"primary"`)
-		b.Must(follower.wait())
+		b.Must(importer.wait())
 		time.Sleep(15 * time.Second)
 		if got := b.shop(0); got.Fired != 0 {
 			t.Fatalf("during the pause: %+v", got)

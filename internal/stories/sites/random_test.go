@@ -47,7 +47,7 @@ func TestRandomSites(t *testing.T) {
 		primary, standby := a, b
 		for phase := range 3 {
 			l.start(primary, 250*time.Millisecond)
-			follower := standby.start(follow, lives())
+			importer := standby.start(follow, lives())
 			for range z.faults {
 				strike(r, primary, standby)
 			}
@@ -63,7 +63,7 @@ func TestRandomSites(t *testing.T) {
 				primary.Must(err)
 				standby.Must(standby.start(promote(admin.PromoteRequest{}), eachStep()).wait())
 				l.stop()
-				follower.stop()
+				importer.stop()
 				l.check(standby, time.Now())
 				primary, standby = standby, primary
 				continue
@@ -75,7 +75,7 @@ func TestRandomSites(t *testing.T) {
 				standby.Kill(testcluster.Pick(r, standby.Nodes()))
 			}
 			standby.Must(standby.start(promote(afterDisaster), eachStep()).wait())
-			follower.stop()
+			importer.stop()
 		}
 		for _, p := range archivers {
 			p.stop()

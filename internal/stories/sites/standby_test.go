@@ -50,7 +50,7 @@ func TestStandbyServesReadsAndRunsNothing(t *testing.T) {
 		_, err := order.Do(t.Context(), a.Node(0), shopKey(0), 10*time.Second)
 		a.Must(err)
 		a.setBucket("carts", wire.BucketChange{Siblings: new(true)})
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		b.WantGet("k", "1")
 		b.wantHTTP("GET", "/v1/buckets/carts", "", http.StatusOK, `"siblings":true`)
 		a.wantHTTP("GET", "/metrics", "", http.StatusOK, "ringcore_archive_lag_seconds", `ringcore_cluster_role{role="primary"} 1`)
@@ -87,7 +87,7 @@ func TestStandbyServesReadsAndRunsNothing(t *testing.T) {
 		a.wantHTTP("POST", "/v1/standby/demote", "{}", http.StatusConflict, "nothing was changed")
 		b.wantHTTP("POST", "/v1/standby/promote", "{}", http.StatusConflict, "is lost", "3m")
 		b.wantHTTP("POST", "/v1/standby/promote", `{"stopped":true,"accept_loss":true}`, http.StatusOK, `"role":"primary"`)
-		b.Must(follower.wait())
+		b.Must(importer.wait())
 		time.Sleep(time.Second)
 		if got := b.shop(0); got.Fired != 1 || got.Receipts != 1 {
 			t.Fatalf("the timer after the promotion: %+v", got)
@@ -102,12 +102,12 @@ func TestPromotionAfterDisaster(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		b := a.another(3, node.Config{Partitions: 16})
 		a.Fill(keys, "old")
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		behind := b.Node(0)
 		b.Kill(behind)
 		a.Fill(keys, "new")
 		b.awaitImported(a)
-		follower.stop()
+		importer.stop()
 		b.WantError(b.run(promote(admin.PromoteRequest{})), "not promoted", "was not demoted", "is lost")
 
 		b.Kill(b.Node(0)) // with its hints
@@ -259,7 +259,7 @@ func records(nodes ...*node.Node) (n int64) {
 	return n
 }
 
-// A delete that a replica at each site misses, while neither archiver nor follower runs for as long as both clusters
+// A delete that a replica at each site misses, while neither archiver nor importer runs for as long as both clusters
 // would need to collect its tombstone. In the end they do.
 func TestDeleteThatReplicasMiss(t *testing.T) {
 	testenv.Slow(t)
@@ -270,10 +270,10 @@ func TestDeleteThatReplicasMiss(t *testing.T) {
 		a.setBucket("default", wire.BucketChange{Exact: new(wire.SwitchOff)})
 		a.Put("deleted", "v")
 		time.Sleep(time.Minute) // the new cluster's watermarks pass that record
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		b.WantGet("deleted", "v")
 		archiver.stop()
-		follower.stop()
+		importer.stop()
 		a.Put("late", "v")
 		missed := a.Node(0)
 		a.Kill(missed)
@@ -302,7 +302,7 @@ func TestDeleteThatReplicasMiss(t *testing.T) {
 	})
 }
 
-// resend imports the records of the segments between two plans, as a follower does whose requests are late.
+// resend imports the records of the segments between two plans, as an importer does whose requests are late.
 func (s *site) resend(after, to *archive.Plan) {
 	s.t.Helper()
 	ctx, a := s.t.Context(), s.archive()
@@ -319,8 +319,8 @@ func (s *site) resend(after, to *archive.Plan) {
 func TestLoneStandbyKeepsDeletes(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		b := a.another(1, node.Config{Partitions: 8, Storage: "memory", CompareEvery: 10 * time.Second})
-		_, follower := pair(a, b)
-		follower.stop()
+		_, importer := pair(a, b)
+		importer.stop()
 		before := a.awaitArchived()
 		a.Put("k", "v")
 		written := a.awaitArchived()
@@ -362,7 +362,7 @@ func TestChangesAtBothSites(t *testing.T) {
 	})
 }
 
-func TestFollowerRefusals(t *testing.T) {
+func TestImporterRefusals(t *testing.T) {
 	cfg := withShops(8)
 	cfg.Capabilities = []metadata.Capability{{Name: "shops.format", Newest: 1, Lasting: true}}
 	simulate(t, 1, cfg, func(t *testing.T, a *site) {
@@ -382,9 +382,9 @@ func TestFollowerRefusals(t *testing.T) {
 		b.Put("k", "it still takes writes")
 
 		b = a.another(1, cfg)
-		follower := b.start(follow, nil)
+		importer := b.start(follow, nil)
 		b.awaitImported(a)
-		follower.stop()
+		importer.stop()
 		other := &site{a.Site(1, cfg), t, store.NewMemory()}
 		other.start(backUp, nil)
 		other.awaitArchived()
@@ -413,14 +413,14 @@ func TestFollowerRefusals(t *testing.T) {
 func TestStandbyStopsAtRemovedService(t *testing.T) {
 	simulate(t, 1, withShops(8), func(t *testing.T, a *site) {
 		b := a.another(1, withShops(8))
-		_, follower := pair(a, b)
+		_, importer := pair(a, b)
 		remove := func(s *site) {
 			s.Restart(s.Node(0), testcluster.Services())
 			s.Settle()
 			s.wantHTTP("POST", "/v1/cluster/remove-service", `{"service":"shops","commit":true,"accept_loss":true}`, http.StatusOK)
 		}
 		remove(a)
-		b.WantError(follower.wait(), `has removed service "shops"`)
+		b.WantError(importer.wait(), `has removed service "shops"`)
 		remove(b)
 		b.start(follow, nil)
 		b.awaitImported(a)
@@ -431,8 +431,8 @@ func TestStandbyStopsAtRemovedService(t *testing.T) {
 func TestHalfASegmentIsNotPromoted(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		b := a.another(1, small)
-		_, follower := pair(a, b)
-		follower.stop()
+		_, importer := pair(a, b)
+		importer.stop()
 		view := b.view()
 		b.wantHTTP("POST", "/v1/standby/import/begin", fmt.Sprintf(`{"archive":%q,"to":%d}`, view.Source, view.Applied.Number+1), http.StatusOK)
 		const force = `{"without_archive":true,"stopped":true,"accept_loss":true`

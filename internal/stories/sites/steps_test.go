@@ -29,7 +29,7 @@ func TestKilledAtEachStep(t *testing.T) {
 		disaster bool // the story ends with one, and not with a switch-over
 		steps    int  // more than the victim has, but not twice as many
 	}{
-		{"archiver", false, 760}, {"follower", false, 240}, {"follower", true, 190}, {"promotion", false, 170}, {"promotion", true, 80}, {"restore", true, 100},
+		{"archiver", false, 760}, {"importer", false, 240}, {"importer", true, 190}, {"promotion", false, 170}, {"promotion", true, 80}, {"restore", true, 100},
 	} {
 		first, last := 1, c.steps
 		if !testenv.Soaking() {
@@ -75,11 +75,11 @@ func (k *kill) story(t *testing.T) {
 		time.Sleep(time.Second)
 		archiver := a.start(k.mortal("archiver", backUpKeeping(3*time.Second)), nil)
 		a.awaitArchived()
-		follower := b.start(k.mortal("follower", follow), nil)
+		importer := b.start(k.mortal("importer", follow), nil)
 		k.await(4 * time.Second)
 		switch k.victim {
 		case "promotion": // it has the last segments to import
-			follower.stop()
+			importer.stop()
 			time.Sleep(2 * time.Second)
 		case "archiver":
 			testcluster.Eventually(t, "retention has begun", func() error {
@@ -94,7 +94,7 @@ func (k *kill) story(t *testing.T) {
 		if k.disaster {
 			archiver.stop()
 			a.destroy()
-			follower.stop()
+			importer.stop()
 			b.finishBase()
 			last, err := a.archive().Last(t.Context())
 			a.Must(err)
@@ -106,7 +106,7 @@ func (k *kill) story(t *testing.T) {
 		l.stop()
 		b.Must(b.run(k.mortal("promotion", promotion)))
 		archiver.stop()
-		follower.stop()
+		importer.stop()
 		l.check(b, whole)
 
 		switch {

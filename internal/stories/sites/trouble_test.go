@@ -43,13 +43,13 @@ func TestServiceReturnsBetweenTwoSegments(t *testing.T) {
 		}
 		b := a.another(1, small, sets)
 		a.add("a")
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		archiver.stop()
 		a.renew(sets)
 		a.add("b")
 		a.start(backUp, nil)
 		wantRestored(a, "b")
-		b.WantError(follower.wait(), `has removed service "sets" and added it again`)
+		b.WantError(importer.wait(), `has removed service "sets" and added it again`)
 		b.renew(sets)
 		b.Must(b.start(promoteOnceDemoted(a), eachStep()).wait())
 		b.wantSet("b")
@@ -93,7 +93,7 @@ func TestLostNewestSegments(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		const lost = "newest segments are missing"
 		b := a.another(1, small)
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		kept := a.awaitArchived().To.Number
 		a.Put("k", "1")
 		b.awaitImported(a)
@@ -103,7 +103,7 @@ func TestLostNewestSegments(t *testing.T) {
 		a.Put("k", "2")
 		a.WantError(archiver.wait(), lost)
 		a.WantError(a.run(backUp), lost)
-		b.WantError(follower.wait(), lost)
+		b.WantError(importer.wait(), lost)
 		b.WantError(b.run(follow), lost)
 		b.WantError(b.run(promote(afterDisaster)), lost)
 		if last, err := a.archive().Last(t.Context()); err != nil || last.Number != kept {
@@ -111,12 +111,12 @@ func TestLostNewestSegments(t *testing.T) {
 		}
 
 		putBack()
-		archiver, follower = pair(a, b)
+		archiver, importer = pair(a, b)
 		b.WantGet("k", "2")
 
 		// The primary is made to forget the archive, and then gives the lost segments' numbers to others.
 		archiver.stop()
-		follower.stop()
+		importer.stop()
 		a.lose(kept)
 		a.wantHTTP("POST", "/v1/rounds/end", fmt.Sprintf(`{"archive":%q}`, a.archive().ID), http.StatusOK)
 		a.start(backUp, nil)
@@ -132,9 +132,9 @@ func TestStandbyBehindRetention(t *testing.T) {
 		b := a.another(1, small)
 		a.start(backUpKeeping(3*time.Second), nil)
 		a.archive()
-		follower := b.start(follow, nil)
+		importer := b.start(follow, nil)
 		b.awaitImported(a)
-		follower.stop()
+		importer.stop()
 		testcluster.Eventually(t, "the standby's next segment has expired", func() error {
 			a.nudge()
 			if _, err := a.archive().Head(t.Context(), b.view().Applied.Number+1); err == nil || a.awaitArchived().From.Number <= b.view().Applied.Number {
@@ -161,11 +161,11 @@ func TestClockBehindTheArchive(t *testing.T) {
 		a.Machine(a.Node(0)).SetClock(20 * time.Second)
 		a.Restart(a.Node(0))
 		a.Put("k", "old")
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		plan := a.awaitArchived()
 		archiver.stop()
 		time.Sleep(time.Second)
-		follower.stop()
+		importer.stop()
 		promoteB := func() error { _, err := b.BackupClient().AskPromotion(t.Context(), withoutArchive); return err }
 		b.WantError(promoteB(), "ahead of this cluster's clock")
 		c.WantError(c.run(restorePlan(plan)), "ahead of this cluster's clock")
@@ -185,7 +185,7 @@ func TestClockBehindTheArchive(t *testing.T) {
 func TestDemotionIsUndoneWithoutTheArchive(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		b := a.another(1, small)
-		_, follower := pair(a, b)
+		_, importer := pair(a, b)
 		promotion := promoteOnceDemoted(a)
 		_, err := a.BackupClient().AskPromotion(t.Context(), withoutArchive)
 		a.Must(err)
@@ -193,7 +193,7 @@ func TestDemotionIsUndoneWithoutTheArchive(t *testing.T) {
 		c := a.another(1, small)
 		c.Must(c.run(restorePlan(a.awaitArchived())))
 		c.WantGet("k", "v")
-		b.WantError(follower.wait(), "starts over")
+		b.WantError(importer.wait(), "starts over")
 		b.WantError(b.run(promotion), "starts over")
 	})
 }
@@ -240,21 +240,21 @@ func TestIdleStandbyHasNoLag(t *testing.T) {
 	})
 }
 
-func TestFollowerLogsAnOutageOnce(t *testing.T) {
+func TestImporterLogsAnOutageOnce(t *testing.T) {
 	simulate(t, 1, small, func(t *testing.T, a *site) {
 		b, memory := a.another(1, small), a.store.(*store.Memory)
-		archiver, follower := pair(a, b)
+		archiver, importer := pair(a, b)
 		archiver.stop()
-		follower.stop()
+		importer.stop()
 		var log strings.Builder
-		follower = b.start(asImporter(func(ctx context.Context, f *standby.Importer) error {
+		importer = b.start(asImporter(func(ctx context.Context, f *standby.Importer) error {
 			f.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			return f.Run(ctx)
 		}), nil)
 		time.Sleep(time.Second)
 		memory.SetFault(func(store.Op, string) error { return errors.New("the store is down") })
 		time.Sleep(20 * time.Second)
-		if follower.stop(); strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), "the store is down") {
+		if importer.stop(); strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), "the store is down") {
 			t.Errorf("it logs:\n%s", &log)
 		}
 	})

@@ -27,31 +27,31 @@ func holdAll(c *testcluster.Cluster) (release func()) {
 	}
 }
 
-func undrained(c *testcluster.Cluster) error {
+func allQuiescent(c *testcluster.Cluster) error {
 	for _, n := range c.Nodes() {
 		if slots := n.Parts().Vnodes.Undrained(); len(slots) > 0 {
-			return fmt.Errorf("%s has not drained %v", n.Name(), slots)
+			return fmt.Errorf("%s has slots that are not quiescent: %v", n.Name(), slots)
 		}
 	}
 	return nil
 }
 
-func TestHoldDrains(t *testing.T) {
+func TestHoldQuiesces(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint("replicas=", replicas), func(t *testing.T) {
 			testcluster.Simulate(t, 3, bankConfig(replicas, nil), func(t *testing.T, c *testcluster.Cluster) {
 				stop := trade(t, c, 5*time.Millisecond)
 				time.Sleep(300 * time.Millisecond)
 				testcluster.Eventually(t, "something is under way", func() error {
-					if undrained(c) == nil {
-						return fmt.Errorf("all is drained")
+					if allQuiescent(c) == nil {
+						return fmt.Errorf("all is quiescent")
 					}
 					return nil
 				})
 				release := holdAll(c)
 				time.Sleep(300 * time.Millisecond)
 				for range 10 {
-					c.Must(undrained(c))
+					c.Must(allQuiescent(c))
 					c.Put("plain", "write")
 					time.Sleep(10 * time.Millisecond)
 				}
@@ -68,7 +68,7 @@ func TestHoldDrains(t *testing.T) {
 }
 
 // The sender's leader dies while the target commits its batch. The next one finishes that, and sends nothing new.
-func TestDrainAfterLostAnswer(t *testing.T) {
+func TestQuiesceAfterLostAnswer(t *testing.T) {
 	testcluster.Simulate(t, 3, bankConfig(3, nil), func(t *testing.T, c *testcluster.Cluster) {
 		sender, to := c.LeaderOf(tills, "", "from"), ""
 		for i := 0; to == ""; i++ {
@@ -89,12 +89,12 @@ func TestDrainAfterLostAnswer(t *testing.T) {
 		testcluster.Eventually(t, "the message has run", func() error { return wantBalance(1) })
 		c.Kill(sender)
 		release := holdAll(c)
-		if undrained(c) == nil {
-			t.Fatal("all is drained while a message that has run is in its outbox")
+		if allQuiescent(c) == nil {
+			t.Fatal("all is quiescent while a message that has run is in its outbox")
 		}
 		_, err = pay.Do(t.Context(), target, "from", payment{To: to, Amount: 10})
 		c.Must(err)
-		testcluster.Eventually(t, "drained", func() error { return undrained(c) })
+		testcluster.Eventually(t, "quiescent", func() error { return allQuiescent(c) })
 		time.Sleep(3 * time.Second)
 		c.Must(wantBalance(1))
 		release()
@@ -103,8 +103,8 @@ func TestDrainAfterLostAnswer(t *testing.T) {
 	})
 }
 
-// A message that its target does not take yet keeps no slot from draining.
-func TestDrainWithRefusedMessage(t *testing.T) {
+// A message that its target does not take yet keeps no slot from becoming quiescent.
+func TestQuiesceWithRefusedMessage(t *testing.T) {
 	var upgraded atomic.Bool
 	refuse := func() error {
 		if upgraded.Load() {
@@ -120,7 +120,7 @@ func TestDrainWithRefusedMessage(t *testing.T) {
 		time.Sleep(time.Second)
 		release := holdAll(c)
 		time.Sleep(100 * time.Millisecond)
-		c.Must(undrained(c))
+		c.Must(allQuiescent(c))
 		upgraded.Store(true)
 		release()
 		wantBalanced(t, "after the upgrade", c.Node(0))
@@ -128,7 +128,7 @@ func TestDrainWithRefusedMessage(t *testing.T) {
 }
 
 // Nor does one that waits for room, even if nobody knows the answer to its first try.
-func TestDrainOnFullDisk(t *testing.T) {
+func TestQuiesceOnFullDisk(t *testing.T) {
 	var upgraded atomic.Bool
 	slow := func() error {
 		if !upgraded.Load() {
@@ -158,7 +158,7 @@ func TestDrainOnFullDisk(t *testing.T) {
 }
 
 // Nor does one whose target fails every try, even after a try that has had no answer.
-func TestDrainWithFailingTarget(t *testing.T) {
+func TestQuiesceWithFailingTarget(t *testing.T) {
 	for _, fault := range []string{"damage", "no byte free"} {
 		t.Run(fault, func(t *testing.T) {
 			var tried, mended atomic.Bool
