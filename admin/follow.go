@@ -33,6 +33,7 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 		problem.Write(w, r, wire.Errorf(wire.BadRequest, "only queries can be followed, and %s is none: send Accept: application/json", c.Method.Name))
 		return
 	}
+	position := resume(r, c)
 	release, err := a.streams.keep(r, len(c.Args))
 	if err != nil {
 		problem.Write(w, r, err)
@@ -68,6 +69,8 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 	case first.err != nil && !answersQuery(first.err) && !problem.From(first.err).AsEvent(r):
 		problem.Write(w, r, first.err)
 	default:
+		_ = s.write([]byte(position), func() {}) // a first event without an id may clear the reader's position
+
 		_ = relay(s, []followed{first}, results, func(f followed) error { // an error says that the client has gone
 			err := f.send(s)
 			system.Wake(sent)
@@ -85,7 +88,7 @@ func (a *api) follow(ctx context.Context, c *MethodCall, send func(followed)) {
 	ctx = memory.WithAccount(ctx, nil) // the request's account would keep every reply
 	var held share
 	for {
-		lacking := a.followWithin(ctx, c, held, send)
+		lacking := a.followFrom(ctx, c, held, send)
 		if lacking == 0 {
 			return
 		}
@@ -97,19 +100,19 @@ func (a *api) follow(ctx context.Context, c *MethodCall, send func(followed)) {
 	}
 }
 
-// followWithin is follow until a reply finds no room. It returns that reply's size, or 0 at the end. held is for the first.
-func (a *api) followWithin(ctx context.Context, c *MethodCall, held share, send func(followed)) (lacking int) {
+// followWithin is follow until a reply finds no room, or send wants no more. It returns the size of the reply without
+// room, or else 0. held is for the first.
+func (a *api) followWithin(ctx context.Context, c *MethodCall, held share, send func(followed) (more bool)) (lacking int) {
 	defer func() { held.release() }()
 	for reply, err := range a.Gateway.Follow(ctx, c) {
-		size := len(reply)
-		p := a.streams.roomFor(size).pack(reply, compact, size, held)
+		p := a.streams.packReply(c, reply, held)
 		held = share{}
 		if p == nil {
-			return size
+			return len(reply)
 		}
-		send(result(c, p, err))
+		more := send(result(c, p, err))
 		p.leave()
-		if ctx.Err() != nil {
+		if !more || ctx.Err() != nil {
 			break
 		}
 	}
@@ -139,6 +142,8 @@ func (f followed) send(s stream) error {
 		return s.ctx.Err()
 	case f.err != nil:
 		return s.event("event: problem", problem.From(f.err))
+	case f.reply.id.form == wholeEvents:
+		return s.deliver("", f.reply, "")
 	}
 	return s.deliver("data: ", f.reply, "\n\n")
 }

@@ -39,6 +39,7 @@ type MethodView struct {
 	Internal bool            `json:"internal,omitempty"` // only messages, timers and tasks may call it
 	Args     json.RawMessage `json:"args"`               // an example of its arguments, with zero values
 	Reply    json.RawMessage `json:"reply"`              // an example of its reply
+	Stream   bool            `json:"stream,omitempty"`   // a query that is followed from a position, with an event for each entry
 }
 
 // The kinds of methods that are addressed to a key.

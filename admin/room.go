@@ -89,10 +89,19 @@ type parcel struct {
 	id      parcelID
 	share   share
 	senders int
-	line    func() ([]byte, error) // the JSON in one line
+	line    func() ([]byte, error) // the JSON in its form
 }
 
+// form says what a parcel makes of its JSON.
+type form uint8
+
+const (
+	eventData   form = iota // one line
+	wholeEvents             // an event for each entry of a stream
+)
+
 type parcelID struct {
+	form form
 	hash uint64
 	size int
 }
@@ -100,7 +109,12 @@ type parcelID struct {
 // pack returns the parcel of some JSON, which the caller must leave; nil if it finds no room. toLine makes one line of
 // it. The parcel takes size bytes of r, which may be nil. The caller gives up held, which it has awaited or is zero.
 func (r *room) pack(text []byte, toLine func([]byte) ([]byte, error), size int, held share) *parcel {
-	p := &parcel{senders: 1, line: sync.OnceValues(func() ([]byte, error) { return toLine(text) })}
+	return r.packAs(eventData, text, toLine, size, held)
+}
+
+// packAs is pack for a toLine that makes any form.
+func (r *room) packAs(f form, text []byte, toLine func([]byte) ([]byte, error), size int, held share) *parcel {
+	p := &parcel{id: parcelID{form: f}, senders: 1, line: sync.OnceValues(func() ([]byte, error) { return toLine(text) })}
 	if held.room != r {
 		held.release()
 		held = share{}
@@ -108,7 +122,7 @@ func (r *room) pack(text []byte, toLine func([]byte) ([]byte, error), size int, 
 	if r == nil {
 		return p
 	}
-	p.id = parcelID{maphash.Bytes(r.seed, text), len(text)}
+	p.id = parcelID{f, maphash.Bytes(r.seed, text), len(text)}
 	p.share = share{r, max(int64(min(size, r.size)), held.bytes)}
 
 	r.mu.Lock()

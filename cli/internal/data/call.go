@@ -155,13 +155,18 @@ func (c *methodCall) advise(err error) error {
 	return err
 }
 
-// followQuery prints a query's replies. After a reconnect it leaves out the reply that it has printed last.
+// followQuery prints a query's replies. After a reconnect it leaves out the reply that it has printed last. A stream
+// resumes after the entry that it has printed last.
 func (c *methodCall) followQuery(ctx context.Context, api *base.APIClient, r base.Request) error {
 	r.Header.Set("Accept", "text/event-stream, "+problem.ContentType) // a failure at the start has its status
 	var last string
 	var printed uint
 	s := eventStream{app: c.app, request: func() base.Request { return r }}
 	s.handle = func(e event) (done bool, err error) {
+		if e.id != "" {
+			r.Header.Set("Last-Event-ID", e.id)
+			last = "" // two entries may have the same value
+		}
 		switch {
 		case e.data == "" || e.data == last:
 		case e.name == "problem":

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/memory"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -82,6 +83,7 @@ func (s *service) add(e vnodes.Endpoint) error {
 	s.api.Methods = append(s.api.Methods, admin.MethodView{
 		Name: e.Name, Kind: string(e.Kind), Internal: e.Internal,
 		Args: newSchemas().of(e.Args, true).example(), Reply: newSchemas().reply(&e).example(),
+		Stream: isStream(&e),
 	})
 	return nil
 }
@@ -135,3 +137,6 @@ func (g *Gateway) service(name string) (*service, error) {
 func takesNothing(e *vnodes.Endpoint) bool {
 	return e.Args.Kind() == reflect.Struct && e.Args.NumField() == 0
 }
+
+// isStream reports whether a method is a typed.Stream.
+func isStream(e *vnodes.Endpoint) bool { return e.Args == reflect.TypeFor[stream.Position]() }

@@ -108,6 +108,9 @@ func (s *spec) operation(verb, path string, e *vnodes.Endpoint, params ...object
 	if e.Kind == vnodes.QueryEndpoint { // not a second media type, which would cost generated clients the reply's type
 		op["description"] = "With Accept: text/event-stream the query is followed: each reply is the data of one event."
 	}
+	if isStream(e) {
+		op["description"] = "The next entries after a position. With Accept: text/event-stream each entry is an event with its id, and Last-Event-ID resumes."
+	}
 	if s.paths[path] == nil {
 		s.paths[path] = object{}
 	}

@@ -1,0 +1,81 @@
+// Package stream has the arguments and the reply of the query behind a typed.Stream. The query takes a [Position], and
+// returns the next entries as a JSON list. A subscriber follows it until the list is not empty, and then follows it
+// from the last entry. The package does no I/O.
+package stream
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/url"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Position says where a subscriber is. A query that takes one is a stream.
+type Position struct {
+	After string `json:"after"` // the ID of the last entry that it has; empty at the start
+}
+
+// Entry is one item of a reply.
+type Entry[V any] struct {
+	ID    string `json:"id"`
+	Value V      `json:"value"`
+}
+
+// ID returns an entry's key as text that survives JSON, an event stream and an HTTP header. All bytes but visible
+// ASCII are percent-encoded, and so is the percent sign.
+func ID(key string) string {
+	id := make([]byte, 0, len(key))
+	for _, b := range []byte(key) {
+		if b <= ' ' || b > '~' || b == '%' {
+			id = fmt.Appendf(id, "%%%02X", b)
+		} else {
+			id = append(id, b)
+		}
+	}
+	return string(id)
+}
+
+// Key is the inverse of ID.
+func Key(id string) (string, error) {
+	key, err := url.PathUnescape(id)
+	if err != nil {
+		return "", wire.Errorf(wire.BadRequest, "the position %.100q is not the id of an entry: pass one as you got it, or none to start at the first", id)
+	}
+	return key, nil
+}
+
+const idField = "\nid: "
+
+// Events returns a reply as server-sent events, one for each entry.
+func Events(reply []byte) ([]byte, error) {
+	var entries []Entry[json.RawMessage]
+	if err := json.Unmarshal(reply, &entries); err != nil {
+		return nil, err
+	}
+	var events bytes.Buffer
+	for _, e := range entries {
+		events.WriteString("data: ")
+		if err := json.Compact(&events, e.Value); err != nil {
+			return nil, err
+		}
+		events.WriteString(idField + e.ID + "\n\n")
+	}
+	return events.Bytes(), nil
+}
+
+// LastID returns the ID of the last of some Events; false if there are none.
+func LastID(events []byte) (string, bool) {
+	at := bytes.LastIndex(events, []byte(idField))
+	if at < 0 {
+		return "", false
+	}
+	return string(bytes.TrimSpace(events[at+len(idField):])), true
+}
+
+// Args returns the arguments that ask for the entries after id.
+func Args(id string) []byte {
+	args, _ := json.Marshal(Position{After: id}) // a string always encodes
+	return args
+}

@@ -1,0 +1,145 @@
+package typed
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/follow"
+	"github.com/ringcore/ringcore/internal/services/stream"
+)
+
+// A reply of a stream ends with the entry that reaches one of these limits.
+const (
+	maxStreamEntries = 256
+	maxStreamBytes   = 48 << 10
+)
+
+// Stream declares a query that follows a [Map] from a position: a subscriber gets each entry once, in the order of
+// their keys, and then waits for more. Values travel as JSON.
+//
+// It is for maps that grow at their end. A subscriber does not see what is put, changed or deleted behind its position.
+type Stream[V any] struct {
+	Service string
+	Name    string // unique among the service's queries, for ever
+	Bucket  string // as in Options
+}
+
+// Entry is a value with its key.
+type Entry[V any] struct {
+	Key   string
+	Value V
+}
+
+// streamQuery is the query behind s, with values of type T.
+func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []stream.Entry[T]] {
+	return Query[stream.Position, []stream.Entry[T]]{Service: s.Service, Name: s.Name, Options: Options{Bucket: s.Bucket}}
+}
+
+// By says which function returns the entries whose keys are at least from, which is empty at the start:
+//
+//	func onHistory(tx *ringcore.Tx, from string) (iter.Seq2[string, Message], error) {
+//		return messages.Ascend(tx, from, ""), nil
+//	}
+//
+// It runs like a followed query, again for each few entries, so it can refuse a subscriber at any time. It may leave
+// entries out. Keys must rise, and must not be empty.
+func (s Stream[V]) By(fn func(tx *ringcore.Tx, from string) (iter.Seq2[string, V], error)) Method {
+	m := streamQuery[json.RawMessage](s).By(func(tx *ringcore.Tx, at stream.Position) ([]stream.Entry[json.RawMessage], error) {
+		after, err := stream.Key(at.After)
+		if err != nil {
+			return nil, err
+		}
+		entries, err := fn(tx, keyAfter(after))
+		if err != nil {
+			return nil, err
+		}
+		return s.batch(entries, after)
+	})
+	m.state = stateOf(fn)
+	m.endpoint = streamQuery[V](s).endpoint
+	return m
+}
+
+// keyAfter returns the lowest key above a position. The empty position lies before all keys.
+func keyAfter(position string) string {
+	if position == "" {
+		return ""
+	}
+	return position + "\x00"
+}
+
+// batch encodes as many of the entries as fit into one reply.
+func (s Stream[V]) batch(entries iter.Seq2[string, V], after string) ([]stream.Entry[json.RawMessage], error) {
+	batch := []stream.Entry[json.RawMessage]{}
+	if entries == nil {
+		return batch, nil
+	}
+	size := 0
+	for key, v := range entries {
+		if key <= after {
+			return nil, ringcore.Errorf(wire.ServiceError, "the stream %q yields the key %.100q after %.100q, and keys must rise and not be empty: "+
+				`return Ascend(tx, from, "") of its map`, s.Name, key, after)
+		}
+		value, err := JSON{}.Marshal(v)
+		if err != nil {
+			return nil, ringcore.Errorf(wire.ServiceError, "encode the entry %.100q of the stream %q: %v", key, s.Name, err)
+		}
+		batch = append(batch, stream.Entry[json.RawMessage]{ID: stream.ID(key), Value: value})
+		after = key
+		size += len(key) + len(value)
+		if len(batch) == maxStreamEntries || size >= maxStreamBytes {
+			break
+		}
+	}
+	return batch, nil
+}
+
+// Follow yields the entries whose keys are above after, and then each new one. With an empty after it starts at the
+// first. To resume, pass the Key of the last entry that was handled.
+//
+// Errors are as in [Query.Follow]. If the loop goes on after one, no entry is missed or repeated.
+func (s Stream[V]) Follow(ctx context.Context, on Caller, key, after string) iter.Seq2[Entry[V], error] {
+	return func(yield func(Entry[V], error) bool) {
+		at := stream.Position{After: stream.ID(after)}
+		for resumed := false; ; resumed = true {
+			batch := nextBatch(streamQuery[V](s).Follow(ctx, on, key, at), resumed, yield)
+			if len(batch) == 0 {
+				return
+			}
+			for _, e := range batch {
+				entryKey, err := stream.Key(e.ID)
+				if !yield(Entry[V]{Key: entryKey, Value: e.Value}, err) {
+					return
+				}
+			}
+			at.After = batch[len(batch)-1].ID
+		}
+	}
+}
+
+// nextBatch returns the first of the replies that has entries, and yields the errors before it. It returns nil at the end.
+//
+// A followed query reports an outage at once only at its start. To its reader a resumed stream has started long ago, so
+// that report is held back.
+func nextBatch[V any](replies iter.Seq2[[]stream.Entry[V], error], resumed bool, yield func(Entry[V], error) bool) []stream.Entry[V] {
+	var heldBack error
+	for batch, err := range replies {
+		heldBack = nil
+		if err == nil && len(batch) > 0 {
+			return batch
+		}
+		if resumed && follow.Transient(err) {
+			heldBack = err
+		} else if err != nil && !yield(Entry[V]{}, err) {
+			return nil
+		}
+		resumed = false
+	}
+	if heldBack != nil { // it was no outage, but the end of the context or the caller
+		yield(Entry[V]{}, heldBack)
+	}
+	return nil
+}
