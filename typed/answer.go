@@ -1,10 +1,8 @@
 package typed
 
 import (
-	"errors"
-	"strings"
-
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/question"
 )
 
 // Answer is the one outcome of a question to a command or a task: its value, or why there is none.
@@ -42,15 +40,7 @@ func ProblemOf(err error) *Problem {
 	if err == nil {
 		return nil
 	}
-	coded, _ := errors.AsType[*wire.Error](wire.EncodeService(err))
-	p := &Problem{Code: coded.Code.String(), Status: coded.Code.HTTPStatus(), Detail: coded.Message}
-	if declared, text, ok := coded.Declared(); ok {
-		p = &Problem{Code: declared.Code, Status: declared.Status, Detail: text, Declared: true}
-	}
-	if len(p.Detail) > maxFailureText {
-		p.Detail = strings.ToValidUTF8(p.Detail[:maxFailureText], "")
-	}
-	return p
+	return (*Problem)(question.ProblemOf(err))
 }
 
 // Error returns the detail, or else the code.

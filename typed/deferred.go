@@ -63,6 +63,7 @@ const maxFailureText = 16 << 10
 // Taker is a [Command] that takes an A, with any reply.
 type Taker[A any] interface {
 	take(service string, args A) ([]byte, error)
+	takeAnswers(service string) ([]byte, error)
 }
 
 func (c Command[A, R]) take(service string, args A) ([]byte, error) {

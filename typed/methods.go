@@ -66,10 +66,16 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer f.release()
+	var reply []byte
 	if once {
-		return f.runOnce(tx, id)
+		reply, err = f.runOnce(tx, id)
+	} else {
+		reply, err = f.call(tx)
 	}
-	return f.call(tx)
+	if err == nil && tx.Memo().Asked {
+		return f.replyAsJSON(reply)
+	}
+	return reply, err
 }
 
 // Query does the query that q names.

@@ -4,6 +4,7 @@ package vnodes
 type Memo struct {
 	Read     bool // the call has read a record, or scanned some; entries of maps do not count
 	Stateful bool // the vnode has fields, which may hold what earlier calls have read
+	Asked    bool // the command is a question: its reply goes into an answer, and must be JSON
 	Value    any  // belongs to that package; nil at first
 }
 

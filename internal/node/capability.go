@@ -11,7 +11,9 @@ import (
 	"github.com/ringcore/ringcore/internal/node/backup"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -69,6 +71,8 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
 		{Name: jsoncall.Capability, Newest: 1},
+		{Name: question.Capability, Newest: 1},
+		{Name: calltrace.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 	}, c.Capabilities...)
 	all = append(all, c.serviceCapabilities()...)

@@ -102,6 +102,7 @@ func (r *Router) dispatch(q *wire.Request, parent *wire.Trace, kind wire.SpanKin
 		info, _ := r.Local.Service(q.Service)
 		s := r.Tracer.Start(parent, vnodeName(q.Op), wire.SpanInfo{Kind: kind, Service: info.Name, Partition: int(q.Partition), Peer: string(from)})
 		if to := q.Replier; s != nil {
+			q.Trace = s.Trace()
 			q.Replier = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
 				s.End(code)
 				to.Reply(code, epoch, body)

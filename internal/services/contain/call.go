@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/internal/services/envelope"
 )
 
 // Kind says what a handler is called for. The values are stored; see notes.go.
@@ -107,9 +107,13 @@ func (c *Call) method() string {
 	if c.Kind == Hook {
 		return string(c.Body)
 	}
-	_, body, _ := idempotency.Unwrap(c.Body)
-	name, _, ok := wire.CutBytes(clip(body, maxBody))
-	if !ok || printable(string(name)) != string(name) {
+	return Method(c.Body)
+}
+
+// Method is the name of the typed method that body calls; empty if it has another form.
+func Method(body []byte) string {
+	name, _, ok := envelope.Open(body)
+	if !ok || len(name) > maxBody || printable(string(name)) != string(name) {
 		return ""
 	}
 	return string(name)

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -34,6 +35,7 @@ type Call[R any] struct {
 type Memo struct {
 	Read     bool
 	Stateful bool
+	Asked    bool
 	Value    any
 }
 
@@ -58,6 +60,7 @@ type Host[R any] interface {
 	Passed(t time.Time) bool
 	Map(bucket string, key []byte, name string) (Map, error)
 	Warn(w Warning)
+	Logger() *slog.Logger
 
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)

@@ -85,7 +85,7 @@ type Config struct {
 	WatermarkLag   time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero
 	RepairPatience time.Duration // how long Repair retries one partition; 30 s if zero
 
-	Tracer wire.Tracer // traces handoffs; optional
+	Tracer wire.Tracer // traces handoffs and deferred calls; optional
 
 	Failpoint func(wire.Failpoint) error // a hook for tests; see wire.Failpoint
 	Off       fastpath.Off               // set by tests

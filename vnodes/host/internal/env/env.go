@@ -46,8 +46,9 @@ type Env struct {
 	Faults  *Faults
 	Pacer   *Pacer
 
-	Warnings *Warnings
-	Handlers *contain.Pool
+	Warnings    *Warnings
+	Handlers    *contain.Pool
+	FailedTries LogLimit // of deferred calls
 
 	Ctx    context.Context // ends at Stop
 	cancel context.CancelFunc

@@ -151,6 +151,7 @@ func (x *running) run() (err error) {
 func (x *running) call(key, cmd []byte) ([]byte, error) {
 	v := x.v
 	x.tx.user(x.r.Call.Bucket, key)
+	x.tx.trace = x.r.Trace
 	if v.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}

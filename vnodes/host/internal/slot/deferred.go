@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
@@ -67,16 +68,13 @@ func (x *running) runForCalls() (err error) {
 		return wire.Errorf(wire.Refused, "service %s is not exact", x.v.Service.Name)
 	}
 	if x.v.env.Config.HoldCalls {
-		tx := x.tx.user(x.r.Call.Bucket, x.r.Call.Key)
-		x.tx.handle.Call().Deferred = true
-		x.reply, err = x.v.User().Command(tx, x.r.Call.Body)
-		return service.UserError(err)
+		return x.runHeld()
 	}
 	tx := x.tx.user("", nil)
 	c := x.tx.handle.Call()
 	c.Host = &x.tx
 	c.Reserve = true // only the service's own writes need room
-	store := calls.Store{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring()}
+	store := calls.Store{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring(), Service: x.v.ID.Service}
 	r := &nested{x: x}
 	if own, ok := x.r.Caller.(ownCommand); ok {
 		if x.tx.Capability(wire.RestoreCapability) > 0 { // an older leader would run a named task under another ID
@@ -88,6 +86,19 @@ func (x *running) runForCalls() (err error) {
 		x.reply, err = serveCalls(store, r, x.r.Call.Body)
 	}
 	return err
+}
+
+// runHeld runs a deferred command that a test has taken from a host with HoldCalls.
+func (x *running) runHeld() (err error) {
+	tx := x.tx.user(x.r.Call.Bucket, x.r.Call.Key)
+	asker, cmd, asked := question.Unwrap(x.r.Call.Body)
+	x.tx.handle.Call().Deferred = true
+	tx.Memo().Asked = asked
+	x.reply, err = x.v.User().Command(tx, cmd)
+	if err == nil && asked {
+		err = x.tx.answer(asker, x.reply)
+	}
+	return service.UserError(err)
 }
 
 // serveCalls runs a command with wire.CallDeliver: a delivery, or an operator's.
@@ -111,9 +122,19 @@ type nested struct {
 func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites || n.x.v.Paused() }
 
 func (n *nested) Run(c *calls.Call) (failed, fatal error) {
+	try := n.x.v.BeginTry(c)
+	failed, fatal = n.run(c, try.Trace())
+	if fatal == nil {
+		try.LogFailure(failed)
+	}
+	try.End(failed)
+	return failed, fatal
+}
+
+func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	v := n.x.v
 	parent := &n.x.tx
-	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room}
+	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room, deferred: c, trace: trace}
 	t.user(c.Bucket, c.Key)
 	t.handle.Call().Deferred = true
 	v.inOwn.Store(true)
@@ -160,9 +181,22 @@ func (t *txn) runDeferred(c *calls.Call) (err error) {
 		_, err = t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
 		return err
 	}
-	call := contain.Call{Kind: deferredKinds[c.Kind], Body: c.Body, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
-	_, err = t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
+	asker, cmd, asked := c.Question()
+	t.handle.Call().Memo.Asked = asked
+	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
+	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
+	if err == nil && asked {
+		return t.answer(asker, reply)
+	}
 	return err
+}
+
+// answer sends the reply of t's command to who has asked. The answer is among t's writes, so both count or neither does.
+func (t *txn) answer(to question.Asker, reply []byte) error {
+	if t.err() == nil {
+		t.handle.Call().Err = t.withCalls(func(store calls.Store) error { return store.Answer(t.owner(), to, reply) })
+	}
+	return t.err()
 }
 
 // contained is the result of Run for a command that was not begun, or has not returned. It is parked if it is at fault.

@@ -4,10 +4,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -91,7 +89,10 @@ func (t *txn) withCalls(fn func(calls.Store) error) error {
 	if err := t.checkHidden("timers, messages and tasks"); err != nil {
 		return err
 	}
-	return fn(calls.Store{Tx: t.whole(), Partitions: t.v.Service.Partitions, Limited: t.parent == nil, Freed: &t.freedCalls})
+	return fn(calls.Store{
+		Tx: t.whole(), Partitions: t.v.Service.Partitions, Ring: t.v.env.Rings.Ring(), Service: t.v.ID.Service,
+		Limited: t.parent == nil, Freed: &t.freedCalls, Trace: t.traceOfCalls(),
+	})
 }
 
 func (t *txn) At(name string, when time.Time, cmd []byte) error {
@@ -120,22 +121,13 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	case to == nil && t.v.env.Config.HoldCalls:
 		to = service.Bare(name, 0)
 	case to == nil:
-		return wire.Errorf(wire.NotSupported, "a message for service %store, which this node does not run: add it to Config.Services", name)
+		return wire.Errorf(wire.NotSupported, "a message for service %s, which this node does not run: add it to Config.Services", name)
 	case !to.Plain:
 		return wire.Errorf(wire.Refused, "a message for service %s, which is not exact: its vnode has Merge, Blind or Exact", name)
 	case len(key) == 0:
 		return wire.Errorf(wire.BadRequest, "a message for service %s has no key", name)
 	}
-	r := t.v.env.Rings.Ring()
-	p := ring.Locate(r.Position(bucket, key), r.Q())
-	var from []byte
-	if t.Capability(hidden.Capability) >= 2 {
-		from = hidden.Sender(t.owner(), t.v.ID.Partition, r)
-	}
-	if from != nil && t.Capability(messages.Capability) > 0 {
-		from = messages.Sign(from, t.v.ID.Service, t.owner())
-	}
 	return t.withCalls(func(store calls.Store) error {
-		return messages.Send(store, from, to.ID, p, hidden.Owner{Bucket: bucket, Key: key}, cmd)
+		return store.Send(t.owner(), to.ID, hidden.Owner{Bucket: bucket, Key: key}, cmd)
 	})
 }

@@ -60,6 +60,7 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.Service.Name)
 	}
 	tx.user(c.Bucket, c.Key)
+	tx.trace = r.Trace
 	if r.Flags&wire.FlagRecords != 0 {
 		return v.read(tx, user, c.Body)
 	}

@@ -38,6 +38,8 @@ type txn struct {
 	room      room             // in a command
 	usedActor bool
 	handler   handler
+	deferred  *calls.Call // nil unless it is a deferred command
+	trace     *wire.Trace // the span that it runs in; nil unless it is traced
 
 	freedCalls int // see calls.Store.Freed
 }

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -68,6 +69,11 @@ func (w *watchedHost) Passed(t time.Time) bool {
 func (w *watchedHost) Warn(warning bridge.Warning) {
 	defer w.runner.Leave(w.runner.Enter())
 	w.host.Warn(warning)
+}
+
+func (w *watchedHost) Logger() *slog.Logger {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.Logger()
 }
 
 func (w *watchedHost) Actor() (uint64, error) {

@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -33,7 +34,7 @@ type Call struct {
 	ID   uint64 // unique in its partition, and rising
 	hidden.Owner
 	// From is the first two bytes of the position on the ring from which a message in an outbox was sent. It is empty
-	// in one that was stored under version 1 of hidden.Capability. Six more bytes may follow: see messages.Sign.
+	// in one that was stored under version 1 of hidden.Capability. Six more bytes may follow: see Store.Send.
 	From []byte
 	// Number is what the target knows a message by, once it is in a batch. It is the ID, unless that is no higher than
 	// the number before: hidden.Place can bring the messages of several partitions together.
@@ -44,6 +45,8 @@ type Call struct {
 	Name  string // of a timer; of a task or its result, see Origin
 	Error string // of the last try
 	Body  []byte // the command, or the task
+
+	Trace *calltrace.Link
 }
 
 // Parked reports whether c has failed for good.
@@ -68,10 +71,10 @@ func (c *Call) RecordKey() []byte {
 
 // Value is the value of c's record.
 //
-//	u8 kind | u8 tries | uvarint len, name | uvarint len, error | rest: body
+//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace and error | rest: body
 func (c *Call) Value() []byte {
 	b := append(make([]byte, 0, 8+len(c.Name)+len(c.Error)+len(c.Body)), byte(c.Kind), byte(c.Tries))
-	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Error), c.Body...)
+	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Trace.Encode()+c.Error), c.Body...)
 }
 
 // Parse reads the record of a call, whose memory the result shares.
@@ -86,9 +89,10 @@ func Parse(key, value []byte) (c Call, err error) {
 	if !ok || !ok1 || !ok2 {
 		return c, errDamaged
 	}
+	trace, text := calltrace.Parse(text)
 	return Call{
 		Lane: hidden.Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
-		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest,
+		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace,
 	}, nil
 }
 

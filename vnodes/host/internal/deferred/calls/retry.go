@@ -22,9 +22,13 @@ const (
 	LackingPause = 10 * time.Second
 )
 
-// Retry puts a call that has failed back into its lane, for a later time, or parks it.
+// Retry puts a call that has failed back into its lane, for a later time, or parks it. A question is answered instead
+// of being parked.
 func (store Store) Retry(c *Call, why error) error {
 	now := store.Tx.Now()
+	if c.Refused(why) || c.isQuestion() && c.Final(why, now) {
+		return store.Decline(c, why)
+	}
 	text := why.Error()
 	if c.Tries == 0 && c.Error == "" && c.Kind != Task && c.Kind != Chore {
 		c.ID = 0 // a new one dates its first failure: a timer may have been set long ago

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -26,8 +27,10 @@ type Store struct {
 	Limited bool
 	// Freed counts the bytes of calls that the command has deleted and not replaced; optional. It may use them again
 	// although it is Limited.
-	Freed *int
-	Ring  *ring.Ring // only for an operator's commands
+	Freed   *int
+	Ring    *ring.Ring      // only for messages and an operator's commands
+	Service uint32          // the id of the partition's; only for messages
+	Trace   *calltrace.Link // of the calls that are added
 }
 
 // refuses reports whether a partition with that many bytes of calls refuses one more of that size. A call that replaces
@@ -53,6 +56,7 @@ func (store Store) Add(c Call) error {
 	if len(c.Body) > MaxBody {
 		return wire.Errorf(wire.TooLarge, "a %v of %d bytes, and at most %d can wait: store the data in a record, and pass its key", c.Kind, len(c.Body), MaxBody)
 	}
+	c.Trace = store.Trace
 	return store.Put(&c)
 }
 

@@ -21,6 +21,7 @@ type Batch struct {
 
 	greeting bool   // it only asks for a receipt
 	fenced   bool   // it is sent as opDeliverFenced
+	traced   bool   // its messages are sent with their traces
 	ceiling  uint64 // above every number that the outbox has given
 }
 

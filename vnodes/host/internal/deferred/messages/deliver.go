@@ -14,7 +14,7 @@ func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byt
 	messages := body[1+len(from):]
 	receipt := &Receipt{Last: readNumber(store, from.key(hidden.TagInbox)), Fence: readNumber(store, from.key(hidden.TagFence)), Bare: body[0] == opDeliver}
 	// A try that was sent before the capability came into use has no time, and is earlier than any fence.
-	late := receipt.Fence != 0 && store.Tx.Capability(Capability) > 0
+	late := receipt.Fence != 0 && store.Tx.Capability(calls.DeliveryCapability) > 0
 	if !receipt.Bare {
 		if len(messages) < 9 {
 			return nil, wire.ErrBody
@@ -83,7 +83,7 @@ func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Rec
 // receive runs a message, or stores it to run later. After a refusal it stays with its sender.
 func receive(store calls.Store, r calls.Runner, c *calls.Call) (refusal, err error) {
 	var p *pair
-	if len(c.From) == signedSize {
+	if len(c.From) == calls.SignedSize {
 		var waiting bool
 		p, waiting = pairOf(store, c)
 		if waiting && !hasRoom(store, p) {

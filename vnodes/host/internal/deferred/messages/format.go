@@ -5,18 +5,16 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// Capability is in use while all members know opDeliverFenced. It leaves nothing that an older release cannot read.
-const Capability = "delivery" // metadata.DeliveryCapability
-
 // The body of a command with wire.CallDeliver is an operator's (package operator), or one of
 //
 //	'D' source | messages                          each: number u64 | owner | uvarint len, command
-//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, from | uvarint len, command
+//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace and from | uvarint len, command
 //
 // The reply to both is a Receipt.
 const (
@@ -61,11 +59,19 @@ func (b *Batch) Delivery(from Source) wire.Call {
 		c := &b.Calls[i]
 		body = c.Owner.Append(hidden.AppendNumbers(body, c.Number))
 		if b.fenced {
-			body = wire.AppendBytes(body, c.From)
+			body = wire.AppendBytes(body, b.origin(c))
 		}
 		body = wire.AppendBytes(body, c.Body)
 	}
 	return wire.Call{Bucket: b.Calls[0].Bucket, Key: b.Calls[0].Key, Flags: wire.CallDeliver, Body: body}
+}
+
+// origin returns the trace of a message, if it is sent, and its From, which is too short to be taken for one.
+func (b *Batch) origin(c *calls.Call) []byte {
+	if c.Trace == nil || !b.traced {
+		return c.From
+	}
+	return append([]byte(c.Trace.Encode()), c.From...)
 }
 
 // Inquiry returns a command that gets the same receipt as Delivery, and writes nothing: its only message has the number 0.
@@ -82,6 +88,7 @@ func parseMessage(b []byte, hasFrom bool) (c calls.Call, rest []byte, ok bool) {
 	c.Owner, rest, ok = hidden.ParseOwner(b[8:])
 	if ok && hasFrom {
 		c.From, rest, ok = wire.CutBytes(rest)
+		c.Trace, c.From = calltrace.Parse(c.From)
 	}
 	if ok {
 		c.Body, rest, ok = wire.CutBytes(rest)

@@ -3,15 +3,9 @@ package messages
 import (
 	"encoding/binary"
 
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
-
-// Send adds a message for an owner in partition p of a service. from is as in Call.
-func Send(store calls.Store, from []byte, service uint32, p ring.Partition, to hidden.Owner, cmd []byte) error {
-	return store.Add(calls.Call{Lane: hidden.Outbox(service, p), Owner: to, From: from, Kind: calls.Message, Body: cmd})
-}
 
 // head is the last message that an outbox has delivered and deleted. No message there has a lower ID.
 //

@@ -5,10 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
@@ -22,16 +19,6 @@ import (
 // again, and runs the others when that has passed.
 //
 // All of these are records that an older release stores, moves and restores. It runs the messages when they are due.
-
-// signedSize is the length of a Call.From that tells the keys that send apart.
-const signedSize = 8
-
-// Sign adds to the result of hidden.Sender which key of which service sends. It needs Capability, so that no message
-// without a signature follows one that waits.
-func Sign(from []byte, service uint32, o hidden.Owner) []byte {
-	sum := xxhash.Sum64(o.Key) ^ 3*xxhash.Sum64String(o.Bucket) ^ uint64(service)<<16
-	return hidden.AppendNumbers(slices.Clip(from), sum)[:signedSize]
-}
 
 const (
 	maxPairBytes = calls.MaxPending / 4 // further messages stay with their sender, and hold its outbox up
@@ -117,7 +104,7 @@ func wait(store calls.Store, p *pair, c *calls.Call) error {
 
 // Waits reports whether c is a message that waits among those of its pair.
 func Waits(c *calls.Call) bool {
-	return c.Lane == hidden.Queue && c.Kind == calls.Message && len(c.From) == signedSize
+	return c.Lane == hidden.Queue && c.Kind == calls.Message && len(c.From) == calls.SignedSize
 }
 
 // RunOfPair runs a call of the queue that has a From: a probe, or a message whose hour is over.
@@ -130,7 +117,7 @@ func RunOfPair(store calls.Store, r calls.Runner, c *calls.Call) error {
 
 // unpaired returns a message as if it had just been delivered, and had no place to keep.
 func unpaired(c *calls.Call) *calls.Call {
-	return &calls.Call{ID: c.ID, Owner: c.Owner, Kind: calls.Message, Body: c.Body}
+	return &calls.Call{ID: c.ID, Owner: c.Owner, Kind: calls.Message, Body: c.Body, Trace: c.Trace}
 }
 
 // probe runs the waiting messages of a pair, until one must wait on or the turn is over.

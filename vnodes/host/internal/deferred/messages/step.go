@@ -3,6 +3,7 @@ package messages
 import (
 	"math"
 
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -100,7 +101,8 @@ func (s *Step) pickBatch(store calls.Store, cursors calls.Cursors, open *sending
 	h, greeted := headOf(store, l)
 	target, _ := l.Target()
 	noted := s.Runs(target) && store.Tx.Capability(hidden.Capability) > 1 // an older leader would leave the entry
-	b := Batch{fenced: store.Tx.Capability(Capability) > 0, ceiling: math.MaxUint64}
+	b := Batch{fenced: store.Tx.Capability(calls.DeliveryCapability) > 0, ceiling: math.MaxUint64}
+	b.traced = store.Tx.Capability(calltrace.Capability) > 0
 	most := batchCalls
 	limit := uint64(math.MaxUint64)
 	switch e := open.of(l); {

@@ -22,8 +22,7 @@ func Run(store calls.Store, body []byte) error {
 	case op == opRetry && hidden.Parked.Has(rest):
 		return unpark(store, rest)
 	case op == opDrop:
-		_, err := withdraw(store, rest)
-		return err
+		return drop(store, rest)
 	case op == opPark:
 		o, key, ok := hidden.ParseOwner(rest)
 		if !ok || hidden.Parked.Has(key) {
@@ -37,6 +36,17 @@ func Run(store calls.Store, body []byte) error {
 }
 
 var errUnknownCommand = wire.Errorf(wire.NotSupported, "this node does not know the command for deferred calls")
+
+var errDropped = wire.Errorf(wire.Refused, "an operator has dropped the question, and it has not run")
+
+// drop deletes the call under key. If that is a question, its asker is told.
+func drop(store calls.Store, key []byte) error {
+	c, err := withdraw(store, key)
+	if err != nil {
+		return err
+	}
+	return store.Decline(&c, errDropped)
+}
 
 // withdraw deletes the call under key, unless it is a message that may have run. A task may be running: its outcome
 // finds no record then, and is ignored.
@@ -107,11 +117,9 @@ func unpark(store calls.Store, key []byte) error {
 		return err
 	}
 	if target, to, cmd, ok := c.Unsent(); ok {
-		from := hidden.Sender(c.Owner, store.Tx.Partition(), store.Ring)
-		if store.Tx.Capability(messages.Capability) > 0 {
-			from = messages.Sign(from, 0, c.Owner)
-		}
-		return messages.Send(store, from, target, store.Ring.Locate(to.Bucket, to.Key), to, cmd)
+		store.Service = 0 // c.Owner is not the key that has sent it, and must not share that owner's signature
+		store.Trace = c.Trace
+		return store.Send(c.Owner, target, to, cmd)
 	}
 	if c.Kind == calls.Timer && store.Replaced(&c) { // under an older version, which leaves the parked one
 		return wire.Errorf(wire.Conflict, "the timer %q has been set again since it was parked: drop the parked one", c.Name)

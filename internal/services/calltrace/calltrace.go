@@ -1,0 +1,65 @@
+// Package calltrace is how a timer, a message or a task carries the trace of the command that has made it:
+//
+//	"\xff" | the header traceparent | depth, as two hexadecimal digits
+//
+// In a call's record that stands before the text of its last error, which is UTF-8 and so never begins alike. An older
+// release thus runs a traced call like any other, and only shows more text. The package does no I/O.
+package calltrace
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+const (
+	// Capability says that all members read the traces of deferred calls.
+	Capability = "call-traces"
+	// Size is the length of an encoded Link.
+	Size = 1 + 55 + 2
+
+	marker = 0xff
+	// maxDepth ends the trace of calls that go on for ever, such as a timer that sets itself again.
+	maxDepth = 255
+)
+
+// Link ties a deferred call to a trace. A call that is not traced has nil.
+type Link struct {
+	Parent wire.Trace
+	depth  uint8 // 1 if a caller's command has made the call
+}
+
+// Next returns the link for the calls that a handler makes in span. l is that of the handler's own call.
+func (l *Link) Next(span *wire.Trace) *Link {
+	switch {
+	case !span.Sampled():
+		return nil
+	case l == nil:
+		return &Link{Parent: *span, depth: 1}
+	case l.depth == maxDepth:
+		return nil
+	}
+	return &Link{Parent: *span, depth: l.depth + 1}
+}
+
+// Encode returns l as it is stored and sent; nothing for nil.
+func (l *Link) Encode() string {
+	if l == nil {
+		return ""
+	}
+	return string(fmt.Appendf([]byte{marker}, "%s%02x", &l.Parent, l.depth))
+}
+
+// Parse reads the link that b begins with. If there is none, it returns nil and b.
+func Parse(b []byte) (l *Link, rest []byte) {
+	if len(b) < Size || b[0] != marker {
+		return nil, b
+	}
+	parent := wire.ParseTrace(string(b[1 : Size-2]))
+	depth, err := strconv.ParseUint(string(b[Size-2:Size]), 16, 8)
+	if parent == nil || err != nil { // a Tracer may have given out an ID that is not valid
+		return nil, b[Size:]
+	}
+	return &Link{Parent: *parent, depth: uint8(depth)}, b[Size:]
+}

@@ -1,0 +1,88 @@
+package typed
+
+import (
+	"reflect"
+	"unicode/utf8"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/question"
+)
+
+const maxTag = 1 << 10
+
+// Ask is [Command.Send] with exactly one answer: the command answered then runs for the key of tx, with the reply or the
+// error of c. An error means that c has done nothing. Nobody waits meanwhile, so keys may ask each other.
+//
+//	err := withdraw.Ask(tx, "ann", 500, withdrawn, "order-7")
+//
+// An error of [NewError] with a status below 500, or a [Permanent] one, is answered at once. Any other is answered after
+// the tenth try, where a message would be parked.
+//
+// answered belongs to the service of tx, has no Codec, and should be Internal. tag comes back in the [Answer], and is
+// text of at most 1 KiB.
+func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[Answer[R]], tag string) error {
+	head, err := answerHead(tx, answered, tag)
+	if err != nil {
+		return err
+	}
+	cmd, err := c.withOnce(encode(c.Codec, c.Name, args))
+	if err != nil {
+		return err
+	}
+	if tx.Capability(question.Capability) == 0 {
+		return ringcore.Errorf(wire.NotSupported,
+			"Ask needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", question.Capability)
+	}
+	from := question.Asker{Service: wire.ServiceID(tx.Service()), Bucket: []byte(tx.Bucket()), Key: tx.Key(), Head: head}
+	tx.Send(c.Service, c.Bucket, []byte(key), question.Wrap(from, cmd))
+	return tx.Err()
+}
+
+// answerHead returns how the command begins that brings an answer to the key of tx; see package question.
+func answerHead[A any](tx *ringcore.Tx, answered Taker[A], tag string) ([]byte, error) {
+	switch {
+	case answered == nil:
+		return nil, badQuestion("Ask has no command to take the answer: pass one, or use Send or Start")
+	case len(tx.Key()) == 0:
+		return nil, badQuestion("Ask is used in a call without a key, where no answer can arrive: use it in a command of a key")
+	case len(tag) > maxTag || !utf8.ValidString(tag):
+		return nil, badQuestion("the tag %.40q is not UTF-8 of at most %d bytes: keep the data in the key's state, and pass its name", tag, maxTag)
+	}
+	method, err := answered.takeAnswers(tx.Service())
+	if err != nil {
+		return nil, err
+	}
+	return question.Head(method, tag), nil
+}
+
+// takeAnswers returns a call of c up to its arguments, if c can take the answers to the questions of a service.
+func (c Command[A, R]) takeAnswers(service string) ([]byte, error) {
+	if c.Service != service {
+		return nil, badQuestion("%s belongs to service %q, and an answer goes to the key that asks: pass a command of service %q", c.Name, c.Service, service)
+	}
+	if _, isJSON := or(c.Codec).(JSON); !isJSON {
+		return nil, badQuestion("%s has a Codec, and an answer travels as JSON: declare it without one", c.Name)
+	}
+	return c.withOnce(wire.AppendString(nil, c.Name), nil)
+}
+
+func badQuestion(format string, args ...any) error {
+	return Permanent(ringcore.Errorf(ringcore.CodeBadRequest, format, args...))
+}
+
+// replyAsJSON converts a reply from the codec of the command f, for an answer.
+func (f *Method) replyAsJSON(reply []byte) ([]byte, error) {
+	if f.takes.isJSON {
+		return reply, nil
+	}
+	value := reflect.New(f.endpoint().Reply).Interface()
+	err := f.takes.codec.Unmarshal(reply, value)
+	if err == nil {
+		reply, err = JSON{}.Marshal(value)
+	}
+	if err != nil {
+		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "%s is undone, since its reply cannot travel as JSON in an answer: %v", f.name, err))
+	}
+	return reply, nil
+}

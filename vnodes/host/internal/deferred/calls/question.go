@@ -1,0 +1,60 @@
+package calls
+
+import (
+	"encoding/json"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// A question is a message, and so ends exactly once: it runs, fails for good, or is deleted. The log entry that ends it
+// also sends its answer, which is a message too. So there is exactly one.
+
+// Question returns who has asked c, and its command. For any other call it returns c.Body and false.
+func (c *Call) Question() (from question.Asker, cmd []byte, ok bool) {
+	if c.Kind != Message {
+		return question.Asker{}, c.Body, false
+	}
+	return question.Unwrap(c.Body)
+}
+
+func (c *Call) isQuestion() bool {
+	_, _, ok := c.Question()
+	return ok
+}
+
+// Refused reports whether c is a question, and err the decision of its command, which is not asked again.
+func (c *Call) Refused(err error) bool { return c.isQuestion() && question.IsRefusal(err) }
+
+// Answer sends the reply of the owner's command to who has asked. After an error the command must be undone.
+func (store Store) Answer(o hidden.Owner, to question.Asker, reply []byte) error {
+	answer := question.Succeeded(to.Head, reply)
+	if len(answer) > MaxBody {
+		return vnodes.Permanent(wire.Errorf(wire.TooLarge,
+			"the command is undone, since its answer has %d bytes, and at most %d can be sent: reply with less", len(answer), MaxBody))
+	}
+	if !json.Valid(reply) {
+		return vnodes.Permanent(wire.Errorf(wire.ServiceError, "the command is undone, since its reply is not JSON: ask only commands of package typed"))
+	}
+	return store.sendAnswer(o, to, answer)
+}
+
+// Decline answers c with an error, if it is a question. c must not have run, and its record must be gone.
+func (store Store) Decline(c *Call, why error) error {
+	to, _, asked := c.Question()
+	if _, _, cmd, unsent := c.Unsent(); unsent {
+		to, _, asked = question.Unwrap(cmd)
+	}
+	if !asked {
+		return nil
+	}
+	store.Trace = c.Trace
+	return store.sendAnswer(c.Owner, to, question.Failed(to.Head, why))
+}
+
+func (store Store) sendAnswer(from hidden.Owner, to question.Asker, answer []byte) error {
+	store.Limited = false // it takes the place of its question
+	return store.Send(from, to.Service, hidden.Owner{Bucket: string(to.Bucket), Key: to.Key}, answer)
+}

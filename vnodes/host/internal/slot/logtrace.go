@@ -1,0 +1,129 @@
+package slot
+
+import (
+	"encoding/hex"
+	"log/slog"
+	"strings"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
+
+// maxLoggedKey is how many bytes of a key a line of the log has.
+const maxLoggedKey = 256
+
+// Logger implements bridge.Host.
+func (t *txn) Logger() *slog.Logger {
+	if t.deferred != nil {
+		return t.v.deferredLogger(t.deferred, t.trace)
+	}
+	return t.v.callLogger(t.owner(), t.handler.body, t.trace)
+}
+
+// callLogger returns a logger that names a call. It leaves out what the call does not have.
+func (v *Vnode) callLogger(o hidden.Owner, body []byte, trace *wire.Trace) *slog.Logger {
+	attrs := []any{"service", v.Service.Name}
+	if o.Bucket != "" {
+		attrs = append(attrs, "bucket", o.Bucket)
+	}
+	if len(o.Key) > 0 {
+		attrs = append(attrs, "key", string(o.Key[:min(len(o.Key), maxLoggedKey)]))
+	}
+	if method := v.methodOf(body); method != "" {
+		attrs = append(attrs, "method", method)
+	}
+	if trace != nil {
+		attrs = append(attrs, "trace", hex.EncodeToString(trace.ID[:]))
+	}
+	return v.env.Log.With(attrs...)
+}
+
+func (v *Vnode) deferredLogger(c *calls.Call, trace *wire.Trace) *slog.Logger {
+	return v.callLogger(c.Owner, c.Body, trace).With("kind", c.Kind.String(), "try", c.Tries+1)
+}
+
+// methodOf is the method that body calls. It is empty for a vnode on bytes, whose data could pass for a name.
+func (v *Vnode) methodOf(body []byte) string {
+	if _, typed := v.Service.Proto.(vnodes.Describer); !typed {
+		return ""
+	}
+	return contain.Method(body)
+}
+
+// traceOfCalls returns the trace of the timers, messages and tasks that t's command makes.
+func (t *txn) traceOfCalls() *calltrace.Link {
+	if t.trace == nil || t.Capability(calltrace.Capability) == 0 {
+		return nil
+	}
+	var own *calltrace.Link
+	if t.deferred != nil {
+		own = t.deferred.Trace
+	}
+	return own.Next(t.trace)
+}
+
+// Try is one try of a deferred call, as logs and traces show it.
+type Try struct {
+	v    *Vnode
+	call *calls.Call
+	span wire.Span // nil unless it is recorded
+}
+
+// BeginTry begins a try of c. End must follow.
+func (v *Vnode) BeginTry(c *calls.Call) Try {
+	try := Try{v: v, call: c}
+	if tracer := v.env.Config.Tracer; tracer != nil && c.Trace != nil {
+		name := strings.TrimSpace(c.Kind.String() + " " + v.methodOf(c.Body))
+		try.span = tracer.Start(&c.Trace.Parent, name, wire.SpanInfo{Service: v.Service.Name, Partition: int(v.ID.Partition)})
+	}
+	return try
+}
+
+// Trace is the parent of what the try does; nil unless the call is traced. A node that records nothing passes it on.
+func (t Try) Trace() *wire.Trace {
+	switch {
+	case t.span != nil:
+		return t.span.Trace()
+	case t.call.Trace != nil:
+		return &t.call.Trace.Parent
+	}
+	return nil
+}
+
+// Logger returns a logger that names the try.
+func (t Try) Logger() *slog.Logger { return t.v.deferredLogger(t.call, t.Trace()) }
+
+// LogFailure logs err, if the service has not logged too many. A missing method has a warning of its own, and the refusal
+// of a question is no failure.
+func (t Try) LogFailure(err error) {
+	if err == nil || calls.Lacks(err) || t.call.Refused(err) {
+		return
+	}
+	skipped, ok := t.v.env.FailedTries.Admit(t.v.Service.Name)
+	if !ok {
+		return
+	}
+	attrs := []any{"err", calls.Shorten(err.Error())}
+	if skipped > 0 {
+		attrs = append(attrs, "not_logged", skipped)
+	}
+	t.Logger().Warn("deferred call failed", attrs...)
+}
+
+// End ends the try with what its handler has returned.
+func (t Try) End(err error) {
+	if t.span == nil {
+		return
+	}
+	code := wire.OK
+	if err != nil {
+		code = env.AsError(service.UserError(err)).Code
+	}
+	t.span.End(code)
+}
