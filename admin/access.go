@@ -157,6 +157,9 @@ func bearerToken(r *http.Request) string {
 // authorize refuses r, before its body is read, or returns the handler that runs next for
 // as long as the caller has the right to. rec is the writer that the handler will get.
 func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next http.Handler) (http.Handler, error) {
+	if a.door != nil {
+		return a.door.admit(r, next)
+	}
 	if a.Auth == nil {
 		return next, nil
 	}

@@ -51,6 +51,7 @@ type api struct {
 	console *console.Console
 	kv      http.Handler // nil if there is no key/value service
 
+	door    *publicDoor // nil unless this api is for end users
 	origins *http.CrossOriginProtection
 	logins  logins
 	told    toldSizes
@@ -93,7 +94,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 		}
 	}
 	a.index = indexPage(n.Name(), routes)
-	return a.guard(mux)
+	return nodeHandler{a.guard(mux), a}
 }
 
 // routes is the table of everything that does not depend on an option.

@@ -37,6 +37,7 @@ type MethodView struct {
 	Name     string          `json:"name"`
 	Kind     string          `json:"kind"`               // command, query, coverage or aggregate
 	Internal bool            `json:"internal,omitempty"` // only messages, timers and tasks may call it
+	Public   bool            `json:"public,omitempty"`   // end users may call it
 	Args     json.RawMessage `json:"args"`               // an example of its arguments, with zero values
 	Reply    json.RawMessage `json:"reply"`              // an example of its reply
 	Stream   bool            `json:"stream,omitempty"`   // a query that is followed from a position, with an event for each entry

@@ -19,6 +19,7 @@ type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
+	prefix   string // of the label route
 }
 
 func newMetrics(n Node) *metrics {
@@ -49,9 +50,17 @@ func (m *metrics) handler(log *slog.Logger) http.Handler {
 	})
 }
 
+// withPrefix returns metrics that count in the same registry, under routes of their own.
+func (m *metrics) withPrefix(prefix string) *metrics {
+	prefixed := *m
+	prefixed.prefix = prefix
+	return &prefixed
+}
+
 // count notes one answered request. route is a pattern of the routing table, so
 // that the number of series is bounded.
 func (m *metrics) count(route string, status int, took time.Duration) {
+	route = m.prefix + route
 	m.requests.WithLabelValues(route, strconv.Itoa(status)).Inc()
 	m.seconds.WithLabelValues(route).Observe(took.Seconds())
 }

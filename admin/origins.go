@@ -16,8 +16,9 @@ func AllowOrigins(h http.Handler, origins []string) http.Handler {
 }
 
 type crossOrigin struct {
-	next    http.Handler
-	origins []string
+	next        http.Handler
+	origins     []string
+	keepCookies bool // those of end users; the console's must not count
 }
 
 func (c *crossOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -34,7 +35,9 @@ func (c *crossOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	r = r.Clone(r.Context())
-	r.Header.Del("Cookie")
+	if !c.keepCookies {
+		r.Header.Del("Cookie")
+	}
 	r.Header.Set("Sec-Fetch-Site", "same-origin") // passes the check of origins
 	c.next.ServeHTTP(w, r)
 }

@@ -219,7 +219,7 @@ func rawProblem(refused error) []byte {
 // Beyond loopback, programs reach a node under names that it cannot know. So there only
 // browsers are checked, unless the operator has listed the names.
 func (a *api) checkHost(r *http.Request) error {
-	if r.TLS != nil {
+	if r.TLS != nil || a.door != nil { // an end user needs credentials, which another site lacks
 		return nil
 	}
 	name := hostName(r.Host)

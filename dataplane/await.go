@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 )
 
 // Await starts a wire.OpAwait. done is called once, from any goroutine, at the latest soon after ctx ends. It must
@@ -20,6 +21,9 @@ func (r *Router) Await(ctx context.Context, service string, call wire.Call, done
 
 func (r *Router) serveAwait(req *Request) {
 	call, err := wire.ParseCall(req.Body)
+	if req.From == "" && enduser.Named(call.Body) {
+		err = enduser.ErrUnvouched
+	}
 	if err != nil {
 		req.Reply(wire.BadRequest, r.routing.Epoch(), []byte(err.Error()))
 		return

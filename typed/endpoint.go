@@ -54,6 +54,7 @@ func newEndpoint[A, R any](kind vnodes.EndpointKind, name string, c Codec, o Opt
 func (c Command[A, R]) endpoint() vnodes.Endpoint {
 	e := newEndpoint[A, R](vnodes.CommandEndpoint, c.Name, c.Codec, c.Options)
 	e.Internal = c.Internal
+	e.Public = c.Public
 	e.Once = idempotency.Wrap
 	if c.Blind {
 		e.Call.Flags |= ringcore.Blind
@@ -62,7 +63,9 @@ func (c Command[A, R]) endpoint() vnodes.Endpoint {
 }
 
 func (q Query[A, R]) endpoint() vnodes.Endpoint {
-	return newEndpoint[A, R](vnodes.QueryEndpoint, q.Name, q.Codec, q.Options)
+	e := newEndpoint[A, R](vnodes.QueryEndpoint, q.Name, q.Codec, q.Options)
+	e.Public = q.Public
+	return e
 }
 
 func (c Cover[A, T]) endpoint() vnodes.Endpoint {

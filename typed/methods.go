@@ -22,6 +22,7 @@ type Method struct {
 	takes      parameter
 	blind      bool
 	internal   bool
+	public     bool
 	keepReply  time.Duration
 	run        func(tx *ringcore.Tx, args []byte) ([]byte, error)
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error

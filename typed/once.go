@@ -62,7 +62,8 @@ const searchBytes = 2 << 20
 
 // runOnce runs the command, unless its reply is stored under id.
 func (r *request) runOnce(tx *ringcore.Tx, id []byte) ([]byte, error) {
-	stored, ok := tx.Map(repliesMap).Get(id)
+	place := placeOf(tx, id)
+	stored, ok := tx.Map(place.replies).Get(place.entry)
 	if ok {
 		return r.repeat(tx, id, stored)
 	}
@@ -79,9 +80,9 @@ func (r *request) runOnce(tx *ringcore.Tx, id []byte) ([]byte, error) {
 		return nil, err
 	}
 	until := tx.Now().Add(cmp.Or(r.keepReply, 24*time.Hour))
-	tx.Map(repliesMap).PutUntil(id, slices.Concat(sum[:], reply), until)
+	tx.Map(place.replies).PutUntil(place.entry, slices.Concat(sum[:], reply), until)
 	if !document.Scalar(r.takes.of) {
-		tx.Map(requestsMap).PutUntil(id, marks, until)
+		tx.Map(place.requests).PutUntil(place.entry, marks, until)
 	}
 	return reply, tx.Err()
 }
@@ -112,7 +113,8 @@ func (f *Method) hash(args []byte) idempotency.Hash {
 
 // repeat answers a request whose idempotency key has the entry stored in repliesMap.
 func (r *request) repeat(tx *ringcore.Tx, id, stored []byte) ([]byte, error) {
-	marks, _ := tx.Map(requestsMap).Get(id)
+	place := placeOf(tx, id)
+	marks, _ := tx.Map(place.requests).Get(place.entry)
 	if len(stored) >= hashSize && r.repeats(idempotency.Hash(stored), marks) {
 		return stored[hashSize:], nil
 	}

@@ -92,8 +92,11 @@ func (f *Method) ignoring(argument string) ringcore.Warning {
 	}
 }
 
-// admitInTurn is admit for a command or a query, which also waits until few enough others run.
+// admitInTurn is admit for a command or a query, which also checks its caller, and waits until few enough others run.
 func (r *request) admitInTurn(tx *ringcore.Tx) error {
+	if err := r.checkCaller(tx); err != nil {
+		return err
+	}
 	err := r.admit(tx)
 	if err != nil {
 		return err

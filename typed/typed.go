@@ -49,6 +49,8 @@ type Command[A, R any] struct {
 	Options
 	// Internal refuses callers: only timers, messages and tasks run the command.
 	Internal bool
+	// Public lets end users call it too, at Node.PublicHandler. Its handler must check what tx.Caller() may do.
+	Public bool
 	// KeepReply is how long the reply to a call with an idempotency key is kept; 24 hours if zero. See Once.
 	KeepReply time.Duration
 
@@ -67,6 +69,7 @@ func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 		takes:     parameterOf[A](c.Codec),
 		blind:     c.Blind,
 		internal:  c.Internal,
+		public:    c.Public,
 		keepReply: c.KeepReply,
 		endpoint:  c.endpoint,
 		run:       by(c.Codec, fn),
@@ -102,6 +105,8 @@ type Query[A, R any] struct {
 	Name    string // unique among the service's queries, for ever
 	Codec   Codec  // JSON if nil
 	Options
+	// Public lets end users call and follow it too, at Node.PublicHandler. Its handler must check what tx.Caller() may see.
+	Public bool
 }
 
 // By says which function does the query. Several may run at a time.
@@ -112,6 +117,7 @@ func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 		service:  q.Service,
 		state:    stateOf(fn),
 		takes:    parameterOf[A](q.Codec),
+		public:   q.Public,
 		endpoint: q.endpoint,
 		run:      by(q.Codec, fn),
 	}

@@ -32,6 +32,7 @@ type Endpoint struct {
 	Name     string // unique within its kind
 	Kind     EndpointKind
 	Internal bool // it is listed, and cannot be called over HTTP
+	Public   bool // end users may call it; for a command or a query. See Tx.Caller
 
 	// Args and Reply are the types that JSON is read into and written from; any JSON if nil.
 	Args, Reply reflect.Type

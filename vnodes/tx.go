@@ -26,6 +26,10 @@ func (t *Tx) Bucket() string { return t.call().Bucket }
 // Key is the key that the command or query is addressed to; empty in coverage calls.
 func (t *Tx) Key() []byte { return t.call().Key }
 
+// Caller is the end user who has made the command or query, as the function of Node.PublicHandler has named them. It is
+// empty only for trusted code: nodes, clients, the node's HTTP port, and timers, messages and tasks, whoever began them.
+func (t *Tx) Caller() string { return t.call().Caller }
+
 // After is the key of the last item that the caller of a coverage query has received, when the
 // query resumes after a failure; else it is empty. Items up to that key are dropped, so Cover may
 // skip them.

@@ -10,12 +10,13 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Command implements ringcore.Node.Command.
 func (n *Node) Command(ctx context.Context, service string, call wire.Call) ([]byte, error) {
-	c, err := n.servingTo(service)
+	c, err := n.servingCall(ctx, service, call.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func bindID(call *wire.Call) {
 
 // Query implements ringcore.Node.Query.
 func (n *Node) Query(ctx context.Context, service string, call wire.Call) ([]byte, error) {
-	c, err := n.servingTo(service)
+	c, err := n.servingCall(ctx, service, call.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -59,6 +60,10 @@ func (n *Node) runBatch(service string, calls []wire.Call, each func(i int, repl
 	c, err := n.servingTo(service)
 	if err != nil {
 		refuseAll(calls, err, each)
+		return
+	}
+	if slices.ContainsFunc(calls, func(call wire.Call) bool { return enduser.Named(call.Body) }) {
+		refuseAll(calls, enduser.ErrUnvouched, each)
 		return
 	}
 	calls = slices.Clone(calls)

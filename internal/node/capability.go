@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/metadata"
@@ -67,6 +68,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: codec.ProgramCapability, Newest: 2},
 		{Name: view.ObserveCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
+		{Name: enduser.Capability, Newest: 1},
 		{Name: wire.RestoreCapability, Newest: 1},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},

@@ -24,8 +24,8 @@ func (h requests) Serve(r *dataplane.Request) {
 	case wire.OpCommand, wire.OpQuery, wire.OpAwait, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
 		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
-		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) {
-			// A member that has left forwards its remaining requests as a client.
+		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) && !ofEndUser(r) {
+			// A member that has left forwards its remaining requests as a client, which cannot speak for an end user.
 			r.From = ""
 			gone = false
 		}

@@ -36,7 +36,7 @@ func (n *Node) source(service string) follow.Source {
 
 // Await is a follow.Await for any service.
 func (n *Node) Await(ctx context.Context, service string, call wire.Call, done func([]byte, error)) {
-	switch c, err := n.servingTo(service); {
+	switch c, err := n.servingCall(ctx, service, call.Body); {
 	case err != nil:
 		done(nil, err)
 	case c.capability(wire.FollowCapability) == 0:

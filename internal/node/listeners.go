@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/vnodes/kv"
@@ -13,7 +14,8 @@ import (
 // listeners are the HTTP, RESP and gossip ports.
 type listeners struct {
 	httpLn, respLn net.Listener
-	gossipLn       net.Listener // keeps gossip's port until gossip listens itself
+	gossipLn       net.Listener   // keeps gossip's port until gossip listens itself
+	api            func() httpAPI // also without an HTTP port, for end users
 	http           *admin.Server
 	respDone       chan struct{} // closed when the RESP server has stopped; nil if there is none
 }
@@ -54,27 +56,9 @@ func (l *listeners) freeGossip() error {
 // serve starts the HTTP and RESP servers.
 func (l *listeners) serve(n *Node) {
 	store := n.KV()
+	l.api = sync.OnceValue(n.newAPI)
 	if l.httpLn != nil {
-		var kvHandler http.Handler
-		var watch admin.WatchFunc
-		if store != nil {
-			kvHandler = store.HTTPHandler()
-			watch = store.Watch
-		}
-		h := admin.Handler(n.operator, kvHandler, admin.Options{
-			Gateway:    n.gateway,
-			Services:   n.operator,
-			Watch:      watch,
-			Pprof:      loopback(n.cfg.HTTPAddr),
-			Loopback:   loopback(n.cfg.HTTPAddr),
-			Logger:     n.log,
-			Tracer:     n.cfg.Tracer,
-			Budget:     n.budget,
-			Auth:       n.guard,
-			Hosts:      n.cfg.HTTPHosts,
-			Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
-		})
-		l.http = admin.Serve(n.tls.httpListener(l.httpLn, admin.PlainRefusal()), admin.AllowOrigins(h, n.cfg.HTTPOrigins), n.log)
+		l.http = admin.Serve(n.tls.httpListener(l.httpLn, admin.PlainRefusal()), admin.AllowOrigins(l.api(), n.cfg.HTTPOrigins), n.log)
 	}
 	if l.respLn != nil {
 		done := make(chan struct{})
@@ -87,6 +71,29 @@ func (l *listeners) serve(n *Node) {
 			}
 		})
 	}
+}
+
+func (n *Node) newAPI() httpAPI {
+	var kvHandler http.Handler
+	var watch admin.WatchFunc
+	if store := n.KV(); store != nil {
+		kvHandler = store.HTTPHandler()
+		watch = store.Watch
+	}
+	h := admin.Handler(n.operator, kvHandler, admin.Options{
+		Gateway:    n.gateway,
+		Services:   n.operator,
+		Watch:      watch,
+		Pprof:      loopback(n.cfg.HTTPAddr),
+		Loopback:   loopback(n.cfg.HTTPAddr),
+		Logger:     n.log,
+		Tracer:     n.cfg.Tracer,
+		Budget:     n.budget,
+		Auth:       n.guard,
+		Hosts:      n.cfg.HTTPHosts,
+		Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
+	})
+	return h.(httpAPI)
 }
 
 // close stops the listeners and waits for their servers.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 )
@@ -57,7 +58,7 @@ func (k *kindMeter) method(body []byte) *methodMeter {
 	if meters == nil {
 		return nil
 	}
-	_, body, _ = idempotency.Unwrap(body)
+	_, body, _ = idempotency.Unwrap(enduser.Strip(body))
 	body, _ = jsoncall.Unwrap(body)
 	for _, m := range *meters {
 		if bytes.HasPrefix(body, m.Prefix) {

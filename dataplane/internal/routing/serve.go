@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -66,6 +67,9 @@ func (r *Router) serveCall(in Inbound) {
 	switch {
 	case c.Flags&wire.CallDeliver != 0 && in.Op == wire.OpCommand && in.From == "":
 		r.refuse(in.To, errors.New("only nodes of the cluster may deliver messages"))
+		return
+	case in.From == "" && enduser.Named(c.Body):
+		r.refuse(in.To, enduser.ErrUnvouched)
 		return
 	case c.Flags&wire.CallBatch == 0:
 	case in.From == "":

@@ -4,6 +4,7 @@ package envelope
 
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/question"
@@ -11,6 +12,7 @@ import (
 
 // Open returns the method's name and the arguments; false if body has not the form of a typed call.
 func Open(body []byte) (name, args []byte, ok bool) {
+	body = enduser.Strip(body)
 	_, body, _ = question.Unwrap(body)
 	_, body, _ = idempotency.Unwrap(body)
 	body, _ = jsoncall.Unwrap(body)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -35,6 +36,7 @@ type Gateway struct {
 	node     Node
 	budget   *memory.Budget
 	services map[string]*service
+	public   bool // it is the result of Public
 }
 
 var _ admin.Gateway = (*Gateway)(nil)
@@ -71,6 +73,10 @@ func (s *service) add(e vnodes.Endpoint) error {
 		return fmt.Errorf("its Kind is %q, and must be one of %q", e.Kind, kinds)
 	case (e.Kind == vnodes.AggregateEndpoint) != (e.Aggregate != nil):
 		return fmt.Errorf("its Kind is %q: Aggregate must be set for an aggregate, and only then", e.Kind)
+	case e.Public && e.Internal:
+		return errors.New("it is both Public and Internal: choose one")
+	case e.Public && (e.Kind == vnodes.CoverEndpoint || e.Kind == vnodes.AggregateEndpoint):
+		return fmt.Errorf("its Kind is %q, which reads all keys and cannot be Public", e.Kind)
 	case s.endpoint(string(e.Kind), e.Name) != nil:
 		return nil // the first hides it, as in typed.Methods
 	}
@@ -81,7 +87,7 @@ func (s *service) add(e vnodes.Endpoint) error {
 	}
 	s.endpoints = append(s.endpoints, e)
 	s.api.Methods = append(s.api.Methods, admin.MethodView{
-		Name: e.Name, Kind: string(e.Kind), Internal: e.Internal,
+		Name: e.Name, Kind: string(e.Kind), Internal: e.Internal, Public: e.Public,
 		Args: newSchemas().of(e.Args, true).example(), Reply: newSchemas().reply(&e).example(),
 		Stream: isStream(&e),
 	})
@@ -123,6 +129,9 @@ func (g *Gateway) Describe(name string) (*admin.ServiceAPI, error) {
 func (g *Gateway) service(name string) (*service, error) {
 	if s := g.services[name]; s != nil {
 		return s, nil
+	}
+	if g.public {
+		return nil, &problem.Refusal{Code: problem.UnknownService, Detail: fmt.Sprintf("there is no service %.100q with methods that are declared Public", name)}
 	}
 	detail := fmt.Sprintf("this node has no service %.100q with methods", name)
 	if len(g.services) > 0 {

@@ -21,9 +21,10 @@ type Call[R any] struct {
 	Host      Host[R]
 	Partition ring.Partition
 	Service   string
-	Writable  bool // true in commands
-	Deferred  bool // see vnodes.Tx.Deferred
-	Reserve   bool // see vnodes.Tx.UseReserve
+	Writable  bool   // true in commands
+	Deferred  bool   // see vnodes.Tx.Deferred
+	Reserve   bool   // see vnodes.Tx.UseReserve
+	Caller    string // see vnodes.Tx.Caller
 	Bucket    string
 	Key       []byte
 	After     []byte // in a coverage call that resumes

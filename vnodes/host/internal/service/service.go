@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -131,7 +132,7 @@ func (s *Service) Reads(cmd []byte) (reads bool) {
 			reads = true
 		}
 	}()
-	return s.blind == nil || !s.blind.Blind(cmd)
+	return s.blind == nil || !s.blind.Blind(enduser.Strip(cmd))
 }
 
 // Expires is when r goes out of date; zero for never, and if Expires panics.

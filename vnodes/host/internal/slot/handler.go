@@ -16,11 +16,19 @@ import (
 type handlerFunc func(user vnodes.Vnode, tx *vnodes.Tx, body []byte) ([]byte, error)
 
 func callCommand(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) {
+	cmd, err := takeCaller(tx, cmd)
+	if err != nil {
+		return nil, err
+	}
 	reply, err := user.Command(tx, cmd)
 	return reply, service.UserError(err)
 }
 
 func callQuery(user vnodes.Vnode, tx *vnodes.Tx, q []byte) ([]byte, error) {
+	q, err := takeCaller(tx, q)
+	if err != nil {
+		return nil, err
+	}
 	reply, err := user.(vnodes.Querier).Query(tx, q)
 	return reply, service.UserError(err)
 }

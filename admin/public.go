@@ -1,0 +1,134 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/admin/problem"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
+)
+
+// An end user's stream ends after a random time between these, and the reader connects again. Asking about the old request
+// once more would miss the program's middleware, and credentials that were renewed meanwhile.
+const (
+	shortestStream = 10 * time.Minute
+	longestStream  = 15 * time.Minute
+)
+
+// Refusals of end users. They are declared errors, because those of Ringcore come with advice for the cluster's own users.
+var (
+	errNobody    = &wire.DeclaredError{Code: wire.Unauthenticated.String(), Status: http.StatusUnauthorized}
+	errForbidden = &wire.DeclaredError{Code: wire.Forbidden.String(), Status: http.StatusForbidden}
+)
+
+// nodeHandler is what Handler returns.
+type nodeHandler struct {
+	http.Handler
+	api *api
+}
+
+// ForEndUsers returns a handler that serves the methods of g, and nothing else, to those whom authenticate knows. It shares
+// the memory, the limit of streams and the metrics of h. Pages of the given origins may call it.
+func (h nodeHandler) ForEndUsers(g Gateway, authenticate func(*http.Request) (string, error), origins []string) http.Handler {
+	door := &publicDoor{authenticate: authenticate, servers: make(map[*http.Server]context.Context)}
+	a := &api{
+		Options: Options{Gateway: g, Tracer: h.api.Tracer, Budget: h.api.Budget},
+		log:     h.api.log,
+		metrics: h.api.metrics.withPrefix("public "),
+		streams: h.api.streams,
+		origins: h.api.origins,
+		door:    door,
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/services/{service}", answer(func(r *http.Request) (any, error) { return a.describe(r.PathValue("service")) }))
+	mux.HandleFunc("GET /v1/services/{service}/"+specName, a.getServiceSpec)
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		problem.Write(w, r, wire.Errorf(wire.NotFound, "there is nothing at %.200s: methods are at %sSERVICE/METHOD/KEY", r.URL.EscapedPath(), callMount))
+	})
+	door.next = &crossOrigin{next: a.guard(mux), origins: origins, keepCookies: true}
+	return door
+}
+
+// publicDoor admits end users. It runs in a server of the program, not in a Server.
+type publicDoor struct {
+	authenticate func(*http.Request) (string, error)
+	next         http.Handler
+
+	mu      sync.Mutex                       // held only to look up or add a server
+	servers map[*http.Server]context.Context // each ends when its server begins to shut down
+}
+
+func (d *publicDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Body == nil || r.ProtoMajor == 2 && r.ContentLength == 0 {
+		r = withoutBody(r) // as with HTTP/1.1
+	}
+	d.next.ServeHTTP(w, r)
+}
+
+func withoutBody(r *http.Request) *http.Request {
+	r = r.WithContext(r.Context())
+	r.Body = http.NoBody
+	return r
+}
+
+// admit refuses r, before its body is read, or returns the handler that runs next in the name of its user.
+func (d *publicDoor) admit(r *http.Request, next http.Handler) (http.Handler, error) {
+	name, err := d.authenticate(withoutBody(r)) // FormValue would use up the arguments
+	if err != nil {
+		return nil, refusalOfUser(err)
+	}
+	if name == "" {
+		return nil, fmt.Errorf("%w: log in first", errNobody)
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx := enduser.Vouch(r.Context(), name)
+		if wantsEvents(r) {
+			end, stop := context.WithTimeout(d.shutdownOf(r), shortestStream+rand.N(longestStream-shortestStream))
+			defer stop()
+			ctx = context.WithValue(ctx, closingKey{}, end)
+		}
+		next.ServeHTTP(w, r.WithContext(ctx))
+	}), nil
+}
+
+// refusalOfUser is the answer to a request for which authenticate has returned err.
+func refusalOfUser(err error) error {
+	if wire.EncodeDeclared(err) != nil {
+		return err
+	}
+	e, ok := errors.AsType[*wire.Error](err)
+	if !ok {
+		return fmt.Errorf("%w: %s", errNobody, err.Error())
+	}
+	_, _, declared := e.Declared()
+	switch {
+	case declared, e.Code.Transient(): // an outage must not log users out
+		return err
+	case e.Code == wire.Forbidden:
+		return errForbidden
+	}
+	return errNobody
+}
+
+// shutdownOf returns a context that ends when the server of r begins to shut down. That waits for all requests, and
+// streams would make it wait for minutes.
+func (d *publicDoor) shutdownOf(r *http.Request) context.Context {
+	srv, ok := r.Context().Value(http.ServerContextKey).(*http.Server)
+	if !ok {
+		return context.Background()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.servers[srv] == nil {
+		ctx, cancel := context.WithCancel(closing(r))
+		srv.RegisterOnShutdown(cancel)
+		d.servers[srv] = ctx
+	}
+	return d.servers[srv]
+}

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/enduser"
+)
+
+// httpAPI is what admin.Handler returns.
+type httpAPI interface {
+	http.Handler
+	ForEndUsers(g admin.Gateway, authenticate func(*http.Request) (string, error), origins []string) http.Handler
+}
+
+// PublicHandler implements ringcore.Node.PublicHandler.
+func (n *Node) PublicHandler(authenticate func(*http.Request) (string, error)) http.Handler {
+	if authenticate == nil {
+		panic(`ringcore: PublicHandler(nil): pass a function that names the caller; to admit everybody, let it return "guest"`)
+	}
+	return n.listeners.api().ForEndUsers(n.gateway.Public(), authenticate, n.cfg.HTTPOrigins)
+}
+
+// checkEndUser refuses a call of this process that names an end user, unless that user has been authenticated and all
+// members know what the name means.
+func (n *Node) checkEndUser(ctx context.Context, body []byte) error {
+	name, _, named := enduser.Unwrap(body)
+	switch {
+	case !named:
+		return nil
+	case string(name) != enduser.Vouched(ctx):
+		return enduser.ErrUnvouched
+	case n.Capability(enduser.Capability) == 0:
+		return enduser.ErrNotSupported
+	}
+	return nil
+}
+
+// servingCall is like servingTo, but also checks the call's end user.
+func (n *Node) servingCall(ctx context.Context, service string, body []byte) (*core, error) {
+	c, err := n.servingTo(service)
+	if err != nil {
+		return nil, err
+	}
+	return c, n.checkEndUser(ctx, body)
+}
+
+// ofEndUser reports whether r is a call that names an end user.
+func ofEndUser(r *dataplane.Request) bool {
+	call, err := wire.ParseCall(r.Body)
+	return err == nil && enduser.Named(call.Body)
+}
